@@ -13,16 +13,16 @@ import (
 	"github.com/quorate/quorate/filewatch"
 )
 
-// watchAccess takes up logins and permissions anew when one of their files has changed, or what a
-// directory has.
+// watchAccess reloads logins and permissions when one of their files or the LDAP permissions
+// change.
 func (n *Node) watchAccess(ctx context.Context) error {
 	if n.guard.Load() == nil && n.realm.Load() == nil {
 		return nil
 	}
-	w := accessWatch{n: n, paths: accessFiles(n.cfg), ldap: ldapPoller{n: n, ctx: ctx}} // which may have changed since they were read
+	w := accessWatch{n: n, paths: accessFiles(n.cfg), ldap: ldapPoller{n: n, ctx: ctx}} // the files may have changed since they were loaded
 	t := time.NewTicker(filewatch.Period)
 	defer t.Stop()
-	var pending chan ldapResult // while a directory is being asked: a silent one holds no change of the files up
+	var pending chan ldapResult // non-nil during an LDAP query, so that a hanging server does not delay file changes
 	for {
 		if pending == nil {
 			if g := w.ldap.due(time.Now()); g != nil {
@@ -49,26 +49,26 @@ func (n *Node) watchAccess(ctx context.Context) error {
 
 func accessFiles(cfg *config.Config) []string { return append([]string{cfg.File}, cfg.AccessFiles...) }
 
-// An accessWatch looks at the files of logins and permissions.
+// An accessWatch polls the files that define logins and permissions.
 type accessWatch struct {
 	n       *Node
 	paths   []string
 	files   filewatch.Files
-	lastErr string // why they could not be taken up
+	lastErr string // last reload error, to log it only once
 
 	ldap ldapPoller
 }
 
-// look reads the files again if they have changed. What cannot be taken up as a whole changes
-// nothing, and is tried again: the reason may be a file that nobody looks at yet, or the rights
-// to one.
+// poll reloads the files if they have changed. A reload that fails changes nothing and is retried
+// on the next poll, because the cause may be a file that is not watched yet, or a file's access
+// mode.
 func (w *accessWatch) poll() {
 	if !w.files.Changed(w.paths) {
 		return
 	}
 	cfg, err := w.n.env.Reload()
 	if !w.files.Still(w.paths) {
-		return // what was read may be half of a change
+		return // the reload may have seen a partial change
 	}
 	if err == nil {
 		err = w.checkComplete(cfg)
@@ -79,7 +79,7 @@ func (w *accessWatch) poll() {
 	if err != nil {
 		if text := err.Error(); text != w.lastErr {
 			w.lastErr = text
-			w.n.log.Error("Logins and permissions have changed and cannot be taken up: those from before hold", "error", err)
+			w.n.log.Error("Cannot reload the changed logins and permissions: the previous settings remain in effect", "error", err)
 		}
 		return
 	}
@@ -89,31 +89,31 @@ func (w *accessWatch) poll() {
 	w.n.realm.Store(cfg.Console.Users)
 	if w.n.guard.Load() != nil {
 		if changes := w.n.applyGuard(cfg.Access); len(changes) > 0 {
-			w.n.log.Info("Logins and permissions have changed: " + strings.Join(changes, "; "))
+			w.n.log.Info("Reloaded logins and permissions: " + strings.Join(changes, "; "))
 		}
 	}
 	if paths := accessFiles(cfg); !slices.Equal(paths, w.paths) {
 		w.paths = paths
-		w.files.Forget() // they are read once more, since the new ones were not looked at
+		w.files.Forget() // reload once more, because the new files were not watched during this reload
 	}
 }
 
-// whole returns why a configuration is not all that there was: without a property file the
-// passwords that are its defaults would hold.
+// checkComplete returns an error if cfg lacks logins or files that the running configuration has.
+// Without a property file, the default values of its properties would become valid passwords.
 func (w *accessWatch) checkComplete(cfg *config.Config) error {
 	if cfg.Access == nil && w.n.guard.Load() != nil || cfg.Console.Users == nil && w.n.realm.Load() != nil {
-		return errors.New("they are gone from the configuration, which takes a restart")
+		return errors.New("authentication was removed from the configuration, which requires a restart")
 	}
 	for _, f := range cfg.AccessMissing {
 		if slices.Contains(w.paths, f) {
-			return fmt.Errorf("%s cannot be read any more", f)
+			return fmt.Errorf("%s is no longer readable", f)
 		}
 	}
 	return nil
 }
 
-// takeGuard has new logins and permissions hold, for open connections too. It returns what is
-// different.
+// applyGuard puts new logins and permissions into effect, including for open connections. It
+// returns a description of the changes.
 func (n *Node) applyGuard(g *access.Guard) []string {
 	old := n.guard.Swap(g)
 	if b, err := n.masterBroker(); err == nil {

@@ -32,8 +32,9 @@ passwords { org.apache.activemq.jaas.PropertiesLoginModule required
 certificates { org.apache.activemq.jaas.TextFileCertificateLoginModule required
   org.apache.activemq.jaas.textfiledn.user="subjects.properties" org.apache.activemq.jaas.textfiledn.group="groups.properties"; };`
 
-// TestLoginsByCertificate: who somebody is comes from the certificate of the connection, over OpenWire and
-// STOMP, and so do the rights, the name that consumers and advisories get, and the end after a change.
+// Over OpenWire and STOMP, the client certificate determines the user, the permissions, and the
+// user name in messages and advisories. The connection closes when the certificate is mapped to
+// another user.
 func TestLoginsByCertificate(t *testing.T) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	for name, text := range map[string]string{
@@ -90,7 +91,7 @@ func TestLoginsByCertificate(t *testing.T) {
 	}
 	lost := make(chan error, 100)
 	for _, c := range []struct{ connector, owner, user string }{{"openwire", "carl 1", "carl"}, {"secure", "ann", "ann"}} {
-		o := client.Options{Login: "bob", Passcode: "b"} // who may not send
+		o := client.Options{Login: "bob", Passcode: "b"} // bob may not send
 		if c.user == "ann" {
 			o.Changed = func(e client.Event) { lost <- e.Err }
 		}
@@ -99,7 +100,7 @@ func TestLoginsByCertificate(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer in.Close()
-		for user := ""; user != c.user; { // bob himself came as well
+		for user := ""; user != c.user; { // skip the advisory for bob's own connection
 			d, err := connections.Receive(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -114,11 +115,11 @@ func TestLoginsByCertificate(t *testing.T) {
 		}
 	}
 	ca.File(t, dir, "subjects.properties", []byte("anna=CN=ann\ncarl=/CN=carl.*/\n"))
-	for err := error(nil); err == nil; { // she has come, and goes
+	for err := error(nil); err == nil; { // skip the connect event
 		select {
 		case err = <-lost:
 		case <-time.After(2 * time.Minute):
-			t.Fatal("ann stays, whose certificate is somebody else's now")
+			t.Fatal("ann is still connected although her certificate now maps to another user")
 		}
 	}
 }

@@ -10,30 +10,32 @@ import (
 )
 
 const (
-	// askAgain is how long after a failure a directory is asked for permissions again.
+	// ldapRetryInterval is the delay between a failed LDAP query for permissions and the next
+	// attempt.
 	ldapRetryInterval = 10 * time.Second
-	// firstAnswer is how long clients wait at most until a directory has been asked for the first time.
+	// ldapStartupTimeout is the maximum time that a new master waits for the first LDAP query
+	// before it accepts clients.
 	ldapStartupTimeout = 5 * time.Second
 )
 
-// An asking is about permissions that a directory has.
+// An ldapPoller periodically reads the permissions from an LDAP server.
 type ldapPoller struct {
 	n       *Node
-	ctx     context.Context      // of the node
-	source  *access.DirectoryMap // who has told what holds; nil: nobody yet
+	ctx     context.Context      // lifetime of the node
+	source  *access.DirectoryMap // origin of the current permissions; nil before the first successful query
 	next    time.Time
-	lastErr string // why the directory could not be asked
+	lastErr string // last query error, to log it only once
 }
 
-// An answer is what a directory has said, or why it has not.
+// An ldapResult is the outcome of one LDAP query for permissions.
 type ldapResult struct {
-	base    *access.Guard // that was to be renewed
+	base    *access.Guard // guard that was current when the query started
 	guard   *access.Guard
 	skipped []string
 	err     error
 }
 
-// due returns what the directory is to be asked for now, nil for nothing.
+// due returns the guard whose permissions must be queried now, or nil if no query is due.
 func (a *ldapPoller) due(now time.Time) *access.Guard {
 	old := a.n.guard.Load()
 	if old == nil || old.Directory == nil || now.Before(a.next) {
@@ -48,13 +50,14 @@ func (a *ldapPoller) due(now time.Time) *access.Guard {
 
 func (a *ldapPoller) markQueried() { a.n.ldapQueriedOnce.Do(func() { close(a.n.ldapQueried) }) }
 
-// ask asks the directory, which may take long.
+// query reads the permissions from the LDAP server. It may block for a long time.
 func (a *ldapPoller) query(old *access.Guard) ldapResult {
 	g, skipped, err := old.Renewed(a.ctx)
 	return ldapResult{old, g, skipped, err}
 }
 
-// take has an answer hold. While there is none, what was known holds.
+// apply puts the result of a query into effect. After a failed query, the previous permissions
+// remain in effect.
 func (a *ldapPoller) apply(now time.Time, result ldapResult) {
 	defer a.markQueried()
 	old := a.n.guard.Load()
@@ -62,7 +65,7 @@ func (a *ldapPoller) apply(now time.Time, result ldapResult) {
 		return
 	}
 	g, skipped, err := result.guard, result.skipped, result.err
-	if old != result.base { // the files have changed meanwhile
+	if old != result.base { // the files were reloaded during the query
 		if !old.Directory.Same(result.base.Directory) {
 			return
 		}
@@ -79,10 +82,10 @@ func (a *ldapPoller) apply(now time.Time, result ldapResult) {
 	first := a.source == nil
 	a.source = g.Directory
 	if changes := g.Changes(old); first || len(changes) > 0 {
-		a.n.log.Info(fmt.Sprintf("Permissions were read from the directory: %s", strings.Join(changes, "; ")))
+		a.n.log.Info(fmt.Sprintf("Loaded permissions from the LDAP server: %s", strings.Join(changes, "; ")))
 		a.n.applyGuard(g)
 		for _, reason := range skipped {
-			a.n.log.Warn("An entry of the directory gives no right", "reason", reason)
+			a.n.log.Warn("Ignoring an LDAP entry that grants no permission", "reason", reason)
 		}
 	}
 }
@@ -90,19 +93,20 @@ func (a *ldapPoller) apply(now time.Time, result ldapResult) {
 func (a *ldapPoller) logFailure(err error) {
 	if text := err.Error(); text != a.lastErr {
 		a.lastErr = text
-		effect := "those from before hold"
+		effect := "the previous permissions remain in effect"
 		if a.source == nil {
-			effect = "nobody may do anything until they are"
+			effect = "all operations are denied until a query succeeds"
 		}
-		a.n.log.Error("Permissions cannot be read from the directory: "+effect, "error", err)
+		a.n.log.Error("Cannot read permissions from the LDAP server: "+effect, "error", err)
 	}
 }
 
-// keep has a guard that was read from files take over what is known of permissions, if the same
-// directory has them. Another directory is asked at once.
+// carryOver copies the cached LDAP permissions from old to g, which was just loaded from files, if
+// both use the same LDAP settings. If the settings differ, carryOver queries the server
+// immediately.
 func (a *ldapPoller) carryOver(g, old *access.Guard) (*access.Guard, error) {
 	if g.Directory == nil {
-		a.source = nil // what holds from now on is no directory's
+		a.source = nil // the permissions now come from the files
 		return g, nil
 	}
 	if a.source != nil && g.Directory.Same(a.source) {
@@ -115,8 +119,8 @@ func (a *ldapPoller) carryOver(g, old *access.Guard) (*access.Guard, error) {
 	return renewed, err
 }
 
-// awaitPermissions has clients wait until a directory was asked once: else the first ones would be
-// refused what they may do.
+// awaitPermissions waits until the first LDAP query has finished, for at most ldapStartupTimeout.
+// Otherwise the first clients would be denied operations that they are permitted.
 func (n *Node) awaitPermissions(ctx context.Context) {
 	if g := n.guard.Load(); g == nil || g.Directory == nil {
 		return

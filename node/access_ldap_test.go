@@ -19,8 +19,8 @@ const directoryFile = `<broker><plugins>
     queueSearchBase="ou=%s,ou=mq,dc=x" topicSearchBase="ou=topic,ou=mq,dc=x" tempSearchBase="ou=temp,ou=mq,dc=x"/></map></authorizationPlugin>
 </plugins></broker>`
 
-// TestPermissionsOfDirectory: nobody may do anything before they are known. While the directory is away
-// what was known holds, also after a change of the logins.
+// All operations are denied until the LDAP permissions are loaded. During an LDAP outage the cached
+// permissions remain in effect, even if the logins change.
 func TestLDAPPermissions(t *testing.T) {
 	s := slapd.New(t, slapd.Permissions("cn=read,cn=a,ou=queue: cn=staff\ncn=read,cn=b,ou=topic: cn=staff"))
 	file := func(password, base string) string { return fmt.Sprintf(directoryFile, password, s.Address, base) }
@@ -36,40 +36,40 @@ func TestLDAPPermissions(t *testing.T) {
 	}
 	s.Stop()
 	if pollLDAP(w, now); reads("a") {
-		t.Error("somebody may read before the permissions are known")
+		t.Error("reading is allowed before the permissions are loaded")
 	}
 	s.Start(t)
 	if pollLDAP(w, now.Add(time.Second)); reads("a") {
-		t.Error("the directory is asked at each look")
+		t.Error("the LDAP server was queried before the retry interval had passed")
 	}
 	if pollLDAP(w, now.Add(ldapRetryInterval)); !reads("a") {
-		t.Fatalf("ann may not read what the directory says: %s", &log)
+		t.Fatalf("ann lacks the read permission from LDAP: %s", &log)
 	}
 	s.Stop()
 	if pollLDAP(w, now.Add(time.Hour)); !reads("a") {
-		t.Error("an outage takes the permissions away")
+		t.Error("an outage dropped the cached permissions")
 	}
 	w.write("activemq.xml", file("new", "queue"))
 	w.poll()
 	if w.poll(); reads("a") || !reads("new") {
-		t.Error("an outage holds a new password up, or takes the permissions away")
+		t.Error("an outage delayed a new password or dropped the cached permissions")
 	}
 	w.write("activemq.xml", file("newer", "topic"))
 	w.poll()
 	if w.poll(); !reads("new") {
-		t.Error("permissions of another place are taken up unread")
+		t.Error("a new search base was applied without a successful query")
 	}
 	s.Start(t)
 	if w.poll(); reads("newer") || reads("new") {
-		t.Error("permissions of another place are not taken up")
+		t.Error("the permissions of the new search base were not applied")
 	}
 	if strings.Contains(log.String(), "secret") {
-		t.Errorf("the log has a password: %s", &log)
+		t.Errorf("the log contains a password: %s", &log)
 	}
 }
 
-// TestPermissionsOfFilesEnd: what the file allowed for a while does not hold when a directory has the
-// permissions again, not even while that is away.
+// When the configuration switches from file permissions back to LDAP, the file permissions must not
+// be reused as cached LDAP permissions, even if the server is down.
 func TestFilePermissionsAreNotCachedAsLDAP(t *testing.T) {
 	away, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -87,23 +87,23 @@ func TestFilePermissionsAreNotCachedAsLDAP(t *testing.T) {
 	}()
 	ofDirectory := fmt.Sprintf(directoryFile, "a", away.Addr(), "queue")
 	w := watch(t, map[string]string{"activemq.xml": ofDirectory})
-	w.ldap = ldapPoller{n: w.n, ctx: t.Context(), source: w.n.guard.Load().Directory} // which has answered before
+	w.ldap = ldapPoller{n: w.n, ctx: t.Context(), source: w.n.guard.Load().Directory} // as after a successful query
 	w.write("activemq.xml", `<broker><plugins>
 		<simpleAuthenticationPlugin><users><authenticationUser username="ann" password="a" groups="staff"/></users></simpleAuthenticationPlugin>
 		<authorizationPlugin><map><authorizationMap><authorizationEntries><authorizationEntry queue=">" read="staff"/></authorizationEntries></authorizationMap></map></authorizationPlugin>
 	</plugins></broker>`)
 	w.poll()
 	if w.poll(); w.n.guard.Load().Directory != nil {
-		t.Fatal("the permissions of the file are not taken up")
+		t.Fatal("the file permissions were not applied")
 	}
 	w.write("activemq.xml", ofDirectory)
 	w.poll()
 	if w.poll(); w.n.guard.Load().Directory != nil {
-		t.Error("the permissions of the file count as those of the directory")
+		t.Error("the file permissions were reused as LDAP permissions")
 	}
 }
 
-// look asks the directory if it is time, and waits for the answer.
+// pollLDAP queries the LDAP server if a query is due, and applies the result.
 func pollLDAP(w *watchedNode, now time.Time) {
 	if g := w.ldap.due(now); g != nil {
 		w.ldap.apply(now, w.ldap.query(g))

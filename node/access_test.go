@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// loginFiles are a configuration with one user, ann.
+// loginFiles is a configuration with one user, ann.
 var loginFiles = map[string]string{
 	"users.properties":  "ann=a\n",
 	"groups.properties": "admins=ann\n",
@@ -20,7 +20,7 @@ var loginFiles = map[string]string{
 	"activemq.xml": `<broker><plugins><jaasAuthenticationPlugin configuration="activemq"/></plugins></broker>`,
 }
 
-// A watched node has its files looked at when the test says so.
+// A watchedNode is a node whose login files are polled only when the test calls poll.
 type watchedNode struct {
 	accessWatch
 	t   *testing.T
@@ -61,19 +61,19 @@ func (w *watchedNode) canLogIn(user, password string) bool {
 	return err == nil
 }
 
-// TestFilesOfLoginsChange: they count as a whole or not at all, and not while they are written.
+// Changed login files are applied completely or not at all, and not while they are being written.
 func TestLoginFilesReload(t *testing.T) {
 	w := watch(t, loginFiles)
 	w.write("users.properties", "ann=new\nbob=b\n")
 	if w.poll(); !w.canLogIn("ann", "a") || w.canLogIn("bob", "b") {
-		t.Error("a file is taken while it may still be written")
+		t.Error("a file was loaded while it might still be written")
 	}
 	if w.poll(); w.canLogIn("ann", "a") || !w.canLogIn("ann", "new") || !w.canLogIn("bob", "b") {
-		t.Error("a change is not taken up")
+		t.Error("the change was not applied")
 	}
 	read := w.n.env.Reload
 	w.n.env.Reload = func() (*config.Config, error) {
-		t.Error("it is read again without a change")
+		t.Error("the configuration was reloaded without a change")
 		return read()
 	}
 	w.poll()
@@ -85,37 +85,37 @@ func TestLoginFilesReload(t *testing.T) {
 	w.write("groups.properties", "admins=ann,bob\n")
 	w.poll()
 	if w.poll(); !w.canLogIn("ann", "new") {
-		t.Error("files are taken that changed while they were read")
+		t.Error("files that changed during the reload were applied")
 	}
 	w.n.env.Reload = read
 	w.write("users.properties", "ann=newer\n")
 	w.write("login.config", "activemq {")
 	w.poll()
 	if w.poll(); !w.canLogIn("ann", "new") || !w.canLogIn("bob", "b") {
-		t.Error("a half of a change is taken up")
+		t.Error("a partial change was applied")
 	}
 	w.write("activemq.xml", "<broker/>")
 	w.poll()
 	if w.poll(); w.canLogIn("ghost", "") || !w.canLogIn("bob", "b") {
-		t.Error("the logins are gone with their plugin, without a restart")
+		t.Error("removing the plugin disabled authentication without a restart")
 	}
 }
 
-// TestFileOfLoginsComesLater: a change may name a file that is written, or made readable, after it.
+// A change may refer to a file that is created, or made readable, only later.
 func TestLoginFileCreatedLater(t *testing.T) {
 	w := watch(t, loginFiles)
 	w.write("login.config", strings.Replace(loginFiles["login.config"], "users.properties", "people.properties", 1))
 	w.poll()
 	if w.poll(); !w.canLogIn("ann", "a") {
-		t.Error("a half of a change is taken up")
+		t.Error("a partial change was applied")
 	}
 	w.write("people.properties", "ann=new\n")
 	if w.poll(); w.canLogIn("ann", "a") || !w.canLogIn("ann", "new") {
-		t.Error("the other half is not taken up")
+		t.Error("the completed change was not applied")
 	}
 }
 
-// TestPropertyFileIsAway: the defaults of its properties are no passwords meanwhile.
+// While a property file is missing, the defaults of its properties do not become valid passwords.
 func TestPropertyFileMissing(t *testing.T) {
 	w := watch(t, map[string]string{
 		"secrets.properties": "ann=s3cret\n",
@@ -129,11 +129,11 @@ func TestPropertyFileMissing(t *testing.T) {
 	}
 	w.poll()
 	if w.poll(); w.canLogIn("ann", "changeme") || !w.canLogIn("ann", "s3cret") {
-		t.Error("the default holds")
+		t.Error("the default value is accepted as the password")
 	}
 	w.write("secrets.properties", "ann=new\n")
 	w.poll()
 	if w.poll(); !w.canLogIn("ann", "new") {
-		t.Error("the file is not read when it is back")
+		t.Error("the restored file was not loaded")
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// keepTokenKeys keeps the keys of token issuers current until stop is called. It runs in every role:
-// a slave must have the keys if it becomes master while an issuer is down.
+// refreshTokenKeys keeps the keys of token issuers current until stop is called. It runs in every
+// role, because a slave needs the keys if it becomes master while an issuer is down.
 func (n *Node) refreshTokenKeys(ctx context.Context) (stop func()) {
 	n.useTokenIssuers(n.cfg)
 	ctx, cancel := context.WithCancel(ctx)

@@ -48,7 +48,7 @@ const tokenLogins = `activemq {
     org.apache.activemq.jaas.properties.user="users.properties" org.apache.activemq.jaas.properties.group="groups.properties";
 };`
 
-// loginPatience allows for a busy machine.
+// loginTimeout is long enough for a busy machine.
 const loginTimeout = 2 * time.Minute
 
 // A tokenNode is a node whose users log in with tokens, and bob with a password.
@@ -185,8 +185,8 @@ func (n *tokenNode) receive(destination string) func() {
 	}
 }
 
-// TestTokensOnEveryProtocol: a token of 16 KiB logs its own user in everywhere, with keys that the node
-// fetched before any login and while the issuer is down. No token is logged or shown.
+// A 16 KiB token authenticates its user on every protocol. The node fetches the keys before the
+// first login, so logins work while the issuer is down. No token is logged or shown.
 func TestTokensOnEveryProtocol(t *testing.T) {
 	n := startTokenNode(t, "")
 	n.await("the stored keys", func() bool {
@@ -222,7 +222,7 @@ func TestTokensOnEveryProtocol(t *testing.T) {
 		{"GET", "/api/v1/connections", expired, http.StatusUnauthorized},
 		{"POST", "/api/message/a?type=queue&body=1", valid, http.StatusOK},
 		{"GET", "/api/message/a?type=queue&clientId=c&readTimeout=120000", valid, http.StatusOK},
-		{"GET", "/api/message/a?type=queue&clientId=c&readTimeout=1", reader, http.StatusForbidden}, // not with the first token's groups
+		{"GET", "/api/message/a?type=queue&clientId=c&readTimeout=1", reader, http.StatusForbidden}, // must not reuse the first token's groups
 	} {
 		status, body := n.request(c.method, c.path, c.token)
 		if shown += body; status != c.want {
@@ -235,8 +235,8 @@ func TestTokensOnEveryProtocol(t *testing.T) {
 	}
 }
 
-// TestTokenExpiry: connections and cached logins end with the token. A will and a scheduled message
-// that were accepted in time are still sent.
+// Connections and cached logins end when the token expires. A will and a scheduled message that
+// were accepted before the expiry are still sent.
 func TestTokenExpiry(t *testing.T) {
 	n := startTokenNode(t, "")
 	will, scheduled := n.receive("/topic/will"), n.receive("/queue/later")
@@ -267,7 +267,7 @@ func TestTokenExpiry(t *testing.T) {
 		delay := fmt.Sprint(max(time.Until(expires).Milliseconds(), 0) + 100)
 		return c.Send(t.Context(), &client.Message{Destination: "/queue/later", Persistent: true, Headers: []frame.Header{{Name: "AMQ_SCHEDULED_DELAY", Value: delay}}})
 	}
-	for life := 2 * time.Second; ; life *= 2 { // a busy machine may need a longer life
+	for life := 2 * time.Second; ; life *= 2 { // a busy machine may need a longer token lifetime
 		expires := time.Now().Add(life).Truncate(time.Second)
 		if err := use(expires); err == nil {
 			break
@@ -283,7 +283,7 @@ func TestTokenExpiry(t *testing.T) {
 		reason = <-lost
 	}
 	if !strings.Contains(reason.Error(), "the token has expired") {
-		t.Errorf("the OpenWire client is told: %v", reason)
+		t.Errorf("the OpenWire client got: %v", reason)
 	}
 	will()
 	scheduled()

@@ -6,10 +6,12 @@ import (
 	"github.com/quorate/quorate/internal/amqstore"
 )
 
-// heritage names the entries by which ActiveMQ's stores are known: LevelDB, KahaDB and mKahaDB.
+// activeMQStoreMarkers are the directory entries that identify an ActiveMQ store: LevelDB, KahaDB
+// and mKahaDB.
 var activeMQStoreMarkers = []string{"store-version.txt", "db.data", "txStore"}
 
-// Heritage returns the entry of a directory that marks a store of ActiveMQ, or "".
+// Heritage detects an ActiveMQ store. It returns the name among the directory entries that
+// identifies such a store, or "".
 func Heritage(names []string) string {
 	i := slices.IndexFunc(activeMQStoreMarkers, func(name string) bool { return slices.Contains(names, name) })
 	if i < 0 {
@@ -18,10 +20,10 @@ func Heritage(names []string) string {
 	return activeMQStoreMarkers[i]
 }
 
-// tellHeritage logs how to import a store of ActiveMQ that is in this node's directories.
+// warnActiveMQStore logs import instructions if the node's directories contain an ActiveMQ store.
 func (n *Node) warnActiveMQStore() {
 	if dir, command := amqstore.Leftover(n.cfg.Store.Dir, n.cfg.DataDir); command != "" {
-		n.log.Warn("A store of ActiveMQ is in this directory. Its messages are not served until you import them; docs/importing.md has the steps. "+
+		n.log.Warn("Found an ActiveMQ store. Its messages are not delivered until you import them; see docs/importing.md. "+
 			"Do not delete the directory: it also holds this node's store", "directory", dir, "command", command)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// loggedIn notes a login.
+// loggedIn records a login attempt in the audit log and the metrics.
 func (n *Node) loggedIn(info broker.ConnInfo, refused error) {
 	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: info.User, Source: info.Remote, What: "login", Protocol: info.Protocol}
 	if refused != nil {

@@ -7,10 +7,11 @@ import (
 	"github.com/quorate/quorate/backup"
 )
 
-// copiesDir has checkpoints that are being copied, in the store's directory.
+// checkpointDir is the subdirectory of the store directory that holds the checkpoints of running
+// backups.
 const checkpointDir = "copies"
 
-// newCopies returns what lets this node be copied while it runs.
+// newBackupKeeper returns the backup.Keeper through which the running node is backed up.
 func (n *Node) newBackupKeeper() *backup.Keeper {
 	return backup.NewKeeper(backup.KeeperConfig{
 		FS: n.env.FS, Dir: filepath.Join(n.cfg.Store.Dir, checkpointDir), State: n.store, Log: n.replica,
@@ -18,7 +19,7 @@ func (n *Node) newBackupKeeper() *backup.Keeper {
 	})
 }
 
-// aboutCopy says what a copy of this node is one of.
+// backupInfo returns the broker, node, version and cluster that identify a backup of this node.
 func (n *Node) backupInfo() backup.Shot {
 	st := n.replica.Status()
 	s := backup.Shot{Broker: n.cfg.BrokerName, Node: st.Seat, Version: n.version}
@@ -28,7 +29,7 @@ func (n *Node) backupInfo() backup.Shot {
 	return s
 }
 
-// near reports whether this node hears at once of what is committed.
+// caughtUp reports whether this node receives committed entries without delay.
 func (n *Node) caughtUp() bool {
 	st := n.replica.Status()
 	return st.Leader != 0 && st.Behind == "" && st.Failed == nil

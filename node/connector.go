@@ -21,7 +21,7 @@ import (
 	"github.com/quorate/quorate/websocket"
 )
 
-// A connector is an open port of a reign, with the protocol behind it.
+// A connector is a client port with its protocol handler. It is open only while the node is master.
 type connector struct {
 	cfg    config.Connector
 	server *transport.Server
@@ -29,7 +29,8 @@ type connector struct {
 	wg     sync.WaitGroup
 }
 
-// listen takes the port; clients wait in the kernel until serve.
+// listen binds the port of a connector. Clients wait in the kernel's accept queue until serve is
+// called.
 func (n *Node) listen(cfg config.Connector, r *master) (*connector, error) {
 	proto, err := n.protocol(cfg, r)
 	if err != nil {
@@ -48,7 +49,7 @@ func (n *Node) listen(cfg config.Connector, r *master) (*connector, error) {
 	return c, nil
 }
 
-// tls returns what a connector encrypts with, nil if it does not.
+// tls returns the TLS configuration of a connector, or nil if the connector does not use TLS.
 func (n *Node) tls(cfg config.Connector) *tls.Config {
 	if cfg.TLS == nil {
 		return nil
@@ -56,15 +57,17 @@ func (n *Node) tls(cfg config.Connector) *tls.Config {
 	return n.cfg.SSL.Config(*cfg.TLS)
 }
 
-// A protocol is what is spoken on a port: the conversation, how a client begins it, and
-// what a client is told that finds no place.
+// A protocol is a wire protocol on a port. It consists of the connection handler, a function that
+// detects the protocol from the first bytes, and the reply for clients that exceed the connection
+// limit.
 type protocol struct {
 	handler transport.Handler
 	detect  func(first []byte) (speaks, sure bool)
 	refusal func(why string) []byte
 }
 
-// protocol returns what is spoken on a connector.
+// protocol returns the protocol of a connector. For an auto connector, the handler detects the
+// protocol of each client.
 func (n *Node) protocol(cfg config.Connector, r *master) (protocol, error) {
 	var all []transport.Dialect
 	for _, name := range cfg.Speaks {
@@ -85,7 +88,7 @@ func (n *Node) protocol(cfg config.Connector, r *master) (protocol, error) {
 	return protocol{handler: transport.Detect(cfg.DetectTimeout, all...)}, nil
 }
 
-// speak returns one protocol. A new one has its line here.
+// newProtocol returns the named protocol. To add a protocol, add a case here.
 func (n *Node) newProtocol(name string, cfg config.Connector, r *master) (protocol, error) {
 	switch name {
 	case "stomp":
@@ -134,7 +137,7 @@ func (n *Node) newProtocol(name string, cfg config.Connector, r *master) (protoc
 		opts := n.amqpOptions(cfg)
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return amqp.Serve(ctx, conn, r.broker, opts) }), amqp.Begins, nil}, nil
 	}
-	return protocol{}, fmt.Errorf("connector %s: protocol %q is not served, stomp, tcp, amqp, mqtt and ws are", cfg.Name, name)
+	return protocol{}, fmt.Errorf("connector %s: protocol %q is not supported: use stomp, tcp, amqp, mqtt or ws", cfg.Name, name)
 }
 
 func (n *Node) amqpOptions(cfg config.Connector) amqp.Options {
@@ -151,7 +154,8 @@ func (n *Node) amqpOptions(cfg config.Connector) amqp.Options {
 
 func (n *Node) stompOptions(cfg config.Connector) stomp.Options {
 	return stomp.Options{
-		// Libraries look for ActiveMQ here before they use what only it has, such as durable subscriptions.
+		// Client libraries check this header for "ActiveMQ" before they use its extensions, such as
+		// durable subscriptions.
 		Server: "ActiveMQ/5.15.3 (Quorate/" + n.version + ")", Leased: n.replica.Leased, Now: n.env.Now, Grace: cfg.HeartBeatGrace, MaxBody: int(cfg.MaxFrameSize), Logger: n.log,
 		UserIDs:   n.cfg.Messaging.UserIDs,
 		HeartBeat: [2]time.Duration{time.Duration(cfg.HeartBeat[0]) * time.Millisecond, time.Duration(cfg.HeartBeat[1]) * time.Millisecond},
@@ -168,7 +172,7 @@ func (n *Node) mqttOptions(cfg config.Connector, r *master) mqtt.Options {
 	}
 }
 
-// expireSessions has sessions of MQTT deleted whose clients stay away, until the function that it returns is called.
+// expireSessions deletes expired MQTT sessions in the background until stop is called.
 func (n *Node) expireSessions(ctx context.Context, b *broker.Broker) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -181,9 +185,10 @@ func (n *Node) expireSessions(ctx context.Context, b *broker.Broker) (stop func(
 	}
 }
 
-// browsers says what is spoken over WebSocket, and whose pages may connect. Pages of all sites
-// may connect only if a login needs a secret that the page must know. Otherwise any page could use the
-// broker in the name of its visitor, because a browser presents its client certificate by itself.
+// websocketOptions returns the WebSocket subprotocols and the allowed origins. By default, all
+// origins are allowed only if a login requires a secret that the page must know. Otherwise any page
+// could use the broker on behalf of its visitor, because a browser presents its client certificate
+// automatically.
 func (n *Node) websocketOptions(cfg config.Connector) websocket.Options {
 	o := websocket.Options{Protocols: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp", "mqtt", "mqttv3.1", "mqtt*", "amqp"}, Origins: cfg.Origins}
 	if guard := n.guard.Load(); len(o.Origins) == 0 && guard != nil && guard.NeedsPassword(cfg.TLS != nil) {
@@ -192,7 +197,7 @@ func (n *Node) websocketOptions(cfg config.Connector) websocket.Options {
 	return o
 }
 
-// handler logs how conversations end.
+// handler wraps serve and logs the error that ends a connection.
 func (n *Node) handler(cfg config.Connector, serve func(context.Context, net.Conn) error) transport.Handler {
 	return func(ctx context.Context, conn net.Conn) {
 		if err := serve(ctx, conn); err != nil {
@@ -213,7 +218,7 @@ func (c *connector) serve(ctx context.Context) {
 	})
 }
 
-// close closes the port and every connection, and waits for their ends.
+// close closes the port and all its connections, and waits for their handlers to return.
 func (c *connector) close() {
 	_ = c.server.Close()
 	c.wg.Wait()

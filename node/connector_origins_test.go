@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// TestDefaultOrigins: pages of other sites may connect only where the login needs a secret that the page must know.
+// Pages from other origins may connect only if the login requires a secret that the page must know.
 func TestDefaultOrigins(t *testing.T) {
 	guests := access.Modules{{Flag: access.Sufficient, Check: access.Guest{}}}
 	plain, secure := config.Connector{}, config.Connector{TLS: &sslcontext.Terms{Want: true}}

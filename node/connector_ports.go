@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	// portsEvery is how often a node that does not serve looks whether it could.
+	// portCheckInterval is the interval at which a node that is not master checks its client ports.
 	portCheckInterval = 2 * time.Second
-	// portsPatience is how long a port is closed to it before it stays out of elections:
-	// who took it may only have started before an earlier process was gone.
+	// portGracePeriod is how long a port may be unavailable before the node becomes ineligible for
+	// election. The port may belong to a previous process that is still exiting.
 	portGracePeriod = 10 * time.Second
 )
 
-// ports follows whether a node that does not serve could open its connectors. A slave has
-// none open, and would otherwise look healthy until the day when it is elected.
+// A portWatch checks whether a node that is not master could open its connectors. A slave does not
+// listen on them, so it would otherwise appear healthy until it is elected.
 type portWatch struct {
 	n           *Node
-	lastProblem string    // at the last look
-	since       time.Time // when it was seen first
-	unfit       bool      // this node stays out of elections for it
+	lastProblem string    // result of the last check
+	since       time.Time // when lastProblem first appeared
+	unfit       bool      // the problem has made this node ineligible for election
 }
 
-// watchPorts runs until ctx ends. The first look was made before.
+// watchPorts checks the client ports until ctx is done. The caller has made the first check.
 func (n *Node) watchPorts(ctx context.Context) error {
 	p := portWatch{n: n, lastProblem: n.portProblem(), since: time.Now()}
 	tick := time.NewTicker(portCheckInterval)
@@ -56,11 +56,11 @@ func (p *portWatch) check() {
 	if why != p.lastProblem {
 		p.lastProblem, p.since = why, time.Now()
 		if why != "" {
-			return // perhaps this very node is opening it
+			return // this node may be opening the port right now
 		}
 	}
 	if n.setPortProblem(why) && why != "" {
-		n.log.Warn("This node could not serve if it were elected: " + why)
+		n.log.Warn("This node could not accept clients if it became master: " + why)
 	}
 	switch {
 	case why != "" && time.Since(p.since) >= portGracePeriod:
@@ -72,7 +72,7 @@ func (p *portWatch) check() {
 	}
 }
 
-// closedPort returns why a connector could not be opened, "" if all could.
+// checkPorts returns the reason why a connector cannot be opened, or "" if all can be opened.
 func (n *Node) checkPorts() string {
 	for _, t := range n.cfg.Transports {
 		err := transport.Try(t.Name, t.Bind)
@@ -85,8 +85,8 @@ func (n *Node) checkPorts() string {
 	return ""
 }
 
-// isMasters reports whether the process that has a port is the master, which runs on this
-// machine, too, and has the same ports. They are free as soon as it is gone.
+// isLocalMaster reports whether p, which holds a port, is the current master running on the same
+// machine. Its ports become free as soon as it stops.
 func (n *Node) isLocalMaster(p transport.Process) bool {
 	if n.replica == nil || !slices.Contains([]string{"quorate", "activemq"}, p.Name) {
 		return false
@@ -100,7 +100,7 @@ func (n *Node) isLocalMaster(p transport.Process) bool {
 	return err == nil && strings.EqualFold(host, own)
 }
 
-// addressOf returns where the links of a node are, "" if that is not known.
+// addressOf returns the replication address of a peer, or "" if it is unknown.
 func addressOf(st *replica.Status, id replica.ID) string {
 	for _, p := range st.Peers {
 		if p.ID == id {
@@ -116,7 +116,7 @@ func (n *Node) serves() bool {
 	return n.mu.broker != nil
 }
 
-// notePorts keeps what the status tells of the ports, and reports whether that is new.
+// setPortProblem records the port problem for the status, and reports whether it has changed.
 func (n *Node) setPortProblem(why string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -131,7 +131,8 @@ func (n *Node) portProblem() string {
 	return n.mu.ports
 }
 
-// takenBy names who has the port of the links, if err says that it is taken.
+// portOwnerSuffix returns a suffix for err that names the process holding the replication port. It
+// returns "" unless err is EADDRINUSE and the process is known.
 func portOwnerSuffix(bind string, err error) string {
 	if _, port, _ := net.SplitHostPort(bind); platform.Is(err, syscall.EADDRINUSE) {
 		if by := transport.Holder(port); by.ID > 0 {

@@ -20,7 +20,7 @@ import (
 
 const (
 	haproxy        = "/usr/sbin/haproxy"
-	haproxyAddress = "127.0.0.2" // that HAProxy connects from; clients have 127.0.0.1
+	haproxyAddress = "127.0.0.2" // source address of HAProxy; clients use 127.0.0.1
 )
 
 // behindHAProxy starts HAProxy in front of every port of a node, and replaces the node's addresses

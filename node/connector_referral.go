@@ -12,13 +12,13 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// A master tells the other nodes where it serves clients. So the master before it can tell its own clients of MQTT 5 where to go, and
-// only once there is somebody.
+// A master publishes its client URLs to the other nodes. The previous master uses them to refer its
+// MQTT 5 clients to the new master, once the new master accepts clients.
 
-// referralPatience is how long a master that goes waits for the next one to serve.
+// referralTimeout is how long a demoted master waits for its successor to accept clients.
 const referralTimeout = time.Second
 
-// devicesOf returns the clients of MQTT on a connector.
+// mqttClientsOf returns the set of MQTT clients of a connector.
 func (r *master) mqttClientsOf(cfg config.Connector) *mqtt.Clients {
 	if r.mqttClients == nil {
 		r.mqttClients = make(map[string]*mqtt.Clients)
@@ -29,7 +29,8 @@ func (r *master) mqttClientsOf(cfg config.Connector) *mqtt.Clients {
 	return r.mqttClients[cfg.Name]
 }
 
-// where returns what the other nodes are told: the URL of each connector by its name, empty where it is not certain.
+// servingURLs returns the JSON object that is published to the other nodes. It maps each connector
+// name to its URL, or to "" if the URL is uncertain.
 func (r *master) servingURLs() string {
 	urls := map[string]string{}
 	for _, c := range r.connectors {
@@ -40,13 +41,14 @@ func (r *master) servingURLs() string {
 	}
 	text, err := json.Marshal(urls)
 	if err != nil {
-		r.n.log.Error("The other nodes are not told where clients are served", "error", err)
+		r.n.log.Error("Cannot publish the client URLs to the other nodes", "error", err)
 	}
 	return string(text)
 }
 
-// clientsReach returns the address at which clients of a connector reach this node, "" where that is not certain: the one that it is
-// bound to, or with updateClusterClients the name of this node.
+// clientAddress returns the address at which clients reach a connector of this node, or "" if it is
+// uncertain. This is the bound address. With updateClusterClients, the host name replaces a
+// wildcard address.
 func clientAddress(cfg config.Connector, bound, link, hostname string) string {
 	host, port, err := net.SplitHostPort(bound)
 	ip := net.ParseIP(host)
@@ -61,13 +63,14 @@ func clientAddress(cfg config.Connector, bound, link, hostname string) string {
 	return bound
 }
 
-// local reports whether a host is only reached from this machine.
+// isLoopback reports whether host is reachable only from this machine.
 func isLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// seeOff tells clients of MQTT 5 on a connector where to go before it is closed. The others see that it is.
+// referMQTTClients refers the MQTT 5 clients of a connector to the next master before the connector
+// closes. Other clients only see the connection close.
 func (r *master) referMQTTClients(c *connector) {
 	mqttClients := r.mqttClients[c.cfg.Name]
 	if mqttClients == nil || !mqttClients.Leave() {
@@ -81,7 +84,7 @@ func (r *master) referMQTTClients(c *connector) {
 	urls := map[string]string{}
 	if text := r.awaitSuccessorURLs(); text != "" {
 		if err := json.Unmarshal([]byte(text), &urls); err != nil {
-			r.n.log.Warn("The next master does not say where it serves clients", "error", err)
+			r.n.log.Warn("Cannot parse the client URLs of the next master", "error", err)
 		}
 	}
 	to, ok := strings.CutPrefix(urls[c.cfg.Name], c.cfg.URLScheme()+"://")
@@ -91,8 +94,8 @@ func (r *master) referMQTTClients(c *connector) {
 	mqttClients.Refer(mqtt.Referral{To: to})
 }
 
-// hurry returns a context that is done as soon as the reign ends. Clients of other protocols on a port of MQTT do not wait until its clients
-// are told where to go.
+// untilDemotion returns a context that is canceled as soon as demotion starts. It lets the clients
+// of other protocols on a shared port disconnect without waiting for the MQTT referral.
 func (r *master) untilDemotion(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(r.demotion, cancel)
@@ -102,8 +105,8 @@ func (r *master) untilDemotion(ctx context.Context) (context.Context, func()) {
 	}
 }
 
-// successor waits until the next master serves clients, and returns what it says of that; "" if there is none soon, or if it is of an
-// earlier version.
+// awaitSuccessorURLs waits until the next master accepts clients and returns its published URLs. It
+// returns "" after referralTimeout, or if the next master runs a version that publishes none.
 func (r *master) awaitSuccessorURLs() string {
 	late := time.NewTimer(referralTimeout)
 	defer late.Stop()
@@ -121,12 +124,13 @@ func (r *master) awaitSuccessorURLs() string {
 	}
 }
 
-// next returns what the master after a term says of where it serves clients. known is false while there may soon be one that says more.
+// successorURLs returns the published URLs of the master of a term after term. The result known is
+// false if waiting may still produce an answer.
 func successorURLs(st replica.Status, term uint64) (where string, known bool) {
 	for _, p := range st.Peers {
 		if p.Up && p.Role == replica.Leader && p.Term > term && (p.Serving != "" || p.Reads == 0) {
 			return p.Serving, true
 		}
 	}
-	return "", quorumLost(st) || st.Role == replica.Leader && st.Term > term // this node itself is the next one, and cannot serve before its clients have gone
+	return "", quorumLost(st) || st.Role == replica.Leader && st.Term > term // if this node is its own successor, it cannot accept clients until the old ones are disconnected
 }

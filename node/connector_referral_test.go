@@ -21,28 +21,28 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// TestDevicesAreToldOfTheNextMaster: a client of MQTT 5 is told where the node serves that takes over.
+// On a leadership transfer, an MQTT 5 client receives the address of the new master.
 func TestMQTTReferral(t *testing.T) {
 	ports, err := proc.Ports(6)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var seats, mqttClients []string
+	var names, mqttAddrs []string
 	for i, p := range ports {
 		if address := fmt.Sprintf("127.0.0.1:%d", p); i < 3 {
-			seats = append(seats, address)
+			names = append(names, address)
 		} else {
-			mqttClients = append(mqttClients, address)
+			mqttAddrs = append(mqttAddrs, address)
 		}
 	}
 	nodes, clients := map[string]*Node{}, map[string]*console.Client{}
-	for i, seat := range seats {
-		nodes[seat], clients[seat] = runFlags(t, World{}, map[string]string{"data": t.TempDir(), "mqtt": mqttClients[i], "stomp": "off", "bind": seat, "peers": strings.Join(seats, ","), "replicas": "3"})
+	for i, name := range names {
+		nodes[name], clients[name] = runFlags(t, World{}, map[string]string{"data": t.TempDir(), "mqtt": mqttAddrs[i], "stomp": "off", "bind": name, "peers": strings.Join(names, ","), "replicas": "3"})
 	}
 	for referred, limit := 0, time.Now().Add(3*time.Minute); referred < 2; {
 		late := time.Now().After(limit)
 		master := awaitRole(t, clients, console.Master)
-		address := mqttClients[slices.Index(seats, master)]
+		address := mqttAddrs[slices.Index(names, master)]
 		conn, r := dialMQTT5(t, address)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		err := nodes[master].replica.HandOver(ctx)
@@ -62,15 +62,15 @@ func TestMQTTReferral(t *testing.T) {
 		conn.Close()
 		switch {
 		case d.Properties == nil && !late: // a busy machine: the next master took more than a second
-		case d.Properties == nil || d.Properties.ServerReference == address || !slices.Contains(mqttClients, d.Properties.ServerReference):
-			t.Fatalf("a client of %s is sent away with %+v, the nodes are at %v", address, d.Properties, mqttClients)
+		case d.Properties == nil || d.Properties.ServerReference == address || !slices.Contains(mqttAddrs, d.Properties.ServerReference):
+			t.Fatalf("a client of %s was referred with %+v, want another of %v", address, d.Properties, mqttAddrs)
 		default:
 			referred++
 		}
 	}
 }
 
-// device logs a client of MQTT 5 in.
+// dialMQTT5 connects an MQTT 5 client.
 func dialMQTT5(t *testing.T, address string) (net.Conn, *wire.Reader) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
@@ -90,7 +90,7 @@ func dialMQTT5(t *testing.T, address string) (net.Conn, *wire.Reader) {
 	return conn, r
 }
 
-// TestWhereClientsReach: a node names an address only where clients elsewhere mean the same by it.
+// A node publishes an address only if the address is also valid for clients on other machines.
 func TestClientAddress(t *testing.T) {
 	for _, c := range []struct {
 		bound, link string
@@ -109,7 +109,8 @@ func TestClientAddress(t *testing.T) {
 	}
 }
 
-// TestNextMaster: a node that goes waits for the next master until that says where it serves, but not for itself.
+// A demoted master waits until its successor publishes its URLs, unless the node is its own
+// successor.
 func TestNextMaster(t *testing.T) {
 	const term = 4
 	leader := replica.PeerStatus{Up: true, Role: replica.Leader, Term: term + 1, Reads: 1}
@@ -120,14 +121,14 @@ func TestNextMaster(t *testing.T) {
 		where string
 		known bool
 	}{
-		"nobody yet":                 {replica.Status{Role: replica.Follower, Term: term + 1}, "", false},
-		"one that does not serve":    {replica.Status{Peers: []replica.PeerStatus{leader}}, "", false},
-		"one that serves":            {replica.Status{Peers: []replica.PeerStatus{serving}}, "there", true},
-		"one of an earlier version":  {replica.Status{Peers: []replica.PeerStatus{earlier}}, "", true},
-		"one of before":              {replica.Status{Peers: []replica.PeerStatus{former}}, "", false},
-		"this node, which goes":      {replica.Status{Role: replica.Leader, Term: term}, "", false},
-		"this node, elected again":   {replica.Status{Role: replica.Leader, Term: term + 1}, "", true},
-		"nobody, without the quorum": {replica.Status{Table: &seat.Table{Replicas: 3}}, "", true},
+		"no successor yet":         {replica.Status{Role: replica.Follower, Term: term + 1}, "", false},
+		"successor is not serving": {replica.Status{Peers: []replica.PeerStatus{leader}}, "", false},
+		"successor is serving":     {replica.Status{Peers: []replica.PeerStatus{serving}}, "there", true},
+		"successor is older":       {replica.Status{Peers: []replica.PeerStatus{earlier}}, "", true},
+		"leader of the same term":  {replica.Status{Peers: []replica.PeerStatus{former}}, "", false},
+		"this node, stepping down": {replica.Status{Role: replica.Leader, Term: term}, "", false},
+		"this node, elected again": {replica.Status{Role: replica.Leader, Term: term + 1}, "", true},
+		"no quorum":                {replica.Status{Table: &seat.Table{Replicas: 3}}, "", true},
 	} {
 		if where, known := successorURLs(c.st, term); where != c.where || known != c.known {
 			t.Errorf("%s: %q, %v", name, where, known)
@@ -135,7 +136,8 @@ func TestNextMaster(t *testing.T) {
 	}
 }
 
-// TestOnlyDevicesWait: clients of other protocols on a port of MQTT are let go as soon as the reign ends.
+// On a port shared with MQTT, clients of other protocols are disconnected as soon as demotion
+// starts.
 func TestOnlyMQTTClientsWaitForReferral(t *testing.T) {
 	n := &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)}
 	r := &master{n: n}
@@ -162,6 +164,6 @@ func TestOnlyMQTTClientsWaitForReferral(t *testing.T) {
 	r.startDemotion()
 	_ = client.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := client.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the client stays: %v", err)
+		t.Errorf("the client is still connected: %v", err)
 	}
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// A port that is open unless told otherwise, and taken by something else, keeps no node
-// from serving.
+// A node still becomes master if another process holds the port of a default connector.
 func TestOptionalPortIsTaken(t *testing.T) {
 	other, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -38,7 +37,8 @@ func TestOptionalPortIsTaken(t *testing.T) {
 	}
 }
 
-// TestPagesThatMayConnect: all may where a password is asked for, else those of the node's host.
+// All origins are allowed if a password is required. Otherwise only pages from the node's host are
+// allowed.
 func TestWebSocketOrigins(t *testing.T) {
 	users, guests := access.NewUsers(), access.NewUsers()
 	guests.AllowAnonymous("anonymous", "guests")
@@ -57,13 +57,13 @@ func TestWebSocketOrigins(t *testing.T) {
 		}
 		n.guard.Store(n.cfg.Access)
 		if got := slices.Contains(n.websocketOptions(config.Connector{}).Origins, "*"); got != c.all {
-			t.Errorf("%s: every page may connect: %v", name, got)
+			t.Errorf("%s: all origins allowed = %v", name, got)
 		}
 	}
 }
 
-// TestServerOfSTOMP: stomp-php, for one, has no durable subscriptions unless the name begins so.
-// The version ends at the first blank [STOMP 1.2 CONNECTED].
+// Some clients, such as stomp-php, support durable subscriptions only if the server header starts
+// with "ActiveMQ". The version ends at the first space [STOMP 1.2 CONNECTED].
 func TestSTOMPServerHeader(t *testing.T) {
 	n := &Node{cfg: new(config.Config), version: "1.2"}
 	if got := n.stompOptions(config.Connector{}).Server; got != "ActiveMQ/5.15.3 (Quorate/1.2)" {

@@ -11,16 +11,17 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// Clients of OpenWire are told where the nodes are, so that the URL of a client has to
-// name only one of them.
+// OpenWire clients receive the addresses of all nodes, so a client's URL needs to name only one
+// node.
 
-// told are the clients of a connector that learn where the nodes are.
+// clusterClients are the OpenWire clients of one connector, which receive updates of the node
+// addresses.
 type clusterClients struct {
 	cfg     config.Connector
 	clients *openwire.Cluster
 }
 
-// tell brings what clients know in line with the seats.
+// updateClusterClients sends the addresses of the members in t to the OpenWire clients.
 func (r *master) updateClusterClients(t *seat.Table) {
 	for _, to := range r.clusterClients {
 		urls := r.n.clientURLs(to.cfg, t)
@@ -28,9 +29,9 @@ func (r *master) updateClusterClients(t *seat.Table) {
 	}
 }
 
-// clientURLs returns where clients of a connector reach all nodes: what is configured, or
-// the hosts of the replication links with the port of the connector. It returns nothing
-// where nobody asked for it, or where that is not enough to tell the nodes apart.
+// clientURLs returns the URLs of a connector on all nodes. It uses the configured addresses, or
+// else combines each member's replication host with the connector's port. It returns nil if
+// updateClusterClients is off, or if host and port do not identify each node uniquely.
 func (n *Node) clientURLs(cfg config.Connector, t *seat.Table) []string {
 	var urls []string
 	for _, a := range n.configuredAddresses(cfg) {
@@ -54,7 +55,7 @@ func (n *Node) clientURLs(cfg config.Connector, t *seat.Table) []string {
 	return urls
 }
 
-// clientURL is what a client of a connector calls an address.
+// clientURL returns address as a URL with the scheme of the connector.
 func clientURL(cfg config.Connector, address string) string {
 	if cfg.TLS != nil {
 		return "ssl://" + address
@@ -62,7 +63,7 @@ func clientURL(cfg config.Connector, address string) string {
 	return "tcp://" + address
 }
 
-// configured returns the addresses of all nodes that the configuration has for a connector.
+// configuredAddresses returns the addresses of all nodes that are configured for a connector.
 func (n *Node) configuredAddresses(cfg config.Connector) []string {
 	if o := &n.cfg.OpenWire; n.isPrimaryConnector(cfg) && o.SecureAddresses == nil || cfg.TLS == nil {
 		return o.Addresses
@@ -70,14 +71,14 @@ func (n *Node) configuredAddresses(cfg config.Connector) []string {
 	return n.cfg.OpenWire.SecureAddresses
 }
 
-// main reports whether a connector is what addresses mean that do not say which: one
-// without TLS, if there is any.
+// isPrimaryConnector reports whether configured addresses without a scheme refer to this connector.
+// They refer to a connector without TLS if one exists.
 func (n *Node) isPrimaryConnector(cfg config.Connector) bool {
 	return cfg.TLS == nil || !slices.ContainsFunc(n.cfg.Transports, func(t config.Connector) bool { return t.TLS == nil && slices.Contains(t.Speaks, "tcp") })
 }
 
-// ownURL returns where clients of a connector reach this node, "" if they know better: behind
-// address translation only the configuration can tell.
+// ownURL returns the URL of a connector on this node, or "" if it is not configured. Behind NAT,
+// the node cannot derive the URL itself.
 func (n *Node) ownURL(cfg config.Connector) string {
 	if o := &n.cfg.OpenWire; o.ConnectURL != "" && n.isPrimaryConnector(cfg) {
 		return clientURL(cfg, o.ConnectURL)
@@ -95,7 +96,8 @@ func (n *Node) ownURL(cfg config.Connector) string {
 	return ""
 }
 
-// brokerURL returns where clients reach this node, as well as it can be told here.
+// brokerURL returns the best known OpenWire URL of this node, or "" if it has no OpenWire
+// connector.
 func (n *Node) brokerURL() string {
 	i := slices.IndexFunc(n.cfg.Transports, func(t config.Connector) bool { return slices.Contains(t.Speaks, "tcp") && n.isPrimaryConnector(t) })
 	if i < 0 {

@@ -17,11 +17,11 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// consoleRetry is how long a port that was taken is left alone.
+// consoleRetry is the interval between attempts to open a console port.
 const consoleRetry = 5 * time.Second
 
-// serveConsole answers for shown on the console's ports until ctx ends, whatever the role of this node is. A port that
-// cannot be opened keeps nobody from his messages: it is tried again.
+// serveConsole serves m on the console ports until ctx is done, in every role. A port that cannot
+// be opened is retried and does not affect messaging.
 func (n *Node) serveConsole(ctx context.Context, m *model.Model) error {
 	var ports sync.WaitGroup
 	defer ports.Wait()
@@ -78,9 +78,10 @@ func (n *Node) serveConsolePort(ctx context.Context, p config.ConsolePort, m *mo
 	}
 }
 
-// tellConsole logs why a port of the console is closed: a warning if somebody has asked for it.
+// logConsoleError logs why a console port is closed. The level is warning if the console was
+// configured explicitly.
 func (n *Node) logConsoleError(err error) {
-	text := "The console is closed, and is tried again: " + err.Error()
+	text := "Cannot open the console port, retrying: " + err.Error()
 	if n.cfg.Console.Asked {
 		n.log.Warn(text)
 		return
@@ -88,7 +89,7 @@ func (n *Node) logConsoleError(err error) {
 	n.log.Info(text)
 }
 
-// consoleAt notes where the console answers, for the status.
+// setConsoleURL records the URL of the console for the status.
 func (n *Node) setConsoleURL(url string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -123,7 +124,7 @@ func (n *Node) Facts() model.Facts {
 	return f
 }
 
-// reachable puts the name of the machine where a port is open on all of its addresses.
+// withHostname replaces a wildcard IP address in at with hostname.
 func withHostname(at, hostname string) string {
 	host, port, err := net.SplitHostPort(at)
 	if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsUnspecified() {

@@ -88,7 +88,7 @@ func TestHealthChecksHaveTheirOwnCapacity(t *testing.T) {
 		}
 	}
 	for range 20 {
-		dial() // and send nothing
+		dial() // idle connections
 	}
 	for _, path := range []string{"/livez", "/readyz", "/leaderz"} {
 		if got := statusOver(dial(), path); got != http.StatusOK {

@@ -13,30 +13,32 @@ import (
 	"github.com/quorate/quorate/internal/storedir"
 )
 
-// A disk that somebody else fills to its last byte lets no node start, and none that
-// runs write that a message was consumed. So a node holds a file of some megabytes, and
-// removes it when the disk is nearly full: what it took is enough to start and to be
-// drained.
+// On a disk that another program has filled completely, a node can neither start nor record that a
+// message was consumed. Each node therefore preallocates a reserve file of several megabytes and
+// deletes it when the disk is nearly full. The released space is enough to start the node and drain
+// its queues.
 
-// ballastFile is its name in the store's directory. It has no content, only room.
+// reserveFile is the name of the reserve file in the store directory. The file is preallocated and
+// has no content.
 const reserveFile = "BALLAST"
 
-// ballastPause is after how many looks at the disk it is tried again to hold room that was
-// not to be had.
+// reserveRetryPolls is the number of disk polls between a failed preallocation and the next
+// attempt.
 const reserveRetryPolls = 600
 
-// ballastSize returns how long it is: what a start may write of the log, and a generation.
+// reserveFileSize returns the size of the reserve file: the log segments that a start may write,
+// plus one memtable generation.
 func reserveFileSize(s *config.Store, total int64) int64 {
 	return min(2*s.SegmentSize+s.GenerationSize, total/16)
 }
 
-// MakeRoom removes what a node can do without that starts on a nearly full disk: the
-// file that is held for it, and what earlier runs left behind. No node may run there.
+// MakeRoom frees disk space before a node starts on a nearly full disk. It deletes the reserve file
+// and the temporary files of earlier runs. No node may be running in the directory.
 func MakeRoom(world World, s *config.Store) error {
 	disk := world.withDefaults().FS
 	usage, err := disk.GetDiskUsage(s.Dir)
 	if err != nil || usage.AvailBytes >= uint64(s.SegmentSize+s.GenerationSize) {
-		return nil // it is not known, or there is no directory yet
+		return nil // enough space, unknown usage, or no directory yet
 	}
 	errs := []error{remove(disk, filepath.Join(s.Dir, reserveFile))}
 	for _, name := range []string{storedir.Spill, storedir.Snapshot} {
@@ -47,12 +49,12 @@ func MakeRoom(world World, s *config.Store) error {
 		errs = append(errs, err)
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, ".tmp") { // the next open would do it, and needs room before
+		if strings.HasSuffix(name, ".tmp") { // opening the log also deletes these files, but needs free space first
 			errs = append(errs, remove(disk, filepath.Join(s.Dir, storedir.Log, name)))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("make room on a full disk: %w", err)
+		return fmt.Errorf("free space on a full disk: %w", err)
 	}
 	return nil
 }
@@ -64,7 +66,8 @@ func remove(disk vfs.FS, path string) error {
 	return nil
 }
 
-// balance makes or removes the file, as the disk has room, and returns what it holds.
+// updateReserveFile creates or deletes the reserve file, depending on the free space. It returns
+// the number of bytes reserved.
 func (n *Node) updateReserveFile(free, total int64) int64 {
 	size, path := reserveFileSize(&n.cfg.Store, total), filepath.Join(n.cfg.Store.Dir, reserveFile)
 	_, err := n.env.FS.Stat(path)
@@ -73,10 +76,10 @@ func (n *Node) updateReserveFile(free, total int64) int64 {
 		return size
 	case held:
 		if err := n.env.FS.Remove(path); err != nil {
-			n.log.Warn("The room that was held for a full disk cannot be given back", "error", err)
+			n.log.Warn("Cannot release the reserved disk space", "error", err)
 			return size
 		}
-		n.log.Warn("The disk is nearly full: the room that was held for that is used now", "free", free, "held", size)
+		n.log.Warn("The disk is nearly full: released the reserved disk space", "free", free, "held", size)
 		return 0
 	case free < 2*size+n.reservedSpace(total), n.space.polls < n.space.reserveRetryAt:
 		return 0
@@ -85,8 +88,8 @@ func (n *Node) updateReserveFile(free, total int64) int64 {
 	if err == nil {
 		err = errors.Join(f.Preallocate(0, size), f.Close())
 	}
-	if err != nil { // some file systems hold no room for a file
-		n.log.Debug("No room is held for a full disk", "error", errors.Join(err, remove(n.env.FS, path)))
+	if err != nil { // some file systems do not support preallocation
+		n.log.Debug("Cannot reserve disk space", "error", errors.Join(err, remove(n.env.FS, path)))
 		n.space.reserveRetryAt = n.space.polls + reserveRetryPolls
 		return 0
 	}

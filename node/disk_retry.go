@@ -16,17 +16,17 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// ErrAgain is what Run returns when the node has to start anew, as a new
-// process: its disk was full or stood still, and works again.
-var ErrAgain = errors.New("the disk works again")
+// ErrAgain requests a restart. Run returns it when the node must continue in a new process: its
+// disk was full or hung and has recovered, or an operator's command requires a restart.
+var ErrAgain = errors.New("the disk has recovered")
 
-// mendEvery is how often a node whose disk failed tries it.
+// diskRetryInterval is the interval at which a node probes its failed disk.
 const diskRetryInterval = 2 * time.Second
 
-// mend returns ErrAgain when the node has failed because of a disk that was full
-// or stood still, and that disk works again; nil when ctx ends or the node is
-// told to stop. A node that failed otherwise waits for a person: what its disk
-// holds may be damaged.
+// retryDisk returns ErrAgain when a full or hanging disk that made the node fail has recovered, or
+// when an operator's command requires a restart. It returns nil when ctx is done or the node is
+// asked to stop. After any other failure the node waits for an operator, because its data may be
+// corrupt.
 func (n *Node) retryDisk(ctx context.Context) error {
 	tick := time.NewTicker(diskRetryInterval)
 	defer tick.Stop()
@@ -42,22 +42,21 @@ func (n *Node) retryDisk(ctx context.Context) error {
 			return ErrAgain
 		case err := <-tried:
 			if err == nil {
-				n.log.Warn("The disk works again: this node starts anew")
+				n.log.Warn("The disk has recovered: restarting this node")
 				return ErrAgain
 			}
-			n.log.Debug("The disk does not work yet", "error", err)
+			n.log.Debug("The disk has not recovered yet", "error", err)
 			trying = false
 		case <-tick.C:
 			if !trying && n.failedTransiently() {
 				trying = true
-				go func() { tried <- n.probeDisk() }() // nobody waits for it while the disk hangs
+				go func() { tried <- n.probeDisk() }() // in a goroutine, because the disk may hang
 			}
 		}
 	}
 }
 
-// mendable reports whether the node has failed, and only in ways that end by
-// themselves.
+// failedTransiently reports whether the node has failed and all its failures are transient.
 func (n *Node) failedTransiently() bool {
 	log, store := n.replica.Status().Failed, n.failure()
 	return (log != nil || store != nil) && isTransient(log) && isTransient(store)
@@ -68,8 +67,8 @@ func isTransient(err error) bool {
 		errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, replica.ErrStalled)
 }
 
-// tryDisk flushes a file, and looks whether there is room for what a node that
-// starts will write soon.
+// probeDisk checks that the disk has enough free space for a restart, and then writes and syncs a
+// test file.
 func (n *Node) probeDisk() error {
 	s, fs := n.cfg.Store, n.env.FS
 	usage, known := durable.Room(fs, s.Dir)

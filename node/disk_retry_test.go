@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// TestAgain has a disk that was full work again. The node starts anew, but not
-// if somebody stops it at that moment.
+// When a full disk recovers, the node requests a restart, unless it is being stopped at that
+// moment.
 func TestAgain(t *testing.T) {
-	for name, stopped := range map[string]bool{"left alone": false, "stopped": true} {
+	for name, stopped := range map[string]bool{"running": false, "stopped": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cfg, report, err := config.Load(config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0"}})
@@ -30,7 +30,7 @@ func TestAgain(t *testing.T) {
 				switch {
 				case strings.HasPrefix(text, "Clients are accepted"):
 					close(serves)
-				case strings.HasPrefix(text, "The disk works again") && stopped:
+				case strings.HasPrefix(text, "The disk has recovered") && stopped:
 					n.Stop()
 				}
 			}))
@@ -48,16 +48,16 @@ func TestAgain(t *testing.T) {
 			select {
 			case err := <-ended:
 				if errors.Is(err, ErrAgain) == stopped {
-					t.Errorf("it ends with: %v", err)
+					t.Errorf("Run returned %v", err)
 				}
 			case <-time.After(5 * time.Minute):
-				t.Fatal("it does not try its disk, or there is no room on it")
+				t.Fatal("the node did not probe its disk, or the disk is full")
 			}
 		})
 	}
 }
 
-// A hearer is told each line of a log.
+// A logFunc is a slog.Handler that passes each log message to a function.
 type logFunc func(text string)
 
 func (h logFunc) Enabled(context.Context, slog.Level) bool      { return true }
@@ -65,12 +65,12 @@ func (h logFunc) Handle(_ context.Context, r slog.Record) error { h(r.Message); 
 func (h logFunc) WithAttrs([]slog.Attr) slog.Handler            { return h }
 func (h logFunc) WithGroup(string) slog.Handler                 { return h }
 
-// secretive is a file system that does not tell how much room it has.
+// noUsageFS is a file system that does not report its disk usage.
 type noUsageFS struct{ vfs.FS }
 
 func (noUsageFS) GetDiskUsage(string) (vfs.DiskUsage, error) { return vfs.DiskUsage{}, syscall.EPERM }
 
-// A disk is good when it can be written, also where nobody tells how full it is.
+// A writable disk passes the probe even if its usage is unknown.
 func TestProbeDiskWithUnknownUsage(t *testing.T) {
 	n := &Node{cfg: &config.Config{Store: config.Store{Dir: t.TempDir()}}, env: World{FS: noUsageFS{vfs.Default}}}
 	if err := n.probeDisk(); err != nil {

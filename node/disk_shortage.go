@@ -9,21 +9,23 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// errShort is why a node stands back whose disk is full while the others' are not.
-var errDiskShortage = fmt.Errorf("the other nodes have room, and this one's disk has none for messages: %w", syscall.ENOSPC)
+// errDiskShortage is the reason why a node withdraws when its disk is full and the other disks are
+// not.
+var errDiskShortage = fmt.Errorf("this node's disk has no space for messages, while the other nodes have free space: %w", syscall.ENOSPC)
 
-// shortPatience is how long a node is short before it stands back.
+// shortageGracePeriod is how long a disk shortage must last before the node withdraws.
 const shortageGracePeriod = time.Second
 
-// A shortage follows a disk that is smaller than the others', or filled by somebody else:
-// the cluster goes on without it. A master hands over. A slave leaves before its disk is
-// full to the last byte: so it can start again, when there is room or the backlog is gone.
+// A shortage detects that this node's disk is full while a quorum of other nodes has space, because
+// the disk is smaller or another program has filled it. The cluster then continues without this
+// node. A master transfers leadership. A slave leaves before its disk is completely full, so that
+// it can restart when space is freed or the backlog is consumed.
 type shortage struct {
 	n     *Node
-	since time.Time // zero while there is none
+	since time.Time // start of the shortage; zero if there is none
 }
 
-// look is called after each look at the disk.
+// check is called after each disk poll.
 func (s *shortage) check() {
 	n := s.n
 	left, total := n.space.available.Load(), n.space.total.Load()
@@ -49,7 +51,8 @@ func (s *shortage) check() {
 	}
 }
 
-// outvoted reports whether a quorum of other nodes has ample bytes left for messages.
+// quorumHasSpace reports whether enough other nodes for a quorum each have more than ample bytes
+// available.
 func quorumHasSpace(st replica.Status, ample int64) bool {
 	if st.Table == nil {
 		return false
@@ -63,8 +66,9 @@ func quorumHasSpace(st replica.Status, ample int64) bool {
 	return count > st.Table.Replicas/2
 }
 
-// fits reports whether a node that left can come back with so many free bytes: the
-// reserve is there again, or the master's backlog fits beside what this node has.
+// canRejoin reports whether a node that left because of a disk shortage can rejoin with the given
+// free space. It can if the reserved space is free again, or if the master's backlog fits in
+// addition to the node's own data.
 func (n *Node) canRejoin(free int64) bool {
 	st := n.replica.Status()
 	if !errors.Is(st.Failed, errDiskShortage) || free >= n.reservedSpace(n.space.total.Load()) {

@@ -16,31 +16,31 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// A node keeps a part of its disk for itself: for the log, for what is on its way to the
-// index, and for compactions, without which nothing that is consumed gives room back.
-// Clients may fill the rest. Every node looks at its own disk and tells the others what
-// is left; the master holds senders back when a disk comes to its end.
+// A node reserves part of its disk for the log, for data that is not yet flushed to the index, and
+// for compactions. Without compactions, consuming messages frees no space. Clients may fill the
+// rest of the disk. Each node polls its own disk and reports the available space to the others. The
+// master blocks producers when a disk runs out of space.
 
-// roomEvery is how often a node looks at its disk: a fast sender brings some ten
-// megabytes meanwhile.
+// diskPollInterval is the interval between polls of the free space. A fast producer adds a few tens
+// of megabytes in this time. The store usage is read once every usagePolls polls.
 const (
 	diskPollInterval = 100 * time.Millisecond
 	usagePolls       = 10
 )
 
-// room is what a node knows of its own disk.
+// diskSpace holds the latest measurements of this node's disk.
 type diskSpace struct {
-	available      atomic.Int64 // bytes that clients may add; math.MaxInt64 where that is not known
-	total          atomic.Int64 // bytes that the disk has
-	log            atomic.Int64 // bytes that the log takes of it
-	used           atomic.Int64 // bytes that pending messages and the bin take, as asked once in usedEvery looks
+	available      atomic.Int64 // bytes that clients may add; math.MaxInt64 if unknown
+	total          atomic.Int64 // size of the disk in bytes
+	log            atomic.Int64 // size of the log in bytes
+	used           atomic.Int64 // bytes of pending messages and the bin, updated every usagePolls polls
 	polls          int
-	storeSeen      bool // its identity was there at the last look
-	reserveRetryAt int  // the look at which it is tried again to hold room, see balance
+	storeSeen      bool // the store's identity file has been seen
+	reserveRetryAt int  // poll count at which updateReserveFile retries the preallocation
 }
 
-// watchRoom looks at the disk until ctx ends. A disk that hangs keeps one look waiting,
-// for which nobody waits.
+// watchDiskSpace polls the disk until ctx is done. Each poll runs in its own goroutine, so a
+// hanging disk blocks at most one poll and does not delay a stop.
 func (n *Node) watchDiskSpace(ctx context.Context) error {
 	tick := time.NewTicker(diskPollInterval)
 	defer tick.Stop()
@@ -63,7 +63,7 @@ func (n *Node) watchDiskSpace(ctx context.Context) error {
 	}
 }
 
-// lookAtRoom finds out how much clients may add to this node's disk.
+// pollDiskSpace measures how many bytes clients may add to this node's disk.
 func (n *Node) pollDiskSpace() {
 	left := int64(math.MaxInt64)
 	n.space.log.Store(n.replica.LogSize())
@@ -82,11 +82,12 @@ func (n *Node) pollDiskSpace() {
 	n.replica.SetDisk(replica.Disk{Room: left, Used: n.space.used.Load()})
 }
 
-// errDeleted is why a node ends its part whose store was deleted or moved away: what it goes on writing is
-// in files that nobody will find.
-var errDeleted = errors.New("the store was deleted while the node ran")
+// errDeleted is the failure of a node whose store was deleted or moved. Further writes would go to
+// files that a restart cannot find.
+var errDeleted = errors.New("the store was deleted while the node was running")
 
-// lookForStore has the node fail if its store is gone. A master hands over first.
+// checkStoreExists fails the node if its store has disappeared. A master transfers leadership
+// first.
 func (n *Node) checkStoreExists() {
 	_, err := seat.LoadIdentity(n.env.FS, n.cfg.Store.Dir)
 	deleted := n.space.storeSeen && errors.Is(err, fs.ErrNotExist)
@@ -101,8 +102,8 @@ func (n *Node) checkStoreExists() {
 	}
 }
 
-// spared returns how many free bytes are for the log and the index alone: what the log
-// may still grow by, and two generations that are not written yet.
+// logHeadroom returns the number of free bytes reserved for the log and the index: the remaining
+// growth of the log, plus two unflushed memtable generations.
 func (n *Node) logHeadroom() int64 {
 	s := &n.cfg.Store
 	spared := max(s.LogLimit-n.space.log.Load(), 0) + s.SegmentSize + 2*s.GenerationSize
@@ -112,13 +113,13 @@ func (n *Node) logHeadroom() int64 {
 	return spared
 }
 
-// reserve returns how many free bytes clients may not take, of a disk that has total:
-// what is spared, and as much as compactions write before they give anything back.
+// reservedSpace returns the number of free bytes that clients may not use on a disk of size total.
+// This is logHeadroom plus the amount that compactions write before they free any space.
 func (n *Node) reservedSpace(total int64) int64 {
 	return min(n.logHeadroom()+min(total/16, 64<<20), total/3)
 }
 
-// roomForClients returns how much senders may add to the disks of the cluster.
+// spaceForClients returns how many bytes producers may add to the disks of the cluster.
 func (n *Node) spaceForClients() broker.Room {
 	own, total := nodeDisk{"this node", n.space.available.Load()}, n.space.total.Load()
 	least := own
@@ -127,18 +128,18 @@ func (n *Node) spaceForClients() broker.Room {
 	}
 	r := broker.Room{Store: least.available, Where: least.node, Temp: own.available}
 	if own.available != math.MaxInt64 {
-		r.Temp -= total / 16 // a backlog that is not persistent leaves some for one that is
+		r.Temp -= total / 16 // a non-persistent backlog must leave space for persistent messages
 	}
 	return r
 }
 
-// A disk is what is left for clients of a node's disk.
+// A nodeDisk is the space that is available to clients on one node's disk.
 type nodeDisk struct {
 	node      string
 	available int64
 }
 
-// others returns the disks of the other voters that take part.
+// peerDisks returns the disks of the other voters that are connected and participating.
 func peerDisks(st replica.Status) (all []nodeDisk) {
 	for _, p := range st.Peers {
 		i := slices.IndexFunc(st.Table.Seats, func(s seat.Seat) bool { return s.ID == uint64(p.ID) })
@@ -149,10 +150,10 @@ func peerDisks(st replica.Status) (all []nodeDisk) {
 	return all
 }
 
-// bounding returns the disk that bounds what senders may add: the one with least room,
-// so that all nodes stay. But where this node and others that make a quorum have ample
-// bytes left, the rest does not stop them: their disks are smaller, or filled by
-// somebody else.
+// limitingDisk returns the disk that limits producers. Normally this is the disk with the least
+// available space, so that no node has to leave the cluster. If this node and enough others for a
+// quorum each have more than ample bytes available, the remaining disks are ignored: they are
+// smaller, or another program has filled them.
 func limitingDisk(own nodeDisk, others []nodeDisk, quorum int, ample int64) nodeDisk {
 	bySpace := func(a, b nodeDisk) int { return cmp.Compare(b.available, a.available) }
 	slices.SortFunc(others, bySpace)
@@ -168,7 +169,8 @@ func limitingDisk(own nodeDisk, others []nodeDisk, quorum int, ample int64) node
 	return least
 }
 
-// tellRoom says so, as ActiveMQ does, when there is less room than was configured.
+// warnLimitsExceedDisk logs ActiveMQ's warning if a configured usage limit exceeds the usable disk
+// space.
 func (n *Node) warnLimitsExceedDisk() {
 	n.pollDiskSpace()
 	left := n.space.available.Load()

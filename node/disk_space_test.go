@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// A cluster of three or five is full when its smallest disk is, unless the others have
-// ample room, 100 bytes here, and are enough.
+// A cluster of three or five is full when its smallest disk is full, unless a quorum has ample
+// space (here, more than 100 bytes).
 func TestLimitingDisk(t *testing.T) {
 	const unknown = math.MaxInt64
 	for _, c := range []struct {
@@ -31,7 +31,7 @@ func TestLimitingDisk(t *testing.T) {
 		{own: 500, others: []int64{0, 90}, quorum: 2, of: "a", left: 0},
 		{own: 500, others: []int64{0, 0}, quorum: 2, of: "a", left: 0},
 		{own: 0, others: []int64{500, 600}, quorum: 2, of: "own", left: 0},
-		{own: 500, others: []int64{unknown, unknown}, quorum: 2, of: "own", left: 500}, // released versions say nothing
+		{own: 500, others: []int64{unknown, unknown}, quorum: 2, of: "own", left: 500}, // earlier versions do not report their space
 		{own: 500, others: []int64{300}, quorum: 2, of: "a", left: 300},
 		{own: 500, others: []int64{0, 0, 300, 400}, quorum: 3, of: "c", left: 300},
 		{own: 500, others: []int64{0, 0, 0, 400}, quorum: 3, of: "a", left: 0},
@@ -48,7 +48,7 @@ func TestLimitingDisk(t *testing.T) {
 	}
 }
 
-// A smallDisk is a file system that says how much room it has.
+// A smallDisk is a file system that reports a fixed disk usage.
 type smallDisk struct {
 	vfs.FS
 	free, total uint64
@@ -58,7 +58,7 @@ func (d *smallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: d.free, TotalBytes: d.total}, nil
 }
 
-// A node that starts on a full disk removes what it can do without, and nothing else.
+// On a full disk, MakeRoom deletes the expendable files and nothing else.
 func TestMakeRoom(t *testing.T) {
 	kept := []string{"IDENTITY", "store/CURRENT", "log/1.wal"}
 	spare := []string{reserveFile, "spill/0/1.sst", "snapshot/7/1.sst", "log/spare.tmp", "log/9.tmp"}
@@ -85,19 +85,19 @@ func TestMakeRoom(t *testing.T) {
 			}
 			for _, name := range kept {
 				if !exists(name) {
-					t.Errorf("%s is gone", name)
+					t.Errorf("%s was deleted", name)
 				}
 			}
 			for _, name := range spare {
 				if exists(name) != (free > 0) {
-					t.Errorf("%s is there: %v", name, exists(name))
+					t.Errorf("%s: exists = %v", name, exists(name))
 				}
 			}
 		})
 	}
 }
 
-// A looseDisk holds no room for files that are not written.
+// A noPreallocFS is a file system that does not support preallocation.
 type noPreallocFS struct{ vfs.FS }
 
 type noPreallocFile struct{ vfs.File }
@@ -109,7 +109,7 @@ func (d noPreallocFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, er
 	return noPreallocFile{f}, err
 }
 
-// Room that the file system does not hold is not counted on.
+// Space that the file system cannot preallocate does not count as reserved.
 func TestReserveFileWithoutPreallocation(t *testing.T) {
 	const gb = 1 << 30
 	for _, fs := range []vfs.FS{vfs.NewMem(), noPreallocFS{vfs.NewMem()}} {
@@ -124,7 +124,7 @@ func TestReserveFileWithoutPreallocation(t *testing.T) {
 		}
 		for range 3 {
 			if held := n.updateReserveFile(gb, gb); held != want {
-				t.Errorf("%d bytes are held, want %d", held, want)
+				t.Errorf("%d bytes are reserved, want %d", held, want)
 			}
 		}
 	}

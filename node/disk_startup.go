@@ -10,17 +10,17 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// An unopened node found no room on its disk, or its disk stood still, when it started.
-// It tells so to whoever asks for its status, and can do nothing else.
+// An unopenedNode is a node whose disk was full or hung at startup. It only reports that failure in
+// its status.
 type unopenedNode struct {
 	*Node
 	cause error
 }
 
-// awaitDisk waits until the disk works, and returns ErrAgain then; nil when ctx ends or
-// the node is told to stop.
+// awaitDisk waits until the disk has recovered and then returns ErrAgain. It returns nil when ctx
+// is done or the node is asked to stop.
 func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) error {
-	n.log.Error("The node cannot start on this disk: it tries again until that works", "error", why)
+	n.log.Error("Cannot start because of a disk problem: retrying until the disk recovers", "error", why)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	served := make(chan error, 1)
@@ -44,7 +44,7 @@ func (n *Node) awaitDisk(ctx context.Context, endpoint net.Listener, why error) 
 		if err == nil {
 			return ErrAgain
 		}
-		n.log.Debug("The disk does not work yet", "error", err)
+		n.log.Debug("The disk has not recovered yet", "error", err)
 	}
 }
 

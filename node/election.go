@@ -10,20 +10,21 @@ import (
 	"github.com/quorate/quorate/logline"
 )
 
-// A driver says when this node stands for master. Each is a leaf of cluster.
+// A driver decides when this node starts an election. The implementations are subpackages of
+// cluster.
 type driver interface {
-	// Run runs the election until ctx ends.
+	// Run runs the driver until ctx is done.
 	Run(ctx context.Context) error
-	// Announce tells the outside where the master's links are, and that this
-	// node serves; the address is empty while it does not. It does not block.
+	// Announce publishes the replication address of this node and whether it is master. The address
+	// is empty while the node is not master. Announce does not block.
 	Announce(address string, master bool)
-	// Trouble returns what keeps the nodes from meeting and a person may have to mend,
-	// "" if there is nothing.
+	// Trouble describes a problem that prevents the nodes from finding each other and may need an
+	// operator. It returns "" if there is none.
 	Trouble() string
 }
 
-// newDriver makes the driver that was configured. A node alone is a list with
-// one entry.
+// newDriver returns the configured election driver. A standalone node uses a peer list with one
+// entry.
 func (n *Node) newDriver() (driver, error) {
 	s := n.cfg.Store
 	log := n.log.With(logline.ComponentKey, "quorate.cluster")
@@ -41,5 +42,5 @@ func (n *Node) newDriver() (driver, error) {
 			Remember: n.savePeers, Remembered: n.loadPeers(), KeepRecord: n.saveBootstrapRecord, KeptRecord: n.readHintFile(recordFile),
 		}), nil
 	}
-	return nil, fmt.Errorf("election %q is not known, %s, %s and %s are", s.Election, config.ZooKeeper, config.Peers, config.Alone)
+	return nil, fmt.Errorf("unknown election %q: use %s, %s or %s", s.Election, config.ZooKeeper, config.Peers, config.Alone)
 }

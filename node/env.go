@@ -8,18 +8,17 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// A World is what a node takes from the machine that it runs on. The zero value
-// is the real one; a test hands in one whose disk fails or whose clock jumps.
+// A World is the environment of a node: its file system, clock and process limits. The zero value
+// uses the real machine. Tests supply a failing disk or a jumping clock.
 type World struct {
-	// FS holds everything that the node keeps: store, log, and temporary store.
+	// FS holds all files of the node: the store, the log and the spill store.
 	FS vfs.FS
-	// Now is the clock on the wall, which may jump. How long something takes is
-	// never measured by it.
+	// Now returns the wall clock time, which may jump. It is never used to measure durations.
 	Now func() time.Time
-	// OpenFiles is how many files the process may have open at a time.
+	// OpenFiles is the file descriptor limit of the process.
 	OpenFiles int
-	// Reload reads the configuration again, for what may change without a restart. nil:
-	// nothing does.
+	// Reload reads the configuration again, for the settings that can change without a restart. If
+	// Reload is nil, no setting is reloaded.
 	Reload func() (*config.Config, error)
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Explain tells what holds for d with a configuration, whether a node runs with
-// it or not. report is the one that came with it.
+// Explain returns the policies, limits and routes that cfg applies to d. It does not need a running
+// node. The report must be the one that was loaded with cfg.
 func Explain(cfg *config.Config, report *config.Report, d message.Destination) (console.Explanation, error) {
 	c, err := Messaging(cfg)
 	if err != nil {
@@ -19,10 +19,10 @@ func Explain(cfg *config.Config, report *config.Report, d message.Destination) (
 	return explain(cfg, report, &c, d), nil
 }
 
-// Explain tells what holds for d on this node.
+// Explain returns the policies, limits and routes that apply to d on this node.
 func (n *Node) Explain(d message.Destination) console.Explanation {
 	x := explain(n.cfg, n.report, &n.messaging, d)
-	x.File = n.cfg.File // whoever asks may stand elsewhere
+	x.File = n.cfg.File // the caller may have a different working directory
 	return x
 }
 
@@ -54,11 +54,11 @@ func explain(cfg *config.Config, report *config.Report, c *broker.Config, d mess
 	return x
 }
 
-// sharedLimits are those that hold for all destinations together.
+// sharedLimits returns the limits that all destinations share.
 func sharedLimits(cfg *config.Config, report *config.Report, l broker.Limits) []console.ExplainedSetting {
-	wait := "refused at once"
+	wait := "fails immediately"
 	if l.SendTimeout > 0 {
-		wait = "held up for " + l.SendTimeout.String()
+		wait = "blocks for " + l.SendTimeout.String()
 	}
 	defaults := map[string]string{}
 	for _, k := range config.Keys() {
@@ -69,12 +69,12 @@ func sharedLimits(cfg *config.Config, report *config.Report, l broker.Limits) []
 		{Name: "memoryUsage", Value: config.FormatBytes(u.Memory), Default: defaults["usage.memory"], From: report.From("usage.memoryPercent", "usage.memory")},
 		{Name: "storeUsage", Value: config.FormatBytes(u.Store), Default: defaults["usage.store"], From: report.From("usage.storePercent", "usage.store")},
 		{Name: "tempUsage", Value: config.FormatBytes(u.Temp), Default: defaults["usage.temp"], From: report.From("usage.tempPercent", "usage.temp")},
-		{Name: "a sender to what is full", Value: wait, Default: "held up for " + defaults["usage.sendFailIfNoSpaceAfterTimeout"],
+		{Name: "send when a limit is hit", Value: wait, Default: "blocks for " + defaults["usage.sendFailIfNoSpaceAfterTimeout"],
 			From: report.From("usage.sendFailIfNoSpace", "usage.sendFailIfNoSpaceAfterTimeout")},
 	}
 }
 
-// asSize writes a number of bytes as the file may have it.
+// asSize formats a number of bytes in the size notation of the configuration file.
 func asSize(bytes string) string {
 	n, err := strconv.ParseInt(bytes, 10, 64)
 	if err != nil {

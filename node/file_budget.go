@@ -10,33 +10,33 @@ import (
 )
 
 const (
-	// filesBesides is how many descriptors a node has open besides its clients'
-	// and the tables of its stores: other files of the stores, the log with its
-	// readers, management, ZooKeeper. About 45 were seen. The rest is for web.HealthReserve.
+	// baseFiles is the number of file descriptors that a node needs in addition to client
+	// connections and store tables: other store files, the log and its readers, the management
+	// socket and ZooKeeper. These use about 45. The remainder covers web.HealthReserve.
 	baseFiles = 60
-	// filesForPeer is what each other node takes: its links, also while one is being
-	// made anew, and a snapshot on its way to it.
+	// filesPerPeer is the number of descriptors for each other node: replication connections,
+	// including one that is reconnecting, and a snapshot transfer.
 	filesPerPeer = 4
-	// mostTables is how many tables each of the stores keeps open if there is room.
+	// maxOpenTables is the maximum number of tables that each store keeps open.
 	maxOpenTables = 490
-	// fewestClients find a place however few files there may be.
+	// minClients is the number of client connections allowed however low the descriptor limit is.
 	minClients = 8
 )
 
-// files is how a node divides the descriptors that its process may have. What the
-// stores, the log and the links need comes first: a node that cannot open the
-// next file of its log fails, and its clients would take the next master with them.
+// A fileBudget divides the file descriptors of the process among their uses. The stores, the log
+// and replication have priority over clients. A node that cannot open its next log segment fails,
+// and its clients would then exhaust the next master in the same way.
 type fileBudget struct {
-	limit   int // that may be open at a time
-	index   int // tables of the store that stay open
-	spill   int // tables of the temporary store
-	refused int // clients that are being told that there is no place
-	clients int // connections that have a place
-	console int // connections to the console
+	limit   int // descriptor limit of the process
+	index   int // open tables of the store
+	spill   int // open tables of the spill store
+	refused int // connections that are being rejected because of the connection limit
+	clients int // accepted client connections
+	console int // console connections
 }
 
-// divide divides limit descriptors, of which others hold some, in a cluster with so
-// many peers.
+// newFileBudget divides limit descriptors, of which held are already open, for a node with the
+// given number of peers.
 func newFileBudget(limit, held, peers int) fileBudget {
 	f := fileBudget{limit: limit, index: min(limit/8, maxOpenTables), spill: min(limit/16, maxOpenTables), refused: min(limit/16, 32), console: max(min(limit/32, 100), 4)}
 	kept := held + baseFiles + min(limit/16, access.MostAsking) + filesPerPeer*peers + f.index + f.spill + f.refused + f.console
@@ -44,10 +44,10 @@ func newFileBudget(limit, held, peers int) fileBudget {
 	return f
 }
 
-// openFiles returns how many files this process may open.
+// maxOpenFiles returns the descriptor limit of the process.
 func maxOpenFiles() int { return platform.MaxOpenFiles() }
 
-// inherited returns how many descriptors are open before the node opens anything.
+// inheritedFiles returns the number of descriptors that are open before the node opens any.
 func inheritedFiles() int {
 	fds, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -56,8 +56,8 @@ func inheritedFiles() int {
 	return len(fds)
 }
 
-// room returns the room for the clients of all connectors.
+// connectionLimit returns the connection limit that all connectors share.
 func (f fileBudget) connectionLimit() *transport.Room {
 	return transport.NewRoom(f.clients, f.refused, fmt.Sprintf(
-		"this node serves at most %d connections at a time, because its process may open %d files (ulimit -n)", f.clients, f.limit))
+		"this node accepts at most %d connections, because its process is limited to %d open files (ulimit -n)", f.clients, f.limit))
 }

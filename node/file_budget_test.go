@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/access"
 )
 
-// TestDivide has a client get nothing that the node itself may need.
+// Clients get no descriptors that the node itself may need.
 func TestFileBudget(t *testing.T) {
 	for _, c := range []struct{ limit, held, peers, clients int }{
 		{limit: 64, held: 6, peers: 2, clients: minClients},
@@ -24,20 +24,20 @@ func TestFileBudget(t *testing.T) {
 				t.Errorf("%d clients", f.clients)
 			}
 			if all := c.held + baseFiles + filesPerPeer*c.peers + f.index + f.spill + f.refused + f.clients; all > c.limit && f.clients > minClients {
-				t.Errorf("%d files are given away", all)
+				t.Errorf("the budget uses %d descriptors, more than the limit", all)
 			}
 		})
 	}
 }
 
-// TestWithoutFiles has a node that ran out of descriptors come back by itself.
+// A node that ran out of file descriptors recovers without an operator.
 func TestDescriptorExhaustionIsTransient(t *testing.T) {
 	for _, cause := range []error{syscall.EMFILE, syscall.ENFILE} {
 		if err := fmt.Errorf("log: make segment 7: %w", cause); !isTransient(err) {
-			t.Errorf("%v is final", err)
+			t.Errorf("%v is not treated as transient", err)
 		}
 	}
 	if isTransient(syscall.EIO) {
-		t.Error("a broken disk mends itself")
+		t.Error("EIO is treated as transient")
 	}
 }

@@ -10,15 +10,16 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// older returns why the log must not have yet what the latest format brought: a member that
-// does not read it would stop, and would stop again after each restart. nil if all do.
+// checkPeerVersions returns an error unless all members can read the latest format version. Until
+// they can, the log must not contain entries in that format: an older member would stop at such an
+// entry, and again after every restart.
 func checkPeerVersions(st replica.Status) error { return checkPeersRead(st, store.BatchVersion, false) }
 
-// olderThan returns why a member may not read a version. If trustAbsent is set, only a member that has
-// reported an earlier version counts.
+// checkPeersRead returns an error if a member may be unable to read the given format version. If
+// trustAbsent is set, only members that have reported an older version cause an error.
 func checkPeersRead(st replica.Status, version uint64, trustAbsent bool) error {
 	if st.Table == nil {
-		return fmt.Errorf("the members of the cluster are not known yet")
+		return fmt.Errorf("the cluster members are not known yet")
 	}
 	for _, s := range st.Table.Seats {
 		if s.ID == uint64(st.ID) {
@@ -28,7 +29,7 @@ func checkPeersRead(st replica.Status, version uint64, trustAbsent bool) error {
 		switch {
 		case trustAbsent && (i < 0 || !st.Peers[i].Up || st.Peers[i].Reads == 0):
 		case i < 0 || !st.Peers[i].Up:
-			return fmt.Errorf("node %s is away, and may run an earlier version", s.Name)
+			return fmt.Errorf("node %s is unreachable and may run an earlier version", s.Name)
 		case st.Peers[i].Reads < version:
 			return fmt.Errorf("node %s runs an earlier version", s.Name)
 		}
@@ -36,10 +37,10 @@ func checkPeersRead(st replica.Status, version uint64, trustAbsent bool) error {
 	return nil
 }
 
-// olderPayloads returns the broker's OlderPayloads. Once the level is raised, it still notices a node
-// that was downgraded, within a second.
+// payloadVersionCheck returns the function for broker.Config.OlderPayloads. After the format
+// version has been raised, the function still detects a downgraded node within one second.
 func payloadVersionCheck(status func() replica.Status) func(raised bool) error {
-	var checked atomic.Pointer[time.Time] // when all members last read the version
+	var checked atomic.Pointer[time.Time] // time of the last successful check
 	return func(raised bool) error {
 		if at := checked.Load(); raised && at != nil && time.Since(*at) < time.Second {
 			return nil

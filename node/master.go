@@ -15,34 +15,33 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// A reign is everything that runs only while this node is the master: the
-// broker over the store and the connectors that clients come in by. begin
-// starts it in an order, end ends it in the reverse one.
+// A master holds the services that run during one term as master: the broker, the client connectors
+// and the bridges. Node.startMaster starts them in order, and stop stops them in reverse order.
 type master struct {
 	n              *Node
 	term           uint64
 	since          time.Time
 	broker         *broker.Broker
-	connLimit      *transport.Room // for the clients of all connectors
+	connLimit      *transport.Room // shared by all connectors
 	connectors     []*connector
 	clusterClients []clusterClients
-	mqttClients    map[string]*mqtt.Clients // by connector; some have none
-	demotion       context.Context          // done when end begins, see hurry
+	mqttClients    map[string]*mqtt.Clients // by connector name; only connectors that support MQTT
+	demotion       context.Context          // done when stop is called; see untilDemotion
 	startDemotion  context.CancelFunc
 	networks       *networks
-	connectorErr   chan error // a connector that broke
-	stopExpiry     func()     // ends the look for sessions that have expired; nil: it has not begun
+	connectorErr   chan error // receives the error of a failed connector
+	stopExpiry     func()     // stops the expiry of MQTT sessions; nil until it has started
 }
 
-// errDeposed ends a promotion whose leadership went before it was complete.
-var errLeadershipLost = errors.New("the mastership was lost during the promotion")
+// errLeadershipLost aborts a promotion if leadership is lost before the promotion is complete.
+var errLeadershipLost = errors.New("leadership was lost during the promotion")
 
-// compatible is what ActiveMQ's lines show as version.
+// versionPrefix precedes the Quorate version in the log lines that imitate ActiveMQ's.
 const versionPrefix = "5.15.3-compatible Quorate "
 
-// begin promotes: the reign record is logged and applied, the broker starts
-// over the warm store, and then the ports open. Nothing is served before the
-// record is applied [M8].
+// startMaster promotes this node. It commits and applies the term record, starts the broker on the
+// already open store, and then opens the client ports. No client is served before the term record
+// is applied [M8].
 func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, error) {
 	r := &master{n: n, term: st.Term, since: time.Now(), connLimit: n.files.connectionLimit(), connectorErr: make(chan error, 1)}
 	r.demotion, r.startDemotion = context.WithCancel(context.Background())
@@ -59,7 +58,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	for _, c := range n.cfg.Transports {
 		conn, err := n.listen(c, r)
 		if err != nil && c.Optional {
-			n.log.Warn("A connector is left out, which is there unless told otherwise", "connector", c.Name, "error", err)
+			n.log.Warn("Skipping a default connector that cannot be opened", "connector", c.Name, "error", err)
 			continue
 		}
 		if err != nil {
@@ -81,7 +80,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	return r, nil
 }
 
-// serving notes what serves, for the status.
+// setServing records the running broker and connectors for the status.
 func (n *Node) setServing(b *broker.Broker, cs []*connector) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -91,21 +90,21 @@ func (n *Node) setServing(b *broker.Broker, cs []*connector) {
 	}
 }
 
-// connecting notes the bridges to other brokers, for the status.
+// setNetworks records the running bridges for the status.
 func (n *Node) setNetworks(ns *networks) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.mu.networks = ns
 }
 
-// What a cluster remembers at least of what was sent, to recognise what is sent again.
+// The minimum sizes of the history that the store keeps for duplicate detection.
 const (
-	minTrackedProducers  = 100_000 // with store.ProducerWindow numbers each
-	minTrackedMessageIDs = 60_000  // of senders that do not number their messages
+	minTrackedProducers  = 100_000 // each with store.ProducerWindow sequence numbers
+	minTrackedMessageIDs = 60_000  // for producers that send no sequence numbers
 )
 
-// raiseLimits raises the limits of the store where they are lower. They are state, so nodes of
-// earlier versions follow.
+// raiseLimits adds operations to b that raise the store's duplicate detection limits to the
+// minimums. The limits are replicated state, so nodes that run earlier versions apply them too.
 func (n *Node) raiseLimits(b *store.Batch) {
 	names, ids := n.store.Limits()
 	if names < minTrackedProducers {
@@ -116,8 +115,8 @@ func (n *Node) raiseLimits(b *store.Batch) {
 	}
 }
 
-// record logs the reign record and waits until it is applied. Without a majority
-// that holds it that never comes, so a stop ends the wait.
+// commitTermRecord proposes the term record, the leader's first log entry, and waits until it is
+// applied. Without a quorum the record is never applied, so a stop request also ends the wait.
 func (n *Node) commitTermRecord(ctx context.Context, st replica.Status) error {
 	var b store.Batch
 	b.Reign(st.Term, uint64(st.ID), n.env.Now().UnixMilli())
@@ -131,15 +130,14 @@ func (n *Node) commitTermRecord(ctx context.Context, st replica.Status) error {
 		}
 		return nil
 	case <-n.stop:
-		return fmt.Errorf("%w: the node stops", errLeadershipLost)
+		return fmt.Errorf("%w: the node is stopping", errLeadershipLost)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// end demotes: ports close and connections end without an answer for what is
-// in flight, the broker forgets what was volatile. The store stays open and
-// warm.
+// stop demotes this node. It closes the ports and the connections without answering requests in
+// flight, and the broker discards its volatile state. The store stays open with its caches.
 func (r *master) stop(cause error) {
 	n := r.n
 	n.logLine(logline.ShuttingDown, versionPrefix+n.version, n.cfg.BrokerName, n.id)
@@ -151,7 +149,7 @@ func (r *master) stop(cause error) {
 	r.startDemotion()
 	var closed sync.WaitGroup
 	closed.Go(r.networks.abort)
-	for _, c := range r.connectors { // at once: one may wait for a login that waits for a directory, and a bridge for another broker
+	for _, c := range r.connectors { // concurrently, because a login may be waiting for an LDAP server and a bridge for a remote broker
 		closed.Go(func() {
 			r.referMQTTClients(c)
 			c.close()

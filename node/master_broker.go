@@ -5,7 +5,7 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// master gives the broker, if this node is the master.
+// masterBroker returns the broker, or console.ErrNotMaster if this node is not the master.
 func (n *Node) masterBroker() (*broker.Broker, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/transport"
 )
 
-// TestClientsAreCutAtOnce: at the end of a reign a login that waits for a directory does not hold
-// the clients of other connectors.
+// On demotion, a login that is waiting for an LDAP server does not delay the disconnection of
+// clients on other connectors.
 func TestConnectorsCloseConcurrently(t *testing.T) {
 	r := &master{
 		n:            &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)},
@@ -46,5 +46,5 @@ func TestConnectorsCloseConcurrently(t *testing.T) {
 		<-began
 		r.connectors = append(r.connectors, c)
 	}
-	r.stop(nil) // it waits for both
+	r.stop(nil) // waits for both handlers
 }

@@ -11,11 +11,12 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// What a person decides about the members of a cluster comes here, from the local socket:
+// Operators change the cluster membership through the management socket:
 //
-//	POST /members {"do": "replace", "node": "SEAT"}  or {"do": "init"}
+//	POST /members {"do": "replace", "node": "MEMBER"}  or {"do": "init"}
 
-// A decision is the body of a request, and of an answer what became of it.
+// A memberRequest is the body of a request to /members. The response has the same form, with Done
+// or Error set.
 type memberRequest struct {
 	Do    string `json:"do"`
 	Node  string `json:"node,omitempty"`
@@ -30,13 +31,13 @@ func (n *Node) handleMembers(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		switch {
 		case r.Method != http.MethodPost:
-			err = errors.New("want POST")
+			err = errors.New("the method must be POST")
 		case d.Do == "replace":
 			d.Done, err = n.replaceMember(d.Node)
 		case d.Do == "init":
 			d.Done, err = n.initCluster()
 		default:
-			err = fmt.Errorf("%q is no decision: want replace or init", d.Do)
+			err = fmt.Errorf("unknown operation %q: use replace or init", d.Do)
 		}
 		user, source := console.Caller(r.Context())
 		n.Changed(console.Change{User: user, Source: source, Do: "cluster-" + d.Do, On: d.Node, Err: err})
@@ -49,13 +50,13 @@ func (n *Node) handleMembers(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(d)
 }
 
-// replaceMember gives up the place of a node whose store is lost. Where a master is, the next
-// node that comes takes the place. Without one a cluster of two goes on with the other store,
-// which has all that was confirmed.
+// replaceMember vacates the membership of a node whose store is lost. If there is a master, the
+// next node that joins replaces the member. Without a master, a cluster of two continues with the
+// surviving store, which holds all confirmed messages.
 func (n *Node) replaceMember(name string) (string, error) {
 	st := n.replica.Status()
 	if st.Table == nil {
-		return "", errors.New("this node belongs to no cluster yet")
+		return "", errors.New("this node is not a member of a cluster yet")
 	}
 	s := st.Table.Named(name)
 	if s == nil {
@@ -63,27 +64,27 @@ func (n *Node) replaceMember(name string) (string, error) {
 		for _, s := range st.Table.Seats {
 			names = append(names, s.Name)
 		}
-		return "", fmt.Errorf("no node is called %q, there are %s", name, strings.Join(names, ", "))
+		return "", fmt.Errorf("unknown node %q: the members are %s", name, strings.Join(names, ", "))
 	}
 	if _, missing := connectedMembers(st); !containsFold(missing, s.Name) {
-		return "", fmt.Errorf("%s is there: stop it first, and start the one that takes its place", s.Name)
+		return "", fmt.Errorf("%s is still running: stop it first, then start its replacement", s.Name)
 	}
 	switch {
 	case st.Role == replica.Leader:
-		return "the next node that comes takes the place of " + s.Name, n.replica.Order(s.Name)
+		return "the next node that joins replaces " + s.Name, n.replica.Order(s.Name)
 	case st.Leader != 0:
-		return "", fmt.Errorf("this node is not the master: run this on the machine of %s", masterName(st))
+		return "", fmt.Errorf("this node is not the master: run the command on the master (%s)", masterName(st))
 	}
 	err := n.replica.GoOn()
 	if errors.Is(err, replica.ErrNoSurvivor) {
-		return "", fmt.Errorf("there is no master, and %w. If the missing stores are lost for good, run: quorate cluster recover", err)
+		return "", fmt.Errorf("there is no master, and %w. If the missing stores are permanently lost, run: quorate cluster recover", err)
 	}
 	if err != nil {
 		return "", err
 	}
-	n.log.Warn("A person gave up the store of " + s.Name + ": this node starts anew and goes on alone, with all that was confirmed")
+	n.log.Warn("An operator declared the store of " + s.Name + " lost: this node restarts and continues alone with all confirmed messages")
 	n.restartOnce.Do(func() { close(n.restart) })
-	return "this node has all that was confirmed, and goes on alone in a few seconds. Start " + s.Name + " without a store, and it is fed", nil
+	return "this node has all confirmed messages and continues alone in a few seconds. Start " + s.Name + " with an empty store directory: it receives a snapshot", nil
 }
 
 func containsFold(names []string, name string) bool {
@@ -95,26 +96,27 @@ func containsFold(names []string, name string) bool {
 	return false
 }
 
-// A founder can be told to found without waiting for all nodes.
+// A bootstrapper is a driver that can bootstrap the cluster without waiting for all nodes.
 type bootstrapper interface{ Init() }
 
-// initCluster founds the cluster now, or has a node that ran alone go on with its messages.
+// initCluster bootstraps the cluster without waiting for all nodes. On a node that ran standalone,
+// it makes that node's messages the initial state of the cluster.
 func (n *Node) initCluster() (string, error) {
 	st := n.replica.Status()
 	switch {
 	case st.Alone && st.Yielded:
-		return "this node serves with its own messages as soon as the other restored nodes are stopped", n.replica.Choose()
+		return "this node serves its own messages as soon as the other restored nodes are stopped", n.replica.Choose()
 	case st.Alone && !st.Chosen:
-		return "the cluster goes on with the messages of this node, which serves now", n.replica.Choose()
+		return "the cluster continues with the messages of this node, which now accepts clients", n.replica.Choose()
 	case st.Founded:
-		return "", errors.New("this node belongs to a cluster already")
+		return "", errors.New("this node is already a member of a cluster")
 	case !st.Empty:
-		return "", errors.New("this node has a store without a cluster, and founds none: the master of the others feeds it")
+		return "", errors.New("this node has a store that belongs to no cluster, so it cannot bootstrap one: it will receive a snapshot from the master of the other nodes")
 	}
 	f, ok := n.driver.(bootstrapper)
 	if !ok {
-		return "", errors.New("nodes that meet at ZooKeeper found their cluster by themselves, as soon as a majority is there")
+		return "", errors.New("with ZooKeeper, the cluster bootstraps automatically as soon as a majority of the nodes is running")
 	}
 	f.Init()
-	return "this node founds the cluster as soon as a majority of the nodes is there", nil
+	return "this node bootstraps the cluster as soon as a majority of the nodes is running", nil
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// How many seats the cluster has stands in the store, and is what counts. The
-// configuration says how many it is to have: package replica brings the two
-// together. This file tells operators where they differ.
+// The effective cluster size is stored in the member table. The configuration gives the desired
+// size, and package replica resizes the cluster to match. This file explains differences between
+// the two to operators.
 
-// replicaLimits translates what was configured for the log. A zero is a default
-// there: what means "never" in the configuration is negative.
+// replicaLimits translates the log settings of the configuration. In replica.Limits, zero selects a
+// default, so "never" becomes a negative value.
 func replicaLimits(s config.Store) replica.Limits {
 	l := replica.Limits{SegmentBytes: s.SegmentSize, LogBytes: s.LogLimit, Surplus: s.ReplaceAfter}
 	if l.Surplus == 0 {
@@ -27,8 +27,7 @@ func replicaLimits(s config.Store) replica.Limits {
 	return l
 }
 
-// inForce returns the store's configuration with the number of nodes that there
-// really are.
+// effectiveStoreConfig returns the store configuration with the actual cluster size from t.
 func (n *Node) effectiveStoreConfig(t *seat.Table) config.Store {
 	s := n.cfg.Store
 	if t != nil {
@@ -37,11 +36,11 @@ func (n *Node) effectiveStoreConfig(t *seat.Table) config.Store {
 	return s
 }
 
-// errOthers is returned for the store of a cluster that is started as that of a
-// node alone. It could neither serve nor find the others.
+// errNoPeers is returned if the store of a cluster member is started as a standalone node. The node
+// could neither reach a quorum nor find its peers.
 var errNoPeers = errors.New("the configuration names no other nodes")
 
-// checkSeats refuses to run a cluster's store alone.
+// checkStandalone returns an error if a standalone node has opened the store of a cluster member.
 func (n *Node) checkStandalone() error {
 	t := n.replica.Table()
 	if t == nil || t.Replicas == 1 || n.cfg.Store.Election != config.Alone {
@@ -52,17 +51,18 @@ func (n *Node) checkStandalone() error {
 		names = append(names, s.Name)
 	}
 	return fmt.Errorf("the store in %s belongs to a cluster of %d nodes (%s), and %w: start it with the same peers or zkAddress as before. "+
-		"To go on with the messages of this node alone, stop the others for good, and run: quorate cluster recover %s",
+		"To continue with only this node's messages, stop the other nodes permanently and run: quorate cluster recover %s",
 		n.cfg.Store.Dir, t.Replicas, strings.Join(names, ", "), errNoPeers, shellQuote(n.cfg.Store.Dir))
 }
 
-// whyAlone says why a node with the only copy does not serve, and what to do.
+// whyAlone explains why a node that has the only copy of its messages does not accept clients, and
+// what the operator can do.
 func (n *Node) whyAlone(st *replica.Status) string {
 	if st.Chosen {
 		return whyChosen(st)
 	}
 	if len(st.Strangers) == 0 {
-		why := "this node has the only copy of its messages, and serves when all other nodes are there and empty"
+		why := "this node has the only copy of its messages and accepts clients once all other nodes are running with empty stores"
 		if st.Resizing != "" {
 			why += ": " + st.Resizing
 		}
@@ -73,17 +73,18 @@ func (n *Node) whyAlone(st *replica.Status) string {
 		names = append(names, s.Seat)
 	}
 	dir := n.cfg.Store.Dir
-	return fmt.Sprintf("this node does not serve: it and %s have messages of their own, and a cluster can go on with those of one node only. "+
-		"This node has %d messages, in %s. If the others serve, or one of them is the one to keep, put these messages aside. For that, run: "+
-		"quorate stop --data %s && mv %s %s; then start it as before. If this is the one to keep, do the same with the others",
+	return fmt.Sprintf("this node and %s each have their own messages, but a cluster can start from only one store. "+
+		"This node has %d messages, in %s. If the other nodes are serving clients, or you want to keep one of their stores, set this store aside by running: "+
+		"quorate stop --data %s && mv %s %s; then start it as before. To keep this store, do the same on the other nodes instead",
 		strings.Join(names, " and "), n.store.Usage().Messages, dir, shellQuote(n.cfg.DataDir), shellQuote(dir), shellQuote(dir+".old"))
 }
 
-// whyChosen says what a node waits for that a person made a new cluster of.
+// whyChosen explains what a node is waiting for after an operator restored or recovered a new
+// cluster from it.
 func whyChosen(st *replica.Status) string {
 	if st.Yielded {
 		return "another node was restored or recovered from the same cluster and has served clients, so it may have messages that this node lacks. " +
-			"Stop this node, move its store directory away, and start it: it joins the other one. " +
+			"Stop this node, move its store directory away, and start it: it joins the other node. " +
 			"To discard the other node's messages instead, stop that node and run here: quorate cluster init"
 	}
 	var former, waiting, other []string
@@ -101,16 +102,16 @@ func whyChosen(st *replica.Status) string {
 		return fmt.Sprintf("this node and %s were each restored or recovered, but a cluster starts from one node only. "+
 			"Stop all but one of them, move their store directories away, and start them again", strings.Join(waiting, " and "))
 	case len(former) > 0:
-		return fmt.Sprintf("a person decided that this node goes on alone, but %s still run with stores of the former cluster. "+
-			"If they have a master, nothing was lost: stop this node, and put its former store back or empty its store directory. Otherwise stop them, and this node serves", strings.Join(former, " and "))
+		return fmt.Sprintf("an operator made this node continue alone, but nodes of the former cluster are still running: %s. "+
+			"If they have a master, nothing was lost: stop this node, and restore its former store or empty its store directory. Otherwise stop them, and this node accepts clients", strings.Join(former, " and "))
 	case len(other) > 0:
-		return fmt.Sprintf("a person decided that this node goes on alone, but %s began empty and founded another cluster, which does not have its messages. "+
-			"Stop them, and this node serves. Then move their store directories away, and start them", strings.Join(other, " and "))
+		return fmt.Sprintf("an operator made this node continue alone, but %s started empty and bootstrapped another cluster, which does not have its messages. "+
+			"Stop them, and this node accepts clients. Then move their store directories away and start them again", strings.Join(other, " and "))
 	}
-	return "this node goes on alone, as a person decided, and looks for nodes of the former cluster before it serves"
+	return "an operator made this node continue alone; it is checking for nodes of the former cluster before it accepts clients"
 }
 
-// quoted returns a path as a shell takes it.
+// shellQuote quotes path for a POSIX shell, if necessary.
 func shellQuote(path string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+@%=:,", r)
@@ -121,36 +122,36 @@ func shellQuote(path string) string {
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
-// seatNotes returns what an operator should know of the seats.
+// memberNotes returns the status notes about cluster membership.
 func (n *Node) memberNotes(st *replica.Status) []string {
 	var notes []string
 	if st.Table != nil && st.Table.Replicas != n.cfg.Store.Replicas && !st.Alone {
-		seats := "seats"
+		noun := "members"
 		if st.Table.Replicas == 1 {
-			seats = "seat"
+			noun = "member"
 		}
-		text := fmt.Sprintf("the cluster has %d %s, and this node is configured for %d", st.Table.Replicas, seats, n.cfg.Store.Replicas)
+		text := fmt.Sprintf("the cluster has %d %s, but this node is configured for %d", st.Table.Replicas, noun, n.cfg.Store.Replicas)
 		if st.Resizing != "" {
 			text += ": " + st.Resizing
 		}
 		notes = append(notes, text)
 	}
 	if st.Refused != "" {
-		notes = append(notes, "the master gives this node no seat: "+st.Refused)
+		notes = append(notes, "the master refuses to add this node to the cluster: "+st.Refused)
 	}
 	for _, addr := range slices.Sorted(maps.Keys(st.NoLinks)) {
-		notes = append(notes, fmt.Sprintf("no link to %s: %s", addr, st.NoLinks[addr]))
+		notes = append(notes, fmt.Sprintf("no replication connection to %s: %s", addr, st.NoLinks[addr]))
 	}
 	notes = append(notes, n.unencryptedPeerNotes(st)...)
-	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // else this one has to go
+	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // otherwise this node is the one that must be reset
 		for _, s := range st.Strangers {
-			notes = append(notes, fmt.Sprintf("%s at %s has a store of another cluster and takes no part: move its store directory away, and it is fed by the master", s.Seat, s.Address))
+			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster and is ignored: move its store directory away, and it receives a snapshot from the master", s.Seat, s.Address))
 		}
 	}
 	return notes
 }
 
-// newcomers lists the nodes that are caught up for seats which are still to be made.
+// joiningMembers returns the learners that are catching up to become additional members.
 func joiningMembers(st *replica.Status) []console.Member {
 	var ms []console.Member
 	for _, id := range st.Learners {
@@ -167,7 +168,8 @@ func joiningMembers(st *replica.Status) []console.Member {
 	return ms
 }
 
-// seatsFollowed tells what a confirmation means whenever the number of seats changes.
+// logMembership logs the durability guarantee whenever the cluster size changes. It also logs why a
+// node that has the only copy of its messages does not accept clients.
 func (f *roleLoop) logMembership(st *replica.Status) {
 	n := f.n
 	if s := n.effectiveStoreConfig(st.Table); st.Table != nil && s.Replicas != f.replicas {
@@ -179,7 +181,7 @@ func (f *roleLoop) logMembership(st *replica.Status) {
 		why = n.whyAlone(st)
 	}
 	if why != "" && why != f.aloneReason {
-		n.log.Warn("Clients are not served: " + why)
+		n.log.Warn("Not accepting clients: " + why)
 	}
 	f.aloneReason = why
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// readFlags reads flags as the command does.
+// readFlags loads a configuration from command-line flags.
 func readFlags(t *testing.T, flags map[string]string) (*config.Config, *config.Report) {
 	t.Helper()
 	cfg, report, err := config.Load(config.Sources{Flags: flags})
@@ -28,7 +28,7 @@ func readFlags(t *testing.T, flags map[string]string) (*config.Config, *config.R
 	return cfg, report
 }
 
-// What the configuration calls never is not the replica's default of ten minutes.
+// A replaceAfter of "never" must not select package replica's default of ten minutes.
 func TestReplaceAfter(t *testing.T) {
 	for value, want := range map[string]time.Duration{"": -1, "0": -1, "0s": -1, "10m": 10 * time.Minute} {
 		flags := map[string]string{"data": t.TempDir()}
@@ -37,14 +37,13 @@ func TestReplaceAfter(t *testing.T) {
 		}
 		cfg, _ := readFlags(t, flags)
 		if got := replicaLimits(cfg.Store).Surplus; got != want {
-			t.Errorf("replaceAfter=%q: a seat's holder is replaced after %v, want %v", value, got, want)
+			t.Errorf("replaceAfter=%q: a member is replaced after %v, want %v", value, got, want)
 		}
 	}
 }
 
-// A node that belongs to a cluster does not start alone: it would wait for ever
-// for others that it is not told of. With the decision that the message names it
-// goes on with what it has.
+// A cluster member refuses to start standalone, because it would wait forever for peers that it
+// cannot find. After the recovery that the error recommends, it starts with its own data.
 func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 	nodes, clients := runPeers(t, 3, World{})
 	awaitRole(t, clients, console.Slave)
@@ -57,7 +56,7 @@ func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := alone.Run(t.Context()); !errors.Is(err, errNoPeers) {
-			t.Errorf("it ends with: %v", err)
+			t.Errorf("Run returned %v, want errNoPeers", err)
 		}
 		identity, err := seat.LoadIdentity(vfs.Default, cfg.Store.Dir)
 		if err != nil {
@@ -80,11 +79,12 @@ func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 	}
 }
 
-// Nodes that began empty after a loss may have a master. That does not mean that nothing was lost.
+// Nodes that started empty after a loss may have elected a master. The advice must not conclude
+// that nothing was lost.
 func TestWhyChosen(t *testing.T) {
 	for kin, want := range map[bool]string{true: "nothing was lost", false: "does not have its messages"} {
 		if got := whyChosen(&replica.Status{Strangers: []replica.Stranger{{Seat: "b", Kin: kin}}}); !strings.Contains(got, want) {
-			t.Errorf("of a node of the same line: %v: %s", kin, got)
+			t.Errorf("Kin = %v: got %s", kin, got)
 		}
 	}
 }

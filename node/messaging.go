@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// Messaging translates what was configured into the words of a broker: policies,
-// routes, limits and what else concerns messages. What belongs to a reign is
-// left out. An error names the lines of the file that cannot be taken up.
+// Messaging translates the policies, routes, limits and other messaging settings of cfg into a
+// broker.Config. It omits the fields that depend on the term as master. An error names the invalid
+// lines of the configuration file.
 func Messaging(cfg *config.Config) (broker.Config, error) {
 	m := &cfg.Messaging
 	routes, err := virtual(cfg)
@@ -41,7 +41,7 @@ func limits(cfg *config.Config) broker.Limits {
 	return l
 }
 
-// brokerConfig gives the configuration of the broker that serves in one reign.
+// brokerConfig returns the broker configuration for one term as master.
 func (n *Node) brokerConfig(term uint64) broker.Config {
 	c := n.messaging
 	if n.guard.Load() != nil {
@@ -60,46 +60,45 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	return c
 }
 
-// tempGrace is how long ActiveMQ's clients may take after a failover to make their
-// temporary destinations again, to which others have replies already.
+// tempGrace is the time that OpenWire clients have after a failover to recreate their temporary
+// destinations. Other clients may already be sending replies to those destinations.
 const tempGrace = 10 * time.Second
 
-// announce says what holds for messages, a line for each thing that was
-// configured.
+// logMessagingConfig logs one line for each messaging feature that is configured.
 func (n *Node) logMessagingConfig() {
 	m := &n.cfg.Messaging
 	c := &n.messaging
 	if len(m.Policies) > 0 || m.DefaultPolicy != nil {
-		n.log.Info("Policies are in force", "entries", len(m.Policies), "defaultEntry", m.DefaultPolicy != nil)
+		n.log.Info("Destination policies are configured", "entries", len(m.Policies), "defaultEntry", m.DefaultPolicy != nil)
 	}
 	if len(m.Redeliveries) > 0 || m.DefaultRedelivery != nil {
-		n.log.Info("Redelivery policies are in force", "entries", len(m.Redeliveries), "defaultEntry", m.DefaultRedelivery != nil)
+		n.log.Info("Redelivery policies are configured", "entries", len(m.Redeliveries), "defaultEntry", m.DefaultRedelivery != nil)
 	}
-	n.log.Info("Virtual destinations are in force", "virtualTopics", len(c.Virtual.Topics),
+	n.log.Info("Virtual destinations are configured", "virtualTopics", len(c.Virtual.Topics),
 		"composites", len(c.Virtual.Composites), "mirroredQueues", c.Virtual.Mirror != nil)
 	if len(c.Destinations) > 0 {
-		n.log.Info("Destinations are there from the start", "destinations", len(c.Destinations))
+		n.log.Info("Startup destinations are configured", "destinations", len(c.Destinations))
 	}
 	if m.Drop.Line > 0 {
-		n.log.Info("Dead letters are thrown away", "all", m.Drop.All, "temporaryQueues", m.Drop.TempQueues,
+		n.log.Info("Dead-lettered messages are discarded", "all", m.Drop.All, "temporaryQueues", m.Drop.TempQueues,
 			"temporaryTopics", m.Drop.TempTopics, "patterns", len(m.Drop.Only))
 	}
 	if c.GCPeriod > 0 {
-		n.log.Info("Inactive destinations are looked for", "period", c.GCPeriod)
+		n.log.Info("Deletion of inactive destinations is enabled", "period", c.GCPeriod)
 	}
 	if c.Stamp.On {
-		n.log.Info("Times of messages are set by the broker", "futureOnly", c.Stamp.FutureOnly, "zeroExpirationOverride", c.Stamp.ZeroTTL, "ttlCeiling", c.Stamp.MaxTTL)
+		n.log.Info("The broker sets message timestamps", "futureOnly", c.Stamp.FutureOnly, "zeroExpirationOverride", c.Stamp.ZeroTTL, "ttlCeiling", c.Stamp.MaxTTL)
 	}
 	if m.Force != "" {
-		n.log.Info("Every message is " + m.Force + ", whatever its sender says")
+		n.log.Info("The delivery mode of all messages is forced to " + m.Force + ", regardless of the producer's setting")
 	}
 	if c.NoScheduler {
-		n.log.Info("Scheduled delivery is off")
+		n.log.Info("Scheduled delivery is disabled")
 	}
 	if c.NoAdvisories {
-		n.log.Info("Advisories are off")
+		n.log.Info("Advisory messages are disabled")
 	}
 	if g := n.guard.Load(); g != nil {
-		n.log.Info("Clients have to log in", "permissions", g.Permissions != nil)
+		n.log.Info("Client authentication is enabled", "permissions", g.Permissions != nil)
 	}
 }

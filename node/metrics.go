@@ -13,18 +13,18 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// figures count what a node has seen since its process began.
+// metrics holds the election and login counters since the start of the process.
 type metrics struct {
 	sync.Mutex
 	elections, promotions, failures uint64
-	term                            uint64    // whose master was counted
-	lostAt                          time.Time // when the last master was; zero: there is one, or none was yet
+	term                            uint64    // last term whose election was counted
+	lostAt                          time.Time // when the master was lost; zero if there is a master or has never been one
 	noMasterTime, failover          time.Duration
-	last                            []console.Failover       // the newest first
+	last                            []console.Failover       // newest first
 	logins                          map[string]*model.Logins // by protocol
 }
 
-// look follows the role of the node.
+// observe updates the election counters from the replica status.
 func (f *metrics) observe(st *replica.Status, now time.Time) {
 	f.Lock()
 	defer f.Unlock()
@@ -44,10 +44,11 @@ func (f *metrics) observe(st *replica.Status, now time.Time) {
 	}
 }
 
-// mostFailovers is how many changes of the master are shown.
+// maxFailovers is the number of recent failovers that the status shows.
 const maxFailovers = 10
 
-// changed notes a new master. The first one that a node knows is no change.
+// recordFailover records a change of master. The first master after the node starts is not a
+// failover.
 func (f *metrics) recordFailover(st *replica.Status, now time.Time) {
 	if f.term == 0 {
 		return
@@ -59,7 +60,7 @@ func (f *metrics) recordFailover(st *replica.Status, now time.Time) {
 	f.last = append([]console.Failover{c}, f.last[:min(len(f.last), maxFailovers-1)]...)
 }
 
-// masterOf returns the seat of the master, if it is known.
+// masterOf returns the member name of the master, or "" if it is unknown.
 func masterOf(st *replica.Status) string {
 	id := st.Leader
 	if st.Role == replica.Leader {
@@ -75,14 +76,15 @@ func masterOf(st *replica.Status) string {
 	return ""
 }
 
-// failovers lists the last changes of the master that this node has seen.
+// failovers returns the most recent failovers that this node has observed.
 func (f *metrics) failovers() []console.Failover {
 	f.Lock()
 	defer f.Unlock()
 	return slices.Clone(f.last)
 }
 
-// promoted notes how a promotion has ended, and for how long clients had no master.
+// recordPromotion records the outcome of a promotion and the time that clients spent without a
+// master.
 func (f *metrics) recordPromotion(since, now time.Time, err error) {
 	f.Lock()
 	defer f.Unlock()
@@ -93,11 +95,11 @@ func (f *metrics) recordPromotion(since, now time.Time, err error) {
 	f.promotions++
 	f.failover = now.Sub(since)
 	if len(f.last) > 0 && f.last[0].Term == f.term {
-		f.last[0].Gap = f.failover.Milliseconds() // until clients were served
+		f.last[0].Gap = f.failover.Milliseconds() // extend the gap to the moment when clients were accepted
 	}
 }
 
-// without returns since when there is no master; now if there is one.
+// noMasterSince returns the time at which the master was lost, or now if there is a master.
 func (f *metrics) noMasterSince(now time.Time) time.Time {
 	f.Lock()
 	defer f.Unlock()
@@ -107,7 +109,7 @@ func (f *metrics) noMasterSince(now time.Time) time.Time {
 	return f.lostAt
 }
 
-// login counts a login.
+// recordLogin counts a login attempt.
 func (f *metrics) recordLogin(protocol string, failed bool) {
 	protocol, _, _ = strings.Cut(protocol, "+")
 	f.Lock()

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// TestFigures follows a slave whose master is lost twice: once it takes over, once it fails to.
+// TestMetrics simulates a slave that loses its master twice. The first promotion succeeds and the
+// second fails.
 func TestMetrics(t *testing.T) {
 	var f metrics
 	now := time.Unix(1_800_000_000, 0)
@@ -17,14 +18,14 @@ func TestMetrics(t *testing.T) {
 		f.observe(&st, now)
 	}
 	look(0, replica.Status{})                                                   // waits for its first master
-	look(time.Hour, replica.Status{Term: 1, Leader: 7})                         // which is no time without one
+	look(time.Hour, replica.Status{Term: 1, Leader: 7})                         // that wait does not count as an outage
 	look(time.Hour, replica.Status{Term: 1})                                    // the master is lost
 	look(time.Second, replica.Status{Term: 2, Leader: 9, Role: replica.Leader}) // this node is elected
 	since := now.Add(-time.Second)
 	f.recordPromotion(since, now.Add(time.Second/2), nil)
 	look(time.Minute, replica.Status{Term: 2})
 	if got := f.noMasterSince(now.Add(time.Minute)); !got.Equal(now) {
-		t.Errorf("there is no master since %s, want %s", got, now)
+		t.Errorf("noMasterSince = %s, want %s", got, now)
 	}
 	f.recordPromotion(now, now, errors.New("no port"))
 	f.recordLogin("stomp+1.2", false)

@@ -13,13 +13,15 @@ import (
 	"github.com/quorate/quorate/openwire"
 )
 
-// networks are the bridges to other brokers, of one reign: the next master builds its own.
+// networks holds the bridges to other brokers for one term as master. The next master creates its
+// own bridges.
 type networks struct {
 	*bridge.Network
-	serving sync.WaitGroup // their conversations with this broker
+	serving sync.WaitGroup // handlers of the bridges' connections to this broker
 }
 
-// bridges connects to the brokers that the configuration names.
+// startBridges starts a bridge to each broker in the networkConnectors. It returns nil if none is
+// configured.
 func (n *Node) startBridges(b *broker.Broker) *networks {
 	if len(n.cfg.Networks) == 0 {
 		return nil
@@ -35,7 +37,7 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
-			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName}, b, o) }) // the bridge tells why it ends
+			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName}, b, o) }) // the bridge logs the error
 			return near
 		}})
 	for i := range n.cfg.Networks {
@@ -45,7 +47,8 @@ func (n *Node) startBridges(b *broker.Broker) *networks {
 	return all
 }
 
-// cut is stop for a node that is not the master any more.
+// abort stops the bridges without waiting for messages in flight. It is used when the node has lost
+// leadership.
 func (ns *networks) abort() {
 	if ns != nil {
 		ns.Cut()
@@ -53,7 +56,7 @@ func (ns *networks) abort() {
 	}
 }
 
-// stop ends the bridges. There may be none.
+// stop stops the bridges gracefully. The receiver may be nil.
 func (ns *networks) stop() {
 	if ns != nil {
 		ns.Stop()
@@ -61,13 +64,13 @@ func (ns *networks) stop() {
 	}
 }
 
-// An inner connection is one within this process.
+// An innerConn is an in-process connection between a bridge and this broker.
 type innerConn struct {
 	net.Conn
 	broker string
 }
 
-// RemoteAddr returns what ActiveMQ calls such a connection.
+// RemoteAddr returns a vm:// address, as ActiveMQ does for an in-process connection.
 func (c innerConn) RemoteAddr() net.Addr { return vmAddr(c.broker) }
 
 type vmAddr string
@@ -84,7 +87,7 @@ func durables(b *broker.Broker) (all []bridge.Durable) {
 	return all
 }
 
-// terms translates what was configured into the words of a bridge.
+// bridgeTerms translates a networkConnector into the settings of a bridge.
 func bridgeTerms(c *config.Network) *bridge.Terms {
 	t := &bridge.Terms{
 		Name: c.Name, Duplex: c.Duplex, MessageTTL: c.MessageTTL, ConsumerTTL: c.ConsumerTTL, Prefetch: c.Prefetch, Conduit: c.Conduit, ConduitQueue: c.ConduitQueue,
@@ -111,7 +114,7 @@ func remoteBrokers(c *config.Network) (all []bridge.Far) {
 	return all
 }
 
-// status tells of the bridges, of which there may be none.
+// status returns the state of each bridge. The receiver may be nil.
 func (ns *networks) status() (all []console.Bridge) {
 	if ns == nil {
 		return nil

@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// guarded is a broker where users log in, over TLS and with a certificate.
+// securedBrokerXML configures a broker with password logins and a TLS connector that requires a
+// client certificate.
 const securedBrokerXML = `<broker brokerName="%s" dataDirectory="%s">
   <plugins><simpleAuthenticationPlugin><users>
     <authenticationUser username="ann" password="a" groups="all"/><authenticationUser username="net" password="%s" groups="all"/>
@@ -25,7 +26,7 @@ const securedBrokerXML = `<broker brokerName="%s" dataDirectory="%s">
   %s
 </broker>`
 
-// running starts a node from a file, and returns it when it serves.
+// runXML starts a node with the given configuration, and returns it once it is master.
 func runXML(t *testing.T, xml string) *Node {
 	t.Helper()
 	cfg, report, err := config.Load(config.Sources{File: ca.File(t, t.TempDir(), "activemq.xml", []byte(xml))})
@@ -49,7 +50,7 @@ func runXML(t *testing.T, xml string) *Node {
 	return n
 }
 
-// TestNetworkWithLogins: a connector proves who it is at both brokers, and the status tells how it is doing.
+// A network connector authenticates at both brokers, and the status reports its state.
 func TestNetworkWithLogins(t *testing.T) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	trust := ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))

@@ -1,7 +1,9 @@
-// Package node is one running node, the only room that knows everybody: it
-// opens the store and the replicated log, lets a driver of the election say
-// when to stand, follows the role, and starts and stops the services that a
-// master has. The order of promotion and demotion stands in reign.go, once.
+// Package node runs one broker node. It opens the store and the replicated log, runs the election
+// driver, and starts the client services when the node becomes master. It is the only package that
+// connects all of these parts.
+//
+// The file role.go reacts to role changes, and master.go defines the order in which services start
+// on promotion and stop on demotion.
 package node
 
 import (
@@ -33,61 +35,62 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A Node is one node. New makes it, Run runs it, once.
+// A Node is one broker node. Create it with New and call Run once.
 type Node struct {
 	cfg       *config.Config
-	report    *config.Report // that came with cfg
-	messaging broker.Config  // without what belongs to a reign
+	report    *config.Report // loaded with cfg
+	messaging broker.Config  // without the fields that depend on the term as master
 	log       *slog.Logger
 	version   string
 	env       World
 	started   time.Time
 	files     fileBudget
-	id        string // as ActiveMQ's lines show a broker
+	id        string // broker ID in ActiveMQ's format, for log lines
 
 	audit       *audit.Log
-	guard       atomic.Pointer[access.Guard] // nil: everybody may do everything
-	realm       atomic.Pointer[access.Guard] // of the console; nil: it has no users of its own
-	ldapQueried chan struct{}                // closed when a directory was asked for permissions
+	guard       atomic.Pointer[access.Guard] // nil if authentication is disabled
+	realm       atomic.Pointer[access.Guard] // console users; nil if the console has none of its own
+	ldapQueried chan struct{}                // closed after the first LDAP query for permissions
 	space       diskSpace
 	metrics     metrics
-	model       *model.Model // what all consoles show
+	model       *model.Model // shared by all management interfaces
 	store       *store.Store
 	spill       *store.Spill
 	replica     *replica.Node
 	driver      driver
 	backups     *backup.Keeper
 
-	ldapQueriedOnce sync.Once // closes asked
+	ldapQueriedOnce sync.Once // closes ldapQueried
 
-	tokenKeys *oauth.Cache // the keys of token issuers
+	tokenKeys *oauth.Cache // signing keys of token issuers
 
-	splitBrainNote atomic.Pointer[string] // the warning of watchOtherSite
+	splitBrainNote atomic.Pointer[string] // set by watchOtherSite
 	restartOnce    sync.Once
-	restart        chan struct{} // closed when the node has to start anew, as a person decided
+	restart        chan struct{} // closed when an operator's command requires a restart
 
 	stopOnce sync.Once
-	stop     chan struct{} // closed when a graceful stop was asked for
+	stop     chan struct{} // closed when a graceful stop is requested
 	done     chan struct{} // closed when Run has returned
-	failed   chan error    // something that only a restart can mend
+	failed   chan error    // failures that make the master step down
 
-	storeStopped bool // told with the end of a reign; of the follower
+	storeStopped bool // the "store stopped" line was already logged; owned by the role loop
 
 	mu struct {
 		sync.Mutex
-		broker     *broker.Broker // while this node serves
-		since      time.Time      // when it began to; zero: it does not
-		console    string         // URL of the console; empty: it is closed
+		broker     *broker.Broker // nil unless this node is master
+		since      time.Time      // when this node became master; zero if it is not master
+		console    string         // URL of the console; empty if it is closed
 		connectors []*connector
 		networks   *networks
 		stopping   bool
-		ports      string // why the connectors could not be opened; empty: they could
+		ports      string // why the connectors cannot be opened; empty if they can
 		failure    error
 	}
 }
 
-// New makes a node of a configuration and the report on it, in a world. Nothing is opened yet. An error names
-// the lines of the file that cannot be taken up.
+// New returns a node for cfg that uses the file system and clock of world. The report must be the
+// one that was loaded with cfg. New opens nothing. An error names the invalid lines of the
+// configuration file.
 func New(world World, cfg *config.Config, report *config.Report, log *slog.Logger, version string) (*Node, error) {
 	messaging, err := Messaging(cfg)
 	if err != nil {
@@ -112,8 +115,8 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 	return n, nil
 }
 
-// Run opens the node and runs it until ctx ends, or until a graceful stop is
-// complete. An error is one that the operator has to mend, or ErrAgain.
+// Run opens the node and runs it until ctx is done or a graceful stop is complete. It returns
+// ErrAgain to request a restart. Any other error needs an operator.
 func (n *Node) Run(ctx context.Context) error {
 	defer close(n.done)
 	endpoint, err := console.Listen(n.cfg.AdminSocket)
@@ -135,7 +138,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	if why := n.checkPorts(); n.setPortProblem(why) {
-		n.log.Warn("This node could not serve if it were elected: " + why)
+		n.log.Warn("This node could not accept clients if it became master: " + why)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -158,7 +161,7 @@ func (n *Node) Run(ctx context.Context) error {
 	})
 	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model) })
 	run("disk", n.retryDisk)
-	run("room", n.watchDiskSpace)
+	run("disk space", n.watchDiskSpace)
 	run("copies", n.backups.Run)
 	run("logins and permissions", n.watchAccess)
 	for _, c := range n.certificates() {
@@ -182,11 +185,11 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// Stop begins a graceful stop, the mastership being handed over first, and
-// returns at once. Run returns when it is complete.
+// Stop starts a graceful stop and returns immediately. A master transfers leadership first. Run
+// returns when the stop is complete.
 func (n *Node) Stop() { n.stopOnce.Do(func() { close(n.stop) }) }
 
-// told reports whether a graceful stop was asked for.
+// stopRequested reports whether Stop has been called.
 func (n *Node) stopRequested() bool {
 	select {
 	case <-n.stop:
@@ -196,10 +199,10 @@ func (n *Node) stopRequested() bool {
 	}
 }
 
-// Done is closed when Run has returned.
+// Done returns a channel that is closed when Run has returned.
 func (n *Node) Done() <-chan struct{} { return n.done }
 
-// open opens store, log and driver, in this order.
+// open opens the store, the log and the election driver, in this order.
 func (n *Node) open() error {
 	s := n.cfg.Store
 	n.logStartup()
@@ -217,7 +220,8 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
-	// Its limit holds senders back: what was confirmed before is always taken.
+	// The spill store has no size limit of its own. The temp limit blocks producers instead, so a
+	// confirmed message can always be spilled.
 	n.spill, err = store.OpenSpill(filepath.Join(s.Dir, storedir.Spill), store.SpillOptions{FS: n.env.FS, Spare: n.logHeadroom, OpenTables: n.files.spill, Logger: n.log})
 	if err != nil {
 		return fmt.Errorf("open the temporary store in %s: %w", s.Dir, err)
@@ -243,8 +247,8 @@ func (n *Node) open() error {
 	return err
 }
 
-// bind gives where links are accepted. A node alone has none; its port is on
-// loopback, and nobody is told of it.
+// bind returns the listen address for replication connections. A standalone node has no peers, so
+// it listens on an unpublished loopback port.
 func bind(s config.Store) string {
 	if s.Election == config.Alone {
 		return "127.0.0.1:0"
@@ -252,7 +256,7 @@ func bind(s config.Store) string {
 	return s.Bind
 }
 
-// advertise gives where other nodes find this one's links.
+// advertise returns the replication address that other nodes use to reach this node.
 func advertise(s config.Store) string {
 	switch {
 	case s.Election == config.Alone:
@@ -279,15 +283,15 @@ func (n *Node) close() error {
 	return err
 }
 
-// fail notes that the store can go on no more. The node stays up to tell so,
-// and does not serve again until a person has restarted it.
+// fail records a fatal store error. The node keeps running so that it can report the error, but
+// does not accept clients until it is restarted.
 func (n *Node) fail(err error) {
 	n.mu.Lock()
 	if n.mu.failure == nil {
 		n.mu.failure = err
 	}
 	n.mu.Unlock()
-	n.log.Error("The store failed: this node does not serve until it is restarted", "error", err)
+	n.log.Error("The store failed: this node does not accept clients until it is restarted", "error", err)
 	select {
 	case n.failed <- err:
 	default:

@@ -11,13 +11,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// knownFile keeps the last known link addresses of the other nodes, one a line,
-// so that a node that starts while ZooKeeper is away finds them [S9]. It is a
-// hint: without it, or with an old one, a node waits for ZooKeeper.
+// knownFile caches the last known replication addresses of the other nodes, one per line. It lets a
+// node find its peers if it starts during a ZooKeeper outage [S9]. The file is only a hint: if it
+// is missing or stale, the node waits for ZooKeeper.
 const knownFile = "KNOWN"
 
-// recordFile keeps what this node saw of the founding record at ZooKeeper. An
-// empty node that has it does not found another cluster.
+// recordFile caches the bootstrap record that this node read from ZooKeeper. An empty node that has
+// this file does not bootstrap a second cluster.
 const recordFile = "RECORD"
 
 func (n *Node) savePeers(addrs []string) error {
@@ -30,8 +30,8 @@ func (n *Node) loadPeers() []string {
 
 func (n *Node) saveBootstrapRecord(record []byte) error { return n.writeHintFile(recordFile, record) }
 
-// keep replaces a file in the store directory. Unlike atomicfile.Replace it does not flush,
-// so a power cut can lose the file. A node starts without these files.
+// writeHintFile replaces a file in the store directory. Unlike atomicfile.Replace it does not
+// flush, so a power failure can lose the file. A node can start without these files.
 func (n *Node) writeHintFile(name string, data []byte) error {
 	path := filepath.Join(n.cfg.Store.Dir, name)
 	f, err := n.env.FS.Create(path+".tmp", vfs.DiskWriteCategory("node"))
@@ -45,7 +45,8 @@ func (n *Node) writeHintFile(name string, data []byte) error {
 	return n.env.FS.Rename(path+".tmp", path)
 }
 
-// kept returns what keep wrote, nothing if that cannot be read.
+// readHintFile returns the contents of a file that writeHintFile wrote, or nil if it cannot be
+// read.
 func (n *Node) readHintFile(name string) []byte {
 	path := filepath.Join(n.cfg.Store.Dir, name)
 	f, err := n.env.FS.Open(path)
@@ -58,7 +59,7 @@ func (n *Node) readHintFile(name string) []byte {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		n.log.Warn("A file with hints for the start could not be read", "file", path, "error", err)
+		n.log.Warn("Cannot read a startup hint file", "file", path, "error", err)
 		return nil
 	}
 	return data

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// kinds are those of the broker; a default entry has none and is for all.
+// kinds maps the destination kinds of the configuration to those of the broker. A default entry has
+// no kind and applies to all destinations.
 var kinds = map[config.Kind]message.Kind{
 	config.Queue: message.Queue, config.Topic: message.Topic,
 	config.TempQueue: message.TempQueue, config.TempTopic: message.TempTopic,
@@ -26,7 +27,7 @@ func destinations(ds []config.Destination) []message.Destination {
 	return out
 }
 
-// A source names places in the configuration's file.
+// A source formats line numbers as locations in the configuration file.
 type source struct{ cfg *config.Config }
 
 func sourceOf(cfg *config.Config) source { return source{cfg} }
@@ -41,7 +42,7 @@ func (s source) locations(lines config.Said) map[string]string {
 	return out
 }
 
-// policies gives everything that says what holds for a destination.
+// policies translates the destination policies and redelivery policies of cfg.
 func policies(cfg *config.Config) broker.Policies {
 	m, src := &cfg.Messaging, sourceOf(cfg)
 	var out broker.Policies
@@ -81,8 +82,8 @@ func entry(p *config.Policy, src source) broker.Entry {
 		Interceptor: broker.Interceptor{ForcePersistent: h.ForcePersistent, Stamps: stamps}}
 }
 
-// redelivery has all values from its entry: what is not written is the entry's
-// default, and not the policy's.
+// redelivery translates a redelivery policy. An omitted attribute gets the default of
+// redeliveryPolicy, not the value of the destination policy.
 func redelivery(r *config.Redelivery, src source) broker.Redelivery {
 	locations := map[string]string{}
 	for _, name := range broker.RedeliveryNames() {
@@ -93,7 +94,7 @@ func redelivery(r *config.Redelivery, src source) broker.Redelivery {
 		Max: r.Max, Delay: r.Delay, Next: r.Next, BackOff: r.BackOff, MaxDelay: r.MaxDelay, Said: locations, At: src.line(r.Line)}
 }
 
-// policy translates field by field; a test sees that none is forgotten.
+// policy translates a destination policy field by field. A test checks that no field is omitted.
 func policy(p *config.Policy) broker.Policy {
 	var out broker.Policy
 	consumers(&out, p)

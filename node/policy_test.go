@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestPolicyNames: what the table of configuration calls a value is what
-// explain calls it, and there is no value without the other.
+// The policy keys of the configuration and the settings that Explain reports have exactly the same
+// names.
 func TestPolicyNames(t *testing.T) {
 	var keys, attrs []string
 	for _, k := range config.Keys() {
@@ -31,7 +31,7 @@ func TestPolicyNames(t *testing.T) {
 	}
 }
 
-// TestDefaultPolicy: an entry that says nothing holds what is held without one.
+// A policy entry without attributes equals the broker's default policy.
 func TestDefaultPolicy(t *testing.T) {
 	p := config.PolicyOf(config.Queue, ">")
 	if got, want := policy(&p), broker.DefaultPolicy(); got != want {
@@ -39,8 +39,8 @@ func TestDefaultPolicy(t *testing.T) {
 	}
 }
 
-// TestPolicyIsWhole sets every field of a configured policy and looks for one
-// that did not arrive.
+// TestPolicyTranslatesAllFields sets every field of a configured policy and checks that no
+// translated field is zero.
 func TestPolicyTranslatesAllFields(t *testing.T) {
 	var p config.Policy
 	fill(reflect.ValueOf(&p).Elem())
@@ -89,7 +89,7 @@ func load(t *testing.T, file string) *config.Config {
 	return cfg
 }
 
-// TestMessaging reads a file as a broker gets it.
+// TestMessaging checks the broker configuration that results from a file.
 func TestMessaging(t *testing.T) {
 	c, err := Messaging(load(t, "testdata/messaging.xml"))
 	if err != nil {
@@ -135,7 +135,7 @@ func TestMessaging(t *testing.T) {
 	}
 }
 
-// TestExplain: each value tells its line.
+// Each explained setting names the line that set it.
 func TestExplain(t *testing.T) {
 	c, err := Messaging(load(t, "testdata/messaging.xml"))
 	if err != nil {

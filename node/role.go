@@ -11,24 +11,23 @@ import (
 )
 
 const (
-	// unfitFor is how long a node stays out of elections after a promotion of its
-	// own failed.
+	// ineligibleFor is how long a node is ineligible for election after a failed promotion.
 	ineligibleFor = 30 * time.Second
-	// forever is how long it does so after its store failed: until a restart.
+	// forever is how long a node is ineligible after a store failure: in effect, until it restarts.
 	forever = 100 * 365 * 24 * time.Hour
 )
 
-// A follower is the loop that follows the role of this node in the log.
+// A roleLoop starts and stops services as the raft role of this node changes.
 type roleLoop struct {
 	n           *Node
 	master      *master
-	leader      replica.ID // the master that this node follows, 0 if none
-	replicas    int        // of the cluster, as last told
+	leader      replica.ID // current master if this node is a slave, otherwise 0
+	replicas    int        // cluster size that was last logged
 	outage      outage
-	aloneReason string // why a node with the only copy does not serve, as last told
+	aloneReason string // result of whyAlone that was last logged
 }
 
-// follow runs until ctx ends or a graceful stop is complete.
+// runRoleLoop runs until ctx is done or a graceful stop is complete.
 func (n *Node) runRoleLoop(ctx context.Context) {
 	f := roleLoop{n: n}
 	defer f.outage.end()
@@ -52,7 +51,7 @@ func (n *Node) runRoleLoop(ctx context.Context) {
 	f.demote(replica.Status{}, broker.ErrUnknown)
 }
 
-// turn brings the services in line with the role.
+// reconcile starts or stops services to match the role in st.
 func (f *roleLoop) reconcile(ctx context.Context, st replica.Status) {
 	f.logMembership(&st)
 	f.outage.observe(f.n, &st)
@@ -78,7 +77,7 @@ func (f *roleLoop) reconcile(ctx context.Context, st replica.Status) {
 	if err := f.n.failure(); err == nil {
 		f.promote(ctx, st, noMasterSince)
 	} else if len(st.Peers) > 0 {
-		f.stepDown(ctx, err) // its log works, so it can win: perhaps the others lack entries
+		f.stepDown(ctx, err) // a node with a failed store can still win, for example if the others lack entries
 	}
 }
 
@@ -89,9 +88,9 @@ func (f *roleLoop) stopSlave() {
 	}
 }
 
-// promote begins a reign. Where it fails, the mastership goes to another node
-// and this one stays out of elections for a while, visibly.
-// headless is since when there was no master.
+// promote starts a term as master. If the promotion fails, this node transfers leadership and is
+// ineligible for a while, which the status shows. The argument noMasterSince is the time at which
+// the previous master was lost.
 func (f *roleLoop) promote(ctx context.Context, st replica.Status, noMasterSince time.Time) {
 	n := f.n
 	n.logLine(logline.Promoted)
@@ -108,15 +107,15 @@ func (f *roleLoop) promote(ctx context.Context, st replica.Status, noMasterSince
 		n.logLine(logline.Demoted)
 		n.logLine(logline.MasterStopped)
 	default:
-		n.log.Error("The promotion failed: another node is asked to serve", "error", err, "unfit", ineligibleFor)
+		n.log.Error("The promotion failed: transferring leadership to another node", "error", err, "unfit", ineligibleFor)
 		f.stepDown(ctx, err)
 		n.logLine(logline.Demoted)
 		n.logLine(logline.MasterStopped)
 	}
 }
 
-// abdicate keeps this node out of elections because it cannot serve, and hands the
-// mastership on if it has it.
+// stepDown makes this node ineligible for election because of err. If the node is the leader,
+// stepDown also transfers leadership.
 func (f *roleLoop) stepDown(ctx context.Context, err error) {
 	n := f.n
 	duration := ineligibleFor
@@ -130,12 +129,12 @@ func (f *roleLoop) stepDown(ctx context.Context, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if err := n.replica.Resign(ctx); err != nil && ctx.Err() == nil {
-		n.log.Warn("The mastership could not be handed over", "error", err)
+		n.log.Warn("Cannot transfer leadership", "error", err)
 	}
 	f.demote(n.replica.Status(), broker.ErrUnknown)
 }
 
-// demote ends the reign, if there is one.
+// demote ends the current term as master, if any.
 func (f *roleLoop) demote(st replica.Status, cause error) {
 	if f.master == nil {
 		return
@@ -143,7 +142,7 @@ func (f *roleLoop) demote(st replica.Status, cause error) {
 	n := f.n
 	if quorumLost(st) {
 		n.logLine(logline.NotEnough)
-		n.log.Warn("The quorum of links is lost, and clients are cut off", "missing", missingMembers(st))
+		n.log.Warn("Lost the quorum: disconnecting all clients", "missing", missingMembers(st))
 	}
 	n.logLine(logline.Demoted)
 	n.driver.Announce("", false)
@@ -151,12 +150,13 @@ func (f *roleLoop) demote(st replica.Status, cause error) {
 	f.master.stop(cause)
 	f.master = nil
 	n.logLine(logline.MasterStopped)
-	if !n.stopRequested() && quorumLost(n.replica.Status()) { // from now on it waits for an election
+	if !n.stopRequested() && quorumLost(n.replica.Status()) { // the node now waits for an election
 		n.logLine(logline.NotEnough)
 	}
 }
 
-// broken tells of a connector that broke while it served.
+// connectorErr returns the channel that reports a failed connector, or nil if this node is not
+// master.
 func (f *roleLoop) connectorErr() <-chan error {
 	if f.master == nil {
 		return nil
@@ -164,8 +164,8 @@ func (f *roleLoop) connectorErr() <-chan error {
 	return f.master.connectorErr
 }
 
-// leave is the graceful end: the mastership goes to the best slave before the
-// services stop.
+// shutdown performs a graceful stop. It transfers leadership to the best slave before it stops the
+// services.
 func (f *roleLoop) shutdown(ctx context.Context) {
 	n := f.n
 	n.mu.Lock()
@@ -174,12 +174,12 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, max(n.cfg.StopTimeout, time.Second))
 	defer cancel()
 	if f.master != nil {
-		f.master.networks.stop() // while what is under way can still be acknowledged
+		f.master.networks.stop() // first, while messages in flight can still be acknowledged
 	}
 	st := n.replica.Status()
 	if st.Role == replica.Leader && len(st.Peers) > 0 {
 		if err := n.replica.Resign(ctx); err != nil {
-			n.log.Warn("Nobody took the mastership over", "error", err)
+			n.log.Warn("Cannot transfer leadership before stopping", "error", err)
 		}
 	}
 	f.demote(n.replica.Status(), broker.ErrUnknown)

@@ -9,15 +9,15 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// virtual gives the routes that were configured. The syntax of their selectors
-// is checked here, since the room that reads the file does not know it.
+// virtual translates the configured virtual destinations. It also validates their selectors,
+// because package config cannot parse selectors.
 func virtual(cfg *config.Config) (broker.Virtual, error) {
 	v, src := &cfg.Messaging.Virtual, sourceOf(cfg)
-	out := broker.Virtual{Topics: []broker.VirtualTopic{}, PathSeparators: cfg.Messaging.PathSeparators} // none is not the default
+	out := broker.Virtual{Topics: []broker.VirtualTopic{}, PathSeparators: cfg.Messaging.PathSeparators} // an empty list, because nil selects the default
 	out.ConsumerDemand, out.QueueDemand = v.ConsumerDemand, v.QueueDemand
 	at := func(line int) string {
 		if line == 0 {
-			return "" // it is there by default
+			return "" // a default, which has no line
 		}
 		return src.line(line)
 	}

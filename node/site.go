@@ -26,20 +26,20 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// following is a node that follows another cluster instead of being one of its own. It tells how
-// far it is, and serves no clients. [backup/site/DESIGN.md]
+// A standby is a node of a standby site. It replicates from another cluster instead of being a
+// member of one. It reports its progress and accepts no clients. [backup/site/DESIGN.md]
 type standby struct {
 	*Node
 	follower *site.Follower
 	leaders  []site.Leader
-	promoted chan struct{} // closed when it is to lead
+	promoted chan struct{} // closed when the site is promoted
 	once     sync.Once
 }
 
-// errFollows is why a node that follows does nothing else.
-var errStandby = fmt.Errorf("%w: it follows another cluster; quorate site promote makes it lead", console.ErrNotMaster)
+// errStandby is returned by a standby node for operations that need a master.
+var errStandby = fmt.Errorf("%w: it is a standby of another cluster; to promote it, run quorate site promote", console.ErrNotMaster)
 
-// follows reports whether this node follows another cluster.
+// isStandby reports whether this node replicates from another cluster.
 func (n *Node) isStandby() (bool, error) {
 	if len(n.cfg.Store.Follow) == 0 {
 		return false, nil
@@ -51,10 +51,10 @@ func (n *Node) isStandby() (bool, error) {
 	return !member, err
 }
 
-const memberNote = "This node has a store of its own, so it does not follow the cluster of `follow`. To have it follow, stop it and run quorate site follow"
+const memberNote = "This node has its own store, so it does not replicate from the cluster in `follow`. To make it a standby, stop it and run quorate site follow"
 
-// followSite follows another cluster until ctx ends, the node is told to stop, or it is promoted:
-// then it is ErrAgain.
+// runStandby replicates from another cluster until ctx is done, the node is asked to stop, or the
+// site is promoted. After a promotion it returns ErrAgain.
 func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error) error {
 	f := &standby{Node: n, promoted: make(chan struct{}), leaders: Leaders(n.cfg)}
 	if err == nil {
@@ -84,7 +84,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	return err
 }
 
-// run follows, and promotes when that is asked for.
+// run replicates until it is stopped, and promotes the site on request.
 func (f *standby) run(ctx context.Context) error {
 	run, stop := context.WithCancel(ctx)
 	defer stop()
@@ -111,11 +111,11 @@ func (f *standby) run(ctx context.Context) error {
 	if err = errors.Join(err, f.follower.Close()); err != nil {
 		return fmt.Errorf("promote this site: %w", err)
 	}
-	f.log.Warn("This node leads from now on, as a person decided, and starts anew", "position", s.Position, "cluster", fmt.Sprintf("%x", s.Cluster))
+	f.log.Warn("An operator promoted this standby site: restarting as the primary site", "position", s.Position, "cluster", fmt.Sprintf("%x", s.Cluster))
 	return ErrAgain
 }
 
-// awaitRoom tells why nothing more can be written, and returns ErrAgain when the disk works again.
+// awaitSpace logs the disk failure and returns ErrAgain when the disk has recovered.
 func (f *standby) awaitSpace(ctx context.Context, why error) error {
 	f.fail(why)
 	tick := time.NewTicker(diskRetryInterval)
@@ -130,10 +130,10 @@ func (f *standby) awaitSpace(ctx context.Context, why error) error {
 		}
 		err := f.probeDisk()
 		if err == nil {
-			f.log.Warn("The disk works again: this node starts anew")
+			f.log.Warn("The disk has recovered: restarting this node")
 			return ErrAgain
 		}
-		f.log.Debug("The disk does not work yet", "error", err)
+		f.log.Debug("The disk has not recovered yet", "error", err)
 	}
 }
 
@@ -147,7 +147,7 @@ func (f *standby) config() site.Config {
 	}
 }
 
-// Leaders returns the nodes that a configuration has a node follow.
+// Leaders returns the nodes of the primary site, which are listed in the configuration key follow.
 func Leaders(cfg *config.Config) (all []site.Leader) {
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if cfg.SSL != nil {
@@ -171,8 +171,9 @@ func Leaders(cfg *config.Config) (all []site.Leader) {
 	return all
 }
 
-// secured puts TLS on a connection to a console, whose certificate has to be for its address: the
-// password goes there, and whatever comes back is taken for the other cluster.
+// tlsHandshake starts TLS on a connection to a console. The certificate must be valid for addr,
+// because the password is sent on this connection and the responses are trusted as the primary
+// site's data.
 func tlsHandshake(ctx context.Context, c net.Conn, conf *tls.Config, addr string) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	host, _, err := net.SplitHostPort(addr)
@@ -193,23 +194,23 @@ func tlsHandshake(ctx context.Context, c net.Conn, conf *tls.Config, addr string
 	return secure, nil
 }
 
-// Promote implements model.Follower: this node leads from its next start, which comes at once.
+// Promote implements model.Follower. The node restarts immediately as the primary site.
 func (f *standby) Promote(ctx context.Context, force bool) error {
 	if failure := f.failure(); failure != nil {
-		return fmt.Errorf("this node cannot lead: %w", failure)
+		return fmt.Errorf("this node cannot be promoted: %w", failure)
 	}
 	if st := f.follower.Status(); st.Position == 0 {
-		return errors.New("nothing has come from the other cluster yet: there is nothing to go on with")
+		return errors.New("this node cannot be promoted: it has not received any data from the primary site yet")
 	}
 	if err := f.checkPrimaryStopped(ctx); err != nil && !force {
-		return fmt.Errorf("%w: what it confirms from now on would be lost. Stop its nodes first, or force it", err)
+		return fmt.Errorf("%w: messages that the primary site confirms from now on would be lost. Stop its nodes first, or force the promotion", err)
 	}
 	f.once.Do(func() { close(f.promoted) })
 	return nil
 }
 
-// serving returns an error if the cluster that is followed serves clients, or may do so. All nodes are
-// asked at once: those that are gone may take all the time.
+// checkPrimaryStopped returns an error if the primary site accepts clients or might do so. It
+// queries all nodes concurrently, because an unreachable node can use up the whole timeout.
 func (f *standby) checkPrimaryStopped(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -229,7 +230,7 @@ func (f *standby) checkPrimaryStopped(ctx context.Context) error {
 			case isUnreachable(err):
 				err = nil
 			default:
-				err = fmt.Errorf("%s runs, and does not say whether it serves clients (%w)", l.Name, err)
+				err = fmt.Errorf("%s is running, but it is unknown whether it serves clients (%w)", l.Name, err)
 			}
 			answers <- answer{st.Master, err}
 		})
@@ -245,17 +246,19 @@ func (f *standby) checkPrimaryStopped(ctx context.Context) error {
 	return doubt
 }
 
-// unanswered reports whether an error means that nobody was there. One who refuses a login or a certificate is.
+// isUnreachable reports whether err means that no server responded. A server that rejects a login
+// or a certificate is reachable.
 func isUnreachable(err error) bool {
 	var failed net.Error
 	if !errors.As(err, &failed) {
 		return false
 	}
 	var op *net.OpError
-	return !errors.As(err, &op) || op.Op != "remote error" && op.Op != "local error" // these are of TLS
+	return !errors.As(err, &op) || op.Op != "remote error" && op.Op != "local error" // TLS alerts
 }
 
-// siteSilence is the time without an answer after which the lag is unknown. An idle first site answers ten times a second.
+// siteTimeout is the time without a response after which the replication lag is unknown. An idle
+// primary site responds ten times per second.
 const siteTimeout = 5 * time.Second
 
 // Status implements console.Node.
@@ -268,7 +271,7 @@ func (f *standby) Status() console.Status {
 	out := console.Status{
 		Broker: f.cfg.BrokerName, Version: f.version, PID: os.Getpid(), Started: f.started, Node: s.Seat(),
 		Election: string(s.Election), Replicas: s.Replicas, ConfiguredReplicas: s.Replicas, Quorum: s.Quorum(),
-		Guarantee: "this node serves no clients: it follows " + strings.Join(s.Follow, ", "),
+		Guarantee: "this node accepts no clients: it is a standby of " + strings.Join(s.Follow, ", "),
 		Role:      console.Following, Ready: st.Problem == "" && !st.Fetching && !st.Heard.IsZero(), Reason: st.Problem,
 		Position: uint64(st.Position), Committed: uint64(st.Last), Applied: uint64(st.Position),
 		Store: console.Store{Directory: s.Dir, IndexBytes: st.Disk, Queues: st.Queues, Messages: int64(st.Messages)},
@@ -282,9 +285,9 @@ func (f *standby) Status() console.Status {
 	case failure != nil:
 		out.Role, out.Ready, out.Reason, out.Fault = console.Failed, false, failure.Error(), true
 	case st.Fetching:
-		out.Reason = "a checkpoint of the other cluster is on its way"
+		out.Reason = "copying a checkpoint from the primary site"
 	case st.Heard.IsZero() && out.Reason == "":
-		out.Reason = "nothing has been heard of the other cluster yet"
+		out.Reason = "no response from the primary site yet"
 	}
 	return out
 }
@@ -295,10 +298,10 @@ func (f *standby) Serving() (*broker.Broker, error) { return nil, errStandby }
 // Transfer implements console.Node.
 func (f *standby) Transfer(context.Context, string) error { return errStandby }
 
-// Figures implements model.Node: there are none of a log that raft keeps.
+// Figures implements model.Node. A standby node has no raft metrics.
 func (f *standby) Figures() model.Figures { return model.Figures{DiskSize: -1, DiskRoom: -1} }
 
-// Copies implements model.Copied: what is copied is the cluster that is followed.
+// Copies implements model.Copied. It returns nil, because backups are taken from the primary site.
 func (f *standby) Copies() backup.Source { return nil }
 
 // Succeeded implements model.Successor.

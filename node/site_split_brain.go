@@ -11,11 +11,13 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// rivalEvery is how often a node asks the other site whether it serves.
+// splitBrainCheckInterval is the interval at which a node checks whether the other site has a
+// master.
 const splitBrainCheckInterval = 10 * time.Second
 
-// watchOtherSite warns if the cluster in the key follow serves clients while this node's cluster does too.
-// That happens if a second site was promoted while only the network between the sites was down.
+// watchOtherSite logs an error if both this cluster and the cluster in the configuration key follow
+// have a master. This happens if a standby site was promoted while only the network between the
+// sites was down.
 func (n *Node) watchOtherSite(ctx context.Context) error {
 	others := Leaders(n.cfg)
 	for len(others) > 0 && wait(ctx, splitBrainCheckInterval) {
@@ -26,7 +28,7 @@ func (n *Node) watchOtherSite(ctx context.Context) error {
 			err := other.Source.(*backup.Remote).Ask(asking, http.MethodGet, "/cluster", &remote)
 			cancel()
 			if err == nil && isSplitBrain(n.Status(), remote) {
-				note = fmt.Sprintf("both sites serve clients: the cluster at %s has the master %s. Stop one of the sites; their messages diverge", other.Name, remote.Master)
+				note = fmt.Sprintf("both sites accept clients: the cluster at %s has the master %s. Stop one of the sites, because their messages are diverging", other.Name, remote.Master)
 				break
 			}
 		}
@@ -37,7 +39,7 @@ func (n *Node) watchOtherSite(ctx context.Context) error {
 	return nil
 }
 
-// rivals reports whether two statuses are of different clusters that both have a master.
+// isSplitBrain reports whether two statuses come from different clusters that both have a master.
 func isSplitBrain(own, remote console.Status) bool {
 	member := slices.ContainsFunc(own.Members, func(m console.Member) bool { return m.Seat == remote.Node })
 	return own.Master != "" && remote.Master != "" && !member

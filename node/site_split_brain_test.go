@@ -13,7 +13,7 @@ func TestIsSplitBrain(t *testing.T) {
 		want   bool
 	}{
 		"the other site serves":     {console.Status{Node: "x", Master: "y"}, true},
-		"the other site follows":    {console.Status{Node: "x"}, false},
+		"the other site is standby": {console.Status{Node: "x"}, false},
 		"follow names this cluster": {console.Status{Node: "b", Master: "a"}, false},
 	} {
 		if got := isSplitBrain(own, c.remote); got != c.want {

@@ -23,7 +23,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// filled is a disk without room for what arrives from the other site.
+// fullFS is a file system that has no space for a checkpoint from the primary site.
 type fullFS struct{ vfs.FS }
 
 func (f fullFS) MkdirAll(dir string, perm os.FileMode) error {
@@ -33,7 +33,7 @@ func (f fullFS) MkdirAll(dir string, perm os.FileMode) error {
 	return f.FS.MkdirAll(dir, perm)
 }
 
-// A node that follows waits on a full disk, as any other, and goes on when there is room.
+// Like any other node, a standby node waits on a full disk and restarts when space is available.
 func TestFollowOnFullDisk(t *testing.T) {
 	first := httptest.NewServer(http.NotFoundHandler())
 	defer first.Close()
@@ -46,11 +46,11 @@ func TestFollowOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := n.Run(t.Context()); !errors.Is(err, ErrAgain) {
-		t.Errorf("it ends with: %v", err)
+		t.Errorf("Run returned %v, want ErrAgain", err)
 	}
 }
 
-// A node of the first site that does not answer hides no master that others know of.
+// An unresponsive node of the primary site does not hide a master that other nodes report.
 func TestPrimaryCheckWithSilentNode(t *testing.T) {
 	over := make(chan struct{})
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -68,12 +68,12 @@ func TestPrimaryCheckWithSilentNode(t *testing.T) {
 		f.leaders = append(f.leaders, site.Leader{Source: &backup.Remote{Client: s.Client(), URL: s.URL}})
 	}
 	if err := f.checkPrimaryStopped(t.Context()); err == nil || !strings.Contains(err.Error(), "node3 still serves") {
-		t.Errorf("got %v, want that node3 serves", err)
+		t.Errorf("got %v, want an error that names node3", err)
 	}
 }
 
-// A first site that runs and tells nothing may serve: a changed password does not make a second master. One
-// that is gone does not.
+// A primary site that responds with an error may still have a master, so a changed password must
+// not allow a second master. An unreachable site does not prevent the promotion.
 func TestPrimaryCheckWithUnknownState(t *testing.T) {
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	defer refusing.Close()
@@ -90,7 +90,8 @@ func TestPrimaryCheckWithUnknownState(t *testing.T) {
 	}
 }
 
-// The certificate of a console has to be from an issuer that is trusted, and for the console's address.
+// The certificate of the primary site's console must come from a trusted CA and match the console's
+// address.
 func TestFollowOverTLS(t *testing.T) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
@@ -99,7 +100,7 @@ func TestFollowOverTLS(t *testing.T) {
 		pair *ca.Pair
 		want string
 	}{
-		{root.Issue(t, "node1"), "404"}, // it got an answer
+		{root.Issue(t, "node1"), "404"}, // the handshake succeeded
 		{root.Issue(t, "node1", elsewhere), "is for elsewhere"},
 		{ca.New(t, "other").Issue(t, "node1"), "unknown authority"},
 	} {

@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// greet says what was configured and what is guaranteed.
+// logStartup logs the store configuration, and warns about an ActiveMQ store in the node's
+// directories.
 func (n *Node) logStartup() {
 	s := n.cfg.Store
 	switch {
@@ -27,7 +28,7 @@ func (n *Node) logStartup() {
 	n.warnActiveMQStore()
 }
 
-// Status gives what console shows of this node.
+// Status returns the status of this node for the management interfaces.
 func (n *Node) Status() console.Status {
 	st := n.replica.Status()
 	store := n.effectiveStoreConfig(st.Table)
@@ -65,7 +66,7 @@ func (n *Node) Status() console.Status {
 	s.Store = n.storeStatus()
 	s.Failovers = n.metrics.failovers()
 	if st.Unfit != "" {
-		s.Notes = append(s.Notes, "this node does not stand for master: "+st.Unfit)
+		s.Notes = append(s.Notes, "this node is not eligible for election: "+st.Unfit)
 	}
 	s.Notes = append(s.Notes, n.memberNotes(&st)...)
 	s.Notes = append(s.Notes, n.expiryNotes()...)
@@ -84,7 +85,7 @@ func (n *Node) storeStatus() console.Store {
 		Queues: u.Queues, Messages: int64(u.Messages)}
 }
 
-// state returns the role of this node, whether it is ready, and if not, why.
+// state returns the role of this node, whether it is ready, and the reason if it is not.
 func (n *Node) state(st replica.Status, serving, stopping bool, failure error) (console.Role, bool, string) {
 	r, ready, why := role(st, serving, stopping, failure)
 	switch {
@@ -103,7 +104,7 @@ func role(st replica.Status, serving, stopping bool, failure error) (console.Rol
 	case st.Failed != nil:
 		return console.Failed, false, st.Failed.Error()
 	case stopping:
-		return console.Stopping, false, "the node stops"
+		return console.Stopping, false, "the node is stopping"
 	case st.Alone:
 		return console.Founding, false, "has the only copy"
 	case st.Role == replica.Leader && serving:
@@ -118,7 +119,7 @@ func role(st replica.Status, serving, stopping bool, failure error) (console.Rol
 	return console.Electing, false, ""
 }
 
-// members lists the seats, this node's among them.
+// members returns the cluster members, including this node, sorted by name.
 func members(st replica.Status) []console.Member {
 	if st.Table == nil {
 		return nil
@@ -171,7 +172,7 @@ func memberRole(r replica.Role, id replica.ID, st replica.Status) console.Role {
 	return console.Electing
 }
 
-// lost reports whether fewer voters than a quorum are linked to this node.
+// quorumLost reports whether this node and its connected voters are fewer than a quorum.
 func quorumLost(st replica.Status) bool {
 	if st.Table == nil {
 		return false
@@ -180,7 +181,7 @@ func quorumLost(st replica.Status) bool {
 	return up < st.Table.Replicas/2+1
 }
 
-// missing names the seats without a link.
+// missingMembers returns the names of the members that are not connected, or "none".
 func missingMembers(st replica.Status) string {
 	_, missing := connectedMembers(st)
 	if len(missing) == 0 {
@@ -209,22 +210,23 @@ func connectedMembers(st replica.Status) (up int, missing []string) {
 	return up, missing
 }
 
-// successorPatience is how long a hand-over may take until the next master is known here.
+// transferTimeout is the maximum time from the start of a leadership transfer until this node knows
+// the new master.
 const transferTimeout = 10 * time.Second
 
-// Transfer hands the mastership to the named seat, or to the best slave. It
-// returns nil once another node is the master. When no other node can take over,
-// this one goes on serving.
+// Transfer transfers leadership to the named member, or to the best slave if to is empty. It
+// returns nil once another node is master. If no other node can take over, this node remains
+// master.
 func (n *Node) Transfer(ctx context.Context, to string) error {
 	st := n.replica.Status()
 	if st.Role != replica.Leader {
-		return fmt.Errorf("this node is not the master; %s is", masterName(st))
+		return fmt.Errorf("this node is not the master; the master is %s", masterName(st))
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	err := n.transferTo(ctx, &st, to)
 	for errors.Is(err, replica.ErrCatchingUp) && wait(ctx, 100*time.Millisecond) {
-		err = n.transferTo(ctx, &st, to) // a node that has just come is there in a moment
+		err = n.transferTo(ctx, &st, to) // a node that has just joined catches up quickly
 	}
 	if err != nil {
 		return err
@@ -232,7 +234,7 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 	return n.awaitSuccessor(ctx)
 }
 
-// wait returns false when ctx ends before d is over.
+// wait sleeps for d. It returns false if ctx is done first.
 func wait(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -252,15 +254,15 @@ func (n *Node) transferTo(ctx context.Context, st *replica.Status, to string) er
 		case s.Name != to:
 			names = append(names, s.Name)
 		case replica.ID(s.ID) == st.ID:
-			return fmt.Errorf("%s is the master already", to)
+			return fmt.Errorf("%s is already the master", to)
 		default:
 			return n.replica.Transfer(ctx, replica.ID(s.ID))
 		}
 	}
-	return fmt.Errorf("no node is called %q, there are %s", to, strings.Join(names, ", "))
+	return fmt.Errorf("unknown node %q: the members are %s", to, strings.Join(names, ", "))
 }
 
-// awaitSuccessor returns nil when this node follows another one.
+// awaitSuccessor waits until another node is master.
 func (n *Node) awaitSuccessor(ctx context.Context) error {
 	for {
 		changed := n.replica.Changed()
@@ -269,12 +271,12 @@ func (n *Node) awaitSuccessor(ctx context.Context) error {
 		case st.Leader != 0 && st.Leader != st.ID:
 			return nil
 		case st.Role == replica.Leader:
-			return fmt.Errorf("%w: this node is the master again", replica.ErrNobody)
+			return fmt.Errorf("%w: this node was elected again", replica.ErrNobody)
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("this node has given the mastership up, and no master is known yet: %w", ctx.Err())
+			return fmt.Errorf("this node has stepped down, but no new master is known yet: %w", ctx.Err())
 		}
 	}
 }
@@ -287,5 +289,5 @@ func masterName(st replica.Status) string {
 			}
 		}
 	}
-	return "nobody known"
+	return "unknown"
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// blame adds to a status what a person has to mend: ports that are taken, a ZooKeeper that
-// does not answer, nodes with another configuration. A slave whose ports are closed is not
-// ready: it could not take over.
+// addFaults adds the problems that need an operator to s: ports in use, an unreachable ZooKeeper,
+// and nodes with a different configuration. A slave that cannot open its ports is not ready,
+// because it could not take over.
 func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	ports, discovery := n.portProblem(), n.driver.Trouble()
 	switch {
@@ -25,17 +25,17 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	case discovery != "":
 		s.Fault, s.Reason = true, discovery
 	case !s.Ready && st.Unfit != "" && st.Leader == 0:
-		s.Fault, s.Reason = true, "this node does not stand for master: "+st.Unfit
+		s.Fault, s.Reason = true, "this node is not eligible for election: "+st.Unfit
 	case !s.Ready:
 		s.Fault = st.Refused != "" || len(st.Strangers) > 0 || !st.Founded && n.needsRecovery(st)
 	}
 	if len(n.cfg.Transports) == 0 {
-		s.Notes = append(s.Notes, "no client can connect to this node: its configuration has no transportConnector of a protocol that is served")
+		s.Notes = append(s.Notes, "no client can connect to this node: the configuration has no transportConnector for a supported protocol")
 	}
 }
 
-// clientsReach returns the URLs by which clients reach the master. Another node knows the
-// master's machine, and takes its own connectors for the master's.
+// masterURLs returns the URLs at which clients reach the master. A slave knows only the master's
+// host, and assumes that the master has the same connectors.
 func (n *Node) masterURLs(st *replica.Status, serving bool) []string {
 	host := n.cfg.Store.Hostname
 	if !serving {
@@ -64,7 +64,8 @@ func (n *Node) masterURLs(st *replica.Status, serving bool) []string {
 	return urls
 }
 
-// boundPort returns the port that a connector has open, "" if it is closed.
+// boundPort returns the port on which the named connector listens, or "" if the connector is
+// closed.
 func (n *Node) boundPort(name string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()

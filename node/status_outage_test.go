@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// An outage is a warning once it is longer than an election, with what is missing
-// and what not to do about it, and so is its end.
+// An outage that lasts longer than an election is logged as a warning, with the missing nodes and
+// advice. Its end is logged too.
 func TestOutage(t *testing.T) {
 	table := &seat.Table{Replicas: 3, Seats: []seat.Seat{{Name: "a:1", ID: 1}, {Name: "b:1", ID: 2}, {Name: "c:1", ID: 3}}}
 	up := func(id replica.ID, name string, founded bool) replica.PeerStatus {
@@ -23,14 +23,14 @@ func TestOutage(t *testing.T) {
 		status replica.Status
 		want   []string
 	}{
-		"two are away": {replica.Status{ID: 1, Founded: true, Table: table},
+		"two nodes are down": {replica.Status{ID: 1, Founded: true, Table: table},
 			[]string{"2 of 3 nodes are needed, missing: b:1, c:1"}},
-		"two came without their disks": {
+		"two nodes restarted without their disks": {
 			replica.Status{ID: 1, Founded: true, Table: table, Peers: []replica.PeerStatus{up(20, "b:1", false), up(30, "c:1", false)}},
-			[]string{"b:1 and c:1 started without the store", "do not delete another node's store"}},
-		"this one came without its disk": {
+			[]string{"b:1 and c:1 started without the previous store", "do not delete another node's store"}},
+		"this node restarted without its disk": {
 			replica.Status{ID: 20, Peers: []replica.PeerStatus{up(1, "a:1", true), up(30, "c:1", false)}},
-			[]string{"a:1 has the messages", "look whether its disk is mounted"}},
+			[]string{"a:1 has the messages", "check that its disk is mounted"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestOutage(t *testing.T) {
 				var o outage
 				o.observe(n, &c.status)
 				if <-o.due(); len(warned) > 0 {
-					t.Errorf("warned at once: %s", warned)
+					t.Errorf("warned immediately: %s", warned)
 				}
 				for range 3 {
 					o.observe(n, &c.status)
@@ -55,13 +55,13 @@ func TestOutage(t *testing.T) {
 				c.status.Leader = 2
 				o.observe(n, &c.status)
 				if len(warned) != 2 || o.due() != nil {
-					t.Errorf("after the end: %s", warned)
+					t.Errorf("after the outage: %s", warned)
 				}
 				o.observe(n, &replica.Status{Founded: true, Table: table}) // an election
 				time.Sleep(outageWarnDelay / 2)
 				o.observe(n, &c.status)
 				if len(warned) != 2 {
-					t.Errorf("an election is told: %s", warned[2:])
+					t.Errorf("a short election was logged: %s", warned[2:])
 				}
 			})
 		})

@@ -15,21 +15,22 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestBrokenStore makes a node master whose store has failed. Its log works, so
-// it can win a vote; it must not keep an office in which it cannot serve.
+// TestBrokenStore transfers leadership to a node whose store has failed. Its log works, so it can
+// win the election, but it must step down because it cannot serve clients.
 func TestBrokenStore(t *testing.T) {
 	nodes, clients := runPeers(t, 3, World{})
 	old := awaitRole(t, clients, console.Master)
 	broken := awaitRole(t, clients, console.Slave)
 	nodes[broken].fail(errors.New("the index is broken"))
-	if _, err := clients[old].Transfer(t.Context(), broken); err != nil && nodes[old].Status().Role == console.Master { // else a busy machine has elected
+	if _, err := clients[old].Transfer(t.Context(), broken); err != nil && nodes[old].Status().Role == console.Master { // on a busy machine, an election may have intervened
 		t.Fatal(err)
 	}
 	delete(clients, broken)
 	awaitRole(t, clients, console.Master)
 }
 
-// A node whose store is deleted says so and takes no part any more; as master it hands over first.
+// A node whose store is deleted reports the failure and leaves the cluster. A master transfers
+// leadership first.
 func TestStoreIsDeleted(t *testing.T) {
 	nodes, clients := runPeers(t, 3, World{})
 	master := awaitRole(t, clients, console.Master)
@@ -44,7 +45,7 @@ func TestStoreIsDeleted(t *testing.T) {
 	defer tick.Stop()
 	for limit := time.After(3 * time.Minute); ; {
 		st, err := old.Status(t.Context())
-		// The index may miss one of its files first.
+		// The index may be the first to notice a missing file.
 		if err == nil && st.Role == console.Failed && (strings.Contains(st.Reason, "deleted") || strings.Contains(st.Reason, "no such file")) {
 			break
 		}
@@ -54,36 +55,37 @@ func TestStoreIsDeleted(t *testing.T) {
 			t.Fatalf("the node is %s, %q, %v", st.Role, st.Reason, err)
 		}
 	}
-	// A checkpoint for a slave may have made the directory anew. The end of the node looks for the store there.
+	// A checkpoint for a slave may have recreated the directory. Move the store back, because the
+	// node needs it to shut down.
 	if err := errors.Join(os.RemoveAll(dir), os.Rename(dir+".gone", dir)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// runPeers runs a cluster until the end of the test, its nodes by the names of
-// their seats.
+// runPeers runs a cluster until the test ends. It returns the nodes and their management clients by
+// member name.
 func runPeers(t *testing.T, replicas int, world World) (map[string]*Node, map[string]*console.Client) {
 	t.Helper()
 	ports, err := proc.Ports(replicas)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var seats []string
+	var names []string
 	for _, p := range ports {
-		seats = append(seats, fmt.Sprintf("127.0.0.1:%d", p))
+		names = append(names, fmt.Sprintf("127.0.0.1:%d", p))
 	}
 	nodes, clients := map[string]*Node{}, map[string]*console.Client{}
-	for _, seat := range seats {
-		nodes[seat], clients[seat] = runPeer(t, seat, seats, world)
+	for _, name := range names {
+		nodes[name], clients[name] = runPeer(t, name, names, world)
 	}
 	return nodes, clients
 }
 
 // runPeer runs a node until the end of the test.
-func runPeer(t *testing.T, seat string, all []string, world World) (*Node, *console.Client) {
+func runPeer(t *testing.T, name string, all []string, world World) (*Node, *console.Client) {
 	t.Helper()
 	return runFlags(t, world, map[string]string{
-		"data": t.TempDir(), "stomp": "127.0.0.1:0", "bind": seat, "peers": strings.Join(all, ","), "replicas": fmt.Sprint(len(all)),
+		"data": t.TempDir(), "stomp": "127.0.0.1:0", "bind": name, "peers": strings.Join(all, ","), "replicas": fmt.Sprint(len(all)),
 	})
 }
 
@@ -110,15 +112,15 @@ func runFlags(t *testing.T, world World, flags map[string]string) (*Node, *conso
 	return n, console.NewClient(cfg.AdminSocket)
 }
 
-// awaitRole gives a node that has the role, and is ready in it.
+// awaitRole waits until a node has the given role and is ready, and returns its name.
 func awaitRole(t *testing.T, nodes map[string]*console.Client, role console.Role) string {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for limit := time.After(3 * time.Minute); ; {
-		for seat, c := range nodes {
+		for name, c := range nodes {
 			if st, err := c.Status(t.Context()); err == nil && st.Role == role && st.Ready {
-				return seat
+				return name
 			}
 		}
 		select {

@@ -8,14 +8,14 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// replicated is the replicated log as the store knows it. The two stand on one
-// floor and do not know each other; the words for outcomes are translated here.
+// storeLog adapts the replicated log to the interface that the store expects. Packages store and
+// replica are in the same layer and do not import each other, so their errors are translated here.
 type storeLog struct {
 	*replica.Node
-	term uint64 // of the only reign that it proposes in, 0: any
+	term uint64 // proposals are accepted only in this term; 0 means any term
 }
 
-// Propose hands a batch to the log.
+// Propose submits a batch to the log.
 func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
 	r.ProposeIn(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
 }
@@ -23,8 +23,8 @@ func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
 // Entry reads a committed entry.
 func (r storeLog) Entry(i wal.Index) ([]byte, error) { return r.Node.Entry(i) }
 
-// reigning is the store as it is handed to what serves in one reign: nothing
-// that outlives the reign can write in the next one.
+// A termStore is the store as seen by the services of one term as master. A goroutine that outlives
+// the term cannot write in a later term.
 type termStore struct {
 	*store.Store
 	log storeLog
@@ -34,7 +34,7 @@ func (n *Node) storeForTerm(term uint64) termStore {
 	return termStore{n.store, storeLog{n.replica, term}}
 }
 
-// Propose hands a batch to the log in this reign only.
+// Propose submits a batch to the log. The batch is refused if the term has ended.
 func (r termStore) Propose(b *store.Batch, done func(store.Result, error)) {
 	r.ProposeTo(r.log, b, done)
 }

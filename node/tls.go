@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// linkTLS returns what links between nodes are encrypted with, nil if they are not.
+// replicationTLS returns the TLS configuration for replication connections, or nil if they are not
+// encrypted.
 func (n *Node) replicationTLS() *tls.Config {
 	if !n.cfg.Store.TLS {
 		return nil
@@ -16,7 +17,7 @@ func (n *Node) replicationTLS() *tls.Config {
 	return n.cfg.SSL.Mutual()
 }
 
-// certificates returns whose files are read again when they change.
+// certificates returns the TLS contexts that are reloaded when their files change.
 func (n *Node) certificates() (all []*sslcontext.Context) {
 	if n.cfg.SSL != nil {
 		all = append(all, n.cfg.SSL)
@@ -27,7 +28,8 @@ func (n *Node) certificates() (all []*sslcontext.Context) {
 	return all
 }
 
-// agedCertificates tells of certificates and lists that have ended, or do so soon.
+// expiryNotes returns status notes for certificates and revocation lists that have expired or
+// expire soon.
 func (n *Node) expiryNotes() (notes []string) {
 	for _, c := range n.certificates() {
 		for _, r := range c.Remarks(n.env.Now()) {
@@ -37,17 +39,18 @@ func (n *Node) expiryNotes() (notes []string) {
 	return notes
 }
 
-// bareLinks tells of links without TLS on a node that has it.
+// unencryptedPeerNotes returns status notes for replication connections that lack TLS although this
+// node is configured for it.
 func (n *Node) unencryptedPeerNotes(st *replica.Status) (notes []string) {
 	for _, p := range st.Peers {
 		if n.cfg.Store.TLS && p.Up && !p.Encrypted {
-			notes = append(notes, fmt.Sprintf("the link to %s is not encrypted: the log says why", p.Seat))
+			notes = append(notes, fmt.Sprintf("the replication connection to %s is not encrypted: see the log for the reason", p.Seat))
 		}
 	}
 	return notes
 }
 
-// zkTLS returns what connections to ZooKeeper are encrypted with, nil if they are not.
+// zkTLS returns the TLS configuration for ZooKeeper connections, or nil if they are not encrypted.
 func zkTLS(c *sslcontext.Context) *tls.Config {
 	if c == nil {
 		return nil

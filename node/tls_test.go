@@ -25,8 +25,8 @@ const secureFile = `<broker dataDirectory="%s">
   </transportConnectors>
 </broker>`
 
-// TestClientsOverTLS: a message goes in over OpenWire and out over STOMP. A new certificate
-// counts for those who connect later, and costs nobody his connection.
+// TestClientsOverTLS sends a message over OpenWire and receives it over STOMP. A replaced
+// certificate applies to new connections and does not close existing ones.
 func TestClientsOverTLS(t *testing.T) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	ca.File(t, dir, "broker.pem", root.Issue(t, "first").PEM(t))
@@ -40,12 +40,12 @@ func TestClientsOverTLS(t *testing.T) {
 		return client.Dial(t.Context(), url, client.Options{DialTimeout: 2 * time.Minute, HeartBeat: [2]time.Duration{-1, -1}}) // for a busy machine
 	}
 	for _, url := range []string{
-		"ssl://" + openwire + "?socket.trustStore=" + trust, // it has no certificate
+		"ssl://" + openwire + "?socket.trustStore=" + trust, // no client certificate
 		"stomp+ssl://" + stomp + "?socket.trustStore=" + other,
 		"stomp://" + stomp,
 	} {
 		if c, err := dial(url); err == nil {
-			t.Errorf("%s gets in", url)
+			t.Errorf("%s: the connection was accepted", url)
 			c.Close()
 		}
 	}
@@ -90,13 +90,14 @@ func TestClientsOverTLS(t *testing.T) {
 	}
 }
 
-// alone runs a node of a configuration file, as a master, until the test ends.
+// runStandalone runs a standalone node from a configuration file until the test ends. It returns
+// once the node is master.
 func runStandalone(t *testing.T, file string) *Node {
 	t.Helper()
 	return runStandaloneFrom(t, config.Sources{File: file}, slog.New(slog.DiscardHandler))
 }
 
-// aloneFrom is alone with other sources of the configuration, and with a log.
+// runStandaloneFrom is like runStandalone, but takes configuration sources and a logger.
 func runStandaloneFrom(t *testing.T, sources config.Sources, log *slog.Logger) *Node {
 	t.Helper()
 	load := func() (*config.Config, *config.Report, error) { return config.Load(sources) }
@@ -125,7 +126,7 @@ func runStandaloneFrom(t *testing.T, sources config.Sources, log *slog.Logger) *
 	return n
 }
 
-// TestURLsOfTLSConnectors: who came over TLS is sent nowhere without it.
+// A client that connected over TLS never receives a URL without TLS.
 func TestURLsOfTLSConnectors(t *testing.T) {
 	plain := config.Connector{Speaks: []string{"tcp"}, Bind: "0.0.0.0:61616"}
 	secure := config.Connector{Speaks: []string{"tcp"}, Bind: "0.0.0.0:61617", TLS: &sslcontext.Terms{}}
@@ -134,14 +135,14 @@ func TestURLsOfTLSConnectors(t *testing.T) {
 		addresses   config.OpenWire
 		ssl, broker string
 	}{
-		"the only one":     {[]config.Connector{secure}, config.OpenWire{Addresses: []string{"a:1", "b:1"}}, "ssl://a:1 ssl://b:1", "ssl://a:1"},
-		"beside another":   {[]config.Connector{plain, secure}, config.OpenWire{Addresses: []string{"a:1", "b:1"}}, "", "tcp://a:1"},
-		"with its own":     {[]config.Connector{plain, secure}, config.OpenWire{Addresses: []string{"a:1"}, SecureAddresses: []string{"a:2", "b:2"}}, "ssl://a:2 ssl://b:2", "tcp://a:1"},
-		"nothing is known": {[]config.Connector{secure}, config.OpenWire{}, "", "ssl://a:61617"},
+		"only TLS":      {[]config.Connector{secure}, config.OpenWire{Addresses: []string{"a:1", "b:1"}}, "ssl://a:1 ssl://b:1", "ssl://a:1"},
+		"plain and TLS": {[]config.Connector{plain, secure}, config.OpenWire{Addresses: []string{"a:1", "b:1"}}, "", "tcp://a:1"},
+		"TLS addresses": {[]config.Connector{plain, secure}, config.OpenWire{Addresses: []string{"a:1"}, SecureAddresses: []string{"a:2", "b:2"}}, "ssl://a:2 ssl://b:2", "tcp://a:1"},
+		"no addresses":  {[]config.Connector{secure}, config.OpenWire{}, "", "ssl://a:61617"},
 	} {
 		n := &Node{cfg: &config.Config{Transports: c.connectors, OpenWire: c.addresses, Store: config.Store{Hostname: "a"}}}
 		if got := strings.Join(n.clientURLs(secure, nil), " "); got != c.ssl {
-			t.Errorf("%s: clients are told %q, want %q", name, got, c.ssl)
+			t.Errorf("%s: client URLs are %q, want %q", name, got, c.ssl)
 		}
 		if got := n.brokerURL(); got != c.broker {
 			t.Errorf("%s: the broker is at %s, want %s", name, got, c.broker)

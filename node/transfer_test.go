@@ -15,10 +15,10 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// A stop ends a promotion whose reign record cannot be committed, as when the
-// slaves' disks stand still. Otherwise the process has to be killed.
+// A stop aborts a promotion whose term record cannot be committed, for example because the slaves'
+// disks hang. Otherwise the process would have to be killed.
 func TestStopDuringPromotion(t *testing.T) {
-	var hangs sync.RWMutex // held for writing: no flush ends
+	var hangs sync.RWMutex // while locked for writing, every flush hangs
 	disk := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if slices.Contains([]errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo}, op.Kind) {
 			hangs.RLock()
@@ -34,20 +34,21 @@ func TestStopDuringPromotion(t *testing.T) {
 	go func() { ended <- n.commitTermRecord(context.Background(), n.replica.Status()) }()
 	n.Stop()
 	if err := <-ended; !errors.Is(err, errLeadershipLost) {
-		t.Errorf("the promotion ends with %v", err)
+		t.Errorf("commitTermRecord returned %v, want errLeadershipLost", err)
 	}
 }
 
-// A hand-over to nobody is an error, and the master goes on in the same term.
+// A leadership transfer without an eligible target fails, and the master continues in the same
+// term.
 func TestTransferWithoutCandidate(t *testing.T) {
 	for name, c := range map[string]struct {
 		replicas int
-		self     bool // the master is asked to hand over to itself
+		self     bool // transfer to the master itself
 		want     string
 	}{
-		"a node alone": {1, false, replica.ErrNobody.Error()},
-		"its own name": {3, true, "is the master already"},
-		"unfit slaves": {3, false, replica.ErrNobody.Error()},
+		"standalone node":   {1, false, replica.ErrNobody.Error()},
+		"to itself":         {3, true, "is already the master"},
+		"ineligible slaves": {3, false, replica.ErrNobody.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -55,9 +56,9 @@ func TestTransferWithoutCandidate(t *testing.T) {
 			for tries := 1; ; tries++ {
 				master, to := awaitRole(t, clients, console.Master), ""
 				before := nodes[master].Status()
-				for seat, n := range nodes {
-					if seat != master {
-						n.replica.SetUnfit("a test says so", ineligibleFor)
+				for member, n := range nodes {
+					if member != master {
+						n.replica.SetUnfit("set by the test", ineligibleFor)
 					}
 				}
 				if c.self {
@@ -68,11 +69,11 @@ func TestTransferWithoutCandidate(t *testing.T) {
 				st := nodes[master].Status()
 				if st.Role == console.Master && st.Term == before.Term {
 					if err == nil || !strings.Contains(err.Error(), c.want) {
-						t.Errorf("handing over to %q: %v", to, err)
+						t.Errorf("transfer to %q: %v", to, err)
 					}
 					return
 				}
-				if tries == 5 { // a busy machine holds an election now and then
+				if tries == 5 { // a busy machine causes occasional elections
 					t.Fatalf("%s in term %d, it was %s in term %d", st.Role, st.Term, before.Role, before.Term)
 				}
 			}
@@ -80,7 +81,7 @@ func TestTransferWithoutCandidate(t *testing.T) {
 	}
 }
 
-// awaitUnfit waits until a node has heard that so many others are unfit.
+// awaitUnfit waits until n sees the given number of ineligible peers.
 func awaitUnfit(t *testing.T, n *Node, others int) {
 	t.Helper()
 	for {
@@ -96,7 +97,7 @@ func awaitUnfit(t *testing.T, n *Node, others int) {
 		select {
 		case <-changed:
 		case <-t.Context().Done():
-			t.Fatal("the others' state is not heard of")
+			t.Fatal("the peers were not reported as ineligible")
 		}
 	}
 }
