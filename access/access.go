@@ -33,11 +33,11 @@ func AskingDirectory(l Login, d *DirectoryMap) *Guard {
 // Renewed returns the guard with the permissions that its directory has now, and what was left out
 // of them.
 func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
-	p, left, err := g.Directory.Read(ctx)
+	p, skipped, err := g.Directory.Read(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	return &Guard{Login: g.Login, Permissions: p, Directory: g.Directory}, left, nil
+	return &Guard{Login: g.Login, Permissions: p, Directory: g.Directory}, skipped, nil
 }
 
 // A Login decides who somebody is. It may be asked by several goroutines.
@@ -70,8 +70,8 @@ type Attempt struct {
 	Gone           <-chan struct{}      // closed when nobody waits for the answer any more; nil: never
 
 	certificate *x509.Certificate // for modules that ask for one
-	trouble     error             // why a module could not tell
-	told        string            // to the client, if it is refused; empty: what everybody is told
+	err         error             // why a module could not tell
+	clientError string            // to the client, if it is refused; empty: what everybody is told
 }
 
 // An Identity is who somebody has proved to be. It does not change.
@@ -87,25 +87,25 @@ type Identity struct {
 	// group has it: "*" does not mean such a user, as in ActiveMQ.
 	Named bool
 
-	way way // in which somebody has come in
+	method loginMethod // in which somebody has come in
 }
 
 // A way is how somebody was let in, for Login.Again.
-type way struct {
+type loginMethod struct {
 	anonymous bool     // neither name nor password were given
 	certified bool     // by a certificate
 	chain     Modules  // nil: a simpleAuthenticationPlugin
-	said      []answer // by the modules of the chain, as far as they were asked
+	answers   []answer // by the modules of the chain, as far as they were asked
 }
 
 // Proven reports whether somebody has given a password that only the user of that name knows.
 // Guests may have any name.
 func (id *Identity) Proven() bool {
-	if id.way.chain == nil {
-		return !id.way.anonymous
+	if id.method.chain == nil {
+		return !id.method.anonymous
 	}
-	for i, said := range id.way.said {
-		if _, guest := id.way.chain[i].Check.(Guest); said.verdict == passed && !guest {
+	for i, ans := range id.method.answers {
+		if _, guest := id.method.chain[i].Check.(Guest); ans.verdict == passed && !guest {
 			return true
 		}
 	}
@@ -132,9 +132,9 @@ func (g *Guard) Open() bool { return g.Login.open() }
 func (g *Guard) Enter(a Attempt) (*Identity, error) {
 	id := g.Login.Login(&a)
 	if id == nil {
-		no := &Refusal{Text: cmp.Or(a.told, fmt.Sprintf("User name [%s] or password is invalid.", cmp.Or(a.User, "null")))}
-		if a.trouble != nil {
-			no.By = a.trouble.Error()
+		no := &Refusal{Text: cmp.Or(a.clientError, fmt.Sprintf("User name [%s] or password is invalid.", cmp.Or(a.User, "null")))}
+		if a.err != nil {
+			no.By = a.err.Error()
 		}
 		return nil, no
 	}

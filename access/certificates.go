@@ -22,21 +22,21 @@ const noCertificate = "Unable to authenticate transport without SSL certificate.
 
 // Login lets the owner of a certificate in, by the name that a module has for it.
 func (c Certified) Login(a *Attempt) *Identity {
-	cert := ownerOf(a.TLS)
+	cert := peerCertificate(a.TLS)
 	if cert == nil {
-		a.told, a.trouble = noCertificate, errors.New("the client has shown no certificate")
+		a.clientError, a.err = noCertificate, errors.New("the client has shown no certificate")
 		return nil
 	}
-	shown := Attempt{certificate: cert, Remote: a.Remote, Suspect: a.Suspect, Gone: a.Gone}
-	id := c.Modules.Login(&shown)
+	attempt := Attempt{certificate: cert, Remote: a.Remote, Suspect: a.Suspect, Gone: a.Gone}
+	id := c.Modules.Login(&attempt)
 	if id == nil {
-		a.trouble = shown.trouble
-		if a.trouble != nil {
-			a.told = fmt.Sprintf("User name [%s] or password is invalid. %v", cmp.Or(a.User, "null"), a.trouble)
+		a.err = attempt.err
+		if a.err != nil {
+			a.clientError = fmt.Sprintf("User name [%s] or password is invalid. %v", cmp.Or(a.User, "null"), a.err)
 		}
 		return nil
 	}
-	id.User, id.way.certified = id.Principal, true
+	id.User, id.method.certified = id.Principal, true
 	return id
 }
 
@@ -53,7 +53,7 @@ func (m Modules) Idle(certificates bool) (names []string) {
 }
 
 // ownerOf returns the certificate of a client, nil if it has none. The connector has verified it.
-func ownerOf(s *tls.ConnectionState) *x509.Certificate {
+func peerCertificate(s *tls.ConnectionState) *x509.Certificate {
 	if s == nil || len(s.PeerCertificates) == 0 {
 		return nil
 	}
@@ -62,14 +62,14 @@ func ownerOf(s *tls.ConnectionState) *x509.Certificate {
 
 // Again returns who the owner of a certificate is now: nobody if it belongs to another name.
 func (c Certified) Again(id *Identity) *Identity {
-	if !id.way.certified {
+	if !id.method.certified {
 		return nil
 	}
-	now := c.again(id)
+	now := c.recheck(id)
 	if now == nil || now.Principal != id.User {
 		return nil
 	}
-	now.way.certified = true
+	now.method.certified = true
 	return now
 }
 
@@ -101,7 +101,7 @@ func (d Dual) Login(a *Attempt) *Identity {
 
 // Again asks the modules that have let somebody in.
 func (d Dual) Again(id *Identity) *Identity {
-	if id.way.certified {
+	if id.method.certified {
 		return d.Secure.Again(id)
 	}
 	return d.Plain.Again(id)
@@ -180,9 +180,9 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 			return nil, nil, fmt.Errorf("%s:%d: user %q: %w", usersFile, p.Line, p.Name, err)
 		}
 		c.subjects[p.Name] = subject
-		if expression, ok := between(subject); ok {
+		if expression, ok := trimSlashes(subject); ok {
 			names, err := regexp.Compile(`\A(?:` + expression + `)\z`)
-			if err != nil && !broken(err) {
+			if err != nil && !invalidInJava(err) {
 				return nil, nil, fmt.Errorf("%s:%d: user %q: this version does not know all of the regular expression: %w", usersFile, p.Line, p.Name, err)
 			}
 			if err != nil {
@@ -195,7 +195,7 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 		if other, twice := c.users[subject]; twice {
 			remark(p, "users %q and %q have the same certificate: the last one holds", other, p.Name)
 		}
-		if tight.MatchString(subject) && !strings.Contains(subject, `"`) {
+		if missingSpace.MatchString(subject) && !strings.Contains(subject, `"`) {
 			remark(p, "nobody gets in as %q: ActiveMQ writes names of certificates with a blank behind each comma, like CN=ann, O=x", p.Name)
 		}
 		c.users[subject] = p.Name
@@ -206,10 +206,10 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 }
 
 // tight finds a comma between two parts of a name that has no blank behind it.
-var tight = regexp.MustCompile(`,[A-Za-z][A-Za-z0-9.]*=`)
+var missingSpace = regexp.MustCompile(`,[A-Za-z][A-Za-z0-9.]*=`)
 
 // between returns what stands between slashes.
-func between(text string) (string, bool) {
+func trimSlashes(text string) (string, bool) {
 	if len(text) > 2 && text[0] == '/' && text[len(text)-1] == '/' {
 		return text[1 : len(text)-1], true
 	}
@@ -218,7 +218,7 @@ func between(text string) (string, bool) {
 
 // broken reports whether Java does not understand a regular expression either. What else cannot be
 // read here may be one that only Java has.
-func broken(err error) bool {
+func invalidInJava(err error) bool {
 	e, ok := errors.AsType[*syntax.Error](err)
 	if !ok {
 		return false
@@ -241,14 +241,14 @@ func (c *Certificates) check(a *Attempt) answer {
 	}
 	subject, err := subjectOf(a.certificate)
 	if err != nil {
-		a.trouble = err
+		a.err = err
 		return answer{}
 	}
-	said := c.userOf(subject)
-	if said.verdict != passed && a.trouble == nil {
-		a.trouble = errors.New("No user for client certificate: " + subject)
+	ans := c.userOf(subject)
+	if ans.verdict != passed && a.err == nil {
+		a.err = errors.New("No user for client certificate: " + subject)
 	}
-	return said
+	return ans
 }
 
 // userOf returns whom a certificate with that name belongs to.
@@ -272,7 +272,7 @@ func (c *Certificates) find(user string) answer {
 	return answer{verdict: passed, user: user, groups: c.groupsOf[user]}
 }
 
-func (c *Certificates) again(_ string, before answer) answer { return c.userOf(before.subject) }
+func (c *Certificates) recheck(_ string, before answer) answer { return c.userOf(before.subject) }
 
 func (c *Certificates) name() string { return c.file }
 

@@ -53,7 +53,7 @@ func FuzzSubject(f *testing.F) {
 }
 
 // owner returns a connection whose client has shown a certificate.
-func owner(t *testing.T, name pkix.Name) *tls.ConnectionState {
+func connWithSubject(t *testing.T, name pkix.Name) *tls.ConnectionState {
 	t.Helper()
 	raw, err := asn1.Marshal(name.ToRDNSequence())
 	if err != nil {
@@ -92,12 +92,12 @@ func build(t *testing.T, files map[string]string) (map[string]Modules, []Remark)
 	all := map[string]Modules{}
 	var remarks []Remark
 	for name, r := range realms(t, certificateModules) {
-		m, said, err := r.Build(from)
+		m, more, err := r.Build(from)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		if all[name] = m; name == "certificates" {
-			remarks = said
+			remarks = more
 		}
 	}
 	return all, remarks
@@ -108,8 +108,8 @@ func TestCertificates(t *testing.T) {
 	m, remarks := build(t, certificateFiles)
 	certified := Certified{m["certificates"]}
 	dual := Dual{Plain: m["passwords"], Secure: certified}
-	ann, team := owner(t, pkix.Name{CommonName: "ann", Organization: []string{"Example"}}), owner(t, pkix.Name{CommonName: "team-7", Organization: []string{"x"}})
-	eve, tight := owner(t, pkix.Name{CommonName: "eve"}), owner(t, pkix.Name{CommonName: "tight", Organization: []string{"x"}})
+	ann, team := connWithSubject(t, pkix.Name{CommonName: "ann", Organization: []string{"Example"}}), connWithSubject(t, pkix.Name{CommonName: "team-7", Organization: []string{"x"}})
+	eve, tight := connWithSubject(t, pkix.Name{CommonName: "eve"}), connWithSubject(t, pkix.Name{CommonName: "tight", Organization: []string{"x"}})
 	for _, c := range []struct {
 		what  string
 		login Login
@@ -141,19 +141,19 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
 		}
 	}
-	var told []string
+	var texts []string
 	for _, r := range remarks {
-		told = append(told, r.Text)
+		texts = append(texts, r.Text)
 	}
-	if text := strings.Join(told, "\n"); len(told) != 2 || !strings.Contains(text, `nobody gets in as "broken"`) || !strings.Contains(text, `nobody gets in as "tight"`) {
+	if text := strings.Join(texts, "\n"); len(texts) != 2 || !strings.Contains(text, `nobody gets in as "broken"`) || !strings.Contains(text, `nobody gets in as "tight"`) {
 		t.Errorf("the remarks are %s", text)
 	}
 }
 
 // TestCertificatesAgain: after a change of the files a certificate has the groups of its user, as long as it
 // belongs to the same one.
-func TestCertificatesAgain(t *testing.T) {
-	ann := owner(t, pkix.Name{CommonName: "ann", Organization: []string{"Example"}})
+func TestCertificatesAfterReload(t *testing.T) {
+	ann := connWithSubject(t, pkix.Name{CommonName: "ann", Organization: []string{"Example"}})
 	before, _ := build(t, certificateFiles)
 	id := Certified{before["certificates"]}.Login(&Attempt{TLS: ann})
 	if id == nil || !id.Proven() {
@@ -187,7 +187,7 @@ func TestCertificatesAgain(t *testing.T) {
 }
 
 // TestExpressionsOfJava: one that only Java understands is refused, since it might let somebody in.
-func TestExpressionsOfJava(t *testing.T) {
+func TestJavaOnlyExpressions(t *testing.T) {
 	for _, expression := range []string{`CN=(?=a).*`, `CN=a++`, `CN=(a)\\1`, `CN=\\p{Alpha}`} {
 		if _, _, err := NewCertificates("u", []byte("a=/"+expression+"/"), "g", nil, plain); err == nil || !strings.Contains(err.Error(), `u:1: user "a"`) {
 			t.Errorf("%s: got %v", expression, err)

@@ -34,7 +34,7 @@ func TestChanges(t *testing.T) {
 }
 
 // TestPermissionsGoAltogether: then everybody has all rights, and nobody has lost any.
-func TestPermissionsGoAltogether(t *testing.T) {
+func TestPermissionsRemoved(t *testing.T) {
 	with := &Guard{Login: NewUsers(), Permissions: &Permissions{Entries: []Entry{{Kind: Queue, Pattern: "q"}}}}
 	without := &Guard{Login: NewUsers()}
 	if got := strings.Join(without.Changes(with), "\n"); !strings.Contains(got, "may do everything") || strings.Contains(got, "q") {

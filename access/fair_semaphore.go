@@ -9,79 +9,81 @@ import (
 
 // turns bound how many hashes are computed at a time. Logins that wait go by the place that they
 // come from: each place has one turn after the other, however many others wait there.
-type turns struct {
+type fairSemaphore struct {
 	mu      sync.Mutex
 	free    int
 	waiting map[netip.Prefix][]chan struct{} // closed when it is one's turn
 	next    []netip.Prefix                   // places with somebody who waits, in their order
 }
 
-func newTurns(n int) *turns { return &turns{free: n, waiting: map[netip.Prefix][]chan struct{}{}} }
+func newFairSemaphore(n int) *fairSemaphore {
+	return &fairSemaphore{free: n, waiting: map[netip.Prefix][]chan struct{}{}}
+}
 
 // take waits for a turn. It reports false if gone is closed before.
-func (t *turns) take(place netip.Prefix, gone <-chan struct{}) bool {
+func (t *fairSemaphore) acquire(source netip.Prefix, canceled <-chan struct{}) bool {
 	t.mu.Lock()
 	if t.free > 0 {
 		t.free--
 		t.mu.Unlock()
 		return true
 	}
-	mine := make(chan struct{})
-	if len(t.waiting[place]) == 0 {
-		t.next = append(t.next, place)
+	ready := make(chan struct{})
+	if len(t.waiting[source]) == 0 {
+		t.next = append(t.next, source)
 	}
-	t.waiting[place] = append(t.waiting[place], mine)
+	t.waiting[source] = append(t.waiting[source], ready)
 	t.mu.Unlock()
 	select {
-	case <-mine:
+	case <-ready:
 		return true
-	case <-gone:
-		t.leave(place, mine)
+	case <-canceled:
+		t.cancel(source, ready)
 		return false
 	}
 }
 
 // leave ends a wait. The turn may have come at the same time: then the next one gets it.
-func (t *turns) leave(place netip.Prefix, mine chan struct{}) {
+func (t *fairSemaphore) cancel(source netip.Prefix, ready chan struct{}) {
 	t.mu.Lock()
-	i := slices.Index(t.waiting[place], mine)
+	i := slices.Index(t.waiting[source], ready)
 	if i >= 0 {
-		t.waiting[place] = slices.Delete(t.waiting[place], i, i+1)
-		if len(t.waiting[place]) == 0 {
-			delete(t.waiting, place)
-			t.next = slices.Delete(t.next, slices.Index(t.next, place), slices.Index(t.next, place)+1)
+		t.waiting[source] = slices.Delete(t.waiting[source], i, i+1)
+		if len(t.waiting[source]) == 0 {
+			delete(t.waiting, source)
+			t.next = slices.Delete(t.next, slices.Index(t.next, source), slices.Index(t.next, source)+1)
 		}
 	}
 	t.mu.Unlock()
 	if i < 0 {
-		t.give()
+		t.release()
 	}
 }
 
 // giveAfter ends a turn after a pause.
-func (t *turns) giveAfter(pause time.Duration) {
+func (t *fairSemaphore) releaseAfter(pause time.Duration) {
 	if pause > 0 {
-		time.AfterFunc(pause, t.give)
+		time.AfterFunc(pause, t.release)
 		return
 	}
-	t.give()
+	t.release()
 }
 
 // give ends a turn.
-func (t *turns) give() {
+func (t *fairSemaphore) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.next) == 0 {
 		t.free++
 		return
 	}
-	place := t.next[0]
+	source := t.next[0]
 	t.next = t.next[1:]
-	first := t.waiting[place][0]
-	if t.waiting[place] = t.waiting[place][1:]; len(t.waiting[place]) == 0 {
-		delete(t.waiting, place)
+	first := t.waiting[source][0]
+	if t.waiting[source] = t.waiting[source][1:]; len(t.waiting[source]) == 0 {
+		delete(t.waiting, source)
 	} else {
-		t.next = append(t.next, place)
+		t.next = append(t.next, source)
 	}
 	close(first)
 }

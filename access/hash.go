@@ -59,13 +59,13 @@ func Hash(password string, cost int) (string, error) {
 // Messages have the other half of the processors. Logins from places where others have failed have a
 // turn of their own, and hold up nobody else.
 var (
-	usual   = newTurns(max(1, runtime.GOMAXPROCS(0)/2))
-	suspect = newTurns(1)
+	hashSlots        = newFairSemaphore(max(1, runtime.GOMAXPROCS(0)/2))
+	suspectHashSlots = newFairSemaphore(1)
 )
 
 // pause returns how long nobody takes a turn after a login whose hash took so long. Whoever guesses
 // passwords gets a tenth of one processor by that, however many guesses wait.
-func pause(a *Attempt, took time.Duration) time.Duration {
+func cooldown(a *Attempt, took time.Duration) time.Duration {
 	const longest = time.Second
 	if !a.Suspect {
 		return 0
@@ -75,49 +75,49 @@ func pause(a *Attempt, took time.Duration) time.Duration {
 
 // hashIs reports whether a hash is that of a login's password. One that it was before is
 // remembered with the hash, and so for as long as the user's entry has that.
-func hashIs(hash string, a *Attempt) bool {
+func matchesHash(hash string, a *Attempt) bool {
 	d := digestOf(hash + "\x00" + a.Password)
-	if remembered.has(d) {
+	if verifiedLogins.has(d) {
 		return true
 	}
-	turns := usual
+	sem := hashSlots
 	if a.Suspect {
-		turns = suspect
+		sem = suspectHashSlots
 	}
-	if !turns.take(placeOf(a.Remote), a.Gone) {
+	if !sem.acquire(sourceOf(a.Remote), a.Gone) {
 		return false
 	}
 	began := time.Now()
-	defer func() { turns.giveAfter(pause(a, time.Since(began))) }()
-	if remembered.has(d) { // another login had the same to prove
+	defer func() { sem.releaseAfter(cooldown(a, time.Since(began))) }()
+	if verifiedLogins.has(d) { // another login had the same to prove
 		return true
 	}
 	if bcrypt.CompareHashAndPassword([]byte(hash), []byte(a.Password)) != nil {
 		return false
 	}
-	remembered.add(d)
+	verifiedLogins.add(d)
 	return true
 }
 
 // remembrance is how long a login need not be proved again.
-const remembrance = 5 * time.Minute
+const loginCacheTTL = 5 * time.Minute
 
 // remembered are the logins of the last minutes.
-var remembered memory
+var verifiedLogins loginCache
 
-type memory struct {
+type loginCache struct {
 	mu    sync.Mutex
 	until map[digest]time.Time
 	sweep int // at so many entries those that are over go
 }
 
-func (m *memory) has(d digest) bool {
+func (m *loginCache) has(d digest) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return time.Now().Before(m.until[d])
 }
 
-func (m *memory) add(d digest) {
+func (m *loginCache) add(d digest) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
@@ -132,7 +132,7 @@ func (m *memory) add(d digest) {
 	if m.until == nil {
 		m.until = map[digest]time.Time{}
 	}
-	m.until[d] = now.Add(remembrance)
+	m.until[d] = now.Add(loginCacheTTL)
 }
 
 // A decoy is what wrong passwords are compared with where there is no hash of the user, so that
@@ -140,19 +140,19 @@ func (m *memory) add(d digest) {
 type decoy string
 
 // like makes the decoy as slow as the slowest hash that it is told of.
-func (d *decoy) like(s secret) {
+func (d *decoy) matchCost(s secret) {
 	if cost := costOf(s.hash); cost > costOf(string(*d)) {
 		*d = decoy(fmt.Sprintf("$2a$%02d$%s", cost, (rand.Text() + rand.Text() + rand.Text())[:53]))
 	}
 }
 
 // tries compares a secret with the password of a login.
-func (d decoy) tries(s secret, a *Attempt) bool {
-	if s.is(a) {
+func (d decoy) verify(s secret, a *Attempt) bool {
+	if s.matches(a) {
 		return true
 	}
 	if s.hash == "" && d != "" {
-		hashIs(string(d), a)
+		matchesHash(string(d), a)
 	}
 	return false
 }

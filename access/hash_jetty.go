@@ -65,5 +65,5 @@ func (g *Guard) HasPassword(user, password string) bool {
 		return false
 	}
 	a, known := g.Login.accounts()[user]
-	return known && a.secret.is(&Attempt{User: user, Password: password})
+	return known && a.secret.matches(&Attempt{User: user, Password: password})
 }

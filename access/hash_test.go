@@ -27,24 +27,24 @@ func TestHash(t *testing.T) {
 		t.Errorf("the decoy is %s", f.decoy)
 	}
 	own, err := Hash("secret", LeastCost)
-	if err != nil || !secretOf(own).is(&Attempt{Password: "secret"}) {
+	if err != nil || !secretOf(own).matches(&Attempt{Password: "secret"}) {
 		t.Errorf("our own hash is %q, %v", own, err)
 	}
 }
 
 // TestLoginsAtOnce: clients that come with one password at the same time, as after a change of
 // master, wait until it is proved once.
-func TestLoginsAtOnce(t *testing.T) {
+func TestConcurrentLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		before := usual
-		defer func() { usual = before }()
-		usual = newTurns(0) // the first one has it
+		before := hashSlots
+		defer func() { hashSlots = before }()
+		hashSlots = newFairSemaphore(0) // the first one has it
 		const another = "$2y$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"
 		in := make(chan bool)
-		go func() { in <- hashIs(another, &Attempt{Password: "pw"}) }()
+		go func() { in <- matchesHash(another, &Attempt{Password: "pw"}) }()
 		synctest.Wait()
-		remembered.add(digestOf(another + "\x00pw"))
-		usual.give()
+		verifiedLogins.add(digestOf(another + "\x00pw"))
+		hashSlots.release()
 		if !<-in {
 			t.Error("the second login proves it again")
 		}
@@ -57,15 +57,15 @@ func TestGuesses(t *testing.T) {
 		suspect    bool
 		took, want time.Duration
 	}{{false, time.Second, 0}, {true, 50 * time.Millisecond, 450 * time.Millisecond}, {true, time.Minute, time.Second}} {
-		if got := pause(&Attempt{Suspect: c.suspect}, c.took); got != c.want {
+		if got := cooldown(&Attempt{Suspect: c.suspect}, c.took); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		turns := newTurns(0)
-		turns.giveAfter(time.Second)
+		sem := newFairSemaphore(0)
+		sem.releaseAfter(time.Second)
 		began := time.Now()
-		if !turns.take(placeOf(""), nil) || time.Since(began) != time.Second {
+		if !sem.acquire(sourceOf(""), nil) || time.Since(began) != time.Second {
 			t.Errorf("the next turn comes after %v", time.Since(began))
 		}
 	})
@@ -91,21 +91,21 @@ func TestHashIsRefused(t *testing.T) {
 }
 
 // TestMemory: a login is remembered for minutes, and not for ever.
-func TestMemory(t *testing.T) {
+func TestLoginCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var m memory
+		var m loginCache
 		d := digestOf("x")
 		if m.add(d); !m.has(d) || m.has(digestOf("y")) {
 			t.Error("only x is remembered")
 		}
-		time.Sleep(remembrance)
+		time.Sleep(loginCacheTTL)
 		if m.has(d) {
 			t.Error("x is remembered for ever")
 		}
 		for i := range 1000 {
 			m.add(digestOf(strings.Repeat("z", i)))
 		}
-		if _, there := m.until[d]; there {
+		if _, exists := m.until[d]; exists {
 			t.Error("x takes room for ever")
 		}
 	})

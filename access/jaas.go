@@ -77,7 +77,7 @@ func ParseRealms(data []byte) ([]Realm, error) {
 func (s *scanner) realm(t token) (Realm, error) {
 	r := Realm{Name: t.text, Line: t.line}
 	if t.kind != word {
-		return r, t.unlike("the name of an entry")
+		return r, t.unexpected("the name of an entry")
 	}
 	if err := s.expect("{"); err != nil {
 		return r, err
@@ -102,7 +102,7 @@ func (s *scanner) realm(t token) (Realm, error) {
 func (s *scanner) module(t token) (Configured, error) {
 	m := Configured{Class: t.text, Line: t.line}
 	if t.kind != word {
-		return m, t.unlike("the class of a login module, or }")
+		return m, t.unexpected("the class of a login module, or }")
 	}
 	t, err := s.next()
 	if err != nil {
@@ -112,7 +112,7 @@ func (s *scanner) module(t token) (Configured, error) {
 	switch m.Flag {
 	case Required, Requisite, Sufficient, Optional:
 	default:
-		return m, t.unlike("required, requisite, sufficient or optional")
+		return m, t.unexpected("required, requisite, sufficient or optional")
 	}
 	for {
 		name, err := s.next()
@@ -120,7 +120,7 @@ func (s *scanner) module(t token) (Configured, error) {
 			return m, err
 		}
 		if name.kind != word {
-			return m, name.unlike("an option, or ;")
+			return m, name.unexpected("an option, or ;")
 		}
 		if err := s.expect("="); err != nil {
 			return m, err
@@ -130,7 +130,7 @@ func (s *scanner) module(t token) (Configured, error) {
 			return m, err
 		}
 		if value.kind != word {
-			return m, value.unlike("the value of " + name.text)
+			return m, value.unexpected("the value of " + name.text)
 		}
 		m.Options = append(m.Options, Option{name.text, value.text, name.line})
 	}
@@ -148,12 +148,12 @@ type tokenKind int
 const (
 	end tokenKind = iota
 	word
-	mark
+	punct
 )
 
-func (t token) is(m string) bool { return t.kind == mark && t.text == m }
+func (t token) is(m string) bool { return t.kind == punct && t.text == m }
 
-func (t token) unlike(want string) error {
+func (t token) unexpected(want string) error {
 	if t.kind == end {
 		return fmt.Errorf("line %d: the file ends where %s should be", t.line, want)
 	}
@@ -169,7 +169,7 @@ type scanner struct {
 func (s *scanner) expect(m string) error {
 	t, err := s.next()
 	if err == nil && !t.is(m) {
-		return t.unlike(m)
+		return t.unexpected(m)
 	}
 	return err
 }
@@ -190,7 +190,7 @@ func (s *scanner) next() (token, error) {
 	}
 	kind := word
 	if n == 0 {
-		kind = mark
+		kind = punct
 		_, n = utf8.DecodeRuneInString(s.text)
 	}
 	t := token{kind, s.text[:n], s.line}

@@ -30,7 +30,7 @@ const (
 
 // harmless are options that change nothing here: files are always read again when they
 // change.
-var harmless = []string{"debug", "reload", "decrypt"}
+var ignoredOptions = []string{"debug", "reload", "decrypt"}
 
 // Reading is what the modules of a realm need to find their files.
 type Reading struct {
@@ -66,12 +66,12 @@ func (r *Realm) Build(from Reading) (Modules, []Remark, error) {
 				return nil, nil, fmt.Errorf("line %d: %s: %w", o.Line, o.Name, err)
 			}
 		}
-		check, said, err := c.checker(from)
+		check, more, err := c.checker(from)
 		if err != nil {
 			return nil, nil, fmt.Errorf("line %d: %w", c.Line, err)
 		}
 		all = append(all, Module{c.Flag, check})
-		remarks = append(remarks, said...)
+		remarks = append(remarks, more...)
 	}
 	return all, remarks, nil
 }
@@ -87,7 +87,7 @@ func (c *Configured) checker(from Reading) (Checker, []Remark, error) {
 	case tokenModule, tokenModuleJAAS, oidcModule:
 		return c.tokens(from)
 	case guestModule:
-		if err := c.known(guestUser, guestGroup, "credentialsInvalidate"); err != nil {
+		if err := c.checkOptions(guestUser, guestGroup, "credentialsInvalidate"); err != nil {
 			return nil, nil, err
 		}
 		g := Guest{User: "guest", Group: "guests"}
@@ -106,9 +106,9 @@ func (c *Configured) checker(from Reading) (Checker, []Remark, error) {
 
 // known refuses an option that means nothing to the module: it may be a slip of the pen
 // in one that does.
-func (c *Configured) known(names ...string) error {
+func (c *Configured) checkOptions(names ...string) error {
 	for _, o := range c.Options {
-		if !slices.Contains(names, o.Name) && !slices.Contains(harmless, o.Name) {
+		if !slices.Contains(names, o.Name) && !slices.Contains(ignoredOptions, o.Name) {
 			return fmt.Errorf("unknown option %s: want %s", o.Name, strings.Join(names, ", "))
 		}
 	}
@@ -116,7 +116,7 @@ func (c *Configured) known(names ...string) error {
 }
 
 func (c *Configured) files(from Reading) (Checker, []Remark, error) {
-	f, err := c.pair(from, usersOption, groupsOption)
+	f, err := c.readFilePair(from, usersOption, groupsOption)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -128,7 +128,7 @@ func (c *Configured) files(from Reading) (Checker, []Remark, error) {
 }
 
 func (c *Configured) certificates(from Reading) (Checker, []Remark, error) {
-	f, err := c.pair(from, subjectsOption, membersOption)
+	f, err := c.readFilePair(from, subjectsOption, membersOption)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -140,15 +140,15 @@ func (c *Configured) certificates(from Reading) (Checker, []Remark, error) {
 }
 
 // A pair is a file of users and one of groups.
-type pair struct {
+type filePair struct {
 	names [2]string
 	data  [2][]byte
 	open  func(string) (string, error) // decrypts a value
 }
 
 // pair reads the files that two options name.
-func (c *Configured) pair(from Reading, users, groups string) (f pair, err error) {
-	if err := c.known(users, groups, "baseDir", "algorithm"); err != nil {
+func (c *Configured) readFilePair(from Reading, users, groups string) (f filePair, err error) {
+	if err := c.checkOptions(users, groups, "baseDir", "algorithm"); err != nil {
 		return f, err
 	}
 	dir := from.Dir

@@ -31,7 +31,7 @@ type Checker interface {
 	// find returns what a user of that name gets without a question for the password.
 	find(user string) answer
 	// again returns what a user gets now to whom the module has given an answer before.
-	again(user string, before answer) answer
+	recheck(user string, before answer) answer
 	// name tells modules of a chain apart.
 	name() string
 }
@@ -57,13 +57,13 @@ type answer struct {
 // Login asks the modules in their order, by the rules of JAAS. Who is let in has the
 // groups of all that did.
 func (m Modules) Login(a *Attempt) *Identity {
-	var said []answer
+	var answers []answer
 	id := m.run(a.User, func(_ int, c Checker) answer {
-		said = append(said, c.check(a))
-		return said[len(said)-1]
+		answers = append(answers, c.check(a))
+		return answers[len(answers)-1]
 	})
 	if id != nil {
-		id.way = way{chain: m, said: said}
+		id.method = loginMethod{chain: m, answers: answers}
 	}
 	return id
 }
@@ -72,37 +72,37 @@ func (m Modules) Login(a *Attempt) *Identity {
 func (m Modules) Find(user string) *Identity {
 	id := m.run(user, func(_ int, c Checker) answer { return c.find(user) })
 	if id != nil {
-		id.way.chain = m
+		id.method.chain = m
 	}
 	return id
 }
 
 // Again returns who somebody is now who came in by a password.
 func (m Modules) Again(id *Identity) *Identity {
-	if id.way.certified {
+	if id.method.certified {
 		return nil
 	}
-	return m.again(id)
+	return m.recheck(id)
 }
 
 // again asks only the modules that have let somebody in: another one may know a user of the
 // same name, who has another password.
-func (m Modules) again(id *Identity) *Identity {
-	if !slices.EqualFunc(m, id.way.chain, func(a, b Module) bool { return a.Flag == b.Flag && a.Check.name() == b.Check.name() }) {
+func (m Modules) recheck(id *Identity) *Identity {
+	if !slices.EqualFunc(m, id.method.chain, func(a, b Module) bool { return a.Flag == b.Flag && a.Check.name() == b.Check.name() }) {
 		return nil
 	}
-	said := id.way.said
+	answers := id.method.answers
 	now := m.run(id.User, func(i int, c Checker) answer {
 		switch {
-		case i >= len(said):
+		case i >= len(answers):
 			return answer{}
-		case said[i].verdict != passed:
-			return said[i]
+		case answers[i].verdict != passed:
+			return answers[i]
 		}
-		return c.again(id.User, said[i])
+		return c.recheck(id.User, answers[i])
 	})
 	if now != nil {
-		now.way = way{chain: m, said: said}
+		now.method = loginMethod{chain: m, answers: answers}
 	}
 	return now
 }
@@ -136,15 +136,15 @@ func (m Modules) run(user string, ask func(int, Checker) answer) *Identity {
 	id := &Identity{User: user, Named: true}
 	in, failed, byToken := false, false, false
 	for i, module := range m {
-		said := ask(i, module.Check)
-		switch v := said.verdict; {
+		ans := ask(i, module.Check)
+		switch v := ans.verdict; {
 		case v == passed:
 			in = true
-			id.Principal = cmp.Or(id.Principal, said.user)
+			id.Principal = cmp.Or(id.Principal, ans.user)
 			if _, ok := module.Check.(*tokens); ok && !byToken { // the token names the user, whatever the client says
-				id.User, id.Principal, byToken = said.user, said.user, true
+				id.User, id.Principal, byToken = ans.user, ans.user, true
 			}
-			for _, g := range said.groups {
+			for _, g := range ans.groups {
 				if !slices.Contains(id.Groups, g) {
 					id.Groups = append(id.Groups, g)
 				}
@@ -175,17 +175,17 @@ func (g Guest) check(a *Attempt) answer {
 	if g.NoPasswords && a.Password != "" {
 		return answer{verdict: abstained}
 	}
-	return g.again("", answer{})
+	return g.recheck("", answer{})
 }
 
 func (g Guest) find(string) answer {
 	if g.NoPasswords {
 		return answer{verdict: abstained}
 	}
-	return g.again("", answer{})
+	return g.recheck("", answer{})
 }
 
-func (g Guest) again(string, answer) answer {
+func (g Guest) recheck(string, answer) answer {
 	return answer{verdict: passed, user: g.User, groups: []string{g.Group}}
 }
 
@@ -202,9 +202,9 @@ type Files struct {
 func (f *Files) check(a *Attempt) answer {
 	s, known := f.passwords[a.User]
 	if !known || a.User == "" {
-		s = unknown
+		s = unknownUserSecret
 	}
-	if !f.decoy.tries(s, a) {
+	if !f.decoy.verify(s, a) {
 		return answer{}
 	}
 	return f.find(a.User)
@@ -217,7 +217,7 @@ func (f *Files) find(user string) answer {
 	return answer{verdict: passed, user: user, groups: f.groupsOf[user]}
 }
 
-func (f *Files) again(user string, _ answer) answer { return f.find(user) }
+func (f *Files) recheck(user string, _ answer) answer { return f.find(user) }
 
 func (f *Files) name() string { return f.file }
 

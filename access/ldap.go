@@ -12,13 +12,13 @@ import (
 )
 
 // ldapPatience is how long a directory may take for all questions of a login together.
-const ldapPatience = 4 * time.Second
+const ldapLoginTimeout = 4 * time.Second
 
 // MostAsking logins ask directories at a time, each over a connection of its own. After a failover
 // all clients log in at once, and the node must not run out of descriptors by that.
 const MostAsking = 64
 
-var asking = newTurns(MostAsking)
+var ldapSlots = newFairSemaphore(MostAsking)
 
 // A Directory is the LDAPLoginModule: it finds the user's entry, proves the password by a bind in
 // the user's name, and finds the groups as the one who asks.
@@ -29,7 +29,7 @@ type Directory struct {
 	groupsOf  lookup
 	groupName string // attribute of a group's entry that names it; empty: there are no such groups
 	expand    string // filter for the groups that a group is in; empty: they do not count
-	patience  time.Duration
+	timeout   time.Duration
 }
 
 // A lookup is where and how entries are searched for.
@@ -48,7 +48,7 @@ var ldapOptions = []string{
 
 // ldap makes a module of its options.
 func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
-	if err := c.known(ldapOptions...); err != nil {
+	if err := c.checkOptions(ldapOptions...); err != nil {
 		return nil, nil, err
 	}
 	text := func(name string) string {
@@ -63,9 +63,9 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 	at.startTLS, at.user, at.password = yes("startTLS"), text("connectionUsername"), text("connectionPassword")
 	d := &Directory{
 		server:    at,
-		users:     lookup{at.whole(text("userBase")), text("userSearchMatching"), yes("userSearchSubtree")},
+		users:     lookup{at.absoluteDN(text("userBase")), text("userSearchMatching"), yes("userSearchSubtree")},
 		ownGroups: text("userRoleName"), groupName: text("roleName"),
-		patience: ldapPatience, groupsOf: lookup{at.whole(text("roleBase")), text("roleSearchMatching"), yes("roleSearchSubtree")},
+		timeout: ldapLoginTimeout, groupsOf: lookup{at.absoluteDN(text("roleBase")), text("roleSearchMatching"), yes("roleSearchSubtree")},
 	}
 	if yes("expandRoles") {
 		d.expand = text("expandRolesMatching")
@@ -76,11 +76,11 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 	if err := from.Trust(d.tls); err != nil {
 		return nil, nil, err
 	}
-	return d, nil, d.usable(yes("expandRoles"))
+	return d, nil, d.validate(yes("expandRoles"))
 }
 
 // usable refuses what would let nobody in, or everybody.
-func (d *Directory) usable(expands bool) error {
+func (d *Directory) validate(expands bool) error {
 	switch {
 	case !strings.Contains(d.users.filter, "{0}"):
 		return errors.New("userSearchMatching has no {0}, where the name of the user belongs: want (uid={0})")
@@ -93,41 +93,41 @@ func (d *Directory) usable(expands bool) error {
 }
 
 // again leaves the groups as they were: a directory that is away must not end connections.
-func (d *Directory) again(_ string, before answer) answer { return before }
+func (d *Directory) recheck(_ string, before answer) answer { return before }
 
 func (d *Directory) check(a *Attempt) answer {
 	if a.User == "" || a.Password == "" { // many directories let anybody bind without a password
 		return answer{}
 	}
-	if !asking.take(placeOf(a.Remote), a.Gone) {
+	if !ldapSlots.acquire(sourceOf(a.Remote), a.Gone) {
 		return answer{}
 	}
-	defer asking.give()
-	groups, err := d.ask(a.User, a.Password)
+	defer ldapSlots.release()
+	groups, err := d.authenticate(a.User, a.Password)
 	return d.answer(a, groups, err)
 }
 
 func (d *Directory) find(user string) answer {
-	groups, err := d.ask(user, "")
+	groups, err := d.authenticate(user, "")
 	return d.answer(&Attempt{User: user}, groups, err)
 }
 
 // errNotThere says that there is no such user, or that the password is another one.
-var errNotThere = errors.New("no such user, or another password")
+var errBadCredentials = errors.New("no such user, or another password")
 
 func (d *Directory) answer(a *Attempt, groups []string, err error) answer {
 	if err == nil {
 		return answer{verdict: passed, user: a.User, groups: groups}
 	}
-	if !errors.Is(err, errNotThere) {
-		a.trouble = fmt.Errorf("directory %s: %w", d.name(), err)
+	if !errors.Is(err, errBadCredentials) {
+		a.err = fmt.Errorf("directory %s: %w", d.name(), err)
 	}
 	return answer{}
 }
 
 // ask returns the groups of a user. The empty password is not proved.
-func (d *Directory) ask(user, password string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), d.patience)
+func (d *Directory) authenticate(user, password string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
 	defer cancel()
 	c, err := d.connect(ctx)
 	if err != nil {
@@ -140,12 +140,12 @@ func (d *Directory) ask(user, password string) ([]string, error) {
 		return nil, err
 	}
 	if len(found) == 0 {
-		return nil, errNotThere
+		return nil, errBadCredentials
 	}
 	entry := found[0]
 	if password != "" {
 		if err := c.Bind(entry.DN, password); ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
-			return nil, errNotThere
+			return nil, errBadCredentials
 		} else if err != nil {
 			return nil, err
 		}
@@ -191,7 +191,7 @@ func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*
 	for i, v := range values {
 		places = append(places, fmt.Sprintf("{%d}", i), ldap.EscapeFilter(v))
 	}
-	filter := enclosed(strings.NewReplacer(places...).Replace(l.filter))
+	filter := parenthesize(strings.NewReplacer(places...).Replace(l.filter))
 	scope := ldap.ScopeSingleLevel
 	if l.subtree {
 		scope = ldap.ScopeWholeSubtree
@@ -204,7 +204,7 @@ func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*
 }
 
 // enclosed puts a filter into the parentheses that Java does without.
-func enclosed(filter string) string {
+func parenthesize(filter string) string {
 	if filter = strings.TrimSpace(filter); !strings.HasPrefix(filter, "(") {
 		return "(" + filter + ")"
 	}

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	mapPatience = 30 * time.Second // for all questions about permissions together
-	mapPage     = 500              // entries in an answer: many directories have a limit
-	mostEntries = 100_000          // of permissions that are read
-	mapPushed   = 10 * time.Second // between two looks where ActiveMQ has the directory tell it of changes
+	mapTimeout      = 30 * time.Second // for all questions about permissions together
+	mapPageSize     = 500              // entries in an answer: many directories have a limit
+	maxEntries      = 100_000          // of permissions that are read
+	mapPollInterval = 10 * time.Second // between two looks where ActiveMQ has the directory tell it of changes
 )
 
 // DirectorySettings are the attributes of a cachedLDAPAuthorizationMap, under their names there.
@@ -47,7 +47,7 @@ type DirectoryMap struct {
 	server
 	settings DirectorySettings
 	bases    []mapBase
-	patience time.Duration
+	timeout  time.Duration
 }
 
 // A mapBase is where the permissions for a kind of destination are.
@@ -71,9 +71,9 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 		return nil, errors.New("ActiveMQ asks no directory without connectionUsername and connectionPassword: want both")
 	}
 	for _, filter := range []*string{&s.AdminPermissionGroupSearchFilter, &s.ReadPermissionGroupSearchFilter, &s.WritePermissionGroupSearchFilter} {
-		*filter = enclosed(*filter)
+		*filter = parenthesize(*filter)
 	}
-	m := &DirectoryMap{server: at, settings: s, patience: mapPatience}
+	m := &DirectoryMap{server: at, settings: s, timeout: mapTimeout}
 	for _, b := range []struct {
 		name, dn string
 		kind     Kind
@@ -101,7 +101,7 @@ func (m *DirectoryMap) Every() time.Duration {
 	case s.RefreshDisabled:
 		return 0
 	case s.RefreshInterval < 0:
-		return mapPushed
+		return mapPollInterval
 	default:
 		return max(s.RefreshInterval, time.Second)
 	}
@@ -113,7 +113,7 @@ func (m *DirectoryMap) Same(o *DirectoryMap) bool { return o != nil && m.setting
 // Read asks the directory for all permissions. Entries that say nothing are left out, and told. After
 // an error nothing is known.
 func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.patience)
+	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
 	c, err := m.connect(ctx)
 	if err != nil {
@@ -129,21 +129,21 @@ func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error)
 			}
 		}
 	}
-	if !r.there { // it is new, perhaps, and will have them soon
+	if !r.baseFound { // it is new, perhaps, and will have them soon
 		return nil, nil, fmt.Errorf("directory %s: it has none of the entries %q, %q and %q, where permissions stand", m.name(), m.bases[0].dn, m.bases[1].dn, m.bases[2].dn)
 	}
-	return r.permissions(), r.left, nil
+	return r.permissions(), r.skipped, nil
 }
 
 // A mapReader reads the permissions once.
 type mapReader struct {
 	*DirectoryMap
-	c       *ldap.Conn
-	found   map[Destination]*Entry
-	temp    *Entry
-	members map[string]principal // by name in the directory
-	left    []string             // what was left out, and why
-	there   bool                 // one of the bases is
+	c         *ldap.Conn
+	found     map[Destination]*Entry
+	temp      *Entry
+	members   map[string]principal // by name in the directory
+	skipped   []string             // what was left out, and why
+	baseFound bool                 // one of the bases is
 }
 
 // A principal is a group or a user that has a right.
@@ -168,17 +168,17 @@ func (r *mapReader) permissions() *Permissions {
 func (r *mapReader) search(b mapBase, right Right) error {
 	s := &r.settings
 	filter := [...]string{Read: s.ReadPermissionGroupSearchFilter, Write: s.WritePermissionGroupSearchFilter, Create: s.AdminPermissionGroupSearchFilter}[right]
-	found, err := r.c.SearchWithPaging(ldap.NewSearchRequest(b.dn, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, mostEntries, 0, false, filter, []string{s.PermissionGroupMemberAttribute}, nil), mapPage)
+	found, err := r.c.SearchWithPaging(ldap.NewSearchRequest(b.dn, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, maxEntries, 0, false, filter, []string{s.PermissionGroupMemberAttribute}, nil), mapPageSize)
 	if ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
-		r.left = append(r.left, fmt.Sprintf("there is no entry %q", b.dn))
+		r.skipped = append(r.skipped, fmt.Sprintf("there is no entry %q", b.dn))
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("search %s below %q: %w", filter, b.dn, err)
 	}
-	r.there = true
+	r.baseFound = true
 	for _, e := range found.Entries {
-		if err := r.take(b, right, e); err != nil {
+		if err := r.addEntry(b, right, e); err != nil {
 			return err
 		}
 	}
@@ -186,10 +186,10 @@ func (r *mapReader) search(b mapBase, right Right) error {
 }
 
 // take gives a right to the members of an entry.
-func (r *mapReader) take(b mapBase, right Right, e *ldap.Entry) error {
+func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) error {
 	to, why := r.entry(b, e.DN)
 	if to == nil {
-		r.left = append(r.left, fmt.Sprintf("%q: %s", e.DN, why))
+		r.skipped = append(r.skipped, fmt.Sprintf("%q: %s", e.DN, why))
 		return nil
 	}
 	var groups, users []string
@@ -199,14 +199,14 @@ func (r *mapReader) take(b mapBase, right Right, e *ldap.Entry) error {
 		case err != nil:
 			return err
 		case p.name == "":
-			r.left = append(r.left, fmt.Sprintf("%q: its member %q is not known as a group or a user", e.DN, dn))
+			r.skipped = append(r.skipped, fmt.Sprintf("%q: its member %q is not known as a group or a user", e.DN, dn))
 		case p.user:
 			users = append(users, p.name)
 		default:
 			groups = append(groups, p.name)
 		}
 	}
-	to.give(right, groups, users)
+	to.set(right, groups, users)
 	return nil
 }
 

@@ -35,7 +35,7 @@ func TestDirectoryMap(t *testing.T) {
 		cn=read,ou=temp: cn=staff,ou=groups,dc=x
 		cn=read,ou=queue: cn=staff`))
 	staff := &Identity{User: "ann", Groups: []string{"staff"}, Named: true}
-	bob := &Identity{User: "bob", Principal: "bob", Named: true, way: way{chain: Modules{}}}
+	bob := &Identity{User: "bob", Principal: "bob", Named: true, method: loginMethod{chain: Modules{}}}
 	for _, c := range []struct {
 		legacy bool
 		id     *Identity
@@ -69,14 +69,14 @@ func TestDirectoryMap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, left, err := m.Read(t.Context())
+		p, skipped, err := m.Read(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := p.Ask(c.id, c.right, c.of); got.Allowed != c.want {
 			t.Errorf("legacy %v: may %s %s %s: %+v, want %v", c.legacy, c.id.User, c.right, c.of, got, c.want)
 		}
-		if text := strings.Join(left, "\n"); !strings.Contains(text, `"cn=read,ou=queue,ou=mq,dc=x": it has to stand below`) || !c.legacy && !strings.Contains(text, "cn=ghost") {
+		if text := strings.Join(skipped, "\n"); !strings.Contains(text, `"cn=read,ou=queue,ou=mq,dc=x": it has to stand below`) || !c.legacy && !strings.Contains(text, "cn=ghost") {
 			t.Errorf("what was left out: %s", text)
 		}
 	}
@@ -115,7 +115,7 @@ func TestDirectoryMapIsNotAwaited(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.patience = time.Hour
+	m.timeout = time.Hour
 	if _, _, err := m.Read(ctx); err == nil {
 		t.Error("there are permissions")
 	}

@@ -49,7 +49,7 @@ func newServer(urls, protocol string) (server, error) {
 }
 
 // whole returns a name in the directory that was written as one below the root.
-func (s *server) whole(name string) string { return strings.Trim(name+","+s.root, ",") }
+func (s *server) absoluteDN(name string) string { return strings.Trim(name+","+s.root, ",") }
 
 func (s *server) name() string { return strings.Join(s.urls, " ") }
 
@@ -62,7 +62,7 @@ func (s *server) connect(ctx context.Context) (*ldap.Conn, error) {
 	for i := range s.urls {
 		share := time.Until(end) / time.Duration(len(s.urls)-i) // so that one that is dead leaves time for the others
 		at := (latest + i) % len(s.urls)
-		c, err := s.reach(ctx, s.urls[at], share)
+		c, err := s.connectTo(ctx, s.urls[at], share)
 		if err == nil {
 			s.latest.Store(int32(at))
 			return c, nil
@@ -73,7 +73,7 @@ func (s *server) connect(ctx context.Context) (*ldap.Conn, error) {
 }
 
 // reach connects to a directory, and says who asks.
-func (s *server) reach(ctx context.Context, address string, within time.Duration) (*ldap.Conn, error) {
+func (s *server) connectTo(ctx context.Context, address string, within time.Duration) (*ldap.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	u, err := url.Parse(address)
@@ -88,7 +88,7 @@ func (s *server) reach(ctx context.Context, address string, within time.Duration
 	c := ldap.NewConn(raw, u.Scheme == "ldaps")
 	c.Start()
 	c.SetTimeout(within)
-	if err := s.begin(c, u); err != nil {
+	if err := s.handshake(c, u); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (s *server) dial(ctx context.Context, u *url.URL) (net.Conn, error) {
 }
 
 // begin encrypts the connection, if that is wanted, and says who asks.
-func (s *server) begin(c *ldap.Conn, u *url.URL) error {
+func (s *server) handshake(c *ldap.Conn, u *url.URL) error {
 	if s.startTLS && u.Scheme == "ldap" {
 		host := s.tls.Clone()
 		host.ServerName = u.Hostname()

@@ -76,7 +76,7 @@ func (s *slapd) module(options string) Modules {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	m[0].Check.(*Directory).patience = time.Minute // for a busy machine
+	m[0].Check.(*Directory).timeout = time.Minute // for a busy machine
 	return m
 }
 
@@ -87,7 +87,7 @@ func TestDirectory(t *testing.T) {
 		a := Attempt{User: user, Password: password}
 		id := m.Login(&a)
 		if id == nil {
-			if a.trouble != nil {
+			if a.err != nil {
 				return "trouble"
 			}
 			return "refused"
@@ -137,10 +137,10 @@ func TestSilentDirectory(t *testing.T) {
 	defer l.Close()
 	s := &slapd{&slapdkit.Server{Address: l.Addr().String()}, t}
 	m := s.module("")
-	m[0].Check.(*Directory).patience = 50 * time.Millisecond
+	m[0].Check.(*Directory).timeout = 50 * time.Millisecond
 	a := Attempt{User: "ann", Password: "a"}
-	if id := m.Login(&a); id != nil || a.trouble == nil {
-		t.Errorf("got %v, %v", id, a.trouble)
+	if id := m.Login(&a); id != nil || a.err == nil {
+		t.Errorf("got %v, %v", id, a.err)
 	}
 }
 
@@ -195,18 +195,18 @@ func directory(t *testing.T, serve func(net.Conn)) string {
 }
 
 // TestDirectoryIsAskedInTurn: a login waits while as many ask as may, and ends with its client.
-func TestDirectoryIsAskedInTurn(t *testing.T) {
+func TestLDAPConcurrencyLimit(t *testing.T) {
 	address := directory(t, func(net.Conn) {})
 	for range MostAsking {
-		asking.take(netip.Prefix{}, nil)
-		defer asking.give()
+		ldapSlots.acquire(netip.Prefix{}, nil)
+		defer ldapSlots.release()
 	}
-	gone := make(chan struct{})
-	close(gone)
+	canceled := make(chan struct{})
+	close(canceled)
 	m := (&slapd{&slapdkit.Server{Address: address}, t}).module("")
-	a := Attempt{User: "ann", Password: "a", Gone: gone}
-	if id := m.Login(&a); id != nil || a.trouble != nil {
-		t.Errorf("it asks: %v, %v", id, a.trouble)
+	a := Attempt{User: "ann", Password: "a", Gone: canceled}
+	if id := m.Login(&a); id != nil || a.err != nil {
+		t.Errorf("it asks: %v, %v", id, a.err)
 	}
 }
 
@@ -219,10 +219,10 @@ func TestSilentStartTLS(t *testing.T) {
 	})
 	s := &slapd{&slapdkit.Server{Address: address}, t}
 	m := s.module("startTLS=true")
-	m[0].Check.(*Directory).patience = time.Second
+	m[0].Check.(*Directory).timeout = time.Second
 	a := Attempt{User: "ann", Password: "a"}
-	if id := m.Login(&a); id != nil || a.trouble == nil {
-		t.Errorf("got %v, %v", id, a.trouble)
+	if id := m.Login(&a); id != nil || a.err == nil {
+		t.Errorf("got %v, %v", id, a.err)
 	}
 }
 

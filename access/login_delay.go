@@ -11,27 +11,27 @@ import (
 // have failed from the same address lately. It is longer than it takes to find out that the login
 // is wrong, so that the time does not tell why.
 const (
-	mistypes   = 5 // that somebody may mistype
-	leastDelay = 250 * time.Millisecond
-	mostDelay  = 5 * time.Second
-	halfLife   = time.Minute // after which a failure counts for half
-	mostPlaces = 10_000      // that are remembered
+	freeFailures = 5 // that somebody may mistype
+	minDelay     = 250 * time.Millisecond
+	maxDelay     = 5 * time.Second
+	halfLife     = time.Minute // after which a failure counts for half
+	maxSources   = 10_000      // that are remembered
 )
 
 // Failures counts failed logins by the address that they come from. The zero value is ready.
 // A right password is never held up: an address may be that of a proxy with many clients.
 type Failures struct {
-	mu     sync.Mutex
-	places map[netip.Prefix]failing
+	mu      sync.Mutex
+	sources map[netip.Prefix]failureCount
 }
 
 // failing is how many logins have failed at a place, the earlier ones counting less.
-type failing struct {
+type failureCount struct {
 	count float64
 	at    time.Time
 }
 
-func (f failing) now(now time.Time) float64 {
+func (f failureCount) decayed(now time.Time) float64 {
 	return f.count * math.Exp2(-float64(now.Sub(f.at))/float64(halfLife))
 }
 
@@ -39,45 +39,45 @@ func (f failing) now(now time.Time) float64 {
 func (f *Failures) Suspect(remote string, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.places[placeOf(remote)].now(now) >= 1
+	return f.sources[sourceOf(remote)].decayed(now) >= 1
 }
 
 // Add notes a failed login, and returns how long after the question its answer may come.
 func (f *Failures) Add(remote string, now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	p := placeOf(remote)
-	before, known := f.places[p]
-	if !known && len(f.places) >= mostPlaces {
-		f.forget(now)
+	p := sourceOf(remote)
+	before, known := f.sources[p]
+	if !known && len(f.sources) >= maxSources {
+		f.evict(now)
 	}
-	if f.places == nil {
-		f.places = map[netip.Prefix]failing{}
+	if f.sources == nil {
+		f.sources = map[netip.Prefix]failureCount{}
 	}
-	n := before.now(now) + 1
-	f.places[p] = failing{n, now}
-	delay := float64(leastDelay) * math.Exp2(max(n-mistypes, 0))
-	return time.Duration(min(delay, float64(mostDelay)))
+	n := before.decayed(now) + 1
+	f.sources[p] = failureCount{n, now}
+	delay := float64(minDelay) * math.Exp2(max(n-freeFailures, 0))
+	return time.Duration(min(delay, float64(maxDelay)))
 }
 
 // forget makes room: for what is long ago, or else for any tenth.
-func (f *Failures) forget(now time.Time) {
-	for p, failed := range f.places {
-		if failed.now(now) < 0.5 {
-			delete(f.places, p)
+func (f *Failures) evict(now time.Time) {
+	for p, failed := range f.sources {
+		if failed.decayed(now) < 0.5 {
+			delete(f.sources, p)
 		}
 	}
-	for p := range f.places {
-		if len(f.places) <= mostPlaces*9/10 {
+	for p := range f.sources {
+		if len(f.sources) <= maxSources*9/10 {
 			return
 		}
-		delete(f.places, p)
+		delete(f.sources, p)
 	}
 }
 
 // placeOf returns where a peer is: an address, or the network that one customer has of IPv6. What is no
 // address is one place.
-func placeOf(remote string) netip.Prefix {
+func sourceOf(remote string) netip.Prefix {
 	const customer = 64
 	address, err := netip.ParseAddrPort(remote)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 func TestFailures(t *testing.T) {
 	var f Failures
 	now := time.Unix(0, 0)
-	const first = leastDelay
-	for i, want := range []time.Duration{first, first, first, first, first, 2 * first, 4 * first, 8 * first, 16 * first, mostDelay, mostDelay} {
+	const first = minDelay
+	for i, want := range []time.Duration{first, first, first, first, first, 2 * first, 4 * first, 8 * first, 16 * first, maxDelay, maxDelay} {
 		if got := f.Add(fmt.Sprintf("10.1.2.3:%d", 1000+i), now); got != want {
 			t.Errorf("failure %d takes %v, want %v", i+1, got, want)
 		}
@@ -20,10 +20,10 @@ func TestFailures(t *testing.T) {
 	if !f.Suspect("10.1.2.3:1", now) || f.Suspect("10.1.2.4:1", now) {
 		t.Error("the wrong one is suspect")
 	}
-	if got := f.Add("10.1.2.4:1", now); got != leastDelay {
+	if got := f.Add("10.1.2.4:1", now); got != minDelay {
 		t.Errorf("a neighbour waits %v", got)
 	}
-	if got := f.Add("10.1.2.3:1", now.Add(time.Hour)); got != leastDelay {
+	if got := f.Add("10.1.2.3:1", now.Add(time.Hour)); got != minDelay {
 		t.Errorf("after an hour it takes %v", got)
 	}
 	f.Add("[2001:db8::1]:1", now)
@@ -36,10 +36,10 @@ func TestFailures(t *testing.T) {
 func TestFailuresAreBounded(t *testing.T) {
 	var f Failures
 	now := time.Unix(0, 0)
-	for i := range 3 * mostPlaces {
+	for i := range 3 * maxSources {
 		f.Add(fmt.Sprintf("10.%d.%d.%d:1", i>>16, i>>8&255, i&255), now)
 	}
-	if len(f.places) > mostPlaces {
-		t.Errorf("%d are remembered", len(f.places))
+	if len(f.sources) > maxSources {
+		t.Errorf("%d are remembered", len(f.sources))
 	}
 }

@@ -74,7 +74,7 @@ func (e *Entry) lists(r Right) (groups, users *[]string) {
 }
 
 // give has nobody but these groups and users have a right.
-func (e *Entry) give(r Right, groups, users []string) {
+func (e *Entry) set(r Right, groups, users []string) {
 	g, u := e.lists(r)
 	*g, *u = groups, users
 }
@@ -82,7 +82,7 @@ func (e *Entry) give(r Right, groups, users []string) {
 // allows reports whether somebody has a right.
 func (e *Entry) allows(id *Identity, r Right) bool {
 	groups, users := e.lists(r)
-	return id.in(*groups) || id.way.chain != nil && id.Principal != "" && slices.Contains(*users, id.Principal)
+	return id.in(*groups) || id.method.chain != nil && id.Principal != "" && slices.Contains(*users, id.Principal)
 }
 
 // Permissions are an authorizationMap. All entries that match a destination hold

@@ -38,7 +38,7 @@ func NewFiles(usersFile string, users []byte, groupsFile string, groups []byte, 
 			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("the blank at the end belongs to the password of user %q", p.Name)})
 		}
 		f.passwords[p.Name] = secretOf(password)
-		f.decoy.like(f.passwords[p.Name])
+		f.decoy.matchCost(f.passwords[p.Name])
 	}
 	groupsOf, more := groupsIn(groupsFile, groups, f.has)
 	f.groupsOf = groupsOf

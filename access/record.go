@@ -39,12 +39,12 @@ func classOf(c Checker) string {
 // Record returns a text that can be stored with work that runs after the login has ended.
 // [Guard.Resume] turns it into an Identity again.
 func (id *Identity) Record() string {
-	r := record{User: id.User, Guest: !id.Proven(), Certified: id.way.certified}
-	for i, m := range id.way.chain {
+	r := record{User: id.User, Guest: !id.Proven(), Certified: id.method.certified}
+	for i, m := range id.method.chain {
 		class := classOf(m.Check)
-		if i < len(id.way.said) && id.way.said[i].verdict == passed {
+		if i < len(id.method.answers) && id.method.answers[i].verdict == passed {
 			if class == externalModule {
-				r.Groups = append(r.Groups, id.way.said[i].groups...)
+				r.Groups = append(r.Groups, id.method.answers[i].groups...)
 			}
 			class = strings.ToUpper(class)
 		}
@@ -122,24 +122,24 @@ func (m Modules) resume(r record) *Identity {
 		classes += classOf(module.Check)
 	}
 	sameChain := classes == strings.ToLower(r.Modules)
-	said := make([]answer, len(m))
+	answers := make([]answer, len(m))
 	id := m.run(r.User, func(i int, c Checker) answer {
 		switch class := classOf(c); {
 		case !r.accepted(class), sameChain && r.Modules[i] == class[0]:
-			said[i] = answer{verdict: abstained}
+			answers[i] = answer{verdict: abstained}
 		case class == externalModule:
-			said[i] = answer{verdict: passed, user: r.User, groups: r.Groups}
+			answers[i] = answer{verdict: passed, user: r.User, groups: r.Groups}
 		case class == listModule:
-			said[i] = c.find(r.User)
+			answers[i] = c.find(r.User)
 		default:
-			said[i] = c.again(r.User, answer{})
+			answers[i] = c.recheck(r.User, answer{})
 		}
-		return said[i]
+		return answers[i]
 	})
 	if id == nil {
 		return nil
 	}
-	id.way = way{chain: m, said: said, certified: r.Certified}
+	id.method = loginMethod{chain: m, answers: answers, certified: r.Certified}
 	if !r.Guest && !id.Proven() { // a removed user does not continue as a guest
 		return nil
 	}

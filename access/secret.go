@@ -38,16 +38,16 @@ func secretOf(password string) secret {
 }
 
 // unknown stands for the password of a user that there is not.
-var unknown = func() (s secret) {
+var unknownUserSecret = func() (s secret) {
 	rand.Read(s.digest[:])
 	return s
 }()
 
 // is reports whether the password of a login is the one. It takes the same time whether it is,
 // but for one that is remembered.
-func (s secret) is(a *Attempt) bool {
+func (s secret) matches(a *Attempt) bool {
 	if s.hash != "" {
-		return hashIs(s.hash, a)
+		return matchesHash(s.hash, a)
 	}
 	given := digestOf(hashAs(s.scheme, a.Password))
 	return hmac.Equal(s.digest[:], given[:])

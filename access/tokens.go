@@ -16,13 +16,13 @@ const maxTokenUser = 1024
 
 // tokens is the login module that accepts a JSON Web Token as the password.
 type tokens struct {
-	verifier    oauth.Verifier
-	userClaims  []string            // the first one that a token has is the user name
-	groupClaims []string            // all of them add groups
-	mapping     map[string][]string // groups that replace a value of a group claim
-	blanks      bool                // blanks separate the groups in a string; otherwise commas do
-	keepOpen    bool                // connections outlive their token
-	settings    string              // a change of it requires a new login
+	verifier       oauth.Verifier
+	userClaims     []string            // the first one that a token has is the user name
+	groupClaims    []string            // all of them add groups
+	mapping        map[string][]string // groups that replace a value of a group claim
+	spaceSeparated bool                // blanks separate the groups in a string; otherwise commas do
+	keepOpen       bool                // connections outlive their token
+	settings       string              // a change of it requires a new login
 }
 
 // A grant holds the details of a login by token.
@@ -35,14 +35,14 @@ func (t *tokens) check(a *Attempt) answer {
 	if !oauth.IsToken(a.Password) {
 		return answer{}
 	}
-	verified, err := t.verifier.Verify(oauth.Login{Token: a.Password, Certificate: ownerOf(a.TLS), Gone: a.Gone})
+	verified, err := t.verifier.Verify(oauth.Login{Token: a.Password, Certificate: peerCertificate(a.TLS), Gone: a.Gone})
 	var user string
 	if err == nil {
 		user, err = t.user(verified)
 	}
 	if err != nil {
-		if a.trouble == nil || !errors.Is(err, oauth.ErrIssuer) { // with several issuers, the token's own has the reason
-			a.trouble = err
+		if a.err == nil || !errors.Is(err, oauth.ErrIssuer) { // with several issuers, the token's own has the reason
+			a.err = err
 		}
 		return answer{}
 	}
@@ -80,7 +80,7 @@ func (t *tokens) groups(verified *oauth.Token) []string {
 func (t *tokens) values(claim string, value any) (names []string) {
 	switch v := value.(type) {
 	case string:
-		if t.blanks || claim == "scope" || claim == "scp" { // [RFC 8693 4.2]
+		if t.spaceSeparated || claim == "scope" || claim == "scp" { // [RFC 8693 4.2]
 			return strings.Fields(v)
 		}
 		return Groups(v)
@@ -99,7 +99,7 @@ func (t *tokens) find(string) answer { return answer{} }
 
 // again keeps the groups of the token. It ignores the expiry, which the holder of the identity
 // enforces: work that a user requested in time may run later.
-func (t *tokens) again(_ string, before answer) answer {
+func (t *tokens) recheck(_ string, before answer) answer {
 	if before.token.settings != t.settings {
 		return answer{}
 	}
@@ -111,9 +111,9 @@ func (t *tokens) name() string { return "tokens" }
 // Expiry returns when the token of a login expires, and whether its connection ends then. The time
 // is zero for a login without a token.
 func (id *Identity) Expiry() (at time.Time, closes bool) {
-	for i, said := range id.way.said {
-		if t, ok := id.way.chain[i].Check.(*tokens); ok && !said.token.expires.IsZero() {
-			return said.token.expires, !t.keepOpen
+	for i, ans := range id.method.answers {
+		if t, ok := id.method.chain[i].Check.(*tokens); ok && !ans.token.expires.IsZero() {
+			return ans.token.expires, !t.keepOpen
 		}
 	}
 	return time.Time{}, false

@@ -50,22 +50,22 @@ func (c *Configured) tokens(from Reading) (Checker, []Remark, error) {
 	if o.text("networkConnectionGroups") != "" {
 		return nil, nil, errors.New("networkConnectionGroups is not supported: restrict the user of a bridge with an authorizationPlugin")
 	}
-	if err := o.known(tokenOptionNames...); err != nil {
+	if err := o.checkOptions(tokenOptionNames...); err != nil {
 		return nil, nil, err
 	}
 	t := &tokens{
-		verifier:    o.verifier(),
-		userClaims:  Groups(cmp.Or(o.text("usernameClaim"), o.text("identityPaths"), "sub")),
-		groupClaims: Groups(o.text("groupsClaim") + "," + o.text("rolesPaths")),
-		mapping:     o.mapping(),
-		blanks:      c.Class == oidcModule,
-		keepOpen:    !o.boolean("closeOnExpiry", true),
+		verifier:       o.verifier(),
+		userClaims:     Groups(cmp.Or(o.text("usernameClaim"), o.text("identityPaths"), "sub")),
+		groupClaims:    Groups(o.text("groupsClaim") + "," + o.text("rolesPaths")),
+		mapping:        o.mapping(),
+		spaceSeparated: c.Class == oidcModule,
+		keepOpen:       !o.boolean("closeOnExpiry", true),
 	}
 	if t.groupClaims == nil && c.Class != oidcModule {
 		t.groupClaims = []string{"groups"}
 	}
 	v := &t.verifier
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %q %q %q %t", v.Issuer, v.Audiences, v.Required, v.Bound, t.userClaims, t.groupClaims, t.mapping, t.blanks))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %q %q %q %t", v.Issuer, v.Audiences, v.Required, v.Bound, t.userClaims, t.groupClaims, t.mapping, t.spaceSeparated))
 	t.settings = hex.EncodeToString(sum[:8])
 	remarks := o.keys(v)
 	return t, remarks, o.err

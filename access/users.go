@@ -25,18 +25,18 @@ func NewUsers() *Users { return &Users{all: map[string]account{}} }
 // AllowAnonymous lets everybody in who gives neither name nor password. It belongs to the
 // making of the list.
 func (u *Users) AllowAnonymous(user, group string) {
-	u.anonymous = &Identity{User: user, Groups: []string{group}, Named: true, way: way{anonymous: true}}
+	u.anonymous = &Identity{User: user, Groups: []string{group}, Named: true, method: loginMethod{anonymous: true}}
 }
 
 // Add adds a user with groups, which stand with commas between. It reports false if
 // there was one of that name, whose place is taken. It belongs to the making of the list.
 func (u *Users) Add(name, password, groups string) bool {
-	_, there := u.all[name]
+	_, exists := u.all[name]
 	list := Groups(groups)
 	s := secretOf(password)
-	u.decoy.like(s)
+	u.decoy.matchCost(s)
 	u.all[name] = account{s, &Identity{User: name, Principal: name, Groups: list, Named: len(list) > 0}}
-	return !there
+	return !exists
 }
 
 // Login lets a user in, or somebody anonymous.
@@ -44,22 +44,22 @@ func (u *Users) Login(a *Attempt) *Identity {
 	if u.anonymous != nil && a.User == "" && a.Password == "" {
 		return u.anonymous
 	}
-	is, known := u.all[a.User]
+	acct, known := u.all[a.User]
 	if !known {
-		is.secret = unknown
+		acct.secret = unknownUserSecret
 	}
-	if !u.decoy.tries(is.secret, a) {
+	if !u.decoy.verify(acct.secret, a) {
 		return nil
 	}
-	return is.id
+	return acct.id
 }
 
 // Again returns the user of the same name, or who somebody anonymous is now.
 func (u *Users) Again(id *Identity) *Identity {
 	switch {
-	case id.way.chain != nil:
+	case id.method.chain != nil:
 		return nil
-	case id.way.anonymous:
+	case id.method.anonymous:
 		return u.anonymous
 	}
 	return u.all[id.User].id

@@ -78,7 +78,7 @@ type Near struct {
 
 	registry *registry
 	claims   *claims
-	copies   *allCopies
+	dedups   *dedupRegistry
 }
 
 // A Network is all bridges of this broker.
@@ -93,7 +93,7 @@ type Network struct {
 
 // New returns a Network without bridges.
 func New(near Near) *Network {
-	near.claims, near.copies = newClaims(), &allCopies{byWay: map[way]*copies{}}
+	near.claims, near.dedups = newClaims(), &dedupRegistry{byDirection: map[direction]*dedup{}}
 	near.registry = &registry{draining: map[leftover]bool{}}
 	n := &Network{near: near}
 	n.ctx, n.stop = context.WithCancelCause(context.Background())
@@ -117,16 +117,16 @@ func (n *Network) Connect(t *Terms, brokers []Far) {
 }
 
 // errDeposed is why bridges end whose broker can confirm nothing any more.
-var errDeposed = errors.New("this broker is not the master any more")
+var errNotMaster = errors.New("this broker is not the master any more")
 
 // Cut is Stop for a broker that can confirm nothing any more, and is not waited for.
-func (n *Network) Cut() { n.end(errDeposed) }
+func (n *Network) Cut() { n.shutdown(errNotMaster) }
 
 // Stop ends all bridges. What is under way has a moment to be confirmed.
-func (n *Network) Stop() { n.end(nil) }
+func (n *Network) Stop() { n.shutdown(nil) }
 
-func (n *Network) end(why error) {
-	n.stop(why)
+func (n *Network) shutdown(cause error) {
+	n.stop(cause)
 	n.work.Wait()
 	for _, name := range n.names {
 		logline.NetworkStopped.Log(n.near.Logger, name, n.near.Name)
@@ -183,10 +183,10 @@ func (b *Bridge) State() State {
 	s := b.mu.state
 	s.Connector, s.URL, s.Duplex = b.terms.Name, b.far.URL, b.terms.Duplex
 	for i, f := range b.mu.flows {
-		n, waiting, trouble := f.progress()
+		n, waiting, problem := f.progress()
 		s.UnderWay += waiting
-		if trouble != "" {
-			s.Trouble = trouble
+		if problem != "" {
+			s.Trouble = problem
 		}
 		if i == 0 {
 			s.Forwarded += n
@@ -199,34 +199,34 @@ func (b *Bridge) State() State {
 
 // run keeps the bridge until ctx ends.
 func (b *Bridge) run(ctx context.Context) {
-	delay, vain, told := b.terms.InitialDelay, 0, ""
-	b.note("the first attempt is under way", false)
+	delay, attempts, lastLogged := b.terms.InitialDelay, 0, ""
+	b.setState("the first attempt is under way", false)
 	logline.BridgeConnecting.Log(b.near.Logger, b.near.Name, b.far.URL)
 	for {
 		began := time.Now()
-		err := b.once(ctx)
+		err := b.runOnce(ctx)
 		if ctx.Err() != nil {
 			return
 		}
-		var broke *brokenError
-		if errors.As(err, &broke) {
-			told = ""
-		} else if text := digits.ReplaceAllString(err.Error(), ""); text != told { // ports of this side differ each time
-			told = text
+		var broken *brokenError
+		if errors.As(err, &broken) {
+			lastLogged = ""
+		} else if text := digits.ReplaceAllString(err.Error(), ""); text != lastLogged { // ports of this side differ each time
+			lastLogged = text
 			logline.BridgeUnreachable.Log(b.near.Logger, b.far.URL, err)
 		}
-		if vain++; broke != nil && time.Since(began) >= b.terms.MinConnectTime {
-			delay, vain = b.terms.InitialDelay, 0
+		if attempts++; broken != nil && time.Since(began) >= b.terms.MinConnectTime {
+			delay, attempts = b.terms.InitialDelay, 0
 		}
-		if b.terms.MaxAttempts > 0 && vain >= b.terms.MaxAttempts {
-			b.note("given up after "+errText(err), false)
-			b.near.Logger.Warn("A broker is given up: maxReconnectAttempts is reached", "connector", b.terms.Name, "url", b.far.URL, "attempts", vain)
+		if b.terms.MaxAttempts > 0 && attempts >= b.terms.MaxAttempts {
+			b.setState("given up after "+errText(err), false)
+			b.near.Logger.Warn("A broker is given up: maxReconnectAttempts is reached", "connector", b.terms.Name, "url", b.far.URL, "attempts", attempts)
 			return
 		}
-		if pause(ctx, delay) != nil {
+		if sleep(ctx, delay) != nil {
 			return
 		}
-		if vain > 0 {
+		if attempts > 0 {
 			delay = min(time.Duration(float64(delay)*b.terms.BackOff), b.terms.MaxDelay)
 		}
 	}
@@ -242,17 +242,17 @@ func errText(err error) string {
 }
 
 // note has the state say why there is no connection, or that there is one.
-func (b *Bridge) note(trouble string, connected bool) {
+func (b *Bridge) setState(problem string, connected bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := &b.mu.state
 	if s.Connected != connected || s.Since.IsZero() {
 		s.Connected, s.Since = connected, time.Now()
 	}
-	s.Trouble = trouble
+	s.Trouble = problem
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

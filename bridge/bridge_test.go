@@ -26,7 +26,7 @@ func TestDemandBothWays(t *testing.T) {
 }
 
 // What is under way when either broker changes its master, or the network breaks, comes once and in order.
-func TestNothingLostOrDoubled(t *testing.T) {
+func TestNoLossOrDuplicates(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	here := near.client()
@@ -56,7 +56,7 @@ func TestConsumersComeAndGo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	near.listened("queue://q", 0)
+	near.awaitConsumers("queue://q", 0)
 }
 
 // Several subscriptions to a topic there, some of them with wildcards, get each message once.
@@ -66,7 +66,7 @@ func TestTopicsOnce(t *testing.T) {
 	near.connect(far, func(t *Terms) { t.Name = "second" })
 	there := far.client()
 	one := far.consume(there, client.Spec{Destination: "/topic/prices.eu"})
-	near.listened("topic://prices.eu", 1)
+	near.awaitConsumers("topic://prices.eu", 1)
 	all := far.consume(there, client.Spec{Destination: "/topic/prices.>"})
 	// One that begins while messages come would be ahead of the other one.
 	near.await("a subscription to the pattern", func() bool {
@@ -81,8 +81,8 @@ func TestTopicsOnce(t *testing.T) {
 func TestDurableSubscriber(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
-	who := func(o *client.Options) { o.ClientID = "ann" }
-	ann := far.client(who)
+	withID := func(o *client.Options) { o.ClientID = "ann" }
+	ann := far.client(withID)
 	spec := client.Spec{Destination: "/topic/news", Durable: "daily"}
 	far.consume(ann, spec)
 	near.await("the durable subscription", func() bool {
@@ -96,7 +96,7 @@ func TestDurableSubscriber(t *testing.T) {
 	near.send(here, "/topic/news", "broken")
 	near.Failover()
 	near.send(here, "/topic/news", "another master")
-	ann = far.client(who)
+	ann = far.client(withID)
 	sub := far.consume(ann, spec)
 	far.receive(sub, "away", "broken", "another master")
 }
@@ -129,7 +129,7 @@ func TestDurableSubscriberLeavesUnseen(t *testing.T) {
 	near.network.Stop()
 	ann.Close()
 	near.unsubscribe("ann", "daily")
-	near.anew()
+	near.resetNetwork()
 	near.connect(far, duplex)
 	far.await("the end of the durable subscription", func() bool { return len(far.durables()) == 0 })
 }
@@ -140,8 +140,8 @@ func TestDurableSubscriberLeavesUnseen(t *testing.T) {
 func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.InitialDelay, t.MaxDelay = 300*time.Millisecond, 300*time.Millisecond })
-	who := func(o *client.Options) { o.ClientID = "ann" }
-	ann := far.client(who)
+	withID := func(o *client.Options) { o.ClientID = "ann" }
+	ann := far.client(withID)
 	spec := client.Spec{Destination: "/topic/news", Durable: "daily"}
 	far.consume(ann, spec)
 	near.await("the durable subscription", func() bool { return len(near.durables()) == 1 })
@@ -152,7 +152,7 @@ func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
 	near.send(near.client(), "/topic/news", numbers(1, 10)...)
 	near.await("messages under way", func() bool { return near.network.Bridges()[0].UnderWay == 10 })
 	far.Failover()
-	sub := far.consume(far.client(who), spec)
+	sub := far.consume(far.client(withID), spec)
 	for left := numbers(1, 10); len(left) > 0; {
 		d, err := sub.Receive(far.ctx())
 		if err != nil {
@@ -178,7 +178,7 @@ func TestWildcardLeaves(t *testing.T) {
 	if err := all.Unsubscribe(far.ctx()); err != nil {
 		t.Fatal(err)
 	}
-	near.listened("queue://a.c", 0)
+	near.awaitConsumers("queue://a.c", 0)
 	near.send(here, "/queue/a.b", "2")
 	far.receive(one, "2")
 	near.send(here, "/queue/a.d", "3")
@@ -186,11 +186,11 @@ func TestWildcardLeaves(t *testing.T) {
 }
 
 // A message of a topic that the other side refuses costs its subscribers no other one.
-func TestRefusedOfTopic(t *testing.T) {
+func TestRefusedTopicMessage(t *testing.T) {
 	near, far := start(t, "near"), startSmall(t, "far", 0, 5)
 	near.connect(far)
 	sub := far.consume(far.client(), client.Spec{Destination: "/topic/t"})
-	near.listened("topic://t", 1)
+	near.awaitConsumers("topic://t", 1)
 	here := near.client()
 	near.send(here, "/topic/t", "too long")
 	near.await("the refusal", func() bool { return near.network.Bridges()[0].Trouble != "" })
@@ -205,7 +205,7 @@ func TestRefused(t *testing.T) {
 	here := near.client()
 	near.send(here, "/queue/q", "too long")
 	near.await("the refusal", func() bool { return near.network.Bridges()[0].Trouble != "" })
-	near.listened("queue://q", 0)
+	near.awaitConsumers("queue://q", 0)
 	if near.receive(near.consume(here, client.Spec{Destination: "/queue/q"}), "too long").Redelivered() {
 		t.Error("the message is marked")
 	}
@@ -240,9 +240,9 @@ func TestNoLoop(t *testing.T) {
 	near.connect(far)
 	far.connect(near)
 	here, there := near.client(), far.client()
-	at := map[*site]*client.Subscription{near: near.consume(here, client.Spec{Destination: "/topic/t"}), far: far.consume(there, client.Spec{Destination: "/topic/t"})}
-	near.listened("topic://t", 2)
-	far.listened("topic://t", 2)
+	at := map[*testBroker]*client.Subscription{near: near.consume(here, client.Spec{Destination: "/topic/t"}), far: far.consume(there, client.Spec{Destination: "/topic/t"})}
+	near.awaitConsumers("topic://t", 2)
+	far.awaitConsumers("topic://t", 2)
 	near.send(here, "/topic/t", "1")
 	for s, sub := range at {
 		s.receive(sub, "1")
@@ -255,7 +255,7 @@ func TestNoLoop(t *testing.T) {
 
 // Two brokers that forward both ways to each other do so once. If one of the connectors ends, the other one
 // goes on.
-func TestTwiceDuplex(t *testing.T) {
+func TestTwoDuplexConnectors(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
 	far.connect(near, duplex)
@@ -301,9 +301,9 @@ func TestDestinations(t *testing.T) {
 	for _, name := range []string{"orders.secret", "other", "orders.eu"} { // the last one is the one that comes
 		far.consume(there, client.Spec{Destination: "/queue/" + name})
 	}
-	near.listened("queue://orders.eu", 1)
-	near.listened("queue://orders.secret", 0)
-	near.listened("queue://other", 0)
+	near.awaitConsumers("queue://orders.eu", 1)
+	near.awaitConsumers("queue://orders.secret", 0)
+	near.awaitConsumers("queue://other", 0)
 }
 
 // A message that the other side cannot take does not hold up the others.
@@ -324,7 +324,7 @@ func TestTooLong(t *testing.T) {
 func TestSilentBroker(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.Prefetch = 10; t.Static = []message.Destination{queue("q")} })
-	near.listened("queue://q", 1)
+	near.awaitConsumers("queue://q", 1)
 	far.Hold(true, false)
 	near.send(near.client(), "/queue/q", numbers(1, 200)...)
 	near.await("a full prefetch", func() bool { return near.network.Bridges()[0].UnderWay == 10 })

@@ -18,11 +18,11 @@ type claims struct {
 // A claim is a consumer with what it wants, and the broker where it wants that. A durable subscriber
 // is known by its name and its broker, whatever its consumer.
 type claim struct {
-	consumer wire.ConsumerID
-	durable  subscriber
-	of       message.Destination
-	from     string
-	at       string // the broker of a durable subscriber
+	consumer      wire.ConsumerID
+	durable       subscriber
+	dest          message.Destination
+	from          string
+	durableBroker string // the broker of a durable subscriber
 }
 
 // A claimant is a flow that heard of a consumer, and what it heard.
@@ -34,26 +34,26 @@ type claimant struct {
 func newClaims() *claims { return &claims{held: map[claim][]claimant{}} }
 
 // take reports whether a flow is to serve a consumer.
-func (c *claims) take(k claim, by claimant) bool {
+func (c *claims) acquire(k claim, consumer claimant) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := c.held[k]
-	i := slices.IndexFunc(all, func(o claimant) bool { return o.f == by.f })
+	i := slices.IndexFunc(all, func(o claimant) bool { return o.f == consumer.f })
 	if i < 0 {
 		i = len(all)
-		c.held[k] = append(all, by)
+		c.held[k] = append(all, consumer)
 	} else {
-		all[i] = by
+		all[i] = consumer
 	}
 	return i == 0
 }
 
 // release takes back the claims of a flow that which selects. It returns who serves the consumers now.
-func (c *claims) release(f *flow, which func(*wire.ConsumerInfo) bool) (next []claimant) {
+func (c *claims) release(f *flow, match func(*wire.ConsumerInfo) bool) (next []claimant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for k, all := range c.held {
-		i := slices.IndexFunc(all, func(o claimant) bool { return o.f == f && which(o.info) })
+		i := slices.IndexFunc(all, func(o claimant) bool { return o.f == f && match(o.info) })
 		if i < 0 {
 			continue
 		}
@@ -68,11 +68,11 @@ func (c *claims) release(f *flow, which func(*wire.ConsumerInfo) bool) (next []c
 }
 
 // claimOf returns the claim to a consumer. A subscription of a network names the one that it is for.
-func claimOf(info *wire.ConsumerInfo, of message.Destination, from, to string) claim {
-	k := claim{of: of, from: from}
+func claimOf(info *wire.ConsumerInfo, dest message.Destination, from, to string) claim {
+	k := claim{dest: dest, from: from}
 	switch path := info.NetworkConsumerPath; {
 	case isDurable(info):
-		k.durable, k.at = subscriberOf(info), to
+		k.durable, k.durableBroker = subscriberOf(info), to
 	case len(path) > 0 && path[0] != nil:
 		k.consumer = *path[0]
 	default:
@@ -87,17 +87,17 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	if once := f.terms.OnceQueues; !once && !d.Kind.IsTopic() || !f.terms.OnceTopics && d.Kind.IsTopic() {
 		return true
 	}
-	first := f.near.claims.take(claimOf(info, d, f.fromID.Value, f.toID.Value), claimant{f, info})
-	of := protocolDestination(d)
-	return first || (isDurable(info) || f.mu.demands.forced(of)) && f.mu.demands.stores(of)
+	first := f.near.claims.acquire(claimOf(info, d, f.fromID.Value, f.toID.Value), claimant{f, info})
+	dest := protocolDestination(d)
+	return first || (isDurable(info) || f.mu.demands.forced(dest)) && f.mu.demands.stores(dest)
 }
 
 // leave has other flows serve consumers that this one has claimed. mu must not be held.
-func (f *flow) leave(which func(*wire.ConsumerInfo) bool) {
-	for _, next := range f.near.claims.release(f, which) {
+func (f *flow) releaseClaims(match func(*wire.ConsumerInfo) bool) {
+	for _, next := range f.near.claims.release(f, match) {
 		next.f.mu.Lock()
 		next.f.mu.demands.add(next.info)
-		next.f.pursue()
+		next.f.applyChanges()
 		next.f.mu.Unlock()
 	}
 }

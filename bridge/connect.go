@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	dialTime  = 10 * time.Second // for one address, the login included
-	drainTime = 2 * time.Second  // for what is under way at the end
+	dialTimeout  = 10 * time.Second // for one address, the login included
+	drainTimeout = 2 * time.Second  // for what is under way at the end
 )
 
 // A brokenError ends a bridge that worked.
@@ -25,25 +25,25 @@ func (e *brokenError) Error() string { return e.err.Error() }
 func (e *brokenError) Unwrap() error { return e.err }
 
 // once connects and forwards until something breaks, or ctx ends.
-func (b *Bridge) once(ctx context.Context) error {
+func (b *Bridge) runOnce(ctx context.Context) error {
 	flows, err := b.connect(ctx)
 	if err != nil {
-		b.note(err.Error(), false)
+		b.setState(err.Error(), false)
 		return err
 	}
-	far := flows[0].far.Broker()
+	far := flows[0].remote.Broker()
 	b.mu.Lock()
 	b.mu.state.Broker, b.mu.flows = far.BrokerName, flows
 	b.mu.Unlock()
-	b.note("", true)
+	b.setState("", true)
 	logline.BridgeEstablished.Log(b.near.Logger, b.near.Name, b.far.URL, far.BrokerName)
 	for _, f := range flows {
-		f.begin()
+		f.start()
 	}
 	connected, disconnect := context.WithCancel(ctx)
 	var upkeep sync.WaitGroup
 	upkeep.Go(func() { b.drainLeftovers(connected, flows[0]) })
-	upkeep.Go(func() { b.resolveDoubts(connected, flows[0]) })
+	upkeep.Go(func() { b.verifySubscribers(connected, flows[0]) })
 	err = b.watch(ctx, flows)
 	disconnect()
 	upkeep.Wait()
@@ -58,7 +58,7 @@ func (b *Bridge) once(ctx context.Context) error {
 	}
 	b.mu.flows = nil
 	b.mu.Unlock()
-	b.note(errText(err), false)
+	b.setState(errText(err), false)
 	logline.BridgeStopped.Log(b.near.Logger, b.near.Name, far.BrokerName)
 	return &brokenError{err}
 }
@@ -68,34 +68,34 @@ func (b *Bridge) watch(ctx context.Context, flows []*flow) error {
 	out, in := flows[0], flows[len(flows)-1] // the same without duplex
 	var err error
 	select {
-	case <-out.far.Over():
-		err = b.broken(logline.BridgeFailed, out.far)
-	case <-in.far.Over():
-		err = b.broken(logline.BridgeFailed, in.far)
-	case <-out.here.Over():
-		err = b.broken(logline.BridgeFailedHere, out.here)
-	case <-in.here.Over():
-		err = b.broken(logline.BridgeFailedHere, in.here)
+	case <-out.remote.Over():
+		err = b.logFailure(logline.BridgeFailed, out.remote)
+	case <-in.remote.Over():
+		err = b.logFailure(logline.BridgeFailed, in.remote)
+	case <-out.local.Over():
+		err = b.logFailure(logline.BridgeFailedHere, out.local)
+	case <-in.local.Over():
+		err = b.logFailure(logline.BridgeFailedHere, in.local)
 	case <-ctx.Done():
 		err = ctx.Err()
-		drained, cancel := context.WithTimeout(context.Background(), drainTime)
+		drained, cancel := context.WithTimeout(context.Background(), drainTimeout)
 		defer cancel()
 		for _, f := range flows {
-			if context.Cause(ctx) == errDeposed {
-				f.here.Break(errDeposed)
+			if context.Cause(ctx) == errNotMaster {
+				f.local.Break(errNotMaster)
 			} else {
 				f.drain(drained)
 			}
 		}
 	}
 	for _, f := range flows {
-		f.end()
+		f.close()
 	}
 	return err
 }
 
-func (b *Bridge) broken(how *logline.Line, p *peer.Peer) error {
-	how.Log(b.near.Logger, b.near.Name, b.far.URL, p.Err())
+func (b *Bridge) logFailure(line *logline.Line, p *peer.Peer) error {
+	line.Log(b.near.Logger, b.near.Name, b.far.URL, p.Err())
 	return p.Err()
 }
 
@@ -116,22 +116,22 @@ func (b *Bridge) connect(ctx context.Context) ([]*flow, error) {
 }
 
 func (b *Bridge) connectTo(ctx context.Context, address string) ([]*flow, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	out, err := b.flow(ctx, address, false)
+	out, err := b.openFlow(ctx, address, false)
 	if err != nil || !b.terms.Duplex {
 		return []*flow{out}, err
 	}
-	in, err := b.flow(ctx, address, true)
+	in, err := b.openFlow(ctx, address, true)
 	if err != nil {
-		out.end()
+		out.close()
 		return nil, err
 	}
 	return []*flow{out, in}, nil
 }
 
 // flow makes the two connections of one direction: to the other broker, or from there.
-func (b *Bridge) flow(ctx context.Context, address string, inward bool) (*flow, error) {
+func (b *Bridge) openFlow(ctx context.Context, address string, inward bool) (*flow, error) {
 	f := newFlow(b.near, b.terms, inward)
 	if err := b.login(ctx, address, f); err != nil {
 		return nil, err
@@ -143,28 +143,28 @@ func (b *Bridge) flow(ctx context.Context, address string, inward bool) (*flow, 
 const inbound = "_inbound"
 
 // clientIDs returns the client ids of a flow at this broker and at the other one, whose name is far.
-func (f *flow) clientIDs(far string) (here, there string) {
-	ours, theirs := f.terms.Name+"_"+far+inbound+"_", f.terms.Name+"_"+f.near.Name
+func (f *flow) clientIDs(far string) (local, remote string) {
+	localPrefix, remotePrefix := f.terms.Name+"_"+far+inbound+"_", f.terms.Name+"_"+f.near.Name
 	switch {
 	case f.fromClient != "" && f.inward: // the flow drains a leftover
 		return f.fromClient + "_drain_" + far, f.fromClient
 	case f.fromClient != "":
 		return f.fromClient, f.fromClient + "_drain"
 	case f.inward:
-		return ours + "duplex_" + f.near.Name, theirs + inbound
+		return localPrefix + "duplex_" + f.near.Name, remotePrefix + inbound
 	}
-	return ours + f.near.Name, theirs + "_outbound"
+	return localPrefix + f.near.Name, remotePrefix + "_outbound"
 }
 
 // introduction returns the command that introduces this broker to another one, and asks for its durable subscriptions.
-func (n *Near) introduction() *wire.BrokerInfo {
-	return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: n.Name}, BrokerName: n.Name, BrokerURL: n.URL, NetworkConnection: true, NetworkProperties: askDurables}
+func (n *Near) brokerInfo() *wire.BrokerInfo {
+	return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: n.Name}, BrokerName: n.Name, BrokerURL: n.URL, NetworkConnection: true, NetworkProperties: durableListRequest}
 }
 
 // login opens the two connections of a flow.
 func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	t, inward := f.terms, f.inward
-	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity, Broker: b.near.introduction(),
+	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity, Broker: b.near.brokerInfo(),
 		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
 	f.address = address
 	_, far.Login.ClientID = f.clientIDs("")
@@ -174,18 +174,18 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	if err := b.open(ctx, address, f, far); err != nil {
 		return fmt.Errorf("%s: %w", address, err)
 	}
-	them := f.far.Broker()
-	if them.BrokerID == nil || them.BrokerID.Value == b.near.Name {
-		f.far.Break(errSelf)
+	remote := f.remote.Broker()
+	if remote.BrokerID == nil || remote.BrokerID.Value == b.near.Name {
+		f.remote.Break(errSelf)
 		return errSelf
 	}
 	near := peer.Options{Handle: f.handler(inward), Inactivity: -1,
-		Broker: &wire.BrokerInfo{BrokerID: them.BrokerID, BrokerName: them.BrokerName, BrokerURL: them.BrokerURL, NetworkConnection: true},
+		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true},
 		Login:  wire.ConnectionInfo{UserName: t.User, Password: t.Password}}
-	near.Login.ClientID, _ = f.clientIDs(them.BrokerName)
+	near.Login.ClientID, _ = f.clientIDs(remote.BrokerName)
 	local, err := peer.Open(ctx, b.near.Dial(), near)
 	if err != nil {
-		f.far.Break(err)
+		f.remote.Break(err)
 		return fmt.Errorf("this broker does not let its own bridge in, which needs a userName and password that hold here, too: %w", err)
 	}
 	f.join(local, near.Login.ClientID, far.Login.ClientID)
@@ -194,7 +194,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 
 // askDurables has the other broker tell which durable subscriptions it has. From 5.19 on ActiveMQ leaves out those of a bridge
 // with the name of this one, and those of all bridges if consumers next door alone count.
-const askDurables = "name=?\nconsumerTTL=2\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://>]\n"
+const durableListRequest = "name=?\nconsumerTTL=2\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://>]\n"
 
 // open connects a flow with the other broker.
 func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Options) error {
@@ -202,7 +202,7 @@ func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Optio
 	if err != nil {
 		return err
 	}
-	f.far, err = peer.Open(ctx, conn, o)
+	f.remote, err = peer.Open(ctx, conn, o)
 	return err
 }
 

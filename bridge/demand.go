@@ -18,30 +18,30 @@ type subscriber struct{ client, name string }
 // A demand is what consumers at one broker want of the other: a destination, which may be a
 // pattern. It has one subscription there.
 type demand struct {
-	info     wire.ConsumerInfo // of the first consumer; Destination and Selector are those of the demand
-	static   bool              // wanted in any case
-	of       map[wire.ConsumerID]part
-	whole    int                 // of them want all that it takes
-	durables map[subscriber]part // they are served also while they are away
+	info       wire.ConsumerInfo // of the first consumer; Destination and Selector are those of the demand
+	static     bool              // wanted in any case
+	members    map[wire.ConsumerID]member
+	exactCount int                   // of them want all that it takes
+	durables   map[subscriber]member // they are served also while they are away
 	subscription
 	durableState
 }
 
 // A part is that of one consumer in a demand.
-type part struct {
+type member struct {
 	info    *wire.ConsumerInfo
-	whole   bool // it wants all that the demand takes
+	exact   bool // it wants all that the demand takes
 	durable bool // it needs a durable subscription
 }
 
 func (d *demand) durable() bool { return d.info.SubscriptionName != "" }
 
-func (d *demand) wanted() bool { return d.static || len(d.of) > 0 || len(d.durables) > 0 }
+func (d *demand) wanted() bool { return d.static || len(d.members) > 0 || len(d.durables) > 0 }
 
 // tooWide reports whether it takes from more queues than anybody wants any more. Messages of topics that
 // nobody wants do no harm.
 func (d *demand) tooWide() bool {
-	return len(d.of) > 0 && d.whole == 0 && !d.static && !isTopic(*d.info.Destination)
+	return len(d.members) > 0 && d.exactCount == 0 && !d.static && !isTopic(*d.info.Destination)
 }
 
 // proxy reports whether the demand is of consumers that stand for further brokers.
@@ -68,12 +68,12 @@ func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, messa
 }
 
 // near reports whether what came this way may go on: not too far, and not back.
-func (t *table) near(path []*wire.BrokerID) bool {
-	return within(path, t.terms.ConsumerTTL) && len(path) < mostHops && !contains(path, t.from)
+func (t *table) reachable(path []*wire.BrokerID) bool {
+	return within(path, t.terms.ConsumerTTL) && len(path) < maxHops && !contains(path, t.from)
 }
 
 // mostHops ends a loop of subscriptions in a network without a consumerTTL, where merged paths no longer name every broker.
-const mostHops = 64
+const maxHops = 64
 
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
 
@@ -84,28 +84,28 @@ func contains(path []*wire.BrokerID, id string) bool {
 // static adds the entry of staticallyIncludedDestinations that has an index. A topic is added as a consumer that never
 // leaves, so that it shares a durable subscription to the same topic.
 func (t *table) static(index int, d message.Destination) {
-	of := protocolDestination(d)
-	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: staticID, Value: int64(index)}, Destination: &of, NetworkSubscription: true}
+	dest := protocolDestination(d)
+	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: staticID, Value: int64(index)}, Destination: &dest, NetworkSubscription: true}
 	switch {
 	case !t.permits(d):
-	case isTopic(of):
-		t.want(info, of)
-	case !slices.ContainsFunc(t.byName[of], func(d *demand) bool { return d.static }):
-		t.new(info, of, false).static = true
+	case isTopic(dest):
+		t.assign(info, dest)
+	case !slices.ContainsFunc(t.byName[dest], func(d *demand) bool { return d.static }):
+		t.new(info, dest, false).static = true
 	}
 }
 
 // add takes a consumer or a durable subscriber of the other side, from an advisory or from its list.
 func (t *table) add(info *wire.ConsumerInfo) {
-	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.near(info.BrokerPath) {
+	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.reachable(info.BrokerPath) {
 		return
 	}
-	for of := range t.destinations(info) {
-		if t.terms.DynamicOnly && isListed(info) && !t.stores(of) {
+	for dest := range t.destinations(info) {
+		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) {
 			continue // an offline subscriber keeps a subscription, but does not create one
 		}
-		if t.serves(info, destination(&of)) {
-			t.want(info, of)
+		if t.serves(info, destination(&dest)) {
+			t.assign(info, dest)
 		}
 	}
 }
@@ -127,33 +127,33 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 }
 
 // stores reports whether the flow has a durable subscription that covers a topic.
-func (t *table) stores(of wire.Destination) bool {
-	return slices.ContainsFunc(t.covering(of), (*demand).durable)
+func (t *table) stores(dest wire.Destination) bool {
+	return slices.ContainsFunc(t.covering(dest), (*demand).durable)
 }
 
 // want gives a consumer its part in the demands that serve it, or a demand of its own, and returns those demands. Durable
 // subscribers are served by durable subscriptions only, which serve all others, too.
-func (t *table) want(info *wire.ConsumerInfo, of wire.Destination) []*demand {
-	durable := isDurable(info) || t.forced(of)
-	all := slices.DeleteFunc(t.covering(of), func(d *demand) bool {
-		revives := durable && of == *d.info.Destination && !t.covered(d)
-		return !t.shares(d, info, of) || durable && !d.durable() || d.replaced && !revives
+func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
+	durable := isDurable(info) || t.forced(dest)
+	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
+		revives := durable && dest == *d.info.Destination && !t.covered(d)
+		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives
 	})
 	if len(all) == 0 {
-		all = append(all, t.new(info, of, durable))
+		all = append(all, t.new(info, dest, durable))
 	}
 	for _, d := range all {
-		d.join(part{info, of == *d.info.Destination, durable})
-		t.change(d)
+		d.join(member{info, dest == *d.info.Destination, durable})
+		t.invalidate(d)
 	}
 	return all
 }
 
 // shares reports whether a consumer is served by a demand that others have as well. The messages of
 // a topic would come twice otherwise.
-func (t *table) shares(d *demand, info *wire.ConsumerInfo, of wire.Destination) bool {
+func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
 	switch {
-	case isTopic(of):
+	case isTopic(dest):
 		return true
 	case !t.terms.Conduit:
 		return false
@@ -161,47 +161,47 @@ func (t *table) shares(d *demand, info *wire.ConsumerInfo, of wire.Destination) 
 	return t.terms.ConduitQueue || !d.proxy() && !info.NetworkSubscription
 }
 
-func (d *demand) join(p part) {
+func (d *demand) join(p member) {
 	if s := subscriberOf(p.info); isDurable(p.info) {
-		p.whole = p.whole || d.durables[s].whole
+		p.exact = p.exact || d.durables[s].exact
 		d.durables[s] = p
-	} else if !d.of[*p.info.ConsumerID].whole {
-		if d.of[*p.info.ConsumerID] = p; p.whole {
-			d.whole++
+	} else if !d.members[*p.info.ConsumerID].exact {
+		if d.members[*p.info.ConsumerID] = p; p.exact {
+			d.exactCount++
 		}
 	}
 }
 
-func (d *demand) lose(id wire.ConsumerID) {
-	if d.of[id].whole {
-		d.whole--
+func (d *demand) removeConsumer(id wire.ConsumerID) {
+	if d.members[id].exact {
+		d.exactCount--
 	}
-	delete(d.of, id)
+	delete(d.members, id)
 }
 
 // new adds a demand for a consumer. A subscription to a topic is shared, so it takes none of the consumer's options
 // that leave out messages.
-func (t *table) new(consumer *wire.ConsumerInfo, of wire.Destination, durable bool) *demand {
+func (t *table) new(consumer *wire.ConsumerInfo, dest wire.Destination, durable bool) *demand {
 	info := *consumer
-	if isTopic(of) {
+	if isTopic(dest) {
 		info = wire.ConsumerInfo{BrokerPath: info.BrokerPath, NetworkSubscription: info.NetworkSubscription, Retroactive: info.Retroactive}
 	}
 	if t.terms.Conduit {
 		info.Selector = "" // others may join who select something else
 	}
-	if info.Destination = &of; durable {
-		info.SubscriptionName = durablePrefix + t.name + "_" + of.Name
+	if info.Destination = &dest; durable {
+		info.SubscriptionName = durablePrefix + t.name + "_" + dest.Name
 	}
 	return t.insert(info)
 }
 
 func (t *table) insert(info wire.ConsumerInfo) *demand {
-	d, of := &demand{info: info, of: map[wire.ConsumerID]part{}, durables: map[subscriber]part{}}, *info.Destination
-	t.byName[of] = append(t.byName[of], d)
-	if hasWildcardChar(of.Name) {
+	d, dest := &demand{info: info, members: map[wire.ConsumerID]member{}, durables: map[subscriber]member{}}, *info.Destination
+	t.byName[dest] = append(t.byName[dest], d)
+	if hasWildcardChar(dest.Name) {
 		t.patterns = append(t.patterns, d)
 	}
-	t.change(d)
+	t.invalidate(d)
 	return d
 }
 
@@ -216,10 +216,10 @@ const durablePrefix = "NC-DS_"
 func (t *table) touch(d *demand) { t.changed = append(t.changed, d) }
 
 // covering returns the demands whose messages a consumer of a destination gets.
-func (t *table) covering(of wire.Destination) []*demand {
-	all := slices.Clone(t.byName[of])
+func (t *table) covering(dest wire.Destination) []*demand {
+	all := slices.Clone(t.byName[dest])
 	for _, d := range t.patterns {
-		if p := d.info.Destination; *p != of && p.Kind == of.Kind && wildcard.Covers(p.Name, of.Name) {
+		if p := d.info.Destination; *p != dest && p.Kind == dest.Kind && wildcard.Covers(p.Name, dest.Name) {
 			all = append(all, d)
 		}
 	}
@@ -229,18 +229,18 @@ func (t *table) covering(of wire.Destination) []*demand {
 // remove takes a consumer that has gone. Durable subscribers stay.
 func (t *table) remove(id wire.ConsumerID) {
 	for d := range t.each() {
-		if _, there := d.of[id]; there {
-			d.lose(id)
-			t.change(d)
+		if _, ok := d.members[id]; ok {
+			d.removeConsumer(id)
+			t.invalidate(d)
 		}
 	}
 }
 
 // abandon ends the demand for a destination that was deleted.
-func (t *table) abandon(of wire.Destination) {
-	for _, d := range t.byName[of] {
-		clear(d.of)
-		d.whole = 0
+func (t *table) abandon(dest wire.Destination) {
+	for _, d := range t.byName[dest] {
+		clear(d.members)
+		d.exactCount = 0
 		t.touch(d)
 	}
 }
@@ -259,18 +259,18 @@ func (t *table) each() func(func(*demand) bool) {
 
 // drop takes a demand off the table.
 func (t *table) drop(d *demand) {
-	of, is := *d.info.Destination, func(o *demand) bool { return o == d }
+	dest, is := *d.info.Destination, func(o *demand) bool { return o == d }
 	t.patterns = slices.DeleteFunc(t.patterns, is)
-	if t.byName[of] = slices.DeleteFunc(t.byName[of], is); len(t.byName[of]) == 0 {
-		delete(t.byName, of)
+	if t.byName[dest] = slices.DeleteFunc(t.byName[dest], is); len(t.byName[dest]) == 0 {
+		delete(t.byName, dest)
 	}
 }
 
 // narrow replaces a demand that is too wide by those of its consumers.
 func (t *table) narrow(d *demand) {
 	t.drop(d)
-	all := d.of
-	d.of = map[wire.ConsumerID]part{}
+	all := d.members
+	d.members = map[wire.ConsumerID]member{}
 	for _, p := range all {
 		t.add(p.info)
 	}
@@ -320,7 +320,7 @@ func protocolDestination(d message.Destination) wire.Destination {
 // consumers returns who has a part in a demand.
 func (d *demand) consumers() []*wire.ConsumerID {
 	var all []*wire.ConsumerID
-	for id := range maps.Keys(d.of) {
+	for id := range maps.Keys(d.members) {
 		if id.ConnectionID != staticID {
 			all = append(all, &id)
 		}

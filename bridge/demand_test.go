@@ -11,13 +11,13 @@ import (
 )
 
 // A story is what happens at the other side, and what is wanted then.
-type story struct {
+type scenario struct {
 	terms Terms
 	table table
 }
 
-func tell(change func(*Terms)) *story {
-	s := &story{terms: Terms{MessageTTL: 1, ConsumerTTL: 1, Conduit: true, Temporary: true}}
+func newScenario(change func(*Terms)) *scenario {
+	s := &scenario{terms: Terms{MessageTTL: 1, ConsumerTTL: 1, Conduit: true, Temporary: true}}
 	if change != nil {
 		change(&s.terms)
 	}
@@ -26,8 +26,8 @@ func tell(change func(*Terms)) *story {
 }
 
 // comes adds a consumer: "queue://a selector", with a durable name behind a slash, and the brokers that it came through.
-func (s *story) comes(number int64, of string, path ...string) {
-	name, selector, _ := strings.Cut(of, " ")
+func (s *scenario) addConsumer(number int64, dest string, path ...string) {
+	name, selector, _ := strings.Cut(dest, " ")
 	name, durable, _ := strings.Cut(name, "/=")
 	d, err := message.ParseDestination(name)
 	if err != nil {
@@ -41,10 +41,12 @@ func (s *story) comes(number int64, of string, path ...string) {
 	s.table.add(info)
 }
 
-func (s *story) goes(number int64) { s.table.remove(wire.ConsumerID{ConnectionID: "c", Value: number}) }
+func (s *scenario) removeConsumer(number int64) {
+	s.table.remove(wire.ConsumerID{ConnectionID: "c", Value: number})
+}
 
 // wanted returns the demands that somebody has.
-func (s *story) wanted() string {
+func (s *scenario) wanted() string {
 	var all []string
 	for d := range s.table.each() {
 		if d.wanted() {
@@ -65,35 +67,43 @@ func (s *story) wanted() string {
 func TestDemand(t *testing.T) {
 	for name, c := range map[string]struct {
 		terms func(*Terms)
-		tale  func(*story)
+		steps func(*scenario)
 		want  string
 	}{
-		"one for all consumers": {tale: func(s *story) { s.comes(1, "queue://a x=1"); s.comes(2, "queue://a") }, want: "queue://a"},
-		"until the last leaves": {tale: func(s *story) { s.comes(1, "queue://a"); s.comes(2, "queue://a"); s.goes(1) }, want: "queue://a"},
-		"and no longer":         {tale: func(s *story) { s.comes(1, "queue://a"); s.comes(2, "queue://a"); s.goes(2); s.goes(1) }},
-		"a wider one serves":    {tale: func(s *story) { s.comes(1, "queue://a.>"); s.comes(2, "queue://a.b") }, want: "queue://a.>"},
-		"a narrower one does not": {tale: func(s *story) { s.comes(1, "queue://a.*"); s.comes(2, "queue://a.>") },
+		"one for all consumers": {steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a"},
+		"until the last leaves": {steps: func(s *scenario) { s.addConsumer(1, "queue://a"); s.addConsumer(2, "queue://a"); s.removeConsumer(1) }, want: "queue://a"},
+		"and no longer": {steps: func(s *scenario) {
+			s.addConsumer(1, "queue://a")
+			s.addConsumer(2, "queue://a")
+			s.removeConsumer(2)
+			s.removeConsumer(1)
+		}},
+		"a wider one serves": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.>"); s.addConsumer(2, "queue://a.b") }, want: "queue://a.>"},
+		"a narrower one does not": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
-		"several in one":   {tale: func(s *story) { s.comes(1, "queue://a,topic://b,queue://c?consumer.priority=2") }, want: "queue://a, queue://c, topic://b"},
-		"and all go again": {tale: func(s *story) { s.comes(1, "queue://a,topic://b"); s.goes(1) }},
-		"one each":         {terms: func(t *Terms) { t.Conduit = false }, tale: func(s *story) { s.comes(1, "queue://a x=1"); s.comes(2, "queue://a") }, want: "queue://a, queue://a x=1"},
-		"but not of topics": {terms: func(t *Terms) { t.Conduit = false }, tale: func(s *story) { s.comes(1, "topic://a x=1"); s.comes(2, "topic://a") },
+		"several in one":   {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2") }, want: "queue://a, queue://c, topic://b"},
+		"and all go again": {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b"); s.removeConsumer(1) }},
+		"one each":         {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a, queue://a x=1"},
+		"but not of topics": {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "topic://a x=1"); s.addConsumer(2, "topic://a") },
 			want: "topic://a"},
-		"durable subscribers stay": {tale: func(s *story) { s.comes(1, "topic://a/=d"); s.goes(1) }, want: "topic://a=NC-DS_near_a"},
-		"and serve others":         {tale: func(s *story) { s.comes(1, "topic://a/=d"); s.comes(2, "topic://a") }, want: "topic://a=NC-DS_near_a"},
-		"but not the other way round": {tale: func(s *story) { s.comes(1, "topic://a"); s.comes(2, "topic://a/=d") },
+		"durable subscribers stay": {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.removeConsumer(1) }, want: "topic://a=NC-DS_near_a"},
+		"and serve others":         {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.addConsumer(2, "topic://a") }, want: "topic://a=NC-DS_near_a"},
+		"but not the other way round": {steps: func(s *scenario) { s.addConsumer(1, "topic://a"); s.addConsumer(2, "topic://a/=d") },
 			want: "topic://a, topic://a=NC-DS_near_a"},
-		"until they are deleted": {tale: func(s *story) { s.comes(1, "topic://a/=d"); s.table.forget(subscriber{"client", "d"}) }},
-		"not too far":            {tale: func(s *story) { s.comes(1, "queue://a", "third") }},
-		"as far as allowed":      {terms: func(t *Terms) { t.ConsumerTTL = 2 }, tale: func(s *story) { s.comes(1, "queue://a", "third") }, want: "queue://a"},
-		"any way but back":       {terms: func(t *Terms) { t.ConsumerTTL = -1 }, tale: func(s *story) { s.comes(1, "queue://a", "third", "near-id") }},
-		"further brokers each their own": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, tale: func(s *story) { s.comes(1, "queue://a", "third"); s.comes(2, "queue://a", "fourth") },
+		"until they are deleted": {steps: func(s *scenario) {
+			s.addConsumer(1, "topic://a/=d")
+			s.table.removeSubscriber(subscriber{"client", "d"})
+		}},
+		"not too far":       {steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third") }},
+		"as far as allowed": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third") }, want: "queue://a"},
+		"any way but back":  {terms: func(t *Terms) { t.ConsumerTTL = -1 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third", "near-id") }},
+		"further brokers each their own": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third"); s.addConsumer(2, "queue://a", "fourth") },
 			want: "queue://a, queue://a"},
-		"no temporary ones": {terms: func(t *Terms) { t.Temporary = false }, tale: func(s *story) { s.comes(1, "temp-queue://a") }},
+		"no temporary ones": {terms: func(t *Terms) { t.Temporary = false }, steps: func(s *scenario) { s.addConsumer(1, "temp-queue://a") }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := tell(c.terms)
-			c.tale(s)
+			s := newScenario(c.terms)
+			c.steps(s)
 			if got := s.wanted(); got != c.want {
 				t.Errorf("wanted: %s\nshould be: %s", got, c.want)
 			}
@@ -103,7 +113,7 @@ func TestDemand(t *testing.T) {
 
 // A subscriber that ActiveMQ announced without a client id is removed only if a new list lacks its name and topic.
 func TestPruneAnonymousSubscribers(t *testing.T) {
-	s := tell(nil)
+	s := newScenario(nil)
 	s.table.foreign = true
 	announce := func(client, topic string) *wire.ConsumerInfo {
 		return &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: topic}, ClientID: client, SubscriptionName: "s", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topic}}
@@ -120,7 +130,7 @@ func TestPruneAnonymousSubscribers(t *testing.T) {
 
 // What the lists of a connector say, as ActiveMQ weighs them: exclusion first, then what is forwarded in any case.
 func TestPermits(t *testing.T) {
-	s := tell(func(t *Terms) {
+	s := newScenario(func(t *Terms) {
 		t.Excluded = []message.Destination{queue("a.secret"), queue("b")}
 		t.Static = []message.Destination{queue("b"), queue("c")}
 		t.Included = []message.Destination{queue("a.>")}
@@ -135,7 +145,7 @@ func TestPermits(t *testing.T) {
 }
 
 func TestMigrationQueuesAreNotForwarded(t *testing.T) {
-	s := tell(func(t *Terms) { t.Static = []message.Destination{queue(">")} })
+	s := newScenario(func(t *Terms) { t.Static = []message.Destination{queue(">")} })
 	for name, want := range map[string]bool{"Quorate.Migration": false, "Quorate.Migration.Imported": false, "Quorate.Migrations": true} {
 		if got := s.table.permits(queue(name)); got != want {
 			t.Errorf("permits(%s) = %v, want %v", name, got, want)
@@ -145,7 +155,7 @@ func TestMigrationQueuesAreNotForwarded(t *testing.T) {
 
 // A subscriber can change its topics between the list at the login and the list that follows the subscription to advisories.
 func TestLaterListReplacesEarlierList(t *testing.T) {
-	s := tell(nil)
+	s := newScenario(nil)
 	list := func(topics ...string) {
 		var all []*wire.ConsumerInfo
 		for _, name := range topics {

@@ -47,7 +47,9 @@ func isDurable(info *wire.ConsumerInfo) bool {
 
 func isListed(info *wire.ConsumerInfo) bool { return *info.ConsumerID == listedID }
 
-func ofBridge(subscription string) bool { return strings.HasPrefix(subscription, durablePrefix) }
+func isBridgeSubscription(subscription string) bool {
+	return strings.HasPrefix(subscription, durablePrefix)
+}
 
 func subscriberOf(info *wire.ConsumerInfo) subscriber {
 	return subscriber{info.ClientID, info.SubscriptionName}
@@ -55,12 +57,12 @@ func subscriberOf(info *wire.ConsumerInfo) subscriber {
 
 // forced reports whether forceDurable applies to a destination. As in ActiveMQ, the first matching entry of
 // dynamicallyIncludedDestinations decides, and then the first one of staticallyIncludedDestinations.
-func (t *table) forced(of wire.Destination) bool {
-	if len(t.terms.ForceDurable) == 0 || of.Kind != wire.TypeTopic || strings.HasPrefix(of.Name, advisories) {
+func (t *table) forced(dest wire.Destination) bool {
+	if len(t.terms.ForceDurable) == 0 || dest.Kind != wire.TypeTopic || strings.HasPrefix(dest.Name, advisories) {
 		return false
 	}
 	for _, list := range [][]message.Destination{t.terms.Included, t.terms.Static} {
-		if i := firstMatch(list, destination(&of)); i >= 0 {
+		if i := firstMatch(list, destination(&dest)); i >= 0 {
 			return slices.Contains(t.terms.ForceDurable, list[i])
 		}
 	}
@@ -88,7 +90,7 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 		info := &wire.ConsumerInfo{ConsumerID: &listedID, Destination: s.Destination, ClientID: s.ClientID, SubscriptionName: s.SubscriptionName,
 			BlankSubscription: s.SubscriptionName == "", BrokerPath: s.BrokerPath}
 		present[subscriberOf(info)] = true
-		if ofBridge(s.SubscriptionName) && len(s.BrokerPath) == 0 {
+		if isBridgeSubscription(s.SubscriptionName) && len(s.BrokerPath) == 0 {
 			if strings.Contains(s.ClientID, "_"+source+inbound) {
 				continue // it forwards to the source broker
 			}
@@ -98,10 +100,10 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 	}
 	for s, info := range t.subscribers {
 		if isListed(info) && !present[s] {
-			t.forget(s)
+			t.removeSubscriber(s)
 		}
 	}
-	t.settle()
+	t.markComplete()
 }
 
 // joinTopics returns one entry for each subscriber. A list has one entry for each topic of a subscriber.
@@ -119,10 +121,10 @@ func joinTopics(all []*wire.ConsumerInfo) (joined []*wire.ConsumerInfo) {
 }
 
 // settle notes that the table knows all durable subscribers that count, so restored subscriptions without one can be deleted.
-func (t *table) settle() {
+func (t *table) markComplete() {
 	t.complete = true
 	for d := range t.each() {
-		t.change(d)
+		t.invalidate(d)
 	}
 }
 
@@ -134,31 +136,31 @@ func (t *table) record(info *wire.ConsumerInfo) bool {
 		return false
 	}
 	if old != nil && (!t.ambiguous(s) || isListed(old)) {
-		t.forget(s) // its topic or its path may have changed
+		t.removeSubscriber(s) // its topic or its path may have changed
 	}
 	t.subscribers[s] = info
 	return true
 }
 
 // forget removes a durable subscriber whose subscription was deleted.
-func (t *table) forget(s subscriber) {
+func (t *table) removeSubscriber(s subscriber) {
 	info := t.subscribers[s]
 	if info == nil {
 		return
 	}
 	delete(t.subscribers, s)
-	for of := range t.destinations(info) {
-		for _, d := range t.covering(of) {
-			if _, there := d.durables[s]; there {
+	for dest := range t.destinations(info) {
+		for _, d := range t.covering(dest) {
+			if _, ok := d.durables[s]; ok {
 				delete(d.durables, s)
-				t.change(d)
+				t.invalidate(d)
 			}
 		}
 	}
 }
 
 // change notes that the consumers or the existence of a subscription have changed.
-func (t *table) change(d *demand) {
+func (t *table) invalidate(d *demand) {
 	d.stale = true
 	t.touch(d)
 }
@@ -169,8 +171,8 @@ func (t *table) change(d *demand) {
 func (t *table) review(d *demand) {
 	exact, connected := false, false
 	var paths [][]*wire.BrokerID
-	for p := range d.parts() {
-		exact, connected = exact || p.whole && p.durable, connected || !isListed(p.info)
+	for p := range d.allMembers() {
+		exact, connected = exact || p.exact && p.durable, connected || !isListed(p.info)
 		if paths = append(paths, p.info.BrokerPath); exact && connected && len(p.info.BrokerPath) == 0 {
 			break // further consumers change nothing
 		}
@@ -186,7 +188,7 @@ func (t *table) review(d *demand) {
 	}
 	if now := exact && d.exists; now != d.covers {
 		d.covers = now
-		t.changeNarrower(d)
+		t.invalidateNarrower(d)
 	}
 }
 
@@ -197,32 +199,32 @@ func (t *table) covered(d *demand) bool {
 	})
 }
 
-func (t *table) changeNarrower(wide *demand) {
+func (t *table) invalidateNarrower(wide *demand) {
 	pattern := wide.info.Destination.Name
 	if !hasWildcardChar(pattern) {
 		return
 	}
 	for d := range t.each() {
 		if d != wide && d.durable() && wildcard.Covers(pattern, d.info.Destination.Name) {
-			t.change(d)
+			t.invalidate(d)
 		}
 	}
 }
 
 // evict moves the consumers of a durable subscription that is not needed to other demands.
 func (t *table) evict(d *demand) {
-	all := slices.Collect(d.parts())
-	clear(d.of)
+	all := slices.Collect(d.allMembers())
+	clear(d.members)
 	clear(d.durables)
-	d.whole, d.replaced = 0, true
-	t.change(d)
+	d.exactCount, d.replaced = 0, true
+	t.invalidate(d)
 	successors := map[*demand]bool{}
 	for _, p := range all {
-		for of := range t.destinations(p.info) {
-			if of.Kind != wire.TypeTopic || !wildcard.Covers(d.info.Destination.Name, of.Name) {
+		for dest := range t.destinations(p.info) {
+			if dest.Kind != wire.TypeTopic || !wildcard.Covers(d.info.Destination.Name, dest.Name) {
 				continue
 			}
-			for _, s := range t.want(p.info, of) {
+			for _, s := range t.assign(p.info, dest) {
 				if s != d && !successors[s] {
 					successors[s], d.successors = true, append(d.successors, s)
 				}
@@ -232,14 +234,14 @@ func (t *table) evict(d *demand) {
 }
 
 // parts returns the consumers and the durable subscribers of a demand.
-func (d *demand) parts() iter.Seq[part] {
-	return func(yield func(part) bool) {
+func (d *demand) allMembers() iter.Seq[member] {
+	return func(yield func(member) bool) {
 		for _, p := range d.durables {
 			if !yield(p) {
 				return
 			}
 		}
-		for _, p := range d.of {
+		for _, p := range d.members {
 			if !yield(p) {
 				return
 			}

@@ -50,7 +50,7 @@ func (f *flow) later(delay time.Duration, d *demand, change func()) {
 		if f.from.Err() == nil {
 			change()
 			f.mu.demands.touch(d)
-			f.pursue()
+			f.applyChanges()
 		}
 	})
 }
@@ -80,11 +80,11 @@ func (f *flow) scheduleProbe(d *demand) {
 // ActiveMQ answers a pull only while the prefetch is 0. mu is held.
 func (f *flow) probe(d *demand) {
 	d.probing = true
-	id, of := f.consumer(d), d.info.Destination
+	id, dest := f.consumer(d), d.info.Destination
 	for _, c := range []wire.Command{
-		&wire.ConsumerControl{ConsumerID: id, Destination: of},
-		&wire.MessagePull{ConsumerID: id, Destination: of, Timeout: -1},
-		&wire.ConsumerControl{ConsumerID: id, Destination: of, Prefetch: int32(f.terms.Prefetch)},
+		&wire.ConsumerControl{ConsumerID: id, Destination: dest},
+		&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1},
+		&wire.ConsumerControl{ConsumerID: id, Destination: dest, Prefetch: int32(f.terms.Prefetch)},
 	} {
 		_ = f.from.Send(c, nil) // the end of the connection is noticed elsewhere
 	}
@@ -92,7 +92,7 @@ func (f *flow) probe(d *demand) {
 
 // emptied takes the answer that a subscription has no pending message. If it still serves consumers, they move to other
 // subscriptions, and a later probe must find it empty again.
-func (f *flow) emptied(id *wire.ConsumerID) {
+func (f *flow) onEmpty(id *wire.ConsumerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(id)
@@ -101,7 +101,7 @@ func (f *flow) emptied(id *wire.ConsumerID) {
 	}
 	d.probing, d.drained = false, !d.wanted()
 	f.mu.demands.evict(d)
-	f.pursue()
+	f.applyChanges()
 }
 
 // delete deletes a durable subscription that is drained and closed. No other function deletes one. mu is held.
@@ -118,23 +118,23 @@ func (f *flow) delete(d *demand) {
 		} else {
 			d.exists, d.restored = false, false
 		}
-		f.mu.demands.change(d)
-		f.pursue()
+		f.mu.demands.invalidate(d)
+		f.applyChanges()
 	})
 }
 
 // receive takes the commands of the source broker. It handles those that belong to the deletion of a subscription, and
 // passes the others to take.
-func (f *flow) receive(c wire.Data) {
+func (f *flow) handleSource(c wire.Data) {
 	switch in, _ := c.(*wire.MessageDispatch); {
 	case in == nil:
-		f.take(c)
+		f.handleDispatch(c)
 	case in.Message == nil:
-		f.emptied(in.ConsumerID)
+		f.onEmpty(in.ConsumerID)
 	case f.excludes(in):
 		f.acknowledge(f.from, in.ConsumerID, in.Destination, in.Message.MessageID, wire.AckPoison, errExcluded)
 	default:
-		f.take(c)
+		f.handleDispatch(c)
 	}
 }
 
@@ -148,5 +148,5 @@ func (f *flow) excludes(in *wire.MessageDispatch) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(in.ConsumerID)
-	return d != nil && d.excluded && f.passes(d, in)
+	return d != nil && d.excluded && f.mayForward(d, in)
 }

@@ -91,7 +91,7 @@ func (r *registry) release(l leftover) {
 
 // leftovers returns the client ids of the subscriptions that connectors of this broker have between the two brokers of an outward flow.
 func (f *flow) leftovers() []leftover {
-	far, found := f.far.Broker().BrokerName, map[leftover]bool{}
+	far, found := f.remote.Broker().BrokerName, map[leftover]bool{}
 	for _, d := range f.near.Durable() {
 		connector, broker, ok := strings.Cut(d.Client, "_"+far+inbound+"_")
 		if ok && strings.HasPrefix(d.Name, durablePrefix+broker+"_") {
@@ -103,7 +103,7 @@ func (f *flow) leftovers() []leftover {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, s := range f.mu.known {
+	for _, s := range f.mu.remoteDurables {
 		connector, ok := strings.CutSuffix(s.ClientID, "_"+f.near.Name+inbound)
 		if ok && strings.HasPrefix(s.SubscriptionName, durablePrefix+f.near.Name+"_") {
 			found[leftover{s.ClientID, far, connector, true}] = true
@@ -124,11 +124,11 @@ func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
 			defer r.release(l)
 			err := b.drainLeftover(ctx, out.address, l)
 			if err != nil && ctx.Err() == nil {
-				out.complain("the subscriptions of client id " + l.client + " cannot be drained: " + digits.ReplaceAllString(err.Error(), "#"))
+				out.reportProblem("the subscriptions of client id " + l.client + " cannot be drained: " + digits.ReplaceAllString(err.Error(), "#"))
 			}
 			return err == nil
 		})
-		if len(all) > 0 && pause(ctx, firstPause) != nil {
+		if len(all) > 0 && sleep(ctx, minRetryDelay) != nil {
 			return
 		}
 	}
@@ -142,14 +142,14 @@ func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) 
 	f.fromClient = l.client
 	empty := make(chan struct{})
 	f.mu.empty = empty
-	dial, cancel := context.WithTimeout(ctx, dialTime)
+	dial, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if err := b.login(dial, address, f); err != nil {
 		return err
 	}
 	b.near.Logger.Info("Draining the durable subscriptions of a network connector that was renamed or changed", "connector", terms.Name, "broker", f.from.Broker().BrokerName, "client", l.client)
-	defer f.end()
-	f.begin()
+	defer f.close()
+	f.start()
 	select {
 	case <-empty:
 		return nil
@@ -158,8 +158,8 @@ func (b *Bridge) drainLeftover(ctx context.Context, address string, l leftover) 
 	case <-f.to.Over():
 		return f.to.Err()
 	case <-ctx.Done():
-		if context.Cause(ctx) == errDeposed {
-			f.here.Break(errDeposed)
+		if context.Cause(ctx) == errNotMaster {
+			f.local.Break(errNotMaster)
 		}
 		return ctx.Err()
 	}

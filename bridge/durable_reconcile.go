@@ -10,13 +10,13 @@ import (
 // brokers store. It runs at every connect and whenever a broker sends its list. The flow remembers nothing from
 // earlier connections. mu is held.
 func (f *flow) reconcile() {
-	source, target := f.near.subscriptions(), f.mu.known
-	targetKnown := f.mu.told
+	source, target := f.near.subscriptions(), f.mu.remoteDurables
+	targetKnown := f.mu.haveList
 	if f.inward {
 		source, target, targetKnown = target, source, true
 	}
 	t := &f.mu.demands
-	if !f.mu.restored && (!f.inward || f.mu.told) {
+	if !f.mu.restored && (!f.inward || f.mu.haveList) {
 		f.mu.restored = true
 		f.restore(source)
 	}
@@ -25,17 +25,17 @@ func (f *flow) reconcile() {
 	}
 	switch {
 	case f.terms.StaticOnly:
-		t.settle()
+		t.markComplete()
 	case targetKnown:
 		t.list(target, f.from.Broker().BrokerName)
 	}
-	f.pursue()
+	f.applyChanges()
 }
 
 // restore adds a demand for each subscription that the flow owns at the source broker. mu is held.
 func (f *flow) restore(stored []*wire.ConsumerInfo) {
 	for _, s := range stored {
-		if s.ClientID != f.fromClient || !ofBridge(s.SubscriptionName) {
+		if s.ClientID != f.fromClient || !isBridgeSubscription(s.SubscriptionName) {
 			continue
 		}
 		switch d := f.mu.demands.restore(s); {
@@ -59,14 +59,14 @@ func (n *Near) subscriptions() (all []*wire.ConsumerInfo) {
 }
 
 // told takes the list of durable subscriptions of the other broker. The first list usually arrives before the flow begins.
-func (f *flow) told(info *wire.BrokerSubscriptionInfo) {
+func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.told = true
-	f.mu.known = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
+	f.mu.haveList = true
+	f.mu.remoteDurables = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
 		return s == nil || s.Destination == nil || s.Destination.Kind != wire.TypeTopic
 	})
-	if f.mu.began {
+	if f.mu.started {
 		f.reconcile()
 	}
 }
@@ -79,6 +79,6 @@ func (f *flow) refresh() {
 		defer f.mu.Unlock()
 		f.reconcile()
 	} else if isQuorate(f.to) {
-		_ = f.to.Send(f.near.introduction(), nil) // the end of the connection is noticed elsewhere
+		_ = f.to.Send(f.near.brokerInfo(), nil) // the end of the connection is noticed elsewhere
 	}
 }

@@ -16,41 +16,41 @@ import (
 
 // ambiguous reports whether a durable subscriber from an advisory may have another client id at the target broker.
 func (t *table) ambiguous(s subscriber) bool {
-	return t.foreign && (s.client == "" || ofBridge(s.name))
+	return t.foreign && (s.client == "" || isBridgeSubscription(s.name))
 }
 
 // doubt notes the ambiguous subscribers that the deletion of a subscription with this name may refer to. mu is held.
-func (f *flow) doubt(name string) {
+func (f *flow) markUnverified(name string) {
 	t := &f.mu.demands
-	if !t.foreign || !f.mu.told {
+	if !t.foreign || !f.mu.haveList {
 		return
 	}
 	for d := range t.each() {
 		for s, p := range d.durables {
 			if s.name == name && t.ambiguous(s) && !isListed(p.info) {
-				f.mu.doubted[p.info] = true
+				f.mu.unverified[p.info] = true
 			}
 		}
 	}
-	if len(f.mu.doubted) > 0 {
+	if len(f.mu.unverified) > 0 {
 		select {
-		case f.doubts <- struct{}{}:
+		case f.relist <- struct{}{}:
 		default:
 		}
 	}
 }
 
 // resolveDoubts removes doubted subscribers that a new list does not have, until ctx ends.
-func (b *Bridge) resolveDoubts(ctx context.Context, f *flow) {
-	for pause(ctx, probeInterval) == nil {
+func (b *Bridge) verifySubscribers(ctx context.Context, f *flow) {
+	for sleep(ctx, probeInterval) == nil {
 		select {
-		case <-f.doubts:
+		case <-f.relist:
 		case <-ctx.Done():
 			return
 		}
 		f.mu.Lock()
-		doubted := maps.Clone(f.mu.doubted) // a subscriber that is announced from now on may be missing from the list
-		clear(f.mu.doubted)
+		unverified := maps.Clone(f.mu.unverified) // a subscriber that is announced from now on may be missing from the list
+		clear(f.mu.unverified)
 		f.mu.Unlock()
 		list, err := b.readList(ctx, f.address)
 		if err != nil {
@@ -59,16 +59,16 @@ func (b *Bridge) resolveDoubts(ctx context.Context, f *flow) {
 			}
 			continue
 		}
-		f.told(list)
+		f.onDurableList(list)
 		f.mu.Lock()
-		f.mu.demands.prune(doubted, f.mu.known)
-		f.pursue()
+		f.mu.demands.prune(unverified, f.mu.remoteDurables)
+		f.applyChanges()
 		f.mu.Unlock()
 	}
 }
 
 // prune removes each doubted subscriber unless the list has a subscription with its name and topic.
-func (t *table) prune(doubted map[*wire.ConsumerInfo]bool, list []*wire.ConsumerInfo) {
+func (t *table) prune(unverified map[*wire.ConsumerInfo]bool, list []*wire.ConsumerInfo) {
 	type named struct{ name, topic string }
 	present := map[named]bool{}
 	for _, s := range list {
@@ -76,11 +76,11 @@ func (t *table) prune(doubted map[*wire.ConsumerInfo]bool, list []*wire.Consumer
 	}
 	for d := range t.each() {
 		for s, p := range d.durables {
-			if doubted[p.info] && !present[named{s.name, p.info.Destination.Name}] {
+			if unverified[p.info] && !present[named{s.name, p.info.Destination.Name}] {
 				if delete(d.durables, s); t.subscribers[s] == p.info {
 					delete(t.subscribers, s)
 				}
-				t.change(d)
+				t.invalidate(d)
 			}
 		}
 	}
@@ -88,14 +88,14 @@ func (t *table) prune(doubted map[*wire.ConsumerInfo]bool, list []*wire.Consumer
 
 // readList logs in at the other broker only to get its list of durable subscriptions.
 func (b *Bridge) readList(ctx context.Context, address string) (*wire.BrokerSubscriptionInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTime)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	lists := make(chan *wire.BrokerSubscriptionInfo, 1)
 	conn, err := client.Connect(ctx, &b.far.Target, address, nil)
 	if err != nil {
 		return nil, err
 	}
-	p, err := peer.Open(ctx, conn, peer.Options{Broker: b.near.introduction(), Login: wire.ConnectionInfo{UserName: b.terms.RemoteUser, Password: b.terms.RemotePassword},
+	p, err := peer.Open(ctx, conn, peer.Options{Broker: b.near.brokerInfo(), Login: wire.ConnectionInfo{UserName: b.terms.RemoteUser, Password: b.terms.RemotePassword},
 		Handle: func(c wire.Data) {
 			if list, ok := c.(*wire.BrokerSubscriptionInfo); ok && len(lists) == 0 {
 				lists <- list

@@ -16,12 +16,12 @@ import (
 
 // A link carries messages from source to target, over a connector of the source or a duplex connector of the target.
 type link struct {
-	source, target *site
+	source, target *testBroker
 	fetched        bool
 }
 
 // bothWays runs a test with each kind of link.
-func bothWays(t *testing.T, test func(t *testing.T, l link)) {
+func forEachDirection(t *testing.T, test func(t *testing.T, l link)) {
 	t.Parallel()
 	for name, fetched := range map[string]bool{"forwarded": false, "fetched": true} {
 		t.Run(name, func(t *testing.T) {
@@ -31,7 +31,7 @@ func bothWays(t *testing.T, test func(t *testing.T, l link)) {
 	}
 }
 
-func (l link) owner() *site {
+func (l link) owner() *testBroker {
 	if l.fetched {
 		return l.target
 	}
@@ -48,7 +48,7 @@ func (l link) up(change ...func(*Terms)) {
 
 func (l link) down() {
 	l.owner().network.Stop()
-	l.owner().anew()
+	l.owner().resetNetwork()
 }
 
 // outage publishes messages while the link is down.
@@ -59,12 +59,12 @@ func (l link) outage(topic string, texts []string, change ...func(*Terms)) {
 }
 
 // bridged waits until the subscriptions of bridges at a broker are to exactly these topics.
-func (s *site) bridged(topics ...string) {
+func (s *testBroker) awaitBridgeTopics(topics ...string) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("subscriptions of bridges to %q at %s", topics, s.name), func() bool {
 		var got []string
 		for _, d := range s.durables() {
-			if ofBridge(d.Name) {
+			if isBridgeSubscription(d.Name) {
 				got = append(got, d.Topic)
 			}
 		}
@@ -74,7 +74,7 @@ func (s *site) bridged(topics ...string) {
 }
 
 // subscribe opens a subscription and disconnects. The client id of a durable one is also its name, unless info has a name.
-func (s *site) subscribe(id, topic string, info wire.ConsumerInfo) {
+func (s *testBroker) subscribe(id, topic string, info wire.ConsumerInfo) {
 	s.t.Helper()
 	var p *peer.Peer
 	s.await("a login", func() bool {
@@ -95,13 +95,13 @@ func (s *site) subscribe(id, topic string, info wire.ConsumerInfo) {
 }
 
 // resume connects the subscriber that subscribe created.
-func (s *site) resume(id, topic string) *client.Subscription {
+func (s *testBroker) resume(id, topic string) *client.Subscription {
 	s.t.Helper()
 	return s.consume(s.client(func(o *client.Options) { o.ClientID = id }), client.Spec{Destination: "/topic/" + topic, Durable: id})
 }
 
 // holds waits until the durable subscriptions of a client id have so many pending messages.
-func (s *site) holds(id string, n uint64) {
+func (s *testBroker) awaitPending(id string, n uint64) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("%d messages for %s at %s", n, id, s.name), func() bool {
 		return slices.ContainsFunc(s.Broker.Destinations(), func(d broker.DestinationStats) bool {
@@ -119,25 +119,25 @@ func topics(names ...string) (all []message.Destination) {
 
 // The options of a subscriber do not cost it the backlog of an outage.
 func TestBacklogWithOptions(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
 		l.target.subscribe("nolocal", "a", wire.ConsumerInfo{NoLocal: true})
 		l.target.subscribe("selector", "a", wire.ConsumerInfo{Selector: "x IS NULL"})
 		l.target.subscribe("blank", "b", wire.ConsumerInfo{BlankSubscription: true})
 		l.target.subscribe("two", "c,d", wire.ConsumerInfo{})
-		l.source.bridged("a", "b", "c", "d")
+		l.source.awaitBridgeTopics("a", "b", "c", "d")
 		for _, topic := range []string{"a", "b", "d"} {
 			l.outage(topic, numbers(1, 5))
 		}
 		for _, id := range []string{"nolocal", "selector", "blank", "two"} {
-			l.target.holds(id, 5)
+			l.target.awaitPending(id, 5)
 		}
 	})
 }
 
 // Earlier versions copied noLocal into the subscription of the bridge.
 func TestBacklogOfEarlierVersion(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		id := "NC_target_inbound_source"
 		if l.fetched {
 			id = "NC_target_inbound"
@@ -151,7 +151,7 @@ func TestBacklogOfEarlierVersion(t *testing.T) {
 
 // A subscriber three brokers away gets the backlog, even if the next link is down as well. The subscriptions end with it.
 func TestBacklogOverThreeHops(t *testing.T) {
-	bothWays(t, func(t *testing.T, first link) {
+	forEachDirection(t, func(t *testing.T, first link) {
 		far := func(t *Terms) { t.MessageTTL, t.ConsumerTTL, t.Duplex = 3, 3, true }
 		second := link{first.target, start(t, "third"), first.fetched}
 		third := link{second.target, start(t, "fourth"), first.fetched}
@@ -159,17 +159,17 @@ func TestBacklogOverThreeHops(t *testing.T) {
 			l.up(far)
 		}
 		third.target.subscribe("ann", "t", wire.ConsumerInfo{})
-		first.source.bridged("t")
+		first.source.awaitBridgeTopics("t")
 		second.down()
 		first.outage("t", numbers(1, 5), far)
 		second.source.await("the backlog", func() bool {
 			return slices.ContainsFunc(second.source.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Durable != nil && d.Pending == 5 })
 		})
 		second.up(far)
-		third.target.holds("ann", 5)
+		third.target.awaitPending("ann", 5)
 		third.target.unsubscribe("ann", "ann")
 		for _, l := range []link{third, second, first} {
-			l.source.bridged()
+			l.source.awaitBridgeTopics()
 		}
 	})
 }
@@ -177,11 +177,11 @@ func TestBacklogOverThreeHops(t *testing.T) {
 // The subscriptions of a ring of brokers do not keep each other after the subscriber has left during an outage.
 func TestRingLeavesNothing(t *testing.T) {
 	t.Parallel()
-	ring := []*site{start(t, "a"), start(t, "b"), start(t, "c")}
+	ring := []*testBroker{start(t, "a"), start(t, "b"), start(t, "c")}
 	restart := func(between func()) {
 		for _, s := range ring {
 			s.network.Stop()
-			s.anew()
+			s.resetNetwork()
 		}
 		between()
 		for i, s := range ring {
@@ -193,31 +193,31 @@ func TestRingLeavesNothing(t *testing.T) {
 		ring[1].subscribe("bob", "t", wire.ConsumerInfo{})
 	})
 	for _, s := range ring {
-		s.bridged("t")
+		s.awaitBridgeTopics("t")
 	}
 	restart(func() {
 		ring[0].unsubscribe("ann", "ann")
 		ring[1].unsubscribe("bob", "bob")
 	})
 	for _, s := range ring {
-		s.bridged()
+		s.awaitBridgeTopics()
 	}
 }
 
 // A wide subscription replaces a narrow one, and the narrow one returns when the wide subscriber leaves. No message is lost or duplicated.
 func TestWideAndNarrow(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
 		l.target.subscribe("eu", "prices.eu", wire.ConsumerInfo{})
-		l.source.bridged("prices.eu")
+		l.source.awaitBridgeTopics("prices.eu")
 		l.down()
 		l.target.subscribe("all", "prices.>", wire.ConsumerInfo{})
 		l.outage("prices.eu", numbers(1, 5))
-		l.source.bridged("prices.>")
+		l.source.awaitBridgeTopics("prices.>")
 		l.down()
 		l.target.unsubscribe("all", "all")
 		l.outage("prices.eu", numbers(6, 10))
-		l.source.bridged("prices.eu")
+		l.source.awaitBridgeTopics("prices.eu")
 		l.source.send(l.source.client(), "/topic/prices.eu", "11")
 		l.target.receive(l.target.resume("eu", "prices.eu"), numbers(1, 11)...)
 	})
@@ -225,11 +225,11 @@ func TestWideAndNarrow(t *testing.T) {
 
 // A subscription without a subscriber is drained before it is deleted, even while messages keep arriving.
 func TestDrainBeforeDelete(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		small := func(t *Terms) { t.Prefetch = 2 }
 		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
 		l.up(small)
-		l.source.bridged("t")
+		l.source.awaitBridgeTopics("t")
 		l.down()
 		l.target.unsubscribe("ann", "ann")
 		live := l.target.consume(l.target.client(), client.Spec{Destination: "/topic/t"})
@@ -249,12 +249,12 @@ func TestDrainBeforeDelete(t *testing.T) {
 
 // A subscriber that changes its topic takes the subscription of the bridge with it.
 func TestSubscriberChangesTopic(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
 		l.target.subscribe("ann", "old", wire.ConsumerInfo{})
-		l.source.bridged("old")
+		l.source.awaitBridgeTopics("old")
 		l.target.subscribe("ann", "new", wire.ConsumerInfo{})
-		l.source.bridged("new")
+		l.source.awaitBridgeTopics("new")
 	})
 }
 
@@ -265,10 +265,10 @@ func (discard) Close(error)              {}
 
 // A shared subscription has the same identity in advisories and in the list, so its deletion is noticed.
 func TestSharedSubscription(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
 		l.target.subscribe("marker", "a", wire.ConsumerInfo{})
-		l.source.bridged("a")
+		l.source.awaitBridgeTopics("a")
 		conn, err := l.target.Broker.Connect(broker.ConnInfo{ClientID: "member"}, discard{})
 		if err != nil {
 			t.Fatal(err)
@@ -279,51 +279,51 @@ func TestSharedSubscription(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.source.bridged("a", "t")
+		l.source.awaitBridgeTopics("a", "t")
 		l.outage("t", numbers(1, 5))
-		l.target.holds(owner, 5)
+		l.target.awaitPending(owner, 5)
 		sub.Close(nil)
 		conn.RemoveDurable(owner, "audit", nil)
-		l.source.bridged("a")
+		l.source.awaitBridgeTopics("a")
 	})
 }
 
 // Subscribers with the same client id and name at two brokers are two subscribers.
 func TestSameSubscriberAtTwoBrokers(t *testing.T) {
 	t.Parallel()
-	source, targets := start(t, "source"), []*site{start(t, "b"), start(t, "c")}
+	source, targets := start(t, "source"), []*testBroker{start(t, "b"), start(t, "c")}
 	for _, s := range targets {
 		source.connect(s)
 		s.subscribe("ann", "t", wire.ConsumerInfo{})
 	}
-	source.bridged("t", "t")
+	source.awaitBridgeTopics("t", "t")
 	source.send(source.client(), "/topic/t", numbers(1, 5)...)
 	for _, s := range targets {
-		s.holds("ann", 5)
+		s.awaitPending("ann", 5)
 	}
 }
 
 // With dynamicOnly a subscription waits for its subscriber, and is deleted if the subscriber no longer exists.
 func TestDynamicOnly(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		dynamic := func(t *Terms) { t.DynamicOnly = true }
 		l.target.subscribe("ann", "a", wire.ConsumerInfo{})
 		l.target.subscribe("bob", "b", wire.ConsumerInfo{})
 		l.up()
-		l.source.bridged("a", "b")
+		l.source.awaitBridgeTopics("a", "b")
 		l.down()
 		l.target.unsubscribe("bob", "bob")
 		l.target.subscribe("cat", "c", wire.ConsumerInfo{})
 		l.outage("a", numbers(1, 5), dynamic)
-		l.source.bridged("a")
-		l.target.holds("ann", 0)
+		l.source.awaitBridgeTopics("a")
+		l.target.awaitPending("ann", 0)
 		l.target.receive(l.target.resume("ann", "a"), numbers(1, 5)...)
 	})
 }
 
 // With forceDurable a plain consumer gets the messages of an outage. The subscription ends with the consumer, unless the topic is static.
 func TestForceDurable(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		forced := func(t *Terms) {
 			t.Included, t.Static, t.ForceDurable = topics("a.plain", "a.>"), topics("static"), topics("a.>", "static")
 		}
@@ -331,13 +331,13 @@ func TestForceDurable(t *testing.T) {
 		there := l.target.client()
 		l.target.consume(there, client.Spec{Destination: "/topic/a.plain"})
 		sub := l.target.consume(there, client.Spec{Destination: "/topic/a.b"})
-		l.source.bridged("a.b", "static")
+		l.source.awaitBridgeTopics("a.b", "static")
 		l.outage("a.b", numbers(1, 5), forced)
 		l.target.receive(sub, numbers(1, 5)...)
 		if err := sub.Unsubscribe(l.target.ctx()); err != nil {
 			t.Fatal(err)
 		}
-		l.source.bridged("static")
+		l.source.awaitBridgeTopics("static")
 	})
 }
 
@@ -355,10 +355,10 @@ func TestChangedConfiguration(t *testing.T) {
 		"excluded":     {func(t *Terms) { t.Excluded = topics("t") }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bothWays(t, func(t *testing.T, l link) {
+			forEachDirection(t, func(t *testing.T, l link) {
 				l.target.subscribe("ann", "t", wire.ConsumerInfo{})
 				l.up()
-				l.source.bridged("t")
+				l.source.awaitBridgeTopics("t")
 				l.outage("t", numbers(1, 5), c.change)
 				if name == "excluded" {
 					l.source.receive(l.source.consume(l.source.client(), client.Spec{Destination: "/queue/ActiveMQ.DLQ"}), numbers(1, 5)...)
@@ -368,7 +368,7 @@ func TestChangedConfiguration(t *testing.T) {
 				l.source.await("the deletion", func() bool {
 					return !slices.ContainsFunc(l.source.durables(), func(d Durable) bool { return strings.HasPrefix(d.Client, "NC_") })
 				})
-				l.source.bridged(c.left...)
+				l.source.awaitBridgeTopics(c.left...)
 			})
 		})
 	}
@@ -381,30 +381,30 @@ func TestSkippedMessagesAreCounted(t *testing.T) {
 	near.subscribe("ann", "t", wire.ConsumerInfo{})
 	far.subscribe("bob", "t", wire.ConsumerInfo{})
 	near.connect(far, duplex)
-	near.bridged("t")
-	far.bridged("t")
+	near.awaitBridgeTopics("t")
+	far.awaitBridgeTopics("t")
 	near.send(near.client(), "/topic/t", numbers(1, 3)...)
-	far.holds("bob", 3)
+	far.awaitPending("bob", 3)
 	far.await("three skipped messages", func() bool {
 		return slices.ContainsFunc(far.Broker.Destinations(), func(d broker.DestinationStats) bool {
-			return d.Durable != nil && ofBridge(d.Durable.Name) && d.Balance.Count(broker.ReasonSkipped) == 3
+			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(broker.ReasonSkipped) == 3
 		})
 	})
 }
 
 // A failover of either broker takes the same path as a reconnect.
 func TestBacklogThroughFailovers(t *testing.T) {
-	bothWays(t, func(t *testing.T, l link) {
+	forEachDirection(t, func(t *testing.T, l link) {
 		l.target.subscribe("ann", "t", wire.ConsumerInfo{NoLocal: true})
 		l.up()
-		l.source.bridged("t")
+		l.source.awaitBridgeTopics("t")
 		here := l.source.client()
-		for i, s := range []*site{l.target, l.source} {
+		for i, s := range []*testBroker{l.target, l.source} {
 			l.target.Hold(true, false)
 			l.source.send(here, "/topic/t", numbers(5*i+1, 5*i+5)...)
 			s.Failover()
 			l.target.Hold(false, false)
-			l.target.holds("ann", uint64(5*i+5))
+			l.target.awaitPending("ann", uint64(5*i+5))
 		}
 	})
 }

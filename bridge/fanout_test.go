@@ -25,7 +25,7 @@ func TestFanOutToWildcardSubscription(t *testing.T) {
 	near.subscribe("local", "w.>", wire.ConsumerInfo{})
 	far.subscribe("all", "w.>", wire.ConsumerInfo{})
 	near.connect(far)
-	near.bridged("w.>")
+	near.awaitBridgeTopics("w.>")
 	far.subscribe("b", "w.b", wire.ConsumerInfo{})
 
 	c, local, all := near.client(), near.resume("local", "w.>"), far.resume("all", "w.>")

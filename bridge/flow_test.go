@@ -21,7 +21,7 @@ type pair struct {
 	t         *testing.T
 	near, far *broker.Broker
 	network   *Network
-	deposed   atomic.Bool // near answers nobody any more
+	demoted   atomic.Bool // near answers nobody any more
 }
 
 func newPair(t *testing.T) *pair {
@@ -33,10 +33,10 @@ func newPair(t *testing.T) *pair {
 // flow begins one from near to far, which reads what wrap lets it.
 func (p *pair) flow(terms *Terms, wrap func(net.Conn) net.Conn) *flow {
 	f := newFlow(&p.network.near, terms, false)
-	f.far = p.open(p.far, wrap, openwire.Options{BrokerName: "far"}, f.hear)
+	f.remote = p.open(p.far, wrap, openwire.Options{BrokerName: "far"}, f.handleTarget)
 	plain := func(c net.Conn) net.Conn { return c }
-	f.join(p.open(p.near, plain, openwire.Options{BrokerName: "near", Leased: func() bool { return !p.deposed.Load() }}, f.take), "", "")
-	f.begin()
+	f.join(p.open(p.near, plain, openwire.Options{BrokerName: "near", Leased: func() bool { return !p.demoted.Load() }}, f.handleDispatch), "", "")
+	f.start()
 	return f
 }
 
@@ -58,8 +58,8 @@ func TestCut(t *testing.T) {
 		p := newPair(t)
 		f := p.flow(&Terms{Prefetch: 10}, func(c net.Conn) net.Conn { return c })
 		synctest.Wait()
-		p.deposed.Store(true)
-		p.network.stop(errDeposed)
+		p.demoted.Store(true)
+		p.network.stop(errNotMaster)
 		began := time.Now()
 		_ = (&Bridge{near: &p.network.near}).watch(p.network.ctx, []*flow{f})
 		if waited := time.Since(began); waited > 0 {

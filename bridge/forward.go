@@ -10,7 +10,7 @@ import (
 )
 
 // take takes what the broker says that messages come from.
-func (f *flow) take(c wire.Data) {
+func (f *flow) handleDispatch(c wire.Data) {
 	switch c := c.(type) {
 	case *wire.MessageDispatch:
 		<-f.joined
@@ -18,14 +18,14 @@ func (f *flow) take(c wire.Data) {
 			f.forward(c)
 		}
 	case *wire.BrokerSubscriptionInfo:
-		f.told(c)
+		f.onDurableList(c)
 	case *wire.ConsumerControl: // the broker lets go of a consumer that it finds slow
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if d := f.demandOf(c.ConsumerID); d != nil && c.Close {
 			f.pause(d, errors.New("the subscription was ended because it is slow"))
 			f.mu.demands.touch(d)
-			f.pursue()
+			f.applyChanges()
 		}
 	}
 }
@@ -41,30 +41,30 @@ func (f *flow) demandOf(id *wire.ConsumerID) *demand {
 // forward passes a message on. While the other side does not read, it waits, and with it all that
 // comes on this connection.
 func (f *flow) forward(in *wire.MessageDispatch) {
-	first, shared := f.copies.first()
+	first, shared := f.dedup.first()
 	if first.to.Room() != nil && f.to.Room() != nil {
 		return // the bridge ends, and the message comes again
 	}
-	p, copied := f.pass(in)
+	p, copied := f.track(in)
 	if p == nil {
 		return // it goes back to where it was
 	}
 	var via *peer.Peer
-	err := errCopy
-	if f.passes(p.demand, in) {
+	err := errDuplicate
+	if f.mayForward(p.demand, in) {
 		via, err = f.prepare(in.Message, p.demand)
 	}
 	switch {
 	case err != nil:
 	case shared && isTopic(*in.Destination) || copied:
-		err = f.copies.send(via, p, in)
+		err = f.dedup.send(via, p, in)
 	case f.returns(in.Message) && f.toActiveMQ():
 		f.sendLater(via, p, in)
 	default:
 		err = f.transmit(via, p, in)
 	}
 	switch {
-	case errors.Is(err, errCopy):
+	case errors.Is(err, errDuplicate):
 		p.skipped = true
 		p.settle(nil)
 	case err != nil:
@@ -73,8 +73,8 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 }
 
 // sendLater forwards a message after returnDelay.
-func (f *flow) sendLater(via *peer.Peer, p *passing, in *wire.MessageDispatch) {
-	f.copies.returning.add(in.Message, f.to.Over(), func() {
+func (f *flow) sendLater(via *peer.Peer, p *transfer, in *wire.MessageDispatch) {
+	f.dedup.returning.add(in.Message, f.to.Over(), func() {
 		err := via.Room()
 		if err == nil {
 			err = f.transmit(via, p, in)
@@ -87,7 +87,7 @@ func (f *flow) sendLater(via *peer.Peer, p *passing, in *wire.MessageDispatch) {
 
 // pass notes that a message is under way. It returns nil if it must not be, and whether other
 // subscriptions of this flow may bring it, too.
-func (f *flow) pass(in *wire.MessageDispatch) (p *passing, copied bool) {
+func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(in.ConsumerID)
@@ -95,11 +95,11 @@ func (f *flow) pass(in *wire.MessageDispatch) (p *passing, copied bool) {
 		return nil, false
 	}
 	if f.mu.ending || d.phase > open {
-		d.left = true
+		d.skippedDeliveries = true
 		return nil, false
 	}
-	d.underWay++
-	f.mu.underWay++
+	d.inFlight++
+	f.mu.inFlight++
 	if isTopic(*in.Destination) {
 		if all := f.mu.demands.covering(*in.Destination); len(all) > 1 {
 			for _, o := range all {
@@ -107,28 +107,28 @@ func (f *flow) pass(in *wire.MessageDispatch) (p *passing, copied bool) {
 			}
 		}
 	}
-	return &passing{f: f, demand: d, by: in.ConsumerID, of: in.Destination, id: in.Message.MessageID}, d.overlaps
+	return &transfer{f: f, demand: d, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID}, d.overlaps
 }
 
 // passes reports whether a message may go to the other side. Subscriptions see to that, but for
 // durable ones, which would keep what they leave out.
-func (f *flow) passes(d *demand, in *wire.MessageDispatch) bool {
+func (f *flow) mayForward(d *demand, in *wire.MessageDispatch) bool {
 	path := in.Message.BrokerPath
-	return !interpreted(in.Destination) && (!d.durable() || within(path, f.terms.MessageTTL) && !contains(path, f.toID.Value))
+	return !isBridgeAdvisory(in.Destination) && (!d.durable() || within(path, f.terms.MessageTTL) && !contains(path, f.toID.Value))
 }
 
 // interpreted reports whether a message is an advisory that bridges listen to: each broker has
 // its own.
-func interpreted(d *wire.Destination) bool {
+func isBridgeAdvisory(d *wire.Destination) bool {
 	subject, ok := strings.CutPrefix(d.Name, advisories)
 	return ok && d.Kind == wire.TypeTopic && slices.ContainsFunc([]string{"Consumer.", "TempQueue", "TempTopic", "VirtualDestination.Consumer."},
 		func(s string) bool { return strings.HasPrefix(subject, s) })
 }
 
 // addressed makes a message of a delivery, as this side sends it.
-func (f *flow) addressed(in *wire.MessageDispatch) *wire.Message {
+func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 	m := in.Message
-	m.ProducerID, m.Destination, m.TargetConsumerID, m.RedeliveryCounter, m.FirstForConsumer = f.to.Producer(theProducer), in.Destination, nil, in.RedeliveryCounter, false
+	m.ProducerID, m.Destination, m.TargetConsumerID, m.RedeliveryCounter, m.FirstForConsumer = f.to.Producer(producerNumber), in.Destination, nil, in.RedeliveryCounter, false
 	if m.OriginalTransactionID == nil {
 		m.OriginalTransactionID = m.TransactionID
 	}
@@ -138,20 +138,20 @@ func (f *flow) addressed(in *wire.MessageDispatch) *wire.Message {
 }
 
 // A passing is a message under way, without its body.
-type passing struct {
-	f       *flow
-	demand  *demand
-	by      *wire.ConsumerID
-	of      *wire.Destination
-	id      *wire.MessageID
-	copied  bool       // it is known to copies
-	skipped bool       // the other side does not get it from this subscription
-	others  []*passing // copies of it that other subscriptions have brought
+type transfer struct {
+	f          *flow
+	demand     *demand
+	consumer   *wire.ConsumerID
+	dest       *wire.Destination
+	id         *wire.MessageID
+	registered bool        // it is known to copies
+	skipped    bool        // the other side does not get it from this subscription
+	duplicates []*transfer // copies of it that other subscriptions have brought
 }
 
 // settle has the outcome of a message at the other side, which counts for its copies as well.
-func (p *passing) settle(err error) {
-	for _, one := range append(p.f.copies.end(p, err == nil), p) {
+func (p *transfer) settle(err error) {
+	for _, one := range append(p.f.dedup.finish(p, err == nil), p) {
 		one.skipped = one.skipped || one != p
 		one.f.settled(one, err)
 	}
@@ -159,34 +159,34 @@ func (p *passing) settle(err error) {
 
 // settled acknowledges a message, or has it come again later. One that never can be forwarded
 // becomes a dead letter where it is.
-func (f *flow) settled(p *passing, err error) {
+func (f *flow) settled(p *transfer, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.to.Err() != nil && err != nil {
 		return // nobody knows what became of it: it comes again
 	}
 	d := p.demand
-	d.underWay--
-	f.mu.underWay--
+	d.inFlight--
+	f.mu.inFlight--
 	switch {
 	case err == nil:
 		f.consume(p)
 		if f.mu.forwarded++; d.delay != 0 {
-			d.delay, f.mu.trouble = 0, ""
+			d.delay, f.mu.problem = 0, ""
 		}
-	case hopeless(p.of, err):
-		f.complainLocked("message " + p.id.String() + " becomes a dead letter: " + err.Error())
-		f.acknowledge(f.from, p.by, p.of, p.id, wire.AckPoison, err)
-	case isTopic(*p.of) && !d.durable(): // a pause would lose those behind it, too
-		f.complainLocked(destination(p.of).String() + ": " + err.Error())
+	case isPermanent(p.dest, err):
+		f.reportProblemLocked("message " + p.id.String() + " becomes a dead letter: " + err.Error())
+		f.acknowledge(f.from, p.consumer, p.dest, p.id, wire.AckPoison, err)
+	case isTopic(*p.dest) && !d.durable(): // a pause would lose those behind it, too
+		f.reportProblemLocked(destination(p.dest).String() + ": " + err.Error())
 		p.skipped = true
 		f.consume(p)
 	default:
 		f.pause(d, err)
 	}
 	f.mu.demands.touch(d)
-	f.pursue()
-	if f.mu.underWay == 0 && f.mu.idle != nil {
+	f.applyChanges()
+	if f.mu.inFlight == 0 && f.mu.idle != nil {
 		close(f.mu.idle)
 		f.mu.idle = nil
 	}
@@ -194,17 +194,17 @@ func (f *flow) settled(p *passing, err error) {
 
 // consume removes a message from the source broker. A Quorate counts a skipped message separately. ActiveMQ has no such
 // acknowledgement for a single message.
-func (f *flow) consume(p *passing) {
-	how := wire.AckIndividual
+func (f *flow) consume(p *transfer) {
+	ackType := wire.AckIndividual
 	if p.skipped && isQuorate(f.from) {
-		how = wire.AckUnmatched
+		ackType = wire.AckUnmatched
 	}
-	f.acknowledge(f.from, p.by, p.of, p.id, how, nil)
+	f.acknowledge(f.from, p.consumer, p.dest, p.id, ackType, nil)
 }
 
 // hopeless reports whether a message will be refused each time: it is too long, or its
 // temporary destination has gone.
-func hopeless(d *wire.Destination, err error) bool {
+func isPermanent(d *wire.Destination, err error) bool {
 	var refused *peer.Refused
 	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) {
 		return true

@@ -20,10 +20,10 @@ import (
 )
 
 // limit bounds what a test waits for.
-const limit = 5 * time.Minute
+const timeout = 5 * time.Minute
 
 // A site is a broker with a port and bridges to others.
-type site struct {
+type testBroker struct {
 	*solo.Node
 	t       *testing.T
 	name    string
@@ -32,22 +32,22 @@ type site struct {
 	inner   sync.WaitGroup
 }
 
-func start(t *testing.T, name string) *site { return startSmall(t, name, 0, 0) }
+func start(t *testing.T, name string) *testBroker { return startSmall(t, name, 0, 0) }
 
 // startSmall starts one that takes no longer commands, and refuses longer messages, than so many bytes; 0 is the default.
-func startSmall(t *testing.T, name string, frame, body int) *site {
+func startSmall(t *testing.T, name string, frame, body int) *testBroker {
 	t.Helper()
 	return startWith(t, broker.Config{Name: name, Limits: broker.Limits{MessageSize: body}}, frame)
 }
 
-func startWith(t *testing.T, cfg broker.Config, frame int) *site {
+func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	t.Helper()
 	name := cfg.Name
-	s := &site{t: t, name: name, Node: solo.Start(t, cfg)}
+	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, MaxFrame: frame}) // the client sees it
 	})
-	s.anew()
+	s.resetNetwork()
 	t.Cleanup(func() {
 		s.network.Stop()
 		s.inner.Wait()
@@ -56,11 +56,11 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *site {
 }
 
 // anew has a network without bridges, as each master.
-func (s *site) anew() {
+func (s *testBroker) resetNetwork() {
 	s.network = New(Near{Name: s.name, Logger: slog.New(slog.DiscardHandler), Durable: s.durables, Dial: s.dial})
 }
 
-func (s *site) dial() net.Conn {
+func (s *testBroker) dial() net.Conn {
 	near, far := net.Pipe()
 	s.inner.Add(1)
 	s.Handle(far, func(_ context.Context, far net.Conn) {
@@ -70,7 +70,7 @@ func (s *site) dial() net.Conn {
 	return near
 }
 
-func (s *site) durables() (all []Durable) {
+func (s *testBroker) durables() (all []Durable) {
 	for _, d := range s.Broker.Destinations() {
 		if d.Durable != nil {
 			all = append(all, Durable{d.Durable.Client, d.Durable.Name, d.Durable.Topic, d.Durable.Selector, d.Durable.NoLocal})
@@ -80,7 +80,7 @@ func (s *site) durables() (all []Durable) {
 }
 
 // connect opens a networkConnector to another broker.
-func (s *site) connect(to *site, change ...func(*Terms)) {
+func (s *testBroker) connect(to *testBroker, change ...func(*Terms)) {
 	terms := &Terms{Name: "NC", MessageTTL: 1, ConsumerTTL: 1, Prefetch: 100, Conduit: true, Temporary: true, OnceTopics: true,
 		InitialDelay: time.Millisecond, MaxDelay: 50 * time.Millisecond, BackOff: 2}
 	for _, f := range change {
@@ -92,9 +92,9 @@ func (s *site) connect(to *site, change ...func(*Terms)) {
 func duplex(t *Terms) { t.Duplex = true }
 
 // client connects a program to the broker, which goes on after a failover.
-func (s *site) client(change ...func(*client.Options)) *client.Client {
+func (s *testBroker) client(change ...func(*client.Options)) *client.Client {
 	s.t.Helper()
-	o := client.Options{DialTimeout: limit, HeartBeat: [2]time.Duration{-1, -1}} // a busy machine is silent now and then
+	o := client.Options{DialTimeout: timeout, HeartBeat: [2]time.Duration{-1, -1}} // a busy machine is silent now and then
 	for _, f := range change {
 		f(&o)
 	}
@@ -108,14 +108,14 @@ func (s *site) client(change ...func(*client.Options)) *client.Client {
 	return c
 }
 
-func (s *site) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+func (s *testBroker) ctx() context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	s.t.Cleanup(cancel)
 	return ctx
 }
 
 // send sends texts, which are confirmed when it returns.
-func (s *site) send(c *client.Client, destination string, texts ...string) {
+func (s *testBroker) send(c *client.Client, destination string, texts ...string) {
 	s.t.Helper()
 	for _, text := range texts {
 		if err := c.Send(s.ctx(), &client.Message{Destination: destination, Persistent: true, Text: true, Body: []byte(text)}); err != nil {
@@ -124,7 +124,7 @@ func (s *site) send(c *client.Client, destination string, texts ...string) {
 	}
 }
 
-func (s *site) consume(c *client.Client, spec client.Spec) *client.Subscription {
+func (s *testBroker) consume(c *client.Client, spec client.Spec) *client.Subscription {
 	s.t.Helper()
 	sub, err := c.Subscribe(s.ctx(), spec)
 	if err != nil {
@@ -134,7 +134,7 @@ func (s *site) consume(c *client.Client, spec client.Spec) *client.Subscription 
 }
 
 // receive takes messages whose texts have to be these, in this order.
-func (s *site) receive(sub *client.Subscription, texts ...string) (last *client.Delivery) {
+func (s *testBroker) receive(sub *client.Subscription, texts ...string) (last *client.Delivery) {
 	s.t.Helper()
 	for _, want := range texts {
 		d, err := sub.Receive(s.ctx())
@@ -153,7 +153,7 @@ func (s *site) receive(sub *client.Subscription, texts ...string) (last *client.
 }
 
 // unsubscribe deletes a durable subscription.
-func (s *site) unsubscribe(client, name string) {
+func (s *testBroker) unsubscribe(client, name string) {
 	s.t.Helper()
 	var p *peer.Peer
 	s.await("a login", func() bool { // as in client
@@ -170,7 +170,7 @@ func (s *site) unsubscribe(client, name string) {
 }
 
 // listened waits until a destination has so many consumers, or more, those of bridges among them.
-func (s *site) listened(d string, consumers int) {
+func (s *testBroker) awaitConsumers(d string, consumers int) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("%d or more consumers of %s at %s", consumers, d, s.name), func() bool {
 		for _, o := range s.Broker.Destinations() {
@@ -183,15 +183,15 @@ func (s *site) listened(d string, consumers int) {
 }
 
 // await waits for a condition that nobody signals.
-func (s *site) await(what string, is func() bool) {
+func (s *testBroker) await(description string, cond func() bool) {
 	s.t.Helper()
 	t := time.NewTicker(time.Millisecond)
 	defer t.Stop()
-	for ctx := s.ctx(); !is(); {
+	for ctx := s.ctx(); !cond(); {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			s.t.Fatalf("waited in vain for %s", what)
+			s.t.Fatalf("waited in vain for %s", description)
 		}
 	}
 }

@@ -25,10 +25,10 @@ const (
 // audience classifies the consumers of the demand. flow.mu is held.
 func (d *demand) audience() audience {
 	a := noStomp
-	if len(d.of) == 0 || len(d.durables) > 0 {
+	if len(d.members) == 0 || len(d.durables) > 0 {
 		a = unknownAudience
 	}
-	for id, p := range d.of {
+	for id, p := range d.members {
 		if len(p.info.BrokerPath) > 0 {
 			a = unknownAudience
 		} else if id.SessionID == stompSession {

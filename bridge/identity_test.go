@@ -19,7 +19,7 @@ import (
 )
 
 // post sends a message with the id that an AMQP sender chose, or with none, and returns its JMSMessageID.
-func (s *site) post(to message.Destination, chosen, text string) string {
+func (s *testBroker) post(to message.Destination, chosen, text string) string {
 	s.t.Helper()
 	m := &message.Message{Destination: to, Persistent: true, Format: message.Text, Body: []byte(text), Native: &message.Native{ID: chosen, Form: message.Lost}}
 	id, err := s.Broker.Post(s.ctx(), m)
@@ -32,7 +32,7 @@ func (s *site) post(to message.Destination, chosen, text string) string {
 	return id
 }
 
-func (s *site) copyAll(from, to string) {
+func (s *testBroker) copyAll(from, to string) {
 	s.t.Helper()
 	if n, err := s.Broker.Copy(s.ctx(), from, broker.Selection{}, queue(to)); n != 1 || err != nil {
 		s.t.Fatalf("copied %d, %v", n, err)
@@ -48,7 +48,7 @@ func headerOf(d *client.Delivery, name string) string {
 	return ""
 }
 
-func (s *site) receiveID(sub *client.Subscription, text, id string) {
+func (s *testBroker) receiveID(sub *client.Subscription, text, id string) {
 	s.t.Helper()
 	if got := headerOf(s.receive(sub, text), "message-id"); got != id {
 		s.t.Fatalf("%q has the id %q, want %q", text, got, id)
@@ -79,16 +79,16 @@ func TestChosenIDsWithOverlappingSubscriptions(t *testing.T) {
 	near.connect(far)
 	there := far.client()
 	sub := far.consume(there, client.Spec{Destination: "/topic/ids.a"})
-	near.listened("topic://ids.a", 1)
+	near.awaitConsumers("topic://ids.a", 1)
 	far.consume(there, client.Spec{Destination: "/topic/ids.>"})
-	near.listened("topic://ids.a", 2)
+	near.awaitConsumers("topic://ids.a", 2)
 	for _, text := range numbers(1, 3) {
 		far.receiveID(sub, text, near.post(message.Destination{Kind: message.Topic, Name: "ids.a"}, "ID:AMQP_ULONG:1", text))
 	}
 }
 
 // asActiveMQ makes the bridges that connect from now on take the site for an ActiveMQ.
-func (s *site) asActiveMQ() {
+func (s *testBroker) asActiveMQ() {
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = openwire.Serve(ctx, solo.Foreign(conn), s.Broker, openwire.Options{BrokerName: s.name}) // the client sees it
 	})
@@ -96,7 +96,7 @@ func (s *site) asActiveMQ() {
 
 // ActiveMQ's STOMP clients can acknowledge only a message whose JMSMessageID is its identity.
 func TestIDsAtActiveMQ(t *testing.T) {
-	near, far := replaying(t, "near", 0), start(t, "far")
+	near, far := startWithReplay(t, "near", 0), start(t, "far")
 	far.asActiveMQ()
 	near.connect(far, duplex, func(t *Terms) { t.Static = []message.Destination{queue("static")} })
 	stored := func(name string, n int) (all []broker.Seen) {
@@ -146,17 +146,17 @@ func TestIDsAtActiveMQ(t *testing.T) {
 
 func TestAudience(t *testing.T) {
 	jms, stomp := wire.ConsumerID{SessionID: 1}, wire.ConsumerID{SessionID: stompSession}
-	direct, further := part{info: &wire.ConsumerInfo{}}, part{info: &wire.ConsumerInfo{BrokerPath: []*wire.BrokerID{{Value: "b"}}}}
+	direct, further := member{info: &wire.ConsumerInfo{}}, member{info: &wire.ConsumerInfo{BrokerPath: []*wire.BrokerID{{Value: "b"}}}}
 	for i, c := range []struct {
-		of   map[wire.ConsumerID]part
+		dest map[wire.ConsumerID]member
 		want audience
 	}{
 		{nil, unknownAudience},
-		{map[wire.ConsumerID]part{jms: direct}, noStomp},
-		{map[wire.ConsumerID]part{jms: direct, stomp: direct}, someStomp},
-		{map[wire.ConsumerID]part{jms: further}, unknownAudience},
+		{map[wire.ConsumerID]member{jms: direct}, noStomp},
+		{map[wire.ConsumerID]member{jms: direct, stomp: direct}, someStomp},
+		{map[wire.ConsumerID]member{jms: further}, unknownAudience},
 	} {
-		if got := (&demand{of: c.of}).audience(); got != c.want {
+		if got := (&demand{members: c.dest}).audience(); got != c.want {
 			t.Errorf("case %d: audience %d, want %d", i, got, c.want)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // replaying starts a broker whose messages may go back where they came from.
-func replaying(t *testing.T, name string, delay time.Duration) *site {
+func startWithReplay(t *testing.T, name string, delay time.Duration) *testBroker {
 	t.Helper()
 	p := broker.DefaultPolicy()
 	p.Replay, p.ReplayDelay = true, delay
@@ -26,18 +26,18 @@ func TestReplay(t *testing.T) {
 		delay  time.Duration
 	}{"dynamic": {reads: "a.b"}, "wildcards": {reads: "a.>"}, "static": {reads: "a.b", static: []message.Destination{queue("a.b")}}, "later": {reads: "a.b", delay: 20 * time.Millisecond}} {
 		t.Run(name, func(t *testing.T) {
-			near, far := replaying(t, "near", c.delay), replaying(t, "far", c.delay)
+			near, far := startWithReplay(t, "near", c.delay), startWithReplay(t, "far", c.delay)
 			near.connect(far, duplex, func(t *Terms) { t.Static = c.static })
 			here, there := near.client(), far.client()
 			near.send(here, "/queue/a.b", numbers(1, 50)...)
 			near.await("what is forwarded in any case", func() bool { return c.static == nil || near.network.Bridges()[0].Forwarded == 50 })
 			got := map[string]bool{}
 			for i := 1; i <= 50; i += 10 {
-				s, by := far, there
+				s, consumer := far, there
 				if i%20 == 1 {
-					s, by = near, here
+					s, consumer = near, here
 				}
-				sub := s.consume(by, client.Spec{Destination: "/queue/" + c.reads, Prefetch: 1})
+				sub := s.consume(consumer, client.Spec{Destination: "/queue/" + c.reads, Prefetch: 1})
 				for range 10 {
 					d, err := sub.Receive(s.ctx())
 					if err != nil || got[string(d.Body)] {
@@ -58,7 +58,7 @@ func TestReplay(t *testing.T) {
 
 // A message that came from another broker stays where it has a consumer, and everywhere without the policy.
 func TestNoReplay(t *testing.T) {
-	near, far := replaying(t, "near", 0), start(t, "far")
+	near, far := startWithReplay(t, "near", 0), start(t, "far")
 	near.connect(far, duplex)
 	here, there := near.client(), far.client()
 	near.send(here, "/queue/q", numbers(1, 5)...)
@@ -69,7 +69,7 @@ func TestNoReplay(t *testing.T) {
 		t.Fatal(err)
 	}
 	moved := near.consume(here, client.Spec{Destination: "/queue/q"})
-	far.listened("queue://q", 1)
+	far.awaitConsumers("queue://q", 1)
 	far.send(there, "/queue/q", "6")
 	near.receive(moved, "6")
 	far.receive(far.consume(there, client.Spec{Destination: "/queue/q"}), numbers(2, 5)...)

@@ -22,23 +22,23 @@ const (
 // A subscription is that of a demand, at the broker that messages come from. It is closed only
 // when all that it has passed on is confirmed: what goes back to its queue then has not left.
 type subscription struct {
-	phase    phase
-	number   int64
-	underWay int  // messages that are not confirmed
-	left     bool // messages came while it was draining, and go back
-	paused   bool // it has failed, and waits before it is tried again
-	consumed bool // the broker was told that somebody consumes there
-	overlaps bool // another subscription has had the same messages; its copies can outlive it
-	delay    time.Duration
+	phase             phase
+	number            int64
+	inFlight          int  // messages that are not confirmed
+	skippedDeliveries bool // messages came while it was draining, and go back
+	paused            bool // it has failed, and waits before it is tried again
+	consumed          bool // the broker was told that somebody consumes there
+	overlaps          bool // another subscription has had the same messages; its copies can outlive it
+	delay             time.Duration
 }
 
 const (
-	firstPause = time.Second
-	mostPause  = 30 * time.Second
+	minRetryDelay = time.Second
+	maxRetryDelay = 30 * time.Second
 )
 
 // pursue brings the subscriptions in line with what is wanted. mu is held.
-func (f *flow) pursue() {
+func (f *flow) applyChanges() {
 	for len(f.mu.demands.changed) > 0 {
 		all := f.mu.demands.changed
 		f.mu.demands.changed = nil
@@ -77,13 +77,13 @@ func (f *flow) stepOpen(d *demand, wanted bool) {
 	switch d.phase {
 	case open:
 		if !wanted || f.outdated(d) {
-			d.phase, d.left, d.probing = draining, false, false
+			d.phase, d.skippedDeliveries, d.probing = draining, false, false
 			f.stepOpen(d, wanted)
 		}
 	case draining:
-		if wanted && !d.left && !f.outdated(d) {
+		if wanted && !d.skippedDeliveries && !f.outdated(d) {
 			d.phase = open
-		} else if d.underWay == 0 {
+		} else if d.inFlight == 0 {
 			f.unsubscribe(d)
 		}
 	}
@@ -96,14 +96,14 @@ func (f *flow) outdated(d *demand) bool {
 	if d.durable() {
 		return comparePaths(d.path, d.info.BrokerPath) != 0
 	}
-	return d.static && d.consumed != (len(d.of) > 0) && !isTopic(*d.info.Destination) && isQuorate(f.from)
+	return d.static && d.consumed != (len(d.members) > 0) && !isTopic(*d.info.Destination) && isQuorate(f.from)
 }
 
 // subscribe asks for the messages of a demand, but for those that were at the other side already.
 func (f *flow) subscribe(d *demand) {
 	t := f.terms
 	f.mu.last++
-	d.phase, d.number, d.consumed = opening, f.mu.last, len(d.of) > 0
+	d.phase, d.number, d.consumed = opening, f.mu.last, len(d.members) > 0
 	f.mu.byNumber[d.number] = d
 	info := d.info
 	info.ConsumerID, info.PrefetchSize, info.DispatchAsync, info.NetworkSubscription = f.consumer(d), int32(t.Prefetch), true, true
@@ -115,27 +115,27 @@ func (f *flow) subscribe(d *demand) {
 		info.AdditionalPredicate = &wire.NetworkBridgeFilter{NetworkBrokerID: f.toID, MessageTTL: int32(t.MessageTTL), ConsumerTTL: int32(t.ConsumerTTL)}
 	}
 	if info.Priority = 0; t.LowPriority {
-		info.Priority = int8(max(t.Priority-lessFor(len(info.BrokerPath)), -128))
+		info.Priority = int8(max(t.Priority-priorityPenalty(len(info.BrokerPath)), -128))
 	}
 	if id := info.ConsumerID; id.ConnectionID != f.from.ID().Value {
 		_ = f.from.Send(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: id.ConnectionID, Value: id.SessionID}}, nil) // the answer to the next one tells
 	}
-	_ = f.from.Send(&info, func(err error) { f.subscribed(d, err) })
+	_ = f.from.Send(&info, func(err error) { f.onSubscribed(d, err) })
 }
 
 // consumer returns the identifier of a demand's subscription. An ActiveMQ from 6.2 on lets nobody read a temporary
 // destination but consumers of the connection whose identifier its name begins with. So there the subscription says
 // that it is one.
 func (f *flow) consumer(d *demand) *wire.ConsumerID {
-	id, of := f.from.Consumer(d.number), destination(d.info.Destination)
-	if i := strings.LastIndexByte(of.Name, ':'); i > 0 && of.Kind.IsTemp() && !isQuorate(f.from) {
-		id.ConnectionID = of.Name[:i]
+	id, dest := f.from.Consumer(d.number), destination(d.info.Destination)
+	if i := strings.LastIndexByte(dest.Name, ':'); i > 0 && dest.Kind.IsTemp() && !isQuorate(f.from) {
+		id.ConnectionID = dest.Name[:i]
 	}
 	return id
 }
 
 // lessFor returns by how much a consumer that is further away comes later, as in ActiveMQ.
-func lessFor(brokers int) int {
+func priorityPenalty(brokers int) int {
 	if brokers < 2 {
 		return 0
 	}
@@ -143,7 +143,7 @@ func lessFor(brokers int) int {
 }
 
 // subscribed has the outcome of a subscription.
-func (f *flow) subscribed(d *demand, err error) {
+func (f *flow) onSubscribed(d *demand, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.from.Err() != nil {
@@ -156,17 +156,17 @@ func (f *flow) subscribed(d *demand, err error) {
 	} else {
 		d.exists = d.durable()
 	}
-	f.mu.demands.change(d)
-	f.pursue()
+	f.mu.demands.invalidate(d)
+	f.applyChanges()
 }
 
 // pause ends a subscription for a while: it, or a message of it, was refused. mu is held.
-func (f *flow) pause(d *demand, why error) {
-	f.complainLocked(destination(d.info.Destination).String() + ": " + why.Error())
+func (f *flow) pause(d *demand, cause error) {
+	f.reportProblemLocked(destination(d.info.Destination).String() + ": " + cause.Error())
 	if d.drained = false; d.paused {
 		return
 	}
-	d.paused, d.delay = true, min(max(2*d.delay, firstPause), mostPause)
+	d.paused, d.delay = true, min(max(2*d.delay, minRetryDelay), maxRetryDelay)
 	f.later(d.delay, d, func() { d.paused = false })
 }
 
@@ -180,7 +180,7 @@ func (f *flow) unsubscribe(d *demand) {
 		delete(f.mu.byNumber, d.number)
 		if d.phase = closed; f.from.Err() == nil {
 			f.mu.demands.touch(d)
-			f.pursue()
+			f.applyChanges()
 		}
 	})
 }

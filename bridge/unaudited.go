@@ -32,7 +32,7 @@ func (b *Bridge) dialUnaudited(address string, far peer.Options) func() (*peer.P
 	o := peer.Options{Inactivity: far.Inactivity, Login: far.Login}
 	o.Login.ClientID += "_copies"
 	return func() (*peer.Peer, error) {
-		ctx, cancel := context.WithTimeout(context.Background(), dialTime)
+		ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
 		defer cancel()
 		conn, err := client.Connect(ctx, &b.far.Target, address, nil)
 		if err != nil {
@@ -40,7 +40,7 @@ func (b *Bridge) dialUnaudited(address string, far peer.Options) func() (*peer.P
 		}
 		p, err := peer.Open(ctx, conn, o)
 		if err == nil {
-			_ = p.Send(&wire.ProducerInfo{ProducerID: p.Producer(theProducer)}, nil) // after an error the next Send fails, too
+			_ = p.Send(&wire.ProducerInfo{ProducerID: p.Producer(producerNumber)}, nil) // after an error the next Send fails, too
 		}
 		return p, err
 	}
@@ -93,7 +93,7 @@ func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
 	if err := f.identify(m, d); err != nil || !second {
 		return nil, err
 	}
-	first, _ := f.copies.first() // as in copies.send, one connection keeps the order
+	first, _ := f.dedup.first() // as in copies.send, one connection keeps the order
 	via, err := first.unaudited.open(first.to)
 	if err == nil {
 		err = via.Room()
@@ -102,11 +102,11 @@ func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
 }
 
 // transmit sends a message on the connection that prepare returned.
-func (f *flow) transmit(via *peer.Peer, p *passing, in *wire.MessageDispatch) error {
-	m := f.addressed(in)
+func (f *flow) transmit(via *peer.Peer, p *transfer, in *wire.MessageDispatch) error {
+	m := f.outgoing(in)
 	if via == nil {
 		return f.to.Send(m, p.settle)
 	}
-	m.ProducerID = via.Producer(theProducer)
+	m.ProducerID = via.Producer(producerNumber)
 	return via.Send(m, p.settle)
 }

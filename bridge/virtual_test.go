@@ -14,7 +14,7 @@ func virtualDemand(t *Terms) {
 }
 
 // startVirtual starts a broker with the default virtual topic and two composite destinations that forward to the queue "target".
-func startVirtual(t *testing.T, onCreation bool) *site {
+func startVirtual(t *testing.T, onCreation bool) *testBroker {
 	to := []broker.Forward{{Destination: queue("target")}}
 	return startWith(t, broker.Config{Name: "far", Virtual: broker.Virtual{ConsumerDemand: true, QueueDemand: onCreation, Composites: []broker.Composite{
 		{Destination: queue("orders"), Forward: to, ForwardOnly: true},
@@ -29,9 +29,9 @@ func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
 	// The first consumer is replayed to the new bridge. Its selector must not limit what its queue receives.
 	early := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T", Selector: "color = 'red'"})
 	near.connect(far, virtualDemand, func(t *Terms) { t.Conduit = false })
-	near.listened("topic://VirtualTopic.T", 1)
+	near.awaitConsumers("topic://VirtualTopic.T", 1)
 	late := far.consume(there, client.Spec{Destination: "/queue/target"})
-	near.listened("topic://news", 1)
+	near.awaitConsumers("topic://news", 1)
 
 	near.send(here, "/topic/VirtualTopic.T", "1", "2")
 	all := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T"})
@@ -47,7 +47,7 @@ func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
 		}
 	}
 	for _, d := range []string{"topic://VirtualTopic.T", "topic://news", "queue://orders"} {
-		near.listened(d, 0)
+		near.awaitConsumers(d, 0)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
 	far.send(far.client(), "/queue/target", "1")
 	far.Failover() // the new master knows the queue only from the store
 	near.connect(far, virtualDemand)
-	near.listened("topic://news", 1)
+	near.awaitConsumers("topic://news", 1)
 	near.send(here, "/topic/news", "2")
 	there := far.client()
 	far.receive(far.consume(there, client.Spec{Destination: "/queue/target"}), "1", "2")
@@ -65,11 +65,11 @@ func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
 	const name = "Consumer.A.VirtualTopic.T"
 	near.send(here, "/topic/VirtualTopic.T", "without demand")
 	far.send(there, "/queue/"+name, "3")
-	near.listened("topic://VirtualTopic.T", 1)
+	near.awaitConsumers("topic://VirtualTopic.T", 1)
 	if err := far.Broker.Delete(far.ctx(), name); err != nil {
 		t.Fatal(err)
 	}
-	near.listened("topic://VirtualTopic.T", 0)
+	near.awaitConsumers("topic://VirtualTopic.T", 0)
 }
 
 func TestVirtualTopicWithForceDurableKeepsMessages(t *testing.T) {
@@ -83,7 +83,7 @@ func TestVirtualTopicWithForceDurableKeepsMessages(t *testing.T) {
 	near.await("the durable subscription", func() bool { return len(near.durables()) == 1 })
 	near.network.Stop()
 	near.send(near.client(), "/topic/VirtualTopic.T", "1", "2")
-	near.anew()
+	near.resetNetwork()
 	near.connect(far, virtualDemand, forced)
 	far.receive(sub, "1", "2")
 }
