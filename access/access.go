@@ -1,11 +1,10 @@
-// Package access decides who may come in, and what they may do: the logins and
-// permissions that ActiveMQ's files configure. It knows neither connections nor
-// messages.
+// Package access authenticates users and authorizes their operations, as configured by ActiveMQ's
+// files. It does not depend on connections or messages.
 //
-// A [Guard] is what a configuration says as a whole. It does not change: where a
-// file has changed, another Guard takes its place. Its parts are those of the
-// files: [Users] for the simpleAuthenticationPlugin, [Modules] for an entry of
-// login.config, [Permissions] for the authorizationMap.
+// A [Guard] holds the complete settings of one configuration. It is immutable: when a file changes,
+// a new Guard replaces it. Its parts correspond to the configuration: [Users] to the
+// simpleAuthenticationPlugin, [Modules] to an entry of login.config, and [Permissions] to the
+// authorizationMap.
 package access
 
 import (
@@ -16,22 +15,22 @@ import (
 	"fmt"
 )
 
-// A Guard is asked at each login, and before each operation on a destination.
+// A Guard authenticates each login and authorizes each operation on a destination.
 type Guard struct {
-	Login       Login        // how users prove who they are
-	Permissions *Permissions // nil: whoever has logged in may do everything
+	Login       Login        // authenticates users
+	Permissions *Permissions // nil allows every authenticated user everything
 
-	Directory *DirectoryMap // where the permissions come from; nil: the configuration has them
+	Directory *DirectoryMap // LDAP source of Permissions; nil if they come from the configuration
 }
 
-// AskingDirectory returns a guard whose permissions a directory has. Until it was asked (see
-// [Guard.Renewed]) nobody may do anything.
+// AskingDirectory returns a guard whose permissions come from an LDAP server. The guard denies all
+// operations. Call [Guard.Renewed] to load the permissions.
 func AskingDirectory(l Login, d *DirectoryMap) *Guard {
 	return &Guard{Login: l, Permissions: &Permissions{Temp: &Entry{}}, Directory: d}
 }
 
-// Renewed returns the guard with the permissions that its directory has now, and what was left out
-// of them.
+// Renewed returns a copy of the guard with the current permissions from its LDAP server. It also
+// returns a description of each LDAP entry that was skipped.
 func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
 	p, skipped, err := g.Directory.Read(ctx)
 	if err != nil {
@@ -40,66 +39,66 @@ func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
 	return &Guard{Login: g.Login, Permissions: p, Directory: g.Directory}, skipped, nil
 }
 
-// A Login decides who somebody is. It may be asked by several goroutines.
+// A Login authenticates users. It is safe for concurrent use.
 type Login interface {
-	// Login returns who the user with that password is, or nil. It takes the same
-	// time for an unknown user and a wrong password.
+	// Login returns the identity for valid credentials, or nil. It takes the same time for an
+	// unknown user as for a wrong password.
 	Login(*Attempt) *Identity
 
-	// Find returns who a user is after a login with the right password, for those who ask
-	// what a user may do; nil if nobody of that name gets in.
+	// Find returns the identity that a user would have after a successful login, without checking a
+	// password. It returns nil if no such user can log in.
 	Find(user string) *Identity
 
-	// Again returns who somebody is whom the Login before this one has let in, without a
-	// question for the password; nil if it takes another login to know that.
+	// Again revalidates an identity from the previous configuration without checking the password.
+	// It returns the current identity, or nil if a new login is required.
 	Again(*Identity) *Identity
 
-	// open reports whether somebody gets in without a password.
+	// open reports whether a login without a password is possible.
 	open() bool
 
-	// accounts returns the users that are known by name.
+	// accounts returns the users that are listed in files, by name.
 	accounts() map[string]account
 }
 
-// An Attempt is a login. An empty name or password is one that was not given.
+// An Attempt is one login attempt. An empty name or password means that the client gave none.
 type Attempt struct {
 	User, Password string
-	TLS            *tls.ConnectionState // of the connection, with verified certificates; nil: it has none
-	Remote         string               // address of the client; empty: it is not known
-	Suspect        bool                 // others from there have failed: it waits where that takes time
-	Gone           <-chan struct{}      // closed when nobody waits for the answer any more; nil: never
+	TLS            *tls.ConnectionState // with verified certificates; nil if the connection has no TLS
+	Remote         string               // client address; empty if unknown
+	Suspect        bool                 // logins from this address have failed recently, so hashing is throttled
+	Gone           <-chan struct{}      // closed when the client stops waiting; may be nil
 
-	certificate *x509.Certificate // for modules that ask for one
-	err         error             // why a module could not tell
-	clientError string            // to the client, if it is refused; empty: what everybody is told
+	certificate *x509.Certificate // for certificate modules
+	err         error             // why a module could not authenticate the user, for the log
+	clientError string            // error text for the client; empty selects the standard text
 }
 
-// An Identity is who somebody has proved to be. It does not change.
+// An Identity is an authenticated user. It is immutable.
 type Identity struct {
 	User   string
 	Groups []string
 
-	// Principal is whom the login knows somebody as, whatever name was given: all guests have
-	// the same. It is empty for somebody anonymous.
+	// Principal is the name that the login module assigned, regardless of the name that the client
+	// gave. All guests have the same principal. It is empty for an anonymous user.
 	Principal string
 
-	// Named is false for a user of whom nothing is known but the name, because no
-	// group has it: "*" does not mean such a user, as in ActiveMQ.
+	// Named is false for a user of a simpleAuthenticationPlugin who is in no group. As in ActiveMQ,
+	// the group "*" does not match such a user.
 	Named bool
 
-	method loginMethod // in which somebody has come in
+	method loginMethod // how the user logged in
 }
 
-// A way is how somebody was let in, for Login.Again.
+// A loginMethod records how a user was authenticated, for Login.Again.
 type loginMethod struct {
-	anonymous bool     // neither name nor password were given
-	certified bool     // by a certificate
-	chain     Modules  // nil: a simpleAuthenticationPlugin
-	answers   []answer // by the modules of the chain, as far as they were asked
+	anonymous bool     // the client gave neither a name nor a password
+	certified bool     // authenticated by a client certificate
+	chain     Modules  // nil for a simpleAuthenticationPlugin
+	answers   []answer // from the modules of chain that were consulted
 }
 
-// Proven reports whether somebody has given a password that only the user of that name knows.
-// Guests may have any name.
+// Proven reports whether the user proved the name with a credential. It is false for anonymous
+// users and for guests, who may give any name.
 func (id *Identity) Proven() bool {
 	if id.method.chain == nil {
 		return !id.method.anonymous
@@ -112,23 +111,24 @@ func (id *Identity) Proven() bool {
 	return false
 }
 
-// Is reports whether two logins were those of the same user, proven.
+// Is reports whether both identities are the same user and both are proven.
 func (id *Identity) Is(o *Identity) bool { return id.User == o.User && id.Proven() && o.Proven() }
 
-// A Refusal is an answer to a client, in the words of ActiveMQ.
+// A Refusal is an authentication or authorization error. Text is the message for the client, in
+// ActiveMQ's wording.
 type Refusal struct {
 	Text string
-	By   string // the lines that decided, for the log and not for the client
+	By   string // the cause or the deciding configuration lines; for the log only
 }
 
-// Error returns what the client is told.
+// Error returns the message for the client.
 func (r *Refusal) Error() string { return r.Text }
 
-// Open reports whether somebody gets in without a password.
+// Open reports whether a login without a password is possible.
 func (g *Guard) Open() bool { return g.Login.open() }
 
-// Enter returns who somebody is, or a *Refusal that does not tell whether there
-// is such a user.
+// Enter authenticates a login attempt. On failure it returns a *Refusal that does not reveal
+// whether the user exists.
 func (g *Guard) Enter(a Attempt) (*Identity, error) {
 	id := g.Login.Login(&a)
 	if id == nil {
@@ -141,8 +141,8 @@ func (g *Guard) Enter(a Attempt) (*Identity, error) {
 	return id, nil
 }
 
-// Check returns a *Refusal if somebody has not got a right to a destination. Who subscribes
-// with wildcards is to be asked for each destination as well.
+// Check returns a *Refusal if id lacks the permission for a destination. For a wildcard
+// subscription, the caller must also check each matching destination.
 func (g *Guard) Check(id *Identity, right Right, d Destination) error {
 	if g.Permissions == nil {
 		return nil
@@ -150,7 +150,8 @@ func (g *Guard) Check(id *Identity, right Right, d Destination) error {
 	return refusal(g.Permissions.Ask(id, right, d), id, right, d)
 }
 
-// CheckAll is Check for a name with wildcards whose destinations are not asked for.
+// CheckAll is like Check, for a wildcard name whose matching destinations are not checked
+// individually.
 func (g *Guard) CheckAll(id *Identity, right Right, d Destination) error {
 	if g.Permissions == nil {
 		return nil

@@ -13,18 +13,19 @@ import (
 	"github.com/quorate/quorate/properties"
 )
 
-// Certified is the login of a jaasCertificateAuthenticationPlugin: its modules are shown the
-// certificate of the client, and neither name nor password.
+// Certified is the Login of a jaasCertificateAuthenticationPlugin. Its modules receive the client
+// certificate, but neither the user name nor the password.
 type Certified struct{ Modules }
 
-// noCertificate is what a client without one is told, in ActiveMQ's words.
+// noCertificate is ActiveMQ's error text for a client without a certificate.
 const noCertificate = "Unable to authenticate transport without SSL certificate."
 
-// Login lets the owner of a certificate in, by the name that a module has for it.
+// Login authenticates the client by its certificate. The user name is the one that a module maps
+// the certificate to.
 func (c Certified) Login(a *Attempt) *Identity {
 	cert := peerCertificate(a.TLS)
 	if cert == nil {
-		a.clientError, a.err = noCertificate, errors.New("the client has shown no certificate")
+		a.clientError, a.err = noCertificate, errors.New("the client presented no certificate")
 		return nil
 	}
 	attempt := Attempt{certificate: cert, Remote: a.Remote, Suspect: a.Suspect, Gone: a.Gone}
@@ -40,8 +41,8 @@ func (c Certified) Login(a *Attempt) *Identity {
 	return id
 }
 
-// Idle returns the modules of a chain that can let nobody in: those that take a password, if the chain is shown
-// certificates, else those that take a certificate.
+// Idle returns the names of the modules that can never authenticate a user. These are the password
+// modules if certificates is true, and the certificate modules otherwise.
 func (m Modules) Idle(certificates bool) (names []string) {
 	for _, module := range m {
 		_, takesOne := module.Check.(*Certificates)
@@ -52,7 +53,8 @@ func (m Modules) Idle(certificates bool) (names []string) {
 	return names
 }
 
-// ownerOf returns the certificate of a client, nil if it has none. The connector has verified it.
+// peerCertificate returns the client certificate, or nil if there is none. The connector has
+// already verified it.
 func peerCertificate(s *tls.ConnectionState) *x509.Certificate {
 	if s == nil || len(s.PeerCertificates) == 0 {
 		return nil
@@ -60,7 +62,8 @@ func peerCertificate(s *tls.ConnectionState) *x509.Certificate {
 	return s.PeerCertificates[0]
 }
 
-// Again returns who the owner of a certificate is now: nobody if it belongs to another name.
+// Again revalidates a login by certificate. It returns nil if the certificate now maps to another
+// user.
 func (c Certified) Again(id *Identity) *Identity {
 	if !id.method.certified {
 		return nil
@@ -73,7 +76,7 @@ func (c Certified) Again(id *Identity) *Identity {
 	return now
 }
 
-// Find returns a user by the name that a module has for a certificate.
+// Find returns the identity of a user to whom a module maps a certificate.
 func (c Certified) Find(user string) *Identity {
 	id := c.Modules.Find(user)
 	if id != nil {
@@ -84,14 +87,14 @@ func (c Certified) Find(user string) *Identity {
 
 func (c Certified) open() bool { return false }
 
-// Dual is the login of a jaasDualAuthenticationPlugin: certificates where a connection has TLS, and
-// passwords where it has none.
+// Dual is the Login of a jaasDualAuthenticationPlugin. It uses certificates on TLS connections and
+// passwords on all others.
 type Dual struct {
 	Plain  Modules
 	Secure Certified
 }
 
-// Login asks the modules for the connection.
+// Login authenticates with the modules for the connection's type.
 func (d Dual) Login(a *Attempt) *Identity {
 	if a.TLS != nil {
 		return d.Secure.Login(a)
@@ -99,7 +102,7 @@ func (d Dual) Login(a *Attempt) *Identity {
 	return d.Plain.Login(a)
 }
 
-// Again asks the modules that have let somebody in.
+// Again revalidates id with the modules that authenticated it.
 func (d Dual) Again(id *Identity) *Identity {
 	if id.method.certified {
 		return d.Secure.Again(id)
@@ -107,7 +110,7 @@ func (d Dual) Again(id *Identity) *Identity {
 	return d.Plain.Again(id)
 }
 
-// Find returns a user who has a password, else one who has a certificate.
+// Find looks the user up in the password modules first, and then in the certificate modules.
 func (d Dual) Find(user string) *Identity {
 	if id := d.Plain.Find(user); id != nil {
 		return id
@@ -137,39 +140,39 @@ func (g *Guard) NeedsPassword(withTLS bool) bool {
 	return !g.Open()
 }
 
-// Certificates is the TextFileCertificateLoginModule: a file has a user for each name of a
-// certificate's owner.
+// Certificates implements the TextFileCertificateLoginModule, which maps certificate subjects to
+// users.
 type Certificates struct {
 	file     string
-	subjects map[string]string // by user, as the file has them
+	subjects map[string]string // by user, as written in the file
 	users    map[string]string // by subject
 	patterns []pattern
 	groupsOf map[string][]string
 }
 
-// A pattern stands for all names that it matches as a whole.
+// A pattern maps every subject that fully matches a regular expression to a user.
 type pattern struct {
 	user  string
 	names *regexp.Regexp
 }
 
-// NewCertificates makes a module of a file that has the name of a certificate's owner by user, or a
-// regular expression for it between slashes, and one that has the users by group. Names count as
-// ActiveMQ writes them. open is that of [NewFiles].
+// NewCertificates returns a certificate module for two property files. The users file maps each
+// user to a certificate subject, or to a regular expression between slashes. The groups file maps
+// each group to its users. Subjects must be in ActiveMQ's format. For open, see [NewFiles].
 func NewCertificates(usersFile string, users []byte, groupsFile string, groups []byte, open func(string) (string, error)) (*Certificates, []Remark, error) {
 	c := &Certificates{file: usersFile, subjects: map[string]string{}, users: map[string]string{}}
 	var remarks []Remark
 	remark := func(p properties.Property, text string, args ...any) {
 		remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf(text, args...)})
 	}
-	last := map[string]int{} // line of a user
+	last := map[string]int{} // last line of each user
 	all := properties.Parse(users)
 	for _, p := range all {
 		last[p.Name] = p.Line
 	}
 	for _, p := range all {
 		if line := last[p.Name]; line != p.Line {
-			remark(p, "user %q stands there again on line %d, which holds alone", p.Name, line)
+			remark(p, "user %q is defined again on line %d, which overrides this line", p.Name, line)
 			continue
 		}
 		if p.Name == "" {
@@ -183,20 +186,20 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 		if expression, ok := trimSlashes(subject); ok {
 			names, err := regexp.Compile(`\A(?:` + expression + `)\z`)
 			if err != nil && !invalidInJava(err) {
-				return nil, nil, fmt.Errorf("%s:%d: user %q: this version does not know all of the regular expression: %w", usersFile, p.Line, p.Name, err)
+				return nil, nil, fmt.Errorf("%s:%d: user %q: the regular expression uses unsupported syntax: %w", usersFile, p.Line, p.Name, err)
 			}
 			if err != nil {
-				remark(p, "nobody gets in as %q, as in ActiveMQ: %v", p.Name, err)
+				remark(p, "user %q cannot log in, as in ActiveMQ: %v", p.Name, err)
 				continue
 			}
 			c.patterns = append(c.patterns, pattern{p.Name, names})
 			continue
 		}
 		if other, twice := c.users[subject]; twice {
-			remark(p, "users %q and %q have the same certificate: the last one holds", other, p.Name)
+			remark(p, "users %q and %q have the same certificate subject: the last one takes effect", other, p.Name)
 		}
 		if missingSpace.MatchString(subject) && !strings.Contains(subject, `"`) {
-			remark(p, "nobody gets in as %q: ActiveMQ writes names of certificates with a blank behind each comma, like CN=ann, O=x", p.Name)
+			remark(p, "user %q cannot log in: ActiveMQ writes certificate subjects with a space after each comma, as in CN=ann, O=x", p.Name)
 		}
 		c.users[subject] = p.Name
 	}
@@ -205,10 +208,10 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 	return c, append(remarks, more...), nil
 }
 
-// tight finds a comma between two parts of a name that has no blank behind it.
+// missingSpace matches a comma between two components of a subject that is not followed by a space.
 var missingSpace = regexp.MustCompile(`,[A-Za-z][A-Za-z0-9.]*=`)
 
-// between returns what stands between slashes.
+// trimSlashes returns text without its enclosing slashes, and whether it had them.
 func trimSlashes(text string) (string, bool) {
 	if len(text) > 2 && text[0] == '/' && text[len(text)-1] == '/' {
 		return text[1 : len(text)-1], true
@@ -216,8 +219,8 @@ func trimSlashes(text string) (string, bool) {
 	return "", false
 }
 
-// broken reports whether Java does not understand a regular expression either. What else cannot be
-// read here may be one that only Java has.
+// invalidInJava reports whether Java also rejects the regular expression that caused err. Other
+// errors may come from syntax that only Java supports.
 func invalidInJava(err error) bool {
 	e, ok := errors.AsType[*syntax.Error](err)
 	if !ok {
@@ -251,7 +254,7 @@ func (c *Certificates) check(a *Attempt) answer {
 	return ans
 }
 
-// userOf returns whom a certificate with that name belongs to.
+// userOf returns the answer for a certificate subject.
 func (c *Certificates) userOf(subject string) answer {
 	user, ok := c.users[subject]
 	for i := 0; !ok && i < len(c.patterns); i++ {

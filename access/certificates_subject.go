@@ -9,8 +9,8 @@ import (
 	"unicode/utf16"
 )
 
-// keywords are the attributes of a distinguished name that Java has a word for, which
-// X500Name.toString writes. Of any other it writes the number.
+// keywords maps the OIDs of distinguished name attributes to the keywords that Java's
+// X500Name.toString uses. Java writes other attributes as numeric OIDs.
 var keywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.4": "SURNAME", "2.5.4.5": "SERIALNUMBER", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET",
 	"2.5.4.10": "O", "2.5.4.11": "OU", "2.5.4.12": "T", "2.5.4.42": "GIVENNAME", "2.5.4.43": "INITIALS", "2.5.4.44": "GENERATION", "2.5.4.46": "DNQ",
@@ -18,21 +18,21 @@ var keywords = map[string]string{
 	"0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC",
 }
 
-// A relativeSET is a part of a distinguished name: in most cases of one attribute.
+// A relativeSET is one component of a distinguished name. It usually has one attribute.
 type relativeSET []struct {
 	Type  asn1.ObjectIdentifier
 	Value asn1.RawValue
 }
 
-// subjectOf returns the name of a certificate's owner as ActiveMQ writes it, which is how Java
-// does: "CN=ann, OU=Sales, O=\"Example, Inc.\", C=DE".
+// subjectOf returns the subject of a certificate in the format of Java and ActiveMQ: "CN=ann,
+// OU=Sales, O=\"Example, Inc.\", C=DE".
 func subjectOf(c *x509.Certificate) (string, error) {
 	var parts []relativeSET
 	if _, err := asn1.Unmarshal(c.RawSubject, &parts); err != nil {
-		return "", fmt.Errorf("the name in the certificate: %w", err)
+		return "", fmt.Errorf("parse the certificate subject: %w", err)
 	}
 	var b strings.Builder
-	for i := len(parts) - 1; i >= 0; i-- { // the most specific part stands last in the certificate
+	for i := len(parts) - 1; i >= 0; i-- { // the certificate has the most specific component last
 		for k, a := range parts[i] {
 			if k > 0 {
 				b.WriteString(" + ")
@@ -53,8 +53,8 @@ func keyword(t asn1.ObjectIdentifier) string {
 	return "OID." + t.String()
 }
 
-// valueOf returns a text as Java writes it, and what Java does not take for a text in hexadecimal
-// digits.
+// valueOf formats an attribute value as Java does. Values of types that Java does not treat as
+// strings are hex-encoded.
 func valueOf(v asn1.RawValue) string {
 	switch v.Tag {
 	case asn1.TagUTF8String, asn1.TagPrintableString, asn1.TagIA5String:
@@ -75,8 +75,8 @@ func valueOf(v asn1.RawValue) string {
 	return "#" + hex.EncodeToString(v.FullBytes)
 }
 
-// quote puts a text into quotes if it has marks of a distinguished name in it, or blanks that
-// would get lost. One that has quotes around it stays as it is.
+// quote quotes a value that contains special characters of a distinguished name, or spaces that
+// would otherwise be lost. A value that is already quoted gets no further quotes.
 func quote(text []rune) string {
 	var b strings.Builder
 	last := len(text) - 1

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// TestSubjects compares with what Java writes.
+// TestSubjects compares the formatted subjects with Java's output.
 func TestSubjects(t *testing.T) {
 	answers, err := os.ReadFile("testdata/subjects.txt")
 	if err != nil {
@@ -35,7 +35,7 @@ func TestSubjects(t *testing.T) {
 		n++
 	}
 	if n == 0 {
-		t.Error("there is nothing to compare with")
+		t.Error("testdata/subjects.txt has no cases")
 	}
 }
 
@@ -52,7 +52,7 @@ func FuzzSubject(f *testing.F) {
 	})
 }
 
-// owner returns a connection whose client has shown a certificate.
+// connWithSubject returns the TLS state of a client whose certificate has the given subject.
 func connWithSubject(t *testing.T, name pkix.Name) *tls.ConnectionState {
 	t.Helper()
 	raw, err := asn1.Marshal(name.ToRDNSequence())
@@ -103,7 +103,8 @@ func build(t *testing.T, files map[string]string) (map[string]Modules, []Remark)
 	return all, remarks
 }
 
-// TestCertificates: a certificate is a login, and what else a client says is none.
+// The certificate alone determines the user. The name and password that the client sends are
+// ignored.
 func TestCertificates(t *testing.T) {
 	m, remarks := build(t, certificateFiles)
 	certified := Certified{m["certificates"]}
@@ -111,24 +112,24 @@ func TestCertificates(t *testing.T) {
 	ann, team := connWithSubject(t, pkix.Name{CommonName: "ann", Organization: []string{"Example"}}), connWithSubject(t, pkix.Name{CommonName: "team-7", Organization: []string{"x"}})
 	eve, tight := connWithSubject(t, pkix.Name{CommonName: "eve"}), connWithSubject(t, pkix.Name{CommonName: "tight", Organization: []string{"x"}})
 	for _, c := range []struct {
-		what  string
+		name  string
 		login Login
 		a     Attempt
 		want  string // user, and groups
 	}{
-		{"its owner", certified, Attempt{TLS: ann}, "ann admins"},
-		{"its owner under another name", certified, Attempt{TLS: ann, User: "team", Password: "x"}, "ann admins"},
-		{"an expression", certified, Attempt{TLS: team}, "team teams"},
-		{"nobody's", certified, Attempt{TLS: eve, User: "ann"}, "User name [ann] or password is invalid. No user for client certificate: CN=eve"},
-		{"without the blank", certified, Attempt{TLS: tight}, "User name [null] or password is invalid. No user for client certificate: CN=tight, O=x"},
+		{"known subject", certified, Attempt{TLS: ann}, "ann admins"},
+		{"known subject, other user name", certified, Attempt{TLS: ann, User: "team", Password: "x"}, "ann admins"},
+		{"regular expression", certified, Attempt{TLS: team}, "team teams"},
+		{"unknown subject", certified, Attempt{TLS: eve, User: "ann"}, "User name [ann] or password is invalid. No user for client certificate: CN=eve"},
+		{"subject without a space", certified, Attempt{TLS: tight}, "User name [null] or password is invalid. No user for client certificate: CN=tight, O=x"},
 		{"none", certified, Attempt{TLS: new(tls.ConnectionState), User: "ann"}, noCertificate},
 		{"no TLS", certified, Attempt{User: "bob", Password: "b"}, noCertificate},
 		{"a guest", Certified{m["strangers"]}, Attempt{TLS: eve, User: "ann"}, "stranger guests"},
-		{"a guest without one", Certified{m["strangers"]}, Attempt{}, noCertificate},
-		{"two ways, a certificate", dual, Attempt{TLS: ann, User: "bob", Password: "b"}, "ann admins"},
-		{"two ways, a password", dual, Attempt{User: "bob", Password: "b"}, "bob users"},
-		{"two ways, a password over TLS", dual, Attempt{TLS: new(tls.ConnectionState), User: "bob", Password: "b"}, noCertificate},
-		{"a certificate where passwords count", m["certificates"], Attempt{TLS: ann, User: "ann"}, "User name [ann] or password is invalid."},
+		{"guest without a certificate", Certified{m["strangers"]}, Attempt{}, noCertificate},
+		{"dual, certificate", dual, Attempt{TLS: ann, User: "bob", Password: "b"}, "ann admins"},
+		{"dual, password", dual, Attempt{User: "bob", Password: "b"}, "bob users"},
+		{"dual, password over TLS", dual, Attempt{TLS: new(tls.ConnectionState), User: "bob", Password: "b"}, noCertificate},
+		{"certificate module in a password chain", m["certificates"], Attempt{TLS: ann, User: "ann"}, "User name [ann] or password is invalid."},
 	} {
 		id, err := (&Guard{Login: c.login}).Enter(c.a)
 		got := ""
@@ -138,20 +139,20 @@ func TestCertificates(t *testing.T) {
 			got = strings.Join(append([]string{id.User}, id.Groups...), " ")
 		}
 		if got != c.want {
-			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 	}
 	var texts []string
 	for _, r := range remarks {
 		texts = append(texts, r.Text)
 	}
-	if text := strings.Join(texts, "\n"); len(texts) != 2 || !strings.Contains(text, `nobody gets in as "broken"`) || !strings.Contains(text, `nobody gets in as "tight"`) {
+	if text := strings.Join(texts, "\n"); len(texts) != 2 || !strings.Contains(text, `user "broken" cannot log in`) || !strings.Contains(text, `user "tight" cannot log in`) {
 		t.Errorf("the remarks are %s", text)
 	}
 }
 
-// TestCertificatesAgain: after a change of the files a certificate has the groups of its user, as long as it
-// belongs to the same one.
+// After a reload, a certificate login gets the user's new groups, provided that the certificate
+// still maps to the same user.
 func TestCertificatesAfterReload(t *testing.T) {
 	ann := connWithSubject(t, pkix.Name{CommonName: "ann", Organization: []string{"Example"}})
 	before, _ := build(t, certificateFiles)
@@ -181,12 +182,13 @@ func TestCertificatesAfterReload(t *testing.T) {
 			}
 		}
 		if l := now["certificates"]; l.Again(id) != nil {
-			t.Error("a certificate counts where passwords do")
+			t.Error("a password chain revalidated a certificate login")
 		}
 	}
 }
 
-// TestExpressionsOfJava: one that only Java understands is refused, since it might let somebody in.
+// A regular expression that only Java supports is an error, because it may be meant to match a
+// user.
 func TestJavaOnlyExpressions(t *testing.T) {
 	for _, expression := range []string{`CN=(?=a).*`, `CN=a++`, `CN=(a)\\1`, `CN=\\p{Alpha}`} {
 		if _, _, err := NewCertificates("u", []byte("a=/"+expression+"/"), "g", nil, plain); err == nil || !strings.Contains(err.Error(), `u:1: user "a"`) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Changes tells what is different in a Guard from the one before it, for the log: a text for
-// each kind of change, none if both say the same.
+// Changes describes the differences between g and an earlier guard, for the log. It returns one
+// text for each kind of change, and nil if there are none.
 func (g *Guard) Changes(before *Guard) []string {
 	var all []string
 	add := func(label string, names []string) {
@@ -20,23 +20,23 @@ func (g *Guard) Changes(before *Guard) []string {
 	added, removed, users := compare(before.Login.accounts(), g.Login.accounts(), func(a, b account) bool {
 		return a.secret == b.secret && slices.Equal(a.id.Groups, b.id.Groups)
 	})
-	add("new users", added)
-	add("users that are gone", removed)
-	add("users with another password or other groups", users)
+	add("added users", added)
+	add("removed users", removed)
+	add("changed the password or groups of", users)
 	switch had, has := before.Permissions != nil, g.Permissions != nil; {
 	case had && !has:
-		return append(all, "there are no permissions any more: whoever logs in may do everything")
+		return append(all, "disabled authorization: every authenticated user may do everything")
 	case has && !had:
-		all = append(all, "there are permissions now: nobody may do more than they say")
+		all = append(all, "enabled authorization: users may do only what the permissions allow")
 	}
 	added, removed, entries := compare(before.Permissions.byPattern(), g.Permissions.byPattern(), func(a, b string) bool { return a == b })
-	add("new permissions for", added)
-	add("no permissions any more for", removed)
-	add("other permissions for", entries)
+	add("added permissions for", added)
+	add("removed permissions for", removed)
+	add("changed permissions for", entries)
 	return all
 }
 
-// compare returns the names of what only one of two maps has, and of what is not the same.
+// compare returns the keys that were added, removed and changed between two maps.
 func compare[T any](before, now map[string]T, same func(a, b T) bool) (added, removed, changed []string) {
 	for name, v := range now {
 		if old, exists := before[name]; !exists {
@@ -53,7 +53,7 @@ func compare[T any](before, now map[string]T, same func(a, b T) bool) (added, re
 	return added, removed, changed
 }
 
-// few joins names, but for those that are too many for a line.
+// abbreviate joins names with commas, and truncates a list that is too long for a log line.
 func abbreviate(names []string) string {
 	const most = 10
 	if rest := len(names) - most; rest > 1 {
@@ -62,7 +62,7 @@ func abbreviate(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// byPattern returns what all entries for the same destinations say together.
+// byPattern returns the combined permissions of each destination pattern as comparable text.
 func (p *Permissions) byPattern() map[string]string {
 	all := map[string]string{}
 	if p == nil {
@@ -76,7 +76,7 @@ func (p *Permissions) byPattern() map[string]string {
 		add(Destination{e.Kind, e.Pattern}.String(), e)
 	}
 	if p.Default != nil {
-		add("all others", p.Default)
+		add("all other destinations", p.Default)
 	}
 	if p.Temp != nil {
 		add("temporary destinations", p.Temp)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestChanges: the log gets to know who and what has changed, and no password.
+// Changes lists the users and permissions that differ, and no password.
 func TestChanges(t *testing.T) {
 	guard := func(users map[string]string, entries ...Entry) *Guard {
 		u := NewUsers()
@@ -20,33 +20,33 @@ func TestChanges(t *testing.T) {
 	moved, other := q, q
 	moved.At = "f:7"
 	if got := guard(map[string]string{"ann": "1", "bob": "2", "carl": "3"}, moved, Entry{Kind: Queue, Pattern: "old"}).Changes(before); len(got) > 0 {
-		t.Errorf("nothing has changed, and it says %q", got)
+		t.Errorf("got %q for identical settings", got)
 	}
 	other.Write = []string{"g"}
 	got := guard(map[string]string{"ann": "1", "bob": "x", "dora": "4"}, other, Entry{Kind: Topic, Pattern: "new"}).Changes(before)
 	want := []string{
-		"new users dora", "users that are gone carl", "users with another password or other groups bob",
-		"new permissions for topic://new", "no permissions any more for queue://old", "other permissions for queue://q",
+		"added users dora", "removed users carl", "changed the password or groups of bob",
+		"added permissions for topic://new", "removed permissions for queue://old", "changed permissions for queue://q",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
 }
 
-// TestPermissionsGoAltogether: then everybody has all rights, and nobody has lost any.
+// Removing the authorization plugin allows everything, so no permission is reported as removed.
 func TestPermissionsRemoved(t *testing.T) {
 	with := &Guard{Login: NewUsers(), Permissions: &Permissions{Entries: []Entry{{Kind: Queue, Pattern: "q"}}}}
 	without := &Guard{Login: NewUsers()}
 	if got := strings.Join(without.Changes(with), "\n"); !strings.Contains(got, "may do everything") || strings.Contains(got, "q") {
-		t.Errorf("they go: %s", got)
+		t.Errorf("authorization disabled: %s", got)
 	}
-	if got := strings.Join(with.Changes(without), "\n"); !strings.Contains(got, "nobody may do more") || !strings.Contains(got, "new permissions for queue://q") {
-		t.Errorf("they come: %s", got)
+	if got := strings.Join(with.Changes(without), "\n"); !strings.Contains(got, "may do only what the permissions allow") || !strings.Contains(got, "added permissions for queue://q") {
+		t.Errorf("authorization enabled: %s", got)
 	}
 }
 
-// TestAgain: after a change somebody is who he was, by the module that let him in. A user of the
-// same name in another module is another one.
+// After a reload, an identity is revalidated by the module that accepted it. A user with the same
+// name in another module is a different user.
 func TestAgain(t *testing.T) {
 	chain := func(users, groups string) Modules {
 		f, _, err := NewFiles("u", []byte(users), "g", []byte(groups), plain)
@@ -65,12 +65,12 @@ func TestAgain(t *testing.T) {
 		t.Errorf("the guest is %+v", id)
 	}
 	if !ann.Proven() || guest.Proven() || ann.Is(guest) {
-		t.Error("a guest who says to be ann is taken for her")
+		t.Error("a guest named ann is treated as the user ann")
 	}
 	if id := chain("bob=1", "").Again(ann); id != nil {
-		t.Errorf("ann is gone, and still %+v", id)
+		t.Errorf("ann was removed, but Again returned %+v", id)
 	}
 	if id := now[:1].Again(ann); id != nil {
-		t.Errorf("other modules let in %+v", id)
+		t.Errorf("a different chain accepted %+v", id)
 	}
 }

@@ -7,20 +7,21 @@ import (
 	"time"
 )
 
-// turns bound how many hashes are computed at a time. Logins that wait go by the place that they
-// come from: each place has one turn after the other, however many others wait there.
+// A fairSemaphore limits the number of concurrent expensive logins. Waiters are grouped by source
+// address, and the sources are served round-robin, so many waiters from one source do not starve
+// the others.
 type fairSemaphore struct {
 	mu      sync.Mutex
 	free    int
-	waiting map[netip.Prefix][]chan struct{} // closed when it is one's turn
-	next    []netip.Prefix                   // places with somebody who waits, in their order
+	waiting map[netip.Prefix][]chan struct{} // each channel is closed when its waiter gets a slot
+	next    []netip.Prefix                   // sources that have waiters, in service order
 }
 
 func newFairSemaphore(n int) *fairSemaphore {
 	return &fairSemaphore{free: n, waiting: map[netip.Prefix][]chan struct{}{}}
 }
 
-// take waits for a turn. It reports false if gone is closed before.
+// acquire waits for a slot. It returns false if canceled is closed first.
 func (t *fairSemaphore) acquire(source netip.Prefix, canceled <-chan struct{}) bool {
 	t.mu.Lock()
 	if t.free > 0 {
@@ -43,7 +44,8 @@ func (t *fairSemaphore) acquire(source netip.Prefix, canceled <-chan struct{}) b
 	}
 }
 
-// leave ends a wait. The turn may have come at the same time: then the next one gets it.
+// cancel removes a waiter. If the waiter was granted a slot at the same moment, the slot passes to
+// the next waiter.
 func (t *fairSemaphore) cancel(source netip.Prefix, ready chan struct{}) {
 	t.mu.Lock()
 	i := slices.Index(t.waiting[source], ready)
@@ -60,7 +62,7 @@ func (t *fairSemaphore) cancel(source netip.Prefix, ready chan struct{}) {
 	}
 }
 
-// giveAfter ends a turn after a pause.
+// releaseAfter releases a slot after a delay.
 func (t *fairSemaphore) releaseAfter(pause time.Duration) {
 	if pause > 0 {
 		time.AfterFunc(pause, t.release)
@@ -69,7 +71,7 @@ func (t *fairSemaphore) releaseAfter(pause time.Duration) {
 	t.release()
 }
 
-// give ends a turn.
+// release releases a slot.
 func (t *fairSemaphore) release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 )
 
-// TestTurns: somebody who waits is not held up by the many who wait at another place, and whoever
-// has gone takes no turn along.
+// Many waiters from one source do not starve another source, and a canceled waiter does not consume
+// a slot.
 func TestFairSemaphore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sem := newFairSemaphore(1)
@@ -18,7 +18,7 @@ func TestFairSemaphore(t *testing.T) {
 		wait := func(name string, source netip.Prefix, canceled chan struct{}) {
 			go func() {
 				if sem.acquire(source, canceled) {
-					order.WriteString(name) // one at a time
+					order.WriteString(name) // the semaphore serializes the writes
 					sem.release()
 				}
 			}()
@@ -39,7 +39,7 @@ func TestFairSemaphore(t *testing.T) {
 			t.Errorf("the order is %s", got)
 		}
 		if len(sem.waiting)+len(sem.next) > 0 || sem.free != 1 {
-			t.Errorf("what is left: %+v", sem)
+			t.Errorf("final state: %+v", sem)
 		}
 	})
 }

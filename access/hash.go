@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// The cost of a hash is the logarithm of its time: 10 takes some 50 ms.
+// The bcrypt cost is the base-2 logarithm of the work. A hash of cost 10 takes about 50 ms.
 const (
 	LeastCost    = 10
 	StandardCost = 10
@@ -22,13 +22,13 @@ const (
 
 var hashes = regexp.MustCompile(`^\$2[aby]\$([0-9]{2})\$[./A-Za-z0-9]{53}$`)
 
-// IsHash reports whether the text that stands for a password is a hash of bcrypt.
+// IsHash reports whether a stored password is a bcrypt hash.
 func IsHash(text string) bool { return hashes.MatchString(text) }
 
-// CheckHash returns an error for a hash that would take too long at each login.
+// CheckHash returns an error if text is a bcrypt hash whose cost exceeds MostCost.
 func CheckHash(text string) error {
 	if n := costOf(text); n > MostCost {
-		return fmt.Errorf("a hash of cost %d takes too long at each login: want %d to %d", n, LeastCost, MostCost)
+		return fmt.Errorf("a hash of cost %d makes logins too slow: use a cost from %d to %d", n, LeastCost, MostCost)
 	}
 	return nil
 }
@@ -41,30 +41,30 @@ func costOf(text string) int {
 	return 0
 }
 
-// Hash returns what may stand for a password in a file.
+// Hash returns a bcrypt hash of password for use in a configuration file.
 func Hash(password string, cost int) (string, error) {
 	if password == "" {
 		return "", errors.New("the password is empty")
 	}
 	if cost < LeastCost || cost > MostCost {
-		return "", fmt.Errorf("cost %d: want %d to %d", cost, LeastCost, MostCost)
+		return "", fmt.Errorf("invalid cost %d: must be from %d to %d", cost, LeastCost, MostCost)
 	}
 	h, err := bcrypt.GenerateFromPassword([]byte(password), cost)
 	if errors.Is(err, bcrypt.ErrPasswordTooLong) {
-		return "", fmt.Errorf("the password has %d bytes: a hash takes 72 at most", len(password))
+		return "", fmt.Errorf("the password has %d bytes, but bcrypt accepts at most 72", len(password))
 	}
 	return string(h), err
 }
 
-// Messages have the other half of the processors. Logins from places where others have failed have a
-// turn of their own, and hold up nobody else.
+// Hashing uses at most half of the CPUs, which leaves the rest for messaging. Logins from addresses
+// with recent failures have a separate slot, so they do not delay other logins.
 var (
 	hashSlots        = newFairSemaphore(max(1, runtime.GOMAXPROCS(0)/2))
 	suspectHashSlots = newFairSemaphore(1)
 )
 
-// pause returns how long nobody takes a turn after a login whose hash took so long. Whoever guesses
-// passwords gets a tenth of one processor by that, however many guesses wait.
+// cooldown returns how long a slot stays unused after a hash that ran for took. This limits
+// password guessing to a tenth of one CPU, however many attempts are waiting.
 func cooldown(a *Attempt, took time.Duration) time.Duration {
 	const longest = time.Second
 	if !a.Suspect {
@@ -73,8 +73,8 @@ func cooldown(a *Attempt, took time.Duration) time.Duration {
 	return min(9*took, longest)
 }
 
-// hashIs reports whether a hash is that of a login's password. One that it was before is
-// remembered with the hash, and so for as long as the user's entry has that.
+// matchesHash reports whether the password of an attempt matches a bcrypt hash. A match is cached
+// together with the hash, so the cache entry stops applying when the user's hash changes.
 func matchesHash(hash string, a *Attempt) bool {
 	d := digestOf(hash + "\x00" + a.Password)
 	if verifiedLogins.has(d) {
@@ -89,7 +89,7 @@ func matchesHash(hash string, a *Attempt) bool {
 	}
 	began := time.Now()
 	defer func() { sem.releaseAfter(cooldown(a, time.Since(began))) }()
-	if verifiedLogins.has(d) { // another login had the same to prove
+	if verifiedLogins.has(d) { // a concurrent login has verified the same password
 		return true
 	}
 	if bcrypt.CompareHashAndPassword([]byte(hash), []byte(a.Password)) != nil {
@@ -99,16 +99,16 @@ func matchesHash(hash string, a *Attempt) bool {
 	return true
 }
 
-// remembrance is how long a login need not be proved again.
+// loginCacheTTL is how long a verified password is cached.
 const loginCacheTTL = 5 * time.Minute
 
-// remembered are the logins of the last minutes.
+// verifiedLogins caches the recently verified passwords.
 var verifiedLogins loginCache
 
 type loginCache struct {
 	mu    sync.Mutex
 	until map[digest]time.Time
-	sweep int // at so many entries those that are over go
+	sweep int // size at which expired entries are deleted
 }
 
 func (m *loginCache) has(d digest) bool {
@@ -135,18 +135,20 @@ func (m *loginCache) add(d digest) {
 	m.until[d] = now.Add(loginCacheTTL)
 }
 
-// A decoy is what wrong passwords are compared with where there is no hash of the user, so that
-// time does not tell who has one, or is unknown. It is empty where nobody has one.
+// A decoy is a random bcrypt hash. A wrong password is compared with it if the user has no hash, so
+// that timing reveals neither which users exist nor which have a hash. The decoy is empty if no
+// user has a hash.
 type decoy string
 
-// like makes the decoy as slow as the slowest hash that it is told of.
+// matchCost raises the cost of the decoy to the cost of the hash in s, if that is higher.
 func (d *decoy) matchCost(s secret) {
 	if cost := costOf(s.hash); cost > costOf(string(*d)) {
 		*d = decoy(fmt.Sprintf("$2a$%02d$%s", cost, (rand.Text() + rand.Text() + rand.Text())[:53]))
 	}
 }
 
-// tries compares a secret with the password of a login.
+// verify reports whether the password of an attempt matches s. After a mismatch with a plain
+// password, it also computes the decoy hash.
 func (d decoy) verify(s secret, a *Attempt) bool {
 	if s.matches(a) {
 		return true

@@ -23,8 +23,8 @@ func IsJettyHash(text string) bool {
 	return strings.HasPrefix(text, "MD5:") || strings.HasPrefix(text, "MD:") || strings.HasPrefix(text, cryptPrefix)
 }
 
-// AddJettyHash adds a user whose password is given as one of Jetty's hashes. It adds nobody if the
-// hash is malformed.
+// AddJettyHash adds a user whose password is given as one of Jetty's hashes. If the hash is
+// malformed, it returns an error and adds no user.
 func (u *Users) AddJettyHash(name, credential, groups string) error {
 	cut := strings.LastIndexByte(credential, ':') + 1
 	scheme, value := credential[:cut], credential[cut:]
@@ -36,7 +36,7 @@ func (u *Users) AddJettyHash(name, credential, groups string) error {
 	} else if scheme == cryptPrefix && len(value) == 13 {
 		scheme += value[:2]
 	} else {
-		return errors.New("want MD5: with 32 hexadecimal digits, CRYPT: with 13 characters, or MD: with SHA-1, SHA-256 or SHA-512")
+		return errors.New("expected MD5: with 32 hexadecimal digits, CRYPT: with 13 characters, or MD: with SHA-1, SHA-256 or SHA-512")
 	}
 	u.Add(name, value, groups)
 	a := u.all[name]
@@ -58,8 +58,8 @@ func hashAs(scheme, password string) string {
 	return password
 }
 
-// HasPassword reports whether a user in the guard's own files has a password. It asks no directory,
-// so it causes no failed login there.
+// HasPassword reports whether a user in the guard's own files has the given password. It does not
+// query an LDAP server, so it causes no failed login there.
 func (g *Guard) HasPassword(user, password string) bool {
 	if g == nil || g.Login == nil {
 		return false

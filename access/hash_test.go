@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestHash: a hash takes the place of a password, whoever made it.
+// A bcrypt hash works in place of a password, including a hash from another implementation.
 func TestHash(t *testing.T) {
 	const hash = "$2y$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW" // of "U*U", from crypt_blowfish
 	f, _, err := NewFiles("u", []byte("ann="+hash+"\nbob=plain\n"), "g", nil, plain)
@@ -32,13 +32,12 @@ func TestHash(t *testing.T) {
 	}
 }
 
-// TestLoginsAtOnce: clients that come with one password at the same time, as after a change of
-// master, wait until it is proved once.
+// Concurrent logins with the same password, as after a failover, compute the hash only once.
 func TestConcurrentLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		before := hashSlots
 		defer func() { hashSlots = before }()
-		hashSlots = newFairSemaphore(0) // the first one has it
+		hashSlots = newFairSemaphore(0) // the first login holds the only slot
 		const another = "$2y$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW"
 		in := make(chan bool)
 		go func() { in <- matchesHash(another, &Attempt{Password: "pw"}) }()
@@ -46,12 +45,12 @@ func TestConcurrentLogins(t *testing.T) {
 		verifiedLogins.add(digestOf(another + "\x00pw"))
 		hashSlots.release()
 		if !<-in {
-			t.Error("the second login proves it again")
+			t.Error("the second login computed the hash again")
 		}
 	})
 }
 
-// TestGuesses: logins from where others have failed leave nine tenths of the time to everybody else.
+// Logins from addresses with recent failures use at most a tenth of one CPU.
 func TestGuesses(t *testing.T) {
 	for _, c := range []struct {
 		suspect    bool
@@ -66,23 +65,23 @@ func TestGuesses(t *testing.T) {
 		sem.releaseAfter(time.Second)
 		began := time.Now()
 		if !sem.acquire(sourceOf(""), nil) || time.Since(began) != time.Second {
-			t.Errorf("the next turn comes after %v", time.Since(began))
+			t.Errorf("the next slot was granted after %v", time.Since(began))
 		}
 	})
 }
 
-// TestHashIsRefused: what would be a trap at a login.
+// Passwords and costs that would cause problems at login are rejected.
 func TestHashIsRefused(t *testing.T) {
-	if _, err := Hash(strings.Repeat("x", 73), LeastCost); err == nil || !strings.Contains(err.Error(), "72 at most") {
+	if _, err := Hash(strings.Repeat("x", 73), LeastCost); err == nil || !strings.Contains(err.Error(), "at most 72") {
 		t.Errorf("a long password: %v", err)
 	}
 	for _, cost := range []int{LeastCost - 1, MostCost + 1} {
 		if _, err := Hash("x", cost); err == nil {
-			t.Errorf("cost %d is taken", cost)
+			t.Errorf("cost %d was accepted", cost)
 		}
 	}
 	if _, err := Hash("", LeastCost); err == nil {
-		t.Error("no password is taken for one")
+		t.Error("an empty password was accepted")
 	}
 	slow := "$2a$20$" + strings.Repeat("a", 53)
 	if _, _, err := NewFiles("u", []byte("ann="+slow), "g", nil, plain); err == nil || !strings.Contains(err.Error(), "u:1") || strings.Contains(err.Error(), slow) {
@@ -90,23 +89,23 @@ func TestHashIsRefused(t *testing.T) {
 	}
 }
 
-// TestMemory: a login is remembered for minutes, and not for ever.
+// A cached login expires after loginCacheTTL.
 func TestLoginCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m loginCache
 		d := digestOf("x")
 		if m.add(d); !m.has(d) || m.has(digestOf("y")) {
-			t.Error("only x is remembered")
+			t.Error("the cache must contain x and only x")
 		}
 		time.Sleep(loginCacheTTL)
 		if m.has(d) {
-			t.Error("x is remembered for ever")
+			t.Error("x did not expire")
 		}
 		for i := range 1000 {
 			m.add(digestOf(strings.Repeat("z", i)))
 		}
 		if _, exists := m.until[d]; exists {
-			t.Error("x takes room for ever")
+			t.Error("the expired entry x was not deleted")
 		}
 	})
 }

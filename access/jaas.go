@@ -19,7 +19,7 @@ type Realm struct {
 	Modules []Configured
 }
 
-// Configured is a module as it was written.
+// Configured is a login module as written in login.config.
 type Configured struct {
 	Class   string
 	Flag    Flag
@@ -27,13 +27,14 @@ type Configured struct {
 	Line    int
 }
 
-// An Option is one of a module.
+// An Option is a name=value setting of a login module.
 type Option struct {
 	Name, Value string
 	Line        int
 }
 
-// Option returns the value of an option and whether there is one. The last one holds.
+// Option returns the value of the named option and whether it is set. The last occurrence takes
+// effect.
 func (c *Configured) Option(name string) (value string, ok bool) {
 	for _, o := range c.Options {
 		if o.Name == name {
@@ -43,8 +44,8 @@ func (c *Configured) Option(name string) (value string, ok bool) {
 	return value, ok
 }
 
-// ParseRealms reads a login.config by the rules of Java: comments are // and /* */,
-// values may have quotes, and each module and each entry ends with a semicolon.
+// ParseRealms parses a login.config file with Java's syntax. Comments use // or /* */, values may
+// be quoted, and each module and each entry ends with a semicolon.
 func ParseRealms(data []byte) ([]Realm, error) {
 	text := strings.TrimPrefix(string(data), "\ufeff")
 	if !utf8.ValidString(text) {
@@ -66,7 +67,7 @@ func ParseRealms(data []byte) ([]Realm, error) {
 		}
 		for _, o := range all {
 			if o.Name == r.Name {
-				return nil, fmt.Errorf("line %d: entry %q stands there already, on line %d", r.Line, r.Name, o.Line)
+				return nil, fmt.Errorf("line %d: entry %q is already defined on line %d", r.Line, r.Name, o.Line)
 			}
 		}
 		all = append(all, r)
@@ -136,7 +137,7 @@ func (s *scanner) module(t token) (Configured, error) {
 	}
 }
 
-// A token is a word, a text in quotes, which is a word too, or a mark.
+// A token is a word or a punctuation character. A quoted string counts as a word.
 type token struct {
 	kind tokenKind
 	text string
@@ -155,12 +156,12 @@ func (t token) is(m string) bool { return t.kind == punct && t.text == m }
 
 func (t token) unexpected(want string) error {
 	if t.kind == end {
-		return fmt.Errorf("line %d: the file ends where %s should be", t.line, want)
+		return fmt.Errorf("line %d: unexpected end of file: expected %s", t.line, want)
 	}
-	return fmt.Errorf("line %d: %.60q: want %s", t.line, t.text, want)
+	return fmt.Errorf("line %d: unexpected %.60q: expected %s", t.line, t.text, want)
 }
 
-// A scanner finds the tokens.
+// A scanner splits login.config into tokens.
 type scanner struct {
 	text string
 	line int
@@ -202,7 +203,7 @@ func inWord(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r >= 0xa0 || strings.ContainsRune(".-_$*", r)
 }
 
-// skip passes over blanks and comments.
+// skip skips white space and comments.
 func (s *scanner) skip() error {
 	for s.text != "" {
 		switch {
@@ -214,11 +215,11 @@ func (s *scanner) skip() error {
 		case strings.HasPrefix(s.text, "/*"):
 			n := strings.Index(s.text[2:], "*/")
 			if n < 0 {
-				return fmt.Errorf("line %d: the comment does not end: want */", s.line)
+				return fmt.Errorf("line %d: unterminated comment: expected */", s.line)
 			}
 			s.line += strings.Count(s.text[:n+4], "\n")
 			s.text = s.text[n+4:]
-		case s.text[0] == '/': // Java takes one for two
+		case s.text[0] == '/': // in Java, a single slash also starts a comment
 			n := strings.IndexByte(s.text, '\n')
 			if n < 0 {
 				n = len(s.text)
@@ -231,8 +232,8 @@ func (s *scanner) skip() error {
 	return nil
 }
 
-// quoted reads a text in quotes, which ends on its line. A backslash makes the character
-// behind it a plain one, or a control character.
+// quoted reads a quoted string, which must end on the same line. A backslash escapes the next
+// character or forms a control character.
 func (s *scanner) quoted(quote byte) (token, error) {
 	var b strings.Builder
 	for i := 1; i < len(s.text); i++ {
@@ -241,7 +242,7 @@ func (s *scanner) quoted(quote byte) (token, error) {
 			s.text = s.text[i+1:]
 			return token{word, b.String(), s.line}, nil
 		case '\n', '\r':
-			return token{}, fmt.Errorf("line %d: the text in quotes does not end on its line", s.line)
+			return token{}, fmt.Errorf("line %d: the quoted string is not closed before the end of the line", s.line)
 		case '\\':
 			if i++; i < len(s.text) {
 				b.WriteByte(control(s.text[i]))
@@ -250,10 +251,10 @@ func (s *scanner) quoted(quote byte) (token, error) {
 			b.WriteByte(c)
 		}
 	}
-	return token{}, fmt.Errorf("line %d: the text in quotes does not end", s.line)
+	return token{}, fmt.Errorf("line %d: the quoted string is not closed", s.line)
 }
 
-// control returns what a character means behind a backslash.
+// control returns the character that the escape sequence of a backslash and c denotes.
 func control(c byte) byte {
 	if i := strings.IndexByte("abfnrtv", c); i >= 0 {
 		return "\a\b\f\n\r\t\v"[i]

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// What ActiveMQ calls its modules and their options.
+// The class names and option names of ActiveMQ's login modules.
 const (
 	classes      = "org.apache.activemq.jaas."
 	filesModule  = classes + "PropertiesLoginModule"
@@ -28,29 +28,31 @@ const (
 	ldapEncrypted = classes + "EncryptableLDAPLoginModule"
 )
 
-// harmless are options that change nothing here: files are always read again when they
+// ignoredOptions are accepted but have no effect. For example, files are always reloaded when they
 // change.
 var ignoredOptions = []string{"debug", "reload", "decrypt"}
 
-// Reading is what the modules of a realm need to find their files.
+// Reading provides the file access, property expansion, decryption and TLS settings that
+// Realm.Build needs.
 type Reading struct {
-	Dir    string                            // of login.config, which names of files are relative to
+	Dir    string                            // directory of login.config, the base of relative file names
 	Expand func(text string) (string, error) // replaces ${name}
 	Read   func(path string) ([]byte, error)
-	// Decrypt opens a value like ENC(…), and returns any other as it is. The empty algorithm is
-	// the standard one.
+	// Decrypt decrypts a value of the form ENC(…) and returns any other value unchanged. An empty
+	// algorithm selects the default.
 	Decrypt func(algorithm, value string) (string, error)
-	// Trust prepares TLS with what Java would trust, for a directory.
+	// Trust adds the CAs that Java would trust to the TLS configuration for an LDAP server or token
+	// issuer.
 	Trust func(*tls.Config) error
 }
 
-// Build makes the modules of a realm. One that cannot do what its file says is an error,
-// for a login that lacks a module lets in others than ActiveMQ did.
+// Build creates the modules of a realm. An unsupported module or option is an error, because a
+// chain without it would accept different users than ActiveMQ does.
 func (r *Realm) Build(from Reading) (Modules, []Remark, error) {
 	var all Modules
 	var remarks []Remark
 	if len(r.Modules) == 0 {
-		return nil, nil, fmt.Errorf("line %d: entry %q has no login module: nobody could log in", r.Line, r.Name)
+		return nil, nil, fmt.Errorf("line %d: entry %q has no login module, so no user could log in", r.Line, r.Name)
 	}
 	for i := range r.Modules {
 		c := r.Modules[i]
@@ -101,15 +103,14 @@ func (c *Configured) checker(from Reading) (Checker, []Remark, error) {
 		g.NoPasswords = strings.EqualFold(with, "true")
 		return g, nil, nil
 	}
-	return nil, nil, fmt.Errorf("login module %s is not supported by this version: want %s, %s, %s, %s or %s", c.Class, filesModule, certificateModule, guestModule, ldapModule, tokenModule)
+	return nil, nil, fmt.Errorf("login module %s is not supported: use %s, %s, %s, %s or %s", c.Class, filesModule, certificateModule, guestModule, ldapModule, tokenModule)
 }
 
-// known refuses an option that means nothing to the module: it may be a slip of the pen
-// in one that does.
+// checkOptions rejects an unknown option, because it may be a misspelling of a valid one.
 func (c *Configured) checkOptions(names ...string) error {
 	for _, o := range c.Options {
 		if !slices.Contains(names, o.Name) && !slices.Contains(ignoredOptions, o.Name) {
-			return fmt.Errorf("unknown option %s: want %s", o.Name, strings.Join(names, ", "))
+			return fmt.Errorf("unknown option %s: valid options are %s", o.Name, strings.Join(names, ", "))
 		}
 	}
 	return nil
@@ -139,14 +140,14 @@ func (c *Configured) certificates(from Reading) (Checker, []Remark, error) {
 	return certificates, remarks, nil
 }
 
-// A pair is a file of users and one of groups.
+// A filePair is a users file and a groups file.
 type filePair struct {
 	names [2]string
 	data  [2][]byte
 	open  func(string) (string, error) // decrypts a value
 }
 
-// pair reads the files that two options name.
+// readFilePair reads the files that the options users and groups name.
 func (c *Configured) readFilePair(from Reading, users, groups string) (f filePair, err error) {
 	if err := c.checkOptions(users, groups, "baseDir", "algorithm"); err != nil {
 		return f, err
@@ -158,9 +159,9 @@ func (c *Configured) readFilePair(from Reading, users, groups string) (f filePai
 	for i, option := range []string{users, groups} {
 		name, ok := c.Option(option)
 		if !ok {
-			return f, fmt.Errorf("it has no %s", option)
+			return f, fmt.Errorf("the module has no %s", option)
 		}
-		f.names[i] = filepath.Join(dir, name) // as Java does, even if the name begins with /
+		f.names[i] = filepath.Join(dir, name) // as in Java, even if the name starts with /
 		if f.data[i], err = from.Read(f.names[i]); errors.Is(err, fs.ErrNotExist) && filepath.IsAbs(name) {
 			f.names[i] = name
 			f.data[i], err = from.Read(name)

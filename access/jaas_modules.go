@@ -5,21 +5,22 @@ import (
 	"slices"
 )
 
-// A Flag says what a module's answer means for the others behind it.
+// A Flag is a JAAS control flag. It defines how a module's result affects the login and the later
+// modules.
 type Flag string
 
 // The flags of login.config.
 const (
-	Required   Flag = "required"   // has to let the user in; the others are asked all the same
-	Requisite  Flag = "requisite"  // has to let the user in, else no other is asked
-	Sufficient Flag = "sufficient" // is enough, unless one that is required has refused
-	Optional   Flag = "optional"   // adds its groups if it lets the user in
+	Required   Flag = "required"   // must accept the user; later modules run in any case
+	Requisite  Flag = "requisite"  // must accept the user; a refusal ends the login at once
+	Sufficient Flag = "sufficient" // accepts the login at once, unless a required module has refused
+	Optional   Flag = "optional"   // adds its groups if it accepts the user
 )
 
-// Modules are the chain of an entry in login.config.
+// Modules is the chain of login modules in one entry of login.config.
 type Modules []Module
 
-// A Module is one of a chain.
+// A Module is a login module with its control flag.
 type Module struct {
 	Flag  Flag
 	Check Checker
@@ -28,34 +29,34 @@ type Module struct {
 // A Checker is a login module.
 type Checker interface {
 	check(*Attempt) answer
-	// find returns what a user of that name gets without a question for the password.
+	// find returns the answer for a user without checking a password.
 	find(user string) answer
-	// again returns what a user gets now to whom the module has given an answer before.
+	// recheck returns the current answer for a user whom the module accepted earlier.
 	recheck(user string, before answer) answer
-	// name tells modules of a chain apart.
+	// name identifies the module within a chain.
 	name() string
 }
 
-// A verdict is what a module says of a login.
+// A verdict is a module's decision about a login.
 type verdict int
 
 const (
 	refused verdict = iota
 	passed
-	abstained // it has nothing to say
+	abstained // the module ignores this login
 )
 
-// An answer is a verdict, and what goes with it.
+// An answer is a module's verdict with the details of the user.
 type answer struct {
 	verdict verdict
-	user    string // whom the module knows somebody as
+	user    string // user name according to the module
 	groups  []string
-	subject string // of the certificate that somebody has shown
+	subject string // subject of the client certificate
 	token   grant
 }
 
-// Login asks the modules in their order, by the rules of JAAS. Who is let in has the
-// groups of all that did.
+// Login runs the modules in order, by the rules of JAAS. The identity has the groups of all modules
+// that accepted the user.
 func (m Modules) Login(a *Attempt) *Identity {
 	var answers []answer
 	id := m.run(a.User, func(_ int, c Checker) answer {
@@ -68,7 +69,8 @@ func (m Modules) Login(a *Attempt) *Identity {
 	return id
 }
 
-// Find returns who a user of a name is that the modules know, or a guest.
+// Find returns the identity of a user that the modules know, or of a guest if the chain allows
+// guests.
 func (m Modules) Find(user string) *Identity {
 	id := m.run(user, func(_ int, c Checker) answer { return c.find(user) })
 	if id != nil {
@@ -77,7 +79,7 @@ func (m Modules) Find(user string) *Identity {
 	return id
 }
 
-// Again returns who somebody is now who came in by a password.
+// Again revalidates an identity that logged in without a certificate.
 func (m Modules) Again(id *Identity) *Identity {
 	if id.method.certified {
 		return nil
@@ -85,8 +87,8 @@ func (m Modules) Again(id *Identity) *Identity {
 	return m.recheck(id)
 }
 
-// again asks only the modules that have let somebody in: another one may know a user of the
-// same name, who has another password.
+// recheck consults only the modules that accepted the user. Another module may have a different
+// user with the same name and another password.
 func (m Modules) recheck(id *Identity) *Identity {
 	if !slices.EqualFunc(m, id.method.chain, func(a, b Module) bool { return a.Flag == b.Flag && a.Check.name() == b.Check.name() }) {
 		return nil
@@ -141,7 +143,7 @@ func (m Modules) run(user string, ask func(int, Checker) answer) *Identity {
 		case v == passed:
 			in = true
 			id.Principal = cmp.Or(id.Principal, ans.user)
-			if _, ok := module.Check.(*tokens); ok && !byToken { // the token names the user, whatever the client says
+			if _, ok := module.Check.(*tokens); ok && !byToken { // the token determines the user, regardless of the name that the client gave
 				id.User, id.Principal, byToken = ans.user, ans.user, true
 			}
 			for _, g := range ans.groups {
@@ -164,11 +166,11 @@ func (m Modules) run(user string, ask func(int, Checker) answer) *Identity {
 	return id
 }
 
-// Guest is the GuestLoginModule: it lets everybody in.
+// Guest implements the GuestLoginModule, which accepts every login.
 type Guest struct {
-	User        string // whom everybody is known as, whatever name they give
+	User        string // principal of all guests, regardless of the name that they give
 	Group       string
-	NoPasswords bool // credentialsInvalidate: it has nothing to say of somebody who gives a password
+	NoPasswords bool // credentialsInvalidate: ignore logins that have a password
 }
 
 func (g Guest) check(a *Attempt) answer {
@@ -191,9 +193,9 @@ func (g Guest) recheck(string, answer) answer {
 
 func (g Guest) name() string { return guestModule }
 
-// Files is the PropertiesLoginModule.
+// Files implements the PropertiesLoginModule.
 type Files struct {
-	file      string // of the users
+	file      string // path of the users file
 	passwords map[string]secret
 	decoy     decoy
 	groupsOf  map[string][]string

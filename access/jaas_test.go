@@ -28,7 +28,7 @@ func realms(t *testing.T, text string) map[string]*Realm {
 	return m
 }
 
-// TestModules compares with what ActiveMQ answers, given the same files.
+// TestModules compares the login results with ActiveMQ's results for the same files.
 func TestModules(t *testing.T) {
 	config, err := os.ReadFile("testdata/jaas/login.config")
 	if err != nil {
@@ -64,7 +64,7 @@ func TestModules(t *testing.T) {
 		t.Errorf("bob is %v", id)
 	}
 	if id := chains["one"].Find("ghost"); id != nil {
-		t.Errorf("there is a ghost: %v", id)
+		t.Errorf("found an unknown user: %v", id)
 	}
 }
 
@@ -78,10 +78,10 @@ func TestRemarks(t *testing.T) {
 		got = append(got, r.File+" "+r.Text)
 	}
 	want := []string{
-		`u the blank at the end belongs to the password of user "ann"`,
-		`u user "bob" stands there twice: the last line holds`,
-		`g group "x" stands there again on line 3, which holds alone`,
-		`g user "bob" is not in group "admins": the blank beside the name belongs to it, as in ActiveMQ`,
+		`u the trailing space is part of the password of user "ann"`,
+		`u user "bob" is defined twice: the last line takes effect`,
+		`g group "x" is defined again on line 3, which overrides this line`,
+		`g user "bob" is not in group "admins": the adjacent space is part of the name, as in ActiveMQ`,
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
@@ -102,17 +102,17 @@ func TestParseRealms(t *testing.T) {
 		t.Errorf("got %q", v)
 	}
 	for text, want := range map[string]string{
-		"a { x required; }":            "line 1: the file ends where ; should be",
-		"a { x\nrequired };":           `line 2: "}": want an option, or ;`,
-		"a { x must; };":               "want required, requisite, sufficient or optional",
-		"a { x required k v; };":       `"v": want =`,
-		"a { x required k=; };":        "want the value of k",
-		"a { x required k=\"v\n\"; };": "does not end on its line",
-		"a {}; \n a {};":               `line 2: entry "a" stands there already, on line 1`,
-		"# a\na {};":                   `line 1: "#": want the name of an entry`,
-		"/* a":                         "the comment does not end",
-		"a { x required; };;":          `";": want the name of an entry`,
-		"a { x required k=\"v; };":     "does not end",
+		"a { x required; }":            "line 1: unexpected end of file: expected ;",
+		"a { x\nrequired };":           `line 2: unexpected "}": expected an option, or ;`,
+		"a { x must; };":               "expected required, requisite, sufficient or optional",
+		"a { x required k v; };":       `"v": expected =`,
+		"a { x required k=; };":        "expected the value of k",
+		"a { x required k=\"v\n\"; };": "not closed before the end of the line",
+		"a {}; \n a {};":               `line 2: entry "a" is already defined on line 1`,
+		"# a\na {};":                   `line 1: unexpected "#": expected the name of an entry`,
+		"/* a":                         "unterminated comment",
+		"a { x required; };;":          `";": expected the name of an entry`,
+		"a { x required k=\"v; };":     "is not closed",
 	} {
 		if _, err := ParseRealms([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
@@ -123,9 +123,9 @@ func TestParseRealms(t *testing.T) {
 func TestBuildRefuses(t *testing.T) {
 	const files = " required org.apache.activemq.jaas.properties.user=users.properties org.apache.activemq.jaas.properties.group=groups.properties"
 	for text, want := range map[string]string{
-		"a {};": "nobody could log in",
+		"a {};": "no user could log in",
 		"a { com.sun.security.auth.module.Krb5LoginModule required; };":    "Krb5LoginModule is not supported",
-		"a { " + filesModule + " required; };":                             "it has no org.apache.activemq.jaas.properties.user",
+		"a { " + filesModule + " required; };":                             "the module has no org.apache.activemq.jaas.properties.user",
 		"a { " + filesModule + files + " grops=x; };":                      "unknown option grops",
 		"a { " + filesModule + files + " baseDir=nowhere; };":              "no such file",
 		"a { " + guestModule + " sufficient credentialInvalidate=true; };": "unknown option credentialInvalidate",
@@ -140,11 +140,11 @@ func TestBuildRefuses(t *testing.T) {
 	}
 	r := realms(t, "a { "+filesModule+" required debug=true reload=true "+usersOption+"=\""+abs+"\" "+groupsOption+"=\"/groups.properties\"; };")["a"]
 	if _, _, err := r.Build(onDisk); err != nil {
-		t.Errorf("whole paths: %v", err)
+		t.Errorf("absolute paths: %v", err)
 	}
 }
 
-// FuzzParseRealms: what was read is the same when it is written with quotes.
+// FuzzParseRealms checks that parsed entries survive a round trip through their quoted form.
 func FuzzParseRealms(f *testing.F) {
 	f.Add([]byte("a { x required k='v'; };"))
 	f.Add([]byte("/* */ \"b\" { x.Y sufficient a=b c=\"d\\\\e\"; z optional; };// x"))

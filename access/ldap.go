@@ -11,42 +11,43 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// ldapPatience is how long a directory may take for all questions of a login together.
+// ldapLoginTimeout limits the total time of all LDAP requests for one login.
 const ldapLoginTimeout = 4 * time.Second
 
-// MostAsking logins ask directories at a time, each over a connection of its own. After a failover
-// all clients log in at once, and the node must not run out of descriptors by that.
+// MostAsking is the maximum number of concurrent LDAP logins. Each uses its own connection. After a
+// failover all clients log in at once, which must not exhaust the node's file descriptors.
 const MostAsking = 64
 
 var ldapSlots = newFairSemaphore(MostAsking)
 
-// A Directory is the LDAPLoginModule: it finds the user's entry, proves the password by a bind in
-// the user's name, and finds the groups as the one who asks.
+// Directory implements the LDAPLoginModule. It searches for the user's entry, verifies the password
+// by binding as that user, and then searches for the groups as connectionUsername.
 type Directory struct {
 	server
 	users     lookup
-	ownGroups string // attribute of the user's entry that names groups
+	ownGroups string // attribute of the user's entry that lists groups
 	groupsOf  lookup
-	groupName string // attribute of a group's entry that names it; empty: there are no such groups
-	expand    string // filter for the groups that a group is in; empty: they do not count
+	groupName string // attribute that holds a group's name; empty disables the group search
+	expand    string // filter for parent groups; empty disables nested groups
 	timeout   time.Duration
 }
 
-// A lookup is where and how entries are searched for.
+// A lookup describes an LDAP search.
 type lookup struct {
 	base    string
-	filter  string // with {0} and {1} for what is looked for
+	filter  string // with the placeholders {0} and {1}
 	subtree bool
 }
 
-// ldapOptions are those of the module. startTLS is our own: Java's module knows ldaps alone.
+// ldapOptions are the options of the LDAPLoginModule. The option startTLS is Quorate only: the Java
+// module supports only ldaps.
 var ldapOptions = []string{
 	"initialContextFactory", "connectionURL", "connectionUsername", "connectionPassword", "connectionProtocol", "authentication",
 	"userBase", "userSearchMatching", "userSearchSubtree", "roleBase", "roleName", "roleSearchMatching", "roleSearchSubtree", "userRoleName",
 	"expandRoles", "expandRolesMatching", "encryptionAlgorithm", "startTLS",
 }
 
-// ldap makes a module of its options.
+// ldap builds an LDAP module from its options.
 func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 	if err := c.checkOptions(ldapOptions...); err != nil {
 		return nil, nil, err
@@ -79,24 +80,24 @@ func (c *Configured) ldap(from Reading) (Checker, []Remark, error) {
 	return d, nil, d.validate(yes("expandRoles"))
 }
 
-// usable refuses what would let nobody in, or everybody.
+// validate rejects settings with which no user, or every user, could log in.
 func (d *Directory) validate(expands bool) error {
 	switch {
 	case !strings.Contains(d.users.filter, "{0}"):
-		return errors.New("userSearchMatching has no {0}, where the name of the user belongs: want (uid={0})")
+		return errors.New("userSearchMatching has no {0} for the user name: use a filter such as (uid={0})")
 	case d.groupName != "" && d.groupsOf.filter == "":
-		return errors.New("it has a roleName and no roleSearchMatching: want (member={0})")
+		return errors.New("the module has roleName but no roleSearchMatching: add a filter such as (member={0})")
 	case expands && !strings.Contains(d.expand, "{0}"):
-		return errors.New("it has expandRoles and no expandRolesMatching: want (member={0})")
+		return errors.New("the module has expandRoles but no expandRolesMatching: add a filter such as (member={0})")
 	}
 	return nil
 }
 
-// again leaves the groups as they were: a directory that is away must not end connections.
+// recheck keeps the previous groups, because an LDAP outage must not close connections.
 func (d *Directory) recheck(_ string, before answer) answer { return before }
 
 func (d *Directory) check(a *Attempt) answer {
-	if a.User == "" || a.Password == "" { // many directories let anybody bind without a password
+	if a.User == "" || a.Password == "" { // many LDAP servers accept any bind with an empty password
 		return answer{}
 	}
 	if !ldapSlots.acquire(sourceOf(a.Remote), a.Gone) {
@@ -112,20 +113,21 @@ func (d *Directory) find(user string) answer {
 	return d.answer(&Attempt{User: user}, groups, err)
 }
 
-// errNotThere says that there is no such user, or that the password is another one.
-var errBadCredentials = errors.New("no such user, or another password")
+// errBadCredentials means that the user does not exist or the password is wrong.
+var errBadCredentials = errors.New("unknown user or wrong password")
 
 func (d *Directory) answer(a *Attempt, groups []string, err error) answer {
 	if err == nil {
 		return answer{verdict: passed, user: a.User, groups: groups}
 	}
 	if !errors.Is(err, errBadCredentials) {
-		a.err = fmt.Errorf("directory %s: %w", d.name(), err)
+		a.err = fmt.Errorf("LDAP server %s: %w", d.name(), err)
 	}
 	return answer{}
 }
 
-// ask returns the groups of a user. The empty password is not proved.
+// authenticate verifies the password of a user and returns the user's groups. An empty password
+// skips the verification.
 func (d *Directory) authenticate(user, password string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
 	defer cancel()
@@ -164,7 +166,8 @@ func (d *Directory) authenticate(user, password string) ([]string, error) {
 	return append(groups, more...), err
 }
 
-// memberships returns the names of the groups that somebody is in, and of those that they are in.
+// memberships returns the names of a user's groups, including the parent groups if expandRoles is
+// set.
 func (d *Directory) memberships(c *ldap.Conn, dn, user string) (names []string, err error) {
 	found, err := d.groupsOf.search(c, []string{d.groupName}, dn, user)
 	seen := map[string]bool{}
@@ -185,7 +188,8 @@ func (d *Directory) memberships(c *ldap.Conn, dn, user string) (names []string, 
 	return names, err
 }
 
-// search returns the entries that match, with the values in place of {0} and {1}.
+// search returns the matching entries. It substitutes the escaped values for {0} and {1} in the
+// filter.
 func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*ldap.Entry, error) {
 	var places []string
 	for i, v := range values {
@@ -203,7 +207,7 @@ func (l lookup) search(c *ldap.Conn, attributes []string, values ...string) ([]*
 	return r.Entries, nil
 }
 
-// enclosed puts a filter into the parentheses that Java does without.
+// parenthesize adds the outer parentheses of a filter, which are optional in Java.
 func parenthesize(filter string) string {
 	if filter = strings.TrimSpace(filter); !strings.HasPrefix(filter, "(") {
 		return "(" + filter + ")"

@@ -13,13 +13,14 @@ import (
 )
 
 const (
-	mapTimeout      = 30 * time.Second // for all questions about permissions together
-	mapPageSize     = 500              // entries in an answer: many directories have a limit
-	maxEntries      = 100_000          // of permissions that are read
-	mapPollInterval = 10 * time.Second // between two looks where ActiveMQ has the directory tell it of changes
+	mapTimeout      = 30 * time.Second // for all requests of one Read
+	mapPageSize     = 500              // entries per response, because many servers limit the size
+	maxEntries      = 100_000          // maximum number of entries per search
+	mapPollInterval = 10 * time.Second // used where ActiveMQ relies on change notifications from the server
 )
 
-// DirectorySettings are the attributes of a cachedLDAPAuthorizationMap, under their names there.
+// DirectorySettings holds the attributes of a cachedLDAPAuthorizationMap. The fields have the names
+// of the attributes.
 type DirectorySettings struct {
 	ConnectionURL, ConnectionUsername, ConnectionPassword, ConnectionProtocol string
 
@@ -32,17 +33,18 @@ type DirectorySettings struct {
 	LegacyGroupMapping                                                       bool
 	GroupObjectClass, UserObjectClass, GroupNameAttribute, UserNameAttribute string
 
-	RefreshInterval time.Duration // below 0: soon after each change
-	RefreshDisabled bool          // they are read once
+	RefreshInterval time.Duration // negative: poll often, in place of change notifications
+	RefreshDisabled bool          // read the permissions only once
 }
 
-// A DirectoryMap has the permissions that a directory holds. Below the base of queues, or topics, there is
-// an entry for each destination or pattern, and below that one for each right, whose members have it:
+// A DirectoryMap reads permissions from an LDAP server. The search base for queues or topics has
+// one entry for each destination or pattern. Below it is one entry for each permission, whose
+// members have that permission:
 //
 //	cn=read,cn=orders.$,ou=Queue,ou=Destination,ou=ActiveMQ,dc=example,dc=com
 //
-// "$" stands for ">", which directories do not like in names. Rights to temporary destinations stand
-// below their base itself.
+// "$" represents ">", which is a special character in LDAP names. The permission entries for
+// temporary destinations are directly below their search base.
 type DirectoryMap struct {
 	server
 	settings DirectorySettings
@@ -50,14 +52,15 @@ type DirectoryMap struct {
 	timeout  time.Duration
 }
 
-// A mapBase is where the permissions for a kind of destination are.
+// A mapBase is the search base for one kind of destination.
 type mapBase struct {
-	kind Kind // TempQueue stands for both
+	kind Kind // TempQueue also covers temporary topics
 	dn   string
-	size int // parts of dn
+	size int // number of components in dn
 }
 
-// NewDirectoryMap returns the permissions that the settings lead to. Nothing is asked yet.
+// NewDirectoryMap validates the settings and returns a DirectoryMap. It does not contact the
+// server.
 func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*DirectoryMap, error) {
 	at, err := newServer(s.ConnectionURL, s.ConnectionProtocol)
 	if err != nil {
@@ -68,7 +71,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 	}
 	at.user, at.password = s.ConnectionUsername, s.ConnectionPassword
 	if at.user == "" || at.password == "" {
-		return nil, errors.New("ActiveMQ asks no directory without connectionUsername and connectionPassword: want both")
+		return nil, errors.New("connectionUsername and connectionPassword are both required, as in ActiveMQ")
 	}
 	for _, filter := range []*string{&s.AdminPermissionGroupSearchFilter, &s.ReadPermissionGroupSearchFilter, &s.WritePermissionGroupSearchFilter} {
 		*filter = parenthesize(*filter)
@@ -80,7 +83,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 	}{{"queueSearchBase", s.QueueSearchBase, Queue}, {"topicSearchBase", s.TopicSearchBase, Topic}, {"tempSearchBase", s.TempSearchBase, TempQueue}} {
 		dn, err := ldap.ParseDN(b.dn)
 		if err != nil {
-			return nil, fmt.Errorf("%s %q is no name in a directory: %w", b.name, b.dn, err)
+			return nil, fmt.Errorf("%s %q is not a valid distinguished name: %w", b.name, b.dn, err)
 		}
 		m.bases = append(m.bases, mapBase{b.kind, b.dn, len(dn.RDNs)})
 	}
@@ -95,7 +98,7 @@ func NewDirectoryMap(s DirectorySettings, trust func(*tls.Config) error) (*Direc
 	return m, nil
 }
 
-// Every returns how long permissions hold before they are read again, 0 if they are read once.
+// Every returns the refresh interval of the permissions, or 0 if they are read only once.
 func (m *DirectoryMap) Every() time.Duration {
 	switch s := &m.settings; {
 	case s.RefreshDisabled:
@@ -107,17 +110,17 @@ func (m *DirectoryMap) Every() time.Duration {
 	}
 }
 
-// Same reports whether two maps ask the same directory for the same.
+// Same reports whether two maps have identical settings.
 func (m *DirectoryMap) Same(o *DirectoryMap) bool { return o != nil && m.settings == o.settings }
 
-// Read asks the directory for all permissions. Entries that say nothing are left out, and told. After
-// an error nothing is known.
+// Read reads all permissions from the LDAP server. It skips invalid entries and returns a
+// description of each. On an error it returns no partial result.
 func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
 	c, err := m.connect(ctx)
 	if err != nil {
-		return nil, nil, fmt.Errorf("directory %s: %w", m.name(), err)
+		return nil, nil, fmt.Errorf("LDAP server %s: %w", m.name(), err)
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
@@ -125,30 +128,30 @@ func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error)
 	for _, b := range m.bases {
 		for _, right := range []Right{Read, Write, Create} {
 			if err := r.search(b, right); err != nil {
-				return nil, nil, fmt.Errorf("directory %s: %w", m.name(), err)
+				return nil, nil, fmt.Errorf("LDAP server %s: %w", m.name(), err)
 			}
 		}
 	}
-	if !r.baseFound { // it is new, perhaps, and will have them soon
-		return nil, nil, fmt.Errorf("directory %s: it has none of the entries %q, %q and %q, where permissions stand", m.name(), m.bases[0].dn, m.bases[1].dn, m.bases[2].dn)
+	if !r.baseFound { // an error causes a retry; the server may not be populated yet
+		return nil, nil, fmt.Errorf("LDAP server %s: none of the search bases %q, %q and %q exists", m.name(), m.bases[0].dn, m.bases[1].dn, m.bases[2].dn)
 	}
 	return r.permissions(), r.skipped, nil
 }
 
-// A mapReader reads the permissions once.
+// A mapReader holds the state of one DirectoryMap.Read.
 type mapReader struct {
 	*DirectoryMap
 	c         *ldap.Conn
 	found     map[Destination]*Entry
 	temp      *Entry
-	members   map[string]principal // by name in the directory
-	skipped   []string             // what was left out, and why
-	baseFound bool                 // one of the bases is
+	members   map[string]principal // by distinguished name
+	skipped   []string             // skipped entries, with the reasons
+	baseFound bool                 // at least one search base exists
 }
 
-// A principal is a group or a user that has a right.
+// A principal is a group or a user that has a permission.
 type principal struct {
-	name string // empty: neither, or both
+	name string // empty if the entry is neither a group nor a user, or is both
 	user bool
 }
 
@@ -163,14 +166,14 @@ func (r *mapReader) permissions() *Permissions {
 	return p
 }
 
-// search takes up who has a right to the destinations below a base. A base that is not there has
-// none, as in ActiveMQ: temporary destinations are everybody's then.
+// search reads the holders of one permission for all destinations below a base. As in ActiveMQ, a
+// missing base has no entries. For temporary destinations, this allows all users.
 func (r *mapReader) search(b mapBase, right Right) error {
 	s := &r.settings
 	filter := [...]string{Read: s.ReadPermissionGroupSearchFilter, Write: s.WritePermissionGroupSearchFilter, Create: s.AdminPermissionGroupSearchFilter}[right]
 	found, err := r.c.SearchWithPaging(ldap.NewSearchRequest(b.dn, ldap.ScopeWholeSubtree, ldap.NeverDerefAliases, maxEntries, 0, false, filter, []string{s.PermissionGroupMemberAttribute}, nil), mapPageSize)
 	if ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
-		r.skipped = append(r.skipped, fmt.Sprintf("there is no entry %q", b.dn))
+		r.skipped = append(r.skipped, fmt.Sprintf("the search base %q does not exist", b.dn))
 		return nil
 	}
 	if err != nil {
@@ -185,7 +188,7 @@ func (r *mapReader) search(b mapBase, right Right) error {
 	return nil
 }
 
-// take gives a right to the members of an entry.
+// addEntry grants a permission to the members of an LDAP entry.
 func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) error {
 	to, why := r.entry(b, e.DN)
 	if to == nil {
@@ -199,7 +202,7 @@ func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) error {
 		case err != nil:
 			return err
 		case p.name == "":
-			r.skipped = append(r.skipped, fmt.Sprintf("%q: its member %q is not known as a group or a user", e.DN, dn))
+			r.skipped = append(r.skipped, fmt.Sprintf("%q: member %q is not a known group or user", e.DN, dn))
 		case p.user:
 			users = append(users, p.name)
 		default:
@@ -210,7 +213,8 @@ func (r *mapReader) addEntry(b mapBase, right Right, e *ldap.Entry) error {
 	return nil
 }
 
-// entry returns the entry for the destination that a name in the directory is for, else why there is none.
+// entry returns the Entry for the destination that a distinguished name refers to. If the name is
+// misplaced or invalid, entry returns nil and the reason.
 func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
 	dn, err := ldap.ParseDN(name)
 	if err != nil {
@@ -218,7 +222,7 @@ func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
 	}
 	if b.kind == TempQueue {
 		if len(dn.RDNs) != b.size+1 {
-			return nil, "it has to stand directly below " + b.dn
+			return nil, "the entry must be directly below " + b.dn
 		}
 		if r.temp == nil {
 			r.temp = &Entry{At: b.dn}
@@ -226,7 +230,7 @@ func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
 		return r.temp, ""
 	}
 	if len(dn.RDNs) != b.size+2 {
-		return nil, "it has to stand below an entry for a destination, which stands directly below " + b.dn
+		return nil, "the entry must be below a destination entry that is directly below " + b.dn
 	}
 	d := Destination{b.kind, strings.ReplaceAll(dn.RDNs[1].Attributes[0].Value, "$", ">")}
 	if r.found[d] == nil {
@@ -235,7 +239,8 @@ func (r *mapReader) entry(b mapBase, name string) (*Entry, string) {
 	return r.found[d], ""
 }
 
-// member returns whom a name in the directory means. The older way takes that from the name alone.
+// member resolves a distinguished name to a group or a user. With legacyGroupMapping, it derives a
+// group from the name without a query.
 func (r *mapReader) member(dn string) (principal, error) {
 	if r.settings.LegacyGroupMapping {
 		return principal{name: strings.NewReplacer("cn=", "", "CN=", "").Replace(dn)}, nil
@@ -246,7 +251,7 @@ func (r *mapReader) member(dn string) (principal, error) {
 	s := &r.settings
 	found, err := r.c.Search(ldap.NewSearchRequest(dn, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 0, 0, false, "(objectClass=*)", []string{"objectClass", s.GroupNameAttribute, s.UserNameAttribute}, nil))
 	if err != nil && !ldap.IsErrorAnyOf(err, ldap.LDAPResultNoSuchObject, ldap.LDAPResultInvalidDNSyntax) {
-		return principal{}, fmt.Errorf("look at %q: %w", dn, err)
+		return principal{}, fmt.Errorf("read entry %q: %w", dn, err)
 	}
 	var p principal
 	if err == nil && len(found.Entries) == 1 {

@@ -11,12 +11,12 @@ import (
 	slapdkit "github.com/quorate/quorate/internal/testkit/slapd"
 )
 
-// settingsFor are those of a directory of the tests, and beyond that the defaults of ActiveMQ.
+// settingsFor returns the settings for a test LDAP server, with ActiveMQ's defaults for the rest.
 func settingsFor(address string) DirectorySettings {
 	return DirectorySettings{
 		ConnectionURL: "ldap://" + address, ConnectionUsername: "cn=root,dc=x", ConnectionPassword: "secret",
 		QueueSearchBase: "ou=queue,ou=mq,dc=x", TopicSearchBase: "ou=topic,ou=mq,dc=x", TempSearchBase: "ou=temp,ou=mq,dc=x",
-		PermissionGroupMemberAttribute:   "Member", // the directory writes it in its own way
+		PermissionGroupMemberAttribute:   "Member", // the server uses a different letter case
 		AdminPermissionGroupSearchFilter: "(cn=Admin)", ReadPermissionGroupSearchFilter: "cn=Read", WritePermissionGroupSearchFilter: "(cn=Write)",
 		GroupObjectClass: "groupOfNames", UserObjectClass: "person", GroupNameAttribute: "cn", UserNameAttribute: "uid", RefreshInterval: -1,
 	}
@@ -24,7 +24,7 @@ func settingsFor(address string) DirectorySettings {
 
 func noTrust(*tls.Config) error { return nil }
 
-// TestDirectoryMap reads permissions from a real directory, in both ways in which members are named.
+// TestDirectoryMap reads permissions from a real LDAP server, with and without legacyGroupMapping.
 func TestDirectoryMap(t *testing.T) {
 	s := slapdkit.New(t, slapdkit.Permissions(`
 		cn=read,cn=orders.$,ou=queue: cn=staff,ou=groups,dc=x; cn=ghost,ou=groups,dc=x
@@ -42,7 +42,7 @@ func TestDirectoryMap(t *testing.T) {
 		right  Right
 		of     Destination
 		want   bool
-		temp   string // another place for temporary destinations
+		temp   string // overrides tempSearchBase
 	}{
 		{false, staff, Read, Destination{Queue, "orders.eu"}, true, ""},
 		{false, staff, Write, Destination{Queue, "orders.eu"}, false, ""},
@@ -76,13 +76,13 @@ func TestDirectoryMap(t *testing.T) {
 		if got := p.Ask(c.id, c.right, c.of); got.Allowed != c.want {
 			t.Errorf("legacy %v: may %s %s %s: %+v, want %v", c.legacy, c.id.User, c.right, c.of, got, c.want)
 		}
-		if text := strings.Join(skipped, "\n"); !strings.Contains(text, `"cn=read,ou=queue,ou=mq,dc=x": it has to stand below`) || !c.legacy && !strings.Contains(text, "cn=ghost") {
-			t.Errorf("what was left out: %s", text)
+		if text := strings.Join(skipped, "\n"); !strings.Contains(text, `"cn=read,ou=queue,ou=mq,dc=x": the entry must be below`) || !c.legacy && !strings.Contains(text, "cn=ghost") {
+			t.Errorf("skipped entries: %s", text)
 		}
 	}
 }
 
-// TestDirectoryMapFails: without an answer, or with a part of one, nothing is known.
+// A failed query returns no permissions, not even partial ones.
 func TestDirectoryMapFails(t *testing.T) {
 	s := slapdkit.New(t, slapdkit.Permissions(""))
 	read := func(password, above, want string) {
@@ -99,16 +99,16 @@ func TestDirectoryMapFails(t *testing.T) {
 		}
 	}
 	read("wrong", "ou=mq,dc=x", "log in as connectionUsername")
-	read("secret", "ou=none,dc=x", "it has none of the entries")
+	read("secret", "ou=none,dc=x", "none of the search bases")
 	s.Stop()
-	read("secret", "ou=mq,dc=x", "directory ldap://")
+	read("secret", "ou=mq,dc=x", "LDAP server ldap://")
 }
 
-// TestDirectoryMapIsNotAwaited: a node that stops does not wait for a directory that says nothing.
+// Canceling the context aborts a query to an unresponsive server, so that a node can stop.
 func TestDirectoryMapIsNotAwaited(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	m, err := NewDirectoryMap(settingsFor(directory(t, func(c net.Conn) {
-		_, _ = c.Read(make([]byte, 1)) // of its question
+		_, _ = c.Read(make([]byte, 1)) // wait for the request
 		stop()
 		<-t.Context().Done()
 	})), noTrust)
@@ -117,15 +117,15 @@ func TestDirectoryMapIsNotAwaited(t *testing.T) {
 	}
 	m.timeout = time.Hour
 	if _, _, err := m.Read(ctx); err == nil {
-		t.Error("there are permissions")
+		t.Error("Read succeeded")
 	}
 }
 
-// TestDirectoryMapIsRefused: settings that could never lead to a permission.
+// Settings that could never yield a permission are rejected.
 func TestDirectoryMapIsRefused(t *testing.T) {
 	for want, change := range map[string]func(*DirectorySettings){
 		"connectionURL \"x\"":             func(s *DirectorySettings) { s.ConnectionURL = "x" },
-		"want both":                       func(s *DirectorySettings) { s.ConnectionPassword = "" },
+		"both required":                   func(s *DirectorySettings) { s.ConnectionPassword = "" },
 		"queueSearchBase \"queues\"":      func(s *DirectorySettings) { s.QueueSearchBase = "queues" },
 		"readPermissionGroupSearchFilter": func(s *DirectorySettings) { s.ReadPermissionGroupSearchFilter = "(cn=read" },
 	} {

@@ -15,27 +15,27 @@ import (
 	"github.com/go-ldap/ldap/v3"
 )
 
-// A server is a directory, at one or several addresses, and who asks it.
+// A server is an LDAP server with one or more addresses, and the credentials used to query it.
 type server struct {
 	urls     []string
-	latest   *atomic.Int32 // of urls, that answered
-	root     string        // behind the host of the first one: what searches stand below
+	latest   *atomic.Int32 // index of the URL that last responded
+	root     string        // path of the first URL; searches are relative to it
 	startTLS bool
 	tls      *tls.Config
-	user     string // who asks; empty: nobody
+	user     string // bind DN; empty for an anonymous bind
 	password string
 }
 
-// newServer reads the addresses, with blanks between. The protocol "ssl" makes each of them ldaps.
+// newServer parses a space-separated list of URLs. The protocol "ssl" changes every URL to ldaps.
 func newServer(urls, protocol string) (server, error) {
 	s := server{urls: strings.Fields(urls), latest: new(atomic.Int32), tls: new(tls.Config)}
 	if len(s.urls) == 0 {
-		return s, errors.New("it has no connectionURL: want ldap://HOST or ldaps://HOST")
+		return s, errors.New("no connectionURL is set: use ldap://HOST or ldaps://HOST")
 	}
 	for i, text := range s.urls {
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "ldap" && u.Scheme != "ldaps" || u.Host == "" {
-			return s, fmt.Errorf("connectionURL %q: want ldap://HOST or ldaps://HOST", text)
+			return s, fmt.Errorf("invalid connectionURL %q: use ldap://HOST or ldaps://HOST", text)
 		}
 		if strings.EqualFold(protocol, "ssl") {
 			u.Scheme = "ldaps"
@@ -48,19 +48,19 @@ func newServer(urls, protocol string) (server, error) {
 	return s, nil
 }
 
-// whole returns a name in the directory that was written as one below the root.
+// absoluteDN appends the root to a relative distinguished name.
 func (s *server) absoluteDN(name string) string { return strings.Trim(name+","+s.root, ",") }
 
 func (s *server) name() string { return strings.Join(s.urls, " ") }
 
-// connect reaches a directory before ctx ends, which has a deadline: the one that has answered last, else
-// the next that does.
+// connect connects to the server, starting with the URL that last responded and then trying the
+// others. The context must have a deadline.
 func (s *server) connect(ctx context.Context) (*ldap.Conn, error) {
 	end, _ := ctx.Deadline()
 	var errs []error
 	latest := int(s.latest.Load())
 	for i := range s.urls {
-		share := time.Until(end) / time.Duration(len(s.urls)-i) // so that one that is dead leaves time for the others
+		share := time.Until(end) / time.Duration(len(s.urls)-i) // so that a dead address leaves time for the others
 		at := (latest + i) % len(s.urls)
 		c, err := s.connectTo(ctx, s.urls[at], share)
 		if err == nil {
@@ -72,7 +72,7 @@ func (s *server) connect(ctx context.Context) (*ldap.Conn, error) {
 	return nil, errors.Join(errs...)
 }
 
-// reach connects to a directory, and says who asks.
+// connectTo connects to one address and binds.
 func (s *server) connectTo(ctx context.Context, address string, within time.Duration) (*ldap.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -84,7 +84,7 @@ func (s *server) connectTo(ctx context.Context, address string, within time.Dura
 	if err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, func() { raw.Close() })() // the library waits for ever for the handshake of StartTLS
+	defer context.AfterFunc(ctx, func() { raw.Close() })() // the library has no timeout for the StartTLS handshake
 	c := ldap.NewConn(raw, u.Scheme == "ldaps")
 	c.Start()
 	c.SetTimeout(within)
@@ -104,7 +104,7 @@ func (s *server) dial(ctx context.Context, u *url.URL) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), ldap.DefaultLdapPort)))
 }
 
-// begin encrypts the connection, if that is wanted, and says who asks.
+// handshake performs StartTLS, if it is configured, and binds.
 func (s *server) handshake(c *ldap.Conn, u *url.URL) error {
 	if s.startTLS && u.Scheme == "ldap" {
 		host := s.tls.Clone()

@@ -13,7 +13,8 @@ import (
 	slapdkit "github.com/quorate/quorate/internal/testkit/slapd"
 )
 
-// people is what the directory of the tests has: ann is in the group admins, which is in staff.
+// people is the content of the test LDAP server. The user ann is in the group admins, which is in
+// the group staff.
 const people = `dn: dc=x
 objectClass: domain
 dc: x
@@ -53,7 +54,7 @@ member: cn=admins,ou=groups,dc=x
 member: cn=staff,ou=groups,dc=x
 `
 
-// A slapd is a directory with people.
+// A slapd is an LDAP server that contains people.
 type slapd struct {
 	*slapdkit.Server
 	t *testing.T
@@ -64,7 +65,7 @@ func newSlapd(t *testing.T) *slapd {
 	return &slapd{slapdkit.New(t, people), t}
 }
 
-// module makes the chain of one module that a login.config has for the directory.
+// module returns a chain with one LDAPLoginModule for the server.
 func (s *slapd) module(options string) Modules {
 	s.t.Helper()
 	r := realms(s.t, `x { org.apache.activemq.jaas.LDAPLoginModule required
@@ -80,7 +81,7 @@ func (s *slapd) module(options string) Modules {
 	return m
 }
 
-// TestDirectory: logins and groups of a real directory, which is then away for a while.
+// TestDirectory checks logins and groups against a real LDAP server, including an outage.
 func TestDirectory(t *testing.T) {
 	s := newSlapd(t)
 	groups := func(m Modules, user, password string) string {
@@ -108,18 +109,18 @@ func TestDirectory(t *testing.T) {
 	}
 	asInJava := `connectionURL="ldap://` + s.Address + `/dc=x" userBase="ou=people" roleBase="ou=groups" userSearchMatching="uid={0}" roleName=CN userRoleName=EmployeeType`
 	if got := groups(s.module(asInJava), "ann", "a"); got != "admins users" {
-		t.Errorf("with names below that of the address, and in another case: got %q", got)
+		t.Errorf("with relative bases and different letter case: got %q", got)
 	}
 	if got := groups(s.module("connectionPassword=wrong"), "ann", "a"); got != "trouble" {
-		t.Errorf("with a wrong password of the node: got %q", got)
+		t.Errorf("with a wrong connectionPassword: got %q", got)
 	}
 	ann := plainly.Login(&Attempt{User: "ann", Password: "a"})
 	s.Stop()
 	if got := groups(plainly, "ann", "a"); got != "trouble" {
-		t.Errorf("without the directory: got %q", got)
+		t.Errorf("during the outage: got %q", got)
 	}
 	if id := plainly.Again(ann); id == nil || !slices.Equal(id.Groups, []string{"admins"}) {
-		t.Errorf("without the directory somebody loses what he has: %+v", id)
+		t.Errorf("the outage changed an existing identity: %+v", id)
 	}
 	s.Start(t)
 	if got := groups(plainly, "ann", "a"); got != "admins" {
@@ -127,8 +128,8 @@ func TestDirectory(t *testing.T) {
 	}
 }
 
-// TestSilentDirectory: one that accepts connections and says nothing does not hold a login for
-// longer than the directory's patience.
+// An LDAP server that accepts connections and never responds delays a login for at most the
+// timeout.
 func TestSilentDirectory(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -144,13 +145,13 @@ func TestSilentDirectory(t *testing.T) {
 	}
 }
 
-// TestDeadDirectory: the first of two directories that is dead holds up one login, and not each.
+// If the first of two LDAP servers is dead, only the first login tries it.
 func TestDeadDirectory(t *testing.T) {
 	var asked atomic.Int32
 	dead := directory(t, func(net.Conn) { asked.Add(1) })
 	alive := directory(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1<<10))
-		_, _ = c.Write([]byte("\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x00\x04\x00\x04\x00")) // a login that was right
+		_, _ = c.Write([]byte("\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x00\x04\x00\x04\x00")) // a successful bind response
 		<-t.Context().Done()
 	})
 	s, err := newServer("ldap://"+dead+" ldap://"+alive, "")
@@ -167,11 +168,12 @@ func TestDeadDirectory(t *testing.T) {
 		c.Close()
 	}
 	if n := asked.Load(); n != 1 {
-		t.Errorf("the dead one was asked %d times", n)
+		t.Errorf("the dead server was contacted %d times", n)
 	}
 }
 
-// directory returns the address of a directory that does as the test says with each connection.
+// directory starts a fake LDAP server that calls serve for each connection, and returns its
+// address.
 func directory(t *testing.T, serve func(net.Conn)) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -194,7 +196,7 @@ func directory(t *testing.T, serve func(net.Conn)) string {
 	return l.Addr().String()
 }
 
-// TestDirectoryIsAskedInTurn: a login waits while as many ask as may, and ends with its client.
+// A login waits while all LDAP slots are in use, and is canceled when its client disconnects.
 func TestLDAPConcurrencyLimit(t *testing.T) {
 	address := directory(t, func(net.Conn) {})
 	for range MostAsking {
@@ -206,11 +208,11 @@ func TestLDAPConcurrencyLimit(t *testing.T) {
 	m := (&slapd{&slapdkit.Server{Address: address}, t}).module("")
 	a := Attempt{User: "ann", Password: "a", Gone: canceled}
 	if id := m.Login(&a); id != nil || a.err != nil {
-		t.Errorf("it asks: %v, %v", id, a.err)
+		t.Errorf("the server was contacted: %v, %v", id, a.err)
 	}
 }
 
-// TestSilentStartTLS: a directory that agrees to TLS and then says nothing does not hold a login either.
+// An LDAP server that accepts StartTLS and then never responds does not block a login indefinitely.
 func TestSilentStartTLS(t *testing.T) {
 	address := directory(t, func(c net.Conn) {
 		_, _ = c.Read(make([]byte, 1<<10))
@@ -226,11 +228,11 @@ func TestSilentStartTLS(t *testing.T) {
 	}
 }
 
-// TestDirectoryIsRefused: options that would let nobody in, or everybody.
+// Options with which no user, or every user, could log in are rejected.
 func TestDirectoryIsRefused(t *testing.T) {
 	for options, want := range map[string]string{
 		``:                         "no connectionURL",
-		`connectionURL="http://x"`: "want ldap://HOST",
+		`connectionURL="http://x"`: "use ldap://HOST",
 		`connectionURL="ldap://x"`: "userSearchMatching has no {0}",
 		`connectionURL="ldap://x" userSearchMatching="(uid={0})" roleName=cn`: "no roleSearchMatching",
 		`connectionURL="ldap://x" userSerchMatching="(uid={0})"`:              "unknown option userSerchMatching",

@@ -7,25 +7,25 @@ import (
 	"time"
 )
 
-// The answer to a failed login comes this long after the question: later where more than a few
-// have failed from the same address lately. It is longer than it takes to find out that the login
-// is wrong, so that the time does not tell why.
+// The response to a failed login is delayed, measured from the request. The delay grows after
+// several recent failures from the same address. It exceeds the time needed to check a login, so
+// the timing does not reveal why the login failed.
 const (
-	freeFailures = 5 // that somebody may mistype
+	freeFailures = 5 // failures before the delay starts to grow
 	minDelay     = 250 * time.Millisecond
 	maxDelay     = 5 * time.Second
-	halfLife     = time.Minute // after which a failure counts for half
-	maxSources   = 10_000      // that are remembered
+	halfLife     = time.Minute // time after which a failure counts half
+	maxSources   = 10_000      // maximum number of tracked addresses
 )
 
-// Failures counts failed logins by the address that they come from. The zero value is ready.
-// A right password is never held up: an address may be that of a proxy with many clients.
+// Failures counts failed logins by client address. The zero value is ready to use. A correct
+// password is never delayed, because an address may be a proxy for many clients.
 type Failures struct {
 	mu      sync.Mutex
 	sources map[netip.Prefix]failureCount
 }
 
-// failing is how many logins have failed at a place, the earlier ones counting less.
+// A failureCount is an exponentially decaying count of the failed logins from one source.
 type failureCount struct {
 	count float64
 	at    time.Time
@@ -35,14 +35,14 @@ func (f failureCount) decayed(now time.Time) float64 {
 	return f.count * math.Exp2(-float64(now.Sub(f.at))/float64(halfLife))
 }
 
-// Suspect reports whether logins from an address have failed lately.
+// Suspect reports whether logins from an address have failed recently.
 func (f *Failures) Suspect(remote string, now time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.sources[sourceOf(remote)].decayed(now) >= 1
 }
 
-// Add notes a failed login, and returns how long after the question its answer may come.
+// Add records a failed login and returns the delay of the response, measured from the request.
 func (f *Failures) Add(remote string, now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -60,7 +60,8 @@ func (f *Failures) Add(remote string, now time.Time) time.Duration {
 	return time.Duration(min(delay, float64(maxDelay)))
 }
 
-// forget makes room: for what is long ago, or else for any tenth.
+// evict deletes the sources whose failures have decayed, and then arbitrary sources until a tenth
+// of the capacity is free.
 func (f *Failures) evict(now time.Time) {
 	for p, failed := range f.sources {
 		if failed.decayed(now) < 0.5 {
@@ -75,8 +76,8 @@ func (f *Failures) evict(now time.Time) {
 	}
 }
 
-// placeOf returns where a peer is: an address, or the network that one customer has of IPv6. What is no
-// address is one place.
+// sourceOf returns the source by which a client is throttled: its IPv4 address, or its IPv6 /64
+// network, which typically belongs to one customer. All unparsable addresses share one source.
 func sourceOf(remote string) netip.Prefix {
 	const customer = 64
 	address, err := netip.ParseAddrPort(remote)
@@ -88,6 +89,6 @@ func sourceOf(remote string) netip.Prefix {
 	if ip.Is6() {
 		bits = customer
 	}
-	p, _ := ip.Prefix(bits) // of a length that it has
+	p, _ := ip.Prefix(bits) // bits is valid for this address
 	return p
 }

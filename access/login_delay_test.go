@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestFailures: each failure from an address makes the next one slower, up to a limit, and is
-// forgotten. Others are not slower for it.
+// Each failure from an address increases its delay, up to a limit, and decays over time. Other
+// addresses are not affected.
 func TestFailures(t *testing.T) {
 	var f Failures
 	now := time.Unix(0, 0)
@@ -18,21 +18,21 @@ func TestFailures(t *testing.T) {
 		}
 	}
 	if !f.Suspect("10.1.2.3:1", now) || f.Suspect("10.1.2.4:1", now) {
-		t.Error("the wrong one is suspect")
+		t.Error("Suspect reports the wrong address")
 	}
 	if got := f.Add("10.1.2.4:1", now); got != minDelay {
-		t.Errorf("a neighbour waits %v", got)
+		t.Errorf("the delay for another address is %v", got)
 	}
 	if got := f.Add("10.1.2.3:1", now.Add(time.Hour)); got != minDelay {
-		t.Errorf("after an hour it takes %v", got)
+		t.Errorf("the delay after an hour is %v", got)
 	}
 	f.Add("[2001:db8::1]:1", now)
 	if !f.Suspect("[2001:db8::2]:1", now) || f.Suspect("[2001:db8:0:1::1]:1", now) {
-		t.Error("a network is not one place, or two are")
+		t.Error("IPv6 addresses are not grouped by /64 network")
 	}
 }
 
-// TestFailuresAreBounded: however many addresses there are.
+// The number of tracked addresses is bounded.
 func TestFailuresAreBounded(t *testing.T) {
 	var f Failures
 	now := time.Unix(0, 0)
@@ -40,6 +40,6 @@ func TestFailuresAreBounded(t *testing.T) {
 		f.Add(fmt.Sprintf("10.%d.%d.%d:1", i>>16, i>>8&255, i&255), now)
 	}
 	if len(f.sources) > maxSources {
-		t.Errorf("%d are remembered", len(f.sources))
+		t.Errorf("%d addresses are tracked", len(f.sources))
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/quorate/quorate/internal/wildcard"
 )
 
-// A Right is what an operation needs.
+// A Right is the permission that an operation requires.
 type Right uint8
 
-// The rights. ActiveMQ calls the right to create and to delete admin; they differ in
-// what a client is told.
+// The permissions. ActiveMQ's admin permission covers both Create and Delete. They differ only in
+// the error message.
 const (
 	Read Right = iota
 	Write
@@ -22,17 +22,17 @@ const (
 	Delete
 )
 
-// String returns the attribute of the file that gives the right.
+// String returns the attribute of authorizationEntry that grants the permission.
 func (r Right) String() string { return [...]string{"read", "write", "admin", "admin"}[r] }
 
 func (r Right) verb() string {
 	return [...]string{"read from", "write to", "create", "remove"}[r]
 }
 
-// A Kind is one of ActiveMQ's kinds of destination.
+// A Kind is a destination type.
 type Kind string
 
-// The kinds.
+// The destination types.
 const (
 	Queue     Kind = "queue"
 	Topic     Kind = "topic"
@@ -40,29 +40,29 @@ const (
 	TempTopic Kind = "temp-topic"
 )
 
-// A Destination is what a right is for. The name has wildcards where somebody
-// subscribes to several.
+// A Destination is the object of a permission check. For a wildcard subscription, the name contains
+// wildcards.
 type Destination struct {
 	Kind Kind
 	Name string
 }
 
-// String returns the destination as ActiveMQ writes it.
+// String returns the destination in ActiveMQ's notation.
 func (d Destination) String() string { return string(d.Kind) + "://" + d.Name }
 
 func (d Destination) temporary() bool { return d.Kind == TempQueue || d.Kind == TempTopic }
 
-// An Entry is an authorizationEntry: which groups have the rights to the
-// destinations that its pattern matches. "*" is every group.
+// An Entry is an authorizationEntry. It grants groups permissions on the destinations that match
+// its pattern. The group "*" matches every group.
 type Entry struct {
 	Kind               Kind
-	Pattern            string // "." separates, "*" is one element, ">" at the end any rest
+	Pattern            string // "." separates elements, "*" matches one, a final ">" matches the rest
 	Read, Write, Admin []string
-	Users              struct{ Read, Write, Admin []string } // who have a right by their name, which only a directory can say
-	At                 string                                // where it was written
+	Users              struct{ Read, Write, Admin []string } // permissions of individual users; LDAP only
+	At                 string                                // location in the configuration
 }
 
-// lists returns the groups and the users that have a right.
+// lists returns the groups and the users that have a permission.
 func (e *Entry) lists(r Right) (groups, users *[]string) {
 	switch r {
 	case Read:
@@ -73,25 +73,24 @@ func (e *Entry) lists(r Right) (groups, users *[]string) {
 	return &e.Admin, &e.Users.Admin
 }
 
-// give has nobody but these groups and users have a right.
+// set replaces the groups and users that have a permission.
 func (e *Entry) set(r Right, groups, users []string) {
 	g, u := e.lists(r)
 	*g, *u = groups, users
 }
 
-// allows reports whether somebody has a right.
+// allows reports whether the entry grants id a permission.
 func (e *Entry) allows(id *Identity, r Right) bool {
 	groups, users := e.lists(r)
 	return id.in(*groups) || id.method.chain != nil && id.Principal != "" && slices.Contains(*users, id.Principal)
 }
 
-// Permissions are an authorizationMap. All entries that match a destination hold
-// together: each of them adds to the groups, and none takes away. A destination that
-// no entry matches is nobody's.
+// Permissions is an authorizationMap. All entries that match a destination apply. Each entry adds
+// permissions, and none removes any. A destination that matches no entry is denied to all users.
 type Permissions struct {
 	Entries []Entry
-	Default *Entry // holds for every queue and topic, beside the others
-	Temp    *Entry // for temporary destinations; nil: they are everybody's
+	Default *Entry // applies to every queue and topic, in addition to Entries
+	Temp    *Entry // for temporary destinations; nil allows all users
 
 	cache struct {
 		sync.RWMutex
@@ -103,14 +102,14 @@ type Permissions struct {
 // cacheOverhead is the size of an entry of the cache without its name and its list, in bytes.
 const cacheOverhead = 100
 
-// An Answer says whether somebody has a right, and why.
+// An Answer is the result of a permission check.
 type Answer struct {
 	Allowed bool
-	By      string // where the entry was written that allows it, or those that do not, with commas between; empty: there is none
+	By      string // location of the entry that allows it, or the comma-separated locations of the matching entries that do not
 }
 
-// Ask answers whether somebody has a right to a destination. To subscribe to several
-// with wildcards takes an entry that covers them, and the right to each.
+// Ask checks whether id has a permission on a destination. A wildcard subscription needs an entry
+// that applies to the wildcard name, and also the permission on each matching destination.
 func (p *Permissions) Ask(id *Identity, right Right, d Destination) Answer {
 	if d.temporary() && p.Temp == nil {
 		return Answer{Allowed: true}
@@ -128,14 +127,14 @@ func (p *Permissions) Ask(id *Identity, right Right, d Destination) Answer {
 	return Answer{By: strings.Join(at, ", ")}
 }
 
-// in reports whether somebody is in one of the groups.
+// in reports whether the user is in one of the groups.
 func (id *Identity) in(groups []string) bool {
 	return slices.ContainsFunc(groups, func(g string) bool {
 		return g == "*" && id.Named || slices.Contains(id.Groups, g)
 	})
 }
 
-// matching returns the entries that hold for a destination, the most specific first.
+// matching returns the entries that apply to a destination, most specific first.
 func (p *Permissions) matching(d Destination) []*Entry {
 	if d.temporary() {
 		return []*Entry{p.Temp}
@@ -166,12 +165,12 @@ func (p *Permissions) matching(d Destination) []*Entry {
 		p.cache.of, p.cache.bytes = map[Destination][]*Entry{}, 0
 	}
 	p.cache.bytes += size
-	d.Name = strings.Clone(d.Name) // it may be part of a much longer string
+	d.Name = strings.Clone(d.Name) // do not retain a longer string that the name is part of
 	p.cache.of[d] = all
 	return all
 }
 
-// literal counts the elements of a pattern that are no wildcards.
+// literal counts the elements of a pattern that are not wildcards.
 func literal(pattern string) (n int) {
 	for e := range strings.SplitSeq(pattern, ".") {
 		if e != "*" && e != ">" {
@@ -181,8 +180,8 @@ func literal(pattern string) (n int) {
 	return n
 }
 
-// AskAll answers whether somebody has a right to all that a name with wildcards matches,
-// for operations that do not ask again for each. One entry has to cover the name.
+// AskAll checks whether id has a permission on every destination that a wildcard name can match. It
+// is for operations that do not check each destination. A single entry must cover the whole name.
 func (p *Permissions) AskAll(id *Identity, right Right, d Destination) Answer {
 	a := p.Ask(id, right, d)
 	if !a.Allowed || d.temporary() {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/wildcard"
 )
 
-// TestEntries compares with the answers of ActiveMQ's own map.
+// TestEntries compares the matching entries with the results of ActiveMQ's DefaultAuthorizationMap.
 func TestEntries(t *testing.T) {
 	text, err := os.ReadFile("testdata/entries.txt")
 	if err != nil {
@@ -59,13 +59,13 @@ func TestAsk(t *testing.T) {
 		name  string
 		want  Answer
 	}{
-		{"root", Read, Queue, "orders.eu", Answer{true, "line 3"}}, // everybody, the admins among them
+		{"root", Read, Queue, "orders.eu", Answer{true, "line 3"}}, // "*" includes the admins
 		{"root", Write, Queue, "orders.eu", Answer{true, "line 1"}},
 		{"ann", Write, Queue, "orders.eu", Answer{true, "line 2"}},
 		{"ann", Create, Queue, "orders.eu", Answer{false, "line 3, line 4, line 2, line 1, line 6"}},
 		{"bob", Delete, Queue, "orders.eu", Answer{true, "line 4"}},
 		{"bob", Read, Queue, "orders.us", Answer{false, "line 2, line 1, line 6"}},
-		{"bob", Read, Queue, "orders.*", Answer{true, "line 3"}}, // each queue is asked for as well
+		{"bob", Read, Queue, "orders.*", Answer{true, "line 3"}}, // each matching queue is checked separately
 		{"bob", Read, Queue, "orders.>", Answer{false, "line 2, line 1, line 6"}},
 		{"bob", Read, Topic, "orders.us", Answer{true, "line 5"}},
 		{"r2", Write, Topic, "prices", Answer{true, "line 6"}},
@@ -75,7 +75,7 @@ func TestAsk(t *testing.T) {
 		{"r2", Write, TempQueue, "x", Answer{false, "line 7"}},
 		{"nil", Read, Queue, "orders.eu", Answer{false, "line 3, line 4, line 2, line 1, line 6"}},
 	} {
-		for range 2 { // found, and remembered
+		for range 2 { // the second call uses the cache
 			if got := p.Ask(ids[c.user], c.right, Destination{c.kind, c.name}); got != c.want {
 				t.Errorf("%s %s %s://%s: got %v, want %v", c.user, c.right, c.kind, c.name, got, c.want)
 			}
@@ -96,7 +96,7 @@ func TestCacheIsBounded(t *testing.T) {
 		p.matching(Destination{Queue, strings.Repeat("x", i%7) + string(rune('a'+i%26)) + string(rune(0x4e00+i))})
 	}
 	if n := len(p.cache.of); n >= limits.PermissionCache/cacheOverhead {
-		t.Errorf("all %d destinations are remembered", n)
+		t.Errorf("all %d destinations are cached", n)
 	}
 	for i := range 1000 {
 		p.matching(Destination{Topic, strings.Repeat("x", 10_000+i)})
@@ -110,8 +110,8 @@ func TestCacheIsBounded(t *testing.T) {
 	}
 }
 
-// FuzzHolds: an entry that holds for a name without wildcards matches it in the
-// plain sense, and the other way round.
+// FuzzHolds checks that an entry applies to a name without wildcards if and only if its pattern
+// matches the name.
 func FuzzHolds(f *testing.F) {
 	f.Add("a.*.c", "a.b.c")
 	f.Add("a.>", "a")

@@ -8,18 +8,17 @@ import (
 	"github.com/quorate/quorate/properties"
 )
 
-// A Remark tells of something in a file that does not mean what its author probably
-// thinks.
+// A Remark is a warning about a line in a file that probably does not do what its author intended.
 type Remark struct {
 	File string
 	Line int
 	Text string
 }
 
-// NewFiles makes a module of users.properties, which has the passwords by user, and
-// groups.properties, which has the users by group, with commas between. As in ActiveMQ a
-// blank belongs to the name beside it: "admins=ann, bob" is without bob. open decrypts a password
-// like ENC(…), and returns any other as it is.
+// NewFiles returns a PropertiesLoginModule. The users file maps each user to a password, and the
+// groups file maps each group to a comma-separated list of users. As in ActiveMQ, spaces are part
+// of a name, so "admins=ann, bob" does not include bob. The function open decrypts a value of the
+// form ENC(…) and returns any other value unchanged.
 func NewFiles(usersFile string, users []byte, groupsFile string, groups []byte, open func(string) (string, error)) (*Files, []Remark, error) {
 	f := &Files{file: usersFile, passwords: map[string]secret{}}
 	var remarks []Remark
@@ -32,10 +31,10 @@ func NewFiles(usersFile string, users []byte, groupsFile string, groups []byte, 
 			return nil, nil, fmt.Errorf("%s:%d: user %q: %w", usersFile, p.Line, p.Name, err)
 		}
 		if _, twice := f.passwords[p.Name]; twice {
-			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("user %q stands there twice: the last line holds", p.Name)})
+			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("user %q is defined twice: the last line takes effect", p.Name)})
 		}
 		if strings.TrimRight(p.Value, " \t\f") != p.Value {
-			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("the blank at the end belongs to the password of user %q", p.Name)})
+			remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf("the trailing space is part of the password of user %q", p.Name)})
 		}
 		f.passwords[p.Name] = secretOf(password)
 		f.decoy.matchCost(f.passwords[p.Name])
@@ -45,13 +44,13 @@ func NewFiles(usersFile string, users []byte, groupsFile string, groups []byte, 
 	return f, append(remarks, more...), nil
 }
 
-// groupsIn reads which groups a user is in from a file that has the users by group.
+// groupsIn parses a file that maps groups to users, and returns the groups of each user.
 func groupsIn(file string, data []byte, known func(user string) bool) (map[string][]string, []Remark) {
 	var remarks []Remark
 	last := map[string]properties.Property{} // by group
 	for _, p := range properties.Parse(data) {
 		if before, twice := last[p.Name]; twice {
-			remarks = append(remarks, Remark{file, before.Line, fmt.Sprintf("group %q stands there again on line %d, which holds alone", p.Name, p.Line)})
+			remarks = append(remarks, Remark{file, before.Line, fmt.Sprintf("group %q is defined again on line %d, which overrides this line", p.Name, p.Line)})
 		}
 		last[p.Name] = p
 	}
@@ -59,7 +58,7 @@ func groupsIn(file string, data []byte, known func(user string) bool) (map[strin
 	for group, p := range last {
 		for user := range strings.SplitSeq(p.Value, ",") {
 			if meant := strings.TrimSpace(user); meant != user && known(meant) {
-				remarks = append(remarks, Remark{file, p.Line, fmt.Sprintf("user %q is not in group %q: the blank beside the name belongs to it, as in ActiveMQ", meant, group)})
+				remarks = append(remarks, Remark{file, p.Line, fmt.Sprintf("user %q is not in group %q: the adjacent space is part of the name, as in ActiveMQ", meant, group)})
 			}
 			if user != "" && !slices.Contains(groupsOf[user], group) {
 				groupsOf[user] = append(groupsOf[user], group)

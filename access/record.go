@@ -16,13 +16,13 @@ type record struct {
 	// Modules has one letter for each login module, see classOf. The letter is in upper case
 	// if the module accepted the login. It is empty for a simpleAuthenticationPlugin.
 	Modules string   `json:"modules,omitempty"`
-	Groups  []string `json:"groups,omitempty"` // that external modules reported at the login
+	Groups  []string `json:"groups,omitempty"` // as reported by external modules at the login
 }
 
 // The classes of login modules.
 const (
 	listModule     = "l" // has a list of users and groups, which can be consulted at any time
-	anyoneModule   = "g" // accepts everybody
+	anyoneModule   = "g" // accepts every login
 	externalModule = "x" // learns the groups only from a login: LDAP and tokens
 )
 
@@ -168,7 +168,7 @@ func (g *Guard) RecordOfName(user string) string {
 	return r.String()
 }
 
-// Pending reports whether the permissions come from a directory that has not answered yet.
+// Pending reports whether the permissions come from an LDAP server that has not answered yet.
 func (g *Guard) Pending() bool {
 	return g.Directory != nil && g.Permissions != nil && len(g.Permissions.Entries) == 0
 }

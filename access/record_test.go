@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// external stands for a module that learns groups only at a login. It accepts the password "external".
+// external imitates a module that learns groups only at a login. It accepts the password
+// "external".
 type external struct{ Guest }
 
 func (external) check(a *Attempt) answer {
@@ -42,7 +43,7 @@ func TestResume(t *testing.T) {
 	for name, c := range map[string]struct {
 		user, password string
 		then, now      Login
-		want           string // groups; empty: the user is gone
+		want           string // groups; empty if the user can no longer log in
 	}{
 		"other groups":              {"ann", "pw", usersWith("sales"), usersWith("stock"), "stock"},
 		"removed":                   {"ann", "pw", usersWith("sales"), usersWith(""), ""},

@@ -6,19 +6,19 @@ import (
 	"crypto/sha256"
 )
 
-// key is of this process alone, so that a dump of its memory does not have the
-// passwords that nobody has typed since.
+// key is a random HMAC key for this process. Passwords are kept only as HMACs, so a memory dump
+// does not contain passwords that have not been used since they were loaded.
 var key = func() []byte {
 	b := make([]byte, sha256.Size)
-	rand.Read(b) // which ends the process if the system has no random numbers
+	rand.Read(b) // crashes the process if the system has no random source
 	return b
 }()
 
-// A secret is a password that can be compared and not read.
+// A secret is a stored password that can be verified but not recovered.
 type secret struct {
-	digest digest // of a password that the file has as it is
-	hash   string // that the file has instead of one
-	scheme string // one of Jetty's hashes, whose text digest holds; empty: none
+	digest digest // HMAC of a plain-text password
+	hash   string // bcrypt hash, if the file has one instead of the password
+	scheme string // Jetty hash scheme, in which case digest is the HMAC of that hash
 }
 
 type digest [sha256.Size]byte
@@ -37,14 +37,14 @@ func secretOf(password string) secret {
 	return secret{digest: digestOf(password)}
 }
 
-// unknown stands for the password of a user that there is not.
+// unknownUserSecret is a random secret that is checked in place of the password of an unknown user.
 var unknownUserSecret = func() (s secret) {
 	rand.Read(s.digest[:])
 	return s
 }()
 
-// is reports whether the password of a login is the one. It takes the same time whether it is,
-// but for one that is remembered.
+// matches reports whether the password of an attempt is correct. A match and a mismatch take the
+// same time, unless the match is cached.
 func (s secret) matches(a *Attempt) bool {
 	if s.hash != "" {
 		return matchesHash(s.hash, a)

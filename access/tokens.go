@@ -17,18 +17,18 @@ const maxTokenUser = 1024
 // tokens is the login module that accepts a JSON Web Token as the password.
 type tokens struct {
 	verifier       oauth.Verifier
-	userClaims     []string            // the first one that a token has is the user name
-	groupClaims    []string            // all of them add groups
+	userClaims     []string            // the first claim that is present holds the user name
+	groupClaims    []string            // each of these claims adds groups
 	mapping        map[string][]string // groups that replace a value of a group claim
-	spaceSeparated bool                // blanks separate the groups in a string; otherwise commas do
+	spaceSeparated bool                // groups in a string are separated by spaces instead of commas
 	keepOpen       bool                // connections outlive their token
-	settings       string              // a change of it requires a new login
+	settings       string              // hash of the options; a change requires a new login
 }
 
 // A grant holds the details of a login by token.
 type grant struct {
-	expires  time.Time // zero: it is no login by token
-	settings string    // of the module at the login
+	expires  time.Time // zero if the login used no token
+	settings string    // tokens.settings at the time of the login
 }
 
 func (t *tokens) check(a *Attempt) answer {
@@ -41,7 +41,7 @@ func (t *tokens) check(a *Attempt) answer {
 		user, err = t.user(verified)
 	}
 	if err != nil {
-		if a.err == nil || !errors.Is(err, oauth.ErrIssuer) { // with several issuers, the token's own has the reason
+		if a.err == nil || !errors.Is(err, oauth.ErrIssuer) { // with several issuers, prefer the error from the token's own issuer
 			a.err = err
 		}
 		return answer{}
@@ -53,7 +53,7 @@ func (t *tokens) user(verified *oauth.Token) (string, error) {
 	for _, claim := range t.userClaims {
 		switch name, _ := verified.Claim(claim).(string); {
 		case len(name) > maxTokenUser || strings.ContainsFunc(name, unicode.IsControl):
-			return "", fmt.Errorf("the claim %s of the token is no user name: want at most %d bytes without control characters", claim, maxTokenUser)
+			return "", fmt.Errorf("the token's claim %s is not a valid user name: it must have at most %d bytes and no control characters", claim, maxTokenUser)
 		case name != "":
 			return name, nil
 		}
@@ -94,11 +94,11 @@ func (t *tokens) values(claim string, value any) (names []string) {
 	return names
 }
 
-// find knows no users: only a token says who exists.
+// find never finds a user, because users are known only from their tokens.
 func (t *tokens) find(string) answer { return answer{} }
 
-// again keeps the groups of the token. It ignores the expiry, which the holder of the identity
-// enforces: work that a user requested in time may run later.
+// recheck keeps the groups of the token. It ignores the expiry, which the holder of the identity
+// enforces, because work that a user requested before the expiry may run after it.
 func (t *tokens) recheck(_ string, before answer) answer {
 	if before.token.settings != t.settings {
 		return answer{}

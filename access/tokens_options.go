@@ -40,7 +40,7 @@ type tokenOptions struct {
 	err  error
 }
 
-// tokens makes a token module of its options.
+// tokens builds a token module from its options.
 func (c *Configured) tokens(from Reading) (Checker, []Remark, error) {
 	o := &tokenOptions{Configured: *c, from: from}
 	o.Options = slices.Clone(c.Options)
@@ -85,7 +85,7 @@ func (o *tokenOptions) text(name string) string {
 func (o *tokenOptions) boolean(name string, standard bool) bool {
 	text := strings.ToLower(o.text(name))
 	if text != "" && text != "true" && text != "false" {
-		o.fail("%s=%.40q: want true or false", name, text)
+		o.fail("%s=%.40q: must be true or false", name, text)
 	}
 	return text == "true" || text == "" && standard
 }
@@ -98,7 +98,7 @@ func (o *tokenOptions) duration(name string, unit, standard, least, most time.Du
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < int64(least/unit) || n > int64(most/unit) {
-		o.fail("%s=%.40q: want a number from %d to %d", name, text, least/unit, most/unit)
+		o.fail("%s=%.40q: must be a number from %d to %d", name, text, least/unit, most/unit)
 	}
 	return time.Duration(n) * unit
 }
@@ -114,11 +114,11 @@ func (o *tokenOptions) verifier() oauth.Verifier {
 	}
 	switch {
 	case v.Issuer == "":
-		o.fail(`it has no issuer: want the claim iss of the tokens, as in oauth2.issuer="https://login.example.com"`)
+		o.fail(`the module has no issuer: set it to the iss claim of the tokens, as in oauth2.issuer="https://login.example.com"`)
 	case o.boolean("allowPlainJWT", false):
 		o.fail("allowPlainJWT=true is not supported: any client could write its own token")
 	case v.Audiences == nil:
-		o.fail(`it has no audience, so tokens for any other application would log in: want the claim aud of the tokens, or audience="*" to accept all`)
+		o.fail(`the module has no audience, so tokens for any other application could log in: set it to the aud claim of the tokens, or use audience="*" to accept all`)
 	case slices.Equal(v.Audiences, []string{"*"}):
 		v.Audiences = nil
 	}
@@ -131,14 +131,14 @@ func (o *tokenOptions) mapping() map[string][]string {
 	for _, pair := range Groups(o.text("roleMapping")) {
 		value, group, _ := strings.Cut(pair, "=")
 		if value, group = strings.TrimSpace(value), strings.TrimSpace(group); value == "" || group == "" {
-			o.fail("roleMapping has %.80q: want value=group", pair)
+			o.fail("invalid roleMapping entry %.80q: expected value=group", pair)
 		}
 		m[value] = append(m[value], group)
 	}
 	return m
 }
 
-// keys gives the verifier its keys: those of a file, of a URL, or of the issuer's discovery document.
+// keys sets the key source of the verifier: a file, a URL, or the issuer's discovery document.
 func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 	s := oauth.Source{
 		Issuer: v.Issuer, Provider: cmp.Or(o.text("provider"), v.Issuer), URL: o.text("jwksUrl"),
@@ -148,7 +148,7 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 	}
 	if o.text("jwksFile") != "" {
 		if s.URL != "" {
-			o.fail("it has both jwksUrl and jwksFile: want one of them")
+			o.fail("both jwksUrl and jwksFile are set: use only one of them")
 		}
 		var err error
 		if v.Keys, err = oauth.ParseKeys(o.file("jwksFile")); err != nil {
@@ -158,7 +158,7 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 	}
 	u, err := url.Parse(s.Location())
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || u.User != nil {
-		o.fail("its keys cannot be located: want an https URL without a login in jwksUrl, provider or issuer, or a jwksFile")
+		o.fail("the signing keys cannot be located: set jwksFile, or set jwksUrl, provider or issuer to an https URL without credentials")
 		return nil
 	}
 	s.TLS = o.tls()
@@ -175,7 +175,7 @@ func (o *tokenOptions) tls() *tls.Config {
 	switch version := o.text("tlsVersion"); version {
 	case "", "TLS", "TLSv1.2", "TLSv1.3": // in Java, each of them allows TLS 1.2
 	default:
-		o.fail("tlsVersion=%.40q: want TLSv1.2 or TLSv1.3", version)
+		o.fail("tlsVersion=%.40q: must be TLSv1.2 or TLSv1.3", version)
 	}
 	if err := o.from.Trust(cfg); err != nil {
 		o.fail("%w", err)
@@ -188,7 +188,7 @@ func (o *tokenOptions) tls() *tls.Config {
 	if c, err := x509.ParseCertificate(data); err == nil {
 		cfg.RootCAs.AddCert(c)
 	} else if !cfg.RootCAs.AppendCertsFromPEM(data) {
-		o.fail("caCertificate has no certificate: want PEM or DER")
+		o.fail("caCertificate contains no certificate: expected PEM or DER")
 	}
 	return cfg
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/issuer"
 )
 
-// tokenRealm builds the modules of an entry of login.config. ISSUER stands for the issuer's URL.
+// tokenRealm builds the modules of an entry of login.config. ISSUER is replaced with the issuer's
+// URL.
 func tokenRealm(i *issuer.Issuer, modules string) (*Guard, []Remark, error) {
 	realms, err := ParseRealms([]byte("a {" + strings.ReplaceAll(modules, "ISSUER", i.URL) + "};"))
 	if err != nil {
@@ -76,7 +77,7 @@ func TestTokenLogins(t *testing.T) {
 	}
 }
 
-// TestTokenModuleChanges: a connection needs a new login if its token would now be judged differently.
+// A connection needs a new login if changed options could affect the validation of its token.
 func TestTokenModuleChanges(t *testing.T) {
 	i := issuer.New(t)
 	g, _, _ := tokenRealm(i, classicTokens+";")

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Users are those of a simpleAuthenticationPlugin, whose file has them with
-// their passwords and groups.
+// Users is the Login of a simpleAuthenticationPlugin, which lists users with their passwords and
+// groups.
 type Users struct {
-	anonymous *Identity // who gives neither name nor password; nil: nobody
+	anonymous *Identity // for logins without name and password; nil if they are refused
 	all       map[string]account
 	decoy     decoy
 }
@@ -22,14 +22,14 @@ type account struct {
 // NewUsers returns an empty list.
 func NewUsers() *Users { return &Users{all: map[string]account{}} }
 
-// AllowAnonymous lets everybody in who gives neither name nor password. It belongs to the
-// making of the list.
+// AllowAnonymous accepts logins without a name and password as the given user and group. It must be
+// called before the list is in use.
 func (u *Users) AllowAnonymous(user, group string) {
 	u.anonymous = &Identity{User: user, Groups: []string{group}, Named: true, method: loginMethod{anonymous: true}}
 }
 
-// Add adds a user with groups, which stand with commas between. It reports false if
-// there was one of that name, whose place is taken. It belongs to the making of the list.
+// Add adds a user with a comma-separated list of groups. If the name exists, Add replaces that user
+// and returns false. It must be called before the list is in use.
 func (u *Users) Add(name, password, groups string) bool {
 	_, exists := u.all[name]
 	list := Groups(groups)
@@ -39,7 +39,7 @@ func (u *Users) Add(name, password, groups string) bool {
 	return !exists
 }
 
-// Login lets a user in, or somebody anonymous.
+// Login authenticates a listed user or an anonymous user.
 func (u *Users) Login(a *Attempt) *Identity {
 	if u.anonymous != nil && a.User == "" && a.Password == "" {
 		return u.anonymous
@@ -54,7 +54,7 @@ func (u *Users) Login(a *Attempt) *Identity {
 	return acct.id
 }
 
-// Again returns the user of the same name, or who somebody anonymous is now.
+// Again returns the current identity of the same user name, or the current anonymous identity.
 func (u *Users) Again(id *Identity) *Identity {
 	switch {
 	case id.method.chain != nil:
@@ -75,7 +75,7 @@ func (u *Users) accounts() map[string]account {
 	return all
 }
 
-// Names returns the users, sorted.
+// Names returns the user names in sorted order.
 func (u *Users) Names() []string {
 	var names []string
 	for name := range u.all {
@@ -85,7 +85,7 @@ func (u *Users) Names() []string {
 	return names
 }
 
-// Find returns a user without a question for the password.
+// Find returns the identity of a user without checking a password.
 func (u *Users) Find(user string) *Identity {
 	if a, ok := u.all[user]; ok {
 		return a.id
@@ -96,7 +96,7 @@ func (u *Users) Find(user string) *Identity {
 	return nil
 }
 
-// Groups returns the groups of a list with commas between.
+// Groups splits a comma-separated list. It trims spaces and omits empty and duplicate names.
 func Groups(list string) []string {
 	var all []string
 	for g := range strings.SplitSeq(list, ",") {

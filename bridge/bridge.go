@@ -1,23 +1,26 @@
-// Package bridge forwards messages between this broker and others, as the networkConnectors of
-// ActiveMQ do.
+// Package bridge forwards messages between this broker and other brokers. It implements ActiveMQ's
+// networkConnectors.
 //
-// A bridge has a flow for each direction. A flow is two connections that speak OpenWire, one to
-// the broker that messages come from and one to that where they go; the one to this broker is in
-// memory. So both directions are the same code, and this broker sees a client like any other, with
-// its prefetch, its permissions and its limits.
+// A bridge has one flow for each direction. A flow consists of two OpenWire connections: one to the
+// source broker, which has the messages, and one to the target broker, which receives them. The
+// connection to this broker is in memory. Both directions therefore use the same code, and this
+// broker treats a flow as an ordinary client with a prefetch, permissions and limits.
 //
-//	        advisories of consumers ◀──────────┐
-//	from ── subscription ──▶ message ──▶ to ───┤
-//	  ▲──── acknowledgement ◀── response ◀─────┘
+//	          consumer advisories ◀────────────────┐
+//	source ── subscription ──▶ message ──▶ target ─┤
+//	  ▲────── acknowledgement ◀── response ◀───────┘
 //
-// The consumers at the far end say what is wanted (demand.go); the flow subscribes to it at the
-// near end (subscription.go) and passes the messages on (forward.go). A message is acknowledged
-// where it came from once the other side has confirmed it. So nothing is lost, whatever breaks, and
-// what was under way then is sent again under the same identifier, by which the other side knows it.
+// The consumers at the target create demand (demand.go). The flow subscribes to the demanded
+// destinations at the source (subscription.go) and forwards the messages (forward.go). It
+// acknowledges a message at the source only after the target has confirmed it, so no failure loses
+// a message. A message that was in flight during a failure is resent with the same identifier,
+// which lets the target detect the duplicate.
 //
-// DESIGN.md describes how durable subscriptions are restored after a reconnect, and when they are deleted.
+// Each direction has its own connections, so that neither direction delays the responses of the
+// other.
 //
-// Each direction has connections of its own, so that neither waits for the other one's way back.
+// DESIGN.md describes how durable subscriptions are restored after a reconnect, and when they are
+// deleted.
 package bridge
 
 import (
@@ -34,27 +37,27 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Terms is what a networkConnector says. The fields are those of config.Network.
+// Terms holds the settings of a networkConnector. The fields correspond to those of config.Network.
 type Terms struct {
 	Name                       string
 	Duplex                     bool
-	MessageTTL, ConsumerTTL    int // -1: any number
+	MessageTTL, ConsumerTTL    int // maximum number of hops; -1 means unlimited
 	Prefetch                   int
 	Conduit, ConduitQueue      bool
 	DynamicOnly, StaticOnly    bool
 	Temporary                  bool
-	Priority                   int // of network subscriptions, if LowPriority
+	Priority                   int // priority of network subscriptions, if LowPriority is set
 	LowPriority                bool
 	OnceQueues, OnceTopics     bool
-	User, Password             string // at this broker
-	RemoteUser, RemotePassword string // at the other one
+	User, Password             string // credentials at this broker
+	RemoteUser, RemotePassword string // credentials at the remote broker
 	Excluded, Included         []message.Destination
 	Static                     []message.Destination
 	ForceDurable               []message.Destination // the entries of Included and Static that have ?forceDurable=true
 	VirtualDemand              bool                  // consumers of the targets of a virtual destination count as its consumers
 	InitialDelay, MaxDelay     time.Duration
 	BackOff                    float64
-	MaxAttempts                int // 0 or less: any number
+	MaxAttempts                int // 0 or less means unlimited
 	MinConnectTime             time.Duration
 }
 
@@ -65,12 +68,12 @@ type Durable struct {
 	NoLocal             bool
 }
 
-// Near is this broker, as its bridges need it.
+// Near describes the local broker to its bridges.
 type Near struct {
-	Name    string // of the broker, by which others know it, too
+	Name    string // broker name, which also identifies it to other brokers
 	URL     string
-	Dial    func() net.Conn  // returns a connection to it
-	Durable func() []Durable // its durable subscriptions
+	Dial    func() net.Conn  // opens an in-process connection to the broker
+	Durable func() []Durable // lists the broker's durable subscriptions
 	Logger  *slog.Logger
 	// Connectors has the names of all connectors that will be passed to Connect. Subscriptions that were created under
 	// another name are drained and deleted.
@@ -81,7 +84,7 @@ type Near struct {
 	dedups   *dedupRegistry
 }
 
-// A Network is all bridges of this broker.
+// A Network holds all bridges of this broker.
 type Network struct {
 	near    Near
 	stop    context.CancelCauseFunc
@@ -100,7 +103,8 @@ func New(near Near) *Network {
 	return n
 }
 
-// Connect begins to forward as a connector says, with a bridge to each of some brokers.
+// Connect starts a network connector with the settings t. It creates one bridge for each of the
+// given brokers.
 func (n *Network) Connect(t *Terms, brokers []Far) {
 	n.names = append(n.names, t.Name)
 	logline.NetworkStarted.Log(n.near.Logger, t.Name, n.near.Name)
@@ -116,13 +120,15 @@ func (n *Network) Connect(t *Terms, brokers []Far) {
 	}
 }
 
-// errDeposed is why bridges end whose broker can confirm nothing any more.
-var errNotMaster = errors.New("this broker is not the master any more")
+// errNotMaster is the cancellation cause when this broker has lost leadership and cannot confirm
+// messages.
+var errNotMaster = errors.New("this broker is no longer the master")
 
-// Cut is Stop for a broker that can confirm nothing any more, and is not waited for.
+// Cut stops all bridges without waiting for messages in flight. Use it instead of Stop when this
+// broker has lost leadership.
 func (n *Network) Cut() { n.shutdown(errNotMaster) }
 
-// Stop ends all bridges. What is under way has a moment to be confirmed.
+// Stop stops all bridges. It waits briefly for the confirmation of messages in flight.
 func (n *Network) Stop() { n.shutdown(nil) }
 
 func (n *Network) shutdown(cause error) {
@@ -134,7 +140,7 @@ func (n *Network) shutdown(cause error) {
 	n.names = nil
 }
 
-// Bridges returns the state of each.
+// Bridges returns the state of each bridge.
 func (n *Network) Bridges() []State {
 	all := make([]State, len(n.bridges))
 	for i, b := range n.bridges {
@@ -143,27 +149,28 @@ func (n *Network) Bridges() []State {
 	return all
 }
 
-// A Far is the broker at the other end: several addresses are its nodes.
+// Far describes a remote broker. If Target has several addresses, they are the nodes of one
+// cluster.
 type Far struct {
-	URL    string // as people know it
+	URL    string // for display
 	Target client.Target
 }
 
-// A State is what an operator sees of a bridge.
+// A State is the status of a bridge, as shown to operators.
 type State struct {
 	Connector string
 	URL       string
-	Broker    string // name of the other one, once it was connected
+	Broker    string // name of the remote broker; empty before the first connection
 	Connected bool
-	Since     time.Time // of Connected, or of what it is instead
+	Since     time.Time // when Connected last changed
 	Duplex    bool
-	Forwarded uint64 // messages that the other side has confirmed
-	Fetched   uint64 // messages that came from there, with Duplex
-	UnderWay  int    // not confirmed yet
-	Trouble   string // why it is not connected, or what is not forwarded
+	Forwarded uint64 // messages that the remote broker has confirmed
+	Fetched   uint64 // messages received from the remote broker, if Duplex is set
+	UnderWay  int    // messages in flight, not yet confirmed
+	Trouble   string // why the bridge is disconnected or cannot forward some messages
 }
 
-// A Bridge connects this broker with another one, again and again.
+// A Bridge connects this broker to one remote broker, and reconnects after a failure.
 type Bridge struct {
 	near  *Near
 	terms *Terms
@@ -176,7 +183,7 @@ type Bridge struct {
 	}
 }
 
-// State returns what an operator should know.
+// State returns the current status of the bridge.
 func (b *Bridge) State() State {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -197,10 +204,10 @@ func (b *Bridge) State() State {
 	return s
 }
 
-// run keeps the bridge until ctx ends.
+// run connects and reconnects with backoff until ctx is done or MaxAttempts is reached.
 func (b *Bridge) run(ctx context.Context) {
 	delay, attempts, lastLogged := b.terms.InitialDelay, 0, ""
-	b.setState("the first attempt is under way", false)
+	b.setState("connecting for the first time", false)
 	logline.BridgeConnecting.Log(b.near.Logger, b.near.Name, b.far.URL)
 	for {
 		began := time.Now()
@@ -211,7 +218,7 @@ func (b *Bridge) run(ctx context.Context) {
 		var broken *brokenError
 		if errors.As(err, &broken) {
 			lastLogged = ""
-		} else if text := digits.ReplaceAllString(err.Error(), ""); text != lastLogged { // ports of this side differ each time
+		} else if text := digits.ReplaceAllString(err.Error(), ""); text != lastLogged { // ignore the local port, which differs on every attempt
 			lastLogged = text
 			logline.BridgeUnreachable.Log(b.near.Logger, b.far.URL, err)
 		}
@@ -219,8 +226,8 @@ func (b *Bridge) run(ctx context.Context) {
 			delay, attempts = b.terms.InitialDelay, 0
 		}
 		if b.terms.MaxAttempts > 0 && attempts >= b.terms.MaxAttempts {
-			b.setState("given up after "+errText(err), false)
-			b.near.Logger.Warn("A broker is given up: maxReconnectAttempts is reached", "connector", b.terms.Name, "url", b.far.URL, "attempts", attempts)
+			b.setState("stopped reconnecting after "+errText(err), false)
+			b.near.Logger.Warn("Stopped reconnecting to a remote broker: maxReconnectAttempts is reached", "connector", b.terms.Name, "url", b.far.URL, "attempts", attempts)
 			return
 		}
 		if sleep(ctx, delay) != nil {
@@ -241,7 +248,7 @@ func errText(err error) string {
 	return err.Error()
 }
 
-// note has the state say why there is no connection, or that there is one.
+// setState records whether the bridge is connected, and the reason if it is not.
 func (b *Bridge) setState(problem string, connected bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Consumers at each side draw the messages of the other one, and nothing else goes.
+// Consumers at each broker receive the messages of the other broker. Messages without a remote
+// consumer are not forwarded.
 func TestDemandBothWays(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
@@ -25,7 +26,8 @@ func TestDemandBothWays(t *testing.T) {
 	near.receive(near.consume(here, client.Spec{Destination: "/queue/kept"}), "1")
 }
 
-// What is under way when either broker changes its master, or the network breaks, comes once and in order.
+// Messages in flight during a failover of either broker, or during a network failure, arrive
+// exactly once and in order.
 func TestNoLossOrDuplicates(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
@@ -38,12 +40,12 @@ func TestNoLossOrDuplicates(t *testing.T) {
 		near.send(here, "/queue/q", numbers(first+50, first+99)...)
 		far.receive(sub, numbers(first, first+99)...)
 	}
-	near.await("nothing under way", func() bool { return near.network.Bridges()[0].UnderWay == 0 })
+	near.await("no messages in flight", func() bool { return near.network.Bridges()[0].UnderWay == 0 })
 	near.send(here, "/queue/q", "last")
 	far.receive(sub, "last")
 }
 
-// A consumer that leaves takes no message with it, and one that comes back goes on in order.
+// No message is lost when a consumer closes, and the next consumer continues in order.
 func TestConsumersComeAndGo(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.Prefetch = 5 })
@@ -59,7 +61,7 @@ func TestConsumersComeAndGo(t *testing.T) {
 	near.awaitConsumers("queue://q", 0)
 }
 
-// Several subscriptions to a topic there, some of them with wildcards, get each message once.
+// Overlapping remote topic subscriptions, including wildcards, receive each message once.
 func TestTopicsOnce(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
@@ -68,7 +70,7 @@ func TestTopicsOnce(t *testing.T) {
 	one := far.consume(there, client.Spec{Destination: "/topic/prices.eu"})
 	near.awaitConsumers("topic://prices.eu", 1)
 	all := far.consume(there, client.Spec{Destination: "/topic/prices.>"})
-	// One that begins while messages come would be ahead of the other one.
+	// A subscription that opens while messages arrive could overtake the other subscription.
 	near.await("a subscription to the pattern", func() bool {
 		return slices.ContainsFunc(near.Broker.Consumers(), func(c broker.ConsumerStats) bool { return c.Spec.Destination.String() == "topic://prices.>" })
 	})
@@ -77,7 +79,8 @@ func TestTopicsOnce(t *testing.T) {
 	far.receive(all, numbers(1, 50)...)
 }
 
-// A durable subscriber gets what was published while it was away, and while the bridge was broken.
+// A durable subscriber receives the messages published while it was offline and while the bridge
+// was down.
 func TestDurableSubscriber(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
@@ -101,7 +104,7 @@ func TestDurableSubscriber(t *testing.T) {
 	far.receive(sub, "away", "broken", "another master")
 }
 
-// The durable subscription of a bridge ends with the last one that it stands for.
+// The bridge's durable subscription is deleted with the last subscriber that it serves.
 func TestDurableSubscriberLeaves(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
@@ -111,7 +114,7 @@ func TestDurableSubscriberLeaves(t *testing.T) {
 	ann.Close()
 	far.unsubscribe("ann", "daily")
 	near.await("the end of the durable subscription", func() bool { return len(near.durables()) == 0 })
-	near.await("nobody who would be handed over", func() bool {
+	near.await("the release of all claims", func() bool {
 		c := near.network.near.claims
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -119,7 +122,8 @@ func TestDurableSubscriberLeaves(t *testing.T) {
 	})
 }
 
-// One that ends while there is no bridge leaves nothing behind at the other side.
+// If a subscriber is deleted while the bridge is down, the bridge's subscription is deleted after
+// the reconnect.
 func TestDurableSubscriberLeavesUnseen(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
@@ -134,9 +138,9 @@ func TestDurableSubscriberLeavesUnseen(t *testing.T) {
 	far.await("the end of the durable subscription", func() bool { return len(far.durables()) == 0 })
 }
 
-// Of two connectors the one that has kept messages for a durable subscriber brings them, although the other one
-// was the first to hear of the subscriber again. Which of those that were under way are new to the next master is left
-// to chance, and with it the order.
+// With two connectors, the one that has a backlog for a durable subscriber delivers it, even if the
+// other learns of the subscriber first. The order is not checked, because it depends on which
+// in-flight messages the old master had stored.
 func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.InitialDelay, t.MaxDelay = 300*time.Millisecond, 300*time.Millisecond })
@@ -150,7 +154,7 @@ func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
 	near.await("the second connector", func() bool { return near.network.Bridges()[1].Connected })
 	far.Hold(true, false)
 	near.send(near.client(), "/topic/news", numbers(1, 10)...)
-	near.await("messages under way", func() bool { return near.network.Bridges()[0].UnderWay == 10 })
+	near.await("messages in flight", func() bool { return near.network.Bridges()[0].UnderWay == 10 })
 	far.Failover()
 	sub := far.consume(far.client(withID), spec)
 	for left := numbers(1, 10); len(left) > 0; {
@@ -166,7 +170,8 @@ func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
 	}
 }
 
-// A consumer of many queues that leaves does not have the bridge go on with all of them for the sake of others.
+// When a wildcard consumer closes, the bridge stops consuming the queues that no remaining consumer
+// reads.
 func TestWildcardLeaves(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
@@ -185,7 +190,7 @@ func TestWildcardLeaves(t *testing.T) {
 	far.receive(one, "3")
 }
 
-// A message of a topic that the other side refuses costs its subscribers no other one.
+// If the target refuses a topic message, the subscribers still receive the following messages.
 func TestRefusedTopicMessage(t *testing.T) {
 	near, far := start(t, "near"), startSmall(t, "far", 0, 5)
 	near.connect(far)
@@ -198,7 +203,8 @@ func TestRefusedTopicMessage(t *testing.T) {
 	far.receive(sub, "short")
 }
 
-// What the other side refuses has failed at no consumer: after some failures a Java client makes a dead letter of it.
+// A message that the target refuses does not count as a failed delivery. A Java client would
+// dead-letter it after several failures.
 func TestRefused(t *testing.T) {
 	near, far := start(t, "near"), startSmall(t, "far", 0, 5)
 	near.connect(far, func(t *Terms) { t.Static = []message.Destination{queue("q")} })
@@ -207,11 +213,11 @@ func TestRefused(t *testing.T) {
 	near.await("the refusal", func() bool { return near.network.Bridges()[0].Trouble != "" })
 	near.awaitConsumers("queue://q", 0)
 	if near.receive(near.consume(here, client.Spec{Destination: "/queue/q"}), "too long").Redelivered() {
-		t.Error("the message is marked")
+		t.Error("the message has the redelivered flag")
 	}
 }
 
-// A request that crossed the bridge is answered to a temporary queue at the other side.
+// The reply to a forwarded request reaches the temporary queue at the remote broker.
 func TestRequestReply(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
@@ -253,8 +259,8 @@ func TestNoLoop(t *testing.T) {
 	}
 }
 
-// Two brokers that forward both ways to each other do so once. If one of the connectors ends, the other one
-// goes on.
+// Two brokers with a duplex connector to each other forward each message once. If one connector
+// stops, the other continues.
 func TestTwoDuplexConnectors(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
@@ -273,12 +279,12 @@ func TestTwoDuplexConnectors(t *testing.T) {
 	near.send(here, "/topic/t", numbers(1, 50)...)
 	far.receive(sub, numbers(1, 50)...)
 	near.network.Stop()
-	near.await("the end of one", subscribed(1))
+	near.await("the end of one subscription", subscribed(1))
 	near.send(here, "/topic/t", "51")
 	far.receive(sub, "51")
 }
 
-// What the connector says about destinations holds.
+// The connector's excluded, included and static destinations take effect.
 func TestDestinations(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) {
@@ -290,7 +296,7 @@ func TestDestinations(t *testing.T) {
 	for _, name := range []string{"orders.eu", "orders.secret", "other", "always"} {
 		near.send(here, "/queue/"+name, name)
 	}
-	far.await("what is forwarded in any case", func() bool {
+	far.await("the message for the static destination", func() bool {
 		for _, d := range far.Broker.Destinations() {
 			if d.Destination == queue("always") {
 				return d.Pending == 1
@@ -298,7 +304,7 @@ func TestDestinations(t *testing.T) {
 		}
 		return false
 	})
-	for _, name := range []string{"orders.secret", "other", "orders.eu"} { // the last one is the one that comes
+	for _, name := range []string{"orders.secret", "other", "orders.eu"} { // only the last queue is forwarded
 		far.consume(there, client.Spec{Destination: "/queue/" + name})
 	}
 	near.awaitConsumers("queue://orders.eu", 1)
@@ -306,7 +312,7 @@ func TestDestinations(t *testing.T) {
 	near.awaitConsumers("queue://other", 0)
 }
 
-// A message that the other side cannot take does not hold up the others.
+// A message that is too large for the target does not block the following messages.
 func TestTooLong(t *testing.T) {
 	near := start(t, "near")
 	far := startSmall(t, "far", 10_000, 0)
@@ -320,7 +326,8 @@ func TestTooLong(t *testing.T) {
 	}
 }
 
-// A broker that confirms nothing gets no more than the prefetch; the rest stays where it is.
+// A target that confirms nothing receives at most the prefetch. The remaining messages stay at the
+// source.
 func TestSilentBroker(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.Prefetch = 10; t.Static = []message.Destination{queue("q")} })
@@ -332,7 +339,7 @@ func TestSilentBroker(t *testing.T) {
 	far.receive(far.consume(far.client(), client.Spec{Destination: "/queue/q"}), numbers(1, 200)...)
 }
 
-// A broker that bears the name of this one is refused, with the reason.
+// A remote broker with the same name is refused, and the status gives the reason.
 func TestSameName(t *testing.T) {
 	near, other := start(t, "same"), start(t, "same")
 	near.connect(other)

@@ -8,24 +8,25 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// claims keep several bridges from serving one consumer: the messages of a topic would come to it
-// once for each of them. The first that hears of a consumer serves it; if that one ends, the next.
+// claims ensures that only one bridge serves each consumer. Otherwise the consumer would receive
+// each topic message once per bridge. The first flow that learns of a consumer serves it. When that
+// flow ends, the next claimant takes over.
 type claims struct {
 	mu   sync.Mutex
-	held map[claim][]claimant // the first of them serves
+	held map[claim][]claimant // the first claimant serves the consumer
 }
 
-// A claim is a consumer with what it wants, and the broker where it wants that. A durable subscriber
-// is known by its name and its broker, whatever its consumer.
+// A claim identifies a consumer, its destination and the source broker. A durable subscriber is
+// identified by its name and its broker instead of its consumer ID.
 type claim struct {
 	consumer      wire.ConsumerID
 	durable       subscriber
 	dest          message.Destination
 	from          string
-	durableBroker string // the broker of a durable subscriber
+	durableBroker string // ID of the durable subscriber's broker
 }
 
-// A claimant is a flow that heard of a consumer, and what it heard.
+// A claimant is a flow that has learned of a consumer, with the consumer's description.
 type claimant struct {
 	f    *flow
 	info *wire.ConsumerInfo
@@ -33,7 +34,7 @@ type claimant struct {
 
 func newClaims() *claims { return &claims{held: map[claim][]claimant{}} }
 
-// take reports whether a flow is to serve a consumer.
+// acquire registers a claimant and reports whether it is the one that serves the consumer.
 func (c *claims) acquire(k claim, consumer claimant) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -48,7 +49,8 @@ func (c *claims) acquire(k claim, consumer claimant) bool {
 	return i == 0
 }
 
-// release takes back the claims of a flow that which selects. It returns who serves the consumers now.
+// release removes the claims of f for which match returns true. It returns the claimants that now
+// serve those consumers.
 func (c *claims) release(f *flow, match func(*wire.ConsumerInfo) bool) (next []claimant) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,7 +69,8 @@ func (c *claims) release(f *flow, match func(*wire.ConsumerInfo) bool) (next []c
 	return next
 }
 
-// claimOf returns the claim to a consumer. A subscription of a network names the one that it is for.
+// claimOf returns the claim for a consumer. For a network subscription, the claim identifies the
+// original consumer.
 func claimOf(info *wire.ConsumerInfo, dest message.Destination, from, to string) claim {
 	k := claim{dest: dest, from: from}
 	switch path := info.NetworkConsumerPath; {
@@ -81,8 +84,9 @@ func claimOf(info *wire.ConsumerInfo, dest message.Destination, from, to string)
 	return k
 }
 
-// serves reports whether this flow is to serve a consumer of a destination, or another one does. One that
-// has kept messages for durable subscribers goes on in any case: copies of them are recognised. mu is held.
+// serves reports whether this flow, and not another, serves a consumer of d. A flow that has a
+// backlog for durable subscribers always continues to serve them, because duplicates are detected.
+// mu is held.
 func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	if once := f.terms.OnceQueues; !once && !d.Kind.IsTopic() || !f.terms.OnceTopics && d.Kind.IsTopic() {
 		return true
@@ -92,7 +96,8 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	return first || (isDurable(info) || f.mu.demands.forced(dest)) && f.mu.demands.stores(dest)
 }
 
-// leave has other flows serve consumers that this one has claimed. mu must not be held.
+// releaseClaims passes the matching consumers of this flow to the next claimants. mu must not be
+// held.
 func (f *flow) releaseClaims(match func(*wire.ConsumerInfo) bool) {
 	for _, next := range f.near.claims.release(f, match) {
 		next.f.mu.Lock()

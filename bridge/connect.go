@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	dialTimeout  = 10 * time.Second // for one address, the login included
-	drainTimeout = 2 * time.Second  // for what is under way at the end
+	dialTimeout  = 10 * time.Second // per address, including the login
+	drainTimeout = 2 * time.Second  // for messages in flight when the bridge stops
 )
 
-// A brokenError ends a bridge that worked.
+// A brokenError is the failure of a bridge that had connected successfully.
 type brokenError struct{ err error }
 
 func (e *brokenError) Error() string { return e.err.Error() }
 func (e *brokenError) Unwrap() error { return e.err }
 
-// once connects and forwards until something breaks, or ctx ends.
+// runOnce connects and forwards messages until a connection fails or ctx is done.
 func (b *Bridge) runOnce(ctx context.Context) error {
 	flows, err := b.connect(ctx)
 	if err != nil {
@@ -48,7 +48,7 @@ func (b *Bridge) runOnce(ctx context.Context) error {
 	disconnect()
 	upkeep.Wait()
 	b.mu.Lock()
-	for i, f := range flows { // what they did still counts
+	for i, f := range flows { // keep the counts of the closed flows
 		n, _, _ := f.progress()
 		if i == 0 {
 			b.mu.state.Forwarded += n
@@ -63,9 +63,9 @@ func (b *Bridge) runOnce(ctx context.Context) error {
 	return &brokenError{err}
 }
 
-// watch waits for the end of any connection, after which the others end as well.
+// watch waits until a connection ends or ctx is done, and then closes all connections.
 func (b *Bridge) watch(ctx context.Context, flows []*flow) error {
-	out, in := flows[0], flows[len(flows)-1] // the same without duplex
+	out, in := flows[0], flows[len(flows)-1] // the same flow unless the bridge is duplex
 	var err error
 	select {
 	case <-out.remote.Over():
@@ -99,7 +99,7 @@ func (b *Bridge) logFailure(line *logline.Line, p *peer.Peer) error {
 	return p.Err()
 }
 
-// connect makes the connections of all flows.
+// connect opens the connections of all flows. It tries each address of the remote broker in turn.
 func (b *Bridge) connect(ctx context.Context) ([]*flow, error) {
 	var errs []error
 	for _, address := range b.far.Target.Order() {
@@ -130,7 +130,8 @@ func (b *Bridge) connectTo(ctx context.Context, address string) ([]*flow, error)
 	return []*flow{out, in}, nil
 }
 
-// flow makes the two connections of one direction: to the other broker, or from there.
+// openFlow opens the two connections of one direction. An inward flow forwards from the remote
+// broker to this broker.
 func (b *Bridge) openFlow(ctx context.Context, address string, inward bool) (*flow, error) {
 	f := newFlow(b.near, b.terms, inward)
 	if err := b.login(ctx, address, f); err != nil {
@@ -142,7 +143,8 @@ func (b *Bridge) openFlow(ctx context.Context, address string, inward bool) (*fl
 // inbound follows the name of the target broker in the client id of a bridge's durable subscriptions, as in ActiveMQ.
 const inbound = "_inbound"
 
-// clientIDs returns the client ids of a flow at this broker and at the other one, whose name is far.
+// clientIDs returns the client IDs of a flow at this broker and at the remote broker, whose name is
+// far.
 func (f *flow) clientIDs(far string) (local, remote string) {
 	localPrefix, remotePrefix := f.terms.Name+"_"+far+inbound+"_", f.terms.Name+"_"+f.near.Name
 	switch {
@@ -156,7 +158,8 @@ func (f *flow) clientIDs(far string) (local, remote string) {
 	return localPrefix + f.near.Name, remotePrefix + "_outbound"
 }
 
-// introduction returns the command that introduces this broker to another one, and asks for its durable subscriptions.
+// brokerInfo returns the command that identifies this broker to a remote broker and requests its
+// durable subscriptions.
 func (n *Near) brokerInfo() *wire.BrokerInfo {
 	return &wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: n.Name}, BrokerName: n.Name, BrokerURL: n.URL, NetworkConnection: true, NetworkProperties: durableListRequest}
 }
@@ -169,8 +172,9 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	f.address = address
 	_, far.Login.ClientID = f.clientIDs("")
 	f.unaudited.dial = b.dialUnaudited(address, far)
-	// They let a client id in again when they are done with what its last connection has sent. So a message
-	// that is sent again does not meet the first copy on its way into their store.
+	// The remote broker accepts a client ID again only after it has processed all commands of the
+	// previous connection. A resent message therefore cannot race with its first copy on the way
+	// into the remote store.
 	if err := b.open(ctx, address, f, far); err != nil {
 		return fmt.Errorf("%s: %w", address, err)
 	}
@@ -186,17 +190,18 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	local, err := peer.Open(ctx, b.near.Dial(), near)
 	if err != nil {
 		f.remote.Break(err)
-		return fmt.Errorf("this broker does not let its own bridge in, which needs a userName and password that hold here, too: %w", err)
+		return fmt.Errorf("the bridge cannot log in at the local broker; the connector's userName and password must also be valid here: %w", err)
 	}
 	f.join(local, near.Login.ClientID, far.Login.ClientID)
 	return nil
 }
 
-// askDurables has the other broker tell which durable subscriptions it has. From 5.19 on ActiveMQ leaves out those of a bridge
-// with the name of this one, and those of all bridges if consumers next door alone count.
+// durableListRequest holds the network properties that make the remote broker list its durable
+// subscriptions. ActiveMQ 5.19 and later omits the subscriptions of a bridge with the same name,
+// and those of all bridges if consumerTTL is 1.
 const durableListRequest = "name=?\nconsumerTTL=2\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://>]\n"
 
-// open connects a flow with the other broker.
+// open connects a flow to the remote broker.
 func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Options) error {
 	conn, err := client.Connect(ctx, &b.far.Target, address, nil)
 	if err != nil {
@@ -206,5 +211,5 @@ func (b *Bridge) open(ctx context.Context, address string, f *flow, o peer.Optio
 	return err
 }
 
-// errSelf is for a broker that is this one, or is called like it.
-var errSelf = errors.New("the broker there has the name of this one: either it is this one, or one of them needs another brokerName")
+// errSelf is returned if the remote broker has the same identity as this broker.
+var errSelf = errors.New("the remote broker has the same brokerName as this broker: check that the URI does not point to this broker, or rename one of them")

@@ -9,23 +9,24 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// copies recognise messages of topics that several subscriptions bring, as one to "prices.>" and
-// one to "prices.eu" do: one of them is forwarded, and all are acknowledged when that is confirmed.
+// A dedup detects topic messages that arrive through overlapping subscriptions, such as "prices.>"
+// and "prices.eu". It forwards one copy, and all copies are acknowledged when that copy is
+// confirmed.
 type dedup struct {
 	mu        sync.Mutex
 	direction direction
-	flows     []*flow // that take this way, the oldest first
+	flows     []*flow // flows in this direction, oldest first
 	inFlight  map[dedupKey]*transfer
-	recent    map[dedupKey]struct{} // confirmed
-	order     []dedupKey            // of recent, a ring that grows to keep entries
+	recent    map[dedupKey]struct{} // recently confirmed messages
+	order     []dedupKey            // keys of recent, in a ring buffer that grows to keep entries
 	keep      int
 	next      int
 
-	returning delayLine // messages that go back to an ActiveMQ
+	returning delayLine // messages that return to an ActiveMQ broker
 }
 
-// keptCopies is the least number of confirmed messages that are remembered. The prefetch does not bound
-// how far one subscription can fall behind another.
+// minDedupHistory is the minimum number of confirmed messages that a dedup remembers. The prefetch
+// does not limit how far one subscription can lag behind another.
 const minDedupHistory = 16384
 
 type dedupKey struct {
@@ -35,16 +36,16 @@ type dedupKey struct {
 
 func (p *transfer) key() dedupKey { return dedupKey{p.id.Identity(), *p.dest} }
 
-// A way is the direction from one broker to another, by their identifiers.
+// A direction is an ordered pair of broker IDs: source and target.
 type direction struct{ from, to string }
 
-// allCopies has those of each way, which several connectors may take.
+// A dedupRegistry holds one dedup for each direction. Several connectors can share a direction.
 type dedupRegistry struct {
 	mu          sync.Mutex
 	byDirection map[direction]*dedup
 }
 
-// join returns the copies of the way that a flow takes.
+// join adds f to the dedup of its direction and returns that dedup.
 func (a *dedupRegistry) join(f *flow) *dedup {
 	w := direction{f.fromID.Value, f.toID.Value}
 	a.mu.Lock()
@@ -66,7 +67,7 @@ func (a *dedupRegistry) leave(f *flow) {
 	}
 }
 
-// remove reports whether the flow was the last one of its way.
+// remove removes f from its dedup and reports whether f was the last flow in its direction.
 func (a *dedupRegistry) remove(f *flow) (last bool) {
 	c := f.dedup
 	a.mu.Lock()
@@ -79,7 +80,7 @@ func (a *dedupRegistry) remove(f *flow) (last bool) {
 	return len(c.flows) == 0
 }
 
-// first returns the oldest flow of this way, and whether there are others.
+// first returns the oldest flow in this direction, and whether other flows share the direction.
 func (c *dedup) first() (f *flow, shared bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,14 +93,14 @@ func (c *dedup) oldest() *flow {
 	return c.flows[max(i, 0)]
 }
 
-// send forwards a message unless a copy of it was. All of this way go through the connection of one flow:
-// through several they would lose their order.
+// send forwards a message unless a copy has already been forwarded. All messages in this direction
+// use the connection of one flow, because several connections would reorder them.
 func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := p.key()
 	if other := c.inFlight[k]; other != nil {
-		other.duplicates = append(other.duplicates, p) // is settled with it
+		other.duplicates = append(other.duplicates, p) // settled together with the first copy
 		return nil
 	}
 	if _, ok := c.recent[k]; ok {
@@ -112,10 +113,10 @@ func (c *dedup) send(via *peer.Peer, p *transfer, in *wire.MessageDispatch) erro
 	return err
 }
 
-// errCopy is for a message of which a copy was confirmed.
-var errDuplicate = errors.New("the other side has it")
+// errDuplicate is returned for a message of which the target has already confirmed a copy.
+var errDuplicate = errors.New("the target broker already has the message")
 
-// end takes a message that is no longer under way, and returns its copies.
+// finish records that a message is no longer in flight, and returns its duplicates.
 func (c *dedup) finish(p *transfer, confirmed bool) []*transfer {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,67 +12,69 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A subscriber is who has a durable subscription.
+// A subscriber identifies a durable subscription by client ID and name.
 type subscriber struct{ client, name string }
 
-// A demand is what consumers at one broker want of the other: a destination, which may be a
-// pattern. It has one subscription there.
+// A demand is the interest of consumers at the target broker in one destination, which may be a
+// pattern. Each demand has one subscription at the source broker.
 type demand struct {
-	info       wire.ConsumerInfo // of the first consumer; Destination and Selector are those of the demand
-	static     bool              // wanted in any case
+	info       wire.ConsumerInfo // from the first consumer, with the demand's Destination and Selector
+	static     bool              // from staticallyIncludedDestinations; needs no consumer
 	members    map[wire.ConsumerID]member
-	exactCount int                   // of them want all that it takes
-	durables   map[subscriber]member // they are served also while they are away
+	exactCount int                   // number of members whose exact field is set
+	durables   map[subscriber]member // durable subscribers, which are also served while offline
 	subscription
 	durableState
 }
 
-// A part is that of one consumer in a demand.
+// A member is one consumer that a demand serves.
 type member struct {
 	info    *wire.ConsumerInfo
-	exact   bool // it wants all that the demand takes
-	durable bool // it needs a durable subscription
+	exact   bool // the consumer's destination equals the demand's
+	durable bool // the consumer needs a durable subscription
 }
 
 func (d *demand) durable() bool { return d.info.SubscriptionName != "" }
 
 func (d *demand) wanted() bool { return d.static || len(d.members) > 0 || len(d.durables) > 0 }
 
-// tooWide reports whether it takes from more queues than anybody wants any more. Messages of topics that
-// nobody wants do no harm.
+// tooWide reports whether a queue demand covers more queues than its remaining consumers read. A
+// topic demand is never too wide, because unwanted topic messages are harmless.
 func (d *demand) tooWide() bool {
 	return len(d.members) > 0 && d.exactCount == 0 && !d.static && !isTopic(*d.info.Destination)
 }
 
-// proxy reports whether the demand is of consumers that stand for further brokers.
+// proxy reports whether the demand comes from network subscriptions of more distant brokers.
 func (d *demand) proxy() bool { return d.info.NetworkSubscription && !d.static }
 
-// A table has the demands of a flow. It knows no connection: what happens at the far side goes
-// in, and changed has the demands to look at.
+// A table holds the demands of a flow. It does no I/O. Its methods record events at the target
+// broker and append the affected demands to changed.
 type table struct {
 	terms    *Terms
-	name     string                                             // of this broker, for the names of durable subscriptions
-	from     string                                             // identifier of the broker that messages come from
-	serves   func(*wire.ConsumerInfo, message.Destination) bool // false: another flow does
+	name     string                                             // name of this broker, used in the names of durable subscriptions
+	from     string                                             // ID of the source broker
+	serves   func(*wire.ConsumerInfo, message.Destination) bool // false if another flow serves the consumer
 	byName   map[wire.Destination][]*demand
-	patterns []*demand // those with wildcards, which stand in byName as well
+	patterns []*demand // demands with wildcards, which are also in byName
 	changed  []*demand
 
 	subscribers map[subscriber]*wire.ConsumerInfo // the durable subscribers of the target broker, served or not
 	complete    bool                              // subscribers includes those that are offline
-	foreign     bool                              // the target broker is not a Quorate
+	foreign     bool                              // the target broker is not Quorate
 }
 
 func newTable(t *Terms, name, from string, serves func(*wire.ConsumerInfo, message.Destination) bool) table {
 	return table{terms: t, name: name, from: from, serves: serves, byName: map[wire.Destination][]*demand{}, subscribers: map[subscriber]*wire.ConsumerInfo{}}
 }
 
-// near reports whether what came this way may go on: not too far, and not back.
+// reachable reports whether demand with the given broker path may propagate: the path is within
+// consumerTTL and does not contain the source broker.
 func (t *table) reachable(path []*wire.BrokerID) bool {
 	return within(path, t.terms.ConsumerTTL) && len(path) < maxHops && !contains(path, t.from)
 }
 
-// mostHops ends a loop of subscriptions in a network without a consumerTTL, where merged paths no longer name every broker.
+// maxHops breaks subscription loops in a network without a consumerTTL, where merged paths do not
+// name every broker.
 const maxHops = 64
 
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
@@ -81,8 +83,8 @@ func contains(path []*wire.BrokerID, id string) bool {
 	return slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && b.Value == id })
 }
 
-// static adds the entry of staticallyIncludedDestinations that has an index. A topic is added as a consumer that never
-// leaves, so that it shares a durable subscription to the same topic.
+// static adds the entry of staticallyIncludedDestinations with the given index. A topic is added as
+// a permanent consumer, so that it shares a durable subscription to the same topic.
 func (t *table) static(index int, d message.Destination) {
 	dest := protocolDestination(d)
 	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: staticID, Value: int64(index)}, Destination: &dest, NetworkSubscription: true}
@@ -95,7 +97,8 @@ func (t *table) static(index int, d message.Destination) {
 	}
 }
 
-// add takes a consumer or a durable subscriber of the other side, from an advisory or from its list.
+// add adds a consumer or durable subscriber of the target broker, from an advisory or from the
+// broker's list.
 func (t *table) add(info *wire.ConsumerInfo) {
 	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.reachable(info.BrokerPath) {
 		return
@@ -118,7 +121,7 @@ func (t *table) destinations(info *wire.ConsumerInfo) iter.Seq[wire.Destination]
 			return
 		}
 		for _, d := range all {
-			d.Name, _, _ = strings.Cut(d.Name, "?") // options of the consumer
+			d.Name, _, _ = strings.Cut(d.Name, "?") // strip the consumer's options
 			if d.Name != "" && t.permits(d) && !yield(protocolDestination(d)) {
 				return
 			}
@@ -131,8 +134,9 @@ func (t *table) stores(dest wire.Destination) bool {
 	return slices.ContainsFunc(t.covering(dest), (*demand).durable)
 }
 
-// want gives a consumer its part in the demands that serve it, or a demand of its own, and returns those demands. Durable
-// subscribers are served by durable subscriptions only, which serve all others, too.
+// assign adds a consumer to the demands that cover it, or creates a new demand, and returns those
+// demands. A durable subscriber can join only durable demands. Any consumer can join a durable
+// demand.
 func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
 	durable := isDurable(info) || t.forced(dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
@@ -149,8 +153,8 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 	return all
 }
 
-// shares reports whether a consumer is served by a demand that others have as well. The messages of
-// a topic would come twice otherwise.
+// shares reports whether a consumer may join an existing demand. Topic consumers always share,
+// because they would otherwise receive messages twice.
 func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
 	switch {
 	case isTopic(dest):
@@ -179,15 +183,15 @@ func (d *demand) removeConsumer(id wire.ConsumerID) {
 	delete(d.members, id)
 }
 
-// new adds a demand for a consumer. A subscription to a topic is shared, so it takes none of the consumer's options
-// that leave out messages.
+// new creates a demand for a consumer. A topic subscription is shared, so it does not inherit the
+// consumer's options that filter messages.
 func (t *table) new(consumer *wire.ConsumerInfo, dest wire.Destination, durable bool) *demand {
 	info := *consumer
 	if isTopic(dest) {
 		info = wire.ConsumerInfo{BrokerPath: info.BrokerPath, NetworkSubscription: info.NetworkSubscription, Retroactive: info.Retroactive}
 	}
 	if t.terms.Conduit {
-		info.Selector = "" // others may join who select something else
+		info.Selector = "" // consumers with other selectors may join
 	}
 	if info.Destination = &dest; durable {
 		info.SubscriptionName = durablePrefix + t.name + "_" + dest.Name
@@ -209,13 +213,13 @@ func (t *table) insert(info wire.ConsumerInfo) *demand {
 // also reports a character that is only part of an element.
 func hasWildcardChar(name string) bool { return strings.ContainsAny(name, "*>") }
 
-// durablePrefix begins the names of durable subscriptions that bridges have. The name of this broker
-// and the topic follow.
+// durablePrefix starts the name of every durable subscription that a bridge creates. The name of
+// this broker and the topic follow.
 const durablePrefix = "NC-DS_"
 
 func (t *table) touch(d *demand) { t.changed = append(t.changed, d) }
 
-// covering returns the demands whose messages a consumer of a destination gets.
+// covering returns the demands whose destination equals or covers dest.
 func (t *table) covering(dest wire.Destination) []*demand {
 	all := slices.Clone(t.byName[dest])
 	for _, d := range t.patterns {
@@ -226,7 +230,7 @@ func (t *table) covering(dest wire.Destination) []*demand {
 	return all
 }
 
-// remove takes a consumer that has gone. Durable subscribers stay.
+// remove removes a consumer that has closed. Durable subscribers remain.
 func (t *table) remove(id wire.ConsumerID) {
 	for d := range t.each() {
 		if _, ok := d.members[id]; ok {
@@ -236,7 +240,7 @@ func (t *table) remove(id wire.ConsumerID) {
 	}
 }
 
-// abandon ends the demand for a destination that was deleted.
+// abandon removes all consumers of a deleted destination.
 func (t *table) abandon(dest wire.Destination) {
 	for _, d := range t.byName[dest] {
 		clear(d.members)
@@ -257,7 +261,7 @@ func (t *table) each() func(func(*demand) bool) {
 	}
 }
 
-// drop takes a demand off the table.
+// drop removes a demand from the table.
 func (t *table) drop(d *demand) {
 	dest, is := *d.info.Destination, func(o *demand) bool { return o == d }
 	t.patterns = slices.DeleteFunc(t.patterns, is)
@@ -266,7 +270,7 @@ func (t *table) drop(d *demand) {
 	}
 }
 
-// narrow replaces a demand that is too wide by those of its consumers.
+// narrow replaces a demand that is too wide with new demands for its remaining consumers.
 func (t *table) narrow(d *demand) {
 	t.drop(d)
 	all := d.members
@@ -302,12 +306,12 @@ func isTopic(d wire.Destination) bool {
 
 var kinds = map[wire.Type]message.Kind{wire.TypeQueue: message.Queue, wire.TypeTopic: message.Topic, wire.TypeTempQueue: message.TempQueue, wire.TypeTempTopic: message.TempTopic}
 
-// destination turns one of the protocol's into the broker's.
+// destination converts an OpenWire destination to a message.Destination.
 func destination(d *wire.Destination) message.Destination {
 	return message.Destination{Kind: kinds[d.Kind], Name: d.Name}
 }
 
-// protocolDestination is the opposite of destination.
+// protocolDestination converts a message.Destination to an OpenWire destination.
 func protocolDestination(d message.Destination) wire.Destination {
 	for t, kind := range kinds {
 		if kind == d.Kind {
@@ -317,7 +321,7 @@ func protocolDestination(d message.Destination) wire.Destination {
 	return wire.Destination{Name: d.Name}
 }
 
-// consumers returns who has a part in a demand.
+// consumers returns the IDs of the demand's consumers, without those for static destinations.
 func (d *demand) consumers() []*wire.ConsumerID {
 	var all []*wire.ConsumerID
 	for id := range maps.Keys(d.members) {

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A story is what happens at the other side, and what is wanted then.
+// A scenario feeds consumer events of the target broker into a demand table.
 type scenario struct {
 	terms Terms
 	table table
@@ -25,7 +25,9 @@ func newScenario(change func(*Terms)) *scenario {
 	return s
 }
 
-// comes adds a consumer: "queue://a selector", with a durable name behind a slash, and the brokers that it came through.
+// addConsumer adds a consumer. The destination has the form "queue://a selector", or
+// "topic://a/=name" for a durable subscriber. The path lists the brokers that the consumer's
+// advisory has passed.
 func (s *scenario) addConsumer(number int64, dest string, path ...string) {
 	name, selector, _ := strings.Cut(dest, " ")
 	name, durable, _ := strings.Cut(name, "/=")
@@ -45,7 +47,7 @@ func (s *scenario) removeConsumer(number int64) {
 	s.table.remove(wire.ConsumerID{ConnectionID: "c", Value: number})
 }
 
-// wanted returns the demands that somebody has.
+// wanted returns the active demands as sorted text.
 func (s *scenario) wanted() string {
 	var all []string
 	for d := range s.table.each() {
@@ -70,42 +72,42 @@ func TestDemand(t *testing.T) {
 		steps func(*scenario)
 		want  string
 	}{
-		"one for all consumers": {steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a"},
-		"until the last leaves": {steps: func(s *scenario) { s.addConsumer(1, "queue://a"); s.addConsumer(2, "queue://a"); s.removeConsumer(1) }, want: "queue://a"},
-		"and no longer": {steps: func(s *scenario) {
+		"consumers share one":  {steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a"},
+		"one consumer remains": {steps: func(s *scenario) { s.addConsumer(1, "queue://a"); s.addConsumer(2, "queue://a"); s.removeConsumer(1) }, want: "queue://a"},
+		"no consumer remains": {steps: func(s *scenario) {
 			s.addConsumer(1, "queue://a")
 			s.addConsumer(2, "queue://a")
 			s.removeConsumer(2)
 			s.removeConsumer(1)
 		}},
-		"a wider one serves": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.>"); s.addConsumer(2, "queue://a.b") }, want: "queue://a.>"},
-		"a narrower one does not": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
+		"wider demand is shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.>"); s.addConsumer(2, "queue://a.b") }, want: "queue://a.>"},
+		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
-		"several in one":   {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2") }, want: "queue://a, queue://c, topic://b"},
-		"and all go again": {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b"); s.removeConsumer(1) }},
-		"one each":         {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a, queue://a x=1"},
-		"but not of topics": {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "topic://a x=1"); s.addConsumer(2, "topic://a") },
+		"composite":        {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2") }, want: "queue://a, queue://c, topic://b"},
+		"composite closes": {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b"); s.removeConsumer(1) }},
+		"no conduit":       {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "queue://a x=1"); s.addConsumer(2, "queue://a") }, want: "queue://a, queue://a x=1"},
+		"no conduit, topic": {terms: func(t *Terms) { t.Conduit = false }, steps: func(s *scenario) { s.addConsumer(1, "topic://a x=1"); s.addConsumer(2, "topic://a") },
 			want: "topic://a"},
-		"durable subscribers stay": {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.removeConsumer(1) }, want: "topic://a=NC-DS_near_a"},
-		"and serve others":         {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.addConsumer(2, "topic://a") }, want: "topic://a=NC-DS_near_a"},
-		"but not the other way round": {steps: func(s *scenario) { s.addConsumer(1, "topic://a"); s.addConsumer(2, "topic://a/=d") },
+		"durable subscriber remains": {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.removeConsumer(1) }, want: "topic://a=NC-DS_near_a"},
+		"durable demand is shared":   {steps: func(s *scenario) { s.addConsumer(1, "topic://a/=d"); s.addConsumer(2, "topic://a") }, want: "topic://a=NC-DS_near_a"},
+		"durable needs its own demand": {steps: func(s *scenario) { s.addConsumer(1, "topic://a"); s.addConsumer(2, "topic://a/=d") },
 			want: "topic://a, topic://a=NC-DS_near_a"},
-		"until they are deleted": {steps: func(s *scenario) {
+		"durable is deleted": {steps: func(s *scenario) {
 			s.addConsumer(1, "topic://a/=d")
 			s.table.removeSubscriber(subscriber{"client", "d"})
 		}},
-		"not too far":       {steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third") }},
-		"as far as allowed": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third") }, want: "queue://a"},
-		"any way but back":  {terms: func(t *Terms) { t.ConsumerTTL = -1 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third", "near-id") }},
-		"further brokers each their own": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third"); s.addConsumer(2, "queue://a", "fourth") },
+		"beyond consumerTTL":   {steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third") }},
+		"within consumerTTL":   {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third") }, want: "queue://a"},
+		"path contains source": {terms: func(t *Terms) { t.ConsumerTTL = -1 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third", "near-id") }},
+		"one demand per distant broker": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third"); s.addConsumer(2, "queue://a", "fourth") },
 			want: "queue://a, queue://a"},
-		"no temporary ones": {terms: func(t *Terms) { t.Temporary = false }, steps: func(s *scenario) { s.addConsumer(1, "temp-queue://a") }},
+		"temporary disabled": {terms: func(t *Terms) { t.Temporary = false }, steps: func(s *scenario) { s.addConsumer(1, "temp-queue://a") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScenario(c.terms)
 			c.steps(s)
 			if got := s.wanted(); got != c.want {
-				t.Errorf("wanted: %s\nshould be: %s", got, c.want)
+				t.Errorf("got  %s\nwant %s", got, c.want)
 			}
 		})
 	}
@@ -128,7 +130,8 @@ func TestPruneAnonymousSubscribers(t *testing.T) {
 	}
 }
 
-// What the lists of a connector say, as ActiveMQ weighs them: exclusion first, then what is forwarded in any case.
+// As in ActiveMQ, excluded destinations take precedence over static ones, and static ones over
+// dynamically included ones.
 func TestPermits(t *testing.T) {
 	s := newScenario(func(t *Terms) {
 		t.Excluded = []message.Destination{queue("a.secret"), queue("b")}

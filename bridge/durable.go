@@ -23,9 +23,9 @@ type durableState struct {
 	dormant bool             // dynamicOnly: the subscription is not read until a subscriber connects
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
-	// The steps of a deletion. See retire.go.
+	// The steps of a deletion. See durable_delete.go.
 	awaiting   bool      // forceDurable: consumers have some time to reconnect
-	scheduled  bool      // the timer of the next probe runs
+	scheduled  bool      // the timer for the next probe is running
 	probing    bool      // a probe was sent
 	replaced   bool      // consumers no longer join the demand
 	successors []*demand // the demands that took over its consumers
@@ -83,7 +83,8 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 	return d
 }
 
-// list takes all durable subscriptions of the target broker. source is the name of the source broker.
+// list applies the complete list of the target broker's durable subscriptions. The argument source
+// is the name of the source broker.
 func (t *table) list(all []*wire.ConsumerInfo, source string) {
 	present := map[subscriber]bool{}
 	for _, s := range joinTopics(all) {
@@ -120,7 +121,8 @@ func joinTopics(all []*wire.ConsumerInfo) (joined []*wire.ConsumerInfo) {
 	return joined
 }
 
-// settle notes that the table knows all durable subscribers that count, so restored subscriptions without one can be deleted.
+// markComplete records that the table knows all relevant durable subscribers, so restored
+// subscriptions without a subscriber can be deleted.
 func (t *table) markComplete() {
 	t.complete = true
 	for d := range t.each() {
@@ -128,7 +130,8 @@ func (t *table) markComplete() {
 	}
 }
 
-// record notes the latest description of a durable subscriber. It reports false for a list entry if an advisory has described the subscriber.
+// record stores the latest description of a durable subscriber. It returns false for a list entry
+// if an advisory has already described the subscriber.
 func (t *table) record(info *wire.ConsumerInfo) bool {
 	s := subscriberOf(info)
 	old := t.subscribers[s]
@@ -142,7 +145,7 @@ func (t *table) record(info *wire.ConsumerInfo) bool {
 	return true
 }
 
-// forget removes a durable subscriber whose subscription was deleted.
+// removeSubscriber removes a durable subscriber whose subscription was deleted.
 func (t *table) removeSubscriber(s subscriber) {
 	info := t.subscribers[s]
 	if info == nil {
@@ -159,7 +162,8 @@ func (t *table) removeSubscriber(s subscriber) {
 	}
 }
 
-// change notes that the consumers or the existence of a subscription have changed.
+// invalidate marks a demand for review because its consumers or the existence of its subscription
+// have changed.
 func (t *table) invalidate(d *demand) {
 	d.stale = true
 	t.touch(d)
@@ -233,7 +237,7 @@ func (t *table) evict(d *demand) {
 	}
 }
 
-// parts returns the consumers and the durable subscribers of a demand.
+// allMembers returns the consumers and the durable subscribers of a demand.
 func (d *demand) allMembers() iter.Seq[member] {
 	return func(yield func(member) bool) {
 		for _, p := range d.durables {

@@ -17,7 +17,7 @@ const (
 	consumerWait = 3 * time.Second
 )
 
-// stepDurable is step for a demand with a durable subscription. mu is held.
+// stepDurable is like step, for a demand with a durable subscription. mu is held.
 func (f *flow) stepDurable(d *demand) {
 	t := &f.mu.demands
 	if d.stale {
@@ -86,12 +86,13 @@ func (f *flow) probe(d *demand) {
 		&wire.MessagePull{ConsumerID: id, Destination: dest, Timeout: -1},
 		&wire.ConsumerControl{ConsumerID: id, Destination: dest, Prefetch: int32(f.terms.Prefetch)},
 	} {
-		_ = f.from.Send(c, nil) // the end of the connection is noticed elsewhere
+		_ = f.from.Send(c, nil) // Bridge.watch notices a closed connection
 	}
 }
 
-// emptied takes the answer that a subscription has no pending message. If it still serves consumers, they move to other
-// subscriptions, and a later probe must find it empty again.
+// onEmpty handles the response that a subscription has no pending message. If the subscription
+// still serves consumers, they move to other subscriptions, and a later probe must find it empty
+// again.
 func (f *flow) onEmpty(id *wire.ConsumerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -104,7 +105,8 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	f.applyChanges()
 }
 
-// delete deletes a durable subscription that is drained and closed. No other function deletes one. mu is held.
+// delete deletes a durable subscription that is drained and closed. No other function deletes a
+// subscription. mu is held.
 func (f *flow) delete(d *demand) {
 	d.phase = closing
 	_ = f.from.Send(&wire.RemoveSubscriptionInfo{ConnectionID: f.from.ID(), ClientID: f.fromClient, SubscriptionName: d.info.SubscriptionName}, func(err error) {
@@ -123,8 +125,8 @@ func (f *flow) delete(d *demand) {
 	})
 }
 
-// receive takes the commands of the source broker. It handles those that belong to the deletion of a subscription, and
-// passes the others to take.
+// handleSource handles the commands of the source broker. It processes those that belong to the
+// deletion of a subscription, and passes the others to handleDispatch.
 func (f *flow) handleSource(c wire.Data) {
 	switch in, _ := c.(*wire.MessageDispatch); {
 	case in == nil:

@@ -8,16 +8,17 @@ import (
 	"sync"
 )
 
-// A leftover is a client id under which a connector of this broker created durable subscriptions for the other broker of a bridge. No
-// bridge may use the id any more: the connector was renamed, leads to another broker or is no longer duplex, or this broker was renamed.
+// A leftover is a client ID under which a connector of this broker once created durable
+// subscriptions, and which may now be unused. This happens if the connector was renamed, points to
+// another broker or is no longer duplex, or if this broker was renamed.
 type leftover struct {
 	client    string
-	far       string // name of the other broker
+	far       string // name of the remote broker
 	connector string // empty if this broker had another name
-	inward    bool   // the subscriptions are at the other broker
+	inward    bool   // the subscriptions are at the remote broker
 }
 
-// A registry knows which bridges use which client ids.
+// A registry tracks which bridges use which client IDs.
 type registry struct {
 	mu       sync.Mutex
 	bridges  []*Bridge
@@ -30,9 +31,10 @@ func (r *registry) add(bridges []*Bridge) {
 	r.bridges = append(r.bridges, bridges...)
 }
 
-// owner reports whether a bridge uses a client id. known is false while a bridge that may use it has never connected.
-// Names may contain underscores, so the client id NC_dc_east may be that of the connector NC_dc for the broker east,
-// or that of NC for dc_east. Every reading is checked.
+// owner reports whether a bridge uses a client ID. The result known is false while a bridge that
+// might use the ID has never connected. Names may contain underscores, so the client ID NC_dc_east
+// may belong to the connector NC_dc for the broker east, or to NC for dc_east. Every possible split
+// is checked.
 func (r *registry) owner(l leftover, configured []string) (owned, known bool) {
 	if l.inward || l.connector == "" {
 		return r.uses(l, configured)
@@ -53,7 +55,7 @@ func (r *registry) owner(l leftover, configured []string) (owned, known bool) {
 	return false, known
 }
 
-// uses is owner for one pair of a connector and a broker.
+// uses is like owner, for one split into a connector name and a broker name.
 func (r *registry) uses(l leftover, configured []string) (owned, known bool) {
 	r.mu.Lock()
 	all := slices.DeleteFunc(slices.Clone(r.bridges), func(b *Bridge) bool { return b.terms.Name != l.connector })
@@ -72,7 +74,8 @@ func (r *registry) uses(l leftover, configured []string) (owned, known bool) {
 	return false, known
 }
 
-// reserve reports whether the caller is the only bridge that drains a leftover. It must call release then.
+// reserve reports whether the caller may drain a leftover, which only one bridge may do at a time.
+// If so, the caller must call release.
 func (r *registry) reserve(l leftover) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

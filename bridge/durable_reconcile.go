@@ -58,7 +58,8 @@ func (n *Near) subscriptions() (all []*wire.ConsumerInfo) {
 	return all
 }
 
-// told takes the list of durable subscriptions of the other broker. The first list usually arrives before the flow begins.
+// onDurableList applies the remote broker's list of durable subscriptions. The first list usually
+// arrives before the flow starts.
 func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,6 +80,6 @@ func (f *flow) refresh() {
 		defer f.mu.Unlock()
 		f.reconcile()
 	} else if isQuorate(f.to) {
-		_ = f.to.Send(f.near.brokerInfo(), nil) // the end of the connection is noticed elsewhere
+		_ = f.to.Send(f.near.brokerInfo(), nil) // Bridge.watch notices a closed connection
 	}
 }

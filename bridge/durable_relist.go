@@ -10,16 +10,18 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// ActiveMQ's advisory for a STOMP, MQTT or AMQP subscriber has no client id, and the one for a bridge may have another client's. Its
-// advisory for the deletion has the real client id, so the two do not match. The bridge then reads the list of subscriptions again.
-// That needs a new connection, because ActiveMQ sends the list only at the login.
+// ActiveMQ's advisory for a STOMP, MQTT or AMQP subscriber has no client ID, and its advisory for a
+// bridge may have the ID of another client. The advisory for the deletion has the real client ID,
+// so the two do not match. The bridge then reads the list of subscriptions again. This needs a new
+// connection, because ActiveMQ sends the list only at login.
 
 // ambiguous reports whether a durable subscriber from an advisory may have another client id at the target broker.
 func (t *table) ambiguous(s subscriber) bool {
 	return t.foreign && (s.client == "" || isBridgeSubscription(s.name))
 }
 
-// doubt notes the ambiguous subscribers that the deletion of a subscription with this name may refer to. mu is held.
+// markUnverified records the ambiguous subscribers to which the deletion of a subscription with
+// this name may refer. mu is held.
 func (f *flow) markUnverified(name string) {
 	t := &f.mu.demands
 	if !t.foreign || !f.mu.haveList {
@@ -40,7 +42,8 @@ func (f *flow) markUnverified(name string) {
 	}
 }
 
-// resolveDoubts removes doubted subscribers that a new list does not have, until ctx ends.
+// verifySubscribers rereads the list of subscriptions and removes the unverified subscribers that
+// are missing from it. It runs until ctx is done.
 func (b *Bridge) verifySubscribers(ctx context.Context, f *flow) {
 	for sleep(ctx, probeInterval) == nil {
 		select {
@@ -55,7 +58,7 @@ func (b *Bridge) verifySubscribers(ctx context.Context, f *flow) {
 		list, err := b.readList(ctx, f.address)
 		if err != nil {
 			if ctx.Err() == nil {
-				b.near.Logger.Warn("Cannot read the durable subscriptions of another broker: a deleted one is served until the next connect", "connector", b.terms.Name, "url", b.far.URL, "error", err)
+				b.near.Logger.Warn("Cannot read the durable subscriptions of a remote broker: messages for a deleted subscription are forwarded until the next reconnect", "connector", b.terms.Name, "url", b.far.URL, "error", err)
 			}
 			continue
 		}
@@ -67,7 +70,8 @@ func (b *Bridge) verifySubscribers(ctx context.Context, f *flow) {
 	}
 }
 
-// prune removes each doubted subscriber unless the list has a subscription with its name and topic.
+// prune removes each unverified subscriber unless the list has a subscription with its name and
+// topic.
 func (t *table) prune(unverified map[*wire.ConsumerInfo]bool, list []*wire.ConsumerInfo) {
 	type named struct{ name, topic string }
 	present := map[named]bool{}
@@ -86,7 +90,7 @@ func (t *table) prune(unverified map[*wire.ConsumerInfo]bool, list []*wire.Consu
 	}
 }
 
-// readList logs in at the other broker only to get its list of durable subscriptions.
+// readList logs in at the remote broker only to get its list of durable subscriptions.
 func (b *Bridge) readList(ctx context.Context, address string) (*wire.BrokerSubscriptionInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

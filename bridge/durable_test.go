@@ -20,7 +20,7 @@ type link struct {
 	fetched        bool
 }
 
-// bothWays runs a test with each kind of link.
+// forEachDirection runs a test once with an outward link and once with an inward link.
 func forEachDirection(t *testing.T, test func(t *testing.T, l link)) {
 	t.Parallel()
 	for name, fetched := range map[string]bool{"forwarded": false, "fetched": true} {
@@ -58,7 +58,8 @@ func (l link) outage(topic string, texts []string, change ...func(*Terms)) {
 	l.up(change...)
 }
 
-// bridged waits until the subscriptions of bridges at a broker are to exactly these topics.
+// awaitBridgeTopics waits until the durable subscriptions of bridges at this broker are for exactly
+// these topics.
 func (s *testBroker) awaitBridgeTopics(topics ...string) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("subscriptions of bridges to %q at %s", topics, s.name), func() bool {
@@ -100,7 +101,7 @@ func (s *testBroker) resume(id, topic string) *client.Subscription {
 	return s.consume(s.client(func(o *client.Options) { o.ClientID = id }), client.Spec{Destination: "/topic/" + topic, Durable: id})
 }
 
-// holds waits until the durable subscriptions of a client id have so many pending messages.
+// awaitPending waits until a durable subscription of the client ID has n pending messages.
 func (s *testBroker) awaitPending(id string, n uint64) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("%d messages for %s at %s", n, id, s.name), func() bool {
@@ -117,7 +118,7 @@ func topics(names ...string) (all []message.Destination) {
 	return all
 }
 
-// The options of a subscriber do not cost it the backlog of an outage.
+// A subscriber receives the backlog of an outage regardless of its subscription options.
 func TestBacklogWithOptions(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
@@ -149,7 +150,8 @@ func TestBacklogOfEarlierVersion(t *testing.T) {
 	})
 }
 
-// A subscriber three brokers away gets the backlog, even if the next link is down as well. The subscriptions end with it.
+// A subscriber three hops away receives the backlog, even if the next link is also down. Deleting
+// the subscriber deletes all bridge subscriptions.
 func TestBacklogOverThreeHops(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, first link) {
 		far := func(t *Terms) { t.MessageTTL, t.ConsumerTTL, t.Duplex = 3, 3, true }
@@ -174,7 +176,8 @@ func TestBacklogOverThreeHops(t *testing.T) {
 	})
 }
 
-// The subscriptions of a ring of brokers do not keep each other after the subscriber has left during an outage.
+// In a ring of brokers, the bridge subscriptions do not keep each other alive after the subscriber
+// is deleted during an outage.
 func TestRingLeavesNothing(t *testing.T) {
 	t.Parallel()
 	ring := []*testBroker{start(t, "a"), start(t, "b"), start(t, "c")}
@@ -247,7 +250,7 @@ func TestDrainBeforeDelete(t *testing.T) {
 	})
 }
 
-// A subscriber that changes its topic takes the subscription of the bridge with it.
+// When a subscriber changes its topic, the bridge's subscription follows.
 func TestSubscriberChangesTopic(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()

@@ -9,50 +9,50 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// The numbers of what a connection has besides the subscriptions of demands, which count up from
-// firstDemand.
+// The numbers of the producer and the consumers on a flow's connections. The subscriptions of
+// demands are numbered from firstDemand.
 const (
 	producerNumber   = 1
-	advisoryConsumer = 1 // to the advisories of the broker that messages go to
+	advisoryConsumer = 1 // reads the advisories of the target broker
 	firstDemand      = 2
 )
 
-// A flow forwards from one broker to another. Its handlers run on the reading goroutines of the
-// two connections, and never wait for a response.
+// A flow forwards messages from a source broker to a target broker. Its handlers run on the reader
+// goroutines of the two connections and never wait for a response.
 type flow struct {
 	near   *Near
 	terms  *Terms
-	inward bool // to this broker
+	inward bool // the target is this broker
 
-	address       string // of the other broker
+	address       string // address of the remote broker
 	from, to      *peer.Peer
-	remote, local *peer.Peer // the same two: the other broker, and this one
+	remote, local *peer.Peer // aliases of from and to, by location
 	fromID        *wire.BrokerID
 	toID          *wire.BrokerID
-	fromClient    string        // client id at from: that of durable subscriptions
-	dedup         *dedup        // shared with other flows between the same brokers
-	unaudited     unaudited     // a second connection to an ActiveMQ
-	joined        chan struct{} // closed when both connections are known
-	relist        chan struct{} // signals that doubted has entries
+	fromClient    string        // client ID at the source, which owns the durable subscriptions
+	dedup         *dedup        // shared by all flows in the same direction
+	unaudited     unaudited     // second connection to an ActiveMQ broker
+	joined        chan struct{} // closed when both connections are set
+	relist        chan struct{} // signals that unverified has entries
 
 	mu struct {
 		sync.Mutex
 		demands        table
-		last           int64 // number of a subscription
+		last           int64 // last subscription number assigned
 		forwarded      uint64
 		inFlight       int
 		problem        string
-		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the other broker
-		haveList       bool                        // the other broker has sent that list
+		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
+		haveList       bool                        // the remote broker has sent remoteDurables
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
-		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted, see doubt
+		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		started        bool
-		byNumber       map[int64]*demand             // of subscriptions
-		temps          map[wire.Destination]struct{} // of the other side, made at from
-		deletedTemps   map[wire.Destination]struct{} // of them, deleted there and not here yet
+		byNumber       map[int64]*demand             // by subscription number
+		temps          map[wire.Destination]struct{} // temporary destinations of the target, mirrored at the source
+		deletedTemps   map[wire.Destination]struct{} // temps that are deleted at the target but not yet at the source
 		ending         bool
-		idle           chan struct{} // closed when nothing is under way any more; nil: nobody waits
-		empty          chan struct{} // closed when the flow has no subscription; nil: nobody waits
+		idle           chan struct{} // if not nil, closed when no message is in flight
+		empty          chan struct{} // if not nil, closed when the flow has no subscription
 	}
 }
 
@@ -64,7 +64,8 @@ func newFlow(near *Near, t *Terms, inward bool) *flow {
 	return f
 }
 
-// handler returns what takes the commands of one of the two brokers.
+// handler returns the command handler for the target broker if ofSink is set, and otherwise for the
+// source broker.
 func (f *flow) handler(ofSink bool) func(wire.Data) {
 	if ofSink {
 		return f.handleTarget
@@ -72,13 +73,13 @@ func (f *flow) handler(ofSink bool) func(wire.Data) {
 	return f.handleSource
 }
 
-// join completes the flow with the connection to this broker.
+// join completes the flow with its connection to the local broker.
 func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 	f.local = local
 	if f.from, f.to, f.fromClient = local, f.remote, nearClient; f.inward {
 		f.from, f.to, f.fromClient = f.remote, local, farClient
 	}
-	// Each broker introduces itself; this one's identifier is its name.
+	// Each broker has sent its ID. The ID of this broker is its name.
 	f.fromID, f.toID = f.from.Broker().BrokerID, f.to.Broker().BrokerID
 	f.mu.demands = newTable(f.terms, f.near.Name, f.fromID.Value, f.serves)
 	f.mu.demands.foreign = !isQuorate(f.to)
@@ -86,9 +87,10 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 	close(f.joined)
 }
 
-// begin introduces the producer, subscribes to what is wanted in any case, and listens.
+// start registers the producer, subscribes to the static and restored demands, and subscribes to
+// the target's advisories.
 func (f *flow) start() {
-	_ = f.to.Send(&wire.ProducerInfo{ProducerID: f.to.Producer(producerNumber)}, nil) // an error says that the connection has ended, which is noticed
+	_ = f.to.Send(&wire.ProducerInfo{ProducerID: f.to.Producer(producerNumber)}, nil) // Bridge.watch notices a closed connection
 	f.mu.Lock()
 	f.mu.started = true
 	f.reconcile()
@@ -107,7 +109,7 @@ func (f *flow) start() {
 		if err == nil {
 			f.refresh()
 		} else if f.to.Err() == nil {
-			f.reportProblem("what consumers want is not known: " + err.Error())
+			f.reportProblem("cannot subscribe to the consumer advisories: " + err.Error())
 		}
 	})
 }
@@ -117,10 +119,11 @@ func isQuorate(p *peer.Peer) bool { return p.Offered().ProviderName == "Quorate"
 const (
 	advisories       = "ActiveMQ.Advisory."
 	virtualConsumers = advisories + "VirtualDestination.Consumer."
-	advisoryPrefetch = 1000 // advisories
+	advisoryPrefetch = 1000 // in messages
 )
 
-// hear takes what the broker says that messages go to: who consumes there.
+// handleTarget handles the commands of the target broker: its advisories and its list of durable
+// subscriptions.
 func (f *flow) handleTarget(c wire.Data) {
 	if info, ok := c.(*wire.BrokerSubscriptionInfo); ok {
 		f.onDurableList(info)
@@ -132,10 +135,10 @@ func (f *flow) handleTarget(c wire.Data) {
 	}
 	<-f.joined
 	f.acknowledge(f.to, d.ConsumerID, d.Destination, d.Message.MessageID, wire.AckStandard, nil)
-	switch data := d.Message.DataStructure.(type) { // before the flow learns it: another one may hand the consumer over just now
+	switch data := d.Message.DataStructure.(type) { // release claims first, because another flow may be passing this consumer on
 	case *wire.ConsumerInfo:
 		if dest := d.Message.Destination; dest != nil && strings.HasPrefix(dest.Name, virtualConsumers) {
-			data.SubscriptionName, data.BlankSubscription = "", false // the name is that of a subscription to another topic
+			data.SubscriptionName, data.BlankSubscription = "", false // the name belongs to a subscription to another topic
 		}
 	case *wire.RemoveInfo:
 		if id, ok := data.ObjectID.(*wire.ConsumerID); ok {
@@ -149,7 +152,7 @@ func (f *flow) handleTarget(c wire.Data) {
 	f.applyAdvisory(d.Message.DataStructure)
 }
 
-// learn takes what an advisory says.
+// applyAdvisory updates the demands from an advisory of the target broker.
 func (f *flow) applyAdvisory(data wire.Data) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -174,11 +177,11 @@ func (f *flow) acknowledge(at *peer.Peer, consumer *wire.ConsumerID, dest *wire.
 	if cause != nil {
 		a.PoisonCause = &wire.Throwable{Class: "java.lang.Throwable", Message: cause.Error()}
 	}
-	_ = at.Send(a, nil) // if the connection has ended, the message comes again
+	_ = at.Send(a, nil) // if the connection has closed, the message is redelivered
 }
 
-// temporary makes a temporary destination of the other side known here, so that replies can be
-// sent to it. mu is held.
+// mirrorTemp mirrors the creation or deletion of a temporary destination of the target at the
+// source, so that replies can be sent to it. mu is held.
 func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 	d := info.Destination
 	if d == nil || d.Kind != wire.TypeTempQueue && d.Kind != wire.TypeTempTopic || !f.mu.demands.reachable(info.BrokerPath) {
@@ -188,15 +191,15 @@ func (f *flow) mirrorTemp(info *wire.DestinationInfo) {
 		f.mu.temps[*d] = struct{}{}
 		delete(f.mu.deletedTemps, *d)
 		add := &wire.DestinationInfo{ConnectionID: f.from.ID(), Destination: d, BrokerPath: append(info.BrokerPath, f.toID)}
-		_ = f.from.Send(add, func(error) {}) // refused where this side has it already, as after a loop
+		_ = f.from.Send(add, func(error) {}) // fails if the source already has it, for example in a ring
 	} else if _, made := f.mu.temps[*d]; made {
 		f.mu.deletedTemps[*d] = struct{}{}
 		f.mu.demands.abandon(*d)
 	}
 }
 
-// deleteTemps deletes temporary destinations that the other side has deleted and that have no
-// subscription any more. mu is held.
+// deleteTemps deletes the mirrored temporary destinations that the target has deleted and that have
+// no subscription left. mu is held.
 func (f *flow) deleteTemps() {
 	for d := range f.mu.deletedTemps {
 		if len(f.mu.demands.byName[d]) == 0 {
@@ -207,7 +210,7 @@ func (f *flow) deleteTemps() {
 	}
 }
 
-// drain takes no more messages, and waits until those under way are confirmed.
+// drain stops forwarding new messages and waits until the messages in flight are confirmed.
 func (f *flow) drain(ctx context.Context) {
 	f.mu.Lock()
 	f.mu.ending = true
@@ -225,8 +228,9 @@ func (f *flow) drain(ctx context.Context) {
 	}
 }
 
-// end ends both connections. If nobody knows what became of some messages, all go back marked, but their
-// count does not rise each time.
+// close closes both connections. If the outcome of some messages is unknown, all unacknowledged
+// messages return to the source with the redelivered flag, but their redelivery count does not
+// increase.
 func (f *flow) close() {
 	last := int64(wire.NothingDelivered)
 	f.mu.Lock()
@@ -243,14 +247,15 @@ func (f *flow) close() {
 	f.releaseClaims(func(*wire.ConsumerInfo) bool { return true })
 }
 
-// progress returns how many messages were forwarded and are under way, and what is wrong.
+// progress returns the numbers of forwarded and in-flight messages, and the current problem, if
+// any.
 func (f *flow) progress() (forwarded uint64, inFlight int, problem string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.mu.forwarded, f.mu.inFlight, f.mu.problem
 }
 
-// complain notes what an operator has to look at, and logs it once.
+// reportProblem records a problem for the status, and logs it unless it is a repetition.
 func (f *flow) reportProblem(text string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -260,6 +265,6 @@ func (f *flow) reportProblem(text string) {
 func (f *flow) reportProblemLocked(text string) {
 	if f.mu.problem != text {
 		f.mu.problem = text
-		f.near.Logger.Warn("A network connector does not forward everything", "connector", f.terms.Name, "from", f.fromID.Value, "to", f.toID.Value, "error", text)
+		f.near.Logger.Warn("A network connector cannot forward some messages", "connector", f.terms.Name, "from", f.fromID.Value, "to", f.toID.Value, "error", text)
 	}
 }

@@ -16,12 +16,12 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A pair is two brokers with flows between them in memory, so that time may be virtual.
+// A pair is two brokers connected by in-memory flows, so that tests can use virtual time.
 type pair struct {
 	t         *testing.T
 	near, far *broker.Broker
 	network   *Network
-	demoted   atomic.Bool // near answers nobody any more
+	demoted   atomic.Bool // near has lost its lease and sends no responses
 }
 
 func newPair(t *testing.T) *pair {
@@ -30,7 +30,7 @@ func newPair(t *testing.T) *pair {
 	return p
 }
 
-// flow begins one from near to far, which reads what wrap lets it.
+// flow starts a flow from near to far. The function wrap can intercept far's end of the connection.
 func (p *pair) flow(terms *Terms, wrap func(net.Conn) net.Conn) *flow {
 	f := newFlow(&p.network.near, terms, false)
 	f.remote = p.open(p.far, wrap, openwire.Options{BrokerName: "far"}, f.handleTarget)
@@ -44,7 +44,7 @@ func (p *pair) open(b *broker.Broker, wrap func(net.Conn) net.Conn, o openwire.O
 	p.t.Helper()
 	ours, theirs := net.Pipe()
 	o.Inactivity = -1
-	go func() { _ = openwire.Serve(context.Background(), wrap(theirs), b, o) }() // the flow sees it
+	go func() { _ = openwire.Serve(context.Background(), wrap(theirs), b, o) }() // the flow sees the error
 	c, err := peer.Open(p.t.Context(), ours, peer.Options{Inactivity: -1, Handle: handle})
 	if err != nil {
 		p.t.Fatal(err)
@@ -52,7 +52,8 @@ func (p *pair) open(b *broker.Broker, wrap func(net.Conn) net.Conn, o openwire.O
 	return c
 }
 
-// A broker that is no master any more answers nobody, and its bridges do not wait for that.
+// A broker that has lost leadership sends no responses, and its bridges stop without waiting for
+// them.
 func TestCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t)
@@ -63,7 +64,7 @@ func TestCut(t *testing.T) {
 		began := time.Now()
 		_ = (&Bridge{near: &p.network.near}).watch(p.network.ctx, []*flow{f})
 		if waited := time.Since(began); waited > 0 {
-			t.Errorf("the end takes %v", waited)
+			t.Errorf("stopping took %v", waited)
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// take takes what the broker says that messages come from.
+// handleDispatch handles the deliveries and control commands of the source broker.
 func (f *flow) handleDispatch(c wire.Data) {
 	switch c := c.(type) {
 	case *wire.MessageDispatch:
@@ -19,18 +19,18 @@ func (f *flow) handleDispatch(c wire.Data) {
 		}
 	case *wire.BrokerSubscriptionInfo:
 		f.onDurableList(c)
-	case *wire.ConsumerControl: // the broker lets go of a consumer that it finds slow
+	case *wire.ConsumerControl: // the broker closes a slow consumer
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if d := f.demandOf(c.ConsumerID); d != nil && c.Close {
-			f.pause(d, errors.New("the subscription was ended because it is slow"))
+			f.pause(d, errors.New("the broker closed the subscription as a slow consumer"))
 			f.mu.demands.touch(d)
 			f.applyChanges()
 		}
 	}
 }
 
-// demandOf returns the demand of a subscription, nil if there is none. mu is held.
+// demandOf returns the demand of a subscription, or nil if there is none. mu is held.
 func (f *flow) demandOf(id *wire.ConsumerID) *demand {
 	if id == nil {
 		return nil
@@ -38,16 +38,16 @@ func (f *flow) demandOf(id *wire.ConsumerID) *demand {
 	return f.mu.byNumber[id.Value]
 }
 
-// forward passes a message on. While the other side does not read, it waits, and with it all that
-// comes on this connection.
+// forward sends a message to the target. It blocks while the target does not read, which also
+// blocks all other commands from the source connection.
 func (f *flow) forward(in *wire.MessageDispatch) {
 	first, shared := f.dedup.first()
 	if first.to.Room() != nil && f.to.Room() != nil {
-		return // the bridge ends, and the message comes again
+		return // the bridge is closing, and the message will be redelivered
 	}
 	p, copied := f.track(in)
 	if p == nil {
-		return // it goes back to where it was
+		return // the message returns to the source
 	}
 	var via *peer.Peer
 	err := errDuplicate
@@ -85,8 +85,9 @@ func (f *flow) sendLater(via *peer.Peer, p *transfer, in *wire.MessageDispatch) 
 	})
 }
 
-// pass notes that a message is under way. It returns nil if it must not be, and whether other
-// subscriptions of this flow may bring it, too.
+// track records that a message is in flight. It returns nil if the message must not be forwarded
+// now. The result copied reports whether other subscriptions of this flow may deliver the same
+// message.
 func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -110,22 +111,23 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 	return &transfer{f: f, demand: d, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID}, d.overlaps
 }
 
-// passes reports whether a message may go to the other side. Subscriptions see to that, but for
-// durable ones, which would keep what they leave out.
+// mayForward reports whether a message may be sent to the target. The source filters the messages
+// of non-durable subscriptions. Durable subscriptions have no filter, because they would retain the
+// filtered messages, so they are checked here.
 func (f *flow) mayForward(d *demand, in *wire.MessageDispatch) bool {
 	path := in.Message.BrokerPath
 	return !isBridgeAdvisory(in.Destination) && (!d.durable() || within(path, f.terms.MessageTTL) && !contains(path, f.toID.Value))
 }
 
-// interpreted reports whether a message is an advisory that bridges listen to: each broker has
-// its own.
+// isBridgeAdvisory reports whether d is an advisory topic that bridges consume. These advisories
+// are not forwarded, because each broker publishes its own.
 func isBridgeAdvisory(d *wire.Destination) bool {
 	subject, ok := strings.CutPrefix(d.Name, advisories)
 	return ok && d.Kind == wire.TypeTopic && slices.ContainsFunc([]string{"Consumer.", "TempQueue", "TempTopic", "VirtualDestination.Consumer."},
 		func(s string) bool { return strings.HasPrefix(subject, s) })
 }
 
-// addressed makes a message of a delivery, as this side sends it.
+// outgoing turns a delivery from the source into the message that is sent to the target.
 func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 	m := in.Message
 	m.ProducerID, m.Destination, m.TargetConsumerID, m.RedeliveryCounter, m.FirstForConsumer = f.to.Producer(producerNumber), in.Destination, nil, in.RedeliveryCounter, false
@@ -137,19 +139,19 @@ func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 	return m
 }
 
-// A passing is a message under way, without its body.
+// A transfer is a message in flight, without its body.
 type transfer struct {
 	f          *flow
 	demand     *demand
 	consumer   *wire.ConsumerID
 	dest       *wire.Destination
 	id         *wire.MessageID
-	registered bool        // it is known to copies
-	skipped    bool        // the other side does not get it from this subscription
-	duplicates []*transfer // copies of it that other subscriptions have brought
+	registered bool        // tracked by the dedup
+	skipped    bool        // this subscription did not forward the message
+	duplicates []*transfer // copies that other subscriptions delivered
 }
 
-// settle has the outcome of a message at the other side, which counts for its copies as well.
+// settle applies the target's response to a message and to its duplicates.
 func (p *transfer) settle(err error) {
 	for _, one := range append(p.f.dedup.finish(p, err == nil), p) {
 		one.skipped = one.skipped || one != p
@@ -157,13 +159,13 @@ func (p *transfer) settle(err error) {
 	}
 }
 
-// settled acknowledges a message, or has it come again later. One that never can be forwarded
-// becomes a dead letter where it is.
+// settled acknowledges a message at the source, or pauses the subscription so that the message is
+// redelivered later. A message that can never be forwarded is dead-lettered at the source.
 func (f *flow) settled(p *transfer, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.to.Err() != nil && err != nil {
-		return // nobody knows what became of it: it comes again
+		return // the outcome is unknown, so the message will be redelivered
 	}
 	d := p.demand
 	d.inFlight--
@@ -175,9 +177,9 @@ func (f *flow) settled(p *transfer, err error) {
 			d.delay, f.mu.problem = 0, ""
 		}
 	case isPermanent(p.dest, err):
-		f.reportProblemLocked("message " + p.id.String() + " becomes a dead letter: " + err.Error())
+		f.reportProblemLocked("message " + p.id.String() + " is dead-lettered: " + err.Error())
 		f.acknowledge(f.from, p.consumer, p.dest, p.id, wire.AckPoison, err)
-	case isTopic(*p.dest) && !d.durable(): // a pause would lose those behind it, too
+	case isTopic(*p.dest) && !d.durable(): // a pause would also lose the following messages
 		f.reportProblemLocked(destination(p.dest).String() + ": " + err.Error())
 		p.skipped = true
 		f.consume(p)
@@ -192,8 +194,8 @@ func (f *flow) settled(p *transfer, err error) {
 	}
 }
 
-// consume removes a message from the source broker. A Quorate counts a skipped message separately. ActiveMQ has no such
-// acknowledgement for a single message.
+// consume removes a message from the source broker. Quorate counts a skipped message separately.
+// ActiveMQ has no such acknowledgement for a single message.
 func (f *flow) consume(p *transfer) {
 	ackType := wire.AckIndividual
 	if p.skipped && isQuorate(f.from) {
@@ -202,8 +204,8 @@ func (f *flow) consume(p *transfer) {
 	f.acknowledge(f.from, p.consumer, p.dest, p.id, ackType, nil)
 }
 
-// hopeless reports whether a message will be refused each time: it is too long, or its
-// temporary destination has gone.
+// isPermanent reports whether a retry would fail again: the message is too large, the target's
+// OpenWire version cannot encode it, or its temporary destination has refused it.
 func isPermanent(d *wire.Destination, err error) bool {
 	var refused *peer.Refused
 	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) {

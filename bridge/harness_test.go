@@ -19,10 +19,10 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// limit bounds what a test waits for.
+// timeout limits every wait in a test.
 const timeout = 5 * time.Minute
 
-// A site is a broker with a port and bridges to others.
+// A testBroker is a broker with an OpenWire port and bridges to other brokers.
 type testBroker struct {
 	*solo.Node
 	t       *testing.T
@@ -34,7 +34,8 @@ type testBroker struct {
 
 func start(t *testing.T, name string) *testBroker { return startSmall(t, name, 0, 0) }
 
-// startSmall starts one that takes no longer commands, and refuses longer messages, than so many bytes; 0 is the default.
+// startSmall starts a broker with the given maximum frame size and message size in bytes. Zero
+// selects the default.
 func startSmall(t *testing.T, name string, frame, body int) *testBroker {
 	t.Helper()
 	return startWith(t, broker.Config{Name: name, Limits: broker.Limits{MessageSize: body}}, frame)
@@ -45,7 +46,7 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	name := cfg.Name
 	s := &testBroker{t: t, name: name, Node: solo.Start(t, cfg)}
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, MaxFrame: frame}) // the client sees it
+		_ = openwire.Serve(ctx, conn, s.Broker, openwire.Options{BrokerName: name, MaxFrame: frame}) // the client sees the error
 	})
 	s.resetNetwork()
 	t.Cleanup(func() {
@@ -55,7 +56,7 @@ func startWith(t *testing.T, cfg broker.Config, frame int) *testBroker {
 	return s
 }
 
-// anew has a network without bridges, as each master.
+// resetNetwork replaces the network with an empty one, as a new master does.
 func (s *testBroker) resetNetwork() {
 	s.network = New(Near{Name: s.name, Logger: slog.New(slog.DiscardHandler), Durable: s.durables, Dial: s.dial})
 }
@@ -91,15 +92,15 @@ func (s *testBroker) connect(to *testBroker, change ...func(*Terms)) {
 
 func duplex(t *Terms) { t.Duplex = true }
 
-// client connects a program to the broker, which goes on after a failover.
+// client connects a client that reconnects after a failover.
 func (s *testBroker) client(change ...func(*client.Options)) *client.Client {
 	s.t.Helper()
-	o := client.Options{DialTimeout: timeout, HeartBeat: [2]time.Duration{-1, -1}} // a busy machine is silent now and then
+	o := client.Options{DialTimeout: timeout, HeartBeat: [2]time.Duration{-1, -1}} // a busy machine can miss heartbeats
 	for _, f := range change {
 		f(&o)
 	}
 	var c *client.Client
-	s.await("a login", func() (in bool) { // the broker may not have noticed yet that the last one with this client id has gone
+	s.await("a login", func() (in bool) { // the broker may not have noticed yet that the previous connection with this client ID has closed
 		var err error
 		c, err = client.Dial(s.ctx(), "failover:(tcp://"+s.address+")", o)
 		return err == nil
@@ -114,7 +115,7 @@ func (s *testBroker) ctx() context.Context {
 	return ctx
 }
 
-// send sends texts, which are confirmed when it returns.
+// send sends text messages and waits for their confirmation.
 func (s *testBroker) send(c *client.Client, destination string, texts ...string) {
 	s.t.Helper()
 	for _, text := range texts {
@@ -133,7 +134,7 @@ func (s *testBroker) consume(c *client.Client, spec client.Spec) *client.Subscri
 	return sub
 }
 
-// receive takes messages whose texts have to be these, in this order.
+// receive receives messages and checks that they have these texts, in this order.
 func (s *testBroker) receive(sub *client.Subscription, texts ...string) (last *client.Delivery) {
 	s.t.Helper()
 	for _, want := range texts {
@@ -156,7 +157,7 @@ func (s *testBroker) receive(sub *client.Subscription, texts ...string) (last *c
 func (s *testBroker) unsubscribe(client, name string) {
 	s.t.Helper()
 	var p *peer.Peer
-	s.await("a login", func() bool { // as in client
+	s.await("a login", func() bool { // retried as in testBroker.client
 		conn, err := net.Dial("tcp", s.address)
 		if err == nil {
 			p, err = peer.Open(s.ctx(), conn, peer.Options{Login: wire.ConnectionInfo{ClientID: client}})
@@ -169,7 +170,8 @@ func (s *testBroker) unsubscribe(client, name string) {
 	}
 }
 
-// listened waits until a destination has so many consumers, or more, those of bridges among them.
+// awaitConsumers waits until a destination has at least the given number of consumers, including
+// those of bridges. For zero, it waits until there are none.
 func (s *testBroker) awaitConsumers(d string, consumers int) {
 	s.t.Helper()
 	s.await(fmt.Sprintf("%d or more consumers of %s at %s", consumers, d, s.name), func() bool {
@@ -182,7 +184,7 @@ func (s *testBroker) awaitConsumers(d string, consumers int) {
 	})
 }
 
-// await waits for a condition that nobody signals.
+// await polls until cond returns true.
 func (s *testBroker) await(description string, cond func() bool) {
 	s.t.Helper()
 	t := time.NewTicker(time.Millisecond)
@@ -191,7 +193,7 @@ func (s *testBroker) await(description string, cond func() bool) {
 		select {
 		case <-t.C:
 		case <-ctx.Done():
-			s.t.Fatalf("waited in vain for %s", description)
+			s.t.Fatalf("timed out waiting for %s", description)
 		}
 	}
 }

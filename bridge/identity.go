@@ -6,18 +6,18 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A message keeps its identity on its way through a network, so that every broker detects a resend
-// or a second route. This file has the exceptions. openwire/DESIGN.md explains them under "Identity".
+// A message keeps its identity throughout a network of brokers, so that every broker can detect a
+// resend or a second route. This file implements the exceptions, which openwire/DESIGN.md explains.
 
-// stompSession is the session id of the STOMP consumers of an ActiveMQ. MQTT subscribers and the
-// connection consumers of application servers have it, too.
+// stompSession is the session ID that ActiveMQ assigns to STOMP consumers. MQTT subscribers and the
+// connection consumers of application servers use it too.
 const stompSession = -1
 
 // An audience says whether the consumers behind a demand use STOMP.
 type audience uint8
 
 const (
-	unknownAudience audience = iota // no consumer is connected, or some are at a further broker
+	unknownAudience audience = iota // no consumer is connected, or some are at a more distant broker
 	noStomp
 	someStomp
 )
@@ -38,13 +38,13 @@ func (d *demand) audience() audience {
 	return a
 }
 
-// toActiveMQ reports whether the flow forwards to a broker that is not a Quorate.
+// toActiveMQ reports whether the target broker is not Quorate.
 func (f *flow) toActiveMQ() bool { return f.to.Offered().ProviderName != "Quorate" }
 
-// returns reports whether a message goes back to a broker that it has passed before.
+// returns reports whether a message is returning to a broker that it has already passed.
 func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.toID.Value) }
 
-// identify gives a message the identifier that it has at the receiving broker.
+// identify sets the identifier that a message has at the target broker.
 func (f *flow) identify(m *wire.Message, d *demand) error {
 	if !f.toActiveMQ() {
 		if f.returns(m) {

@@ -87,10 +87,10 @@ func TestChosenIDsWithOverlappingSubscriptions(t *testing.T) {
 	}
 }
 
-// asActiveMQ makes the bridges that connect from now on take the site for an ActiveMQ.
+// asActiveMQ makes the broker appear as ActiveMQ to the bridges that connect afterwards.
 func (s *testBroker) asActiveMQ() {
 	s.address = s.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = openwire.Serve(ctx, solo.Foreign(conn), s.Broker, openwire.Options{BrokerName: s.name}) // the client sees it
+		_ = openwire.Serve(ctx, solo.Foreign(conn), s.Broker, openwire.Options{BrokerName: s.name}) // the client sees the error
 	})
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// replaying starts a broker whose messages may go back where they came from.
+// startWithReplay starts a broker with replayWhenNoConsumers, so messages may return to their
+// origin.
 func startWithReplay(t *testing.T, name string, delay time.Duration) *testBroker {
 	t.Helper()
 	p := broker.DefaultPolicy()
@@ -17,8 +18,8 @@ func startWithReplay(t *testing.T, name string, delay time.Duration) *testBroker
 	return startWith(t, broker.Config{Name: name, Policies: broker.Policies{Default: &broker.Entry{Policy: p}}}, 0)
 }
 
-// A consumer that moves between brokers finds the messages that were forwarded to where it was, each once,
-// however often it moves.
+// A consumer that moves between brokers receives each message exactly once, including those already
+// forwarded to its previous broker.
 func TestReplay(t *testing.T) {
 	for name, c := range map[string]struct {
 		reads  string
@@ -30,7 +31,7 @@ func TestReplay(t *testing.T) {
 			near.connect(far, duplex, func(t *Terms) { t.Static = c.static })
 			here, there := near.client(), far.client()
 			near.send(here, "/queue/a.b", numbers(1, 50)...)
-			near.await("what is forwarded in any case", func() bool { return c.static == nil || near.network.Bridges()[0].Forwarded == 50 })
+			near.await("the messages for the static destination", func() bool { return c.static == nil || near.network.Bridges()[0].Forwarded == 50 })
 			got := map[string]bool{}
 			for i := 1; i <= 50; i += 10 {
 				s, consumer := far, there
@@ -56,7 +57,7 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// A message that came from another broker stays where it has a consumer, and everywhere without the policy.
+// Without replayWhenNoConsumers, a forwarded message does not return to its origin.
 func TestNoReplay(t *testing.T) {
 	near, far := startWithReplay(t, "near", 0), start(t, "far")
 	near.connect(far, duplex)

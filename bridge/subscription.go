@@ -8,27 +8,28 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A phase is where the subscription of a demand stands.
+// A phase is the state of a demand's subscription.
 type phase uint8
 
 const (
 	closed   phase = iota
-	opening        // the broker was asked
-	open           //
-	draining       // no further message is taken; those under way are waited for
-	closing        // the broker was told
+	opening        // the subscribe request was sent
+	open           // messages are being forwarded
+	draining       // forwards nothing new, and waits for the messages in flight
+	closing        // the unsubscribe request was sent
 )
 
-// A subscription is that of a demand, at the broker that messages come from. It is closed only
-// when all that it has passed on is confirmed: what goes back to its queue then has not left.
+// A subscription is the consumer that a demand has at the source broker. It is closed only after
+// all its forwarded messages are confirmed, so any message that returns to its queue has not
+// reached the target.
 type subscription struct {
 	phase             phase
 	number            int64
-	inFlight          int  // messages that are not confirmed
-	skippedDeliveries bool // messages came while it was draining, and go back
-	paused            bool // it has failed, and waits before it is tried again
-	consumed          bool // the broker was told that somebody consumes there
-	overlaps          bool // another subscription has had the same messages; its copies can outlive it
+	inFlight          int  // forwarded messages that are not yet confirmed
+	skippedDeliveries bool // messages arrived while draining and must return to the source
+	paused            bool // waiting for a retry after a failure
+	consumed          bool // the subscribe request named at least one consumer
+	overlaps          bool // another subscription has delivered the same messages, and its copies can outlive it
 	delay             time.Duration
 }
 
@@ -37,7 +38,7 @@ const (
 	maxRetryDelay = 30 * time.Second
 )
 
-// pursue brings the subscriptions in line with what is wanted. mu is held.
+// applyChanges opens and closes subscriptions to match the changed demands. mu is held.
 func (f *flow) applyChanges() {
 	for len(f.mu.demands.changed) > 0 {
 		all := f.mu.demands.changed
@@ -53,7 +54,7 @@ func (f *flow) applyChanges() {
 	}
 }
 
-// step does what is next for one demand. mu is held.
+// step advances the subscription of one demand by one step. mu is held.
 func (f *flow) step(d *demand) {
 	if d.durable() {
 		f.stepDurable(d)
@@ -89,9 +90,11 @@ func (f *flow) stepOpen(d *demand, wanted bool) {
 	}
 }
 
-// outdated reports whether a subscription has to begin anew for a Quorate to know whether somebody consumes
-// there: messages go back to where they came from only then, see replayWhenNoConsumers. A durable subscription is
-// opened again, with its backlog, when its broker path has changed: brokers further upstream decide by that path.
+// outdated reports whether a subscription must be reopened. A static queue subscription at a
+// Quorate broker is reopened when the target gains its first consumer or loses its last, because
+// replayWhenNoConsumers returns messages only if the target has a consumer. A durable subscription
+// is reopened, keeping its backlog, when its broker path changes, because upstream brokers route by
+// that path.
 func (f *flow) outdated(d *demand) bool {
 	if d.durable() {
 		return comparePaths(d.path, d.info.BrokerPath) != 0
@@ -99,7 +102,8 @@ func (f *flow) outdated(d *demand) bool {
 	return d.static && d.consumed != (len(d.members) > 0) && !isTopic(*d.info.Destination) && isQuorate(f.from)
 }
 
-// subscribe asks for the messages of a demand, but for those that were at the other side already.
+// subscribe opens the subscription of a demand. Unless it is durable, the subscription filters out
+// messages that have already passed the target.
 func (f *flow) subscribe(d *demand) {
 	t := f.terms
 	f.mu.last++
@@ -118,14 +122,14 @@ func (f *flow) subscribe(d *demand) {
 		info.Priority = int8(max(t.Priority-priorityPenalty(len(info.BrokerPath)), -128))
 	}
 	if id := info.ConsumerID; id.ConnectionID != f.from.ID().Value {
-		_ = f.from.Send(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: id.ConnectionID, Value: id.SessionID}}, nil) // the answer to the next one tells
+		_ = f.from.Send(&wire.SessionInfo{SessionID: &wire.SessionID{ConnectionID: id.ConnectionID, Value: id.SessionID}}, nil) // an error shows in the response to the next command
 	}
 	_ = f.from.Send(&info, func(err error) { f.onSubscribed(d, err) })
 }
 
-// consumer returns the identifier of a demand's subscription. An ActiveMQ from 6.2 on lets nobody read a temporary
-// destination but consumers of the connection whose identifier its name begins with. So there the subscription says
-// that it is one.
+// consumer returns the consumer ID of a demand's subscription. ActiveMQ 6.2 and later lets only the
+// owning connection read a temporary destination, whose name starts with that connection's ID. For
+// such a destination, the consumer ID therefore uses the owner's connection ID.
 func (f *flow) consumer(d *demand) *wire.ConsumerID {
 	id, dest := f.from.Consumer(d.number), destination(d.info.Destination)
 	if i := strings.LastIndexByte(dest.Name, ':'); i > 0 && dest.Kind.IsTemp() && !isQuorate(f.from) {
@@ -134,7 +138,8 @@ func (f *flow) consumer(d *demand) *wire.ConsumerID {
 	return id
 }
 
-// lessFor returns by how much a consumer that is further away comes later, as in ActiveMQ.
+// priorityPenalty returns the amount by which the priority of a consumer is lowered for its
+// distance in brokers, as in ActiveMQ.
 func priorityPenalty(brokers int) int {
 	if brokers < 2 {
 		return 0
@@ -142,7 +147,7 @@ func priorityPenalty(brokers int) int {
 	return brokers + 1
 }
 
-// subscribed has the outcome of a subscription.
+// onSubscribed handles the response to a subscribe request.
 func (f *flow) onSubscribed(d *demand, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -160,7 +165,8 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	f.applyChanges()
 }
 
-// pause ends a subscription for a while: it, or a message of it, was refused. mu is held.
+// pause closes a subscription and retries it with backoff, after the subscription or one of its
+// messages was refused. mu is held.
 func (f *flow) pause(d *demand, cause error) {
 	f.reportProblemLocked(destination(d.info.Destination).String() + ": " + cause.Error())
 	if d.drained = false; d.paused {
@@ -170,8 +176,9 @@ func (f *flow) pause(d *demand, cause error) {
 	f.later(d.delay, d, func() { d.paused = false })
 }
 
-// unsubscribe ends a subscription that has nothing under way. What it still holds was refused or not
-// passed on. That is no failed delivery: after several of those a Java client makes a dead letter of it.
+// unsubscribe closes a subscription that has no message in flight. Its remaining messages were
+// refused or never forwarded, so they must not count as failed deliveries. A Java client
+// dead-letters a message after several failed deliveries.
 func (f *flow) unsubscribe(d *demand) {
 	d.phase = closing
 	_ = f.from.Send(&wire.RemoveInfo{ObjectID: f.consumer(d), LastDeliveredSequenceID: wire.NothingDelivered}, func(error) {

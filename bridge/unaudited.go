@@ -13,11 +13,13 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// An unaudited is a second connection to an ActiveMQ, on which the bridge is an ordinary client.
+// An unaudited is a second connection to an ActiveMQ broker, on which the bridge acts as an
+// ordinary client.
 //
-// With auditNetworkProducers, ActiveMQ discards a message from a network connection unless its sequence
-// number is the highest that it has stored for the producer. That would destroy messages that return to the
-// ActiveMQ, and copies, which share one producer for all queues. The connection is opened for the first such message.
+// With auditNetworkProducers, ActiveMQ discards a message from a network connection unless its
+// sequence number is the highest that it has stored for the producer. This would drop messages that
+// return to the broker, and message copies, which share one producer for all queues. The connection
+// is opened for the first such message.
 type unaudited struct {
 	dial func() (*peer.Peer, error)
 
@@ -79,21 +81,23 @@ func (u *unaudited) close() {
 	u.watcher.Wait()
 }
 
-// outOfSequence reports whether an ActiveMQ may have stored the sequence number of a message, or a higher one.
+// outOfSequence reports whether an ActiveMQ broker may have stored the sequence number of a
+// message, or a higher one.
 func (f *flow) outOfSequence(m *wire.Message) bool {
 	id := m.MessageID
 	return f.returns(m) || id.TextView != "" &&
 		(id.Untagged() != id || id.IsCopy() || strings.HasPrefix(id.Identity(), message.CopyPrefix))
 }
 
-// prepare gives a message its identifier at the receiving broker. It returns the connection to send it on,
-// or nil for the network connection. It waits while that connection does not accept more.
+// prepare sets the identifier that a message has at the target broker. It returns the connection on
+// which to send the message, or nil for the network connection. It blocks while that connection's
+// send queue is full.
 func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
 	second := f.toActiveMQ() && f.outOfSequence(m)
 	if err := f.identify(m, d); err != nil || !second {
 		return nil, err
 	}
-	first, _ := f.dedup.first() // as in copies.send, one connection keeps the order
+	first, _ := f.dedup.first() // as in dedup.send, a single connection preserves the order
 	via, err := first.unaudited.open(first.to)
 	if err == nil {
 		err = via.Room()

@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/issuer"
 )
 
-// discovering returns a verifier that finds its keys by discovery, and that a login may ask once an hour.
+// discovering returns a verifier that finds its keys by discovery. A login can trigger at most one
+// fetch per hour.
 func discovering(i *issuer.Issuer, c *Cache) *Verifier {
 	v := &Verifier{Issuer: i.URL, Remote: NewRemote(Source{Issuer: i.URL, Provider: i.URL, Timeout: time.Minute, Refresh: time.Hour, Retry: time.Hour})}
 	c.Use([]*Remote{v.Remote})

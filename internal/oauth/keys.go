@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxKeys    = 100  // of one issuer; a token without a key id is tried with each
+	maxKeys    = 100  // per issuer; a token without a key ID is tried with each key
 	minRSABits = 2048 // [RFC 7518 3.3]
 )
 
@@ -42,9 +42,9 @@ func ParseKeys(data []byte) (Keys, error) {
 	}
 	switch {
 	case len(keys) == 0:
-		return nil, fmt.Errorf("it has no signing key: want a JWK set or PEM with public keys for RSA (at least %d bits), ECDSA or Ed25519", minRSABits)
+		return nil, fmt.Errorf("no signing key found: expected a JWK set or PEM with public keys for RSA (at least %d bits), ECDSA or Ed25519", minRSABits)
 	case len(keys) > maxKeys:
-		return nil, fmt.Errorf("it has %d keys: at most %d are allowed", len(keys), maxKeys)
+		return nil, fmt.Errorf("found %d keys: at most %d are allowed", len(keys), maxKeys)
 	}
 	return keys, nil
 }
@@ -52,7 +52,7 @@ func ParseKeys(data []byte) (Keys, error) {
 func parseSet(data []byte) (Keys, error) {
 	var set struct{ Keys []json.RawMessage }
 	if err := json.Unmarshal(data, &set); err != nil {
-		return nil, fmt.Errorf("it is not a JWK set: %w", err)
+		return nil, fmt.Errorf("invalid JWK set: %w", err)
 	}
 	var keys Keys
 	for _, raw := range set.Keys {

@@ -13,7 +13,7 @@ import (
 // A Remote gives a Verifier the keys that an issuer publishes.
 type Remote struct {
 	source Source
-	set    atomic.Pointer[keySet] // a Cache replaces it with one that outlives the configuration
+	set    atomic.Pointer[keySet] // a Cache replaces the set with one that survives a reload
 }
 
 // NewRemote returns a Remote without keys. It sends no request.
@@ -54,10 +54,10 @@ type keySet struct {
 		sync.Mutex
 		source   Source
 		keys     Keys
-		err      error         // of the last fetch
+		err      error         // result of the last fetch
 		running  chan struct{} // closed when the current fetch ends; nil if there is none
-		started  time.Time     // of the last fetch
-		demanded time.Time     // of the last fetch that a login caused
+		started  time.Time     // start of the last fetch
+		demanded time.Time     // start of the last fetch that a login caused
 	}
 }
 

@@ -21,12 +21,12 @@ const (
 
 // A Source says where an issuer publishes its keys, and how often they are fetched.
 type Source struct {
-	Issuer   string // that the discovery document must name
+	Issuer   string // the discovery document must name this issuer
 	Provider string // URL above /.well-known/openid-configuration; used if URL is empty
-	URL      string // of the JWK set
+	URL      string // URL of the JWK set
 
 	TLS     *tls.Config
-	Timeout time.Duration // of one fetch, including discovery
+	Timeout time.Duration // per fetch, including discovery
 	Refresh time.Duration // between periodic fetches
 	Retry   time.Duration // after a failed fetch, and between fetches that logins cause
 }
@@ -71,7 +71,7 @@ func (s *Source) discover(ctx context.Context) (string, error) {
 	case err != nil || doc.Keys == "":
 		return "", fmt.Errorf("%s is not a discovery document with a jwks_uri", withoutQuery(at))
 	case !sameIssuer(doc.Issuer, s.Issuer):
-		return "", fmt.Errorf("%s names the issuer %.200q: want %q", withoutQuery(at), doc.Issuer, s.Issuer)
+		return "", fmt.Errorf("%s names the issuer %.200q, expected %q", withoutQuery(at), doc.Issuer, s.Issuer)
 	}
 	return doc.Keys, nil
 }
@@ -79,7 +79,7 @@ func (s *Source) discover(ctx context.Context) (string, error) {
 func (s *Source) get(ctx context.Context, at string) (data []byte, err error) {
 	defer func() {
 		if failed, ok := errors.AsType[*url.Error](err); ok {
-			err = failed.Err // its URL has the query
+			err = failed.Err // drop the URL, which contains the query
 		}
 		if err != nil {
 			err = fmt.Errorf("get %s: %w", withoutQuery(at), err)

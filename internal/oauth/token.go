@@ -53,7 +53,7 @@ type Verifier struct {
 // A Login is a token and the circumstances in which a client presents it.
 type Login struct {
 	Token       string
-	Certificate *x509.Certificate // of the client, verified; nil if it has none
+	Certificate *x509.Certificate // verified client certificate; nil if there is none
 	Gone        <-chan struct{}   // closed when the client no longer waits; may be nil
 }
 
@@ -71,7 +71,7 @@ var ErrIssuer = errors.New("the token has another issuer")
 func (v *Verifier) Verify(l Login) (*Token, error) {
 	signed, err := jwt.ParseSigned(l.Token, algorithms)
 	if wrong, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
-		return nil, fmt.Errorf("the token has the algorithm %.20q: want one of %v", wrong.Got, algorithms)
+		return nil, fmt.Errorf("the token has the algorithm %.20q, expected one of %v", wrong.Got, algorithms)
 	}
 	var standard jwt.Claims
 	t := &Token{}
@@ -96,9 +96,9 @@ func (v *Verifier) checkClaims(c *jwt.Claims, t *Token, now time.Time) error {
 	t.Expires = c.Expiry.Time().Add(v.Late)
 	switch {
 	case !sameIssuer(c.Issuer, v.Issuer):
-		return fmt.Errorf("%w, %.200q: want %q", ErrIssuer, c.Issuer, v.Issuer)
+		return fmt.Errorf("%w, %.200q, expected %q", ErrIssuer, c.Issuer, v.Issuer)
 	case v.Audiences != nil && !slices.ContainsFunc(v.Audiences, c.Audience.Contains):
-		return fmt.Errorf("the token has the audience %.200q: want %s", strings.Join(c.Audience, ", "), strings.Join(v.Audiences, " or "))
+		return fmt.Errorf("the token has the audience %.200q, expected %s", strings.Join(c.Audience, ", "), strings.Join(v.Audiences, " or "))
 	case c.Expiry == nil:
 		return errors.New("the token has no expiry (exp)")
 	case !now.Before(t.Expires):

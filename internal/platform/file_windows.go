@@ -91,7 +91,7 @@ func DiskSize(dir string) (int64, error) {
 	return int64(total), err
 }
 
-// nativeCodes lists what Windows returns in place of a POSIX error number.
+// nativeCodes lists the errors that Windows returns in place of a POSIX error number.
 var nativeCodes = map[syscall.Errno][]error{
 	syscall.ENOSPC:        {windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL},
 	syscall.EACCES:        {windows.WSAEACCES},

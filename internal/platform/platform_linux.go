@@ -17,7 +17,8 @@ const (
 	suspendAwareClock = unix.CLOCK_BOOTTIME
 )
 
-// blockSize is the unit of the counts in st. Bsize is the one for transfers, which may be larger.
+// blockSize returns the unit of the block counts in st. Bsize is the preferred transfer size, which
+// may be larger.
 func blockSize(st *unix.Statfs_t) int64 { return cmp.Or(int64(st.Frsize), int64(st.Bsize)) }
 
 // Supervised returns the attributes of a child that receives Ctrl-C only through its parent.

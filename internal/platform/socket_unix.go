@@ -38,7 +38,8 @@ func TryBind(addr *net.TCPAddr) error {
 	}
 	defer unix.Close(fd)
 	unix.CloseOnExec(fd)
-	// As for the listener that comes later: connections that have ended do not count.
+	// Set the same option as the real listener, so that connections in TIME_WAIT do not block the
+	// bind.
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
 	if family == unix.AF_INET6 && addr.IP.IsUnspecified() {
 		_ = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 0)

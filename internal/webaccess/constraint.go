@@ -8,21 +8,21 @@ import (
 // Constraints are the constraint mappings of one security handler, in the order of the file.
 type Constraints []Constraint
 
-// A Constraint says who may request some paths.
+// A Constraint defines which users may request a set of paths.
 type Constraint struct {
 	Paths   []PathSpec
 	Method  string   // empty: all methods except those in Omitted
 	Omitted []string //
 
 	Authenticate bool     // false: no login is needed
-	Roles        []string // "**" is any user, "*" any role that a constraint names; none: nobody
+	Roles        []string // "**" is any user, "*" any role that a constraint names; empty forbids all
 	RequireTLS   bool
 }
 
-// A Requirement is what the constraints demand of one request.
+// A Requirement is the combined effect of the constraints on one request.
 type Requirement struct {
 	Open       bool // every handler has authenticate="false" for the request
-	Forbidden  bool // nobody may send the request
+	Forbidden  bool // no user may send the request
 	RequireTLS bool
 
 	roles [][]string // the user needs one role of each list

@@ -9,7 +9,7 @@ import (
 )
 
 // Jolokia is the policy of a jolokia-access.xml. A nil policy allows everything.
-// A nil list stands for a missing section, which allows everything. An empty list allows nothing.
+// A nil list represents a missing section, which allows everything. An empty list allows nothing.
 type Jolokia struct {
 	Hosts    []Addresses // <remote>
 	Methods  []string    // <http>, in lower case
@@ -38,7 +38,7 @@ type MBean struct {
 // A Key is one property of an object name.
 type Key struct{ Name, Value string }
 
-// anyValue stands for an unknown value in the name given to [Jolokia.For]. The result then allows only
+// anyValue represents an unknown value in the name given to [Jolokia.For]. The result then allows only
 // the requests that the policy allows for every value.
 const anyValue = "\x00"
 
@@ -153,7 +153,7 @@ func ParseMBean(text string) (MBean, error) {
 	return m, nil
 }
 
-// A javaError has the text of an exception of Java.
+// A javaError is an error with the text of a Java exception.
 type javaError string
 
 // Error returns the text.
