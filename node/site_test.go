@@ -101,7 +101,7 @@ func TestFollowOverTLS(t *testing.T) {
 		want string
 	}{
 		{root.Issue(t, "node1"), "404"}, // the handshake succeeded
-		{root.Issue(t, "node1", elsewhere), "is for elsewhere"},
+		{root.Issue(t, "node1", elsewhere), "is valid for elsewhere"},
 		{ca.New(t, "other").Issue(t, "node1"), "unknown authority"},
 	} {
 		first := httptest.NewUnstartedServer(http.NotFoundHandler())

@@ -11,7 +11,7 @@ import (
 // A slave that has not caught up is not ready, and its status gives the reason.
 func TestSlaveBehind(t *testing.T) {
 	n := &Node{cfg: &config.Config{}}
-	st := replica.Status{ID: 1, Founded: true, Leader: 2, Behind: "no space for the snapshot"}
+	st := replica.Status{ID: 1, Founded: true, Leader: 2, Behind: "not enough disk space for the snapshot"}
 	if r, ready, why := n.state(st, false, false, nil); r != console.Slave || ready || why != st.Behind {
 		t.Errorf("%s, ready %v: %q", r, ready, why)
 	}
