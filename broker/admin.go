@@ -11,23 +11,23 @@ import (
 // Purge removes all that waits in a queue, in O(1) whatever its depth; BringBack brings it back.
 // What is delivered and not acknowledged stays with its consumers; it is not delivered again.
 func (b *Broker) Purge(ctx context.Context, name string) error {
-	r, box, err := b.existing("purge", name)
+	r, box, err := b.lookupQueue("purge", name)
 	if err != nil {
 		return err
 	}
 	x := r.exitAll(ctx, "purge", box, ReasonPurged)
-	out, err := r.logged(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
+	out, err := r.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
 		if err == nil {
 			x.applied(&out)
 			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
 		}
 	})
-	return there("purge", box, out, err)
+	return queueOpError("purge", box, out, err)
 }
 
 // there returns the error of an operation on a queue: also that the queue was deleted
 // just before.
-func there(op string, box *mailbox, out store.Outcome, err error) error {
+func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
 	if err == nil && out.Code == store.NoQueue {
 		return errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
 	}
@@ -45,7 +45,7 @@ func (b *mailbox) purge(x *exit) {
 		b.shard.perform(b) // what spills goes first
 	}
 	b.shard.clearSpill(b)
-	b.shard.r.shelf.state.clear(b.id, delayPrefix)
+	b.shard.r.retained.state.clear(b.id, delayPrefix)
 	if b.machine == nil {
 		return
 	}
@@ -67,37 +67,37 @@ func (b *Broker) Resume(ctx context.Context, name string) error {
 }
 
 func (b *Broker) pause(ctx context.Context, op, name string, paused bool) error {
-	r, box, err := b.existing(op, name)
+	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return err
 	}
 	return r.pause(ctx, op, box, paused)
 }
 
-func (r *reign) pause(ctx context.Context, op string, box *mailbox, paused bool) error {
+func (r *master) pause(ctx context.Context, op string, box *mailbox, paused bool) error {
 	var batch store.Batch
 	batch.Pause(box.id, paused)
-	out, err := r.logged(ctx, op, &batch, func(out store.Outcome, err error) {
+	out, err := r.proposeAndWait(ctx, op, &batch, func(out store.Outcome, err error) {
 		if err == nil && out.Code == store.Done {
 			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.open().Pause(paused) }})
 		}
 	})
-	return there(op, box, out, err)
+	return queueOpError(op, box, out, err)
 }
 
 // Delete deletes a queue with all that is in it, which BringBack brings back. One with consumers is
 // refused.
 func (b *Broker) Delete(ctx context.Context, name string) error {
 	const op = "delete"
-	r, box, err := b.existing(op, name)
+	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return err
 	}
 	if box.stats.consumers.Load() > 0 {
-		return consumed(box.dest)
+		return hasConsumersError(box.dest)
 	}
 	out, err := r.deleteQueue(ctx, op, r.exitAll(ctx, op, box, ReasonDeleted))
-	return there(op, box, out, err)
+	return queueOpError(op, box, out, err)
 }
 
 // Delete deletes a queue with all that is in it, or a topic, for a client. One with
@@ -114,19 +114,19 @@ func (c *Conn) Delete(d message.Destination, done func(error)) {
 	err := c.mayAll(access.Delete, asked)
 	if err != nil {
 	} else if d.Kind == message.Topic {
-		if err = c.r.unheard(op, d); err == nil {
+		if err = c.r.checkNoSubscribers(op, d); err == nil {
 			c.r.forgetTopic(d.Name)
 		}
-	} else if box, none := c.r.existing(op, d.Name); none == nil {
+	} else if box, none := c.r.lookupQueue(op, d.Name); none == nil {
 		err = c.deleteQueue(op, box)
 	}
-	c.submit(failing(op, done, err))
+	c.submit(failedOp(op, done, err))
 }
 
 // deleteQueue deletes a queue for a client. Its messages go to the bin.
 func (c *Conn) deleteQueue(op string, box *mailbox) error {
 	if box.stats.consumers.Load() > 0 {
-		return consumed(box.dest)
+		return hasConsumersError(box.dest)
 	}
 	for {
 		out, err := c.r.deleteQueue(c.ctx, op, c.exitAll(op, box, ReasonDeleted))
@@ -134,29 +134,29 @@ func (c *Conn) deleteQueue(op string, box *mailbox) error {
 			out.Code = store.Locked // the store also answers NotEmpty if a prepared branch sends to the queue
 		}
 		if err != nil || out.Code != store.NotEmpty {
-			return there(op, box, out, err)
+			return queueOpError(op, box, out, err)
 		}
 	}
 }
 
 // unheard returns an error if somebody listens to a topic. Without that, nothing of it has to
 // be deleted.
-func (r *reign) unheard(op string, d message.Destination) error {
-	dir := &r.directory
-	dir.mu.RLock()
-	t := dir.topics[d.Name]
-	dir.mu.RUnlock()
-	if t != nil && t.audience.Load() != nil {
-		return consumed(d)
+func (r *master) checkNoSubscribers(op string, d message.Destination) error {
+	reg := &r.registry
+	reg.mu.RLock()
+	t := reg.topics[d.Name]
+	reg.mu.RUnlock()
+	if t != nil && t.subscribers.Load() != nil {
+		return hasConsumersError(d)
 	}
-	if len(dir.durablesOf(d.Name)) > 0 {
+	if len(reg.durablesOf(d.Name)) > 0 {
 		return errorf(KindInUse, op, "%s has durable subscriptions", d)
 	}
 	return nil
 }
 
-func consumed(d message.Destination) error {
-	return same(KindInUse, "Destination still has an active subscription: %s", d)
+func hasConsumersError(d message.Destination) error {
+	return activeMQError(KindInUse, "Destination still has an active subscription: %s", d)
 }
 
 // DeleteUnused deletes a queue that is empty and has no consumers, for the client
@@ -166,7 +166,7 @@ func consumed(d message.Destination) error {
 // called in the order of the connection's requests.
 func (c *Conn) DeleteUnused(queue string, done func(error)) {
 	const op = "delete"
-	c.submit(failing(op, done, c.deleteUnused(op, queue)))
+	c.submit(failedOp(op, done, c.deleteUnused(op, queue)))
 }
 
 func (c *Conn) deleteUnused(op, queue string) error {
@@ -174,7 +174,7 @@ func (c *Conn) deleteUnused(op, queue string) error {
 		return err
 	}
 	r := c.r
-	box, err := r.existing(op, queue)
+	box, err := r.lookupQueue(op, queue)
 	if err != nil {
 		return err
 	}
@@ -189,30 +189,30 @@ func (c *Conn) deleteUnused(op, queue string) error {
 }
 
 // deleted follows the deletion of a queue in the log.
-func (r *reign) deleted(name string, box *mailbox) {
-	r.directory.mu.Lock()
-	if r.directory.queues[name] == box {
-		r.directory.dropQueue(box)
+func (r *master) queueDeleted(name string, box *mailbox) {
+	r.registry.mu.Lock()
+	if r.registry.queues[name] == box {
+		r.registry.dropQueue(box)
 	}
-	r.directory.mu.Unlock()
-	r.directory.resources.release(&box.charge)
+	r.registry.mu.Unlock()
+	r.registry.resources.release(&box.charge)
 	box.end(ReasonDeleted)
 	r.observe(Event{Kind: DestinationRemoved, Destination: box.dest})
 }
 
-func (b *Broker) existing(op, name string) (*reign, *mailbox, error) {
+func (b *Broker) lookupQueue(op, name string) (*master, *mailbox, error) {
 	r := b.current()
 	if r == nil {
 		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
 	}
-	box, err := r.existing(op, name)
+	box, err := r.lookupQueue(op, name)
 	return r, box, err
 }
 
-func (r *reign) existing(op, name string) (*mailbox, error) {
-	r.directory.mu.RLock()
-	defer r.directory.mu.RUnlock()
-	box := r.directory.queues[name]
+func (r *master) lookupQueue(op, name string) (*mailbox, error) {
+	r.registry.mu.RLock()
+	defer r.registry.mu.RUnlock()
+	box := r.registry.queues[name]
 	if box == nil {
 		return nil, errorf(KindInvalidDestination, op, "%s does not exist", message.Destination{Kind: message.Queue, Name: name})
 	}

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	seenBytes = 4 << 20                // of one answer, about: the message that exceeds it is the last
-	seenTime  = 200 * time.Millisecond // for the search of one answer
+	maxPageBytes = 4 << 20                // of one answer, about: the message that exceeds it is the last
+	maxPageTime  = 200 * time.Millisecond // for the search of one answer
 )
 
 // A Question asks for messages of a queue, as they stand there.
@@ -68,7 +68,7 @@ type Page struct {
 // costs no more than the answer: a search that takes long ends in the middle, with Next.
 func (b *Broker) Browse(ctx context.Context, name string, q Question) (Page, error) {
 	const op = "browse"
-	r, box, err := b.existing(op, name)
+	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return Page{}, err
 	}
@@ -78,14 +78,14 @@ func (b *Broker) Browse(ctx context.Context, name string, q Question) (Page, err
 // BrowseDurable is Browse for a durable subscription.
 func (b *Broker) BrowseDurable(ctx context.Context, client, name string, q Question) (Page, error) {
 	const op = "browse"
-	r, box, err := b.subscribed(op, client, name)
+	r, box, err := b.lookupDurable(op, client, name)
 	if err != nil {
 		return Page{}, err
 	}
 	return r.browse(ctx, op, box, q)
 }
 
-func (r *reign) browse(ctx context.Context, op string, box *mailbox, q Question) (Page, error) {
+func (r *master) browse(ctx context.Context, op string, box *mailbox, q Question) (Page, error) {
 	sel, err := parseSelector(op, q.Selector)
 	if err != nil {
 		return Page{}, err
@@ -97,11 +97,11 @@ func (r *reign) browse(ctx context.Context, op string, box *mailbox, q Question)
 	if q.Most <= 0 {
 		q.Most = browsePage
 	}
-	c := newConn(&connection{r: r, info: ConnInfo{Protocol: "broker"}, out: nobody{}})
+	c := newConn(&connection{r: r, info: ConnInfo{Protocol: "broker"}, out: discardOutlet{}})
 	c.ctx, c.cancel = r.ctx, func() {}
-	v := &viewing{Question: q, start: after, done: make(chan answer, 1), until: time.Now().Add(seenTime)}
+	v := &browseQuery{Question: q, start: after, done: make(chan browseResult, 1), until: time.Now().Add(maxPageTime)}
 	v.browser = newBrowser(&Subscription{conn: c, spec: Spec{Destination: box.dest, Browser: true, Prefetch: q.Most}, selector: sel, box: box}, []*mailbox{box})
-	v.browser.cursor, v.browser.view = after, v
+	v.browser.cursor, v.browser.query = after, v
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		v.browser.start()
 		if box.machine != nil {
@@ -120,23 +120,23 @@ func (r *reign) browse(ctx context.Context, op string, box *mailbox, q Question)
 }
 
 // A viewing is a browser that answers a Question instead of a client. Its shard has it.
-type viewing struct {
+type browseQuery struct {
 	Question
 	browser *browser
 	start   queue.Place
 	until   time.Time // it looks no further, if it has come forward at all
 	bytes   int
 	page    Page
-	done    chan answer
+	done    chan browseResult
 }
 
-type answer struct {
+type browseResult struct {
 	page Page
 	err  error
 }
 
 // see takes a message that the browser has come to.
-func (v *viewing) see(e *queue.Entry) {
+func (v *browseQuery) add(e *queue.Entry) {
 	m := e.Value.(*message.Message)
 	if v.ID != "" && !hasID(m, v.ID) || v.Match != nil && !v.Match(m) {
 		return
@@ -153,7 +153,7 @@ func (v *viewing) see(e *queue.Entry) {
 				s.Due = time.UnixMilli(due)
 			}
 			if c := now.With(); c != nil {
-				s.Consumer = c.Value.(*link).sub
+				s.Consumer = c.Value.(*source).sub
 			}
 		}
 	}
@@ -163,15 +163,15 @@ func (v *viewing) see(e *queue.Entry) {
 }
 
 // full reports whether the answer is to be given now, though there is more.
-func (v *viewing) full() bool {
+func (v *browseQuery) full() bool {
 	late := v.browser.cursor != v.start && time.Now().After(v.until) && !(v.Patient && len(v.page.Messages) == 0)
-	return v.browser.credit <= 0 || v.bytes >= seenBytes || late
+	return v.browser.credit <= 0 || v.bytes >= maxPageBytes || late
 }
 
 // end answers; next is where there is more.
-func (v *viewing) end(next Place, err error) {
+func (v *browseQuery) end(next Place, err error) {
 	v.page.Next = next
-	v.done <- answer{v.page, err}
+	v.done <- browseResult{v.page, err}
 }
 
 // countTime is how long one Count takes at most, about.

@@ -35,7 +35,7 @@ func (b *Broker) Groups(ctx context.Context, name string) ([]GroupStats, error) 
 		var out []GroupStats
 		for _, g := range m.Groups() {
 			s := GroupStats{Name: g.Name, Outstanding: g.Outstanding, Waiting: g.Waiting}
-			if l, ok := g.Owner.(*link); ok {
+			if l, ok := g.Owner.(*source); ok {
 				s.Owner = l.sub
 			}
 			out = append(out, s)
@@ -63,7 +63,7 @@ func (b *Broker) DropGroup(ctx context.Context, name, group string) (int, error)
 // value if there is none.
 func inspect[T any](ctx context.Context, b *Broker, op, name string, fn func(*queue.Machine) T) (T, error) {
 	var zero T
-	r, box, err := b.existing(op, name)
+	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return zero, err
 	}

@@ -9,10 +9,10 @@ import (
 
 // A Found destination is one of a list. What it costs to look at it is paid when somebody does.
 type Found struct {
-	q      *mailbox // one of the two
-	t      *topic
-	flying map[*counters]int
-	r      *reign
+	q        *mailbox // one of the two
+	t        *topic
+	inFlight map[*counters]int
+	r        *master
 }
 
 // Destination names it: a durable subscription by its topic.
@@ -29,9 +29,9 @@ func (f *Found) Durable() bool { return f.q != nil && f.q.durable != nil }
 // Stats looks at it.
 func (f *Found) Stats() DestinationStats {
 	if f.t != nil {
-		return f.r.topicStatus(f.t, f.flying[&f.t.stats])
+		return f.r.topicStatus(f.t, f.inFlight[&f.t.stats])
 	}
-	return f.q.status(f.flying[&f.q.stats])
+	return f.q.status(f.inFlight[&f.q.stats])
 }
 
 // Counted looks at it, and leaves out what only the store knows: Pending and Bytes of its persistent messages, Paused and
@@ -40,7 +40,7 @@ func (f *Found) Counted() DestinationStats {
 	if f.t != nil {
 		return f.Stats()
 	}
-	return f.q.counted(f.flying[&f.q.stats])
+	return f.q.counted(f.inFlight[&f.q.stats])
 }
 
 // compare orders by kind and name, and durable subscriptions behind their topic.
@@ -67,13 +67,13 @@ func (b *Broker) Find(keep func(*Found) bool) []Found {
 	if r == nil {
 		return nil
 	}
-	flying := r.inFlight()
+	inFlight := r.inFlight()
 	out := []Found{}
 	for _, some := range [][]Found{r.listed(), r.temporary()} {
 		for i := range some {
 			if keep == nil || keep(&some[i]) {
 				f := some[i]
-				f.flying = flying
+				f.inFlight = inFlight
 				out = append(out, f)
 			}
 		}
@@ -97,12 +97,12 @@ func (b *Broker) Walk(fn func(*Found) bool) {
 	if r == nil {
 		return
 	}
-	flying := r.inFlight()
+	inFlight := r.inFlight()
 	var f Found
 	for _, some := range [][]Found{r.listed(), r.temporary()} {
 		for i := range some {
 			f = some[i]
-			f.flying = flying
+			f.inFlight = inFlight
 			if !fn(&f) {
 				return
 			}
@@ -110,32 +110,32 @@ func (b *Broker) Walk(fn func(*Found) bool) {
 	}
 }
 
-func (r *reign) listed() []Found {
-	dir := &r.directory
-	generation := dir.generation.Load() + dir.topicsCame.Load()
-	if l := dir.listing.Load(); l != nil && l.generation == generation {
+func (r *master) listed() []Found {
+	reg := &r.registry
+	generation := reg.generation.Load() + reg.topicsCreated.Load()
+	if l := reg.listing.Load(); l != nil && l.generation == generation {
 		return l.all
 	}
-	dir.mu.RLock()
-	all := make([]Found, 0, len(dir.queues)+len(dir.subs)+len(dir.topics))
-	for _, q := range dir.queues {
+	reg.mu.RLock()
+	all := make([]Found, 0, len(reg.queues)+len(reg.subs)+len(reg.topics))
+	for _, q := range reg.queues {
 		all = append(all, Found{q: q, r: r})
 	}
-	for _, q := range dir.subs {
+	for _, q := range reg.subs {
 		all = append(all, Found{q: q, r: r})
 	}
-	for _, t := range dir.topics {
+	for _, t := range reg.topics {
 		all = append(all, Found{t: t, r: r})
 	}
-	dir.mu.RUnlock()
+	reg.mu.RUnlock()
 	slices.SortFunc(all, func(a, b Found) int { return a.compare(&b) })
-	dir.listing.Store(&listing{generation, all})
+	reg.listing.Store(&listing{generation, all})
 	return all
 }
 
 // temporary gives those that end with their connections.
-func (r *reign) temporary() (all []Found) {
-	for _, x := range r.directory.allTemps() {
+func (r *master) temporary() (all []Found) {
+	for _, x := range r.registry.allTemps() {
 		f := Found{r: r}
 		f.q, _ = x.(*mailbox)
 		f.t, _ = x.(*topic)

@@ -10,7 +10,7 @@ import (
 )
 
 // seizedAtOnce is how many messages an operation takes in one step.
-const seizedAtOnce = 500
+const bulkStepSize = 500
 
 // A Selection says which messages of a queue an operation is about: those that all of its
 // fields hold for. The zero value selects all.
@@ -33,17 +33,17 @@ type Change struct {
 // that consumers have stay with them. An error comes with what was done until then.
 func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, error) {
 	const op = "remove"
-	r, box, err := b.existing(op, name)
+	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return Change{}, err
 	}
-	z := &seizing{box: box, reason: ReasonRemoved}
-	if r.keeps(ctx, op) {
-		if z.bin, err = r.places.find(ctx, r, box); err != nil {
+	z := &bulkOp{box: box, reason: ReasonRemoved}
+	if r.usesBin(ctx, op) {
+		if z.bin, err = r.removalBins.find(ctx, r, box); err != nil {
 			return Change{}, err
 		}
 	}
-	return r.seized(ctx, op, s, z)
+	return r.runBulkOp(ctx, op, s, z)
 }
 
 // Move moves messages of a queue to another destination, as if they had been sent there, each
@@ -56,10 +56,10 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	if to == (message.Destination{Kind: message.Queue, Name: name}) {
 		return Change{}, errorf(KindInvalidArgument, op, "the messages are in %s already", to)
 	}
-	return b.seize(ctx, op, name, s, func(r *reign, m *message.Message) (*sending, error) {
+	return b.runMove(ctx, op, name, s, func(r *master, m *message.Message) (*outgoing, error) {
 		c := r.asCopy(m)
 		c.Original, c.Destination = m.Destination, to
-		on := &sending{msg: c, lasts: true}
+		on := &outgoing{msg: c, forceStore: true}
 		return on, r.route(r.ctx, op, on, r.scheduler.c)
 	})
 }
@@ -70,19 +70,19 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 // not meant.
 func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change, error) {
 	const op = "retry"
-	r, box, err := b.existing(op, name)
+	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // one that an operator has moved from a dead letter queue to this one is not to go back there
-		return revivable(m) && (box.grave() || !r.cfg.Policies.grave(m.Original.Name))
+		return retryable(m) && (box.isDLQ() || !r.cfg.Policies.isDLQ(m.Original.Name))
 	}
-	return r.seized(ctx, op, s, &seizing{box: box, reason: ReasonRetried, wants: wants, to: func(r *reign, m *message.Message) (*sending, error) {
+	return r.runBulkOp(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(r *master, m *message.Message) (*outgoing, error) {
 		sub := r.subscriptionNamed(m)
-		if sub == nil && !r.returns(m) {
+		if sub == nil && !r.canRetry(m) {
 			return nil, nil
 		}
-		back := &sending{msg: revive(r.asCopy(m))}
+		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}
 		if sub != nil {
 			back.boxes = []*mailbox{sub}
 			return back, nil
@@ -103,7 +103,7 @@ func (b *Broker) Retry(ctx context.Context, name string) (int, error) {
 }
 
 // A forwarder says where a message goes that is moved: nil if it stays. It may take time.
-type forwarder func(*reign, *message.Message) (*sending, error)
+type forwarder func(*master, *message.Message) (*outgoing, error)
 
 // matcher gives what decides about an entry, and where to look.
 func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, upTo queue.Place, err error) {
@@ -136,34 +136,34 @@ func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, up
 }
 
 // A seizing is an operation that takes messages out of a queue. Its shard has it.
-type seizing struct {
+type bulkOp struct {
 	queue.Seizure
-	box    *mailbox
-	reason Reason
-	actor  *traceLabel
-	left   int                         // to be taken at most
-	mark   queue.Place                 // what came since is not meant
-	to     forwarder                   // nil: the messages are removed …
-	bin    store.QueueID               // … and go there; 0: they are gone
-	memory bool                        // only what is not stored is meant
-	wants  func(*message.Message) bool // nil: any
-	open   int                         // taken, and neither moved nor back yet
-	more   bool
-	over   bool // nobody waits for it any more
-	change Change
-	done   chan Change
+	box       *mailbox
+	reason    Reason
+	actor     *traceLabel
+	left      int                         // to be taken at most
+	mark      queue.Place                 // what came since is not meant
+	to        forwarder                   // nil: the messages are removed …
+	bin       store.QueueID               // … and go there; 0: they are gone
+	memory    bool                        // only what is not stored is meant
+	filter    func(*message.Message) bool // nil: any
+	open      int                         // taken, and neither moved nor back yet
+	more      bool
+	cancelled bool // nobody waits for it any more
+	change    Change
+	done      chan Change
 }
 
-func (b *Broker) seize(ctx context.Context, op, name string, s Selection, to forwarder) (Change, error) {
-	r, box, err := b.existing(op, name)
+func (b *Broker) runMove(ctx context.Context, op, name string, s Selection, to forwarder) (Change, error) {
+	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return Change{}, err
 	}
-	return r.seized(ctx, op, s, &seizing{box: box, reason: ReasonMoved, to: to})
+	return r.runBulkOp(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: to})
 }
 
 // seized has an operation done, whose mailbox and way for messages are set.
-func (r *reign) seized(ctx context.Context, op string, s Selection, z *seizing) (Change, error) {
+func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkOp) (Change, error) {
 	box := z.box
 	match, after, last, err := s.matcher(op)
 	if err != nil || s.Places != nil && len(s.Places) == 0 {
@@ -184,7 +184,7 @@ func (r *reign) seized(ctx context.Context, op string, s Selection, z *seizing) 
 	}
 	z.Seizure = queue.Seizure{Text: id, After: after, UpTo: last, Header: z.to == nil, Memory: z.memory, Taken: z.taken,
 		Match: func(e *queue.Entry) bool {
-			return !e.Since(z.mark) && match(e) && (z.wants == nil || z.wants(e.Value.(*message.Message)))
+			return !e.Since(z.mark) && match(e) && (z.filter == nil || z.filter(e.Value.(*message.Message)))
 		}}
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		box.shard.releaseHeld(box)
@@ -204,14 +204,14 @@ func (r *reign) seized(ctx context.Context, op string, s Selection, z *seizing) 
 }
 
 // interrupt ends the operation early, and says what it has done.
-func (z *seizing) interrupt() Change {
-	so := make(chan Change, 1)
+func (z *bulkOp) interrupt() Change {
+	result := make(chan Change, 1)
 	z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: func() {
-		z.over = true
-		so <- z.change
+		z.cancelled = true
+		result <- z.change
 	}})
 	select {
-	case c := <-so:
+	case c := <-result:
 		return c
 	case <-z.box.shard.r.ctx.Done():
 		return Change{}
@@ -219,29 +219,29 @@ func (z *seizing) interrupt() Change {
 }
 
 // step takes the next messages.
-func (z *seizing) step() {
-	if z.over || z.box.deleted.Load() {
+func (z *bulkOp) step() {
+	if z.cancelled || z.box.deleted.Load() {
 		z.finish()
 		return
 	}
-	z.box.open().Seize(&z.Seizure, min(z.left, seizedAtOnce))
+	z.box.open().Seize(&z.Seizure, min(z.left, bulkStepSize))
 }
 
 // taken gets the messages of a step.
-func (z *seizing) taken(list []*queue.Entry, busy int, next bool) {
+func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
 	z.change.Busy += busy
 	z.left -= len(list)
 	z.open += len(list)
-	z.box.dying += len(list)
+	z.box.pendingMoves += len(list)
 	z.more = next && z.left > 0
 	switch {
 	case len(list) == 0:
-		z.goOn()
+		z.advance()
 	case z.to != nil:
 		z.box.shard.r.wg.Go(func() { z.send(list) })
 	default:
 		for _, e := range list {
-			z.box.shard.graves.add(z.box.shard, burial{box: z.box, entry: e, msg: e.Value.(*message.Message), reason: z.reason, actor: z.actor, bin: z.bin, then: func() {
+			z.box.shard.moves.add(z.box.shard, dlqMove{box: z.box, entry: e, msg: e.Value.(*message.Message), reason: z.reason, actor: z.actor, bin: z.bin, then: func() {
 				z.box.stats.dequeued.Add(1)
 				z.moved()
 			}})
@@ -250,22 +250,22 @@ func (z *seizing) taken(list []*queue.Entry, busy int, next bool) {
 }
 
 // send finds where messages go, and has the shard move them.
-func (z *seizing) send(list []*queue.Entry) {
+func (z *bulkOp) send(list []*queue.Entry) {
 	s := z.box.shard
 	for _, e := range list {
 		m := e.Value.(*message.Message)
 		on, err := z.to(s.r, m)
 		if err != nil {
-			s.r.complain(err, "cannot move a message: it stays", "from", z.box.dest.String(), "id", m.ID)
+			s.r.logFailure(err, "cannot move a message: it stays", "from", z.box.dest.String(), "id", m.ID)
 		}
 		s.inbox.post(event{kind: evFunc, box: z.box, call: func() {
 			if on == nil || err != nil {
-				z.stays(e)
+				z.putBack(e)
 				return
 			}
-			s.graves.add(s, burial{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: grave{boxes: on.boxes}, back: func() { z.stays(e) }, then: func() {
+			s.moves.add(s, dlqMove{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: dlqTarget{boxes: on.boxes}, onNoTarget: func() { z.putBack(e) }, then: func() {
 				for _, t := range on.topics {
-					s.r.following(t.topic).publish(on.msg, nil, 0, true)
+					s.r.currentTopic(t.topic).publish(on.msg, nil, 0, true)
 				}
 				z.moved()
 			}})
@@ -273,28 +273,28 @@ func (z *seizing) send(list []*queue.Entry) {
 	}
 }
 
-func (z *seizing) moved() {
+func (z *bulkOp) moved() {
 	z.change.Done++
 	z.closed()
 }
 
 // stays puts back what nothing would keep elsewhere.
-func (z *seizing) stays(e *queue.Entry) {
+func (z *bulkOp) putBack(e *queue.Entry) {
 	if z.box.machine != nil {
 		z.box.machine.Release(e)
 	}
-	z.box.shard.rested(z.box)
+	z.box.shard.releaseMove(z.box)
 	z.change.Left++
 	z.closed()
 }
 
-func (z *seizing) closed() {
+func (z *bulkOp) closed() {
 	if z.open--; z.open == 0 {
-		z.goOn()
+		z.advance()
 	}
 }
 
-func (z *seizing) goOn() {
+func (z *bulkOp) advance() {
 	if z.more {
 		z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: z.step}) // others have their turn
 		return
@@ -302,7 +302,7 @@ func (z *seizing) goOn() {
 	z.finish()
 }
 
-func (z *seizing) finish() {
+func (z *bulkOp) finish() {
 	select {
 	case z.done <- z.change:
 	default:

@@ -36,7 +36,7 @@ func (r *rig) wantBodies(name string, want ...string) {
 }
 
 // TestBrowseInParts looks at a queue page by page: stored and volatile messages, some of them with a consumer.
-func TestBrowseInParts(t *testing.T) {
+func TestBrowseInPages(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
 	q := queueNamed("q")
@@ -46,9 +46,9 @@ func TestBrowseInParts(t *testing.T) {
 	sub := c.subscribe(Spec{Destination: q, Prefetch: 2})
 	c.expect("1", "2")
 	want := []string{"1", "2", "3", "4", "5", "6", "7", "8"}
-	for most := 1; most <= 9; most++ {
-		if got := r.bodies("q", Question{Most: most}); !slices.Equal(got, want) {
-			t.Errorf("in parts of %d: %q", most, got)
+	for maximum := 1; maximum <= 9; maximum++ {
+		if got := r.bodies("q", Question{Most: maximum}); !slices.Equal(got, want) {
+			t.Errorf("in parts of %d: %q", maximum, got)
 		}
 	}
 	c.sends(queueNamed("ids"), 1, 12)
@@ -179,14 +179,14 @@ func TestOperationsLeaveLaterMessages(t *testing.T) {
 }
 
 // TestMoveIsOverThoughAllStays: many messages in memory that nothing would keep elsewhere are looked at once.
-func TestMoveIsOverThoughAllStays(t *testing.T) {
+func TestMoveEndsIfNothingCanMove(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
-	const messages = 2*seizedAtOnce + 1
+	const messages = 2*bulkStepSize + 1
 	for range messages {
 		c.send(volatileMessage(queueNamed("q"), "x"), nil)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if got, err := r.b.Move(ctx, "q", Selection{}, topicNamed("t")); got != (Change{Left: messages}) || err != nil {
 		t.Errorf("%+v, %v", got, err)
@@ -256,7 +256,7 @@ func TestOperationsOnALongQueue(t *testing.T) {
 			}
 			seen[bodyOf(m)] = true
 			sub.Ack(m, false, nil, nil)
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatalf("%d moved and %d consumed of %d", got.Done, len(seen), messages-1)
 		}
 	}

@@ -41,7 +41,7 @@ func (b *Broker) DeleteTopic(name string) error {
 	if _, t := r.find(d); t == nil {
 		return errorf(KindInvalidDestination, op, "%s does not exist", d)
 	}
-	if err := r.unheard(op, d); err != nil {
+	if err := r.checkNoSubscribers(op, d); err != nil {
 		return err
 	}
 	r.forgetTopic(name)
@@ -49,18 +49,18 @@ func (b *Broker) DeleteTopic(name string) error {
 }
 
 // subscribed returns the mailbox of a durable subscription.
-func (b *Broker) subscribed(op, client, name string) (*reign, *mailbox, error) {
+func (b *Broker) lookupDurable(op, client, name string) (*master, *mailbox, error) {
 	r := b.current()
 	if r == nil {
 		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
 	}
-	dir := &r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	if box := dir.subs[subscriber{client, name}]; box != nil {
+	reg := &r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if box := reg.subs[subscriber{client, name}]; box != nil {
 		return r, box, nil
 	}
-	return r, nil, same(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
+	return r, nil, activeMQError(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
 }
 
 // CreateDurable makes a durable subscription whose client has not come yet.
@@ -73,10 +73,10 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	if want.Client == "" || want.Name == "" {
 		return errorf(KindInvalidArgument, op, "a durable subscription has a client id and a name")
 	}
-	if _, _, err := b.subscribed(op, want.Client, want.Name); err == nil {
+	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
 		return errorf(KindInUse, op, "client %q has a subscription %q already", want.Client, want.Name)
 	}
-	c := r.self(want.Client)
+	c := r.internalConn(want.Client)
 	defer c.Close()
 	s, err := c.Subscribe(Spec{Destination: message.Destination{Kind: message.Topic, Name: want.Topic}, DurableName: want.Name, Selector: want.Selector, NoLocal: want.NoLocal, Pull: true})
 	if err != nil {
@@ -88,7 +88,7 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 // DeleteDurable deletes a durable subscription with all that waits for it, which BringBack brings back.
 // An active one is refused.
 func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
-	r, box, err := b.subscribed("unsubscribe", client, name)
+	r, box, err := b.lookupDurable("unsubscribe", client, name)
 	if err != nil {
 		return err
 	}
@@ -100,10 +100,10 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 const internalProtocol = "broker"
 
 // self begins a connection of the broker itself, which nobody sees. It ends with Close.
-func (r *reign) self(client string) *Conn {
-	c := newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: internalProtocol}, out: nobody{}, since: r.cfg.Now()})
+func (r *master) internalConn(client string) *Conn {
+	c := newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: internalProtocol}, out: discardOutlet{}, since: r.cfg.Now()})
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
-	c.producing.named.Store(true) // nobody is told of a producer
+	c.producerSet.named.Store(true) // nobody is told of a producer
 	return c
 }
 
@@ -131,7 +131,7 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	if r == nil {
 		return "", &Error{Kind: KindNotMaster, Op: "send", Detail: "the broker does not serve"}
 	}
-	c := r.self("")
+	c := r.internalConn("")
 	defer c.Close()
 	o := *m
 	if o.ID == "" {
@@ -150,7 +150,7 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 	if r == nil {
 		return 0, &Error{Kind: KindNotMaster, Op: "send", Detail: "the broker does not serve"}
 	}
-	c := r.self("")
+	c := r.internalConn("")
 	defer c.Close()
 	ended, sent := make(chan error, len(all)), 0
 	for i, m := range all {
@@ -263,10 +263,10 @@ func (b *Broker) ResetStatistics(d message.Destination) {
 		}
 		return
 	}
-	for _, q := range r.directory.boxes() {
+	for _, q := range r.registry.boxes() {
 		q.stats.reset()
 	}
-	for _, t := range r.directory.allTopics() {
+	for _, t := range r.registry.allTopics() {
 		t.stats.reset()
 	}
 	for _, c := range r.connections() {
@@ -276,7 +276,7 @@ func (b *Broker) ResetStatistics(d message.Destination) {
 
 // Holding returns the prepared transactions that lock messages of a queue, or send to it.
 func (b *Broker) Holding(name string) (all []store.Branch, err error) {
-	r, box, err := b.existing("look for transactions", name)
+	r, box, err := b.lookupQueue("look for transactions", name)
 	if err != nil {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (a *advisor) message(e *Event, to message.Destination) *message.Message {
 	if !e.Destination.IsZero() {
 		p.text("orignalDestination", e.Destination.String())
 	}
-	p.about(e)
+	p.addIdentifiers(e)
 	m.Properties = p
 	if e.Message != nil && a.r.policy(e.Destination).Advise.IncludeBody {
 		m.Body, m.Format, m.Encoding = e.Message.Body, e.Message.Format, e.Message.Encoding
@@ -115,7 +115,7 @@ func (p *properties) number(name string, n int) {
 
 // about says which message, consumer, producer and connection an event is
 // about.
-func (p *properties) about(e *Event) {
+func (p *properties) addIdentifiers(e *Event) {
 	if e.Message != nil {
 		p.text("orignalMessageId", e.Message.ID)
 	}

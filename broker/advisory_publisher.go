@@ -19,7 +19,7 @@ const maxAdvisories = 10000
 // told on any goroutine, with any lock held; its own one publishes them. While
 // nobody subscribes to advisories of its subject an event costs it a look at a number.
 type advisor struct {
-	r        *reign
+	r        *master
 	off      bool
 	watchers [len(advisorySubjects)]atomic.Int64 // live subscriptions that may take advisories of each subject
 	waiting  atomic.Int64
@@ -29,19 +29,19 @@ type advisor struct {
 	sequence uint64
 }
 
-func (a *advisor) init(r *reign) {
+func (a *advisor) init(r *master) {
 	a.r, a.off = r, r.cfg.NoAdvisories
 	a.id = r.name("ID:") + ":-1:1:"
 	a.inbox.init()
 }
 
 // tell takes an event. It does not block.
-func (a *advisor) tell(e Event) {
+func (a *advisor) enqueue(e Event) {
 	comes := e.Kind == ConsumerAdded && e.Consumer.advised != 0
 	if !comes && (a.watchers[subject(&e)].Load() == 0 || isAdvisory(e.Destination)) || a.off {
 		return
 	}
-	if a.waiting.Add(1) > maxAdvisories && !vital(&e) {
+	if a.waiting.Add(1) > maxAdvisories && !essential(&e) {
 		a.waiting.Add(-1)
 		a.lost.Add(1)
 		return
@@ -49,7 +49,7 @@ func (a *advisor) tell(e Event) {
 	a.inbox.post(e)
 }
 
-func vital(e *Event) bool {
+func essential(e *Event) bool {
 	switch e.Kind {
 	case DestinationAdded, DestinationRemoved:
 		return e.Destination.Kind.IsTemp()
@@ -85,31 +85,31 @@ func (a *advisor) handle(e *Event) {
 	}
 	if e.Kind == ConsumerAdded && e.virtual == nil && e.Consumer.advised != 0 {
 		a.replay(e.Consumer)
-		if e.Consumer.introduced != nil {
-			a.introduced(e.Consumer)
+		if e.Consumer.replayDone != nil {
+			a.signalReplayDone(e.Consumer)
 		}
 	}
 	if isAdvisory(e.Destination) || e.Kind.ofProducer() && e.Destination.IsZero() {
 		return // ActiveMQ tells nothing of producers without a destination either
 	}
 	to := advisoryTopic(e)
-	t, watchers := a.audience(to)
+	t, watchers := a.subscribers(to)
 	if e.Message != nil && a.r.cfg.Access != nil {
-		a.confide(e, to, append(t.listeners(), watchers...))
+		a.publishRestricted(e, to, append(t.listeners(), watchers...))
 		return
 	}
 	switch {
-	case t != nil && t.audience.Load() != nil:
+	case t != nil && t.subscribers.Load() != nil:
 		t.publish(a.message(e, to), nil, 0, true)
 	case len(watchers) > 0:
-		give(a.message(e, to), watchers)
+		publishTo(a.message(e, to), watchers)
 	}
 }
 
 // confide tells of an event with a message. Those who may not read from its destination are
 // told which one it is, and not what it says.
-func (a *advisor) confide(e *Event, to message.Destination, all []*link) {
-	var trusted, others []*link
+func (a *advisor) publishRestricted(e *Event, to message.Destination, all []*source) {
+	var trusted, others []*source
 	for _, l := range all {
 		if l.sub.conn.mayAll(access.Read, e.Destination) == nil { // the name of a subscription may have wildcards or commas
 			trusted = append(trusted, l)
@@ -118,34 +118,34 @@ func (a *advisor) confide(e *Event, to message.Destination, all []*link) {
 		}
 	}
 	if len(trusted) > 0 {
-		give(a.message(e, to), trusted)
+		publishTo(a.message(e, to), trusted)
 	}
 	if len(others) > 0 {
 		bare := *e
 		bare.Message = &message.Message{ID: e.Message.ID, Destination: e.Message.Destination, Timestamp: e.Message.Timestamp}
-		give(a.message(&bare, to), others)
+		publishTo(a.message(&bare, to), others)
 	}
 }
 
 // give has live subscriptions get a message.
-func give(m *message.Message, to []*link) {
+func publishTo(m *message.Message, to []*source) {
 	for _, l := range to {
-		l.box.shard.inbox.post(event{kind: evPublish, links: []*link{l}, msg: m})
+		l.box.shard.inbox.post(event{kind: evPublish, sources: []*source{l}, msg: m})
 	}
 }
 
 // audience gives an advisory topic, which is there if somebody has named it, or
 // else the subscriptions with wildcards that match it: the topic is not made for
 // them, there would be one more for each destination that ever was.
-func (a *advisor) audience(to message.Destination) (*topic, []*link) {
-	dir := &a.r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	if t := dir.topics[to.Name]; t != nil {
+func (a *advisor) subscribers(to message.Destination) (*topic, []*source) {
+	reg := &a.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if t := reg.topics[to.Name]; t != nil {
 		return t, nil
 	}
-	var watchers []*link
-	for s := range dir.watchers.candidates(to.Name) {
+	var watchers []*source
+	for s := range reg.watchers.candidates(to.Name) {
 		if s.watching(to) {
 			watchers = append(watchers, s.live)
 		}
@@ -156,32 +156,32 @@ func (a *advisor) audience(to message.Destination) (*topic, []*link) {
 // replay tells a new subscriber to advisories what is there already, as
 // ActiveMQ does: its clients learn so which temporary destinations there are.
 func (a *advisor) replay(s *Subscription) {
-	dir := &a.r.directory
-	dir.mu.RLock()
+	reg := &a.r.registry
+	reg.mu.RLock()
 	box, patterns := s.box, append([]message.Destination(nil), s.pattern...)
 	for _, t := range s.topics {
 		patterns = append(patterns, t.dest)
 	}
-	dir.mu.RUnlock()
-	if box == nil || !box.topic() {
+	reg.mu.RUnlock()
+	if box == nil || !box.isTopicSubscriber() {
 		return
 	}
-	give := func(e Event) {
+	emit := func(e Event) {
 		to := advisoryTopic(&e)
 		for _, p := range patterns {
 			if Match(p.Name, to.Name) && s.conn.may(access.Read, to) == nil {
-				box.shard.inbox.post(event{kind: evPublish, links: s.takesFrom(), msg: a.message(&e, to)})
+				box.shard.inbox.post(event{kind: evPublish, sources: s.currentSources(), msg: a.message(&e, to)})
 				return
 			}
 		}
 	}
-	a.present(s.advised, give)
+	a.emitExisting(s.advised, emit)
 }
 
 // introduces returns what the beginning of a subscription waits for: a client that asks for
 // destinations must know those that are there when it is told that it listens. It sends to no
 // temporary one before it has heard of it, and programs ask its list of queues right away.
-func (a *advisor) introduces(s *Subscription) chan struct{} {
+func (a *advisor) newReplayDone(s *Subscription) chan struct{} {
 	if !slices.ContainsFunc(advisorySubjects[:4], s.advised.has) {
 		return nil
 	}
@@ -189,47 +189,47 @@ func (a *advisor) introduces(s *Subscription) chan struct{} {
 }
 
 // introduced lets a subscription go on when its shard has handed out what it was given.
-func (a *advisor) introduced(s *Subscription) {
-	a.r.directory.mu.RLock()
+func (a *advisor) signalReplayDone(s *Subscription) {
+	a.r.registry.mu.RLock()
 	box := s.box
-	a.r.directory.mu.RUnlock()
+	a.r.registry.mu.RUnlock()
 	if box == nil {
-		close(s.introduced)
+		close(s.replayDone)
 		return
 	}
 	inbox := &box.shard.inbox
 	inbox.post(event{kind: evFunc, box: box, call: func() {
 		// Between two rounds everything is handed out.
-		inbox.post(event{kind: evFunc, box: box, call: func() { close(s.introduced) }})
+		inbox.post(event{kind: evFunc, box: box, call: func() { close(s.replayDone) }})
 	}})
 }
 
 // present tells what is there of some subjects, and looks at nothing else: all clients
 // subscribe at about the same time after a change of master.
-func (a *advisor) present(of subjects, give func(Event)) {
-	dir := &a.r.directory
+func (a *advisor) emitExisting(of subjects, emit func(Event)) {
+	reg := &a.r.registry
 	if of.has("TempQueue") || of.has("TempTopic") {
-		for d, x := range dir.allTemps() {
-			give(Event{Kind: DestinationAdded, Destination: d, Conn: tempOwner(x)})
+		for d, x := range reg.allTemps() {
+			emit(Event{Kind: DestinationAdded, Destination: d, Conn: tempOwner(x)})
 		}
 	}
 	if of.has("Queue") {
-		for _, b := range dir.boxes() {
+		for _, b := range reg.boxes() {
 			if b.durable == nil && b.owner == nil {
-				give(Event{Kind: DestinationAdded, Destination: b.dest})
+				emit(Event{Kind: DestinationAdded, Destination: b.dest})
 			}
 		}
 	}
 	if of.has("Topic") {
-		for _, t := range dir.allTopics() {
+		for _, t := range reg.allTopics() {
 			if !isAdvisory(t.dest) && t.owner == nil {
-				give(Event{Kind: DestinationAdded, Destination: t.dest})
+				emit(Event{Kind: DestinationAdded, Destination: t.dest})
 			}
 		}
 	}
 	if of.has(virtualSubject) {
 		for _, e := range a.r.virtualConsumers() {
-			give(e)
+			emit(e)
 		}
 	}
 	if !of.has("Connection") && !of.has("Consumer") && !of.has("Producer") {
@@ -237,19 +237,19 @@ func (a *advisor) present(of subjects, give func(Event)) {
 	}
 	for _, c := range a.r.connections() {
 		if of.has("Connection") {
-			give(Event{Kind: ConnectionStarted, Conn: c})
+			emit(Event{Kind: ConnectionStarted, Conn: c})
 		}
 		if of.has("Consumer") {
 			for _, o := range c.subscriptions() {
 				if !isAdvisory(o.spec.Destination) {
-					give(Event{Kind: ConsumerAdded, Destination: o.spec.Destination, Conn: c, Consumer: o, Count: o.consumersThere()})
+					emit(Event{Kind: ConsumerAdded, Destination: o.spec.Destination, Conn: c, Consumer: o, Count: o.consumerCount()})
 				}
 			}
 		}
 		if of.has("Producer") {
 			for id, p := range c.producers() {
 				if !p.to.IsZero() {
-					give(Event{Kind: ProducerAdded, Destination: p.to, Conn: c, Producer: id, Count: p.add(0)})
+					emit(Event{Kind: ProducerAdded, Destination: p.to, Conn: c, Producer: id, Count: p.add(0)})
 				}
 			}
 		}
@@ -257,7 +257,7 @@ func (a *advisor) present(of subjects, give func(Event)) {
 }
 
 // watches notes a live subscription that may take advisories, or its end.
-func (a *advisor) watches(s *Subscription, n int64) {
+func (a *advisor) countWatcher(s *Subscription, n int64) {
 	for i := range a.watchers {
 		if s.advised&(1<<i) != 0 {
 			a.watchers[i].Add(n)
@@ -266,7 +266,7 @@ func (a *advisor) watches(s *Subscription, n int64) {
 }
 
 // adviseAbout gives the subjects of the advisories that a subscription may get.
-func (s *Subscription) adviseAbout() (of subjects) {
+func (s *Subscription) matchingSubjects() (of subjects) {
 	if s.browser != nil || s.spec.durable() {
 		return 0
 	}
@@ -276,7 +276,7 @@ func (s *Subscription) adviseAbout() (of subjects) {
 	}
 	for _, d := range all {
 		if d.Kind == message.Topic {
-			of |= adviseAbout(d.Name)
+			of |= subjectsMatching(d.Name)
 		}
 	}
 	return of
@@ -319,7 +319,7 @@ func subject(e *Event) int {
 }
 
 // adviseAbout gives the subjects of the advisory topics that a name may match.
-func adviseAbout(name string) subjects {
+func subjectsMatching(name string) subjects {
 	for _, e := range []string{"ActiveMQ", "Advisory"} {
 		first, rest, more := strings.Cut(name, ".")
 		if first == ">" {

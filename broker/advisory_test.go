@@ -30,7 +30,7 @@ func (r *rig) advisorIdle() {
 }
 
 // from takes the next delivery from a topic; what comes from others waits.
-func (o *client) from(name string) *Delivery {
+func (o *client) nextAdvisory(name string) *Delivery {
 	o.t.Helper()
 	for i, d := range o.others {
 		if d.Destination.Name == advisoryPrefix+name {
@@ -49,11 +49,11 @@ func (o *client) from(name string) *Delivery {
 
 // advised takes the next advisories: "TOPIC name=value …" with the properties
 // that each wanted line names.
-func (o *client) advised(want ...string) {
+func (o *client) expectAdvisories(want ...string) {
 	o.t.Helper()
 	for _, line := range want {
 		words := strings.Fields(line)
-		d := o.from(words[0])
+		d := o.nextAdvisory(words[0])
 		got := strings.TrimPrefix(d.Destination.Name, "ActiveMQ.Advisory.")
 		for _, w := range words[1:] {
 			name, _, _ := strings.Cut(w, "=")
@@ -67,7 +67,7 @@ func (o *client) advised(want ...string) {
 }
 
 // silent holds that no advisory came.
-func (o *client) silent(r *rig) {
+func (o *client) expectNoAdvisory(r *rig) {
 	o.t.Helper()
 	r.advisorIdle()
 	o.nothing(r)
@@ -81,21 +81,21 @@ func TestConsumerAdvisories(t *testing.T) {
 	a := r.connect("a")
 	a.subscribe(Spec{Destination: queueNamed("q")})
 	w := r.watch("Consumer.Queue.q", "Consumer.Topic.t", "Consumer.Topic.x&sbquo;queue://y")
-	w.advised("Consumer.Queue.q event=ConsumerAdded consumerCount=1 clientId=a")
+	w.expectAdvisories("Consumer.Queue.q event=ConsumerAdded consumerCount=1 clientId=a")
 	s := a.subscribe(Spec{Destination: queueNamed("q"), Selector: "a = 1"})
-	w.advised("Consumer.Queue.q event=ConsumerAdded consumerCount=2 originBrokerName=b consumerId=" + s.ID() + " connectionId=" + a.c.ID() + " orignalDestination=queue://q")
+	w.expectAdvisories("Consumer.Queue.q event=ConsumerAdded consumerCount=2 originBrokerName=b consumerId=" + s.ID() + " connectionId=" + a.c.ID() + " orignalDestination=queue://q")
 	if err := wait(t, s.Close); err != nil {
 		t.Fatal(err)
 	}
-	w.advised("Consumer.Queue.q event=ConsumerRemoved consumerCount=1 consumerId=" + s.ID())
+	w.expectAdvisories("Consumer.Queue.q event=ConsumerRemoved consumerCount=1 consumerId=" + s.ID())
 	r.connect("c").subscribe(Spec{Destination: topicNamed("x")})
 	a.subscribe(Spec{Destination: topicNamed("x,queue://y")})
-	w.advised("Consumer.Topic.x&sbquo;queue://y consumerCount=3")
+	w.expectAdvisories("Consumer.Topic.x&sbquo;queue://y consumerCount=3")
 	b := r.connect("b")
 	b.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
-	w.advised("Consumer.Topic.t consumerCount=1 subscriptionName=s")
+	w.expectAdvisories("Consumer.Topic.t consumerCount=1 subscriptionName=s")
 	a.c.Close()
-	w.advised("Consumer.Topic.x&sbquo;queue://y event=ConsumerRemoved consumerCount=1")
+	w.expectAdvisories("Consumer.Topic.x&sbquo;queue://y event=ConsumerRemoved consumerCount=1")
 }
 
 // Nothing is made or sent for topics that nobody listens to, and there are no
@@ -107,8 +107,8 @@ func TestAdvisoriesOnDemand(t *testing.T) {
 	a.subscribe(Spec{Destination: queueNamed("other")})
 	a.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Queue")})
 	a.subscribe(Spec{Destination: queueNamed("q")})
-	w.advised("Consumer.Queue.q consumerCount=1")
-	w.silent(r)
+	w.expectAdvisories("Consumer.Queue.q consumerCount=1")
+	w.expectNoAdvisory(r)
 	for _, d := range r.b.Destinations() {
 		if n := d.Destination.Name; strings.HasPrefix(n, advisoryPrefix) && n != advisoryPrefix+"Queue" && n != advisoryPrefix+"Consumer.Queue.q" {
 			t.Fatalf("%s was made", n)
@@ -120,7 +120,7 @@ func TestNoAdvisories(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.NoAdvisories = true })
 	w := r.watch(">")
 	r.connect("a").subscribe(Spec{Destination: queueNamed("q")})
-	w.silent(r)
+	w.expectNoAdvisory(r)
 }
 
 // Producers of a protocol that does not name them are known by what they send.
@@ -129,26 +129,26 @@ func TestProducerAdvisories(t *testing.T) {
 	w := r.watch("Producer.Queue.q", "Producer.Topic.t", "Producer.Topic.t.later")
 	a, b := r.connect("a"), r.connect("b")
 	a.sends(queueNamed("q"), 1, 3)
-	w.advised("Producer.Queue.q event=ProducerAdded producerCount=1 clientId=a producerId=" + a.c.ID() + ":1:1")
+	w.expectAdvisories("Producer.Queue.q event=ProducerAdded producerCount=1 clientId=a producerId=" + a.c.ID() + ":1:1")
 	b.sends(queueNamed("q"), 1, 1)
-	w.advised("Producer.Queue.q producerCount=2 clientId=b")
+	w.expectAdvisories("Producer.Queue.q producerCount=2 clientId=b")
 	a.sends(topicNamed("t"), 1, 1)
 	a.sends(queueNamed("q"), 4, 4)
-	w.advised("Producer.Topic.t producerCount=1")
+	w.expectAdvisories("Producer.Topic.t producerCount=1")
 	b.c.Close()
-	w.advised("Producer.Queue.q event=ProducerRemoved producerCount=1 clientId=b")
+	w.expectAdvisories("Producer.Queue.q event=ProducerRemoved producerCount=1 clientId=b")
 	c := r.connect("c")
 	c.c.AddProducer("P", queueNamed("q"))
-	w.advised("Producer.Queue.q producerCount=2 producerId=P clientId=c")
+	w.expectAdvisories("Producer.Queue.q producerCount=2 producerId=P clientId=c")
 	c.sends(queueNamed("q"), 5, 5)
 	c.c.RemoveProducer("P")
 	c.c.RemoveProducer("P")
-	w.advised("Producer.Queue.q event=ProducerRemoved producerCount=1 producerId=P")
+	w.expectAdvisories("Producer.Queue.q event=ProducerRemoved producerCount=1 producerId=P")
 	c.c.AddProducer("early", topicNamed("t.later"))
-	w.advised("Producer.Topic.t.later event=ProducerAdded producerCount=1 producerId=early")
+	w.expectAdvisories("Producer.Topic.t.later event=ProducerAdded producerCount=1 producerId=early")
 	c.c.RemoveProducer("early")
-	w.advised("Producer.Topic.t.later event=ProducerRemoved producerCount=0 producerId=early")
-	w.silent(r)
+	w.expectAdvisories("Producer.Topic.t.later event=ProducerRemoved producerCount=0 producerId=early")
+	w.expectNoAdvisory(r)
 	for i := range maxProducers + 10 {
 		a.c.sendsTo(queueNamed(fmt.Sprint(i)))
 	}
@@ -167,29 +167,29 @@ func TestAdvisoriesOfConnectionsAndDestinations(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := r.watch("TempQueue", "TempTopic")
-	w.advised("TempQueue event=DestinationAdded orignalDestination=temp-queue://T1 connectionId=" + a.c.ID())
+	w.expectAdvisories("TempQueue event=DestinationAdded orignalDestination=temp-queue://T1 connectionId=" + a.c.ID())
 	if _, err := a.c.TempDestination(message.TempTopic, "T2"); err != nil {
 		t.Fatal(err)
 	}
-	w.advised("TempTopic event=DestinationAdded orignalDestination=temp-topic://T2")
+	w.expectAdvisories("TempTopic event=DestinationAdded orignalDestination=temp-topic://T2")
 	if err := a.c.DeleteTemp(temp); err != nil {
 		t.Fatal(err)
 	}
-	w.advised("TempQueue event=DestinationRemoved orignalDestination=temp-queue://T1")
+	w.expectAdvisories("TempQueue event=DestinationRemoved orignalDestination=temp-queue://T1")
 	w.c.Close()
 	r.quiet()
 	w = r.watch("Connection", "Queue", "Topic")
-	w.advised("Connection event=ConnectionStarted clientId=a", "Connection event=ConnectionStarted clientId=watcher")
+	w.expectAdvisories("Connection event=ConnectionStarted clientId=a", "Connection event=ConnectionStarted clientId=watcher")
 	b := r.connect("b")
 	b.sends(queueNamed("q"), 1, 1)
 	b.sends(topicNamed("t"), 1, 1)
 	b.c.Close()
-	w.advised("Connection event=ConnectionStarted clientId=b remoteAddress=r", "Queue event=DestinationAdded orignalDestination=queue://q",
+	w.expectAdvisories("Connection event=ConnectionStarted clientId=b remoteAddress=r", "Queue event=DestinationAdded orignalDestination=queue://q",
 		"Topic event=DestinationAdded orignalDestination=topic://t", "Connection event=ConnectionStopped clientId=b")
 	if err := r.b.Delete(t.Context(), "q"); err != nil {
 		t.Fatal(err)
 	}
-	w.advised("Queue event=DestinationRemoved orignalDestination=queue://q")
+	w.expectAdvisories("Queue event=DestinationRemoved orignalDestination=queue://q")
 }
 
 func TestAdvisoriesOfMessages(t *testing.T) {
@@ -205,16 +205,16 @@ func TestAdvisoriesOfMessages(t *testing.T) {
 	m := persistent(queueNamed("q"), "1")
 	m.Expiration = 999_999
 	a.send(m, nil)
-	w.advised("MessageDelivered.Queue.q orignalMessageId=ID:1 orignalDestination=queue://q")
+	w.expectAdvisories("MessageDelivered.Queue.q orignalMessageId=ID:1 orignalDestination=queue://q")
 	a.sends(queueNamed("q"), 2, 3)
-	w.advised("MessageDelivered.Queue.q orignalMessageId=ID:2", "MessageDelivered.Queue.q orignalMessageId=ID:3")
+	w.expectAdvisories("MessageDelivered.Queue.q orignalMessageId=ID:2", "MessageDelivered.Queue.q orignalMessageId=ID:3")
 	s := a.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 1})
 	d := a.expect("2")[0]
-	w.advised("Expired.Queue.q event=MessageExpired orignalMessageId=ID:1", "MessageDispatched.Queue.q orignalMessageId=ID:2 consumerId="+s.ID())
+	w.expectAdvisories("Expired.Queue.q event=MessageExpired orignalMessageId=ID:1", "MessageDispatched.Queue.q orignalMessageId=ID:2 consumerId="+s.ID())
 	ack(t, d, false)
-	w.advised("MessageConsumed.Queue.q orignalMessageId=ID:2", "MessageDispatched.Queue.q orignalMessageId=ID:3")
+	w.expectAdvisories("MessageConsumed.Queue.q orignalMessageId=ID:2", "MessageDispatched.Queue.q orignalMessageId=ID:3")
 	s.Reject(a.expect("3")[0], nil)
-	got := w.from("MessageDLQd.Queue.q")
+	got := w.nextAdvisory("MessageDLQd.Queue.q")
 	if got.Destination.Name != "ActiveMQ.Advisory.MessageDLQd.Queue.q" || string(got.Message.Body) != "3" {
 		t.Fatalf("got %v %q", got.Destination, got.Message.Body)
 	}
@@ -222,7 +222,7 @@ func TestAdvisoriesOfMessages(t *testing.T) {
 		t.Fatalf("attached %+v", got.Message.Attached)
 	}
 	a.send(persistent(topicNamed("t"), "4"), nil)
-	w.advised("MessageDelivered.Topic.t orignalMessageId=ID:4")
+	w.expectAdvisories("MessageDelivered.Topic.t orignalMessageId=ID:4")
 }
 
 func TestNoConsumerAdvisories(t *testing.T) {
@@ -245,7 +245,7 @@ func TestNoConsumerAdvisories(t *testing.T) {
 	a.subscribe(Spec{Destination: topicNamed("t")})
 	r.quiet()
 	a.send(volatileMessage(topicNamed("t"), "3"), nil)
-	w.silent(r)
+	w.expectNoAdvisory(r)
 }
 
 func TestAdvisoriesOfLimits(t *testing.T) {
@@ -258,7 +258,7 @@ func TestAdvisoriesOfLimits(t *testing.T) {
 	a := r.connect("a")
 	a.sends(queueNamed("q"), 1, 1)
 	wantKind(t, a.trySend(persistent(queueNamed("q"), "2"), nil), KindResourceLimit)
-	w.advised("FastProducer.Queue.q clientId=a producerId="+a.c.ID()+":1:1", "FULL.Queue.q usageName=maxQueueMessages usageCount=1")
+	w.expectAdvisories("FastProducer.Queue.q clientId=a producerId="+a.c.ID()+":1:1", "FULL.Queue.q usageName=maxQueueMessages usageCount=1")
 }
 
 // Who watches all advisories with a wildcard does not leave a topic for each
@@ -266,7 +266,7 @@ func TestAdvisoriesOfLimits(t *testing.T) {
 func TestWatchingAdvisoriesLeavesNoTopics(t *testing.T) {
 	r := newRig(t, nil)
 	w := r.watch(">")
-	before := len(r.b.current().directory.allTopics())
+	before := len(r.b.current().registry.allTopics())
 	a := r.connect("")
 	for range 50 {
 		d, err := a.c.TempDestination(message.TempQueue, "")
@@ -274,7 +274,7 @@ func TestWatchingAdvisoriesLeavesNoTopics(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := a.subscribe(Spec{Destination: d})
-		w.from("Consumer.Queue." + d.Name)
+		w.nextAdvisory("Consumer.Queue." + d.Name)
 		if err := wait(t, s.Close); err != nil {
 			t.Fatal(err)
 		}
@@ -283,7 +283,7 @@ func TestWatchingAdvisoriesLeavesNoTopics(t *testing.T) {
 		}
 	}
 	r.advisorIdle()
-	if n := len(r.b.current().directory.allTopics()); n != before {
+	if n := len(r.b.current().registry.allTopics()); n != before {
 		t.Fatalf("%d topics, there were %d", n, before)
 	}
 }
@@ -294,14 +294,14 @@ func TestSubjectsOfAdvisories(t *testing.T) {
 		"ActiveMQ.Advisory.TempQueue": "TempQueue", "ActiveMQ.Advisory.Consumer.Queue.>": "Consumer", "ActiveMQ.Advisory.Consumer.*.a": "Consumer",
 		"*.*.Producer.>": "Producer", "ActiveMQ.Advisory": "", "ActiveMQ.Advisory.Nothing": "", "a": "", "*": "", "ActiveMQ.Other.Queue": "",
 	} {
-		of := adviseAbout(name)
+		of := subjectsMatching(name)
 		if want == "" && of != 0 || want != "" && (!of.has(want) || of&(of-1) != 0) {
 			t.Errorf("%s: %b", name, of)
 		}
 	}
 	for _, name := range []string{">", "ActiveMQ.>", "ActiveMQ.Advisory.>", "ActiveMQ.*.*.Queue.a"} {
 		for _, subject := range advisorySubjects {
-			if !adviseAbout(name).has(subject) {
+			if !subjectsMatching(name).has(subject) {
 				t.Errorf("%s is not told of %s", name, subject)
 			}
 		}
@@ -324,13 +324,13 @@ func TestTemporaryDestinationsAreNeverMissed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := map[any]bool{} // two topics have no common order
+	reported := map[any]bool{} // two topics have no common order
 	for range 2 {
 		d, _ := await(t, b.got).Message.Property("orignalDestination")
-		told[d] = true
+		reported[d] = true
 	}
-	if !told[first.String()] || !told[second.String()] {
-		t.Errorf("told of %v, not of %v and %v", told, first, second)
+	if !reported[first.String()] || !reported[second.String()] {
+		t.Errorf("told of %v, not of %v and %v", reported, first, second)
 	}
 }
 
@@ -385,7 +385,7 @@ func TestManyClientsWatchTemporaryDestinations(t *testing.T) {
 
 // A subscription whose connection ends before it is announced is not counted: advisories
 // would be made for nobody from then on.
-func TestAnnounceAfterTheEnd(t *testing.T) {
+func TestAnnounceAfterClose(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
 	s := a.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Connection")})

@@ -12,7 +12,7 @@ import (
 
 // A pass is who somebody has proved to be, and the configuration that says so. Another one
 // takes its place when that changes.
-type pass struct {
+type principal struct {
 	guard *access.Guard
 	user  *access.Identity
 
@@ -25,12 +25,12 @@ type pass struct {
 
 // longestName is how much of a name the logs have, in characters, if nobody gets in by it: a
 // stranger must not fill them.
-const longestName = 200
+const maxLoggedName = 200
 
 // A Login is a user who was let in before the connection begins.
 type Login struct {
-	pass *pass
-	user string
+	principal *principal
+	user      string
 }
 
 // LogIn lets a user in, or refuses, for protocols that ask for the password before they know the client id.
@@ -40,7 +40,7 @@ func (b *Broker) LogIn(info ConnInfo) (*Login, error) {
 	if r == nil {
 		return nil, notServing()
 	}
-	p, err := b.enter(r, &info)
+	p, err := b.authenticate(r, &info)
 	if err != nil {
 		return nil, err
 	}
@@ -53,44 +53,44 @@ func notServing() error {
 
 // enter lets a user in, or refuses with the same text, after the same time, whether there is
 // such a user. The password is gone afterwards.
-func (b *Broker) enter(r *reign, info *ConnInfo) (*pass, error) {
+func (b *Broker) authenticate(r *master, info *ConnInfo) (*principal, error) {
 	a := access.Attempt{Password: info.Password, TLS: info.TLS, Remote: info.Remote, Gone: info.Gone}
 	info.User, info.Password, info.TLS = access.WithoutToken(info.User), "", nil
 	if l := info.Login; l != nil {
 		info.Login, info.User = nil, l.user
-		return l.pass, nil
+		return l.principal, nil
 	}
 	if b.cfg.Access == nil || info.Trusted {
 		return nil, nil
 	}
 	if info.AsOwner {
-		return r.ownerPass(info.ClientID)
+		return r.ownerPrincipal(info.ClientID)
 	}
-	guard, asked := b.cfg.Access(), time.Now()
-	a.User, a.Suspect = info.User, b.failures.Suspect(info.Remote, asked)
+	guard, start := b.cfg.Access(), time.Now()
+	a.User, a.Suspect = info.User, b.failures.Suspect(info.Remote, start)
 	id, err := guard.Enter(a)
 	if err == nil {
 		info.User = id.User
 		b.cfg.LoggedIn(*info, nil)
-		return &pass{guard: guard, user: id}, nil
+		return &principal{guard: guard, user: id}, nil
 	}
 	select {
 	case <-info.Gone: // perhaps before the password was looked at
 		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the client has gone"}
 	default:
 	}
-	info.User = fmt.Sprintf("%.*s", longestName, info.User)
+	info.User = fmt.Sprintf("%.*s", maxLoggedName, info.User)
 	args := []any{"user", info.User, "remote", info.Remote, "protocol", info.Protocol}
-	var no *access.Refusal
-	if errors.As(err, &no) && no.By != "" {
-		args = append(args, "error", no.By)
+	var refusal *access.Refusal
+	if errors.As(err, &refusal) && refusal.By != "" {
+		args = append(args, "error", refusal.By)
 	}
 	b.cfg.Logger.Warn("Login refused", args...)
 	b.cfg.LoggedIn(*info, err)
-	late := time.NewTimer(time.Until(asked.Add(b.failures.Add(info.Remote, asked))))
-	defer late.Stop()
+	delay := time.NewTimer(time.Until(start.Add(b.failures.Add(info.Remote, start))))
+	defer delay.Stop()
 	select {
-	case <-late.C:
+	case <-delay.C:
 	case <-info.Gone:
 	case <-r.ctx.Done():
 	}
@@ -105,7 +105,7 @@ var accessKinds = [...]access.Kind{
 // may returns an error if the user has not got a right to a destination. The broker
 // itself, and nil, may do everything.
 func (c *Conn) may(right access.Right, d message.Destination) error {
-	return c.ask((*access.Guard).Check, right, d)
+	return c.checkAccess((*access.Guard).Check, right, d)
 }
 
 // mayAll is may for a name whose wildcards are not asked for one by one.
@@ -115,37 +115,37 @@ func (c *Conn) mayAll(right access.Right, d message.Destination) error {
 		return &Error{Kind: KindInvalidDestination, Err: err}
 	}
 	for _, one := range list {
-		if err := c.ask((*access.Guard).CheckAll, right, one); err != nil {
+		if err := c.checkAccess((*access.Guard).CheckAll, right, one); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-type question func(*access.Guard, *access.Identity, access.Right, access.Destination) error
+type accessCheck func(*access.Guard, *access.Identity, access.Right, access.Destination) error
 
-func (c *Conn) ask(check question, right access.Right, d message.Destination) error {
-	if !c.judged() || int(d.Kind) >= len(accessKinds) {
+func (c *Conn) checkAccess(check accessCheck, right access.Right, d message.Destination) error {
+	if !c.authEnabled() || int(d.Kind) >= len(accessKinds) {
 		return nil // a kind that is none is refused by checkName
 	}
-	p := c.pass.Load()
+	p := c.principal.Load()
 	err := check(p.guard, p.user, right, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name})
 	if err == nil {
 		return nil
 	}
-	var no *access.Refusal
-	if errors.As(err, &no) {
-		c.r.cfg.Logger.Debug("Refused", "user", p.user.User, "right", right.String(), "destination", d.String(), "by", no.By)
+	var refusal *access.Refusal
+	if errors.As(err, &refusal) {
+		c.r.cfg.Logger.Debug("Refused", "user", p.user.User, "right", right.String(), "destination", d.String(), "by", refusal.By)
 	}
 	return &Error{Kind: KindSecurity, Detail: err.Error()}
 }
 
 // judged reports whether rights are asked for: not of the broker itself, nor of nil.
-func (c *Conn) judged() bool { return c != nil && c.pass.Load() != nil }
+func (c *Conn) authEnabled() bool { return c != nil && c.principal.Load() != nil }
 
 // A permit is that somebody may send to a destination.
 type permit struct {
-	by *pass
+	by *principal
 	to message.Destination
 }
 
@@ -153,14 +153,14 @@ type permit struct {
 // commas between. Where a composite or virtual destination passes a message on takes no right:
 // the configuration sends it there, as in ActiveMQ.
 func (c *Conn) maySend(d message.Destination) error {
-	now := permit{c.pass.Load(), d}
-	if now.by == nil || now == c.wrote {
+	now := permit{c.principal.Load(), d}
+	if now.by == nil || now == c.lastPermit {
 		return nil
 	}
 	if err := c.maySendOrRequest(d); err != nil {
 		return err
 	}
-	c.wrote = now
+	c.lastPermit = now
 	return nil
 }
 
@@ -190,7 +190,7 @@ func (c *Conn) maySubscribe(all []message.Destination, durable bool) error {
 		if !durable && c.r.watches(d) || d.Kind.IsTopic() && wildcard.IsPattern(d.Name) {
 			continue // it makes nothing
 		}
-		if err := c.mayMake(d); err != nil {
+		if err := c.mayCreate(d); err != nil {
 			return err
 		}
 	}
@@ -203,12 +203,12 @@ func (c *Conn) mayRead(d message.Destination, durable bool) error {
 	if !durable && c.r.watches(d) {
 		return c.may(access.Read, d)
 	}
-	return c.ask((*access.Guard).CheckAll, access.Read, d)
+	return c.checkAccess((*access.Guard).CheckAll, access.Read, d)
 }
 
 // mayMakeAll is mayMake for several destinations with commas between.
-func (c *Conn) mayMakeAll(d message.Destination) error {
-	if !c.judged() {
+func (c *Conn) mayCreateAll(d message.Destination) error {
+	if !c.authEnabled() {
 		return nil
 	}
 	list, err := d.Split()
@@ -216,7 +216,7 @@ func (c *Conn) mayMakeAll(d message.Destination) error {
 		return &Error{Kind: KindInvalidDestination, Err: err}
 	}
 	for _, one := range list {
-		if err := c.mayMake(one); err != nil {
+		if err := c.mayCreate(one); err != nil {
 			return err
 		}
 	}
@@ -233,22 +233,22 @@ func (c *Conn) MaySend(d message.Destination) error {
 }
 
 // MayCreate is MaySend for a client that creates a destination before it uses it.
-func (c *Conn) MayCreate(d message.Destination) error { return c.mayMakeAll(c.r.dotted(d)) }
+func (c *Conn) MayCreate(d message.Destination) error { return c.mayCreateAll(c.r.dotted(d)) }
 
 // mayMake asks whether the user may create a destination, unless it is there. Topics of
 // advisories are made by the broker.
-func (c *Conn) mayMake(d message.Destination) error {
-	if !c.judged() || d.Kind.IsTemp() || isAdvisory(d) || d.Kind == message.Topic && c.pass.Load().anyTopic {
+func (c *Conn) mayCreate(d message.Destination) error {
+	if !c.authEnabled() || d.Kind.IsTemp() || isAdvisory(d) || d.Kind == message.Topic && c.principal.Load().anyTopic {
 		return nil
 	}
-	dir := &c.r.directory
-	dir.mu.RLock()
-	there := dir.queues[d.Name] != nil
+	reg := &c.r.registry
+	reg.mu.RLock()
+	exists := reg.queues[d.Name] != nil
 	if d.Kind == message.Topic {
-		there = dir.topics[d.Name] != nil
+		exists = reg.topics[d.Name] != nil
 	}
-	dir.mu.RUnlock()
-	if there {
+	reg.mu.RUnlock()
+	if exists {
 		return nil
 	}
 	return c.may(access.Create, d)

@@ -12,29 +12,29 @@ import (
 
 // userRecord returns the stored form of the connection's user, or "" if permissions are not checked.
 func (c *Conn) userRecord() string {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return ""
 	}
-	return c.pass.Load().user.Record()
+	return c.principal.Load().user.Record()
 }
 
 // passFor returns the current permissions of a recorded user. A user who was removed has none.
 // The result is nil if the broker has no logins, or if the record is empty.
-func (r *reign) passFor(record string) *pass {
+func (r *master) principalFor(record string) *principal {
 	if r.cfg.Access == nil || record == "" {
 		return nil
 	}
 	guard := r.cfg.Access()
 	if id := guard.Resume(record); id != nil {
-		return &pass{guard: guard, user: id, final: true}
+		return &principal{guard: guard, user: id, final: true}
 	}
-	return &pass{guard: guard.WithoutPermissions(), user: &access.Identity{User: access.RecordedUser(record)}, final: true}
+	return &principal{guard: guard.WithoutPermissions(), user: &access.Identity{User: access.RecordedUser(record)}, final: true}
 }
 
 // onBehalfOf opens an internal connection that has the current permissions of a recorded user.
-func (r *reign) onBehalfOf(record string) *Conn {
-	c := r.self("")
-	c.pass.Store(r.passFor(record))
+func (r *master) onBehalfOf(record string) *Conn {
+	c := r.internalConn("")
+	c.principal.Store(r.principalFor(record))
 	return c
 }
 

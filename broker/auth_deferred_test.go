@@ -14,7 +14,7 @@ import (
 // TestJobOfEarlierVersion: a job that has only the name of its user is checked by that name. A job without a name is delivered.
 func TestJobOfEarlierVersion(t *testing.T) {
 	for owner, to := range map[string]string{"w": "t.q", "": "t.q", "r": "ActiveMQ.DLQ", "removed": "ActiveMQ.DLQ"} {
-		r := newRig(t, lock)
+		r := newRig(t, withPermissions)
 		if err := r.b.Create(t.Context(), queueNamed("t.q")); err != nil {
 			t.Fatal(err)
 		}
@@ -27,8 +27,8 @@ func TestJobOfEarlierVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		var b store.Batch
-		(&sending{msg: m, later: &later{plan: plan}}).schedule(r.b.current(), &b)
-		if _, err := r.b.current().logged(t.Context(), "schedule", &b, nil); err != nil {
+		(&outgoing{msg: m, scheduled: &scheduledSend{plan: plan}}).schedule(r.b.current(), &b)
+		if _, err := r.b.current().proposeAndWait(t.Context(), "schedule", &b, nil); err != nil {
 			t.Fatal(err)
 		}
 		r.failover()
@@ -41,7 +41,7 @@ func TestJobWaitsForDirectory(t *testing.T) {
 	var guard atomic.Pointer[access.Guard]
 	var asked atomic.Int64
 	r := newRig(t, func(c *Config) {
-		lock(c)
+		withPermissions(c)
 		guard.Store(c.Access())
 		c.Access = func() *access.Guard { asked.Add(1); return guard.Load() }
 	})
@@ -62,7 +62,7 @@ func TestJobWaitsForDirectory(t *testing.T) {
 
 // TestScheduledTopicAfterFailover: a user who may not create topics loses no message because the next master lacks the topic.
 func TestScheduledTopicAfterFailover(t *testing.T) {
-	r := newRig(t, lock)
+	r := newRig(t, withPermissions)
 	news := topicNamed("t.news")
 	r.login("root").send(persistent(news, "0"), nil)
 	r.login("w").send(scheduledTo(news, "x"), nil)
@@ -80,20 +80,20 @@ func TestScheduledTopicAfterFailover(t *testing.T) {
 }
 
 // TestBranchInMemoryOfOthers: a prepared branch that only publishes to live subscribers is protected, too.
-func TestBranchInMemoryOfOthers(t *testing.T) {
-	r := newRig(t, lock)
+func TestInMemoryBranchOfAnotherUser(t *testing.T) {
+	r := newRig(t, withPermissions)
 	o := r.login("wa")
 	o.send(&message.Message{Destination: topicNamed("t.news"), Persistent: true}, o.begin(branchName))
 	if _, err := o.prepare(branchName); err != nil {
 		t.Fatal(err)
 	}
-	other := r.another("r")
+	other := r.loginAgain("r")
 	if n := len(other.c.Branches()); n != 0 {
 		t.Errorf("another user sees %d branches", n)
 	}
 	wantKind(t, other.rollback(branchName), KindSecurity)
 	wantKind(t, other.commit(branchName, false), KindSecurity)
-	if err := r.another("w").commit(branchName, false); err != nil {
+	if err := r.loginAgain("w").commit(branchName, false); err != nil {
 		t.Errorf("a user who may write to the topic cannot commit: %v", err)
 	}
 }

@@ -11,9 +11,9 @@ import (
 )
 
 // another is login for a user who may be connected already.
-func (r *rig) another(user string) *client {
+func (r *rig) loginAgain(user string) *client {
 	r.t.Helper()
-	o := &client{t: r.t, got: make(chan *Delivery, 100), gone: make(chan error, 1)}
+	o := &client{t: r.t, got: make(chan *Delivery, 100), closed: make(chan error, 1)}
 	c, err := r.b.Connect(ConnInfo{User: user, Password: "pw"}, o)
 	if err != nil {
 		r.t.Fatal(err)
@@ -37,8 +37,8 @@ func (o *client) manage(action string, props ...message.Property) error {
 
 // TestJobsOfOthers: who may manage scheduled messages sees and removes his own, and those to
 // destinations that he may read from, or is admin of. The others stay.
-func TestJobsOfOthers(t *testing.T) {
-	r := newRig(t, lock)
+func TestJobsOfOtherUsers(t *testing.T) {
+	r := newRig(t, withPermissions)
 	root, writer, reader, admin := r.login("root"), r.login("w"), r.login("rw"), r.login("wa")
 	root.send(persistent(queueNamed("t.replies"), "0"), nil)
 	root.send(persistent(queueNamed("t.q"), "0"), nil)
@@ -58,7 +58,7 @@ func TestJobsOfOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, d := range replies.expect(c.want...) {
-			if _, told := d.Message.Property(propOwner); told {
+			if _, reported := d.Message.Property(propOwner); reported {
 				t.Errorf("%s has the name of its sender", bodyOf(d))
 			}
 		}
@@ -88,7 +88,7 @@ func TestJobsOfOthers(t *testing.T) {
 
 // TestOwnerOfJobIsNotForged: the name of the sender is the broker's to write.
 func TestOwnerOfJobIsNotForged(t *testing.T) {
-	r := newRig(t, lock)
+	r := newRig(t, withPermissions)
 	root, writer := r.login("root"), r.login("w")
 	root.send(persistent(queueNamed("t.q"), "0"), nil)
 	m := scheduledTo(queueNamed("t.q"), "x")
@@ -106,7 +106,7 @@ func TestOwnerOfJobIsNotForged(t *testing.T) {
 // TestForgedDeadLetter: nobody has an operator send messages back to where the sender must not
 // write.
 func TestForgedDeadLetter(t *testing.T) {
-	r := newRig(t, lock)
+	r := newRig(t, withPermissions)
 	root, writer := r.login("root"), r.login("w")
 	for _, name := range []string{"t.dead", "t.q", "hidden.there"} {
 		root.send(persistent(queueNamed(name), "0"), nil)
@@ -127,9 +127,9 @@ func TestForgedDeadLetter(t *testing.T) {
 
 // TestMirrorIsTheBrokers: who may make a queue need not have the right to make its mirror, which
 // shows its messages only to those who may read there.
-func TestMirrorIsTheBrokers(t *testing.T) {
+func TestMirrorIsCreatedByTheBroker(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lock(c)
+		withPermissions(c)
 		c.Virtual.Mirror = &Mirror{Prefix: "mirror."}
 	})
 	r.login("wa").send(persistent(queueNamed("t.new"), "1"), nil)
@@ -140,9 +140,9 @@ func TestMirrorIsTheBrokers(t *testing.T) {
 
 // TestBranchesOfOthers: a branch is ended by who began it, also on another connection, or by
 // somebody who may do all that it does. Others do not even see it, also after a failover.
-func TestBranchesOfOthers(t *testing.T) {
+func TestBranchesOfOtherUsers(t *testing.T) {
 	for _, failover := range []bool{false, true} {
-		r := newRig(t, lock)
+		r := newRig(t, withPermissions)
 		root := r.login("root")
 		for _, name := range []string{"t.q", "t.p"} {
 			root.send(persistent(queueNamed(name), "0"), nil)
@@ -150,10 +150,10 @@ func TestBranchesOfOthers(t *testing.T) {
 		o := r.login("rw")
 		s := o.subscribe(Spec{Destination: queueNamed("t.q"), Prefetch: 1})
 		tx := o.begin(branchName)
-		if _, err := r.another("w").c.Branch(branchName, false); KindOf(err) != KindSecurity {
+		if _, err := r.loginAgain("w").c.Branch(branchName, false); KindOf(err) != KindSecurity {
 			t.Errorf("somebody else takes part: %v", err)
 		}
-		if _, err := r.another("rw").c.Branch(branchName, false); err != nil {
+		if _, err := r.loginAgain("rw").c.Branch(branchName, false); err != nil {
 			t.Errorf("the same user may not take part on another connection: %v", err)
 		}
 		d := o.expect("0")[0]
@@ -168,17 +168,17 @@ func TestBranchesOfOthers(t *testing.T) {
 			r.failover()
 		}
 		for _, user := range []string{"r", "w", "a"} {
-			other := r.another(user)
+			other := r.loginAgain(user)
 			if n := len(other.c.Branches()); n != 0 {
 				t.Errorf("%s sees %d branches", user, n)
 			}
-			for what, err := range map[string]error{"commit": other.commit(branchName, false), "rollback": other.rollback(branchName)} {
+			for label, err := range map[string]error{"commit": other.commit(branchName, false), "rollback": other.rollback(branchName)} {
 				if KindOf(err) != KindSecurity {
-					t.Errorf("%s by %s: got %v, want it refused", what, user, err)
+					t.Errorf("%s by %s: got %v, want it refused", label, user, err)
 				}
 			}
 		}
-		again := r.another("rw")
+		again := r.loginAgain("rw")
 		if n := len(again.c.Branches()); n != 1 {
 			t.Errorf("its user sees %d branches", n)
 		}
@@ -190,9 +190,9 @@ func TestBranchesOfOthers(t *testing.T) {
 
 // TestAdvisoriesKeepSecrets: an advisory with a message says what is in it only to those who may
 // read it.
-func TestAdvisoriesKeepSecrets(t *testing.T) {
+func TestAdvisoriesHideUnreadableContent(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lock(c)
+		withPermissions(c)
 		p := DefaultPolicy()
 		p.Advise.Delivery, p.Advise.IncludeBody = true, true
 		c.Policies.Default = &Entry{Policy: p}
@@ -217,17 +217,17 @@ func TestAdvisoriesKeepSecrets(t *testing.T) {
 		if about.Destination.Name == "hidden.there" {
 			want = ""
 		}
-		_, told := about.Property("price")
-		if bodyOf(d) != want || string(about.Body) != want || told != (want != "") || about.ID != "ID:secret" {
+		_, reported := about.Property("price")
+		if bodyOf(d) != want || string(about.Body) != want || reported != (want != "") || about.ID != "ID:secret" {
 			t.Errorf("got %q about %+v, want %q", bodyOf(d), about, want)
 		}
 	}
 }
 
 // TestNobodyTakesTheConnectionOfAnother: neither by its id nor by its client id.
-func TestNobodyTakesTheConnectionOfAnother(t *testing.T) {
-	r := newRig(t, lock)
-	victim := &client{t: t, got: make(chan *Delivery, 1), gone: make(chan error, 1)}
+func TestTakeoverNeedsTheSameUser(t *testing.T) {
+	r := newRig(t, withPermissions)
+	victim := &client{t: t, got: make(chan *Delivery, 1), closed: make(chan error, 1)}
 	if _, err := r.b.Connect(ConnInfo{ID: "c", ClientID: "c", User: "r", Password: "pw"}, victim); err != nil {
 		t.Fatal(err)
 	}
@@ -237,18 +237,18 @@ func TestNobodyTakesTheConnectionOfAnother(t *testing.T) {
 			t.Errorf("%+v: got %v, want it refused", info, err)
 		}
 	}
-	if len(victim.gone) > 0 {
+	if len(victim.closed) > 0 {
 		t.Error("the connection was ended")
 	}
-	if _, err := r.b.Connect(ConnInfo{ClientID: "c", User: "r", Password: "pw", Steal: true}, &client{got: make(chan *Delivery, 1), gone: make(chan error, 1)}); err != nil {
+	if _, err := r.b.Connect(ConnInfo{ClientID: "c", User: "r", Password: "pw", Steal: true}, &client{got: make(chan *Delivery, 1), closed: make(chan error, 1)}); err != nil {
 		t.Errorf("the same user may not come back: %v", err)
 	}
 }
 
 // TestForgetTakesARight: a stranger neither sees how an operator ended a branch, nor makes the broker
 // forget it before its transaction manager knows.
-func TestForgetTakesARight(t *testing.T) {
-	r := newRig(t, lock)
+func TestForgetNeedsPermission(t *testing.T) {
+	r := newRig(t, withPermissions)
 	root := r.login("root")
 	x := store.Xid{Format: 1, Global: "g", Branch: "b"}
 	root.send(persistent(queueNamed("t.q"), "1"), nil)

@@ -14,13 +14,13 @@ func (b *Broker) AccessChanged() {
 		return
 	}
 	for _, c := range r.connections() {
-		c.renew()
+		c.refreshPrincipal()
 	}
 }
 
 // renew exchanges the pass of a connection if the configuration has changed since.
-func (c *Conn) renew() {
-	old := c.pass.Load()
+func (c *Conn) refreshPrincipal() {
+	old := c.principal.Load()
 	if old == nil || old.final {
 		return
 	}
@@ -31,31 +31,31 @@ func (c *Conn) renew() {
 	id := guard.Login.Again(old.user)
 	if id == nil {
 		// Requests that the protocol has already read must not use the old permissions.
-		c.pass.Store(&pass{guard: guard.WithoutPermissions(), user: old.user, final: true})
-		c.lock(errorf(KindSecurity, "", "User %s has to log in again.", old.user.User))
+		c.principal.Store(&principal{guard: guard.WithoutPermissions(), user: old.user, final: true})
+		c.closeUnauthorized(errorf(KindSecurity, "", "User %s has to log in again.", old.user.User))
 		return
 	}
-	if !c.pass.CompareAndSwap(old, &pass{guard: guard, user: id}) {
-		c.renew()
+	if !c.principal.CompareAndSwap(old, &principal{guard: guard, user: id}) {
+		c.refreshPrincipal()
 		return
 	}
 	for _, s := range c.subscriptions() {
-		if err := s.mayGoOn(); err != nil {
-			c.lock(err)
+		if err := s.recheckAccess(); err != nil {
+			c.closeUnauthorized(err)
 			return
 		}
 	}
 }
 
 // lock ends a connection whose user has lost what it needs.
-func (c *Conn) lock(err error) {
+func (c *Conn) closeUnauthorized(err error) {
 	c.r.cfg.Logger.Warn("Connection closed: its user's rights have changed", "user", c.info.User, "remote", c.info.Remote, "error", err)
 	c.fail(err)
 }
 
 // mayGoOn asks again whether the user may read all that a subscription takes from. One with
 // wildcards also gets what may be read now.
-func (s *Subscription) mayGoOn() error {
+func (s *Subscription) recheckAccess() error {
 	c := s.conn
 	all, err := s.spec.Destination.Split()
 	if err != nil {
@@ -67,7 +67,7 @@ func (s *Subscription) mayGoOn() error {
 			return err
 		}
 	}
-	for _, d := range s.found() {
+	for _, d := range s.wildcardMatches() {
 		if err := c.may(access.Read, d); err != nil {
 			return err
 		}
@@ -81,18 +81,18 @@ func (s *Subscription) mayGoOn() error {
 }
 
 // found returns what the wildcards of a subscription have found.
-func (s *Subscription) found() (all []message.Destination) {
-	dir := &s.conn.r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
+func (s *Subscription) wildcardMatches() (all []message.Destination) {
+	reg := &s.conn.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
 	if len(s.pattern) == 0 {
 		return nil
 	}
 	for _, t := range s.topics {
 		all = append(all, t.dest)
 	}
-	for _, l := range s.takesFrom() {
-		if !l.box.topic() {
+	for _, l := range s.currentSources() {
+		if !l.box.isTopicSubscriber() {
 			all = append(all, l.box.dest)
 		}
 	}

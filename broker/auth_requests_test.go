@@ -9,7 +9,7 @@ import (
 
 // lockStatistics enables the statistics plugin. The user "monitor" may only write to its queues. Both users
 // may use the queue "replies" and all temporary destinations.
-func lockStatistics(c *Config) {
+func withStatisticsUsers(c *Config) {
 	withStatistics(c)
 	users, all := access.NewUsers(), []string{"users"}
 	users.Add("monitor", "pw", "users,monitors")
@@ -22,7 +22,7 @@ func lockStatistics(c *Config) {
 }
 
 func TestTemporaryDestinationsTakeNoBrokerRequests(t *testing.T) {
-	r := newRig(t, lockStatistics)
+	r := newRig(t, withStatisticsUsers)
 	o := r.login("other")
 	for _, name := range []string{brokerStatistics, subscriptionStatistics, destinationStatistics + ".replies", jobDestination} {
 		for _, kind := range []message.Kind{message.Queue, message.Topic, message.TempQueue, message.TempTopic} {
@@ -40,7 +40,7 @@ func TestTemporaryDestinationsTakeNoBrokerRequests(t *testing.T) {
 }
 
 func TestStatisticsNeedOnlyTheWritePermission(t *testing.T) {
-	r := newRig(t, lockStatistics)
+	r := newRig(t, withStatisticsUsers)
 	o := r.login("monitor")
 	o.subscribe(Spec{Destination: queueNamed("replies"), Prefetch: 10})
 	for _, name := range []string{destinationStatistics + ".>", destinationStatistics + ".replies"} {

@@ -15,9 +15,9 @@ const propOwner = "quorate-scheduled-by"
 
 // signed returns a message that is to be scheduled with the name of its sender, if that is
 // proven, and with nobody else's.
-func (c *Conn) signed(m *message.Message) *message.Message {
-	if c.judged() {
-		user, name := c.pass.Load().user, ""
+func (c *Conn) withOwner(m *message.Message) *message.Message {
+	if c.authEnabled() {
+		user, name := c.principal.Load().user, ""
 		if user.Proven() {
 			name = user.User
 		}
@@ -68,7 +68,7 @@ var errPermissionsPending = errors.New("the directory has not supplied the permi
 
 // maySend returns an error if the owner of a job may no longer send its message. A job without an
 // owner was scheduled by an operator, or while the broker had no logins.
-func (s *jobSender) maySend(r *reign, m *message.Message) error {
+func (s *jobSender) maySend(r *master, m *message.Message) error {
 	if r.cfg.Access == nil {
 		return nil
 	}
@@ -84,12 +84,12 @@ func (s *jobSender) maySend(r *reign, m *message.Message) error {
 		return errPermissionsPending
 	}
 	if s.conn == nil {
-		s.conn = r.self("") // it owns nothing, and ends with the reign
+		s.conn = r.internalConn("") // it owns nothing, and ends with the reign
 	}
 	if guard != s.guard || record != s.record {
-		p := r.passFor(record)
+		p := r.principalFor(record)
 		p.anyTopic = true
-		s.conn.pass.Store(p)
+		s.conn.principal.Store(p)
 		s.guard, s.record = guard, record
 	}
 	return s.conn.maySendAll(m.Destination)
@@ -99,11 +99,11 @@ func (s *jobSender) maySend(r *reign, m *message.Message) error {
 // where it goes, or remove it, which takes admin there. Everybody may do both with his own. In
 // ActiveMQ whoever may manage any may manage all.
 func (c *Conn) mayManage(right access.Right, m *message.Message) error {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return nil
 	}
 	if owner, ok := m.Property(propOwner); ok {
-		if user := c.pass.Load().user; user.Proven() && owner == user.User {
+		if user := c.principal.Load().user; user.Proven() && owner == user.User {
 			return nil
 		}
 	}
@@ -113,7 +113,7 @@ func (c *Conn) mayManage(right access.Right, m *message.Message) error {
 // mayRemove is mayManage for a job as the store has it. One that cannot be read is removed by
 // operators alone.
 func (c *Conn) mayRemove(j *store.Job) error {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return nil
 	}
 	m, err := message.DecodeHeader(j.Header)
@@ -125,10 +125,10 @@ func (c *Conn) mayRemove(j *store.Job) error {
 
 // mayRemoveJob is mayRemove for the number of a job, which may be gone.
 func (c *Conn) mayRemoveJob(n store.JobID) error {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return nil
 	}
-	if err := c.caughtUp(); err != nil {
+	if err := c.awaitRequests(); err != nil {
 		return err
 	}
 	j, err := c.r.cfg.Store.Job(n)

@@ -18,7 +18,7 @@ func IsOwnerNote(note string) bool { return strings.HasPrefix(note, ownerPrefix)
 // OwnerNote returns the note that makes the connection's user the owner of a session.
 // It returns "" if the broker has no logins.
 func (c *Conn) OwnerNote() string {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return ""
 	}
 	return ownerPrefix + c.userRecord()
@@ -27,9 +27,9 @@ func (c *Conn) OwnerNote() string {
 // OwnsSession reports whether the notes of a session name the connection's user as its owner.
 // It reports true if the broker has no logins.
 func (c *Conn) OwnsSession(notes []string) bool {
-	return !c.judged() || slices.ContainsFunc(notes, func(note string) bool {
+	return !c.authEnabled() || slices.ContainsFunc(notes, func(note string) bool {
 		record, ok := strings.CutPrefix(note, ownerPrefix)
-		return ok && c.pass.Load().user.Matches(record)
+		return ok && c.principal.Load().user.Matches(record)
 	})
 }
 
@@ -48,16 +48,16 @@ func (c *Conn) MayRead(d message.Destination, durable bool) error {
 }
 
 // ownerNotes returns the owner notes of a client id. There are two while the owner changes.
-func (r *reign) ownerNotes(client string) (all []string, err error) {
-	sh := &r.shelf
+func (r *master) ownerNotes(client string) (all []string, err error) {
+	ret := &r.retained
 	select {
-	case <-sh.loaded:
+	case <-ret.loaded:
 	case <-r.ctx.Done():
 		return nil, notServing()
 	}
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	for note := range sh.notes[client] {
+	ret.mu.Lock()
+	defer ret.mu.Unlock()
+	for note := range ret.notes[client] {
 		if IsOwnerNote(note) {
 			all = append(all, note)
 		}
@@ -67,7 +67,7 @@ func (r *reign) ownerNotes(client string) (all []string, err error) {
 
 // ownerPass returns the current permissions of the owner of a session. A session without an owner
 // was stored by an earlier version or without logins, and the result is nil.
-func (r *reign) ownerPass(client string) (*pass, error) {
+func (r *master) ownerPrincipal(client string) (*principal, error) {
 	notes, err := r.ownerNotes(client)
 	if len(notes) == 0 {
 		return nil, err
@@ -75,13 +75,13 @@ func (r *reign) ownerPass(client string) (*pass, error) {
 	if r.cfg.Access().Pending() {
 		return nil, errPermissionsPending
 	}
-	return r.passFor(strings.TrimPrefix(slices.Min(notes), ownerPrefix)), nil
+	return r.principalFor(strings.TrimPrefix(slices.Min(notes), ownerPrefix)), nil
 }
 
 // mayUseClientID refuses the client id of another user's session, on every protocol, unless the user
 // may read all its durable subscriptions. The refusal does not name their topics.
 func (c *Conn) mayUseClientID() error {
-	if !c.judged() || c.info.ClientID == "" || c.info.AsOwner {
+	if !c.authEnabled() || c.info.ClientID == "" || c.info.AsOwner {
 		return nil
 	}
 	notes, err := c.r.ownerNotes(c.info.ClientID)
@@ -99,7 +99,7 @@ func (c *Conn) mayUseClientID() error {
 // mayAddDurable refuses a new durable subscription in another user's session, whose client would
 // receive its messages. A user who may read all topics may add one.
 func (c *Conn) mayAddDurable(client string) error {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return nil
 	}
 	notes, err := c.r.ownerNotes(client)
@@ -118,12 +118,12 @@ func (c *Conn) mayAddDurable(client string) error {
 // RefuseSession logs why the user may not use the stored session of the connection's client id,
 // and returns the error for the client.
 func (c *Conn) RefuseSession(cause error) error {
-	if c.r.usage.tell("session refused") {
+	if c.r.usage.shouldLog("session refused") {
 		c.r.cfg.Logger.Warn("Client id refused: the user may not read the topics of its stored session",
 			"client", clip(c.info.ClientID), "user", clip(c.info.User), "remote", c.info.Remote, "error", clip(cause.Error()))
 	}
-	return same(KindSecurity, "User %s is not authorized to use the session of client id: %s", c.info.User, clip(c.info.ClientID))
+	return activeMQError(KindSecurity, "User %s is not authorized to use the session of client id: %s", c.info.User, clip(c.info.ClientID))
 }
 
 // clip shortens a text that a client has chosen.
-func clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), 2*longestName)], "") }
+func clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), 2*maxLoggedName)], "") }

@@ -28,7 +28,7 @@ func TestSchedulerTakesOnlyDirectRequests(t *testing.T) {
 }
 
 func TestSchedulerRepliesObeyQueueLimit(t *testing.T) {
-	a := policed(t, func(p *Policy) { p.QueueMessages = 1 }).connect("a")
+	a := policyRig(t, func(p *Policy) { p.QueueMessages = 1 }).connect("a")
 	a.send(persistent(queueNamed("full"), "x"), nil)
 	if err := a.browseScheduled("q", queueNamed("full")); KindOf(err) != KindResourceLimit {
 		t.Errorf("got %v, want %v", err, KindResourceLimit)
@@ -37,7 +37,7 @@ func TestSchedulerRepliesObeyQueueLimit(t *testing.T) {
 
 func TestStatisticsCheckEachNameOfList(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lockStatistics(c)
+		withStatisticsUsers(c)
 		permitUsers(c, access.Queue, destinationStatistics+".mine")
 	})
 	request := volatileMessage(queueNamed(destinationStatistics+".mine,replies"), "")
@@ -48,7 +48,7 @@ func TestStatisticsCheckEachNameOfList(t *testing.T) {
 
 func TestOriginalDestinationIsConvertedBeforeCheck(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lockStatistics(c)
+		withStatisticsUsers(c)
 		permitUsers(c, access.Queue, "*", "mine.x")
 		c.Virtual.PathSeparators = "/"
 	})
@@ -66,7 +66,7 @@ func TestOriginalDestinationIsConvertedBeforeCheck(t *testing.T) {
 
 func TestAdvisoryOfWildcardSubscriptionHidesContent(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lockStatistics(c)
+		withStatisticsUsers(c)
 		permitUsers(c, access.Topic, "a.mine", advisoryPrefix+">")
 	})
 	o := r.login("other")

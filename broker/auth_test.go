@@ -15,10 +15,10 @@ import (
 
 // lock gives the groups r, w and a one right each to what is below "t", and to temporary
 // destinations. Users are called by their groups.
-func lock(c *Config) {
+func withPermissions(c *Config) {
 	users := access.NewUsers()
 	for mask := range 8 {
-		users.Add(rights(mask), "pw", strings.Join(strings.Split(rights(mask), ""), ","))
+		users.Add(groupNames(mask), "pw", strings.Join(strings.Split(groupNames(mask), ""), ","))
 	}
 	e := access.Entry{Read: []string{"r"}, Write: []string{"w"}, Admin: []string{"a"}, Pattern: "t.>"}
 	queues, topics := e, e
@@ -37,7 +37,7 @@ func lock(c *Config) {
 }
 
 // rights names the groups of a set of them.
-func rights(mask int) string {
+func groupNames(mask int) string {
 	name := ""
 	for i, g := range []string{"r", "w", "a"} {
 		if mask&(1<<i) != 0 {
@@ -49,7 +49,7 @@ func rights(mask int) string {
 
 func (r *rig) login(user string) *client {
 	r.t.Helper()
-	o := &client{t: r.t, got: make(chan *Delivery, 100), gone: make(chan error, 1)}
+	o := &client{t: r.t, got: make(chan *Delivery, 100), closed: make(chan error, 1)}
 	c, err := r.b.Connect(ConnInfo{Protocol: "test", User: user, Password: "pw", Remote: "r", ClientID: user}, o)
 	if err != nil {
 		r.t.Fatal(err)
@@ -60,8 +60,8 @@ func (r *rig) login(user string) *client {
 
 // TestEveryRight tries each set of rights with each operation. Those that are needed let it
 // pass, and without one of them it is refused in ActiveMQ's words.
-func TestEveryRight(t *testing.T) {
-	r := newRig(t, lock)
+func TestEveryPermission(t *testing.T) {
+	r := newRig(t, withPermissions)
 	root := r.login("root")
 	send := func(o *client, d message.Destination, props ...message.Property) error {
 		done := make(chan error, 1)
@@ -150,7 +150,7 @@ func TestEveryRight(t *testing.T) {
 			return subscribe(o, Spec{Destination: queueNamed("hidden.there"), Browser: true})
 		}},
 		{"change somebody's durable subscription", "r", func(o *client, n string) error {
-			c, err := r.b.Connect(ConnInfo{User: "root", Password: "pw", ClientID: n}, &client{got: make(chan *Delivery, 1), gone: make(chan error, 1)})
+			c, err := r.b.Connect(ConnInfo{User: "root", Password: "pw", ClientID: n}, &client{got: make(chan *Delivery, 1), closed: make(chan error, 1)})
 			if err != nil {
 				return err
 			}
@@ -160,7 +160,7 @@ func TestEveryRight(t *testing.T) {
 			}
 			s.Close(nil)
 			c.Close()
-			c, err = r.b.Connect(ConnInfo{User: o.c.Info().User, Password: "pw", ClientID: n}, &client{got: make(chan *Delivery, 1), gone: make(chan error, 1)})
+			c, err = r.b.Connect(ConnInfo{User: o.c.Info().User, Password: "pw", ClientID: n}, &client{got: make(chan *Delivery, 1), closed: make(chan error, 1)})
 			if err != nil {
 				return err
 			}
@@ -195,7 +195,7 @@ func TestEveryRight(t *testing.T) {
 		}},
 	} {
 		for mask := range 8 {
-			user := rights(mask)
+			user := groupNames(mask)
 			if user == "" {
 				continue
 			}
@@ -215,9 +215,9 @@ func TestEveryRight(t *testing.T) {
 
 // TestWildcardsFindWhatMayBeRead: a subscription with wildcards leaves out what its user may
 // not read, whether it was there before or comes later.
-func TestWildcardsFindWhatMayBeRead(t *testing.T) {
+func TestWildcardsSkipUnreadableDestinations(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lock(c)
+		withPermissions(c)
 		c.Access().Permissions.Entries = append(c.Access().Permissions.Entries,
 			access.Entry{Kind: access.Queue, Pattern: "x.open", Read: []string{"r"}}, access.Entry{Kind: access.Queue, Pattern: "x.late", Read: []string{"r"}},
 			access.Entry{Kind: access.Queue, Pattern: ">", Read: []string{"root"}, Write: []string{"root"}, Admin: []string{"root"}})
@@ -245,7 +245,7 @@ func TestWildcardsFindWhatMayBeRead(t *testing.T) {
 		select {
 		case d := <-o.got:
 			got = append(got, string(d.Message.Body))
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatalf("only %q came", got)
 		}
 	}
@@ -253,9 +253,9 @@ func TestWildcardsFindWhatMayBeRead(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	for _, name := range []string{"x.secret", "x.hidden"} {
-		r.b.current().directory.mu.RLock()
-		n := r.b.current().directory.queues[name].stats.consumers.Load()
-		r.b.current().directory.mu.RUnlock()
+		r.b.current().registry.mu.RLock()
+		n := r.b.current().registry.queues[name].stats.consumers.Load()
+		r.b.current().registry.mu.RUnlock()
 		if n != 0 {
 			t.Errorf("%s has a consumer that may not read it", name)
 		}
@@ -264,7 +264,7 @@ func TestWildcardsFindWhatMayBeRead(t *testing.T) {
 
 // TestLoginIsRefused: the same answer for an unknown user and a wrong password.
 func TestLoginIsRefused(t *testing.T) {
-	r := newRig(t, lock)
+	r := newRig(t, withPermissions)
 	for user, password := range map[string]string{"root": "wrong", "ghost": "pw", "": ""} {
 		_, err := r.b.Connect(ConnInfo{User: user, Password: password}, &client{})
 		if want := "User name [" + cmp.Or(user, "null") + "] or password is invalid."; KindOf(err) != KindSecurity || err.Error() != want {
@@ -277,24 +277,24 @@ func TestLoginIsRefused(t *testing.T) {
 }
 
 // TestLongNameOfAStranger: who does not get in cannot fill the logs with a name.
-func TestLongNameOfAStranger(t *testing.T) {
-	var told string
+func TestRefusedUserNameIsTruncated(t *testing.T) {
+	var loggedName string
 	r := newRig(t, func(c *Config) {
-		lock(c)
-		c.LoggedIn = func(info ConnInfo, _ error) { told = info.User }
+		withPermissions(c)
+		c.LoggedIn = func(info ConnInfo, _ error) { loggedName = info.User }
 	})
 	_, err := r.b.Connect(ConnInfo{User: strings.Repeat("x", 4000), Password: "pw"}, &client{})
 	wantKind(t, err, KindSecurity)
-	if told != strings.Repeat("x", 200) {
-		t.Errorf("the log gets %d bytes", len(told))
+	if loggedName != strings.Repeat("x", 200) {
+		t.Errorf("the log gets %d bytes", len(loggedName))
 	}
 }
 
 // TestRightsChange: what the configuration says now holds for open connections, too.
-func TestRightsChange(t *testing.T) {
+func TestPermissionsChange(t *testing.T) {
 	var now atomic.Pointer[access.Guard]
 	r := newRig(t, func(c *Config) {
-		lock(c)
+		withPermissions(c)
 		now.Store(c.Access())
 		c.Access = now.Load
 	})
@@ -314,24 +314,24 @@ func TestRightsChange(t *testing.T) {
 	more := access.Entry{Kind: access.Queue, Pattern: "t.later", Read: []string{"root"}}
 	take(append(slices.Clone(before), more)...)
 	root.send(persistent(queueNamed("t.q"), "3"), nil)
-	if len(reader.gone)+len(finder.gone) > 0 {
+	if len(reader.closed)+len(finder.closed) > 0 {
 		t.Error("somebody has lost the connection, and no right")
 	}
 	take(access.Entry{Kind: access.Queue, Pattern: "t.>", Read: []string{"a"}, Write: []string{"root"}, Admin: []string{"a"}})
 	if err := sender.trySend(persistent(queueNamed("t.q"), "4"), nil); KindOf(err) != KindSecurity {
 		t.Errorf("got %v for a right that is gone", err)
 	}
-	if err := await(t, reader.gone); err.Error() != "User r is not authorized to read from: queue://t.q" {
+	if err := await(t, reader.closed); err.Error() != "User r is not authorized to read from: queue://t.q" {
 		t.Errorf("the consumer was told %v", err)
 	}
-	if len(finder.gone) > 0 {
+	if len(finder.closed) > 0 {
 		t.Error("a consumer has lost the connection that may read all it takes from")
 	}
 }
 
 // TestUserGoes: the connections of somebody who is not known any more end. A new password ends
 // none.
-func TestUserGoes(t *testing.T) {
+func TestUserIsRemoved(t *testing.T) {
 	users := func(all ...string) *access.Guard {
 		list := access.NewUsers()
 		for _, name := range all {
@@ -347,7 +347,7 @@ func TestUserGoes(t *testing.T) {
 	list.Add("bob", "another", "g")
 	now.Store(&access.Guard{Login: list})
 	r.b.AccessChanged()
-	wantSecurity(t, await(t, ann.gone))
+	wantSecurity(t, await(t, ann.closed))
 	bob.send(persistent(queueNamed("q"), "1"), nil)
 }
 

@@ -11,7 +11,7 @@ var ErrTokenExpired = errors.New("the token has expired")
 
 // endWithToken closes the connection when the token of its login expires.
 func (c *Conn) endWithToken() {
-	p := c.pass.Load()
+	p := c.principal.Load()
 	if p == nil {
 		return
 	}
@@ -20,7 +20,7 @@ func (c *Conn) endWithToken() {
 		return
 	}
 	timer := time.AfterFunc(time.Until(at), func() {
-		user := c.pass.Load().user // a reload may have changed closeOnExpiry
+		user := c.principal.Load().user // a reload may have changed closeOnExpiry
 		if _, closes := user.Expiry(); !closes || c.ended.Load() {
 			return
 		}

@@ -12,15 +12,15 @@ import (
 // may, on any connection. When that is not known any more, or somebody else recovers a prepared
 // one, it takes the rights to all that the branch does.
 func (c *Conn) mayEnd(b *branch) error {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return nil
 	}
-	user := c.pass.Load().user
+	user := c.principal.Load().user
 	tx, prepared := c.r.branches.get(b)
-	if tx != nil && (tx.c.is(c) || tx.c.judged() && user.Is(tx.c.pass.Load().user)) {
+	if tx != nil && (tx.c.is(c) || tx.c.authEnabled() && user.Is(tx.c.principal.Load().user)) {
 		return nil
 	}
-	if tx != nil && prepared == nil || !c.mayDo(c.r.cfg.Store.Touches(b.xid)) || !c.mayTouch(prepared) {
+	if tx != nil && prepared == nil || !c.mayPerform(c.r.cfg.Store.Touches(b.xid)) || !c.mayUseDestinations(prepared) {
 		return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", user.User, b.xid)}
 	}
 	return nil
@@ -30,10 +30,10 @@ func (c *Conn) mayEnd(b *branch) error {
 // right to one of the queues that the branch used. What it had sent through a composite is not
 // known any more, so it need not be all of them.
 func (c *Conn) mayForget(x store.Xid) error {
-	if !c.judged() {
+	if !c.authEnabled() {
 		return nil
 	}
-	there := false // a queue that has not been deleted since
+	exists := false // a queue that has not been deleted since
 	for _, u := range c.r.cfg.Store.Uses(x) {
 		box, right := c.r.boxOf(u.Queue), access.Write
 		if box == nil {
@@ -45,35 +45,35 @@ func (c *Conn) mayForget(x store.Xid) error {
 		if c.mayAll(right, box.dest) == nil {
 			return nil
 		}
-		there = true
+		exists = true
 	}
-	if !there {
+	if !exists {
 		return nil
 	}
-	return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", c.pass.Load().user.User, x)}
+	return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", c.principal.Load().user.User, x)}
 }
 
 // A touch is a destination that a branch uses, and the permission that the use needs.
-type touch struct {
+type destinationUse struct {
 	right access.Right
 	dest  message.Destination
 }
 
 // destinations returns all destinations of a branch. The store does not know those that are only in memory:
 // topics without durable subscriptions, and temporary destinations.
-func (g *gathering) destinations() map[touch]struct{} {
-	all := map[touch]struct{}{}
+func (g *txWork) destinations() map[destinationUse]struct{} {
+	all := map[destinationUse]struct{}{}
 	for i := range g.sends {
-		all[touch{access.Write, g.sends[i].msg.Destination}] = struct{}{}
+		all[destinationUse{access.Write, g.sends[i].msg.Destination}] = struct{}{}
 	}
 	for _, a := range g.acks {
-		all[touch{access.Read, a.link.box.dest}] = struct{}{}
+		all[destinationUse{access.Read, a.source.box.dest}] = struct{}{}
 	}
 	return all
 }
 
 // mayTouch asks for the permissions to all destinations of a prepared branch, which may be nil.
-func (c *Conn) mayTouch(prepared *gathering) bool {
+func (c *Conn) mayUseDestinations(prepared *txWork) bool {
 	if prepared == nil {
 		return true
 	}
@@ -86,7 +86,7 @@ func (c *Conn) mayTouch(prepared *gathering) bool {
 }
 
 // mayDo asks for the rights to what a prepared branch does.
-func (c *Conn) mayDo(touches []store.Touch) bool {
+func (c *Conn) mayPerform(touches []store.Touch) bool {
 	for _, t := range touches {
 		if t.Header != nil {
 			m, err := message.DecodeHeader(t.Header)

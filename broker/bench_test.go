@@ -13,7 +13,7 @@ func BenchmarkPath(b *testing.B) {
 		b.Run(kind, func(b *testing.B) {
 			r := newRig(b, func(c *Config) {
 				if c.Limits.InFlight = 8 << 20; strings.HasSuffix(kind, "permissions") {
-					lock(c)
+					withPermissions(c)
 				}
 			})
 			d := queueNamed("t.q")

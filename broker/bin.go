@@ -57,14 +57,14 @@ func (b *Broker) InBin() []Discard {
 
 // Discarded returns what is in the bin under an id, false if it is not there (any more).
 func (b *Broker) Discarded(id uint64) (Discard, bool) {
-	r, q, err := b.binned("look into the bin", id)
+	r, q, err := b.lookupBinEntry("look into the bin", id)
 	if err != nil {
 		return Discard{}, false
 	}
 	return r.discard(q), true
 }
 
-func (r *reign) discard(q *store.QueueInfo) Discard {
+func (r *master) discard(q *store.QueueInfo) Discard {
 	at := time.UnixMilli(q.Binned.Wall)
 	d := Discard{
 		ID: uint64(q.ID), Destination: message.Destination{Kind: message.Queue, Name: q.Name}, How: q.Binned.How, User: q.Binned.User,
@@ -79,48 +79,48 @@ func (r *reign) discard(q *store.QueueInfo) Discard {
 // keeps reports whether what is discarded now goes to the bin. Where a node of an earlier version
 // takes part it cannot. The end of the request is ignored, because the deletion that follows is
 // proposed in any case and would then bypass the bin.
-func (r *reign) keeps(ctx context.Context, op string) bool {
-	return r.cfg.Bin.Keep > 0 && r.raise(r.ctx, op) == nil
+func (r *master) usesBin(ctx context.Context, op string) bool {
+	return r.cfg.Bin.Keep > 0 && r.raiseFormatVersion(r.ctx, op) == nil
 }
 
 // mostRescued is how many messages that are not persistent a purge keeps: each has to be logged.
-const mostRescued = 10_000
+const maxVolatileInBin = 10_000
 
 // rescue takes what only the master has to the bin.
-func (r *reign) rescue(ctx context.Context, box *mailbox, reason Reason) {
+func (r *master) moveVolatileToBin(ctx context.Context, box *mailbox, reason Reason) {
 	some := make(chan bool, 1)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { some <- box.stats.volatile.Load() > 0 }})
 	select {
-	case there := <-some: // the shard has counted what was sent before
-		if !there {
+	case exists := <-some: // the shard has counted what was sent before
+		if !exists {
 			return
 		}
 	case <-r.ctx.Done():
 		return
 	}
-	place, err := r.places.find(ctx, r, box)
+	place, err := r.removalBins.find(ctx, r, box)
 	if err == nil {
-		_, err = r.seized(ctx, "purge", Selection{Most: mostRescued}, &seizing{box: box, reason: reason, memory: true, bin: place})
+		_, err = r.runBulkOp(ctx, "purge", Selection{Most: maxVolatileInBin}, &bulkOp{box: box, reason: reason, memory: true, bin: place})
 	}
 	if err != nil {
-		r.complain(err, "cannot keep messages that are not persistent", "destination", box.dest.String())
+		r.logFailure(err, "cannot keep messages that are not persistent", "destination", box.dest.String())
 	}
 }
 
 // Forget ends what is in the bin, for good.
 func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	const op = "forget"
-	r, q, err := b.binned(op, id)
+	r, q, err := b.lookupBinEntry(op, id)
 	if err != nil {
 		return err
 	}
 	var batch store.Batch
 	batch.DeleteQueue(q.ID)
-	_, err = r.logged(ctx, op, &batch, nil)
+	_, err = r.proposeAndWait(ctx, op, &batch, nil)
 	return err
 }
 
-func (b *Broker) binned(op string, id uint64) (*reign, *store.QueueInfo, error) {
+func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *store.QueueInfo, error) {
 	r := b.current()
 	if r == nil {
 		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}

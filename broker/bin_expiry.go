@@ -7,14 +7,14 @@ import (
 )
 
 const (
-	binPeriod = time.Second // between two looks at the bin …
-	binShare  = 50          // … or that many times as long as the last one took: there may be many discards
-	binTight  = 64 << 20    // bytes that the disks leave for clients below which the bin gives its room back
-	mostInBin = 100_000     // discards. Every node has them in memory, as it has queues, and a script may delete that many
+	binPeriod       = time.Second // between two looks at the bin …
+	binScanFactor   = 50          // … or that many times as long as the last one took: there may be many discards
+	binMinFreeSpace = 64 << 20    // bytes that the disks leave for clients below which the bin gives its room back
+	maxBinEntries   = 100_000     // discards. Every node has them in memory, as it has queues, and a script may delete that many
 )
 
 // keepBin ends what is in the bin when its time is over, or its room is wanted, until the reign ends.
-func (r *reign) keepBin() {
+func (r *master) binExpiryLoop() {
 	t := time.NewTimer(binPeriod)
 	defer t.Stop()
 	for {
@@ -23,29 +23,29 @@ func (r *reign) keepBin() {
 			return
 		case <-t.C:
 			began := time.Now()
-			ids := r.overdue(r.cfg.Store.InBin())
-			pause := max(binPeriod, binShare*time.Since(began))
-			r.empty(ids)
+			ids := r.expiredBinEntries(r.cfg.Store.InBin())
+			pause := max(binPeriod, binScanFactor*time.Since(began))
+			r.deleteBinEntries(ids)
 			t.Reset(pause)
 		}
 	}
 }
 
 // empty ends discards for good.
-func (r *reign) empty(ids []store.QueueID) {
+func (r *master) deleteBinEntries(ids []store.QueueID) {
 	var batch store.Batch
 	for _, id := range ids {
 		batch.DeleteQueue(id)
 	}
 	if batch.Len() > 0 {
-		if _, err := r.logged(r.ctx, "empty the bin", &batch, nil); err != nil {
-			r.complain(err, "cannot give back the room of what was deleted")
+		if _, err := r.proposeAndWait(r.ctx, "empty the bin", &batch, nil); err != nil {
+			r.logFailure(err, "cannot give back the room of what was deleted")
 		}
 	}
 }
 
 // binLimit returns how many bytes the bin has at most: 0 where nothing is kept.
-func (r *reign) binLimit() int64 {
+func (r *master) binLimit() int64 {
 	older := r.cfg.Older != nil && r.cfg.Store.Level() < store.BatchVersion && r.cfg.Older() != nil
 	switch n := r.cfg.Bin.Bytes; {
 	case r.cfg.Bin.Keep <= 0 || older:
@@ -58,7 +58,7 @@ func (r *reign) binLimit() int64 {
 
 // overdue chooses what has to go. all begins with the oldest. What the bin has no room for even alone goes
 // before anything else.
-func (r *reign) overdue(all []store.QueueInfo) (ids []store.QueueID) {
+func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) {
 	limit := r.binLimit()
 	sum, early := int64(0), uint64(0)
 	for i := range all {
@@ -66,15 +66,15 @@ func (r *reign) overdue(all []store.QueueInfo) (ids []store.QueueID) {
 			sum += n
 		}
 	}
-	tight := r.usage.store.disk.Load() < binTight
+	tight := r.usage.store.disk.Load() < binMinFreeSpace
 	now := r.cfg.Now()
 	for i := range all {
 		q := &all[i]
 		age := now.Sub(time.UnixMilli(q.Binned.Wall))
-		late := age >= r.cfg.Bin.Keep || q.Depth == 0 && age >= 2*placeAge
+		late := age >= r.cfg.Bin.Keep || q.Depth == 0 && age >= 2*removalBinAge
 		switch {
 		case int64(q.Bytes) > limit:
-		case late || tight || sum > limit || len(all)-i > mostInBin:
+		case late || tight || sum > limit || len(all)-i > maxBinEntries:
 			sum -= int64(q.Bytes)
 		default:
 			continue

@@ -14,16 +14,16 @@ import (
 // stay in the bin until it has acknowledged them or given them back: Change.Busy counts them.
 func (b *Broker) BringBack(ctx context.Context, id uint64) (Change, error) {
 	const op = "bring back"
-	r, q, err := b.binned(op, id)
+	r, q, err := b.lookupBinEntry(op, id)
 	if err != nil {
 		return Change{}, err
 	}
-	box, err := r.whence(ctx, op, q)
+	box, err := r.restoreTarget(ctx, op, q)
 	if err != nil {
 		return Change{}, err
 	}
 	box.baseLane()
-	back := returning{r: r, from: q, to: box}
+	back := binRestore{r: r, from: q, to: box}
 	for more := true; more; {
 		if more, err = back.step(ctx, op); err != nil {
 			return back.change, err
@@ -34,17 +34,17 @@ func (b *Broker) BringBack(ctx context.Context, id uint64) (Change, error) {
 	}
 	var end store.Batch
 	end.DeleteIdle(q.ID)
-	_, err = r.logged(ctx, op, &end, nil)
+	_, err = r.proposeAndWait(ctx, op, &end, nil)
 	return back.change, err
 }
 
 // whence returns the mailbox that messages in the bin belong to.
-func (r *reign) whence(ctx context.Context, op string, q *store.QueueInfo) (*mailbox, error) {
+func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInfo) (*mailbox, error) {
 	if q.Binned.Kind == store.KindSubscription {
-		return r.revivedDurable(ctx, op, *q.Subscription)
+		return r.restoreDurable(ctx, op, *q.Subscription)
 	}
 	d := message.Destination{Kind: message.Queue, Name: q.Name}
-	_, err := r.existing(op, q.Name)
+	_, err := r.lookupQueue(op, q.Name)
 	box, failed := r.queue(ctx, op, d)
 	if failed != nil || err == nil || !q.Paused {
 		return box, failed
@@ -53,19 +53,19 @@ func (r *reign) whence(ctx context.Context, op string, q *store.QueueInfo) (*mai
 }
 
 // revivedDurable returns the mailbox of a durable subscription that was deleted, or is there.
-func (r *reign) revivedDurable(ctx context.Context, op string, want store.Subscription) (*mailbox, error) {
+func (r *master) restoreDurable(ctx context.Context, op string, want store.Subscription) (*mailbox, error) {
 	key := subscriber{want.Client, want.Name}
-	dir := &r.directory
+	reg := &r.registry
 	find := func() *mailbox {
-		dir.mu.RLock()
-		defer dir.mu.RUnlock()
-		return dir.subs[key]
+		reg.mu.RLock()
+		defer reg.mu.RUnlock()
+		return reg.subs[key]
 	}
 	box := find()
 	if box == nil {
 		var b store.Batch
 		b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-		if _, err := r.logged(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, false) }); err != nil {
+		if _, err := r.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, false) }); err != nil {
 			return nil, err
 		}
 		box = find()
@@ -77,8 +77,8 @@ func (r *reign) revivedDurable(ctx context.Context, op string, want store.Subscr
 }
 
 // returning moves messages out of the bin, a batch after the other.
-type returning struct {
-	r      *reign
+type binRestore struct {
+	r      *master
 	from   *store.QueueInfo
 	to     *mailbox
 	after  store.Pos
@@ -86,27 +86,27 @@ type returning struct {
 }
 
 // A returned message is on its way to the queue.
-type returned struct {
+type restoredMessage struct {
 	msg    *message.Message
 	bare   bool
 	failed uint32
 }
 
-func (b *returning) step(ctx context.Context, op string) (more bool, err error) {
+func (b *binRestore) step(ctx context.Context, op string) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, &Error{Kind: KindInternal, Op: op, Detail: "it was ended before all messages were back", Err: err}
 	}
-	list, err := b.r.cfg.Store.Load(b.from.ID, b.after, burialBatch, burialBytes)
+	list, err := b.r.cfg.Store.Load(b.from.ID, b.after, moveBatchMessages, moveBatchBytes)
 	if err != nil || len(list) == 0 {
 		return false, err
 	}
-	taken, err := b.taken(ctx, list)
+	taken, err := b.inUse(ctx, list)
 	if err != nil {
 		return false, err
 	}
 	var batch store.Batch
-	var on []returned
-	for bodies := 0; len(list) > 0 && (bodies < burialBodies || len(on) == 0); list = list[1:] {
+	var on []restoredMessage
+	for bodies := 0; len(list) > 0 && (bodies < moveBatchBodyBytes || len(on) == 0); list = list[1:] {
 		st := &list[0]
 		b.after = st.Pos
 		if st.Locked || taken[st.Pos] {
@@ -123,7 +123,7 @@ func (b *returning) step(ctx context.Context, op string) (more bool, err error) 
 		}
 		m, header := b.r.storedAsCopy(m, st.Header)
 		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, header)
-		on = append(on, returned{m, st.BodySize > 0, failed})
+		on = append(on, restoredMessage{m, st.BodySize > 0, failed})
 		if st.BodySize <= store.PartSize {
 			bodies += st.BodySize
 		}
@@ -132,7 +132,7 @@ func (b *returning) step(ctx context.Context, op string) (more bool, err error) 
 }
 
 // log has a batch applied, and tells the queue what has come.
-func (b *returning) log(ctx context.Context, op string, batch *store.Batch, on []returned) error {
+func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on []restoredMessage) error {
 	if len(on) == 0 {
 		return nil
 	}
@@ -171,9 +171,9 @@ func (b *returning) log(ctx context.Context, op string, batch *store.Batch, on [
 
 // taken finds the messages that consumers have had since before the purge, or that a transaction has
 // acknowledged which is still open.
-func (b *returning) taken(ctx context.Context, list []store.Stored) (map[store.Pos]bool, error) {
+func (b *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.Pos]bool, error) {
 	if b.from.Binned.How != store.HowPurged || b.from.Binned.Queue != b.to.id {
-		return b.r.lingering.among(b.from.Binned.Queue, list), nil
+		return b.r.orphanAcks.among(b.from.Binned.Queue, list), nil
 	}
 	found := make(chan map[store.Pos]bool, 1)
 	b.to.shard.inbox.post(event{kind: evFunc, box: b.to, call: func() {

@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-func keeping(c *Config) { c.Bin.Keep = time.Hour }
+func withBin(c *Config) { c.Bin.Keep = time.Hour }
 
 // back brings back all that is in the bin.
-func (r *rig) back(want Change) {
+func (r *rig) restoreAll(want Change) {
 	r.t.Helper()
 	var sum Change
 	for _, d := range r.b.InBin() {
@@ -31,16 +31,16 @@ func (r *rig) back(want Change) {
 }
 
 // TestBinRoom: where nothing is kept the bin has no room, which operators are told before they purge.
-func TestBinRoom(t *testing.T) {
+func TestBinLimit(t *testing.T) {
 	older := func(c *Config) {
-		keeping(c)
+		withBin(c)
 		c.Older = func() error { return errors.New("node3 runs an earlier version") }
 	}
 	for _, c := range []struct {
 		name  string
 		with  func(*Config)
 		keeps bool
-	}{{"on", keeping, true}, {"off", nil, false}, {"an earlier version", older, false}} {
+	}{{"on", withBin, true}, {"off", nil, false}, {"an earlier version", older, false}} {
 		t.Run(c.name, func(t *testing.T) {
 			if n := newRig(t, c.with).b.Usage().BinLimit; n > 0 != c.keeps {
 				t.Errorf("it has %d bytes", n)
@@ -52,7 +52,7 @@ func TestBinRoom(t *testing.T) {
 // TestBringBackPurged: what a consumer had at the time of the purge comes back only if it has not
 // acknowledged it, and nothing comes twice.
 func TestBringBackPurged(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	a, b := r.connect(""), r.connect("")
 	q := queueNamed("q")
 	a.sends(q, 1, 6)
@@ -66,19 +66,19 @@ func TestBringBackPurged(t *testing.T) {
 	}
 	a.sends(q, 7, 7)
 	ack(t, got[0], false)
-	r.back(Change{Done: 4, Busy: 1})
+	r.restoreAll(Change{Done: 4, Busy: 1})
 	if err := wait(t, sub.Close); err != nil {
 		t.Fatal(err)
 	}
 	r.quiet()
 	r.wantBodies("q", "7", "3", "4", "5", "6")
-	r.back(Change{Done: 1})
-	r.back(Change{})
+	r.restoreAll(Change{Done: 1})
+	r.restoreAll(Change{})
 	r.wantBodies("q", "7", "3", "4", "5", "6", "2")
 	c := r.connect("")
 	c.subscribe(Spec{Destination: q})
 	for _, d := range c.expect("7", "3", "4", "5", "6", "2") {
-		if had := string(d.Message.Body); d.Redelivered != (had == "2" || had == "7") {
+		if body := string(d.Message.Body); d.Redelivered != (body == "2" || body == "7") {
 			t.Errorf("%s is marked as redelivered: %v", d.Message.Body, d.Redelivered)
 		}
 	}
@@ -86,7 +86,7 @@ func TestBringBackPurged(t *testing.T) {
 
 // TestBringBackDeleted makes the queue anew, on another master, also with what was not persistent.
 func TestBringBackDeleted(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	c := r.connect("")
 	q := queueNamed("q")
 	c.sends(q, 1, 3)
@@ -99,8 +99,8 @@ func TestBringBackDeleted(t *testing.T) {
 	}
 	wantKind(t, r.b.Purge(t.Context(), "q"), KindInvalidDestination)
 	r.failover()
-	r.back(Change{Done: 4})
-	r.back(Change{})
+	r.restoreAll(Change{Done: 4})
+	r.restoreAll(Change{})
 	got := r.bodies("q", Question{})
 	if slices.Sort(got); !slices.Equal(got, []string{"1", "2", "3", "4"}) {
 		t.Errorf("the queue has %q", got)
@@ -112,7 +112,7 @@ func TestBringBackDeleted(t *testing.T) {
 
 // TestBringBackRemoved: messages that are removed one by one within a minute come back together.
 func TestBringBackRemoved(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	c := r.connect("")
 	q := queueNamed("q")
 	c.sends(q, 1, 5)
@@ -126,17 +126,17 @@ func TestBringBackRemoved(t *testing.T) {
 	if n := len(r.b.InBin()); n != 1 {
 		t.Errorf("%d entries in the bin", n)
 	}
-	r.back(Change{Done: 3})
+	r.restoreAll(Change{Done: 3})
 	r.wantBodies("q", "1", "4", "5", "2", "3", "6")
 	if _, err := r.b.Remove(t.Context(), "q", Selection{ID: "ID:1"}); err != nil {
 		t.Fatal(err)
 	}
-	r.back(Change{Done: 1})
+	r.restoreAll(Change{Done: 1})
 }
 
 // TestRemovedAfterForgotten: whoever empties the bin finds there what is removed a moment later.
 func TestRemovedAfterForgotten(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	r.connect("").sends(queueNamed("q"), 1, 2)
 	for _, id := range []string{"ID:1", "ID:2"} {
 		if got, err := r.b.Remove(t.Context(), "q", Selection{ID: id}); got.Done != 1 || err != nil {
@@ -154,7 +154,7 @@ func TestRemovedAfterForgotten(t *testing.T) {
 
 // TestBringBackSubscription makes a durable subscription anew that an operator has deleted.
 func TestBringBackSubscription(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	want := store.Subscription{Client: "c", Name: "s", Topic: "t", Selector: "JMSPriority = 4"}
 	if err := r.b.CreateDurable(t.Context(), want); err != nil {
 		t.Fatal(err)
@@ -165,7 +165,7 @@ func TestBringBackSubscription(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.sends(topicNamed("t"), 3, 3)
-	r.back(Change{Done: 2})
+	r.restoreAll(Change{Done: 2})
 	c.sends(topicNamed("t"), 4, 4)
 	page, err := r.b.BrowseDurable(t.Context(), "c", "s", Question{})
 	if err != nil || len(page.Messages) != 3 {
@@ -177,7 +177,7 @@ func TestBringBackSubscription(t *testing.T) {
 // that it gives back does.
 func TestPreparedAndPurged(t *testing.T) {
 	for _, commit := range []bool{true, false} {
-		r := newRig(t, keeping)
+		r := newRig(t, withBin)
 		c := r.connect("")
 		q := queueNamed("q")
 		c.sends(q, 1, 3)
@@ -187,7 +187,7 @@ func TestPreparedAndPurged(t *testing.T) {
 			t.Helper()
 			var b store.Batch
 			fill(&b)
-			if out, err := r.b.current().logged(t.Context(), "test", &b, nil); err != nil || out.Code != store.Done {
+			if out, err := r.b.current().proposeAndWait(t.Context(), "test", &b, nil); err != nil || out.Code != store.Done {
 				t.Fatal(out, err)
 			}
 		}
@@ -196,15 +196,15 @@ func TestPreparedAndPurged(t *testing.T) {
 		if err := r.b.Purge(t.Context(), "q"); err != nil {
 			t.Fatal(err)
 		}
-		r.back(Change{Done: 2, Busy: 1})
+		r.restoreAll(Change{Done: 2, Busy: 1})
 		if commit {
 			do(func(b *store.Batch) { b.CommitBranch(x, false, 2) })
-			r.back(Change{})
+			r.restoreAll(Change{})
 			r.wantBodies("q", "1", "3")
 			continue
 		}
 		do(func(b *store.Batch) { b.RollbackBranch(x, false, 2) })
-		r.back(Change{Done: 1})
+		r.restoreAll(Change{Done: 1})
 		r.wantBodies("q", "1", "3", "2")
 	}
 }
@@ -214,7 +214,7 @@ func TestPreparedAndPurged(t *testing.T) {
 func TestBringBackAcknowledgedInTransaction(t *testing.T) {
 	for _, purged := range []bool{false, true} {
 		for _, commit := range []bool{false, true} {
-			r := newRig(t, keeping)
+			r := newRig(t, withBin)
 			a, b := r.connect(""), r.connect("")
 			q := queueNamed("q")
 			a.sends(q, 1, 3)
@@ -239,7 +239,7 @@ func TestBringBackAcknowledgedInTransaction(t *testing.T) {
 			if err := r.b.Delete(t.Context(), "q"); err != nil {
 				t.Fatal(err)
 			}
-			r.back(Change{Done: 2, Busy: 1})
+			r.restoreAll(Change{Done: 2, Busy: 1})
 			end, late := tx.Rollback, Change{Done: 1}
 			if commit {
 				end, late = tx.Commit, Change{}
@@ -247,10 +247,10 @@ func TestBringBackAcknowledgedInTransaction(t *testing.T) {
 			if err := wait(t, end); err != nil {
 				t.Fatal(err)
 			}
-			r.back(late)
+			r.restoreAll(late)
 			want := []string{"2", "3", "1"}
 			r.wantBodies("q", want[:2+late.Done]...)
-			if n := len(r.b.current().lingering.all); n != 0 {
+			if n := len(r.b.current().orphanAcks.all); n != 0 {
 				t.Errorf("messages of %d queues are still thought to be in a transaction", n)
 			}
 		}
@@ -259,7 +259,7 @@ func TestBringBackAcknowledgedInTransaction(t *testing.T) {
 
 // TestRemoveWithoutQuorum: while the log does not answer one removal, others end when their time is over.
 func TestRemoveWithoutQuorum(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	c := r.connect("")
 	for _, name := range []string{"a", "b"} {
 		c.sends(queueNamed(name), 1, 1)
@@ -292,35 +292,35 @@ func TestRemoveWithoutQuorum(t *testing.T) {
 }
 
 // TestOverdue: the oldest goes first, when its time is over or there is too much.
-func TestOverdue(t *testing.T) {
+func TestBinExpiry(t *testing.T) {
 	now := time.UnixMilli(1e12)
-	r := &reign{cfg: &Config{Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: time.Hour, Bytes: 100}}}
+	r := &master{cfg: &Config{Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: time.Hour, Bytes: 100}}}
 	in := func(id store.QueueID, age time.Duration, depth, bytes uint64) store.QueueInfo {
 		return store.QueueInfo{ID: id, Depth: depth, Bytes: bytes, Binned: &store.Binned{Wall: now.Add(-age).UnixMilli()}}
 	}
 	all := []store.QueueInfo{in(1, time.Hour, 1, 10), in(2, 30*time.Minute, 1, 70), in(3, 3*time.Minute, 0, 0), in(4, time.Minute, 1, 60), in(5, time.Second, 0, 0)}
-	r.usage.store.disk.Store(binTight)
-	if got, want := r.overdue(all), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
+	r.usage.store.disk.Store(binMinFreeSpace)
+	if got, want := r.expiredBinEntries(all), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("%v go, want %v", got, want)
 	}
-	if got, want := r.overdue([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}), []store.QueueID{7}; !slices.Equal(got, want) {
+	if got, want := r.expiredBinEntries([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}), []store.QueueID{7}; !slices.Equal(got, want) {
 		t.Errorf("%v go with one that is larger than the bin, want %v", got, want)
 	}
-	r.usage.store.disk.Store(binTight - 1)
-	if got := r.overdue(all); len(got) != len(all) {
+	r.usage.store.disk.Store(binMinFreeSpace - 1)
+	if got := r.expiredBinEntries(all); len(got) != len(all) {
 		t.Errorf("on a full disk %v go", got)
 	}
 }
 
 // TestManyRemovals: a script that removes something from each of 50,000 queues pushes nothing older out of the bin.
 func TestManyRemovals(t *testing.T) {
-	r := &reign{cfg: &Config{Now: func() time.Time { return time.UnixMilli(1e12) }, Bin: Bin{Keep: time.Hour, Bytes: 1 << 30}}}
-	r.usage.store.disk.Store(binTight)
+	r := &master{cfg: &Config{Now: func() time.Time { return time.UnixMilli(1e12) }, Bin: Bin{Keep: time.Hour, Bytes: 1 << 30}}}
+	r.usage.store.disk.Store(binMinFreeSpace)
 	all := make([]store.QueueInfo, 50_000)
 	for i := range all {
 		all[i] = store.QueueInfo{ID: store.QueueID(i + 1), Depth: 1, Bytes: 100, Binned: &store.Binned{How: store.HowRemoved, Wall: 1e12}}
 	}
-	if got := r.overdue(all); len(got) > 0 {
+	if got := r.expiredBinEntries(all); len(got) > 0 {
 		t.Errorf("%d entries go, among them %d", len(got), got[0])
 	}
 }
@@ -328,10 +328,10 @@ func TestManyRemovals(t *testing.T) {
 // TestBringBackInterrupted: the master is lost while messages are on their way back. Whoever asks the next one
 // gets the rest, and no message twice.
 func TestBringBackInterrupted(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	c := r.connect("")
 	q := queueNamed("q")
-	const n = 3 * burialBatch
+	const n = 3 * moveBatchMessages
 	c.sends(q, 1, n)
 	if err := r.b.Purge(t.Context(), "q"); err != nil {
 		t.Fatal(err)
@@ -368,7 +368,7 @@ func TestBringBackInterrupted(t *testing.T) {
 // is what it was.
 func TestNothingKeptForOlderNodes(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		keeping(c)
+		withBin(c)
 		c.Older = func() error { return errors.New("node3 runs version 0.1") }
 	})
 	r.connect("").sends(queueNamed("q"), 1, 3)

@@ -104,7 +104,7 @@ type Broker struct {
 
 	mu struct {
 		sync.Mutex
-		reign *reign
+		reign *master
 	}
 }
 
@@ -147,7 +147,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	if b.mu.reign != nil {
 		return errors.New("start broker: it is running")
 	}
-	r, err := newReign(ctx, b)
+	r, err := newMaster(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (b *Broker) Leased() bool { return b.cfg.Leased() }
 // Name gives the broker's name.
 func (b *Broker) Name() string { return b.cfg.Name }
 
-func (b *Broker) current() *reign {
+func (b *Broker) current() *master {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.reign
@@ -231,7 +231,7 @@ func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
 	if r == nil {
 		return nil, notServing()
 	}
-	p, err := b.enter(r, &info)
+	p, err := b.authenticate(r, &info)
 	if err != nil {
 		return nil, err
 	}
@@ -239,7 +239,7 @@ func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.renew() // it was not known when the others were told of a change
+	c.refreshPrincipal() // it was not known when the others were told of a change
 	c.endWithToken()
 	r.observe(Event{Kind: ConnectionStarted, Conn: c})
 	return c, nil

@@ -66,7 +66,7 @@ func TestOrderAcrossKinds(t *testing.T) {
 	}
 	b.subscribe(Spec{Destination: queueNamed("q")})
 	b.expect("0")
-	b.nothing2(t)
+	b.nothingWhilePaused(t)
 	resume()
 	b.expect("1", "2", "3", "4", "5", "6")
 	for i := 1; i <= 6; i++ {
@@ -77,7 +77,7 @@ func TestOrderAcrossKinds(t *testing.T) {
 }
 
 // nothing2 is nothing for a log that stands still.
-func (o *client) nothing2(t *testing.T) {
+func (o *client) nothingWhilePaused(t *testing.T) {
 	t.Helper()
 	if len(o.got) > 0 {
 		t.Fatalf("got %q, want nothing", bodyOf(<-o.got))
@@ -389,14 +389,14 @@ func TestFailover(t *testing.T) {
 			t.Fatalf("got %v, want an unknown outcome", err)
 		}
 	}
-	if err := await(t, a.gone); !errors.Is(err, ErrUnknown) {
+	if err := await(t, a.closed); !errors.Is(err, ErrUnknown) {
 		t.Fatalf("closed with %v", err)
 	}
 	if err := a.c.Send(persistent(d, "x"), nil, nil); KindOf(err) != KindNotMaster {
 		t.Fatalf("a send after the end: %v", err)
 	}
 	r.failover()
-	if err := await(t, b.gone); !errors.Is(err, ErrUnknown) {
+	if err := await(t, b.closed); !errors.Is(err, ErrUnknown) {
 		t.Fatalf("closed with %v", err)
 	}
 	a.c.Close()

@@ -19,7 +19,7 @@ type Conn struct {
 	pipe pipeline
 	last message.Destination // of a message sent
 
-	wrote permit // the last one; zero before the first
+	lastPermit permit // the last one; zero before the first
 }
 
 // Session returns another line of requests of the same connection, for a protocol whose
@@ -34,30 +34,30 @@ func (c *Conn) is(o *Conn) bool { return o != nil && c.connection == o.connectio
 
 // A connection is what the lines of requests share.
 type connection struct {
-	main   *Conn // the first line
-	r      *reign
-	id     uint64
-	info   ConnInfo
-	pass   atomic.Pointer[pass] // nil: the broker itself, or nobody asks
-	out    Outlet
-	since  time.Time
-	ctx    context.Context
-	cancel context.CancelFunc
-	ended  atomic.Bool   // Outlet.Close was called, or Close
-	over   chan struct{} // closed when all that it had has ended
-	lastID atomic.Uint64 // of a delivery
-	room   *queue.Room   // for what the Outlet has and has not written; nil: it writes at once
-	opened atomic.Uint64 // how often the room had space again
-	stats  counters
-	label  *traceLabel
+	main      *Conn // the first line
+	r         *master
+	id        uint64
+	info      ConnInfo
+	principal atomic.Pointer[principal] // nil: the broker itself, or nobody asks
+	out       Outlet
+	since     time.Time
+	ctx       context.Context
+	cancel    context.CancelFunc
+	ended     atomic.Bool   // Outlet.Close was called, or Close
+	done      chan struct{} // closed when all that it had has ended
+	lastID    atomic.Uint64 // of a delivery
+	room      *queue.Room   // for what the Outlet has and has not written; nil: it writes at once
+	opened    atomic.Uint64 // how often the room had space again
+	stats     counters
+	label     *traceLabel
 
 	unackedBytes atomic.Int64 // see countUnacked
 
 	charge  charge
 	advised atomic.Bool // it has had its one free consumer of advisories
 
-	producing producing
-	lastSub   atomic.Uint64 // number of a subscription
+	producerSet producerSet
+	lastSub     atomic.Uint64 // number of a subscription
 
 	mu struct {
 		sync.Mutex
@@ -69,7 +69,7 @@ type connection struct {
 }
 
 func newConn(shared *connection) *Conn {
-	shared.main, shared.over = &Conn{connection: shared}, make(chan struct{})
+	shared.main, shared.done = &Conn{connection: shared}, make(chan struct{})
 	shared.label = connectionLabel(&shared.info)
 	return shared.main
 }
@@ -77,7 +77,7 @@ func newConn(shared *connection) *Conn {
 // UserID returns whom messages of the connection are from, for JMSXUserID: the user as the login knows
 // him, and where nobody has to log in the name that the client gives. A guest cannot choose it.
 func (c *Conn) UserID() string {
-	if p := c.pass.Load(); p != nil {
+	if p := c.principal.Load(); p != nil {
 		return p.user.Principal
 	}
 	return c.info.User
@@ -129,7 +129,7 @@ func (c *Conn) Close() {
 		c.r.deleteTemp(d)
 	}
 	c.endProducers()
-	defer close(c.over)
+	defer close(c.done)
 	if c.r.disconnect(c.main); c.r.ctx.Err() == nil {
 		c.r.observe(Event{Kind: ConnectionStopped, Conn: c.main})
 	}

@@ -13,8 +13,8 @@ func (c *Conn) mayConsume(all []message.Destination) error {
 	c.mu.Lock()
 	n := len(c.mu.subs)
 	c.mu.Unlock()
-	if most := c.info.MaxConsumers; most > 0 && n >= most && !slices.ContainsFunc(all, isAdvisory) {
-		return errorf(KindResourceLimit, "subscribe", "the connection has %d consumers, the connector allows %d (maximumConsumersAllowedPerConnection)", n, most)
+	if maximum := c.info.MaxConsumers; maximum > 0 && n >= maximum && !slices.ContainsFunc(all, isAdvisory) {
+		return errorf(KindResourceLimit, "subscribe", "the connection has %d consumers, the connector allows %d (maximumConsumersAllowedPerConnection)", n, maximum)
 	}
 	return nil
 }
@@ -23,14 +23,14 @@ func (c *Conn) mayConsume(all []message.Destination) error {
 // many there are. to may be zero.
 func (c *Conn) MayProduce(to message.Destination) error {
 	c.mu.Lock()
-	n := len(c.producing.all)
+	n := len(c.producerSet.all)
 	c.mu.Unlock()
-	if most := c.info.MaxProducers; most > 0 && n >= most && !isAdvisory(to) {
-		return errorf(KindResourceLimit, "produce", "the connection has %d producers, the connector allows %d (maximumProducersAllowedPerConnection)", n, most)
+	if maximum := c.info.MaxProducers; maximum > 0 && n >= maximum && !isAdvisory(to) {
+		return errorf(KindResourceLimit, "produce", "the connection has %d producers, the connector allows %d (maximumProducersAllowedPerConnection)", n, maximum)
 	}
-	rs := &c.r.directory.resources
-	if most := rs.quotas.ConnectionProducers; c.info.MaxProducers == 0 && n >= most && c.info.Via == "" {
-		return errorf(KindResourceLimit, "produce", "the connection has %d producers, the default limit is %d (maximumProducersAllowedPerConnection)", n, most)
+	rs := &c.r.registry.resources
+	if maximum := rs.quotas.ConnectionProducers; c.info.MaxProducers == 0 && n >= maximum && c.info.Via == "" {
+		return errorf(KindResourceLimit, "produce", "the connection has %d producers, the default limit is %d (maximumProducersAllowedPerConnection)", n, maximum)
 	}
 	if err := rs.check("produce", producerCharge(to)); err != nil {
 		return err
@@ -47,7 +47,7 @@ func producerCharge(to message.Destination) charge {
 // chargeConsumer counts a new consumer whose compiled selectors take so many bytes, or refuses it.
 func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors int) (charge, error) {
 	const op = "subscribe"
-	rs := &c.r.directory.resources
+	rs := &c.r.registry.resources
 	object := limits.ConsumerBytes
 	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
 		object = limits.TopicConsumerBytes
@@ -74,8 +74,8 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors i
 	n := len(c.mu.subs)
 	c.mu.Unlock()
 	// A bridge has one consumer for each destination that it forwards.
-	if most := max(rs.quotas.ConnectionConsumers, c.info.MaxConsumers+1); n >= most && c.info.Via == "" {
-		return charge{}, errorf(KindResourceLimit, op, "the connection has %d consumers, the default limit is %d (maximumConsumersAllowedPerConnection)", n, most)
+	if maximum := max(rs.quotas.ConnectionConsumers, c.info.MaxConsumers+1); n >= maximum && c.info.Via == "" {
+		return charge{}, errorf(KindResourceLimit, op, "the connection has %d consumers, the default limit is %d (maximumConsumersAllowedPerConnection)", n, maximum)
 	}
 	if !spec.durable() && (len(all) > 1 || c.r.watches(all[0])) {
 		if err := rs.checkMatches(op); err != nil {
@@ -88,23 +88,23 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors i
 }
 
 func (c *Conn) hasDurable(name string) bool {
-	dir := &c.r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	return dir.subs[subscriber{c.info.ClientID, name}] != nil
+	reg := &c.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	return reg.subs[subscriber{c.info.ClientID, name}] != nil
 }
 
 // countMatch adds n to the wildcard matches if the link is to one of several queues.
-func (l *link) countMatch(n int64) {
-	if l.sub.pool != nil && !l.box.topic() {
-		l.sub.conn.r.directory.resources.matches.Add(n * limits.TopicsPerMatch)
+func (l *source) countMatch(n int64) {
+	if l.sub.pool != nil && !l.box.isTopicSubscriber() {
+		l.sub.conn.r.registry.resources.matches.Add(n * limits.TopicsPerMatch)
 	}
 }
 
 // chargeConnection counts a new connection for its user, or refuses it.
 func (c *Conn) chargeConnection() (err error) {
 	if user := c.account(resConnection); user != "" && !c.info.AsOwner {
-		c.charge, err = c.r.directory.resources.take("connect", charge{user: user, weight: 1, kind: resConnection})
+		c.charge, err = c.r.registry.resources.take("connect", charge{user: user, weight: 1, kind: resConnection})
 	}
 	return err
 }

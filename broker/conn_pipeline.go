@@ -27,21 +27,21 @@ type pipeline struct {
 
 // An op is one request in a pipeline.
 type op struct {
-	c     *Conn
-	name  string
-	bytes int64       // of the admission, given back when the op is applied
-	lent  int64       // of the admission too, but the shards give it back, unless nothing comes of the op
-	ready bool        // the outcome is known
-	err   error       // it
-	local func()      // the effect of a request that is not logged, or what follows a logged one
-	done  func(error) // the caller's, may be nil
+	c          *Conn
+	name       string
+	bytes      int64       // of the admission, given back when the op is applied
+	shardBytes int64       // of the admission too, but the shards give it back, unless nothing comes of the op
+	ready      bool        // the outcome is known
+	err        error       // it
+	local      func()      // the effect of a request that is not logged, or what follows a logged one
+	done       func(error) // the caller's, may be nil
 
 	// applied is called with the outcome of a logged request, in log order,
 	// before the op completes; its error goes to done only.
 	applied func(*op, store.Result) error
 	undo    func(*op) // what follows if it was not accepted, may be nil
-	send    sending
-	ack     acking
+	send    outgoing
+	ack     ackSet
 }
 
 // submit adds a request that needs no log.
@@ -86,10 +86,10 @@ func (p *pipeline) add(o *op) {
 }
 
 // act lets what is ready have its effect, up to the first request that is not.
-func (p *pipeline) act() {
+func (p *pipeline) applyEffects() {
 	p.effects.Lock()
 	defer p.effects.Unlock()
-	for o := p.due(); o != nil; o = p.due() {
+	for o := p.nextEffect(); o != nil; o = p.nextEffect() {
 		if o.err == nil && o.local != nil {
 			o.local()
 		}
@@ -97,7 +97,7 @@ func (p *pipeline) act() {
 }
 
 // due takes the next request that is to have its effect.
-func (p *pipeline) due() *op {
+func (p *pipeline) nextEffect() *op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.acted == len(p.ops) || !p.ops[p.acted].ready {
@@ -107,7 +107,7 @@ func (p *pipeline) due() *op {
 	p.acted++
 	if p.err != nil {
 		o.err = p.err
-	} else if lost(o.err) {
+	} else if endsConnection(o.err) {
 		p.err = o.err
 	}
 	return o
@@ -138,7 +138,7 @@ func (p *pipeline) next() *op {
 
 // drain completes what is ready at the front. One goroutine at a time answers.
 func (p *pipeline) drain() {
-	p.act()
+	p.applyEffects()
 	p.mu.Lock()
 	if p.draining {
 		p.mu.Unlock()
@@ -147,8 +147,8 @@ func (p *pipeline) drain() {
 	p.draining = true
 	p.mu.Unlock()
 	for o := p.next(); o != nil; o = p.next() {
-		if o.err != nil && o.lent > 0 {
-			o.c.r.admission.release(o.lent)
+		if o.err != nil && o.shardBytes > 0 {
+			o.c.r.admission.release(o.shardBytes)
 		}
 		if o.err != nil && o.undo != nil && !errors.Is(o.err, ErrUnknown) {
 			o.undo(o)
@@ -156,14 +156,14 @@ func (p *pipeline) drain() {
 		if o.done != nil {
 			o.done(o.err)
 		}
-		if lost(o.err) {
+		if endsConnection(o.err) {
 			o.c.fail(o.err)
 		}
 	}
 }
 
 // lost reports an outcome after which nothing more of a connection is accepted.
-func lost(err error) bool {
+func endsConnection(err error) bool {
 	return err != nil && (errors.Is(err, ErrUnknown) || errors.Is(err, ErrNotMaster))
 }
 

@@ -8,7 +8,7 @@ import (
 
 // What was admitted is given back, however a message ends: a non-persistent one
 // that stood behind a refused one as well, alone or in a transaction.
-func TestRefusedSendsGiveBackWhatWasAdmitted(t *testing.T) {
+func TestRefusedSendsReleaseInFlightBytes(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
 	q := queueNamed("q")
@@ -21,14 +21,14 @@ func TestRefusedSendsGiveBackWhatWasAdmitted(t *testing.T) {
 
 	resume := r.log.pause()
 	done := make(chan error, 3)
-	tell := func(err error) { done <- err }
-	if err := a.c.Send(persistent(q, "2"), nil, tell); err != nil {
+	report := func(err error) { done <- err }
+	if err := a.c.Send(persistent(q, "2"), nil, report); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.c.Send(volatileMessage(q, "3"), nil, tell); err != nil {
+	if err := a.c.Send(volatileMessage(q, "3"), nil, report); err != nil {
 		t.Fatal(err)
 	}
-	tx.Commit(tell)
+	tx.Commit(report)
 	r.log.failWith(store.ErrRefused)
 	resume()
 	for range 3 {
@@ -49,7 +49,7 @@ func TestTransactionStaysAdmittedUntilItsShardHasIt(t *testing.T) {
 	q := queueNamed("q")
 	a.sends(q, 1, 1)
 	busy, free := make(chan struct{}), make(chan struct{})
-	box := r.b.current().directory.queues["q"]
+	box := r.b.current().registry.queues["q"]
 	box.shard.inbox.post(event{kind: evFunc, call: func() { close(busy); <-free }})
 	await(t, busy)
 	tx, err := a.c.Begin()

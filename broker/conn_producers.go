@@ -15,7 +15,7 @@ const maxProducers = 1000
 // producing is what is known of the producers of a connection. One that its
 // protocol does not name begins with the first message to a destination, and
 // ends with the connection.
-type producing struct {
+type producerSet struct {
 	named atomic.Bool // the protocol names its producers
 
 	// Guarded by Conn.mu.
@@ -34,25 +34,25 @@ type producer struct {
 // within the cluster, to may be zero for one without a destination of its own.
 // A producer ends with RemoveProducer or with the connection.
 func (c *Conn) AddProducer(id string, to message.Destination) {
-	c.producing.named.Store(true)
+	c.producerSet.named.Store(true)
 	c.addProducer(id, c.r.dotted(to))
 }
 
 func (c *Conn) addProducer(id string, to message.Destination) {
 	p := producer{to: to, count: c.r.producersOf(to)}
 	c.mu.Lock()
-	_, known := c.producing.all[id]
+	_, known := c.producerSet.all[id]
 	if known || c.mu.closed {
 		c.mu.Unlock()
 		return
 	}
-	if c.producing.all == nil {
-		c.producing.all = map[string]producer{}
+	if c.producerSet.all == nil {
+		c.producerSet.all = map[string]producer{}
 	}
-	if c.producing.named.Load() {
-		p.taken = c.r.directory.resources.force(producerCharge(to))
+	if c.producerSet.named.Load() {
+		p.taken = c.r.registry.resources.force(producerCharge(to))
 	}
-	c.producing.all[id] = p
+	c.producerSet.all[id] = p
 	c.mu.Unlock()
 	c.r.observe(Event{Kind: ProducerAdded, Destination: to, Conn: c, Producer: id, Count: p.add(1)})
 }
@@ -60,8 +60,8 @@ func (c *Conn) addProducer(id string, to message.Destination) {
 // RemoveProducer tells that a producer has ended.
 func (c *Conn) RemoveProducer(id string) {
 	c.mu.Lock()
-	p, ok := c.producing.all[id]
-	delete(c.producing.all, id)
+	p, ok := c.producerSet.all[id]
+	delete(c.producerSet.all, id)
 	c.mu.Unlock()
 	if ok {
 		c.removed(id, p)
@@ -69,7 +69,7 @@ func (c *Conn) RemoveProducer(id string) {
 }
 
 func (c *Conn) removed(id string, p producer) {
-	c.r.directory.resources.release(&p.taken)
+	c.r.registry.resources.release(&p.taken)
 	n := p.add(-1)
 	if c.r.ctx.Err() == nil {
 		c.r.observe(Event{Kind: ProducerRemoved, Destination: p.to, Conn: c, Producer: id, Count: n})
@@ -88,7 +88,7 @@ func (p *producer) add(n int64) int {
 // sendsTo notes that the connection sends to d. It costs a comparison for one
 // that sends to the same destination again.
 func (c *Conn) sendsTo(d message.Destination) {
-	p := &c.producing
+	p := &c.producerSet
 	if c.last == d || p.named.Load() {
 		return
 	}
@@ -113,7 +113,7 @@ func (c *Conn) sendsTo(d message.Destination) {
 func (c *Conn) producerTo(d message.Destination) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for id, p := range c.producing.all {
+	for id, p := range c.producerSet.all {
 		if p.to == d {
 			return id
 		}
@@ -124,8 +124,8 @@ func (c *Conn) producerTo(d message.Destination) string {
 // endProducers ends those that are left when the connection ends.
 func (c *Conn) endProducers() {
 	c.mu.Lock()
-	all := c.producing.all
-	c.producing.all = nil
+	all := c.producerSet.all
+	c.producerSet.all = nil
 	c.mu.Unlock()
 	for id, p := range all {
 		c.removed(id, p)
@@ -133,21 +133,21 @@ func (c *Conn) endProducers() {
 }
 
 // producersOf gives the count of a destination that is there, nil for others.
-func (r *reign) producersOf(d message.Destination) *atomic.Int64 {
-	dir := &r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
+func (r *master) producersOf(d message.Destination) *atomic.Int64 {
+	reg := &r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
 	switch d.Kind {
 	case message.Queue:
-		if b := dir.queues[d.Name]; b != nil {
+		if b := reg.queues[d.Name]; b != nil {
 			return &b.stats.producers
 		}
 	case message.Topic:
-		if t := dir.topics[d.Name]; t != nil {
+		if t := reg.topics[d.Name]; t != nil {
 			return &t.stats.producers
 		}
 	default:
-		switch x := dir.temps[d].(type) {
+		switch x := reg.temps[d].(type) {
 		case *mailbox:
 			return &x.stats.producers
 		case *topic:
@@ -170,7 +170,7 @@ func (s *Subscription) ID() string {
 
 // consumersThere gives how many consumers the destinations of a subscription
 // have now.
-func (s *Subscription) consumersThere() int { return consumers(s.consuming()) }
+func (s *Subscription) consumerCount() int { return consumers(s.destinationCounters()) }
 
 func consumers(all []*counters) (n int) {
 	for _, c := range all {
@@ -180,16 +180,16 @@ func consumers(all []*counters) (n int) {
 }
 
 // consuming gives the counters of the destinations of a subscription.
-func (s *Subscription) consuming() []*counters {
+func (s *Subscription) destinationCounters() []*counters {
 	var all []*counters
-	for _, l := range s.takesFrom() {
-		if !l.box.topic() {
+	for _, l := range s.currentSources() {
+		if !l.box.isTopicSubscriber() {
 			all = append(all, &l.box.stats)
 		}
 	}
-	dir := &s.conn.r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
+	reg := &s.conn.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
 	for _, t := range s.topics {
 		all = append(all, &t.stats)
 	}

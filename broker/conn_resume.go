@@ -10,10 +10,10 @@ import (
 
 // OwnDurables returns the durable subscriptions of the connection's client id, in the order in which they were made.
 func (c *Conn) OwnDurables() []store.Subscription {
-	dir := &c.r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	boxes := dir.clients[c.info.ClientID]
+	reg := &c.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	boxes := reg.clients[c.info.ClientID]
 	all := make([]store.Subscription, len(boxes))
 	for i, b := range boxes {
 		all[i] = *b.durable
@@ -23,10 +23,10 @@ func (c *Conn) OwnDurables() []store.Subscription {
 
 // QueuesWith returns the names of the queues that begin with prefix, in order.
 func (c *Conn) QueuesWith(prefix string) (all []string) {
-	dir := &c.r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	all = slices.AppendSeq(all, dir.queueNames.withPrefix(prefix))
+	reg := &c.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	all = slices.AppendSeq(all, reg.queueNames.withPrefix(prefix))
 	return all
 }
 

@@ -31,8 +31,8 @@ func (rs *resources) countOwner(owner string, n int64) {
 }
 
 func (rs *resources) checkSessionBytes(op string) error {
-	if most := rs.quotas.SessionBytes; rs.sessionBytes.Load() >= int64(most) {
-		return errorf(KindResourceLimit, op, "stored sessions have reached the limit of %d bytes, which grows with broker.memory", most)
+	if maximum := rs.quotas.SessionBytes; rs.sessionBytes.Load() >= int64(maximum) {
+		return errorf(KindResourceLimit, op, "stored sessions have reached the limit of %d bytes, which grows with broker.memory", maximum)
 	}
 	return nil
 }
@@ -50,15 +50,15 @@ func (rs *resources) checkExchange(notes int) error {
 // subscription of one.
 func (c *Conn) MayStoreSession() error {
 	const op = "store session"
-	rs := &c.r.directory.resources
+	rs := &c.r.registry.resources
 	return cmp.Or(rs.checkSessionBytes(op), rs.checkMemory(op, ownerOverhead+noteOverhead))
 }
 
 // MayStoreSubscription returns an error if stored sessions must not get another SubscriptionNote.
 func (c *Conn) MayStoreSubscription() error {
-	rs := &c.r.directory.resources
-	if most := rs.quotas.Durables; rs.subscriptionNotes.Load() >= int64(most) {
-		return errorf(KindResourceLimit, "subscribe", "stored sessions have reached the limit of %d subscriptions (usage.maxDurableSubscriptions)", most)
+	rs := &c.r.registry.resources
+	if maximum := rs.quotas.Durables; rs.subscriptionNotes.Load() >= int64(maximum) {
+		return errorf(KindResourceLimit, "subscribe", "stored sessions have reached the limit of %d subscriptions (usage.maxDurableSubscriptions)", maximum)
 	}
 	return nil
 }
@@ -75,13 +75,13 @@ func (c *Conn) ReserveSubscriptions(count func() int) (release func(), err error
 		return func() {}, nil
 	}
 	c.r.countCreators()
-	n, one, rs := count(), charge{user: user, kind: resConsumer}, &c.r.directory.resources
+	n, one, rs := count(), charge{user: user, kind: resConsumer}, &c.r.registry.resources
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	u := rs.limit[resConsumer].user
-	if most := u.Of(user); n > 0 && most > 0 && u.used[user]+n > most && u.consumers[user] > 0 {
+	if maximum := u.Of(user); n > 0 && maximum > 0 && u.used[user]+n > maximum && u.consumers[user] > 0 {
 		return nil, errorf(KindResourceLimit, "resume session", "user %.*s has %d %s, the session has %d more, and the limit is %d (usage.%s)",
-			longestName, user, u.used[user], u.noun, n, most, u.key)
+			maxLoggedName, user, u.used[user], u.noun, n, maximum, u.key)
 	}
 	rs.addLocked(one, n)
 	rs.reserved[c] = n

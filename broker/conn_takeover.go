@@ -22,6 +22,6 @@ func (c *Conn) drainPrevious() {
 	}
 	if d, ok := old.out.(Drainer); ok && d.Drain(c.ctx.Done()) {
 		old.Close()
-		<-old.over // another goroutine may be closing it
+		<-old.done // another goroutine may be closing it
 	}
 }

@@ -96,7 +96,7 @@ func TestSessionsShareTheirConnection(t *testing.T) {
 	// The first unknown outcome ends them all.
 	r.log.failWith(store.ErrUnknown)
 	a.c.Session().Send(persistent(queueNamed("q0"), "x"), nil, nil)
-	await(t, a.gone)
+	await(t, a.closed)
 	_, err = a.c.Session().Begin()
 	wantKind(t, err, KindNotMaster)
 	r.log.failWith(nil)
@@ -104,11 +104,11 @@ func TestSessionsShareTheirConnection(t *testing.T) {
 
 // TestBackWhileItLeaves: a client whose connection breaks may be back before all its durable subscriptions have ended. It
 // gets each of them.
-func TestBackWhileItLeaves(t *testing.T) {
+func TestReconnectDuringLeave(t *testing.T) {
 	names := []string{"a", "b"}
 	var r *rig
 	subscribe := func() error {
-		c, err := r.b.Connect(ConnInfo{Protocol: "test", ClientID: "c", Steal: true}, &client{t: t, got: make(chan *Delivery, 1), gone: make(chan error, 1)})
+		c, err := r.b.Connect(ConnInfo{Protocol: "test", ClientID: "c", Steal: true}, &client{t: t, got: make(chan *Delivery, 1), closed: make(chan error, 1)})
 		for _, name := range names {
 			if err == nil {
 				_, err = c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: name})
@@ -116,11 +116,11 @@ func TestBackWhileItLeaves(t *testing.T) {
 		}
 		return err
 	}
-	var gone atomic.Bool
+	var removed atomic.Bool
 	back := make(chan error, 1)
 	r = newRig(t, func(c *Config) {
 		c.Observe = func(e Event) {
-			if e.Kind == ConsumerRemoved && gone.CompareAndSwap(false, true) {
+			if e.Kind == ConsumerRemoved && removed.CompareAndSwap(false, true) {
 				back <- subscribe()
 			}
 		}

@@ -60,17 +60,17 @@ func (c *Conn) createScheduled(ctx context.Context, to message.Destination) erro
 }
 
 // chargeDestination counts a new destination, or refuses it. The directory's write lock is held.
-func (r *reign) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
-	rs := &r.directory.resources
+func (r *master) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
+	rs := &r.registry.resources
 	want := destinationCharge(by.user, d)
-	if op == graveOp || d.Kind == message.Topic && isAdvisory(d) {
+	if op == createDLQOp || d.Kind == message.Topic && isAdvisory(d) {
 		want.user, by.limited = "", false
 	}
 	if !by.limited {
 		return rs.force(want), nil
 	}
 	take := func() (charge, error) {
-		if err := rs.checkMatches(op); err != nil && r.directory.watched(d) {
+		if err := rs.checkMatches(op); err != nil && r.registry.watched(d) {
 			return charge{}, err
 		}
 		return rs.take(op, want)
@@ -83,7 +83,7 @@ func (r *reign) chargeDestination(op string, d message.Destination, by creator) 
 }
 
 // watched reports whether a subscription with wildcards would receive from a destination. The lock is held.
-func (d *directory) watched(to message.Destination) bool {
+func (d *registry) watched(to message.Destination) bool {
 	for s := range d.watchers.candidates(to.Name) {
 		if s.watching(to) {
 			return true
@@ -97,26 +97,26 @@ func durableCharge(user string, sub *store.Subscription, sel *selector.Selector)
 }
 
 // recordCreator stores the user of a queue or a durable subscription for later masters.
-func (r *reign) recordCreator(id store.QueueID, user string) {
+func (r *master) recordCreator(id store.QueueID, user string) {
 	if user != "" {
-		r.shelf.state.set(id, creatorKey, url.QueryEscape(user))
+		r.retained.state.set(id, creatorKey, url.QueryEscape(user))
 	}
 }
 
 // countCreators adds the stored queues and durable subscriptions to the counts of their users. The first
 // call does the work, and other calls wait for it. No lock may be held.
-func (r *reign) countCreators() {
-	dir := &r.directory
-	if dir.resources.limit[resDestination].user == nil && dir.resources.limit[resDurable].user == nil {
+func (r *master) countCreators() {
+	reg := &r.registry
+	if reg.resources.limit[resDestination].user == nil && reg.resources.limit[resDurable].user == nil {
 		return
 	}
-	dir.creators.Do(func() {
-		if !r.shelf.state.awaitLoaded() {
+	reg.creators.Do(func() {
+		if !r.retained.state.awaitLoaded() {
 			return
 		}
-		for _, box := range dir.boxes() {
-			if user, err := url.QueryUnescape(r.shelf.state.get(box.id, creatorKey)); err == nil && user != "" {
-				dir.resources.assign(&box.charge, user)
+		for _, box := range reg.boxes() {
+			if user, err := url.QueryUnescape(r.retained.state.get(box.id, creatorKey)); err == nil && user != "" {
+				reg.resources.assign(&box.charge, user)
 			}
 		}
 	})

@@ -9,41 +9,41 @@ import (
 
 // deletionPatience is how long a sender waits until the log has said what becomes of a
 // queue that is being deleted. That takes as long as a flush.
-const deletionPatience = time.Second
+const deletionTimeout = time.Second
 
 // deleteQueue deletes the queue of an exit. A sender to the queue waits until the log has
 // answered, and then creates the queue again.
-func (r *reign) deleteQueue(ctx context.Context, op string, x *exit) (store.Outcome, error) {
+func (r *master) deleteQueue(ctx context.Context, op string, x *exit) (store.Outcome, error) {
 	box, ended := x.box, make(chan struct{})
 	if !box.deletion.CompareAndSwap(nil, &ended) {
 		return store.Outcome{}, errorf(KindInUse, op, "%s is being deleted already", box.dest)
 	}
-	return r.logged(ctx, op, x.batch(), func(out store.Outcome, err error) {
+	return r.proposeAndWait(ctx, op, x.batch(), func(out store.Outcome, err error) {
 		defer close(ended)
 		if err != nil || out.Code == store.NotEmpty || out.Code == store.Locked {
 			box.deletion.Store(nil)
 			return
 		}
 		x.applied(&out)
-		r.deleted(box.dest.Name, box)
+		r.queueDeleted(box.dest.Name, box)
 	})
 }
 
 // awaitDeletions waits while one of the message's queues is being deleted. It reports
 // false if that takes too long.
-func (s *sending) awaitDeletions(ctx context.Context) bool {
+func (s *outgoing) awaitDeletions(ctx context.Context) bool {
 	for _, b := range s.boxes {
 		ended := b.deletion.Load()
 		if ended == nil {
 			continue
 		}
-		late := time.NewTimer(deletionPatience)
-		defer late.Stop()
+		timeout := time.NewTimer(deletionTimeout)
+		defer timeout.Stop()
 		select {
 		case <-*ended:
 		case <-ctx.Done():
 			return false
-		case <-late.C:
+		case <-timeout.C:
 			return false
 		}
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestClientCannotDeleteEmptyQueueOfPreparedBranch(t *testing.T) {
-	r, q := newRig(t, keeping), queueNamed("q")
+	r, q := newRig(t, withBin), queueNamed("q")
 	b := r.recoverBranch(func(a *client, tx *Tx) { a.send(persistent(q, "1"), tx) })
 	wantKind(t, wait(t, func(done func(error)) { go b.c.Delete(q, done) }), KindInUse)
 	b.mustCommit()
@@ -16,7 +16,7 @@ func TestClientCannotDeleteEmptyQueueOfPreparedBranch(t *testing.T) {
 // The first use of the bin waits for the log. A client that disconnects meanwhile must not lose its backlog.
 func TestInterruptedReplacementKeepsTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, topic := newRig(t, keeping), topicNamed("t")
+		r, topic := newRig(t, withBin), topicNamed("t")
 		a := r.connect("a")
 		r.must(wait(t, a.subscribe(Spec{Destination: topic, DurableName: "s"}).Close))
 		a.sends(topic, 1, 2)

@@ -17,7 +17,7 @@ func TestSendToAQueueThatIsBeingDeleted(t *testing.T) {
 		a.sends(q, 1, 1)
 		old := r.queueBox("q").id
 		sent := make(chan error, 1)
-		r.deleteMeanwhile("q", func() {
+		r.duringDelete("q", func() {
 			go func() {
 				if !inTx {
 					sent <- a.trySend(persistent(q, "2"), nil)

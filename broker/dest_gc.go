@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	leastInactive = 2 * time.Second // no inactive destination is deleted sooner
-	idlePeriod    = 5 * time.Minute // between two looks for idle durable subscriptions, as ActiveMQ has it
+	minInactive = 2 * time.Second // no inactive destination is deleted sooner
+	idlePeriod  = 5 * time.Minute // between two looks for idle durable subscriptions, as ActiveMQ has it
 )
 
 // collect looks for inactive destinations and idle durable subscriptions, until
 // the reign ends.
-func (r *reign) collect() {
+func (r *master) gcLoop() {
 	period := r.cfg.GCPeriod
 	if period <= 0 {
 		if r.cfg.IdleDurables <= 0 {
@@ -36,27 +36,27 @@ func (r *reign) collect() {
 }
 
 // sweep deletes what nobody has used for long enough.
-func (r *reign) sweep() {
+func (r *master) sweep() {
 	n := 0
 	more := func() bool {
 		n++
 		return r.cfg.GCSweep <= 0 || n <= r.cfg.GCSweep
 	}
 	if r.cfg.GCPeriod > 0 {
-		for _, b := range r.directory.boxes() {
+		for _, b := range r.registry.boxes() {
 			if r.inactive(b) && more() {
 				r.collectQueue(b)
 			}
 		}
-		for _, t := range r.directory.allTopics() {
-			if t.owner == nil && t.collectable() && t.recovery.empty() && t.life.idle(r.now()-inactiveTime(t.policy)) && more() {
+		for _, t := range r.registry.allTopics() {
+			if t.owner == nil && t.collectable() && t.retroactive.empty() && t.lastUse.idle(r.now()-inactiveTime(t.policy)) && more() {
 				r.collectTopic(t)
 			}
 		}
 	}
 	if r.cfg.IdleDurables > 0 {
-		for _, b := range r.directory.boxes() {
-			if b.durable != nil && !b.active.Load() && b.life.idle(r.now()-r.cfg.IdleDurables.Milliseconds()) {
+		for _, b := range r.registry.boxes() {
+			if b.durable != nil && !b.active.Load() && b.lastUse.idle(r.now()-r.cfg.IdleDurables.Milliseconds()) {
 				r.collectDurable(b)
 			}
 		}
@@ -64,11 +64,11 @@ func (r *reign) sweep() {
 }
 
 // inactiveTime is how long a destination may be unused, in milliseconds.
-func inactiveTime(p *Policy) int64 { return max(p.InactiveTimeout, leastInactive).Milliseconds() }
+func inactiveTime(p *Policy) int64 { return max(p.InactiveTimeout, minInactive).Milliseconds() }
 
 // inactive reports whether a queue may be deleted.
-func (r *reign) inactive(b *mailbox) bool {
-	if b.dest.Kind != message.Queue || b.id == 0 || !b.policy.GCInactive || !b.unused() || !b.life.idle(r.now()-inactiveTime(b.policy)) {
+func (r *master) inactive(b *mailbox) bool {
+	if b.dest.Kind != message.Queue || b.id == 0 || !b.policy.GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy)) {
 		return false
 	}
 	info, ok := r.cfg.Store.Queue(b.id)
@@ -83,53 +83,53 @@ func (b *mailbox) unused() bool { return b.stats.consumers.Load() == 0 && b.stat
 // is on its way all the same is not lost: a message in the log's hands keeps
 // the queue, since only an empty one is deleted, and one that is not logged is
 // sent on to the new queue.
-func (r *reign) collectQueue(b *mailbox) {
-	dir := &r.directory
+func (r *master) collectQueue(b *mailbox) {
+	reg := &r.registry
 	name := b.dest.Name
-	dir.mu.Lock()
-	if dir.queues[name] != b || dir.making[name] != nil || !b.life.end(r.now()-inactiveTime(b.policy)) {
-		dir.mu.Unlock()
+	reg.mu.Lock()
+	if reg.queues[name] != b || reg.creating[name] != nil || !b.lastUse.end(r.now()-inactiveTime(b.policy)) {
+		reg.mu.Unlock()
 		return
 	}
 	if !b.unused() { // a consumer came at the same moment
-		b.life.begin(r.now())
-		dir.mu.Unlock()
+		b.lastUse.begin(r.now())
+		reg.mu.Unlock()
 		return
 	}
-	dir.dropQueue(b)
-	dir.making[name] = make(chan struct{})
-	dir.mu.Unlock()
+	reg.dropQueue(b)
+	reg.creating[name] = make(chan struct{})
+	reg.mu.Unlock()
 	ended := make(chan struct{})
 	defer func() {
 		select {
 		case <-ended:
 		case <-r.ctx.Done():
 		}
-		dir.made(name)
+		reg.endCreate(name)
 	}()
 
-	if !r.shut(b) {
+	if !r.closeIfIdle(b) {
 		r.restore(b, ended)
 		return
 	}
 	x := exit{box: b, reason: ReasonDeleted, onlyEmpty: true}
-	_, err := r.logged(r.ctx, "delete inactive queue", x.batch(), func(out store.Outcome, err error) {
+	_, err := r.proposeAndWait(r.ctx, "delete inactive queue", x.batch(), func(out store.Outcome, err error) {
 		if err != nil || out.Code != store.Done {
 			r.restore(b, ended)
 			return
 		}
 		defer close(ended)
 		r.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(b.policy)))
-		r.deleted(name, b)
+		r.queueDeleted(name, b)
 	})
 	if err != nil {
-		r.complain(err, "cannot delete an inactive queue", "queue", name)
+		r.logFailure(err, "cannot delete an inactive queue", "queue", name)
 	}
 }
 
 // shut closes a queue for what the shard is told from here on, if nothing of
 // what it was told before is left in it.
-func (r *reign) shut(b *mailbox) bool {
+func (r *master) closeIfIdle(b *mailbox) bool {
 	shut := make(chan bool, 1)
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		ok := b.unused() && b.settled()
@@ -148,15 +148,15 @@ func (r *reign) shut(b *mailbox) bool {
 // still on its way. Called by the shard.
 func (b *mailbox) settled() bool {
 	if b.machine == nil {
-		return b.dying == 0
+		return b.pendingMoves == 0
 	}
 	st := b.machine.Status()
-	return b.dying == 0 && st.Held+st.Delivered+st.Ready+st.Parked+st.Delayed == 0
+	return b.pendingMoves == 0 && st.Held+st.Delivered+st.Ready+st.Parked+st.Delayed == 0
 }
 
 // restore brings a queue back that could not be deleted. Its machine is made
 // anew: it was not told of what arrived meanwhile. done is closed when it is back.
-func (r *reign) restore(b *mailbox, done chan struct{}) {
+func (r *master) restore(b *mailbox, done chan struct{}) {
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		defer close(done)
 		if b.deleted.Load() {
@@ -172,17 +172,17 @@ func (r *reign) restore(b *mailbox, done chan struct{}) {
 			}
 			b.shard.mark(b)
 		}
-		b.life.begin(r.now())
-		dir := &r.directory
-		dir.mu.Lock()
-		defer dir.mu.Unlock()
-		dir.addQueue(b)
+		b.lastUse.begin(r.now())
+		reg := &r.registry
+		reg.mu.Lock()
+		defer reg.mu.Unlock()
+		reg.addQueue(b)
 	}})
 }
 
 // sendOn gives a message that is not logged to the queue that follows one that
 // was collected.
-func (r *reign) sendOn(b *mailbox, m *message.Message) {
+func (r *master) resend(b *mailbox, m *message.Message) {
 	r.wg.Go(func() {
 		next, err := r.queue(r.ctx, "send", b.dest)
 		if err != nil {
@@ -197,8 +197,8 @@ func (r *reign) sendOn(b *mailbox, m *message.Message) {
 }
 
 // following gives the topic that has followed t if it was collected.
-func (r *reign) following(t *topic) *topic {
-	if !t.life.ended() {
+func (r *master) currentTopic(t *topic) *topic {
+	if !t.lastUse.ended() {
 		return t
 	}
 	if next, err := r.topic("send", t.dest); err == nil {
@@ -212,12 +212,12 @@ func (r *reign) following(t *topic) *topic {
 func (t *topic) collectable() bool { return t.policy.GCInactive || isAdvisory(t.dest) }
 
 // collectTopic forgets a topic that has no subscriptions.
-func (r *reign) collectTopic(t *topic) {
-	dir := &r.directory
+func (r *master) collectTopic(t *topic) {
+	reg := &r.registry
 	name := t.dest.Name
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
-	if dir.topics[name] != t || t.audience.Load() != nil || !dir.durables[name].empty() || !t.life.end(r.now()-inactiveTime(t.policy)) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.topics[name] != t || t.subscribers.Load() != nil || !reg.durables[name].empty() || !t.lastUse.end(r.now()-inactiveTime(t.policy)) {
 		return
 	}
 	if !isAdvisory(t.dest) {
@@ -227,28 +227,28 @@ func (r *reign) collectTopic(t *topic) {
 }
 
 // removeTopicLocked forgets a topic that nobody uses. The directory's lock is held.
-func (r *reign) removeTopicLocked(t *topic) {
-	dir := &r.directory
-	delete(dir.topics, t.dest.Name)
-	dir.topicNames.remove(t.dest.Name)
-	dir.resources.release(&t.charge)
-	dir.count(t.dest, -1)
-	dir.generation.Add(1)
+func (r *master) removeTopicLocked(t *topic) {
+	reg := &r.registry
+	delete(reg.topics, t.dest.Name)
+	reg.topicNames.remove(t.dest.Name)
+	reg.resources.release(&t.charge)
+	reg.count(t.dest, -1)
+	reg.generation.Add(1)
 	r.observe(Event{Kind: DestinationRemoved, Destination: t.dest})
 }
 
 // forgetTopic removes a topic on a client's request, unless somebody has come meanwhile.
-func (r *reign) forgetTopic(name string) {
-	dir := &r.directory
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
-	if t := dir.topics[name]; t != nil && t.audience.Load() == nil && dir.durables[name].empty() && t.life.end(r.now()) {
+func (r *master) forgetTopic(name string) {
+	reg := &r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if t := reg.topics[name]; t != nil && t.subscribers.Load() == nil && reg.durables[name].empty() && t.lastUse.end(r.now()) {
 		r.removeTopicLocked(t)
 	}
 }
 
 // collectDurable deletes a durable subscription that was offline for too long.
-func (r *reign) collectDurable(b *mailbox) {
+func (r *master) collectDurable(b *mailbox) {
 	const op = "delete idle subscription"
 	err := r.dropDurable(r.ctx, op, b, func() *exit { return r.exitAll(r.ctx, op, b, ReasonSubscriptionExpired) })
 	switch {
@@ -256,20 +256,20 @@ func (r *reign) collectDurable(b *mailbox) {
 		r.cfg.Logger.Info(fmt.Sprintf("Destroying durable subscriber due to inactivity: %s, %s", b.durable.Client, b.durable.Name),
 			"topic", b.durable.Topic, "offline", r.cfg.IdleDurables)
 	case KindOf(err) != KindInUse:
-		r.complain(err, "cannot delete an idle durable subscription", "client", b.durable.Client, "subscription", b.durable.Name)
+		r.logFailure(err, "cannot delete an idle durable subscription", "client", b.durable.Client, "subscription", b.durable.Name)
 	}
 }
 
 // use notes that the destinations of a message are used. It reports false if one
 // of them is not there any more: the message needs another route.
-func (s *sending) use(r *reign) bool {
+func (s *outgoing) use(r *master) bool {
 	for _, b := range s.boxes {
-		if b.removed.Load() || b.policy.GCInactive && !b.life.use(r.now()) {
+		if b.removed.Load() || b.policy.GCInactive && !b.lastUse.use(r.now()) {
 			return false
 		}
 	}
 	for i := range s.topics {
-		if t := s.topics[i].topic; !t.life.use(r.now()) {
+		if t := s.topics[i].topic; !t.lastUse.use(r.now()) {
 			return false
 		}
 	}
@@ -279,7 +279,7 @@ func (s *sending) use(r *reign) bool {
 // keep gives a message another route if one of its destinations is not there any
 // more: it may have waited for room, or for the end of its transaction. A message of a
 // transaction is refused if that is not certain: the log would commit the others.
-func (c *Conn) keep(op string, s *sending) error {
+func (c *Conn) refreshRoute(op string, s *outgoing) error {
 	for range 10 {
 		if !s.awaitDeletions(c.ctx) && op == "commit" {
 			return errorf(KindInUse, op, "%s is being deleted", s.msg.Destination)

@@ -13,11 +13,11 @@ import (
 // A clock is moved by hand.
 type clock struct{ ms atomic.Int64 }
 
-func (c *clock) now() time.Time        { return time.UnixMilli(1_000_000 + c.ms.Load()) }
-func (c *clock) pass(by time.Duration) { c.ms.Add(by.Milliseconds()) }
+func (c *clock) now() time.Time           { return time.UnixMilli(1_000_000 + c.ms.Load()) }
+func (c *clock) advance(by time.Duration) { c.ms.Add(by.Milliseconds()) }
 
 // collecting is a configuration whose destinations go after ten seconds.
-func collecting(c *clock, more func(*Config)) func(*Config) {
+func withGC(c *clock, more func(*Config)) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Now, cfg.GCPeriod = c.now, time.Hour
 		cfg.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.GCInactive, p.InactiveTimeout = true, 10*time.Second })}
@@ -42,8 +42,8 @@ func (r *rig) names() string {
 
 func TestInactiveDestinationsAreDeleted(t *testing.T) {
 	var c clock
-	var log logged
-	r := newRig(t, collecting(&c, func(cfg *Config) { cfg.Logger = log.logger() }))
+	var log logBuffer
+	r := newRig(t, withGC(&c, func(cfg *Config) { cfg.Logger = log.logger() }))
 	a, b := r.connect("a"), r.connect("b")
 	a.sends(queueNamed("empty"), 1, 1)
 	r.take(queueNamed("empty"))
@@ -58,12 +58,12 @@ func TestInactiveDestinationsAreDeleted(t *testing.T) {
 	}
 	r.quiet()
 	all := r.names()
-	c.pass(9 * time.Second)
+	c.advance(9 * time.Second)
 	r.sweep()
 	if got := r.names(); got != all {
 		t.Fatalf("%s are left of %s", got, all)
 	}
-	c.pass(2 * time.Second)
+	c.advance(2 * time.Second)
 	r.sweep()
 	if got, want := r.names(), "[queue://consumed queue://full queue://volatile topic://durable topic://durable topic://live]"; got != want {
 		t.Fatalf("left  %s\nwant  %s", got, want)
@@ -78,13 +78,13 @@ func TestInactiveDestinationsAreDeleted(t *testing.T) {
 
 func TestASweepIsBounded(t *testing.T) {
 	var c clock
-	r := newRig(t, collecting(&c, func(cfg *Config) { cfg.GCSweep = 2 }))
+	r := newRig(t, withGC(&c, func(cfg *Config) { cfg.GCSweep = 2 }))
 	a := r.connect("")
 	for i := range 5 {
 		d := topicNamed(fmt.Sprint(i))
 		a.send(persistent(d, "1"), nil)
 	}
-	c.pass(time.Minute)
+	c.advance(time.Minute)
 	for _, left := range []int{3, 1, 0} {
 		r.sweep()
 		if n := len(r.b.Destinations()); n != left {
@@ -95,13 +95,13 @@ func TestASweepIsBounded(t *testing.T) {
 
 // A message that is in the log's hands when its queue is deleted keeps it, also for
 // who comes meanwhile to take from all queues.
-func TestAMessageOnItsWayKeepsItsQueue(t *testing.T) {
+func TestMessageInFlightKeepsItsQueue(t *testing.T) {
 	var c clock
-	r := newRig(t, collecting(&c, nil))
+	r := newRig(t, withGC(&c, nil))
 	a := r.connect("")
 	a.sends(queueNamed("q"), 1, 1)
 	r.take(queueNamed("q"))
-	c.pass(time.Minute)
+	c.advance(time.Minute)
 	resume := r.log.pause()
 	box := r.queueBox("q")
 	// As one that noted its use so long ago that it is forgotten.
@@ -128,7 +128,7 @@ func TestAMessageOnItsWayKeepsItsQueue(t *testing.T) {
 // a transaction that found it long before its commit.
 func TestUseWhileAQueueIsDeleted(t *testing.T) {
 	var c clock
-	r := newRig(t, collecting(&c, nil))
+	r := newRig(t, withGC(&c, nil))
 	a, b, d := r.connect(""), r.connect(""), r.connect("")
 	a.sends(queueNamed("q"), 1, 1)
 	r.take(queueNamed("q"))
@@ -137,11 +137,11 @@ func TestUseWhileAQueueIsDeleted(t *testing.T) {
 	d.send(persistent(queueNamed("q"), "tx"), tx)
 	d.send(volatileMessage(topicNamed("t"), "tt"), tx)
 	old := r.queueBox("q").id
-	c.pass(time.Minute)
+	c.advance(time.Minute)
 	resume := r.log.pause()
 	swept := make(chan struct{})
 	go func() { r.sweep(); close(swept) }()
-	r.until("no queue is left", func() bool { return len(r.b.current().directory.boxes()) == 0 })
+	r.until("no queue is left", func() bool { return len(r.b.current().registry.boxes()) == 0 })
 	res := make(chan error, 3)
 	go func() { res <- a.trySend(persistent(queueNamed("q"), "2"), nil) }()
 	go func() {
@@ -171,7 +171,7 @@ func TestUseWhileAQueueIsDeleted(t *testing.T) {
 // Senders, consumers and the collector at once lose nothing.
 func TestCollectionUnderLoad(t *testing.T) {
 	var c clock
-	r := newRig(t, collecting(&c, nil))
+	r := newRig(t, withGC(&c, nil))
 	stop, swept := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(swept)
@@ -180,7 +180,7 @@ func TestCollectionUnderLoad(t *testing.T) {
 			case <-stop:
 				return
 			default:
-				c.pass(20 * time.Second)
+				c.advance(20 * time.Second)
 				r.sweep()
 			}
 		}
@@ -192,7 +192,7 @@ func TestCollectionUnderLoad(t *testing.T) {
 		m.Persistent = i%3 > 0
 		// Time flies here: a use may be forgotten before the message is logged.
 		r.until("a message is sent", func() bool { return a.trySend(m, nil) == nil })
-		if got := r.take1(d); got == nil || string(got.Body) != fmt.Sprint(i) {
+		if got := r.takeNoWait(d); got == nil || string(got.Body) != fmt.Sprint(i) {
 			t.Errorf("message %d is lost", i)
 			break
 		}
@@ -202,7 +202,7 @@ func TestCollectionUnderLoad(t *testing.T) {
 }
 
 // take1 is take without waiting for what follows.
-func (r *rig) take1(d message.Destination) *message.Message {
+func (r *rig) takeNoWait(d message.Destination) *message.Message {
 	a := r.connect("")
 	defer a.c.Close()
 	a.subscribe(Spec{Destination: d, Prefetch: 1})
@@ -211,14 +211,14 @@ func (r *rig) take1(d message.Destination) *message.Message {
 		m := got.Message
 		ack(r.t, got, false)
 		return m
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		return nil
 	}
 }
 
 func TestIdleDurableSubscriptionsAreDeleted(t *testing.T) {
 	var c clock
-	var log logged
+	var log logBuffer
 	r := newRig(t, func(cfg *Config) { cfg.Now, cfg.IdleDurables, cfg.Logger = c.now, time.Hour, log.logger() })
 	a, b := r.connect("A"), r.connect("B")
 	spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
@@ -226,16 +226,16 @@ func TestIdleDurableSubscriptionsAreDeleted(t *testing.T) {
 	b.subscribe(spec)
 	a.c.Close()
 	r.quiet()
-	c.pass(59 * time.Minute)
+	c.advance(59 * time.Minute)
 	r.failover() // the new master has not seen how long it was offline
 	b = r.connect("B")
 	b.subscribe(spec)
-	c.pass(2 * time.Minute)
+	c.advance(2 * time.Minute)
 	r.sweep()
 	if n := len(r.st.Queues()); n != 2 {
 		t.Fatalf("%d subscriptions, want 2", n)
 	}
-	c.pass(time.Hour)
+	c.advance(time.Hour)
 	r.sweep()
 	if q := r.st.Queues(); len(q) != 1 || q[0].Subscription.Client != "B" {
 		t.Fatalf("left %+v", q)
@@ -248,12 +248,12 @@ func TestIdleDurableSubscriptionsAreDeleted(t *testing.T) {
 // A consumer that found its queue just before that was shut gets what kept the queue.
 func TestConsumerOfAQueueThatIsKept(t *testing.T) {
 	var c clock
-	r := newRig(t, collecting(&c, nil))
+	r := newRig(t, withGC(&c, nil))
 	a := r.connect("")
 	a.sends(queueNamed("q"), 1, 1)
 	r.take(queueNamed("q"))
 	s := a.subscribe(Spec{Destination: queueNamed("other")})
-	c.pass(time.Minute)
+	c.advance(time.Minute)
 	resume := r.log.pause()
 	box := r.queueBox("q")
 	var b store.Batch
@@ -263,10 +263,10 @@ func TestConsumerOfAQueueThatIsKept(t *testing.T) {
 	swept := make(chan struct{})
 	go func() { r.sweep(); close(swept) }()
 	r.until("the shard has shut the queue", box.deleted.Load)
-	s.attach(s.link(box))
+	s.attach(s.newSource(box))
 	resume()
 	await(t, swept)
-	if box.life.ended() {
+	if box.lastUse.ended() {
 		t.Fatal("the queue is gone")
 	}
 	a.expect("2")

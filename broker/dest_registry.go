@@ -14,104 +14,104 @@ import (
 )
 
 // A directory knows the destinations by name.
-type directory struct {
+type registry struct {
 	declared chan struct{} // closed when the destinations of the configuration exist; nil: there are none
 
 	resources resources
 	creators  sync.Once // see countCreators
 
-	seed     maphash.Seed
-	standard *Policy // of every destination, if it is the same for all
+	seed          maphash.Seed
+	uniformPolicy *Policy // of every destination, if it is the same for all
 
 	// generation is raised when a queue, a durable subscription or a topic has
 	// come or gone: routes that were made before are made anew.
 	generation atomic.Uint64
 
-	mu           sync.RWMutex
-	queues       map[string]*mailbox
-	topics       map[string]*topic
-	temps        map[message.Destination]any // *mailbox or *topic
-	tempCame     chan struct{}               // closed when the next of them comes, if somebody waits for one
-	subs         map[subscriber]*mailbox
-	clients      map[string][]*mailbox // of subs, by client id
-	durables     map[string]*roster    // by topic
-	patterns     map[string]*roster    // durable subscriptions to topics with wildcards, by what those begin with; see literal
-	backfilling  []*mailbox            // of subs; see backfill
-	quotas       []quota
-	watchers     watchers
-	queueNames   nameIndex
-	topicNames   nameIndex
-	eviction     topicEviction
-	making       map[string]chan struct{} // being created; closed when that has ended
-	routes       map[message.Destination]*route
-	routesOf     uint64 // generation of routes
-	routesWeight int    // of all routes
+	mu               sync.RWMutex
+	queues           map[string]*mailbox
+	topics           map[string]*topic
+	temps            map[message.Destination]any // *mailbox or *topic
+	tempCreated      chan struct{}               // closed when the next of them comes, if somebody waits for one
+	subs             map[subscriber]*mailbox
+	clients          map[string][]*mailbox   // of subs, by client id
+	durables         map[string]*durableList // by topic
+	patterns         map[string]*durableList // durable subscriptions to topics with wildcards, by what those begin with; see literal
+	backfilling      []*mailbox              // of subs; see backfill
+	quotas           []quota
+	watchers         watchers
+	queueNames       nameIndex
+	topicNames       nameIndex
+	eviction         topicEviction
+	creating         map[string]chan struct{} // being created; closed when that has ended
+	routes           map[message.Destination]*route
+	routesGeneration uint64 // generation of routes
+	routesWeight     int    // of all routes
 
-	listing    atomic.Pointer[listing] // as it was asked for last
-	topicsCame atomic.Uint64           // which generation does not count
+	listing       atomic.Pointer[listing] // as it was asked for last
+	topicsCreated atomic.Uint64           // which generation does not count
 }
 
 // A subscriber is the name of a durable subscription.
 type subscriber struct{ client, name string }
 
 // load makes the mailboxes of what is in the store.
-func (d *directory) load(r *reign) {
+func (d *registry) load(r *master) {
 	d.seed = maphash.MakeSeed()
 	if len(r.cfg.Destinations) > 0 {
 		d.declared = make(chan struct{})
 	}
 	if r.cfg.Policies.uniform() {
 		p := r.cfg.Policies.For(message.Destination{Kind: message.Queue, Name: "any"})
-		d.standard = &p
+		d.uniformPolicy = &p
 	}
 	d.queues, d.topics = map[string]*mailbox{}, map[string]*topic{}
 	d.temps, d.subs, d.clients = map[message.Destination]any{}, map[subscriber]*mailbox{}, map[string][]*mailbox{}
-	d.durables, d.patterns, d.watchers = map[string]*roster{}, map[string]*roster{}, watchers{}
+	d.durables, d.patterns, d.watchers = map[string]*durableList{}, map[string]*durableList{}, watchers{}
 	d.resources.init(r.cfg.Limits.Quotas)
 	d.quotas = r.cfg.Policies.quotas()
-	d.making, d.routes = map[string]chan struct{}{}, map[message.Destination]*route{}
+	d.creating, d.routes = map[string]chan struct{}{}, map[message.Destination]*route{}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, q := range r.cfg.Store.Queues() {
 		switch q.Kind {
 		case store.KindQueue:
 			b := r.mailbox(message.Destination{Kind: message.Queue, Name: q.Name}, q.ID, nil)
-			b.follow(q)
+			b.recoverFrom(q)
 			b.charge = d.resources.force(destinationCharge("", b.dest))
 			d.queues[q.Name] = b
 			d.queueNames.add(q.Name)
 			d.count(b.dest, 1)
 		case store.KindSubscription:
-			if q.Subscription != nil && *q.Subscription == shelfOf {
-				r.shelf.found(q.ID)
+			if q.Subscription != nil && *q.Subscription == retainedSubscription {
+				r.retained.attach(q.ID)
 				continue
 			}
-			r.addDurable(q.ID, q.Name, q.Subscription, charge{}).follow(q)
+			r.addDurable(q.ID, q.Name, q.Subscription, charge{}).recoverFrom(q)
 		}
 	}
 }
 
-func (r *reign) policy(d message.Destination) *Policy {
-	if p := r.directory.standard; p != nil && !IsMigrationQueue(d) {
+func (r *master) policy(d message.Destination) *Policy {
+	if p := r.registry.uniformPolicy; p != nil && !IsMigrationQueue(d) {
 		return p
 	}
 	p := r.cfg.Policies.For(d)
 	return &p
 }
 
-func (r *reign) shardOf(name string) *shard {
-	return r.shards[maphash.String(r.directory.seed, name)%uint64(len(r.shards))]
+func (r *master) shardOf(name string) *shard {
+	return r.shards[maphash.String(r.registry.seed, name)%uint64(len(r.shards))]
 }
 
-func (r *reign) mailbox(d message.Destination, id store.QueueID, sub *store.Subscription) *mailbox {
+func (r *master) mailbox(d message.Destination, id store.QueueID, sub *store.Subscription) *mailbox {
 	b := &mailbox{id: id, name: d.Name, dest: d, durable: sub, policy: r.policy(d), shard: r.shardOf(d.Name)}
 	b.label = r.trace.place(d, sub, b.policy)
-	b.life.begin(r.now())
+	b.lastUse.begin(r.now())
 	return b
 }
 
 // follow goes on with what the store has from earlier reigns.
-func (b *mailbox) follow(q store.QueueInfo) {
+func (b *mailbox) recoverFrom(q store.QueueInfo) {
 	b.tail = uint64(q.Last)
 	b.countRecovered(q.Depth)
 	if q.Depth > 0 && !b.policy.Prioritized {
@@ -121,66 +121,66 @@ func (b *mailbox) follow(q store.QueueInfo) {
 
 // addDurable makes the mailbox of a durable subscription; the lock is held. taken is zero if the
 // subscription has not been counted yet.
-func (r *reign) addDurable(id store.QueueID, name string, sub *store.Subscription, taken charge) *mailbox {
+func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscription, taken charge) *mailbox {
 	b := r.mailbox(message.Destination{Kind: message.Topic, Name: sub.Topic}, id, sub)
 	b.name, b.shard = name, r.shardOf(name)
 	sel, err := parseSelector("load subscription", sub.Selector)
 	if err != nil { // it was checked when the subscription was made
 		r.cfg.Logger.Error("a durable subscription gets nothing: its selector cannot be read", "client", sub.Client, "subscription", sub.Name, "err", err)
-		sel = nothing
+		sel = matchNone
 	}
 	b.selector = sel
-	dir := &r.directory
+	reg := &r.registry
 	if b.charge = taken; taken.weight == 0 {
-		b.charge = dir.resources.force(durableCharge("", sub, sel))
+		b.charge = reg.resources.force(durableCharge("", sub, sel))
 	}
-	dir.subs[subscriber{sub.Client, sub.Name}] = b
-	dir.clients[sub.Client] = append(dir.clients[sub.Client], b)
-	b.wild = wildcard.IsPattern(sub.Topic) || b.dest.Composite()
-	all, key := dir.rosterOf(b)
+	reg.subs[subscriber{sub.Client, sub.Name}] = b
+	reg.clients[sub.Client] = append(reg.clients[sub.Client], b)
+	b.wildcard = wildcard.IsPattern(sub.Topic) || b.dest.Composite()
+	all, key := reg.durableListOf(b)
 	if all[key] == nil {
-		all[key] = &roster{}
+		all[key] = &durableList{}
 	}
-	if all[key].add(b); !b.wild {
-		t := dir.topics[b.dest.Name]
+	if all[key].add(b); !b.wildcard {
+		t := reg.topics[b.dest.Name]
 		if t == nil {
-			t = r.addTopic(b.dest, dir.resources.force(destinationCharge("", b.dest)))
+			t = r.addTopic(b.dest, reg.resources.force(destinationCharge("", b.dest)))
 		}
 		b.topicLedger = &t.ledger
 	}
-	dir.generation.Add(1)
+	reg.generation.Add(1)
 	return b
 }
 
 // removeDurable forgets the mailbox of a durable subscription; the lock is held.
-func (r *reign) removeDurable(b *mailbox) {
-	dir := &r.directory
+func (r *master) removeDurable(b *mailbox) {
+	reg := &r.registry
 	key := subscriber{b.durable.Client, b.durable.Name}
-	if dir.subs[key] == b {
-		delete(dir.subs, key)
+	if reg.subs[key] == b {
+		delete(reg.subs, key)
 	}
-	own := dir.clients[key.client]
+	own := reg.clients[key.client]
 	if i := slices.Index(own, b); i >= 0 {
 		own = slices.Delete(own, i, i+1)
 	}
-	if dir.clients[key.client] = own; len(own) == 0 {
-		delete(dir.clients, key.client)
+	if reg.clients[key.client] = own; len(own) == 0 {
+		delete(reg.clients, key.client)
 	}
 	b.removed.Store(true)
-	dir.resources.release(&b.charge)
-	all, at := dir.rosterOf(b)
+	reg.resources.release(&b.charge)
+	all, at := reg.durableListOf(b)
 	if list := all[at]; list != nil {
 		if list.remove(); list.empty() {
 			delete(all, at)
 		}
 	}
-	dir.generation.Add(1)
+	reg.generation.Add(1)
 }
 
 // rosterOf returns where a durable subscription is listed. The lock is held.
-func (d *directory) rosterOf(b *mailbox) (all map[string]*roster, key string) {
+func (d *registry) durableListOf(b *mailbox) (all map[string]*durableList, key string) {
 	switch {
-	case !b.wild:
+	case !b.wildcard:
 		return d.durables, b.durable.Topic
 	case b.dest.Composite():
 		return d.patterns, ""
@@ -190,16 +190,16 @@ func (d *directory) rosterOf(b *mailbox) (all map[string]*roster, key string) {
 
 // durablesOf gives the durable subscriptions to a topic, by name and with
 // wildcards.
-func (d *directory) durablesOf(topic string) []*mailbox {
+func (d *registry) durablesOf(topic string) []*mailbox {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	var all []*mailbox
-	if l := d.durables[topic]; l != nil && l.gone == 0 {
+	if l := d.durables[topic]; l != nil && l.removed == 0 {
 		all = slices.Clip(l.boxes)
 	} else if l != nil {
 		all = l.present(nil, nil)
 	}
-	follows := func(b *mailbox) bool { return b.follows(topic) }
+	follows := func(b *mailbox) bool { return b.subscribesTo(topic) }
 	for i := 0; i <= len(topic); i++ { // each of the beginnings that a pattern may have
 		if i > 0 && i < len(topic) && topic[i] != '.' {
 			continue
@@ -213,7 +213,7 @@ func (d *directory) durablesOf(topic string) []*mailbox {
 
 // follows reports whether a durable subscription is to a topic: its name, a pattern, or several
 // of them with commas between.
-func (b *mailbox) follows(topic string) bool {
+func (b *mailbox) subscribesTo(topic string) bool {
 	for one := range strings.SplitSeq(b.durable.Topic, ",") {
 		if Match(one, topic) {
 			return true
@@ -239,20 +239,20 @@ func checkName(op string, d message.Destination) error {
 
 // queue gives the mailbox of a queue, made on first use. It may block until
 // the log has the new queue.
-func (r *reign) queue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
+func (r *master) queue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
 	return r.queueFor(ctx, op, d, creator{})
 }
 
 // queueFor is queue for a client, whose limits apply to a new queue.
-func (r *reign) queueFor(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
-	dir := &r.directory
+func (r *master) queueFor(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
+	reg := &r.registry
 	for {
-		dir.mu.RLock()
-		b := dir.queues[d.Name]
+		reg.mu.RLock()
+		b := reg.queues[d.Name]
 		if d.Kind == message.TempQueue {
-			b, _ = dir.temps[d].(*mailbox)
+			b, _ = reg.temps[d].(*mailbox)
 		}
-		dir.mu.RUnlock()
+		reg.mu.RUnlock()
 		if b != nil {
 			b.baseLane()
 			return b, nil
@@ -260,8 +260,8 @@ func (r *reign) queueFor(ctx context.Context, op string, d message.Destination, 
 		if d.Kind == message.TempQueue {
 			return nil, errorf(KindInvalidDestination, op, "%s does not exist (any more)", d)
 		}
-		wait, mine := dir.make(d.Name)
-		if !mine {
+		wait, owned := reg.beginCreate(d.Name)
+		if !owned {
 			select {
 			case <-wait:
 				continue
@@ -270,15 +270,15 @@ func (r *reign) queueFor(ctx context.Context, op string, d message.Destination, 
 			}
 		}
 		if by.limited {
-			return r.makeQueueDetached(ctx, op, d, by)
+			return r.createQueueDetached(ctx, op, d, by)
 		}
-		return r.makeQueue(ctx, op, d, by)
+		return r.createQueue(ctx, op, d, by)
 	}
 }
 
 // makeQueueDetached finishes the creation even if the client disconnects. The log creates the queue
 // in any case, so the queue must be listed and counted.
-func (r *reign) makeQueueDetached(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
+func (r *master) createQueueDetached(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	var box *mailbox
 	done := make(chan error, 1)
 	r.conns.Lock() // stop sets closed before it waits for the goroutines
@@ -286,13 +286,13 @@ func (r *reign) makeQueueDetached(ctx context.Context, op string, d message.Dest
 	if !stopped {
 		r.wg.Go(func() {
 			var err error
-			box, err = r.makeQueue(r.ctx, op, d, by)
+			box, err = r.createQueue(r.ctx, op, d, by)
 			done <- err
 		})
 	}
 	r.conns.Unlock()
 	if stopped {
-		return r.makeQueue(ctx, op, d, by)
+		return r.createQueue(ctx, op, d, by)
 	}
 	select {
 	case err := <-done:
@@ -304,71 +304,71 @@ func (r *reign) makeQueueDetached(ctx context.Context, op string, d message.Dest
 
 // make reports whether the caller is the one to create the queue; it calls made
 // afterwards. Otherwise the channel is closed when another one has.
-func (d *directory) make(name string) (<-chan struct{}, bool) {
+func (d *registry) beginCreate(name string) (<-chan struct{}, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if wait := d.making[name]; wait != nil {
+	if wait := d.creating[name]; wait != nil {
 		return wait, false
 	}
-	d.making[name] = make(chan struct{})
+	d.creating[name] = make(chan struct{})
 	return nil, true
 }
 
-func (d *directory) made(name string) {
+func (d *registry) endCreate(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	close(d.making[name])
-	delete(d.making, name)
+	close(d.creating[name])
+	delete(d.creating, name)
 }
 
-func (r *reign) makeQueue(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
-	defer r.directory.made(d.Name)
-	r.directory.mu.RLock()
-	b := r.directory.queues[d.Name] // made since the caller looked
+func (r *master) createQueue(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
+	defer r.registry.endCreate(d.Name)
+	r.registry.mu.RLock()
+	b := r.registry.queues[d.Name] // made since the caller looked
 	err := r.mayAdd(op, d)
-	r.directory.mu.RUnlock()
+	r.registry.mu.RUnlock()
 	if b != nil {
 		return b, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	dir := &r.directory
+	reg := &r.registry
 	if by.user != "" {
 		r.countCreators()
 	}
-	dir.mu.Lock()
+	reg.mu.Lock()
 	taken, err := r.chargeDestination(op, d, by)
-	dir.mu.Unlock()
+	reg.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	var batch store.Batch
 	batch.CreateQueue(store.KindQueue, d.Name, nil)
-	out, err := r.logged(ctx, op, &batch, nil)
+	out, err := r.proposeAndWait(ctx, op, &batch, nil)
 	if err != nil {
-		dir.resources.release(&taken)
+		reg.resources.release(&taken)
 		return nil, err
 	}
 	b = r.mailbox(d, out.Queue, nil)
 	b.charge = taken
 	r.recordCreator(b.id, taken.user)
-	dir.mu.Lock()
-	dir.addQueue(b)
-	dir.mu.Unlock()
+	reg.mu.Lock()
+	reg.addQueue(b)
+	reg.mu.Unlock()
 	r.observe(Event{Kind: DestinationAdded, Destination: d})
 	return b, nil
 }
 
 // addQueue makes a queue known, also to those that take from all that match a name. The
 // lock is held.
-func (d *directory) addQueue(b *mailbox) {
+func (d *registry) addQueue(b *mailbox) {
 	d.queues[b.dest.Name] = b
 	d.queueNames.add(b.dest.Name)
 	d.count(b.dest, 1)
 	d.generation.Add(1)
 	for s := range d.watchers.candidates(b.dest.Name) {
-		s.meetQueue(b)
+		s.queueCreated(b)
 	}
 }
 
@@ -377,18 +377,18 @@ func (d *directory) addQueue(b *mailbox) {
 const attachedAtOnce = 500
 
 // attach lets a subscription take from those queues that are still there.
-func (d *directory) attach(s *Subscription, boxes []*mailbox) {
+func (d *registry) attach(s *Subscription, boxes []*mailbox) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, box := range boxes {
 		if d.queues[box.dest.Name] == box {
-			s.attach(s.link(box))
+			s.attach(s.newSource(box))
 		}
 	}
 }
 
 // dropQueue forgets a queue. The lock is held.
-func (d *directory) dropQueue(b *mailbox) {
+func (d *registry) dropQueue(b *mailbox) {
 	delete(d.queues, b.dest.Name)
 	d.queueNames.remove(b.dest.Name)
 	d.count(b.dest, -1)
@@ -398,7 +398,7 @@ func (d *directory) dropQueue(b *mailbox) {
 // logged proposes a batch of one operation and waits for its outcome. What
 // follows from it is then's: it is called in the order of the log, before what
 // was logged later has its effect, and also if nobody waits any more.
-func (r *reign) logged(ctx context.Context, op string, b *store.Batch, then func(store.Outcome, error)) (store.Outcome, error) {
+func (r *master) proposeAndWait(ctx context.Context, op string, b *store.Batch, then func(store.Outcome, error)) (store.Outcome, error) {
 	type answer struct {
 		out store.Outcome
 		err error

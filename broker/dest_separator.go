@@ -11,7 +11,7 @@ import (
 // dotted replaces Virtual.PathSeparators in a destination's name by dots, as ActiveMQ's
 // destinationPathSeparatorPlugin does. Every request of a client converts its destination
 // before the permission check.
-func (r *reign) dotted(d message.Destination) message.Destination {
+func (r *master) dotted(d message.Destination) message.Destination {
 	separators := r.cfg.Virtual.PathSeparators
 	if separators == "" || d.Kind.IsTemp() || !strings.ContainsAny(d.Name, separators) {
 		return d
@@ -21,7 +21,7 @@ func (r *reign) dotted(d message.Destination) message.Destination {
 		return d // the request reports the error
 	}
 	for i, one := range all {
-		if !one.Kind.IsTemp() && strings.ContainsAny(one.Name, separators) && !r.directory.stores(one) {
+		if !one.Kind.IsTemp() && strings.ContainsAny(one.Name, separators) && !r.registry.stores(one) {
 			all[i].Name = joinWithDots(one.Name, separators)
 		}
 	}
@@ -39,7 +39,7 @@ func joinWithDots(name, separators string) string {
 }
 
 // dottedMessage returns m with a converted destination. m itself does not change.
-func (r *reign) dottedMessage(m *message.Message) *message.Message {
+func (r *master) dottedMessage(m *message.Message) *message.Message {
 	d := r.dotted(m.Destination)
 	if d == m.Destination {
 		return m
@@ -51,7 +51,7 @@ func (r *reign) dottedMessage(m *message.Message) *message.Message {
 
 // stores reports whether a queue or a durable subscription exists under exactly this name. Such a
 // name was created without the plug-in. It is not converted, so that its messages stay reachable.
-func (d *directory) stores(to message.Destination) bool {
+func (d *registry) stores(to message.Destination) bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if to.Kind == message.Queue {

@@ -5,9 +5,9 @@ import (
 )
 
 // makeDestinations makes those that are to be there from the start.
-func (r *reign) makeDestinations() {
+func (r *master) createConfigured() {
 	const op = "create destination"
-	defer close(r.directory.declared)
+	defer close(r.registry.declared)
 	for _, d := range r.cfg.Destinations {
 		d = r.dotted(d)
 		err := checkName(op, d)
@@ -24,13 +24,13 @@ func (r *reign) makeDestinations() {
 			return
 		}
 		if err != nil {
-			r.complain(err, "cannot make a configured destination", "destination", d.String())
+			r.logFailure(err, "cannot make a configured destination", "destination", d.String())
 		}
 	}
 }
 
 // graveOp is what makes a dead letter queue: no limit keeps it from being made.
-const graveOp = "create dead letter queue"
+const createDLQOp = "create dead letter queue"
 
 // A quota counts the destinations that match a policy which bounds their number.
 type quota struct {
@@ -54,7 +54,7 @@ func (ps *Policies) quotas() []quota {
 }
 
 // count notes that a queue or a topic has come (1) or gone (-1). The lock is held.
-func (d *directory) count(to message.Destination, n int) {
+func (d *registry) count(to message.Destination, n int) {
 	for i := range d.quotas {
 		switch q := &d.quotas[i]; {
 		case !q.entry.matches(to) || isAdvisory(to):
@@ -68,12 +68,12 @@ func (d *directory) count(to message.Destination, n int) {
 
 // mayAdd refuses a destination that is one too many for its policy. The
 // directory's lock is held.
-func (r *reign) mayAdd(op string, d message.Destination) error {
-	if len(r.directory.quotas) == 0 || op == graveOp || isAdvisory(d) {
+func (r *master) mayAdd(op string, d message.Destination) error {
+	if len(r.registry.quotas) == 0 || op == createDLQOp || isAdvisory(d) {
 		return nil
 	}
 	e := r.cfg.Policies.entry(d)
-	for _, q := range r.directory.quotas {
+	for _, q := range r.registry.quotas {
 		n := q.queues
 		if d.Kind.IsTopic() {
 			n = q.topics

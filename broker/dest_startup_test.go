@@ -8,7 +8,7 @@ import (
 )
 
 func TestDestinationsAtStart(t *testing.T) {
-	var log logged
+	var log logBuffer
 	r := newRig(t, func(c *Config) {
 		c.Logger = log.logger()
 		c.Destinations = []message.Destination{queueNamed("a"), topicNamed("b"), queueNamed(""), {Kind: message.TempQueue, Name: "c"}}

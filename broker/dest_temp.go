@@ -40,10 +40,10 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 		return d, err
 	}
 	c.r.countCreators()
-	dir := &c.r.directory
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
-	if x := dir.temps[d]; x != nil {
+	reg := &c.r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if x := reg.temps[d]; x != nil {
 		if !c.is(tempOwner(x)) {
 			return d, errorf(KindInUse, op, "%s belongs to another connection", d)
 		}
@@ -57,21 +57,21 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 		return d, err
 	}
 	if !own(c, &c.mu.temps, d) {
-		dir.resources.release(&taken)
+		reg.resources.release(&taken)
 		return d, c.usable(op)
 	}
 	if kind == message.TempTopic {
 		t := c.r.newTopic(d)
 		t.owner, t.charge = c.main, taken
-		dir.temps[d] = t
+		reg.temps[d] = t
 	} else {
 		b := c.r.mailbox(d, 0, nil)
 		b.owner, b.charge = c.main, taken
-		dir.temps[d] = b
+		reg.temps[d] = b
 	}
-	if dir.tempCame != nil {
-		close(dir.tempCame)
-		dir.tempCame = nil
+	if reg.tempCreated != nil {
+		close(reg.tempCreated)
+		reg.tempCreated = nil
 	}
 	c.r.observe(Event{Kind: DestinationAdded, Destination: d, Conn: c.main})
 	return d, nil
@@ -79,7 +79,7 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 
 // awaitTemp waits until a temporary destination is there, for Config.TempGrace after the
 // reign began: its owner may make it again as soon as it has found the new master.
-func (r *reign) awaitTemp(ctx context.Context, d message.Destination) {
+func (r *master) awaitTemp(ctx context.Context, d message.Destination) {
 	left := r.cfg.TempGrace - time.Since(r.began)
 	if left <= 0 {
 		return
@@ -87,12 +87,12 @@ func (r *reign) awaitTemp(ctx context.Context, d message.Destination) {
 	t := time.NewTimer(left)
 	defer t.Stop()
 	for {
-		came := r.directory.withoutTemp(d)
-		if came == nil {
+		created := r.registry.missingTemp(d)
+		if created == nil {
 			return
 		}
 		select {
-		case <-came:
+		case <-created:
 		case <-t.C:
 			return
 		case <-ctx.Done():
@@ -103,16 +103,16 @@ func (r *reign) awaitTemp(ctx context.Context, d message.Destination) {
 
 // withoutTemp returns nil if a temporary destination is there, else a channel that is
 // closed when the next one comes.
-func (dir *directory) withoutTemp(d message.Destination) <-chan struct{} {
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
-	if dir.temps[d] != nil {
+func (reg *registry) missingTemp(d message.Destination) <-chan struct{} {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.temps[d] != nil {
 		return nil
 	}
-	if dir.tempCame == nil {
-		dir.tempCame = make(chan struct{})
+	if reg.tempCreated == nil {
+		reg.tempCreated = make(chan struct{})
 	}
-	return dir.tempCame
+	return reg.tempCreated
 }
 
 func tempOwner(x any) *Conn {
@@ -133,13 +133,13 @@ func (c *Conn) DeleteTemp(d message.Destination) error {
 		return errorf(KindInUse, op, "%s has %d consumers", d, n)
 	}
 	c.mu.Lock()
-	_, mine := c.mu.temps[d]
+	_, owned := c.mu.temps[d]
 	delete(c.mu.temps, d)
 	c.mu.Unlock()
-	if !mine && c.r.directory.withoutTemp(d) != nil {
+	if !owned && c.r.registry.missingTemp(d) != nil {
 		return nil
 	}
-	if !mine {
+	if !owned {
 		return errorf(KindInvalidDestination, op, "%s is not this connection's", d)
 	}
 	c.r.deleteTemp(d)
@@ -147,10 +147,10 @@ func (c *Conn) DeleteTemp(d message.Destination) error {
 }
 
 // consumersOfTemp returns how many consumers a temporary destination has.
-func (r *reign) consumersOfTemp(d message.Destination) int64 {
-	r.directory.mu.RLock()
-	defer r.directory.mu.RUnlock()
-	switch x := r.directory.temps[d].(type) {
+func (r *master) consumersOfTemp(d message.Destination) int64 {
+	r.registry.mu.RLock()
+	defer r.registry.mu.RUnlock()
+	switch x := r.registry.temps[d].(type) {
 	case *mailbox:
 		return x.stats.consumers.Load()
 	case *topic:
@@ -159,17 +159,17 @@ func (r *reign) consumersOfTemp(d message.Destination) int64 {
 	return 0
 }
 
-func (r *reign) deleteTemp(d message.Destination) {
-	r.directory.mu.Lock()
-	x := r.directory.temps[d]
-	delete(r.directory.temps, d)
-	r.directory.mu.Unlock()
+func (r *master) deleteTemp(d message.Destination) {
+	r.registry.mu.Lock()
+	x := r.registry.temps[d]
+	delete(r.registry.temps, d)
+	r.registry.mu.Unlock()
 	switch x := x.(type) {
 	case *mailbox:
-		r.directory.resources.release(&x.charge)
+		r.registry.resources.release(&x.charge)
 		x.end(ReasonTemporaryDeleted)
 	case *topic:
-		r.directory.resources.release(&x.charge)
+		r.registry.resources.release(&x.charge)
 	}
 	r.observe(Event{Kind: DestinationRemoved, Destination: d})
 }

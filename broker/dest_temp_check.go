@@ -16,7 +16,7 @@ func (c *Conn) CheckTemp(d message.Destination) error {
 	if rest, ours := strings.CutPrefix(d.Name, "ID:"+c.r.cfg.Name+"-"); !ours || strings.Contains(rest, ":") {
 		c.r.awaitTemp(c.ctx, d)
 	}
-	if c.r.directory.withoutTemp(d) != nil {
+	if c.r.registry.missingTemp(d) != nil {
 		return errorf(KindInvalidDestination, "produce", "%s does not exist (any more)", d)
 	}
 	return nil

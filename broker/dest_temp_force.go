@@ -5,10 +5,10 @@ import "github.com/quorate/quorate/message"
 // ForceDeleteTemp is DeleteTemp that also deletes a destination with consumers. They get no more messages.
 func (c *Conn) ForceDeleteTemp(d message.Destination) error {
 	c.mu.Lock()
-	_, mine := c.mu.temps[d]
+	_, owned := c.mu.temps[d]
 	delete(c.mu.temps, d)
 	c.mu.Unlock()
-	if !mine {
+	if !owned {
 		return c.DeleteTemp(d) // it chooses the error
 	}
 	c.r.deleteTemp(d)

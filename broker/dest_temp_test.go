@@ -10,7 +10,7 @@ import (
 // connectAs connects with everything that a client says of itself.
 func (r *rig) connectAs(info ConnInfo) *client {
 	r.t.Helper()
-	o := &client{t: r.t, got: make(chan *Delivery, 1000), gone: make(chan error, 1)}
+	o := &client{t: r.t, got: make(chan *Delivery, 1000), closed: make(chan error, 1)}
 	c, err := r.b.Connect(info, o)
 	if err != nil {
 		r.t.Fatal(err)
@@ -45,7 +45,7 @@ func TestTakeover(t *testing.T) {
 	}
 
 	again := r.connectAs(info)
-	await(t, old.gone)
+	await(t, old.closed)
 	again.subscribe(Spec{Destination: q})
 	again.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
 	if d := again.expect("1")[0]; !d.Redelivered {
@@ -59,13 +59,13 @@ func TestTakeover(t *testing.T) {
 	again.subscribe(Spec{Destination: temp})
 	again.expect("answer")
 
-	thief := r.connectAs(ConnInfo{ClientID: "c", Steal: true})
-	await(t, again.gone)
-	thief.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
+	replacement := r.connectAs(ConnInfo{ClientID: "c", Steal: true})
+	await(t, again.closed)
+	replacement.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
 }
 
 // After a change of master an answer may come before the requester is back.
-func TestAnswersWaitForTheirRequester(t *testing.T) {
+func TestRepliesWaitForTemporaryDestination(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.TempGrace = time.Hour })
 	for _, kind := range []message.Kind{message.TempQueue, message.TempTopic} {
 		service := r.connect("")
@@ -76,11 +76,11 @@ func TestAnswersWaitForTheirRequester(t *testing.T) {
 				sent <- err
 			}
 		}()
-		dir := &r.b.current().directory
+		reg := &r.b.current().registry
 		r.until("the answer waits", func() bool {
-			dir.mu.Lock()
-			defer dir.mu.Unlock()
-			return dir.tempCame != nil
+			reg.mu.Lock()
+			defer reg.mu.Unlock()
+			return reg.tempCreated != nil
 		})
 		requester := r.connect("")
 		if _, err := requester.c.TempDestination(kind, "ID:another:1"); err != nil {
@@ -100,7 +100,7 @@ func TestAnswersWaitForTheirRequester(t *testing.T) {
 }
 
 // Without a time of grace, or after it, nobody waits.
-func TestAnswersToNobody(t *testing.T) {
+func TestReplyToMissingTemporaryDestination(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.TempGrace = time.Nanosecond })
 	a := r.connect("")
 	wantKind(t, a.trySend(volatileMessage(message.Destination{Kind: message.TempQueue, Name: "none"}, "x"), nil), KindInvalidDestination)

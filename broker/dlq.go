@@ -23,28 +23,28 @@ const propSubscription = "originalSubscription"
 
 // bury moves a dead message to its dead letter queue or drops it. The machine
 // holds it until then.
-func (s *shard) bury(box *mailbox, e *queue.Entry, cause queue.Cause) {
+func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	if cause == queue.Expired {
 		box.stats.expired.Add(1)
 	}
-	box.dying++
+	box.pendingMoves++
 	// A queue takes the body over as it stands in the store, a topic or a composite is to get it.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.isComposite(to) }
 	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, box.nonPersistent(e, m), cause))) {
-		s.buryMessage(box, e, m, cause)
+		s.moveMessageToDLQ(box, e, m, cause)
 		return
 	}
-	s.loader.inbox.post(request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, key: box.offloaded, again: true, then: func(p *page) {
+	s.loader.inbox.post(request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, key: box.offloaded, retry: true, then: func(p *page) {
 		if len(p.entries) == 0 {
 			// A stored message was counted when it left the store. An offloaded one is lost.
-			s.buried(&exit{box: box, entry: e, reason: ReasonSpillLost})
+			s.settleMoved(&exit{box: box, entry: e, reason: ReasonSpillLost})
 			return
 		}
-		s.buryMessage(box, e, p.entries[0].Value.(*message.Message), cause)
+		s.moveMessageToDLQ(box, e, p.entries[0].Value.(*message.Message), cause)
 	}})
 }
 
-func (s *shard) buryMessage(box *mailbox, e *queue.Entry, m *message.Message, cause queue.Cause) {
+func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, cause queue.Cause) {
 	nonPersistent := box.nonPersistent(e, m)
 	to := box.deadLettersTo(m, nonPersistent, cause)
 	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(nonPersistent, cause) {
@@ -59,15 +59,15 @@ func (s *shard) buryMessage(box *mailbox, e *queue.Entry, m *message.Message, ca
 		kind = MessageDiscarded
 	}
 	s.r.observe(Event{Kind: kind, Destination: box.dest, Message: m})
-	b := burial{box: box, entry: e, msg: m, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause)}
+	b := dlqMove{box: box, entry: e, msg: m, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause)}
 	if to.IsZero() {
 		b.reason = deadLetterReasons[cause].discarded
-		s.graves.add(s, b)
+		s.moves.add(s, b)
 		return
 	}
-	s.findGrave(to, func(g grave) {
+	s.resolveDLQ(to, func(g dlqTarget) {
 		b.letter, b.to = deadLetter(s.r.asCopy(m), box, to, b.cause, s.r.now()), g
-		s.graves.add(s, b)
+		s.moves.add(s, b)
 	})
 }
 
@@ -88,7 +88,7 @@ func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
 // discards reports whether the policy of the mailbox asks to discard a dead message.
 func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
 	p := &b.policy.DeadLetter
-	return p.Kind == DeadLetterDiscard || b.topic() || volatile && !p.ProcessNonPersistent ||
+	return p.Kind == DeadLetterDiscard || b.isTopicSubscriber() || volatile && !p.ProcessNonPersistent ||
 		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
 }
 
@@ -103,7 +103,7 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 			return message.Destination{}
 		}
 	}
-	if b.discards(volatile, cause) || (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.grave() && isDeadLetter(m) {
+	if b.discards(volatile, cause) || (p.Kind == DeadLetterIndividual || cause == queue.Expired) && b.isDLQ() && isDeadLetter(m) {
 		return message.Destination{}
 	}
 	to := p.destination(b, m)
@@ -118,7 +118,7 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 
 // unroutableLetter returns the dead letter of a scheduled message that cannot reach its
 // destination. It returns nil if the policy of that destination discards such a message.
-func (r *reign) unroutableLetter(m *message.Message, cause error) *message.Message {
+func (r *master) unroutableLetter(m *message.Message, cause error) *message.Message {
 	from := &mailbox{dest: message.Destination{Kind: message.Queue, Name: m.Destination.Name}, policy: r.policy(m.Destination)}
 	if from.discards(!m.Persistent || m.Destination.Kind.IsTemp(), queue.Rejected) {
 		return nil
@@ -128,18 +128,18 @@ func (r *reign) unroutableLetter(m *message.Message, cause error) *message.Messa
 	p.TopicForQueues, p.TopicForTopics = false, false // a queue keeps the message without a subscriber
 	letter := deadLetter(m, from, p.destination(from, m), cause.Error(), r.now())
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
-		return brief(letter)
+		return minimalDeadLetter(letter)
 	}
 	return letter
 }
 
 // topic reports whether the mailbox is a live subscription to a topic: what it
 // does not consume is nobody's loss.
-func (b *mailbox) topic() bool { return b.dest.Kind.IsTopic() && b.durable == nil }
+func (b *mailbox) isTopicSubscriber() bool { return b.dest.Kind.IsTopic() && b.durable == nil }
 
 // maxGraveName bounds the name of an individual dead letter queue, in bytes: a
 // longer one is replaced by the shared queue.
-const maxGraveName = 1024
+const maxDLQName = 1024
 
 // shared returns the shared dead letter queue.
 func (p *DeadLetter) shared() message.Destination {
@@ -167,7 +167,7 @@ func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destina
 	}
 	name += suffix
 	switch {
-	case len(name) > maxGraveName || (message.Destination{Kind: message.Queue, Name: name}).Composite():
+	case len(name) > maxDLQName || (message.Destination{Kind: message.Queue, Name: name}).Composite():
 		return shared
 	case topic:
 		return message.Destination{Kind: message.Topic, Name: name}
@@ -177,56 +177,56 @@ func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destina
 
 // grave reports whether the mailbox is a queue that dead letters go to, whoever's
 // they are.
-func (b *mailbox) grave() bool {
+func (b *mailbox) isDLQ() bool {
 	if b.dest.Kind != message.Queue {
 		return false
 	}
-	if known := b.graves.Load(); known != nil { // the policies of a reign do not change
+	if known := b.dlqCache.Load(); known != nil { // the policies of a reign do not change
 		return *known
 	}
-	is := b.shard.r.cfg.Policies.grave(b.dest.Name)
-	b.graves.Store(&is)
+	is := b.shard.r.cfg.Policies.isDLQ(b.dest.Name)
+	b.dlqCache.Store(&is)
 	return is
 }
 
 // grave reports whether some policy's dead letters go to the queue of that name.
-func (ps *Policies) grave(name string) bool {
+func (ps *Policies) isDLQ(name string) bool {
 	if ps.Default == nil {
 		p := DefaultPolicy()
-		if p.DeadLetter.takes(name) {
+		if p.DeadLetter.usesQueue(name) {
 			return true
 		}
-	} else if ps.Default.Policy.DeadLetter.takes(name) {
+	} else if ps.Default.Policy.DeadLetter.usesQueue(name) {
 		return true
 	}
 	for i := range ps.Entries {
-		if ps.Entries[i].Policy.DeadLetter.takes(name) {
+		if ps.Entries[i].Policy.DeadLetter.usesQueue(name) {
 			return true
 		}
 	}
 	return false
 }
 
-func (p *DeadLetter) takes(queue string) bool {
+func (p *DeadLetter) usesQueue(queue string) bool {
 	switch p.Kind {
 	case DeadLetterDiscard:
 		return false
 	case DeadLetterIndividual:
-		return !p.TopicForQueues && between(queue, p.QueuePrefix, p.QueueSuffix) ||
-			!p.TopicForTopics && between(queue, p.TopicPrefix, p.TopicSuffix)
+		return !p.TopicForQueues && hasAffixes(queue, p.QueuePrefix, p.QueueSuffix) ||
+			!p.TopicForTopics && hasAffixes(queue, p.TopicPrefix, p.TopicSuffix)
 	}
 	return queue == p.Queue
 }
 
 // between reports whether name has the affixes, one of which there must be.
-func between(name, prefix, suffix string) bool {
+func hasAffixes(name, prefix, suffix string) bool {
 	return prefix+suffix != "" && len(name) > len(prefix)+len(suffix) &&
 		strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
 }
 
 // brief gives a dead letter whose header would be too long with nothing noted
 // but that it is one.
-func brief(letter *message.Message) *message.Message {
+func minimalDeadLetter(letter *message.Message) *message.Message {
 	c := *letter
 	c.Identity = ""
 	c.Properties = slices.Clone(letter.Properties)

@@ -21,8 +21,8 @@ func TestDeadLetterWithALongHeader(t *testing.T) {
 	a.send(m, nil)
 	r.reject(Spec{Destination: queueNamed("q")}, "")
 	got := r.take(queueNamed("ActiveMQ.DLQ"))
-	if cause, there := got.Property(propCause); !there || cause != "" || string(got.Body) != "1" {
-		t.Fatalf("cause %q (%v), body %q", cause, there, got.Body)
+	if cause, exists := got.Property(propCause); !exists || cause != "" || string(got.Body) != "1" {
+		t.Fatalf("cause %q (%v), body %q", cause, exists, got.Body)
 	}
 }
 
@@ -35,14 +35,14 @@ func TestDeadLetterThatCannotBeMoved(t *testing.T) {
 	m.Properties[0].Value = strings.Repeat("x", store.MaxHeader-len(m.AppendHeader(nil))-4)
 	a.send(m, nil)
 	r.reject(Spec{Destination: queueNamed("q")}, "")
-	r.until("nothing is dying", func() bool { return r.dying("q") == 0 }) // the dead letter queue is made first
+	r.until("nothing is dying", func() bool { return r.pendingMoves("q") == 0 }) // the dead letter queue is made first
 	if n := r.depth(queueNamed("q")); n != 1 {
 		t.Fatalf("the queue has %d messages, want 1", n)
 	}
 }
 
 // A dead letter queue that cannot be made is made later.
-func TestDeadLetterQueueThatIsMadeLater(t *testing.T) {
+func TestDeadLetterQueueCreationIsRetried(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
 	a.sends(queueNamed("q"), 1, 2)
@@ -82,22 +82,22 @@ func TestDeadLetterTopicBeyondTheBound(t *testing.T) {
 }
 
 // dying returns how many dead messages a queue has not got rid of.
-func (r *rig) dying(queue string) int {
+func (r *rig) pendingMoves(queue string) int {
 	r.t.Helper()
 	box := r.queueBox(queue)
-	dying := make(chan int, 1)
-	box.shard.inbox.post(event{kind: evFunc, call: func() { dying <- box.dying }})
-	return await(r.t, dying)
+	moves := make(chan int, 1)
+	box.shard.inbox.post(event{kind: evFunc, call: func() { moves <- box.pendingMoves }})
+	return await(r.t, moves)
 }
 
 // A batchStore notes how many operations the largest batch has.
 type batchStore struct {
 	Store
-	most atomic.Int64
+	largest atomic.Int64
 }
 
 func (s *batchStore) Propose(b *store.Batch, done func(store.Result, error)) {
-	s.most.Store(max(s.most.Load(), int64(b.Len())))
+	s.largest.Store(max(s.largest.Load(), int64(b.Len())))
 	s.Store.Propose(b, done)
 }
 
@@ -124,13 +124,13 @@ func TestLargeDeadLettersGoInSmallBatches(t *testing.T) {
 				a.send(m, nil)
 			}
 			resume := r.log.pause() // until all of them wait
-			c.pass(time.Minute)
-			r.until("all are dying", func() bool { return r.dying("q") == n })
+			c.advance(time.Minute)
+			r.until("all are dying", func() bool { return r.pendingMoves("q") == n })
 			resume()
-			r.untilDepth(dlq, func(there uint64) bool { return there == n })
+			r.untilDepth(dlq, func(exists uint64) bool { return exists == n })
 			r.retry(dlq, n)
-			if most := batches.most.Load(); most > burialBodies/size+1 {
-				t.Errorf("a batch has %d messages of %d bytes", most, size)
+			if maximum := batches.largest.Load(); maximum > moveBatchBodyBytes/size+1 {
+				t.Errorf("a batch has %d messages of %d bytes", maximum, size)
 			}
 		})
 	}

@@ -32,7 +32,7 @@ func (s *shard) hold(box *mailbox, e *queue.Entry) {
 	e.Redelivered, e.Inherited = true, false
 	h := &box.held
 	if h.entries = append(h.entries, e); len(h.entries) <= maxHeld {
-		s.rested(box)
+		s.releaseMove(box)
 	}
 	switch {
 	case h.rejecter != nil && h.rejecter.Gone(): // it closed while the message was read from the store
@@ -41,7 +41,7 @@ func (s *shard) hold(box *mailbox, e *queue.Entry) {
 		h.until = s.now() + holdTime.Milliseconds()
 	}
 	s.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the next dispatch sets the alarm
-	if s.r.usage.tell("held " + box.name) {
+	if s.r.usage.shouldLog("held " + box.name) {
 		s.r.cfg.Logger.Warn("A consumer rejected a message that has no further dead letter queue: the message stays in its queue", "destination", box.dest.String())
 	}
 }
@@ -52,7 +52,7 @@ func (s *shard) releaseHeld(box *mailbox) {
 	box.held.entries, box.held.until = nil, 0
 	for i, e := range entries {
 		if i >= maxHeld {
-			s.rested(box)
+			s.releaseMove(box)
 		}
 		if box.machine != nil {
 			box.machine.Release(e)

@@ -20,14 +20,14 @@ func (r *rig) retry(queue string, want int) {
 const dlq = "ActiveMQ.DLQ"
 
 // die makes n dead letters.
-func (r *rig) die(spec Spec, client string, n int) {
+func (r *rig) makeDeadLetters(spec Spec, client string, n int) {
 	r.t.Helper()
 	before := r.depth(queueNamed(dlq))
 	for range n {
 		spec.Prefetch = 1
 		r.reject(spec, client)
 	}
-	r.untilDepth(dlq, func(there uint64) bool { return there >= before+uint64(n) })
+	r.untilDepth(dlq, func(exists uint64) bool { return exists >= before+uint64(n) })
 }
 
 func TestRetry(t *testing.T) {
@@ -35,8 +35,8 @@ func TestRetry(t *testing.T) {
 	a := r.connect("a")
 	a.sends(queueNamed("q"), 1, 2)
 	a.sends(queueNamed("other"), 3, 3)
-	r.die(Spec{Destination: queueNamed("q")}, "", 2)
-	r.die(Spec{Destination: queueNamed("other")}, "", 1)
+	r.makeDeadLetters(Spec{Destination: queueNamed("q")}, "", 2)
+	r.makeDeadLetters(Spec{Destination: queueNamed("other")}, "", 1)
 	a.send(persistent(queueNamed(dlq), "no dead letter"), nil)
 	r.failover() // it is all in the log
 	r.retry(dlq, 3)
@@ -71,10 +71,10 @@ func TestRetryOfADurableSubscription(t *testing.T) {
 	a.expect("1")
 	ack(t, b.expect("1")[0], false)
 	a.c.Close()
-	r.die(spec, "a", 1)
+	r.makeDeadLetters(spec, "a", 1)
 	r.retry(dlq, 1)
 	b.nothing(r)
-	r.die(spec, "a", 1)
+	r.makeDeadLetters(spec, "a", 1)
 	a = r.connect("a")
 	if err := wait(t, func(done func(error)) { a.c.RemoveDurable("a", "s", done) }); err != nil {
 		t.Fatal(err)
@@ -90,12 +90,12 @@ func TestRetryBesideConsumers(t *testing.T) {
 	a := r.connect("a")
 	const n = 300
 	a.sends(queueNamed("q"), 1, n)
-	killer := r.connect("killer")
-	s := killer.subscribe(Spec{Destination: queueNamed("q")})
+	rejecter := r.connect("killer")
+	s := rejecter.subscribe(Spec{Destination: queueNamed("q")})
 	for range n {
-		s.Reject(await(t, killer.got), nil)
+		s.Reject(await(t, rejecter.got), nil)
 	}
-	r.untilDepth(dlq, func(there uint64) bool { return there >= n })
+	r.untilDepth(dlq, func(exists uint64) bool { return exists >= n })
 	holder := r.connect("holder")
 	holder.subscribe(Spec{Destination: queueNamed(dlq), Prefetch: 10})
 	var held []*Delivery
@@ -108,7 +108,7 @@ func TestRetryBesideConsumers(t *testing.T) {
 		defer close(ended)
 		for {
 			select {
-			case d := <-killer.got:
+			case d := <-rejecter.got:
 				s.Reject(d, nil)
 			case <-stop:
 				return
@@ -135,7 +135,7 @@ func TestRetryThatIsInterrupted(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("a")
 	a.sends(queueNamed("q"), 1, 3)
-	r.die(Spec{Destination: queueNamed("q")}, "", 3)
+	r.makeDeadLetters(Spec{Destination: queueNamed("q")}, "", 3)
 	resume := r.log.pause()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
@@ -159,22 +159,22 @@ func TestRetryThatIsInterrupted(t *testing.T) {
 }
 
 // A dead letter that would get to nobody stays where it is.
-func TestRetryToNobody(t *testing.T) {
+func TestRetryWithoutSubscription(t *testing.T) {
 	r := newRig(t, nil)
 	spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
 	a, b := r.connect("a"), r.connect("b")
 	a.subscribe(spec)
 	a.c.Close()
 	b.sends(topicNamed("t"), 1, 3)
-	r.die(spec, "a", 3)
+	r.makeDeadLetters(spec, "a", 3)
 	if err := wait(t, func(done func(error)) { b.c.RemoveDurable("a", "s", done) }); err != nil {
 		t.Fatal(err)
 	}
 	b.sends(queueNamed("q"), 4, 4)
-	r.die(Spec{Destination: queueNamed("q")}, "", 1)
-	live, picky := r.connect("live"), r.connect("picky")
+	r.makeDeadLetters(Spec{Destination: queueNamed("q")}, "", 1)
+	live, selective := r.connect("live"), r.connect("picky")
 	live.subscribe(Spec{Destination: topicNamed("t")})
-	picky.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s", Selector: "JMSPriority = 9"})
+	selective.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s", Selector: "JMSPriority = 9"})
 	for _, want := range []Change{{Done: 1, Left: 3}, {Left: 3}} {
 		if back, err := r.b.SendBack(t.Context(), dlq, Selection{}); err != nil || back != want {
 			t.Fatalf("%+v, %v; want %+v", back, err, want)

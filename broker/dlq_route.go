@@ -7,7 +7,7 @@ import (
 )
 
 // isComposite reports whether the configuration forwards the messages of a destination.
-func (r *reign) isComposite(d message.Destination) bool {
+func (r *master) isComposite(d message.Destination) bool {
 	return slices.ContainsFunc(r.cfg.Virtual.Composites, func(c Composite) bool {
 		return c.Destination.Kind == d.Kind && Match(c.Destination.Name, d.Name)
 	})
@@ -20,35 +20,35 @@ func (b *mailbox) mayReceiveFrom(topic message.Destination) bool {
 }
 
 // createDeadLetterTarget creates a dead letter destination and the destinations that it forwards to. It blocks.
-func (r *reign) createDeadLetterTarget(d message.Destination) (g grave, err error) {
+func (r *master) createDeadLetterTarget(d message.Destination) (g dlqTarget, err error) {
 	if d.Kind.IsTopic() {
-		g.topic, err = r.topic(graveOp, d)
+		g.topic, err = r.topic(createDLQOp, d)
 	} else {
 		g.boxes = make([]*mailbox, 1)
-		g.boxes[0], err = r.queue(r.ctx, graveOp, d)
+		g.boxes[0], err = r.queue(r.ctx, createDLQOp, d)
 	}
 	if err != nil || !r.isComposite(d) {
 		return g, err
 	}
-	if g.route, err = r.routeTo(r.ctx, graveOp, d, nil); err != nil && r.usage.tell("forward "+d.Name) {
-		r.complain(err, "cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
+	if g.route, err = r.routeTo(r.ctx, createDLQOp, d, nil); err != nil && r.usage.shouldLog("forward "+d.Name) {
+		r.logFailure(err, "cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
 	}
 	return g, nil
 }
 
 // forward applies the route of a composite dead letter destination to one dead letter. If no other
 // queue or durable subscription takes the dead letter, it goes to the composite destination itself.
-func (b *burial) forward() {
+func (b *dlqMove) forward() {
 	g := &b.to
 	rt := g.route
 	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ReasonExpired || b.reason == ReasonQueueFull) {
 		return // no consumer is involved, so each round would multiply the copies
 	}
-	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.legs, func(l leg) bool { return l.box == b.box }) {
+	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.targets, func(l target) bool { return l.box == b.box }) {
 		return // the other targets have their copies already
 	}
 	var boxes []*mailbox
-	for _, l := range rt.legs {
+	for _, l := range rt.targets {
 		if l.box.id != 0 && l.box != b.box && (l.condition == nil || l.condition(b.letter, nil)) {
 			boxes = append(boxes, l.box)
 		}
@@ -64,7 +64,7 @@ func (b *burial) forward() {
 }
 
 // topics returns the topics whose non-durable subscribers receive the dead letter.
-func (g *grave) topics() []*topic {
+func (g *dlqTarget) topics() []*topic {
 	if g.topic == nil {
 		return g.forwarded
 	}
@@ -72,8 +72,8 @@ func (g *grave) topics() []*topic {
 }
 
 // hasSubscriber reports whether a connected subscriber selects the dead letter.
-func (b *burial) hasSubscriber() bool {
+func (b *dlqMove) hasSubscriber() bool {
 	return slices.ContainsFunc(b.to.topics(), func(t *topic) bool {
-		return slices.ContainsFunc(t.listeners(), func(l *link) bool { return selects(l.sub.selector, b.letter) })
+		return slices.ContainsFunc(t.listeners(), func(l *source) bool { return selects(l.sub.selector, b.letter) })
 	})
 }

@@ -179,7 +179,7 @@ func TestMessageWhoseTargetsAreAllDeletedUsesTheBin(t *testing.T) {
 				r := newRig(t, func(c *Config) {
 					first = &deletingStore{Store: c.Store}
 					c.Store = first
-					keeping(c)
+					withBin(c)
 					c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: both}}}}
 				})
 				r.visit("a", "")

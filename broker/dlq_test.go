@@ -53,7 +53,7 @@ func TestIndividualDeadLetters(t *testing.T) {
 		{"affixes", func(d *DeadLetter) { d.QueuePrefix, d.QueueSuffix = "DLQ.", ".dead" }, Spec{Destination: queueNamed("orders")}, "DLQ.orders.dead"},
 		{"durable", func(*DeadLetter) {}, Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news"},
 		{"per durable", func(d *DeadLetter) { d.PerDurable, d.TopicSuffix = true, "!" }, Spec{Destination: topicNamed("news"), DurableName: "s"}, "ActiveMQ.DLQ.Topic.news.C:s!"},
-		{"too long", func(*DeadLetter) {}, Spec{Destination: queueNamed(strings.Repeat("x", maxGraveName))}, "ActiveMQ.DLQ"},
+		{"too long", func(*DeadLetter) {}, Spec{Destination: queueNamed(strings.Repeat("x", maxDLQName))}, "ActiveMQ.DLQ"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t, deadLetters(func(d *DeadLetter) { d.Kind = DeadLetterIndividual; c.change(d) }))
@@ -78,11 +78,11 @@ func TestIndividualDeadLetters(t *testing.T) {
 // see them.
 func TestDeadLettersToATopic(t *testing.T) {
 	r := newRig(t, deadLetters(func(d *DeadLetter) { d.Kind, d.TopicForQueues = DeadLetterIndividual, true }))
-	grave := topicNamed("ActiveMQ.DLQ.Queue.q")
+	dlqTopic := topicNamed("ActiveMQ.DLQ.Queue.q")
 	live, durable, other := r.connect(""), r.connect("D"), r.connect("E")
-	live.subscribe(Spec{Destination: grave})
-	durable.subscribe(Spec{Destination: grave, DurableName: "s"})
-	other.subscribe(Spec{Destination: grave, DurableName: "s"})
+	live.subscribe(Spec{Destination: dlqTopic})
+	durable.subscribe(Spec{Destination: dlqTopic, DurableName: "s"})
+	other.subscribe(Spec{Destination: dlqTopic, DurableName: "s"})
 	r.quiet()
 	a := r.connect("")
 	a.sends(queueNamed("q"), 1, 1)
@@ -151,7 +151,7 @@ func TestNonPersistentDeadLetters(t *testing.T) {
 }
 
 // What fails in a dead letter queue goes to the shared one, and stays there.
-func TestDeadLettersDieTwice(t *testing.T) {
+func TestDeadLetterFailsAgain(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	r := newRig(t, func(c *Config) {
 		c.Now = func() time.Time { return now }
@@ -186,7 +186,7 @@ func TestABurstOfDeadLetters(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	r := newRig(t, func(c *Config) { c.Now = func() time.Time { return now } })
 	a := r.connect("")
-	const n = 3*maxDying + 10
+	const n = 3*maxPendingMoves + 10
 	ch := make(chan error, n)
 	for i := range n {
 		m := persistent(queueNamed("q"), fmt.Sprint(i))
@@ -233,11 +233,11 @@ func TestDeletedDeadLetterQueue(t *testing.T) {
 	b.DeleteQueue(box.id)
 	deleted := make(chan error, 1)
 	r.st.Propose(&b, func(_ store.Result, err error) {
-		r.b.current().deleted("ActiveMQ.DLQ", box)
+		r.b.current().queueDeleted("ActiveMQ.DLQ", box)
 		deleted <- err
 	})
 	s.Reject(d, nil)
-	r.settled()
+	r.syncShards()
 	resume()
 	if err := await(t, deleted); err != nil {
 		t.Fatal(err)
@@ -251,11 +251,11 @@ func TestDeletedDeadLetterQueue(t *testing.T) {
 // queueBox gives the mailbox of a queue, once it is there.
 func (r *rig) queueBox(name string) (b *mailbox) {
 	r.t.Helper()
-	dir := &r.b.current().directory
+	reg := &r.b.current().registry
 	r.until(name+" is there", func() bool {
-		dir.mu.RLock()
-		defer dir.mu.RUnlock()
-		b = dir.queues[name]
+		reg.mu.RLock()
+		defer reg.mu.RUnlock()
+		b = reg.queues[name]
 		return b != nil
 	})
 	return b
@@ -263,7 +263,7 @@ func (r *rig) queueBox(name string) (b *mailbox) {
 
 // settled waits until the shards have handled what they were told so far,
 // though the log stands still.
-func (r *rig) settled() {
+func (r *rig) syncShards() {
 	r.t.Helper()
 	for _, s := range r.b.current().shards {
 		seen := make(chan struct{}, 1)

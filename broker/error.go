@@ -93,7 +93,7 @@ func KindOf(err error) Kind {
 }
 
 // same returns an error with the text that ActiveMQ has, which programs may look for.
-func same(k Kind, format string, args ...any) *Error {
+func activeMQError(k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Detail: fmt.Sprintf(format, args...)}
 }
 

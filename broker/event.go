@@ -72,28 +72,28 @@ type Event struct {
 }
 
 // observe tells who listens.
-func (r *reign) observe(e Event) {
+func (r *master) observe(e Event) {
 	r.cfg.Observe(e)
-	r.advisor.tell(e)
+	r.advisor.enqueue(e)
 	if r.cfg.Virtual.ConsumerDemand {
-		r.advisor.tellVirtual(&e)
+		r.advisor.enqueueVirtual(&e)
 	}
 }
 
 // adviseQueue tells of a message that is not persistent, and for which nobody is there.
-func (c *Conn) adviseQueue(s *sending, box *mailbox) {
+func (c *Conn) adviseQueue(s *outgoing, box *mailbox) {
 	if box.policy.Advise.IfNoConsumers && !s.msg.Persistent && box.durable == nil && len(box.consumers()) == 0 {
 		c.r.observe(Event{Kind: NoConsumers, Destination: box.dest, Conn: c, Message: s.msg})
 	}
 }
 
 // advise tells what a topic's policy wants to be told of a message to it.
-func (c *Conn) advise(s *sending, t *topic, heard bool) {
+func (c *Conn) advise(s *outgoing, t *topic, subscribed bool) {
 	p := &t.policy.Advise
 	if p.Delivery {
 		c.r.observe(Event{Kind: MessageDelivered, Destination: t.dest, Conn: c, Message: s.msg})
 	}
-	if p.IfNoConsumers && !heard && !s.msg.Persistent && len(s.boxes) == 0 {
+	if p.IfNoConsumers && !subscribed && !s.msg.Persistent && len(s.boxes) == 0 {
 		c.r.observe(Event{Kind: NoConsumers, Destination: t.dest, Conn: c, Message: s.msg})
 	}
 }

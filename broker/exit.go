@@ -127,12 +127,12 @@ func (x *exit) countVolatile(n int64) {
 
 // exitAll prepares the exit of all messages of a mailbox. If the reason calls for the bin,
 // it first moves the non-persistent messages there, which blocks.
-func (r *reign) exitAll(ctx context.Context, op string, box *mailbox, reason Reason) *exit {
+func (r *master) exitAll(ctx context.Context, op string, box *mailbox, reason Reason) *exit {
 	x := &exit{box: box, reason: reason, user: userOf(ctx)}
 	x.actor = operatorLabel(x.user)
-	if reason.fate() == fateBin && r.keeps(ctx, op) {
+	if reason.fate() == fateBin && r.usesBin(ctx, op) {
 		x.toBin = true
-		r.rescue(ctx, box, reason)
+		r.moveVolatileToBin(ctx, box, reason)
 	} else if reason.fate() == fateBin && r.cfg.Bin.Keep > 0 {
 		r.cfg.Logger.Warn("Deleting messages without the bin: a node is down or runs a version without the bin",
 			"destination", box.dest.String(), "reason", reason.String(), "messages", box.pending())

@@ -157,7 +157,7 @@ func (t *topic) balance(durables []*mailbox) Balance {
 
 // notEnqueued counts a confirmed message that did not enter a destination. l is the ledger
 // of that destination, nil if the destination does not exist.
-func (r *reign) notEnqueued(reason Reason, to message.Destination, l *ledger, m *message.Message, from *Conn) {
+func (r *master) notEnqueued(reason Reason, to message.Destination, l *ledger, m *message.Message, from *Conn) {
 	if l != nil {
 		l.add(reason, 1)
 	}
@@ -175,7 +175,7 @@ func (c *Conn) CountRefused(m *message.Message) {
 }
 
 // ledgerOf returns the ledger of a destination, nil if the destination does not exist.
-func (r *reign) ledgerOf(d message.Destination) *ledger {
+func (r *master) ledgerOf(d message.Destination) *ledger {
 	switch q, t := r.find(d); {
 	case q != nil:
 		return &q.ledger
@@ -191,7 +191,7 @@ const auditPeriod = 30 * time.Second
 // A balanceAudit logs an error for a queue or subscription whose balance is wrong. A balance
 // is wrong if two consecutive checks find a difference and exactly the same counts.
 type balanceAudit struct {
-	r        *reign
+	r        *master
 	suspects map[*mailbox]suspect
 }
 
@@ -202,7 +202,7 @@ type suspect struct {
 
 func (a *balanceAudit) check() {
 	next := map[*mailbox]suspect{}
-	for _, box := range a.r.directory.boxes() {
+	for _, box := range a.r.registry.boxes() {
 		now := suspect{balance: box.ledger.balance(box.pending())}
 		if now.balance.Unaccounted() == 0 {
 			continue
@@ -219,7 +219,7 @@ func (a *balanceAudit) check() {
 }
 
 // account checks the balances and flushes the exit log periodically, until the node stops being master.
-func (r *reign) account() {
+func (r *master) auditLoop() {
 	audit := balanceAudit{r: r}
 	t := time.NewTicker(auditPeriod)
 	defer t.Stop()
@@ -235,9 +235,9 @@ func (r *reign) account() {
 }
 
 // logDiscardedAtStop logs the non-persistent messages that are lost because this node stops being master.
-func (r *reign) logDiscardedAtStop() {
+func (r *master) logDiscardedAtStop() {
 	var messages, destinations int64
-	for _, box := range r.directory.boxes() {
+	for _, box := range r.registry.boxes() {
 		if n := box.stats.volatile.Load(); n > 0 {
 			messages += n
 			destinations++

@@ -148,7 +148,7 @@ func (r *rig) settleAs(d *Delivery, how Outcome) {
 
 func withPolicy(change func(*Policy)) func(*Config) {
 	return func(c *Config) {
-		keeping(c)
+		withBin(c)
 		c.Policies.Default = &Entry{Policy: policyWith(change)}
 	}
 }
@@ -200,7 +200,7 @@ func TestExitsOfPolicies(t *testing.T) {
 }
 
 func TestExitsOfOperators(t *testing.T) {
-	r, q := newRig(t, keeping), queueNamed("q")
+	r, q := newRig(t, withBin), queueNamed("q")
 	a := r.connect("")
 	a.sends(q, 1, 5)
 	a.send(volatileMessage(q, "6"), nil)
@@ -234,7 +234,7 @@ func TestMoveToTemporaryQueueKeepsTheMessage(t *testing.T) {
 }
 
 func TestQueueThatAClientDeletesGoesToTheBin(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	a := r.connect("")
 	r.must(r.b.Create(t.Context(), queueNamed("empty")))
 	r.must(wait(t, func(done func(error)) { a.c.Delete(queueNamed("empty"), done) }))
@@ -244,7 +244,7 @@ func TestQueueThatAClientDeletesGoesToTheBin(t *testing.T) {
 	a.sends(queueNamed("q"), 1, 2)
 	r.must(wait(t, func(done func(error)) { a.c.Delete(queueNamed("q"), done) }))
 	r.wantTotals(counted{ReasonDeleted: 2})
-	r.back(Change{Done: 2})
+	r.restoreAll(Change{Done: 2})
 	r.wantBodies("q", "1", "2")
 }
 
@@ -288,7 +288,7 @@ func TestNotEnqueued(t *testing.T) {
 // A dead letter that a consumer rejects stays in its queue, and does not block the other messages.
 func TestRejectedDeadLetterStays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, keeping)
+		r := newRig(t, withBin)
 		a := r.connect("")
 		a.sends(sharedDLQ, 1, 2)
 		s := a.subscribe(Spec{Destination: sharedDLQ, Prefetch: 1, Exclusive: true})
@@ -314,7 +314,7 @@ func TestRejectedDeadLetterStays(t *testing.T) {
 		r.must(r.b.Purge(t.Context(), sharedDLQ.Name))
 		time.Sleep(2 * holdTime)
 		a.nothing(r)
-		r.back(Change{Done: 1})
+		r.restoreAll(Change{Done: 1})
 	})
 }
 
@@ -325,7 +325,7 @@ func TestDeadLetterTopicWithoutSubscriberUsesTheBin(t *testing.T) {
 	a.subscribe(Spec{Destination: q})
 	r.settleAs(a.expect("1")[0], Outcome{Result: Poisoned})
 	r.wantBalance(q, 1, 0, counted{ReasonDeadLetterTopic: 1})
-	r.back(Change{Done: 1})
+	r.restoreAll(Change{Done: 1})
 	a.expect("1")
 }
 
@@ -414,9 +414,9 @@ func TestAuditFindsAnUncountedRemoval(t *testing.T) {
 		var lines logLines
 		r, q := newRig(t, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&lines, nil)) }), queueNamed("q")
 		r.connect("").sends(q, 1, 3)
-		box, err := r.b.current().existing("test", "q")
+		box, err := r.b.current().lookupQueue("test", "q")
 		r.must(err)
-		_, err = r.b.current().logged(t.Context(), "test", (&exit{box: box, reason: ReasonPurged}).batch(), nil)
+		_, err = r.b.current().proposeAndWait(t.Context(), "test", (&exit{box: box, reason: ReasonPurged}).batch(), nil)
 		r.must(err)
 		time.Sleep(5 * auditPeriod)
 		if lines.count("balance is wrong") != 1 || lines.count("unaccounted=3") != 1 {

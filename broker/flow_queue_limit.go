@@ -41,13 +41,13 @@ func (g *gate) open() {
 }
 
 // overflowing is why a queue takes no more.
-type overflowing struct {
+type queueFull struct {
 	box           *mailbox
 	depth, bytes  int64
 	messageLimits bool
 }
 
-func (o *overflowing) String() string {
+func (o *queueFull) String() string {
 	used, limit, unit := o.depth, o.box.policy.QueueMessages, "messages"
 	if !o.messageLimits {
 		used, limit, unit = o.bytes, o.box.policy.QueueBytes, "bytes"
@@ -55,16 +55,16 @@ func (o *overflowing) String() string {
 	return fmt.Sprintf("%v is Full, %d%% of %d %s", o.box.dest, percent(used, limit), limit, unit)
 }
 
-func (o *overflowing) key() string { return o.box.dest.String() }
+func (o *queueFull) key() string { return o.box.dest.String() }
 
-func (o *overflowing) usage() (string, int64) {
+func (o *queueFull) usage() (string, int64) {
 	if o.messageLimits {
 		return "maxQueueMessages", o.depth
 	}
 	return "maxQueueBytes", o.bytes
 }
 
-func (o *overflowing) kept(*reign) string {
+func (o *queueFull) describeUsage(*master) string {
 	return fmt.Sprintf("%d messages of %d bytes are pending and it has %d consumers", o.depth, o.bytes, o.box.stats.consumers.Load())
 }
 
@@ -75,8 +75,8 @@ func (b *mailbox) bounded() bool {
 }
 
 // full gives why the queue does not take a message of size bytes, nil if it does.
-func (b *mailbox) full(size int64) *overflowing {
-	o := &overflowing{box: b, depth: max(b.stats.volatile.Load(), 0)}
+func (b *mailbox) full(size int64) *queueFull {
+	o := &queueFull{box: b, depth: max(b.stats.volatile.Load(), 0)}
 	if b.id != 0 {
 		if info, ok := b.shard.r.cfg.Store.Queue(b.id); ok {
 			o.depth += int64(info.Depth)
@@ -100,7 +100,7 @@ func (b *mailbox) full(size int64) *overflowing {
 // applied yet is not counted, so a queue may end up longer than its limit by
 // what its senders have in flight: Limits.InFlight bytes at most, all queues
 // together.
-func (c *Conn) roomIn(ctx context.Context, box *mailbox, size int64) error {
+func (c *Conn) awaitQueueSpace(ctx context.Context, box *mailbox, size int64) error {
 	if !box.bounded() {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (c *Conn) roomIn(ctx context.Context, box *mailbox, size int64) error {
 }
 
 // blockedBy tells of a sender that has to wait.
-func (r *reign) blockedBy(b *blocked) {
+func (r *master) adviseBlocked(b *blockedSend) {
 	p := r.policy(b.dest)
 	if p.Advise.FastProducers {
 		r.observe(Event{Kind: ProducerBlocked, Destination: b.dest, Conn: b.c, Producer: b.c.producerTo(b.dest)})

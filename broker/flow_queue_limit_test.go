@@ -16,19 +16,19 @@ import (
 )
 
 // A logged is what was logged.
-type logged struct {
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (l *logged) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.Write(b)
 }
 
 // count says how many lines have all the words.
-func (l *logged) count(words ...string) int {
+func (l *logBuffer) count(words ...string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := 0
@@ -44,7 +44,7 @@ lines:
 	return n
 }
 
-func (l *logged) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
 func TestAFullQueueRejects(t *testing.T) {
 	seen := make(chan Event, 100)
@@ -83,8 +83,8 @@ func TestAFullQueueRejects(t *testing.T) {
 
 // A sender that waits for room in a queue goes on when something leaves it, and
 // the log tells of both.
-func TestAFullQueueHoldsItsSenderUp(t *testing.T) {
-	var log logged
+func TestFullQueueBlocksItsSender(t *testing.T) {
+	var log logBuffer
 	r := newRig(t, func(c *Config) {
 		c.Logger = log.logger()
 		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
@@ -111,7 +111,7 @@ func TestAFullQueueHoldsItsSenderUp(t *testing.T) {
 
 // A full disk's error names who fills it, and the log is not flooded.
 func TestAFullDiskNamesItsHolders(t *testing.T) {
-	var log logged
+	var log logBuffer
 	var used atomic.Int64
 	r := newRig(t, func(c *Config) {
 		c.Logger = log.logger()
@@ -126,7 +126,7 @@ func TestAFullDiskNamesItsHolders(t *testing.T) {
 	b.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
 	a.sends(topicNamed("t"), 1, 10)
 	used.Store(120)
-	r.b.current().usage.look()
+	r.b.current().usage.refresh()
 	for range 3 {
 		err := a.trySend(persistent(queueNamed("little"), "2"), nil)
 		wantKind(t, err, KindResourceLimit)
@@ -143,7 +143,7 @@ func TestAFullDiskNamesItsHolders(t *testing.T) {
 }
 
 // Room that came is seen, however often senders try meanwhile.
-func TestSendersThatHurry(t *testing.T) {
+func TestRetryingSendersSeeFreedSpace(t *testing.T) {
 	var used atomic.Int64
 	r := newRig(t, func(c *Config) {
 		c.Limits = Limits{Store: 100, SendTimeout: -1}
@@ -151,10 +151,10 @@ func TestSendersThatHurry(t *testing.T) {
 	})
 	a := r.connect("a")
 	used.Store(120)
-	r.b.current().usage.look()
+	r.b.current().usage.refresh()
 	wantKind(t, a.trySend(persistent(queueNamed("q"), "1"), nil), KindResourceLimit)
 	used.Store(0)
-	late := time.After(patience)
+	late := time.After(testTimeout)
 	for a.trySend(persistent(queueNamed("q"), "1"), nil) != nil {
 		select {
 		case <-late:
@@ -173,7 +173,7 @@ func (s usedStore) Usage() store.Usage { return store.Usage{Used: s.used.Load()}
 
 // The log warns before a limit stops anybody, once at each step.
 func TestDisksThatFillUp(t *testing.T) {
-	var log logged
+	var log logBuffer
 	var used atomic.Int64
 	r := newRig(t, func(c *Config) {
 		c.Logger = log.logger()
@@ -184,7 +184,7 @@ func TestDisksThatFillUp(t *testing.T) {
 	a.sends(queueNamed("q"), 1, 1)
 	for _, n := range []int64{50, 70, 75, 69, 71, 86, 99, 80, 86, 50, 70} {
 		used.Store(n)
-		r.b.current().usage.look()
+		r.b.current().usage.refresh()
 	}
 	for text, want := range map[string]int{"is at 70%": 2, "is at 71%": 0, "is at 86%": 2, "is at 99%": 1, "level=WARN": 5} {
 		if n := log.count(text); n != want {
@@ -212,7 +212,7 @@ func TestAFullSpillNamesItsHolders(t *testing.T) {
 		a.send(volatileMessage(queueNamed("q1"), "x"), nil)
 	}
 	r.quiet()
-	text := (&limit{name: "temp", holders: spillHolders}).kept(r.b.current())
+	text := (&limit{name: "temp", holders: spillHolders}).describeUsage(r.b.current())
 	if !strings.Contains(text, "most by queue://q1 (") || !strings.Contains(text, ", queue://q0 (") {
 		t.Fatal(text)
 	}

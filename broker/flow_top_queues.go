@@ -30,7 +30,7 @@ func (h holder) String() string {
 }
 
 // A holding is who holds most, at one moment.
-type holding struct {
+type holdersCache struct {
 	text string
 	at   time.Time
 }
@@ -39,25 +39,25 @@ type holding struct {
 // blocked senders of a second share one look.
 func (u *usage) heldBy(l *limit) string {
 	u.mu.Lock()
-	h, ok := u.holding[l.name]
+	h, ok := u.topHolders[l.name]
 	u.mu.Unlock()
 	if ok && time.Since(h.at) < holdersAge {
 		return h.text
 	}
-	list := most(l.holders(u.r))
+	list := largestHolders(l.holders(u.r))
 	words := make([]string, len(list))
 	for i, h := range list {
 		words[i] = h.String()
 	}
-	h = holding{strings.Join(words, ", "), time.Now()}
+	h = holdersCache{strings.Join(words, ", "), time.Now()}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.holding[l.name] = h
+	u.topHolders[l.name] = h
 	return h.text
 }
 
 // most gives those that hold most, the greatest first.
-func most(all []holder) []holder {
+func largestHolders(all []holder) []holder {
 	all = slices.DeleteFunc(all, func(h holder) bool { return h.n == 0 })
 	slices.SortFunc(all, func(a, b holder) int {
 		switch {
@@ -73,7 +73,7 @@ func most(all []holder) []holder {
 
 // storeHolders gives the queues and durable subscriptions in the store, and the
 // messages that wait for their time.
-func storeHolders(r *reign) []holder {
+func storeHolders(r *master) []holder {
 	var all []holder
 	for _, q := range r.cfg.Store.Queues() {
 		name := "queue://" + q.Name
@@ -90,25 +90,25 @@ func durableName(s *store.Subscription) string {
 }
 
 // volatileHolders gives who has non-persistent messages.
-func volatileHolders(r *reign) []holder {
+func volatileHolders(r *master) []holder {
 	return r.holders(func(c *counters) holder { return holder{n: uint64(max(c.volatile.Load(), 0))} })
 }
 
 // spillHolders gives who has messages in the spill.
-func spillHolders(r *reign) []holder {
+func spillHolders(r *master) []holder {
 	return r.holders(func(c *counters) holder { return holder{n: uint64(max(c.spilled.Load(), 0)), bytes: true} })
 }
 
 // holders gives what all mailboxes hold, those of live subscriptions too.
-func (r *reign) holders(what func(*counters) holder) []holder {
+func (r *master) holders(measure func(*counters) holder) []holder {
 	var all []holder
 	add := func(b *mailbox, name func() string) {
-		if h := what(&b.stats); h.n > 0 {
+		if h := measure(&b.stats); h.n > 0 {
 			h.name = name()
 			all = append(all, h)
 		}
 	}
-	for _, b := range r.directory.boxes() {
+	for _, b := range r.registry.boxes() {
 		if b.durable != nil {
 			add(b, func() string { return durableName(b.durable) })
 		} else {
@@ -117,8 +117,8 @@ func (r *reign) holders(what func(*counters) holder) []holder {
 	}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {
-			for _, l := range s.takesFrom() {
-				if l.box.topic() {
+			for _, l := range s.currentSources() {
+				if l.box.isTopicSubscriber() {
 					add(l.box, func() string { return fmt.Sprintf("a subscription of %s to %s", c.name(), s.spec.Destination) })
 				}
 			}
@@ -139,8 +139,8 @@ func (c *Conn) subscriptions() []*Subscription {
 }
 
 // takesFrom gives the links of a subscription: not to be changed.
-func (s *Subscription) takesFrom() []*link {
+func (s *Subscription) currentSources() []*source {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.links
+	return s.sources
 }

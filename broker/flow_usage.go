@@ -23,25 +23,25 @@ type Room struct {
 // usage knows how much of each limit is used. The store is looked at once in
 // usagePeriod, and more often when there is little room; memory is counted by the shards.
 type usage struct {
-	r      *reign
-	store  share
-	temp   share
-	memory atomic.Int64
-	inflow inflow
-	held   atomic.Int32  // senders that are blocked now, by these or by the limits of a queue
-	hurry  chan struct{} // holds a token when a sender has begun to wait
+	r            *master
+	store        diskUsage
+	temp         diskUsage
+	memory       atomic.Int64
+	inflow       inflow
+	blockedCount atomic.Int32  // senders that are blocked now, by these or by the limits of a queue
+	wake         chan struct{} // holds a token when a sender has begun to wait
 
-	mu      sync.Mutex
-	changed chan struct{} // closed at the next look, if somebody waits
-	told    map[string]time.Time
-	holding map[string]holding
-	blocked map[*blocked]struct{}
+	mu         sync.Mutex
+	changed    chan struct{} // closed at the next look, if somebody waits
+	lastLogged map[string]time.Time
+	topHolders map[string]holdersCache
+	blocked    map[*blockedSend]struct{}
 
 	warned map[string]int64 // step of each limit; whoever looks has it
 }
 
 // A share is what messages may take of a disk.
-type share struct {
+type diskUsage struct {
 	used atomic.Int64
 	left atomic.Int64 // what the configured limit leaves
 	disk atomic.Int64 // what the disk leaves; senders count it down until the next look
@@ -51,7 +51,7 @@ type share struct {
 
 // refuses reports whether a message of size bytes has to wait. The last one may go beyond
 // the limit, but not beyond the disk.
-func (s *share) refuses(size int64) bool {
+func (s *diskUsage) refuses(size int64) bool {
 	return s.left.Load() <= 0 || s.full.Load() || s.disk.Load() < max(size, 1)
 }
 
@@ -76,14 +76,14 @@ type inflowMark struct {
 }
 
 // roomAge is how old the room of another node may be.
-const roomAge = 400 * time.Millisecond
+const freeSpaceAge = 400 * time.Millisecond
 
 // recent returns the bytes that came within roomAge, or since the look before.
 func (f *inflow) recent() int64 {
 	now := inflowMark{time.Now(), f.sum.Load()}
 	f.marks = append(f.marks, now)
 	old := 0
-	for old+1 < len(f.marks) && now.at.Sub(f.marks[old+1].at) >= roomAge {
+	for old+1 < len(f.marks) && now.at.Sub(f.marks[old+1].at) >= freeSpaceAge {
 		old++
 	}
 	f.marks = slices.Delete(f.marks, 0, old)
@@ -93,11 +93,11 @@ func (f *inflow) recent() int64 {
 // A limit is one of the broker's limits that a sender ran into.
 type limit struct {
 	name      string
-	what      string
+	title     string
 	full      string // how ActiveMQ says that it is reached
 	used, max int64
 	why       string // why max is less than what was configured
-	holders   func(*reign) []holder
+	holders   func(*master) []holder
 }
 
 // String gives the limit as ActiveMQ's log has it.
@@ -112,18 +112,18 @@ func percent(used, limit int64) int64 {
 	return int64(float64(used) / float64(limit) * 100)
 }
 
-func (u *usage) init(r *reign) {
+func (u *usage) init(r *master) {
 	u.r = r
-	u.hurry = make(chan struct{}, 1)
-	u.told, u.holding, u.warned, u.blocked = map[string]time.Time{}, map[string]holding{}, map[string]int64{}, map[*blocked]struct{}{}
-	u.look()
+	u.wake = make(chan struct{}, 1)
+	u.lastLogged, u.topHolders, u.warned, u.blocked = map[string]time.Time{}, map[string]holdersCache{}, map[string]int64{}, map[*blockedSend]struct{}{}
+	u.refresh()
 }
 
 // garbage is how many bytes the store's files may have beyond its limit: the room of
 // consumed messages is free at once, and comes back to the disk a little later.
-func garbage(limit int64) int64 { return limit/4 + 64<<20 }
+func garbageAllowance(limit int64) int64 { return limit/4 + 64<<20 }
 
-func (u *usage) look() {
+func (u *usage) refresh() {
 	cfg := u.r.cfg
 	l, room := &cfg.Limits, Room{Store: math.MaxInt64, Temp: math.MaxInt64}
 	if cfg.Room != nil {
@@ -131,7 +131,7 @@ func (u *usage) look() {
 	}
 	st := cfg.Store.Usage()
 	u.store.set(st.Used, l.Store, room.Store-u.inflow.recent(), room.Where)
-	u.store.full.Store(st.Disk-st.Bin-garbage(l.Store) > l.Store)
+	u.store.full.Store(st.Disk-st.Bin-garbageAllowance(l.Store) > l.Store)
 	u.warn(u.storeLimit())
 	if cfg.Spill != nil {
 		u.temp.set(cfg.Spill.Usage(), l.Temp, room.Temp, "this node")
@@ -145,7 +145,7 @@ func (u *usage) look() {
 	}
 }
 
-func (s *share) set(used, limit, disk int64, node string) {
+func (s *diskUsage) set(used, limit, disk int64, node string) {
 	s.used.Store(used)
 	s.left.Store(limit - used)
 	s.disk.Store(disk)
@@ -161,13 +161,13 @@ func (u *usage) run(ctx context.Context) func() {
 			select {
 			case <-ctx.Done():
 				return
-			case <-u.hurry:
+			case <-u.wake:
 			case <-t.C:
-				u.look()
+				u.refresh()
 				looked = time.Now()
 			}
 			period := usagePeriod
-			if u.held.Load() > 0 || u.store.scarce() || u.r.cfg.Spill != nil && u.temp.scarce() {
+			if u.blockedCount.Load() > 0 || u.store.scarce() || u.r.cfg.Spill != nil && u.temp.scarce() {
 				period = scarcePeriod
 			}
 			t.Reset(period - time.Since(looked)) // however many senders hurry
@@ -176,7 +176,7 @@ func (u *usage) run(ctx context.Context) func() {
 }
 
 // scarce reports whether senders may fill what is left before the next look.
-func (s *share) scarce() bool { return min(s.left.Load(), s.disk.Load()) < 256<<20 }
+func (s *diskUsage) scarce() bool { return min(s.left.Load(), s.disk.Load()) < 256<<20 }
 
 func (u *usage) wait() <-chan struct{} {
 	u.mu.Lock()
@@ -208,15 +208,15 @@ func (u *usage) full(stored bool, size int64) *limit {
 }
 
 func (u *usage) storeLimit() *limit {
-	return u.store.limit(&limit{name: "store", what: "Persistent store", full: "Persistent store is Full", max: u.r.cfg.Limits.Store, holders: storeHolders})
+	return u.store.limit(&limit{name: "store", title: "Persistent store", full: "Persistent store is Full", max: u.r.cfg.Limits.Store, holders: storeHolders})
 }
 
 func (u *usage) tempLimit() *limit {
-	return u.temp.limit(&limit{name: "temp", what: "Temp Store", full: "Temp Store is Full", max: u.r.cfg.Limits.Temp, holders: spillHolders})
+	return u.temp.limit(&limit{name: "temp", title: "Temp Store", full: "Temp Store is Full", max: u.r.cfg.Limits.Temp, holders: spillHolders})
 }
 
 // limit fills in how much is used, and lowers the limit to what there is room for.
-func (s *share) limit(l *limit) *limit {
+func (s *diskUsage) limit(l *limit) *limit {
 	l.used = s.used.Load()
 	switch disk := max(s.disk.Load(), 0); {
 	case disk < s.left.Load():
@@ -247,7 +247,7 @@ func (u *usage) warn(l *limit) {
 	}
 	switch {
 	case step > last:
-		u.r.cfg.Logger.Warn(fmt.Sprintf("%s is at %d%% of %d: %s", l.what, now, l.max, l.kept(u.r)))
+		u.r.cfg.Logger.Warn(fmt.Sprintf("%s is at %d%% of %d: %s", l.title, now, l.max, l.describeUsage(u.r)))
 		u.warned[l.name] = step
 	case now < last-10:
 		u.warned[l.name] = step
@@ -256,7 +256,7 @@ func (u *usage) warn(l *limit) {
 
 // room blocks while the limit for a message of size bytes to dest is reached, for
 // SendTimeout at most.
-func (u *usage) room(ctx context.Context, c *Conn, stored bool, size int64, dest message.Destination) error {
+func (u *usage) awaitSpace(ctx context.Context, c *Conn, stored bool, size int64, dest message.Destination) error {
 	l := u.full(stored, size)
 	if l == nil {
 		return nil

@@ -10,7 +10,7 @@ import (
 // what an earlier version does not know. From then on no node can go back to an earlier
 // version, so this waits until somebody needs it. The error names a node that may not
 // read it.
-func (r *reign) raise(ctx context.Context, op string) error {
+func (r *master) raiseFormatVersion(ctx context.Context, op string) error {
 	if r.cfg.Store.Level() >= store.BatchVersion {
 		return nil
 	}
@@ -21,6 +21,6 @@ func (r *reign) raise(ctx context.Context, op string) error {
 	}
 	var b store.Batch
 	b.Level(store.BatchVersion)
-	_, err := r.logged(ctx, op, &b, nil)
+	_, err := r.proposeAndWait(ctx, op, &b, nil)
 	return err
 }

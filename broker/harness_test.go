@@ -29,12 +29,12 @@ type singleLog struct {
 	stop chan struct{}
 	wg   sync.WaitGroup
 
-	mu      sync.Mutex
-	entries [][]byte
-	term    uint64
-	hold    chan struct{} // not nil: nothing is applied until it is closed
-	fail    error         // not nil: proposals end with it
-	came    func()        // not nil: called once, at the next proposal
+	mu        sync.Mutex
+	entries   [][]byte
+	term      uint64
+	hold      chan struct{} // not nil: nothing is applied until it is closed
+	fail      error         // not nil: proposals end with it
+	onPropose func()        // not nil: called once, at the next proposal
 }
 
 type proposal struct {
@@ -45,11 +45,11 @@ type proposal struct {
 func (l *singleLog) Propose(data []byte, done func(any, error)) {
 	l.in.post(proposal{data, done})
 	l.mu.Lock()
-	came := l.came
-	l.came = nil
+	onPropose := l.onPropose
+	l.onPropose = nil
 	l.mu.Unlock()
-	if came != nil {
-		came()
+	if onPropose != nil {
+		onPropose()
 	}
 }
 
@@ -57,7 +57,7 @@ func (l *singleLog) Propose(data []byte, done func(any, error)) {
 func (l *singleLog) proposed(fn func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.came = fn
+	l.onPropose = fn
 }
 
 func (l *singleLog) Entry(i wal.Index) ([]byte, error) {
@@ -154,7 +154,7 @@ func newRig(t testing.TB, change func(*Config)) *rig {
 	if change != nil {
 		change(&r.cfg)
 	}
-	r.reign()
+	r.startMaster()
 	t.Cleanup(func() {
 		r.checkBalances()
 		r.b.Stop(ErrNotMaster)
@@ -190,7 +190,7 @@ func (r *rig) checkBalances() {
 }
 
 // reign begins a reign with a new broker.
-func (r *rig) reign() {
+func (r *rig) startMaster() {
 	r.t.Helper()
 	r.log.mu.Lock()
 	r.log.term++
@@ -214,15 +214,15 @@ func (r *rig) failover() {
 	r.log.failWith(store.ErrUnknown)
 	r.b.Stop(ErrUnknown)
 	r.log.failWith(nil)
-	r.reign()
+	r.startMaster()
 }
 
 // A client is an Outlet that keeps what it gets.
 type client struct {
-	t    testing.TB
-	c    *Conn
-	got  chan *Delivery
-	gone chan error
+	t      testing.TB
+	c      *Conn
+	got    chan *Delivery
+	closed chan error
 
 	others []*Delivery // see from
 	stuck  atomic.Bool // it reads nothing: what is delivered is not written
@@ -230,7 +230,7 @@ type client struct {
 
 func (r *rig) connect(id string) *client {
 	r.t.Helper()
-	o := &client{t: r.t, got: make(chan *Delivery, 100000), gone: make(chan error, 1)}
+	o := &client{t: r.t, got: make(chan *Delivery, 100000), closed: make(chan error, 1)}
 	c, err := r.b.Connect(ConnInfo{Protocol: "test", ClientID: id, Remote: "r"}, o)
 	if err != nil {
 		r.t.Fatal(err)
@@ -245,16 +245,16 @@ func (o *client) Deliver(d *Delivery) {
 	}
 	o.got <- d
 }
-func (o *client) Close(err error) { o.gone <- err }
+func (o *client) Close(err error) { o.closed <- err }
 
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 func await[T any](t testing.TB, ch <-chan T) T {
 	t.Helper()
 	select {
 	case v := <-ch:
 		return v
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("nothing came")
 		panic("unreachable")
 	}
@@ -278,11 +278,11 @@ func volatileMessage(d message.Destination, body string) *message.Message {
 }
 
 // until waits for what other goroutines bring about, and fails after a while.
-func (r *rig) until(what string, there func() bool) {
+func (r *rig) until(desc string, cond func() bool) {
 	r.t.Helper()
-	for end := time.Now().Add(patience); !there(); runtime.Gosched() {
+	for end := time.Now().Add(testTimeout); !cond(); runtime.Gosched() {
 		if time.Now().After(end) {
-			r.t.Fatalf("%s: that did not happen", what)
+			r.t.Fatalf("%s: that did not happen", desc)
 		}
 	}
 }
@@ -384,12 +384,12 @@ func (o *client) nothing(r *rig) {
 // a marker through log, shards and loaders, three times.
 func (r *rig) quiet() {
 	r.t.Helper()
-	reign := r.b.current()
+	current := r.b.current()
 	for range 3 {
 		ch := make(chan error, 1)
 		r.st.Propose(new(store.Batch), func(_ store.Result, err error) { ch <- err })
 		await(r.t, ch)
-		for _, s := range reign.shards {
+		for _, s := range current.shards {
 			seen := make(chan struct{}, 1)
 			s.inbox.post(event{kind: evFunc, call: func() {
 				s.loader.inbox.post(request{box: &mailbox{shard: s}, query: &queue.Query{}, then: func(*page) { seen <- struct{}{} }})

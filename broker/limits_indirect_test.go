@@ -53,7 +53,7 @@ func TestSchedulerRepliesConvertPathSeparators(t *testing.T) {
 
 func TestReplyToStatisticsNameNeedsAdminPermission(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lockStatistics(c)
+		withStatisticsUsers(c)
 		p := c.Access().Permissions
 		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: jobDestination, Write: []string{"users"}, Admin: []string{"users"}})
 	})

@@ -40,7 +40,7 @@ func TestRetainedNamesAreLimitedInBytes(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Limits.Quotas = &limits.Quotas{RetainedNameBytes: 2500} })
 	a := r.connect("a")
 	keep := func(name, body string) error {
-		return a.trySend(persistent(topicNamed(strings.Repeat(name, 1000)), body).With(retain, true), nil)
+		return a.trySend(persistent(topicNamed(strings.Repeat(name, 1000)), body).With(propRetain, true), nil)
 	}
 	accept := func(name, body string) {
 		t.Helper()
@@ -85,7 +85,7 @@ func TestNotesAreCountedInBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := r.b.current().directory.resources.sessionBytes.Load(); n != 0 {
+	if n := r.b.current().registry.resources.sessionBytes.Load(); n != 0 {
 		t.Errorf("%d bytes are counted after the last note", n)
 	}
 }

@@ -46,7 +46,7 @@ func destinationCharge(user string, d message.Destination) charge {
 
 // A resourceLimit is the limit of one kind of resource, with the words of its error.
 type resourceLimit struct {
-	most      int // 0: no limit
+	max       int // 0: no limit
 	noun, key string
 	user      *userLimit // nil: none
 }
@@ -100,7 +100,7 @@ func (rs *resources) init(configured *limits.Quotas) {
 		resDestination: {q.Destinations, "destinations", "maxDestinations", perUser(q.UserDestinations, "destinations", "maxDestinationsPerUser")},
 		resDurable:     {q.Durables, "durable subscriptions", "maxDurableSubscriptions", subscriptions},
 		resConsumer:    {q.Consumers, "consumers", "maxConsumers", subscriptions},
-		resProducer:    {most: q.Producers, noun: "producers", key: "maxProducers"},
+		resProducer:    {max: q.Producers, noun: "producers", key: "maxProducers"},
 	}
 }
 
@@ -139,12 +139,12 @@ func (rs *resources) check(op string, c charge) error {
 func (rs *resources) checkLocked(op string, c charge) error {
 	l := &rs.limit[c.kind]
 	if u := l.user; u != nil && c.user != "" {
-		if most := u.Of(c.user); most > 0 && u.used[c.user] >= most {
-			return errorf(KindResourceLimit, op, "user %.*s has %d %s, and the limit is %d (usage.%s)", longestName, c.user, u.used[c.user], u.noun, most, u.key)
+		if maximum := u.Of(c.user); maximum > 0 && u.used[c.user] >= maximum {
+			return errorf(KindResourceLimit, op, "user %.*s has %d %s, and the limit is %d (usage.%s)", maxLoggedName, c.user, u.used[c.user], u.noun, maximum, u.key)
 		}
 	}
-	if l.most > 0 && rs.used[c.kind]+int(c.weight) > l.most {
-		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d %s (usage.%s)", l.most, l.noun, l.key)
+	if l.max > 0 && rs.used[c.kind]+int(c.weight) > l.max {
+		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d %s (usage.%s)", l.max, l.noun, l.key)
 	}
 	if c.bytes == 0 || c.mayUseReserve && rs.reserveBytes+int64(c.bytes) <= rs.quotas.ObjectBytes/limits.ReserveDivisor {
 		return nil
@@ -160,8 +160,8 @@ func (rs *resources) memory() int64 {
 
 // checkMemory returns an error if there is no memory for a new object of so many bytes.
 func (rs *resources) checkMemory(op string, bytes int) error {
-	if most := rs.quotas.ObjectBytes; rs.memory()+int64(bytes) > most {
-		return errorf(KindResourceLimit, op, "destinations, subscriptions, producers and sessions have together reached the limit of %d MiB of memory (broker.memory)", most>>20)
+	if maximum := rs.quotas.ObjectBytes; rs.memory()+int64(bytes) > maximum {
+		return errorf(KindResourceLimit, op, "destinations, subscriptions, producers and sessions have together reached the limit of %d MiB of memory (broker.memory)", maximum>>20)
 	}
 	return nil
 }
@@ -216,15 +216,15 @@ func addCount(counts map[string]int, user string, n int) {
 
 // checkMatches returns an error if subscriptions with several destinations must not get more of them.
 func (rs *resources) checkMatches(op string) error {
-	if most := rs.quotas.WildcardMatches; rs.matches.Load() >= int64(most)*limits.TopicsPerMatch {
-		return errorf(KindResourceLimit, op, "consumers with wildcards or commas have reached the limit of %d matching destinations (usage.maxWildcardMatches)", most)
+	if maximum := rs.quotas.WildcardMatches; rs.matches.Load() >= int64(maximum)*limits.TopicsPerMatch {
+		return errorf(KindResourceLimit, op, "consumers with wildcards or commas have reached the limit of %d matching destinations (usage.maxWildcardMatches)", maximum)
 	}
 	return nil
 }
 
 // account returns the user whose limit applies to a resource of the connection, or "". c may be nil.
 func (c *Conn) account(kind resource) string {
-	if c == nil || c.r.directory.resources.limit[kind].user == nil || c.info.Trusted && c.info.User == "" {
+	if c == nil || c.r.registry.resources.limit[kind].user == nil || c.info.Trusted && c.info.User == "" {
 		return ""
 	}
 	return limits.UserKey(c.UserID())

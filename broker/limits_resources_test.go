@@ -29,24 +29,24 @@ func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 			c.Close()
 		}
 		r.quiet()
-		dir := &now.directory
-		dir.mu.Lock()
-		defer dir.mu.Unlock()
-		want := [resourceKinds]int{resDestination: len(dir.queues) + len(dir.topics), resDurable: len(dir.subs)}
-		if rs := &dir.resources; rs.used != want || rs.matches.Load() != 0 || len(dir.watchers) != 0 {
-			t.Errorf("counts %v, %d matches and %d watchers remain, want %v", rs.used, rs.matches.Load(), len(dir.watchers), want)
+		reg := &now.registry
+		reg.mu.Lock()
+		defer reg.mu.Unlock()
+		want := [resourceKinds]int{resDestination: len(reg.queues) + len(reg.topics), resDurable: len(reg.subs)}
+		if rs := &reg.resources; rs.used != want || rs.matches.Load() != 0 || len(reg.watchers) != 0 {
+			t.Errorf("counts %v, %d matches and %d watchers remain, want %v", rs.used, rs.matches.Load(), len(reg.watchers), want)
 		}
 		bytes := 0
-		for _, b := range dir.queues {
+		for _, b := range reg.queues {
 			bytes += int(b.charge.bytes)
 		}
-		for _, b := range dir.subs {
+		for _, b := range reg.subs {
 			bytes += int(b.charge.bytes)
 		}
-		for _, topic := range dir.topics {
+		for _, topic := range reg.topics {
 			bytes += int(destinationCharge("", topic.dest).bytes)
 		}
-		if got := dir.resources.bytes.Load(); got != int64(bytes) {
+		if got := reg.resources.bytes.Load(); got != int64(bytes) {
 			t.Errorf("%d bytes are counted, want %d", got, bytes)
 		}
 	})
@@ -94,7 +94,7 @@ func TestDestinationsAreLimited(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.sends(queueNamed("after a deletion"), 1, 1)
-	clock.pass(idleTopicAge)
+	clock.advance(idleTopicAge)
 	a.sends(queueNamed("in place of the idle topic"), 1, 1)
 	a.refusesNewDestinations(t, "maxDestinations")
 }
@@ -204,7 +204,7 @@ func TestDestinationsAndSubscriptionsPerUser(t *testing.T) {
 	wantLimit(t, ann.trySubscribe(Spec{Destination: q}), "maxSubscriptionsPerUser")
 	wantLimit(t, ann.trySubscribe(Spec{Destination: topic, DurableName: "e"}), "maxSubscriptionsPerUser")
 
-	if err := r.b.current().shelf.state.sync("test"); err != nil {
+	if err := r.b.current().retained.state.sync("test"); err != nil {
 		t.Fatal(err)
 	}
 	r.failover() // the queue and the durable subscription still count
@@ -220,8 +220,8 @@ func TestDestinationsAndSubscriptionsPerUser(t *testing.T) {
 }
 
 func TestUnusedTopicsAreEvicted(t *testing.T) {
-	const most = 20
-	r, clock := limitedRig(t, limits.Quotas{UnusedTopics: most})
+	const maximum = 20
+	r, clock := limitedRig(t, limits.Quotas{UnusedTopics: maximum})
 	a, all, named := r.connect("a"), r.connect("all"), r.connect("named")
 	if err := r.b.Create(t.Context(), topicNamed("declared")); err != nil {
 		t.Fatal(err)
@@ -230,11 +230,11 @@ func TestUnusedTopicsAreEvicted(t *testing.T) {
 	named.subscribe(Spec{Destination: topicNamed("named")})
 	named.subscribe(Spec{Destination: topicNamed("durable"), DurableName: "d"}).Close(nil)
 	for i := range 400 {
-		clock.pass(time.Second)
+		clock.advance(time.Second)
 		a.sends(topicNamed("busy"), i, i)
 		a.sends(topicNamed(fmt.Sprint("reply.", i%200)), i, i) // the second round creates evicted topics again
 		all.expect(fmt.Sprint(i))
-		if n := len(r.b.Destinations()); n > most+4 {
+		if n := len(r.b.Destinations()); n > maximum+4 {
 			t.Fatalf("%d destinations after %d topics", n, i)
 		}
 	}
@@ -243,10 +243,10 @@ func TestUnusedTopicsAreEvicted(t *testing.T) {
 			t.Errorf("%s was evicted", name)
 		}
 	}
-	if busy := r.b.current().directory.topics["busy"]; busy.number > 10 {
+	if busy := r.b.current().registry.topics["busy"]; busy.number > 10 {
 		t.Error("a topic in use was evicted")
 	}
-	if n := len(wild.found()); n > most {
+	if n := len(wild.wildcardMatches()); n > maximum {
 		t.Errorf("the wildcard subscription holds %d topics", n)
 	}
 	a.sends(topicNamed("named"), 1, 1)

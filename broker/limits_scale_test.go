@@ -24,18 +24,18 @@ func BenchmarkManyDestinations(b *testing.B) {
 	r := newRig(b, func(c *Config) {
 		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.MaxDestinations = 2 * n })}
 	})
-	r.creates(n, func(batch *store.Batch, i int) { batch.CreateQueue(store.KindQueue, fmt.Sprint("q.", i), nil) })
-	r.creates(n, func(batch *store.Batch, i int) {
+	r.createMany(n, func(batch *store.Batch, i int) { batch.CreateQueue(store.KindQueue, fmt.Sprint("q.", i), nil) })
+	r.createMany(n, func(batch *store.Batch, i int) {
 		s := subscriber{"c", fmt.Sprint(i)}
 		batch.CreateQueue(store.KindSubscription, subscriptionName(s), &store.Subscription{Client: s.client, Name: s.name, Topic: "t"})
 	})
 	for b.Loop() {
-		took := func(what string, times int, f func(i int)) {
+		took := func(label string, times int, f func(i int)) {
 			began := time.Now()
 			for i := range times {
 				f(i)
 			}
-			b.ReportMetric(time.Since(began).Seconds()*1000/float64(times), "ms-"+what)
+			b.ReportMetric(time.Since(began).Seconds()*1000/float64(times), "ms-"+label)
 		}
 		took("failover", 1, func(int) { r.failover() })
 		a := r.connect("")
@@ -65,7 +65,7 @@ func BenchmarkManyDestinations(b *testing.B) {
 }
 
 // creates logs n creations, a thousand at once.
-func (r *rig) creates(n int, create func(*store.Batch, int)) {
+func (r *rig) createMany(n int, create func(*store.Batch, int)) {
 	r.t.Helper()
 	for i := 0; i < n; {
 		var batch store.Batch

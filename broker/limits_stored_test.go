@@ -34,24 +34,24 @@ func TestStoredQueuesAreUsableAtTheMemoryLimit(t *testing.T) {
 
 // The log creates a queue even if its client has disconnected in the meantime.
 func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
-	const most = 3
-	r, _ := limitedRig(t, limits.Quotas{UserDestinations: limits.PerUser{Default: most}})
+	const maximum = 3
+	r, _ := limitedRig(t, limits.Quotas{UserDestinations: limits.PerUser{Default: maximum}})
 	ann := r.connectAs(ConnInfo{User: "ann"})
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	for i := range 10 * most {
+	for i := range 10 * maximum {
 		q := queueNamed(fmt.Sprint("q", i))
 		_, _ = ann.c.r.queueFor(ended, "send", q, ann.c.creator())
-		if finished, started := ann.c.r.directory.make(q.Name); started {
-			ann.c.r.directory.made(q.Name)
+		if finished, started := ann.c.r.registry.beginCreate(q.Name); started {
+			ann.c.r.registry.endCreate(q.Name)
 		} else {
 			<-finished
 		}
 	}
-	r.must(ann.c.caughtUp())
+	r.must(ann.c.awaitRequests())
 	r.quiet()
 	r.failover()
-	if n := len(r.b.current().directory.boxes()); n != most {
-		t.Errorf("%d queues are stored, want %d", n, most)
+	if n := len(r.b.current().registry.boxes()); n != maximum {
+		t.Errorf("%d queues are stored, want %d", n, maximum)
 	}
 }

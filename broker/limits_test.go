@@ -26,12 +26,12 @@ func TestBoundOfOpenTransactions(t *testing.T) {
 		m.ID = "ID:1"
 		return a.trySend(m, tx)
 	}
-	for range maxGathered / 2 {
+	for range maxOpenTxFactor / 2 {
 		if err := send(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for range maxGathered {
+	for range maxOpenTxFactor {
 		if err := send(); err != nil {
 			wantKind(t, err, KindResourceLimit)
 			if !strings.Contains(err.Error(), "the limit for them is 40000") {
@@ -49,14 +49,14 @@ func TestBoundOfOpenTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := r.b.current().gathered.Load(); n != 0 {
+	if n := r.b.current().openTxBytes.Load(); n != 0 {
 		t.Fatalf("%d bytes are left", n)
 	}
 	if err := send(); err != nil {
 		t.Fatal(err)
 	}
 	open[len(open)-1].c.Close()
-	if n := r.b.current().gathered.Load(); n != 0 {
+	if n := r.b.current().openTxBytes.Load(); n != 0 {
 		t.Fatalf("%d bytes are left of a connection that has ended", n)
 	}
 }
@@ -96,18 +96,18 @@ func TestLeavingATopicLeavesOtherShardsAlone(t *testing.T) {
 		s := a.subscribe(Spec{Destination: topicNamed("t")})
 		subs[s.box.shard] = append(subs[s.box.shard], s)
 	}
-	tp := r.b.current().directory.topics["t"]
-	before := tp.audience.Load()
-	gone := before.parts[0].shard
-	if err := wait(t, subs[gone][0].Close); err != nil {
+	tp := r.b.current().registry.topics["t"]
+	before := tp.subscribers.Load()
+	first := before.parts[0].shard
+	if err := wait(t, subs[first][0].Close); err != nil {
 		t.Fatal(err)
 	}
 	after := tp.recipients()
-	if after.n != 39 || len(after.parts[0].links) != len(before.parts[0].links)-1 {
+	if after.n != 39 || len(after.parts[0].sources) != len(before.parts[0].sources)-1 {
 		t.Fatalf("%d are left", after.n)
 	}
 	for i := 1; i < len(before.parts); i++ {
-		if &before.parts[i].links[0] != &after.parts[i].links[0] {
+		if &before.parts[i].sources[0] != &after.parts[i].sources[0] {
 			t.Fatal("the part of another shard was copied")
 		}
 	}
@@ -116,7 +116,7 @@ func TestLeavingATopicLeavesOtherShardsAlone(t *testing.T) {
 			s.Close(nil)
 		}
 	}
-	if r.quiet(); tp.audience.Load() != nil {
+	if r.quiet(); tp.subscribers.Load() != nil {
 		t.Fatal("somebody is left")
 	}
 }
@@ -173,7 +173,7 @@ func TestTooManyAcksInATransaction(t *testing.T) {
 	wantKind(t, wait(t, func(done func(error)) { s.Ack(d[3], false, tx, done) }), KindResourceLimit)
 	wantKind(t, wait(t, tx.Commit), KindTxRolledBack)
 	ack(t, d[3], true)
-	if n := r.b.current().gathered.Load(); n != 0 {
+	if n := r.b.current().openTxBytes.Load(); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }
@@ -181,8 +181,8 @@ func TestTooManyAcksInATransaction(t *testing.T) {
 // A transaction that is to fail takes no more acknowledgements than another one, however long
 // its client goes on.
 func TestAcksInAFailedTransaction(t *testing.T) {
-	const most = 5
-	r := newRig(t, func(c *Config) { c.Limits.Transaction = most * ackBytes })
+	const maximum = 5
+	r := newRig(t, func(c *Config) { c.Limits.Transaction = maximum * ackBytes })
 	a := r.connect("")
 	a.sends(queueNamed("q"), 1, 20)
 	s := a.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 100, Redelivers: true})
@@ -198,11 +198,11 @@ func TestAcksInAFailedTransaction(t *testing.T) {
 			refused++
 		}
 	}
-	if refused != 20-most {
-		t.Errorf("%d of 20 acknowledgements were refused, the transaction has room for %d", refused, most)
+	if refused != 20-maximum {
+		t.Errorf("%d of 20 acknowledgements were refused, the transaction has room for %d", refused, maximum)
 	}
 	wantKind(t, wait(t, tx.Commit), KindTxRolledBack)
-	if n := r.b.current().gathered.Load(); n != 0 {
+	if n := r.b.current().openTxBytes.Load(); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }

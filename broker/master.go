@@ -18,56 +18,56 @@ const (
 )
 
 // A reign is everything that a broker holds from Start to Stop.
-type reign struct {
-	broker     *Broker
-	cfg        *Config
-	began      time.Time
-	ctx        context.Context
-	cancel     context.CancelFunc
-	wg         sync.WaitGroup
-	shards     []*shard
-	directory  directory
-	admission  admission
-	usage      usage
-	advisor    advisor
-	scheduler  scheduler
-	stamped    bool // messages are corrected, see stamp
-	composites []composite
-	jobReaders chan struct{} // see jobPage
-	gathered   atomic.Int64  // bytes of open transactions
-	branches   branches      // of distributed transactions
-	shelf      shelf
-	places     places // in the bin
-	lingering  lingering
-	totals     ledger // of all destinations
-	trace      traceLog
-	exitLog    exitLog
-	ids        atomic.Uint64 // for names that are unique within the reign
-	identities identities
-	accepted   atomic.Uint64 // connections
-	stopping   atomic.Bool   // clients are sent away, for the next master to serve them
+type master struct {
+	broker      *Broker
+	cfg         *Config
+	began       time.Time
+	ctx         context.Context
+	cancel      context.CancelFunc
+	wg          sync.WaitGroup
+	shards      []*shard
+	registry    registry
+	admission   admission
+	usage       usage
+	advisor     advisor
+	scheduler   scheduler
+	stamped     bool // messages are corrected, see stamp
+	composites  []composite
+	jobReaders  chan struct{} // see jobPage
+	openTxBytes atomic.Int64  // bytes of open transactions
+	branches    branches      // of distributed transactions
+	retained    retainedStore
+	removalBins removalBins // in the bin
+	orphanAcks  orphanAcks
+	totals      ledger // of all destinations
+	trace       traceLog
+	exitLog     exitLog
+	ids         atomic.Uint64 // for names that are unique within the reign
+	identities  identities
+	accepted    atomic.Uint64 // connections
+	stopping    atomic.Bool   // clients are sent away, for the next master to serve them
 
 	conns struct {
 		sync.Mutex
-		closed  bool
-		all     map[*Conn]struct{}
-		clients map[string]*Conn // by client id
-		ids     map[string]*Conn // by ConnInfo.ID
-		gone    map[string]ProtocolStats
-		came    map[string]bool // see Came; nil: nobody asks
+		closed      bool
+		all         map[*Conn]struct{}
+		clients     map[string]*Conn // by client id
+		ids         map[string]*Conn // by ConnInfo.ID
+		closedStats map[string]ProtocolStats
+		connected   map[string]bool // see Came; nil: nobody asks
 	}
 }
 
-func newReign(ctx context.Context, b *Broker) (*reign, error) {
+func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	cfg := &b.cfg
 	comps, err := compile(cfg.Virtual.Composites)
 	if err != nil {
 		return nil, err
 	}
-	r := &reign{broker: b, cfg: cfg, composites: comps, jobReaders: make(chan struct{}, jobReaders), began: time.Now()}
+	r := &master{broker: b, cfg: cfg, composites: comps, jobReaders: make(chan struct{}, jobReaders), began: time.Now()}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.conns.all, r.conns.clients, r.conns.ids = map[*Conn]struct{}{}, map[string]*Conn{}, map[string]*Conn{}
-	r.conns.gone = map[string]ProtocolStats{}
+	r.conns.closedStats = map[string]ProtocolStats{}
 	r.branches.all = map[store.Xid]*branch{}
 	r.admission.limit = cfg.Limits.InFlight
 	r.trace.init(r)
@@ -80,22 +80,22 @@ func newReign(ctx context.Context, b *Broker) (*reign, error) {
 		s := newShard(r)
 		r.shards = append(r.shards, s)
 	}
-	r.shelf.init(r)
-	r.directory.load(r)
+	r.retained.init(r)
+	r.registry.load(r)
 	for _, s := range r.shards {
 		r.wg.Go(s.run)
 		r.wg.Go(s.loader.run)
 	}
 	r.wg.Go(r.usage.run(r.ctx))
 	r.wg.Go(r.advisor.run)
-	r.wg.Go(r.shelf.load)
-	r.wg.Go(r.collect)
-	r.wg.Go(r.passOver)
-	r.wg.Go(r.keepBin)
-	r.wg.Go(r.account)
-	r.wg.Go(newSlowWatch(r).run)
+	r.wg.Go(r.retained.load)
+	r.wg.Go(r.gcLoop)
+	r.wg.Go(r.sharedCleanupLoop)
+	r.wg.Go(r.binExpiryLoop)
+	r.wg.Go(r.auditLoop)
+	r.wg.Go(newSlowMonitor(r).run)
 	if len(cfg.Destinations) > 0 {
-		r.wg.Go(r.makeDestinations)
+		r.wg.Go(r.createConfigured)
 	}
 	if !cfg.NoScheduler {
 		r.wg.Go(r.scheduler.run)
@@ -105,13 +105,13 @@ func newReign(ctx context.Context, b *Broker) (*reign, error) {
 
 // complain logs what the broker could not do and ought to. That the log takes
 // nothing because the mastership ends is no error: the next master does it.
-func (r *reign) complain(err error, text string, args ...any) {
-	if r.ctx.Err() == nil && !lost(err) && !lost(storeError("", err)) {
+func (r *master) logFailure(err error, text string, args ...any) {
+	if r.ctx.Err() == nil && !endsConnection(err) && !endsConnection(storeError("", err)) {
 		r.cfg.Logger.Error(text, append(args, "err", err)...)
 	}
 }
 
-func (r *reign) stop(err error) {
+func (r *master) stop(err error) {
 	r.stopping.Store(true)
 	r.logDiscardedAtStop()
 	r.conns.Lock()
@@ -134,12 +134,12 @@ func (r *reign) stop(err error) {
 	}
 }
 
-func (r *reign) connect(info ConnInfo, p *pass, out Outlet) (*Conn, error) {
+func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*Conn, error) {
 	if info.ID == "" {
 		info.ID = r.name("ID:")
 	}
 	c := newConn(&connection{r: r, info: info, out: out, since: r.cfg.Now(), id: r.ids.Add(1)})
-	c.pass.Store(p)
+	c.principal.Store(p)
 	c.room = queue.NewRoom(maxUnwritten, c.reopened)
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
 	if err := c.mayUseClientID(); err != nil {
@@ -159,12 +159,12 @@ func (r *reign) connect(info ConnInfo, p *pass, out Outlet) (*Conn, error) {
 		}
 		old.fail(errorf(KindInvalidClientID, "connect", "the client has connected again from %s", info.Remote))
 		old.Close()
-		<-old.over // another goroutine may be closing it
+		<-old.done // another goroutine may be closing it
 	}
 }
 
 // admit lets a connection in, or returns another one that it replaces.
-func (r *reign) admit(c *Conn) (replaces *Conn, err error) {
+func (r *master) admit(c *Conn) (replaces *Conn, err error) {
 	r.conns.Lock()
 	defer r.conns.Unlock()
 	if r.conns.closed {
@@ -182,7 +182,7 @@ func (r *reign) admit(c *Conn) (replaces *Conn, err error) {
 			if info.Steal && c.mayReplace(o) {
 				return o, nil
 			}
-			return nil, same(KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", r.cfg.Name, id, o.info.Remote)
+			return nil, activeMQError(KindInvalidClientID, "Broker: %s - Client: %s already connected from %s", r.cfg.Name, id, o.info.Remote)
 		}
 	}
 	if err := c.chargeConnection(); err != nil {
@@ -190,8 +190,8 @@ func (r *reign) admit(c *Conn) (replaces *Conn, err error) {
 	}
 	if id := info.ClientID; id != "" {
 		r.conns.clients[id] = c
-		if r.conns.came != nil && !info.Trusted && !info.AsOwner {
-			r.conns.came[id] = true
+		if r.conns.connected != nil && !info.Trusted && !info.AsOwner {
+			r.conns.connected[id] = true
 		}
 	}
 	r.conns.ids[info.ID] = c
@@ -219,16 +219,16 @@ func (b *Broker) Came() map[string]bool {
 	}
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	came := r.conns.came
-	r.conns.came = map[string]bool{}
-	return came
+	connected := r.conns.connected
+	r.conns.connected = map[string]bool{}
+	return connected
 }
 
-func (r *reign) disconnect(c *Conn) {
+func (r *master) disconnect(c *Conn) {
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	r.keepLocked(c)
-	r.directory.resources.release(&c.charge)
+	r.retainStatsLocked(c)
+	r.registry.resources.release(&c.charge)
 	delete(r.conns.all, c)
 	if r.conns.clients[c.info.ClientID] == c {
 		delete(r.conns.clients, c.info.ClientID)
@@ -240,9 +240,9 @@ func (r *reign) disconnect(c *Conn) {
 
 // name gives a name that is unique in the cluster for as long as the reign's
 // first moment is.
-func (r *reign) name(prefix string) string {
+func (r *master) name(prefix string) string {
 	return prefix + r.cfg.Name + "-" + strconv.FormatInt(r.cfg.Now().UnixNano(), 36) + "-" + strconv.FormatUint(r.ids.Add(1), 10)
 }
 
 // now gives the wall time in milliseconds since 1970.
-func (r *reign) now() int64 { return r.cfg.Now().UnixMilli() }
+func (r *master) now() int64 { return r.cfg.Now().UnixMilli() }

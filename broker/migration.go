@@ -19,7 +19,7 @@ func IsMigrationQueue(d message.Destination) bool {
 // The earlier messages of tx, which may be nil, count toward the limit.
 func (b *mailbox) checkNoDrop(m *message.Message, tx *Tx) error {
 	p := b.policy
-	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.topic() {
+	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
 		return nil
 	}
 	depth, bytes := max(b.stats.volatile.Load(), 0)+1, int64(m.Size())

@@ -37,49 +37,49 @@ type Held struct {
 // where each value comes from.
 func (ps *Policies) Explain(d message.Destination) Explanation {
 	x := Explanation{Destination: d}
-	said := map[string]string{}
-	holds := ps.entry(d)
-	if holds != nil {
-		maps.Copy(said, holds.Said)
-		x.Entry = Held{holds.Pattern, holds.At}
+	origins := map[string]string{}
+	chosen := ps.entry(d)
+	if chosen != nil {
+		maps.Copy(origins, chosen.Said)
+		x.Entry = Held{chosen.Pattern, chosen.At}
 	}
 	for i := range ps.Entries {
-		if e := &ps.Entries[i]; e != holds && matches(e.Kind, e.Pattern, d) {
+		if e := &ps.Entries[i]; e != chosen && matches(e.Kind, e.Pattern, d) {
 			x.Others = append(x.Others, Held{e.Pattern, e.At})
 		}
 	}
 	r := ps.redelivery(d)
 	if from := ps.dropFailed(r); from != "" {
-		said["processFailed"] = from
+		origins["processFailed"] = from
 	}
 	if r != nil {
 		for _, name := range redeliveryNames {
-			delete(said, name)
+			delete(origins, name)
 		}
-		maps.Copy(said, r.Said)
+		maps.Copy(origins, r.Said)
 		x.Redelivery = Held{r.Pattern, r.At}
 	}
 	if ps.Drop.takes(d) {
-		said["deadLetterStrategy"] = ps.Drop.Said
+		origins["deadLetterStrategy"] = ps.Drop.Said
 	}
-	x.add(reflect.ValueOf(ps.For(d)), reflect.ValueOf(DefaultPolicy()), said)
+	x.add(reflect.ValueOf(ps.For(d)), reflect.ValueOf(DefaultPolicy()), origins)
 	return x
 }
 
 // add appends the fields of a policy or of a part of it.
-func (x *Explanation) add(v, def reflect.Value, said map[string]string) {
+func (x *Explanation) add(v, def reflect.Value, origins map[string]string) {
 	for i := range v.NumField() {
 		name, ok := v.Type().Field(i).Tag.Lookup("attr")
 		if !ok {
-			x.add(v.Field(i), def.Field(i), said)
+			x.add(v.Field(i), def.Field(i), origins)
 			continue
 		}
-		x.Settings = append(x.Settings, Setting{Name: name, Value: written(v.Field(i).Interface()),
-			Default: written(def.Field(i).Interface()), From: said[name]})
+		x.Settings = append(x.Settings, Setting{Name: name, Value: formatValue(v.Field(i).Interface()),
+			Default: formatValue(def.Field(i).Interface()), From: origins[name]})
 	}
 }
 
-func written(v any) string {
+func formatValue(v any) string {
 	d, ok := v.(time.Duration)
 	switch {
 	case !ok:

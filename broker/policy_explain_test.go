@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-func policied(change func(p *Policy)) Policy {
+func changedPolicy(change func(p *Policy)) Policy {
 	p := DefaultPolicy()
 	change(&p)
 	return p
@@ -19,11 +19,11 @@ func policied(change func(p *Policy)) Policy {
 // TestPoliciesFor: one entry holds, alone, and the redelivery and what is
 // dropped come on top.
 func TestPoliciesFor(t *testing.T) {
-	prefetch := func(n int) Policy { return policied(func(p *Policy) { p.QueuePrefetch = n }) }
+	prefetch := func(n int) Policy { return changedPolicy(func(p *Policy) { p.QueuePrefetch = n }) }
 	ps := Policies{
 		Default: &Entry{Policy: prefetch(1)},
 		Entries: []Entry{
-			{Kind: message.Queue, Pattern: ">", Policy: policied(func(p *Policy) { p.QueuePrefetch, p.MaxRedeliveries = 2, 9 })},
+			{Kind: message.Queue, Pattern: ">", Policy: changedPolicy(func(p *Policy) { p.QueuePrefetch, p.MaxRedeliveries = 2, 9 })},
 			{Kind: message.Queue, Pattern: "a.*", Policy: prefetch(3)},
 			{Kind: message.Queue, Pattern: "a.>", Policy: prefetch(4)},
 			{Kind: message.Queue, Pattern: "a.b", Policy: prefetch(5)},
@@ -63,7 +63,7 @@ func TestExplainPolicy(t *testing.T) {
 	ps := Policies{
 		Entries: []Entry{
 			{Kind: message.Queue, Pattern: ">", Policy: DefaultPolicy(), At: "f:1"},
-			{Kind: message.Queue, Pattern: "q", At: "f:2", Policy: policied(func(p *Policy) { p.QueuePrefetch, p.MaxRedeliveries = 5, 2 }),
+			{Kind: message.Queue, Pattern: "q", At: "f:2", Policy: changedPolicy(func(p *Policy) { p.QueuePrefetch, p.MaxRedeliveries = 5, 2 }),
 				Said: map[string]string{"queuePrefetch": "f:3", "maximumRedeliveries": "f:4"}},
 		},
 		Redelivery:   []Redelivery{{Kind: message.Queue, Pattern: "q", Max: 7, MaxDelay: 90 * time.Minute, BackOff: 1, At: "f:5", Said: map[string]string{"maximumRedeliveryDelay": "f:6"}}},
@@ -99,7 +99,7 @@ func TestExplainPolicy(t *testing.T) {
 }
 
 // TestWays compares what is told of routing with what was configured.
-func TestWays(t *testing.T) {
+func TestExplainRoutes(t *testing.T) {
 	topic := func(name string) message.Destination { return message.Destination{Kind: message.Topic, Name: name} }
 	v := Virtual{
 		Topics: []VirtualTopic{

@@ -13,7 +13,7 @@ import (
 
 // TestTheEntryThatHolds compares with what ActiveMQ answers, for policies and for
 // redeliveries.
-func TestTheEntryThatHolds(t *testing.T) {
+func TestMatchingEntry(t *testing.T) {
 	text, err := os.ReadFile("testdata/policies.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 )
 
 // TestLiteral: what a pattern is listed under is a beginning of each name that it matches.
-func TestLiteral(t *testing.T) {
+func TestPatternPrefix(t *testing.T) {
 	for pattern, want := range map[string]string{">": "", "*": "", "*.b": "", "a.>": "a", "a.*.c": "a", "a.b.>": "a.b", "a..*": "a.", "a>.*": "a>"} {
 		if got := wildcard.Prefix(pattern); got != want {
 			t.Errorf("%q begins with %q, want %q", pattern, got, want)
@@ -22,7 +22,7 @@ func TestLiteral(t *testing.T) {
 		}
 	}
 	var got []string
-	for _, b := range r.b.current().directory.durablesOf("a.b") {
+	for _, b := range r.b.current().registry.durablesOf("a.b") {
 		got = append(got, b.durable.Topic)
 	}
 	slices.Sort(got)

@@ -12,21 +12,21 @@ import (
 // queue, a durable subscription or a topic comes or goes.
 type route struct {
 	generation uint64
-	legs       []leg
-	topics     []stop
+	targets    []target
+	topics     []topicTarget
 	plain      []*mailbox // the mailboxes of legs, if none has a condition
 	persistent bool       // the Interceptor of a destination makes messages persistent
 }
 
 // A leg leads to a mailbox, for the messages that condition holds for.
-type leg struct {
+type target struct {
 	box       *mailbox
 	condition condition // nil: all
 }
 
 // A stop is a topic whose live subscriptions get the messages that condition
 // holds for.
-type stop struct {
+type topicTarget struct {
 	topic     *topic
 	condition condition
 }
@@ -53,7 +53,7 @@ func either(a, b condition) condition {
 	return func(m *message.Message, from *Conn) bool { return a(m, from) || b(m, from) }
 }
 
-func selecting(sel *selector.Selector) condition {
+func selectorCondition(sel *selector.Selector) condition {
 	if sel == nil {
 		return nil
 	}
@@ -63,9 +63,9 @@ func selecting(sel *selector.Selector) condition {
 // route finds where s.msg goes: to which mailboxes, and to the live
 // subscriptions of which topics. A queue that is not there is made, which may
 // block.
-func (r *reign) route(ctx context.Context, op string, s *sending, from *Conn) error {
+func (r *master) route(ctx context.Context, op string, s *outgoing, from *Conn) error {
 	if s.only != nil {
-		return s.straight(op)
+		return s.routeToOnly(op)
 	}
 	rt, err := r.routeTo(ctx, op, s.msg.Destination, from)
 	if err != nil {
@@ -76,14 +76,14 @@ func (r *reign) route(ctx context.Context, op string, s *sending, from *Conn) er
 		m.Persistent, s.msg = true, &m
 	}
 	if s.boxes = rt.plain; rt.plain == nil {
-		for _, l := range rt.legs {
+		for _, l := range rt.targets {
 			if l.condition == nil || l.condition(s.msg, from) {
 				s.boxes = append(s.boxes, l.box)
 			}
 		}
 	}
 	s.topics = rt.topics
-	if slices.ContainsFunc(rt.topics, func(t stop) bool { return t.condition != nil && !t.condition(s.msg, from) }) {
+	if slices.ContainsFunc(rt.topics, func(t topicTarget) bool { return t.condition != nil && !t.condition(s.msg, from) }) {
 		s.topics = nil
 		for _, t := range rt.topics {
 			if t.condition == nil || t.condition(s.msg, from) {
@@ -92,30 +92,30 @@ func (r *reign) route(ctx context.Context, op string, s *sending, from *Conn) er
 		}
 	}
 	s.stored = 0
-	if s.msg.Persistent || s.lasts {
+	if s.msg.Persistent || s.forceStore {
 		s.order()
 	}
 	if s.retain {
-		return s.shelve(ctx, op, r)
+		return s.addRetainedTarget(ctx, op, r)
 	}
 	return nil
 }
 
 // straight is the route of a message that is for one place alone.
-func (s *sending) straight(op string) error {
+func (s *outgoing) routeToOnly(op string) error {
 	if s.only.removed.Load() {
 		return errorf(KindInvalidDestination, op, "%s was deleted", s.only.dest)
 	}
 	s.only.baseLane()
 	s.boxes, s.topics, s.stored = []*mailbox{s.only}, nil, 0
-	if s.msg.Persistent || s.lasts {
+	if s.msg.Persistent || s.forceStore {
 		s.stored = 1
 	}
 	return nil
 }
 
 // order puts the mailboxes that are in the store before those in memory.
-func (s *sending) order() {
+func (s *outgoing) order() {
 	inStore := func(b *mailbox) bool { return b.id != 0 }
 	if i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.id == 0 }); i < 0 || !slices.ContainsFunc(s.boxes[i:], inStore) {
 		s.stored = max(i, 0)
@@ -141,39 +141,39 @@ func (s *sending) order() {
 
 // routeTo gives the route of a destination, made anew if what it rests on has
 // changed.
-func (r *reign) routeTo(ctx context.Context, op string, d message.Destination, from *Conn) (*route, error) {
-	dir := &r.directory
-	dir.mu.RLock()
-	rt := dir.routes[d]
-	dir.mu.RUnlock()
-	if rt != nil && rt.generation == dir.generation.Load() {
+func (r *master) routeTo(ctx context.Context, op string, d message.Destination, from *Conn) (*route, error) {
+	reg := &r.registry
+	reg.mu.RLock()
+	rt := reg.routes[d]
+	reg.mu.RUnlock()
+	if rt != nil && rt.generation == reg.generation.Load() {
 		return rt, nil
 	}
 	// What changes while it is made makes it old again.
-	rt = &route{generation: dir.generation.Load()}
+	rt = &route{generation: reg.generation.Load()}
 	b := router{r: r, rt: rt, from: from}
 	if err := b.to(ctx, op, d, nil); err != nil {
 		return nil, err
 	}
-	for _, l := range rt.legs {
+	for _, l := range rt.targets {
 		l.box.baseLane()
 	}
-	if !slices.ContainsFunc(rt.legs, func(l leg) bool { return l.condition != nil }) {
-		rt.plain = make([]*mailbox, len(rt.legs))
-		for i, l := range rt.legs {
+	if !slices.ContainsFunc(rt.targets, func(l target) bool { return l.condition != nil }) {
+		rt.plain = make([]*mailbox, len(rt.targets))
+		for i, l := range rt.targets {
 			rt.plain[i] = l.box
 		}
 	}
 	if !rt.temporary() {
-		dir.keep(d, rt)
+		reg.cacheRoute(d, rt)
 	}
 	return rt, nil
 }
 
 // temporary reports whether something of a route may go with its connection.
 func (rt *route) temporary() bool {
-	return slices.ContainsFunc(rt.legs, func(l leg) bool { return l.box.owner != nil }) ||
-		slices.ContainsFunc(rt.topics, func(t stop) bool { return t.topic.owner != nil })
+	return slices.ContainsFunc(rt.targets, func(l target) bool { return l.box.owner != nil }) ||
+		slices.ContainsFunc(rt.topics, func(t topicTarget) bool { return t.topic.owner != nil })
 }
 
 // maxRoutes bounds what the remembered routes hold: a client can name the same
@@ -182,20 +182,20 @@ const maxRoutes = 50000
 
 // weight is what a route holds, in legs and stops, a name of 64 bytes as one.
 func (rt *route) weight(to message.Destination) int {
-	return 1 + len(rt.legs) + len(rt.topics) + len(to.Name)/64
+	return 1 + len(rt.targets) + len(rt.topics) + len(to.Name)/64
 }
 
 // keep remembers a route. All that are old go when the first new one comes, and
 // all of them when they are too many.
-func (d *directory) keep(to message.Destination, rt *route) {
+func (d *registry) cacheRoute(to message.Destination, rt *route) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if rt.generation < d.routesOf {
+	if rt.generation < d.routesGeneration {
 		return
 	}
 	n := rt.weight(to)
-	if rt.generation > d.routesOf || d.routesWeight+n > maxRoutes {
-		d.routesOf, d.routesWeight = rt.generation, 0
+	if rt.generation > d.routesGeneration || d.routesWeight+n > maxRoutes {
+		d.routesGeneration, d.routesWeight = rt.generation, 0
 		clear(d.routes)
 	}
 	if d.routes[to] == nil {

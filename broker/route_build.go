@@ -16,22 +16,22 @@ const maxForwards = 16
 // A router makes one route: it follows composite and virtual destinations from
 // where a message is sent to the mailboxes and topics that it ends in.
 type router struct {
-	r    *reign
-	rt   *route
-	from *Conn                 // who sends, and makes what is not there
-	asks bool                  // it only finds out whether from may do so
-	path []message.Destination // from the first destination to the present one
-	at   map[*mailbox]int      // where in rt.legs a mailbox is
+	r           *master
+	rt          *route
+	from        *Conn                 // who sends, and makes what is not there
+	checkOnly   bool                  // it only finds out whether from may do so
+	path        []message.Destination // from the first destination to the present one
+	targetIndex map[*mailbox]int      // where in rt.legs a mailbox is
 
-	stops  map[*topic]int               // where in rt.topics a topic is
-	done   map[message.Destination]bool // followed: true for all messages
-	rounds int                          // destinations that were followed again
+	topicIndex map[*topic]int               // where in rt.topics a topic is
+	done       map[message.Destination]bool // followed: true for all messages
+	revisits   int                          // destinations that were followed again
 }
 
 // maxRounds is how many destinations of a route may be followed again, for the
 // messages of other conditions: composites that forward to each other have very many
 // ways through them.
-const maxRounds = 1000
+const maxRevisits = 1000
 
 // to adds what d leads to, for the messages that c holds for.
 func (b *router) to(ctx context.Context, op string, d message.Destination, c condition) error {
@@ -56,7 +56,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if wildcard.IsPattern(d.Name) {
 		return errorf(KindInvalidDestination, op, "%s: a message goes to one destination or to several by name, wildcards are for consumers", d)
 	}
-	if !b.asks && b.r.managesJobs(d) { // a bridge would forward it as a request of the bridge's own user
+	if !b.checkOnly && b.r.managesJobs(d) { // a bridge would forward it as a request of the bridge's own user
 		return errorf(KindInvalidDestination, op, "%s takes only direct requests, not messages to a list of names, replies or forwarded messages", d)
 	}
 	back := slices.Contains(b.path, d)
@@ -65,10 +65,10 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 		return nil // whatever leads here again adds nothing
 	}
 	if seen && !back {
-		b.rounds++
+		b.revisits++
 	}
-	if b.rounds > maxRounds {
-		return errorf(KindInvalidDestination, op, "%s: composite destinations lead to it and to others in more than %d ways", d, maxRounds)
+	if b.revisits > maxRevisits {
+		return errorf(KindInvalidDestination, op, "%s: composite destinations lead to it and to others in more than %d ways", d, maxRevisits)
 	}
 	if len(b.path) >= maxForwards {
 		return errorf(KindInvalidDestination, op, "%s is forwarded more than %d times: %v", b.path[0], maxForwards, b.path)
@@ -82,7 +82,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	b.path = append(b.path, d)
 	defer func() { b.path = b.path[:len(b.path)-1] }()
 	if d.Kind.IsTemp() {
-		if b.asks {
+		if b.checkOnly {
 			return nil
 		}
 		b.r.awaitTemp(ctx, d)
@@ -93,10 +93,10 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 		}
 		c = rest
 	}
-	if err := b.from.mayMake(d); err != nil {
+	if err := b.from.mayCreate(d); err != nil {
 		return err
 	}
-	if b.asks {
+	if b.checkOnly {
 		return nil
 	}
 	b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(d)
@@ -107,7 +107,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if err != nil {
 		return err
 	}
-	b.leg(box, c)
+	b.addTarget(box, c)
 	if m := b.r.cfg.Virtual.Mirror; m != nil && !back && d.Kind == message.Queue {
 		from := b.from
 		b.from = nil // the broker makes the topic, as in ActiveMQ
@@ -127,7 +127,7 @@ func (b *router) forward(ctx context.Context, op string, d message.Destination, 
 			continue
 		}
 		for k, f := range comp.Forward {
-			if err := b.to(ctx, op, b.r.dotted(f.Destination), both(c, selecting(comp.filters[k]))); err != nil {
+			if err := b.to(ctx, op, b.r.dotted(f.Destination), both(c, selectorCondition(comp.filters[k]))); err != nil {
 				return false, nil, err
 			}
 		}
@@ -149,21 +149,21 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 	if err != nil {
 		return err
 	}
-	b.stop(t, c)
+	b.addTopicTarget(t, c)
 	if d.Kind == message.TempTopic {
 		return nil
 	}
-	dir := &b.r.directory
-	for _, box := range dir.durablesOf(d.Name) {
+	reg := &b.r.registry
+	for _, box := range reg.durablesOf(d.Name) {
 		if box.selector == nil && !box.noLocal() {
-			b.leg(box, c)
+			b.addTarget(box, c)
 		} else {
-			b.leg(box, both(c, box.wanted))
+			b.addTarget(box, both(c, box.accepts))
 		}
 	}
 	b.r.awaitVirtualQueues(d.Name)
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
 	for _, v := range b.r.cfg.Virtual.Topics {
 		if !Match(v.Name, d.Name) {
 			continue
@@ -172,20 +172,20 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 		if v.Local {
 			c = both(c, local)
 		}
-		for name := range dir.queueNames.withPrefix(strings.TrimSuffix(wildcard.Prefix(v.Prefix), ".")) {
+		for name := range reg.queueNames.withPrefix(strings.TrimSuffix(wildcard.Prefix(v.Prefix), ".")) {
 			if !v.takes(name, d.Name) {
 				continue
 			}
-			box := dir.queues[name]
+			box := reg.queues[name]
 			b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(box.dest)
 			c := c
 			if box.omitsClient.Load() != nil {
 				c = both(c, box.fromOthers)
 			}
 			if v.SelectorAware {
-				b.leg(box, both(c, b.r.shelf.selectors.condition(box)))
+				b.addTarget(box, both(c, b.r.retained.selectors.condition(box)))
 			} else {
-				b.leg(box, c)
+				b.addTarget(box, c)
 			}
 		}
 	}
@@ -194,41 +194,41 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 
 // awaitVirtualQueues waits until a new master knows which queues take from a topic: the configured
 // queues exist, and the stored selectors are loaded. Both steps also end when the broker stops.
-func (r *reign) awaitVirtualQueues(topic string) {
+func (r *master) awaitVirtualQueues(topic string) {
 	for i := range r.cfg.Virtual.Topics {
 		if v := &r.cfg.Virtual.Topics[i]; Match(v.Name, topic) {
-			if r.directory.declared != nil {
-				<-r.directory.declared
+			if r.registry.declared != nil {
+				<-r.registry.declared
 			}
 			if v.SelectorAware {
-				<-r.shelf.selectors.loaded
+				<-r.retained.selectors.loaded
 			}
 		}
 	}
 }
 
-func (b *router) leg(box *mailbox, c condition) {
-	if i, there := b.at[box]; there {
-		l := &b.rt.legs[i]
+func (b *router) addTarget(box *mailbox, c condition) {
+	if i, exists := b.targetIndex[box]; exists {
+		l := &b.rt.targets[i]
 		l.condition = either(l.condition, c)
 		return
 	}
-	if b.at == nil {
-		b.at = map[*mailbox]int{}
+	if b.targetIndex == nil {
+		b.targetIndex = map[*mailbox]int{}
 	}
-	b.at[box] = len(b.rt.legs)
-	b.rt.legs = append(b.rt.legs, leg{box, c})
+	b.targetIndex[box] = len(b.rt.targets)
+	b.rt.targets = append(b.rt.targets, target{box, c})
 }
 
-func (b *router) stop(t *topic, c condition) {
-	if i, there := b.stops[t]; there {
+func (b *router) addTopicTarget(t *topic, c condition) {
+	if i, exists := b.topicIndex[t]; exists {
 		s := &b.rt.topics[i]
 		s.condition = either(s.condition, c)
 		return
 	}
-	if b.stops == nil {
-		b.stops = map[*topic]int{}
+	if b.topicIndex == nil {
+		b.topicIndex = map[*topic]int{}
 	}
-	b.stops[t] = len(b.rt.topics)
-	b.rt.topics = append(b.rt.topics, stop{t, c})
+	b.topicIndex[t] = len(b.rt.topics)
+	b.rt.topics = append(b.rt.topics, topicTarget{t, c})
 }

@@ -13,10 +13,10 @@ import (
 // subscriptions, and the connected consumers of topics that are not durable, with their Spec.ID filled in. It
 // includes the durable subscriptions that the connection may read, and the subscribers that mayWatch allows.
 func (c *Conn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
-	dir := &c.r.directory
-	dir.mu.RLock()
-	boxes := slices.Collect(maps.Values(dir.subs))
-	dir.mu.RUnlock()
+	reg := &c.r.registry
+	reg.mu.RLock()
+	boxes := slices.Collect(maps.Values(reg.subs))
+	reg.mu.RUnlock()
 	for _, box := range boxes {
 		if c.mayAll(access.Read, box.dest) == nil || c.mayWatch(box.dest) {
 			durables = append(durables, *box.durable)

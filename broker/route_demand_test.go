@@ -9,7 +9,7 @@ import (
 // A user who may only publish learns the subscribers of a topic only if the advisories would show them too.
 func TestTopicDemandNeedsPermission(t *testing.T) {
 	r := newRig(t, func(c *Config) {
-		lock(c)
+		withPermissions(c)
 		p := c.Access().Permissions
 		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: []string{"a"}})
 	})

@@ -26,7 +26,7 @@ type virtualConsumer struct {
 
 // tellVirtual queues the advisories of virtual destinations that follow from an event. Bridges depend on
 // them, so maxAdvisories does not apply.
-func (a *advisor) tellVirtual(e *Event) {
+func (a *advisor) enqueueVirtual(e *Event) {
 	if a.watchers[virtualIndex].Load() == 0 {
 		return
 	}
@@ -37,7 +37,7 @@ func (a *advisor) tellVirtual(e *Event) {
 }
 
 // virtualEvents returns one event for each virtual destination that gains or loses a consumer through e. It takes no lock.
-func (r *reign) virtualEvents(e *Event) (events []Event) {
+func (r *master) virtualEvents(e *Event) (events []Event) {
 	var source virtualConsumer
 	kind := e.Kind
 	switch e.Kind {
@@ -68,7 +68,7 @@ func (r *reign) virtualEvents(e *Event) (events []Event) {
 
 // virtualSources returns the virtual destinations that forward to a destination, which may be a list or have wildcards.
 // As in ActiveMQ, each has its configured name: a virtual topic is the pattern of all its topics.
-func (r *reign) virtualSources(of message.Destination) (sources []message.Destination) {
+func (r *master) virtualSources(of message.Destination) (sources []message.Destination) {
 	targets, err := of.Split()
 	if err != nil {
 		return nil
@@ -105,28 +105,28 @@ func (r *reign) virtualSources(of message.Destination) (sources []message.Destin
 
 // recreated reports whether an event removes the demand of a deleted queue that exists again. The events of the deletion
 // and of the creation come from different goroutines, so they can arrive in either order.
-func (r *reign) recreated(e *Event) bool {
+func (r *master) recreated(e *Event) bool {
 	if e.Kind != ConsumerRemoved || e.virtual.queue == "" {
 		return false
 	}
-	r.directory.mu.RLock()
-	defer r.directory.mu.RUnlock()
-	return r.directory.queues[e.virtual.queue] != nil
+	r.registry.mu.RLock()
+	defer r.registry.mu.RUnlock()
+	return r.registry.queues[e.virtual.queue] != nil
 }
 
 // virtualConsumers returns a ConsumerAdded event for each current consumer of a virtual destination.
-func (r *reign) virtualConsumers() (events []Event) {
+func (r *master) virtualConsumers() (events []Event) {
 	if !r.cfg.Virtual.ConsumerDemand {
 		return nil
 	}
-	for _, b := range r.directory.boxes() {
+	for _, b := range r.registry.boxes() {
 		if b.durable == nil {
 			events = append(events, r.virtualEvents(&Event{Kind: DestinationAdded, Destination: b.dest})...)
 		}
 	}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {
-			events = append(events, r.virtualEvents(&Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: s.consumersThere()})...)
+			events = append(events, r.virtualEvents(&Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: s.consumerCount()})...)
 		}
 	}
 	return events

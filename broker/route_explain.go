@@ -26,31 +26,31 @@ func (v *Virtual) Explain(d message.Destination) []Way {
 
 // from gives the ways that begin at d.
 func (v *Virtual) from(d message.Destination) []Way {
-	var ways []Way
+	var routes []Way
 	stays := true
 	for _, c := range v.Composites {
 		if c.Destination.Kind != d.Kind || !Match(c.Destination.Name, d.Name) {
 			continue
 		}
 		for _, f := range c.Forward {
-			ways = append(ways, Way{Verb: "forwarded to", Other: f.Destination.String(), When: f.Selector, From: c.Said})
+			routes = append(routes, Way{Verb: "forwarded to", Other: f.Destination.String(), When: f.Selector, From: c.Said})
 		}
 		switch {
 		case c.ForwardOnly && c.Unmatched:
-			ways = append(ways, Way{Verb: "keeps", Other: "what no filter takes", From: c.Said})
+			routes = append(routes, Way{Verb: "keeps", Other: "what no filter takes", From: c.Said})
 		case c.ForwardOnly:
-			ways = append(ways, Way{Verb: "keeps", Other: "nothing", From: c.Said})
+			routes = append(routes, Way{Verb: "keeps", Other: "nothing", From: c.Said})
 			stays = false
 		}
 	}
 	if !stays {
-		return ways
+		return routes
 	}
 	if d.Kind == message.Queue {
 		if m := v.Mirror; m != nil {
-			ways = append(ways, Way{Verb: "copied to", Other: message.Destination{Kind: message.Topic, Name: m.Prefix + d.Name + m.Postfix}.String(), From: m.Said})
+			routes = append(routes, Way{Verb: "copied to", Other: message.Destination{Kind: message.Topic, Name: m.Prefix + d.Name + m.Postfix}.String(), From: m.Said})
 		}
-		return ways
+		return routes
 	}
 	for _, t := range v.Topics {
 		if !Match(t.Name, d.Name) {
@@ -60,47 +60,47 @@ func (v *Virtual) from(d message.Destination) []Way {
 		if t.SelectorAware {
 			w.When = "a consumer of the queue selects it"
 		}
-		ways = append(ways, w)
+		routes = append(routes, w)
 	}
-	return ways
+	return routes
 }
 
 // to gives the ways that end at d.
 func (v *Virtual) to(d message.Destination) []Way {
-	var ways []Way
+	var routes []Way
 	for _, c := range v.Composites {
 		for _, f := range c.Forward {
 			if f.Destination == d {
-				ways = append(ways, Way{Verb: "gets what is sent to", Other: c.Destination.String(), When: f.Selector, From: c.Said})
+				routes = append(routes, Way{Verb: "gets what is sent to", Other: c.Destination.String(), When: f.Selector, From: c.Said})
 			}
 		}
 	}
 	if d.Kind == message.Topic {
 		if m := v.Mirror; m != nil {
-			if queue, ok := inside(d.Name, m.Prefix, m.Postfix); ok {
-				ways = append(ways, Way{Verb: "gets copies from", Other: message.Destination{Kind: message.Queue, Name: queue}.String(), From: m.Said})
+			if queue, ok := trimAffixes(d.Name, m.Prefix, m.Postfix); ok {
+				routes = append(routes, Way{Verb: "gets copies from", Other: message.Destination{Kind: message.Queue, Name: queue}.String(), From: m.Said})
 			}
 		}
-		return ways
+		return routes
 	}
 	for _, t := range v.Topics {
 		consumer, rest, ok := cutElements(d.Name, strings.Count(t.Prefix, "."))
 		if !ok || !Match(strings.TrimSuffix(t.Prefix, "."), consumer) {
 			continue
 		}
-		if topic, ok := inside(rest, "", t.Postfix); ok && (Match(t.Name, topic) || t.consumes(d.Name) && wildcard.IsPattern(topic)) {
+		if topic, ok := trimAffixes(rest, "", t.Postfix); ok && (Match(t.Name, topic) || t.consumes(d.Name) && wildcard.IsPattern(topic)) {
 			w := Way{Verb: "gets copies from", Other: message.Destination{Kind: message.Topic, Name: topic}.String(), From: t.Said}
 			if t.SelectorAware {
 				w.When = "a consumer of the queue selects it"
 			}
-			ways = append(ways, w)
+			routes = append(routes, w)
 		}
 	}
-	return ways
+	return routes
 }
 
 // inside cuts a name out of what stands around it.
-func inside(name, prefix, postfix string) (string, bool) {
+func trimAffixes(name, prefix, postfix string) (string, bool) {
 	name, ok := strings.CutPrefix(name, prefix)
 	if !ok {
 		return "", false

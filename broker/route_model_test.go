@@ -119,7 +119,7 @@ func (m *routeModel) send() {
 	m.a.send(msg, m.tx)
 	m.inTx = append(m.inTx, s)
 	for _, name := range m.targets(s, map[string]bool{}) {
-		m.make(name) // it is made when the message is sent to the transaction
+		m.create(name) // it is made when the message is sent to the transaction
 	}
 }
 
@@ -141,7 +141,7 @@ func (m *routeModel) endTx() {
 }
 
 // make is what naming a queue does.
-func (m *routeModel) make(target string) {
+func (m *routeModel) create(target string) {
 	if name, ok := strings.CutPrefix(target, "queue "); ok && m.queues[name] == nil {
 		m.queues[name] = []routed{}
 	}
@@ -150,7 +150,7 @@ func (m *routeModel) make(target string) {
 // arrive puts a message where the model says that it goes.
 func (m *routeModel) arrive(s modelSend) {
 	for _, target := range m.targets(s, map[string]bool{}) {
-		m.make(target)
+		m.create(target)
 		kind, name, _ := strings.Cut(target, " ")
 		switch {
 		case kind == "queue":
@@ -207,16 +207,16 @@ func (m *routeModel) targets(s modelSend, seen map[string]bool) (all []string) {
 
 func (m *routeModel) deleteQueue() {
 	name := []string{"a", "b", "odd", "Consumer.A.VirtualTopic.x", "Consumer.B.VirtualTopic.y.z"}[m.rnd.IntN(5)]
-	there := m.there(name)
-	if err := m.r.b.Delete(m.t.Context(), name); (err == nil) != there {
-		m.t.Fatalf("delete %s: %v, it is there: %v", name, err, there)
+	exists := m.exists(name)
+	if err := m.r.b.Delete(m.t.Context(), name); (err == nil) != exists {
+		m.t.Fatalf("delete %s: %v, it is there: %v", name, err, exists)
 	}
 	delete(m.queues, name)
 }
 
 // there reports whether there is a queue. The model does not know of those that
 // were made because a filter leads to them, and let nothing through.
-func (m *routeModel) there(name string) bool {
+func (m *routeModel) exists(name string) bool {
 	is := func(s DestinationStats) bool { return s.Destination == queueNamed(name) }
 	return m.queues[name] != nil || slices.ContainsFunc(m.r.b.Destinations(), is)
 }
@@ -230,17 +230,17 @@ func (m *routeModel) subscribe() {
 }
 
 // take consumes from a durable subscription.
-func (m *routeModel) take(id string, most int) {
+func (m *routeModel) take(id string, maximum int) {
 	d := m.durables[id]
 	c := m.r.connect(id)
-	m.consume(c, Spec{Destination: topicNamed(d.topic), DurableName: "n"}, &d.pending, most)
+	m.consume(c, Spec{Destination: topicNamed(d.topic), DurableName: "n"}, &d.pending, maximum)
 }
 
 // consume takes some messages, which must be the first, and goes.
-func (m *routeModel) consume(c *client, spec Spec, pending *[]routed, most int) {
+func (m *routeModel) consume(c *client, spec Spec, pending *[]routed, maximum int) {
 	m.t.Helper()
 	sub := c.subscribe(spec)
-	n := min(most, len(*pending))
+	n := min(maximum, len(*pending))
 	for i := range n {
 		d := await(m.t, c.got)
 		if want := (*pending)[i].body; bodyOf(d) != want {

@@ -14,15 +14,15 @@ import (
 func (b *mailbox) replay(now int64) {
 	all := b.consumers()
 	switch {
-	case slices.ContainsFunc(all, func(l *link) bool { return l.sub.spec.Via == "" }):
-		if b.alone == 0 {
+	case slices.ContainsFunc(all, func(l *source) bool { return l.sub.spec.Via == "" }):
+		if b.remoteOnlySince == 0 {
 			return // nothing has changed
 		}
-		b.alone = 0
-	case b.alone == 0:
-		b.alone = now
+		b.remoteOnlySince = 0
+	case b.remoteOnlySince == 0:
+		b.remoteOnlySince = now
 	}
-	replays := b.alone > 0 && b.replayAt(now) == 0
+	replays := b.remoteOnlySince > 0 && b.replayAt(now) == 0
 	for _, l := range all {
 		if l.replays == replays || !l.added || l.sub.replay == nil {
 			continue
@@ -38,7 +38,7 @@ func (b *mailbox) replay(now int64) {
 
 // replayAt returns when messages may go back that must not yet, else 0.
 func (b *mailbox) replayAt(now int64) int64 {
-	if at := b.alone + b.policy.ReplayDelay.Milliseconds(); b.alone > 0 && now < at {
+	if at := b.remoteOnlySince + b.policy.ReplayDelay.Milliseconds(); b.remoteOnlySince > 0 && now < at {
 		return at
 	}
 	return 0

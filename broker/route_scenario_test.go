@@ -24,7 +24,7 @@ import (
 // answers anew, and read the difference.
 func TestRoutes(t *testing.T) {
 	datadriven.Walk(t, "testdata/routes", func(t *testing.T, path string) {
-		s := &routing{t: t, clients: map[string]*client{}, subs: map[string]*Subscription{}, held: map[string][]*Delivery{}}
+		s := &routeScenario{t: t, clients: map[string]*client{}, subs: map[string]*Subscription{}, held: map[string][]*Delivery{}}
 		s.virtual.Topics = nil
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			var out strings.Builder
@@ -45,7 +45,7 @@ func TestRoutes(t *testing.T) {
 	})
 }
 
-type routing struct {
+type routeScenario struct {
 	t       *testing.T
 	virtual Virtual
 	r       *rig
@@ -54,14 +54,14 @@ type routing struct {
 	held    map[string][]*Delivery
 }
 
-func (s *routing) rig() *rig {
+func (s *routeScenario) rig() *rig {
 	if s.r == nil {
 		s.r = newRig(s.t, func(c *Config) { c.Virtual = s.virtual })
 	}
 	return s.r
 }
 
-func (s *routing) client(name string) *client {
+func (s *routeScenario) client(name string) *client {
 	c := s.clients[name]
 	if c == nil {
 		c = s.rig().connect(name)
@@ -84,7 +84,7 @@ func options(words []string) (plain []string, opts map[string]string) {
 	return plain, opts
 }
 
-func (s *routing) dest(text string) message.Destination {
+func (s *routeScenario) dest(text string) message.Destination {
 	d, err := message.ParseDestination(text)
 	if err != nil {
 		s.t.Fatal(err)
@@ -92,7 +92,7 @@ func (s *routing) dest(text string) message.Destination {
 	return d
 }
 
-func (s *routing) run(out *strings.Builder, words []string) {
+func (s *routeScenario) run(out *strings.Builder, words []string) {
 	plain, opts := options(words[1:])
 	switch words[0] {
 	case "composite":
@@ -129,7 +129,7 @@ func (s *routing) run(out *strings.Builder, words []string) {
 	}
 }
 
-func (s *routing) composite(plain []string) {
+func (s *routeScenario) composite(plain []string) {
 	c := Composite{Destination: s.dest(plain[0])}
 	for _, w := range plain[1:] {
 		switch w {
@@ -145,7 +145,7 @@ func (s *routing) composite(plain []string) {
 	s.virtual.Composites = append(s.virtual.Composites, c)
 }
 
-func (s *routing) subscribe(out *strings.Builder, plain []string, opts map[string]string) {
+func (s *routeScenario) subscribe(out *strings.Builder, plain []string, opts map[string]string) {
 	spec := Spec{Destination: s.dest(plain[1]), DurableName: opts["durable"], Selector: opts["selector"], NoLocal: slices.Contains(plain, "nolocal")}
 	if p := opts["prefetch"]; p != "" {
 		_, _ = fmt.Sscan(p, &spec.Prefetch)
@@ -158,7 +158,7 @@ func (s *routing) subscribe(out *strings.Builder, plain []string, opts map[strin
 	s.subs[plain[0]+" "+plain[1]] = sub
 }
 
-func (s *routing) send(out *strings.Builder, plain []string, opts map[string]string) {
+func (s *routeScenario) send(out *strings.Builder, plain []string, opts map[string]string) {
 	who := "sender"
 	if len(plain) > 2 && plain[2] != "volatile" {
 		who, plain = plain[0], plain[1:]
@@ -175,7 +175,7 @@ func (s *routing) send(out *strings.Builder, plain []string, opts map[string]str
 
 // got prints what a client has been given, in order of destination and then of
 // delivery; with ack it acknowledges all that it holds.
-func (s *routing) got(out *strings.Builder, who string, acknowledge bool) {
+func (s *routeScenario) got(out *strings.Builder, who string, acknowledge bool) {
 	s.rig().quiet()
 	s.rig().quiet()
 	var list []*Delivery

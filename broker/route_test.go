@@ -17,18 +17,18 @@ func TestRoutesAreBounded(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	dir := &r.b.current().directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	if n := len(dir.routes); n == 0 || n > maxRoutes/3 {
+	reg := &r.b.current().registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if n := len(reg.routes); n == 0 || n > maxRoutes/3 {
 		t.Fatalf("%d routes are remembered", n)
 	}
 	sum := 0
-	for to, rt := range dir.routes {
+	for to, rt := range reg.routes {
 		sum += rt.weight(to)
 	}
-	if sum != dir.routesWeight {
-		t.Fatalf("they weigh %d, counted are %d", sum, dir.routesWeight)
+	if sum != reg.routesWeight {
+		t.Fatalf("they weigh %d, counted are %d", sum, reg.routesWeight)
 	}
 }
 

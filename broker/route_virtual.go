@@ -146,16 +146,16 @@ func (c *composite) unmatched(m *message.Message, _ *Conn) bool {
 
 // deadLetterTargets returns the mailboxes that store the dead letters of a dead letter topic: its
 // durable subscriptions, and its queues if it is a virtual topic. selectorAware does not apply.
-func (r *reign) deadLetterTargets(topic string) []*mailbox {
-	dir := &r.directory
-	boxes := slices.Clip(dir.durablesOf(topic))
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
+func (r *master) deadLetterTargets(topic string) []*mailbox {
+	reg := &r.registry
+	boxes := slices.Clip(reg.durablesOf(topic))
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
 	for _, v := range r.cfg.Virtual.Topics {
 		if !Match(v.Name, topic) {
 			continue
 		}
-		for name, box := range dir.queues {
+		for name, box := range reg.queues {
 			if v.takes(name, topic) && !slices.Contains(boxes, box) {
 				boxes = append(boxes, box)
 			}
@@ -165,7 +165,7 @@ func (r *reign) deadLetterTargets(topic string) []*mailbox {
 }
 
 // wanted reports whether a durable subscription wants a message. A queue wants every message.
-func (b *mailbox) wanted(m *message.Message, from *Conn) bool {
+func (b *mailbox) accepts(m *message.Message, from *Conn) bool {
 	if b.durable == nil {
 		return true
 	}
@@ -177,7 +177,7 @@ func (b *mailbox) wanted(m *message.Message, from *Conn) bool {
 
 // selected reports whether one of a queue's consumers selects a message.
 func (b *mailbox) selected(m *message.Message, _ *Conn) bool {
-	return slices.ContainsFunc(b.consumers(), func(l *link) bool { return selects(l.sub.selector, m) })
+	return slices.ContainsFunc(b.consumers(), func(l *source) bool { return selects(l.sub.selector, m) })
 }
 
 // local holds for what was sent to this broker first.

@@ -24,13 +24,13 @@ const (
 )
 
 // later is what a sending has besides if its message waits for its time.
-type later struct {
+type scheduledSend struct {
 	plan *schedule.Plan
 	due  int64 // milliseconds since 1970, set when it is logged
 }
 
 // direct finds where a message goes, or when. One that has its place has waited before.
-func (r *reign) direct(ctx context.Context, s *sending, from *Conn) error {
+func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *Conn) error {
 	if s.only != nil {
 		return r.route(ctx, "send", s, from)
 	}
@@ -41,7 +41,7 @@ func (r *reign) direct(ctx context.Context, s *sending, from *Conn) error {
 	if plan == nil {
 		return r.route(ctx, "send", s, from)
 	}
-	s.later = &later{plan: plan}
+	s.scheduled = &scheduledSend{plan: plan}
 	if err := checkNames("send", s.msg.Destination); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (r *reign) direct(ctx context.Context, s *sending, from *Conn) error {
 	if err := from.createScheduled(ctx, s.msg.Destination); err != nil {
 		return err
 	}
-	s.msg = from.signed(s.msg)
+	s.msg = from.withOwner(s.msg)
 	return nil
 }
 
@@ -76,7 +76,7 @@ func checkNames(op string, d message.Destination) error {
 }
 
 // plan gives what the properties of a message ask for, nil for nothing.
-func (r *reign) plan(m *message.Message) (*schedule.Plan, error) {
+func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
 	if r.cfg.NoScheduler || !slices.ContainsFunc(m.Properties, func(p message.Property) bool { return strings.HasPrefix(p.Name, propScheduled) }) {
 		return nil, nil
 	}
@@ -92,13 +92,13 @@ func (r *reign) plan(m *message.Message) (*schedule.Plan, error) {
 		case propJob:
 			return nil, nil
 		case propDelay: // one that is over already is none
-			n, err = whole(p.Value)
+			n, err = toInt64(p.Value)
 			asked, q.Delay = true, max(n, 0)
 		case propPeriod:
-			q.Period, err = whole(p.Value)
+			q.Period, err = toInt64(p.Value)
 			asked = true
 		case propRepeat:
-			n, err = whole(p.Value)
+			n, err = toInt64(p.Value)
 			if q.Repeat = int(n); n != int64(int32(n)) {
 				err = fmt.Errorf("%d is out of range", n)
 			}
@@ -124,7 +124,7 @@ func (r *reign) plan(m *message.Message) (*schedule.Plan, error) {
 }
 
 // whole reads the value of a property as a whole number, as ActiveMQ converts it.
-func whole(v any) (int64, error) {
+func toInt64(v any) (int64, error) {
 	switch v := v.(type) {
 	case int8:
 		return int64(v), nil
@@ -135,7 +135,7 @@ func whole(v any) (int64, error) {
 	case int64:
 		return v, nil
 	case float32:
-		return whole(float64(v))
+		return toInt64(float64(v))
 	case float64:
 		if n := int64(v); float64(n) == v && v < 1<<63 {
 			return n, nil
@@ -152,13 +152,13 @@ func whole(v any) (int64, error) {
 
 // schedule adds the message to a batch as one that waits. Its time counts from
 // now: in a transaction, from its commit.
-func (s *sending) schedule(r *reign, b *store.Batch) {
+func (s *outgoing) schedule(r *master, b *store.Batch) {
 	now := r.cfg.Now()
-	s.later.due = s.later.plan.First(now.UnixMilli(), now.Location())
+	s.scheduled.due = s.scheduled.plan.First(now.UnixMilli(), now.Location())
 	h := headers.Get().(*[]byte)
 	*h = s.msg.AppendHeader((*h)[:0])
 	b.Schedule(store.Schedule{
-		Due: s.later.due, Spec: s.later.plan.Append(nil), Header: *h, Body: s.msg.Body,
+		Due: s.scheduled.due, Spec: s.scheduled.plan.Append(nil), Header: *h, Body: s.msg.Body,
 		Producer: s.producer.Name, Sequence: s.producer.Sequence, ID: s.producer.ID,
 	})
 	headers.Put(h)
@@ -167,7 +167,7 @@ func (s *sending) schedule(r *reign, b *store.Batch) {
 // occurrence gives a scheduled message as it is delivered at now: with its job's
 // id and without what asked for it. If it comes more than once each has an id
 // of its own. A time to live begins now [ActiveMQ SchedulerBroker].
-func (r *reign) occurrence(m *message.Message, j *store.Job, plan *schedule.Plan, now int64) *message.Message {
+func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Plan, now int64) *message.Message {
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+1)
 	for _, p := range m.Properties {
@@ -198,7 +198,7 @@ const jobPrefix = "ID:job-"
 func jobName(id store.JobID) string { return jobPrefix + strconv.FormatUint(uint64(id), 10) }
 
 // jobNamed reads what jobName gives; false for another string, which names no job.
-func jobNamed(name string) (store.JobID, bool) {
+func parseJobName(name string) (store.JobID, bool) {
 	text, ok := strings.CutPrefix(name, jobPrefix)
 	n, err := strconv.ParseUint(text, 10, 64)
 	return store.JobID(n), ok && err == nil

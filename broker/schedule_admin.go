@@ -93,8 +93,8 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 }
 
 // jobChange logs a change of one job.
-func (r *reign) jobChange(ctx context.Context, op, id string, b *store.Batch, then func()) error {
-	out, err := r.logged(ctx, op, b, func(out store.Outcome, err error) {
+func (r *master) jobChange(ctx context.Context, op, id string, b *store.Batch, then func()) error {
+	out, err := r.proposeAndWait(ctx, op, b, func(out store.Outcome, err error) {
 		if err == nil && out.Code == store.Done {
 			then()
 		}
@@ -105,12 +105,12 @@ func (r *reign) jobChange(ctx context.Context, op, id string, b *store.Batch, th
 	return err
 }
 
-func (b *Broker) job(op, id string) (*reign, store.JobID, error) {
+func (b *Broker) job(op, id string) (*master, store.JobID, error) {
 	r := b.current()
 	if r == nil {
 		return nil, 0, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
 	}
-	if n, ok := jobNamed(id); ok {
+	if n, ok := parseJobName(id); ok {
 		return r, n, nil
 	}
 	n, err := r.jobOfMessage(op, id, func(*message.Message) error { return nil })

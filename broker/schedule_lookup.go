@@ -11,10 +11,10 @@ import (
 // jobToRemove returns the job that a REMOVE request names, or 0 if there is none. The name is a job
 // id or the JMSMessageID of the scheduled message. ActiveMQ 5.15 uses the second as its job id.
 func (c *Conn) jobToRemove(name string) (store.JobID, error) {
-	if n, ok := jobNamed(name); ok {
+	if n, ok := parseJobName(name); ok {
 		return n, c.mayRemoveJob(n)
 	}
-	if err := c.caughtUp(); err != nil {
+	if err := c.awaitRequests(); err != nil {
 		return 0, err
 	}
 	return c.r.jobOfMessage("remove job", name, func(m *message.Message) error { return c.mayManage(access.Delete, m) })
@@ -25,7 +25,7 @@ func (c *Conn) jobToRemove(name string) (store.JobID, error) {
 //
 // Jobs for which permitted returns an error are skipped; that error is returned if no other job
 // matches. An application can give several messages one id. Such an id is refused.
-func (r *reign) jobOfMessage(op, id string, permitted func(*message.Message) error) (store.JobID, error) {
+func (r *master) jobOfMessage(op, id string, permitted func(*message.Message) error) (store.JobID, error) {
 	if id == "" {
 		return 0, nil
 	}

@@ -62,7 +62,7 @@ func TestCancelByMessageID(t *testing.T) {
 }
 
 func TestCancelByMessageIDNeedsPermission(t *testing.T) {
-	r := newRig(t, lock)
+	r := newRig(t, withPermissions)
 	root, writer := r.login("root"), r.login("w")
 	root.send(persistent(queueNamed("t.q"), "creates the queue"), nil)
 	root.send(scheduledAs("same"), nil)

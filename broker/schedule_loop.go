@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	jobPage    = 256              // jobs that are read at once
-	jobBytes   = 1 << 20          // … and bytes of their headers
-	jobsFlying = 1024             // occurrences in the hands of the log
-	jobWait    = 30 * time.Second // at most this long nobody looks at the wall clock
+	jobPage         = 256              // jobs that are read at once
+	jobBytes        = 1 << 20          // … and bytes of their headers
+	maxJobsInFlight = 1024             // occurrences in the hands of the log
+	jobWait         = 30 * time.Second // at most this long nobody looks at the wall clock
 )
 
 // scheduler sends messages whose time has come: one goroutine that reads the
@@ -23,7 +23,7 @@ const (
 // of those behind it. It fires a job on condition of the time that it is due
 // at, so an occurrence happens once, whoever else tries.
 type scheduler struct {
-	r    *reign
+	r    *master
 	c    *Conn // who sends; nobody's connection
 	wake chan struct{}
 
@@ -31,22 +31,22 @@ type scheduler struct {
 	cursor store.JobPos             // jobs up to here were looked at; of the goroutine
 	bad    map[store.JobID]struct{} // jobs that cannot be read, told once; of the goroutine
 
-	mu     sync.Mutex
-	back   store.JobPos // the first job that came since the last page was read; zero for none
-	until  int64        // it sleeps until then; 0: it does not
-	flying map[store.JobPos]struct{}
+	mu       sync.Mutex
+	rewind   store.JobPos // the first job that came since the last page was read; zero for none
+	until    int64        // it sleeps until then; 0: it does not
+	inFlight map[store.JobPos]struct{}
 }
 
 // nobody is the outlet of a connection that has no client.
-type nobody struct{}
+type discardOutlet struct{}
 
-func (nobody) Deliver(*Delivery) {}
-func (nobody) Close(error)       {}
+func (discardOutlet) Deliver(*Delivery) {}
+func (discardOutlet) Close(error)       {}
 
-func (s *scheduler) init(r *reign) {
+func (s *scheduler) init(r *master) {
 	s.r, s.wake = r, make(chan struct{}, 1)
-	s.flying, s.bad = map[store.JobPos]struct{}{}, map[store.JobID]struct{}{}
-	s.c = newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:scheduler-"), Protocol: "scheduler"}, out: nobody{}, since: r.cfg.Now()})
+	s.inFlight, s.bad = map[store.JobPos]struct{}{}, map[store.JobID]struct{}{}
+	s.c = newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:scheduler-"), Protocol: "scheduler"}, out: discardOutlet{}, since: r.cfg.Now()})
 	s.c.ctx, s.c.cancel = r.ctx, func() {}
 }
 
@@ -72,7 +72,7 @@ func (s *scheduler) run() {
 func (s *scheduler) sleep(until int64) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.back.Due != 0 && s.back.Due < until && len(s.flying) < jobsFlying {
+	if s.rewind.Due != 0 && s.rewind.Due < until && len(s.inFlight) < maxJobsInFlight {
 		return 0
 	}
 	s.until = until
@@ -88,15 +88,15 @@ func (s *scheduler) sleep(until int64) time.Duration {
 func (s *scheduler) arrived(p store.JobPos) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.back.Due == 0 || p.Less(s.back) {
-		s.back = p
+	if s.rewind.Due == 0 || p.Less(s.rewind) {
+		s.rewind = p
 	}
 	if p.Due < s.until {
-		s.poke()
+		s.signal()
 	}
 }
 
-func (s *scheduler) poke() {
+func (s *scheduler) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -108,20 +108,20 @@ func (s *scheduler) poke() {
 func (s *scheduler) begin(p store.JobPos) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, there := s.flying[p]; there {
+	if _, exists := s.inFlight[p]; exists {
 		return false
 	}
-	s.flying[p] = struct{}{}
+	s.inFlight[p] = struct{}{}
 	return true
 }
 
-func (s *scheduler) landed(p store.JobPos) {
+func (s *scheduler) complete(p store.JobPos) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.flying) >= jobsFlying {
-		s.poke()
+	if len(s.inFlight) >= maxJobsInFlight {
+		s.signal()
 	}
-	delete(s.flying, p)
+	delete(s.inFlight, p)
 }
 
 // from gives where the next page begins, and whether there is room for what is
@@ -129,14 +129,14 @@ func (s *scheduler) landed(p store.JobPos) {
 func (s *scheduler) from() (store.JobPos, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.flying) >= jobsFlying {
+	if len(s.inFlight) >= maxJobsInFlight {
 		return s.cursor, false
 	}
-	if p := s.back; p.Due != 0 && !s.cursor.Less(p) {
+	if p := s.rewind; p.Due != 0 && !s.cursor.Less(p) {
 		p.ID--
 		s.cursor = p
 	}
-	s.back = store.JobPos{}
+	s.rewind = store.JobPos{}
 	return s.cursor, true
 }
 
@@ -174,7 +174,7 @@ func (s *scheduler) round() (until int64) {
 func (s *scheduler) fire(j *store.Job) bool {
 	m, plan, err := readJob(j)
 	if err != nil {
-		if _, told := s.bad[j.ID]; !told {
+		if _, logged := s.bad[j.ID]; !logged {
 			s.bad[j.ID] = struct{}{}
 			s.r.cfg.Logger.Error("a scheduled message cannot be read, it stays where it is", "job", jobName(j.ID), "err", err)
 		}
@@ -184,12 +184,12 @@ func (s *scheduler) fire(j *store.Job) bool {
 		return true
 	}
 	o := occurrence{s: s, job: j.JobPos}
-	err = o.make(j, m, plan)
+	err = o.prepare(j, m, plan)
 	switch {
 	case errors.Is(err, store.ErrNoJob): // removed since the page was read
-		s.landed(j.JobPos)
+		s.complete(j.JobPos)
 		return true
-	case err != nil && lost(err) || s.r.ctx.Err() != nil:
+	case err != nil && endsConnection(err) || s.r.ctx.Err() != nil:
 	case errors.Is(err, errPermissionsPending): // the directory's failure is logged elsewhere
 	case err != nil:
 		s.r.cfg.Logger.Error("cannot send a scheduled message yet", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
@@ -197,7 +197,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 		o.propose()
 		return true
 	}
-	s.landed(j.JobPos)
+	s.complete(j.JobPos)
 	return false
 }
 
@@ -215,13 +215,13 @@ type occurrence struct {
 	s    *scheduler
 	job  store.JobPos
 	fire store.Fire
-	send sending // msg is nil if nothing is delivered
+	send outgoing // msg is nil if nothing is delivered
 
 	unroutable *message.Message // that cannot reach its destination; send has its dead letter, if any
 }
 
 // make prepares the firing. After an error the job stays, and is tried again.
-func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan) (err error) {
+func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Plan) (err error) {
 	r := o.s.r
 	now := r.cfg.Now()
 	deliver, next := plan.Step(j.Due, now.UnixMilli(), now.Location())
@@ -240,21 +240,21 @@ func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan)
 	if m.Body, err = r.cfg.Store.JobBody(j); err != nil {
 		return err
 	}
-	send := sending{msg: m, size: int64(m.Size())}
+	send := outgoing{msg: m, size: int64(m.Size())}
 	if err = refused; err == nil {
 		err = o.admit("deliver a scheduled message", &send)
 	}
-	if err != nil && !lost(err) && r.ctx.Err() == nil {
-		if r.usage.tell("unroutable " + m.Destination.Name) {
+	if err != nil && !endsConnection(err) && r.ctx.Err() == nil {
+		if r.usage.shouldLog("unroutable " + m.Destination.Name) {
 			r.cfg.Logger.Warn("cannot send a scheduled message", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 		}
 		o.unroutable = m
 		if send.msg = r.unroutableLetter(m, err); send.msg == nil {
 			return nil
 		}
-		send = sending{msg: send.msg, size: send.size}
-		if send.only, err = r.queue(r.ctx, graveOp, send.msg.Destination); err == nil {
-			err = o.admit(graveOp, &send)
+		send = outgoing{msg: send.msg, size: send.size}
+		if send.only, err = r.queue(r.ctx, createDLQOp, send.msg.Destination); err == nil {
+			err = o.admit(createDLQOp, &send)
 		}
 	}
 	if err != nil {
@@ -266,7 +266,7 @@ func (o *occurrence) make(j *store.Job, m *message.Message, plan *schedule.Plan)
 }
 
 // admit finds the targets of a message, and waits until its bytes may be in flight.
-func (o *occurrence) admit(op string, send *sending) error {
+func (o *occurrence) admit(op string, send *outgoing) error {
 	r := o.s.r
 	if err := r.route(r.ctx, op, send, o.s.c); err != nil {
 		return err
@@ -274,7 +274,7 @@ func (o *occurrence) admit(op string, send *sending) error {
 	if err := r.admission.acquire(r.ctx, send.size); err != nil {
 		return err
 	}
-	err := o.s.c.keep(op, send)
+	err := o.s.c.refreshRoute(op, send)
 	if err != nil {
 		r.admission.release(send.size)
 	}
@@ -292,8 +292,8 @@ func (o *occurrence) done(err error) {
 	if err == nil {
 		return
 	}
-	o.s.landed(o.job)
-	if !lost(err) {
+	o.s.complete(o.job)
+	if !endsConnection(err) {
 		if m := o.send.msg; m != nil {
 			o.s.r.notEnqueued(ReasonDestinationDeleted, m.Destination, nil, m, o.s.c)
 		}
@@ -303,7 +303,7 @@ func (o *occurrence) done(err error) {
 
 func (o *occurrence) applied(_ *op, res store.Result) error {
 	out := &res.Ops[0]
-	o.s.landed(o.job)
+	o.s.complete(o.job)
 	if out.Code != store.Done { // it was removed or changed meanwhile
 		return nil
 	}

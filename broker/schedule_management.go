@@ -30,7 +30,7 @@ const jobRemovals = 500
 // managesJobs reports whether messages to d are for the scheduler. As in ActiveMQ, that is every queue or topic
 // that begins with the name, in any case. Temporary destinations are excluded, because their permissions do not
 // depend on the name. A list of names is no request; the router refuses a list that contains this name.
-func (r *reign) managesJobs(d message.Destination) bool {
+func (r *master) managesJobs(d message.Destination) bool {
 	return !r.cfg.NoScheduler && !d.Kind.IsTemp() && len(d.Name) >= len(jobDestination) &&
 		strings.EqualFold(d.Name[:len(jobDestination)], jobDestination) && !d.Composite()
 }
@@ -47,7 +47,7 @@ func (b *Broker) ChangesSchedules(m *message.Message) bool {
 // done is called when it has happened.
 func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 	action, _ := m.Property(propAction)
-	from, to, err := span(m)
+	from, to, err := dueRange(m)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 		ask := *m
 		ask.ReplyTo = c.r.dotted(m.ReplyTo)
 		if err = c.maySendAll(ask.ReplyTo); err == nil {
-			err = c.caughtUp()
+			err = c.awaitRequests()
 		}
 		if err == nil {
 			err = c.browseJobs(from, to, &ask)
@@ -71,11 +71,11 @@ func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 		if n, err = c.jobToRemove(name); err == nil && n != 0 {
 			var b store.Batch
 			b.Unschedule(n)
-			c.propose(&op{name: "remove job", done: done, applied: ignoring}, &b)
+			c.propose(&op{name: "remove job", done: done, applied: ignoreOutcome}, &b)
 			return nil
 		}
 	case actionRemoveAll:
-		if err = c.caughtUp(); err == nil {
+		if err = c.awaitRequests(); err == nil {
 			return c.removeJobs(from, to, done)
 		}
 	}
@@ -87,30 +87,30 @@ func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 
 // caughtUp waits until the connection's requests so far have had their effect:
 // what it has just scheduled is a job.
-func (c *Conn) caughtUp() error {
+func (c *Conn) awaitRequests() error {
 	done := make(chan error, 1)
 	c.submit(&op{name: "catch up", done: func(err error) { done <- err }})
 	select {
 	case err := <-done:
 		return err
 	case <-c.ctx.Done():
-		return c.gone(c.ctx.Err())
+		return c.closedError(c.ctx.Err())
 	}
 }
 
 // ignoring is how a removal ends whose job may be gone already.
-func ignoring(*op, store.Result) error { return nil }
+func ignoreOutcome(*op, store.Result) error { return nil }
 
 // span gives the due times that a management message is about: all, unless it
 // has both bounds.
-func span(m *message.Message) (from, to int64, err error) {
+func dueRange(m *message.Message) (from, to int64, err error) {
 	start, ok := m.Property(propStart)
 	end, both := m.Property(propEnd)
 	if !ok || !both {
 		return 1, math.MaxInt64, nil
 	}
-	if from, err = whole(start); err == nil {
-		to, err = whole(end)
+	if from, err = toInt64(start); err == nil {
+		to, err = toInt64(end)
 	}
 	if err != nil {
 		return 0, 0, errorf(KindInvalidArgument, "manage scheduled messages", "properties %s and %s: %v", propStart, propEnd, err)
@@ -124,7 +124,7 @@ const jobReaders = 4
 
 // eachJob calls f for the jobs that are due from a time to another, a page at a
 // time.
-func (r *reign) eachJob(from, to int64, f func(page []store.Job) error) error {
+func (r *master) eachJob(from, to int64, f func(page []store.Job) error) error {
 	after := store.JobPos{Due: from - 1, ID: math.MaxUint64 - 1}
 	for {
 		last, err := r.jobPage(after, to, f)
@@ -136,7 +136,7 @@ func (r *reign) eachJob(from, to int64, f func(page []store.Job) error) error {
 }
 
 // jobPage calls f for the next jobs behind after, and returns the place of the last.
-func (r *reign) jobPage(after store.JobPos, to int64, f func(page []store.Job) error) (last store.JobPos, err error) {
+func (r *master) jobPage(after store.JobPos, to int64, f func(page []store.Job) error) (last store.JobPos, err error) {
 	select {
 	case r.jobReaders <- struct{}{}:
 		defer func() { <-r.jobReaders }()
@@ -166,7 +166,7 @@ func (c *Conn) removeJobs(from, to int64, done func(error)) error {
 				b.Unschedule(page[i].ID)
 			}
 		}
-		c.propose(&op{name: "remove jobs", applied: ignoring}, &b)
+		c.propose(&op{name: "remove jobs", applied: ignoreOutcome}, &b)
 		return c.usable("remove jobs")
 	})
 	if err == nil {
@@ -230,7 +230,7 @@ func (c *Conn) sendReply(m *message.Message) error {
 	if _, err := c.r.routeTo(c.ctx, "browse jobs", m.Destination, c); err != nil {
 		return err
 	}
-	s := sending{msg: m, size: int64(m.Size())}
+	s := outgoing{msg: m, size: int64(m.Size())}
 	if err := c.r.route(c.ctx, "browse jobs", &s, c.r.scheduler.c); err != nil {
 		return err
 	}
@@ -246,10 +246,10 @@ func (c *Conn) sendReply(m *message.Message) error {
 			return errorf(KindResourceLimit, "browse jobs", "%v", o)
 		}
 	}
-	if err := c.gone(c.r.admission.acquire(c.ctx, s.size)); err != nil {
+	if err := c.closedError(c.r.admission.acquire(c.ctx, s.size)); err != nil {
 		return err
 	}
-	o := &op{name: "browse jobs", send: s, lent: s.size}
+	o := &op{name: "browse jobs", send: s, shardBytes: s.size}
 	o.local = func() { _ = c.r.scheduler.c.publish(&o.send, nil) }
 	c.submit(o)
 	return nil

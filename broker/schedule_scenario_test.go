@@ -30,8 +30,8 @@ import (
 func TestSchedules(t *testing.T) {
 	datadriven.Walk(t, "testdata/schedules", func(t *testing.T, path string) {
 		synctest.Test(t, func(t *testing.T) {
-			x := &timetable{t: t}
-			x.heard.init()
+			x := &scheduleScenario{t: t}
+			x.deliveries.init()
 			x.r = newRig(t, func(c *Config) {
 				c.Now = func() time.Time { return time.Now().UTC() }
 				c.MaxRepeat = 100
@@ -48,7 +48,7 @@ func TestSchedules(t *testing.T) {
 						x.out = &out
 						x.do(words)
 						synctest.Wait()
-						x.told()
+						x.printDeliveries()
 					}
 				}
 				return out.String()
@@ -57,26 +57,26 @@ func TestSchedules(t *testing.T) {
 	})
 }
 
-type timetable struct {
-	t         *testing.T
-	r         *rig
-	sender    *client
-	tx        *Tx
-	listening []message.Destination
-	heard     inbox[heard]
-	out       *strings.Builder
+type scheduleScenario struct {
+	t          *testing.T
+	r          *rig
+	sender     *client
+	tx         *Tx
+	listening  []message.Destination
+	deliveries inbox[scenarioDelivery]
+	out        *strings.Builder
 }
 
 // heard is a delivery. Which of two destinations gets its message first is
 // nobody's promise.
-type heard struct {
+type scenarioDelivery struct {
 	at   int64
 	to   string
 	line string
 }
 
 // Deliver acknowledges at once.
-func (x *timetable) Deliver(d *Delivery) {
+func (x *scheduleScenario) Deliver(d *Delivery) {
 	m := d.Message
 	line := fmt.Sprintf("%s %s %s %q", x.now(), m.Destination, m.ID, m.Body)
 	if strings.HasPrefix(m.ID, "ID:b-") {
@@ -94,27 +94,27 @@ func (x *timetable) Deliver(d *Delivery) {
 	if !m.Original.IsZero() {
 		line += " original=" + m.Original.String()
 	}
-	x.heard.post(heard{time.Now().UnixMilli(), m.Destination.String(), line})
+	x.deliveries.post(scenarioDelivery{time.Now().UnixMilli(), m.Destination.String(), line})
 	d.Sub.Ack(d, false, nil, nil)
 }
 
-func (x *timetable) Close(error) {}
+func (x *scheduleScenario) Close(error) {}
 
-func (x *timetable) now() string { return x.at(time.Now().UnixMilli()) }
+func (x *scheduleScenario) now() string { return x.at(time.Now().UnixMilli()) }
 
-func (x *timetable) at(ms int64) string {
+func (x *scheduleScenario) at(ms int64) string {
 	return strings.TrimPrefix(time.UnixMilli(ms).UTC().Format("02 15:04:05.000"), "01 ")
 }
 
-func (x *timetable) told() {
-	all := x.heard.take(nil)
-	slices.SortStableFunc(all, func(a, b heard) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.to, b.to)) })
+func (x *scheduleScenario) printDeliveries() {
+	all := x.deliveries.take(nil)
+	slices.SortStableFunc(all, func(a, b scenarioDelivery) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.to, b.to)) })
 	for _, h := range all {
 		fmt.Fprintln(x.out, h.line)
 	}
 }
 
-func (x *timetable) listen(d message.Destination) {
+func (x *scheduleScenario) listen(d message.Destination) {
 	c, err := x.r.b.Connect(ConnInfo{Protocol: "test", Remote: "r"}, x)
 	if err != nil {
 		x.t.Fatal(err)
@@ -124,7 +124,7 @@ func (x *timetable) listen(d message.Destination) {
 	}
 }
 
-func (x *timetable) do(words []string) {
+func (x *scheduleScenario) do(words []string) {
 	seconds := func(i int) time.Duration {
 		d, err := time.ParseDuration(words[i] + "s")
 		if err != nil {
@@ -140,16 +140,16 @@ func (x *timetable) do(words []string) {
 	case "send":
 		x.send(words[1:])
 	case "commit":
-		x.say(wait(x.t, x.tx.Commit))
+		x.printError(wait(x.t, x.tx.Commit))
 		x.tx = nil
 	case "run":
 		time.Sleep(seconds(1))
 	case "jobs":
 		x.jobs()
 	case "remove":
-		x.say(x.r.b.RemoveJob(context.Background(), words[1]))
+		x.printError(x.r.b.RemoveJob(context.Background(), words[1]))
 	case "move":
-		x.say(x.r.b.Reschedule(context.Background(), words[1], time.Now().Add(seconds(2))))
+		x.printError(x.r.b.Reschedule(context.Background(), words[1], time.Now().Add(seconds(2))))
 	case "failover":
 		x.failover(words)
 	default:
@@ -157,7 +157,7 @@ func (x *timetable) do(words []string) {
 	}
 }
 
-func (x *timetable) failover(words []string) {
+func (x *scheduleScenario) failover(words []string) {
 	x.r.log.failWith(store.ErrUnknown)
 	x.r.b.Stop(ErrUnknown)
 	x.r.log.failWith(nil)
@@ -168,14 +168,14 @@ func (x *timetable) failover(words []string) {
 		}
 		time.Sleep(d)
 	}
-	x.r.reign()
+	x.r.startMaster()
 	x.sender = x.r.connect("")
 	for _, d := range x.listening {
 		x.listen(d)
 	}
 }
 
-func (x *timetable) dest(s string) message.Destination {
+func (x *scheduleScenario) dest(s string) message.Destination {
 	d, err := message.ParseDestination(s)
 	if err != nil {
 		x.t.Fatal(err)
@@ -183,13 +183,13 @@ func (x *timetable) dest(s string) message.Destination {
 	return d
 }
 
-func (x *timetable) say(err error) {
+func (x *scheduleScenario) printError(err error) {
 	if err != nil {
 		fmt.Fprintln(x.out, err)
 	}
 }
 
-func (x *timetable) send(words []string) {
+func (x *scheduleScenario) send(words []string) {
 	m := persistent(x.dest(words[0]), words[1])
 	m.Timestamp = time.Now().UnixMilli()
 	var tx *Tx
@@ -221,10 +221,10 @@ func (x *timetable) send(words []string) {
 			m.Properties = append(m.Properties, message.Property{Name: name, Value: value})
 		}
 	}
-	x.say(x.sender.trySend(m, tx))
+	x.printError(x.sender.trySend(m, tx))
 }
 
-func (x *timetable) jobs() {
+func (x *scheduleScenario) jobs() {
 	var after store.JobPos
 	for {
 		page, err := x.r.b.Jobs(after, 2)

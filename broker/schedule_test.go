@@ -186,7 +186,7 @@ func TestDuplicateIDs(t *testing.T) {
 func TestScheduledMessagesHoldDisk(t *testing.T) {
 	r := newRig(t, nil)
 	r.connect("").send(delayed(queueNamed("q"), "1", 3600_000), nil)
-	top := most(storeHolders(r.b.current()))
+	top := largestHolders(storeHolders(r.b.current()))
 	if len(top) != 1 || top[0].n == 0 || !strings.Contains(top[0].String(), "scheduled for later") {
 		t.Fatal(top)
 	}
@@ -196,14 +196,14 @@ func TestScheduledMessagesHoldDisk(t *testing.T) {
 func TestSchedulerWaitsForTheLog(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.NoScheduler = true })
 	s := &r.b.current().scheduler
-	for i := range jobsFlying {
+	for i := range maxJobsInFlight {
 		s.begin(store.JobPos{Due: 1, ID: store.JobID(i)})
 	}
-	s.arrived(store.JobPos{Due: 1, ID: jobsFlying})
+	s.arrived(store.JobPos{Due: 1, ID: maxJobsInFlight})
 	if s.sleep(math.MaxInt64) == 0 {
 		t.Error("it looks again and again")
 	}
-	s.landed(store.JobPos{Due: 1})
+	s.complete(store.JobPos{Due: 1})
 	if wait := s.sleep(math.MaxInt64); wait != 0 || len(s.wake) == 0 {
 		t.Errorf("it sleeps for %v though there is room", wait)
 	}

@@ -10,24 +10,24 @@ import (
 
 // sending is the part of an op, or one message of a transaction, that is a
 // message on its way.
-type sending struct {
-	msg      *message.Message
-	producer Producer
-	boxes    []*mailbox // where it is to be kept
-	topics   []stop     // whose live subscriptions get it
-	stored   int        // it is logged for so many of boxes, the first
-	size     int64      // what it counts for in the admission
-	later    *later     // it waits for its time; then boxes and topics are empty
-	bare     bool       // msg is without its body, which the log has
-	lasts    bool       // it is stored where that is possible, though it may not be persistent
-	only     *mailbox   // it goes there and nowhere else; nil: where its destination leads
-	failed   uint32     // deliveries in vain before it came here
-	retain   bool       // it is the retained message of its topic from now on
-	note     *[2]string // owner and name of a note that is made with it, see SendOnce; nil: none
+type outgoing struct {
+	msg        *message.Message
+	producer   Producer
+	boxes      []*mailbox     // where it is to be kept
+	topics     []topicTarget  // whose live subscriptions get it
+	stored     int            // it is logged for so many of boxes, the first
+	size       int64          // what it counts for in the admission
+	scheduled  *scheduledSend // it waits for its time; then boxes and topics are empty
+	bare       bool           // msg is without its body, which the log has
+	forceStore bool           // it is stored where that is possible, though it may not be persistent
+	only       *mailbox       // it goes there and nowhere else; nil: where its destination leads
+	failed     uint32         // deliveries in vain before it came here
+	retain     bool           // it is the retained message of its topic from now on
+	note       *[2]string     // owner and name of a note that is made with it, see SendOnce; nil: none
 }
 
 // logged reports whether the log has to know of the message.
-func (s *sending) logged() bool { return s.stored > 0 || s.later != nil }
+func (s *outgoing) logged() bool { return s.stored > 0 || s.scheduled != nil }
 
 // A Producer numbers its messages, so that one sent twice across a failover is
 // found [M16]. The zero Producer is not checked.
@@ -83,7 +83,7 @@ func (c *Conn) Send(m *message.Message, tx *Tx, done func(error)) error {
 // SendFrom is Send for a message that its producer numbered. A message whose
 // number was seen before is confirmed and otherwise ignored.
 func (c *Conn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error {
-	return c.sendTo(sending{msg: m, producer: p}, tx, done)
+	return c.sendTo(outgoing{msg: m, producer: p}, tx, done)
 }
 
 // SendTo is Send for a message that goes to the queue or the durable subscription that a consumer
@@ -91,34 +91,34 @@ func (c *Conn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)
 // and no schedule or time stamp changes it. So a message that another broker has distributed takes
 // its place here. failed is how often it was delivered there in vain.
 func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
-	box := to.place()
+	box := to.storedMailbox()
 	switch {
 	case !c.is(to.conn) || box == nil:
 		return errorf(KindInvalidDestination, "send", "%s is neither one queue nor a durable subscription of this connection", to.spec.Destination)
-	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.follows(m.Destination.Name):
+	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesTo(m.Destination.Name):
 		return errorf(KindInvalidDestination, "send", "a message to %s for a consumer of %s", m.Destination, to.spec.Destination)
 	}
 	if err := box.checkNoDrop(m, tx); err != nil {
 		return err
 	}
-	return c.sendTo(sending{msg: m, only: box, failed: failed}, tx, done)
+	return c.sendTo(outgoing{msg: m, only: box, failed: failed}, tx, done)
 }
 
 // place returns the one mailbox in the store that a subscription reads from, nil if there is none.
-func (s *Subscription) place() *mailbox {
+func (s *Subscription) storedMailbox() *mailbox {
 	if s.browser != nil {
 		return s.browser.at.Load()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.links) != 1 || s.links[0].box.id == 0 {
+	if len(s.sources) != 1 || s.sources[0].box.id == 0 {
 		return nil
 	}
-	return s.links[0].box
+	return s.sources[0].box
 }
 
 // sendTo is SendFrom for a message that may have a place of its own.
-func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
+func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	m, p := s.msg, &s.producer
 	if c.r.cfg.Virtual.PathSeparators != "" && s.only == nil {
 		m = c.r.dottedMessage(m)
@@ -132,7 +132,7 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	if err := c.maySend(m.Destination); err != nil {
 		return err
 	}
-	if m = c.honest(m); c.r.cfg.UserIDs {
+	if m = c.stripForgedOrigin(m); c.r.cfg.UserIDs {
 		m = c.withUserID(m)
 	}
 	if c.r.managesJobs(m.Destination) {
@@ -145,7 +145,7 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 		m = c.r.stamp(m)
 	}
 	if retains(m) {
-		s.retain, m = true, m.Without(retain)
+		s.retain, m = true, m.Without(propRetain)
 	}
 	var err error
 	if m.Wire.Essential() {
@@ -158,7 +158,7 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	}
 	c.separateByUser(p, m.Destination)
 	s.msg, s.size = m, int64(m.Size())
-	if err := c.r.direct(c.ctx, &s, c); err != nil {
+	if err := c.r.routeOrSchedule(c.ctx, &s, c); err != nil {
 		return err
 	}
 	c.sendsTo(m.Destination)
@@ -168,21 +168,21 @@ func (c *Conn) sendTo(s sending, tx *Tx, done func(error)) error {
 	if err := c.admit(&s); err != nil {
 		return err
 	}
-	if err := c.keep("send", &s); err != nil {
+	if err := c.refreshRoute("send", &s); err != nil {
 		c.r.admission.release(s.size)
 		return err
 	}
 	o := &op{name: "send", done: done, bytes: s.size, send: s}
 	c.stats.enqueued.Add(1)
 	if !s.logged() {
-		o.bytes, o.lent = 0, s.size
+		o.bytes, o.shardBytes = 0, s.size
 		o.local = func() { c.publish(&o.send, nil) }
 		c.submit(o)
 		return nil
 	}
 	b := new(store.Batch)
 	o.send.log(c.r, b)
-	o.applied = sent
+	o.applied = sendApplied
 	c.propose(o, b)
 	return nil
 }
@@ -198,22 +198,22 @@ func (c *Conn) Ready(n int, persistent bool) <-chan struct{} {
 	return c.r.admission.ready(int64(n))
 }
 
-func (c *Conn) admit(s *sending) error {
+func (c *Conn) admit(s *outgoing) error {
 	u := &c.r.usage
 	if u.full(s.logged(), s.size) != nil {
-		if err := u.room(c.ctx, c, s.logged(), s.size, s.msg.Destination); err != nil {
-			return c.gone(err)
+		if err := u.awaitSpace(c.ctx, c, s.logged(), s.size, s.msg.Destination); err != nil {
+			return c.closedError(err)
 		}
 	}
 	for _, box := range s.boxes {
-		if err := c.roomIn(c.ctx, box, s.size); err != nil {
-			return c.gone(err)
+		if err := c.awaitQueueSpace(c.ctx, box, s.size); err != nil {
+			return c.closedError(err)
 		}
 	}
 	size := s.size
 	s.size *= int64(max(len(s.boxes)-s.stored, 1)) // each copy that is not logged may have to be spilled
 	if err := c.r.admission.acquire(c.ctx, s.size); err != nil {
-		return c.gone(err)
+		return c.closedError(err)
 	}
 	if s.logged() {
 		u.take(size)
@@ -222,7 +222,7 @@ func (c *Conn) admit(s *sending) error {
 }
 
 // gone replaces the error of an ended context.
-func (c *Conn) gone(err error) error {
+func (c *Conn) closedError(err error) error {
 	if err == nil || c.ctx.Err() == nil {
 		return err
 	}
@@ -230,22 +230,22 @@ func (c *Conn) gone(err error) error {
 }
 
 // log adds what the log has to know of the message to a batch.
-func (s *sending) log(r *reign, b *store.Batch) {
-	if s.later != nil {
+func (s *outgoing) log(r *master, b *store.Batch) {
+	if s.scheduled != nil {
 		s.schedule(r, b)
 		return
 	}
 	s.enqueue(b)
 	if s.note != nil {
 		note := noteOf(s.note[0], s.note[1])
-		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: r.shelf.box.id}}, Header: note.AppendHeader(nil)})
+		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: r.retained.box.id}}, Header: note.AppendHeader(nil)})
 	}
 }
 
 var headers = sync.Pool{New: func() any { b := make([]byte, 0, 512); return &b }}
 
 // enqueue adds the message to a batch.
-func (s *sending) enqueue(b *store.Batch) {
+func (s *outgoing) enqueue(b *store.Batch) {
 	var few [4]store.Target
 	targets := s.targets(few[:0])
 	h := headers.Get().(*[]byte)
@@ -258,7 +258,7 @@ func (s *sending) enqueue(b *store.Batch) {
 }
 
 // targets appends where the store is to put the message.
-func (s *sending) targets(to []store.Target) []store.Target {
+func (s *outgoing) targets(to []store.Target) []store.Target {
 	for _, box := range s.boxes[:s.stored] {
 		to = append(to, store.Target{Queue: box.id, Lane: store.Lane(box.lane(s.msg))})
 	}
@@ -269,12 +269,12 @@ func (s *sending) targets(to []store.Target) []store.Target {
 var errNumberUsed = errors.New("the message has the number of an earlier one")
 
 // sent has the outcome of one logged message.
-func sent(o *op, res store.Result) error {
+func sendApplied(o *op, res store.Result) error {
 	if res.Ops[0].Code == store.Duplicate && o.send.producer.New {
 		return errNumberUsed
 	}
 	if n := o.send.note; n != nil && len(res.Ops) > 1 {
-		o.c.r.shelf.noted(noteOf(n[0], n[1]), &res.Ops[1])
+		o.c.r.retained.noted(noteOf(n[0], n[1]), &res.Ops[1])
 	}
 	return o.c.publish(&o.send, &res.Ops[0])
 }
@@ -291,7 +291,7 @@ func (o *op) sendUnchecked() {
 // it (out) or as a volatile one (nil), and to the live subscriptions. Its bytes
 // are given back to the admission by the last shard that has it, if no operation
 // has them.
-func (c *Conn) publish(s *sending, out *store.Outcome) error {
+func (c *Conn) publish(s *outgoing, out *store.Outcome) error {
 	arrived := 0
 	if out != nil {
 		switch out.Code {
@@ -305,8 +305,8 @@ func (c *Conn) publish(s *sending, out *store.Outcome) error {
 		default:
 			return errorf(KindInternal, "send", "the message did not enter %s: %v", s.msg.Destination, out.Code)
 		}
-		if s.later != nil {
-			c.r.scheduler.arrived(store.JobPos{Due: s.later.due, ID: out.Job})
+		if s.scheduled != nil {
+			c.r.scheduler.arrived(store.JobPos{Due: s.scheduled.due, ID: out.Job})
 			c.r.trace.scheduled(s.msg, out.Job, c)
 			return nil
 		}
@@ -321,13 +321,13 @@ func (c *Conn) publish(s *sending, out *store.Outcome) error {
 	rest := s.boxes[s.stored:]
 	enqueued := arrived > 0 || len(rest) > 0
 	for i := len(s.topics) - 1; i >= 0; i-- {
-		t := c.r.following(s.topics[i].topic)
-		heard := t.publish(s.msg, c, bytes, enqueued)
-		if heard {
+		t := c.r.currentTopic(s.topics[i].topic)
+		subscribed := t.publish(s.msg, c, bytes, enqueued)
+		if subscribed {
 			bytes = 0
 		}
 		if advise := &t.policy.Advise; advise.Delivery || advise.IfNoConsumers {
-			c.advise(s, t, heard)
+			c.advise(s, t, subscribed)
 		}
 	}
 	for i, box := range rest {
@@ -352,7 +352,7 @@ func (c *Conn) publish(s *sending, out *store.Outcome) error {
 }
 
 // duplicate counts a message that is confirmed and dropped because the store had it before.
-func (c *Conn) duplicate(s *sending) {
+func (c *Conn) duplicate(s *outgoing) {
 	l := c.r.ledgerOf(s.msg.Destination)
 	if l == nil && len(s.boxes) > 0 {
 		l = &s.boxes[0].ledger
@@ -362,7 +362,7 @@ func (c *Conn) duplicate(s *sending) {
 
 // countMissing counts a confirmed message without a target, and each target that was deleted
 // before the log applied the message.
-func (c *Conn) countMissing(s *sending, out *store.Outcome) {
+func (c *Conn) countMissing(s *outgoing, out *store.Outcome) {
 	if to := s.msg.Destination; len(s.boxes)+len(s.topics) == 0 {
 		c.r.notEnqueued(ReasonNoRoute, to, c.r.ledgerOf(to), s.msg, c)
 	}
@@ -374,7 +374,7 @@ func (c *Conn) countMissing(s *sending, out *store.Outcome) {
 }
 
 // bodySize is the length of the body, or 1 if only the log has it.
-func (s *sending) bodySize() int {
+func (s *outgoing) bodySize() int {
 	if s.bare {
 		return 1
 	}
@@ -382,26 +382,26 @@ func (s *sending) bodySize() int {
 }
 
 // missed reports whether a queue was collected just before the message came.
-func (s *sending) missed(out *store.Outcome) bool {
+func (s *outgoing) missed(out *store.Outcome) bool {
 	if out == nil {
 		return false
 	}
 	for i, box := range s.boxes[:s.stored] {
-		if i < len(out.Seqs) && out.Seqs[i] == 0 && box.life.ended() {
+		if i < len(out.Seqs) && out.Seqs[i] == 0 && box.lastUse.ended() {
 			return true
 		}
 	}
-	return out.Code == store.NoQueue && s.stored > 0 && s.boxes[0].life.ended()
+	return out.Code == store.NoQueue && s.stored > 0 && s.boxes[0].lastUse.ended()
 }
 
 // arrive tells the shards where the store put a message, and says in how many
 // mailboxes it is.
-func (s *sending) arrive(out *store.Outcome, from *Conn) (n int) {
+func (s *outgoing) arrive(out *store.Outcome, from *Conn) (n int) {
 	for i, box := range s.boxes[:s.stored] {
 		if i < len(out.Seqs) && out.Seqs[i] != 0 {
 			n++
-			if box.shelf != nil {
-				box.shelf.arrived(s.msg, store.Pos{Lane: store.Lane(box.lane(s.msg)), Seq: out.Seqs[i]}, s.bodySize())
+			if box.retained != nil {
+				box.retained.arrived(s.msg, store.Pos{Lane: store.Lane(box.lane(s.msg)), Seq: out.Seqs[i]}, s.bodySize())
 				continue
 			}
 			box.enqueued(s.msg, s.bare, out.Seqs[i], from)

@@ -17,7 +17,7 @@ import (
 // small ones.
 
 // counts are about the four numbers, from the last to the first.
-var counts = [...]struct {
+var idParts = [...]struct {
 	few  int64 // below it, it is small, and the one before it may be counted up
 	last int64 // so many are remembered at most: their names are used in turn
 }{
@@ -31,16 +31,16 @@ var counts = [...]struct {
 // three numbers. No two messages have its name and its number in common.
 func Numbered(connectionID string, session, producer, message int64) Producer {
 	factory, connection := cutNumber(connectionID)
-	numbers := [len(counts)]int64{message, producer, session, connection}
+	numbers := [len(idParts)]int64{message, producer, session, connection}
 	i, small, unit := 0, int64(0), int64(1)
-	for i+1 < len(counts) && numbers[i] < counts[i].few && numbers[i+1] >= 0 {
+	for i+1 < len(idParts) && numbers[i] < idParts[i].few && numbers[i+1] >= 0 {
 		small += numbers[i] * unit
-		unit *= counts[i].few
+		unit *= idParts[i].few
 		i++
 	}
 	room := ProducerWindow / unit // so many of the counted numbers have one name
 	turn, n := numbers[i]/room, numbers[i]%room
-	names := counts[i].last / room
+	names := idParts[i].last / room
 	return Producer{Name: numberedName(connectionID, factory, session, producer, i, turn%names), Sequence: uint64(turn/names*ProducerWindow + n*unit + small + 1)}
 }
 
@@ -48,7 +48,7 @@ func Numbered(connectionID string, session, producer, message int64) Producer {
 // counted: what stands before that, and which of the names in turn it is.
 func numberedName(connectionID, factory string, session, producer int64, i int, turn int64) string {
 	b := make([]byte, 0, 128) // on the stack
-	if i == len(counts)-1 {
+	if i == len(idParts)-1 {
 		b = append(b, factory...)
 	} else {
 		b = append(b, connectionID...)

@@ -30,20 +30,20 @@ type producerKey struct {
 // separateByUser replaces the name and the id of a producer with those of the connection's user.
 // A message that was stored without a user keeps its key, so that it is found after an upgrade.
 func (c *Conn) separateByUser(p *Producer, to message.Destination) {
-	pass := c.pass.Load()
-	if pass == nil || p.Name == "" && p.ID == "" || p.Forwarded && c.mayDiscard(to) {
+	sender := c.principal.Load()
+	if sender == nil || p.Name == "" && p.ID == "" || p.Forwarded && c.mayDiscard(to) {
 		return
 	}
 	keys, _ := c.r.cfg.Store.(sentKeys)
 	if p.ID != "" && (keys == nil || !keys.HasSentID(p.ID)) {
-		p.ID = keyOfUser(pass.user, p.ID)
+		p.ID = keyOfUser(sender.user, p.ID)
 	}
 	if p.Name == "" {
 		return
 	}
 	last, seen := &c.pipe.producerKey, false
 	if last.name != p.Name {
-		*last = producerKey{name: p.Name, stored: keyOfUser(pass.user, p.Name), earlier: keys != nil}
+		*last = producerKey{name: p.Name, stored: keyOfUser(sender.user, p.Name), earlier: keys != nil}
 	}
 	if last.earlier {
 		last.earlier, seen = keys.HasSequence(p.Name, p.Sequence)
@@ -56,7 +56,7 @@ func (c *Conn) separateByUser(p *Producer, to message.Destination) {
 // mayDiscard reports whether the user could remove the messages of a destination anyway. Any client can
 // claim to be a bridge, so only such users share the keys of forwarded messages.
 func (c *Conn) mayDiscard(d message.Destination) bool {
-	now, last := permit{c.pass.Load(), d}, &c.pipe.discardPermit
+	now, last := permit{c.principal.Load(), d}, &c.pipe.discardPermit
 	if last.permit != now {
 		allowed := c.mayAll(access.Delete, d) == nil || !d.Kind.IsTopic() && !d.Composite() && c.mayAll(access.Read, d) == nil
 		*last = discardPermit{now, allowed}

@@ -26,16 +26,16 @@ func sendFrom(t *testing.T, o *client, p Producer, tx *Tx) {
 // TestDuplicatesOfEachUser: only a user's own messages make a message a duplicate, also in a transaction and after a failover.
 func TestDuplicatesOfEachUser(t *testing.T) {
 	for name, p := range duplicateKeys {
-		r := newRig(t, lock)
-		sendFrom(t, r.another("wa"), p, nil)
-		sendFrom(t, r.another("w"), p, nil)
-		root := r.another("root")
+		r := newRig(t, withPermissions)
+		sendFrom(t, r.loginAgain("wa"), p, nil)
+		sendFrom(t, r.loginAgain("w"), p, nil)
+		root := r.loginAgain("root")
 		tx, err := root.c.Begin()
 		r.must(err)
 		sendFrom(t, root, p, tx)
 		r.failover()
 		for _, user := range []string{"wa", "w", "root"} {
-			sendFrom(t, r.another(user), p, nil)
+			sendFrom(t, r.loginAgain(user), p, nil)
 		}
 		r.quiet()
 		if n := r.depth(queueNamed("t.q")); n != 3 {
@@ -47,12 +47,12 @@ func TestDuplicatesOfEachUser(t *testing.T) {
 // TestDuplicateOfEarlierVersion: a message that an earlier version stored without its user is still recognised.
 func TestDuplicateOfEarlierVersion(t *testing.T) {
 	for name, p := range duplicateKeys {
-		r := newRig(t, lock)
-		earlier := &client{t: t, c: r.b.current().self("")}
+		r := newRig(t, withPermissions)
+		earlier := &client{t: t, c: r.b.current().internalConn("")}
 		sendFrom(t, earlier, p, nil)
 		earlier.c.Close()
 		r.failover()
-		o := r.another("w")
+		o := r.loginAgain("w")
 		sendFrom(t, o, p, nil)
 		sendFrom(t, o, Producer{Name: "p", Sequence: store.ProducerWindow}, nil)
 		r.quiet()
@@ -66,10 +66,10 @@ func TestDuplicateOfEarlierVersion(t *testing.T) {
 func TestForwardedKeysAreSharedByPrivilegedUsersOnly(t *testing.T) {
 	for name, p := range duplicateKeys {
 		p.Forwarded = true
-		r := newRig(t, lock)
-		sendFrom(t, r.another("root"), Producer{}, nil) // creates the queue
+		r := newRig(t, withPermissions)
+		sendFrom(t, r.loginAgain("root"), Producer{}, nil) // creates the queue
 		for _, user := range []string{"w", "w", "wa", "rw", "root"} {
-			sendFrom(t, r.another(user), p, nil)
+			sendFrom(t, r.loginAgain(user), p, nil)
 		}
 		r.quiet()
 		if n := r.depth(queueNamed("t.q")); n != 3 {

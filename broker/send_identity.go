@@ -19,14 +19,14 @@ type identities struct {
 }
 
 // next returns a number that this master has not used before.
-func (ids *identities) next(r *reign) string {
+func (ids *identities) next(r *master) string {
 	ids.once.Do(func() { ids.name = r.name("") })
 	return strconv.FormatUint(ids.last.Add(1), 10)
 }
 
 // repeatID returns the id of a repeat of a scheduled message. Each repeat has a producer of its own,
 // because ActiveMQ's auditNetworkProducers requires the messages of one producer to arrive in order.
-func (r *reign) repeatID() string {
+func (r *master) repeatID() string {
 	n := r.identities.next(r)
 	return "ID:" + r.identities.name + ":" + n + ":1:1:1"
 }
@@ -34,14 +34,14 @@ func (r *reign) repeatID() string {
 // asCopy returns m with a new identity and the same JMSMessageID. Call it whenever the broker
 // enqueues a message that was enqueued before. Otherwise a Java client or the next broker discards
 // the copy as a duplicate. The identity is stored in the header, so it survives a failover.
-func (r *reign) asCopy(m *message.Message) *message.Message {
+func (r *master) asCopy(m *message.Message) *message.Message {
 	n := r.identities.next(r)
 	return m.WithIdentity(message.CopyPrefix + r.identities.name + ":1:1:" + n)
 }
 
 // storedAsCopy is asCopy for a stored message, and also returns the new header. A message whose
 // header has no space for an identity stays as it is.
-func (r *reign) storedAsCopy(m *message.Message, header []byte) (*message.Message, []byte) {
+func (r *master) storedAsCopy(m *message.Message, header []byte) (*message.Message, []byte) {
 	c := r.asCopy(m)
 	if h := c.AppendHeader(nil); len(h) <= store.MaxHeader {
 		return c, h

@@ -16,7 +16,7 @@ func (c *Conn) admitPayload(m *message.Message) (*message.Message, error) {
 	older, err := c.r.raisePayloadLevel(c.ctx)
 	switch {
 	case err != nil:
-		return nil, c.gone(err)
+		return nil, c.closedError(err)
 	case older == nil:
 		kept, w := *m, *m.Wire
 		if w.Compressed {
@@ -39,7 +39,7 @@ func (c *Conn) HasOlderNodes() bool {
 }
 
 // raisePayloadLevel records in the log that all nodes read store.PayloadVersion. older says why they may not.
-func (r *reign) raisePayloadLevel(ctx context.Context) (older, err error) {
+func (r *master) raisePayloadLevel(ctx context.Context) (older, err error) {
 	raised := r.cfg.Store.Level() >= store.PayloadVersion
 	if r.cfg.OlderPayloads != nil {
 		older = r.cfg.OlderPayloads(raised)
@@ -49,6 +49,6 @@ func (r *reign) raisePayloadLevel(ctx context.Context) (older, err error) {
 	}
 	var b store.Batch
 	b.Level(store.PayloadVersion)
-	_, err = r.logged(ctx, "send", &b, nil)
+	_, err = r.proposeAndWait(ctx, "send", &b, nil)
 	return nil, err
 }

@@ -10,7 +10,7 @@ func (cfg *Config) stamps() bool { return cfg.Stamp.On || cfg.Force != AsSent ||
 // itself does not change. A message without a time was sent so on purpose and
 // keeps it so; a dead letter keeps its times, and so does a message from another
 // broker unless Stamp.Network is set.
-func (r *reign) stamp(m *message.Message) *message.Message {
+func (r *master) stamp(m *message.Message) *message.Message {
 	c := *m
 	switch r.cfg.Force {
 	case AlwaysPersistent:

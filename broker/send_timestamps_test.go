@@ -26,7 +26,7 @@ func TestStamp(t *testing.T) {
 		{"future only: not earlier", Stamp{FutureOnly: true}, 2_000_000, 2_000_100, 2_000_000, 2_000_100},
 		{"no time at all", Stamp{ZeroTTL: time.Second}, 0, 0, 0, 0},
 	} {
-		r := &reign{cfg: &Config{Now: func() time.Time { return time.UnixMilli(now) }, Stamp: c.stamp}}
+		r := &master{cfg: &Config{Now: func() time.Time { return time.UnixMilli(now) }, Stamp: c.stamp}}
 		r.cfg.Stamp.On = true
 		m := &message.Message{Timestamp: c.sent, Expiration: c.expires}
 		got := r.stamp(m)

@@ -29,7 +29,7 @@ const (
 	evSettle                    // entries have left the queue
 	evReturn                    // consumer gives entries back
 	evReject                    // consumer makes entries dead
-	evLapse                     // consumer found entries expired
+	evExpire                    // consumer found entries expired
 	evRetry                     // consumer tries entries again by itself
 	evLoaded                    // a page was read
 	evFunc                      // call
@@ -39,8 +39,8 @@ const (
 type event struct {
 	kind        eventKind
 	box         *mailbox
-	links       []*link // whose subscriptions a message is published to
-	from        *Conn   // who published
+	sources     []*source // whose subscriptions a message is published to
+	from        *Conn     // who published
 	msg         *message.Message
 	bare        bool // msg is without its body, which is in the store
 	seq         uint64
@@ -59,25 +59,25 @@ type event struct {
 // A shard is the event loop of some of the mailboxes: the only goroutine that
 // touches their machines.
 type shard struct {
-	r      *reign
+	r      *master
 	inbox  inbox[event]
 	loader loader
 
-	boxes   map[*mailbox]struct{} // those with a machine
-	dirty   []*mailbox
-	effects []queue.Effect
-	batch   store.Batch // of the round's counts
-	bytes   int         // of all machines
-	tight   bool        // bytes is above the shard's part of the memory limit
-	paused  bool        // not leased: nothing is dispatched
-	failed  []*page     // to be asked for again
-	graves  burials
-	alarms  alarms
-	time    int64      // when it last looked at the clock, in milliseconds since 1970
-	asleep  []*mailbox // with messages that may expire, to be looked at once
+	boxes     map[*mailbox]struct{} // those with a machine
+	dirty     []*mailbox
+	effects   []queue.Effect
+	batch     store.Batch // of the round's counts
+	bytes     int         // of all machines
+	lowMemory bool        // bytes is above the shard's part of the memory limit
+	paused    bool        // not leased: nothing is dispatched
+	failed    []*page     // to be asked for again
+	moves     dlqMoves
+	alarms    alarms
+	time      int64      // when it last looked at the clock, in milliseconds since 1970
+	unscanned []*mailbox // with messages that may expire, to be looked at once
 }
 
-func newShard(r *reign) *shard {
+func newShard(r *master) *shard {
 	s := &shard{r: r, boxes: map[*mailbox]struct{}{}}
 	s.inbox.init()
 	s.loader.init(s)
@@ -92,7 +92,7 @@ func (s *shard) run() {
 	armed := true
 	s.alarms.timer = time.NewTimer(expiryPeriod)
 	defer s.alarms.timer.Stop()
-	s.sleepers()
+	s.listUnscanned()
 	var events []event
 	for {
 		select {
@@ -114,22 +114,22 @@ func (s *shard) run() {
 			s.scan()
 		case <-retry.C:
 			armed = false
-			s.again()
+			s.retryFailed()
 		case <-s.alarms.timer.C:
 			s.alarms.set = 0
-			s.ring()
+			s.fireAlarms()
 		}
 		s.dispatch()
 		s.alarms.arm(s.now())
-		if !armed && (s.paused || len(s.failed) > 0 || s.graves.waits()) {
+		if !armed && (s.paused || len(s.failed) > 0 || s.moves.needsRetry()) {
 			armed = true
-			retry.Reset(s.patience())
+			retry.Reset(s.retryDelay())
 		}
 	}
 }
 
 // patience is how long to wait before what was not possible is tried again.
-func (s *shard) patience() time.Duration {
+func (s *shard) retryDelay() time.Duration {
 	if s.paused {
 		return leaseRetry
 	}
@@ -160,7 +160,7 @@ func (s *shard) handle(ev *event) {
 		s.volatile(ev.box, ev.msg, ev.from)
 	case evPublish:
 		selected := false
-		for _, l := range ev.links {
+		for _, l := range ev.sources {
 			if (!l.sub.spec.NoLocal || !l.sub.conn.is(ev.from)) && selects(l.sub.selector, ev.msg) {
 				s.volatile(l.box, ev.msg, ev.from)
 				selected = true
@@ -205,7 +205,7 @@ func (s *shard) acknowledge(ev *event) {
 			m.Extend(e, ev.consumer)
 		case evResume:
 			m.Resume(e, ev.consumer)
-		case evLapse:
+		case evExpire:
 			m.Lapse(e, ev.consumer)
 		case evRetry:
 			m.Retry(e, ev.consumer)
@@ -240,16 +240,16 @@ func (s *shard) settle(x *exit) {
 // volatile adds a non-persistent message to a mailbox. from may be nil.
 func (s *shard) volatile(box *mailbox, m *message.Message, from *Conn) {
 	if box.deleted.Load() {
-		if box.life.ended() {
-			s.r.sendOn(box, m)
-		} else if !box.topic() {
+		if box.lastUse.ended() {
+			s.r.resend(box, m)
+		} else if !box.isTopicSubscriber() {
 			s.r.notEnqueued(ReasonDestinationDeleted, box.dest, nil, m, from)
 		}
 		return
 	}
 	box.stats.volatile.Add(1)
 	box.countEnqueued()
-	if !box.topic() { // a topic records one event for all its live subscriptions
+	if !box.isTopicSubscriber() { // a topic records one event for all its live subscriptions
 		s.r.trace.enqueued(box, m, 0, from)
 	}
 	box.open().ArriveVolatile(box.entry(m, 0))
@@ -295,7 +295,7 @@ func (s *shard) dispatch() {
 	clear(s.dirty[len(keep):])
 	s.dirty = keep
 	s.flush()
-	s.relieve()
+	s.checkMemory()
 }
 
 // act lets a machine do what there is to do.
@@ -315,7 +315,7 @@ func (s *shard) act(box *mailbox, now int64) {
 	s.perform(box)
 	s.account(box)
 	if len(box.pulls) > 0 {
-		s.pulled(box, now)
+		s.checkPulls(box, now)
 	}
 	s.alarms.at(box, earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt(now)))
 }
@@ -332,7 +332,7 @@ func earliest(times ...int64) int64 {
 }
 
 // ring looks at the mailboxes whose time has come.
-func (s *shard) ring() {
+func (s *shard) fireAlarms() {
 	now := s.now()
 	for box := s.alarms.due(now); box != nil; box = s.alarms.due(now) {
 		s.mark(box)
@@ -353,7 +353,7 @@ func (s *shard) perform(box *mailbox) {
 		case queue.Spill:
 			s.spill(box, f.Entry)
 		case queue.DeadLetter:
-			s.bury(box, f.Entry, f.Cause)
+			s.moveToDLQ(box, f.Entry, f.Cause)
 		case queue.Count:
 			s.batch.SetCount(box.id, box.pos(f.Entry), f.Entry.Count)
 		case queue.Delay:
@@ -375,12 +375,12 @@ func (s *shard) perform(box *mailbox) {
 }
 
 func (s *shard) deliver(box *mailbox, f *queue.Effect) {
-	l := f.Consumer.Value.(*link)
+	l := f.Consumer.Value.(*source)
 	sub, e := l.sub, f.Entry
 	m := e.Value.(*message.Message)
 	d := &Delivery{
 		Sub: sub, Message: m, Destination: box.destination(m), First: e.FirstInGroup,
-		Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, attempts: e.Attempts, pinned: e.Pinned, link: l, entry: e, at: s.time,
+		Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, attempts: e.Attempts, pinned: e.Pinned, source: l, entry: e, at: s.time,
 	}
 	if f.Consumer.Room != nil {
 		d.size = int64(e.Size)
@@ -417,8 +417,8 @@ func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 	box.stats.discarded.Add(1)
 	if box.policy.Advise.Discarding {
 		ev := Event{Kind: MessageDiscarded, Destination: box.dest, Message: f.Entry.Value.(*message.Message), Count: f.N}
-		if links := box.links.Load(); links != nil && len(*links) > 0 {
-			ev.Consumer = (*links)[0].sub
+		if sources := box.sources.Load(); sources != nil && len(*sources) > 0 {
+			ev.Consumer = (*sources)[0].sub
 		}
 		s.r.observe(ev)
 	}
@@ -427,7 +427,7 @@ func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 
 // flush logs the dead letters and the counts that changed.
 func (s *shard) flush() {
-	s.graves.propose(s)
+	s.moves.propose(s)
 	s.flushCounts()
 }
 

@@ -18,9 +18,9 @@ const (
 // A loader reads pages for one shard, so that the shard never waits for the
 // disk.
 type loader struct {
-	s        *shard
-	inbox    inbox[request]
-	withheld withheld
+	s         *shard
+	inbox     inbox[request]
+	unwritten unwrittenMessages
 }
 
 // A request is something to be read, or something for the spill.
@@ -28,7 +28,7 @@ type request struct {
 	box   *mailbox
 	query *queue.Query
 	then  func(*page)  // of a browser or a burial; nil: the machine's
-	again bool         // then is to have the page: one that cannot be read is asked for again
+	retry bool         // then is to have the page: one that cannot be read is asked for again
 	key   spillKey     // of the spill
 	keep  bool         // what is read from the spill stays there
 	spill *queue.Entry // to be written there
@@ -44,14 +44,14 @@ type page struct {
 	end     bool        // there is no more behind it
 	err     error
 	bytes   int
-	looked  int
+	scanned int
 	lost    int64 // messages that the spill could not read back
 }
 
 func (l *loader) init(s *shard) {
 	l.s = s
 	l.inbox.init()
-	l.withheld.init()
+	l.unwritten.init()
 }
 
 func (l *loader) run() {
@@ -60,8 +60,8 @@ func (l *loader) run() {
 		select {
 		case <-l.s.r.ctx.Done():
 			return
-		case <-l.withheld.timer.C:
-			l.offer()
+		case <-l.unwritten.timer.C:
+			l.retrySpill()
 			continue
 		case <-l.inbox.wake:
 		}
@@ -104,7 +104,7 @@ func (l *loader) serve(q *request) {
 // full reports whether a page has what was asked for.
 func (p *page) full() bool {
 	q := p.query
-	return len(p.entries) >= q.N || p.bytes >= q.Bytes || q.Look > 0 && p.looked >= q.Look
+	return len(p.entries) >= q.N || p.bytes >= q.Bytes || q.Look > 0 && p.scanned >= q.Look
 }
 
 // next gives how many messages to read at once, and of how many bytes.
@@ -113,7 +113,7 @@ func (p *page) next() (n, bytes int) {
 	if q.Match == nil {
 		return q.N - len(p.entries), q.Bytes - p.bytes
 	}
-	return min(q.Look-p.looked, scanBatch), scanBytes
+	return min(q.Look-p.scanned, scanBatch), scanBytes
 }
 
 func (p *page) take(e *queue.Entry) {
@@ -129,7 +129,7 @@ func (l *loader) stored(p *page) error {
 	began := time.Now()
 	for !p.full() {
 		n, bytes := p.next()
-		list, err := st.Load(p.box.id, place(p.last), n, bytes)
+		list, err := st.Load(p.box.id, storePos(p.last), n, bytes)
 		if err != nil {
 			return err
 		}
@@ -156,7 +156,7 @@ func (l *loader) stored(p *page) error {
 func (l *loader) consider(p *page, st *store.Stored) error {
 	if text := p.query.Text; text != nil && !bytes.Contains(st.Header, text) {
 		p.last = queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}
-		p.looked++
+		p.scanned++
 		return nil
 	}
 	e, err := l.entry(p.box, st)
@@ -164,7 +164,7 @@ func (l *loader) consider(p *page, st *store.Stored) error {
 		return err
 	}
 	p.last = e.Place
-	p.looked++
+	p.scanned++
 	if st.Locked && p.then == nil {
 		return nil // only browsers see it
 	}
@@ -183,18 +183,18 @@ func (l *loader) consider(p *page, st *store.Stored) error {
 }
 
 // at reads the messages at the places wanted. Neighbours are read together.
-func (l *loader) at(p *page, want []*queue.Entry) error {
+func (l *loader) readAt(p *page, want []*queue.Entry) error {
 	for len(want) > 0 {
-		list, err := l.s.r.cfg.Store.Load(p.box.id, before(want[0].Place), len(want), scanBytes)
+		list, err := l.s.r.cfg.Store.Load(p.box.id, posBefore(want[0].Place), len(want), scanBytes)
 		if err != nil {
 			return err
 		}
 		for i := range list {
 			st := &list[i]
-			for len(want) > 0 && place(want[0].Place).Less(st.Pos) {
+			for len(want) > 0 && storePos(want[0].Place).Less(st.Pos) {
 				want = want[1:] // not there any more
 			}
-			if len(want) == 0 || place(want[0].Place) != st.Pos {
+			if len(want) == 0 || storePos(want[0].Place) != st.Pos {
 				break
 			}
 			want = want[1:]
@@ -216,13 +216,13 @@ func (l *loader) at(p *page, want []*queue.Entry) error {
 }
 
 // place gives the position in the store that p is at or behind.
-func place(p queue.Place) store.Pos {
+func storePos(p queue.Place) store.Pos {
 	return store.Pos{Lane: store.Lane(p.Lane), Seq: store.Seq(p.Seq)}
 }
 
 // before gives a position behind which p's message is the first in the store.
-func before(p queue.Place) store.Pos {
-	pos := place(p)
+func posBefore(p queue.Place) store.Pos {
+	pos := storePos(p)
 	pos.Seq--
 	return pos
 }
@@ -265,7 +265,7 @@ func (s *shard) loaded(box *mailbox, p *page) {
 		(&exit{box: box, reason: ReasonSpillLost}).countVolatile(p.lost)
 	}
 	switch {
-	case p.then != nil && (p.err == nil || !p.again):
+	case p.then != nil && (p.err == nil || !p.retry):
 		p.then(p)
 	case p.err != nil:
 		s.failed = append(s.failed, p)
@@ -276,12 +276,12 @@ func (s *shard) loaded(box *mailbox, p *page) {
 
 // again lets the machines ask again for the pages that could not be read, and
 // logs the dead letters that were refused.
-func (s *shard) again() {
+func (s *shard) retryFailed() {
 	for _, p := range s.failed {
 		if p.box.deleted.Load() {
 			continue
 		}
-		if p.again {
+		if p.retry {
 			s.loader.inbox.post(p.request)
 		} else if p.box.machine != nil {
 			p.box.machine.LoadFailed(p.query)
@@ -289,5 +289,5 @@ func (s *shard) again() {
 		}
 	}
 	s.failed = nil
-	s.graves.retry(s)
+	s.moves.retry(s)
 }

@@ -13,39 +13,39 @@ func (s *shard) account(box *mailbox) {
 
 // relieve makes all windows small while the shard holds more than its part of
 // the memory limit: what is in the store leaves memory, and what is not spills.
-func (s *shard) relieve() {
+func (s *shard) checkMemory() {
 	budget := int(s.r.cfg.Limits.Memory) / len(s.r.shards)
 	switch {
-	case !s.tight && s.bytes > budget:
-		s.tight = true
-	case s.tight && s.bytes < budget/2:
-		s.tight = false
+	case !s.lowMemory && s.bytes > budget:
+		s.lowMemory = true
+	case s.lowMemory && s.bytes < budget/2:
+		s.lowMemory = false
 	default:
 		return
 	}
 	for box := range s.boxes {
-		box.squeezed = s.tight
+		box.lowMemory = s.lowMemory
 		box.machine.SetLimits(box.limits())
 		s.account(box)
 	}
 }
 
 // wakeAtOnce bounds how many sleeping mailboxes are looked at in one scan.
-const wakeAtOnce = 1000
+const maxOpensPerScan = 1000
 
 // sleepers notes the mailboxes that have messages from before this reign: what
 // has expired among them is to be found though nobody consumes.
-func (s *shard) sleepers() {
-	d := &s.r.directory
+func (s *shard) listUnscanned() {
+	d := &s.r.registry
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for _, box := range d.queues {
-		s.asleep = append(s.asleep, box)
+		s.unscanned = append(s.unscanned, box)
 	}
 	for _, box := range d.subs {
-		s.asleep = append(s.asleep, box)
+		s.unscanned = append(s.unscanned, box)
 	}
-	s.asleep = slices.DeleteFunc(s.asleep, func(box *mailbox) bool {
+	s.unscanned = slices.DeleteFunc(s.unscanned, func(box *mailbox) bool {
 		return box.shard != s || box.tail == 0 || box.policy.ExpirePeriod <= 0
 	})
 }
@@ -59,8 +59,8 @@ func (s *shard) scan() {
 			s.alarms.at(box, 0)
 		}
 	}
-	n := min(len(s.asleep), wakeAtOnce)
-	for _, box := range s.asleep[:n] {
+	n := min(len(s.unscanned), maxOpensPerScan)
+	for _, box := range s.unscanned[:n] {
 		if box.machine == nil && !box.deleted.Load() {
 			if info, ok := s.r.cfg.Store.Queue(box.id); ok && info.Depth > 0 {
 				box.open()
@@ -68,8 +68,8 @@ func (s *shard) scan() {
 			}
 		}
 	}
-	if s.asleep = s.asleep[n:]; len(s.asleep) == 0 {
-		s.asleep = nil
+	if s.unscanned = s.unscanned[n:]; len(s.unscanned) == 0 {
+		s.unscanned = nil
 	}
 }
 
@@ -95,7 +95,7 @@ func (s *shard) expire(box *mailbox, now int64) {
 // above its limits.
 func (b *mailbox) excess() (n, bytes int) {
 	p := b.policy
-	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.topic() {
+	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
 		return 0, 0
 	}
 	depth, size := max(b.stats.volatile.Load(), 0), int64(0)
@@ -123,7 +123,7 @@ func (s *shard) forget(box *mailbox, reason Reason) {
 	s.clearSpill(box)
 	s.dropOffloaded(box)
 	s.alarms.at(box, 0)
-	box.unpull()
+	box.cancelPulls()
 	if box.machine == nil {
 		return
 	}

@@ -14,7 +14,7 @@ func TestManyQueuesRespectTheMemoryLimit(t *testing.T) {
 	body := strings.Repeat("x", 50<<10)
 	for name, compose := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "non-persistent": volatileMessage} {
 		t.Run(name, func(t *testing.T) {
-			r, _ := spilling(t, 4<<20, func(c *Config) { c.Limits.Memory = limit })
+			r, _ := spillRig(t, 4<<20, func(c *Config) { c.Limits.Memory = limit })
 			o := r.connect("o")
 			for i := range queues {
 				o.send(compose(queueNamed(fmt.Sprint("q.", i)), body), nil)

@@ -8,7 +8,7 @@ import (
 )
 
 // A search that ended among expired messages is not the last one for a whole period.
-func TestMuchExpires(t *testing.T) {
+func TestExpiryScanSpeedsUp(t *testing.T) {
 	m := queue.New(queue.Limits{Messages: 8, Bytes: 1000, ExpirePage: 1}, 1000, true)
 	box := &mailbox{machine: m, policy: &Policy{ExpirePeriod: 30 * time.Second}}
 	s := &shard{}

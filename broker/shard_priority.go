@@ -34,7 +34,7 @@ func (b *mailbox) baseLane() uint8 {
 	for last < topPriority {
 		next, err := b.shard.r.cfg.Store.Load(b.id, store.Pos{Lane: last + 1}, 1, 1)
 		if err != nil {
-			b.shard.r.complain(err, "cannot find out in which order messages wait", "destination", b.dest.String())
+			b.shard.r.logFailure(err, "cannot find out in which order messages wait", "destination", b.dest.String())
 		}
 		if len(next) == 0 {
 			break
@@ -47,7 +47,7 @@ func (b *mailbox) baseLane() uint8 {
 
 // layered reports whether a message that came earlier may stand behind one that came
 // later.
-func (b *mailbox) layered() bool { return b.policy.Prioritized || b.base.Load() != 0 }
+func (b *mailbox) hasPriorityLanes() bool { return b.policy.Prioritized || b.base.Load() != 0 }
 
 // entry makes the entry of a message that was sent in this reign, seq its place
 // in the store or 0.

@@ -51,7 +51,7 @@ func TestPrioritiesSwitchedOff(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.failover()
-			for _, b := range r.b.current().directory.boxes() {
+			for _, b := range r.b.current().registry.boxes() {
 				if lane := b.baseLane(); lane != 0 {
 					t.Errorf("%s goes on in lane %d when it is empty", b.dest, lane)
 				}

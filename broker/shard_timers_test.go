@@ -36,7 +36,7 @@ func TestClockSetBack(t *testing.T) {
 
 // What expires behind the window comes whole to who waits for dead letters, at a
 // topic and at a queue.
-func TestExpiredBehindTheWindow(t *testing.T) {
+func TestExpiredBeyondTheWindow(t *testing.T) {
 	for dead, individual := range map[message.Destination]bool{topicNamed("ActiveMQ.DLQ.Queue.q"): true, queueNamed("ActiveMQ.DLQ"): false} {
 		t.Run(dead.String(), func(t *testing.T) {
 			p := policyWith(func(p *Policy) {
@@ -46,8 +46,8 @@ func TestExpiredBehindTheWindow(t *testing.T) {
 				}
 			})
 			r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: p} })
-			undertaker := r.connect("dead")
-			undertaker.subscribe(Spec{Destination: dead, Prefetch: 100})
+			dlqReader := r.connect("dead")
+			dlqReader.subscribe(Spec{Destination: dead, Prefetch: 100})
 			a := r.connect("a")
 			for range 20 {
 				m := persistent(queueNamed("q"), "whole")
@@ -55,18 +55,18 @@ func TestExpiredBehindTheWindow(t *testing.T) {
 				a.send(m, nil)
 			}
 			for range 20 {
-				undertaker.expect("whole")
+				dlqReader.expect("whole")
 			}
 		})
 	}
 }
 
 // … also where somebody chooses among more dead letters than are in memory.
-func TestExpiredBehindTheWindowToASelector(t *testing.T) {
+func TestExpiredBeyondTheWindowWithSelector(t *testing.T) {
 	p := policyWith(func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 2, 20*time.Millisecond })
 	r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: p} })
-	undertaker := r.connect("dead")
-	undertaker.subscribe(Spec{Destination: queueNamed("ActiveMQ.DLQ"), Prefetch: 100, Selector: "JMSPriority = 7"})
+	dlqReader := r.connect("dead")
+	dlqReader.subscribe(Spec{Destination: queueNamed("ActiveMQ.DLQ"), Prefetch: 100, Selector: "JMSPriority = 7"})
 	a := r.connect("a")
 	for i := range 40 {
 		m := persistent(queueNamed("q"), "whole")
@@ -77,6 +77,6 @@ func TestExpiredBehindTheWindowToASelector(t *testing.T) {
 		a.send(m, nil)
 	}
 	for range 20 {
-		undertaker.expect("whole")
+		dlqReader.expect("whole")
 	}
 }

@@ -44,16 +44,16 @@ func (s *shard) write(box *mailbox, k spillKey, e *queue.Entry) {
 
 // write spills one message, or keeps it until the spill takes it.
 func (l *loader) write(q *request) {
-	if len(l.withheld.lists[q.key]) == 0 {
+	if len(l.unwritten.lists[q.key]) == 0 {
 		err := l.append(q.box, q.key, q.spill)
 		if err == nil {
 			return
 		}
-		if l.s.r.usage.tell("spill") {
+		if l.s.r.usage.shouldLog("spill") {
 			l.s.r.cfg.Logger.Error("cannot spill non-persistent messages: they stay in memory until the disk takes them", "destination", q.box.dest.String(), "err", err)
 		}
 	}
-	l.withheld.add(q.box, q.key, q.spill)
+	l.unwritten.add(q.box, q.key, q.spill)
 }
 
 // append hands a message to the spill.
@@ -92,7 +92,7 @@ func (l *loader) spilled(p *page) error {
 		if err != nil {
 			return err
 		}
-		if err := l.weave(p, list); err != nil {
+		if err := l.mergeUnwritten(p, list); err != nil {
 			return err
 		}
 	}
@@ -101,7 +101,7 @@ func (l *loader) spilled(p *page) error {
 	}
 	var places []store.SpillPlace
 	for _, e := range p.entries {
-		if l.withheld.remove(p.key, e.Place) {
+		if l.unwritten.remove(p.key, e.Place) {
 			l.s.r.admission.release(int64(e.Size))
 			continue
 		}
@@ -116,10 +116,10 @@ func (l *loader) spilled(p *page) error {
 
 // weave looks at the messages that the spill gave and, in their places between them, at
 // those that it did not take. An empty list is the end of the spill.
-func (l *loader) weave(p *page, list []store.Spilled) error {
+func (l *loader) mergeUnwritten(p *page, list []store.Spilled) error {
 	look := func(e *queue.Entry) (more bool) {
 		p.last = e.Place
-		p.looked++
+		p.scanned++
 		if p.query.Match == nil || p.query.Match(e) {
 			p.take(e)
 		}
@@ -130,8 +130,8 @@ func (l *loader) weave(p *page, list []store.Spilled) error {
 		if err != nil {
 			return err
 		}
-		for _, w := range l.withheld.between(p.key, p.last, e) {
-			if !look(w.fresh()) {
+		for _, w := range l.unwritten.between(p.key, p.last, e) {
+			if !look(w.newEntry()) {
 				return nil
 			}
 		}
@@ -142,8 +142,8 @@ func (l *loader) weave(p *page, list []store.Spilled) error {
 	if len(list) > 0 {
 		return nil
 	}
-	for _, w := range l.withheld.between(p.key, p.last, nil) {
-		if !look(w.fresh()) {
+	for _, w := range l.unwritten.between(p.key, p.last, nil) {
+		if !look(w.newEntry()) {
 			return nil
 		}
 	}
@@ -171,7 +171,7 @@ func (s *shard) clearSpill(box *mailbox) {
 }
 
 func (l *loader) drop(k spillKey) {
-	l.s.r.admission.release(l.withheld.drop(k))
+	l.s.r.admission.release(l.unwritten.drop(k))
 	if err := l.s.r.cfg.Spill.Drop(uint64(k)); err != nil {
 		l.s.r.cfg.Logger.Warn("cannot drop spilled messages", "err", err)
 	}

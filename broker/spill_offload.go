@@ -38,9 +38,9 @@ func (s *shard) offload(box *mailbox, e *queue.Entry, m *message.Message) {
 
 // erase removes an offloaded message that has left its mailbox.
 func (l *loader) erase(k spillKey, p queue.Place) {
-	if i, found := l.withheld.find(k, p); found {
-		l.s.r.admission.release(int64(l.withheld.lists[k][i].entry.Size))
-		l.withheld.cut(k, i, i+1)
+	if i, found := l.unwritten.find(k, p); found {
+		l.s.r.admission.release(int64(l.unwritten.lists[k][i].entry.Size))
+		l.unwritten.cut(k, i, i+1)
 		return
 	}
 	if err := l.s.r.cfg.Spill.Remove(uint64(k), spillPlace(p)); err != nil {
@@ -53,9 +53,9 @@ func (l *loader) entries(p *page) error {
 	isVolatile := func(e *queue.Entry) bool { return e.Sub > 0 }
 	want := p.query.Entries
 	if !slices.ContainsFunc(want, isVolatile) {
-		return l.at(p, want)
+		return l.readAt(p, want)
 	}
-	if err := l.at(p, slices.DeleteFunc(slices.Clone(want), isVolatile)); err != nil {
+	if err := l.readAt(p, slices.DeleteFunc(slices.Clone(want), isVolatile)); err != nil {
 		return err
 	}
 	for _, e := range want {

@@ -16,7 +16,7 @@ const (
 
 // hoard sends non-persistent messages to a consumer that does not acknowledge them, and checks that
 // they leave memory. With mixed, every tenth message is persistent.
-func hoard(r *rig, d message.Destination, mixed bool) (*client, []*Delivery, []string) {
+func receiveWithoutAck(r *rig, d message.Destination, mixed bool) (*client, []*Delivery, []string) {
 	r.t.Helper()
 	c := r.connect("hoarder")
 	s := c.subscribe(Spec{Destination: d, Prefetch: 1})
@@ -64,16 +64,16 @@ func TestOffloadedDeliveries(t *testing.T) {
 	}
 	for name, finish := range map[string]func(t *testing.T, r *rig){
 		"acknowledged": func(t *testing.T, r *rig) {
-			_, all, _ := hoard(r, q, true)
+			_, all, _ := receiveWithoutAck(r, q, true)
 			ack(t, all[len(all)-1], true)
 		},
 		"redelivered": func(t *testing.T, r *rig) {
-			c, _, bodies := hoard(r, q, true)
+			c, _, bodies := receiveWithoutAck(r, q, true)
 			c.c.Close()
 			wantBodies(t, receiveAll(r, "q", offloadCount), bodies)
 		},
 		"returned to a topic subscription": func(t *testing.T, r *rig) {
-			c, all, bodies := hoard(r, topicNamed("t"), false)
+			c, all, bodies := receiveWithoutAck(r, topicNamed("t"), false)
 			settle(all, Returned)
 			for _, want := range bodies {
 				d := await(t, c.got)
@@ -82,11 +82,11 @@ func TestOffloadedDeliveries(t *testing.T) {
 			}
 		},
 		"topic subscription closed": func(t *testing.T, r *rig) {
-			c, _, _ := hoard(r, topicNamed("t"), false)
+			c, _, _ := receiveWithoutAck(r, topicNamed("t"), false)
 			c.c.Close()
 		},
 		"browsed": func(t *testing.T, r *rig) {
-			_, all, bodies := hoard(r, q, true)
+			_, all, bodies := receiveWithoutAck(r, q, true)
 			b := r.connect("browser")
 			b.subscribe(Spec{Destination: q, Browser: true, Prefetch: 1000})
 			var got []string
@@ -97,13 +97,13 @@ func TestOffloadedDeliveries(t *testing.T) {
 			ack(t, all[len(all)-1], true)
 		},
 		"rejected": func(t *testing.T, r *rig) {
-			_, all, bodies := hoard(r, q, false)
+			_, all, bodies := receiveWithoutAck(r, q, false)
 			settle(all, Poisoned)
 			got := receiveAll(r, "ActiveMQ.DLQ", offloadCount)
 			wantBodies(t, slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(bodies)))
 		},
 		"moved": func(t *testing.T, r *rig) {
-			c, _, bodies := hoard(r, q, false)
+			c, _, bodies := receiveWithoutAck(r, q, false)
 			c.c.Close()
 			r.quiet()
 			if change, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed("other")); err != nil || change.Done != offloadCount {
@@ -113,14 +113,14 @@ func TestOffloadedDeliveries(t *testing.T) {
 			wantBodies(t, slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(bodies)))
 		},
 		"purged": func(t *testing.T, r *rig) {
-			c, _, _ := hoard(r, q, true)
+			c, _, _ := receiveWithoutAck(r, q, true)
 			r.must(r.b.Purge(t.Context(), "q"))
 			c.c.Close()
 		},
 	} {
 		for _, full := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, full disk %v", name, full), func(t *testing.T) {
-				r, spill := spilling(t, offloadPending, func(c *Config) { c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true })
+				r, spill := spillRig(t, offloadPending, func(c *Config) { c.Policies.Default.Policy.DeadLetter.ProcessNonPersistent = true })
 				spill.full.Store(full)
 				finish(t, r)
 				r.until("the spill is empty", func() bool { return spill.Usage() == 0 && r.depth(q) == 0 })
@@ -130,15 +130,15 @@ func TestOffloadedDeliveries(t *testing.T) {
 }
 
 func TestLostOffloadedMessagesAreCounted(t *testing.T) {
-	r, spill := spilling(t, offloadPending, nil)
+	r, spill := spillRig(t, offloadPending, nil)
 	q := queueNamed("q")
-	c, _, _ := hoard(r, q, false)
+	c, _, _ := receiveWithoutAck(r, q, false)
 	r.must(spill.Clear())
 	c.c.Close()
 	reader := r.connect("reader")
 	reader.subscribe(Spec{Destination: q, Prefetch: 1000})
 	got := 0
-	r.until("the queue is empty", func() bool { got += len(reader.takes(r)); return r.depth(q) == 0 })
+	r.until("the queue is empty", func() bool { got += len(reader.drain(r)); return r.depth(q) == 0 })
 	if got == 0 || got >= offloadCount {
 		t.Errorf("%d messages arrived, want only those that were in memory", got)
 	}
@@ -192,24 +192,24 @@ func TestDequeueCountIncludesEveryExit(t *testing.T) {
 // A selector has to read each returned message. Those that it passes over must leave memory again.
 func TestSelectorPassesOverOffloadedMessages(t *testing.T) {
 	const count = 600
-	r, _ := spilling(t, offloadPending, nil)
-	q, hoarder := queueNamed("q"), r.connect("hoarder")
-	hoarder.subscribe(Spec{Destination: q, Prefetch: count})
+	r, _ := spillRig(t, offloadPending, nil)
+	q, holder := queueNamed("q"), r.connect("hoarder")
+	holder.subscribe(Spec{Destination: q, Prefetch: count})
 	var bodies []string
 	for i := range count {
 		m := numbered(q, i)
 		if m.Persistent = false; i == count-1 {
 			m.Type = "last"
 		}
-		hoarder.send(m, nil)
-		hoarder.expect(string(m.Body))
+		holder.send(m, nil)
+		holder.expect(string(m.Body))
 		bodies = append(bodies, fmt.Sprint(i))
 	}
-	hoarder.c.Close()
+	holder.c.Close()
 	r.quiet()
-	picky := r.connect("picky")
-	picky.subscribe(Spec{Destination: q, Selector: "JMSType = 'last'"})
-	ack(t, await(t, picky.got), false)
+	selective := r.connect("picky")
+	selective.subscribe(Spec{Destination: q, Selector: "JMSType = 'last'"})
+	ack(t, await(t, selective.got), false)
 	r.quiet()
 	if memory := r.b.Usage().Memory; memory > count*1000/3 {
 		t.Errorf("%d messages that no consumer selects take %d bytes of memory", count, memory)
@@ -220,18 +220,18 @@ func TestSelectorPassesOverOffloadedMessages(t *testing.T) {
 // The returned messages of a group whose consumer is busy stay on disk while another consumer searches the queue.
 func TestBusyGroupKeepsOffloadedMessagesOnDisk(t *testing.T) {
 	const count = 600
-	r, _ := spilling(t, offloadPending, nil)
-	q, hoarder := queueNamed("q"), r.connect("hoarder")
-	hoarder.subscribe(Spec{Destination: q, Prefetch: count})
+	r, _ := spillRig(t, offloadPending, nil)
+	q, holder := queueNamed("q"), r.connect("hoarder")
+	holder.subscribe(Spec{Destination: q, Prefetch: count})
 	for i := range count {
 		m := numbered(q, i)
 		if m.Persistent = false; i < count-1 {
 			m.GroupID = "g"
 		}
-		hoarder.send(m, nil)
-		hoarder.expect(string(m.Body))
+		holder.send(m, nil)
+		holder.expect(string(m.Body))
 	}
-	hoarder.c.Close()
+	holder.c.Close()
 	r.quiet()
 	owner, other := r.connect("owner"), r.connect("other")
 	owner.subscribe(Spec{Destination: q, Prefetch: 1})

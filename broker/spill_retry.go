@@ -9,51 +9,51 @@ import (
 )
 
 // withheldRetry is how often the spill is offered again what it did not take.
-const withheldRetry = 200 * time.Millisecond
+const spillRetry = 200 * time.Millisecond
 
 // withheld are messages that the spill did not take, most likely because its disk is
 // full. They are confirmed, so they stay in memory until the disk takes them or
 // somebody consumes them. They count as in flight for as long, which holds senders
 // back. Each list is in the order of places. It belongs to a loader.
-type withheld struct {
-	lists map[spillKey][]withholding
+type unwrittenMessages struct {
+	lists map[spillKey][]unwrittenMessage
 	timer *time.Timer // runs while there are any
 }
 
 // A withholding is one of them.
-type withholding struct {
+type unwrittenMessage struct {
 	box   *mailbox
 	entry *queue.Entry
 }
 
-func (w *withheld) init() {
-	w.lists = map[spillKey][]withholding{}
-	w.timer = time.NewTimer(withheldRetry)
+func (w *unwrittenMessages) init() {
+	w.lists = map[spillKey][]unwrittenMessage{}
+	w.timer = time.NewTimer(spillRetry)
 	w.timer.Stop()
 }
 
 // fresh returns the message as one that was read.
-func (w withholding) fresh() *queue.Entry {
+func (w unwrittenMessage) newEntry() *queue.Entry {
 	e := w.box.entryAt(w.entry.Place, w.entry.Value.(*message.Message))
 	e.Volatile = true
 	return e
 }
 
-func (w *withheld) add(box *mailbox, k spillKey, e *queue.Entry) {
+func (w *unwrittenMessages) add(box *mailbox, k spillKey, e *queue.Entry) {
 	if len(w.lists) == 0 {
-		w.timer.Reset(withheldRetry)
+		w.timer.Reset(spillRetry)
 	}
 	i, _ := w.find(k, e.Place)
-	w.lists[k] = slices.Insert(w.lists[k], i, withholding{box, e})
+	w.lists[k] = slices.Insert(w.lists[k], i, unwrittenMessage{box, e})
 }
 
 // find returns where a place is in a list, or would be.
-func (w *withheld) find(k spillKey, p queue.Place) (int, bool) {
-	return slices.BinarySearchFunc(w.lists[k], p, func(w withholding, p queue.Place) int { return w.entry.Place.Compare(p) })
+func (w *unwrittenMessages) find(k spillKey, p queue.Place) (int, bool) {
+	return slices.BinarySearchFunc(w.lists[k], p, func(w unwrittenMessage, p queue.Place) int { return w.entry.Place.Compare(p) })
 }
 
 // between returns those behind a place and before next, which may be nil.
-func (w *withheld) between(k spillKey, after queue.Place, next *queue.Entry) []withholding {
+func (w *unwrittenMessages) between(k spillKey, after queue.Place, next *queue.Entry) []unwrittenMessage {
 	list := w.lists[k]
 	to := len(list)
 	if next != nil {
@@ -67,7 +67,7 @@ func (w *withheld) between(k spillKey, after queue.Place, next *queue.Entry) []w
 }
 
 // remove forgets a message, and reports whether it was there.
-func (w *withheld) remove(k spillKey, p queue.Place) bool {
+func (w *unwrittenMessages) remove(k spillKey, p queue.Place) bool {
 	i, found := w.find(k, p)
 	if found {
 		w.cut(k, i, i+1)
@@ -75,14 +75,14 @@ func (w *withheld) remove(k spillKey, p queue.Place) bool {
 	return found
 }
 
-func (w *withheld) cut(k spillKey, from, to int) {
+func (w *unwrittenMessages) cut(k spillKey, from, to int) {
 	if w.lists[k] = slices.Delete(w.lists[k], from, to); len(w.lists[k]) == 0 {
 		delete(w.lists, k)
 	}
 }
 
 // drop forgets a list and returns how many bytes it had.
-func (w *withheld) drop(k spillKey) (bytes int64) {
+func (w *unwrittenMessages) drop(k spillKey) (bytes int64) {
 	for _, h := range w.lists[k] {
 		bytes += int64(h.entry.Size)
 	}
@@ -91,15 +91,15 @@ func (w *withheld) drop(k spillKey) (bytes int64) {
 }
 
 // offer hands what was withheld to the spill again.
-func (l *loader) offer() {
-	for k, list := range l.withheld.lists {
+func (l *loader) retrySpill() {
+	for k, list := range l.unwritten.lists {
 		for i, h := range list {
 			if l.append(h.box, k, h.entry) != nil {
-				l.withheld.cut(k, 0, i)
-				l.withheld.timer.Reset(withheldRetry)
+				l.unwritten.cut(k, 0, i)
+				l.unwritten.timer.Reset(spillRetry)
 				return
 			}
 		}
-		delete(l.withheld.lists, k)
+		delete(l.unwritten.lists, k)
 	}
 }

@@ -13,12 +13,12 @@ import (
 )
 
 // A pickySpill takes nothing while it is full.
-type pickySpill struct {
+type fillableSpill struct {
 	*store.Spill
 	full atomic.Bool
 }
 
-func (s *pickySpill) Append(key uint64, p store.SpillPlace, header, body []byte) error {
+func (s *fillableSpill) Append(key uint64, p store.SpillPlace, header, body []byte) error {
 	if s.full.Load() {
 		return store.ErrSpillFull
 	}
@@ -26,13 +26,13 @@ func (s *pickySpill) Append(key uint64, p store.SpillPlace, header, body []byte)
 }
 
 // spilling gives a broker whose mailboxes hold pending bytes in memory, and a spill.
-func spilling(t *testing.T, pending int, change func(*Config)) (*rig, *pickySpill) {
+func spillRig(t *testing.T, pending int, change func(*Config)) (*rig, *fillableSpill) {
 	t.Helper()
 	disk, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	spill := &pickySpill{Spill: disk}
+	spill := &fillableSpill{Spill: disk}
 	r := newRig(t, func(c *Config) {
 		c.Spill = spill
 		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes = pending; p.PendingLimit = 100 })}
@@ -51,7 +51,7 @@ func spilling(t *testing.T, pending int, change func(*Config)) (*rig, *pickySpil
 
 // takes consumes what a client has got, one after the other, and returns how many there
 // were and in which order they came.
-func (o *client) takes(r *rig) (bodies []string) {
+func (o *client) drain(r *rig) (bodies []string) {
 	for r.quiet(); len(o.got) > 0; r.quiet() {
 		d := <-o.got
 		bodies = append(bodies, strings.TrimSpace(bodyOf(d)))
@@ -67,9 +67,9 @@ func numbered(d message.Destination, n int) *message.Message {
 // What the spill does not take stays in memory, in its place: before and behind what the
 // spill has, and before a persistent message that came later.
 func TestSpillIsFullForAWhile(t *testing.T) {
-	for name, mended := range map[string]bool{"there is room again": true, "it stays full": false} {
+	for name, freed := range map[string]bool{"there is room again": true, "it stays full": false} {
 		t.Run(name, func(t *testing.T) {
-			r, spill := spilling(t, 4000, nil)
+			r, spill := spillRig(t, 4000, nil)
 			a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
 			for i := range 60 {
 				if i%20 == 10 {
@@ -80,14 +80,14 @@ func TestSpillIsFullForAWhile(t *testing.T) {
 			}
 			a.send(persistent(q, "60"), nil)
 			r.quiet()
-			if mended {
+			if freed {
 				spill.full.Store(false)
 				r.until("the spill has everything", func() bool { return r.b.Usage().InFlight == 0 })
 			} else if r.b.Usage().InFlight == 0 {
 				t.Error("senders do not feel that messages stay in memory")
 			}
 			b.subscribe(Spec{Destination: q, Prefetch: 1})
-			got := b.takes(r)
+			got := b.drain(r)
 			for i, body := range got {
 				if body != fmt.Sprint(i) {
 					t.Fatalf("message %d is %s", i, body)
@@ -105,8 +105,8 @@ func TestSpillIsFullForAWhile(t *testing.T) {
 
 // Messages that the spill does not take hold up senders. Who consumes them in transactions makes
 // room, and does not wait behind the senders.
-func TestCommitMakesRoom(t *testing.T) {
-	r, spill := spilling(t, 4000, func(c *Config) { c.Limits.InFlight = 20_000 })
+func TestCommitUnblocksSenders(t *testing.T) {
+	r, spill := spillRig(t, 4000, func(c *Config) { c.Limits.InFlight = 20_000 })
 	a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
 	spill.full.Store(true)
 	const n = 60
@@ -145,7 +145,7 @@ func TestCommitMakesRoom(t *testing.T) {
 
 // A subscriber whose messages the spill refused once gets all that follow.
 func TestSubscriberAfterAFullSpill(t *testing.T) {
-	r, spill := spilling(t, 4000, nil)
+	r, spill := spillRig(t, 4000, nil)
 	a, b, topic := r.connect("a"), r.connect("b"), topicNamed("t")
 	b.subscribe(Spec{Destination: topic, Prefetch: 1})
 	r.quiet()
@@ -153,22 +153,22 @@ func TestSubscriberAfterAFullSpill(t *testing.T) {
 	for i := range 300 {
 		a.send(numbered(topic, i), nil)
 	}
-	if n := len(b.takes(r)); n < 100 {
+	if n := len(b.drain(r)); n < 100 {
 		t.Errorf("%d messages, 100 may wait", n)
 	}
 	for range 2 {
 		for i := range 5 {
 			a.send(numbered(topic, i), nil)
 		}
-		if got := b.takes(r); len(got) != 5 {
+		if got := b.drain(r); len(got) != 5 {
 			t.Fatalf("%d messages of 5", len(got))
 		}
 	}
 }
 
 // What was spilled ends with the reign, also where its owner was just leaving.
-func TestSpillEndsWithTheReign(t *testing.T) {
-	r, spill := spilling(t, 4000, nil)
+func TestSpillIsClearedAtFailover(t *testing.T) {
+	r, spill := spillRig(t, 4000, nil)
 	a, topic := r.connect("a"), topicNamed("t")
 	var subs []*client
 	for range 50 {
@@ -197,7 +197,7 @@ func TestSpillEndsWithTheReign(t *testing.T) {
 // way when the spill comes to its limit.
 func TestCopiesAreAdmitted(t *testing.T) {
 	const queues, limit = 50, 100_000
-	r, spill := spilling(t, 1000, func(c *Config) {
+	r, spill := spillRig(t, 1000, func(c *Config) {
 		c.Limits = Limits{Temp: limit, InFlight: limit, SendTimeout: -1}
 	})
 	a := r.connect("a")
@@ -219,7 +219,7 @@ func TestCopiesAreAdmitted(t *testing.T) {
 	for i := range queues {
 		b := r.connect("")
 		b.subscribe(Spec{Destination: queueNamed(fmt.Sprintf("Consumer.%d.VirtualTopic.t", i)), Prefetch: 1})
-		if got := b.takes(r); len(got) != sent+1 {
+		if got := b.drain(r); len(got) != sent+1 {
 			t.Fatalf("%d messages of %d", len(got), sent+1)
 		}
 	}

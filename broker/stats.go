@@ -14,31 +14,31 @@ import (
 // counters count what happened to a destination or a connection since the
 // reign began.
 type counters struct {
-	enqueued   atomic.Uint64 // messages accepted
-	dispatched atomic.Uint64 // deliveries
-	dequeued   atomic.Uint64 // messages acknowledged
-	left       atomic.Uint64 // messages that left a mailbox, for any reason
-	expired    atomic.Uint64
-	dead       atomic.Uint64 // moved to a dead letter queue
-	again      atomic.Uint64 // deliveries of messages that may have been delivered before
-	discarded  atomic.Uint64 // messages that a topic's subscriber was too slow for
-	consumers  atomic.Int64
-	producers  atomic.Int64
-	volatile   atomic.Int64 // pending messages that are not in the store
-	spilled    atomic.Int64 // bytes of those that are on disk
-	memory     atomic.Int64 // bytes of those in memory
-	sizes      spread       // of the messages accepted, in bytes
-	waits      spread       // milliseconds from the sending of a message to its delivery
+	enqueued    atomic.Uint64 // messages accepted
+	dispatched  atomic.Uint64 // deliveries
+	dequeued    atomic.Uint64 // messages acknowledged
+	left        atomic.Uint64 // messages that left a mailbox, for any reason
+	expired     atomic.Uint64
+	dead        atomic.Uint64 // moved to a dead letter queue
+	redelivered atomic.Uint64 // deliveries of messages that may have been delivered before
+	discarded   atomic.Uint64 // messages that a topic's subscriber was too slow for
+	consumers   atomic.Int64
+	producers   atomic.Int64
+	volatile    atomic.Int64 // pending messages that are not in the store
+	spilled     atomic.Int64 // bytes of those that are on disk
+	memory      atomic.Int64 // bytes of those in memory
+	sizes       summary      // of the messages accepted, in bytes
+	waits       summary      // milliseconds from the sending of a message to its delivery
 }
 
 // leastSize is what a message counts for in ActiveMQ's statistics beside its body, in bytes.
-const leastSize = 1024
+const messageOverhead = 1024
 
 // accept counts a message that has come.
 func (c *counters) accept(m *message.Message, bare bool) {
 	c.enqueued.Add(1)
 	if !bare {
-		c.sizes.add(leastSize + int64(len(m.Body)))
+		c.sizes.add(messageOverhead + int64(len(m.Body)))
 	}
 }
 
@@ -46,7 +46,7 @@ func (c *counters) accept(m *message.Message, bare bool) {
 func (c *counters) deliver(d *Delivery, m *message.Message, now int64) {
 	c.dispatched.Add(1)
 	if d.Redelivered {
-		c.again.Add(1)
+		c.redelivered.Add(1)
 	}
 	if m.Timestamp > 0 {
 		c.waits.add(now - m.Timestamp)
@@ -55,7 +55,7 @@ func (c *counters) deliver(d *Delivery, m *message.Message, now int64) {
 
 // reset begins to count anew. What is there now stays counted.
 func (c *counters) reset() {
-	for _, n := range []*atomic.Uint64{&c.enqueued, &c.dispatched, &c.dequeued, &c.left, &c.expired, &c.dead, &c.again, &c.discarded} {
+	for _, n := range []*atomic.Uint64{&c.enqueued, &c.dispatched, &c.dequeued, &c.left, &c.expired, &c.dead, &c.redelivered, &c.discarded} {
 		n.Store(0)
 	}
 	c.sizes.reset()
@@ -75,8 +75,8 @@ type Counts struct {
 func (c *counters) counts() Counts {
 	return Counts{
 		Enqueued: c.enqueued.Load(), Dispatched: c.dispatched.Load(), Dequeued: c.dequeued.Load(), Left: c.left.Load(),
-		Expired: c.expired.Load(), Dead: c.dead.Load(), Redelivered: c.again.Load(), Consumers: int(c.consumers.Load()), Producers: int(c.producers.Load()),
-		Sizes: c.sizes.look(), Waits: c.waits.look(),
+		Expired: c.expired.Load(), Dead: c.dead.Load(), Redelivered: c.redelivered.Load(), Consumers: int(c.consumers.Load()), Producers: int(c.producers.Load()),
+		Sizes: c.sizes.snapshot(), Waits: c.waits.snapshot(),
 	}
 }
 
@@ -157,24 +157,24 @@ func (b *Broker) Destination(d message.Destination) (DestinationStats, bool) {
 }
 
 // find returns a destination that is there: a queue or a topic, or neither.
-func (r *reign) find(d message.Destination) (q *mailbox, t *topic) {
-	dir := &r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
+func (r *master) find(d message.Destination) (q *mailbox, t *topic) {
+	reg := &r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
 	switch d.Kind {
 	case message.Queue:
-		q = dir.queues[d.Name]
+		q = reg.queues[d.Name]
 	case message.Topic:
-		t = dir.topics[d.Name]
+		t = reg.topics[d.Name]
 	default:
-		q, _ = dir.temps[d].(*mailbox)
-		t, _ = dir.temps[d].(*topic)
+		q, _ = reg.temps[d].(*mailbox)
+		t, _ = reg.temps[d].(*topic)
 	}
 	return q, t
 }
 
 // inFlight counts the deliveries that are not acknowledged, by the counters of their destination.
-func (r *reign) inFlight() map[*counters]int {
+func (r *master) inFlight() map[*counters]int {
 	all := map[*counters]int{}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {
@@ -188,13 +188,13 @@ func (s *Subscription) countHeld(all map[*counters]int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.pending[s.head:] {
-		if d.taken || d.tx != nil || d.link == nil {
+		if d.taken || d.tx != nil || d.source == nil {
 			continue
 		}
-		if t := d.link.topic.Load(); t != nil {
+		if t := d.source.topic.Load(); t != nil {
 			all[&t.stats]++
 		} else {
-			all[&d.link.box.stats]++
+			all[&d.source.box.stats]++
 		}
 	}
 }
@@ -207,7 +207,7 @@ func (s *Subscription) holds(q *mailbox) (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.pending[s.head:] {
-		if !d.taken && d.tx == nil && d.link.box == q {
+		if !d.taken && d.tx == nil && d.source.box == q {
 			n++
 		}
 	}
@@ -216,7 +216,7 @@ func (s *Subscription) holds(q *mailbox) (n int) {
 
 // boxes gives all mailboxes of the directory: queues, temporary ones too, and
 // durable subscriptions.
-func (d *directory) boxes() []*mailbox {
+func (d *registry) boxes() []*mailbox {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	all := make([]*mailbox, 0, len(d.queues)+len(d.subs)+len(d.temps))
@@ -235,14 +235,14 @@ func (d *directory) boxes() []*mailbox {
 }
 
 // allTemps gives all temporary destinations: a *mailbox or a *topic each.
-func (d *directory) allTemps() map[message.Destination]any {
+func (d *registry) allTemps() map[message.Destination]any {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return maps.Clone(d.temps)
 }
 
 // allTopics gives all topics, temporary ones too.
-func (d *directory) allTopics() []*topic {
+func (d *registry) allTopics() []*topic {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	all := make([]*topic, 0, len(d.topics))
@@ -257,8 +257,8 @@ func (d *directory) allTopics() []*topic {
 	return all
 }
 
-func (r *reign) topicStatus(t *topic, inFlight int) DestinationStats {
-	durables := r.directory.durablesOf(t.dest.Name)
+func (r *master) topicStatus(t *topic, inFlight int) DestinationStats {
+	durables := r.registry.durablesOf(t.dest.Name)
 	s := DestinationStats{Durables: len(durables), Balance: t.balance(durables), Destination: t.dest, Counts: t.stats.counts(), InFlight: inFlight, Policy: t.policy}
 	if t.owner != nil {
 		s.Owner = t.owner.ID()
@@ -271,7 +271,7 @@ func (b *mailbox) status(inFlight int) DestinationStats {
 	if b.id == 0 {
 		return s
 	}
-	s.DeadLetters = b.grave()
+	s.DeadLetters = b.isDLQ()
 	if info, ok := b.shard.r.cfg.Store.Queue(b.id); ok {
 		s.Pending += info.Depth
 		s.Balance.Pending = s.Pending
@@ -312,7 +312,7 @@ func (b *Broker) Connections() []ConnStats {
 func (c *Conn) status() ConnStats {
 	c.mu.Lock()
 	s := ConnStats{ConnInfo: c.info, Since: c.since, Subscriptions: len(c.mu.subs), Transactions: len(c.mu.txs)}
-	producers := len(c.producing.all)
+	producers := len(c.producerSet.all)
 	c.mu.Unlock()
 	s.Counts, s.Unread = c.stats.counts(), c.room.Full()
 	s.Consumers, s.Producers = s.Subscriptions, producers
@@ -331,7 +331,7 @@ func (b *Broker) ConnectionCount() int {
 }
 
 // connections gives the live connections, the oldest first.
-func (r *reign) connections() []*Conn {
+func (r *master) connections() []*Conn {
 	r.conns.Lock()
 	all := make([]*Conn, 0, len(r.conns.all))
 	for c := range r.conns.all {
@@ -346,7 +346,7 @@ func (r *reign) connections() []*Conn {
 func (c *Conn) producers() map[string]producer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Clone(c.producing.all)
+	return maps.Clone(c.producerSet.all)
 }
 
 // name says whose connection it is, in errors and in the log.
@@ -385,6 +385,6 @@ func (b *Broker) Usage() UsageStats {
 		Store: r.usage.store.used.Load(), StoreLimit: r.usage.storeLimit().max,
 		Temp: r.usage.temp.used.Load(), TempLimit: r.usage.tempLimit().max,
 		Bin: st.Bin, BinLimit: r.binLimit(),
-		Blocked: int(r.usage.held.Load()),
+		Blocked: int(r.usage.blockedCount.Load()),
 	}
 }

@@ -47,12 +47,12 @@ func (b *Broker) ConsumersOf(d message.Destination) []ConsumerStats {
 		return nil
 	}
 	q, t := r.find(d)
-	links := t.listeners()
+	sources := t.listeners()
 	if q != nil {
-		links = q.consumers()
+		sources = q.consumers()
 	}
-	all := make([]ConsumerStats, len(links))
-	for i, l := range links {
+	all := make([]ConsumerStats, len(sources))
+	for i, l := range sources {
 		all[i] = l.sub.stats()
 	}
 	return all
@@ -70,7 +70,7 @@ func (s *Subscription) stats() ConsumerStats {
 	}
 	s.mu.Unlock()
 	st.Unread = s.conn.room.Full()
-	for _, l := range s.takesFrom() {
+	for _, l := range s.currentSources() {
 		if l.box.dest.Kind.IsTopic() {
 			st.Waiting += l.box.status(0).Pending
 			st.Discarded += l.box.stats.discarded.Load()
@@ -126,7 +126,7 @@ func (b *Broker) Blocked() []BlockedStats {
 	}
 	u := &r.usage
 	u.mu.Lock()
-	waiting := make([]*blocked, 0, len(u.blocked))
+	waiting := make([]*blockedSend, 0, len(u.blocked))
 	for w := range u.blocked {
 		waiting = append(waiting, w)
 	}

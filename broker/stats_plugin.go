@@ -34,7 +34,7 @@ const (
 
 // answersStatistics reports whether the plugin answers the messages to d that have a reply destination.
 // Temporary destinations are excluded, because their permissions do not depend on the name.
-func (r *reign) answersStatistics(d message.Destination) bool {
+func (r *master) answersStatistics(d message.Destination) bool {
 	return r.cfg.Statistics.Enabled && !d.Kind.IsTemp() && (strings.HasPrefix(d.Name, destinationStatistics) ||
 		strings.HasPrefix(d.Name, brokerStatistics) || strings.HasPrefix(d.Name, subscriptionStatistics))
 }
@@ -51,7 +51,7 @@ func (c *Conn) answerStatistics(request *message.Message, done func(error)) erro
 	if err := c.maySendAll(c.r.dotted(request.ReplyTo)); err != nil {
 		return err
 	}
-	if err := c.caughtUp(); err != nil {
+	if err := c.awaitRequests(); err != nil {
 		return err
 	}
 	var err error
@@ -132,7 +132,7 @@ func (c *Conn) replyForDestinations(request *message.Message) error {
 }
 
 // matchingDestinations looks up a single name directly, because programs poll it and a broker may have 100,000 queues.
-func (r *reign) matchingDestinations(patterns []message.Destination) (all []DestinationStats) {
+func (r *master) matchingDestinations(patterns []message.Destination) (all []DestinationStats) {
 	if len(patterns) == 1 && !wildcard.IsPattern(patterns[0].Name) {
 		if s, ok := r.broker.Destination(patterns[0]); ok {
 			all = append(all, s)

@@ -41,7 +41,7 @@ func destinationFields(s *DestinationStats) []message.Property {
 	return appendUsageFields(fields, "memory", s.Memory, int64(s.Policy.PendingBytes))
 }
 
-func (r *reign) brokerFields() []message.Property {
+func (r *master) brokerFields() []message.Property {
 	usage := r.broker.Usage()
 	total := DestinationStats{Pending: usage.Stored}
 	r.broker.Walk(func(f *Found) bool {

@@ -30,8 +30,8 @@ func (b *Broker) Protocols() []ProtocolStats {
 	r.conns.Lock()
 	defer r.conns.Unlock()
 	all := map[string]ProtocolStats{}
-	for name, gone := range r.conns.gone {
-		all[name] = gone
+	for name, closed := range r.conns.closedStats {
+		all[name] = closed
 	}
 	for c := range r.conns.all {
 		p := all[c.protocol()]
@@ -55,10 +55,10 @@ func (c *Conn) protocol() string {
 }
 
 // keepLocked keeps what a connection has done that is about to go.
-func (r *reign) keepLocked(c *Conn) {
-	if _, there := r.conns.all[c]; there {
-		p := r.conns.gone[c.protocol()]
+func (r *master) retainStatsLocked(c *Conn) {
+	if _, exists := r.conns.all[c]; exists {
+		p := r.conns.closedStats[c.protocol()]
 		p.add(&c.stats)
-		r.conns.gone[c.protocol()] = p
+		r.conns.closedStats[c.protocol()] = p
 	}
 }

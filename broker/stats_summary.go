@@ -4,25 +4,25 @@ import "sync/atomic"
 
 // A spread knows how numbers from 0 are spread: how many there were, their sum, the least and
 // the greatest. Any goroutine may add to it.
-type spread struct {
-	n, sum, most atomic.Int64
-	least        atomic.Int64 // plus 1; 0: there was none
+type summary struct {
+	n, sum, max atomic.Int64
+	min         atomic.Int64 // plus 1; 0: there was none
 }
 
-func (s *spread) add(v int64) {
+func (s *summary) add(v int64) {
 	v = max(v, 0)
 	s.n.Add(1)
 	s.sum.Add(v)
-	for old := s.most.Load(); v > old && !s.most.CompareAndSwap(old, v); {
-		old = s.most.Load()
+	for old := s.max.Load(); v > old && !s.max.CompareAndSwap(old, v); {
+		old = s.max.Load()
 	}
-	for old := s.least.Load(); (old == 0 || v+1 < old) && !s.least.CompareAndSwap(old, v+1); {
-		old = s.least.Load()
+	for old := s.min.Load(); (old == 0 || v+1 < old) && !s.min.CompareAndSwap(old, v+1); {
+		old = s.min.Load()
 	}
 }
 
-func (s *spread) reset() {
-	for _, v := range []*atomic.Int64{&s.n, &s.sum, &s.most, &s.least} {
+func (s *summary) reset() {
+	for _, v := range []*atomic.Int64{&s.n, &s.sum, &s.max, &s.min} {
 		v.Store(0)
 	}
 }
@@ -30,8 +30,8 @@ func (s *spread) reset() {
 // A Spread is a look at how numbers are spread. The zero value is that of none.
 type Spread struct{ N, Sum, Least, Most int64 }
 
-func (s *spread) look() Spread {
-	return Spread{N: s.n.Load(), Sum: s.sum.Load(), Least: max(s.least.Load()-1, 0), Most: s.most.Load()}
+func (s *summary) snapshot() Spread {
+	return Spread{N: s.n.Load(), Sum: s.sum.Load(), Least: max(s.min.Load()-1, 0), Most: s.max.Load()}
 }
 
 // Mean returns the average, 0 of none.

@@ -20,7 +20,7 @@ import (
 //
 // Changes take effect in memory at once and never block. One goroutine writes them to the log.
 type queueState struct {
-	r    *reign
+	r    *master
 	wake chan struct{}
 
 	mu       sync.Mutex
@@ -33,7 +33,7 @@ type queueState struct {
 
 // stateOwner cannot collide with an owner that an MQTT client chooses, whose strings contain no NUL
 // [MQTT 3.1.1 §1.5.3]. Because of the prefix, earlier versions never expire it as an abandoned session.
-const stateOwner = sharedBy + "\x00queue"
+const stateOwner = sharedPrefix + "\x00queue"
 
 // The size of one batch of records.
 const (
@@ -49,7 +49,7 @@ type stateRecord struct {
 	changed bool      // the record is in queueState.changed
 }
 
-func (q *queueState) init(r *reign) {
+func (q *queueState) init(r *master) {
 	q.r, q.wake, q.queues = r, make(chan struct{}, 1), map[store.QueueID]map[string]*stateRecord{}
 }
 
@@ -109,7 +109,7 @@ func (q *queueState) addLocked(rec *stateRecord) {
 // awaitLoaded waits until the records of earlier masters are known. It returns false if the
 // broker has stopped.
 func (q *queueState) awaitLoaded() bool {
-	<-q.r.shelf.loaded // also closed when the broker stops
+	<-q.r.retained.loaded // also closed when the broker stops
 	return q.r.ctx.Err() == nil
 }
 
@@ -210,7 +210,7 @@ func (q *queueState) run() {
 	for q.r.ctx.Err() == nil {
 		var retry <-chan time.Time
 		if err := q.flush(); err != nil {
-			q.r.complain(err, "cannot store redelivery delays and cached selectors; retrying")
+			q.r.logFailure(err, "cannot store redelivery delays and cached selectors; retrying")
 			retry = time.After(loadRetry)
 		}
 		select {
@@ -253,7 +253,7 @@ type stateWrite struct {
 
 // writeBatch writes the oldest changes, and returns the number of records among them.
 func (q *queueState) writeBatch() (int, error) {
-	box, err := q.r.shelf.mailbox(q.r.ctx, "store queue state")
+	box, err := q.r.retained.mailbox(q.r.ctx, "store queue state")
 	if err != nil {
 		return 0, err
 	}
@@ -291,22 +291,22 @@ func (q *queueState) writeBatch() (int, error) {
 }
 
 // fill adds the oldest changes to a batch. A new note and the removal of its predecessor are atomic.
-func (q *queueState) fill(batch *store.Batch, shelf store.QueueID) (writes []stateWrite, obsolete int) {
+func (q *queueState) fill(batch *store.Batch, queueID store.QueueID) (writes []stateWrite, obsolete int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	obsolete = min(len(q.obsolete), stateBatchRecords)
 	for _, pos := range q.obsolete[:obsolete] {
-		batch.Remove(shelf, pos)
+		batch.Remove(queueID, pos)
 	}
 	for len(q.changed) > 0 && len(writes) < stateBatchRecords && batch.Size() < stateBatchBytes {
 		w := stateWrite{record: q.changed[0], op: -1}
 		q.changed[0], q.changed, w.record.changed = nil, q.changed[1:], false
 		if w.record.pos != (store.Pos{}) {
-			batch.Remove(shelf, w.record.pos)
+			batch.Remove(queueID, w.record.pos)
 		}
 		if w.record.value != "" {
 			w.op = batch.Len()
-			batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: shelf}}, Header: w.record.note().AppendHeader(nil)})
+			batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: queueID}}, Header: w.record.note().AppendHeader(nil)})
 		}
 		writes = append(writes, w)
 	}

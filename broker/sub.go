@@ -45,7 +45,7 @@ type Spec struct {
 func (s *Spec) durable() bool { return s.Durable || s.DurableName != "" }
 
 // neighbour returns the broker of a network that a subscription of it is made by, or "".
-func (s *Spec) neighbour() string {
+func (s *Spec) adjacentBroker() string {
 	path := strings.Trim(s.Via, "[]")
 	if i := strings.LastIndex(path, ", "); i >= 0 {
 		return path[i+2:]
@@ -67,35 +67,35 @@ type Subscription struct {
 	browser              *browser
 	dispatched, dequeued atomic.Uint64
 	advised              subjects      // of the advisories that it may get
-	introduced           chan struct{} // closed when it was given what is there already; nil: nobody waits for that
+	replayDone           chan struct{} // closed when it was given what is there already; nil: nobody waits for that
 	pulling              atomic.Bool   // a Pull waits for its message
 	box                  *mailbox      // of a browser, or what a live subscription has not got yet
 
 	// Guarded by the directory's lock.
-	live    *link    // of a live subscription
+	live    *source  // of a live subscription
 	topics  []*topic // that it has joined
 	pattern []message.Destination
 
-	telling sync.Mutex // what is told of the consumer, in its order
-	known   bool       // it was told that it is there
+	announceMu sync.Mutex // what is told of the consumer, in its order
+	announced  bool       // it was told that it is there
 
 	// handing keeps deliveries of several shards in the order of their numbers:
 	// who acknowledges all up to one must have been given those before it.
-	handing sync.Mutex
+	deliverMu sync.Mutex
 
-	mu      sync.Mutex
-	closed  bool
-	window  int                   // the prefetch as it is now
-	asked   uint64                // counts Pull and Flow
-	late    *time.Timer           // of the last one that asked several mailboxes; nil: it does not run
-	links   []*link               // only appended to, or replaced
-	boxes   map[*mailbox]struct{} // of links
-	pending []*Delivery           // pending[head:] in order of ID, some of them taken
-	head    int
-	taken   int
-	staged  int // of pending, what open transactions have acknowledged
-	kept    int // of pending, see Kept
-	upTo    struct {
+	mu        sync.Mutex
+	closed    bool
+	window    int                   // the prefetch as it is now
+	pullCount uint64                // counts Pull and Flow
+	pullTimer *time.Timer           // of the last one that asked several mailboxes; nil: it does not run
+	sources   []*source             // only appended to, or replaced
+	boxes     map[*mailbox]struct{} // of links
+	pending   []*Delivery           // pending[head:] in order of ID, some of them taken
+	head      int
+	taken     int
+	staged    int // of pending, what open transactions have acknowledged
+	kept      int // of pending, see Kept
+	upTo      struct {
 		tx *Tx
 		id uint64
 	} // the last transaction with all up to a delivery
@@ -133,7 +133,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	if err != nil {
 		return nil, &Error{Kind: KindInvalidDestination, Op: op, Err: err}
 	}
-	by := c.pass.Load()
+	by := c.principal.Load()
 	if err := c.maySubscribe(all, spec.durable()); err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	}
 	switch {
 	case spec.Browser:
-		if err = c.settled(); err == nil {
+		if err = c.awaitAcks(); err == nil {
 			err = s.openBrowser(all)
 		}
 	case spec.durable():
@@ -168,8 +168,8 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 		s.end(queue.Seen)
 		return nil, c.usable(op)
 	}
-	if c.pass.Load() != by {
-		if err := s.mayGoOn(); err != nil {
+	if c.principal.Load() != by {
+		if err := s.recheckAccess(); err != nil {
 			s.Close(nil)
 			return nil, err
 		}
@@ -178,12 +178,12 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 		s.reopened() // it was not known when the others were told
 	}
 	if !c.r.advisor.off {
-		s.advised = s.adviseAbout()
+		s.advised = s.matchingSubjects()
 	}
 	s.announce()
-	if s.introduced != nil {
+	if s.replayDone != nil {
 		select {
-		case <-s.introduced:
+		case <-s.replayDone:
 		case <-c.ctx.Done():
 		}
 	}
@@ -192,24 +192,24 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 
 // announce tells that the consumer is there, unless its connection has ended meanwhile.
 func (s *Subscription) announce() {
-	r, there := s.conn.r, s.consumersThere()
-	s.telling.Lock()
-	defer s.telling.Unlock()
+	r, count := s.conn.r, s.consumerCount()
+	s.announceMu.Lock()
+	defer s.announceMu.Unlock()
 	s.mu.Lock()
 	closed := s.closed
 	s.mu.Unlock()
 	if closed {
 		return
 	}
-	s.known = true
-	r.advisor.watches(s, 1)
-	s.introduced = r.advisor.introduces(s)
-	r.observe(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn, Consumer: s, Count: there})
+	s.announced = true
+	r.advisor.countWatcher(s, 1)
+	s.replayDone = r.advisor.newReplayDone(s)
+	r.observe(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn, Consumer: s, Count: count})
 }
 
 // settled waits until what the connection has acknowledged so far is gone from the store, where
 // a browser would still see it.
-func (c *Conn) settled() error {
+func (c *Conn) awaitAcks() error {
 	lines := map[*Conn]bool{c: true}
 	c.mu.Lock()
 	for s := range c.mu.subs {
@@ -217,7 +217,7 @@ func (c *Conn) settled() error {
 	}
 	c.mu.Unlock()
 	for line := range lines {
-		if err := line.caughtUp(); err != nil {
+		if err := line.awaitRequests(); err != nil {
 			return err
 		}
 	}
@@ -251,7 +251,7 @@ func (s *Subscription) openBrowser(all []message.Destination) error {
 		return nil
 	}
 	s.browser = newBrowser(s, boxes)
-	s.browser.tell(s.browser.start)
+	s.browser.post(s.browser.start)
 	return nil
 }
 
@@ -285,7 +285,7 @@ func (s *Subscription) open(all []message.Destination) error {
 		several = several || r.watches(d)
 	}
 	if several {
-		s.pool = queue.NewPool(s.spec.Prefetch, s.room, lent)
+		s.pool = queue.NewPool(s.spec.Prefetch, s.room, creditGranted)
 	}
 	for _, d := range all {
 		if err := checkName("subscribe", d); err != nil {
@@ -300,7 +300,7 @@ func (s *Subscription) open(all []message.Destination) error {
 
 // watches reports whether a subscription to d takes from all that match its
 // wildcards. A consumer of a virtual topic with wildcards has a queue of its own.
-func (r *reign) watches(d message.Destination) bool {
+func (r *master) watches(d message.Destination) bool {
 	if !wildcard.IsPattern(d.Name) {
 		return false
 	}
@@ -328,11 +328,11 @@ func (s *Subscription) takeFrom(d message.Destination) error {
 		if err != nil {
 			return err
 		}
-		l := s.link(box)
-		if !s.attach(l) || !box.life.ended() && !box.removed.Load() {
+		l := s.newSource(box)
+		if !s.attach(l) || !box.lastUse.ended() && !box.removed.Load() {
 			return nil
 		}
-		s.unlink(l) // the queue was deleted meanwhile: it is made anew
+		s.removeSource(l) // the queue was deleted meanwhile: it is made anew
 	}
 }
 
@@ -341,10 +341,10 @@ func (s *Subscription) join(d message.Destination) error {
 	const op = "subscribe"
 	r := s.conn.r
 	r.countCreators()
-	dir := &r.directory
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
-	t, _ := dir.temps[d].(*topic)
+	reg := &r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	t, _ := reg.temps[d].(*topic)
 	switch {
 	case d.Kind == message.Topic:
 		var err error
@@ -362,45 +362,45 @@ func (s *Subscription) join(d message.Destination) error {
 
 // watch takes from all that match a name with wildcards, now and later.
 func (s *Subscription) watch(d message.Destination) {
-	dir := &s.conn.r.directory
-	dir.mu.Lock()
-	dir.watchers.remove(s) // its key may change
+	reg := &s.conn.r.registry
+	reg.mu.Lock()
+	reg.watchers.remove(s) // its key may change
 	s.pattern = append(s.pattern, d)
-	dir.watchers.add(s)
+	reg.watchers.add(s)
 	if d.Kind.IsTopic() {
 		s.listenLocked(d, nil)
 	}
-	dir.mu.Unlock()
+	reg.mu.Unlock()
 	s.find(d) // what comes from here on is met
 }
 
 // find takes from all that is there, matches a name with wildcards and may be read, unless the
 // subscription does so already.
 func (s *Subscription) find(d message.Destination) {
-	dir := &s.conn.r.directory
-	dir.mu.Lock()
+	reg := &s.conn.r.registry
+	reg.mu.Lock()
 	if d.Kind.IsTopic() {
-		defer dir.mu.Unlock()
-		for name := range dir.topicNames.matching(d.Name) {
-			if t := dir.topics[name]; s.conn.may(access.Read, t.dest) == nil {
+		defer reg.mu.Unlock()
+		for name := range reg.topicNames.matching(d.Name) {
+			if t := reg.topics[name]; s.conn.may(access.Read, t.dest) == nil {
 				s.joinLocked(t)
 			}
 		}
 		return
 	}
-	dir.mu.Unlock()
+	reg.mu.Unlock()
 	for some := range slices.Chunk(s.matching(d), attachedAtOnce) {
-		dir.attach(s, some)
+		reg.attach(s, some)
 	}
 }
 
 // matching returns the queues that match a name with wildcards and may be read.
 func (s *Subscription) matching(d message.Destination) (all []*mailbox) {
-	dir := &s.conn.r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	for name := range dir.queueNames.matching(d.Name) {
-		if box := dir.queues[name]; !IsMigrationQueue(box.dest) && s.conn.may(access.Read, box.dest) == nil {
+	reg := &s.conn.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	for name := range reg.queueNames.matching(d.Name) {
+		if box := reg.queues[name]; !IsMigrationQueue(box.dest) && s.conn.may(access.Read, box.dest) == nil {
 			all = append(all, box)
 		}
 	}
@@ -409,13 +409,13 @@ func (s *Subscription) matching(d message.Destination) (all []*mailbox) {
 
 // meetQueue and meetTopic tell of a new destination. The directory's lock is
 // held.
-func (s *Subscription) meetQueue(box *mailbox) {
+func (s *Subscription) queueCreated(box *mailbox) {
 	if s.watching(box.dest) {
-		s.attach(s.link(box))
+		s.attach(s.newSource(box))
 	}
 }
 
-func (s *Subscription) meetTopic(t *topic) {
+func (s *Subscription) topicCreated(t *topic) {
 	if s.watching(t.dest) {
 		s.joinLocked(t)
 	}
@@ -445,14 +445,14 @@ func (s *Subscription) listenLocked(d message.Destination, t *topic) {
 	if s.pool == nil { // the subscription takes from this topic alone
 		s.box.topicLedger = &t.ledger
 	}
-	s.live = s.link(s.box)
+	s.live = s.newSource(s.box)
 	s.attach(s.live)
 }
 
 // joinLocked takes what is published on a topic. The directory's lock is held.
 func (s *Subscription) joinLocked(t *topic) {
 	s.listenLocked(t.dest, t)
-	if s.live.left.Load() || s.hasJoined(t) {
+	if s.live.closed.Load() || s.hasJoined(t) {
 		return
 	}
 	s.setTopics(append(s.topics, t))
@@ -461,20 +461,20 @@ func (s *Subscription) joinLocked(t *topic) {
 
 // hasJoined reports whether the subscription receives from a topic. It searches the shorter list.
 func (s *Subscription) hasJoined(t *topic) bool {
-	a := t.audience.Load()
+	a := t.subscribers.Load()
 	switch {
-	case len(t.spare) > 0 || a != nil && a.n >= len(s.topics):
+	case len(t.standby) > 0 || a != nil && a.n >= len(s.topics):
 		return slices.Contains(s.topics, t)
 	case a == nil:
 		return false
 	}
-	return slices.ContainsFunc(a.parts, func(p part) bool { return p.shard == s.live.box.shard && slices.Contains(p.links, s.live) })
+	return slices.ContainsFunc(a.parts, func(p shardSources) bool { return p.shard == s.live.box.shard && slices.Contains(p.sources, s.live) })
 }
 
 // setTopics replaces the list of joined topics. The directory's lock is held.
 func (s *Subscription) setTopics(topics []*topic) {
 	if s.pool != nil {
-		s.conn.r.directory.resources.matches.Add(int64(len(topics) - len(s.topics)))
+		s.conn.r.registry.resources.matches.Add(int64(len(topics) - len(s.topics)))
 	}
 	if s.topics = topics; len(topics) == 1 {
 		s.live.topic.Store(topics[0])
@@ -483,12 +483,12 @@ func (s *Subscription) setTopics(topics []*topic) {
 	}
 }
 
-func (s *Subscription) prefetch(standard int) {
+func (s *Subscription) prefetch(fallback int) {
 	switch {
 	case s.spec.Pull:
 		s.spec.Prefetch = 0
 	case s.spec.Prefetch <= 0:
-		s.spec.Prefetch = max(standard, 1)
+		s.spec.Prefetch = max(fallback, 1)
 	}
 	s.window = s.spec.Prefetch
 }
@@ -527,32 +527,32 @@ func (s *Subscription) end(why queue.Reason) { s.endAfter(0, why) }
 // endAfter is end, but deliveries with an ID up to seen go back as Seen, or as Tried if the
 // client had that one last and did not settle it.
 func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
-	counts := s.consuming()
+	counts := s.destinationCounters()
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
 		return
 	}
 	s.closed = true
-	s.stopWaiting()
+	s.stopPullTimer()
 	if s.browser == nil && seen > 0 {
 		s.giveBack(seen)
 	}
 	if s.staged > 0 {
-		s.conn.r.lingering.add(s.pending[s.head:])
+		s.conn.r.orphanAcks.add(s.pending[s.head:])
 	}
 	s.countUnacked(-s.unackedBytes)
-	links := s.links
-	s.links, s.boxes, s.pending, s.head, s.taken, s.staged = nil, nil, nil, 0, 0, 0
+	sources := s.sources
+	s.sources, s.boxes, s.pending, s.head, s.taken, s.staged = nil, nil, nil, 0, 0, 0
 	s.mu.Unlock()
-	s.conn.r.directory.resources.release(&s.charge)
-	defer s.parted(counts)
+	s.conn.r.registry.resources.release(&s.charge)
+	defer s.announceRemoval(counts)
 	if s.browser != nil {
-		s.browser.tell(s.browser.stop)
+		s.browser.post(s.browser.stop)
 		return
 	}
 	s.leave()
-	for _, l := range links {
+	for _, l := range sources {
 		l.detach(why)
 	}
 }
@@ -560,16 +560,16 @@ func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 // giveBack returns the deliveries up to seen. They have failed once more if the client had that
 // one last and did not settle it; else its last one was another consumer's. mu is held.
 func (s *Subscription) giveBack(seen uint64) {
-	var marked, failed acking
+	var marked, failed ackSet
 	list := s.between(0, seen)
-	mine := len(list) > 0 && list[len(list)-1].ID == seen && !list[len(list)-1].taken
+	lastUnsettled := len(list) > 0 && list[len(list)-1].ID == seen && !list[len(list)-1].taken
 	for _, d := range list {
 		switch {
 		case d.taken || d.tx != nil:
-		case mine && !d.counted && !d.kept:
-			failed.add(d.link, d.entry)
+		case lastUnsettled && !d.counted && !d.kept:
+			failed.add(d.source, d.entry)
 		default:
-			marked.add(d.link, d.entry)
+			marked.add(d.source, d.entry)
 		}
 	}
 	marked.post(evReturn, queue.Seen)
@@ -577,15 +577,15 @@ func (s *Subscription) giveBack(seen uint64) {
 }
 
 // parted tells that the consumer has gone, from destinations with these counters.
-func (s *Subscription) parted(from []*counters) {
+func (s *Subscription) announceRemoval(from []*counters) {
 	r := s.conn.r
-	s.telling.Lock()
-	known := s.known
-	s.telling.Unlock()
+	s.announceMu.Lock()
+	known := s.announced
+	s.announceMu.Unlock()
 	if !known {
 		return
 	}
-	r.advisor.watches(s, -1)
+	r.advisor.countWatcher(s, -1)
 	if r.ctx.Err() == nil {
 		r.observe(Event{Kind: ConsumerRemoved, Destination: s.spec.Destination, Conn: s.conn, Consumer: s, Count: consumers(from)})
 	}
@@ -593,15 +593,15 @@ func (s *Subscription) parted(from []*counters) {
 
 // leave ends what is known of the subscription in the directory.
 func (s *Subscription) leave() {
-	dir := &s.conn.r.directory
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
-	dir.watchers.remove(s)
+	reg := &s.conn.r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.watchers.remove(s)
 	for _, t := range s.topics {
 		t.leave(s.live)
 	}
 	if s.pool != nil {
-		dir.resources.matches.Add(-int64(len(s.topics)))
+		reg.resources.matches.Add(-int64(len(s.topics)))
 	}
 	s.topics = nil
 }
@@ -610,8 +610,8 @@ func (s *Subscription) leave() {
 // false if the subscription has ended. Called by the shard.
 func (s *Subscription) push(d *Delivery) bool {
 	if s.pool != nil {
-		s.handing.Lock()
-		defer s.handing.Unlock()
+		s.deliverMu.Lock()
+		defer s.deliverMu.Unlock()
 	}
 	s.mu.Lock()
 	if s.closed {

@@ -7,12 +7,12 @@ import (
 
 // acking is deliveries of one subscription that are settled together: those of one
 // link, and what follows them.
-type acking struct {
-	link    *link // nil: none
+type ackSet struct {
+	source  *source // nil: none
 	entries []*queue.Entry
 	one     [1]*queue.Entry
-	more    []acking // of other links
-	how     Outcome
+	more    []ackSet // of other links
+	outcome Outcome
 	held    []*Delivery // of a transaction, which has them until it ends
 }
 
@@ -43,7 +43,7 @@ func (s *Subscription) Reject(d *Delivery, done func(error)) {
 func (s *Subscription) settleOne(name string, d *Delivery, cumulative bool, how Outcome, tx *Tx, done func(error)) {
 	o := &op{name: name, done: done}
 	if d == nil || d.Sub != s {
-		o.err = s.missing(name)
+		o.err = s.notOutstandingError(name)
 		s.conn.submit(o)
 		return
 	}
@@ -55,35 +55,35 @@ func (s *Subscription) settleOne(name string, d *Delivery, cumulative bool, how 
 }
 
 // missing is the error for what is not outstanding.
-func (s *Subscription) missing(op string) error {
+func (s *Subscription) notOutstandingError(op string) error {
 	return errorf(KindNotFound, op, "the message is not outstanding on the subscription to %s", s.spec.Destination)
 }
 
 // add notes one message.
-func (a *acking) add(l *link, e *queue.Entry) {
-	if a.link == nil {
-		a.link, a.entries = l, a.one[:0]
+func (a *ackSet) add(l *source, e *queue.Entry) {
+	if a.source == nil {
+		a.source, a.entries = l, a.one[:0]
 	}
-	if a.link == l {
+	if a.source == l {
 		a.entries = append(a.entries, e)
 		return
 	}
 	for i := range a.more {
-		if m := &a.more[i]; m.link == l {
+		if m := &a.more[i]; m.source == l {
 			m.entries = append(m.entries, e)
 			return
 		}
 	}
-	a.more = append(a.more, acking{link: l, entries: []*queue.Entry{e}})
+	a.more = append(a.more, ackSet{source: l, entries: []*queue.Entry{e}})
 }
 
 // remove adds the removal of what is in the store to a batch, and says how
 // much that is.
-func (a *acking) remove(b *store.Batch) int {
+func (a *ackSet) remove(b *store.Batch) int {
 	n := 0
 	for _, e := range a.entries {
 		if !e.Volatile {
-			x := a.exit(a.how, e)
+			x := a.exit(a.outcome, e)
 			x.log(b)
 			n++
 		}
@@ -95,8 +95,8 @@ func (a *acking) remove(b *store.Batch) int {
 }
 
 // exit returns the exit of one of the consumed messages.
-func (a *acking) exit(how Outcome, e *queue.Entry) exit {
-	x := exit{box: a.link.box, reason: ReasonAcknowledged, entry: e, actor: a.link.sub.conn.label}
+func (a *ackSet) exit(how Outcome, e *queue.Entry) exit {
+	x := exit{box: a.source.box, reason: ReasonAcknowledged, entry: e, actor: a.source.sub.conn.label}
 	if how.Skipped {
 		x.reason, x.cause = ReasonSkipped, how.Cause
 	}
@@ -105,7 +105,7 @@ func (a *acking) exit(how Outcome, e *queue.Entry) exit {
 
 // settled counts the consumed messages, and tells the shards that they have left. outs begins
 // with the outcomes of the operations that remove added. settled returns the remaining outcomes.
-func (a *acking) settled(how Outcome, outs []store.Outcome) []store.Outcome {
+func (a *ackSet) settled(how Outcome, outs []store.Outcome) []store.Outcome {
 	x := a.exit(how, nil)
 	for _, e := range a.entries {
 		if !e.Volatile && len(outs) > 0 {
@@ -115,7 +115,7 @@ func (a *acking) settled(how Outcome, outs []store.Outcome) []store.Outcome {
 		}
 	}
 	n := uint64(len(a.entries))
-	l := a.link
+	l := a.source
 	l.box.stats.dequeued.Add(n)
 	l.sub.conn.stats.dequeued.Add(n)
 	l.sub.dequeued.Add(n)
@@ -130,23 +130,23 @@ func (a *acking) settled(how Outcome, outs []store.Outcome) []store.Outcome {
 }
 
 // tell tells the shards of the messages what became of them.
-func (a *acking) tell(how Outcome) {
-	if a.link == nil {
+func (a *ackSet) notifyShards(how Outcome) {
+	if a.source == nil {
 		return
 	}
-	kind, why := how.event(a.link.box)
-	a.link.box.shard.inbox.post(event{kind: kind, box: a.link.box, consumer: a.link.consumer, entries: a.entries, why: why, note: how.Cause})
+	kind, why := how.event(a.source.box)
+	a.source.box.shard.inbox.post(event{kind: kind, box: a.source.box, consumer: a.source.consumer, entries: a.entries, why: why, note: how.Cause})
 	for i := range a.more {
-		a.more[i].tell(how)
+		a.more[i].notifyShards(how)
 	}
 }
 
 // post posts an event for the messages of each link.
-func (a *acking) post(kind eventKind, why queue.Reason) {
-	if a.link == nil {
+func (a *ackSet) post(kind eventKind, why queue.Reason) {
+	if a.source == nil {
 		return
 	}
-	a.link.box.shard.inbox.post(event{kind: kind, box: a.link.box, consumer: a.link.consumer, entries: a.entries, why: why})
+	a.source.box.shard.inbox.post(event{kind: kind, box: a.source.box, consumer: a.source.consumer, entries: a.entries, why: why})
 	for i := range a.more {
 		a.more[i].post(kind, why)
 	}

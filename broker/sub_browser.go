@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	browsePage  = 100     // messages of one page
-	browseBytes = 1 << 20 // bytes of one page
-	browseLook  = 2000    // messages that one page with a selector looks at
-	countPage   = 1000    // messages of one page whose reader keeps few of them
+	browsePage      = 100     // messages of one page
+	browseBytes     = 1 << 20 // bytes of one page
+	browseScanLimit = 2000    // messages that one page with a selector looks at
+	countPage       = 1000    // messages of one page whose reader keeps few of them
 )
 
 // A browser looks through queues once, one after the other and each in order: what is pending,
@@ -23,15 +23,15 @@ const (
 // the store, then from the spill, and is merged with what only memory has. All
 // of it belongs to the shard of the queue that it is at.
 type browser struct {
-	sub    *Subscription
-	at     atomic.Pointer[mailbox]
-	rest   []*mailbox // after that one
-	credit int
-	cursor queue.Place // of the last one seen
-	end    uint64      // last Seq to be seen
-	busy   bool        // a page is being read
-	over   bool
-	view   *viewing // who gets what is seen instead of the client; nil: nobody
+	sub     *Subscription
+	at      atomic.Pointer[mailbox]
+	rest    []*mailbox // after that one
+	credit  int
+	cursor  queue.Place // of the last one seen
+	end     uint64      // last Seq to be seen
+	busy    bool        // a page is being read
+	stopped bool
+	query   *browseQuery // who gets what is seen instead of the client; nil: nobody
 }
 
 func newBrowser(s *Subscription, all []*mailbox) *browser {
@@ -42,13 +42,13 @@ func newBrowser(s *Subscription, all []*mailbox) *browser {
 
 // tell has call done on the shard of the queue that the browser is at; the dispatch that follows
 // advances it.
-func (b *browser) tell(call func()) {
+func (b *browser) post(call func()) {
 	box := b.at.Load()
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		if b.at.Load() == box {
 			call()
 		} else {
-			b.tell(call) // it has gone on meanwhile
+			b.post(call) // it has gone on meanwhile
 		}
 	}})
 }
@@ -56,7 +56,7 @@ func (b *browser) tell(call func()) {
 func (b *browser) start() {
 	box := b.at.Load()
 	switch {
-	case b.over:
+	case b.stopped:
 	case box.deleted.Load():
 		b.finish()
 	default:
@@ -66,7 +66,7 @@ func (b *browser) start() {
 }
 
 func (b *browser) stop() {
-	b.over = true
+	b.stopped = true
 	b.leave()
 }
 
@@ -83,7 +83,7 @@ func (b *browser) grant(n int) { b.credit += n }
 // advance asks for the next page if the client can take it and has taken what
 // it got so far.
 func (b *browser) advance() {
-	if b.over || b.busy || b.rests() || b.credit <= 0 || b.sub.room.Full() {
+	if b.stopped || b.busy || b.endIfFull() || b.credit <= 0 || b.sub.room.Full() {
 		return
 	}
 	b.busy = true
@@ -98,19 +98,19 @@ func (b *browser) advance() {
 func (b *browser) read(s queue.Source, then func(*page)) {
 	box := b.at.Load()
 	q := &queue.Query{Source: s, After: b.cursor, N: min(b.credit, browsePage), Bytes: browseBytes}
-	if v := b.view; v != nil {
+	if v := b.query; v != nil {
 		q.Header = v.Bare || v.counts && v.Match == nil
 		if v.counts || v.Match != nil {
 			q.N = countPage
 		}
 	}
 	if sel := b.sub.selector; sel != nil {
-		q.Look = browseLook
+		q.Look = browseScanLimit
 		q.Match = func(e *queue.Entry) bool { return selectsEntry(sel, e) }
 	}
-	if v := b.view; v != nil && v.ID != "" {
+	if v := b.query; v != nil && v.ID != "" {
 		sel := b.sub.selector
-		q.Look, q.Text = browseLook, []byte(v.ID)
+		q.Look, q.Text = browseScanLimit, []byte(v.ID)
 		q.Match = func(e *queue.Entry) bool { return e.Value.(*message.Message).ID == v.ID && selectsEntry(sel, e) }
 	}
 	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, then: then})
@@ -119,13 +119,13 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 // readSpill asks for the spilled messages that go with a page of stored ones.
 func (b *browser) readSpill(stored *page) {
 	b.readList(queue.Spilled, stored, func(spilled *page) {
-		b.readList(queue.Offloaded, stored, func(offloaded *page) { b.show(stored, spilled, offloaded) })
+		b.readList(queue.Offloaded, stored, func(offloaded *page) { b.deliverPages(stored, spilled, offloaded) })
 	})
 }
 
 // readList reads a page of a spill list. The page is empty if there is no need for it.
 func (b *browser) readList(s queue.Source, stored *page, then func(*page)) {
-	if b.over || stored.err != nil || b.at.Load().list(s) == 0 {
+	if b.stopped || stored.err != nil || b.at.Load().list(s) == 0 {
 		then(&page{end: true})
 		return
 	}
@@ -150,9 +150,9 @@ func (b *browser) pendingOffloaded(p *page) []*queue.Entry {
 
 // show delivers three pages merged, with the volatile messages between their
 // places.
-func (b *browser) show(stored, spilled, offloaded *page) {
+func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 	b.busy = false
-	if b.over {
+	if b.stopped {
 		return
 	}
 	if err := errors.Join(stored.err, spilled.err, offloaded.err); err != nil {
@@ -162,8 +162,8 @@ func (b *browser) show(stored, spilled, offloaded *page) {
 	if !b.sub.conn.r.cfg.Leased() {
 		return // the next dispatch asks again
 	}
-	if b.view != nil {
-		b.view.page.Looked += stored.looked
+	if b.query != nil {
+		b.query.page.Looked += stored.scanned
 	}
 	upTo := queue.Place{Lane: math.MaxUint8, Seq: math.MaxUint64, Sub: math.MaxUint64}
 	for _, p := range []*page{stored, spilled, offloaded} {
@@ -173,12 +173,12 @@ func (b *browser) show(stored, spilled, offloaded *page) {
 	}
 	lists := [][]*queue.Entry{stored.entries, spilled.entries, b.pendingOffloaded(offloaded), b.volatile(upTo)}
 	for {
-		e := first(lists, upTo)
+		e := popFirst(lists, upTo)
 		if e == nil {
 			break
 		}
-		if b.credit <= 0 || b.view != nil && b.view.full() {
-			b.rests()
+		if b.credit <= 0 || b.query != nil && b.query.full() {
+			b.endIfFull()
 			return // acknowledgements bring it on
 		}
 		again := e.Place == b.cursor // read back from the spill meanwhile
@@ -187,7 +187,7 @@ func (b *browser) show(stored, spilled, offloaded *page) {
 			b.deliver(e)
 		}
 	}
-	if stored.end && spilled.end && offloaded.end || upTo.Seq > b.end && !b.at.Load().layered() {
+	if stored.end && spilled.end && offloaded.end || upTo.Seq > b.end && !b.at.Load().hasPriorityLanes() {
 		b.finish()
 		return
 	}
@@ -216,7 +216,7 @@ func (b *browser) volatile(upTo queue.Place) []*queue.Entry {
 
 // first takes the entry with the first place from the lists, nil if none is left
 // up to a place.
-func first(lists [][]*queue.Entry, upTo queue.Place) *queue.Entry {
+func popFirst(lists [][]*queue.Entry, upTo queue.Place) *queue.Entry {
 	best := -1
 	for i, l := range lists {
 		if len(l) > 0 && (best < 0 || l[0].Place.Less(lists[best][0].Place)) {
@@ -232,8 +232,8 @@ func first(lists [][]*queue.Entry, upTo queue.Place) *queue.Entry {
 }
 
 func (b *browser) deliver(e *queue.Entry) {
-	if b.view != nil {
-		b.view.see(e)
+	if b.query != nil {
+		b.query.add(e)
 		return
 	}
 	b.credit--
@@ -250,9 +250,9 @@ func (b *browser) deliver(e *queue.Entry) {
 
 // finish goes on with the next queue, or tells the client that it has seen all.
 func (b *browser) finish() {
-	if b.view != nil {
+	if b.query != nil {
 		b.stop()
-		b.view.end("", nil)
+		b.query.end("", nil)
 		return
 	}
 	b.leave()
@@ -261,29 +261,29 @@ func (b *browser) finish() {
 		next := b.rest[0]
 		b.rest = b.rest[1:]
 		b.at.Store(next) // from here on it is not this shard's any more
-		b.tell(b.start)
+		b.post(b.start)
 		return
 	}
-	b.over = true
+	b.stopped = true
 	b.sub.push(&Delivery{Sub: b.sub, End: true})
 }
 
 // fail ends a browser that cannot read its queue.
 func (b *browser) fail(err error) {
-	if b.view == nil {
+	if b.query == nil {
 		b.finish()
 		return
 	}
 	b.stop()
-	b.view.end("", &Error{Kind: KindInternal, Op: "browse", Err: err})
+	b.query.end("", &Error{Kind: KindInternal, Op: "browse", Err: err})
 }
 
 // rests ends a viewing that has enough, and reports whether it has.
-func (b *browser) rests() bool {
-	if b.view == nil || !b.view.full() {
+func (b *browser) endIfFull() bool {
+	if b.query == nil || !b.query.full() {
 		return false
 	}
 	b.stop()
-	b.view.end(placeOf(b.cursor), nil)
+	b.query.end(placeOf(b.cursor), nil)
 	return true
 }

@@ -49,8 +49,8 @@ func (x *declined) has(e *queue.Entry) bool {
 //
 // Decline counts as a call of Settle. The Outlet still calls Written.
 func (s *Subscription) Decline(d *Delivery, cause string) {
-	l := d.link
-	if l == nil || l.box.topic() {
+	l := d.source
+	if l == nil || l.box.isTopicSubscriber() {
 		s.Settle(d.ID, d.ID, Outcome{Skipped: true, Cause: cause}, nil, nil)
 		return
 	}
@@ -59,7 +59,7 @@ func (s *Subscription) Decline(d *Delivery, cause string) {
 }
 
 // decline excludes a message from the selection of the link's consumer. The shard calls it.
-func (l *link) decline(e *queue.Entry) {
+func (l *source) decline(e *queue.Entry) {
 	if l.box.machine == nil {
 		return
 	}

@@ -23,11 +23,11 @@ type Delivery struct {
 
 	suspended bool // see Suspend; the Outlet's own
 
-	link  *link // nil for a browser
-	size  int64 // bytes of the connection's room that it takes
-	entry *queue.Entry
-	tx    *Tx  // that has acknowledged it and has not ended; under the subscription's lock
-	taken bool // acknowledged or returned; likewise
+	source *source // nil for a browser
+	size   int64   // bytes of the connection's room that it takes
+	entry  *queue.Entry
+	tx     *Tx  // that has acknowledged it and has not ended; under the subscription's lock
+	taken  bool // acknowledged or returned; likewise
 
 	counted bool // the client has reported that it failed; likewise
 	kept    bool // see Kept; likewise
@@ -45,19 +45,19 @@ type Delivery struct {
 // RedeliveryDelay returns the length of the message's last redelivery delay. It is 0 if the broker
 // has never delayed the message.
 func (d *Delivery) RedeliveryDelay() time.Duration {
-	if d.attempts == 0 || d.link == nil {
+	if d.attempts == 0 || d.source == nil {
 		return 0
 	}
-	return time.Duration(d.link.box.policy.redeliveryDelay(d.attempts)) * time.Millisecond
+	return time.Duration(d.source.box.policy.redeliveryDelay(d.attempts)) * time.Millisecond
 }
 
 // Number returns the queue or durable subscription that the message waits in and its number there, which stay the same
 // from one master to the next. They are 0 if the message is only in memory.
 func (d *Delivery) Number() (queue, number uint64) {
-	if d.link == nil || d.entry == nil || d.entry.Volatile {
+	if d.source == nil || d.entry == nil || d.entry.Volatile {
 		return 0, 0
 	}
-	return uint64(d.link.box.id), d.entry.Seq
+	return uint64(d.source.box.id), d.entry.Seq
 }
 
 // Written tells that the delivery has left for the client, or never will: the
@@ -94,7 +94,7 @@ func (b *mailbox) destination(m *message.Message) message.Destination {
 	switch {
 	case b.durable == nil:
 		return m.Destination
-	case b.wild:
+	case b.wildcard:
 		return b.subscribedTopic(m)
 	}
 	return b.dest

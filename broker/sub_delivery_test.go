@@ -7,10 +7,10 @@ import (
 )
 
 func TestOriginal(t *testing.T) {
-	a, b, none := queueNamed("a"), queueNamed("b"), message.Destination{}
+	a, b, zero := queueNamed("a"), queueNamed("b"), message.Destination{}
 	for _, c := range []struct{ said, sent, came, want message.Destination }{
-		{none, a, a, none}, // as it was sent
-		{none, a, b, a},    // a copy
+		{zero, a, a, zero}, // as it was sent
+		{zero, a, b, a},    // a copy
 		{a, b, b, a},       // forwarded
 		{a, a, a, a},       // a dead letter that was sent back
 	} {

@@ -14,7 +14,7 @@ import (
 )
 
 // policed gives a broker with one policy for everything, and a spill.
-func policed(t *testing.T, change func(*Policy)) *rig {
+func policyRig(t *testing.T, change func(*Policy)) *rig {
 	t.Helper()
 	p := DefaultPolicy()
 	change(&p)
@@ -38,7 +38,7 @@ func withProperty(m *message.Message, name string, value any) *message.Message {
 func TestSelectorsOverTheWholeQueue(t *testing.T) {
 	for _, kind := range []string{"persistent", "non-persistent"} {
 		t.Run(kind, func(t *testing.T) {
-			r := policed(t, func(p *Policy) { p.WindowMessages, p.PendingBytes = 10, 4000 })
+			r := policyRig(t, func(p *Policy) { p.WindowMessages, p.PendingBytes = 10, 4000 })
 			d := queueNamed("q")
 			a, b := r.connect("a"), r.connect("b")
 			var want []string
@@ -72,7 +72,7 @@ func TestSelectorsOverTheWholeQueue(t *testing.T) {
 
 // Many consumers wait for the answer to their own question on one queue.
 func TestAnswersByCorrelation(t *testing.T) {
-	r := policed(t, func(p *Policy) { p.WindowMessages = 10 })
+	r := policyRig(t, func(p *Policy) { p.WindowMessages = 10 })
 	d := queueNamed("answers")
 	server, client := r.connect("server"), r.connect("client")
 	const n = 300
@@ -152,7 +152,7 @@ func TestGroups(t *testing.T) {
 
 // What failed waits for its time, and holds up nobody.
 func TestRedeliveryDelay(t *testing.T) {
-	r := policed(t, func(p *Policy) { p.RedeliveryDelay, p.RedeliveryBackOff, p.MaxRedeliveries = 30*time.Millisecond, 2, 2 })
+	r := policyRig(t, func(p *Policy) { p.RedeliveryDelay, p.RedeliveryBackOff, p.MaxRedeliveries = 30*time.Millisecond, 2, 2 })
 	d := queueNamed("q")
 	a := r.connect("a")
 	a.sends(d, 1, 2)
@@ -205,7 +205,7 @@ func TestPause(t *testing.T) {
 
 // A queue that drops its oldest is never longer than its limit for long.
 func TestDropOldest(t *testing.T) {
-	r := policed(t, func(p *Policy) { p.QueueMessages, p.Overflow, p.WindowMessages = 5, OverflowDropOldest, 10 })
+	r := policyRig(t, func(p *Policy) { p.QueueMessages, p.Overflow, p.WindowMessages = 5, OverflowDropOldest, 10 })
 	d := queueNamed("q")
 	a := r.connect("a")
 	a.sends(d, 1, 200)
@@ -227,7 +227,7 @@ func TestPendingLimit(t *testing.T) {
 		{3, 2, []string{"0", "8", "9"}},
 		{-1, 2, []string{"0", "1", "2", "3", "4", "5", "6", "7", "8", "9"}},
 	} {
-		r := policed(t, func(p *Policy) { p.PendingLimit, p.TopicPrefetch, p.Advise.Discarding = test.policy, 1, true })
+		r := policyRig(t, func(p *Policy) { p.PendingLimit, p.TopicPrefetch, p.Advise.Discarding = test.policy, 1, true })
 		d := topicNamed("t")
 		a := r.connect("a")
 		a.subscribe(Spec{Destination: d, MaxWaiting: test.own})
@@ -247,8 +247,8 @@ func TestPendingLimit(t *testing.T) {
 
 // What expires behind the window is found though nobody consumes, in a new reign
 // as well.
-func TestExpiryBehindTheWindow(t *testing.T) {
-	r := policed(t, func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 5, 20*time.Millisecond })
+func TestExpiryBeyondTheWindow(t *testing.T) {
+	r := policyRig(t, func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 5, 20*time.Millisecond })
 	d := queueNamed("q")
 	a := r.connect("a")
 	for i := range 100 {
@@ -266,7 +266,7 @@ func TestExpiryBehindTheWindow(t *testing.T) {
 func TestPriorities(t *testing.T) {
 	for _, kind := range []string{"persistent", "non-persistent"} {
 		t.Run(kind, func(t *testing.T) {
-			r := policed(t, func(p *Policy) { p.Prioritized, p.WindowMessages, p.PendingBytes = true, 10, 4000 })
+			r := policyRig(t, func(p *Policy) { p.Prioritized, p.WindowMessages, p.PendingBytes = true, 10, 4000 })
 			d := queueNamed("q")
 			a := r.connect("a")
 			for i := range 200 {

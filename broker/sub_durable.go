@@ -17,7 +17,7 @@ import (
 func (s *Subscription) openDurable(all []message.Destination) error {
 	const op = "subscribe"
 	c := s.conn
-	if c.r.cfg.NoDurables && !strings.HasPrefix(s.spec.Group, passingBy) {
+	if c.r.cfg.NoDurables && !strings.HasPrefix(s.spec.Group, nonDurableSharedPrefix) {
 		return errorf(KindInvalidArgument, op, "Durable Consumers are not allowed")
 	}
 	if c.info.ClientID == "" {
@@ -27,11 +27,11 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	for i, d := range all {
 		switch {
 		case d.Kind == message.TempTopic:
-			return same(KindInvalidArgument, "A durable subscription cannot be created for a temporary topic.")
+			return activeMQError(KindInvalidArgument, "A durable subscription cannot be created for a temporary topic.")
 		case d.Kind != message.Topic:
 			return errorf(KindInvalidDestination, op, "%s: only a topic has durable subscriptions", d)
 		case isAdvisory(d):
-			return same(KindInvalidArgument, "Cannot create a durable subscription for an advisory Topic")
+			return activeMQError(KindInvalidArgument, "Cannot create a durable subscription for an advisory Topic")
 		}
 		if err := checkName(op, d); err != nil {
 			return err
@@ -44,12 +44,12 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 		return err
 	}
 	want := store.Subscription{Client: s.owner(), Name: s.spec.DurableName, Topic: d.Name, Selector: s.spec.Selector, NoLocal: s.spec.NoLocal}
-	if other := c.r.rival(&want); other != nil {
+	if other := c.r.conflictingDurable(&want); other != nil {
 		return errorf(KindInUse, op, "client %q has a subscription %q already, and one of the two is shared", c.info.ClientID, want.Name)
 	}
 	box, err := s.durableMailbox(want)
-	for err == nil && !box.enter(s.spec.Group != "" && !s.spec.Exclusive) {
-		if !box.going(c.ctx) {
+	for err == nil && !box.acquire(s.spec.Group != "" && !s.spec.Exclusive) {
+		if !box.awaitDelete(c.ctx) {
 			return inUse(&want)
 		}
 		box, err = s.durableMailbox(want)
@@ -58,7 +58,7 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 		return err
 	}
 	s.prefetch(box.policy.DurableTopicPrefetch)
-	s.attach(s.link(box))
+	s.attach(s.newSource(box))
 	return nil
 }
 
@@ -67,16 +67,16 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 	const op = "subscribe"
 	c := s.conn
 	key := subscriber{want.Client, want.Name}
-	dir := &c.r.directory
+	reg := &c.r.registry
 	var held charge // for the new subscription, until the log has the request
-	defer dir.resources.release(&held)
+	defer reg.resources.release(&held)
 	for {
 		if err := c.usable(op); err != nil {
 			return nil, err
 		}
-		dir.mu.RLock()
-		box := dir.subs[key]
-		dir.mu.RUnlock()
+		reg.mu.RLock()
+		box := reg.subs[key]
+		reg.mu.RUnlock()
 		switch {
 		case box == nil:
 			if err := s.admitDurable(&want, &held, &charge{}); err != nil {
@@ -86,7 +86,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			held = charge{}
 			var b store.Batch
 			b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-			if _, err := c.r.logged(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, s.spec.Backfill) }); err != nil {
+			if _, err := c.r.proposeAndWait(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, s.spec.Backfill) }); err != nil {
 				return nil, err
 			}
 		case *box.durable == want:
@@ -99,7 +99,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			if err := s.admitDurable(&want, &held, &box.charge); err != nil {
 				return nil, err
 			}
-			if err := c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonSubscriptionReplaced) }); err != nil && !box.going(c.ctx) {
+			if err := c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonSubscriptionReplaced) }); err != nil && !box.awaitDelete(c.ctx) {
 				return nil, err
 			}
 		}
@@ -116,22 +116,22 @@ func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge)
 	if err := c.mayAddDurable(want.Client); err != nil {
 		return err
 	}
-	*held, err = c.r.directory.resources.takeInPlaceOf("subscribe", durableCharge(c.account(resDurable), want, s.selector), old)
+	*held, err = c.r.registry.resources.takeInPlaceOf("subscribe", durableCharge(c.account(resDurable), want, s.selector), old)
 	return err
 }
 
 // createdDurable follows the creation of a durable subscription in the log. One
 // that was there already stays what it was. taken is the charge for a new one, or zero.
-func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, backfill bool) {
-	defer r.directory.resources.release(&taken)
+func (r *master) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, backfill bool) {
+	defer r.registry.resources.release(&taken)
 	if err != nil {
 		return
 	}
 	key := subscriber{want.Client, want.Name}
-	dir := &r.directory
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
-	if box := dir.subs[key]; box != nil && box.id == out.Queue {
+	reg := &r.registry
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if box := reg.subs[key]; box != nil && box.id == out.Queue {
 		return
 	}
 	info, ok := r.cfg.Store.Queue(out.Queue)
@@ -149,10 +149,10 @@ func (r *reign) createdDurable(out store.Outcome, err error, want store.Subscrip
 
 // Durables returns the durable subscriptions that the connection may read from.
 func (c *Conn) Durables() []store.Subscription {
-	dir := &c.r.directory
-	dir.mu.RLock()
-	boxes := slices.Collect(maps.Values(dir.subs))
-	dir.mu.RUnlock()
+	reg := &c.r.registry
+	reg.mu.RLock()
+	boxes := slices.Collect(maps.Values(reg.subs))
+	reg.mu.RUnlock()
 	var all []store.Subscription
 	for _, box := range boxes {
 		if c.mayAll(access.Read, box.dest) == nil {
@@ -163,7 +163,7 @@ func (c *Conn) Durables() []store.Subscription {
 }
 
 func inUse(s *store.Subscription) error {
-	return same(KindInUse, "Durable consumer is in use for client: %s and subscriptionName: %s", s.Client, s.Name)
+	return activeMQError(KindInUse, "Durable consumer is in use for client: %s and subscriptionName: %s", s.Client, s.Name)
 }
 
 // subscriptionName is the queue's name of a durable subscription, unambiguous
@@ -181,27 +181,27 @@ func subscriberOf(name string) subscriber {
 // dropDurable deletes a durable subscription that has no consumer. prepare is called when
 // no consumer can attach any more. If the exit is only for an empty subscription and a message
 // arrives first, the subscription stays and the error is nil.
-func (r *reign) dropDurable(ctx context.Context, op string, box *mailbox, prepare func() *exit) error {
-	if !box.retire() {
+func (r *master) dropDurable(ctx context.Context, op string, box *mailbox, prepare func() *exit) error {
+	if !box.beginDelete() {
 		return inUse(box.durable)
 	}
 	x := prepare()
-	_, err := r.logged(ctx, op, x.batch(), func(out store.Outcome, err error) { r.durableDeleted(x, &out, err) })
+	_, err := r.proposeAndWait(ctx, op, x.batch(), func(out store.Outcome, err error) { r.durableDeleted(x, &out, err) })
 	return err
 }
 
 // durableDeleted handles the outcome of the deletion of a durable subscription.
-func (r *reign) durableDeleted(x *exit, out *store.Outcome, err error) {
-	box, dir := x.box, &r.directory
+func (r *master) durableDeleted(x *exit, out *store.Outcome, err error) {
+	box, reg := x.box, &r.registry
 	deleted := err == nil && out.Code != store.NotEmpty
-	defer box.retired(deleted)
+	defer box.endDelete(deleted)
 	if !deleted {
 		return
 	}
 	x.applied(out)
-	dir.mu.Lock()
+	reg.mu.Lock()
 	r.removeDurable(box)
-	dir.mu.Unlock()
+	reg.mu.Unlock()
 	box.end(x.reason)
 	r.observe(Event{Kind: SubscriptionRemoved, Destination: box.dest, Durable: box.durable})
 }
@@ -211,19 +211,19 @@ func (r *reign) durableDeleted(x *exit, out *store.Outcome, err error) {
 // of the connection's requests. An active one is refused.
 func (c *Conn) RemoveDurable(client, name string, done func(error)) {
 	const op = "unsubscribe"
-	dir := &c.r.directory
-	dir.mu.RLock()
-	box := dir.subs[subscriber{client, name}]
-	dir.mu.RUnlock()
+	reg := &c.r.registry
+	reg.mu.RLock()
+	box := reg.subs[subscriber{client, name}]
+	reg.mu.RUnlock()
 	var err error
 	if box != nil {
 		err = c.mayAll(access.Read, box.dest)
 	}
 	if err != nil {
 	} else if box == nil {
-		err = same(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
+		err = activeMQError(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
 	} else {
 		err = c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonUnsubscribed) })
 	}
-	c.submit(failing(op, done, err))
+	c.submit(failedOp(op, done, err))
 }

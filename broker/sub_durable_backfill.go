@@ -58,24 +58,24 @@ func (h *cursors) Pop() any {
 }
 
 // startBackfill begins the copy for a subscription that was just created. The directory's lock is held.
-func (r *reign) startBackfill(box *mailbox) {
-	dir, done := &r.directory, make(chan struct{})
+func (r *master) startBackfill(box *mailbox) {
+	reg, done := &r.registry, make(chan struct{})
 	box.backfilled = done
-	dir.backfilling = append(dir.backfilling, box)
+	reg.backfilling = append(reg.backfilling, box)
 	r.wg.Go(func() {
 		defer close(done)
 		if err := (&backfill{box: box}).run(); err != nil {
-			r.complain(err, "cannot copy all earlier messages to a retroactive durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
+			r.logFailure(err, "cannot copy all earlier messages to a retroactive durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 		}
-		dir.mu.Lock()
-		defer dir.mu.Unlock()
-		dir.backfilling = slices.DeleteFunc(dir.backfilling, func(b *mailbox) bool { return b == box })
-		dir.generation.Add(1)
+		reg.mu.Lock()
+		defer reg.mu.Unlock()
+		reg.backfilling = slices.DeleteFunc(reg.backfilling, func(b *mailbox) bool { return b == box })
+		reg.generation.Add(1)
 	})
 }
 
 // withoutBackfilling returns the subscriptions that receive new messages. mu is held.
-func (d *directory) withoutBackfilling(all []*mailbox) []*mailbox {
+func (d *registry) withoutBackfilling(all []*mailbox) []*mailbox {
 	if len(d.backfilling) == 0 {
 		return all
 	}
@@ -91,7 +91,7 @@ func (c *Conn) awaitBackfill(box *mailbox) error {
 	case <-box.backfilled:
 		return nil
 	case <-c.ctx.Done():
-		return c.gone(c.ctx.Err())
+		return c.closedError(c.ctx.Err())
 	}
 }
 
@@ -121,14 +121,14 @@ func (f *backfill) run() error {
 
 // sources returns the subscriptions that may have messages of the new one's topics.
 func (f *backfill) sources() (all []*mailbox) {
-	box, dir := f.box, &f.box.shard.r.directory
-	if !box.wild {
-		return dir.durablesOf(box.dest.Name)
+	box, reg := f.box, &f.box.shard.r.registry
+	if !box.wildcard {
+		return reg.durablesOf(box.dest.Name)
 	}
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	for _, b := range dir.subs {
-		if b != box && (b.wild || box.follows(b.dest.Name)) {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	for _, b := range reg.subs {
+		if b != box && (b.wildcard || box.subscribesTo(b.dest.Name)) {
 			all = append(all, b)
 		}
 	}
@@ -187,7 +187,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if key == "" {
 		key = string(st.Header)
 	}
-	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.follows(from.destination(m).Name) || !selects(box.selector, m) {
+	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.subscribesTo(from.destination(m).Name) || !selects(box.selector, m) {
 		return nil
 	}
 	sum := sha256.Sum256(st.Header)
@@ -219,7 +219,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 
 // nearlyFull reports whether so many more bytes would leave less than a tenth of the capacity. A backfill ends
 // there. Otherwise a user who may only read could block all producers with a few subscriptions.
-func (s *share) nearlyFull(bytes int64) bool {
+func (s *diskUsage) nearlyFull(bytes int64) bool {
 	return s.full.Load() || min(s.left.Load(), s.disk.Load())-bytes <= (s.used.Load()+bytes)/9
 }
 

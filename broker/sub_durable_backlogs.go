@@ -11,10 +11,10 @@ import (
 // Backlogs returns the number of pending messages of each durable subscription that the connection may read, by
 // client id and name. hidden reports whether its permissions hide a subscription or a prepared transaction.
 func (c *Conn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
-	dir := &c.r.directory
-	dir.mu.RLock()
-	boxes := slices.Collect(maps.Values(dir.subs))
-	dir.mu.RUnlock()
+	reg := &c.r.registry
+	reg.mu.RLock()
+	boxes := slices.Collect(maps.Values(reg.subs))
+	reg.mu.RUnlock()
 	pending = map[[2]string]uint64{}
 	for _, box := range boxes {
 		if c.mayAll(access.Read, box.dest) == nil {

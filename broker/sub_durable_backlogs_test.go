@@ -4,7 +4,7 @@ import "testing"
 
 // A user who may not read a subscription learns only that something is hidden.
 func TestBacklogsNeedPermission(t *testing.T) {
-	r := newRig(t, lock)
+	r := newRig(t, withPermissions)
 	if _, err := r.login("root").c.Subscribe(Spec{Destination: topicNamed("t.t"), DurableName: "s"}); err != nil {
 		t.Fatal(err)
 	}

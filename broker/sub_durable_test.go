@@ -12,7 +12,7 @@ import (
 // A client removes its durable subscription and goes before the log has told
 // so. When it subscribes again it must not get the remains of the one that is
 // deleted, which nothing enters any more.
-func TestDurableRemovedByOneWhoWent(t *testing.T) {
+func TestRemoveDurableThenDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		d := topicNamed("t")
@@ -42,7 +42,7 @@ func TestDurableRemovedByOneWhoWent(t *testing.T) {
 // A message that enters right behind a purge is delivered, also if the one who
 // asked for the purge has given up. Without the order of the log the machine
 // forgets it, and the store keeps it.
-func TestPurgeByOneWhoWent(t *testing.T) {
+func TestCancelledPurge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		d := queueNamed("q")
@@ -111,5 +111,5 @@ func TestDurablesAreRefused(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.NoDurables = true })
 	_, err := r.connect("c").c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
 	wantKind(t, err, KindInvalidArgument)
-	r.connect("d").takesPart("t", "d", "", false) // ends with its last consumer
+	r.connect("d").joinShared("t", "d", "", false) // ends with its last consumer
 }

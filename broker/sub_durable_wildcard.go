@@ -20,7 +20,7 @@ func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 	}
 	w := topicWalk{r: r, m: m}
 	w.visit(sent, nil)
-	names := slices.DeleteFunc(w.topics, func(name string) bool { return !b.follows(name) })
+	names := slices.DeleteFunc(w.topics, func(name string) bool { return !b.subscribesTo(name) })
 	switch {
 	case len(names) == 0: // the configuration has changed since the message was sent
 		return sent
@@ -33,7 +33,7 @@ func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 }
 
 // forwards reports whether d is a composite destination of the configuration.
-func (r *reign) forwards(d message.Destination) bool {
+func (r *master) forwards(d message.Destination) bool {
 	for i := range r.composites {
 		if r.composites[i].includes(d) {
 			return true
@@ -49,7 +49,7 @@ func (c *composite) includes(d message.Destination) bool {
 // A topicWalk finds the topics that a message was published to. It follows the rules of router, but reads only
 // the configuration, so it neither blocks nor creates a destination.
 type topicWalk struct {
-	r       *reign
+	r       *master
 	m       *message.Message
 	visited []message.Destination
 	topics  []string

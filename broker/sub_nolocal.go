@@ -6,7 +6,7 @@ import "github.com/quorate/quorate/message"
 // the consumer's own client, and keeps its pending messages. The change is not stored: the caller repeats
 // it whenever it subscribes.
 func (s *Subscription) SetNoLocal(on bool) {
-	box := s.place()
+	box := s.storedMailbox()
 	if box == nil {
 		return
 	}
@@ -23,10 +23,10 @@ func (s *Subscription) SetNoLocal(on bool) {
 		differs = (box.omitsClient.Swap(client) != nil) != on
 	}
 	if differs {
-		dir := &s.conn.r.directory
-		dir.mu.Lock()
-		dir.generation.Add(1) // cached routes depend on it
-		dir.mu.Unlock()
+		reg := &s.conn.r.registry
+		reg.mu.Lock()
+		reg.generation.Add(1) // cached routes depend on it
+		reg.mu.Unlock()
 	}
 }
 

@@ -16,9 +16,9 @@ func pinKey(p queue.Place) string { return pinPrefix + strings.TrimPrefix(delayK
 // Pin exempts a stored message from expiry in its queue, also after a failover. It does not
 // block. done is called when the log has the pin, and must not block.
 func (d *Delivery) Pin(done func(error)) {
-	box, e := d.link.box, d.entry
+	box, e := d.source.box, d.entry
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
-		state := &box.shard.r.shelf.state
+		state := &box.shard.r.retained.state
 		if e.State() != queue.Gone && !e.Volatile {
 			e.Expires, e.Pinned = 0, true
 			state.set(box.id, pinKey(e.Place), "1")
@@ -32,7 +32,7 @@ func (d *Delivery) Pinned() bool { return d.pinned }
 
 // restorePin applies the stored pin to a message that was read from the store. The loader calls it.
 func (b *mailbox) restorePin(e *queue.Entry) {
-	state := &b.shard.r.shelf.state
+	state := &b.shard.r.retained.state
 	if e.Expires == 0 || e.Redelivered && !state.awaitLoaded() {
 		return
 	}
@@ -44,6 +44,6 @@ func (b *mailbox) restorePin(e *queue.Entry) {
 // forgetPin deletes the pin of a message that has left its queue.
 func (b *mailbox) forgetPin(e *queue.Entry) {
 	if e.Pinned {
-		b.shard.r.shelf.state.set(b.id, pinKey(e.Place), "")
+		b.shard.r.retained.state.set(b.id, pinKey(e.Place), "")
 	}
 }

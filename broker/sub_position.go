@@ -9,10 +9,10 @@ import (
 // VolatileNumber is Number for a non-persistent message in a queue or a durable subscription. The
 // number stays the same for every delivery of the message. Both results are 0 for other messages.
 func (d *Delivery) VolatileNumber() (queue, number uint64) {
-	if d.link == nil || d.entry == nil || !d.entry.Volatile || d.link.box.id == 0 {
+	if d.source == nil || d.entry == nil || !d.entry.Volatile || d.source.box.id == 0 {
 		return 0, 0
 	}
-	return uint64(d.link.box.id), d.entry.Sub
+	return uint64(d.source.box.id), d.entry.Sub
 }
 
 // Prefetched returns the range of numbers (see Delivery.Number) of the oldest stored messages of the
@@ -20,7 +20,7 @@ func (d *Delivery) VolatileNumber() (queue, number uint64) {
 // and last are 0 if no message is stored. Prefetched reads from the store, and fails
 // unless the subscription is attached to one queue or durable subscription.
 func (s *Subscription) Prefetched() (queue, first, last uint64, err error) {
-	box := s.place()
+	box := s.storedMailbox()
 	if box == nil {
 		return 0, 0, 0, &Error{Kind: KindNotMaster, Op: "read a subscription", Detail: "the subscription has ended"}
 	}
@@ -46,10 +46,10 @@ func (s *Subscription) Prefetched() (queue, first, last uint64, err error) {
 
 // SortNotes sorts notes of an owner in the order in which they entered the log.
 func (c *Conn) SortNotes(owner string, names []string) {
-	sh := &c.r.shelf
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	own := sh.notes[owner]
+	ret := &c.r.retained
+	ret.mu.Lock()
+	defer ret.mu.Unlock()
+	own := ret.notes[owner]
 	position := func(name string) store.Pos {
 		if e := own[name]; e != nil {
 			return e.pos

@@ -20,11 +20,11 @@ func (s *Subscription) SetPrefetch(n int) {
 	s.window = n
 	switch {
 	case s.browser != nil:
-		s.browser.tell(func() { s.browser.grant(more) })
+		s.browser.post(func() { s.browser.grant(more) })
 	case s.pool != nil:
 		s.pool.Give(more)
 	default:
-		for _, l := range s.links {
+		for _, l := range s.sources {
 			l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
 				if l.box.machine != nil {
 					l.box.machine.Grant(l.consumer, more)
@@ -40,17 +40,17 @@ func (s *Subscription) SetPrefetch(n int) {
 // is nothing, in the store neither; never with a negative wait. One Pull at a time:
 // while one waits, another is refused with KindInUse.
 func (s *Subscription) Pull(wait time.Duration, empty func()) error {
-	return s.ask("pull", 1, wait, empty, false)
+	return s.requestCredit("pull", 1, wait, empty, false)
 }
 
 // Flow asks for n messages beside those of the prefetch. What is left of an earlier Flow
 // or Pull is void, and its empty is not called. Else it is as Pull: if not all n were
 // there when the time has come, the rest is void and empty is called.
 func (s *Subscription) Flow(n int, wait time.Duration, empty func()) error {
-	return s.ask("flow", n, wait, empty, true)
+	return s.requestCredit("flow", n, wait, empty, true)
 }
 
-func (s *Subscription) ask(op string, n int, wait time.Duration, empty func(), again bool) error {
+func (s *Subscription) requestCredit(op string, n int, wait time.Duration, empty func(), again bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -64,8 +64,8 @@ func (s *Subscription) ask(op string, n int, wait time.Duration, empty func(), a
 		return errorf(KindInUse, op, "the subscription to %s waits for a message already", s.spec.Destination)
 	}
 	s.pulling.Store(true)
-	s.asked++
-	p := &pulling{sub: s, number: s.asked, empty: empty, deadline: -1}
+	s.pullCount++
+	p := &pullRequest{sub: s, number: s.pullCount, empty: empty, deadline: -1}
 	switch {
 	case wait == 0:
 		p.deadline = 0
@@ -73,40 +73,40 @@ func (s *Subscription) ask(op string, n int, wait time.Duration, empty func(), a
 		p.deadline = s.conn.r.now() + max(wait.Milliseconds(), 1)
 	}
 	if s.pool != nil {
-		s.askAll(p, n, wait)
+		s.requestFromAll(p, n, wait)
 		return nil
 	}
-	if len(s.links) == 0 { // its queue was deleted at this moment, and is made anew
-		s.conn.r.wg.Go(p.none)
+	if len(s.sources) == 0 { // its queue was deleted at this moment, and is made anew
+		s.conn.r.wg.Go(p.reportEmpty)
 		return nil
 	}
-	l := s.links[0]
+	l := s.sources[0]
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.box.shard.pull(l, n, p) }})
 	return nil
 }
 
 // askAll asks all mailboxes that a subscription takes from. mu is held.
-func (s *Subscription) askAll(p *pulling, n int, wait time.Duration) {
+func (s *Subscription) requestFromAll(p *pullRequest, n int, wait time.Duration) {
 	s.pool.Flow(n)
-	s.stopWaiting()
+	s.stopPullTimer()
 	if wait > 0 {
-		s.late = time.AfterFunc(wait, p.over)
+		s.pullTimer = time.AfterFunc(wait, p.expire)
 	}
 	if wait != 0 {
 		return
 	}
-	if len(s.links) == 0 {
-		s.conn.r.wg.Go(p.none)
+	if len(s.sources) == 0 {
+		s.conn.r.wg.Go(p.reportEmpty)
 		return
 	}
-	p.left.Store(int64(len(s.links)))
-	for _, l := range s.links {
+	p.left.Store(int64(len(s.sources)))
+	for _, l := range s.sources {
 		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
 			if l.box.machine == nil {
-				p.dry()
+				p.mailboxEmpty()
 				return
 			}
-			l.box.pulls = append(l.box.pulls, waiting{l.consumer, p})
+			l.box.pulls = append(l.box.pulls, pullWaiter{l.consumer, p})
 		}})
 	}
 }
@@ -114,15 +114,15 @@ func (s *Subscription) askAll(p *pulling, n int, wait time.Duration) {
 // stopWaiting ends the time of what was asked of several mailboxes before. Most of it has
 // come long ago: who asks a thousand times a second, and would wait for an hour, must not
 // have millions of timers. mu is held.
-func (s *Subscription) stopWaiting() {
-	if s.late != nil {
-		s.late.Stop()
-		s.late = nil
+func (s *Subscription) stopPullTimer() {
+	if s.pullTimer != nil {
+		s.pullTimer.Stop()
+		s.pullTimer = nil
 	}
 }
 
 // A pulling is what a subscription has asked for.
-type pulling struct {
+type pullRequest struct {
 	sub      *Subscription
 	number   uint64 // the last one counts
 	deadline int64  // milliseconds since 1970; 0: when it is known that nothing is there; negative: none
@@ -131,32 +131,32 @@ type pulling struct {
 }
 
 // A waiting is a consumer for which something was asked.
-type waiting struct {
+type pullWaiter struct {
 	consumer *queue.Consumer
-	*pulling
+	*pullRequest
 }
 
 // dry notes that a mailbox has nothing: the only one, or one of several.
-func (p *pulling) dry() {
+func (p *pullRequest) mailboxEmpty() {
 	if p.sub.pool == nil {
-		p.none()
+		p.reportEmpty()
 	} else if p.left.Add(-1) == 0 {
-		p.over()
+		p.expire()
 	}
 }
 
 // over ends the waiting for what was asked of several mailboxes.
-func (p *pulling) over() {
+func (p *pullRequest) expire() {
 	if p.sub.pool.Flowing() > 0 {
-		p.none()
+		p.reportEmpty()
 	}
 }
 
 // none tells that not all was there, unless the subscription has ended, or asked again.
-func (p *pulling) none() {
+func (p *pullRequest) reportEmpty() {
 	s := p.sub
 	s.mu.Lock()
-	void := s.closed || s.asked != p.number
+	void := s.closed || s.pullCount != p.number
 	if !void {
 		s.pulling.Store(false)
 		if s.pool != nil {
@@ -170,28 +170,28 @@ func (p *pulling) none() {
 }
 
 // current reports whether nothing was asked since.
-func (p *pulling) current() bool {
+func (p *pullRequest) current() bool {
 	p.sub.mu.Lock()
 	defer p.sub.mu.Unlock()
-	return p.sub.asked == p.number
+	return p.sub.pullCount == p.number
 }
 
 // pull lets a consumer have n messages of its mailbox beside those of its prefetch, or
 // has empty called, on the shard, at the deadline. Called by the shard.
-func (s *shard) pull(l *link, n int, p *pulling) {
+func (s *shard) pull(l *source, n int, p *pullRequest) {
 	if l.box.machine == nil {
-		p.none()
+		p.reportEmpty()
 		return
 	}
 	l.box.machine.Flow(l.consumer, n)
-	l.box.pulls = append(l.box.pulls, waiting{l.consumer, p})
+	l.box.pulls = append(l.box.pulls, pullWaiter{l.consumer, p})
 	s.mark(l.box)
 }
 
 // pulled looks at who waits for messages after a dispatch.
-func (s *shard) pulled(box *mailbox, now int64) {
-	var dry []*pulling
-	box.pulls = slices.DeleteFunc(box.pulls, func(w waiting) bool {
+func (s *shard) checkPulls(box *mailbox, now int64) {
+	var empty []*pullRequest
+	box.pulls = slices.DeleteFunc(box.pulls, func(w pullWaiter) bool {
 		switch {
 		case !w.current():
 			return true
@@ -205,20 +205,20 @@ func (s *shard) pulled(box *mailbox, now int64) {
 		default:
 			return false
 		}
-		dry = append(dry, w.pulling)
+		empty = append(empty, w.pullRequest)
 		return true
 	})
-	for _, p := range dry {
-		p.dry()
+	for _, p := range empty {
+		p.mailboxEmpty()
 	}
 }
 
 // unpull tells those who wait for messages of a mailbox that goes.
-func (b *mailbox) unpull() {
+func (b *mailbox) cancelPulls() {
 	pulls := b.pulls
 	b.pulls = nil
 	for _, w := range pulls {
-		w.dry()
+		w.mailboxEmpty()
 	}
 }
 

@@ -68,7 +68,7 @@ func TestPullWithSelector(t *testing.T) {
 				t.Fatalf("%d are left: it was told that there is nothing before it had its message", n)
 			}
 			return
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("nothing came")
 		}
 	}
@@ -137,7 +137,7 @@ func TestPullFromSeveralQueues(t *testing.T) {
 }
 
 // The latest of what a client asks for counts.
-func TestFlowReplacesWhatWasAskedFor(t *testing.T) {
+func TestFlowReplacesEarlierCredit(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
 	q := queueNamed("q")
@@ -171,7 +171,7 @@ func TestPullLeavesNoTimer(t *testing.T) {
 		func() error { return s.Flow(1, time.Hour, never) },
 		func() error { return wait(t, s.Close) },
 	} {
-		before := s.late
+		before := s.pullTimer
 		if err := next(); err != nil {
 			t.Fatal(err)
 		}

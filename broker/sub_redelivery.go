@@ -34,7 +34,7 @@ func (s *shard) recordDelays(box *mailbox) {
 	s.flushCounts()
 	for i := range s.effects {
 		if f := &s.effects[i]; f.Action == queue.Delay {
-			s.r.shelf.state.set(box.id, delayKey(f.Entry.Place), fmt.Sprintf("%d/%d", f.Entry.Attempts, s.r.now()+int64(f.N)))
+			s.r.retained.state.set(box.id, delayKey(f.Entry.Place), fmt.Sprintf("%d/%d", f.Entry.Attempts, s.r.now()+int64(f.N)))
 		}
 	}
 }
@@ -42,17 +42,17 @@ func (s *shard) recordDelays(box *mailbox) {
 // forgetDelay deletes the record of a message that has left its queue.
 func (b *mailbox) forgetDelay(e *queue.Entry) {
 	if e.Attempts > 0 && !e.Volatile {
-		b.shard.r.shelf.state.set(b.id, delayKey(e.Place), "")
+		b.shard.r.retained.state.set(b.id, delayKey(e.Place), "")
 	}
 }
 
 // restoreDelay applies the stored record to a message that was read from the store. The loader calls it.
 func (b *mailbox) restoreDelay(e *queue.Entry) {
 	r := b.shard.r
-	if e.Count == 0 || b.policy.RedeliveryDelay <= 0 || !r.shelf.state.awaitLoaded() {
+	if e.Count == 0 || b.policy.RedeliveryDelay <= 0 || !r.retained.state.awaitLoaded() {
 		return
 	}
-	attempts, due, ok := parsePair(r.shelf.state.get(b.id, delayKey(e.Place)), 32)
+	attempts, due, ok := parsePair(r.retained.state.get(b.id, delayKey(e.Place)), 32)
 	if !ok {
 		return
 	}
@@ -75,11 +75,11 @@ func (p *Policy) redeliveryDelay(n uint32) int64 {
 
 // pruneDelays deletes the records of messages that left their queue without this master: a master of
 // an earlier version does not maintain the records.
-func (r *reign) pruneDelays() {
-	if !r.shelf.state.awaitLoaded() {
+func (r *master) pruneDelays() {
+	if !r.retained.state.awaitLoaded() {
 		return
 	}
-	for _, rec := range append(r.shelf.state.list(delayPrefix), r.shelf.state.list(pinPrefix)...) {
+	for _, rec := range append(r.retained.state.list(delayPrefix), r.retained.state.list(pinPrefix)...) {
 		if r.ctx.Err() != nil {
 			return
 		}
@@ -88,9 +88,9 @@ func (r *reign) pruneDelays() {
 			continue
 		}
 		at := queue.Place{Lane: uint8(lane), Seq: seq}
-		list, err := r.cfg.Store.Load(rec.queue, before(at), 1, 1)
-		if err == nil && (len(list) == 0 || list[0].Pos != place(at)) {
-			r.shelf.state.set(rec.queue, rec.key, "")
+		list, err := r.cfg.Store.Load(rec.queue, posBefore(at), 1, 1)
+		if err == nil && (len(list) == 0 || list[0].Pos != storePos(at)) {
+			r.retained.state.set(rec.queue, rec.key, "")
 		}
 	}
 }
@@ -99,9 +99,9 @@ func (r *reign) pruneDelays() {
 // started a delay, the client's confirmation waits until the delay is in the log.
 func (c *Conn) submitReturn(o *op) {
 	var boxes []*mailbox
-	for _, a := range append([]acking{o.ack}, o.ack.more...) {
-		box := a.link.box
-		if _, why := o.ack.how.event(box); why == queue.Failed && box.id != 0 && box.policy.RedeliveryDelay > 0 {
+	for _, a := range append([]ackSet{o.ack}, o.ack.more...) {
+		box := a.source.box
+		if _, why := o.ack.outcome.event(box); why == queue.Failed && box.id != 0 && box.policy.RedeliveryDelay > 0 {
 			boxes = append(boxes, box)
 		}
 	}
@@ -120,7 +120,7 @@ func (c *Conn) submitReturn(o *op) {
 				box.shard.flush()
 			}
 			if left.Add(-1) == 0 {
-				c.r.shelf.state.whenLogged(func(err error) { o.outcome(store.Result{}, err) })
+				c.r.retained.state.whenLogged(func(err error) { o.outcome(store.Result{}, err) })
 			}
 		}})
 	}

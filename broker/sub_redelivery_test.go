@@ -46,7 +46,7 @@ func advance(d time.Duration) {
 // storedRecords returns the number of queue state records in the store.
 func (r *rig) storedRecords() uint64 {
 	synctest.Wait()
-	info, _ := r.st.Queue(r.b.current().shelf.box.id)
+	info, _ := r.st.Queue(r.b.current().retained.box.id)
 	return info.Depth
 }
 
@@ -144,9 +144,9 @@ func TestDelayRecordsEndWithTheirMessages(t *testing.T) {
 		"delete": func(r *rig) error { return r.b.Delete(context.Background(), q.Name) },
 		"older master": func(r *rig) error {
 			var b store.Batch
-			box, _ := r.b.current().existing("test", q.Name)
+			box, _ := r.b.current().lookupQueue("test", q.Name)
 			b.Remove(box.id, store.Pos{Seq: 1})
-			_, err := r.b.current().shelf.state.propose(&b)
+			_, err := r.b.current().retained.state.propose(&b)
 			r.failover()
 			return err
 		},

@@ -77,11 +77,11 @@ func header(m *message.Message, name string) (v any, known bool) {
 		return m.Destination.String(), true
 	case "JMSReplyTo":
 		to := m.ReplyTo.String()
-		return text(&to), true
+		return textOrNil(&to), true
 	case "JMSCorrelationID":
-		return set(&m.CorrelationID, m.Blank&message.BlankCorrelationID), true
+		return textOrBlank(&m.CorrelationID, m.Blank&message.BlankCorrelationID), true
 	case "JMSType":
-		return set(&m.Type, m.Blank&message.BlankType), true
+		return textOrBlank(&m.Type, m.Blank&message.BlankType), true
 	case "JMSDeliveryMode":
 		if m.Persistent {
 			return "PERSISTENT", true
@@ -98,9 +98,9 @@ func header(m *message.Message, name string) (v any, known bool) {
 	case "JMSExpiration":
 		return &m.Expiration, true
 	case "JMSXUserID":
-		return text(&m.UserID), true
+		return textOrNil(&m.UserID), true
 	case "JMSXGroupID":
-		return set(&m.GroupID, m.Blank&message.BlankGroupID), true
+		return textOrBlank(&m.GroupID, m.Blank&message.BlankGroupID), true
 	case "JMSXGroupSeq":
 		return m.GroupSeq, true
 	}
@@ -108,7 +108,7 @@ func header(m *message.Message, name string) (v any, known bool) {
 }
 
 // text gives nil for a header field that is not set.
-func text(s *string) any {
+func textOrNil(s *string) any {
 	if *s == "" || len(*s) > maxSelected {
 		return nil
 	}
@@ -116,12 +116,12 @@ func text(s *string) any {
 }
 
 // set is text for a header field that may be set to the empty text.
-func set(s *string, blank message.Blank) any {
+func textOrBlank(s *string, blank message.Blank) any {
 	if blank != 0 {
 		return s
 	}
-	return text(s)
+	return textOrNil(s)
 }
 
 // nothing is a selector that selects no message.
-var nothing, _ = selector.Parse("FALSE")
+var matchNone, _ = selector.Parse("FALSE")

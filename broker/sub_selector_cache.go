@@ -39,7 +39,7 @@ const (
 
 // selectorCache tracks the selectors of the queues of selector-aware virtual topics.
 type selectorCache struct {
-	r      *reign
+	r      *master
 	loaded chan struct{} // closed when the selectors of earlier masters are known
 
 	mu     sync.Mutex
@@ -49,9 +49,9 @@ type selectorCache struct {
 
 // queueSelectors are the selectors of one queue.
 type queueSelectors struct {
-	queue  store.QueueID
-	byText map[string]*knownSelector // the empty text matches every message
-	byLink map[*link]*knownSelector
+	queue    store.QueueID
+	byText   map[string]*knownSelector // the empty text matches every message
+	bySource map[*source]*knownSelector
 	// kept lists the selectors that apply without a consumer. Senders read it without a lock.
 	kept atomic.Pointer[[]*selector.Selector]
 }
@@ -63,13 +63,13 @@ type knownSelector struct {
 	inherited bool // the selector is in its selectorGrace
 }
 
-func (c *selectorCache) init(r *reign) {
+func (c *selectorCache) init(r *master) {
 	c.r, c.loaded, c.queues = r, make(chan struct{}), map[store.QueueID]*queueSelectors{}
 }
 
 // run loads the stored selectors and ends their selectorGrace.
 func (c *selectorCache) run() {
-	c.r.shelf.state.awaitLoaded()
+	c.r.retained.state.awaitLoaded()
 	c.load()
 	close(c.loaded)
 	grace := time.NewTimer(selectorGrace)
@@ -84,11 +84,11 @@ func (c *selectorCache) run() {
 func (c *selectorCache) load() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, rec := range c.r.shelf.state.list(selectorPrefix) {
+	for _, rec := range c.r.retained.state.list(selectorPrefix) {
 		text := strings.TrimPrefix(rec.key, selectorPrefix)
 		sel, err := selector.Parse(text)
 		if err != nil {
-			c.r.complain(err, "cannot parse a cached selector; it matches every message")
+			c.r.logFailure(err, "cannot parse a cached selector; it matches every message")
 		}
 		cached := rec.value == selectorCached && c.r.cfg.SelectorCache.Enabled
 		c.ofLocked(rec.queue).byText[text] = &knownSelector{selector: sel, cached: cached, inherited: !cached}
@@ -113,7 +113,7 @@ func (c *selectorCache) endGrace() {
 func (c *selectorCache) ofLocked(queue store.QueueID) *queueSelectors {
 	q := c.queues[queue]
 	if q == nil {
-		q = &queueSelectors{queue: queue, byText: map[string]*knownSelector{}, byLink: map[*link]*knownSelector{}}
+		q = &queueSelectors{queue: queue, byText: map[string]*knownSelector{}, bySource: map[*source]*knownSelector{}}
 		c.queues[queue] = q
 	}
 	return q
@@ -134,7 +134,7 @@ func (c *selectorCache) updateLocked(q *queueSelectors) {
 			delete(q.byText, text)
 			c.bytes -= k.selector.Size()
 		}
-		c.r.shelf.state.set(q.queue, selectorPrefix+text, value)
+		c.r.retained.state.set(q.queue, selectorPrefix+text, value)
 	}
 	q.kept.Store(&kept)
 }
@@ -161,7 +161,7 @@ func (c *selectorCache) tracks(box *mailbox) bool {
 }
 
 // consumerAdded records the selector of a new consumer.
-func (c *selectorCache) consumerAdded(l *link) {
+func (c *selectorCache) consumerAdded(l *source) {
 	if !c.tracks(l.box) {
 		return
 	}
@@ -195,24 +195,24 @@ func (c *selectorCache) consumerAdded(l *link) {
 	}
 	k.consumers++
 	k.cached, k.inherited = k.cached || cache, false
-	q.byLink[l] = k
+	q.bySource[l] = k
 	c.updateLocked(q)
 }
 
 // consumerRemoved follows the end of a consumer. A consumer that the broker disconnects because
 // it stops is expected at the next master.
-func (c *selectorCache) consumerRemoved(l *link) {
+func (c *selectorCache) consumerRemoved(l *source) {
 	if !c.tracks(l.box) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := c.queues[l.box.id]
-	if q == nil || q.byLink[l] == nil {
+	if q == nil || q.bySource[l] == nil {
 		return
 	}
-	k := q.byLink[l]
-	delete(q.byLink, l)
+	k := q.bySource[l]
+	delete(q.bySource, l)
 	k.consumers--
 	switch {
 	case c.r.stopping.Load():
@@ -243,17 +243,17 @@ func (s *Subscription) openRecorded(all []message.Destination) error {
 	if !slices.ContainsFunc(r.cfg.Virtual.Topics, func(v VirtualTopic) bool { return v.SelectorAware }) {
 		return s.open(all)
 	}
-	<-r.shelf.selectors.loaded
+	<-r.retained.selectors.loaded
 	if err := s.open(all); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	links := s.links
+	sources := s.sources
 	s.mu.Unlock()
-	if !slices.ContainsFunc(links, func(l *link) bool { return r.shelf.selectors.tracks(l.box) }) {
+	if !slices.ContainsFunc(sources, func(l *source) bool { return r.retained.selectors.tracks(l.box) }) {
 		return nil
 	}
-	return r.shelf.state.sync("subscribe")
+	return r.retained.state.sync("subscribe")
 }
 
 var likePattern = regexp.MustCompile(`(?i)\bLIKE\s*'((?:[^']|'')*)'(?:\s*ESCAPE\s*'(.)')?`)
@@ -301,16 +301,16 @@ func (b *Broker) DeleteCachedSelectors(ctx context.Context, queue, text string) 
 	if err != nil {
 		return 0, err
 	}
-	return n, r.shelf.state.sync(op)
+	return n, r.retained.state.sync(op)
 }
 
 // visitSelectors calls visit for each cached selector of a queue. visit may change the selector's state.
-func (b *Broker) visitSelectors(ctx context.Context, op, queue string, visit func(string, *knownSelector)) (*reign, error) {
-	r, box, err := b.existing(op, queue)
+func (b *Broker) visitSelectors(ctx context.Context, op, queue string, visit func(string, *knownSelector)) (*master, error) {
+	r, box, err := b.lookupQueue(op, queue)
 	if err != nil {
 		return nil, err
 	}
-	c := &r.shelf.selectors
+	c := &r.retained.selectors
 	select {
 	case <-c.loaded:
 	case <-ctx.Done():

@@ -64,7 +64,7 @@ func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
 	case Poisoned:
 		return evReject, 0
 	case Expired:
-		return evLapse, 0
+		return evExpire, 0
 	}
 	return evAck, 0
 }
@@ -83,7 +83,7 @@ func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
 func (s *Subscription) Settle(first, last uint64, how Outcome, tx *Tx, done func(error)) {
 	o := &op{name: "settle", done: done}
 	if s.browser == nil && how.Result.open() { // a browser's client has nothing to settle later
-		s.tell(first, last, how)
+		s.notifyShards(first, last, how)
 		s.conn.submit(o)
 		return
 	}
@@ -100,13 +100,13 @@ func (s *Subscription) Fresh(id uint64) bool {
 }
 
 // tell tells the shards about deliveries that stay outstanding.
-func (s *Subscription) tell(first, last uint64, how Outcome) {
+func (s *Subscription) notifyShards(first, last uint64, how Outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var a acking
+	var a ackSet
 	for _, d := range s.between(first, last) {
-		if !d.taken && d.link != nil {
-			a.add(d.link, d.entry)
+		if !d.taken && d.source != nil {
+			a.add(d.source, d.entry)
 			d.counted = d.counted || how.Result == Retrying
 			if how.Result == Kept && !d.kept {
 				d.kept = true
@@ -114,16 +114,16 @@ func (s *Subscription) tell(first, last uint64, how Outcome) {
 			}
 		}
 	}
-	a.tell(how)
+	a.notifyShards(how)
 }
 
 // settle settles a range, and submits o. If d is not nil it has to be outstanding.
 func (s *Subscription) settle(o *op, first, last uint64, how Outcome, tx *Tx, d *Delivery) {
 	a := &o.ack
 	if tx != nil {
-		a = new(acking) // the transaction keeps it
+		a = new(ackSet) // the transaction keeps it
 	}
-	a.how = how
+	a.outcome = how
 	n, err := s.take(a, first, last, tx, d)
 	switch {
 	case err != nil:
@@ -131,9 +131,9 @@ func (s *Subscription) settle(o *op, first, last uint64, how Outcome, tx *Tx, d 
 		o.err = err
 		s.conn.submit(o)
 	case tx != nil && n == 0 && s.browser == nil:
-		tx.Fail(s.missing(o.name))
+		tx.Fail(s.notOutstandingError(o.name))
 		s.conn.submit(o)
-	case a.link == nil:
+	case a.source == nil:
 		s.conn.submit(o)
 	case tx != nil:
 		tx.settle(o, a)
@@ -146,23 +146,23 @@ func (s *Subscription) settle(o *op, first, last uint64, how Outcome, tx *Tx, d 
 
 // consume logs that messages are gone.
 func (s *Subscription) consume(o *op) {
-	o.applied, o.undo = acked, unacked
+	o.applied, o.undo = ackApplied, undoAck
 	var b store.Batch
 	if o.ack.remove(&b) == 0 {
-		o.local = func() { o.ack.settled(o.ack.how, nil) }
+		o.local = func() { o.ack.settled(o.ack.outcome, nil) }
 		s.conn.submit(o)
 		return
 	}
 	s.conn.propose(o, &b)
 }
 
-func acked(o *op, res store.Result) error {
-	o.ack.settled(o.ack.how, res.Ops)
+func ackApplied(o *op, res store.Result) error {
+	o.ack.settled(o.ack.outcome, res.Ops)
 	return nil
 }
 
 // unacked gives back what was acknowledged in vain.
-func unacked(o *op) { o.ack.post(evReturn, queue.Lost) }
+func undoAck(o *op) { o.ack.post(evReturn, queue.Lost) }
 
 // between gives the deliveries in the list with an ID from first to last, some of
 // which are taken. mu is held.
@@ -180,7 +180,7 @@ func (s *Subscription) between(first, last uint64) []*Delivery {
 // they know before they hear of the subscription's end. It returns how many
 // deliveries are settled, those that tx has already among them, and an error if d,
 // which may be nil, is not.
-func (s *Subscription) take(a *acking, first, last uint64, tx *Tx, d *Delivery) (n int, err *Error) {
+func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) (n int, err *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -216,13 +216,13 @@ func (s *Subscription) take(a *acking, first, last uint64, tx *Tx, d *Delivery) 
 			d.tx = tx
 			s.staged++
 			a.held = append(a.held, d)
-			a.add(d.link, d.entry)
+			a.add(d.source, d.entry)
 		default:
 			d.taken = true
 			s.taken++
 			s.countUnacked(-d.cost())
-			if d.link != nil {
-				a.add(d.link, d.entry)
+			if d.source != nil {
+				a.add(d.source, d.entry)
 			}
 		}
 		n++
@@ -231,25 +231,25 @@ func (s *Subscription) take(a *acking, first, last uint64, tx *Tx, d *Delivery) 
 	s.trim()
 	switch {
 	case s.browser != nil:
-		s.browser.tell(func() { s.browser.grant(n) })
+		s.browser.post(func() { s.browser.grant(n) })
 	case tx != nil:
 		a.post(evAck, 0)
 	default:
-		a.tell(a.how)
+		a.notifyShards(a.outcome)
 	}
 	return n, nil
 }
 
 // release lets go of what a transaction had, which has ended. What is gone leaves the
 // list of outstanding deliveries.
-func (s *Subscription) release(a *acking, gone bool) {
+func (s *Subscription) release(a *ackSet, settled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.upTo.tx != nil && len(a.held) > 0 && s.upTo.tx == a.held[0].tx {
 		s.upTo.tx = nil
 	}
 	if s.closed {
-		s.conn.r.lingering.remove(a.held)
+		s.conn.r.orphanAcks.remove(a.held)
 	}
 	for _, d := range a.held {
 		d.tx = nil
@@ -257,7 +257,7 @@ func (s *Subscription) release(a *acking, gone bool) {
 			continue
 		}
 		s.staged--
-		if gone {
+		if settled {
 			d.taken = true
 			s.taken++
 			s.countUnacked(-d.cost())

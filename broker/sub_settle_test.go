@@ -178,7 +178,7 @@ func TestCommitOfWhatIsNotOutstanding(t *testing.T) {
 	b.nothing(r)
 	ack(t, d[1], false)
 	select {
-	case err := <-a.gone:
+	case err := <-a.closed:
 		t.Fatalf("the connection has ended: %v", err)
 	default:
 	}
@@ -205,7 +205,7 @@ func TestFailedTransaction(t *testing.T) {
 	if n := r.depth(queueNamed("q")); n != 0 {
 		t.Errorf("%d messages were sent", n)
 	}
-	if n := r.b.current().gathered.Load(); n != 0 {
+	if n := r.b.current().openTxBytes.Load(); n != 0 {
 		t.Errorf("%d bytes are counted", n)
 	}
 }
@@ -228,7 +228,7 @@ func BenchmarkTransactedAcks(b *testing.B) {
 		select {
 		case d := <-a.got:
 			s.Ack(d, true, tx, nil)
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			b.Fatal("nothing came")
 		}
 	}

@@ -12,102 +12,106 @@ import (
 
 // A sharing counts the consumers of a durable subscription that share its messages, as MQTT 5 and JMS 2.0 have it. Else it has
 // one at a time.
-type sharing struct {
+type sharedConsumers struct {
 	sync.Mutex
-	n    int
-	gone chan struct{} // it is being deleted; closed when that has ended
+	n        int
+	deleting chan struct{} // it is being deleted; closed when that has ended
 }
 
 // The store knows shared subscriptions by the client ids that they stand under. Those of passingBy end with their last consumer.
 const (
-	sharedBy  = "$share/"
-	passingBy = "$share-live/"
+	sharedPrefix           = "$share/"
+	nonDurableSharedPrefix = "$share-live/"
 )
 
 // passingGrace is for how long subscriptions that end with their last consumer wait for one after a failover.
-const passingGrace = time.Minute
+const nonDurableSharedGrace = time.Minute
 
 // SharedBy returns the Spec.Group of a shared subscription of a client, or of all if client is empty. One that does not last ends
 // with its last consumer.
 func SharedBy(client string, lasts bool) string {
 	if lasts {
-		return sharedBy + client
+		return sharedPrefix + client
 	}
-	return passingBy + client
+	return nonDurableSharedPrefix + client
 }
 
 // IsShared reports whether consumers share the messages of a durable subscription.
-func IsShared(s *store.Subscription) bool { return strings.HasPrefix(s.Client, sharedBy) || passes(s) }
+func IsShared(s *store.Subscription) bool {
+	return strings.HasPrefix(s.Client, sharedPrefix) || isNonDurableShared(s)
+}
 
-func passes(s *store.Subscription) bool { return s != nil && strings.HasPrefix(s.Client, passingBy) }
+func isNonDurableShared(s *store.Subscription) bool {
+	return s != nil && strings.HasPrefix(s.Client, nonDurableSharedPrefix)
+}
 
 // enter lets a consumer take from a durable subscription. It reports false if another one does that does not share it, or if
 // it is being deleted.
-func (b *mailbox) enter(shares bool) bool {
-	b.sharing.Lock()
-	defer b.sharing.Unlock()
-	if (!shares || b.sharing.n == 0) && !b.active.CompareAndSwap(false, true) {
+func (b *mailbox) acquire(shares bool) bool {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	if (!shares || b.shared.n == 0) && !b.active.CompareAndSwap(false, true) {
 		return false
 	}
 	if shares {
-		b.sharing.n++
+		b.shared.n++
 	}
 	return true
 }
 
 // exit follows the end of a consumer. It reports whether the subscription has to go: nobody enters it any more.
-func (b *mailbox) exit() (last bool) {
-	b.sharing.Lock()
-	defer b.sharing.Unlock()
-	b.sharing.n = max(b.sharing.n-1, 0)
-	b.active.Store(b.sharing.n > 0)
-	return passes(b.durable) && b.retireLocked()
+func (b *mailbox) release() (last bool) {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	b.shared.n = max(b.shared.n-1, 0)
+	b.active.Store(b.shared.n > 0)
+	return isNonDurableShared(b.durable) && b.beginDeleteLocked()
 }
 
 // retire keeps consumers from a subscription that is about to be deleted. It reports false while it has some, or if somebody
 // else deletes it.
-func (b *mailbox) retire() bool {
-	b.sharing.Lock()
-	defer b.sharing.Unlock()
-	return b.retireLocked()
+func (b *mailbox) beginDelete() bool {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	return b.beginDeleteLocked()
 }
 
-func (b *mailbox) retireLocked() bool {
-	if b.sharing.gone != nil || !b.active.CompareAndSwap(false, true) {
+func (b *mailbox) beginDeleteLocked() bool {
+	if b.shared.deleting != nil || !b.active.CompareAndSwap(false, true) {
 		return false
 	}
-	b.sharing.gone = make(chan struct{})
+	b.shared.deleting = make(chan struct{})
 	return true
 }
 
 // retired ends an attempt to delete the subscription. If it was not deleted, consumers may attach again.
-func (b *mailbox) retired(deleted bool) {
-	b.sharing.Lock()
-	defer b.sharing.Unlock()
-	close(b.sharing.gone)
+func (b *mailbox) endDelete(deleted bool) {
+	b.shared.Lock()
+	defer b.shared.Unlock()
+	close(b.shared.deleting)
 	if !deleted {
-		b.sharing.gone = nil
+		b.shared.deleting = nil
 		b.active.Store(false)
 	}
 }
 
 // going waits while the subscription is deleted, so that it can be made anew. It reports false if it is not.
-func (b *mailbox) going(ctx context.Context) bool {
-	b.sharing.Lock()
-	gone := b.sharing.gone
-	b.sharing.Unlock()
-	if gone == nil {
+func (b *mailbox) awaitDelete(ctx context.Context) bool {
+	b.shared.Lock()
+	deleting := b.shared.deleting
+	b.shared.Unlock()
+	if deleting == nil {
 		return false
 	}
 	select {
-	case <-gone:
+	case <-deleting:
 	case <-ctx.Done():
 	}
 	return true
 }
 
 // pass deletes a subscription whose last consumer has left. It does not block.
-func (r *reign) pass(box *mailbox) {
+func (r *master) deleteShared(box *mailbox) {
 	x := &exit{box: box, reason: ReasonSubscriberClosed}
 	r.cfg.Store.Propose(x.batch(), func(res store.Result, err error) {
 		var out *store.Outcome
@@ -116,15 +120,15 @@ func (r *reign) pass(box *mailbox) {
 		}
 		r.durableDeleted(x, out, err)
 		if err != nil { // passOver tries again
-			r.complain(err, "cannot delete a shared subscription that nobody uses", "client", box.durable.Client, "subscription", box.durable.Name)
+			r.logFailure(err, "cannot delete a shared subscription that nobody uses", "client", box.durable.Client, "subscription", box.durable.Name)
 		}
 	})
 }
 
 // passOver deletes the subscriptions that end with their last consumer and have none: it has not come back since the last
 // master, or it had gone before its subscription was there.
-func (r *reign) passOver() {
-	t := time.NewTicker(passingGrace)
+func (r *master) sharedCleanupLoop() {
+	t := time.NewTicker(nonDurableSharedGrace)
 	defer t.Stop()
 	for {
 		select {
@@ -132,9 +136,9 @@ func (r *reign) passOver() {
 		case <-r.ctx.Done():
 			return
 		}
-		for _, b := range r.directory.boxes() {
-			if passes(b.durable) && b.retire() {
-				r.pass(b)
+		for _, b := range r.registry.boxes() {
+			if isNonDurableShared(b.durable) && b.beginDelete() {
+				r.deleteShared(b)
 			}
 		}
 	}
@@ -142,15 +146,15 @@ func (r *reign) passOver() {
 
 // rival returns the subscription that keeps another one from being made: one that is shared and one that is not cannot
 // have the same name and client id [JMS 2.0 §8.3.4]. nil: there is none.
-func (r *reign) rival(want *store.Subscription) *mailbox {
-	client, shared := strings.CutPrefix(want.Client, sharedBy)
+func (r *master) conflictingDurable(want *store.Subscription) *mailbox {
+	client, shared := strings.CutPrefix(want.Client, sharedPrefix)
 	if !shared {
-		client = sharedBy + client
+		client = sharedPrefix + client
 	}
-	dir := &r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	return dir.subs[subscriber{client, want.Name}]
+	reg := &r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	return reg.subs[subscriber{client, want.Name}]
 }
 
 // owner returns the client id that a durable subscription of the connection stands under.

@@ -7,13 +7,13 @@ import (
 )
 
 // takesPart begins a consumer of a shared subscription that belongs to a client id, "" for none.
-func (o *client) takesPart(topic, name, owner string, lasts bool) *Subscription {
+func (o *client) joinShared(topic, name, owner string, lasts bool) *Subscription {
 	o.t.Helper()
 	return o.subscribe(Spec{Destination: topicNamed(topic), DurableName: name, Group: SharedBy(owner, lasts), Prefetch: 1})
 }
 
 // isThere reports whether the store has a shared subscription that belongs to no client id.
-func (r *rig) isThere(name string, lasts bool) bool {
+func (r *rig) hasShared(name string, lasts bool) bool {
 	for _, q := range r.st.Queues() {
 		if q.Subscription != nil && q.Subscription.Client == SharedBy("", lasts) && q.Subscription.Name == name {
 			return true
@@ -28,11 +28,11 @@ func TestSharedSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		a, b, own := r.connect("a"), r.connect("b"), r.connect("own")
-		a.takesPart("t", "s", "", true)
+		a.joinShared("t", "s", "", true)
 		own.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
 		own.sends(topicNamed("t"), 1, 1)
 		one := a.expect("1")[0]
-		b.takesPart("t", "s", "", true)
+		b.joinShared("t", "s", "", true)
 		own.sends(topicNamed("t"), 2, 3)
 		b.expect("2")
 		ack(t, one, false)
@@ -40,14 +40,14 @@ func TestSharedSubscription(t *testing.T) {
 		own.expect("1", "2", "3")
 		r.failover()
 		c := r.connect("c")
-		first := c.takesPart("t", "s", "", true)
+		first := c.joinShared("t", "s", "", true)
 		ack(t, c.expect("2")[0], false)
 		c.expect("3")
 		wantKind(t, wait(t, func(done func(error)) { c.c.RemoveDurable(SharedBy("", true), "s", done) }), KindInUse)
 		if err := wait(t, first.Close); err != nil {
 			t.Fatal(err)
 		}
-		if err := wait(t, func(done func(error)) { c.c.RemoveDurable(SharedBy("", true), "s", done) }); err != nil || r.isThere("s", true) {
+		if err := wait(t, func(done func(error)) { c.c.RemoveDurable(SharedBy("", true), "s", done) }); err != nil || r.hasShared("s", true) {
 			t.Errorf("after the removal, which ended with %v, it is still there", err)
 		}
 	})
@@ -58,10 +58,10 @@ func TestSharedWhileUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		a, b := r.connect("a"), r.connect("b")
-		first := a.takesPart("t", "s", "", false)
+		first := a.joinShared("t", "s", "", false)
 		a.sends(topicNamed("t"), 1, 2)
 		a.expect("1")
-		b.takesPart("t", "s", "", false)
+		b.joinShared("t", "s", "", false)
 		b.expect("2")
 		b.c.Close()
 		resume := r.log.pause()
@@ -82,7 +82,7 @@ func TestSharedWhileUsed(t *testing.T) {
 		c.expect("3")
 		c.c.Close()
 		synctest.Wait()
-		if r.isThere("s", false) {
+		if r.hasShared("s", false) {
 			t.Error("it is still there without a consumer")
 		}
 	})
@@ -93,8 +93,8 @@ func TestSharedWhileUsedAfterFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
 		a := r.connect("a")
-		a.takesPart("t", "back", "", false)
-		a.takesPart("t", "gone", "", false)
+		a.joinShared("t", "back", "", false)
+		a.joinShared("t", "gone", "", false)
 		r.connect("").sends(topicNamed("t"), 1, 1)
 		a.expect("1", "1")
 		r.b.PrepareStop()
@@ -102,12 +102,12 @@ func TestSharedWhileUsedAfterFailover(t *testing.T) {
 		synctest.Wait()
 		r.failover()
 		b := r.connect("a")
-		b.takesPart("t", "back", "", false)
+		b.joinShared("t", "back", "", false)
 		b.expect("1")
-		time.Sleep(passingGrace + time.Second)
+		time.Sleep(nonDurableSharedGrace + time.Second)
 		synctest.Wait()
-		if !r.isThere("back", false) || r.isThere("gone", false) {
-			t.Errorf("there are back: %v, gone: %v; want the first", r.isThere("back", false), r.isThere("gone", false))
+		if !r.hasShared("back", false) || r.hasShared("gone", false) {
+			t.Errorf("there are back: %v, gone: %v; want the first", r.hasShared("back", false), r.hasShared("gone", false))
 		}
 	})
 }
@@ -116,7 +116,7 @@ func TestSharedWhileUsedAfterFailover(t *testing.T) {
 func TestSharedWithoutConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
-		time.Sleep(passingGrace * 3 / 2) // nobody waits for consumers of the last master any more
+		time.Sleep(nonDurableSharedGrace * 3 / 2) // nobody waits for consumers of the last master any more
 		a, resume, began := r.connect("a"), r.log.pause(), make(chan error)
 		go func() {
 			_, err := a.c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: "s", Group: SharedBy("", false)})
@@ -129,22 +129,22 @@ func TestSharedWithoutConsumer(t *testing.T) {
 		}
 		resume()
 		synctest.Wait()
-		if !r.isThere("s", false) {
+		if !r.hasShared("s", false) {
 			t.Fatal("the log was to have it")
 		}
-		time.Sleep(passingGrace)
+		time.Sleep(nonDurableSharedGrace)
 		synctest.Wait()
-		if r.isThere("s", false) {
+		if r.hasShared("s", false) {
 			t.Error("it stays, and keeps messages for nobody")
 		}
 	})
 }
 
 // TestSharedAnew: consumers that come together and want another selector than those before them share one subscription.
-func TestSharedAnew(t *testing.T) {
+func TestSharedIsReplacedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
-		if err := wait(t, r.connect("old").takesPart("t", "s", "", true).Close); err != nil {
+		if err := wait(t, r.connect("old").joinShared("t", "s", "", true).Close); err != nil {
 			t.Fatal(err)
 		}
 		resume, began := r.log.pause(), make(chan error)
@@ -169,8 +169,8 @@ func TestSharedAnew(t *testing.T) {
 func TestSharedRefusals(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("a")
-	a.takesPart("t", "shared", "a", true)
-	a.takesPart("t", "live", "a", false)
+	a.joinShared("t", "shared", "a", true)
+	a.joinShared("t", "live", "a", false)
 	a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "own"})
 	for name, spec := range map[string]Spec{
 		"one's own with the name of a shared one": {DurableName: "shared"},
@@ -185,6 +185,6 @@ func TestSharedRefusals(t *testing.T) {
 			wantKind(t, err, KindInUse)
 		})
 	}
-	a.takesPart("t", "own", "a", false) // which is another one
-	a.takesPart("t", "own", "", true)
+	a.joinShared("t", "own", "a", false) // which is another one
+	a.joinShared("t", "own", "", true)
 }

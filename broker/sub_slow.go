@@ -9,7 +9,7 @@ import (
 )
 
 // leastCheck bounds how often slow consumers are looked for.
-const leastCheck = 100 * time.Millisecond
+const minCheckPeriod = 100 * time.Millisecond
 
 // An Aborter is an Outlet that can end one subscription and leave the connection
 // to its client. The subscription has ended already, and reason says why. With
@@ -21,7 +21,7 @@ type Aborter interface {
 // slowness is what is known of one consumer from earlier looks. A consumer is
 // slow if its prefetch is full and messages wait for it, or, where the policy
 // says so, if it has not acknowledged anything for too long.
-type slowness struct {
+type slowState struct {
 	next  time.Time // look
 	acks  uint64    // that it had made at the last look
 	acked time.Time // when they were fewer, or it had nothing to acknowledge
@@ -30,28 +30,28 @@ type slowness struct {
 }
 
 // A laggard is a consumer that was slow for too long.
-type laggard struct {
+type slowConsumer struct {
 	sub    *Subscription
 	policy *Policy
-	known  *slowness
+	state  *slowState
 }
 
 // slowWatch looks for slow consumers. Only its goroutine touches it.
-type slowWatch struct {
-	r    *reign
-	seen map[*Subscription]*slowness
+type slowMonitor struct {
+	r    *master
+	seen map[*Subscription]*slowState
 }
 
-func newSlowWatch(r *reign) *slowWatch {
-	return &slowWatch{r: r, seen: map[*Subscription]*slowness{}}
+func newSlowMonitor(r *master) *slowMonitor {
+	return &slowMonitor{r: r, seen: map[*Subscription]*slowState{}}
 }
 
 // period gives the time between two looks, 0 if no policy asks for them.
-func (w *slowWatch) period() (period time.Duration) {
+func (w *slowMonitor) period() (period time.Duration) {
 	ps := &w.r.cfg.Policies
 	add := func(p *Policy) {
 		if p.Slow.Abort || p.Advise.SlowConsumers {
-			if every := max(p.Slow.CheckPeriod, leastCheck); period == 0 || every < period {
+			if every := max(p.Slow.CheckPeriod, minCheckPeriod); period == 0 || every < period {
 				period = every
 			}
 		}
@@ -65,7 +65,7 @@ func (w *slowWatch) period() (period time.Duration) {
 	return period
 }
 
-func (w *slowWatch) run() {
+func (w *slowMonitor) run() {
 	period := w.period()
 	if period == 0 {
 		return
@@ -77,17 +77,17 @@ func (w *slowWatch) run() {
 		case <-w.r.ctx.Done():
 			return
 		case <-t.C:
-			w.look()
+			w.check()
 		}
 	}
 }
 
 // look looks at all consumers whose policy says that it is time.
-func (w *slowWatch) look() {
+func (w *slowMonitor) check() {
 	now := w.r.cfg.Now()
-	alive := map[*Subscription]*slowness{}
+	alive := map[*Subscription]*slowState{}
 	for _, c := range w.r.connections() {
-		var slow []laggard
+		var slow []slowConsumer
 		for _, s := range c.subscriptions() {
 			p := s.slowPolicy()
 			if p == nil {
@@ -95,15 +95,15 @@ func (w *slowWatch) look() {
 			}
 			k := w.seen[s]
 			if k == nil {
-				k = &slowness{acked: now}
+				k = &slowState{acked: now}
 			}
 			alive[s] = k
 			if now.Before(k.next) {
 				continue
 			}
-			k.next = now.Add(max(p.Slow.CheckPeriod, leastCheck))
-			if w.judge(s, p, k, now) {
-				slow = append(slow, laggard{s, p, k})
+			k.next = now.Add(max(p.Slow.CheckPeriod, minCheckPeriod))
+			if w.evaluate(s, p, k, now) {
+				slow = append(slow, slowConsumer{s, p, k})
 				delete(alive, s)
 			}
 		}
@@ -118,7 +118,7 @@ func (s *Subscription) slowPolicy() *Policy {
 	if s.browser != nil {
 		return nil
 	}
-	for _, l := range s.takesFrom() {
+	for _, l := range s.currentSources() {
 		if p := l.box.policy; p.Slow.Abort || p.Advise.SlowConsumers {
 			return p
 		}
@@ -128,7 +128,7 @@ func (s *Subscription) slowPolicy() *Policy {
 
 // judge notes whether a consumer is slow, and reports whether it has been for
 // too long.
-func (w *slowWatch) judge(s *Subscription, p *Policy, k *slowness, now time.Time) bool {
+func (w *slowMonitor) evaluate(s *Subscription, p *Policy, k *slowState, now time.Time) bool {
 	s.mu.Lock()
 	outstanding, window, acks := len(s.pending)-s.head-s.taken-s.staged-s.kept, s.window, s.acks
 	s.mu.Unlock()
@@ -164,8 +164,8 @@ func (w *slowWatch) judge(s *Subscription, p *Policy, k *slowness, now time.Time
 
 // waiting reports whether a subscription has pending messages and no credit for them. AMQP
 // consumers, and OpenWire consumers with a prefetch of 0, have credit instead of a prefetch.
-func (w *slowWatch) waiting(s *Subscription) bool {
-	for _, l := range s.takesFrom() {
+func (w *slowMonitor) waiting(s *Subscription) bool {
+	for _, l := range s.currentSources() {
 		box, some := l.box, make(chan bool, 1)
 		box.shard.inbox.post(event{kind: evFunc, call: func() {
 			if box.machine == nil {
@@ -188,13 +188,13 @@ func (w *slowWatch) waiting(s *Subscription) bool {
 }
 
 // abort ends slow subscriptions of one connection, or the connection.
-func (w *slowWatch) abort(c *Conn, slow []laggard, now time.Time) {
+func (w *slowMonitor) abort(c *Conn, slow []slowConsumer, now time.Time) {
 	if len(slow) == 0 {
 		return
 	}
 	log := w.r.cfg.Logger
 	out, ok := c.out.(Aborter)
-	if !ok || slices.ContainsFunc(slow, func(l laggard) bool { return l.policy.Slow.AbortConnection }) {
+	if !ok || slices.ContainsFunc(slow, func(l slowConsumer) bool { return l.policy.Slow.AbortConnection }) {
 		log.Info(fmt.Sprintf("aborting connection:%s with %d slow consumers", c.ID(), len(slow)), "client", c.info.ClientID, "remote", c.info.Remote)
 		c.fail(slow[0].reason(now))
 		return
@@ -208,15 +208,15 @@ func (w *slowWatch) abort(c *Conn, slow []laggard, now time.Time) {
 }
 
 // reason says why a consumer is aborted.
-func (l *laggard) reason(now time.Time) error {
+func (l *slowConsumer) reason(now time.Time) error {
 	p := &l.policy.Slow
-	what := fmt.Sprintf("its prefetch of %d has been full while messages wait for %v", l.sub.spec.Prefetch, now.Sub(l.known.since))
+	detail := fmt.Sprintf("its prefetch of %d has been full while messages wait for %v", l.sub.spec.Prefetch, now.Sub(l.state.since))
 	if l.sub.spec.Pull {
-		what = fmt.Sprintf("it has had unacknowledged messages and no credit while messages wait for %v", now.Sub(l.known.since))
+		detail = fmt.Sprintf("it has had unacknowledged messages and no credit while messages wait for %v", now.Sub(l.state.since))
 	}
 	if p.MaxSinceAck > 0 {
-		what = fmt.Sprintf("it has acknowledged nothing for %v (maxTimeSinceLastAck is %v)", now.Sub(l.known.acked), p.MaxSinceAck)
+		detail = fmt.Sprintf("it has acknowledged nothing for %v (maxTimeSinceLastAck is %v)", now.Sub(l.state.acked), p.MaxSinceAck)
 	}
 	return errorf(KindResourceLimit, "consume", "the consumer of %s is slow: %s, seen %d times (maxSlowDuration is %v, maxSlowCount %d)",
-		l.sub.spec.Destination, what, l.known.count, p.MaxDuration, p.MaxCount)
+		l.sub.spec.Destination, detail, l.state.count, p.MaxDuration, p.MaxCount)
 }

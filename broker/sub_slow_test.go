@@ -26,9 +26,9 @@ func slowPolicy(c *clock, change func(*Policy)) func(*Config) {
 
 func TestSlowConsumersAreAborted(t *testing.T) {
 	var c clock
-	var log logged
+	var log logBuffer
 	r := newRig(t, func(cfg *Config) { slowPolicy(&c, func(*Policy) {})(cfg); cfg.Logger = log.logger() })
-	w := newSlowWatch(r.b.current())
+	w := newSlowMonitor(r.b.current())
 	if p := w.period(); p != 30*time.Second {
 		t.Fatalf("a look each %v", p)
 	}
@@ -45,19 +45,19 @@ func TestSlowConsumersAreAborted(t *testing.T) {
 	a.send(volatileMessage(topicNamed("t"), "2"), nil)
 	list := full.expect("1", "2")
 	r.quiet()
-	w.look()
+	w.check()
 	ack(t, live.expect("1")[0], false)
 	live.expect("2")
-	c.pass(29 * time.Second)
-	w.look() // too early
-	c.pass(time.Second)
-	w.look()
-	err := await(t, full.gone)
+	c.advance(29 * time.Second)
+	w.check() // too early
+	c.advance(time.Second)
+	w.check()
+	err := await(t, full.closed)
 	wantKind(t, err, KindResourceLimit)
 	if want := "consume: the consumer of queue://q is slow: its prefetch of 2 has been full while messages wait for 30s, seen 2 times (maxSlowDuration is 30s, maxSlowCount 0)"; err.Error() != want {
 		t.Fatalf("got  %v\nwant %v", err, want)
 	}
-	if len(idle.gone)+len(live.gone)+len(east.gone) > 0 {
+	if len(idle.closed)+len(live.closed)+len(east.closed) > 0 {
 		t.Fatal("another one was aborted")
 	}
 	if n := log.count("aborting connection:" + full.c.ID() + " with 1 slow consumers"); n != 1 {
@@ -72,8 +72,8 @@ func TestSlowConsumersAreAborted(t *testing.T) {
 func TestSlowConsumersByCount(t *testing.T) {
 	var c clock
 	r := newRig(t, slowPolicy(&c, func(p *Policy) { p.Slow.MaxDuration, p.Slow.MaxCount = 0, 3 }))
-	w := newSlowWatch(r.b.current())
-	a := &aborter{client: &client{t: t, got: make(chan *Delivery, 100), gone: make(chan error, 1)}, aborted: make(chan error, 1)}
+	w := newSlowMonitor(r.b.current())
+	a := &aborter{client: &client{t: t, got: make(chan *Delivery, 100), closed: make(chan error, 1)}, aborted: make(chan error, 1)}
 	conn, err := r.b.Connect(ConnInfo{ClientID: "a"}, a)
 	if err != nil {
 		t.Fatal(err)
@@ -84,13 +84,13 @@ func TestSlowConsumersByCount(t *testing.T) {
 	a.expect("1", "2")
 	r.quiet()
 	for range 2 {
-		w.look()
-		c.pass(30 * time.Second)
+		w.check()
+		c.advance(30 * time.Second)
 	}
 	if len(a.aborted) > 0 {
 		t.Fatal("too early")
 	}
-	w.look()
+	w.check()
 	wantKind(t, await(t, a.aborted), KindResourceLimit)
 	// The subscription alone has ended: its messages go to the next one.
 	a.subscribe(Spec{Destination: queueNamed("q")})
@@ -106,7 +106,7 @@ func TestSlowAcknowledgements(t *testing.T) {
 			p.Slow.MaxDuration, p.Slow.MaxCount, p.Slow.MaxSinceAck, p.Slow.CheckPeriod = 0, 1, 40*time.Second, 10*time.Second
 			p.Slow.IgnoreIdle = ignore
 		}))
-		w := newSlowWatch(r.b.current())
+		w := newSlowMonitor(r.b.current())
 		a, slow, quick, idle := r.connect("a"), r.connect("s"), r.connect("q"), r.connect("i")
 		a.sends(queueNamed("q"), 1, 1)
 		a.sends(queueNamed("r"), 1, 9)
@@ -116,23 +116,23 @@ func TestSlowAcknowledgements(t *testing.T) {
 		slow.expect("1")
 		list := quick.expect("1", "2", "3", "4", "5", "6", "7", "8", "9")
 		for i := range 5 {
-			w.look()
-			if len(slow.gone) > 0 {
+			w.check()
+			if len(slow.closed) > 0 {
 				t.Fatalf("aborted at look %d", i)
 			}
 			ack(t, list[i], false)
-			c.pass(10 * time.Second)
+			c.advance(10 * time.Second)
 		}
-		w.look()
-		err := await(t, slow.gone)
+		w.check()
+		err := await(t, slow.closed)
 		if !strings.Contains(err.Error(), "it has acknowledged nothing for 50s (maxTimeSinceLastAck is 40s)") {
 			t.Fatal(err)
 		}
-		if len(quick.gone) > 0 {
+		if len(quick.closed) > 0 {
 			t.Fatal("the quick one was aborted")
 		}
-		if (len(idle.gone) > 0) == ignore {
-			t.Fatalf("idle consumers ignored %v, aborted %v", ignore, len(idle.gone) > 0)
+		if (len(idle.closed) > 0) == ignore {
+			t.Fatalf("idle consumers ignored %v, aborted %v", ignore, len(idle.closed) > 0)
 		}
 	}
 }
@@ -144,19 +144,19 @@ func TestSlowConsumerAdvisory(t *testing.T) {
 		cfg.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Advise.SlowConsumers = true })}
 	})
 	watch := r.watch("SlowConsumer.Queue.q")
-	w := newSlowWatch(r.b.current())
+	w := newSlowMonitor(r.b.current())
 	a := r.connect("a")
 	a.sends(queueNamed("q"), 1, 2)
 	s := a.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 1})
 	a.expect("1")
 	r.quiet()
 	for range 3 {
-		w.look()
-		c.pass(time.Minute)
+		w.check()
+		c.advance(time.Minute)
 	}
-	watch.advised("SlowConsumer.Queue.q event=SlowConsumer consumerId=" + s.ID())
-	watch.silent(r)
-	if len(a.gone) > 0 {
+	watch.expectAdvisories("SlowConsumer.Queue.q event=SlowConsumer consumerId=" + s.ID())
+	watch.expectNoAdvisory(r)
+	if len(a.closed) > 0 {
 		t.Fatal("it was aborted, which nobody asked for")
 	}
 }
@@ -168,7 +168,7 @@ func TestKeptIsNotSlow(t *testing.T) {
 	r := newRig(t, slowPolicy(&c, func(p *Policy) {
 		p.Slow.MaxSinceAck, p.Slow.MaxDuration, p.Slow.IgnoreIdle = time.Second, time.Second, true
 	}))
-	w := newSlowWatch(r.b.current())
+	w := newSlowMonitor(r.b.current())
 	a := r.connect("a")
 	a.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 10})
 	a.sends(queueNamed("q"), 1, 2)
@@ -177,11 +177,11 @@ func TestKeptIsNotSlow(t *testing.T) {
 		d.Sub.Settle(d.ID, d.ID, Outcome{Result: Kept}, nil, nil)
 	}
 	for range 3 {
-		w.look()
-		c.pass(time.Minute)
+		w.check()
+		c.advance(time.Minute)
 	}
-	if len(a.gone) > 0 {
-		t.Errorf("the consumer is aborted: %v", <-a.gone)
+	if len(a.closed) > 0 {
+		t.Errorf("the consumer is aborted: %v", <-a.closed)
 	}
 	first := all[0]
 	first.Sub.Settle(0, all[1].ID, Outcome{}, nil, nil) // a range does not settle them

@@ -10,25 +10,25 @@ import (
 // A link joins a subscription to one mailbox that it takes messages from. Most
 // subscriptions have one; one to a pattern or to several destinations has more,
 // which share its credit.
-type link struct {
+type source struct {
 	sub      *Subscription
 	box      *mailbox
 	consumer *queue.Consumer
 	topic    atomic.Pointer[topic] // of a live subscription to just one
-	left     atomic.Bool           // it has ended, and may still be in lists
+	closed   atomic.Bool           // it has ended, and may still be in lists
 	added    bool                  // the mailbox's machine has the consumer; the shard's own
 	replays  bool                  // the subscription's replay selects, not its selector; likewise
 	declined *declined             // nil until the consumer has declined a message; the shard's own
 }
 
 // link makes a link to a mailbox.
-func (s *Subscription) link(box *mailbox) *link {
-	l := &link{sub: s, box: box}
+func (s *Subscription) newSource(box *mailbox) *source {
+	l := &source{sub: s, box: box}
 	l.consumer = &queue.Consumer{Value: l, Room: s.room, Exclusive: s.spec.Exclusive || box.policy.AllExclusive}
 	if box.policy.UseConsumerPriority {
 		l.consumer.Priority = s.spec.Priority
 	}
-	if s.selector != nil && box.durable == nil && !box.topic() {
+	if s.selector != nil && box.durable == nil && !box.isTopicSubscriber() {
 		l.consumer.Selector = s.selector.String()
 		l.consumer.Match = func(e *queue.Entry) bool { return selectsEntry(s.selector, e) }
 	}
@@ -38,13 +38,13 @@ func (s *Subscription) link(box *mailbox) *link {
 
 // attach lets a link take from its mailbox. It reports false if the
 // subscription has ended or has this mailbox already.
-func (s *Subscription) attach(l *link) bool {
+func (s *Subscription) attach(l *source) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
 		return false
 	}
-	if _, there := s.boxes[l.box]; there {
+	if _, exists := s.boxes[l.box]; exists {
 		return false
 	}
 	if s.boxes == nil {
@@ -54,8 +54,8 @@ func (s *Subscription) attach(l *link) bool {
 	if s.pool == nil {
 		l.consumer.Credit = s.window
 	}
-	s.links = append(s.links, l) // readers have the list as it was
-	l.box.consumerCame(l)
+	s.sources = append(s.sources, l) // readers have the list as it was
+	l.box.addConsumer(l)
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
 		l.box.open().Add(l.consumer)
 		l.added = true
@@ -64,11 +64,11 @@ func (s *Subscription) attach(l *link) bool {
 }
 
 // unlink takes back an attach. It reports false if that was done already.
-func (s *Subscription) unlink(l *link) bool {
+func (s *Subscription) removeSource(l *source) bool {
 	s.mu.Lock()
-	i := slices.Index(s.links, l)
+	i := slices.Index(s.sources, l)
 	if i >= 0 {
-		s.links = slices.Delete(slices.Clone(s.links), i, i+1)
+		s.sources = slices.Delete(slices.Clone(s.sources), i, i+1)
 		delete(s.boxes, l.box)
 	}
 	s.mu.Unlock()
@@ -82,33 +82,33 @@ func (s *Subscription) unlink(l *link) bool {
 // subscriptions with wildcards, and those that came at the moment of the
 // deletion, have links to a queue that is deleted: the former let go of it, the
 // latter take from the queue that is made anew. Called by the shard.
-func (l *link) orphaned() {
+func (l *source) queueDeleted() {
 	s, r := l.sub, l.sub.conn.r
-	if !s.unlink(l) {
+	if !s.removeSource(l) {
 		return // the subscription has ended, or looks for the queue itself
 	}
-	r.directory.mu.RLock()
+	r.registry.mu.RLock()
 	watches := s.watching(l.box.dest)
-	r.directory.mu.RUnlock()
+	r.registry.mu.RUnlock()
 	if watches {
 		return
 	}
 	r.wg.Go(func() {
 		if err := s.takeFrom(l.box.dest); err != nil && s.conn.ctx.Err() == nil {
-			r.complain(err, "a consumer gets nothing: its queue was deleted and cannot be made again", "queue", l.box.name, "client", s.conn.name())
+			r.logFailure(err, "a consumer gets nothing: its queue was deleted and cannot be made again", "queue", l.box.name, "client", s.conn.name())
 		}
 	})
 }
 
 // detach takes a link away for good; why says how what it holds goes back.
-func (l *link) detach(why queue.Reason) {
+func (l *source) detach(why queue.Reason) {
 	box := l.box
-	if box.topic() {
+	if box.isTopicSubscriber() {
 		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ReasonSubscriberClosed) }})
 		return
 	}
-	box.life.use(l.sub.conn.r.now())
-	box.consumerWent(l)
+	box.lastUse.use(l.sub.conn.r.now())
+	box.removeConsumer(l)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		if box.machine != nil {
 			box.machine.Leave(l.consumer, why)
@@ -116,8 +116,8 @@ func (l *link) detach(why queue.Reason) {
 		}
 	}})
 	// The next one attaches behind this event, so it may be let in at once.
-	if box.exit() && !l.sub.conn.r.stopping.Load() {
-		l.sub.conn.r.pass(box)
+	if box.release() && !l.sub.conn.r.stopping.Load() {
+		l.sub.conn.r.deleteShared(box)
 	}
 }
 
@@ -140,9 +140,9 @@ func (s *Subscription) reopened() {
 		return
 	}
 	s.mu.Lock()
-	links := s.links
+	sources := s.sources
 	s.mu.Unlock()
-	for _, l := range links {
+	for _, l := range sources {
 		l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
 			if l.box.machine != nil {
 				l.box.machine.Wake(l.consumer)
@@ -150,12 +150,12 @@ func (s *Subscription) reopened() {
 		}})
 	}
 	if s.browser != nil {
-		s.browser.tell(func() {})
+		s.browser.post(func() {})
 	}
 }
 
 // lent lets a mailbox look again: its consumer has got a credit that it waited for.
-func lent(c *queue.Consumer) {
-	box := c.Value.(*link).box
+func creditGranted(c *queue.Consumer) {
+	box := c.Value.(*source).box
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the dispatch that follows takes it
 }

@@ -22,8 +22,8 @@ func TestClientThatDoesNotRead(t *testing.T) {
 			}
 			r.quiet()
 			held := len(slow.got)
-			if most := maxUnwritten/size + 1; held == 0 || held > most {
-				t.Fatalf("a client that does not read was handed %d messages, want at most %d", held, most)
+			if maximum := maxUnwritten/size + 1; held == 0 || held > maximum {
+				t.Fatalf("a client that does not read was handed %d messages, want at most %d", held, maximum)
 			}
 			if d.Kind == message.Queue {
 				fast.subscribe(Spec{Destination: d, Prefetch: n})

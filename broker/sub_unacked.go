@@ -45,7 +45,7 @@ func (s *Subscription) Withdraw(id uint64) {
 	if tx == nil {
 		return
 	}
-	var found *acking
+	var found *ackSet
 	tx.mu.Lock()
 	for i, a := range slices.Backward(tx.acks) {
 		if len(a.held) == 1 && a.held[0].Sub == s && a.held[0].ID == id {

@@ -32,7 +32,7 @@ func (s *Subscription) countUnacked(bytes int64) {
 	}
 }
 
-func (r *reign) unackedLimit() int64 { return max(maxUnacked, r.cfg.Limits.Transaction) }
+func (r *master) unackedLimit() int64 { return max(maxUnacked, r.cfg.Limits.Transaction) }
 
 // resumeConsumers ends the pause of each subscription that the budget no longer stops.
 func (c *Conn) resumeConsumers() {
@@ -51,7 +51,7 @@ func (c *Conn) resumeConsumers() {
 
 // warnIfPaused logs that the budget has stopped a consumer.
 func (s *Subscription) warnIfPaused() {
-	if r := s.conn.r; s.room.Paused() && r.usage.tell("unacknowledged") {
+	if r := s.conn.r; s.room.Paused() && r.usage.shouldLog("unacknowledged") {
 		r.cfg.Logger.Warn("Dispatch to a consumer pauses until it acknowledges messages; transactionLimit raises the limit",
 			"destination", s.spec.Destination.String(), "remote", s.conn.info.Remote, "unacknowledged", s.Outstanding(), "limit", r.unackedLimit())
 	}

@@ -10,93 +10,93 @@ import (
 
 // A topic is a name that feeds subscriptions. Nothing of it is in the store.
 type topic struct {
-	r        *reign
-	dest     message.Destination
-	owner    *Conn // of a temporary topic
-	policy   *Policy
-	stats    counters
-	ledger   ledger
-	label    *traceLabel // nil: its messages are not traced
-	life     life
-	charge   charge
-	number   uint64                   // orders the topics by creation
-	declared atomic.Bool              // the configuration or an operator has created it, so it is not evicted
-	recovery *recovery                // of the last messages, nil if the policy has none
-	audience atomic.Pointer[audience] // copied on write under the directory's lock; nil: nobody
-	spare    []*link                  // see served; guarded by the directory's lock
+	r           *master
+	dest        message.Destination
+	owner       *Conn // of a temporary topic
+	policy      *Policy
+	stats       counters
+	ledger      ledger
+	label       *traceLabel // nil: its messages are not traced
+	lastUse     lastUse
+	charge      charge
+	number      uint64                        // orders the topics by creation
+	declared    atomic.Bool                   // the configuration or an operator has created it, so it is not evicted
+	retroactive *retroactiveBuffer            // of the last messages, nil if the policy has none
+	subscribers atomic.Pointer[subscriberSet] // copied on write under the directory's lock; nil: nobody
+	standby     []*source                     // see served; guarded by the directory's lock
 }
 
 // An audience is the live subscriptions of a topic, by shard: a message is one
 // event for each shard, however many listen there.
-type audience struct {
-	parts      []part
+type subscriberSet struct {
+	parts      []shardSources
 	n          int
-	gone       int // links in parts that have left; see drop
+	closed     int // links in parts that have left; see drop
 	unfiltered int // subscriptions that take every message
 }
 
-type part struct {
-	shard *shard
-	links []*link
+type shardSources struct {
+	shard   *shard
+	sources []*source
 }
 
 // served reports whether another broker gets the messages of the topic another way already: each side may have
 // a connector to the other one, in both directions. It would get them twice. The way that came first counts, as in
 // ActiveMQ, and the others are spare. The directory's lock is held.
-func (t *topic) served(l *link) bool {
-	to := l.sub.spec.neighbour()
-	return to != "" && slices.ContainsFunc(t.listeners(), func(o *link) bool {
-		return o.sub.spec.neighbour() == to && o.sub.spec.Selector == l.sub.spec.Selector && !o.sub.conn.is(l.sub.conn)
+func (t *topic) alreadyForwarded(l *source) bool {
+	to := l.sub.spec.adjacentBroker()
+	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
+		return o.sub.spec.adjacentBroker() == to && o.sub.spec.Selector == l.sub.spec.Selector && !o.sub.conn.is(l.sub.conn)
 	})
 }
 
 // join adds a live subscription. The directory's lock is held.
-func (t *topic) join(l *link) {
-	if t.served(l) {
-		t.spare = append(t.spare, l)
+func (t *topic) join(l *source) {
+	if t.alreadyForwarded(l) {
+		t.standby = append(t.standby, l)
 		return
 	}
-	if v := t.recovery; v != nil && (l.sub.spec.Retroactive || t.policy.AlwaysRetroactive) {
+	if v := t.retroactive; v != nil && (l.sub.spec.Retroactive || t.policy.AlwaysRetroactive) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.replay(l)
 	}
-	next := &audience{n: 1, unfiltered: l.unfiltered()}
+	next := &subscriberSet{n: 1, unfiltered: l.unfiltered()}
 	found := false
-	if old := t.audience.Load(); old != nil {
-		next.n, next.gone = old.n+1, old.gone
+	if old := t.subscribers.Load(); old != nil {
+		next.n, next.closed = old.n+1, old.closed
 		next.unfiltered += old.unfiltered
 		next.parts = append(next.parts, old.parts...)
 		for i := range next.parts {
 			if p := &next.parts[i]; p.shard == l.box.shard {
-				p.links = append(p.links, l) // what is behind the end is nobody's yet
+				p.sources = append(p.sources, l) // what is behind the end is nobody's yet
 				found = true
 			}
 		}
 	}
 	if !found {
-		next.parts = append(next.parts, part{l.box.shard, []*link{l}})
+		next.parts = append(next.parts, shardSources{l.box.shard, []*source{l}})
 	}
-	t.audience.Store(next)
+	t.subscribers.Store(next)
 	t.stats.consumers.Store(int64(next.n))
 }
 
 // leave takes a live subscription away. The directory's lock is held.
-func (t *topic) leave(l *link) {
-	if i := slices.Index(t.spare, l); i >= 0 {
-		t.spare = slices.Delete(t.spare, i, i+1)
+func (t *topic) leave(l *source) {
+	if i := slices.Index(t.standby, l); i >= 0 {
+		t.standby = slices.Delete(t.standby, i, i+1)
 		return
 	}
 	t.drop(l)
-	waiting := t.spare
-	t.spare = nil
+	waiting := t.standby
+	t.standby = nil
 	for _, l := range waiting {
 		t.join(l)
 	}
 }
 
 // unfiltered returns 1 if the subscription takes every message, otherwise 0.
-func (l *link) unfiltered() int {
+func (l *source) unfiltered() int {
 	if l.sub.selector == nil && !l.sub.spec.NoLocal {
 		return 1
 	}
@@ -134,7 +134,7 @@ func (t *topic) noSubscription(m *message.Message, from *Conn) {
 // a durable subscription has the message; otherwise it is counted if no subscription selects it.
 func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bool) bool {
 	t.stats.accept(m, false)
-	if m.Destination != t.dest && (t.recovery != nil || t.audience.Load() != nil) {
+	if m.Destination != t.dest && (t.retroactive != nil || t.subscribers.Load() != nil) {
 		c := *m
 		if c.Original.IsZero() {
 			c.Original = m.Destination
@@ -142,7 +142,7 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bo
 		c.Destination = t.dest
 		m = &c
 	}
-	if v := t.recovery; v != nil {
+	if v := t.retroactive; v != nil {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.add(m, from)
@@ -160,7 +160,7 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bo
 		pub.shards.Store(int32(len(a.parts)))
 	}
 	for i, p := range a.parts {
-		ev := event{kind: evPublish, links: p.links, msg: m, from: from, publication: pub}
+		ev := event{kind: evPublish, sources: p.sources, msg: m, from: from, publication: pub}
 		if i == len(a.parts)-1 {
 			ev.bytes = bytes
 		}
@@ -170,25 +170,25 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bo
 }
 
 // listeners returns the live subscriptions; t may be nil.
-func (t *topic) listeners() (all []*link) {
+func (t *topic) listeners() (all []*source) {
 	if t == nil {
 		return nil
 	}
-	if a := t.audience.Load(); a != nil {
+	if a := t.subscribers.Load(); a != nil {
 		all = slices.Collect(a.members())
 	}
 	return all
 }
 
 // topic gives a topic, made on first use.
-func (r *reign) topic(op string, d message.Destination) (*topic, error) {
+func (r *master) topic(op string, d message.Destination) (*topic, error) {
 	return r.topicFor(op, d, creator{})
 }
 
 // declareTopic creates a topic that stays although nobody uses it.
-func (r *reign) declareTopic(op string, d message.Destination) error {
-	r.directory.mu.Lock()
-	defer r.directory.mu.Unlock()
+func (r *master) declareTopic(op string, d message.Destination) error {
+	r.registry.mu.Lock()
+	defer r.registry.mu.Unlock()
 	t, err := r.topicLocked(op, d, creator{})
 	if err == nil {
 		t.declared.Store(true)
@@ -197,14 +197,14 @@ func (r *reign) declareTopic(op string, d message.Destination) error {
 }
 
 // topicFor is topic for a client, whose limits apply to a new topic.
-func (r *reign) topicFor(op string, d message.Destination, by creator) (*topic, error) {
-	dir := &r.directory
-	dir.mu.RLock()
-	t := dir.topics[d.Name]
+func (r *master) topicFor(op string, d message.Destination, by creator) (*topic, error) {
+	reg := &r.registry
+	reg.mu.RLock()
+	t := reg.topics[d.Name]
 	if d.Kind == message.TempTopic {
-		t, _ = dir.temps[d].(*topic)
+		t, _ = reg.temps[d].(*topic)
 	}
-	dir.mu.RUnlock()
+	reg.mu.RUnlock()
 	if t != nil {
 		return t, nil
 	}
@@ -214,19 +214,19 @@ func (r *reign) topicFor(op string, d message.Destination, by creator) (*topic, 
 	if by.user != "" {
 		r.countCreators()
 	}
-	dir.mu.Lock()
-	defer dir.mu.Unlock()
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
 	return r.topicLocked(op, d, by)
 }
 
-func (r *reign) newTopic(d message.Destination) *topic {
+func (r *master) newTopic(d message.Destination) *topic {
 	p := r.policy(d)
-	return &topic{r: r, dest: d, policy: p, recovery: newRecovery(r, d, p), label: r.trace.place(d, nil, p)}
+	return &topic{r: r, dest: d, policy: p, retroactive: newRetroactiveBuffer(r, d, p), label: r.trace.place(d, nil, p)}
 }
 
 // topicLocked is topicFor while the directory's lock is held.
-func (r *reign) topicLocked(op string, d message.Destination, by creator) (*topic, error) {
-	if t := r.directory.topics[d.Name]; t != nil {
+func (r *master) topicLocked(op string, d message.Destination, by creator) (*topic, error) {
+	if t := r.registry.topics[d.Name]; t != nil {
 		return t, nil
 	}
 	if err := r.mayAdd(op, d); err != nil {
@@ -241,17 +241,17 @@ func (r *reign) topicLocked(op string, d message.Destination, by creator) (*topi
 }
 
 // addTopic creates a topic. All subscriptions with a matching pattern join it. The directory's lock is held.
-func (r *reign) addTopic(d message.Destination, taken charge) *topic {
-	dir := &r.directory
+func (r *master) addTopic(d message.Destination, taken charge) *topic {
+	reg := &r.registry
 	d.Name = strings.Clone(d.Name) // it may be part of a long name with commas
 	t := r.newTopic(d)
-	t.life.begin(r.now())
-	t.charge, t.number = taken, dir.topicsCame.Add(1)
-	dir.topics[d.Name] = t
-	dir.topicNames.add(d.Name)
-	dir.count(d, 1)
-	for s := range dir.watchers.candidates(d.Name) {
-		s.meetTopic(t)
+	t.lastUse.begin(r.now())
+	t.charge, t.number = taken, reg.topicsCreated.Add(1)
+	reg.topics[d.Name] = t
+	reg.topicNames.add(d.Name)
+	reg.count(d, 1)
+	for s := range reg.watchers.candidates(d.Name) {
+		s.topicCreated(t)
 	}
 	r.observe(Event{Kind: DestinationAdded, Destination: d})
 	return t

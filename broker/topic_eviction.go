@@ -27,10 +27,10 @@ type topicEviction struct {
 // unused reports whether the topic can be removed without any effect on messages. Subscriptions with
 // wildcards join it again when it is created again. The directory's lock is held.
 func (t *topic) unused() bool {
-	if t.declared.Load() || len(t.spare) > 0 || !t.r.directory.durables[t.dest.Name].empty() || !t.recovery.empty() {
+	if t.declared.Load() || len(t.standby) > 0 || !t.r.registry.durables[t.dest.Name].empty() || !t.retroactive.empty() {
 		return false
 	}
-	if a := t.audience.Load(); a != nil {
+	if a := t.subscribers.Load(); a != nil {
 		for l := range a.members() {
 			if !slices.ContainsFunc(l.sub.pattern, func(p message.Destination) bool { return p.Kind == t.dest.Kind && Match(p.Name, t.dest.Name) }) {
 				return false
@@ -42,8 +42,8 @@ func (t *topic) unused() bool {
 
 // limitUnusedTopics is called before a topic is created. Each time that half of the limit has been
 // created, it keeps the other half. The directory's write lock is held.
-func (r *reign) limitUnusedTopics(next message.Destination) {
-	e, half := &r.directory.eviction, r.directory.resources.quotas.UnusedTopics/2
+func (r *master) limitUnusedTopics(next message.Destination) {
+	e, half := &r.registry.eviction, r.registry.resources.quotas.UnusedTopics/2
 	if e.added >= half {
 		e.added = 0
 		r.evictTopics(half, r.now())
@@ -57,8 +57,8 @@ func topicWeight(d message.Destination) int {
 
 // evictIdleTopics makes space for a destination that a limit refuses. It reports whether it removed a
 // topic. The directory's write lock is held.
-func (r *reign) evictIdleTopics() bool {
-	e, now := &r.directory.eviction, r.now()
+func (r *master) evictIdleTopics() bool {
+	e, now := &r.registry.eviction, r.now()
 	if since := now - e.scanned; since >= 0 && since < idleTopicScan.Milliseconds() {
 		return false
 	}
@@ -68,21 +68,21 @@ func (r *reign) evictIdleTopics() bool {
 
 // evictTopics removes unused topics whose last use was at or before a time, except for the most recent
 // ones up to the weight keep. It reports whether it removed any.
-func (r *reign) evictTopics(keep int, before int64) (removed bool) {
+func (r *master) evictTopics(keep int, before int64) (removed bool) {
 	type candidate struct {
 		*topic
 		used int64
 	}
 	var all []candidate
-	for _, t := range r.directory.topics {
-		if used := t.life.used.Load(); used <= before && t.unused() {
+	for _, t := range r.registry.topics {
+		if used := t.lastUse.used.Load(); used <= before && t.unused() {
 			all = append(all, candidate{t, used})
 		}
 	}
 	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.used, a.used), cmp.Compare(b.number, a.number)) })
 	subs := map[*Subscription]struct{}{}
 	for _, t := range all {
-		if keep -= topicWeight(t.dest); keep >= 0 || !t.life.end(t.used) {
+		if keep -= topicWeight(t.dest); keep >= 0 || !t.lastUse.end(t.used) {
 			continue
 		}
 		for _, l := range t.listeners() { // they stay in its audience for a message that is being published
@@ -92,7 +92,7 @@ func (r *reign) evictTopics(keep int, before int64) (removed bool) {
 		removed = true
 	}
 	for s := range subs {
-		s.setTopics(slices.DeleteFunc(s.topics, func(t *topic) bool { return t.life.ended() }))
+		s.setTopics(slices.DeleteFunc(s.topics, func(t *topic) bool { return t.lastUse.ended() }))
 	}
 	return removed
 }

@@ -13,10 +13,10 @@ import (
 )
 
 // retains sends a message that topics are to retain; an empty one clears them.
-func (o *client) retains(topics, body string, expires int64) {
+func (o *client) sendRetained(topics, body string, expires int64) {
 	o.t.Helper()
 	m := persistent(topicNamed(topics), body)
-	m.Properties = append(m.Properties, message.Property{Name: retain, Value: true})
+	m.Properties = append(m.Properties, message.Property{Name: propRetain, Value: true})
 	m.Expiration = expires
 	o.send(m, nil)
 }
@@ -53,11 +53,11 @@ func TestRecentlyRetained(t *testing.T) {
 	if o.c.Retained(topicNamed("B")) != nil {
 		t.Error("something is retained for a topic without messages")
 	}
-	o.retains("A", "1", 0)
-	o.retains("B", "1", 0)
+	o.sendRetained("A", "1", 0)
+	o.sendRetained("B", "1", 0)
 	r.quiet()
 	all := o.c.Retained(topicNamed(">"))
-	o.retains("B", "2", 0)
+	o.sendRetained("B", "2", 0)
 	r.quiet()
 	recent := map[string]bool{}
 	for m, err := range all {
@@ -75,8 +75,8 @@ func TestRecentlyRetained(t *testing.T) {
 func TestClearOneOfSeveral(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
-	c.retains("A,B", "1", 0)
-	c.retains("A", "", 0)
+	c.sendRetained("A,B", "1", 0)
+	c.sendRetained("A", "", 0)
 	for range 2 {
 		r.wantRetained(map[string]string{"B": "1"})
 		r.failover()
@@ -87,8 +87,8 @@ func TestClearOneOfSeveral(t *testing.T) {
 func TestExpireOneOfSeveral(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
-	c.retains("A,B", "1", 0)
-	c.retains("A", "2", 1)
+	c.sendRetained("A,B", "1", 0)
+	c.sendRetained("A", "2", 1)
 	for range 2 {
 		r.wantRetained(map[string]string{"B": "1"})
 		r.failover()
@@ -107,7 +107,7 @@ func TestRetainAndClear(t *testing.T) {
 		if random.IntN(3) > 0 {
 			body = fmt.Sprint(i)
 		}
-		c.retains(strings.Join(some, ","), body, 0)
+		c.sendRetained(strings.Join(some, ","), body, 0)
 		for _, name := range some {
 			if want[name] = body; body == "" {
 				delete(want, name)
@@ -121,10 +121,10 @@ func TestRetainAndClear(t *testing.T) {
 	}
 	slices.Sort(topics)
 	for _, name := range topics {
-		c.retains(name, "", 0)
+		c.sendRetained(name, "", 0)
 	}
 	r.wantRetained(nil)
-	if info, _ := r.st.Queue(r.b.current().shelf.box.id); info.Depth != 0 {
+	if info, _ := r.st.Queue(r.b.current().retained.box.id); info.Depth != 0 {
 		t.Errorf("%d messages are left in the store", info.Depth)
 	}
 }

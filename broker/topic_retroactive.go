@@ -13,9 +13,9 @@ import (
 
 // ActiveMQ's bounds where the configuration gives none.
 const (
-	standardRecoverCount = 100
-	standardRecoverBytes = 64 << 10
-	standardRecoverTime  = time.Minute
+	defaultRecoverCount = 100
+	defaultRecoverBytes = 64 << 10
+	defaultRecoverTime  = time.Minute
 )
 
 // A recovery keeps the last messages of a topic for retroactive subscriptions.
@@ -25,44 +25,44 @@ const (
 // Publishing and joining hold its lock while they tell the shards, so that they
 // stand in one order: a message is either replayed to who joins or published to
 // it, and what is replayed comes first.
-type recovery struct {
+type retroactiveBuffer struct {
 	count  int
 	bytes  int
-	life   time.Duration // 0: for ever
+	maxAge time.Duration // 0: for ever
 	now    func() time.Time
 	memory *atomic.Int64 // of the broker
 
 	mu   sync.Mutex
-	kept []remembered // the oldest first
+	kept []bufferedMessage // the oldest first
 	size int
 }
 
-type remembered struct {
+type bufferedMessage struct {
 	msg  *message.Message
 	from uint64 // connection, 0 for none
 	at   time.Time
 }
 
 // newRecovery gives what a topic's policy asks for, nil for nothing.
-func newRecovery(r *reign, d message.Destination, p *Policy) *recovery {
-	v := &recovery{count: math.MaxInt, bytes: p.pendingBytes(), now: r.cfg.Now, memory: &r.usage.memory}
+func newRetroactiveBuffer(r *master, d message.Destination, p *Policy) *retroactiveBuffer {
+	v := &retroactiveBuffer{count: math.MaxInt, bytes: p.pendingBytes(), now: r.cfg.Now, memory: &r.usage.memory}
 	n := int(min(p.RecoverySize, math.MaxInt32))
-	or := func(standard int) int {
+	or := func(fallback int) int {
 		if n > 0 {
 			return n
 		}
-		return standard
+		return fallback
 	}
 	switch p.Recovery {
 	case RecoverLast:
 		v.count = 1
 	case RecoverCount:
-		v.count = or(standardRecoverCount)
+		v.count = or(defaultRecoverCount)
 	case RecoverBytes:
-		v.bytes = min(v.bytes, or(standardRecoverBytes))
+		v.bytes = min(v.bytes, or(defaultRecoverBytes))
 	case RecoverTimed:
-		if v.life = p.RecoveryTime; v.life <= 0 {
-			v.life = standardRecoverTime
+		if v.maxAge = p.RecoveryTime; v.maxAge <= 0 {
+			v.maxAge = defaultRecoverTime
 		}
 	default:
 		return nil
@@ -74,12 +74,12 @@ func newRecovery(r *reign, d message.Destination, p *Policy) *recovery {
 }
 
 // add keeps a message. The lock is held.
-func (v *recovery) add(m *message.Message, from *Conn) {
-	k := remembered{msg: m}
+func (v *retroactiveBuffer) add(m *message.Message, from *Conn) {
+	k := bufferedMessage{msg: m}
 	if from != nil {
 		k.from = from.id
 	}
-	if v.life > 0 {
+	if v.maxAge > 0 {
 		k.at = v.now()
 	}
 	v.kept = append(v.kept, k)
@@ -88,32 +88,32 @@ func (v *recovery) add(m *message.Message, from *Conn) {
 }
 
 // trim drops what is too much or too old, the oldest first. The lock is held.
-func (v *recovery) trim() {
+func (v *retroactiveBuffer) trim() {
 	n := 0
 	var oldest time.Time
-	if v.life > 0 {
-		oldest = v.now().Add(-v.life)
+	if v.maxAge > 0 {
+		oldest = v.now().Add(-v.maxAge)
 	}
 	for ; n < len(v.kept); n++ {
 		k := &v.kept[n]
-		if len(v.kept)-n <= v.count && v.size <= v.bytes && (v.life == 0 || k.at.After(oldest)) {
+		if len(v.kept)-n <= v.count && v.size <= v.bytes && (v.maxAge == 0 || k.at.After(oldest)) {
 			break
 		}
 		v.grow(-k.msg.Size())
-		*k = remembered{}
+		*k = bufferedMessage{}
 	}
 	if v.kept = v.kept[n:]; len(v.kept) == 0 {
 		v.kept = nil
 	}
 }
 
-func (v *recovery) grow(n int) {
+func (v *retroactiveBuffer) grow(n int) {
 	v.size += n
 	v.memory.Add(int64(n))
 }
 
 // empty reports whether nothing is kept any more.
-func (v *recovery) empty() bool {
+func (v *retroactiveBuffer) empty() bool {
 	if v == nil {
 		return true
 	}
@@ -124,11 +124,11 @@ func (v *recovery) empty() bool {
 }
 
 // replay hands what is kept to a subscription that joins. The lock is held.
-func (v *recovery) replay(l *link) {
+func (v *retroactiveBuffer) replay(l *source) {
 	v.trim()
 	for _, k := range v.kept {
 		if !l.sub.spec.NoLocal || l.sub.conn.id != k.from {
-			l.box.shard.inbox.post(event{kind: evPublish, links: []*link{l}, msg: k.msg})
+			l.box.shard.inbox.post(event{kind: evPublish, sources: []*source{l}, msg: k.msg})
 		}
 	}
 }
@@ -136,7 +136,7 @@ func (v *recovery) replay(l *link) {
 // recoverDurable replays the kept messages of its topics to a retroactive durable subscription that
 // has never received a message. Like the kept messages, the replayed copies are only in memory.
 func (s *Subscription) recoverDurable(all []message.Destination) {
-	r, box := s.conn.r, s.place()
+	r, box := s.conn.r, s.storedMailbox()
 	unused := func() bool {
 		info, ok := r.cfg.Store.Queue(box.id)
 		return ok && info.Last == 0 && box.stats.enqueued.Load() == 0
@@ -145,11 +145,11 @@ func (s *Subscription) recoverDurable(all []message.Destination) {
 		return
 	}
 	var replay []*message.Message
-	for _, t := range r.directory.recovering(all) {
+	for _, t := range r.registry.recovering(all) {
 		if !s.spec.Retroactive && !t.policy.AlwaysRetroactive {
 			continue
 		}
-		v := t.recovery
+		v := t.retroactive
 		v.mu.Lock()
 		v.trim()
 		for _, k := range v.kept {
@@ -174,12 +174,12 @@ func (ps *Policies) recovers() bool {
 }
 
 // recovering returns the topics that match one of the names and keep messages.
-func (d *directory) recovering(names []message.Destination) []*topic {
+func (d *registry) recovering(names []message.Destination) []*topic {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	var found []*topic
 	add := func(t *topic) {
-		if t != nil && t.recovery != nil && !slices.Contains(found, t) {
+		if t != nil && t.retroactive != nil && !slices.Contains(found, t) {
 			found = append(found, t)
 		}
 	}
@@ -189,7 +189,7 @@ func (d *directory) recovering(names []message.Destination) []*topic {
 			continue
 		}
 		for _, t := range d.topics {
-			if t.recovery != nil && Match(name.Name, t.dest.Name) {
+			if t.retroactive != nil && Match(name.Name, t.dest.Name) {
 				add(t)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func recovering(c *clock, change func(*Policy)) func(*Config) {
+func withRecovery(c *clock, change func(*Policy)) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Now = c.now
 		cfg.Policies.Default = &Entry{Policy: policyWith(change)}
@@ -34,14 +34,14 @@ func TestRetroactiveSubscriptions(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var clock clock
-			r := newRig(t, recovering(&clock, c.change))
+			r := newRig(t, withRecovery(&clock, c.change))
 			a, b, plain := r.connect("a"), r.connect("b"), r.connect("p")
 			for i := 1; i <= 5; i++ {
 				m := volatileMessage(topicNamed("t"), fmt.Sprint(i))
 				m.Persistent = i%2 == 0
 				a.send(m, nil)
 				if i < 5 {
-					clock.pass(time.Second)
+					clock.advance(time.Second)
 				}
 			}
 			b.subscribe(Spec{Destination: topicNamed("t"), Retroactive: true})
@@ -50,7 +50,7 @@ func TestRetroactiveSubscriptions(t *testing.T) {
 			a.send(volatileMessage(topicNamed("t"), "6"), nil)
 			b.expect(append(slices.Clone(c.want), "6")...)
 			plain.expect("6")
-			clock.pass(time.Hour)
+			clock.advance(time.Hour)
 			if n := r.b.Usage().Memory; n < int64(len(c.want))*256 {
 				t.Fatalf("%d bytes of memory are counted", n)
 			}
@@ -60,7 +60,7 @@ func TestRetroactiveSubscriptions(t *testing.T) {
 
 func TestRetroactiveSelectorsAndNoLocal(t *testing.T) {
 	var clock clock
-	r := newRig(t, recovering(&clock, func(p *Policy) { p.Recovery, p.AlwaysRetroactive = RecoverCount, true }))
+	r := newRig(t, withRecovery(&clock, func(p *Policy) { p.Recovery, p.AlwaysRetroactive = RecoverCount, true }))
 	a, b := r.connect("a"), r.connect("b")
 	a.send(volatileMessage(topicNamed("t"), "1"), nil)
 	b.send(volatileMessage(topicNamed("t"), "2").With("a", int32(1)), nil)
@@ -71,9 +71,9 @@ func TestRetroactiveSelectorsAndNoLocal(t *testing.T) {
 }
 
 // Who joins while messages are published gets each of them once and in order.
-func TestJoiningRetroactivelyIsOneOrder(t *testing.T) {
+func TestRetroactiveJoinKeepsOrder(t *testing.T) {
 	var clock clock
-	r := newRig(t, recovering(&clock, func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 100000 }))
+	r := newRig(t, withRecovery(&clock, func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 100000 }))
 	const n = 500
 	a := r.connect("")
 	var wg sync.WaitGroup
@@ -103,19 +103,19 @@ func TestJoiningRetroactivelyIsOneOrder(t *testing.T) {
 }
 
 // A topic that keeps something is not collected.
-func TestKeptMessagesKeepTheirTopic(t *testing.T) {
+func TestBufferedMessagesKeepTheirTopic(t *testing.T) {
 	var c clock
-	r := newRig(t, collecting(&c, func(cfg *Config) {
+	r := newRig(t, withGC(&c, func(cfg *Config) {
 		cfg.Policies.Default.Policy.Recovery, cfg.Policies.Default.Policy.RecoveryTime = RecoverTimed, time.Minute
 	}))
 	a := r.connect("")
 	a.send(volatileMessage(topicNamed("t"), "1"), nil)
-	c.pass(30 * time.Second)
+	c.advance(30 * time.Second)
 	r.sweep()
 	if got := r.names(); got != "[topic://t]" {
 		t.Fatalf("left %s", got)
 	}
-	c.pass(31 * time.Second)
+	c.advance(31 * time.Second)
 	r.sweep()
 	if got := r.names(); got != "[]" {
 		t.Fatalf("left %s", got)

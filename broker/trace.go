@@ -20,7 +20,7 @@ const traceChunkRecords = 1024
 // every message, so a record is 32 bytes without pointers: the garbage collector does not scan it.
 // A record has a hash of the message id, and refers to names by their index in its chunk.
 type traceLog struct {
-	r     *reign
+	r     *master
 	limit int // bytes; 0: tracing is off
 	seed  maphash.Seed
 
@@ -104,7 +104,7 @@ func labelOf(c *Conn) *traceLabel {
 	return c.label
 }
 
-func (t *traceLog) init(r *reign) {
+func (t *traceLog) init(r *master) {
 	t.r, t.seed, t.limit = r, maphash.MakeSeed(), int(max(r.cfg.TraceBytes, 0))
 	if r.cfg.TraceBytes == 0 {
 		t.limit = defaultTraceBytes
@@ -207,7 +207,7 @@ func (t *traceLog) delivered(d *Delivery, m *message.Message) {
 		rec.kind = traceRedelivered
 	}
 	_, rec.seq = d.Number()
-	t.add(rec, m, d.link.box.label, d.Sub.conn.label, "")
+	t.add(rec, m, d.source.box.label, d.Sub.conn.label, "")
 }
 
 func (t *traceLog) exit(x *exit, stored bool) {

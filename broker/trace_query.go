@@ -232,7 +232,7 @@ func (s *copySearch) run(ctx context.Context) (complete bool, err error) {
 	queues := append(s.store.Queues(), s.store.InBin()...)
 	slices.SortStableFunc(queues, func(a, b store.QueueInfo) int { return int(int64(a.Depth) - int64(b.Depth)) })
 	for i := range queues {
-		if q := &queues[i]; q.Depth > 0 && (q.Subscription == nil || *q.Subscription != shelfOf) {
+		if q := &queues[i]; q.Depth > 0 && (q.Subscription == nil || *q.Subscription != retainedSubscription) {
 			if complete, err := s.queue(ctx, q); !complete {
 				return false, err
 			}

@@ -31,7 +31,7 @@ func (r *rig) wantEvents(id string, want ...string) {
 }
 
 func TestTraceFollowsEveryCopy(t *testing.T) {
-	r := newRig(t, keeping)
+	r := newRig(t, withBin)
 	for _, name := range []string{"Consumer.A.VirtualTopic.t", "Consumer.B.VirtualTopic.t"} {
 		r.must(r.b.Create(t.Context(), queueNamed(name)))
 	}

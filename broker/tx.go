@@ -15,13 +15,13 @@ type Tx struct {
 	c   *Conn
 	xid *store.Xid // of a branch of a distributed transaction; nil: it is local
 
-	began *pass // of the connection when the transaction began
+	principal *principal // of the connection when the transaction began
 
 	mu    sync.Mutex
 	ended bool
 	err   error // of Fail
-	sends []sending
-	acks  []*acking
+	sends []outgoing
+	acks  []*ackSet
 	bytes int64 // of sends
 	held  int64 // for acks
 }
@@ -31,7 +31,7 @@ func (c *Conn) Begin() (*Tx, error) {
 	if err := c.usable("begin"); err != nil {
 		return nil, err
 	}
-	tx := &Tx{c: c, began: c.pass.Load()}
+	tx := &Tx{c: c, principal: c.principal.Load()}
 	if !own(c, &c.mu.txs, tx) {
 		return nil, c.usable("begin")
 	}
@@ -39,7 +39,7 @@ func (c *Conn) Begin() (*Tx, error) {
 }
 
 // send adds a message to the transaction.
-func (t *Tx) send(s sending, done func(error)) error {
+func (t *Tx) send(s outgoing, done func(error)) error {
 	t.mu.Lock()
 	if t.ended {
 		t.mu.Unlock()
@@ -50,7 +50,7 @@ func (t *Tx) send(s sending, done func(error)) error {
 		t.c.submit(&op{name: "send", done: done})
 		return nil
 	}
-	if err := t.gather("send", s.size); err != nil {
+	if err := t.reserve("send", s.size); err != nil {
 		t.mu.Unlock()
 		return err
 	}
@@ -64,19 +64,19 @@ func (t *Tx) send(s sending, done func(error)) error {
 const (
 	// maxGathered is how many transactions of the largest size may be open at once, all
 	// connections together, or as many more smaller ones …
-	maxGathered = 4
+	maxOpenTxFactor = 4
 	// … unless they would have more bytes than this, beyond what one may have.
-	maxGatheredBytes = 128 << 20
+	maxOpenTxBytes = 128 << 20
 	// ackBytes is what an acknowledgement in an open transaction counts for.
 	ackBytes = 512
 )
 
 // gather takes room for bytes of open transactions.
-func (r *reign) gather(op string, bytes int64) error {
+func (r *master) reserveTxBytes(op string, bytes int64) error {
 	one := r.cfg.Limits.Transaction
-	limit := max(one, min(maxGathered*one, maxGatheredBytes))
-	if sum := r.gathered.Add(bytes); sum > limit {
-		r.gathered.Add(-bytes)
+	limit := max(one, min(maxOpenTxFactor*one, maxOpenTxBytes))
+	if sum := r.openTxBytes.Add(bytes); sum > limit {
+		r.openTxBytes.Add(-bytes)
 		return errorf(KindResourceLimit, op, "the open transactions of all connections would have %d bytes, the limit for them is %d (transactionLimit, for one transaction, is %d)",
 			sum, limit, one)
 	}
@@ -84,21 +84,21 @@ func (r *reign) gather(op string, bytes int64) error {
 }
 
 // gather takes room for more of the transaction. mu is held.
-func (t *Tx) gather(op string, bytes int64) error {
+func (t *Tx) reserve(op string, bytes int64) error {
 	if one := t.c.r.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
 		return errorf(KindResourceLimit, op, "the transaction would have %d bytes, the limit for one transaction is %d (transactionLimit)", t.bytes+t.held+bytes, one)
 	}
-	return t.c.r.gather(op, bytes)
+	return t.c.r.reserveTxBytes(op, bytes)
 }
 
 // settle adds what a settles, which the shards know already, and submits o.
-func (t *Tx) settle(o *op, a *acking) {
+func (t *Tx) settle(o *op, a *ackSet) {
 	t.mu.Lock()
 	switch bytes := ackBytes * int64(len(a.held)); {
 	case t.ended:
 		o.err = errorf(KindNotFound, o.name, "the transaction has ended")
 	default: // also if the commit is to fail: until then they take memory
-		if o.err = t.gather(o.name, bytes); o.err == nil {
+		if o.err = t.reserve(o.name, bytes); o.err == nil {
 			t.held += bytes
 		}
 	}
@@ -125,43 +125,43 @@ func (t *Tx) Fail(err error) {
 	bytes := t.bytes
 	t.sends, t.bytes = nil, 0
 	t.mu.Unlock()
-	t.c.r.gathered.Add(-bytes)
+	t.c.r.openTxBytes.Add(-bytes)
 }
 
 // A gathering is what a transaction had when it ended.
-type gathering struct {
-	sends []sending
-	acks  []*acking
+type txWork struct {
+	sends []outgoing
+	acks  []*ackSet
 	bytes int64 // of sends
 	held  int64 // for acks
 	err   error // of Fail
 
-	touched map[touch]struct{} // by a prepared branch; it does not change
+	touched map[destinationUse]struct{} // by a prepared branch; it does not change
 }
 
 // take ends the transaction and gives what it gathered; false if it has ended.
-func (t *Tx) take() (g gathering, ok bool) {
+func (t *Tx) take() (g txWork, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ended {
 		return g, false
 	}
 	t.ended = true
-	g = gathering{sends: t.sends, acks: t.acks, bytes: t.bytes, held: t.held, err: t.err}
+	g = txWork{sends: t.sends, acks: t.acks, bytes: t.bytes, held: t.held, err: t.err}
 	t.sends, t.acks = nil, nil
 	return g, true
 }
 
 // undo lets go of all that the transaction has settled. Where the client does not
 // handle it again it goes back to its queue, for the reason given.
-func (g *gathering) undo(why queue.Reason) {
+func (g *txWork) undo(why queue.Reason) {
 	for _, a := range g.acks {
 		a.undo(why)
 	}
 }
 
-func (a *acking) undo(why queue.Reason) {
-	s := a.link.sub
+func (a *ackSet) undo(why queue.Reason) {
+	s := a.source.sub
 	if s.spec.Redelivers {
 		a.post(evResume, 0)
 	} else {
@@ -178,12 +178,12 @@ func (t *Tx) Commit(done func(error)) {
 	c := t.c
 	g, ok := t.take()
 	if !ok {
-		c.submit(failing("commit", done, errorf(KindNotFound, "commit", "the transaction has ended")))
+		c.submit(failedOp("commit", done, errorf(KindNotFound, "commit", "the transaction has ended")))
 		return
 	}
 	disown(c, &c.mu.txs, t)
-	t.leave()
-	defer c.r.gathered.Add(-g.bytes - g.held) // from the admission on they are in flight
+	t.forgetBranch()
+	defer c.r.openTxBytes.Add(-g.bytes - g.held) // from the admission on they are in flight
 	err := g.err
 	if err == nil {
 		err = t.admit(g.sends, g.bytes)
@@ -192,7 +192,7 @@ func (t *Tx) Commit(done func(error)) {
 	}
 	if err != nil {
 		g.undo(queue.Lost)
-		c.submit(failing("commit", done, err))
+		c.submit(failedOp("commit", done, err))
 		return
 	}
 	o := &op{name: "commit", done: done, undo: func(*op) { g.undo(queue.Lost) }}
@@ -210,7 +210,7 @@ func (t *Tx) Commit(done func(error)) {
 		}
 	}
 	for _, a := range g.acks {
-		if a.how.Result == Consumed {
+		if a.outcome.Result == Consumed {
 			a.remove(&b)
 		}
 	}
@@ -218,11 +218,11 @@ func (t *Tx) Commit(done func(error)) {
 		if s := &sends[i]; s.logged() {
 			o.bytes += s.size
 		} else {
-			o.lent += s.size
+			o.shardBytes += s.size
 		}
 	}
 	if b.Len() == 0 {
-		o.local = func() { _ = t.effect(&g, store.Result{}) } // nothing to log, nothing that can be missed
+		o.local = func() { _ = t.applyCommit(&g, store.Result{}) } // nothing to log, nothing that can be missed
 		c.submit(o)
 		return
 	}
@@ -232,8 +232,8 @@ func (t *Tx) Commit(done func(error)) {
 				return errorf(KindTxRolledBack, "commit", "the transaction was dropped before its end: %v", c)
 			}
 		}
-		o.lent = 0
-		return t.effect(&g, res)
+		o.shardBytes = 0
+		return t.applyCommit(&g, res)
 	}
 	c.propose(o, &b)
 }
@@ -244,8 +244,8 @@ const largeTransaction = 1 << 20
 
 // unload lets go of the body of a logged message that goes to the store alone: it is read
 // again when somebody is to get it.
-func (s *sending) unload() {
-	if s.later != nil || len(s.topics) > 0 || s.stored < len(s.boxes) {
+func (s *outgoing) unload() {
+	if s.scheduled != nil || len(s.topics) > 0 || s.stored < len(s.boxes) {
 		return
 	}
 	for _, box := range s.boxes {
@@ -261,38 +261,38 @@ func (s *sending) unload() {
 // admit finds where the transaction's messages go now, and waits for room for
 // all of them. They count as sent when the transaction is committed: who came
 // since gets them.
-func (t *Tx) admit(sends []sending, bytes int64) error {
+func (t *Tx) admit(sends []outgoing, bytes int64) error {
 	if len(sends) == 0 {
 		return nil // acknowledgements wait for nobody: they may be what makes room
 	}
 	for i := range sends {
 		s := &sends[i]
-		if p := t.c.pass.Load(); p != nil && p != t.began { // the permissions have changed since
+		if p := t.c.principal.Load(); p != nil && p != t.principal { // the permissions have changed since
 			if err := t.c.mayAll(access.Write, s.msg.Destination); err != nil {
 				return err
 			}
 		}
-		if s.later == nil {
+		if s.scheduled == nil {
 			if err := t.c.r.route(t.c.ctx, "commit", s, t.c); err != nil {
 				return err
 			}
 		}
 		if t.c.r.usage.full(s.logged(), bytes) != nil {
-			if err := t.c.r.usage.room(t.c.ctx, t.c, s.logged(), bytes, s.msg.Destination); err != nil {
-				return t.c.gone(err)
+			if err := t.c.r.usage.awaitSpace(t.c.ctx, t.c, s.logged(), bytes, s.msg.Destination); err != nil {
+				return t.c.closedError(err)
 			}
 		}
 		for _, box := range s.boxes {
-			if err := t.c.roomIn(t.c.ctx, box, s.size); err != nil {
-				return t.c.gone(err)
+			if err := t.c.awaitQueueSpace(t.c.ctx, box, s.size); err != nil {
+				return t.c.closedError(err)
 			}
 		}
 	}
-	if err := t.c.gone(t.c.r.admission.acquire(t.c.ctx, bytes)); err != nil {
+	if err := t.c.closedError(t.c.r.admission.acquire(t.c.ctx, bytes)); err != nil {
 		return err
 	}
 	for i := range sends {
-		if err := t.c.keep("commit", &sends[i]); err != nil {
+		if err := t.c.refreshRoute("commit", &sends[i]); err != nil {
 			t.c.r.admission.release(bytes)
 			return err
 		}
@@ -306,7 +306,7 @@ func (t *Tx) admit(sends []sending, bytes int64) error {
 // effect is what follows the commit: arrivals in the order of the sends, and
 // settlements. Its error names a message that is nowhere, because its queue was deleted
 // just before.
-func (t *Tx) effect(g *gathering, res store.Result) (missed error) {
+func (t *Tx) applyCommit(g *txWork, res store.Result) (missed error) {
 	n := 0
 	for i := range g.sends {
 		s := &g.sends[i]
@@ -322,12 +322,12 @@ func (t *Tx) effect(g *gathering, res store.Result) (missed error) {
 	}
 	outs := res.Ops[n:]
 	for _, a := range g.acks {
-		if a.how.Result == Consumed {
-			outs = a.settled(a.how, outs)
+		if a.outcome.Result == Consumed {
+			outs = a.settled(a.outcome, outs)
 		} else {
-			a.tell(a.how)
+			a.notifyShards(a.outcome)
 		}
-		a.link.sub.release(a, true)
+		a.source.sub.release(a, true)
 	}
 	return missed
 }
@@ -337,13 +337,13 @@ func (t *Tx) effect(g *gathering, res store.Result) (missed error) {
 // delivery counted.
 func (t *Tx) Rollback(done func(error)) {
 	g, ok := t.take()
-	t.c.r.gathered.Add(-g.bytes - g.held)
+	t.c.r.openTxBytes.Add(-g.bytes - g.held)
 	if !ok {
-		t.c.submit(failing("rollback", done, errorf(KindNotFound, "rollback", "the transaction has ended")))
+		t.c.submit(failedOp("rollback", done, errorf(KindNotFound, "rollback", "the transaction has ended")))
 		return
 	}
 	disown(t.c, &t.c.mu.txs, t)
-	t.leave()
+	t.forgetBranch()
 	g.undo(queue.Failed)
 	t.c.submit(&op{name: "rollback", done: done})
 }
@@ -354,13 +354,13 @@ func (t *Tx) abandon() {
 	g, ok := t.take()
 	if ok {
 		if t.xid != nil {
-			t.c.r.branches.tear(*t.xid)
+			t.c.r.branches.markRollbackOnly(*t.xid)
 		}
-		t.leave()
+		t.forgetBranch()
 	}
-	t.c.r.gathered.Add(-g.bytes - g.held)
+	t.c.r.openTxBytes.Add(-g.bytes - g.held)
 	for _, a := range g.acks {
-		if a.link.sub.conn.is(t.c) {
+		if a.source.sub.conn.is(t.c) {
 			a.giveBack()
 		} else {
 			a.undo(lostAck)
@@ -370,19 +370,19 @@ func (t *Tx) abandon() {
 
 // giveBack returns all that the transaction has settled to the queues: nobody handles it
 // any more.
-func (g *gathering) giveBack() {
+func (g *txWork) giveBack() {
 	for _, a := range g.acks {
 		a.giveBack()
 	}
 }
 
-func (a *acking) giveBack() {
+func (a *ackSet) giveBack() {
 	a.post(evReturn, queue.Lost)
-	a.link.sub.release(a, true)
+	a.source.sub.release(a, true)
 }
 
 // failing gives an op that completes with err in its turn, without ending the
 // connection.
-func failing(name string, done func(error), err error) *op {
+func failedOp(name string, done func(error), err error) *op {
 	return &op{name: name, done: done, err: err}
 }

@@ -8,23 +8,23 @@ import (
 
 // lingering knows the stored messages that an open transaction has acknowledged and whose consumer has gone. Their queue can
 // be deleted then, and its machine with it, so that nothing else tells BringBack that the commit will consume them.
-type lingering struct {
+type orphanAcks struct {
 	sync.Mutex
 	all map[store.QueueID]map[store.Pos]struct{}
 }
 
 // add notes those of some deliveries that a transaction has.
-func (l *lingering) add(list []*Delivery) {
+func (l *orphanAcks) add(list []*Delivery) {
 	l.Lock()
 	defer l.Unlock()
 	for _, d := range list {
-		if d.tx == nil || d.link == nil || d.entry.Volatile {
+		if d.tx == nil || d.source == nil || d.entry.Volatile {
 			continue
 		}
 		if l.all == nil {
 			l.all = map[store.QueueID]map[store.Pos]struct{}{}
 		}
-		box := d.link.box
+		box := d.source.box
 		if l.all[box.id] == nil {
 			l.all[box.id] = map[store.Pos]struct{}{}
 		}
@@ -33,14 +33,14 @@ func (l *lingering) add(list []*Delivery) {
 }
 
 // remove forgets what a transaction had that has ended.
-func (l *lingering) remove(list []*Delivery) {
+func (l *orphanAcks) remove(list []*Delivery) {
 	l.Lock()
 	defer l.Unlock()
 	for _, d := range list {
-		if d.link == nil {
+		if d.source == nil {
 			continue
 		}
-		box := d.link.box
+		box := d.source.box
 		delete(l.all[box.id], box.pos(d.entry))
 		if len(l.all[box.id]) == 0 {
 			delete(l.all, box.id)
@@ -49,7 +49,7 @@ func (l *lingering) remove(list []*Delivery) {
 }
 
 // among returns which of some messages of a queue are such.
-func (l *lingering) among(q store.QueueID, list []store.Stored) map[store.Pos]bool {
+func (l *orphanAcks) among(q store.QueueID, list []store.Stored) map[store.Pos]bool {
 	l.Lock()
 	defer l.Unlock()
 	found := map[store.Pos]bool{}

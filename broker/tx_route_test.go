@@ -4,18 +4,18 @@ import "testing"
 
 // A message of a transaction is sent when that is committed: to who is there
 // then.
-func TestTransactionIsSentToWhoIsThereAtCommit(t *testing.T) {
+func TestTransactionIsRoutedAtCommit(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect("a"), r.connect("b")
-	topic, gone := topicNamed("t"), queueNamed("gone")
-	a.sends(gone, 0, 0)
+	topic, deleted := topicNamed("t"), queueNamed("gone")
+	a.sends(deleted, 0, 0)
 	tx, err := a.c.Begin()
 	if err != nil {
 		t.Fatal(err)
 	}
 	a.send(persistent(topic, "1"), tx)
 	a.send(persistent(topicNamed("VirtualTopic.t"), "2"), tx)
-	a.send(persistent(gone, "3"), tx)
+	a.send(persistent(deleted, "3"), tx)
 
 	b.subscribe(Spec{Destination: topic, DurableName: "d"})
 	c := r.connect("c")
@@ -28,7 +28,7 @@ func TestTransactionIsSentToWhoIsThereAtCommit(t *testing.T) {
 	}
 	b.expect("1")
 	c.expect("2")
-	if n := r.depth(gone); n != 1 {
-		t.Errorf("%d messages in %s, want 1", n, gone)
+	if n := r.depth(deleted); n != 1 {
+		t.Errorf("%d messages in %s, want 1", n, deleted)
 	}
 }

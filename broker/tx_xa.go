@@ -31,20 +31,20 @@ func stateError(op string, x store.Xid, s store.BranchState) error {
 // branches are the branches that this reign has something of in memory. The store has
 // all that are prepared.
 type branches struct {
-	mu   sync.Mutex
-	all  map[store.Xid]*branch
-	torn torn
+	mu           sync.Mutex
+	all          map[store.Xid]*branch
+	rollbackOnly rollbackOnlySet
 }
 
 // A branch is gathered like a local transaction, by whichever connections take part, and
 // then prepared. The consumers' deliveries stay acknowledged until its end: see Tx.
 type branch struct {
 	xid  store.Xid
-	turn chan struct{} // has a token while a request on the branch is under way
+	busy chan struct{} // has a token while a request on the branch is under way
 
 	// Guarded by branches.mu.
-	tx       *Tx        // nil: nothing is gathered
-	prepared *gathering // of a prepared one; nil: an earlier master prepared it, or it is not prepared
+	tx       *Tx     // nil: nothing is gathered
+	prepared *txWork // of a prepared one; nil: an earlier master prepared it, or it is not prepared
 }
 
 // claim waits until no other request on the branch is under way, and begins one.
@@ -53,22 +53,22 @@ func (bs *branches) claim(ctx context.Context, op string, x store.Xid) (*branch,
 		bs.mu.Lock()
 		b := bs.all[x]
 		if b == nil {
-			b = &branch{xid: x, turn: make(chan struct{}, 1)}
+			b = &branch{xid: x, busy: make(chan struct{}, 1)}
 			bs.all[x] = b
 		}
 		bs.mu.Unlock()
 		select {
-		case b.turn <- struct{}{}:
+		case b.busy <- struct{}{}:
 		case <-ctx.Done():
 			return nil, &Error{Kind: KindNotMaster, Op: op, Err: ctx.Err()}
 		}
 		bs.mu.Lock()
-		there := bs.all[x] == b
+		exists := bs.all[x] == b
 		bs.mu.Unlock()
-		if there {
+		if exists {
 			return b, nil
 		}
-		<-b.turn // it ended meanwhile
+		<-b.busy // it ended meanwhile
 	}
 }
 
@@ -79,11 +79,11 @@ func (bs *branches) release(b *branch) {
 		delete(bs.all, b.xid)
 	}
 	bs.mu.Unlock()
-	<-b.turn
+	<-b.busy
 }
 
 // set changes what a branch is.
-func (bs *branches) set(b *branch, tx *Tx, prepared *gathering) {
+func (bs *branches) set(b *branch, tx *Tx, prepared *txWork) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	b.tx, b.prepared = tx, prepared
@@ -99,14 +99,14 @@ func (bs *branches) known(x store.Xid) *branch {
 	return &branch{xid: x}
 }
 
-func (bs *branches) get(b *branch) (*Tx, *gathering) {
+func (bs *branches) get(b *branch) (*Tx, *txWork) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	return b.tx, b.prepared
 }
 
 // leave forgets a transaction that has ended without a prepare.
-func (t *Tx) leave() {
+func (t *Tx) forgetBranch() {
 	if t.xid == nil {
 		return
 	}
@@ -114,7 +114,7 @@ func (t *Tx) leave() {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	if b := bs.all[*t.xid]; b != nil && b.tx == t {
-		if b.tx = nil; len(b.turn) == 0 {
+		if b.tx = nil; len(b.busy) == 0 {
 			delete(bs.all, *t.xid)
 		}
 	}
@@ -149,8 +149,8 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 		return nil, stateError(op, x, store.BranchPrepared)
 	case tx != nil:
 		return tx, nil
-	case bs.isTorn(x):
-		return nil, tornError(op, x)
+	case bs.isRollbackOnly(x):
+		return nil, rollbackOnlyError(op, x)
 	}
 	if s := c.r.cfg.Store.Branch(x).State; s != store.BranchUnknown && (again || s != store.BranchCommitted) {
 		return nil, stateError(op, x, s)
@@ -161,7 +161,7 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	if open >= maxOpenBranches {
 		return nil, errorf(KindResourceLimit, op, "the connection has %d transactions open, the limit is %d", open, maxOpenBranches)
 	}
-	tx = &Tx{c: c, xid: &x, began: c.pass.Load()}
+	tx = &Tx{c: c, xid: &x, principal: c.principal.Load()}
 	if !own(c, &c.mu.txs, tx) {
 		return nil, c.usable(op)
 	}
@@ -195,8 +195,8 @@ func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		switch s := r.cfg.Store.Branch(x).State; {
 		case prepared != nil || s == store.BranchPrepared || s == store.BranchCommitted:
 			end(false, nil)
-		case r.branches.endTorn(x):
-			end(false, tornError(op, x))
+		case r.branches.endRollbackOnly(x):
+			end(false, rollbackOnlyError(op, x))
 		default:
 			end(false, stateError(op, x, s))
 		}
@@ -209,7 +209,7 @@ func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	}
 	disown(tx.c, &tx.c.mu.txs, tx)
 	r.branches.set(b, nil, nil)
-	defer r.gathered.Add(-g.bytes - g.held)
+	defer r.openTxBytes.Add(-g.bytes - g.held)
 	if g.err == nil && len(g.sends)+len(g.acks) == 0 {
 		end(true, nil)
 		return
@@ -225,10 +225,10 @@ func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		err = preparedError(op, x, res, err)
 		switch {
 		case err == nil:
-			g.settle()
+			g.unloadPrepared()
 			g.touched = g.destinations()
 			r.branches.set(b, tx, &g)
-		case !lost(err):
+		case !endsConnection(err):
 			g.undo(lostAck)
 		}
 		end(false, err)
@@ -237,16 +237,16 @@ func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 
 // prepare makes the batch of a branch. With an error nothing is left to be given back but
 // what the branch has settled.
-func (t *Tx) prepare(g *gathering, x store.Xid) (*store.Batch, error) {
+func (t *Tx) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	r := t.c.r
 	if g.err != nil {
 		return nil, g.err
 	}
-	if err := r.raise(t.c.ctx, "prepare"); err != nil {
+	if err := r.raiseFormatVersion(t.c.ctx, "prepare"); err != nil {
 		return nil, err
 	}
 	for i := range g.sends {
-		g.sends[i].lasts = true
+		g.sends[i].forceStore = true
 	}
 	if err := t.admit(g.sends, g.bytes); err != nil {
 		return nil, err
@@ -258,7 +258,7 @@ func (t *Tx) prepare(g *gathering, x store.Xid) (*store.Batch, error) {
 		}
 	}
 	for _, a := range g.acks {
-		if a.how.Result == Consumed {
+		if a.outcome.Result == Consumed {
 			a.remove(b)
 		}
 	}
@@ -269,14 +269,14 @@ func (t *Tx) prepare(g *gathering, x store.Xid) (*store.Batch, error) {
 func preparedError(op string, x store.Xid, res store.Result, err error) error {
 	if err == nil && res.Ops[0].Code != store.Done {
 		err = errors.New(res.Ops[0].Code.String())
-	} else if err = storeError(op, err); err == nil || lost(err) {
+	} else if err = storeError(op, err); err == nil || endsConnection(err) {
 		return err
 	}
 	return &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: err}
 }
 
 // settle makes a prepared branch wait: what the store has of its messages leaves the memory.
-func (g *gathering) settle() {
+func (g *txWork) unloadPrepared() {
 	for i := range g.sends {
 		s := &g.sends[i]
 		s.size = 0 // the admission has it back

@@ -21,12 +21,12 @@ func (c *Conn) CommitBranch(x store.Xid, onePhase bool, done func(error)) {
 		} else {
 			done(&Error{Kind: KindInvalidArgument, Op: "commit", Detail: "transaction " + x.String(), Err: ErrNotPrepared})
 		}
-	}, verdict{commit: true})
+	}, xaDecision{commit: true})
 }
 
 // RollbackBranch undoes a branch, prepared or not.
 func (c *Conn) RollbackBranch(x store.Xid, done func(error)) {
-	c.decide("rollback", x, done, func(tx *Tx) { tx.Rollback(done) }, verdict{})
+	c.decide("rollback", x, done, func(tx *Tx) { tx.Rollback(done) }, xaDecision{})
 }
 
 // ForgetBranch confirms that the client knows how an operator ended the branch. A branch that is not
@@ -62,7 +62,7 @@ func (c *Conn) forgetOpen(op string, x store.Xid, done func(error)) {
 	}
 	tx, prepared := bs.get(b)
 	if tx == nil || prepared != nil {
-		if !bs.endTorn(x) {
+		if !bs.endRollbackOnly(x) {
 			err = stateError(op, x, c.r.cfg.Store.Branch(x).State)
 		}
 	} else if err = c.mayEnd(b); err == nil {
@@ -118,7 +118,7 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 			return err
 		}
 		ended := make(chan error, 1)
-		r.end(op, claimed, verdict{commit: commit, operator: true}, func(err error) { ended <- err })
+		r.endPrepared(op, claimed, xaDecision{commit: commit, operator: true}, func(err error) { ended <- err })
 		select {
 		case err := <-ended:
 			return err
@@ -130,13 +130,13 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 }
 
 // A verdict is how a prepared branch ends.
-type verdict struct {
+type xaDecision struct {
 	commit   bool
 	operator bool // … because an operator says so
 }
 
 // decide ends a branch: open does it for one that is not prepared, and calls done.
-func (c *Conn) decide(op string, x store.Xid, done func(error), open func(*Tx), v verdict) {
+func (c *Conn) decide(op string, x store.Xid, done func(error), open func(*Tx), v xaDecision) {
 	b, err := c.r.branches.claim(c.ctx, op, x)
 	if err != nil {
 		done(err)
@@ -154,34 +154,34 @@ func (c *Conn) decide(op string, x store.Xid, done func(error), open func(*Tx), 
 		c.r.branches.release(b)
 		open(tx)
 		return
-	case c.r.branches.endTorn(x):
+	case c.r.branches.endRollbackOnly(x):
 		c.r.branches.release(b)
 		if v.commit {
-			done(tornError(op, x))
+			done(rollbackOnlyError(op, x))
 		} else {
 			done(nil)
 		}
 		return
 	}
-	c.r.end(op, b, v, done)
+	c.r.endPrepared(op, b, v, done)
 }
 
 // end ends a prepared branch that the caller has claimed. done is called by the goroutine
 // that applies the log.
-func (r *reign) end(op string, b *branch, v verdict, done func(error)) {
+func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error)) {
 	_, prepared := r.branches.get(b)
 	touches := r.cfg.Store.Touches(b.xid)
 	if prepared == nil && touches == nil {
 		s := r.cfg.Store.Branch(b.xid).State
 		if s != store.BranchPrepared {
 			r.branches.release(b)
-			done(v.answer(op, b.xid, s))
+			done(v.result(op, b.xid, s))
 			return
 		}
 	}
 	if prepared == nil {
 		// The index of retained messages must not find a message both by loading and by its arrival.
-		<-r.shelf.loaded
+		<-r.retained.loaded
 	}
 	var batch store.Batch
 	if v.commit {
@@ -194,9 +194,9 @@ func (r *reign) end(op string, b *branch, v verdict, done func(error)) {
 			n := len(res.Ops) - 1
 			switch out := &res.Ops[n]; out.Code {
 			case store.Done:
-				r.follow(b, v, touches, res.Ops[:n])
+				r.applyDecision(b, v, touches, res.Ops[:n])
 			default:
-				err = v.answer(op, b.xid, out.Branch)
+				err = v.result(op, b.xid, out.Branch)
 			}
 		}
 		r.branches.release(b)
@@ -205,7 +205,7 @@ func (r *reign) end(op string, b *branch, v verdict, done func(error)) {
 }
 
 // answer is the outcome of a verdict on a branch that is in state s and not prepared.
-func (v verdict) answer(op string, x store.Xid, s store.BranchState) error {
+func (v xaDecision) result(op string, x store.Xid, s store.BranchState) error {
 	if v.commit && !v.operator && s == store.BranchCommitted {
 		return nil // it is repeated
 	}
@@ -213,7 +213,7 @@ func (v verdict) answer(op string, x store.Xid, s store.BranchState) error {
 }
 
 // follow tells the shards what became of a prepared branch.
-func (r *reign) follow(b *branch, v verdict, touches []store.Touch, outs []store.Outcome) {
+func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, outs []store.Outcome) {
 	tx, g := r.branches.get(b)
 	r.branches.set(b, nil, nil)
 	switch {
@@ -224,7 +224,7 @@ func (r *reign) follow(b *branch, v verdict, touches []store.Touch, outs []store
 	case v.commit:
 		// A message whose durable subscription has gone meanwhile is nowhere, which is
 		// right. Queues stay while a branch sends to them.
-		_ = tx.effect(g, store.Result{Ops: outs})
+		_ = tx.applyCommit(g, store.Result{Ops: outs})
 	case v.operator:
 		g.giveBack()
 	default:
@@ -233,17 +233,17 @@ func (r *reign) follow(b *branch, v verdict, touches []store.Touch, outs []store
 }
 
 // boxOf returns the mailbox of a queue in the store, nil if that was deleted.
-func (r *reign) boxOf(id store.QueueID) *mailbox {
+func (r *master) boxOf(id store.QueueID) *mailbox {
 	info, ok := r.cfg.Store.Queue(id)
 	if !ok {
 		return nil
 	}
-	dir := &r.directory
-	dir.mu.RLock()
-	defer dir.mu.RUnlock()
-	box := dir.queues[info.Name]
+	reg := &r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	box := reg.queues[info.Name]
 	if s := info.Subscription; s != nil {
-		box = dir.subs[subscriber{s.Client, s.Name}]
+		box = reg.subs[subscriber{s.Client, s.Name}]
 	}
 	if box == nil || box.id != id {
 		return nil

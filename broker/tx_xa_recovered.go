@@ -12,7 +12,7 @@ import (
 // commitRecovered updates the master's state after the commit of a recovered branch. It rebuilds
 // each send from the store and passes it to publish, like any other committed send. The queues,
 // the scheduler, the index of retained messages and the statistics therefore need no second path.
-func (r *reign) commitRecovered(touches []store.Touch, outs []store.Outcome) {
+func (r *master) commitRecovered(touches []store.Touch, outs []store.Outcome) {
 	for i := range touches {
 		t, out := &touches[i], outs[i]
 		switch {
@@ -22,7 +22,7 @@ func (r *reign) commitRecovered(touches []store.Touch, outs []store.Outcome) {
 		default:
 			s, err := r.recoveredSend(t, &out)
 			if err != nil {
-				r.complain(err, "cannot read a message of a committed XA transaction")
+				r.logFailure(err, "cannot read a message of a committed XA transaction")
 				continue
 			}
 			// An error means that all its durable subscriptions were deleted in the meantime.
@@ -33,14 +33,14 @@ func (r *reign) commitRecovered(touches []store.Touch, outs []store.Outcome) {
 
 // recoveredSend rebuilds a send without its body. Targets that no longer exist are left out, and
 // out.Seqs is changed to match. Non-durable subscribers are not among the targets in the store.
-func (r *reign) recoveredSend(t *store.Touch, out *store.Outcome) (sending, error) {
+func (r *master) recoveredSend(t *store.Touch, out *store.Outcome) (outgoing, error) {
 	m, err := message.DecodeHeader(t.Header)
 	if err != nil {
-		return sending{}, err
+		return outgoing{}, err
 	}
-	s := sending{msg: m, bare: t.BodySize > 0}
+	s := outgoing{msg: m, bare: t.BodySize > 0}
 	if t.Due != 0 {
-		s.later = &later{due: t.Due}
+		s.scheduled = &scheduledSend{due: t.Due}
 		return s, nil
 	}
 	var seqs []store.Seq
@@ -54,10 +54,10 @@ func (r *reign) recoveredSend(t *store.Touch, out *store.Outcome) (sending, erro
 }
 
 // targetOf is boxOf, but it also finds the mailbox of the retained messages.
-func (r *reign) targetOf(id store.QueueID) *mailbox {
-	r.shelf.mu.Lock()
-	box := r.shelf.box
-	r.shelf.mu.Unlock()
+func (r *master) targetOf(id store.QueueID) *mailbox {
+	r.retained.mu.Lock()
+	box := r.retained.box
+	r.retained.mu.Unlock()
 	if box != nil && box.id == id {
 		return box
 	}
@@ -66,18 +66,18 @@ func (r *reign) targetOf(id store.QueueID) *mailbox {
 
 // consumedByRecovered counts a message that a recovered branch has removed, and wakes the producers
 // that wait for space in its queue. The queue's machine never loaded the message: it was locked.
-func (r *reign) consumedByRecovered(t *store.Touch, out *store.Outcome) {
+func (r *master) consumedByRecovered(t *store.Touch, out *store.Outcome) {
 	if box := r.boxOf(t.Queue); box != nil {
 		e := &queue.Entry{Place: queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}}
 		(&exit{box: box, reason: ReasonAcknowledged, entry: e}).applied(out)
-		r.shelf.state.set(box.id, delayKey(e.Place), "")
+		r.retained.state.set(box.id, delayKey(e.Place), "")
 		box.stats.dequeued.Add(1)
 		box.gate.open()
 	}
 }
 
 // rollBackRecovered makes the messages that a recovered branch had locked available again.
-func (r *reign) rollBackRecovered(touches []store.Touch) {
+func (r *master) rollBackRecovered(touches []store.Touch) {
 	for _, t := range touches {
 		box := r.boxOf(t.Queue)
 		if box == nil {

@@ -51,10 +51,10 @@ func TestRecoveredBranchSchedules(t *testing.T) {
 
 func TestRecoveredBranchRetains(t *testing.T) {
 	r := newRig(t, nil)
-	r.connect("").retains("replaced,cleared", "old", 0)
+	r.connect("").sendRetained("replaced,cleared", "old", 0)
 	b := r.recoverBranch(func(a *client, tx *Tx) {
 		for topic, body := range map[string]string{"replaced": "new", "cleared": "", "added": "new"} {
-			a.send(persistent(topicNamed(topic), body).With(retain, true), tx)
+			a.send(persistent(topicNamed(topic), body).With(propRetain, true), tx)
 		}
 	})
 	r.wantRetained(map[string]string{"replaced": "old", "cleared": "old"})

@@ -11,59 +11,59 @@ import (
 var ErrTorn = errors.New("a part of the branch was lost with a connection")
 
 // maxTorn is how many torn branches are remembered that nobody has ended.
-const maxTorn = 10_000
+const maxRollbackOnly = 10_000
 
 // torn are the names of branches that have lost a part before they were prepared. Whoever goes
 // on with one, or begins it anew, does not know what is missing.
-type torn struct {
+type rollbackOnlySet struct {
 	all  map[store.Xid]struct{}
 	last []store.Xid // in the order in which they came, as a ring
 	next int
 }
 
-func (t *torn) add(x store.Xid) {
+func (t *rollbackOnlySet) add(x store.Xid) {
 	if _, known := t.all[x]; known {
 		return
 	}
 	if t.all == nil {
 		t.all = make(map[store.Xid]struct{})
 	}
-	if len(t.last) < maxTorn {
+	if len(t.last) < maxRollbackOnly {
 		t.last = append(t.last, x)
 	} else {
 		delete(t.all, t.last[t.next])
 		t.last[t.next] = x
-		t.next = (t.next + 1) % maxTorn
+		t.next = (t.next + 1) % maxRollbackOnly
 	}
 	t.all[x] = struct{}{}
 }
 
 // tear notes that a branch has lost a part.
-func (bs *branches) tear(x store.Xid) {
+func (bs *branches) markRollbackOnly(x store.Xid) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	bs.torn.add(x)
+	bs.rollbackOnly.add(x)
 }
 
 // isTorn reports whether a branch has lost a part.
-func (bs *branches) isTorn(x store.Xid) bool {
+func (bs *branches) isRollbackOnly(x store.Xid) bool {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	_, is := bs.torn.all[x]
+	_, is := bs.rollbackOnly.all[x]
 	return is
 }
 
 // endTorn forgets a torn branch, and reports whether it was one: its end is a rollback, whatever
 // was asked for.
-func (bs *branches) endTorn(x store.Xid) bool {
+func (bs *branches) endRollbackOnly(x store.Xid) bool {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	_, is := bs.torn.all[x]
-	delete(bs.torn.all, x)
+	_, is := bs.rollbackOnly.all[x]
+	delete(bs.rollbackOnly.all, x)
 	return is
 }
 
-func tornError(op string, x store.Xid) error {
+func rollbackOnlyError(op string, x store.Xid) error {
 	return &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: ErrTorn}
 }
 
@@ -85,7 +85,7 @@ func (c *Conn) RepeatBranch(x store.Xid) error {
 	case tx != nil:
 		tx.Fail(ErrTorn)
 	case prepared == nil && c.r.cfg.Store.Branch(x).State == store.BranchUnknown:
-		bs.tear(x)
+		bs.markRollbackOnly(x)
 	}
 	return nil
 }

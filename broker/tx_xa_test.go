@@ -139,7 +139,7 @@ func TestBranch(t *testing.T) {
 
 // TestBranchOfOneWhoRedelivers: a client that handles its messages again after a rollback has
 // them still, and nobody else gets them.
-func TestBranchOfOneWhoRedelivers(t *testing.T) {
+func TestBranchOfRedeliveringClient(t *testing.T) {
 	r := newRig(t, nil)
 	a, s := r.prepared(true)
 	b := r.connect("")
@@ -275,7 +275,7 @@ func TestBranchKeepsItsQueues(t *testing.T) {
 }
 
 // TestBranchBeforeAllNodesKnowIt is rolled back, and the error names the node.
-func TestBranchBeforeAllNodesKnowIt(t *testing.T) {
+func TestBranchWithOlderNodes(t *testing.T) {
 	older := errors.New("node b runs an earlier version")
 	r := newRig(t, func(c *Config) { c.Older = func() error { return older } })
 	a := r.connect("")
