@@ -18,7 +18,7 @@ func exportCommand() *cobra.Command {
 ActiveMQ --uri xbean:file:conf/activemq.xml says which node; this one may run. 'quorate
 backup' copies only what is new.`,
 	}
-	o := &copying{sockets: socketsOf(c), rate: 50 << 20}
+	o := &backupRun{sockets: socketsOf(c), rate: 50 << 20}
 	file := c.Flags().String("file", "", "archive to write, which must not be there")
 	uri := c.Flags().String("uri", "", "xbean:file:FILE, the configuration of the node")
 	c.RunE = func(c *cobra.Command, _ []string) error {

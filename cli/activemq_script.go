@@ -16,7 +16,7 @@ import (
 // tasks, their options, and their exit codes.
 
 // elsewhere are the tasks of ActiveMQ that have another name here.
-var elsewhere = map[string]string{
+var unsupportedTasks = map[string]string{
 	"create":   "copy bin and conf to another directory, and set ACTIVEMQ_BASE",
 	"backup":   "quorate backup",
 	"journal":  "quorate store dump",
@@ -55,7 +55,7 @@ func likeActiveMQ(root *cobra.Command) {
 		}
 	}
 	root.AddCommand(killCommand())
-	for name, instead := range elsewhere {
+	for name, instead := range unsupportedTasks {
 		root.AddCommand(&cobra.Command{Use: name, Hidden: true, DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
 			return usageError{fmt.Errorf("%s is a task of ActiveMQ that is not here. Instead: %s", name, instead)}
 		}})

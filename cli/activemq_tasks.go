@@ -52,7 +52,7 @@ func taskEnv(s *sockets, out io.Writer) amqtask.Env {
 	return amqtask.Env{
 		Out: out, API: s.api, Escape: printable, SplitName: splitName,
 		Jolokia: func(ctx context.Context, request, response any) error {
-			return s.master(ctx, func(m *console.Client) error { return m.Ask(ctx, http.MethodPost, "/api/jolokia", request, response) })
+			return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, http.MethodPost, "/api/jolokia", request, response) })
 		},
 	}
 }

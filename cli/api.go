@@ -29,7 +29,7 @@ func (s *sockets) api(ctx context.Context, method string, path []string, query u
 	if len(query) > 0 {
 		to += "?" + query.Encode()
 	}
-	return s.master(ctx, func(m *console.Client) error { return m.Ask(ctx, method, to, in, out) })
+	return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, method, to, in, out) })
 }
 
 // A listing is a command that shows a table, or JSON for scripts, once or again and again.
@@ -48,10 +48,10 @@ func listingOf(c *cobra.Command) *listing {
 }
 
 // show prints what look returns: v as JSON, or a table of it. One that looks again goes on while there is no master.
-func (l *listing) show(c *cobra.Command, look func() (v any, table func(io.Writer) error, err error)) error {
+func (l *listing) show(c *cobra.Command, fetch func() (v any, table func(io.Writer) error, err error)) error {
 	out := c.OutOrStdout()
 	for first := true; ; first = false {
-		v, table, err := look()
+		v, table, err := fetch()
 		if err != nil && first {
 			return err
 		}
@@ -91,12 +91,12 @@ func createCommand(kind string) *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s"}, nil, map[string]string{"name": name}, nil); err != nil {
 			return err
 		}
-		return said(c, "%s://%s is there", kind, name)
+		return printResult(c, "%s://%s is there", kind, name)
 	}
 	return c
 }
 
-func said(c *cobra.Command, format string, args ...any) error {
+func printResult(c *cobra.Command, format string, args ...any) error {
 	_, err := fmt.Fprintln(c.OutOrStdout(), printable(fmt.Sprintf(format, args...)))
 	return err
 }

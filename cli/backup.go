@@ -22,14 +22,14 @@ import (
 )
 
 // A copying is what the flags of backup say.
-type copying struct {
+type backupRun struct {
 	*sockets
-	store   string
-	keep    int
-	rate    int
-	logOnly bool
-	archive string // of export: where the standard output goes
-	node    string // directory of the store that is copied
+	store    string
+	keep     int
+	rate     int
+	logOnly  bool
+	archive  string // of export: where the standard output goes
+	storeDir string // directory of the store that is copied
 }
 
 func backupCommand() *cobra.Command {
@@ -53,7 +53,7 @@ Of several nodes a slave is copied. A command on the node's machine needs no log
   quorate restore /backup/orders --config conf/activemq.xml`,
 		Args: cobra.ExactArgs(1),
 	}
-	o := &copying{sockets: socketsOf(c)}
+	o := &backupRun{sockets: socketsOf(c)}
 	c.Flags().StringVar(&o.store, "store", "", "directory of the store of a node that does not run, instead of a running node")
 	numberVar(c.Flags(), &o.keep, "keep", 0, "remove the oldest copies in DIR until so many are left; 0 keeps all")
 	bytesVar(c.Flags(), &o.rate, "rate", 20<<20, "bytes that are read a second at most; 0 for no limit")
@@ -68,7 +68,7 @@ Of several nodes a slave is copied. A command on the node's machine needs no log
 	return c
 }
 
-func (o *copying) run(ctx context.Context, c *cobra.Command, to string) (err error) {
+func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err error) {
 	from, end, err := o.source(ctx, c.ErrOrStderr(), backup.CopiedFrom(vfs.Default, to))
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (o *copying) run(ctx context.Context, c *cobra.Command, to string) (err err
 		place = o.archive
 	}
 	if place != "" {
-		if err := outsideStore(place, o.node); err != nil {
+		if err := outsideStore(place, o.storeDir); err != nil {
 			return err
 		}
 	}
@@ -102,32 +102,32 @@ func (o *copying) run(ctx context.Context, c *cobra.Command, to string) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	opts.Reader = readerOf(to)
+	opts.Reader = readerName(to)
 	if o.logOnly {
-		return o.log(ctx, c.OutOrStdout(), r, to, from, opts)
+		return o.archiveLog(ctx, c.OutOrStdout(), r, to, from, opts)
 	}
-	opts.Keep, opts.Shared = o.keep, platform.SameDisk(to, o.node)
+	opts.Keep, opts.Shared = o.keep, platform.SameDisk(to, o.storeDir)
 	made, err := r.Make(ctx, from, opts)
-	tellGone(c.OutOrStdout(), made.Gone)
+	printRemoved(c.OutOrStdout(), made.Gone)
 	if err != nil {
 		return err
 	}
 	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // backup check reports damaged copies
 		fmt.Fprintf(c.ErrOrStderr(), "quorate: %s has copies of the brokers %s: give each broker its own directory, because --keep and --log do not distinguish them\n", to, printable(strings.Join(brokersOf(all), " and ")))
 	}
-	return o.tell(c.OutOrStdout(), r, &made)
+	return o.reportAndPrune(c.OutOrStdout(), r, &made)
 }
 
 // openBackup waits for a command that brings the log: at full minutes both may begin at once.
 func openBackup(ctx context.Context, note io.Writer, dir string) (*backup.Repository, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for told := false; ; told = true {
+	for reported := false; ; reported = true {
 		r, err := backup.Open(vfs.Default, dir)
 		if !errors.Is(err, backup.ErrBusy) {
 			return r, err
 		}
-		if !told {
+		if !reported {
 			fmt.Fprintf(note, "quorate: %v: waiting for it\n", err)
 		}
 		select {
@@ -139,9 +139,9 @@ func openBackup(ctx context.Context, note io.Writer, dir string) (*backup.Reposi
 }
 
 // tell says what was made, and removes old copies.
-func (o *copying) tell(out io.Writer, r *backup.Repository, made *backup.Made) error {
+func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, made *backup.Made) error {
 	h := made.Holds
-	fmt.Fprintf(out, "%s: %s\n", made.Name, holding(made.Copy))
+	fmt.Fprintf(out, "%s: %s\n", made.Name, describeCopy(made.Copy))
 	fmt.Fprintf(out, "%s were copied, %s were there already\n", size(made.Sent), size(made.Linked))
 	if made.Gap {
 		fmt.Fprintln(out, "the log between the copy before and this one is gone: no moment between them can be restored; run backup --log more often")
@@ -149,19 +149,19 @@ func (o *copying) tell(out io.Writer, r *backup.Repository, made *backup.Made) e
 	if o.keep <= 0 || h == nil {
 		return nil
 	}
-	gone, err := r.Prune(o.keep)
-	tellGone(out, gone)
+	removed, err := r.Prune(o.keep)
+	printRemoved(out, removed)
 	return err
 }
 
-func tellGone(out io.Writer, copies []string) {
+func printRemoved(out io.Writer, copies []string) {
 	for _, name := range copies {
 		fmt.Fprintf(out, "%s was removed\n", name)
 	}
 }
 
 // log adds to the newest copy what has come since.
-func (o *copying) log(ctx context.Context, out io.Writer, r *backup.Repository, dir string, from backup.Source, opts backup.Options) error {
+func (o *backupRun) archiveLog(ctx context.Context, out io.Writer, r *backup.Repository, dir string, from backup.Source, opts backup.Options) error {
 	newest, err := r.Newest()
 	if err != nil {
 		return err
@@ -177,14 +177,14 @@ func (o *copying) log(ctx context.Context, out io.Writer, r *backup.Repository, 
 		return fmt.Errorf("the node's log no longer has what follows %s: make a new copy, without --log", newest.Name)
 	}
 	end := newest.End()
-	_, err = fmt.Fprintf(out, "%s reaches to entry %d, %s\n", newest.Name, end.Position, dated(end.Time))
+	_, err = fmt.Fprintf(out, "%s reaches to entry %d, %s\n", newest.Name, end.Position, formatTime(end.Time))
 	return err
 }
 
 // source returns what is copied: the node that was copied before, which keeps its log for the next run, or else a slave if there is one.
-func (o *copying) source(ctx context.Context, note io.Writer, before string) (backup.Source, func() error, error) {
+func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (backup.Source, func() error, error) {
 	if o.store != "" {
-		o.node = o.store
+		o.storeDir = o.store
 		s, err := backup.OpenStopped(vfs.Default, o.store, Version)
 		if err != nil {
 			return nil, nil, err
@@ -195,7 +195,7 @@ func (o *copying) source(ctx context.Context, note io.Writer, before string) (ba
 	if err != nil {
 		return nil, nil, err
 	}
-	answers, by, err := ask(ctx, clients)
+	answers, responders, err := queryStatus(ctx, clients)
 	if len(answers) == 0 {
 		return nil, nil, err
 	}
@@ -203,8 +203,8 @@ func (o *copying) source(ctx context.Context, note io.Writer, before string) (ba
 	if !answers[i].Ready {
 		fmt.Fprintf(note, "quorate: %s is not ready (%s): the copy may lack what others have\n", answers[i].Node, printable(answers[i].Reason))
 	}
-	o.node = answers[i].Store.Directory
-	return &backup.Remote{Client: by[i].HTTP(), URL: "http://node"}, func() error { return nil }, nil
+	o.storeDir = answers[i].Store.Directory
+	return &backup.Remote{Client: responders[i].HTTP(), URL: "http://node"}, func() error { return nil }, nil
 }
 
 // bestSource returns which node to copy: one that is ready, if there is any.
@@ -230,7 +230,7 @@ func bestSource(answers []console.Status, before string) int {
 }
 
 // readerOf is the name under which a node keeps its log for the next run into a directory.
-func readerOf(dir string) string {
+func readerName(dir string) string {
 	host, _ := os.Hostname()
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
@@ -238,18 +238,18 @@ func readerOf(dir string) string {
 	return host + ":" + dir
 }
 
-func dated(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }
+func formatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }
 
 // holding says in a line what a copy holds.
-func holding(c *backup.Copy) string {
+func describeCopy(c *backup.Copy) string {
 	end := c.End()
-	text := fmt.Sprintf("the state at entry %d, %s", c.Position, dated(c.Time))
+	text := fmt.Sprintf("the state at entry %d, %s", c.Position, formatTime(c.Time))
 	if h := c.Holds; h != nil {
 		text = fmt.Sprintf("%d messages, %d scheduled, %d queues and topics, %d subscriptions at entry %d, %s",
-			h.Messages, h.Scheduled, h.Queues, h.Subscriptions, c.Position, dated(c.Time))
+			h.Messages, h.Scheduled, h.Queues, h.Subscriptions, c.Position, formatTime(c.Time))
 	}
 	if end.Position > c.Position {
-		text += fmt.Sprintf("; the log after it reaches to entry %d, %s", end.Position, dated(end.Time))
+		text += fmt.Sprintf("; the log after it reaches to entry %d, %s", end.Position, formatTime(end.Time))
 	}
 	return text
 }
@@ -276,11 +276,11 @@ at its last entry. It is that of store verify --compare at the same entry.`,
 		out := c.OutOrStdout()
 		errs := []error{err}
 		for _, b := range all {
-			if err := b.Check(c.Context(), vfs.Default, lines{out, b.Name + ": "}); err != nil {
+			if err := b.Check(c.Context(), vfs.Default, prefixWriter{out, b.Name + ": "}); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", b.Name, err))
 				continue
 			}
-			fmt.Fprintf(out, "%s: sound: %s\n", b.Name, holding(b))
+			fmt.Fprintf(out, "%s: sound: %s\n", b.Name, describeCopy(b))
 		}
 		if err := errors.Join(errs...); err != nil || !*digest {
 			return err

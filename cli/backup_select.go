@@ -73,7 +73,7 @@ func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
 }
 
 // contents describes the messages of a stopped store at a log entry. It replays the log on a clone.
-func contents(dir string, at wal.Index) string {
+func describeContents(dir string, at wal.Index) string {
 	u, err := recovery.UsageAt(recovery.Disk, dir, at)
 	if err != nil {
 		return fmt.Sprintf("the number of messages is unknown: %v", err)

@@ -11,9 +11,9 @@ import (
 )
 
 // A release ends what keeps a command waiting, when that says so.
-type release func() error
+type writeHook func() error
 
-func (r release) Write(b []byte) (int, error) { return len(b), r() }
+func (r writeHook) Write(b []byte) (int, error) { return len(b), r() }
 
 // The node that was copied before is copied again, else a slave; one that is not ready, only where no
 // other answers.
@@ -44,7 +44,7 @@ func TestBackupWaits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := openBackup(t.Context(), release(other.Close), dir)
+	r, err := openBackup(t.Context(), writeHook(other.Close), dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func binListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := everything[api.Discard](c, l.sockets, "bin", args)
+			all, err := listAll[api.Discard](c, l.sockets, "bin", args)
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, d := range all {
@@ -62,7 +62,7 @@ repeated: no message comes twice.`,
 		if done.Busy > 0 {
 			text += fmt.Sprintf("; %d are with consumers, or held by a transaction, and stay in the bin until that ends", done.Busy)
 		}
-		return allDone(said(c, "%s", text), int(done.Busy))
+		return failIfSkipped(printResult(c, "%s", text), int(done.Busy))
 	}
 	return c
 }
@@ -74,7 +74,7 @@ func binDeleteCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"bin", args[0]}, nil, nil, nil); err != nil {
 			return err
 		}
-		return said(c, "%s is deleted for good", args[0])
+		return printResult(c, "%s is deleted for good", args[0])
 	}
 	return c
 }

@@ -55,7 +55,7 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	root.InitDefaultCompletionCmd(args...)
-	strict(root)
+	rejectUnknownCommands(root)
 	checkUsage(root)
 	err := root.ExecuteContext(ctx)
 	var code exit
@@ -92,9 +92,9 @@ type usageError struct{ error }
 func (e usageError) Unwrap() error { return e.error }
 
 // strict makes commands that only hold others refuse names that they do not know.
-func strict(c *cobra.Command) {
+func rejectUnknownCommands(c *cobra.Command) {
 	for _, sub := range c.Commands() {
-		strict(sub)
+		rejectUnknownCommands(sub)
 	}
 	if !c.HasSubCommands() || c.Runnable() || !c.HasParent() {
 		return
@@ -153,7 +153,7 @@ It is configured by ActiveMQ's activemq.xml, or by flags alone.
 	root.AddCommand(activeMQTaskCommands()...)
 	root.AddCommand(exportCommand())
 	root.AddCommand(versionCommand())
-	strict(root)
+	rejectUnknownCommands(root)
 	if asActiveMQ() {
 		likeActiveMQ(root)
 	}

@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "write the golden files anew")
 const asBinary = "TEST_AS_QUORATE"
 
 func TestMain(m *testing.M) {
-	defaults = "/nonexistent" // Debian's ActiveMQ may be installed, with a user of its own
+	defaultsDir = "/nonexistent" // Debian's ActiveMQ may be installed, with a user of its own
 	if os.Getenv(asBinary) != "" {
 		os.Exit(Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}

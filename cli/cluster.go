@@ -79,13 +79,13 @@ func (s *sockets) sources() (config.Sources, error) {
 	if src.File == "" {
 		src.File = os.Getenv(config.FileVariable)
 	}
-	_, err := install(&src)
+	_, err := applyInstallation(&src)
 	return src, err
 }
 
 // ask gives the status of each node that answers, and the errors of those that
 // do not.
-func ask(ctx context.Context, clients []*console.Client) (answers []console.Status, by []*console.Client, err error) {
+func queryStatus(ctx context.Context, clients []*console.Client) (answers []console.Status, responders []*console.Client, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var errs []error
@@ -95,9 +95,9 @@ func ask(ctx context.Context, clients []*console.Client) (answers []console.Stat
 			errs = append(errs, err)
 			continue
 		}
-		answers, by = append(answers, st), append(by, c)
+		answers, responders = append(answers, st), append(responders, c)
 	}
-	return answers, by, errors.Join(errs...)
+	return answers, responders, errors.Join(errs...)
 }
 
 func clusterStatusCommand() *cobra.Command {
@@ -121,7 +121,7 @@ is 0 only if the first site confirms, while the command runs, that no entry is m
 		if err != nil {
 			return err
 		}
-		answers, by, err := ask(c.Context(), clients)
+		answers, responders, err := queryStatus(c.Context(), clients)
 		if err != nil {
 			fmt.Fprintf(c.ErrOrStderr(), "quorate: %v\n", err)
 		}
@@ -133,14 +133,14 @@ is 0 only if the first site confirms, while the command runs, that no entry is m
 			reasons = append(reasons, "a node did not answer")
 		}
 		for i := range answers {
-			answers[i] = confirmedSite(c.Context(), by[i], answers[i])
-			reasons = append(reasons, gaps(answers[i])...)
+			answers[i] = confirmedSite(c.Context(), responders[i], answers[i])
+			reasons = append(reasons, incompleteReasons(answers[i])...)
 		}
 		show := func() error { return printCluster(c.OutOrStdout(), answers) }
 		if *asJSON {
 			show = func() error { return printJSON(c.OutOrStdout(), answers) }
 		}
-		err = cmp.Or(show(), verdict(bestInformed(answers), *complete))
+		err = cmp.Or(show(), clusterExitStatus(bestInformed(answers), *complete))
 		if *complete && len(reasons) > 0 {
 			slices.Sort(reasons)
 			fmt.Fprintf(c.ErrOrStderr(), "quorate: not complete: %s\n", printable(strings.Join(slices.Compact(reasons), "; ")))
@@ -157,7 +157,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	paint := paintFor(out)
 	master := st.Master
 	if master == "" {
-		master = paint.in(red, "none known")
+		master = paint.colour(red, "none known")
 	}
 	fmt.Fprintf(out, "broker %s   master %s   term %d   quorum %d of %d   election %s\n", st.Broker, master, st.Term, st.Quorum, st.Replicas, st.Election)
 	if len(st.Clients) > 0 {
@@ -179,11 +179,11 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	err := printTable(out, []string{"NODE", "ROLE", "POSITION", "LAG", "STATE"}, rows, func(row, column int, cell string) string {
 		switch {
 		case column == 1 && cell == string(console.Master):
-			return paint.in(green, cell)
+			return paint.colour(green, cell)
 		case column == 4 && strings.HasPrefix(cell, "missing"):
-			return paint.in(red, cell)
+			return paint.colour(red, cell)
 		case column == 4 && cell != "up":
-			return paint.in(yellow, cell)
+			return paint.colour(yellow, cell)
 		}
 		return cell
 	})
@@ -235,7 +235,7 @@ func bestInformed(answers []console.Status) console.Status {
 }
 
 // forever is how long a node is silent, in milliseconds, that was never heard.
-const forever = int64(10000 * time.Hour / time.Millisecond)
+const neverSeen = int64(10000 * time.Hour / time.Millisecond)
 
 func memberRow(m console.Member, st console.Status) []string {
 	role := string(m.Role)
@@ -246,7 +246,7 @@ func memberRow(m console.Member, st console.Status) []string {
 	switch {
 	case m.Vacant:
 		role, state = "", "vacant: nobody has taken this seat"
-	case !m.Up && m.SilentFor > 0 && m.SilentFor < forever:
+	case !m.Up && m.SilentFor > 0 && m.SilentFor < neverSeen:
 		state = fmt.Sprintf("missing for %v", (time.Duration(m.SilentFor) * time.Millisecond).Round(time.Second))
 	case !m.Up:
 		state = "missing"
@@ -299,7 +299,7 @@ on the master's machine.`,
 }
 
 func transfer(ctx context.Context, out io.Writer, clients []*console.Client, to string) error {
-	answers, by, err := ask(ctx, clients)
+	answers, responders, err := queryStatus(ctx, clients)
 	if len(answers) == 0 {
 		return err
 	}
@@ -312,11 +312,11 @@ func transfer(ctx context.Context, out io.Writer, clients []*console.Client, to 
 		return fmt.Errorf("%s is not the master: run this on the machine of %s", answers[0].Node, master)
 	}
 	began := time.Now()
-	after, err := by[i].Transfer(ctx, to)
+	after, err := responders[i].Transfer(ctx, to)
 	if err != nil {
 		return fmt.Errorf("hand over from %s: %w", answers[i].Node, err)
 	}
-	next, err := nextMaster(ctx, by[i], after, answers[i].Node)
+	next, err := nextMaster(ctx, responders[i], after, answers[i].Node)
 	if err != nil {
 		return err
 	}
@@ -327,7 +327,7 @@ func transfer(ctx context.Context, out io.Writer, clients []*console.Client, to 
 // nextMaster waits until a node that handed over knows the next master. A node of
 // an earlier version answers before it does.
 func nextMaster(ctx context.Context, c *console.Client, st console.Status, old string) (string, error) {
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for st.Master == "" || st.Master == old {
 		select {

@@ -28,7 +28,7 @@ feeds it. This one is for two other cases:
     lost one is back, empty. If the lost disk turns up again, its store is refused.`,
 		Args: cobra.ExactArgs(1),
 	}
-	return decides(c, confirmReplace, func(args []string) map[string]string {
+	return membershipCommand(c, confirmReplace, func(args []string) map[string]string {
 		return map[string]string{"do": "replace", "node": args[0]}
 	})
 }
@@ -50,7 +50,7 @@ Run it on one node only, and never to replace a cluster whose messages you want:
 that is missing has them, they stay behind.`,
 		Args: cobra.NoArgs,
 	}
-	return decides(c, confirmInit, func([]string) map[string]string {
+	return membershipCommand(c, confirmInit, func([]string) map[string]string {
 		return map[string]string{"do": "init"}
 	})
 }
@@ -72,7 +72,7 @@ func confirmInit(st console.Status, _ []string) (confirmation, error) {
 }
 
 // decides makes a command that asks a person and tells the node.
-func decides(c *cobra.Command, prompt func(console.Status, []string) (confirmation, error), request func(args []string) map[string]string) *cobra.Command {
+func membershipCommand(c *cobra.Command, prompt func(console.Status, []string) (confirmation, error), request func(args []string) map[string]string) *cobra.Command {
 	s := socketsOf(c)
 	var yes bool
 	addYesFlag(c, &yes)
@@ -83,7 +83,7 @@ func decides(c *cobra.Command, prompt func(console.Status, []string) (confirmati
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), 30*time.Second)
 		defer cancel()
-		answers, by, err := ask(ctx, clients)
+		answers, responders, err := queryStatus(ctx, clients)
 		if len(answers) == 0 {
 			return err
 		}
@@ -98,7 +98,7 @@ func decides(c *cobra.Command, prompt func(console.Status, []string) (confirmati
 			}
 		}
 		var answer struct{ Done string }
-		if err := by[to].Ask(c.Context(), http.MethodPost, "/members", request(args), &answer); err != nil {
+		if err := responders[to].Ask(c.Context(), http.MethodPost, "/members", request(args), &answer); err != nil {
 			return err
 		}
 		fmt.Fprintln(c.OutOrStdout(), answer.Done)

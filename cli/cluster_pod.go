@@ -25,9 +25,9 @@ import (
 )
 
 const (
-	podLook  = 250 * time.Millisecond // between looks at the node
-	podAgain = 30 * time.Second       // after it a label is written anew: somebody may have changed it
-	podFiles = "/var/run/secrets/kubernetes.io/serviceaccount"
+	podPollInterval    = 250 * time.Millisecond // between looks at the node
+	podRefreshInterval = 30 * time.Second       // after it a label is written anew: somebody may have changed it
+	podAccountDir      = "/var/run/secrets/kubernetes.io/serviceaccount"
 )
 
 // podCommand keeps a label on a pod of Kubernetes. A Service can select by it and so lead to the master, while
@@ -39,7 +39,7 @@ func podCommand() *cobra.Command {
 	}
 	s := socketsOf(c)
 	label := c.Flags().String("label", "quorate-role", "name of the label")
-	files := c.Flags().String("account", podFiles, "directory with the token and the certificate of the pod's service account")
+	files := c.Flags().String("account", podAccountDir, "directory with the token and the certificate of the pod's service account")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		p, err := newPod(*label, *files)
 		if err != nil {
@@ -51,7 +51,7 @@ func podCommand() *cobra.Command {
 		}
 		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGTERM, os.Interrupt)
 		defer stop()
-		p.follow(ctx, nodes[0], c.ErrOrStderr())
+		p.syncLabel(ctx, nodes[0], c.ErrOrStderr())
 		return nil
 	}
 	return c
@@ -70,14 +70,14 @@ func newPod(label, files string) (*pod, error) {
 			return nil, usageError{fmt.Errorf("%s is not set: this command runs in a pod of Kubernetes", name)}
 		}
 	}
-	authority := filepath.Join(files, "ca.crt")
-	pem, err := os.ReadFile(authority)
+	caFile := filepath.Join(files, "ca.crt")
+	pem, err := os.ReadFile(caFile)
 	if err != nil {
 		return nil, err
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s has no certificate", authority)
+		return nil, fmt.Errorf("%s has no certificate", caFile)
 	}
 	return &pod{
 		url: "https://" + net.JoinHostPort(values["KUBERNETES_SERVICE_HOST"], values["KUBERNETES_SERVICE_PORT"]) +
@@ -88,10 +88,10 @@ func newPod(label, files string) (*pod, error) {
 }
 
 // follow writes the role whenever it has changed, until ctx ends. What Kubernetes refuses is told once, and tried again.
-func (p *pod) follow(ctx context.Context, node *console.Client, log io.Writer) {
-	var written, told string
+func (p *pod) syncLabel(ctx context.Context, node *console.Client, log io.Writer) {
+	var written, reported string
 	var at time.Time
-	tick := time.NewTicker(podLook)
+	tick := time.NewTicker(podPollInterval)
 	defer tick.Stop()
 	for {
 		role := "slave"
@@ -101,20 +101,20 @@ func (p *pod) follow(ctx context.Context, node *console.Client, log io.Writer) {
 		if ctx.Err() != nil {
 			return
 		}
-		if role != written || time.Since(at) > podAgain {
-			trouble := ""
-			if err := p.write(ctx, role); err != nil {
-				trouble = err.Error()
+		if role != written || time.Since(at) > podRefreshInterval {
+			problem := ""
+			if err := p.setLabel(ctx, role); err != nil {
+				problem = err.Error()
 			} else {
 				if role != written {
 					fmt.Fprintf(log, "This pod has the label %s=%s\n", p.label, role)
 				}
 				written, at = role, time.Now()
 			}
-			if trouble != "" && trouble != told && ctx.Err() == nil {
-				fmt.Fprintf(log, "The label %s=%s cannot be written, and is tried again: %s\n", p.label, role, trouble)
+			if problem != "" && problem != reported && ctx.Err() == nil {
+				fmt.Fprintf(log, "The label %s=%s cannot be written, and is tried again: %s\n", p.label, role, problem)
 			}
-			told = trouble
+			reported = problem
 		}
 		select {
 		case <-tick.C:
@@ -125,7 +125,7 @@ func (p *pod) follow(ctx context.Context, node *console.Client, log io.Writer) {
 }
 
 // write sets the label.
-func (p *pod) write(ctx context.Context, role string) error {
+func (p *pod) setLabel(ctx context.Context, role string) error {
 	token, err := os.ReadFile(p.token)
 	if err != nil {
 		return err

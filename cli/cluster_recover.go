@@ -134,7 +134,7 @@ former stores: move those away, if there are any.
 
 // tellRunning prints what the node that uses a store knows of the others, whose stores may
 // be better.
-func (r *recoverRun) tellRunning(dir string) error {
+func (r *recoverRun) printRunningNode(dir string) error {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
 	st, err := console.NewClient(filepath.Join(filepath.Dir(dir), "quorate.sock")).Status(ctx)
@@ -163,7 +163,7 @@ func (r *recoverRun) explainLock(err error) error {
 	if !errors.As(err, &locked) {
 		return err
 	}
-	return errors.Join(err, r.tellRunning(locked.Dir))
+	return errors.Join(err, r.printRunningNode(locked.Dir))
 }
 
 // show prints a prospect.
@@ -206,12 +206,12 @@ func describeLoss(p *recovery.Report) string {
 	if best.Damage != "" && p.Nodes == 1 {
 		return fmt.Sprintf("The log of this store is damaged (%s). Entries up to %d can be read: what was confirmed after them is lost.", best.Damage, best.Entry)
 	}
-	by := ", by nodes whose stores are missing"
+	byMissing := ", by nodes whose stores are missing"
 	if p.Nodes == 1 {
-		by = ""
+		byMissing = ""
 	}
 	text := fmt.Sprintf("Lost is what was confirmed after entry %d of term %d%s. "+
-		"An entry has one message or several,\nor acknowledgements: what was consumed there may come again.", best.Entry, best.Term, by)
+		"An entry has one message or several,\nor acknowledgements: what was consumed there may come again.", best.Entry, best.Term, byMissing)
 	if p.GivenUp {
 		return text + "\nA person has given up this cluster before, and made another one out of one of its stores. That one has what was confirmed since."
 	}

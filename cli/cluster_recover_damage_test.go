@@ -24,7 +24,7 @@ import (
 
 // A node alone whose log is damaged does not begin anew: it says so, and goes on with what can
 // be read when a person has decided that.
-func TestDamagedLogOfNodeAlone(t *testing.T) {
+func TestDamagedLogOfSingleNode(t *testing.T) {
 	ports, err := proc.Ports(1)
 	if err != nil {
 		t.Fatal(err)
@@ -38,14 +38,14 @@ func TestDamagedLogOfNodeAlone(t *testing.T) {
 		must(t, "producer", "-q", "--broker-url", "stomp://"+address, "--destination", "/queue/q", "--count", "1", "--message", text)
 	}
 	must(t, "stop", "--data", data)
-	spoil(t, filepath.Join(data, "store"), "the second")
+	corruptLog(t, filepath.Join(data, "store"), "the second")
 
 	quorate(t, append(start, "--wait", "1s")...)
-	told := func() bool {
+	reported := func() bool {
 		out, _, _ := quorate(t, "status", "--data", data)
 		return strings.Contains(out, "quorate cluster recover")
 	}
-	if !waitUntil(t.Context(), 2*time.Minute, told) {
+	if !waitUntil(t.Context(), 2*time.Minute, reported) {
 		t.Fatal("a node with a damaged log does not say what to do")
 	}
 	must(t, "stop", "--data", data)
@@ -64,13 +64,13 @@ func TestRecoverComparesDamagedLogs(t *testing.T) {
 	var dirs []string
 	for i, last := range []wal.Index{12, 20, 15} {
 		dir := filepath.Join(t.TempDir(), "leveldb")
-		keepEntries(t, dir, table, last)
-		who := seat.Identity{Cluster: table.Cluster, ID: table.Seats[i].ID, Seat: table.Seats[i].Name}
-		if err := who.Save(vfs.Default, dir); err != nil {
+		makeStore(t, dir, table, last)
+		identity := seat.Identity{Cluster: table.Cluster, ID: table.Seats[i].ID, Seat: table.Seats[i].Name}
+		if err := identity.Save(vfs.Default, dir); err != nil {
 			t.Fatal(err)
 		}
 		if i > 0 {
-			spoil(t, dir, fmt.Sprintf("entry %d", last))
+			corruptLog(t, dir, fmt.Sprintf("entry %d", last))
 		}
 		dirs = append(dirs, dir)
 	}
@@ -88,7 +88,7 @@ func TestRecoverComparesDamagedLogs(t *testing.T) {
 }
 
 // keepEntries makes a store whose index ends with entry 9, and its log with another one.
-func keepEntries(t *testing.T, dir string, table *seat.Table, last wal.Index) {
+func makeStore(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 	t.Helper()
 	s, err := store.Open(filepath.Join(dir, storedir.State), store.Options{})
 	if err != nil {
@@ -116,7 +116,7 @@ func keepEntries(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 }
 
 // spoil changes a bit of a text in the log of a store.
-func spoil(t *testing.T, dir, text string) {
+func corruptLog(t *testing.T, dir, text string) {
 	t.Helper()
 	segments, err := filepath.Glob(filepath.Join(dir, storedir.Log, "*.wal"))
 	if err != nil || len(segments) != 1 {

@@ -19,7 +19,7 @@ import (
 )
 
 // The new store is made on the disk of the old one, wherever a link to that stands.
-func TestRecoverBehindLink(t *testing.T) {
+func TestRecoverThroughSymlink(t *testing.T) {
 	disk, data := t.TempDir(), t.TempDir()
 	if err := os.MkdirAll(filepath.Join(disk, "leveldb", storedir.Log), 0o755); err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func TestRecoverBehindLink(t *testing.T) {
 }
 
 // withoutLog makes the store of a node that found its log damaged and put it aside.
-func withoutLog(t *testing.T) (dir string, table *seat.Table) {
+func storeWithoutLog(t *testing.T) (dir string, table *seat.Table) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "leveldb")
 	table = &seat.Table{Cluster: seat.NewCluster(), Replicas: 1, Version: 1, Seats: []seat.Seat{{Name: "a", ID: 7}}}
@@ -57,7 +57,7 @@ func withoutLog(t *testing.T) (dir string, table *seat.Table) {
 // A node that found its log damaged has put it aside, and belongs to no cluster. If it has the
 // last store, what its index has goes on.
 func TestRecoverWithoutLog(t *testing.T) {
-	dir, table := withoutLog(t)
+	dir, table := storeWithoutLog(t)
 	var out strings.Builder
 	r := &recoverRun{ctx: t.Context(), in: strings.NewReader("yes\n"), out: &out}
 	if err := r.run([]string{dir}); err != nil {
@@ -75,11 +75,11 @@ func TestRecoverWithoutLog(t *testing.T) {
 // A person who interrupts the command at its question has decided nothing, and nothing is left that would keep the
 // room of the store.
 func TestRecoverInterrupted(t *testing.T) {
-	dir, _ := withoutLog(t)
+	dir, _ := storeWithoutLog(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	silent, w := io.Pipe()
 	defer w.Close()
-	out := release(func() error { interrupt(); return nil })
+	out := writeHook(func() error { interrupt(); return nil })
 	if err := (&recoverRun{ctx: ctx, in: silent, out: out}).run([]string{dir}); !errors.Is(err, errNotConfirmed) {
 		t.Error(err)
 	}
@@ -90,9 +90,9 @@ func TestRecoverInterrupted(t *testing.T) {
 
 // A second run leaves alone what the first one has made that waits for its answer.
 func TestRecoverTwice(t *testing.T) {
-	dir, _ := withoutLog(t)
+	dir, _ := storeWithoutLog(t)
 	var second error
-	out := release(func() error {
+	out := writeHook(func() error {
 		if exists(dir + replica.Fresh) {
 			second = errors.Join(second, (&recoverRun{ctx: t.Context(), out: io.Discard}).run([]string{dir}))
 		}

@@ -41,7 +41,7 @@ func TestTransferNamesTheNextMaster(t *testing.T) {
 			go func() { _ = srv.Serve(ln) }()
 			defer srv.Close()
 
-			ctx, cancel := context.WithTimeout(t.Context(), 3*pollEvery)
+			ctx, cancel := context.WithTimeout(t.Context(), 3*pollInterval)
 			defer cancel()
 			if next != "" {
 				ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
@@ -75,8 +75,8 @@ func TestClusterStatusCode(t *testing.T) {
 		"no cluster even": {"", nil, false, false},
 	} {
 		st := console.Status{Master: c.master, Members: c.members}
-		if verdict(st, false) == nil != c.serves || verdict(st, true) == nil != c.complete {
-			t.Errorf("%s: %v, with --complete %v", name, verdict(st, false), verdict(st, true))
+		if clusterExitStatus(st, false) == nil != c.serves || clusterExitStatus(st, true) == nil != c.complete {
+			t.Errorf("%s: %v, with --complete %v", name, clusterExitStatus(st, false), clusterExitStatus(st, true))
 		}
 	}
 }

@@ -13,11 +13,11 @@ import (
 // completeNames lets a shell complete the names of queues or topics, which the master tells.
 func completeNames(c *cobra.Command, kind string) {
 	for _, sub := range c.Commands() {
-		what, _, _ := strings.Cut(strings.TrimPrefix(sub.Use, sub.Name()+" "), " ")
-		if what != "NAME" && what != "QUEUE" || sub.Name() == "create" {
+		firstArg, _, _ := strings.Cut(strings.TrimPrefix(sub.Use, sub.Name()+" "), " ")
+		if firstArg != "NAME" && firstArg != "QUEUE" || sub.Name() == "create" {
 			continue
 		}
-		sub.ValidArgsFunction = func(c *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+		sub.ValidArgsFunction = func(c *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 			if len(args) > 0 {
 				return nil, cobra.ShellCompDirectiveNoFileComp
 			}
@@ -25,7 +25,7 @@ func completeNames(c *cobra.Command, kind string) {
 			s.file, _ = c.Flags().GetString("config")
 			s.data, _ = c.Flags().GetStringArray("data")
 			var found api.List[api.Destination]
-			if err := s.api(c.Context(), http.MethodGet, []string{kind}, url.Values{"search": {begun + "*"}, "limit": {"1000"}}, nil, &found); err != nil {
+			if err := s.api(c.Context(), http.MethodGet, []string{kind}, url.Values{"search": {typed + "*"}, "limit": {"1000"}}, nil, &found); err != nil {
 				return nil, cobra.ShellCompDirectiveError
 			}
 			var names []string

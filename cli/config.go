@@ -51,25 +51,25 @@ func configCheck(out io.Writer, s *settings, quiet bool) error {
 		if quiet && f.Verdict == config.Honoured && !f.Warning {
 			continue
 		}
-		fmt.Fprintln(out, paint.in(colourOf(f), report.Text(f)))
+		fmt.Fprintln(out, paint.colour(colourOf(f), report.Text(f)))
 	}
 	for _, f := range report.ConfFiles() {
 		switch {
 		case !f.Read:
-			fmt.Fprintln(out, paint.in(yellow, fmt.Sprintf("file %s: not read: %s", f.Name, f.Reason)))
+			fmt.Fprintln(out, paint.colour(yellow, fmt.Sprintf("file %s: not read: %s", f.Name, f.Reason)))
 		case !quiet:
-			fmt.Fprintln(out, paint.in(green, fmt.Sprintf("file %s: read", f.Name)))
+			fmt.Fprintln(out, paint.colour(green, fmt.Sprintf("file %s: read", f.Name)))
 		}
 	}
 	fmt.Fprintf(out, "%d honoured, %d mapped, %d ignored, %d refused\n", report.Count(config.Honoured),
 		report.Count(config.Mapped), report.Count(config.Ignored), report.Count(config.Refused))
 	if refused != nil {
-		fmt.Fprintln(out, paint.in(red, "a node does not start with this configuration"))
+		fmt.Fprintln(out, paint.colour(red, "a node does not start with this configuration"))
 		return exit(1)
 	}
 	if _, err := node.Messaging(cfg); err != nil { // selectors, which the room that reads files does not know
-		fmt.Fprintln(out, paint.in(red, err.Error()))
-		fmt.Fprintln(out, paint.in(red, "a node does not start with this configuration"))
+		fmt.Fprintln(out, paint.colour(red, err.Error()))
+		fmt.Fprintln(out, paint.colour(red, "a node does not start with this configuration"))
 		return exit(1)
 	}
 	for _, line := range cfg.Summary() {

@@ -23,7 +23,7 @@ func connectionListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := everything[api.Connection](c, l.sockets, "connections", args)
+			all, err := listAll[api.Connection](c, l.sockets, "connections", args)
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, o := range all {
@@ -47,7 +47,7 @@ func connectionEndCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"connections", args[0]}, nil, nil, nil); err != nil {
 			return err
 		}
-		return said(c, "%s has ended", args[0])
+		return printResult(c, "%s has ended", args[0])
 	}
 	return c
 }

@@ -38,9 +38,9 @@ type consumer struct {
 	rate     float64
 	timeout  time.Duration
 	print    bool
-	bodies   *bodies // nil unless print is set
+	bodies   *bodyPrinter // nil unless print is set
 
-	habits
+	activeMQFlags
 	ackMode string
 	batch   int // messages that are acknowledged at once
 
@@ -77,14 +77,14 @@ The options of ActiveMQ's own consumer are understood as well, such as --brokerU
 	f.Float64Var(&r.rate, "rate", 0, "messages a second, of all threads together; 0 is as fast as they come")
 	periodVar(f, &r.timeout, "timeout", 0, "end when nothing has come for this long; 0 waits")
 	f.BoolVar(&r.print, "print", false, "print the bodies, and everything else on the error output; what cannot be written stays in the queue")
-	r.habits.flags(f)
+	r.activeMQFlags.flags(f)
 	f.StringVar(&r.ackMode, "ackMode", autoAcknowledge, strings.Join(ackModes, ", "))
 	numberVar(f, &r.batch, "batchSize", 10, "messages that are acknowledged at once, or in one transaction, where --ackMode is neither AUTO_ACKNOWLEDGE nor DUPS_OK_ACKNOWLEDGE")
 	f.String("bytesAsText", "", "has no effect: --print prints bytes as they are")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		out := c.OutOrStdout()
 		if r.print { // bodies alone, so that they can be kept in a file
-			r.bodies = &bodies{out: out, terminal: bool(paintFor(out))}
+			r.bodies = &bodyPrinter{out: out, terminal: bool(paintFor(out))}
 			out = c.ErrOrStderr()
 		}
 		if err := r.prepare(out); err != nil {
@@ -110,7 +110,7 @@ func (r *consumer) run(ctx context.Context) error {
 	if r.batch < 1 {
 		return usagef("--batchSize %d: want 1 or more", r.batch)
 	}
-	if err := r.habits.apply(r.traffic); err != nil {
+	if err := r.activeMQFlags.apply(r.traffic); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -173,8 +173,8 @@ func (r *consumer) dial(ctx context.Context, o client.Options) (*client.Client, 
 // loop takes share messages, or all that come if share is 0. A message that comes again
 // because its acknowledgement was not confirmed counts once.
 func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subscription, share int) error {
-	turn := drill.NewPacer(r.rate / float64(r.threads))
-	acks := &ackBook{confirmed: &r.acked, unconfirmed: &r.unconfirmed, batch: 1}
+	pacer := drill.NewPacer(r.rate / float64(r.threads))
+	acks := &ackTracker{confirmed: &r.acked, unconfirmed: &r.unconfirmed, batch: 1}
 	switch r.ackMode {
 	case transacted:
 		acks.client = c
@@ -186,7 +186,7 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 	}
 	defer acks.wait() // each has its outcome, by the receipt or by the end of its connection
 	for taken := 0; share == 0 || taken < share; {
-		if turn.Wait(ctx) != nil {
+		if pacer.Wait(ctx) != nil {
 			return nil
 		}
 		d, err := r.next(ctx, sub, r.timeout)
@@ -198,7 +198,7 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 		case d.End:
 			return nil
 		}
-		if acks.again(d) {
+		if acks.isRepeat(d) {
 			acks.ack(d)
 			continue
 		}
@@ -209,7 +209,7 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 		if !r.browse {
 			acks.ack(d)
 		}
-		if r.sleep > 0 && rest(ctx, r.pause()) != nil {
+		if r.sleep > 0 && sleep(ctx, r.pause()) != nil {
 			return nil
 		}
 	}
@@ -219,7 +219,7 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 // settle acknowledges once more what comes again after the last message: acknowledgements
 // that broke off with their connection may have been lost or not. The broker delivers what
 // it still has as soon as the client is back, so a second of silence tells.
-func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Subscription, acks *ackBook) error {
+func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Subscription, acks *ackTracker) error {
 	for acks.wait() > 0 {
 		d, err := r.next(ctx, sub, time.Second)
 		switch {
@@ -228,12 +228,12 @@ func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Sub
 		case errors.Is(err, context.DeadlineExceeded) && c.Stats().Address == "":
 			continue // nobody can say anything yet
 		case errors.Is(err, context.DeadlineExceeded):
-			acks.settled()
+			acks.assumeConfirmed()
 			return nil
 		case err != nil:
 			return err
 		}
-		if acks.again(d) { // another one goes back when the connection ends
+		if acks.isRepeat(d) { // another one goes back when the connection ends
 			acks.ack(d)
 		}
 	}
@@ -267,7 +267,7 @@ func (r *consumer) take(d *client.Delivery) error {
 	if r.bodies == nil {
 		return nil
 	}
-	return r.bodies.print(d.Body)
+	return r.bodies.write(d.Body)
 }
 
 func (r *consumer) longestGap() time.Duration {
@@ -289,9 +289,9 @@ func (r *consumer) report(ctx context.Context) {
 
 func (r *consumer) summary(took time.Duration) {
 	n := r.received.Load()
-	r.say(fmt.Sprintf("%d messages received in %v, %s a second, %d acknowledged, %d redelivered, longest gap %v",
+	r.println(fmt.Sprintf("%d messages received in %v, %s a second, %d acknowledged, %d redelivered, longest gap %v",
 		n, took.Round(time.Millisecond), rate(n, took), r.acked.Load(), r.redelivered.Load(), r.longestGap()))
 	if n := r.unconfirmed.Load(); n > 0 {
-		r.say(fmt.Sprintf("%d acknowledgements were not confirmed: those messages may come again", n))
+		r.println(fmt.Sprintf("%d acknowledgements were not confirmed: those messages may come again", n))
 	}
 }

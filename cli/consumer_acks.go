@@ -12,36 +12,36 @@ import (
 
 // An ackBook keeps the acknowledgements of one subscription: how many have no outcome
 // yet, and for which messages the outcome is unknown, because the connection broke.
-type ackBook struct {
+type ackTracker struct {
 	confirmed, unconfirmed *atomic.Uint64
 	batch                  int            // how many are acknowledged at once
 	client                 *client.Client // if they are acknowledged in a transaction, else nil
 
-	gathered []*client.Delivery
+	batched []*client.Delivery
 
-	open   sync.WaitGroup
-	mu     sync.Mutex
-	unsure map[string]struct{} // ids of messages
+	inFlight sync.WaitGroup
+	mu       sync.Mutex
+	unknown  map[string]struct{} // ids of messages
 }
 
 // ack acknowledges a message without waiting, with others if they are to be acknowledged
 // at once.
-func (b *ackBook) ack(d *client.Delivery) {
-	if b.gathered = append(b.gathered, d); len(b.gathered) >= b.batch {
+func (b *ackTracker) ack(d *client.Delivery) {
+	if b.batched = append(b.batched, d); len(b.batched) >= b.batch {
 		b.flush()
 	}
 }
 
 // flush acknowledges what was gathered.
-func (b *ackBook) flush() {
-	all := b.gathered
-	b.gathered = nil
+func (b *ackTracker) flush() {
+	all := b.batched
+	b.batched = nil
 	if b.client != nil && len(all) > 0 {
-		b.transaction(all)
+		b.ackInTransaction(all)
 		return
 	}
 	for _, d := range all {
-		done := b.expect(d)
+		done := b.outcomeHandler(d)
 		if err := d.AckAsync(done); err != nil {
 			done(err)
 		}
@@ -49,7 +49,7 @@ func (b *ackBook) flush() {
 }
 
 // transaction acknowledges all or, if one of them came on an earlier connection, none.
-func (b *ackBook) transaction(all []*client.Delivery) {
+func (b *ackTracker) ackInTransaction(all []*client.Delivery) {
 	ctx := context.Background() // it ends with the connection
 	tx, err := b.client.Begin(ctx)
 	for _, d := range all {
@@ -63,16 +63,16 @@ func (b *ackBook) transaction(all []*client.Delivery) {
 		err = errors.Join(err, tx.Abort(ctx))
 	}
 	for _, d := range all {
-		b.expect(d)(err)
+		b.outcomeHandler(d)(err)
 	}
 }
 
 // expect returns what takes the outcome of an acknowledgement.
-func (b *ackBook) expect(d *client.Delivery) func(error) {
+func (b *ackTracker) outcomeHandler(d *client.Delivery) func(error) {
 	id := d.Header("message-id")
-	b.open.Add(1)
+	b.inFlight.Add(1)
 	return func(err error) {
-		defer b.open.Done()
+		defer b.inFlight.Done()
 		if err == nil {
 			b.confirmed.Add(1)
 			return
@@ -80,30 +80,30 @@ func (b *ackBook) expect(d *client.Delivery) func(error) {
 		b.unconfirmed.Add(1)
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.unsure == nil {
-			b.unsure = map[string]struct{}{}
+		if b.unknown == nil {
+			b.unknown = map[string]struct{}{}
 		}
-		b.unsure[id] = struct{}{}
+		b.unknown[id] = struct{}{}
 	}
 }
 
 // again reports whether a message was acknowledged before, with an unknown outcome, or was
 // about to be. That outcome is now known: the acknowledgement was lost.
-func (b *ackBook) again(d *client.Delivery) bool {
+func (b *ackTracker) isRepeat(d *client.Delivery) bool {
 	id := d.Header("message-id")
 	if d.Redelivered() {
-		for i, o := range b.gathered {
+		for i, o := range b.batched {
 			if o.Header("message-id") == id {
-				b.gathered = slices.Delete(b.gathered, i, i+1)
+				b.batched = slices.Delete(b.batched, i, i+1)
 				return true
 			}
 		}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	_, known := b.unsure[id]
+	_, known := b.unknown[id]
 	if known {
-		delete(b.unsure, id)
+		delete(b.unknown, id)
 		b.unconfirmed.Add(^uint64(0))
 	}
 	return known
@@ -111,21 +111,21 @@ func (b *ackBook) again(d *client.Delivery) bool {
 
 // wait waits until no acknowledgement is under way and returns for how many the outcome is
 // unknown.
-func (b *ackBook) wait() int {
+func (b *ackTracker) wait() int {
 	b.flush()
-	b.open.Wait()
+	b.inFlight.Wait()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.unsure)
+	return len(b.unknown)
 }
 
 // settled notes that the messages of unknown outcome did not come again: the broker had
 // their acknowledgements.
-func (b *ackBook) settled() {
+func (b *ackTracker) assumeConfirmed() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n := uint64(len(b.unsure))
+	n := uint64(len(b.unknown))
 	b.confirmed.Add(n)
 	b.unconfirmed.Add(^(n - 1))
-	b.unsure = nil
+	b.unknown = nil
 }

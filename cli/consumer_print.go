@@ -8,7 +8,7 @@ import (
 )
 
 // bodies prints the bodies of messages, each with a line break behind it.
-type bodies struct {
+type bodyPrinter struct {
 	out      io.Writer
 	terminal bool
 	mu       sync.Mutex
@@ -16,7 +16,7 @@ type bodies struct {
 
 // print returns an error if a body was not written as a whole. On a terminal control
 // characters are shown, not obeyed.
-func (b *bodies) print(body []byte) error {
+func (b *bodyPrinter) write(body []byte) error {
 	text := string(body)
 	if b.terminal {
 		lines := strings.Split(text, "\n")

@@ -27,14 +27,14 @@ import (
 
 // What a demo is.
 const (
-	demoNodes    = 3
-	demoOpenWire = 3               // the OpenWire ports begin this much above the STOMP ports
-	demoAMQP     = 5672            // the usual port, of the first node
-	demoMQTT     = 1883            // likewise
-	demoLinks    = 10              // … and the replication ports this much
-	demoConsole  = 8161            // the console of the first node
-	demoComeback = 5 * time.Second // after which a node that died is started again
-	demoGrace    = 10 * time.Second
+	demoNodes        = 3
+	demoOpenWire     = 3               // the OpenWire ports begin this much above the STOMP ports
+	demoAMQP         = 5672            // the usual port, of the first node
+	demoMQTT         = 1883            // likewise
+	demoReplication  = 10              // … and the replication ports this much
+	demoConsole      = 8161            // the console of the first node
+	demoRestartDelay = 5 * time.Second // after which a node that died is started again
+	demoGrace        = 10 * time.Second
 )
 
 func demoCommand() *cobra.Command {
@@ -47,7 +47,7 @@ Ctrl-C stops all three.`,
 		Args: cobra.NoArgs,
 	}
 	dir := c.Flags().String("dir", "", "directory for the data; without one it is temporary, and removed at the end")
-	base := c.Flags().Int("base-port", 61613, "STOMP port of the first node; the others have the next two, OpenWire is "+fmt.Sprint(demoOpenWire)+" above, replication "+fmt.Sprint(demoLinks))
+	base := c.Flags().Int("base-port", 61613, "STOMP port of the first node; the others have the next two, OpenWire is "+fmt.Sprint(demoOpenWire)+" above, replication "+fmt.Sprint(demoReplication))
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return runDemo(c.Context(), c.OutOrStdout(), *dir, *base)
 	}
@@ -60,7 +60,7 @@ type demo struct {
 	dir   string
 	base  int
 	token string
-	out   *prefixed
+	out   *lineWriter
 	paint painter
 	nodes []*demoNode
 	ports []demoPort
@@ -83,8 +83,8 @@ type demoNode struct {
 }
 
 func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
-	if base < 1 || base+demoLinks+demoNodes > 65535 {
-		return usagef("--base-port %d: want 1 to %d", base, 65535-demoLinks-demoNodes)
+	if base < 1 || base+demoReplication+demoNodes > 65535 {
+		return usagef("--base-port %d: want 1 to %d", base, 65535-demoReplication-demoNodes)
 	}
 	bin, err := daemon.Executable()
 	if err != nil {
@@ -96,11 +96,11 @@ func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
 		}
 		defer os.RemoveAll(dir)
 	}
-	d := &demo{bin: bin, dir: dir, base: base, token: rand.Text(), out: &prefixed{w: out}, paint: paintFor(out)}
-	if err := errors.Join(free(d.stomp), free(d.link)); err != nil {
+	d := &demo{bin: bin, dir: dir, base: base, token: rand.Text(), out: &lineWriter{w: out}, paint: paintFor(out)}
+	if err := errors.Join(checkPortsFree(d.stomp), checkPortsFree(d.replication)); err != nil {
 		return fmt.Errorf("%w\nfor other ports run bin/quorate demo --base-port 62613", err)
 	}
-	d.ports = d.spoken()
+	d.ports = d.availablePorts()
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	var wg sync.WaitGroup
@@ -109,25 +109,25 @@ func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
 		d.nodes = append(d.nodes, n)
 	}
 	for _, n := range d.nodes {
-		wg.Go(func() { d.keep(ctx, n) })
+		wg.Go(func() { d.supervise(ctx, n) })
 	}
-	wg.Go(func() { d.explain(ctx) })
+	wg.Go(func() { d.watchMaster(ctx) })
 	wg.Wait()
-	d.out.line(d.paint.in(bold, "all nodes have stopped"))
+	d.out.line(d.paint.colour(bold, "all nodes have stopped"))
 	return nil
 }
 
-func (d *demo) stomp(n int) string { return d.address(0, n) }
-func (d *demo) link(n int) string  { return d.address(demoLinks, n) }
+func (d *demo) stomp(n int) string       { return d.address(0, n) }
+func (d *demo) replication(n int) string { return d.address(demoReplication, n) }
 
 func (d *demo) address(above, n int) string {
 	return fmt.Sprintf("127.0.0.1:%d", d.base+above+n-1)
 }
 
 // spoken leaves out the protocols whose ports are taken, and says so.
-func (d *demo) spoken() (open []demoPort) {
+func (d *demo) availablePorts() (open []demoPort) {
 	for _, p := range []demoPort{{"OpenWire", "openwire", "tcp", d.base + demoOpenWire}, {"AMQP", "amqp", "amqp", demoAMQP}, {"MQTT", "mqtt", "mqtt", demoMQTT}} {
-		if err := free(p.address); err != nil {
+		if err := checkPortsFree(p.address); err != nil {
 			d.out.line(fmt.Sprintf("the nodes do not speak %s: %v", p.protocol, err))
 			continue
 		}
@@ -137,11 +137,11 @@ func (d *demo) spoken() (open []demoPort) {
 }
 
 // urls returns a failover URL of all nodes.
-func urls(scheme string, address func(n int) string) string {
-	return "failover:(" + list(scheme, address) + ")"
+func demoFailoverURL(scheme string, address func(n int) string) string {
+	return "failover:(" + demoURLList(scheme, address) + ")"
 }
 
-func list(scheme string, address func(n int) string) string {
+func demoURLList(scheme string, address func(n int) string) string {
 	var all []string
 	for i := 1; i <= demoNodes; i++ {
 		all = append(all, scheme+"://"+address(i))
@@ -150,7 +150,7 @@ func list(scheme string, address func(n int) string) string {
 }
 
 // free says at once what three logs would say later: which ports of one kind are taken.
-func free(address func(n int) string) error {
+func checkPortsFree(address func(n int) string) error {
 	var errs []error
 	for i := 1; i <= demoNodes; i++ {
 		ln, err := net.Listen("tcp", address(i))
@@ -166,7 +166,7 @@ func free(address func(n int) string) error {
 // keep runs one node until ctx ends, and again when it dies. Its goroutine
 // keeps its thread, since the system ends the child with the thread that
 // started it.
-func (d *demo) keep(ctx context.Context, n *demoNode) {
+func (d *demo) supervise(ctx context.Context, n *demoNode) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	for ctx.Err() == nil {
@@ -174,10 +174,10 @@ func (d *demo) keep(ctx context.Context, n *demoNode) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.out.line(d.paint.in(bold, fmt.Sprintf("node%d has ended (%v); it is started again in %v and comes back as a slave", n.number, err, demoComeback)))
+		d.out.line(d.paint.colour(bold, fmt.Sprintf("node%d has ended (%v); it is started again in %v and comes back as a slave", n.number, err, demoRestartDelay)))
 		select {
 		case <-ctx.Done():
-		case <-time.After(demoComeback):
+		case <-time.After(demoRestartDelay):
 		}
 	}
 }
@@ -186,10 +186,10 @@ func (d *demo) keep(ctx context.Context, n *demoNode) {
 func (d *demo) run(ctx context.Context, n *demoNode) error {
 	var peers []string
 	for i := 1; i <= demoNodes; i++ {
-		peers = append(peers, d.link(i))
+		peers = append(peers, d.replication(i))
 	}
 	args := []string{"console", "--broker-name=demo", "--data=" + n.dir,
-		"--peers=" + strings.Join(peers, ","), "--self=" + d.link(n.number), "--bind=" + d.link(n.number), "--stomp=" + d.stomp(n.number)}
+		"--peers=" + strings.Join(peers, ","), "--self=" + d.replication(n.number), "--bind=" + d.replication(n.number), "--stomp=" + d.stomp(n.number)}
 	args = append(args, fmt.Sprintf("--console=127.0.0.1:%d", demoConsole+n.number-1))
 	for _, p := range d.ports {
 		args = append(args, "--"+p.flag+"="+p.address(n.number))
@@ -205,8 +205,8 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	n.running(cmd)
-	defer n.running(nil)
+	n.setProcess(cmd)
+	defer n.setProcess(nil)
 	finished := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -222,7 +222,7 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 			cmd.Process.Kill()
 		}
 	})
-	prefix := d.paint.in([]string{cyan, yellow, green}[n.number-1], fmt.Sprintf("node%d", n.number)) + " | "
+	prefix := d.paint.colour([]string{cyan, yellow, green}[n.number-1], fmt.Sprintf("node%d", n.number)) + " | "
 	d.out.copy(pipe, prefix)
 	err = cmd.Wait()
 	close(finished)
@@ -233,7 +233,7 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 	return err
 }
 
-func (n *demoNode) running(cmd *exec.Cmd) {
+func (n *demoNode) setProcess(cmd *exec.Cmd) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cmd = cmd
@@ -249,8 +249,8 @@ func (n *demoNode) pid() int {
 }
 
 // explain waits for each new master and says what can be tried now.
-func (d *demo) explain(ctx context.Context) {
-	tick := time.NewTicker(pollEvery)
+func (d *demo) watchMaster(ctx context.Context) {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	term := uint64(0) // of the master that was announced
 	for {
@@ -277,14 +277,14 @@ func (d *demo) explain(ctx context.Context) {
 
 func (d *demo) announce(n *demoNode, pid int, first bool) {
 	if !first {
-		d.out.line(d.paint.in(bold, fmt.Sprintf("node%d is master now (process %d)", n.number, pid)))
+		d.out.line(d.paint.colour(bold, fmt.Sprintf("node%d is master now (process %d)", n.number, pid)))
 		return
 	}
 	var others strings.Builder
 	for _, p := range d.ports {
-		url := urls(p.scheme, p.address)
+		url := demoFailoverURL(p.scheme, p.address)
 		if p.flag == "mqtt" { // whose clients do not know failover
-			url = list(p.scheme, p.address)
+			url = demoURLList(p.scheme, p.address)
 		}
 		fmt.Fprintf(&others, "  %-10s %s\n", p.protocol, url)
 	}
@@ -292,7 +292,7 @@ func (d *demo) announce(n *demoNode, pid int, first bool) {
 	for _, o := range d.nodes {
 		all.WriteString(" --data " + o.dir)
 	}
-	d.out.line(d.paint.in(bold, fmt.Sprintf(`
+	d.out.line(d.paint.colour(bold, fmt.Sprintf(`
 Three nodes are up, and node%[1]d is master. In other terminals:
 
   %[2]s consumer --broker-url "%[3]s" --destination /queue/demo
@@ -314,23 +314,23 @@ Other clients find the master at these ports; the slaves refuse them:
 
 %[7]s
 Ctrl-C stops all three.
-`, n.number, os.Args[0], urls("stomp", d.stomp), pid, n.dir, all.String(), others.String())))
+`, n.number, os.Args[0], demoFailoverURL("stomp", d.stomp), pid, n.dir, all.String(), others.String())))
 }
 
 // prefixed writes whole lines of several sources.
-type prefixed struct {
+type lineWriter struct {
 	mu sync.Mutex
 	w  io.Writer
 }
 
-func (p *prefixed) line(text string) {
+func (p *lineWriter) line(text string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	io.WriteString(p.w, text+"\n")
 }
 
 // copy copies lines until the source ends. An overlong one is cut in pieces.
-func (p *prefixed) copy(r io.Reader, prefix string) {
+func (p *lineWriter) copy(r io.Reader, prefix string) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	for {
 		raw, _, err := in.ReadLine()

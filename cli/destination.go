@@ -7,7 +7,7 @@ import (
 
 // kindBefore finds the kind before the name of a destination, in the spellings of
 // different clients: /queue/a, queue://a, queue:a, Queue/a.
-var kindBefore = regexp.MustCompile(`(?i)^/?(queue|topic|temp-queue|temp-topic)(?::/{0,2}|/+)(.*)$`)
+var kindPrefix = regexp.MustCompile(`(?i)^/?(queue|topic|temp-queue|temp-topic)(?::/{0,2}|/+)(.*)$`)
 
 // splitName returns the kind that stands before a name, such as "queue", or "", and
 // the name without it.
@@ -16,7 +16,7 @@ func splitName(text string) (kind, name string) {
 	if len(name) > 1 && (name[0] == '"' || name[0] == '\'') && name[len(name)-1] == name[0] { // that no shell removed
 		name = strings.TrimSpace(name[1 : len(name)-1])
 	}
-	if m := kindBefore.FindStringSubmatch(name); m != nil {
+	if m := kindPrefix.FindStringSubmatch(name); m != nil {
 		return strings.ToLower(m[1]), m[2]
 	}
 	return "", name
@@ -55,7 +55,7 @@ func destinations(text string) (string, error) {
 		if strings.ContainsAny(name, "\u201c\u201d\u201e") {
 			return "", usagef("--destination %q has quotation marks of a word processor: remove them", text)
 		}
-		if _, second, ok := strings.Cut(name, ";"); ok && kindBefore.MatchString(strings.TrimSpace(second)) {
+		if _, second, ok := strings.Cut(name, ";"); ok && kindPrefix.MatchString(strings.TrimSpace(second)) {
 			return "", usagef("--destination %q: several are separated by commas", text)
 		}
 		all = append(all, name)

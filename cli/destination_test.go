@@ -30,7 +30,7 @@ func TestDestinations(t *testing.T) {
 }
 
 // TestMoment reads times as people write them, in the zone that job list uses.
-func TestMoment(t *testing.T) {
+func TestParseTime(t *testing.T) {
 	zone := time.FixedZone("", 3600)
 	now := time.Date(2026, 12, 23, 17, 0, 0, 0, zone)
 	for text, want := range map[string]string{
@@ -39,7 +39,7 @@ func TestMoment(t *testing.T) {
 		"90m": "2026-12-23T18:30:00+01:00", "90 min": "2026-12-23T18:30:00+01:00", "+2h": "2026-12-23T19:00:00+01:00", "1 day": "2026-12-24T17:00:00+01:00",
 		"24.12.2026": "", "12/24/2026": "", "90": "", "soon": "", "": "", "25:00": "",
 	} {
-		got, err := moment(text, now)
+		got, err := parseTime(text, now)
 		if want == "" && err == nil || want != "" && (err != nil || got.In(zone).Format(time.RFC3339) != want) {
 			t.Errorf("%q: got %v, %v; want %s", text, got, err, want)
 		}

@@ -23,12 +23,12 @@ import (
 
 // How a drill goes.
 const (
-	drillBefore  = 3 * time.Second // of steady traffic
-	drillAfter   = 5 * time.Second
-	drillConnect = 15 * time.Second // for the canary to connect, and to go again
-	drillDrain   = 30 * time.Second // for what is on its way at the end
-	drillRate    = 1000             // messages a second at most
-	drillWatch   = time.Hour        // at most
+	drillBefore   = 3 * time.Second // of steady traffic
+	drillAfter    = 5 * time.Second
+	drillConnect  = 15 * time.Second // for the canary to connect, and to go again
+	drillDrain    = 30 * time.Second // for what is on its way at the end
+	drillMaxRate  = 1000             // messages a second at most
+	drillMaxWatch = time.Hour        // at most
 )
 
 // A drill exercises the failover of a live cluster.
@@ -46,7 +46,7 @@ type drillRun struct {
 	asJSON   bool
 	history  string
 
-	ends atomic.Int64 // when it is over, as far as is known; Unix nanoseconds, 0 if nobody knows
+	endTime atomic.Int64 // when it is over, as far as is known; Unix nanoseconds, 0 if nobody knows
 }
 
 func drillCommand() *cobra.Command {
@@ -71,14 +71,14 @@ missing.
 	}
 	d := &drillRun{traffic: &traffic{threads: 1}, sockets: socketsOf(c)}
 	f := c.Flags()
-	d.login(c, "")
+	d.addLoginFlags(c, "")
 	f.Lookup("broker-url").Usage += "; without it, what the node tells"
 	f.BoolVarP(&d.quiet, "quiet", "q", false, "no progress, only the score")
 	f.BoolVar(&d.transfer, "transfer", false, "hand the mastership to the best slave; the default")
 	f.StringVar(&d.restart, "restart", "", "`command` for the shell that restarts a node")
 	periodVar(f, &d.watch, "watch", 0, "only measure for this long, while you restart or kill a node yourself")
 	f.StringVar(&d.kill, "kill", "", "kill -9 the node with this data `directory` on this machine")
-	f.Float64Var(&d.rate, "rate", 50, fmt.Sprintf("messages a second, %d at most", drillRate))
+	f.Float64Var(&d.rate, "rate", 50, fmt.Sprintf("messages a second, %d at most", drillMaxRate))
 	periodVar(f, &d.maxGap, "max-gap", 3*time.Second, "the score is bad if nothing was confirmed or delivered for longer")
 	periodVar(f, &d.timeout, "timeout", 2*time.Minute, "how long the fault may take, with the return of service")
 	f.BoolVar(&d.force, "force", false, "do it though a node is missing, or though it is an outage")
@@ -92,10 +92,10 @@ missing.
 
 func (d *drillRun) run(c *cobra.Command) error {
 	switch {
-	case !(d.rate > 0 && d.rate <= drillRate):
-		return usagef("--rate %v: want more than 0, and %d at most", d.rate, drillRate)
-	case d.watch < 0 || d.watch > drillWatch:
-		return usagef("--watch %v: want %v at most", d.watch, drillWatch)
+	case !(d.rate > 0 && d.rate <= drillMaxRate):
+		return usagef("--rate %v: want more than 0, and %d at most", d.rate, drillMaxRate)
+	case d.watch < 0 || d.watch > drillMaxWatch:
+		return usagef("--watch %v: want %v at most", d.watch, drillMaxWatch)
 	}
 	if d.kill != "" && d.file == "" && len(d.data) == 0 {
 		d.data = []string{d.kill}
@@ -119,14 +119,14 @@ func (d *drillRun) run(c *cobra.Command) error {
 	if d.asJSON {
 		err = errors.Join(err, printJSON(c.OutOrStdout(), s))
 	} else {
-		d.say("")
+		d.println("")
 		err = errors.Join(err, printScore(c.OutOrStdout(), s))
 	}
 	if ctx.Err() != nil {
-		d.say("it was interrupted, so the history does not have it")
+		d.println("it was interrupted, so the history does not have it")
 		return errors.Join(err, exit(130))
 	}
-	if err = errors.Join(err, d.keep(s)); err == nil && !s.OK {
+	if err = errors.Join(err, d.saveScore(s)); err == nil && !s.OK {
 		err = exit(1)
 	}
 	return err
@@ -139,7 +139,7 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	if err != nil {
 		return nil, err
 	}
-	answers, nodes, err := ask(ctx, clients)
+	answers, nodes, err := queryStatus(ctx, clients)
 	if len(answers) == 0 {
 		return nil, err
 	}
@@ -147,60 +147,60 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	if st.Master == "" {
 		return nil, fmt.Errorf("there is no master, so there is nothing to drill: quorate cluster status tells more (%s)", st.Reason)
 	}
-	f, err := d.choose(ctx, answers, nodes)
+	f, err := d.chooseFault(ctx, answers, nodes)
 	if err != nil {
 		return nil, err
 	}
-	if err := spare(st, f); err != nil && !d.force {
+	if err := checkRedundancy(st, f); err != nil && !d.force {
 		return nil, err
 	}
 	if d.url == "" {
-		if d.url, err = addresses(answers); err != nil {
+		if d.url, err = failoverURL(answers); err != nil {
 			return nil, err
 		}
 	}
 	s := &drill.Score{Time: time.Now().UTC(), Drill: id, Broker: st.Broker, Fault: f.Name, Replicas: st.Replicas,
 		MasterBefore: st.Master, Rate: d.rate, MaxGap: d.maxGap.Seconds()}
-	d.say(d.paint.in(bold, fmt.Sprintf("Broker %s, master %s, %d nodes. %g messages a second on %s.", st.Broker, st.Master, st.Replicas, d.rate, d.destination)))
-	d.say(fmt.Sprintf("Plan: %v of steady traffic; %s; %v more. About %v%s.", drillBefore, f.Plan, drillAfter, drillBefore+f.Duration+drillAfter+time.Second, f.DurationNote))
+	d.println(d.paint.colour(bold, fmt.Sprintf("Broker %s, master %s, %d nodes. %g messages a second on %s.", st.Broker, st.Master, st.Replicas, d.rate, d.destination)))
+	d.println(fmt.Sprintf("Plan: %v of steady traffic; %s; %v more. About %v%s.", drillBefore, f.Plan, drillAfter, drillBefore+f.Duration+drillAfter+time.Second, f.DurationNote))
 	canary, err := drill.StartCanary(ctx, drill.Options{URL: d.url, Destination: d.destination, Rate: d.rate,
 		Producer: d.options(1), Consumer: d.options(2), ConnectTimeout: drillConnect})
 	if err != nil {
 		return nil, err
 	}
-	failure := d.through(ctx, canary, f)
-	patience := drillDrain
+	failure := d.runPhases(ctx, canary, f)
+	drainTimeout := drillDrain
 	if ctx.Err() != nil {
-		failure, patience = nil, drillConnect/3
+		failure, drainTimeout = nil, drillConnect/3
 		if d.watch == 0 { // Ctrl-C is a regular end only for --watch
 			failure = errors.New("the drill was interrupted")
 		}
 	}
-	canary.Finish(patience, s)
+	canary.Finish(drainTimeout, s)
 	s.Duration = time.Since(s.Time).Seconds()
 	s.Evaluate(failure)
 	d.masterAfter(nodes, s)
 	// Ctrl-C has ended ctx; the queue goes all the same.
-	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillConnect)
+	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillConnect)
 	defer cancel()
-	return s, canary.DeleteQueue(leaving)
+	return s, canary.DeleteQueue(cleanup)
 }
 
 // through is the time from the first message to the last.
-func (d *drillRun) through(ctx context.Context, c *drill.Canary, f *drill.Fault) error {
+func (d *drillRun) runPhases(ctx context.Context, c *drill.Canary, f *drill.Fault) error {
 	reporting, done := context.WithCancel(ctx)
 	var report sync.WaitGroup
 	report.Go(func() { d.report(reporting, c) })
 	defer report.Wait()
 	defer done()
 
-	d.left(drillBefore + f.Duration + drillAfter + time.Second)
-	if err := rest(ctx, drillBefore); err != nil {
+	d.setRemaining(drillBefore + f.Duration + drillAfter + time.Second)
+	if err := sleep(ctx, drillBefore); err != nil {
 		return err
 	}
-	d.say(d.paint.in(bold, "now: "+f.Plan))
+	d.println(d.paint.colour(bold, "now: "+f.Plan))
 	if f.Duration == 0 {
-		d.ends.Store(0)
+		d.endTime.Store(0)
 	}
 	limited, cancel := context.WithTimeout(ctx, f.Duration+d.timeout)
 	defer cancel()
@@ -210,19 +210,19 @@ func (d *drillRun) through(ctx context.Context, c *drill.Canary, f *drill.Fault)
 	if err := c.AwaitService(limited); err != nil {
 		return fmt.Errorf("nothing is confirmed %v after the fault: %w", d.timeout, err)
 	}
-	d.say(fmt.Sprintf("messages are confirmed; %v more", drillAfter))
-	d.left(drillAfter)
-	return rest(ctx, drillAfter)
+	d.println(fmt.Sprintf("messages are confirmed; %v more", drillAfter))
+	d.setRemaining(drillAfter)
+	return sleep(ctx, drillAfter)
 }
 
-func (d *drillRun) left(t time.Duration) { d.ends.Store(time.Now().Add(t).UnixNano()) }
+func (d *drillRun) setRemaining(t time.Duration) { d.endTime.Store(time.Now().Add(t).UnixNano()) }
 
 func (d *drillRun) report(ctx context.Context, c *drill.Canary) {
 	d.progress(ctx, func(float64) string {
 		s := c.Progress()
 		text := fmt.Sprintf("%d sent, %d confirmed, longest gap %v, of deliveries %v", s.Sent, s.Confirmed,
 			drill.Seconds(s.ConfirmGap), drill.Seconds(s.DeliveryGap))
-		if ends := d.ends.Load(); ends != 0 {
+		if ends := d.endTime.Load(); ends != 0 {
 			text += fmt.Sprintf("; %v left", max(0, time.Until(time.Unix(0, ends))).Round(time.Second))
 		}
 		return text
@@ -234,7 +234,7 @@ func (d *drillRun) report(ctx context.Context, c *drill.Canary) {
 func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if answers, _, _ := ask(ctx, nodes); len(answers) > 0 {
+	if answers, _, _ := queryStatus(ctx, nodes); len(answers) > 0 {
 		if m := bestInformed(answers).Master; m != "" {
 			s.MasterAfter = m
 		}
@@ -242,7 +242,7 @@ func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 }
 
 // keep adds the score to the history.
-func (d *drillRun) keep(s *drill.Score) error {
+func (d *drillRun) saveScore(s *drill.Score) error {
 	file, err := d.historyFile(d.history)
 	if err != nil {
 		return err
@@ -272,9 +272,9 @@ func printScore(out io.Writer, s *drill.Score) error {
 	if err := printTable(out, []string{"SCORE OF " + s.Drill, s.Fault}, rows, nil); err != nil {
 		return err
 	}
-	verdict := paint.in(green, "fine: nothing lost, doubled or out of order, and no gap above "+drill.Seconds(s.MaxGap).String())
+	verdict := paint.colour(green, "fine: nothing lost, doubled or out of order, and no gap above "+drill.Seconds(s.MaxGap).String())
 	if !s.OK {
-		verdict = paint.in(red, "not fine: "+strings.Join(s.Problems, "; "))
+		verdict = paint.colour(red, "not fine: "+strings.Join(s.Problems, "; "))
 	}
 	if s.OK && s.MasterBefore == s.MasterAfter {
 		verdict += "\nthe master is the same as before, so this score does not prove that a failover works"

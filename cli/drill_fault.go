@@ -15,11 +15,11 @@ import (
 
 // choose gives the fault that the flags ask for. nodes are those of this machine
 // that answer.
-func (d *drillRun) choose(ctx context.Context, answers []console.Status, nodes []*console.Client) (*drill.Fault, error) {
+func (d *drillRun) chooseFault(ctx context.Context, answers []console.Status, nodes []*console.Client) (*drill.Fault, error) {
 	best := bestInformed(answers)
 	switch {
 	case d.restart != "":
-		return drill.Restart(d.restart, func(ctx context.Context) (bool, error) { return clusterComplete(ctx, nodes) }, d.say), nil
+		return drill.Restart(d.restart, func(ctx context.Context) (bool, error) { return clusterComplete(ctx, nodes) }, d.println), nil
 	case d.kill != "":
 		victim, err := (&sockets{data: []string{d.kill}}).clients()
 		if err != nil {
@@ -36,7 +36,7 @@ func (d *drillRun) choose(ctx context.Context, answers []console.Status, nodes [
 		if pid == 0 {
 			return nil, fmt.Errorf("--kill: %w", daemon.ErrNotVisible)
 		}
-		return drill.Kill(pid, st.Node, string(st.Role), d.say), nil
+		return drill.Kill(pid, st.Node, string(st.Role), d.println), nil
 	case d.watch > 0:
 		return drill.Watch(d.watch), nil
 	case best.Replicas == 1 && d.transfer:
@@ -50,8 +50,8 @@ func (d *drillRun) choose(ctx context.Context, answers []console.Status, nodes [
 }
 
 // spare refuses a drill that would be an outage.
-func spare(st console.Status, f *drill.Fault) error {
-	missing := memberGaps(st)
+func checkRedundancy(st console.Status, f *drill.Fault) error {
+	missing := unhealthyMembers(st)
 	switch {
 	case len(missing) > 0:
 		return fmt.Errorf("not all nodes are fit (%s), and a drill with no spare may be an outage: wait until they are, or say --force", strings.Join(missing, "; "))
@@ -64,18 +64,18 @@ func spare(st console.Status, f *drill.Fault) error {
 // clusterComplete reports whether the cluster has a master and all its members are healthy, according to
 // the best informed of nodes. The error, if any, explains a negative result.
 func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error) {
-	answers, _, err := ask(ctx, nodes)
+	answers, _, err := queryStatus(ctx, nodes)
 	if len(answers) == 0 {
 		return false, err
 	}
 	st := bestInformed(answers)
-	err = spare(st, &drill.Fault{})
+	err = checkRedundancy(st, &drill.Fault{})
 	return err == nil && st.Master != "", err
 }
 
 // addresses makes a failover URL of what nodes say: the ports of those that were
 // asked, and the same port on the machines of the others.
-func addresses(answers []console.Status) (string, error) {
+func failoverURL(answers []console.Status) (string, error) {
 	var hosts []string
 	add := func(host, port string) {
 		if a := "stomp://" + net.JoinHostPort(host, port); !slices.Contains(hosts, a) {

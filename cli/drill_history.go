@@ -24,7 +24,7 @@ twice as long.`,
 	}
 	s := socketsOf(c)
 	file := c.Flags().String("history", "", "`file` with the scores; without it "+historyName+" in the data directory")
-	most := c.Flags().Int("count", 20, "how many at most; 0 is all")
+	limit := c.Flags().Int("count", 20, "how many at most; 0 is all")
 	asJSON := c.Flags().Bool("json", false, "print them as JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		path, err := s.historyFile(*file)
@@ -36,8 +36,8 @@ twice as long.`,
 			return err
 		}
 		trends := drill.Trends(scores)
-		if *most > 0 && len(scores) > *most {
-			scores, trends = scores[len(scores)-*most:], trends[len(trends)-*most:]
+		if *limit > 0 && len(scores) > *limit {
+			scores, trends = scores[len(scores)-*limit:], trends[len(trends)-*limit:]
 		}
 		if *asJSON {
 			return printJSON(c.OutOrStdout(), scores)
@@ -64,7 +64,7 @@ func printHistory(c *cobra.Command, scores []drill.Score, trends []float64) erro
 	return printTable(c.OutOrStdout(), []string{"TIME", "FAULT", "GAP", "TREND", "DELIVERY GAP", "CONFIRMED", "LOST", "DOUBLED", "DISORDER", "MASTER BEFORE", "AFTER", ""}, rows,
 		func(_, column int, cell string) string {
 			if column == 11 && cell != "fine" {
-				return paint.in(red, cell)
+				return paint.colour(red, cell)
 			}
 			return cell
 		})

@@ -102,7 +102,7 @@ func TestDrillRefuses(t *testing.T) {
 			}
 		})
 	}
-	url, err := addresses([]console.Status{node})
+	url, err := failoverURL([]console.Status{node})
 	if want := "failover:(stomp://127.0.0.1:61613,stomp://h2:61613,stomp://h3:61613)"; err != nil || url != want {
 		t.Errorf("got %s, %v", url, err)
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // typed runs a command with what somebody types.
-func typed(t *testing.T, text string, args ...string) string {
+func runWithInput(t *testing.T, text string, args ...string) string {
 	t.Helper()
 	var out, errors strings.Builder
 	c := New(node.World{})
@@ -28,34 +28,34 @@ func typed(t *testing.T, text string, args ...string) string {
 func TestEncryptAndDecrypt(t *testing.T) {
 	t.Setenv(config.EncryptionVariable, "key")
 	for _, algorithm := range []string{"PBEWithMD5AndDES", "PBEWITHHMACSHA256ANDAES_256"} {
-		text, ok := strings.CutPrefix(typed(t, "s3cret\n", "encrypt", "--algorithm", algorithm), "Encrypted text: ")
+		text, ok := strings.CutPrefix(runWithInput(t, "s3cret\n", "encrypt", "--algorithm", algorithm), "Encrypted text: ")
 		if !ok {
 			t.Fatalf("got %q", text)
 		}
 		for _, input := range []string{text, "ENC(" + text + ")"} {
-			if got := typed(t, "", "decrypt", "--algorithm", algorithm, "--input", input); got != "Decrypted text: s3cret" {
+			if got := runWithInput(t, "", "decrypt", "--algorithm", algorithm, "--input", input); got != "Decrypted text: s3cret" {
 				t.Errorf("%s: got %q", algorithm, got)
 			}
 		}
-		if got := typed(t, "", "decrypt", "--algorithm", algorithm, "--input", text, "--password", "other"); strings.Contains(got, "s3cret") {
+		if got := runWithInput(t, "", "decrypt", "--algorithm", algorithm, "--input", text, "--password", "other"); strings.Contains(got, "s3cret") {
 			t.Errorf("%s with another password: %q", algorithm, got)
 		}
 	}
 	t.Setenv(config.EncryptionVariable, "")
-	if got := typed(t, "x", "encrypt"); !strings.Contains(got, "give "+config.EncryptionVariable) {
+	if got := runWithInput(t, "x", "encrypt"); !strings.Contains(got, "give "+config.EncryptionVariable) {
 		t.Errorf("without a password: %q", got)
 	}
 }
 
 // TestPasswordHash: what the command prints may take the place of the password.
 func TestPasswordHash(t *testing.T) {
-	hash := typed(t, "s3cret\r\n", "password", "hash")
+	hash := runWithInput(t, "s3cret\r\n", "password", "hash")
 	users := access.NewUsers()
 	users.Add("ann", hash, "")
 	if id := users.Login(&access.Attempt{User: "ann", Password: "s3cret"}); id == nil {
 		t.Errorf("%q is not the hash", hash)
 	}
-	if got := typed(t, "", "password", "hash"); !strings.HasPrefix(got, "error: read the password") {
+	if got := runWithInput(t, "", "password", "hash"); !strings.HasPrefix(got, "error: read the password") {
 		t.Errorf("without a password: %q", got)
 	}
 }

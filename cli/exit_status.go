@@ -15,19 +15,19 @@ const (
 
 // verdict returns the exit code for a cluster: whether it serves, or whether it
 // would after one more fault.
-func verdict(st console.Status, complete bool) error {
+func clusterExitStatus(st console.Status, complete bool) error {
 	serves := st.Master != "" && (st.Master != st.Node || st.Ready)
 	if st.Site != nil {
 		serves = st.Ready
 	}
-	if !serves || complete && len(gaps(st)) > 0 {
+	if !serves || complete && len(incompleteReasons(st)) > 0 {
 		return exit(1)
 	}
 	return nil
 }
 
 // gaps returns the reasons why a node's status does not prove that the cluster is complete.
-func gaps(st console.Status) (reasons []string) {
+func incompleteReasons(st console.Status) (reasons []string) {
 	if st.Site != nil {
 		if st.Site.Unknown || st.Site.Behind > 0 {
 			return []string{"the first site has not confirmed that this node has all its entries"}
@@ -40,11 +40,11 @@ func gaps(st console.Status) (reasons []string) {
 	case st.Node != "" && !st.Ready:
 		reasons = append(reasons, st.Node+" is not ready")
 	}
-	return append(reasons, memberGaps(st)...)
+	return append(reasons, unhealthyMembers(st)...)
 }
 
 // memberGaps names the configured nodes that could not take over.
-func memberGaps(st console.Status) (reasons []string) {
+func unhealthyMembers(st console.Status) (reasons []string) {
 	if st.Replicas < st.ConfiguredReplicas {
 		reasons = append(reasons, fmt.Sprintf("%d of %d configured nodes are members", st.Replicas, st.ConfiguredReplicas))
 	}
@@ -64,7 +64,7 @@ func memberGaps(st console.Status) (reasons []string) {
 }
 
 // allDone returns a failure if an operation on messages left some of them out. The command has printed the counts.
-func allDone(printed error, skipped int) error {
+func failIfSkipped(printed error, skipped int) error {
 	if printed == nil && skipped > 0 {
 		return exit(1)
 	}

@@ -75,7 +75,7 @@ func explainKind(name string, kind message.Kind) *cobra.Command {
 
 // explain asks the node of the data directory, unless a file or flags say how a
 // node would be configured: then none has to run. The master also tells why the messages of a queue do not move.
-func explain(ctx context.Context, s *settings, d message.Destination) (x console.Explanation, why []model.Reason, err error) {
+func explain(ctx context.Context, s *settings, d message.Destination) (x console.Explanation, reasons []model.Reason, err error) {
 	cfg, report, err := s.load(nil)
 	if err != nil {
 		return x, nil, err
@@ -85,10 +85,10 @@ func explain(ctx context.Context, s *settings, d message.Destination) (x console
 		defer cancel()
 		node := console.NewClient(cfg.AdminSocket)
 		if x, err = node.Explain(ctx, d); !errors.Is(err, console.ErrNotRunning) {
-			if d.Kind == message.Queue && err == nil && node.Ask(ctx, http.MethodGet, "/api/v1/queues/"+url.PathEscape(d.Name)+"/why", nil, &why) != nil {
-				why = nil // a slave, or there is no such queue yet
+			if d.Kind == message.Queue && err == nil && node.Ask(ctx, http.MethodGet, "/api/v1/queues/"+url.PathEscape(d.Name)+"/why", nil, &reasons) != nil {
+				reasons = nil // a slave, or there is no such queue yet
 			}
-			return x, why, err
+			return x, reasons, err
 		}
 	}
 	x, err = node.Explain(cfg, report, d)
@@ -115,7 +115,7 @@ func (x *explanation) print(out io.Writer, all bool) error {
 		fmt.Fprintf(&b, "redelivery   %s\n", entryText(x.Redelivery, ""))
 	}
 	b.WriteByte('\n')
-	rest, err := table(&b, "ATTRIBUTE", x.Settings, all)
+	rest, err := printSettings(&b, "ATTRIBUTE", x.Settings, all)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (x *explanation) print(out io.Writer, all bool) error {
 		}
 	}
 	b.WriteByte('\n')
-	if _, err := table(&b, "SHARED LIMIT", x.Limits, true); err != nil {
+	if _, err := printSettings(&b, "SHARED LIMIT", x.Limits, true); err != nil {
 		return err
 	}
 	_, err = io.WriteString(out, b.String())
@@ -148,13 +148,13 @@ func entryText(h console.ExplainedEntry, none string) string {
 
 // table prints what was set, and with all the rest below it, whose number it
 // gives otherwise.
-func table(out io.Writer, heading string, keys []console.ExplainedSetting, all bool) (rest int, err error) {
+func printSettings(out io.Writer, heading string, keys []console.ExplainedSetting, all bool) (rest int, err error) {
 	var set, unset [][]string
 	for _, k := range keys {
 		if k.From != "" || k.Value != k.Default {
-			set = append(set, []string{k.Name, shown(k.Value), shown(k.Default), k.From})
+			set = append(set, []string{k.Name, quoteEmpty(k.Value), quoteEmpty(k.Default), k.From})
 		} else {
-			unset = append(unset, []string{k.Name, shown(k.Value), shown(k.Default), "default"})
+			unset = append(unset, []string{k.Name, quoteEmpty(k.Value), quoteEmpty(k.Default), "default"})
 		}
 	}
 	if !all {
@@ -168,7 +168,7 @@ func table(out io.Writer, heading string, keys []console.ExplainedSetting, all b
 }
 
 // shown makes an empty value visible.
-func shown(v string) string {
+func quoteEmpty(v string) string {
 	if v == "" {
 		return `""`
 	}

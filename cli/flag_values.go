@@ -68,16 +68,16 @@ func periodVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Durat
 
 // moments are the ways to write a time of the day or of a day, in the zone of this
 // machine, as job list prints them.
-var moments = []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.TimeOnly, "15:04"}
+var timeLayouts = []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.TimeOnly, "15:04"}
 
 // moment reads a time, or how long it is from now. A time without a day is the next
 // one.
-func moment(text string, now time.Time) (time.Time, error) {
+func parseTime(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if at, err := time.Parse(time.RFC3339, text); err == nil {
 		return at, nil
 	}
-	for _, form := range moments {
+	for _, form := range timeLayouts {
 		at, err := time.ParseInLocation(form, text, now.Location())
 		if err != nil {
 			continue

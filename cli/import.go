@@ -71,7 +71,7 @@ is 0 only if the stores are intact and the broker has confirmed every message.
 		defer debug.SetGCPercent(debug.SetGCPercent(50))
 		err := im.importFrom(ctx, c.OutOrStdout(), dirs)
 		if err != nil && ctx.Err() != nil {
-			im.from.say("interrupted: run the same command again to continue")
+			im.from.println("interrupted: run the same command again to continue")
 			return exit(130)
 		}
 		return err
@@ -122,7 +122,7 @@ func (im *storeImport) during(ctx context.Context, line func(seconds float64) st
 func (im *storeImport) current() string {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	return printable(im.now)
+	return printable(im.currentPlace)
 }
 
 func (im *storeImport) read(ctx context.Context, dirs []string) (source *amqstore.Source, err error) {
@@ -134,12 +134,12 @@ func (im *storeImport) read(ctx context.Context, dirs []string) (source *amqstor
 
 func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *importReport) (err error) {
 	if im.to.url == "" {
-		if im.to.url, err = im.here(ctx); err != nil {
+		if im.to.url, err = im.localClusterURL(ctx); err != nil {
 			reason, _, _ := strings.Cut(err.Error(), ": say --broker-url") // the flag of other commands
 			return fmt.Errorf("the import needs a running broker: start the node of this machine, or pass --to with an OpenWire URL (%s)", reason)
 		}
 	}
-	if err := im.to.stores(); err != nil {
+	if err := im.to.loadCredentials(); err != nil {
 		return err
 	}
 	o := migrate.ImportOptions{
@@ -147,7 +147,7 @@ func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *imp
 		Progress: func(place string, messages int) { im.count(place, messages, 0) },
 		Say: func(text string) {
 			r.Warnings = append(r.Warnings, text)
-			im.from.say(im.from.paint.in(yellow, printable(text)))
+			im.from.println(im.from.paint.colour(yellow, printable(text)))
 		},
 	}
 	const connecting = "connecting to the broker"

@@ -83,11 +83,11 @@ func (r *importReport) printSource(out io.Writer) error {
 	}
 	for _, w := range r.Warnings {
 		for line := range strings.SplitSeq("warning: "+w, "\n") {
-			fmt.Fprintln(&text, paint.in(yellow, printable(line)))
+			fmt.Fprintln(&text, paint.colour(yellow, printable(line)))
 		}
 	}
 	for _, d := range r.Damage {
-		fmt.Fprintln(&text, paint.in(red, printable("damaged: "+d.Error())))
+		fmt.Fprintln(&text, paint.colour(red, printable("damaged: "+d.Error())))
 	}
 	_, err := io.WriteString(out, text.String())
 	return err
@@ -164,7 +164,7 @@ func (r *importReport) printPlaces(out io.Writer, dryRun bool) error {
 		text += fmt.Sprintf("%d imported now, %d imported before, in %.1f s\n", r.Imported, r.Before, r.Seconds)
 	}
 	if !dryRun && r.Complete && r.Outdated == 0 {
-		text += paintFor(out).in(green, "the import is complete: the broker has confirmed every pending message of these stores") + "\n"
+		text += paintFor(out).colour(green, "the import is complete: the broker has confirmed every pending message of these stores") + "\n"
 	}
 	_, err := io.WriteString(out, text)
 	return err

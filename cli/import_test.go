@@ -14,11 +14,11 @@ import (
 func TestImportReportsOnlyWhatItHasProved(t *testing.T) {
 	data, _ := oldstore.Unpack(t, "leveldb-5.15.3-image")
 	url := oldstore.Target(t, broker.Config{})
-	run := func(code int, says string, args ...string) string {
+	run := func(code int, text string, args ...string) string {
 		t.Helper()
 		out, errs, got := quorate(t, append([]string{"import", data}, args...)...)
-		if got != code || !strings.Contains(out+errs, says) || code != 0 && strings.Contains(out, "is complete") {
-			t.Fatalf("%v: status %d, want %d and %q\n%s%s", args, got, code, says, out, errs)
+		if got != code || !strings.Contains(out+errs, text) || code != 0 && strings.Contains(out, "is complete") {
+			t.Fatalf("%v: status %d, want %d and %q\n%s%s", args, got, code, text, out, errs)
 		}
 		return out
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // defaults is the directory of this machine's own settings, /etc/default if empty. Tests have none.
-var defaults string
+var defaultsDir string
 
 // An installation is what ActiveMQ's start script would find, with our own file.
 type installation struct {
@@ -28,14 +28,14 @@ type installation struct {
 
 // install completes sources by the installation that this program belongs to. Where no
 // file is named, its conf/activemq.xml is read.
-func install(src *config.Sources) (*installation, error) {
+func applyInstallation(src *config.Sources) (*installation, error) {
 	in := &installation{}
-	h, err := home.Find(home.Search{Program: os.Args[0], Environ: src.Environ, Defaults: defaults})
+	h, err := home.Find(home.Search{Program: os.Args[0], Environ: src.Environ, Defaults: defaultsDir})
 	if err != nil && !errors.Is(err, home.ErrNoConfiguration) {
 		return nil, err
 	}
 	if src.File != "" {
-		if err := in.named(src, h); err != nil {
+		if err := in.completeNamed(src, h); err != nil {
 			return nil, err
 		}
 		return in, in.useService(src)
@@ -43,7 +43,7 @@ func install(src *config.Sources) (*installation, error) {
 	bare := *src
 	bare.Options = h.Options
 	switch {
-	case selfMade(src) && !asActiveMQ() && !inImage(src):
+	case configuredByFlags(src) && !asActiveMQ() && !inImage(src):
 		if h.Config != "" {
 			in.unread = h.Config + ": flags or variables say where nodes and clients connect. To read it as well, give --config"
 		}
@@ -63,12 +63,12 @@ func install(src *config.Sources) (*installation, error) {
 		return in, nil
 	}
 	*src, in.settings = full, h.Settings
-	return in, become(h.Environ)
+	return in, switchUser(h.Environ)
 }
 
 // named completes sources with a file that was named. The settings of the installation hold
 // for its own file, and for ActiveMQ's command, which also finds a name in conf.
-func (in *installation) named(src *config.Sources, h *home.Home) error {
+func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	if asActiveMQ() && h.Config != "" && !exists(config.FilePath(src.File)) {
 		if file := filepath.Join(filepath.Dir(h.Config), config.FilePath(src.File)); exists(file) {
 			src.File = file
@@ -88,11 +88,11 @@ func (in *installation) named(src *config.Sources, h *home.Home) error {
 		return nil
 	}
 	*src, in.settings = full, h.Settings
-	return become(h.Environ)
+	return switchUser(h.Environ)
 }
 
 // selfMade reports whether flags or variables make a node by themselves, without a file.
-func selfMade(src *config.Sources) bool {
+func configuredByFlags(src *config.Sources) bool {
 	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool {
 		if !slices.Contains([]string{"store.peers", "store.zkAddress", "stomp.bind", "openwire.bind"}, k.Name) {
 			return false
@@ -110,7 +110,7 @@ func hasStore(src *config.Sources) bool {
 }
 
 // become makes this process one of the user in ACTIVEMQ_USER, if root runs it.
-func become(environ []string) error {
+func switchUser(environ []string) error {
 	name := ""
 	for _, v := range environ {
 		if value, ok := strings.CutPrefix(v, "ACTIVEMQ_USER="); ok {
@@ -131,7 +131,7 @@ func become(environ []string) error {
 	if err != nil {
 		return fmt.Errorf("ACTIVEMQ_USER: %w", err)
 	}
-	ids, err := numbers(append(groups, u.Gid, u.Uid))
+	ids, err := parseInts(append(groups, u.Gid, u.Uid))
 	if err != nil {
 		return fmt.Errorf("ACTIVEMQ_USER: %w", err)
 	}
@@ -142,7 +142,7 @@ func become(environ []string) error {
 	return nil
 }
 
-func numbers(texts []string) ([]int, error) {
+func parseInts(texts []string) ([]int, error) {
 	var out []int
 	for _, text := range texts {
 		n, err := strconv.Atoi(text)

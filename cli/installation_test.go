@@ -18,7 +18,7 @@ import (
 // An amq is an installation with this program as its bin/activemq.
 type amq struct {
 	*testing.T
-	root, elsewhere string
+	root, workDir string
 }
 
 // newAMQ makes one whose node is alone, on ports that are free.
@@ -62,7 +62,7 @@ func (a *amq) run(program string, args ...string) (string, int) {
 	a.Helper()
 	var out bytes.Buffer
 	cmd := exec.Command(filepath.Join(a.root, program), args...)
-	cmd.Dir = a.elsewhere
+	cmd.Dir = a.workDir
 	cmd.Env = []string{"PATH=/usr/bin:/bin", asBinary + "=1"}
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
@@ -121,16 +121,16 @@ func TestTasks(t *testing.T) {
 func TestEarlierStore(t *testing.T) {
 	a := newAMQ(t)
 	for _, c := range []struct{ args, want string }{
-		{"status --data " + a.elsewhere + "/new", a.elsewhere + "/new"},
+		{"status --data " + a.workDir + "/new", a.workDir + "/new"},
 		{"status", a.root + "/data"},
-		{"status --stomp 127.0.0.1:1", a.elsewhere + "/data"},
+		{"status --stomp 127.0.0.1:1", a.workDir + "/data"},
 	} {
 		a.want(1, "quorate is not running ("+c.want+")", "bin/quorate", strings.Fields(c.args)...)
 	}
-	if err := errors.Join(os.MkdirAll(a.elsewhere+"/data/store", 0o755), os.WriteFile(a.elsewhere+"/data/store/IDENTITY", nil, 0o644)); err != nil {
+	if err := errors.Join(os.MkdirAll(a.workDir+"/data/store", 0o755), os.WriteFile(a.workDir+"/data/store/IDENTITY", nil, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	a.want(1, "quorate is not running ("+a.elsewhere+"/data)", "bin/quorate", "status")
+	a.want(1, "quorate is not running ("+a.workDir+"/data)", "bin/quorate", "status")
 	a.write("data/kahadb/IDENTITY", "")
 	a.want(1, "quorate is not running ("+a.root+"/data)", "bin/quorate", "status")
 }
@@ -147,7 +147,7 @@ func TestMistyped(t *testing.T) {
 }
 
 // TestTakenPort: start names what keeps a node from serving, and does not call it a success.
-func TestTakenPort(t *testing.T) {
+func TestPortInUse(t *testing.T) {
 	a := newAMQ(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

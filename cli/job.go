@@ -24,10 +24,10 @@ func jobCommand() *cobra.Command {
 func jobListCommand() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "List scheduled messages in the order of their times", Args: cobra.NoArgs}
 	l := listingOf(c)
-	most := c.Flags().Int("count", 100, "how many at most; 0 is all")
+	limit := c.Flags().Int("count", 100, "how many at most; 0 is all")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := l.jobs(c, *most)
+			all, err := l.jobs(c, *limit)
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, j := range all {
@@ -41,7 +41,7 @@ func jobListCommand() *cobra.Command {
 }
 
 // jobs reads scheduled messages, page by page; most is how many, 0 for all.
-func (s *sockets) jobs(c *cobra.Command, most int) ([]console.Job, error) {
+func (s *sockets) jobs(c *cobra.Command, limit int) ([]console.Job, error) {
 	all, after := []console.Job{}, console.JobPlace{}
 	for {
 		query := url.Values{"limit": {"1000"}, "due": {strconv.FormatInt(after.Due, 10)}, "id": {strconv.FormatUint(after.ID, 10)}}
@@ -50,9 +50,9 @@ func (s *sockets) jobs(c *cobra.Command, most int) ([]console.Job, error) {
 			return nil, err
 		}
 		all = append(all, page...)
-		if most > 0 && len(all) > most {
-			noteTruncated(c, most)
-			return all[:most], nil
+		if limit > 0 && len(all) > limit {
+			noteTruncated(c, limit)
+			return all[:limit], nil
 		}
 		if len(page) == 0 {
 			return all, nil
@@ -81,7 +81,7 @@ func jobRemoveCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"scheduled", args[0]}, nil, nil, nil); err != nil {
 			return err
 		}
-		return said(c, "removed %s", args[0])
+		return printResult(c, "removed %s", args[0])
 	}
 	return c
 }
@@ -95,14 +95,14 @@ func jobMoveCommand() *cobra.Command {
 	}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		at, err := moment(strings.Join(args[1:], " "), time.Now())
+		at, err := parseTime(strings.Join(args[1:], " "), time.Now())
 		if err != nil {
 			return usageError{err}
 		}
 		if err := s.api(c.Context(), http.MethodPut, []string{"scheduled", args[0]}, nil, api.Time{At: at}, nil); err != nil {
 			return err
 		}
-		return said(c, "moved %s to %s", args[0], at.Format(time.RFC3339))
+		return printResult(c, "moved %s to %s", args[0], at.Format(time.RFC3339))
 	}
 	return c
 }

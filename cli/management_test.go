@@ -20,7 +20,7 @@ import (
 )
 
 // managed gives a master with its socket.
-func managed(t *testing.T) (st *station.Station, run func(args ...string) string) {
+func startMaster(t *testing.T) (st *station.Station, run func(args ...string) string) {
 	t.Helper()
 	st = station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
 	srv := console.New(st, slog.New(slog.DiscardHandler))
@@ -35,7 +35,7 @@ func managed(t *testing.T) (st *station.Station, run func(args ...string) string
 
 // TestQueueCommands holds the commands to what they say and to what they do.
 func TestQueueCommands(t *testing.T) {
-	st, run := managed(t)
+	st, run := startMaster(t)
 	for _, text := range []string{"one", "two", "three"} {
 		st.Send(t, "orders.eu", text)
 	}
@@ -80,8 +80,8 @@ queue://orders.us  1        SIZE2  0          1         0         0        0    
 }
 
 // TestEmptyWords: a script whose variable is empty means no whole queue, and a name means no other queue that resembles it.
-func TestEmptyWords(t *testing.T) {
-	st, run := managed(t)
+func TestEmptyArguments(t *testing.T) {
+	st, run := startMaster(t)
 	for _, queue := range []string{"orders", "a:b"} {
 		st.Send(t, queue, "hello")
 	}
@@ -104,8 +104,8 @@ func TestEmptyWords(t *testing.T) {
 }
 
 // TestNamesOfDots: "." and ".." are names of queues as others, and no steps in a path.
-func TestNamesOfDots(t *testing.T) {
-	st, run := managed(t)
+func TestDotNames(t *testing.T) {
+	st, run := startMaster(t)
 	for _, queue := range []string{".", ".."} {
 		st.Send(t, queue, "hello")
 		if out := run("queue", "purge", queue); out != "purged "+queue+"\n" {
@@ -119,7 +119,7 @@ func TestNamesOfDots(t *testing.T) {
 
 // TestCompletion: a shell gets the names that begin as what was typed.
 func TestCompletion(t *testing.T) {
-	st, _ := managed(t)
+	st, _ := startMaster(t)
 	st.Send(t, "orders.eu", "1")
 	st.Send(t, "bills", "1")
 	for args, want := range map[string]string{"queue purge or": "orders.eu\n", "message list bi": "bills\n"} {
@@ -132,7 +132,7 @@ func TestCompletion(t *testing.T) {
 
 // TestLongNumbers: many a property is an identifier of 19 digits.
 func TestLongNumbers(t *testing.T) {
-	st, run := managed(t)
+	st, run := startMaster(t)
 	const order = 1234567890123456789
 	m := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Properties: []message.Property{{Name: "order", Value: int64(order)}}}
 	if _, err := st.Broker.Post(t.Context(), m); err != nil {
@@ -147,7 +147,7 @@ func TestLongNumbers(t *testing.T) {
 
 // TestJobCommands moves and removes a scheduled message.
 func TestJobCommands(t *testing.T) {
-	st, run := managed(t)
+	st, run := startMaster(t)
 	later := &message.Message{Destination: message.Destination{Kind: message.Queue, Name: "q"}, Persistent: true, Properties: []message.Property{{Name: "AMQ_SCHEDULED_DELAY", Value: int64(3600000)}}}
 	if _, err := st.Broker.Post(t.Context(), later); err != nil {
 		t.Fatal(err)
@@ -173,7 +173,7 @@ func TestJobCommands(t *testing.T) {
 
 // TestTransactionCommands ends prepared transactions.
 func TestTransactionCommands(t *testing.T) {
-	st, run := managed(t)
+	st, run := startMaster(t)
 	st.Send(t, "q", "one")
 	for _, name := range []string{"a", "b"} {
 		var b store.Batch

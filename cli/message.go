@@ -38,14 +38,14 @@ func messageListCommand() *cobra.Command {
 	l := listingOf(c)
 	selector := c.Flags().String("selector", "", "only messages for which it is true, such as \"JMSPriority > 4\"")
 	text := c.Flags().String("text", "", "only messages that have this text in their body")
-	most := c.Flags().Int("count", 100, "how many at most; 0 is all")
+	limit := c.Flags().Int("count", 100, "how many at most; 0 is all")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := nameOf("queue", args[0])
 		if err != nil {
 			return err
 		}
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := l.messages(c, name, url.Values{"selector": {*selector}, "text": {*text}}, *most)
+			all, err := l.messages(c, name, url.Values{"selector": {*selector}, "text": {*text}}, *limit)
 			return all, func(out io.Writer) error { return printMessages(out, all) }, err
 		})
 	}
@@ -137,7 +137,7 @@ func messageSendCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPost, []string{where, name, "messages"}, nil, m, &sent); err != nil {
 			return err
 		}
-		return said(c, "%s", sent.ID)
+		return printResult(c, "%s", sent.ID)
 	}
 	return c
 }
@@ -145,9 +145,9 @@ func messageSendCommand() *cobra.Command {
 // messageOperation does something with messages that are chosen by an id or a selector, or with all. What
 // comes while it works is left alone.
 func messageOperation(do, short string) *cobra.Command {
-	goes := do == "move" || do == "copy"
+	hasDestination := do == "move" || do == "copy"
 	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\nSay which: --id, --selector or --all. Messages that consumers have stay with them.\nThe exit status is 1 if a selected message stays, or if no message has the id."}
-	if goes {
+	if hasDestination {
 		c.Use, c.Args = do+" QUEUE DESTINATION", cobra.ExactArgs(2)
 	}
 	s := socketsOf(c)
@@ -164,7 +164,7 @@ func messageOperation(do, short string) *cobra.Command {
 		if (sel.ID != "" || sel.Selector != "") == sel.All {
 			return usageError{errors.New("say which messages: --id or --selector, or else --all")}
 		}
-		if goes {
+		if hasDestination {
 			kind, to := splitName(args[1])
 			if kind == "" {
 				kind = "queue"
@@ -185,7 +185,7 @@ func messageOperation(do, short string) *cobra.Command {
 		if sel.ID != "" && done.Done+done.Busy+done.Left == 0 {
 			return fmt.Errorf("queue %s has no matching message with the id %s", name, sel.ID)
 		}
-		return allDone(said(c, "%s", text), int(done.Busy+done.Left))
+		return failIfSkipped(printResult(c, "%s", text), int(done.Busy+done.Left))
 	}
 	return c
 }

@@ -101,7 +101,7 @@ func printTrace(out io.Writer, t *api.Trace) error {
 // printSection prints a title, a table and an empty line.
 func printSection(out io.Writer, title string, headings []string, rows [][]string) error {
 	var b strings.Builder
-	b.WriteString(paintFor(out).in(bold, title+":") + "\n")
+	b.WriteString(paintFor(out).colour(bold, title+":") + "\n")
 	if len(rows) == 0 {
 		b.WriteString("nothing found\n")
 	} else if err := printTable(&b, headings, rows, nil); err != nil {

@@ -24,7 +24,7 @@ func wantLines(t *testing.T, out string, lines ...string) {
 }
 
 func TestMessageTrace(t *testing.T) {
-	st, run := managed(t)
+	st, run := startMaster(t)
 	const id = "ID:a/b:1?x=%2F"
 	if _, err := st.Broker.Post(t.Context(), &message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: "a\x1b[2J"}, Persistent: true}); err != nil {
 		t.Fatal(err)
@@ -63,7 +63,7 @@ func TestIncompleteTrace(t *testing.T) {
 }
 
 func TestBalanceCommands(t *testing.T) {
-	st, run := managed(t)
+	st, run := startMaster(t)
 	for range 3 {
 		st.Send(t, "orders", "x")
 	}

@@ -27,10 +27,10 @@ type migration struct {
 	dryRun, asJSON  bool
 	allowCopies     bool
 
-	mu    sync.Mutex
-	moved map[string]int // by place
-	now   string         // the last place
-	total int            // that the plan had; 0: nobody knows
+	mu           sync.Mutex
+	moved        map[string]int // by place
+	currentPlace string         // the last place
+	total        int            // that the plan had; 0: nobody knows
 }
 
 func migrateCommand() *cobra.Command {
@@ -92,10 +92,10 @@ func (m *migration) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if m.dryRun {
-		return m.show(out, plan)
+		return m.printDryRun(out, plan)
 	}
-	m.expect(plan)
-	m.warn(plan)
+	m.setTotal(plan)
+	m.printPlan(plan)
 	began := time.Now()
 	reporting, done := context.WithCancel(ctx)
 	var report sync.WaitGroup
@@ -104,40 +104,40 @@ func (m *migration) run(ctx context.Context, out io.Writer) error {
 	done()
 	report.Wait()
 	if ctx.Err() != nil {
-		m.from.say(fmt.Sprintf("interrupted: %s have moved, and the same command goes on", plural(m.sum(), "message")))
+		m.from.println(fmt.Sprintf("interrupted: %s have moved, and the same command goes on", plural(m.sum(), "message")))
 		return exit(130)
 	}
 	if err != nil {
 		return fmt.Errorf("%w\n%s have moved; the same command goes on", err, plural(m.sum(), "message"))
 	}
-	return m.verdict(out, left, time.Since(began))
+	return m.printResult(out, left, time.Since(began))
 }
 
 // warn says what will stay, and what to do about it.
-func (m *migration) warn(p *migrate.Plan) {
+func (m *migration) printPlan(p *migrate.Plan) {
 	if m.from.quiet {
 		return
 	}
-	m.from.say(fmt.Sprintf("%s, %s, %s", plural(len(p.Queues), "queue"), plural(len(p.Subscriptions), "durable subscription"), plural(p.Scheduled, "scheduled message")))
+	m.from.println(fmt.Sprintf("%s, %s, %s", plural(len(p.Queues), "queue"), plural(len(p.Subscriptions), "durable subscription"), plural(p.Scheduled, "scheduled message")))
 	for _, s := range p.Subscriptions {
 		if s.InUse {
-			m.from.say(m.from.paint.in(yellow, printable(fmt.Sprintf("%s is in use and stays: stop its application, run this again, and start it with the new URL", s.String()))))
+			m.from.println(m.from.paint.colour(yellow, printable(fmt.Sprintf("%s is in use and stays: stop its application, run this again, and start it with the new URL", s.String()))))
 		}
 	}
 }
 
 // options turns the flags into what package migrate takes.
 func (m *migration) options(ctx context.Context) (migrate.Options, error) {
-	o := migrate.Options{Takes: m.takes, Moved: m.count, AllowCopies: m.allowCopies, CountSubscriptions: m.dryRun, Say: func(text string) {
+	o := migrate.Options{Takes: m.matches, Moved: m.count, AllowCopies: m.allowCopies, CountSubscriptions: m.dryRun, Say: func(text string) {
 		if !m.from.quiet {
-			m.from.say(m.from.paint.in(yellow, text))
+			m.from.println(m.from.paint.colour(yellow, text))
 		}
 	}}
 	if len(m.queues)+len(m.exclude) == 0 {
 		o.Takes = nil
 	}
 	if m.to.url == "" && !m.dryRun {
-		url, err := m.here(ctx)
+		url, err := m.localClusterURL(ctx)
 		if err != nil {
 			return o, fmt.Errorf("--to is missing, and the node of this machine does not tell where it is: %w", err)
 		}
@@ -147,7 +147,7 @@ func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 		t *traffic
 		b *migrate.Broker
 	}{{m.from, &o.From}, {m.to, &o.To}} {
-		if err := side.t.stores(); err != nil {
+		if err := side.t.loadCredentials(); err != nil {
 			return o, err
 		}
 		*side.b = migrate.Broker{URL: side.t.url, User: side.t.user, Password: side.t.password, TLS: side.t.tls}
@@ -161,28 +161,28 @@ func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 }
 
 // here returns the URL of the cluster that the node of this machine belongs to.
-func (m *migration) here(ctx context.Context) (string, error) {
+func (m *migration) localClusterURL(ctx context.Context) (string, error) {
 	clients, err := m.clients()
 	if err != nil {
 		return "", err
 	}
-	answers, _, err := ask(ctx, clients)
+	answers, _, err := queryStatus(ctx, clients)
 	if len(answers) == 0 {
 		return "", err
 	}
 	for i := range answers {
 		answers[i].Connectors = slices.DeleteFunc(answers[i].Connectors, func(c console.Connector) bool { return !slices.Contains(c.Speaks, "tcp") })
 	}
-	url, err := addresses(answers)
+	url, err := failoverURL(answers)
 	return strings.ReplaceAll(url, "stomp://", "tcp://"), err
 }
 
 // takes reports whether the patterns want a destination.
-func (m *migration) takes(destination string) bool {
-	is, name, _ := strings.Cut(destination, "://")
+func (m *migration) matches(destination string) bool {
+	destKind, name, _ := strings.Cut(destination, "://")
 	matches := func(pattern string) bool {
 		kind, p := splitName(pattern)
-		return (kind == is || kind == "" && is == "queue") && broker.Match(p, name)
+		return (kind == destKind || kind == "" && destKind == "queue") && broker.Match(p, name)
 	}
 	return (len(m.queues) == 0 || slices.ContainsFunc(m.queues, matches)) && !slices.ContainsFunc(m.exclude, matches)
 }
@@ -191,7 +191,7 @@ func (m *migration) count(place string, messages, _ int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.moved[place] += messages
-	m.now = place
+	m.currentPlace = place
 }
 
 func (m *migration) sum() (n int) {
@@ -204,7 +204,7 @@ func (m *migration) sum() (n int) {
 }
 
 // expect notes how many messages there are, if the old broker has told all of them.
-func (m *migration) expect(p *migrate.Plan) {
+func (m *migration) setTotal(p *migrate.Plan) {
 	for _, q := range p.Queues {
 		if m.total += q.Messages; q.More {
 			m.total = 0
@@ -220,7 +220,7 @@ func (m *migration) report(ctx context.Context, began time.Time) {
 		m.mu.Lock()
 		text := fmt.Sprintf("%d moved, %.0f/s", n, float64(n-last)/seconds)
 		if n > last {
-			text += ", now " + printable(m.now)
+			text += ", now " + printable(m.currentPlace)
 		} else {
 			text += ", waiting for the brokers"
 		}
@@ -234,7 +234,7 @@ func (m *migration) report(ctx context.Context, began time.Time) {
 }
 
 // show prints what there is.
-func (m *migration) show(out io.Writer, p *migrate.Plan) error {
+func (m *migration) printDryRun(out io.Writer, p *migrate.Plan) error {
 	if m.asJSON {
 		return printJSON(out, p)
 	}
@@ -274,7 +274,7 @@ func atLeast(n int, more bool) string {
 }
 
 // A migrated is what --json prints at the end.
-type migrated struct {
+type migrationResult struct {
 	Moved    int            `json:"moved"`
 	Places   map[string]int `json:"places"`
 	Left     []migrate.Left `json:"left"`
@@ -284,8 +284,8 @@ type migrated struct {
 }
 
 // verdict tells what has moved and what has not.
-func (m *migration) verdict(out io.Writer, p *migrate.Plan, took time.Duration) error {
-	result := migrated{Moved: m.sum(), Places: m.moved, Left: p.Left, Seconds: took.Seconds(), Complete: len(p.Left) == 0, Filtered: len(m.queues)+len(m.exclude) > 0}
+func (m *migration) printResult(out io.Writer, p *migrate.Plan, took time.Duration) error {
+	result := migrationResult{Moved: m.sum(), Places: m.moved, Left: p.Left, Seconds: took.Seconds(), Complete: len(p.Left) == 0, Filtered: len(m.queues)+len(m.exclude) > 0}
 	var failure error
 	if !result.Complete {
 		failure = exit(1)
@@ -299,16 +299,16 @@ func (m *migration) verdict(out io.Writer, p *migrate.Plan, took time.Duration) 
 		fmt.Fprintf(out, "%s stays: it ends with its connection\n", printable(t))
 	}
 	for _, l := range p.Left {
-		fmt.Fprintln(out, paint.in(red, printable(l.Place+" stays: "+l.Why)))
+		fmt.Fprintln(out, paint.colour(red, printable(l.Place+" stays: "+l.Why)))
 	}
 	switch filtered := result.Filtered; {
 	case !result.Complete:
 	case filtered && len(p.Queues)+len(p.Subscriptions)+result.Moved == 0:
-		fmt.Fprintln(out, paint.in(yellow, "no queue or durable subscription of the old broker matches the patterns"))
+		fmt.Fprintln(out, paint.colour(yellow, "no queue or durable subscription of the old broker matches the patterns"))
 	case filtered:
-		fmt.Fprintln(out, paint.in(green, "the old broker has nothing more that matches the patterns; other destinations were not checked"))
+		fmt.Fprintln(out, paint.colour(green, "the old broker has nothing more that matches the patterns; other destinations were not checked"))
 	default:
-		fmt.Fprintln(out, paint.in(green, "the old broker has nothing more"))
+		fmt.Fprintln(out, paint.colour(green, "the old broker has nothing more"))
 	}
 	return failure
 }

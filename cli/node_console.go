@@ -82,9 +82,9 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 		return fmt.Errorf("log: %w", err)
 	}
 	defer closeLog()
-	about := log.With(logline.ComponentKey, "quorate.config")
+	configLog := log.With(logline.ComponentKey, "quorate.config")
 	for _, f := range report.Warnings() {
-		about.Warn(report.Text(f))
+		configLog.Warn(report.Text(f))
 	}
 	debug.SetMemoryLimit(cfg.MemoryLimit)
 	n, err := node.New(world, cfg, report, log, Version)
@@ -94,7 +94,7 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 	client := console.NewClient(cfg.AdminSocket)
 	defer daemon.NotifySystemd(func(ctx context.Context) (string, error) {
 		st, err := client.Status(ctx)
-		return inWords(st), err
+		return describeState(st), err
 	})()
 	return runUntilSignal(ctx, n, cfg.StopTimeout, log, daemon.FindLogFiles(cfg.Log.File, daemon.OutputFile(cfg)))
 }
@@ -121,14 +121,14 @@ func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slo
 
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
-	var late <-chan time.Time
-	look := time.NewTicker(10 * time.Second)
-	defer look.Stop()
+	var stopDeadline <-chan time.Time
+	rotation := time.NewTicker(10 * time.Second)
+	defer rotation.Stop()
 	for stopping := false; ; {
 		select {
 		case err := <-ended:
 			return err
-		case <-look.C:
+		case <-rotation.C:
 			if err := files.Rotate(daemon.MaxLogSize); err != nil {
 				log.Error("the log could not be put aside", "error", err)
 			}
@@ -147,9 +147,9 @@ func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slo
 			}
 			stopping = true
 			log.Info("stopping gracefully; a second signal ends at once", "signal", sig.String())
-			late = time.After(limit)
+			stopDeadline = time.After(limit)
 			n.Stop()
-		case <-late:
+		case <-stopDeadline:
 			log.Warn("the graceful stop takes too long: cutting it short", "limit", limit)
 			cancel()
 		}

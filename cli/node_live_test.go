@@ -67,18 +67,18 @@ func TestLiveNode(t *testing.T) {
 			err := cmd.Run()
 			return errs.String(), err
 		}
-		if said, err := consume(full); err == nil || !strings.Contains(said, "no space left") {
-			t.Errorf("printing to a full disk: %v\n%s", err, said)
+		if output, err := consume(full); err == nil || !strings.Contains(output, "no space left") {
+			t.Errorf("printing to a full disk: %v\n%s", err, output)
 		}
 		file, err := os.Create(filepath.Join(t.TempDir(), "bodies"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer file.Close()
-		said, err := consume(file)
+		output, err := consume(file)
 		got, _ := os.ReadFile(file.Name())
 		if err != nil || string(got) != "hello\nhello\nhello\n" {
-			t.Errorf("then: %v, the file has %q\n%s", err, got, said)
+			t.Errorf("then: %v, the file has %q\n%s", err, got, output)
 		}
 	})
 

@@ -39,7 +39,7 @@ node comes back as it was started, with the flags given here changed, so that
 		}
 		pid, err := daemon.FindProcess(ctx, cfg)
 		if errors.Is(err, console.ErrNotRunning) {
-			return started(start(ctx, out, cfg, s.arguments(args), wait), *ready)
+			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		if err != nil {
 			return err
@@ -54,10 +54,10 @@ node comes back as it was started, with the flags given here changed, so that
 			return err
 		}
 		if before == nil {
-			return started(start(ctx, out, cfg, s.arguments(args), wait), *ready)
+			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
 		before.ready = *ready
-		return before.again(ctx, out, s, wait)
+		return before.relaunch(ctx, out, s, wait)
 	}
 	return c
 }
@@ -75,7 +75,7 @@ type launch struct {
 // launchOf reads it from the kernel, which keeps it for as long as the process runs.
 func launchOf(pid int) (*launch, error) {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
-	line, err := words(filepath.Join(proc, "cmdline"))
+	line, err := readNULSeparated(filepath.Join(proc, "cmdline"))
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func launchOf(pid int) (*launch, error) {
 		return nil, fmt.Errorf("process %d is %q: want quorate %s", pid, strings.Join(line, " "), consoleName)
 	}
 	l := &launch{name: line[0]}
-	if l.environ, err = words(filepath.Join(proc, "environ")); err != nil {
+	if l.environ, err = readNULSeparated(filepath.Join(proc, "environ")); err != nil {
 		return nil, err
 	}
 	if l.dir, err = os.Readlink(filepath.Join(proc, "cwd")); err != nil {
@@ -99,7 +99,7 @@ func launchOf(pid int) (*launch, error) {
 }
 
 // words reads a file of strings that end in NUL.
-func words(name string) ([]string, error) {
+func readNULSeparated(name string) ([]string, error) {
 	raw, err := os.ReadFile(name)
 	if err != nil || len(raw) == 0 {
 		return nil, err
@@ -108,8 +108,8 @@ func words(name string) ([]string, error) {
 }
 
 // again starts a node as this one was started, but for what changes says.
-func (l *launch) again(ctx context.Context, out io.Writer, changes *settings, wait time.Duration) error {
-	l.flags.change(changes)
+func (l *launch) relaunch(ctx context.Context, out io.Writer, changes *settings, wait time.Duration) error {
+	l.flags.override(changes)
 	bin, err := daemon.Executable()
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ import (
 )
 
 // pollEvery is how often a command looks whether a node has got further.
-const pollEvery = 100 * time.Millisecond
+const pollInterval = 100 * time.Millisecond
 
 func startCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -47,8 +47,8 @@ trying then. A service of systemd gets 0 as long as the node runs.`,
 		if err != nil {
 			return err
 		}
-		s.introduce(c.OutOrStdout(), cfg, report)
-		return started(start(c.Context(), c.OutOrStdout(), cfg, s.arguments(args), wait), *ready)
+		s.printSummary(c.OutOrStdout(), cfg, report)
+		return startResult(start(c.Context(), c.OutOrStdout(), cfg, s.arguments(args), wait), *ready)
 	}
 	return c
 }
@@ -105,7 +105,7 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 	case err == nil && asJSON:
 		return cmp.Or(printJSON(out, st), code)
 	case err == nil:
-		fmt.Fprintf(out, "%s: %s\n", isRunning(st.PID), inWords(st))
+		fmt.Fprintf(out, "%s: %s\n", runningText(st.PID), describeState(st))
 		return code
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("whether a node runs cannot be seen by this user: %w", err)
@@ -116,7 +116,7 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 	case asJSON:
 		return cmp.Or(printJSON(out, console.Status{Reason: "no node is running in " + cfg.DataDir}), error(exit(1)))
 	case running:
-		fmt.Fprintf(out, "%s, and does not answer at its socket: %v\n", isRunning(pid), err)
+		fmt.Fprintf(out, "%s, and does not answer at its socket: %v\n", runningText(pid), err)
 		return code
 	}
 	if asActiveMQ() {
@@ -128,7 +128,7 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 }
 
 // isRunning says so as monitors expect it from the program that was called.
-func isRunning(pid int) string {
+func runningText(pid int) string {
 	if asActiveMQ() {
 		return fmt.Sprintf("ActiveMQ is running (pid '%d')", pid)
 	}
@@ -136,7 +136,7 @@ func isRunning(pid int) string {
 }
 
 // inWords tells a node's state in half a line.
-func inWords(st console.Status) string {
+func describeState(st console.Status) string {
 	text := string(st.Role)
 	switch {
 	case st.Role == console.Slave && st.Master != "":
@@ -152,7 +152,7 @@ func inWords(st console.Status) string {
 
 // introduce tells which file and which store a node is about to use, and which options of
 // Java have no effect.
-func (s *settings) introduce(out io.Writer, cfg *config.Config, report *config.Report) {
+func (s *settings) printSummary(out io.Writer, cfg *config.Config, report *config.Report) {
 	file := cmp.Or(cfg.File, "none")
 	if s.installed.settings != "" {
 		file += ", with " + s.installed.settings
@@ -219,9 +219,9 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 	client := console.NewClient(cfg.AdminSocket)
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	tick := time.NewTicker(pollEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	said, last := "", console.Status{}
+	lastText, last := "", console.Status{}
 	for {
 		select {
 		case err := <-ended:
@@ -232,7 +232,7 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 			return fmt.Errorf("the node has ended: %w", err)
 		case <-ctx.Done():
 			fmt.Fprintln(out, "the node is running, and is not ready yet; see quorate status")
-			return &waitingError{last}
+			return &notReadyError{last}
 		case <-tick.C:
 		}
 		st, err := client.Status(ctx)
@@ -240,8 +240,8 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 			continue // not there yet
 		}
 		last = st
-		if text := inWords(st); text != said {
-			said = text
+		if text := describeState(st); text != lastText {
+			lastText = text
 			fmt.Fprintf(out, "  %s\n", text)
 		}
 		if st.Ready {
@@ -252,20 +252,20 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 }
 
 // A waitingError says that a node runs and was not ready in time.
-type waitingError struct{ status console.Status }
+type notReadyError struct{ status console.Status }
 
 // Error implements error.
-func (e *waitingError) Error() string { return "the node is not ready yet: " + e.status.Reason }
+func (e *notReadyError) Error() string { return "the node is not ready yet: " + e.status.Reason }
 
 // started returns what start returns as an exit code. systemd would end the node if the command that
 // started it failed, although ZooKeeper may come a minute later.
-func started(err error, ready bool) error {
-	var waits *waitingError
-	if !errors.As(err, &waits) {
+func startResult(err error, ready bool) error {
+	var notReady *notReadyError
+	if !errors.As(err, &notReady) {
 		return err
 	}
 	service := os.Getenv("INVOCATION_ID") != "" && !isTerminal(os.Stdout)
-	if ready || waits.status.Fault && !service {
+	if ready || notReady.status.Fault && !service {
 		return exit(1)
 	}
 	return nil
@@ -278,11 +278,11 @@ func tail(out io.Writer, name string, from int64) {
 		return
 	}
 	defer f.Close()
-	const most = 4 << 10
-	if info, err := f.Stat(); err == nil && info.Size()-from > most {
-		from = info.Size() - most
+	const limit = 4 << 10
+	if info, err := f.Stat(); err == nil && info.Size()-from > limit {
+		from = info.Size() - limit
 	}
-	raw, err := io.ReadAll(io.NewSectionReader(f, from, most))
+	raw, err := io.ReadAll(io.NewSectionReader(f, from, limit))
 	if err == nil {
 		out.Write(raw)
 	}
@@ -296,10 +296,10 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	}
 	visible := err == nil
 	name := "node"
-	gone := func() bool { _, running := daemon.RunningPID(cfg.PIDFile); return !running }
+	exited := func() bool { _, running := daemon.RunningPID(cfg.PIDFile); return !running }
 	if visible {
 		name = fmt.Sprintf("node, process %d", pid)
-		gone = func() bool { return daemon.Exited(pid) }
+		exited = func() bool { return daemon.Exited(pid) }
 	}
 	ask, cancel := context.WithTimeout(ctx, 2*time.Second)
 	err = console.NewClient(cfg.AdminSocket).Stop(ask)
@@ -314,7 +314,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 		}
 	}
 	fmt.Fprintf(out, "stopping %s\n", name)
-	if waitUntil(ctx, cfg.StopTimeout+2*time.Second, gone) {
+	if waitUntil(ctx, cfg.StopTimeout+2*time.Second, exited) {
 		fmt.Fprintln(out, "stopped")
 		return nil
 	}
@@ -328,7 +328,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	if err := platform.Signal(pid, syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
 		return fmt.Errorf("kill process %d: %w", pid, err)
 	}
-	if !waitUntil(ctx, 10*time.Second, gone) {
+	if !waitUntil(ctx, 10*time.Second, exited) {
 		return fmt.Errorf("process %d is still there", pid)
 	}
 	return nil
@@ -338,7 +338,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 func waitUntil(ctx context.Context, limit time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	tick := time.NewTicker(pollEvery / 2)
+	tick := time.NewTicker(pollInterval / 2)
 	defer tick.Stop()
 	for !done() {
 		select {

@@ -17,18 +17,18 @@ import (
 )
 
 // worker is a node that runs until it may end.
-type worker struct {
+type fakeRunner struct {
 	started chan struct{}
 	stop    chan struct{}
 	finish  chan struct{} // closed: a stop completes
 }
 
-func newWorker() *worker {
-	return &worker{started: make(chan struct{}), stop: make(chan struct{}), finish: make(chan struct{})}
+func newFakeRunner() *fakeRunner {
+	return &fakeRunner{started: make(chan struct{}), stop: make(chan struct{}), finish: make(chan struct{})}
 }
 
-func (w *worker) Stop() { close(w.stop) }
-func (w *worker) Run(ctx context.Context) error {
+func (w *fakeRunner) Stop() { close(w.stop) }
+func (w *fakeRunner) Run(ctx context.Context) error {
 	close(w.started)
 	select {
 	case <-ctx.Done():
@@ -45,7 +45,7 @@ func (w *worker) Run(ctx context.Context) error {
 
 func TestSignals(t *testing.T) {
 	quiet := slog.New(slog.DiscardHandler)
-	run := func(w *worker, limit time.Duration) chan error {
+	run := func(w *fakeRunner, limit time.Duration) chan error {
 		done := make(chan error, 1)
 		go func() { done <- runUntilSignal(t.Context(), w, limit, quiet, nil) }()
 		<-w.started
@@ -57,7 +57,7 @@ func TestSignals(t *testing.T) {
 		}
 	}
 	t.Run("a first one is graceful", func(t *testing.T) {
-		w := newWorker()
+		w := newFakeRunner()
 		done := run(w, time.Minute)
 		kill()
 		<-w.stop
@@ -67,7 +67,7 @@ func TestSignals(t *testing.T) {
 		}
 	})
 	t.Run("a second one is not", func(t *testing.T) {
-		w := newWorker()
+		w := newFakeRunner()
 		done := run(w, time.Minute)
 		kill()
 		<-w.stop
@@ -77,7 +77,7 @@ func TestSignals(t *testing.T) {
 		}
 	})
 	t.Run("a stop has a limit", func(t *testing.T) {
-		w := newWorker()
+		w := newFakeRunner()
 		done := run(w, time.Millisecond)
 		kill()
 		if err := <-done; err == nil || err.Error() != "cut short" {
@@ -87,26 +87,26 @@ func TestSignals(t *testing.T) {
 }
 
 // A post answers at a management socket.
-type post struct {
+type fakeNode struct {
 	status console.Status
 	to     chan string
 }
 
-func (s *post) Status() console.Status { return s.status }
-func (s *post) Stop()                  {}
-func (s *post) Explain(d message.Destination) console.Explanation {
+func (s *fakeNode) Status() console.Status { return s.status }
+func (s *fakeNode) Stop()                  {}
+func (s *fakeNode) Explain(d message.Destination) console.Explanation {
 	return console.Explanation{Destination: d.String(), File: "of the node"}
 }
-func (s *post) Transfer(_ context.Context, to string) error {
+func (s *fakeNode) Transfer(_ context.Context, to string) error {
 	s.to <- to
 	s.status.Master = to
 	return nil
 }
 
 // serve gives the data directory of a node that says so.
-func serve(t *testing.T, st console.Status) (string, *post) {
+func serve(t *testing.T, st console.Status) (string, *fakeNode) {
 	t.Helper()
-	s := &post{status: st, to: make(chan string, 1)}
+	s := &fakeNode{status: st, to: make(chan string, 1)}
 	return listen(t, console.New(s, slog.New(slog.DiscardHandler))), s
 }
 
@@ -145,7 +145,7 @@ func TestCluster(t *testing.T) {
 	master.Node, master.Role, master.Ready = "h1:61619", console.Master, true
 	master.Clients = []string{"tcp://h1:61616", "stomp://h1:61613"}
 	slaveDir, _ := serve(t, slave)
-	masterDir, boss := serve(t, master)
+	masterDir, masterNode := serve(t, master)
 
 	stdout, stderr, code := quorate(t, "cluster", "status", "--data", slaveDir, "--data", masterDir)
 	if code != 0 || stderr != "" {
@@ -157,7 +157,7 @@ func TestCluster(t *testing.T) {
 		t.Errorf("exit code %d, %s", code, stderr)
 	}
 	stdout, stderr, code = quorate(t, "cluster", "transfer", "h4:61619", "--data", slaveDir, "--data", masterDir)
-	if to := <-boss.to; code != 0 || to != "h4:61619" || !strings.Contains(stdout, "h1:61619 has handed over to h4:61619") {
+	if to := <-masterNode.to; code != 0 || to != "h4:61619" || !strings.Contains(stdout, "h1:61619 has handed over to h4:61619") {
 		t.Errorf("exit code %d, to %q: %s%s", code, to, stdout, stderr)
 	}
 	stdout, _, code = quorate(t, "cluster", "status", "--json", "--data", slaveDir)
@@ -186,14 +186,14 @@ func TestShares(t *testing.T) {
 }
 
 func TestNoColoursInAFile(t *testing.T) {
-	if p := paintFor(&bytes.Buffer{}); p.in(red, "x") != "x" {
+	if p := paintFor(&bytes.Buffer{}); p.colour(red, "x") != "x" {
 		t.Error("colours where there is no terminal")
 	}
 }
 
 // TestExplainAsks: without a file the node is asked, if one runs; what is given
 // on the command line is a configuration of its own.
-func TestExplainAsks(t *testing.T) {
+func TestExplainQueriesRunningNode(t *testing.T) {
 	dir, _ := serve(t, console.Status{})
 	for _, c := range []struct {
 		args []string

@@ -35,7 +35,7 @@ func paintFor(out io.Writer) painter {
 
 func isTerminal(f *os.File) bool { return platform.IsTerminal(f) }
 
-func (p painter) in(colour, text string) string {
+func (p painter) colour(colour, text string) string {
 	if !p {
 		return text
 	}
@@ -50,13 +50,13 @@ func printJSON(out io.Writer, v any) error {
 	if err := enc.Encode(v); err != nil {
 		return err
 	}
-	_, err := io.WriteString(out, harmless(b.String()))
+	_, err := io.WriteString(out, escapeJSONControls(b.String()))
 	return err
 }
 
 // harmless writes what would draw on a terminal as JSON can say it: the encoder leaves some of it.
-func harmless(text string) string {
-	draws := func(r rune) bool { return r != '\n' && draws(r) }
+func escapeJSONControls(text string) string {
+	draws := func(r rune) bool { return r != '\n' && isTerminalControl(r) }
 	if !strings.ContainsFunc(text, draws) {
 		return text
 	}
@@ -74,12 +74,12 @@ func harmless(text string) string {
 // printable writes control characters, and those that turn the direction of writing, as Go does: a
 // client chose the name of its destination, and must not draw on the terminal.
 func printable(s string) string {
-	if !strings.ContainsFunc(s, draws) {
+	if !strings.ContainsFunc(s, isTerminalControl) {
 		return s
 	}
 	var b strings.Builder
 	for _, r := range s {
-		if draws(r) {
+		if isTerminalControl(r) {
 			b.WriteString(strings.Trim(strconv.QuoteRune(r), "'"))
 		} else {
 			b.WriteRune(r)
@@ -89,7 +89,9 @@ func printable(s string) string {
 }
 
 // draws reports whether a character does something to a terminal instead of standing there.
-func draws(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
+func isTerminalControl(r rune) bool {
+	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
+}
 
 // printTable prints rows under headings, the columns as wide as they need to
 // be. paint, if not nil, colours a cell.

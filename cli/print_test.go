@@ -18,7 +18,7 @@ import (
 )
 
 // TestNamesDoNotDraw has a client's idea of a destination in a table.
-func TestNamesDoNotDraw(t *testing.T) {
+func TestTableEscapesControls(t *testing.T) {
 	var b strings.Builder
 	rows := [][]string{{"queue://a\nb\x1b[31m", "1"}, {"queue://ä", "2"}}
 	if err := printTable(&b, []string{"NAME", "N"}, rows, nil); err != nil {
@@ -31,7 +31,7 @@ func TestNamesDoNotDraw(t *testing.T) {
 }
 
 // TestJSONDoesNotDraw: what the encoder leaves as it is, is written so that it is the same text and does nothing.
-func TestJSONDoesNotDraw(t *testing.T) {
+func TestJSONEscapesControls(t *testing.T) {
 	const name = "a\u009b2J\u202egpj.exe\x1b\n"
 	var b strings.Builder
 	if err := printJSON(&b, name); err != nil {
@@ -46,7 +46,7 @@ func TestJSONDoesNotDraw(t *testing.T) {
 }
 
 // TestPropertiesDoNotDraw has a client's idea of a property in a message that is shown.
-func TestPropertiesDoNotDraw(t *testing.T) {
+func TestBrowseEscapesControls(t *testing.T) {
 	var b strings.Builder
 	env := taskEnv(&sockets{}, &b)
 	env.API = func(_ context.Context, _ string, _ []string, _ url.Values, _, out any) error {
@@ -70,22 +70,22 @@ func TestPropertiesDoNotDraw(t *testing.T) {
 }
 
 // TestWatchGoesOn: whoever watches a queue wants to see it again after a failover.
-func TestWatchGoesOn(t *testing.T) {
+func TestWatchSurvivesFailover(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var out, problems strings.Builder
 	c := &cobra.Command{}
 	c.SetContext(ctx)
 	c.SetOut(&out)
 	c.SetErr(&problems)
-	looks := 0
+	calls := 0
 	err := (&listing{watch: time.Millisecond}).show(c, func() (any, func(io.Writer) error, error) {
-		switch looks++; looks {
+		switch calls++; calls {
 		case 2:
 			return nil, nil, errors.New("no master is known")
 		case 4:
 			cancel()
 		}
-		return nil, func(out io.Writer) error { _, err := fmt.Fprintln(out, looks); return err }, nil
+		return nil, func(out io.Writer) error { _, err := fmt.Fprintln(out, calls); return err }, nil
 	})
 	if err != nil || out.String() != "1\n3\n" || problems.String() != "no master is known\n" {
 		t.Errorf("%q, %q, %v", out.String(), problems.String(), err)

@@ -30,12 +30,12 @@ type producer struct {
 	headers    []string
 	window     int
 
-	habits
-	textSize int
-	document string
-	batch    int // messages of a transaction; 0: no transactions
-	life     int // milliseconds; 0: for ever
-	group    string
+	activeMQFlags
+	textSize   int
+	payloadURL string
+	batch      int // messages of a transaction; 0: no transactions
+	ttl        int // milliseconds; 0: for ever
+	group      string
 
 	confirmed atomic.Uint64
 	refused   atomic.Uint64
@@ -54,7 +54,7 @@ it has already. The gap is the longest time without a confirmation.
 
 The options of ActiveMQ's own producer are understood as well, such as --brokerUrl,
 --messageSize, --parallelThreads and --persistent false.`,
-		Args: boolean("persistent"),
+		Args: acceptBoolArg("persistent"),
 	}
 	p := &producer{traffic: trafficOf(c)}
 	f := c.Flags()
@@ -64,11 +64,11 @@ The options of ActiveMQ's own producer are understood as well, such as --brokerU
 	f.StringVar(&p.text, "message", "", "text to send instead of --size bytes")
 	f.StringArrayVar(&p.headers, "header", nil, "`name:value` to add; may be repeated")
 	numberVar(f, &p.window, "window", 1000, "how many may be unconfirmed on a connection")
-	p.habits.flags(f)
+	p.activeMQFlags.flags(f)
 	bytesVar(f, &p.textSize, "textMessageSize", 0, "characters of a text to send instead of --size bytes")
-	f.StringVar(&p.document, "payloadUrl", "", "file with the text to send")
+	f.StringVar(&p.payloadURL, "payloadUrl", "", "file with the text to send")
 	numberVar(f, &p.batch, "transactionBatchSize", 0, "messages of a transaction; 0 is no transactions")
-	numberVar(f, &p.life, "msgTTL", 0, "milliseconds until a message expires; 0 is never")
+	numberVar(f, &p.ttl, "msgTTL", 0, "milliseconds until a message expires; 0 is never")
 	f.StringVar(&p.group, "msgGroupID", "", "group that the messages belong to: one consumer gets them all")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		p.empty = c.Flags().Changed("message") && p.text == ""
@@ -83,10 +83,10 @@ The options of ActiveMQ's own producer are understood as well, such as --brokerU
 }
 
 func (p *producer) run(ctx context.Context) error {
-	if p.size < 0 || p.textSize < 0 || p.batch < 0 || p.life < 0 {
+	if p.size < 0 || p.textSize < 0 || p.batch < 0 || p.ttl < 0 {
 		return usagef("--size, --textMessageSize, --transactionBatchSize and --msgTTL cannot be below 0")
 	}
-	if err := p.habits.apply(p.traffic); err != nil {
+	if err := p.activeMQFlags.apply(p.traffic); err != nil {
 		return err
 	}
 	m, err := p.message()
@@ -114,9 +114,9 @@ func (p *producer) message() (*client.Message, error) {
 	if p.empty {
 		m.Body, m.Text = nil, true
 	}
-	if text == "" && p.document != "" {
+	if text == "" && p.payloadURL != "" {
 		var err error
-		if text, err = document(p.document); err != nil {
+		if text, err = readPayload(p.payloadURL); err != nil {
 			return nil, err
 		}
 	}
@@ -155,7 +155,7 @@ func (p *producer) send(ctx context.Context, n int, m *client.Message) error {
 	p.mu.Lock()
 	p.clients = append(p.clients, c)
 	p.mu.Unlock()
-	s := &sender{producer: p, client: c, number: n + 1, turn: drill.NewPacer(p.rate / float64(p.threads)), message: m}
+	s := &sender{producer: p, client: c, number: n + 1, pacer: drill.NewPacer(p.rate / float64(p.threads)), message: m}
 	if p.batch > 0 {
 		return unlessStopped(ctx, s.transactions(ctx, share))
 	}
@@ -191,7 +191,7 @@ func unlessStopped(ctx context.Context, err error) error {
 	return err
 }
 
-func (p *producer) count1(err error) {
+func (p *producer) countOutcome(err error) {
 	if err == nil {
 		p.confirmed.Add(1)
 		return
@@ -226,9 +226,9 @@ func (p *producer) report(ctx context.Context) {
 func (p *producer) summary(took time.Duration) error {
 	gap, waiting := p.gap()
 	n, refused := p.confirmed.Load(), p.refused.Load()
-	p.say(fmt.Sprintf("%d messages confirmed in %v, %s a second, longest gap %v", n, took.Round(time.Millisecond), rate(n, took), gap.Round(time.Millisecond)))
+	p.println(fmt.Sprintf("%d messages confirmed in %v, %s a second, longest gap %v", n, took.Round(time.Millisecond), rate(n, took), gap.Round(time.Millisecond)))
 	if waiting > 0 {
-		p.say(fmt.Sprintf("%d without an outcome", waiting))
+		p.println(fmt.Sprintf("%d without an outcome", waiting))
 	}
 	if refused > 0 {
 		return fmt.Errorf("%d messages were not confirmed: %w", refused, *p.firstErr.Load())

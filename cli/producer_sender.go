@@ -17,7 +17,7 @@ type sender struct {
 	*producer
 	client  *client.Client
 	number  int
-	turn    *drill.Pacer
+	pacer   *drill.Pacer
 	message *client.Message
 }
 
@@ -26,8 +26,8 @@ func (s *sender) numbered(i int) *client.Message {
 	m := *s.message
 	m.Headers = append(m.Headers[:len(m.Headers):len(m.Headers)],
 		frame.Header{Name: "producer", Value: strconv.Itoa(s.number)}, frame.Header{Name: "sequence", Value: strconv.Itoa(i)})
-	if s.life > 0 {
-		due := time.Now().Add(time.Duration(s.life) * time.Millisecond)
+	if s.ttl > 0 {
+		due := time.Now().Add(time.Duration(s.ttl) * time.Millisecond)
 		m.Headers = append(m.Headers, frame.Header{Name: "expires", Value: strconv.FormatInt(due.UnixMilli(), 10)})
 	}
 	return &m
@@ -36,11 +36,11 @@ func (s *sender) numbered(i int) *client.Message {
 // next waits until another message is due.
 func (s *sender) next(ctx context.Context, i int) error {
 	if i > 1 && s.sleep > 0 {
-		if err := rest(ctx, s.pause()); err != nil {
+		if err := sleep(ctx, s.pause()); err != nil {
 			return err
 		}
 	}
-	return s.turn.Wait(ctx)
+	return s.pacer.Wait(ctx)
 }
 
 // stream sends share messages, or without end if share is 0, each confirmed by itself. It
@@ -54,7 +54,7 @@ func (s *sender) stream(ctx context.Context, share int) (err error) {
 		open.Add(1)
 		err = s.client.SendAsync(ctx, s.numbered(i), func(err error) {
 			defer open.Done()
-			s.count1(err)
+			s.countOutcome(err)
 		})
 		if err != nil {
 			open.Done()
@@ -79,7 +79,7 @@ func (s *sender) transactions(ctx context.Context, share int) error {
 			return nil
 		}
 		for range n {
-			s.count1(err)
+			s.countOutcome(err)
 		}
 		if errors.Is(err, client.ErrClosed) {
 			return err

@@ -40,23 +40,23 @@ func queueCommand() *cobra.Command {
 }
 
 // master asks each node of this machine until one answers as the master.
-func (s *sockets) master(ctx context.Context, do func(*console.Client) error) error {
+func (s *sockets) onMaster(ctx context.Context, do func(*console.Client) error) error {
 	clients, err := s.clients()
 	if err != nil {
 		return err
 	}
-	answers, by, err := ask(ctx, clients)
+	answers, responders, err := queryStatus(ctx, clients)
 	for i, st := range answers {
 		if st.Role == console.Master {
-			return do(by[i])
+			return do(responders[i])
 		}
 	}
 	if len(answers) > 0 {
-		who := "none is known"
+		hint := "none is known"
 		if m := answers[0].Master; m != "" {
-			who = "it is " + m
+			hint = "it is " + m
 		}
-		return errors.Join(err, fmt.Errorf("ask the master of the cluster: %s", who))
+		return errors.Join(err, fmt.Errorf("ask the master of the cluster: %s", hint))
 	}
 	return err
 }
@@ -83,8 +83,8 @@ A row ends with the counts of all reasons except "acknowledged", such as purged=
 			list := []console.Destination{}
 			err := l.api(c.Context(), http.MethodGet, []string{"destinations"}, nil, nil, &list)
 			list = slices.DeleteFunc(list, func(d console.Destination) bool {
-				is, name, _ := strings.Cut(d.Name, "://")
-				return kind != "" && kind != is || !broker.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
+				destKind, name, _ := strings.Cut(d.Name, "://")
+				return kind != "" && kind != destKind || !broker.Match(pattern, name) || !*all && strings.HasPrefix(name, "ActiveMQ.Advisory.")
 			})
 			return list, func(out io.Writer) error { return printDestinations(out, list) }, err
 		})
@@ -109,7 +109,7 @@ func printDestinations(out io.Writer, list []console.Destination) error {
 	return printTable(out, []string{"DESTINATION", "PENDING", "SIZE", "CONSUMERS", "ENQUEUED", "DEQUEUED", "EXPIRED", "DEAD", ""}, rows,
 		func(_, column int, cell string) string {
 			if column == 8 {
-				return paint.in(yellow, cell)
+				return paint.colour(yellow, cell)
 			}
 			return cell
 		})
@@ -133,7 +133,7 @@ func queueOperation(do, done, short, long string) *cobra.Command {
 		if err := s.api(c.Context(), method, path, nil, nil, nil); err != nil {
 			return err
 		}
-		return said(c, "%s %s", done, name)
+		return printResult(c, "%s %s", done, name)
 	}
 	return c
 }
@@ -150,18 +150,18 @@ such as ActiveMQ.DLQ. Messages without an original destination stay.`,
 		if err != nil {
 			return err
 		}
-		var back api.Change
-		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &back); err != nil {
+		var result api.Change
+		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &result); err != nil {
 			return err
 		}
-		text := fmt.Sprintf("sent %d messages of %s back where they died", back.Done, name)
-		if back.Busy > 0 {
-			text += fmt.Sprintf("; %d stay with consumers", back.Busy)
+		text := fmt.Sprintf("sent %d messages of %s back where they died", result.Done, name)
+		if result.Busy > 0 {
+			text += fmt.Sprintf("; %d stay with consumers", result.Busy)
 		}
-		if back.Left > 0 {
-			text += fmt.Sprintf("; %d stay, because no durable subscription to their topic wants them", back.Left)
+		if result.Left > 0 {
+			text += fmt.Sprintf("; %d stay, because no durable subscription to their topic wants them", result.Left)
 		}
-		return allDone(said(c, "%s", text), int(back.Left+back.Busy))
+		return failIfSkipped(printResult(c, "%s", text), int(result.Left+result.Busy))
 	}
 	return c
 }
@@ -210,11 +210,11 @@ old one holds is settled.`,
 			}
 			query.Set("group", args[1])
 		}
-		var gone api.Groups
-		if err := s.api(c.Context(), http.MethodDelete, []string{"queues", name, "groups"}, query, nil, &gone); err != nil {
+		var removed api.Groups
+		if err := s.api(c.Context(), http.MethodDelete, []string{"queues", name, "groups"}, query, nil, &removed); err != nil {
 			return err
 		}
-		return said(c, "took %d groups of %s from their consumers", gone.Dropped, name)
+		return printResult(c, "took %d groups of %s from their consumers", removed.Dropped, name)
 	}
 	return c
 }

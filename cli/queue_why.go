@@ -30,7 +30,7 @@ func queueWhyCommand() *cobra.Command {
 func printReasons(out io.Writer, reasons []model.Reason) error {
 	paint := paintFor(out)
 	for _, r := range reasons {
-		if _, err := fmt.Fprintln(out, paint.in(bold, printable(r.Text))); err != nil {
+		if _, err := fmt.Fprintln(out, paint.colour(bold, printable(r.Text))); err != nil {
 			return err
 		}
 		for _, e := range r.Evidence {

@@ -45,7 +45,7 @@ or the number of an entry.
 	until := c.Flags().String("until", "", "moment up to which it is restored")
 	broker := c.Flags().String("broker", "", "`name` of the broker whose backup is restored; without it the brokerName of the configuration")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		u, err := untilOf(*until, time.Now())
+		u, err := parseUntil(*until, time.Now())
 		if err != nil {
 			return usageError{err}
 		}
@@ -67,9 +67,9 @@ or the number of an entry.
 				*broker = cmp.Or(*broker, cfg.BrokerName)
 			}
 		}
-		owned := dir // by whom the node runs as
+		ownerModel := dir // by whom the node runs as
 		if !exists(dir) {
-			owned = filepath.Dir(filepath.Clean(dir))
+			ownerModel = filepath.Dir(filepath.Clean(dir))
 		}
 		if info, statErr := os.Stat(args[0]); args[0] == "-" || statErr == nil && !info.IsDir() {
 			if *until != "" {
@@ -82,7 +82,7 @@ or the number of an entry.
 		if err != nil {
 			return err
 		}
-		return recovery.CopyOwner(recovery.Disk, owned, dir)
+		return recovery.CopyOwner(recovery.Disk, ownerModel, dir)
 	}
 	return c
 }
@@ -119,16 +119,16 @@ func restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", from.Name, holding(from))
-	if other := passedOver(all, from); other != nil {
-		fmt.Fprintf(c.OutOrStdout(), "%s is of a cluster before it, whose messages are not in this one: %s\nto restore that instead, name %s\n", other.Name, holding(other), filepath.Join(name, other.Name))
+	fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", from.Name, describeCopy(from))
+	if other := earlierUnrelatedCopy(all, from); other != nil {
+		fmt.Fprintf(c.OutOrStdout(), "%s is of a cluster before it, whose messages are not in this one: %s\nto restore that instead, name %s\n", other.Name, describeCopy(other), filepath.Join(name, other.Name))
 	}
 	return restore(c.Context(), c.OutOrStdout(), from, at, dir)
 }
 
 // passedOver returns the last copy before another one that is of a cluster which that did not come out
 // of; nil if there is none. A cluster may have begun empty after a loss, and have been copied since.
-func passedOver(all []*backup.Copy, from *backup.Copy) *backup.Copy {
+func earlierUnrelatedCopy(all []*backup.Copy, from *backup.Copy) *backup.Copy {
 	for _, c := range slices.Backward(all[:slices.Index(all, from)]) {
 		if !backup.CameOutOf(from.Cluster, c.Cluster) {
 			return c
@@ -142,7 +142,7 @@ func restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%s has the store of %s as it was at entry %d; %s\nstart this node first, then the others with empty stores; do not restore on them\n",
-		dir, cmp.Or(from.Broker, from.Node), at, contents(dir, at))
+		dir, cmp.Or(from.Broker, from.Node), at, describeContents(dir, at))
 	return err
 }
 
@@ -174,7 +174,7 @@ func restoreStream(ctx context.Context, out io.Writer, in io.Reader, broker, dir
 }
 
 // untilOf reads a moment of the past, or the number of an entry.
-func untilOf(text string, now time.Time) (u backup.Until, err error) {
+func parseUntil(text string, now time.Time) (u backup.Until, err error) {
 	if text == "" {
 		return u, nil
 	}
@@ -185,7 +185,7 @@ func untilOf(text string, now time.Time) (u backup.Until, err error) {
 	if ago.Set(text) == nil {
 		return backup.Until{Time: now.Add(-time.Duration(ago))}, nil
 	}
-	at, err := moment(text, now)
+	at, err := parseTime(text, now)
 	if err == nil && at.After(now) && strings.Contains(text, ":") && !strings.Contains(text, "-") {
 		at = at.AddDate(0, 0, -1) // the hour without a day, which moment looks for ahead
 	}

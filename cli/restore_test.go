@@ -27,12 +27,12 @@ func TestUntil(t *testing.T) {
 	for text, want := range map[string]backup.Until{
 		"": {}, "123456": {Position: 123456}, "90m": at(23, 12, 30), "11:59": at(23, 11, 59), "23:59": at(22, 23, 59), "2026-12-22 11:59": at(22, 11, 59),
 	} {
-		if got, err := untilOf(text, now); err != nil || got.Position != want.Position || !got.Time.Equal(want.Time) {
+		if got, err := parseUntil(text, now); err != nil || got.Position != want.Position || !got.Time.Equal(want.Time) {
 			t.Errorf("%q is %v, want %v, %v", text, got, want, err)
 		}
 	}
 	for _, text := range []string{"2026-12-24 11:59", "2026-12-24T11:59:00Z"} { // and not the day before
-		if got, err := untilOf(text, now); err == nil || !strings.Contains(err.Error(), "is not over yet") {
+		if got, err := parseUntil(text, now); err == nil || !strings.Contains(err.Error(), "is not over yet") {
 			t.Errorf("%q is %v, %v", text, got, err)
 		}
 	}
@@ -41,7 +41,7 @@ func TestUntil(t *testing.T) {
 // Whoever restores sees how much is in the copy that was taken: the newest one may be that of a
 // cluster which began empty after a loss. And a copy that cannot be read hides no other. The messages
 // of this one are all in the log: the node was stopped before it had written a table.
-func TestRestoreTells(t *testing.T) {
+func TestRestoreReportsContents(t *testing.T) {
 	disk, dir := vfs.NewMem(), t.TempDir()
 	h := lone.Start(t, disk)
 	h.Send(5)
@@ -76,14 +76,14 @@ func TestRestoreTells(t *testing.T) {
 }
 
 // Where an empty cluster was copied after a loss, the copy that somebody wants may be the one before.
-func TestPassedOver(t *testing.T) {
+func TestEarlierUnrelatedCopy(t *testing.T) {
 	lost, empty := seat.NewCluster(), seat.NewCluster()
 	var all []*backup.Copy
 	for _, cluster := range [][16]byte{lost, empty, seat.Successor(empty, time.Now())} {
 		all = append(all, &backup.Copy{Manifest: backup.Manifest{Shot: backup.Shot{Cluster: hex.EncodeToString(cluster[:])}}})
 	}
 	for i, want := range []*backup.Copy{nil, all[0], all[0]} {
-		if got := passedOver(all, all[i]); got != want {
+		if got := earlierUnrelatedCopy(all, all[i]); got != want {
 			t.Errorf("before copy %d stands %p, want %p", i, got, want)
 		}
 	}

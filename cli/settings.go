@@ -43,18 +43,18 @@ func settingsOf(c *cobra.Command) *settings {
 type keyValue struct {
 	text, kind string
 	list       bool
-	several    bool // one text alone was a list
+	gotList    bool // one text alone was a list
 }
 
 // String, Set and Type implement pflag.Value.
 func (v *keyValue) String() string { return v.text }
 func (v *keyValue) Type() string   { return v.kind }
 func (v *keyValue) Set(s string) error {
-	v.several = v.several || strings.ContainsAny(s, ",; ")
+	v.gotList = v.gotList || strings.ContainsAny(s, ",; ")
 	switch {
 	case !v.list || v.text == "":
 		v.text = s
-	case v.several:
+	case v.gotList:
 		return errors.New("a list was given before: write all of it once, separated by commas")
 	default:
 		v.text += "," + s
@@ -117,7 +117,7 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 		}
 	}
 	var err error
-	s.installed, err = install(&src)
+	s.installed, err = applyInstallation(&src)
 	if err == nil && s.starts && s.installed.implied != nil {
 		err = s.installed.implied.checkOwner()
 	}
@@ -135,13 +135,13 @@ func exists(path string) bool {
 }
 
 // locates reports whether a key says where a node is, not how it behaves.
-func locates(k config.Key) bool { return k.Name == "broker.data" || k.Name == "broker.socket" }
+func isLocationKey(k config.Key) bool { return k.Name == "broker.data" || k.Name == "broker.socket" }
 
 // change takes over what other sets, but for the place of the node.
-func (s *settings) change(other *settings) {
+func (s *settings) override(other *settings) {
 	s.define = append(s.define, other.define...)
 	for _, k := range config.Keys() {
-		if k.Flag == "" || locates(k) || !other.set.Changed(k.Flag) {
+		if k.Flag == "" || isLocationKey(k) || !other.set.Changed(k.Flag) {
 			continue
 		}
 		s.set.Lookup(k.Flag).Value = other.set.Lookup(k.Flag).Value
@@ -152,7 +152,7 @@ func (s *settings) change(other *settings) {
 // configures reports whether flags say more than where a node is.
 func (s *settings) configures() bool {
 	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool {
-		return k.Flag != "" && !locates(k) && s.set.Changed(k.Flag)
+		return k.Flag != "" && !isLocationKey(k) && s.set.Changed(k.Flag)
 	})
 }
 

@@ -50,7 +50,7 @@ func printSite(out io.Writer, s *console.Site) error {
 		state = "the lag is unknown: the first site has not answered since this node started"
 	case s.Unknown || s.Problem != "":
 		state = fmt.Sprintf("the lag is unknown: the first site does not answer. This node has all messages that were confirmed until %s (%v ago). "+
-			"Later messages, if there are any, are missing", dated(time.Now().Add(-late)), late)
+			"Later messages, if there are any, are missing", formatTime(time.Now().Add(-late)), late)
 	case s.Behind == 0:
 		state = "0 entries behind"
 	}
@@ -59,15 +59,15 @@ func printSite(out io.Writer, s *console.Site) error {
 }
 
 // sitePatience is how long a status waits for the next answer of the first site.
-const sitePatience = 2 * time.Second
+const siteConfirmTimeout = 2 * time.Second
 
 // confirmedSite returns a status of a second site that the first site has confirmed after the call began.
 // Without such a confirmation, "0 entries" would only describe the past, so the lag is marked as unknown.
 func confirmedSite(ctx context.Context, node *console.Client, st console.Status) console.Status {
-	ctx, cancel := context.WithTimeout(ctx, sitePatience)
+	ctx, cancel := context.WithTimeout(ctx, siteConfirmTimeout)
 	defer cancel()
 	for began := time.Now(); st.Site != nil && st.Ready; {
-		if rest(ctx, pollEvery) != nil {
+		if sleep(ctx, pollInterval) != nil {
 			if st.Site.Behind == 0 {
 				st.Site.Unknown, st.Ready, st.Reason = true, false, "the first site does not answer"
 			}
@@ -106,7 +106,7 @@ While the first cluster serves, this is refused: stop its nodes first.`,
 		if len(clients) != 1 {
 			return usageError{errors.New("promote is for one node: the others join it")}
 		}
-		answers, _, err := ask(c.Context(), clients)
+		answers, _, err := queryStatus(c.Context(), clients)
 		if err != nil {
 			return err
 		}
@@ -123,29 +123,29 @@ While the first cluster serves, this is refused: stop its nodes first.`,
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)
 		defer cancel()
-		if err := awaitLead(ctx, clients[0]); err != nil {
+		if err := awaitMaster(ctx, clients[0]); err != nil {
 			return err
 		}
-		return said(c, "%s leads", answers[0].Node)
+		return printResult(c, "%s leads", answers[0].Node)
 	}
 	return c
 }
 
 // awaitLead waits until a node that starts anew serves clients.
-func awaitLead(ctx context.Context, node *console.Client) error {
-	why := "it starts anew"
+func awaitMaster(ctx context.Context, node *console.Client) error {
+	reason := "it starts anew"
 	for {
 		st, err := node.Status(ctx)
 		if err == nil && st.Role == console.Master {
 			return nil
 		}
 		if err == nil && st.Reason != "" {
-			why = st.Reason
+			reason = st.Reason
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("the node was promoted, and does not serve yet: %s", printable(why))
+			return fmt.Errorf("the node was promoted, and does not serve yet: %s", printable(reason))
 		}
 	}
 }
@@ -178,26 +178,26 @@ store stays in a directory within its own until you remove it.`,
 			return err
 		}
 		if !member {
-			return said(c, "%s has no store of a cluster: the node follows when it starts", cfg.Store.Dir)
+			return printResult(c, "%s has no store of a cluster: the node follows when it starts", cfg.Store.Dir)
 		}
 		if !exists(filepath.Join(cfg.Store.Dir, replica.Leaving)) { // else an earlier run has told it, and was interrupted
-			if err := tellLost(c.Context(), c.OutOrStdout(), cfg); err != nil {
+			if err := printUnreplicated(c.Context(), c.OutOrStdout(), cfg); err != nil {
 				return err
 			}
 		}
-		to, err := putAside(cfg.Store.Dir, time.Now())
+		to, err := moveStoreAside(cfg.Store.Dir, time.Now())
 		if err != nil {
 			return err
 		}
-		return said(c, "the former store is in %s; start the node, and it follows", to)
+		return printResult(c, "the former store is in %s; start the node, and it follows", to)
 	}
 	return c
 }
 
 // tellLost says what the cluster that leads now never got from this one.
-func tellLost(ctx context.Context, out io.Writer, cfg *config.Config) (err error) {
+func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (err error) {
 	dir := cfg.Store.Dir
-	who, err := seat.LoadIdentity(vfs.Default, dir)
+	identity, err := seat.LoadIdentity(vfs.Default, dir)
 	if err != nil {
 		return err
 	}
@@ -206,11 +206,11 @@ func tellLost(ctx context.Context, out io.Writer, cfg *config.Config) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, old.Close()) }()
-	s, err := succession(ctx, cfg)
+	s, err := fetchSuccession(ctx, cfg)
 	if err != nil {
 		return err
 	}
-	if s == nil || s.Cluster != hex.EncodeToString(who.Cluster[:]) {
+	if s == nil || s.Cluster != hex.EncodeToString(identity.Cluster[:]) {
 		_, err := fmt.Fprintln(out, "the cluster to follow did not take the place of this one: nothing of this store is known to be there")
 		return err
 	}
@@ -226,7 +226,7 @@ func tellLost(ctx context.Context, out io.Writer, cfg *config.Config) (err error
 }
 
 // succession asks the cluster to follow whose place it took.
-func succession(ctx context.Context, cfg *config.Config) (*api.Succession, error) {
+func fetchSuccession(ctx context.Context, cfg *config.Config) (*api.Succession, error) {
 	var errs []error
 	for _, l := range node.Leaders(cfg) {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
@@ -248,24 +248,24 @@ func succession(ctx context.Context, cfg *config.Config) (*api.Succession, error
 
 // putAside moves all that is in a directory into one within it, which gets its last name when all is
 // there: until then no node starts, and another run goes on.
-func putAside(dir string, now time.Time) (string, error) {
+func moveStoreAside(dir string, now time.Time) (string, error) {
 	names, err := os.ReadDir(dir)
 	if err != nil {
 		return "", err
 	}
-	leaving := filepath.Join(dir, replica.Leaving)
-	if err := os.Mkdir(leaving, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+	leavingDir := filepath.Join(dir, replica.Leaving)
+	if err := os.Mkdir(leavingDir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}
 	for _, e := range names {
 		if name := e.Name(); name != replica.Leaving && !isFormer(name) && name != "lost+found" { // which is root's
-			if err := os.Rename(filepath.Join(dir, name), filepath.Join(leaving, name)); err != nil {
+			if err := os.Rename(filepath.Join(dir, name), filepath.Join(leavingDir, name)); err != nil {
 				return "", err
 			}
 		}
 	}
 	to := filepath.Join(dir, "former-"+now.UTC().Format("20060102T150405Z"))
-	return to, errors.Join(platform.Sync(leaving), os.Rename(leaving, to), platform.Sync(dir))
+	return to, errors.Join(platform.Sync(leavingDir), os.Rename(leavingDir, to), platform.Sync(dir))
 }
 
 func isFormer(name string) bool { return len(name) > 7 && name[:7] == "former-" }

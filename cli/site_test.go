@@ -13,7 +13,7 @@ import (
 
 // Where a disk is mounted, its lost+found is no part of the store: only root may move it. A run that was
 // killed half-way is gone on with, and no node starts before.
-func TestPutAside(t *testing.T) {
+func TestMoveStoreAside(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"IDENTITY", "leaving/log", "lost+found", "store"} {
 		if err := os.MkdirAll(filepath.Join(dir, name), 0o750); err != nil {
@@ -23,7 +23,7 @@ func TestPutAside(t *testing.T) {
 	if err := replica.Finished(vfs.Default, dir); err == nil {
 		t.Error("a node starts with half a store")
 	}
-	to, err := putAside(dir, time.Now())
+	to, err := moveStoreAside(dir, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -89,7 +89,7 @@ func verifyIndex(out io.Writer, dir string) error {
 		fmt.Fprintln(out, "index: none yet")
 		return nil
 	}
-	if err := store.Verify(vfs.Default, index, lines{out, "index: "}); err != nil {
+	if err := store.Verify(vfs.Default, index, prefixWriter{out, "index: "}); err != nil {
 		return fmt.Errorf("index: %w", err)
 	}
 	fmt.Fprintln(out, "index: sound")
@@ -97,14 +97,14 @@ func verifyIndex(out io.Writer, dir string) error {
 }
 
 // lines puts a word before each line that is written; each Write is one.
-type lines struct {
-	out  io.Writer
-	word string
+type prefixWriter struct {
+	out    io.Writer
+	prefix string
 }
 
 // Write implements io.Writer.
-func (l lines) Write(p []byte) (int, error) {
-	if _, err := fmt.Fprintf(l.out, "%s%s", l.word, p); err != nil {
+func (l prefixWriter) Write(p []byte) (int, error) {
+	if _, err := fmt.Fprintf(l.out, "%s%s", l.prefix, p); err != nil {
 		return 0, err
 	}
 	return len(p), nil

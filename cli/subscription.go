@@ -21,7 +21,7 @@ func subscriptionListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := everything[api.Subscription](c, l.sockets, "subscriptions", args)
+			all, err := listAll[api.Subscription](c, l.sockets, "subscriptions", args)
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, o := range all {
@@ -54,7 +54,7 @@ func subscriptionCreateCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPost, []string{"subscriptions"}, nil, o, nil); err != nil {
 			return err
 		}
-		return said(c, "%s of %s is there", o.Name, o.Client)
+		return printResult(c, "%s of %s is there", o.Name, o.Client)
 	}
 	return c
 }
@@ -66,7 +66,7 @@ func subscriptionDeleteCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"subscriptions"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, nil); err != nil {
 			return err
 		}
-		return said(c, "%s of %s is deleted", args[1], args[0])
+		return printResult(c, "%s of %s is deleted", args[1], args[0])
 	}
 	return c
 }

@@ -23,7 +23,7 @@ func topicListCommand() *cobra.Command {
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
-			all, err := everything[api.Destination](c, l.sockets, "topics", args)
+			all, err := listAll[api.Destination](c, l.sockets, "topics", args)
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, d := range all {
@@ -37,7 +37,7 @@ func topicListCommand() *cobra.Command {
 }
 
 // everything reads a whole list of the API, page by page.
-func everything[T any](c *cobra.Command, s *sockets, what string, search []string) ([]T, error) {
+func listAll[T any](c *cobra.Command, s *sockets, resource string, search []string) ([]T, error) {
 	all := []T{}
 	query := url.Values{"limit": {"1000"}}
 	if len(search) > 0 {
@@ -47,7 +47,7 @@ func everything[T any](c *cobra.Command, s *sockets, what string, search []strin
 	for {
 		query.Set("offset", strconv.Itoa(len(all)))
 		var page api.List[T]
-		if err := s.api(c.Context(), http.MethodGet, []string{what}, query, nil, &page); err != nil {
+		if err := s.api(c.Context(), http.MethodGet, []string{resource}, query, nil, &page); err != nil {
 			return nil, err
 		}
 		if all = append(all, page.Items...); len(page.Items) == 0 || len(all) >= page.Total {
@@ -67,7 +67,7 @@ func topicDeleteCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"topics", name}, nil, nil, nil); err != nil {
 			return err
 		}
-		return said(c, "topic://%s is deleted", name)
+		return printResult(c, "topic://%s is deleted", name)
 	}
 	return c
 }

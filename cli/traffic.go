@@ -30,10 +30,10 @@ type traffic struct {
 	tls         *tls.Config // of connections that have it
 	quiet       bool
 
-	paint painter
-	out   io.Writer
-	mu    sync.Mutex // of out
-	told  time.Time  // when unanswered said something last
+	paint           painter
+	out             io.Writer
+	mu              sync.Mutex // of out
+	lastRetryNotice time.Time  // when unanswered said something last
 }
 
 func trafficOf(c *cobra.Command) *traffic {
@@ -42,13 +42,13 @@ func trafficOf(c *cobra.Command) *traffic {
 	f.StringVar(&t.destination, "destination", "/queue/TEST", "/queue/NAME or /topic/NAME; queue://NAME and topic://NAME are the same")
 	numberVar(f, &t.count, "count", 1000, "how many messages, of all threads together; 0 goes on until Ctrl-C")
 	numberVar(f, &t.threads, "threads", 1, "how many connections")
-	t.login(c, "failover:(stomp://127.0.0.1:61613)")
+	t.addLoginFlags(c, "failover:(stomp://127.0.0.1:61613)")
 	f.BoolVarP(&t.quiet, "quiet", "q", false, "no progress, only the summary")
 	return t
 }
 
 // login adds the flags that say where to connect, and as whom.
-func (t *traffic) login(c *cobra.Command, url string) {
+func (t *traffic) addLoginFlags(c *cobra.Command, url string) {
 	f := c.Flags()
 	f.StringVar(&t.url, "broker-url", url, "where to connect: stomp://host:port or tcp://host:port (OpenWire), or failover:(tcp://h1:61616,tcp://h2:61616); with TLS ssl:// or stomp+ssl://, and ?socket.trustStore=ca.pem")
 	f.StringVar(&t.user, "user", "", "name to log in with")
@@ -69,11 +69,11 @@ func (t *traffic) prepare(out io.Writer) error {
 		return usagef("--count %d: want 0 or more", t.count)
 	}
 	t.out, t.paint = out, paintFor(out)
-	return t.stores()
+	return t.loadCredentials()
 }
 
 // stores reads the token, and the stores that ActiveMQ's own commands take from the environment.
-func (t *traffic) stores() error {
+func (t *traffic) loadCredentials() error {
 	if err := t.readToken(); err != nil {
 		return err
 	}
@@ -91,25 +91,25 @@ func (t *traffic) stores() error {
 
 // options are those of connection number n.
 func (t *traffic) options(n int) client.Options {
-	return client.Options{Login: t.user, Passcode: t.password, TLS: t.tls, Failed: t.unanswered, Changed: func(e client.Event) {
+	return client.Options{Login: t.user, Passcode: t.password, TLS: t.tls, Failed: t.reportRetry, Changed: func(e client.Event) {
 		if t.quiet || errors.Is(e.Err, client.ErrClosed) {
 			return
 		}
 		if e.Err != nil {
-			t.say(t.paint.in(yellow, fmt.Sprintf("connection %d to %s lost: %v", n, e.Address, e.Err)))
+			t.println(t.paint.colour(yellow, fmt.Sprintf("connection %d to %s lost: %v", n, e.Address, e.Err)))
 			return
 		}
-		t.say(t.paint.in(green, fmt.Sprintf("connection %d to %s", n, e.Address)))
+		t.println(t.paint.colour(green, fmt.Sprintf("connection %d to %s", n, e.Address)))
 	}}
 }
 
 // unanswered says, at most every two seconds, why there is no connection.
-func (t *traffic) unanswered(err error) {
+func (t *traffic) reportRetry(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now := time.Now(); !t.quiet && now.Sub(t.told) >= 2*time.Second {
-		t.told = now
-		fmt.Fprintln(t.out, t.paint.in(yellow, "still trying: "+strings.ReplaceAll(err.Error(), "\n", "; ")))
+	if now := time.Now(); !t.quiet && now.Sub(t.lastRetryNotice) >= 2*time.Second {
+		t.lastRetryNotice = now
+		fmt.Fprintln(t.out, t.paint.colour(yellow, "still trying: "+strings.ReplaceAll(err.Error(), "\n", "; ")))
 	}
 }
 
@@ -122,7 +122,7 @@ func (t *traffic) share(n int) int {
 	return share
 }
 
-func (t *traffic) say(text string) {
+func (t *traffic) println(text string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	fmt.Fprintln(t.out, text)
@@ -140,7 +140,7 @@ func (t *traffic) progress(ctx context.Context, line func(seconds float64) strin
 			return
 		case now := <-tick.C:
 			if text := line(now.Sub(last).Seconds()); !t.quiet {
-				t.say(text)
+				t.println(text)
 			}
 			last = now
 		}
@@ -148,7 +148,7 @@ func (t *traffic) progress(ctx context.Context, line func(seconds float64) strin
 }
 
 // rest waits for a time, or until ctx ends.
-func rest(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

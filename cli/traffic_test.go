@@ -19,10 +19,10 @@ func TestActiveMQsOptions(t *testing.T) {
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) }) +
 		"?wireFormat.maxInactivityDuration=60000" // a busy machine is silent now and then
 
-	said := must(t, "producer", "--brokerUrl", url, "--user", "system", "--password", "manager", "--destination", "queue://orders",
+	output := must(t, "producer", "--brokerUrl", url, "--user", "system", "--password", "manager", "--destination", "queue://orders",
 		"--messageCount", "3", "--parallelThreads", "2", "--message", "hello", "--sleep", "1")
-	if !strings.Contains(said, "6 messages confirmed") {
-		t.Error(said)
+	if !strings.Contains(output, "6 messages confirmed") {
+		t.Error(output)
 	}
 	for _, mode := range []string{autoAcknowledge, transacted} {
 		printed := must(t, "consumer", "--brokerUrl", "failover:("+url+")?randomize=false", "--destination", "queue://orders",

@@ -63,7 +63,7 @@ func transactionEndCommand(do, done, short string) *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPost, []string{"transactions", args[0], do}, nil, nil, nil); err != nil {
 			return err
 		}
-		return said(c, "%s %s", done, args[0])
+		return printResult(c, "%s %s", done, args[0])
 	}
 	return c
 }

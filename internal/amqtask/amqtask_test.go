@@ -17,7 +17,7 @@ func TestParse(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := fmt.Sprint(o.include, o.exclude, o.view, o.DataDirs, o.args)
-	want := "[" + theBroker + ",destinationType=Queue,destinationName=a*] [" + theBroker + ",destinationType=Topic,destinationName=b] [Name QueueSize] [d] [orders]"
+	want := "[" + anyBroker + ",destinationType=Queue,destinationName=a*] [" + anyBroker + ",destinationType=Topic,destinationName=b] [Name QueueSize] [d] [orders]"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

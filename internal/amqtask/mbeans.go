@@ -44,8 +44,8 @@ func (t *run) read(ctx context.Context, name string, attributes ...string) ([]be
 	}
 	var all []bean
 	for _, n := range slices.Sorted(maps.Keys(answer.Value)) {
-		of, _ := answer.Value[n].(map[string]any)
-		all = append(all, bean{n, of})
+		attributes, _ := answer.Value[n].(map[string]any)
+		all = append(all, bean{n, attributes})
 	}
 	return all, nil
 }
@@ -100,16 +100,16 @@ func javaText(v any) string {
 	return fmt.Sprint(v)
 }
 
-func (t *run) say(name string, v any) {
+func (t *run) printValue(name string, v any) {
 	fmt.Fprintf(t.Out, "%s = %s\n", t.Escape(name), t.Escape(javaText(v)))
 }
 
-const theBroker = "org.apache.activemq:type=Broker,brokerName=*"
+const anyBroker = "org.apache.activemq:type=Broker,brokerName=*"
 
 func listBrokers(ctx context.Context, t *run) error {
-	all, err := t.read(ctx, theBroker, "BrokerName")
+	all, err := t.read(ctx, anyBroker, "BrokerName")
 	for _, b := range all {
-		t.say("brokerName", b.key("brokerName"))
+		t.printValue("brokerName", b.key("brokerName"))
 		fmt.Fprintln(t.Out)
 	}
 	return err
@@ -117,7 +117,7 @@ func listBrokers(ctx context.Context, t *run) error {
 
 func statBroker(ctx context.Context, t *run) error {
 	shown := []string{"BrokerName", "TotalEnqueueCount", "TotalDequeueCount", "TotalMessageCount", "TotalConsumerCount", "Uptime"}
-	all, err := t.read(ctx, theBroker, shown...)
+	all, err := t.read(ctx, anyBroker, shown...)
 	if err != nil {
 		return err
 	}
@@ -129,12 +129,12 @@ func statBroker(ctx context.Context, t *run) error {
 	}
 	for _, b := range all {
 		for _, a := range shown {
-			t.say(a, b.attributes[a])
+			t.printValue(a, b.attributes[a])
 		}
 		fmt.Fprint(t.Out, "\n\n")
 	}
 	t.view = []string{"Name", "destinationName", "destinationType", "EnqueueCount", "DequeueCount", "ConsumerCount", "DispatchCount"}
-	t.include, t.attributes = []string{beanOf("Queue", "*")}, t.view // there may be 100,000
+	t.include, t.attributes = []string{objectName("Queue", "*")}, t.view // there may be 100,000
 	return queryBeans(ctx, t)
 }
 
@@ -164,7 +164,7 @@ func statDestinations(ctx context.Context, t *run) error {
 	}
 	fmt.Fprintln(t.Out)
 	for _, kind := range kinds {
-		some, err := t.read(ctx, beanOf(kind, "*"), attributes...)
+		some, err := t.read(ctx, objectName(kind, "*"), attributes...)
 		if err != nil {
 			return err
 		}
@@ -187,14 +187,14 @@ func queryBeans(ctx context.Context, t *run) error {
 	if len(t.include) == 0 {
 		t.include = []string{"org.apache.activemq:*"}
 	}
-	out := map[string]bool{}
+	skip := map[string]bool{}
 	for _, name := range t.exclude {
 		all, err := t.search(ctx, name)
 		if err != nil {
 			return err
 		}
 		for _, n := range all {
-			out[n] = true
+			skip[n] = true
 		}
 	}
 	for _, name := range t.include {
@@ -203,13 +203,13 @@ func queryBeans(ctx context.Context, t *run) error {
 			return err
 		}
 		for _, b := range all {
-			if out[b.name] {
+			if skip[b.name] {
 				continue
 			}
-			out[b.name] = true
+			skip[b.name] = true
 			if t.invoke == "" {
 				t.show(&b)
-			} else if err := t.call(ctx, b.name); err != nil {
+			} else if err := t.invokeOperation(ctx, b.name); err != nil {
 				return err
 			}
 		}
@@ -219,7 +219,7 @@ func queryBeans(ctx context.Context, t *run) error {
 
 // call has a bean do what --invoke says, an operation with commas before its arguments, and prints the result
 // as ActiveMQ does.
-func (t *run) call(ctx context.Context, name string) error {
+func (t *run) invokeOperation(ctx context.Context, name string) error {
 	words := strings.Split(t.invoke, ",")
 	request := map[string]any{"type": "exec", "mbean": name, "operation": words[0], "arguments": words[1:]}
 	var answer struct {
@@ -242,12 +242,12 @@ func (t *run) show(b *bean) {
 	_, properties, _ := strings.Cut(b.name, ":")
 	for p := range strings.SplitSeq(properties, ",") {
 		if name, value, _ := strings.Cut(p, "="); len(t.view) == 0 || slices.Contains(t.view, name) {
-			t.say(name, value)
+			t.printValue(name, value)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.attributes)) {
 		if len(t.view) == 0 || slices.Contains(t.view, name) {
-			t.say(name, b.attributes[name])
+			t.printValue(name, b.attributes[name])
 		}
 	}
 	fmt.Fprintln(t.Out)

@@ -16,7 +16,7 @@ import (
 )
 
 // quoted is a comparison with a text that has a wildcard in it, as --msgsel has it.
-var quoted = regexp.MustCompile(`\s*=\s*('[^']*[*?][^']*')`)
+var wildcardComparison = regexp.MustCompile(`\s*=\s*('[^']*[*?][^']*')`)
 
 // selector returns what --msgsel means: conditions with commas between, in which * is any text and ? any character.
 func (t *run) selector() string {
@@ -29,8 +29,8 @@ func (t *run) selector() string {
 				inside = !inside
 			case r == ',' && (!inside || i == len(s)):
 				if one := strings.TrimSpace(s[start:i]); one != "" {
-					all = append(all, quoted.ReplaceAllStringFunc(one, func(m string) string {
-						return " LIKE " + strings.NewReplacer("*", "%", "?", "_").Replace(quoted.FindStringSubmatch(m)[1])
+					all = append(all, wildcardComparison.ReplaceAllStringFunc(one, func(m string) string {
+						return " LIKE " + strings.NewReplacer("*", "%", "?", "_").Replace(wildcardComparison.FindStringSubmatch(m)[1])
 					}))
 				}
 				start = i + 1
@@ -62,7 +62,7 @@ func (t *run) queues(ctx context.Context) ([]string, error) {
 			all = append(all, one.Name)
 			continue
 		}
-		beans, err := t.read(ctx, beanOf("Queue", name), "Name")
+		beans, err := t.read(ctx, objectName("Queue", name), "Name")
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +85,7 @@ func purgeQueues(ctx context.Context, t *run) error {
 			if err := t.API(ctx, http.MethodPost, []string{"queues", q, "purge"}, nil, nil, nil); err != nil {
 				return err
 			}
-			if err := t.afresh(ctx, q); err != nil {
+			if err := t.resetStatistics(ctx, q); err != nil {
 				return err
 			}
 			continue
@@ -95,7 +95,7 @@ func purgeQueues(ctx context.Context, t *run) error {
 			return err
 		}
 		fmt.Fprintf(t.Out, "INFO: Removed: %d messages for message selector (%s)\n", done.Done, selector)
-		if err := t.afresh(ctx, q); err != nil {
+		if err := t.resetStatistics(ctx, q); err != nil {
 			return err
 		}
 	}
@@ -103,14 +103,14 @@ func purgeQueues(ctx context.Context, t *run) error {
 }
 
 // afresh begins the statistics of a queue anew, if --reset asks for it.
-func (t *run) afresh(ctx context.Context, queue string) error {
+func (t *run) resetStatistics(ctx context.Context, queue string) error {
 	if !t.reset {
 		return nil
 	}
-	beans, err := t.read(ctx, beanOf("Queue", queue), "Name")
+	beans, err := t.read(ctx, objectName("Queue", queue), "Name")
 	for _, b := range beans {
 		t.invoke = "resetStatistics"
-		err = errors.Join(err, t.call(ctx, b.name))
+		err = errors.Join(err, t.invokeOperation(ctx, b.name))
 	}
 	return err
 }
@@ -149,8 +149,8 @@ func (t *run) showMessage(m *api.Message) {
 	if m.Persistent {
 		mode = "persistent"
 	}
-	millis := func(at interface{ UnixMilli() int64 }, there bool) int64 {
-		if !there {
+	millis := func(at interface{ UnixMilli() int64 }, present bool) int64 {
+		if !present {
 			return 0
 		}
 		return at.UnixMilli()
@@ -182,7 +182,7 @@ func (t *run) showMessage(m *api.Message) {
 		for _, f := range part.fields {
 			name := fmt.Sprint(f[0])
 			if len(t.view) == 0 || slices.Contains(t.view, part.view) || slices.Contains(t.view, name) || slices.Contains(t.view, part.view+":"+name) {
-				t.say(part.title+name, f[1])
+				t.printValue(part.title+name, f[1])
 			}
 		}
 	}

@@ -33,10 +33,10 @@ func Parse(args []string) (*Options, error) {
 	o := &Options{}
 	var err error
 	valued := map[string]func(string) error{
-		"--view": func(v string) error { o.view = append(o.view, strings.Split(v, ",")...); return nil }, "--msgsel": o.selects,
-		"--objname": func(v string) error { o.include = append(o.include, inDomain(v)); return nil }, "--xobjname": func(v string) error { o.exclude = append(o.exclude, inDomain(v)); return nil },
+		"--view": func(v string) error { o.view = append(o.view, strings.Split(v, ",")...); return nil }, "--msgsel": o.addSelector,
+		"--objname": func(v string) error { o.include = append(o.include, withDomain(v)); return nil }, "--xobjname": func(v string) error { o.exclude = append(o.exclude, withDomain(v)); return nil },
 		"--config": func(v string) error { o.ConfigFile = v; return nil }, "--data": func(v string) error { o.DataDirs = append(o.DataDirs, v); return nil },
-		"--jmxurl": here, "--amqurl": here, "--jmxuser": nil, "--jmxpassword": nil, "--pid": nil, "--user": nil, "--password": nil,
+		"--jmxurl": requireLocal, "--amqurl": requireLocal, "--jmxuser": nil, "--jmxpassword": nil, "--pid": nil, "--user": nil, "--password": nil,
 		"--factory": nil, "--passwordFactory": nil, "--invoke": func(v string) error { o.invoke = v; return nil },
 	}
 	for i := 0; i < len(args); i++ {
@@ -58,9 +58,9 @@ func Parse(args []string) (*Options, error) {
 				err = errors.Join(err, take(value))
 			}
 		case strings.HasPrefix(name, "-Q") && given:
-			o.include = append(o.include, beanOf(name[2:], value))
+			o.include = append(o.include, objectName(name[2:], value))
 		case strings.HasPrefix(name, "-xQ") && given:
-			o.exclude = append(o.exclude, beanOf(name[3:], value))
+			o.exclude = append(o.exclude, objectName(name[3:], value))
 		case strings.HasPrefix(name, "-V"):
 			o.view = append(o.view, strings.Split(name[2:], ",")...)
 		case name == "--reset":
@@ -76,7 +76,7 @@ func Parse(args []string) (*Options, error) {
 }
 
 // selects takes a --msgsel. An empty one, as a script makes it of a variable that is not set, would mean all messages.
-func (o *Options) selects(text string) error {
+func (o *Options) addSelector(text string) error {
 	if strings.Trim(text, ", ") == "" {
 		return errors.New("--msgsel: want a condition, such as \"JMSPriority>5\"")
 	}
@@ -85,7 +85,7 @@ func (o *Options) selects(text string) error {
 }
 
 // here refuses the address of another machine: the node of this one answers.
-func here(address string) error {
+func requireLocal(address string) error {
 	text := address[max(strings.LastIndex(address, "rmi://"), 0):]
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || slices.Contains([]string{"localhost", "127.0.0.1", "::1", "0.0.0.0"}, u.Hostname()) {
@@ -95,7 +95,7 @@ func here(address string) error {
 }
 
 // inDomain completes an object name that begins with its properties.
-func inDomain(name string) string {
+func withDomain(name string) string {
 	if before, _, _ := strings.Cut(name, "="); strings.Contains(before, ":") {
 		return name
 	}
@@ -103,7 +103,7 @@ func inDomain(name string) string {
 }
 
 // beanOf returns the object name that -Q means.
-func beanOf(kind, name string) string {
+func objectName(kind, name string) string {
 	const broker = "org.apache.activemq:type=Broker,brokerName=*"
 	switch strings.ToLower(kind) {
 	case "queue", "topic":

@@ -25,7 +25,7 @@ type LogFiles map[int]string // name by descriptor
 // the terminal, and so does this program under that name.
 func OpenLog(cfg *config.Config, asActiveMQ bool) (*slog.Logger, func() error, error) {
 	name := OutputFile(cfg)
-	if !asActiveMQ || cfg.Log.File != "" || isOutput(name) {
+	if !asActiveMQ || cfg.Log.File != "" || isStdout(name) {
 		return logline.Open(cfg.Log.Format, cfg.Log.Level, cfg.Log.File)
 	}
 	var level slog.Level
@@ -41,7 +41,7 @@ func OpenLog(cfg *config.Config, asActiveMQ bool) (*slog.Logger, func() error, e
 
 // isOutput reports whether the standard output goes to a file, as that of a node in the
 // background does.
-func isOutput(name string) bool {
+func isStdout(name string) bool {
 	named, errNamed := os.Stat(name)
 	out, err := os.Stdout.Stat()
 	return errNamed == nil && err == nil && os.SameFile(named, out)
@@ -65,9 +65,9 @@ func FindLogFiles(names ...string) LogFiles {
 			continue
 		}
 		for _, name := range names {
-			mine, err := os.Stat("/proc/self/fd/" + e.Name())
+			opened, err := os.Stat("/proc/self/fd/" + e.Name())
 			named, errNamed := os.Stat(name)
-			if err == nil && errNamed == nil && os.SameFile(mine, named) {
+			if err == nil && errNamed == nil && os.SameFile(opened, named) {
 				files[fd] = name
 			}
 		}
@@ -79,18 +79,18 @@ func FindLogFiles(names ...string) LogFiles {
 // told another program to.
 const (
 	MaxLogSize = 10 << 20 // bytes of a file
-	mostLogs   = 5        // files besides the present one
+	maxOldLogs = 5        // files besides the present one
 )
 
 // roll puts a log of ActiveMQ's name aside that is long, as activemq.log.1 and so on.
-func (l LogFiles) Rotate(most int64) error {
+func (l LogFiles) Rotate(maxSize int64) error {
 	var errs []error
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(l))) {
 		info, err := os.Stat(name)
-		if filepath.Base(name) != activemqLog || err != nil || info.Size() <= most {
+		if filepath.Base(name) != activemqLog || err != nil || info.Size() <= maxSize {
 			continue
 		}
-		errs = append(errs, logrotate.Rotate(name, mostLogs, logrotate.ContinueOnError), l.Reopen())
+		errs = append(errs, logrotate.Rotate(name, maxOldLogs, logrotate.ContinueOnError), l.Reopen())
 	}
 	return errors.Join(errs...)
 }
@@ -114,8 +114,8 @@ func (l LogFiles) Reopen() error {
 // node has ActiveMQ's file, unless an earlier version has begun another one.
 func OutputFile(cfg *config.Config) string {
 	own := filepath.Join(cfg.DataDir, "quorate.log")
-	begun, err := filepath.Glob(own + "*")
-	if cfg.File == "" || err == nil && len(begun) > 0 {
+	existing, err := filepath.Glob(own + "*")
+	if cfg.File == "" || err == nil && len(existing) > 0 {
 		return own
 	}
 	return filepath.Join(cfg.DataDir, activemqLog)

@@ -10,7 +10,7 @@ import (
 
 // TestRoll: a long log of ActiveMQ's name is put aside, the oldest goes, and the process
 // writes to the new one.
-func TestRoll(t *testing.T) {
+func TestRotate(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "activemq.log")
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -18,7 +18,7 @@ func TestRoll(t *testing.T) {
 	}
 	defer f.Close()
 	files := LogFiles{int(f.Fd()): name}
-	for i := range mostLogs + 3 {
+	for i := range maxOldLogs + 3 {
 		if _, err := fmt.Fprintf(f, "line %d", i); err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +28,7 @@ func TestRoll(t *testing.T) {
 	}
 	kept, err := filepath.Glob(name + ".*")
 	last, errLast := os.ReadFile(name + ".1")
-	if err != nil || errLast != nil || len(kept) != mostLogs || string(last) != fmt.Sprintf("line %d", mostLogs+2) {
+	if err != nil || errLast != nil || len(kept) != maxOldLogs || string(last) != fmt.Sprintf("line %d", maxOldLogs+2) {
 		t.Errorf("kept %v, the last is %q, %v", kept, last, errLast)
 	}
 }

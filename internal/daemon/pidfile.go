@@ -85,9 +85,9 @@ func lockFile(path string) (*os.File, error) {
 			f.Close()
 			return nil, fmt.Errorf("lock %s: %w", path, err)
 		}
-		mine, errMine := f.Stat()
+		opened, errOpened := f.Stat()
 		named, errNamed := os.Stat(path)
-		if errMine == nil && errNamed == nil && os.SameFile(mine, named) {
+		if errOpened == nil && errNamed == nil && os.SameFile(opened, named) {
 			return f, nil
 		}
 		f.Close()

@@ -55,13 +55,13 @@ func TestPIDFile(t *testing.T) {
 
 // TestForeignNumber has a node that hangs before its socket is there, and that wrote the
 // number of another process: as in a container, with its data directory on a volume.
-func TestForeignNumber(t *testing.T) {
-	innocent := exec.Command("sleep", "600")
-	if err := innocent.Start(); err != nil {
+func TestForeignPID(t *testing.T) {
+	unrelated := exec.Command("sleep", "600")
+	if err := unrelated.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer innocent.Wait()
-	defer innocent.Process.Kill()
+	defer unrelated.Wait()
+	defer unrelated.Process.Kill()
 	cfg := &config.Config{PIDFile: filepath.Join(t.TempDir(), "quorate.pid"), AdminSocket: filepath.Join(t.TempDir(), "quorate.sock")}
 	held, err := takePIDFile(cfg.PIDFile)
 	if err != nil {
@@ -71,7 +71,7 @@ func TestForeignNumber(t *testing.T) {
 	if pid, err := FindProcess(context.Background(), cfg); err != nil || pid != os.Getpid() {
 		t.Errorf("its own number: %d, %v", pid, err)
 	}
-	if err := os.WriteFile(cfg.PIDFile, []byte(strconv.Itoa(innocent.Process.Pid)+"\n"), 0o644); err != nil {
+	if err := os.WriteFile(cfg.PIDFile, []byte(strconv.Itoa(unrelated.Process.Pid)+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if pid, err := FindProcess(context.Background(), cfg); !errors.Is(err, ErrNotVisible) {

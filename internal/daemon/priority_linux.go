@@ -18,14 +18,14 @@ func LowerPriority() {
 		more = false
 		for _, t := range threads {
 			if id, err := strconv.Atoi(t.Name()); err == nil && !seen[t.Name()] {
-				yieldThread(id)
+				lowerThreadPriority(id)
 				seen[t.Name()], more = true, true
 			}
 		}
 	}
 }
 
-func yieldThread(id int) {
+func lowerThreadPriority(id int) {
 	const (
 		process = 1       // IOPRIO_WHO_PROCESS [ioprio_set(2)]
 		idle    = 3 << 13 // IOPRIO_CLASS_IDLE

@@ -40,7 +40,7 @@ func FindProcess(ctx context.Context, cfg *config.Config) (int, error) {
 	if !running {
 		return 0, fmt.Errorf("%w (%s)", console.ErrNotRunning, cfg.DataDir)
 	}
-	if !holds(pid, cfg.PIDFile) {
+	if !hasOpen(pid, cfg.PIDFile) {
 		return 0, ErrNotVisible
 	}
 	return pid, nil
@@ -52,7 +52,7 @@ func Unreachable(err error) bool {
 }
 
 // holds reports whether a process has a file open. Without /proc it is taken for true.
-func holds(pid int, file string) bool {
+func hasOpen(pid int, file string) bool {
 	if _, err := os.Stat("/proc/self/fd"); err != nil {
 		return true
 	}

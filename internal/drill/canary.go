@@ -69,8 +69,8 @@ func StartCanary(ctx context.Context, opts Options) (*Canary, error) {
 }
 
 func (c *Canary) send(ctx context.Context) {
-	turn := NewPacer(c.opts.Rate)
-	for turn.Wait(ctx) == nil {
+	pacer := NewPacer(c.opts.Rate)
+	for pacer.Wait(ctx) == nil {
 		n := c.tally.next()
 		m := &client.Message{Destination: c.opts.Destination, Persistent: true, Text: true, Body: []byte("a drill of the failover"),
 			Headers: []frame.Header{{Name: canaryNumber, Value: strconv.Itoa(n)}}}
@@ -99,7 +99,7 @@ func (c *Canary) receive(ctx context.Context, sub *client.Subscription) {
 }
 
 // AwaitService waits until the broker confirms a message that was sent after the call began.
-func (c *Canary) AwaitService(ctx context.Context) error { return c.tally.served(ctx) }
+func (c *Canary) AwaitService(ctx context.Context) error { return c.tally.awaitNewConfirmation(ctx) }
 
 // Progress returns the message counts and the longest gaps so far.
 func (c *Canary) Progress() Score {
@@ -123,7 +123,7 @@ func (c *Canary) Finish(limit time.Duration, s *Score) {
 	c.sending.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	_ = c.tally.drained(ctx) // what is missing then is in the score
+	_ = c.tally.awaitDrained(ctx) // what is missing then is in the score
 	c.measure(s)
 	c.stopReceiving()
 	c.receiving.Wait()
@@ -135,7 +135,7 @@ func (c *Canary) Finish(limit time.Duration, s *Score) {
 // it.
 func (c *Canary) DeleteQueue(ctx context.Context) error {
 	for {
-		err := c.removeOnce(ctx)
+		err := c.tryDeleteQueue(ctx)
 		if err == nil {
 			return nil
 		}
@@ -145,7 +145,7 @@ func (c *Canary) DeleteQueue(ctx context.Context) error {
 	}
 }
 
-func (c *Canary) removeOnce(ctx context.Context) error {
+func (c *Canary) tryDeleteQueue(ctx context.Context) error {
 	p := c.opts.Producer
 	k, err := client.Dial(ctx, c.opts.URL, client.Options{Login: p.Login, Passcode: p.Passcode, TLS: p.TLS})
 	if err != nil {

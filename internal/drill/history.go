@@ -11,7 +11,7 @@ import (
 )
 
 // trendOver is with how many drills of the same kind before it one is compared.
-const trendOver = 5
+const trendWindow = 5
 
 // trends gives, for each drill, its gap divided by the median of those before it
 // with the same fault; 0 without any.
@@ -27,13 +27,13 @@ func Trends(scores []Score) []float64 {
 			}
 		}
 		last = append(last, s.ConfirmGap)
-		before[s.Fault] = last[max(0, len(last)-trendOver):]
+		before[s.Fault] = last[max(0, len(last)-trendWindow):]
 	}
 	return out
 }
 
 // cutOff reports whether a file ends within a line.
-func cutOff(path string) bool {
+func endsMidLine(path string) bool {
 	all, err := os.ReadFile(path)
 	return err == nil && len(all) > 0 && all[len(all)-1] != '\n'
 }
@@ -49,7 +49,7 @@ func AppendHistory(path string, s *Score) error {
 		return fmt.Errorf("keep the score: %w", err)
 	}
 	line = append(line, '\n')
-	if cutOff(path) {
+	if endsMidLine(path) {
 		line = append([]byte{'\n'}, line...)
 	}
 	_, err = f.Write(line)

@@ -29,8 +29,8 @@ func (p *Pacer) Wait(ctx context.Context) error {
 		}
 	}
 	p.next = p.next.Add(p.interval)
-	if behind := time.Now().Add(-time.Second); p.next.Before(behind) {
-		p.next = behind
+	if earliest := time.Now().Add(-time.Second); p.next.Before(earliest) {
+		p.next = earliest
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 
 // What became of a canary message.
 const (
-	fateConfirmed uint8 = 1 << iota
-	fateRefused
-	fateCame
-	fateAcked // an acknowledgement of it was confirmed
+	stateConfirmed uint8 = 1 << iota
+	stateRefused
+	stateDelivered
+	stateAcked // an acknowledgement of it was confirmed
 )
 
 // A tally judges canary messages, which have the numbers 1, 2, 3, …, by what a
@@ -25,20 +25,20 @@ type tally struct {
 
 	mu struct {
 		sync.Mutex
-		fates     []uint8 // of message n at n-1
-		confirmed int
-		refused   int
-		missing   int // confirmed, and not delivered yet
-		marked    int // came again with the mark, as it may
-		unmarked  int // came again without
-		afterAck  int // came again though its acknowledgement was confirmed
-		disorder  int // came behind one that was sent later
-		strange   int // was never sent
-		last      int // highest number that was confirmed
-		top       int // highest number that came
-		came      time.Time
-		gap       time.Duration // longest time between two deliveries
-		refusal   error
+		states           []uint8 // of message n at n-1
+		confirmed        int
+		refused          int
+		missing          int // confirmed, and not delivered yet
+		flagged          int // came again with the mark, as it may
+		unflagged        int // came again without
+		afterAck         int // came again though its acknowledgement was confirmed
+		outOfOrder       int // came behind one that was sent later
+		foreign          int // was never sent
+		lastConfirmed    int // highest number that was confirmed
+		highestDelivered int // highest number that came
+		lastDelivery     time.Time
+		gap              time.Duration // longest time between two deliveries
+		refusal          error
 	}
 }
 
@@ -48,15 +48,15 @@ func newTally() *tally { return &tally{changed: make(chan struct{}, 1)} }
 func (t *tally) next() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.fates = append(t.mu.fates, 0)
-	return len(t.mu.fates)
+	t.mu.states = append(t.mu.states, 0)
+	return len(t.mu.states)
 }
 
 // withdraw takes the last number back: its message never left.
 func (t *tally) withdraw() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.fates = t.mu.fates[:len(t.mu.fates)-1]
+	t.mu.states = t.mu.states[:len(t.mu.states)-1]
 }
 
 // settled notes the outcome of a send. One that is neither confirmed nor refused
@@ -65,62 +65,62 @@ func (t *tally) settled(n int, err error) {
 	defer t.signal()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	fate := &t.mu.fates[n-1]
+	state := &t.mu.states[n-1]
 	var refused *client.ServerError
 	switch {
 	case err == nil:
-		*fate |= fateConfirmed
+		*state |= stateConfirmed
 		t.mu.confirmed++
-		t.mu.last = max(t.mu.last, n)
-		if *fate&fateCame == 0 {
+		t.mu.lastConfirmed = max(t.mu.lastConfirmed, n)
+		if *state&stateDelivered == 0 {
 			t.mu.missing++
 		}
 	case errors.As(err, &refused):
-		*fate |= fateRefused
+		*state |= stateRefused
 		t.mu.refused++
 		t.mu.refusal = err
 	}
 }
 
 // delivered notes that a message came, at a time that never goes back.
-func (t *tally) delivered(n int, marked bool, at time.Time) {
+func (t *tally) delivered(n int, redelivered bool, at time.Time) {
 	defer t.signal()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.mu.came.IsZero() {
-		t.mu.gap = max(t.mu.gap, at.Sub(t.mu.came))
+	if !t.mu.lastDelivery.IsZero() {
+		t.mu.gap = max(t.mu.gap, at.Sub(t.mu.lastDelivery))
 	}
-	t.mu.came = at
-	if n < 1 || n > len(t.mu.fates) {
-		t.mu.strange++
+	t.mu.lastDelivery = at
+	if n < 1 || n > len(t.mu.states) {
+		t.mu.foreign++
 		return
 	}
-	fate := &t.mu.fates[n-1]
+	state := &t.mu.states[n-1]
 	switch {
-	case *fate&fateCame == 0:
-		if n < t.mu.top {
-			t.mu.disorder++
+	case *state&stateDelivered == 0:
+		if n < t.mu.highestDelivered {
+			t.mu.outOfOrder++
 		}
-		t.mu.top = max(t.mu.top, n)
-		if *fate&fateConfirmed != 0 {
+		t.mu.highestDelivered = max(t.mu.highestDelivered, n)
+		if *state&stateConfirmed != 0 {
 			t.mu.missing--
 		}
-	case *fate&fateAcked != 0:
+	case *state&stateAcked != 0:
 		t.mu.afterAck++
-	case marked:
-		t.mu.marked++
+	case redelivered:
+		t.mu.flagged++
 	default:
-		t.mu.unmarked++
+		t.mu.unflagged++
 	}
-	*fate |= fateCame
+	*state |= stateDelivered
 }
 
 // acked notes that the acknowledgement of a message was confirmed.
 func (t *tally) acked(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if n >= 1 && n <= len(t.mu.fates) {
-		t.mu.fates[n-1] |= fateAcked
+	if n >= 1 && n <= len(t.mu.states) {
+		t.mu.states[n-1] |= stateAcked
 	}
 }
 
@@ -132,10 +132,10 @@ func (t *tally) signal() {
 }
 
 // await waits until a condition of the tally holds. It is asked with mu held.
-func (t *tally) await(ctx context.Context, holds func() bool) error {
+func (t *tally) await(ctx context.Context, condition func() bool) error {
 	for {
 		t.mu.Lock()
-		ok := holds()
+		ok := condition()
 		t.mu.Unlock()
 		if ok {
 			return nil
@@ -150,17 +150,17 @@ func (t *tally) await(ctx context.Context, holds func() bool) error {
 
 // served waits until a message is confirmed that was not sent yet when it was
 // called.
-func (t *tally) served(ctx context.Context) error {
+func (t *tally) awaitNewConfirmation(ctx context.Context) error {
 	t.mu.Lock()
-	sent := len(t.mu.fates)
+	sent := len(t.mu.states)
 	t.mu.Unlock()
-	return t.await(ctx, func() bool { return t.mu.last > sent })
+	return t.await(ctx, func() bool { return t.mu.lastConfirmed > sent })
 }
 
 // drained waits until every message has its outcome and every confirmed one came.
-func (t *tally) drained(ctx context.Context) error {
+func (t *tally) awaitDrained(ctx context.Context) error {
 	return t.await(ctx, func() bool {
-		return t.mu.missing == 0 && t.mu.confirmed+t.mu.refused == len(t.mu.fates)
+		return t.mu.missing == 0 && t.mu.confirmed+t.mu.refused == len(t.mu.states)
 	})
 }
 
@@ -170,14 +170,14 @@ func (t *tally) score(s *Score, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	gap := t.mu.gap
-	if t.mu.missing > 0 && !t.mu.came.IsZero() {
-		gap = max(gap, now.Sub(t.mu.came))
+	if t.mu.missing > 0 && !t.mu.lastDelivery.IsZero() {
+		gap = max(gap, now.Sub(t.mu.lastDelivery))
 	}
 	s.DeliveryGap = gap.Seconds()
-	s.Sent, s.Confirmed, s.Refused = len(t.mu.fates), t.mu.confirmed, t.mu.refused
+	s.Sent, s.Confirmed, s.Refused = len(t.mu.states), t.mu.confirmed, t.mu.refused
 	s.Unknown = s.Sent - s.Confirmed - s.Refused
-	s.Lost, s.OutOfOrder, s.NeverSent = t.mu.missing, t.mu.disorder, t.mu.strange
-	s.Redelivered, s.Doubled, s.DoubledAcked = t.mu.marked, t.mu.unmarked, t.mu.afterAck
+	s.Lost, s.OutOfOrder, s.NeverSent = t.mu.missing, t.mu.outOfOrder, t.mu.foreign
+	s.Redelivered, s.Doubled, s.DoubledAcked = t.mu.flagged, t.mu.unflagged, t.mu.afterAck
 	if t.mu.refusal != nil {
 		s.Refusal = t.mu.refusal.Error()
 	}

@@ -12,32 +12,32 @@ import (
 
 // TestTally has messages 1 to n confirmed, and then come in some way.
 func TestTally(t *testing.T) {
-	type came struct {
-		n             int
-		marked, acked bool
+	type delivery struct {
+		n                  int
+		redelivered, acked bool
 	}
 	for name, c := range map[string]struct {
 		confirmed int
-		came      []came
+		delivery  []delivery
 		want      Score
 		problem   string
 	}{
-		"as it should be": {3, []came{{1, false, true}, {2, false, true}, {3, false, true}}, Score{}, ""},
-		"lost":            {3, []came{{1, false, true}, {3, false, true}}, Score{Lost: 1}, "1 confirmed and not delivered"},
-		"again, as it may": {3, []came{{1, false, true}, {2, false, false}, {3, false, false}, {2, true, true}, {3, true, true}},
+		"as it should be": {3, []delivery{{1, false, true}, {2, false, true}, {3, false, true}}, Score{}, ""},
+		"lost":            {3, []delivery{{1, false, true}, {3, false, true}}, Score{Lost: 1}, "1 confirmed and not delivered"},
+		"again, as it may": {3, []delivery{{1, false, true}, {2, false, false}, {3, false, false}, {2, true, true}, {3, true, true}},
 			Score{Redelivered: 2}, ""},
-		"again without a mark":  {1, []came{{1, false, false}, {1, false, true}}, Score{Doubled: 1}, "without the redelivered mark"},
-		"again after its ack":   {1, []came{{1, false, true}, {1, true, true}}, Score{DoubledAcked: 1}, "after a confirmed acknowledgement"},
-		"one overtakes another": {3, []came{{1, false, true}, {3, false, true}, {2, false, true}}, Score{OutOfOrder: 1}, "1 out of order"},
-		"from nowhere":          {1, []came{{1, false, true}, {7, false, true}, {0, false, true}}, Score{NeverSent: 2}, "nobody of this drill sent"},
+		"again without a mark":  {1, []delivery{{1, false, false}, {1, false, true}}, Score{Doubled: 1}, "without the redelivered mark"},
+		"again after its ack":   {1, []delivery{{1, false, true}, {1, true, true}}, Score{DoubledAcked: 1}, "after a confirmed acknowledgement"},
+		"one overtakes another": {3, []delivery{{1, false, true}, {3, false, true}, {2, false, true}}, Score{OutOfOrder: 1}, "1 out of order"},
+		"from nowhere":          {1, []delivery{{1, false, true}, {7, false, true}, {0, false, true}}, Score{NeverSent: 2}, "nobody of this drill sent"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newTally()
 			for range c.confirmed {
 				l.settled(l.next(), nil)
 			}
-			for _, m := range c.came {
-				l.delivered(m.n, m.marked, time.Now())
+			for _, m := range c.delivery {
+				l.delivered(m.n, m.redelivered, time.Now())
 				if m.acked {
 					l.acked(m.n)
 				}
@@ -70,7 +70,7 @@ func TestTallyOutcomes(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := l.drained(ctx); err == nil {
+	if err := l.awaitDrained(ctx); err == nil {
 		t.Error("one has no outcome, and it is drained")
 	}
 }
@@ -106,12 +106,12 @@ func TestGaps(t *testing.T) {
 	})
 }
 
-func TestServedIsOfNewMessages(t *testing.T) {
+func TestAwaitNewConfirmation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newTally()
 		old := l.next()
 		done := make(chan error, 1)
-		go func() { done <- l.served(t.Context()) }()
+		go func() { done <- l.awaitNewConfirmation(t.Context()) }()
 		synctest.Wait()
 		l.settled(old, nil) // sent before the fault was over
 		synctest.Wait()
