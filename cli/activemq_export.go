@@ -9,21 +9,21 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// exportCommand writes the store to one file, as ActiveMQ's task of that name. What is in the file is that of
-// 'backup -', which 'restore' reads.
+// exportCommand returns the counterpart of ActiveMQ's export task. It writes the same archive as
+// "backup -", which restore can read.
 func exportCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "export --file FILE", Short: "Write the store of a node to one file", Args: cobra.NoArgs, GroupID: "task",
-		Long: `Writes the store of a node to FILE, a tar archive that 'quorate restore' reads. As in
-ActiveMQ --uri xbean:file:conf/activemq.xml says which node; this one may run. 'quorate
-backup' copies only what is new.`,
+		Use: "export --file FILE", Short: "Export the store of a node to an archive file", Args: cobra.NoArgs, GroupID: "task",
+		Long: `Writes the store of a node to FILE, a tar archive that 'quorate restore' can read. As in
+ActiveMQ, --uri xbean:file:conf/activemq.xml selects the node. The node can keep running.
+For incremental backups, use 'quorate backup'.`,
 	}
 	o := &backupRun{sockets: socketsOf(c), rate: 50 << 20}
-	file := c.Flags().String("file", "", "archive to write, which must not be there")
-	uri := c.Flags().String("uri", "", "xbean:file:FILE, the configuration of the node")
+	file := c.Flags().String("file", "", "archive file to create; it must not exist")
+	uri := c.Flags().String("uri", "", "configuration of the node, as xbean:file:FILE")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *file == "" {
-			return usageError{errors.New("--file says where the archive is to go")}
+			return usageError{errors.New("--file is required")}
 		}
 		if *uri != "" {
 			o.sockets.file = strings.TrimPrefix(strings.TrimPrefix(*uri, "xbean:"), "file:")

@@ -12,17 +12,17 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// ActiveMQ has commands of the same names. Their options are understood as well, so that
-// scripts and habits need not change.
+// ActiveMQ also has the commands producer and consumer. Their options are accepted here too, so
+// that existing scripts keep working.
 
-// spellings are ActiveMQ's names of options that mean the same here.
+// flagAliases maps ActiveMQ's option names to the equivalent flags.
 var flagAliases = map[string]string{
 	"brokerUrl": "broker-url", "parallelThreads": "threads", "clientId": "client-id", "messageSize": "size",
 	"payload": "message", "payloadURL": "payloadUrl",
 }
 
-// spelling finds the option that is meant, also where capitals, hyphens or underscores
-// differ.
+// normalizeFlag returns the flag that name refers to. It resolves aliases, and ignores case,
+// hyphens and underscores.
 func normalizeFlag(f *pflag.FlagSet, name string) pflag.NormalizedName {
 	if canonical, ok := flagAliases[name]; ok {
 		return pflag.NormalizedName(canonical)
@@ -44,22 +44,23 @@ func foldFlagName(name string) string {
 	return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(name))
 }
 
-// habits are options that only ActiveMQ has, of both commands.
+// activeMQFlags holds the options that producer and consumer accept only for compatibility with
+// ActiveMQ.
 type activeMQFlags struct {
-	perThread int // messages of each thread; 0: --count says how many
+	perThread int // messages per thread; if 0, --count applies
 	sleep     int // milliseconds
 }
 
 func (h *activeMQFlags) flags(f *pflag.FlagSet) {
 	f.SetNormalizeFunc(normalizeFlag)
-	numberVar(f, &h.perThread, "messageCount", 0, "how many messages, of each thread")
+	numberVar(f, &h.perThread, "messageCount", 0, "number of messages per thread; overrides --count")
 	numberVar(f, &h.sleep, "sleep", 0, "milliseconds to wait after each message")
 }
 
-// apply checks the options and says how many messages all threads have together.
+// apply validates the options and sets the total message count of t.
 func (h *activeMQFlags) apply(t *traffic) error {
 	if h.perThread < 0 || h.sleep < 0 {
-		return usagef("--messageCount %d, --sleep %d: want 0 or more", h.perThread, h.sleep)
+		return usagef("--messageCount %d, --sleep %d: both must be 0 or more", h.perThread, h.sleep)
 	}
 	if h.perThread > 0 {
 		t.count = h.perThread * t.threads
@@ -69,8 +70,8 @@ func (h *activeMQFlags) apply(t *traffic) error {
 
 func (h *activeMQFlags) pause() time.Duration { return time.Duration(h.sleep) * time.Millisecond }
 
-// boolean lets a switch be followed by true or false, as in --persistent false. Then it
-// stands among the arguments.
+// acceptBoolArg allows the named boolean flag to be followed by true or false, as in --persistent
+// false. The flag parser treats that word as a positional argument.
 func acceptBoolArg(name string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) == 1 && c.Flags().Changed(name) && slices.Contains([]string{"true", "false"}, args[0]) {
@@ -80,12 +81,12 @@ func acceptBoolArg(name string) cobra.PositionalArgs {
 	}
 }
 
-// document reads the file that a URL or a name leads to.
+// readPayload reads a file, given as a path or as a file URL.
 func readPayload(where string) (string, error) {
 	path := where
 	if u, err := url.Parse(where); err == nil && u.Scheme != "" {
 		if u.Scheme != "file" {
-			return "", usagef("--payloadUrl %s: want a file, like file:///tmp/order.xml", where)
+			return "", usagef("--payloadUrl %s: must be a local file, such as file:///tmp/order.xml", where)
 		}
 		path = u.Path
 	}

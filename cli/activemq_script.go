@@ -12,19 +12,19 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// This program under the name activemq takes the place of ActiveMQ's start script: its
-// tasks, their options, and their exit codes.
+// Under the name activemq, this program replaces ActiveMQ's start script. It has the same tasks,
+// options and exit statuses.
 
-// elsewhere are the tasks of ActiveMQ that have another name here.
+// unsupportedTasks maps the ActiveMQ tasks that are not implemented to their alternatives.
 var unsupportedTasks = map[string]string{
 	"create":   "copy bin and conf to another directory, and set ACTIVEMQ_BASE",
 	"backup":   "quorate backup",
 	"journal":  "quorate store dump",
-	"bridge":   "a <networkConnector> in activemq.xml of an ActiveMQ",
-	"dumpHeap": "kill -QUIT, which writes all goroutines to the log",
+	"bridge":   "a <networkConnector> in the activemq.xml of an ActiveMQ broker",
+	"dumpHeap": "kill -QUIT, which writes the stacks of all goroutines to the log",
 }
 
-// likeActiveMQ makes the commands behave as the tasks of the start script.
+// likeActiveMQ adapts the commands to the behaviour of ActiveMQ's start script.
 func likeActiveMQ(root *cobra.Command) {
 	root.Use = "activemq"
 	for _, c := range root.Commands() {
@@ -57,13 +57,13 @@ func likeActiveMQ(root *cobra.Command) {
 	root.AddCommand(killCommand())
 	for name, instead := range unsupportedTasks {
 		root.AddCommand(&cobra.Command{Use: name, Hidden: true, DisableFlagParsing: true, RunE: func(*cobra.Command, []string) error {
-			return usageError{fmt.Errorf("%s is a task of ActiveMQ that is not here. Instead: %s", name, instead)}
+			return usageError{fmt.Errorf("ActiveMQ's task %s is not supported. Alternative: %s", name, instead)}
 		}})
 	}
 }
 
 func killCommand() *cobra.Command {
-	c := &cobra.Command{Use: "kill [xbean:file:FILE]", Short: "End the node at once, with SIGKILL", GroupID: "node"}
+	c := &cobra.Command{Use: "kill [xbean:file:FILE]", Short: "Terminate the node immediately with SIGKILL", GroupID: "node"}
 	s := settingsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, err := s.locate(args)

@@ -19,10 +19,11 @@ func activeMQTaskCommands() []*cobra.Command {
 	for _, task := range amqtask.Tasks() {
 		all = append(all, &cobra.Command{
 			Use: task.Name, Short: task.Summary, GroupID: "task", DisableFlagParsing: true,
-			Long: task.Summary + `. The master of this machine's node answers.
+			Long: task.Summary + `. The local node must be the master.
 
-Options, as in ActiveMQ: -Q<type>=<name>, -xQ<type>=<name>, --objname, --xobjname, --view,
---msgsel, -V<header|custom|body>, --invoke, --reset. --config and --data say which node is meant.`,
+The options are those of ActiveMQ: -Q<type>=<name>, -xQ<type>=<name>, --objname, --xobjname,
+--view, --msgsel, -V<header|custom|body>, --invoke and --reset. Use --config or --data to
+select the node.`,
 			RunE: func(c *cobra.Command, args []string) error { return runTask(c, task, args) },
 		})
 	}

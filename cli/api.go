@@ -14,14 +14,14 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// Commands that manage the master use the JSON API, as the web console does: whatever a command can do,
-// a program can do by HTTP.
+// Management commands use the JSON API, as the web console does. A program can therefore perform
+// the same operations over HTTP.
 
-// api asks the master. The path has segments that are escaped here.
+// api sends a request to the master's JSON API. It escapes the segments of path.
 func (s *sockets) api(ctx context.Context, method string, path []string, query url.Values, in, out any) error {
 	escaped := make([]string, len(path))
 	for i, p := range path {
-		if escaped[i] = url.PathEscape(p); strings.Trim(p, ".") == "" { // "." and ".." would mean another path
+		if escaped[i] = url.PathEscape(p); strings.Trim(p, ".") == "" { // unescaped, "." and ".." would be resolved as path elements
 			escaped[i] = strings.ReplaceAll(p, ".", "%2E")
 		}
 	}
@@ -32,7 +32,7 @@ func (s *sockets) api(ctx context.Context, method string, path []string, query u
 	return s.onMaster(ctx, func(m *console.Client) error { return m.Ask(ctx, method, to, in, out) })
 }
 
-// A listing is a command that shows a table, or JSON for scripts, once or again and again.
+// A listing is a command that prints a table or JSON, either once or repeatedly with --watch.
 type listing struct {
 	*sockets
 	json  bool
@@ -41,13 +41,14 @@ type listing struct {
 
 func listingOf(c *cobra.Command) *listing {
 	l := &listing{sockets: socketsOf(c)}
-	c.Flags().BoolVar(&l.json, "json", false, "print JSON")
-	periodVar(c.Flags(), &l.watch, "watch", 0, "look again after this long, until Ctrl-C")
+	c.Flags().BoolVar(&l.json, "json", false, "print the result as JSON")
+	periodVar(c.Flags(), &l.watch, "watch", 0, "refresh at this interval until Ctrl-C")
 	c.Flags().Lookup("watch").NoOptDefVal = "2s"
 	return l
 }
 
-// show prints what look returns: v as JSON, or a table of it. One that looks again goes on while there is no master.
+// show calls fetch and prints the result as JSON or as a table. With --watch, only an error of the
+// first call is fatal, so the command keeps running during a failover.
 func (l *listing) show(c *cobra.Command, fetch func() (v any, table func(io.Writer) error, err error)) error {
 	out := c.OutOrStdout()
 	for first := true; ; first = false {
@@ -79,7 +80,7 @@ func (l *listing) show(c *cobra.Command, fetch func() (v any, table func(io.Writ
 	}
 }
 
-// createCommand creates a queue or a topic.
+// createCommand returns the command that creates a queue or a topic.
 func createCommand(kind string) *cobra.Command {
 	c := &cobra.Command{Use: "create NAME", Short: "Create a " + kind, Args: cobra.ExactArgs(1)}
 	s := socketsOf(c)
@@ -91,7 +92,7 @@ func createCommand(kind string) *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPost, []string{kind + "s"}, nil, map[string]string{"name": name}, nil); err != nil {
 			return err
 		}
-		return printResult(c, "%s://%s is there", kind, name)
+		return printResult(c, "%s://%s exists now", kind, name)
 	}
 	return c
 }

@@ -21,43 +21,46 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// A copying is what the flags of backup say.
+// A backupRun holds the flags and the state of one run of backup or export.
 type backupRun struct {
 	*sockets
 	store    string
 	keep     int
 	rate     int
 	logOnly  bool
-	archive  string // of export: where the standard output goes
-	storeDir string // directory of the store that is copied
+	archive  string // for export: the file that receives the archive
+	storeDir string // store directory of the source node
 }
 
 func backupCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup DIR",
-		Short: "Copy the store of a node, which goes on serving",
-		Long: `Copies the store of a running node into DIR: queues, subscriptions, scheduled messages
-and transactions as they were at one moment, and what came after it while the copy was
-made. The next run into the same DIR sends only what is new; each copy is whole by
-itself. An interrupted run leaves nothing that counts, and the next one goes on with
-what it brought. DIR may be a - for a tar archive at the standard output.
+		Short: "Back up the store of a node without interrupting service",
+		Long: `Backs up the store of a running node to the directory DIR. A backup contains the queues,
+subscriptions, scheduled messages and transactions at one point in time, and the log
+entries that were written while the backup ran. If DIR is -, the command writes a tar
+archive to standard output.
 
-Of several nodes a slave is copied. A command on the node's machine needs no login.
+Later runs with the same DIR transfer only new data, but each backup is complete by itself.
+An interrupted backup is never used for a restore. The next run reuses the files that were
+already copied.
 
-  quorate backup /backup/orders --config conf/activemq.xml           each night
-  quorate backup /backup/orders --config conf/activemq.xml --log     each minute, so that any moment can be restored
+If several nodes are given, the command prefers a slave. On the node's own machine it
+needs no login.
+
+  quorate backup /backup/orders --config conf/activemq.xml           full backup, for example every night
+  quorate backup /backup/orders --config conf/activemq.xml --log     archive the log, for example every minute
   quorate backup - --data data | ssh vault 'cat > orders.tar'
-  quorate backup /backup/orders --store data/leveldb                 of a node that does not run
-
+  quorate backup /backup/orders --store data/leveldb                 back up a stopped node
   quorate backup check /backup/orders
   quorate restore /backup/orders --config conf/activemq.xml`,
 		Args: cobra.ExactArgs(1),
 	}
 	o := &backupRun{sockets: socketsOf(c)}
-	c.Flags().StringVar(&o.store, "store", "", "directory of the store of a node that does not run, instead of a running node")
-	numberVar(c.Flags(), &o.keep, "keep", 0, "remove the oldest copies in DIR until so many are left; 0 keeps all")
-	bytesVar(c.Flags(), &o.rate, "rate", 20<<20, "bytes that are read a second at most; 0 for no limit")
-	c.Flags().BoolVar(&o.logOnly, "log", false, "bring only what the newest copy in DIR lacks of the log")
+	c.Flags().StringVar(&o.store, "store", "", "back up this store directory of a stopped node instead of a running node")
+	numberVar(c.Flags(), &o.keep, "keep", 0, "keep this many backups in DIR and delete older ones; 0 keeps all")
+	bytesVar(c.Flags(), &o.rate, "rate", 20<<20, "maximum number of bytes read per second; 0 means no limit")
+	c.Flags().BoolVar(&o.logOnly, "log", false, "only append new log entries to the latest backup in DIR, for point-in-time restore")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -89,11 +92,11 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 	}
 	if to == "-" {
 		if o.logOnly || o.keep > 0 {
-			return usageError{errors.New("--log and --keep are for a directory")}
+			return usageError{errors.New("--log and --keep require a backup directory and cannot be used with an archive")}
 		}
 		made, err := backup.Stream(ctx, from, c.OutOrStdout(), opts)
 		if err == nil {
-			fmt.Fprintf(c.ErrOrStderr(), "copied the state at entry %d\n", made.Position)
+			fmt.Fprintf(c.ErrOrStderr(), "backed up the state at log entry %d\n", made.Position)
 		}
 		return err
 	}
@@ -112,13 +115,14 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 	if err != nil {
 		return err
 	}
-	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // backup check reports damaged copies
-		fmt.Fprintf(c.ErrOrStderr(), "quorate: %s has copies of the brokers %s: give each broker its own directory, because --keep and --log do not distinguish them\n", to, printable(strings.Join(brokersOf(all), " and ")))
+	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // backup check reports damaged backups
+		fmt.Fprintf(c.ErrOrStderr(), "quorate: %s contains backups of the brokers %s: give each broker its own directory, because --keep and --log do not distinguish them\n", to, printable(strings.Join(brokersOf(all), " and ")))
 	}
 	return o.reportAndPrune(c.OutOrStdout(), r, &made)
 }
 
-// openBackup waits for a command that brings the log: at full minutes both may begin at once.
+// openBackup opens a backup directory, and waits up to a minute if another command is using it. A
+// nightly backup and a run with --log may start in the same minute.
 func openBackup(ctx context.Context, note io.Writer, dir string) (*backup.Repository, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -128,7 +132,7 @@ func openBackup(ctx context.Context, note io.Writer, dir string) (*backup.Reposi
 			return r, err
 		}
 		if !reported {
-			fmt.Fprintf(note, "quorate: %v: waiting for it\n", err)
+			fmt.Fprintf(note, "quorate: %v: waiting until it finishes\n", err)
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):
@@ -138,13 +142,13 @@ func openBackup(ctx context.Context, note io.Writer, dir string) (*backup.Reposi
 	}
 }
 
-// tell says what was made, and removes old copies.
+// reportAndPrune prints a summary of the new backup, and deletes old backups according to --keep.
 func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, made *backup.Made) error {
 	h := made.Holds
 	fmt.Fprintf(out, "%s: %s\n", made.Name, describeCopy(made.Copy))
-	fmt.Fprintf(out, "%s were copied, %s were there already\n", size(made.Sent), size(made.Linked))
+	fmt.Fprintf(out, "copied %s, reused %s\n", size(made.Sent), size(made.Linked))
 	if made.Gap {
-		fmt.Fprintln(out, "the log between the copy before and this one is gone: no moment between them can be restored; run backup --log more often")
+		fmt.Fprintln(out, "the log entries between the previous backup and this backup are no longer available, so no point in time between them can be restored; run backup --log more often")
 	}
 	if o.keep <= 0 || h == nil {
 		return nil
@@ -156,32 +160,33 @@ func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, made *ba
 
 func printRemoved(out io.Writer, copies []string) {
 	for _, name := range copies {
-		fmt.Fprintf(out, "%s was removed\n", name)
+		fmt.Fprintf(out, "deleted the old backup %s\n", name)
 	}
 }
 
-// log adds to the newest copy what has come since.
+// archiveLog appends the node's new log entries to the latest backup.
 func (o *backupRun) archiveLog(ctx context.Context, out io.Writer, r *backup.Repository, dir string, from backup.Source, opts backup.Options) error {
 	newest, err := r.Newest()
 	if err != nil {
 		return err
 	}
 	if newest == nil {
-		return fmt.Errorf("%s has no copy yet: make one without --log", dir)
+		return fmt.Errorf("%s contains no backup yet: run the command without --log first", dir)
 	}
 	gap, err := r.Grow(ctx, from, newest, 0, opts)
 	if err != nil {
 		return err
 	}
 	if gap {
-		return fmt.Errorf("the node's log no longer has what follows %s: make a new copy, without --log", newest.Name)
+		return fmt.Errorf("the node no longer has the log entries that follow %s: make a new backup without --log", newest.Name)
 	}
 	end := newest.End()
-	_, err = fmt.Fprintf(out, "%s reaches to entry %d, %s\n", newest.Name, end.Position, formatTime(end.Time))
+	_, err = fmt.Fprintf(out, "%s now extends to log entry %d, %s\n", newest.Name, end.Position, formatTime(end.Time))
 	return err
 }
 
-// source returns what is copied: the node that was copied before, which keeps its log for the next run, or else a slave if there is one.
+// source opens the store to back up, and returns a function that closes it. before names the node
+// that the previous backup used.
 func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (backup.Source, func() error, error) {
 	if o.store != "" {
 		o.storeDir = o.store
@@ -201,13 +206,14 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 	}
 	i := bestSource(answers, before)
 	if !answers[i].Ready {
-		fmt.Fprintf(note, "quorate: %s is not ready (%s): the copy may lack what others have\n", answers[i].Node, printable(answers[i].Reason))
+		fmt.Fprintf(note, "quorate: %s is not ready (%s): the backup may lack data that other nodes have\n", answers[i].Node, printable(answers[i].Reason))
 	}
 	o.storeDir = answers[i].Store.Directory
 	return &backup.Remote{Client: responders[i].HTTP(), URL: "http://node"}, func() error { return nil }, nil
 }
 
-// bestSource returns which node to copy: one that is ready, if there is any.
+// bestSource returns the index of the node to back up. It prefers nodes that are ready. Among those
+// it prefers the node named before, which retains its log for the next run, and then a slave.
 func bestSource(answers []console.Status, before string) int {
 	rank := func(s console.Status) int {
 		switch {
@@ -229,7 +235,7 @@ func bestSource(answers []console.Status, before string) int {
 	return best
 }
 
-// readerOf is the name under which a node keeps its log for the next run into a directory.
+// readerName returns the name under which a node retains its log for the next backup to dir.
 func readerName(dir string) string {
 	host, _ := os.Hostname()
 	if abs, err := filepath.Abs(dir); err == nil {
@@ -240,16 +246,16 @@ func readerName(dir string) string {
 
 func formatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }
 
-// holding says in a line what a copy holds.
+// describeCopy summarizes a backup in one line.
 func describeCopy(c *backup.Copy) string {
 	end := c.End()
-	text := fmt.Sprintf("the state at entry %d, %s", c.Position, formatTime(c.Time))
+	text := fmt.Sprintf("the state at log entry %d, %s", c.Position, formatTime(c.Time))
 	if h := c.Holds; h != nil {
-		text = fmt.Sprintf("%d messages, %d scheduled, %d queues and topics, %d subscriptions at entry %d, %s",
+		text = fmt.Sprintf("%d messages, %d scheduled, %d queues and topics, %d subscriptions at log entry %d, %s",
 			h.Messages, h.Scheduled, h.Queues, h.Subscriptions, c.Position, formatTime(c.Time))
 	}
 	if end.Position > c.Position {
-		text += fmt.Sprintf("; the log after it reaches to entry %d, %s", end.Position, formatTime(end.Time))
+		text += fmt.Sprintf("; the archived log extends to entry %d, %s", end.Position, formatTime(end.Time))
 	}
 	return text
 }
@@ -257,21 +263,22 @@ func describeCopy(c *backup.Copy) string {
 func backupCheckCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check DIR",
-		Short: "Read a backup, compare it with its checksums, and tell what it holds",
-		Long: `Reads every copy in DIR, or the one whose directory it is, and says what it holds and up
-to which moment it can be restored. Nothing is changed. The exit code is 1 if something
-is damaged or missing, or if there is no copy.
+		Short: "Verify the checksums of backups and show their contents",
+		Long: `Reads every backup in DIR, and shows its contents and the latest point in time that it can
+restore. DIR may also be the directory of a single backup. The command changes nothing.
+The exit status is 1 if a file is damaged or missing, or if there is no backup.
 
-With --digest it also puts the newest copy together and prints the sum over its contents
-at its last entry. It is that of store verify --compare at the same entry.`,
+With --digest, the command also assembles the latest backup and prints a digest of its
+contents at its last log entry. The digest equals that of 'quorate store verify --compare'
+at the same entry.`,
 		Args: cobra.ExactArgs(1),
 	}
-	digest := c.Flags().Bool("digest", false, "print the sum over the contents at the last entry")
+	digest := c.Flags().Bool("digest", false, "print a digest of the contents at the last log entry")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		lowerPriority()
 		all, err := backup.Copies(vfs.Default, args[0])
 		if err == nil && len(all) == 0 {
-			err = fmt.Errorf("%s has no backup", args[0])
+			err = fmt.Errorf("%s contains no backup", args[0])
 		}
 		out := c.OutOrStdout()
 		errs := []error{err}
@@ -280,7 +287,7 @@ at its last entry. It is that of store verify --compare at the same entry.`,
 				errs = append(errs, fmt.Errorf("%s: %w", b.Name, err))
 				continue
 			}
-			fmt.Fprintf(out, "%s: sound: %s\n", b.Name, describeCopy(b))
+			fmt.Fprintf(out, "%s: intact: %s\n", b.Name, describeCopy(b))
 		}
 		if err := errors.Join(errs...); err != nil || !*digest {
 			return err

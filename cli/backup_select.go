@@ -14,7 +14,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// brokersOf returns the broker names in a backup. The copy of a stopped node has none.
+// brokersOf returns the distinct broker names of the backups. A backup of a stopped node has no
+// broker name.
 func brokersOf(all []*backup.Copy) (names []string) {
 	for _, c := range all {
 		if c.Broker != "" && !slices.Contains(names, c.Broker) {
@@ -24,16 +25,17 @@ func brokersOf(all []*backup.Copy) (names []string) {
 	return names
 }
 
-// copiesOf returns the copies that may be restored for a broker. Without a name, all copies must be of one broker.
+// copiesOf returns the backups that may be restored for a broker. If broker is empty, all backups
+// must belong to the same broker.
 func copiesOf(all []*backup.Copy, broker string) ([]*backup.Copy, error) {
 	names := brokersOf(all)
 	switch {
 	case broker == "" && len(names) > 1:
-		return nil, fmt.Errorf("the backup has copies of the brokers %s: choose one with --broker NAME", strings.Join(names, " and "))
+		return nil, fmt.Errorf("the directory contains backups of the brokers %s: choose one with --broker NAME", strings.Join(names, " and "))
 	case broker == "" || len(names) == 0:
 		return all, nil
 	case !slices.Contains(names, broker):
-		return nil, fmt.Errorf("the backup is of the broker %s, not of %s: to restore it anyway, add --broker %s", strings.Join(names, " and "), broker, names[len(names)-1])
+		return nil, fmt.Errorf("the backup belongs to the broker %s, not to %s: to restore it anyway, add --broker %s", strings.Join(names, " and "), broker, names[len(names)-1])
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(c *backup.Copy) bool { return c.Broker != "" && c.Broker != broker }), nil
 }
@@ -53,7 +55,7 @@ func outsideStore(path, storeDir string) error {
 			dir = resolved
 		}
 		if info, err := os.Stat(dir); err == nil && os.SameFile(info, home) {
-			return fmt.Errorf("%s is inside the store %s and would be lost with it: choose a place outside, preferably on another disk", path, storeDir)
+			return fmt.Errorf("%s is inside the store %s and would be lost with it: choose a location outside the store, preferably on another disk", path, storeDir)
 		}
 		if dir == filepath.Dir(dir) {
 			return nil
@@ -61,7 +63,7 @@ func outsideStore(path, storeDir string) error {
 	}
 }
 
-// backupProgress returns a function that prints the progress of a copy once a second at most.
+// backupProgress returns a function that prints the progress of a backup at most once per second.
 func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
 	last := now()
 	return func(done, all int64) {
@@ -72,7 +74,8 @@ func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
 	}
 }
 
-// contents describes the messages of a stopped store at a log entry. It replays the log on a clone.
+// describeContents summarizes the messages of a stopped store at a log entry. It replays the log on
+// a clone.
 func describeContents(dir string, at wal.Index) string {
 	u, err := recovery.UsageAt(recovery.Disk, dir, at)
 	if err != nil {

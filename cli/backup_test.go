@@ -10,13 +10,14 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// A release ends what keeps a command waiting, when that says so.
+// A writeHook is an io.Writer that calls a function on each write. Tests use it to react when a
+// command prints.
 type writeHook func() error
 
 func (r writeHook) Write(b []byte) (int, error) { return len(b), r() }
 
-// The node that was copied before is copied again, else a slave; one that is not ready, only where no
-// other answers.
+// The source of the previous backup is preferred, and then a slave. A node that is not ready is
+// used only if no other node responds.
 func TestBestSource(t *testing.T) {
 	master, a, b := console.Status{Node: "m", Ready: true, Role: console.Master}, console.Status{Node: "a", Ready: true, Role: console.Slave}, console.Status{Node: "b", Ready: true, Role: console.Slave}
 	unfit := console.Status{Node: "u", Role: console.Slave}
@@ -32,12 +33,12 @@ func TestBestSource(t *testing.T) {
 		{[]console.Status{unfit}, "", 0},
 	} {
 		if got := bestSource(c.answers, c.before); got != c.want {
-			t.Errorf("of %+v, the last one %q: %d, want %d", c.answers, c.before, got, c.want)
+			t.Errorf("nodes %+v, previous source %q: got %d, want %d", c.answers, c.before, got, c.want)
 		}
 	}
 }
 
-// The full copy of the night begins in the minute of a run with --log, and waits for it.
+// A nightly backup that starts during a run with --log waits until that run has finished.
 func TestBackupWaits(t *testing.T) {
 	dir := t.TempDir()
 	other, err := backup.Open(vfs.Default, dir)

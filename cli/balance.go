@@ -21,7 +21,7 @@ const balanceHelp = `Shows the message balance: enqueued = pending + the sum of 
 The counts start when a node becomes master. They are not read at one instant, so
 "unaccounted" may differ from 0 for a moment while messages move.`
 
-// showCommand shows the balance of a queue or a topic.
+// showCommand returns the command that shows the balance of a queue or a topic.
 func showCommand(kind string) *cobra.Command {
 	c := &cobra.Command{Use: "show NAME", Short: "Show the message balance of a " + kind, Long: balanceHelp, Args: cobra.ExactArgs(1)}
 	l := listingOf(c)
@@ -60,7 +60,7 @@ func printBalance(out io.Writer, b *console.Balance) error {
 		{"enqueued", count(b.Enqueued), fmt.Sprintf("Includes %d that were pending when this node became master.", b.Recovered)},
 		{"pending", count(b.Pending), "Waiting for a consumer or for an acknowledgement."},
 	}
-	rows = append(rows, reasonRows("left: ", b.Exits)...)
+	rows = append(rows, reasonRows("exit: ", b.Exits)...)
 	rows = append(rows, []string{"unaccounted", strconv.FormatInt(b.Unaccounted, 10), "Enqueued minus pending and all exits. It is 0 while no message moves."})
 	rows = append(rows, reasonRows("not enqueued: ", b.NotEnqueued)...)
 	return printTable(out, []string{"BALANCE", "MESSAGES", "MEANING"}, rows, nil)

@@ -14,17 +14,17 @@ import (
 
 func binCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "bin", Short: "Bring back what was purged, removed or deleted",
-		Long: `What an operator purges, removes or deletes waits in the bin: for 24 hours, unless
-binTime says otherwise, and for less where its disk is wanted. What applications
-have consumed is not there.`,
+		Use: "bin", Short: "Restore messages that were purged, removed or deleted",
+		Long: `The bin is a recycle bin for messages that an operator purges, removes or deletes. It keeps
+them for 24 hours, or for the time set in binTime. It drops them earlier if the disk space
+is needed. Messages that applications have consumed are not kept in the bin.`,
 	}
 	c.AddCommand(binListCommand(), binRestoreCommand(), binDeleteCommand())
 	return c
 }
 
 func binListCommand() *cobra.Command {
-	c := &cobra.Command{Use: "list [TEXT]", Short: "List what can be brought back, the latest first; TEXT is a part of a name", Args: cobra.MaximumNArgs(1)}
+	c := &cobra.Command{Use: "list [TEXT]", Short: "List the entries of the bin, newest first; TEXT filters by name", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
@@ -38,7 +38,7 @@ func binListCommand() *cobra.Command {
 					}
 					rows = append(rows, []string{d.ID, from, d.How, d.At.Local().Format(time.DateTime), cmp.Or(d.User, "-"), count(d.Messages), size(int64(d.Bytes)), time.Until(d.Until).Round(time.Minute).String()})
 				}
-				return printTable(out, []string{"ID", "FROM", "WHAT", "WHEN", "BY", "MESSAGES", "SIZE", "KEPT FOR"}, rows, nil)
+				return printTable(out, []string{"ID", "DESTINATION", "OPERATION", "TIME", "USER", "MESSAGES", "SIZE", "EXPIRES IN"}, rows, nil)
 			}, err
 		})
 	}
@@ -47,10 +47,10 @@ func binListCommand() *cobra.Command {
 
 func binRestoreCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "restore ID", Short: "Bring messages back to where they were", Args: cobra.ExactArgs(1),
-		Long: `Brings back what 'bin list' shows under ID. The messages come behind those that are
-in the queue by now; a queue that was deleted is made anew. What is interrupted can be
-repeated: no message comes twice.`,
+		Use: "restore ID", Short: "Restore the messages of a bin entry to their original destination", Args: cobra.ExactArgs(1),
+		Long: `Restores the entry that 'quorate bin list' shows as ID. The messages are added after those
+that are in the queue now. A deleted queue is created again. An interrupted restore can be
+repeated and creates no duplicates.`,
 	}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -58,9 +58,9 @@ repeated: no message comes twice.`,
 		if err := s.api(c.Context(), http.MethodPost, []string{"bin", args[0], "restore"}, nil, nil, &done); err != nil {
 			return err
 		}
-		text := fmt.Sprintf("%d messages are back", done.Done)
+		text := fmt.Sprintf("restored %d messages", done.Done)
 		if done.Busy > 0 {
-			text += fmt.Sprintf("; %d are with consumers, or held by a transaction, and stay in the bin until that ends", done.Busy)
+			text += fmt.Sprintf("; %d are held by consumers or by a transaction, and stay in the bin until they are released", done.Busy)
 		}
 		return failIfSkipped(printResult(c, "%s", text), int(done.Busy))
 	}
@@ -68,13 +68,13 @@ repeated: no message comes twice.`,
 }
 
 func binDeleteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "delete ID", Short: "Delete for good what is in the bin", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "delete ID", Short: "Permanently delete an entry of the bin", Args: cobra.ExactArgs(1)}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"bin", args[0]}, nil, nil, nil); err != nil {
 			return err
 		}
-		return printResult(c, "%s is deleted for good", args[0])
+		return printResult(c, "permanently deleted %s", args[0])
 	}
 	return c
 }

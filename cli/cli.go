@@ -1,7 +1,9 @@
-// Package cli is the command line: one file for each command or family of
-// commands. Commands that run a node are called as ActiveMQ's are; the others
-// look at a cluster, at a store that is not in use, or at a configuration, or
-// send and receive messages.
+// Package cli implements the quorate command line: its flags, its help and its output.
+//
+// Each command or group of commands has its own files. The commands that start and stop a node have
+// the same names as ActiveMQ's. The other commands manage a cluster, send and receive messages, or
+// inspect a configuration or the store of a stopped node. docs/cli.md is generated from the command
+// tree.
 package cli
 
 import (
@@ -19,7 +21,8 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// Version is set by make. A program that "go install" has built knows its module's.
+// Version is the version of the program. The Makefile sets it at link time. After "go install" it
+// is the module version.
 var Version = "dev"
 
 func init() {
@@ -28,7 +31,7 @@ func init() {
 	}
 }
 
-// versionOf returns the version that was set by the build, else the one of the module.
+// versionOf returns the version that the linker set, or else the module version.
 func versionOf(set string, info *debug.BuildInfo) string {
 	if v := info.Main.Version; set == "dev" && v != "" && v != "(devel)" {
 		return v
@@ -36,19 +39,18 @@ func versionOf(set string, info *debug.BuildInfo) string {
 	return set
 }
 
-// An exit is an error that only sets the code of the process, since everything
-// has been said.
+// An exit is an error that only sets the exit status. The command has already printed its result.
 type exit int
 
 // Error implements error.
-func (e exit) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
+func (e exit) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
 
-// Main runs the command that args name and gives the exit code of the process.
+// Main runs the command line args and returns the exit status of the process.
 func Main(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return Run(ctx, node.World{}, args, stdout, stderr)
 }
 
-// Run is Main with a node that lives in the given world.
+// Run is like Main, but a node that it starts uses world as its environment.
 func Run(ctx context.Context, world node.World, args []string, stdout, stderr io.Writer) int {
 	root := New(world)
 	root.SetArgs(args)
@@ -70,10 +72,10 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 		fmt.Fprintln(stderr, "quorate: "+printable(strings.NewReplacer(context.Canceled.Error(), "interrupted", "\n", "; ").Replace(err.Error())))
 		return int(exitInterrupted)
 	case errors.As(err, &refused):
-		fmt.Fprintf(stderr, "%v\nquorate: a node does not start with this configuration\n", err)
+		fmt.Fprintf(stderr, "%v\nquorate: a node cannot start with this configuration\n", err)
 		return 1
 	}
-	for i, line := range strings.Split(err.Error(), "\n") { // which may have a name that a client chose
+	for i, line := range strings.Split(err.Error(), "\n") { // the text may contain names that a client chose
 		if i == 0 {
 			line = "quorate: " + line
 		}
@@ -85,13 +87,14 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 	return 1
 }
 
-// A usageError is a command line that means nothing, so that nothing was done. The exit code
-// is 2, which no answer of a command has.
+// A usageError reports an invalid command line. The command has changed nothing. The exit status is
+// 2, which no command uses for a result.
 type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
 
-// strict makes commands that only hold others refuse names that they do not know.
+// rejectUnknownCommands makes every command group in c report an unknown subcommand as a usage
+// error.
 func rejectUnknownCommands(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		rejectUnknownCommands(sub)
@@ -112,19 +115,19 @@ func rejectUnknownCommands(c *cobra.Command) {
 	}
 }
 
-// New gives the tree of commands. The one that runs a node does so in world.
+// New returns the command tree. The command that runs a node uses world as the node's environment.
 func New(world node.World) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "quorate",
 		Short: "A highly available message broker",
-		Long: `Quorate is a highly available message broker. Nodes hold the same durable store;
-one of them is the master and serves clients, and another takes over when it dies.
-It is configured by ActiveMQ's activemq.xml, or by flags alone.
+		Long: `Quorate is a highly available message broker. All nodes of a cluster hold the same durable
+store. One node is the master and serves clients. If it fails, another node takes over.
+Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
 
-  quorate demo                                    three nodes on this machine
-  quorate start --config conf/activemq.xml        a node in the background
-  quorate cluster status                          who is master, who is missing
-  quorate drill                                   exercise a failover, get a score`,
+  quorate demo                                    run three nodes on this machine
+  quorate start --config conf/activemq.xml        start a node in the background
+  quorate cluster status                          show the master and the state of each node
+  quorate drill                                   test a failover and measure its effect`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       Version,
@@ -134,11 +137,11 @@ It is configured by ActiveMQ's activemq.xml, or by flags alone.
 		return usageError{fmt.Errorf("%w; see %s --help", err, c.CommandPath())}
 	})
 	root.AddGroup(
-		&cobra.Group{ID: "node", Title: "A node:"},
-		&cobra.Group{ID: "cluster", Title: "A cluster:"},
-		&cobra.Group{ID: "message", Title: "Messages:"},
-		&cobra.Group{ID: "file", Title: "Files:"},
-		&cobra.Group{ID: "task", Title: "As in ActiveMQ:"},
+		&cobra.Group{ID: "node", Title: "Node commands:"},
+		&cobra.Group{ID: "cluster", Title: "Cluster commands:"},
+		&cobra.Group{ID: "message", Title: "Messaging commands:"},
+		&cobra.Group{ID: "file", Title: "Backup, store and configuration commands:"},
+		&cobra.Group{ID: "task", Title: "ActiveMQ-compatible tasks:"},
 	)
 	add := func(group string, commands ...*cobra.Command) {
 		for _, c := range commands {

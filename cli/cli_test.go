@@ -14,30 +14,30 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
-// asBinary makes the test binary be the binary, so that commands run as the
-// processes that they are.
+// asBinary is the environment variable that makes the test binary act as quorate, so that tests can
+// run commands as real processes.
 const asBinary = "TEST_AS_QUORATE"
 
 func TestMain(m *testing.M) {
-	defaultsDir = "/nonexistent" // Debian's ActiveMQ may be installed, with a user of its own
+	defaultsDir = "/nonexistent" // Debian's ActiveMQ package may be installed, and its settings would switch the user
 	if os.Getenv(asBinary) != "" {
 		os.Exit(Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}
 	lowerPriority = func() {}
-	for _, v := range os.Environ() { // what is for tests: the binary would warn of it
+	for _, v := range os.Environ() { // the binary would warn about variables that only tests use
 		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "QUORATE_") {
 			_ = os.Unsetenv(name)
 		}
 	}
 	if os.Getenv("GORACE") == "" {
-		_ = os.Setenv("GORACE", "atexit_sleep_ms=10") // a command that has ended would wait for a second
+		_ = os.Setenv("GORACE", "atexit_sleep_ms=10") // by default, the race detector delays each exit by one second
 	}
 	os.Exit(m.Run())
 }
 
-// quorate runs a command and gives what it wrote and its exit code.
+// quorate runs a command in a child process, and returns its output and its exit status.
 func quorate(t *testing.T, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	bin, err := os.Executable()
@@ -76,34 +76,34 @@ func TestCommands(t *testing.T) {
 	dir := t.TempDir()
 	for name, c := range map[string]struct {
 		args           []string
-		stdout, stderr string // parts of them
+		stdout, stderr string // substrings of the output
 		code           int
 	}{
-		"no command":         {nil, "cluster", "", 0},
-		"help":               {[]string{"help", "start"}, "--broker-name", "", 0},
-		"version":            {[]string{"version"}, "quorate " + Version, "", 0},
-		"--version":          {[]string{"--version"}, "quorate " + Version, "", 0},
-		"unknown command":    {[]string{"strat"}, "", "start", 2},
-		"unknown flag":       {[]string{"start", "--replica=3"}, "", "unknown flag: --replica; see quorate start --help", 2},
-		"secrets have none":  {[]string{"start", "--security-token=x"}, "", "unknown flag", 2},
-		"stray argument":     {[]string{"console", "activemq"}, "", "the path of an activemq.xml", 2},
-		"two files":          {[]string{"console", "-c", "a", "xbean:file:b"}, "", "given already", 2},
-		"bad definition":     {[]string{"console", "-Dx"}, "", "-Dname=value", 2},
-		"no file":            {[]string{"start", "--config", "nowhere.xml"}, "", "nowhere.xml", 1},
-		"bad value":          {[]string{"start", "--data", dir, "--replicas", "many"}, "", `refused: --replicas=many: "many" is not a whole number`, 1},
-		"not running":        {[]string{"status", "--data", dir}, "not running", "", 1},
-		"nothing to stop":    {[]string{"stop", "--data", dir}, "", "no node is running", 1},
-		"nobody answers":     {[]string{"cluster", "status", "--data", dir}, "", "no node is running here", 1},
-		"restore to where":   {[]string{"restore", dir, "--data", dir}, "", "--store DIR", 2},
-		"not a store":        {[]string{"store", "verify", dir}, "", "not the directory of a store", 1},
-		"bad base port":      {[]string{"demo", "--base-port", "99999"}, "", "--base-port 99999", 2},
-		"bad URL":            {[]string{"producer", "--broker-url", "http://h"}, "", "stomp://host:61613", 1},
-		"durable of nobody":  {[]string{"consumer", "--durable", "d"}, "", "--client-id", 2},
-		"bad header":         {[]string{"producer", "--header", "x"}, "", "name:value", 2},
-		"explain what":       {[]string{"explain", "queue"}, "", "an argument is missing", 2},
-		"a bad selector":     {[]string{"config", "check", "../node/testdata/selector.xml"}, `selector.xml:8: refused: <filteredDestination queue="b">`, "", 1},
-		"… keeps from start": {[]string{"console", "--data", dir, "-c", "../node/testdata/selector.xml"}, "", "selector.xml:8: refused", 1},
-		"refused, and where": {[]string{"start", "xbean:file:../config/testdata/refused.xml"}, "", "refused.xml:20: refused: <myPlugin>", 1},
+		"no command":                        {nil, "cluster", "", 0},
+		"help":                              {[]string{"help", "start"}, "--broker-name", "", 0},
+		"version":                           {[]string{"version"}, "quorate " + Version, "", 0},
+		"--version":                         {[]string{"--version"}, "quorate " + Version, "", 0},
+		"unknown command":                   {[]string{"strat"}, "", "start", 2},
+		"unknown flag":                      {[]string{"start", "--replica=3"}, "", "unknown flag: --replica; see quorate start --help", 2},
+		"no flags for secrets":              {[]string{"start", "--security-token=x"}, "", "unknown flag", 2},
+		"stray argument":                    {[]string{"console", "activemq"}, "", "the path of an activemq.xml", 2},
+		"two files":                         {[]string{"console", "-c", "a", "xbean:file:b"}, "", "already given", 2},
+		"bad definition":                    {[]string{"console", "-Dx"}, "", "-Dname=value", 2},
+		"no file":                           {[]string{"start", "--config", "nowhere.xml"}, "", "nowhere.xml", 1},
+		"bad value":                         {[]string{"start", "--data", dir, "--replicas", "many"}, "", `refused: --replicas=many: "many" is not a whole number`, 1},
+		"not running":                       {[]string{"status", "--data", dir}, "not running", "", 1},
+		"nothing to stop":                   {[]string{"stop", "--data", dir}, "", "no node is running", 1},
+		"no node responds":                  {[]string{"cluster", "status", "--data", dir}, "", "no node is running here", 1},
+		"restore without --store":           {[]string{"restore", dir, "--data", dir}, "", "--store DIR", 2},
+		"not a store":                       {[]string{"store", "verify", dir}, "", "not a store directory", 1},
+		"bad base port":                     {[]string{"demo", "--base-port", "99999"}, "", "--base-port 99999", 2},
+		"bad URL":                           {[]string{"producer", "--broker-url", "http://h"}, "", "stomp://host:61613", 1},
+		"durable without client ID":         {[]string{"consumer", "--durable", "d"}, "", "--client-id", 2},
+		"bad header":                        {[]string{"producer", "--header", "x"}, "", "name:value", 2},
+		"explain without a name":            {[]string{"explain", "queue"}, "", "an argument is missing", 2},
+		"a bad selector":                    {[]string{"config", "check", "../node/testdata/selector.xml"}, `selector.xml:8: refused: <filteredDestination queue="b">`, "", 1},
+		"a bad selector prevents the start": {[]string{"console", "--data", dir, "-c", "../node/testdata/selector.xml"}, "", "selector.xml:8: refused", 1},
+		"refused, with the line":            {[]string{"start", "xbean:file:../config/testdata/refused.xml"}, "", "refused.xml:20: refused: <myPlugin>", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stdout, stderr, code := quorate(t, c.args...)
@@ -124,7 +124,7 @@ func TestConfigCheck(t *testing.T) {
 	} {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			if filepath.Base(file) == "peers.xml" {
-				t.Setenv("QUORATE_SELF", "node1:61619") // this machine is none of its list
+				t.Setenv("QUORATE_SELF", "node1:61619") // this machine is not in the file's list of peers
 			}
 			stdout, stderr, got := quorate(t, "config", "check", "-q", file)
 			if got != code || stderr != "" {
@@ -166,15 +166,16 @@ func TestReference(t *testing.T) {
 		t.Fatal(code, err)
 	}
 	if stdout != string(page) {
-		t.Error("docs/configuration.md is not what config reference prints")
+		t.Error("docs/configuration.md differs from the output of config reference")
 	}
 }
 
-// TestEveryCommandIsExplained: a sentence in the list, and no flag without one.
+// TestEveryCommandIsExplained checks that each top-level command has a summary without a final
+// period.
 func TestEveryCommandIsExplained(t *testing.T) {
 	for _, c := range New(node.World{}).Commands() {
 		if c.Short == "" || strings.HasSuffix(c.Short, ".") {
-			t.Errorf("%s: its line in the list is %q", c.Name(), c.Short)
+			t.Errorf("%s: invalid summary %q", c.Name(), c.Short)
 		}
 	}
 }

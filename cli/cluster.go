@@ -20,12 +20,12 @@ import (
 )
 
 func clusterCommand() *cobra.Command {
-	c := &cobra.Command{Use: "cluster", Short: "Look at a cluster, hand over its leadership, and bring it back after a loss"}
+	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, or recover from lost nodes"}
 	c.AddCommand(clusterStatusCommand(), clusterTransferCommand(), clusterRecoverCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
 	return c
 }
 
-// sockets are the management sockets that a command talks to.
+// sockets holds the flags --config and --data, which select the management sockets of local nodes.
 type sockets struct {
 	file string
 	data []string
@@ -33,12 +33,12 @@ type sockets struct {
 
 func socketsOf(c *cobra.Command) *sockets {
 	s := &sockets{}
-	c.Flags().StringVarP(&s.file, "config", "c", "", "activemq.xml of the node to ask")
-	c.Flags().StringArrayVar(&s.data, "data", nil, "data directory of the node to ask; may be repeated for several nodes of this machine")
+	c.Flags().StringVarP(&s.file, "config", "c", "", "activemq.xml of the node")
+	c.Flags().StringArrayVar(&s.data, "data", nil, "data directory of the node; repeat the flag for several nodes on this machine")
 	return s
 }
 
-// clients gives a client for each node to ask.
+// clients returns a management client for each selected node.
 func (s *sockets) clients() ([]*console.Client, error) {
 	if len(s.data) == 0 {
 		cfg, err := s.configuration()
@@ -58,7 +58,7 @@ func (s *sockets) clients() ([]*console.Client, error) {
 	return all, nil
 }
 
-// configuration is that of the node to ask.
+// configuration returns the paths of the selected node, as its configuration defines them.
 func (s *sockets) configuration() (*config.Config, error) {
 	src, err := s.sources()
 	if err != nil {
@@ -67,11 +67,12 @@ func (s *sockets) configuration() (*config.Config, error) {
 	return config.Locate(src)
 }
 
-// sources are those of the configuration of one node.
+// sources returns the configuration sources of the selected node. It fails if several nodes are
+// selected.
 func (s *sockets) sources() (config.Sources, error) {
 	src := config.Sources{File: s.file, Environ: os.Environ()}
 	if len(s.data) > 1 {
-		return src, usageError{errors.New("--data is for one node here")}
+		return src, usageError{errors.New("this command accepts only one --data")}
 	}
 	for _, dir := range s.data {
 		src.Environ = append(slices.DeleteFunc(src.Environ, func(v string) bool { return strings.HasPrefix(v, "QUORATE_DATA=") }), "QUORATE_DATA="+dir)
@@ -83,8 +84,8 @@ func (s *sockets) sources() (config.Sources, error) {
 	return src, err
 }
 
-// ask gives the status of each node that answers, and the errors of those that
-// do not.
+// queryStatus returns the status and the client of each node that responds, and the errors of the
+// other nodes.
 func queryStatus(ctx context.Context, clients []*console.Client) (answers []console.Status, responders []*console.Client, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -103,19 +104,21 @@ func queryStatus(ctx context.Context, clients []*console.Client) (answers []cons
 func clusterStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Tell who is master, how far each node is, and who is missing",
-		Long: `Asks the node of this machine what it knows of its cluster. Only the master knows
-how far the slaves are. The exit code is 1 if no node answers, or none is master.
-With --complete it is 1 also if a configured node is not a member, is missing, is being
-caught up, or is unfit: one more fault could stop the service then.
+		Short: "Show the master, and the log position and state of each node",
+		Long: `Shows the cluster as the local node sees it. Only the master knows the lag of the slaves.
 
-On a second site the exit code is 1 if the first site does not answer. With --complete it
-is 0 only if the first site confirms, while the command runs, that no entry is missing.`,
+The exit status is 1 if no node responds or there is no master. With --complete, it is also 1
+if a configured node is not a member, is missing, is catching up, or is not eligible for
+election. In those cases one more failure could interrupt service.
+
+On a standby site, the exit status is 1 if the primary site does not respond. With --complete,
+it is 0 only if the primary site confirms, while the command runs, that the standby site has
+every log entry.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print what each node says as JSON")
-	complete := c.Flags().Bool("complete", false, "exit with 1 also if a node is missing, being caught up, or unfit")
+	asJSON := c.Flags().Bool("json", false, "print the status of each node as JSON")
+	complete := c.Flags().Bool("complete", false, "also exit with status 1 if a node is missing, is catching up, or is not eligible for election")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		clients, err := s.clients()
 		if err != nil {
@@ -130,7 +133,7 @@ is 0 only if the first site confirms, while the command runs, that no entry is m
 		}
 		var reasons []string
 		if err != nil {
-			reasons = append(reasons, "a node did not answer")
+			reasons = append(reasons, "a node did not respond")
 		}
 		for i := range answers {
 			answers[i] = confirmedSite(c.Context(), responders[i], answers[i])
@@ -143,7 +146,7 @@ is 0 only if the first site confirms, while the command runs, that no entry is m
 		err = cmp.Or(show(), clusterExitStatus(bestInformed(answers), *complete))
 		if *complete && len(reasons) > 0 {
 			slices.Sort(reasons)
-			fmt.Fprintf(c.ErrOrStderr(), "quorate: not complete: %s\n", printable(strings.Join(slices.Compact(reasons), "; ")))
+			fmt.Fprintf(c.ErrOrStderr(), "quorate: the cluster is not complete: %s\n", printable(strings.Join(slices.Compact(reasons), "; ")))
 			return cmp.Or(err, error(exit(1)))
 		}
 		return err
@@ -151,7 +154,7 @@ is 0 only if the first site confirms, while the command runs, that no entry is m
 	return c
 }
 
-// printCluster prints the cluster as the best informed of the nodes sees it.
+// printCluster prints the cluster as the node that bestInformed chooses sees it.
 func printCluster(out io.Writer, answers []console.Status) error {
 	st := bestInformed(answers)
 	paint := paintFor(out)
@@ -165,7 +168,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	}
 	fmt.Fprintf(out, "%s\n", st.Guarantee)
 	if encrypted(st) {
-		fmt.Fprintf(out, "the links of %s to other nodes are encrypted\n", st.Node)
+		fmt.Fprintf(out, "the replication connections of %s are encrypted\n", st.Node)
 	}
 	fmt.Fprintln(out)
 	var rows [][]string
@@ -208,14 +211,14 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	return nil
 }
 
-// encrypted reports whether a node has links, all over TLS.
+// encrypted reports whether a node has replication connections and all of them use TLS.
 func encrypted(st console.Status) bool {
 	links := slices.DeleteFunc(slices.Clone(st.Members), func(m console.Member) bool { return !m.Up || m.Seat == st.Node })
 	return len(links) > 0 && !slices.ContainsFunc(links, func(m console.Member) bool { return !m.Encrypted })
 }
 
-// bestInformed is the master, the one with the highest term if two think that
-// they are; else whoever has the highest term.
+// bestInformed returns the status with the highest term. Within that term it prefers the master's
+// status.
 func bestInformed(answers []console.Status) console.Status {
 	return slices.MaxFunc(answers, func(a, b console.Status) int {
 		if a.Term != b.Term {
@@ -234,7 +237,8 @@ func bestInformed(answers []console.Status) console.Status {
 	})
 }
 
-// forever is how long a node is silent, in milliseconds, that was never heard.
+// neverSeen is a threshold in milliseconds. A member with a longer SilentFor has never been in
+// contact.
 const neverSeen = int64(10000 * time.Hour / time.Millisecond)
 
 func memberRow(m console.Member, st console.Status) []string {
@@ -245,7 +249,7 @@ func memberRow(m console.Member, st console.Status) []string {
 	state := "up"
 	switch {
 	case m.Vacant:
-		role, state = "", "vacant: nobody has taken this seat"
+		role, state = "", "vacant: no node has joined as this member"
 	case !m.Up && m.SilentFor > 0 && m.SilentFor < neverSeen:
 		state = fmt.Sprintf("missing for %v", (time.Duration(m.SilentFor) * time.Millisecond).Round(time.Second))
 	case !m.Up:
@@ -253,7 +257,7 @@ func memberRow(m console.Member, st console.Status) []string {
 	case m.Learning:
 		state = "catching up"
 	case m.Unfit != "":
-		state = "unfit: " + m.Unfit
+		state = "not eligible for election: " + m.Unfit
 	}
 	lag := "-"
 	if st.Role == console.Master && m.Up {
@@ -273,15 +277,15 @@ func memberRow(m console.Member, st console.Status) []string {
 func clusterTransferCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "transfer [NODE]",
-		Short: "Hand the leadership to another node",
-		Long: `Hands the leadership to the named node (as cluster status names it), or to the
-best slave. Clients see a reconnect. The command is given to the master: run it
-on the master's machine.`,
+		Short: "Transfer leadership to another node",
+		Long: `Transfers leadership to NODE, or to the best slave if NODE is omitted. Write NODE as
+'quorate cluster status' shows it. All clients have to reconnect. Run the command on the
+master's machine.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	s := socketsOf(c)
 	var timeout time.Duration
-	periodVar(c.Flags(), &timeout, "timeout", 30*time.Second, "how long to wait until the other node leads")
+	periodVar(c.Flags(), &timeout, "timeout", 30*time.Second, "how long to wait until the other node is master")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		to := ""
 		if len(args) > 0 {
@@ -307,25 +311,25 @@ func transfer(ctx context.Context, out io.Writer, clients []*console.Client, to 
 	if i < 0 {
 		master := answers[0].Master
 		if master == "" {
-			return errors.New("there is no master that could hand over")
+			return errors.New("cannot transfer leadership: there is no master")
 		}
-		return fmt.Errorf("%s is not the master: run this on the machine of %s", answers[0].Node, master)
+		return fmt.Errorf("%s is not the master: run this command on the machine of %s", answers[0].Node, master)
 	}
 	began := time.Now()
 	after, err := responders[i].Transfer(ctx, to)
 	if err != nil {
-		return fmt.Errorf("hand over from %s: %w", answers[i].Node, err)
+		return fmt.Errorf("transfer leadership from %s: %w", answers[i].Node, err)
 	}
 	next, err := nextMaster(ctx, responders[i], after, answers[i].Node)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s has handed over to %s in %v\n", answers[i].Node, next, time.Since(began).Round(time.Millisecond))
+	fmt.Fprintf(out, "%s transferred leadership to %s in %v\n", answers[i].Node, next, time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
-// nextMaster waits until a node that handed over knows the next master. A node of
-// an earlier version answers before it does.
+// nextMaster polls the old master until it reports a new master. A node of an earlier version
+// responds to the transfer request before it knows the new master.
 func nextMaster(ctx context.Context, c *console.Client, st console.Status, old string) (string, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -333,7 +337,7 @@ func nextMaster(ctx context.Context, c *console.Client, st console.Status, old s
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return "", fmt.Errorf("%s was told to hand over, and no other node is the master yet: see quorate cluster status", old)
+			return "", fmt.Errorf("%s accepted the leadership transfer, but no other node is master yet: see quorate cluster status", old)
 		}
 		if next, err := c.Status(ctx); err == nil {
 			st = next

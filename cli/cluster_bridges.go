@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// printBridges tells how a master gets on with the brokers that it forwards messages to.
+// printBridges prints the state of the master's network bridges to other brokers.
 func printBridges(out io.Writer, all []console.Bridge) error {
 	if len(all) == 0 {
 		return nil
@@ -31,5 +31,5 @@ func printBridges(out io.Writer, all []console.Bridge) error {
 		rows = append(rows, []string{b.Connector, b.URL, b.Broker, strconv.FormatUint(b.Forwarded, 10), fetched, strconv.Itoa(b.UnderWay), state})
 	}
 	fmt.Fprintln(out)
-	return printTable(out, []string{"NETWORK", "URL", "BROKER", "FORWARDED", "FETCHED", "UNDER WAY", "STATE"}, rows, nil)
+	return printTable(out, []string{"NETWORK", "URL", "BROKER", "FORWARDED", "FETCHED", "IN FLIGHT", "STATE"}, rows, nil)
 }

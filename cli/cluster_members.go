@@ -17,15 +17,18 @@ import (
 func clusterReplaceCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "replace NODE",
-		Short: "Give up the place of a node whose disk is lost",
-		Long: `Gives up the place of a node, as cluster status names it, whose store is lost for good.
-A node that comes back to its own place without a store needs no command: the master
-feeds it. This one is for two other cases:
+		Short: "Remove a node whose store is permanently lost, so that it can be replaced",
+		Long: `Removes NODE from the members of the cluster. Write NODE as 'quorate cluster status' shows it.
+Do this only if the node's store is permanently lost.
 
-  - Another machine, with another name, is to take the place. Run it on the master.
-  - A cluster of two lost one disk. It has no master, since both are needed. Run it on the
-    machine of the other node: that has all that was confirmed, and goes on alone until the
-    lost one is back, empty. If the lost disk turns up again, its store is refused.`,
+A node that returns under the same name with an empty store does not need this command,
+because the master sends it a snapshot. Use the command in two other cases:
+
+  - A machine with a different name replaces the node. Run the command on the master.
+  - A two-node cluster has lost one disk, and has no master because it needs both nodes.
+    Run the command on the surviving node, which has every confirmed message. That node
+    serves alone until the lost node returns with an empty store. If the lost disk is
+    found again, its store is rejected.`,
 		Args: cobra.ExactArgs(1),
 	}
 	return membershipCommand(c, confirmReplace, func(args []string) map[string]string {
@@ -36,18 +39,19 @@ feeds it. This one is for two other cases:
 func clusterInitCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "init",
-		Short: "Found a cluster without waiting for all of its nodes",
-		Long: `Nodes that know each other by a list found their cluster when all are there. This command
-has the node of this machine found it as soon as a majority is there.
+		Short: "Bootstrap a cluster without waiting for all of its nodes",
+		Long: `A cluster with a static list of peers bootstraps when all its nodes are running. This command
+makes the local node bootstrap the cluster as soon as a majority is running.
 
-On a node that ran alone, and now waits for the others to be there without stores of their
-own, it decides that the cluster goes on with the messages of this node.
+The command also resolves two other situations:
 
-On a restored or recovered node that has seen another such node serve, it decides that this
-node serves as soon as the other one is stopped.
+  - A node that ran alone is waiting for the other nodes to start with empty stores.
+    The cluster then continues with the messages of this node.
+  - A restored or recovered node has detected another such node that is serving.
+    This node then serves as soon as the other node is stopped.
 
-Run it on one node only, and never to replace a cluster whose messages you want: if a node
-that is missing has them, they stay behind.`,
+Run the command on one node only. Never use it to replace a cluster whose messages you still
+need: messages that are stored only on a missing node will not be part of the new cluster.`,
 		Args: cobra.NoArgs,
 	}
 	return membershipCommand(c, confirmInit, func([]string) map[string]string {
@@ -59,19 +63,20 @@ func confirmReplace(st console.Status, args []string) (confirmation, error) {
 	var names []string
 	for _, m := range st.Members {
 		if strings.EqualFold(m.Seat, args[0]) {
-			return confirmation{"The store of " + m.Seat + " will no longer count for the cluster. Continue only if that store is lost permanently.",
-				"Give up the seat of", m.Seat}, nil
+			return confirmation{"The store of " + m.Seat + " will no longer be part of the cluster. Continue only if that store is permanently lost.",
+				"Remove the member", m.Seat}, nil
 		}
 		names = append(names, m.Seat)
 	}
-	return confirmation{}, fmt.Errorf("no node is called %q; the members are: %s", args[0], cmp.Or(strings.Join(names, ", "), "none"))
+	return confirmation{}, fmt.Errorf("no member is named %q; the members are: %s", args[0], cmp.Or(strings.Join(names, ", "), "none"))
 }
 
 func confirmInit(st console.Status, _ []string) (confirmation, error) {
 	return confirmation{"Messages that are stored only on other nodes will be left out.", "Initialize the cluster from the node", st.Node}, nil
 }
 
-// decides makes a command that asks a person and tells the node.
+// membershipCommand completes c as a command that asks for confirmation and then sends a membership
+// request to a local node. It prefers the master.
 func membershipCommand(c *cobra.Command, prompt func(console.Status, []string) (confirmation, error), request func(args []string) map[string]string) *cobra.Command {
 	s := socketsOf(c)
 	var yes bool

@@ -25,21 +25,22 @@ import (
 )
 
 const (
-	podPollInterval    = 250 * time.Millisecond // between looks at the node
-	podRefreshInterval = 30 * time.Second       // after it a label is written anew: somebody may have changed it
+	podPollInterval    = 250 * time.Millisecond // how often the node's role is checked
+	podRefreshInterval = 30 * time.Second       // how often an unchanged label is rewritten, in case it was edited
 	podAccountDir      = "/var/run/secrets/kubernetes.io/serviceaccount"
 )
 
-// podCommand keeps a label on a pod of Kubernetes. A Service can select by it and so lead to the master, while
-// slaves stay ready: else nobody could update a cluster one pod after the other.
+// podCommand returns the command that keeps the node's role in a label of its Kubernetes pod. A
+// Service can use the label to select the master while the slaves stay ready. If slaves were
+// reported as not ready instead, a rolling update could not proceed.
 func podCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "label-pod", Short: "Keep the role of the node as a label on its pod of Kubernetes", Args: cobra.NoArgs,
-		Long: "Runs beside a node in the same pod, and writes master or slave into a label of the pod, for a\nService that leads to the master. POD_NAME and POD_NAMESPACE say which pod it is.",
+		Use: "label-pod", Short: "Keep a label of the Kubernetes pod set to the node's role", Args: cobra.NoArgs,
+		Long: "Runs next to a node in the same pod, and sets a label of the pod to master or slave. A Service\ncan use the label to select the master. The variables POD_NAME and POD_NAMESPACE identify the pod.",
 	}
 	s := socketsOf(c)
 	label := c.Flags().String("label", "quorate-role", "name of the label")
-	files := c.Flags().String("account", podAccountDir, "directory with the token and the certificate of the pod's service account")
+	files := c.Flags().String("account", podAccountDir, "directory with the token and the CA certificate of the pod's service account")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		p, err := newPod(*label, *files)
 		if err != nil {
@@ -57,9 +58,9 @@ func podCommand() *cobra.Command {
 	return c
 }
 
-// A pod is one of Kubernetes, with the way to its API.
+// A pod is a client for one pod in the Kubernetes API.
 type pod struct {
-	url, label, token string // token is the file that has it: Kubernetes writes a new one now and then
+	url, label, token string // token is a file name, because Kubernetes rotates the token
 	http              *http.Client
 }
 
@@ -67,7 +68,7 @@ func newPod(label, files string) (*pod, error) {
 	values := map[string]string{}
 	for _, name := range []string{"POD_NAME", "POD_NAMESPACE", "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"} {
 		if values[name] = os.Getenv(name); values[name] == "" {
-			return nil, usageError{fmt.Errorf("%s is not set: this command runs in a pod of Kubernetes", name)}
+			return nil, usageError{fmt.Errorf("%s is not set: this command must run in a Kubernetes pod", name)}
 		}
 	}
 	caFile := filepath.Join(files, "ca.crt")
@@ -77,7 +78,7 @@ func newPod(label, files string) (*pod, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s has no certificate", caFile)
+		return nil, fmt.Errorf("%s contains no certificate", caFile)
 	}
 	return &pod{
 		url: "https://" + net.JoinHostPort(values["KUBERNETES_SERVICE_HOST"], values["KUBERNETES_SERVICE_PORT"]) +
@@ -87,7 +88,8 @@ func newPod(label, files string) (*pod, error) {
 	}, nil
 }
 
-// follow writes the role whenever it has changed, until ctx ends. What Kubernetes refuses is told once, and tried again.
+// syncLabel writes the label whenever the node's role changes, until ctx ends. It retries a failed
+// write, and logs a repeated error only once.
 func (p *pod) syncLabel(ctx context.Context, node *console.Client, log io.Writer) {
 	var written, reported string
 	var at time.Time
@@ -107,12 +109,12 @@ func (p *pod) syncLabel(ctx context.Context, node *console.Client, log io.Writer
 				problem = err.Error()
 			} else {
 				if role != written {
-					fmt.Fprintf(log, "This pod has the label %s=%s\n", p.label, role)
+					fmt.Fprintf(log, "Set the pod label %s=%s\n", p.label, role)
 				}
 				written, at = role, time.Now()
 			}
 			if problem != "" && problem != reported && ctx.Err() == nil {
-				fmt.Fprintf(log, "The label %s=%s cannot be written, and is tried again: %s\n", p.label, role, problem)
+				fmt.Fprintf(log, "Cannot set the pod label %s=%s, will retry: %s\n", p.label, role, problem)
 			}
 			reported = problem
 		}
@@ -124,7 +126,7 @@ func (p *pod) syncLabel(ctx context.Context, node *console.Client, log io.Writer
 	}
 }
 
-// write sets the label.
+// setLabel sets the pod's label to role.
 func (p *pod) setLabel(ctx context.Context, role string) error {
 	token, err := os.ReadFile(p.token)
 	if err != nil {

@@ -24,24 +24,25 @@ import (
 func clusterRecoverCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover [DIR...]",
-		Short: "Make a new cluster out of the best store that is left, after a majority was lost",
-		Long: `A cluster serves while more than half of its nodes have their stores. When the others
-are lost for good, this command makes a new cluster out of the best store that is left.
-DIR is a store directory, or a data directory with one in it. Without one it is that of
-this machine's node. Give the stores of several nodes if this machine reaches them.
+		Short: "Create a new cluster from the best surviving store after a majority is lost",
+		Long: `A cluster is available while a majority of its nodes have their stores. If a majority is
+permanently lost, this command creates a new cluster from the most up-to-date surviving store.
 
-It tells how far each store is and what may be lost, and asks before it does anything.
-The old directory is kept as it was, under another name. The node serves alone after its
-next start, and takes in the others as they come, if they are empty. Former members that
-come back with their stores are refused.
+DIR is a store directory, or a data directory that contains one. The default is the store of
+the local node. If this machine can access the stores of several nodes, name all of them.
 
-First make sure that the other disks are lost, and not only away or not mounted. Run it
-for one node only. It may be interrupted and repeated.`,
+The command shows the log position of each store and the data that may be lost, and asks for
+confirmation. It keeps the old store under another name. After its next start, the node serves
+alone and adds the other nodes when they start with empty stores. Former members that return
+with their old stores are rejected.
+
+First make sure that the other disks are really lost, and not just unreachable or unmounted.
+Run the command for one node only. If it is interrupted, run it again.`,
 	}
 	r := &recoverRun{}
 	s := socketsOf(c)
 	addYesFlag(c, &r.yes)
-	c.Flags().BoolVar(&r.json, "json", false, "print what is there, and what may be lost, as JSON; changes nothing without --yes")
+	c.Flags().BoolVar(&r.json, "json", false, "print the stores and the possible data loss as JSON; changes nothing without --yes")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := interruptible(c.Context())
 		defer stop()
@@ -55,7 +56,7 @@ for one node only. It may be interrupted and repeated.`,
 	return c
 }
 
-// A recovery is one run of the command.
+// A recoverRun holds the flags and the streams of one run of cluster recover.
 type recoverRun struct {
 	ctx       context.Context
 	in        io.Reader
@@ -63,7 +64,8 @@ type recoverRun struct {
 	yes, json bool
 }
 
-// directories returns the stores that were named, or that of the configured node.
+// directories returns the store directories that args and --data name, or else the store of the
+// configured node.
 func (r *recoverRun) directories(s *sockets, args []string) ([]string, error) {
 	args = append(args, s.data...)
 	if len(args) == 0 {
@@ -82,7 +84,7 @@ func (r *recoverRun) directories(s *sockets, args []string) ([]string, error) {
 		if abs, err = findStore(abs); err != nil {
 			return nil, err
 		}
-		if path, err := filepath.EvalSymlinks(abs); err == nil { // the new store is to be on the same disk
+		if path, err := filepath.EvalSymlinks(abs); err == nil { // the new store must be created on the same disk
 			abs = path
 		}
 		if !slices.Contains(dirs, abs) {
@@ -98,7 +100,7 @@ func (r *recoverRun) run(dirs []string) error {
 		return r.explainLock(err)
 	}
 	if completed != "" {
-		fmt.Fprintf(r.out, "%s: the recovery that was interrupted is complete now\n", completed)
+		fmt.Fprintf(r.out, "%s: completed the interrupted recovery\n", completed)
 		return nil
 	}
 	plan, err := recovery.Prepare(recovery.Disk, dirs)
@@ -124,22 +126,22 @@ func (r *recoverRun) run(dirs []string) error {
 	}
 	if !r.json {
 		fmt.Fprintf(r.out, `
-%s has the store of a new cluster. The former one is in %s, as it was.
-Start this node: it serves alone after a few seconds. Then start the others without their
-former stores: move those away, if there are any.
+%s now holds the store of a new cluster. The old store was moved to %s.
+Start this node: it will serve alone after a few seconds. Then move the old stores of the
+other nodes away, if they still exist, and start those nodes.
 `, plan.Report.Best, old)
 	}
 	return nil
 }
 
-// tellRunning prints what the node that uses a store knows of the others, whose stores may
-// be better.
+// printRunningNode prints the cluster as the node that uses the store in dir sees it. Other nodes
+// may have more recent stores. It returns an error if the cluster has a master.
 func (r *recoverRun) printRunningNode(dir string) error {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
 	st, err := console.NewClient(filepath.Join(filepath.Dir(dir), "quorate.sock")).Status(ctx)
 	if err != nil {
-		return nil // the caller says that there is a node
+		return nil // the caller reports that the store is in use
 	}
 	if st.Master != "" {
 		return fmt.Errorf("the cluster has a master, %s: there is nothing to recover", st.Master)
@@ -148,11 +150,12 @@ func (r *recoverRun) printRunningNode(dir string) error {
 }
 
 func confirmRecover(dir string) confirmation {
-	return confirmation{"Messages that are not in this store will be left out. Continue only if no better store can be brought back.", "Create a new cluster from the store", dir}
+	return confirmation{"Messages that are not in this store will be left out. Continue only if no more recent store can be recovered.", "Create a new cluster from the store", dir}
 }
 
-// interruptible returns a context that ends when a person interrupts the command, or the terminal goes. What the
-// command has begun would stay otherwise, and keep the room of tables that the node gives up.
+// interruptible returns a context that is cancelled by Ctrl-C, SIGTERM or a terminal hangup, so
+// that the command can remove its temporary files. Leftover hard links would keep the disk space of
+// tables that the node later deletes.
 func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 }
@@ -166,7 +169,7 @@ func (r *recoverRun) explainLock(err error) error {
 	return errors.Join(err, r.printRunningNode(locked.Dir))
 }
 
-// show prints a prospect.
+// printReport prints the stores and the data that the recovery may lose.
 func (r *recoverRun) printReport(p *recovery.Report) error {
 	if r.json {
 		return printJSON(r.out, p)
@@ -175,54 +178,54 @@ func (r *recoverRun) printReport(p *recovery.Report) error {
 	for _, s := range p.Stores {
 		state := cmp.Or(s.Trouble, s.Damage)
 		if s.Directory == p.Best {
-			state = "the best one"
+			state = "selected"
 		}
 		rows = append(rows, []string{s.Directory, s.Node, strconv.FormatUint(s.Term, 10), strconv.FormatUint(s.Entry, 10), state})
 	}
-	if err := printTable(r.out, []string{"STORE", "NODE", "TERM", "ENTRY", ""}, rows, nil); err != nil {
+	if err := printTable(r.out, []string{"STORE", "NODE", "TERM", "LAST ENTRY", ""}, rows, nil); err != nil {
 		return err
 	}
 	fmt.Fprintf(r.out, "\n%s has %d messages", p.Best, p.Messages)
 	if p.Newest != nil {
-		fmt.Fprintf(r.out, ", the newest of %s", p.Newest.Format(time.DateTime))
+		fmt.Fprintf(r.out, ", the newest sent at %s", p.Newest.Format(time.DateTime))
 	}
 	fmt.Fprint(r.out, ".")
 	if p.Nodes > 1 {
 		fmt.Fprintf(r.out, "\nIts cluster had %d nodes.", p.Nodes)
 	}
 	if p.Nodes > 1 && len(p.Missing) > 0 {
-		fmt.Fprintf(r.out, " Not given here are the stores of %s.", strings.Join(p.Missing, ", "))
+		fmt.Fprintf(r.out, " No intact store was given for %s.", strings.Join(p.Missing, ", "))
 	}
 	fmt.Fprintf(r.out, "\n\n%s\n", describeLoss(p))
 	return nil
 }
 
-// loss says what may be lost.
+// describeLoss describes the data that the recovery may lose.
 func describeLoss(p *recovery.Report) string {
 	best := p.BestStore()
 	if p.Complete {
-		return "Nothing that was confirmed is lost: this store has all of it, unless one of those above was put back from an older copy."
+		return "No confirmed data is lost: this store has all of it, unless one of the stores above was restored from an older copy."
 	}
 	if best.Damage != "" && p.Nodes == 1 {
-		return fmt.Sprintf("The log of this store is damaged (%s). Entries up to %d can be read: what was confirmed after them is lost.", best.Damage, best.Entry)
+		return fmt.Sprintf("The log of this store is damaged (%s). It is readable up to entry %d. Data that was confirmed after that entry is lost.", best.Damage, best.Entry)
 	}
-	byMissing := ", by nodes whose stores are missing"
+	byMissing := " by the nodes whose stores are missing"
 	if p.Nodes == 1 {
 		byMissing = ""
 	}
-	text := fmt.Sprintf("Lost is what was confirmed after entry %d of term %d%s. "+
-		"An entry has one message or several,\nor acknowledgements: what was consumed there may come again.", best.Entry, best.Term, byMissing)
+	text := fmt.Sprintf("Any data that was confirmed after entry %d of term %d%s is lost.\n"+
+		"An entry holds messages or acknowledgements, so consumed messages may also be redelivered.", best.Entry, best.Term, byMissing)
 	if p.GivenUp {
-		return text + "\nA person has given up this cluster before, and made another one out of one of its stores. That one has what was confirmed since."
+		return text + "\nAn earlier recovery has already replaced this cluster with a new cluster. The new cluster has the data that was confirmed since then."
 	}
 	if p.MasterLost == nil {
-		return text + "\nIt is not known how much that is."
+		return text + "\nThe amount of lost data is unknown."
 	}
 	at := p.MasterLost.Format(time.DateTime)
 	if !p.BehindMaster() {
-		return fmt.Sprintf("%s\nThis node lost its last master on %s, and had everything then. Only what was confirmed later is lost.", text, at)
+		return fmt.Sprintf("%s\nThis node lost contact with its last master at %s, and was up to date at that time. Only data that was confirmed later is lost.", text, at)
 	}
-	return fmt.Sprintf("%s\nThis node lost its last master on %s. The master's log ended with entry %d then: %d entries are missing, and what was confirmed later.",
+	return fmt.Sprintf("%s\nThis node lost contact with its last master at %s. The master's log then ended at entry %d, so %d entries and all data that was confirmed later are lost.",
 		text, at, p.MasterEntry, p.MasterEntry-min(best.Entry, p.MasterEntry))
 }
 

@@ -22,8 +22,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A node alone whose log is damaged does not begin anew: it says so, and goes on with what can
-// be read when a person has decided that.
+// A single node with a damaged log must not start with an empty store. It reports the damage, and
+// continues with the readable data after the operator has run cluster recover.
 func TestDamagedLogOfSingleNode(t *testing.T) {
 	ports, err := proc.Ports(1)
 	if err != nil {
@@ -31,7 +31,7 @@ func TestDamagedLogOfSingleNode(t *testing.T) {
 	}
 	address := "127.0.0.1:" + strconv.Itoa(ports[0])
 	data := filepath.Join(t.TempDir(), "data")
-	defer quorate(t, "stop", "--data", data) // if a part of the test has failed
+	defer quorate(t, "stop", "--data", data) // in case the test fails early
 	start := []string{"start", "--wait", "2m", "--data", data, "--stomp", address}
 	must(t, start...)
 	for _, text := range []string{"the first", "the second", "the third"} {
@@ -46,19 +46,19 @@ func TestDamagedLogOfSingleNode(t *testing.T) {
 		return strings.Contains(out, "quorate cluster recover")
 	}
 	if !waitUntil(t.Context(), 2*time.Minute, reported) {
-		t.Fatal("a node with a damaged log does not say what to do")
+		t.Fatal("the status of a node with a damaged log does not mention cluster recover")
 	}
 	must(t, "stop", "--data", data)
 	if out := must(t, "cluster", "recover", data, "--yes"); !strings.Contains(out, "has 1 messages") {
-		t.Errorf("announced:\n%s", out)
+		t.Errorf("unexpected report:\n%s", out)
 	}
 	must(t, start...)
 	if got := must(t, "consumer", "--broker-url", "stomp://"+address, "--destination", "/queue/q", "--count", "1", "--print"); got != "the first\n" {
-		t.Errorf("what is left is %q", got)
+		t.Errorf("the recovered message is %q", got)
 	}
 }
 
-// Of several stores that one is the best which has most, also if its log is damaged behind that.
+// The store with the most readable entries is chosen, even if the rest of its log is damaged.
 func TestRecoverComparesDamagedLogs(t *testing.T) {
 	table := &seat.Table{Cluster: seat.NewCluster(), Replicas: 3, Version: 1, Seats: []seat.Seat{{Name: "a", ID: 1}, {Name: "b", ID: 2}, {Name: "c", ID: 3}}}
 	var dirs []string
@@ -83,11 +83,11 @@ func TestRecoverComparesDamagedLogs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p.Best != dirs[1] || p.Stores[1].Entry != 19 || p.Stores[2].Entry != 14 {
-		t.Errorf("announced:\n%s", &out)
+		t.Errorf("unexpected report:\n%s", &out)
 	}
 }
 
-// keepEntries makes a store whose index ends with entry 9, and its log with another one.
+// makeStore creates a store whose index ends at entry 9 and whose log ends at entry last.
 func makeStore(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 	t.Helper()
 	s, err := store.Open(filepath.Join(dir, storedir.State), store.Options{})
@@ -95,7 +95,7 @@ func makeStore(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 		t.Fatal(err)
 	}
 	s.Settle(9, 3, append([]byte{1, 0}, table.Append(nil)...))                     // see replica.encodeMembership
-	if _, _, _, err := s.Checkpoint(filepath.Join(t.TempDir(), "x")); err != nil { // has it in the index
+	if _, _, _, err := s.Checkpoint(filepath.Join(t.TempDir(), "x")); err != nil { // flushes the state to the index
 		t.Fatal(err)
 	}
 	log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{})
@@ -115,7 +115,7 @@ func makeStore(t *testing.T, dir string, table *seat.Table, last wal.Index) {
 	}
 }
 
-// spoil changes a bit of a text in the log of a store.
+// corruptLog flips one bit of text in the log of a store.
 func corruptLog(t *testing.T, dir, text string) {
 	t.Helper()
 	segments, err := filepath.Glob(filepath.Join(dir, storedir.Log, "*.wal"))

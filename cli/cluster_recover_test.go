@@ -18,7 +18,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// The new store is made on the disk of the old one, wherever a link to that stands.
+// If the store directory is a symbolic link, the new store is created next to the link's target, on
+// the same disk.
 func TestRecoverThroughSymlink(t *testing.T) {
 	disk, data := t.TempDir(), t.TempDir()
 	if err := os.MkdirAll(filepath.Join(disk, "leveldb", storedir.Log), 0o755); err != nil {
@@ -34,7 +35,8 @@ func TestRecoverThroughSymlink(t *testing.T) {
 	}
 }
 
-// withoutLog makes the store of a node that found its log damaged and put it aside.
+// storeWithoutLog creates the store of a node that has detected a damaged log and has moved the log
+// aside.
 func storeWithoutLog(t *testing.T) (dir string, table *seat.Table) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "leveldb")
@@ -44,7 +46,7 @@ func storeWithoutLog(t *testing.T) (dir string, table *seat.Table) {
 		t.Fatal(err)
 	}
 	s.Settle(9, 3, append([]byte{1, 0}, table.Append(nil)...))                     // see replica.encodeMembership
-	if _, _, _, err := s.Checkpoint(filepath.Join(t.TempDir(), "x")); err != nil { // has it in the index
+	if _, _, _, err := s.Checkpoint(filepath.Join(t.TempDir(), "x")); err != nil { // flushes the state to the index
 		t.Fatal(err)
 	}
 	log, err := wal.Open(filepath.Join(dir, storedir.Log), wal.Options{})
@@ -54,8 +56,8 @@ func storeWithoutLog(t *testing.T) (dir string, table *seat.Table) {
 	return dir, table
 }
 
-// A node that found its log damaged has put it aside, and belongs to no cluster. If it has the
-// last store, what its index has goes on.
+// A node that has moved its damaged log aside belongs to no cluster. If its store is the only one
+// left, the recovery continues with the contents of its index.
 func TestRecoverWithoutLog(t *testing.T) {
 	dir, table := storeWithoutLog(t)
 	var out strings.Builder
@@ -64,16 +66,16 @@ func TestRecoverWithoutLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.Contains(out.String(), "after entry 9 of term 3") {
-		t.Errorf("announced:\n%s", out.String())
+		t.Errorf("unexpected report:\n%s", out.String())
 	}
 	now, err := seat.LoadIdentity(vfs.Default, dir)
 	if err != nil || !seat.Succeeds(now.Cluster, table.Cluster) {
-		t.Errorf("%x, %v: it does not follow %x", now.Cluster, err, table.Cluster)
+		t.Errorf("cluster %x, %v: not a successor of %x", now.Cluster, err, table.Cluster)
 	}
 }
 
-// A person who interrupts the command at its question has decided nothing, and nothing is left that would keep the
-// room of the store.
+// Ctrl-C at the confirmation prompt changes nothing, and leaves no copy that would occupy disk
+// space.
 func TestRecoverInterrupted(t *testing.T) {
 	dir, _ := storeWithoutLog(t)
 	ctx, interrupt := context.WithCancel(t.Context())
@@ -88,7 +90,7 @@ func TestRecoverInterrupted(t *testing.T) {
 	}
 }
 
-// A second run leaves alone what the first one has made that waits for its answer.
+// A second run must not touch the copy of a first run that is waiting for confirmation.
 func TestRecoverTwice(t *testing.T) {
 	dir, _ := storeWithoutLog(t)
 	var second error
@@ -102,6 +104,6 @@ func TestRecoverTwice(t *testing.T) {
 		t.Error(err)
 	}
 	if second == nil {
-		t.Error("both go on")
+		t.Error("the second run did not fail")
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// A node of an earlier version answers a hand-over with success before, or
-// without, another master. The command names the one that there is, or fails.
+// A node of an earlier version reports a leadership transfer as successful before there is a new
+// master, or even if there never is one. The command must print the actual new master, or fail.
 func TestTransferNamesTheNextMaster(t *testing.T) {
-	for name, next := range map[string]string{"another leads": "h2:1", "nobody does": ""} {
+	for name, next := range map[string]string{"new master": "h2:1", "no new master": ""} {
 		t.Run(name, func(t *testing.T) {
 			var asked atomic.Int64
 			mux := http.NewServeMux()
@@ -56,8 +56,8 @@ func TestTransferNamesTheNextMaster(t *testing.T) {
 	}
 }
 
-// The exit code of cluster status tells whether there is a master, and on demand
-// whether one more fault could be borne. The form of the output has no say in it.
+// The exit status of cluster status shows whether there is a master. With --complete it also shows
+// whether the cluster has its full redundancy. The output format does not affect it.
 func TestClusterStatusCode(t *testing.T) {
 	up := console.Member{Seat: "a", Up: true}
 	for name, c := range map[string]struct {
@@ -66,13 +66,13 @@ func TestClusterStatusCode(t *testing.T) {
 		serves   bool
 		complete bool
 	}{
-		"whole":           {"a", []console.Member{up, up, up}, true, true},
-		"one is missing":  {"a", []console.Member{up, up, {Seat: "c"}}, true, false},
-		"one catches up":  {"a", []console.Member{up, up, {Up: true, Learning: true}}, true, false},
-		"one is unfit":    {"a", []console.Member{up, up, {Up: true, Unfit: "its disk is slow"}}, true, false},
-		"a seat is free":  {"a", []console.Member{up, up, {Vacant: true}}, true, false},
-		"no master":       {"", []console.Member{up, up, up}, false, false},
-		"no cluster even": {"", nil, false, false},
+		"whole":               {"a", []console.Member{up, up, up}, true, true},
+		"member missing":      {"a", []console.Member{up, up, {Seat: "c"}}, true, false},
+		"member catching up":  {"a", []console.Member{up, up, {Up: true, Learning: true}}, true, false},
+		"member not eligible": {"a", []console.Member{up, up, {Up: true, Unfit: "its disk is slow"}}, true, false},
+		"member vacant":       {"a", []console.Member{up, up, {Vacant: true}}, true, false},
+		"no master":           {"", []console.Member{up, up, up}, false, false},
+		"no members":          {"", nil, false, false},
 	} {
 		st := console.Status{Master: c.master, Members: c.members}
 		if clusterExitStatus(st, false) == nil != c.serves || clusterExitStatus(st, true) == nil != c.complete {

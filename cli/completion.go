@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/console/api"
 )
 
-// completeNames lets a shell complete the names of queues or topics, which the master tells.
+// completeNames adds shell completion of queue or topic names to the subcommands of c. The names
+// are fetched from the master.
 func completeNames(c *cobra.Command, kind string) {
 	for _, sub := range c.Commands() {
 		firstArg, _, _ := strings.Cut(strings.TrimPrefix(sub.Use, sub.Name()+" "), " ")

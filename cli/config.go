@@ -12,7 +12,7 @@ import (
 )
 
 func configCommand() *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "Check a configuration, or print the reference of all keys"}
+	c := &cobra.Command{Use: "config", Short: "Check a configuration file, or print the configuration reference"}
 	c.AddCommand(configCheckCommand(), configReferenceCommand())
 	return c
 }
@@ -20,15 +20,16 @@ func configCommand() *cobra.Command {
 func configCheckCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "check FILE",
-		Short: "Tell what becomes of each element and attribute of an activemq.xml",
-		Long: `Tells of each element and attribute of a file whether it is honoured, mapped to
-something close, ignored, or refused, with its line and the reason. It also lists
-the files in the conf directory, and says whether each one is read. The exit code
-is 1 if something is refused: a node does not start with it.`,
+		Short: "Show how each element and attribute of an activemq.xml is handled",
+		Long: `Shows for each element and attribute of FILE whether it is honoured, mapped to a similar
+setting, ignored or refused, with its line number and the reason. The command also lists the
+files in the conf directory, and shows whether each one is read.
+
+The exit status is 1 if anything is refused. A node cannot start with such a file.`,
 		Args: cobra.ExactArgs(1),
 	}
-	c.Flags().StringArrayP("define", "D", nil, "`name=value` for ${name} in the file; may be repeated")
-	quiet := c.Flags().BoolP("quiet", "q", false, "leave out what is honoured")
+	c.Flags().StringArrayP("define", "D", nil, "set ${name} in the file with `name=value`; may be repeated")
+	quiet := c.Flags().BoolP("quiet", "q", false, "omit the settings that are honoured")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		defs, err := c.Flags().GetStringArray("define")
 		if err != nil {
@@ -64,12 +65,12 @@ func configCheck(out io.Writer, s *settings, quiet bool) error {
 	fmt.Fprintf(out, "%d honoured, %d mapped, %d ignored, %d refused\n", report.Count(config.Honoured),
 		report.Count(config.Mapped), report.Count(config.Ignored), report.Count(config.Refused))
 	if refused != nil {
-		fmt.Fprintln(out, paint.colour(red, "a node does not start with this configuration"))
+		fmt.Fprintln(out, paint.colour(red, "a node cannot start with this configuration"))
 		return exit(1)
 	}
-	if _, err := node.Messaging(cfg); err != nil { // selectors, which the room that reads files does not know
+	if _, err := node.Messaging(cfg); err != nil { // validates selectors, which package config cannot parse
 		fmt.Fprintln(out, paint.colour(red, err.Error()))
-		fmt.Fprintln(out, paint.colour(red, "a node does not start with this configuration"))
+		fmt.Fprintln(out, paint.colour(red, "a node cannot start with this configuration"))
 		return exit(1)
 	}
 	for _, line := range cfg.Summary() {
@@ -94,7 +95,7 @@ func colourOf(f config.Finding) string {
 func configReferenceCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "reference",
-		Short: "Print the reference page of all keys, in Markdown",
+		Short: "Print the reference of all configuration keys as Markdown",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			_, err := io.WriteString(c.OutOrStdout(), config.Reference())

@@ -13,7 +13,7 @@ import (
 
 // A confirmation is the prompt of a destructive command. It reads "CONSEQUENCE ACTION TARGET? [yes/no]".
 type confirmation struct {
-	consequence string // sentences about what is lost
+	consequence string // sentences that describe the data loss
 	action      string // an imperative that the target completes
 	target      string // the node or directory
 }

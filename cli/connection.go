@@ -13,13 +13,13 @@ import (
 )
 
 func connectionCommand() *cobra.Command {
-	c := &cobra.Command{Use: "connection", Short: "Look at the clients, and end a connection"}
+	c := &cobra.Command{Use: "connection", Short: "List client connections, or close one"}
 	c.AddCommand(connectionListCommand(), connectionEndCommand())
 	return c
 }
 
 func connectionListCommand() *cobra.Command {
-	c := &cobra.Command{Use: "list [TEXT]", Short: "List the connections whose id, client id, user or address have TEXT in them", Args: cobra.MaximumNArgs(1)}
+	c := &cobra.Command{Use: "list [TEXT]", Short: "List connections; TEXT filters by connection ID, client ID, user or address", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
@@ -30,7 +30,7 @@ func connectionListCommand() *cobra.Command {
 					rows = append(rows, []string{o.ID, cmp.Or(o.Client, "-"), cmp.Or(o.User, "-"), o.Address, o.Protocol, time.Since(o.Since).Round(time.Second).String(),
 						strconv.Itoa(o.Consumers), count(o.Sent), count(o.Received)})
 				}
-				return printTable(out, []string{"CONNECTION", "CLIENT", "USER", "ADDRESS", "PROTOCOL", "FOR", "CONSUMERS", "SENT", "RECEIVED"}, rows, nil)
+				return printTable(out, []string{"CONNECTION", "CLIENT", "USER", "ADDRESS", "PROTOCOL", "AGE", "CONSUMERS", "SENT", "RECEIVED"}, rows, nil)
 			}, err
 		})
 	}
@@ -39,15 +39,15 @@ func connectionListCommand() *cobra.Command {
 
 func connectionEndCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "end CONNECTION", Short: "End a connection", Args: cobra.ExactArgs(1),
-		Long: "Ends a connection, by the id that 'connection list' shows. What it has not acknowledged goes\nback to the queues. A client with failover connects again at once.",
+		Use: "end CONNECTION", Short: "Close a client connection", Args: cobra.ExactArgs(1),
+		Long: "Closes the connection with the ID that 'quorate connection list' shows. Its unacknowledged\nmessages return to their queues. A failover client reconnects immediately.",
 	}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"connections", args[0]}, nil, nil, nil); err != nil {
 			return err
 		}
-		return printResult(c, "%s has ended", args[0])
+		return printResult(c, "closed %s", args[0])
 	}
 	return c
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/internal/drill"
 )
 
-// The ways to acknowledge, as JMS calls them [JMS 1.1 §4.4.11].
+// The acknowledgement modes of JMS [JMS 1.1 §4.4.11].
 const (
 	autoAcknowledge   = "AUTO_ACKNOWLEDGE"
 	clientAcknowledge = "CLIENT_ACKNOWLEDGE"
@@ -27,7 +27,7 @@ const (
 
 var ackModes = []string{autoAcknowledge, clientAcknowledge, "DUPS_OK_ACKNOWLEDGE", transacted}
 
-// A consumer receives messages and acknowledges each.
+// A consumer holds the flags and the counters of the consumer command.
 type consumer struct {
 	*traffic
 	prefetch int
@@ -42,7 +42,7 @@ type consumer struct {
 
 	activeMQFlags
 	ackMode string
-	batch   int // messages that are acknowledged at once
+	batch   int // number of messages that are acknowledged together
 
 	received    atomic.Uint64
 	acked       atomic.Uint64
@@ -58,32 +58,32 @@ type consumer struct {
 func consumerCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "consumer",
-		Short: "Receive messages, and acknowledge them",
-		Long: `Receives messages and acknowledges each when it has been counted. Across a
-failover it connects and subscribes again; what may have been delivered before
-carries the redelivered mark, and is counted.
+		Short: "Receive and acknowledge messages",
+		Long: `Receives messages, counts them and acknowledges them. After a failover, the command
+reconnects and subscribes again. Messages that may have been delivered before have the
+redelivered flag and are counted as redelivered.
 
-The options of ActiveMQ's own consumer are understood as well, such as --brokerUrl,
+The options of ActiveMQ's consumer command are accepted too, such as --brokerUrl,
 --ackMode CLIENT_ACKNOWLEDGE, --batchSize and --durable true.`,
 		Args: cobra.NoArgs,
 	}
 	r := &consumer{traffic: trafficOf(c)}
 	f := c.Flags()
-	numberVar(f, &r.prefetch, "prefetch", 0, "messages on their way at a time; 0 is the broker's default")
-	f.StringVar(&r.selector, "selector", "", "receive only messages whose headers match, such as \"JMSPriority > 4\"")
-	f.StringVar(&r.durable, "durable", "", "name of a durable subscription to a topic; needs --client-id")
-	f.StringVar(&r.clientID, "client-id", "", "client id of the connection; of several threads, with a number appended")
-	f.BoolVar(&r.browse, "browse", false, "look without taking")
-	f.Float64Var(&r.rate, "rate", 0, "messages a second, of all threads together; 0 is as fast as they come")
-	periodVar(f, &r.timeout, "timeout", 0, "end when nothing has come for this long; 0 waits")
-	f.BoolVar(&r.print, "print", false, "print the bodies, and everything else on the error output; what cannot be written stays in the queue")
+	numberVar(f, &r.prefetch, "prefetch", 0, "maximum number of unacknowledged messages; 0 uses the broker's default")
+	f.StringVar(&r.selector, "selector", "", "receive only messages that match this selector, such as \"JMSPriority > 4\"")
+	f.StringVar(&r.durable, "durable", "", "name of a durable topic subscription; requires --client-id")
+	f.StringVar(&r.clientID, "client-id", "", "client ID of the connection; with several threads, the thread number is appended")
+	f.BoolVar(&r.browse, "browse", false, "browse the messages without consuming them")
+	f.Float64Var(&r.rate, "rate", 0, "messages per second for all threads together; 0 means no limit")
+	periodVar(f, &r.timeout, "timeout", 0, "exit if no message arrives for this long; 0 waits indefinitely")
+	f.BoolVar(&r.print, "print", false, "print message bodies to standard output and all other text to standard error; a message that cannot be printed stays in the queue")
 	r.activeMQFlags.flags(f)
-	f.StringVar(&r.ackMode, "ackMode", autoAcknowledge, strings.Join(ackModes, ", "))
-	numberVar(f, &r.batch, "batchSize", 10, "messages that are acknowledged at once, or in one transaction, where --ackMode is neither AUTO_ACKNOWLEDGE nor DUPS_OK_ACKNOWLEDGE")
-	f.String("bytesAsText", "", "has no effect: --print prints bytes as they are")
+	f.StringVar(&r.ackMode, "ackMode", autoAcknowledge, "acknowledgement mode: "+strings.Join(ackModes, ", "))
+	numberVar(f, &r.batch, "batchSize", 10, "number of messages per acknowledgement batch or transaction, for CLIENT_ACKNOWLEDGE and SESSION_TRANSACTED")
+	f.String("bytesAsText", "", "has no effect: --print always prints bytes unchanged")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		out := c.OutOrStdout()
-		if r.print { // bodies alone, so that they can be kept in a file
+		if r.print { // standard output gets only the bodies, so that it can be redirected to a file
 			r.bodies = &bodyPrinter{out: out, terminal: bool(paintFor(out))}
 			out = c.ErrOrStderr()
 		}
@@ -102,13 +102,13 @@ func (r *consumer) run(ctx context.Context) error {
 		r.durable = ""
 	}
 	if r.durable != "" && r.clientID == "" {
-		return usagef("--durable needs --client-id")
+		return usagef("--durable requires --client-id")
 	}
 	if !slices.Contains(ackModes, r.ackMode) {
-		return usagef("--ackMode %s: want one of %s", r.ackMode, strings.Join(ackModes, ", "))
+		return usagef("--ackMode %s: must be one of %s", r.ackMode, strings.Join(ackModes, ", "))
 	}
 	if r.batch < 1 {
-		return usagef("--batchSize %d: want 1 or more", r.batch)
+		return usagef("--batchSize %d: must be 1 or more", r.batch)
 	}
 	if err := r.activeMQFlags.apply(r.traffic); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (r *consumer) run(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// receive is one thread.
+// receive runs thread n with its own connection.
 func (r *consumer) receive(ctx context.Context, n int) error {
 	share := r.share(n)
 	if share == 0 && r.count > 0 {
@@ -150,7 +150,7 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 	}
 	prefetch := r.prefetch
 	if share > 0 && prefetch == 0 && share < 100 {
-		prefetch = share // take no more than will be acknowledged
+		prefetch = share // prefetch no more messages than this thread will acknowledge
 	}
 	sub, err := c.Subscribe(ctx, client.Spec{Destination: r.destination, Prefetch: prefetch,
 		Selector: r.selector, Durable: durable, Browse: r.browse})
@@ -160,7 +160,7 @@ func (r *consumer) receive(ctx context.Context, n int) error {
 	return r.loop(ctx, c, sub, share)
 }
 
-// dial connects, for no longer than --timeout.
+// dial connects to the broker. It fails after --timeout, if that is set.
 func (r *consumer) dial(ctx context.Context, o client.Options) (*client.Client, error) {
 	if r.timeout > 0 {
 		var cancel context.CancelFunc
@@ -170,8 +170,8 @@ func (r *consumer) dial(ctx context.Context, o client.Options) (*client.Client, 
 	return client.Dial(ctx, r.url, o)
 }
 
-// loop takes share messages, or all that come if share is 0. A message that comes again
-// because its acknowledgement was not confirmed counts once.
+// loop consumes share messages, or runs without limit if share is 0. A message that is redelivered
+// because its acknowledgement was lost counts only once.
 func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subscription, share int) error {
 	pacer := drill.NewPacer(r.rate / float64(r.threads))
 	acks := &ackTracker{confirmed: &r.acked, unconfirmed: &r.unconfirmed, batch: 1}
@@ -181,10 +181,10 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 		fallthrough
 	case clientAcknowledge:
 		if acks.batch = r.batch; r.prefetch > 0 {
-			acks.batch = min(r.batch, r.prefetch) // no more come before
+			acks.batch = min(r.batch, r.prefetch) // the broker delivers no more until these are acknowledged
 		}
 	}
-	defer acks.wait() // each has its outcome, by the receipt or by the end of its connection
+	defer acks.wait() // a receipt or the end of the connection resolves each acknowledgement
 	for taken := 0; share == 0 || taken < share; {
 		if pacer.Wait(ctx) != nil {
 			return nil
@@ -216,9 +216,10 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 	return r.settle(ctx, c, sub, acks)
 }
 
-// settle acknowledges once more what comes again after the last message: acknowledgements
-// that broke off with their connection may have been lost or not. The broker delivers what
-// it still has as soon as the client is back, so a second of silence tells.
+// settle resolves the acknowledgements whose connection broke, after the last message has been
+// received. The broker redelivers unacknowledged messages as soon as the client reconnects, and
+// settle acknowledges them again. After one second without a delivery, the remaining
+// acknowledgements count as confirmed.
 func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Subscription, acks *ackTracker) error {
 	for acks.wait() > 0 {
 		d, err := r.next(ctx, sub, time.Second)
@@ -226,21 +227,21 @@ func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Sub
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, context.DeadlineExceeded) && c.Stats().Address == "":
-			continue // nobody can say anything yet
+			continue // disconnected, so the silence proves nothing
 		case errors.Is(err, context.DeadlineExceeded):
 			acks.assumeConfirmed()
 			return nil
 		case err != nil:
 			return err
 		}
-		if acks.isRepeat(d) { // another one goes back when the connection ends
+		if acks.isRepeat(d) { // any other message returns to the queue when the connection closes
 			acks.ack(d)
 		}
 	}
 	return nil
 }
 
-// next waits for a message, for ever if limit is 0.
+// next waits up to limit for a message, or indefinitely if limit is 0.
 func (r *consumer) next(ctx context.Context, sub *client.Subscription, limit time.Duration) (*client.Delivery, error) {
 	if limit > 0 {
 		var cancel context.CancelFunc
@@ -250,7 +251,8 @@ func (r *consumer) next(ctx context.Context, sub *client.Subscription, limit tim
 	return sub.Receive(ctx)
 }
 
-// take counts a message and prints it. An error means that it must not be acknowledged.
+// take counts a message, and prints it if --print is set. After an error, the message must not be
+// acknowledged.
 func (r *consumer) take(d *client.Delivery) error {
 	r.received.Add(1)
 	r.bytes.Add(uint64(len(d.Body)))
@@ -289,9 +291,9 @@ func (r *consumer) report(ctx context.Context) {
 
 func (r *consumer) summary(took time.Duration) {
 	n := r.received.Load()
-	r.println(fmt.Sprintf("%d messages received in %v, %s a second, %d acknowledged, %d redelivered, longest gap %v",
+	r.println(fmt.Sprintf("%d messages received in %v, %s per second, %d acknowledged, %d redelivered, longest gap %v",
 		n, took.Round(time.Millisecond), rate(n, took), r.acked.Load(), r.redelivered.Load(), r.longestGap()))
 	if n := r.unconfirmed.Load(); n > 0 {
-		r.println(fmt.Sprintf("%d acknowledgements were not confirmed: those messages may come again", n))
+		r.println(fmt.Sprintf("%d acknowledgements were not confirmed: those messages may be redelivered", n))
 	}
 }

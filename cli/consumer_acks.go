@@ -10,29 +10,28 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// An ackBook keeps the acknowledgements of one subscription: how many have no outcome
-// yet, and for which messages the outcome is unknown, because the connection broke.
+// An ackTracker tracks the acknowledgements of one subscription. It records which are still in
+// flight, and which have an unknown outcome because the connection broke.
 type ackTracker struct {
 	confirmed, unconfirmed *atomic.Uint64
-	batch                  int            // how many are acknowledged at once
-	client                 *client.Client // if they are acknowledged in a transaction, else nil
+	batch                  int            // number of messages that are acknowledged together
+	client                 *client.Client // set only if acknowledgements are sent in transactions
 
 	batched []*client.Delivery
 
 	inFlight sync.WaitGroup
 	mu       sync.Mutex
-	unknown  map[string]struct{} // ids of messages
+	unknown  map[string]struct{} // IDs of the messages whose acknowledgement has an unknown outcome
 }
 
-// ack acknowledges a message without waiting, with others if they are to be acknowledged
-// at once.
+// ack adds a message to the current batch, and sends the batch when it is full.
 func (b *ackTracker) ack(d *client.Delivery) {
 	if b.batched = append(b.batched, d); len(b.batched) >= b.batch {
 		b.flush()
 	}
 }
 
-// flush acknowledges what was gathered.
+// flush acknowledges the current batch.
 func (b *ackTracker) flush() {
 	all := b.batched
 	b.batched = nil
@@ -48,9 +47,10 @@ func (b *ackTracker) flush() {
 	}
 }
 
-// transaction acknowledges all or, if one of them came on an earlier connection, none.
+// ackInTransaction acknowledges all messages in one transaction. If one of them was delivered on an
+// earlier connection, none is acknowledged.
 func (b *ackTracker) ackInTransaction(all []*client.Delivery) {
-	ctx := context.Background() // it ends with the connection
+	ctx := context.Background() // the calls return when the connection closes
 	tx, err := b.client.Begin(ctx)
 	for _, d := range all {
 		if err == nil {
@@ -67,7 +67,8 @@ func (b *ackTracker) ackInTransaction(all []*client.Delivery) {
 	}
 }
 
-// expect returns what takes the outcome of an acknowledgement.
+// outcomeHandler registers an acknowledgement as in flight, and returns the callback that records
+// its outcome.
 func (b *ackTracker) outcomeHandler(d *client.Delivery) func(error) {
 	id := d.Header("message-id")
 	b.inFlight.Add(1)
@@ -87,8 +88,9 @@ func (b *ackTracker) outcomeHandler(d *client.Delivery) func(error) {
 	}
 }
 
-// again reports whether a message was acknowledged before, with an unknown outcome, or was
-// about to be. That outcome is now known: the acknowledgement was lost.
+// isRepeat reports whether d is a redelivery of a message that is in the current batch, or whose
+// acknowledgement has an unknown outcome. The redelivery proves that the acknowledgement was lost,
+// so isRepeat stops tracking it.
 func (b *ackTracker) isRepeat(d *client.Delivery) bool {
 	id := d.Header("message-id")
 	if d.Redelivered() {
@@ -109,8 +111,8 @@ func (b *ackTracker) isRepeat(d *client.Delivery) bool {
 	return known
 }
 
-// wait waits until no acknowledgement is under way and returns for how many the outcome is
-// unknown.
+// wait flushes the batch and waits until no acknowledgement is in flight. It returns the number of
+// unknown outcomes.
 func (b *ackTracker) wait() int {
 	b.flush()
 	b.inFlight.Wait()
@@ -119,8 +121,8 @@ func (b *ackTracker) wait() int {
 	return len(b.unknown)
 }
 
-// settled notes that the messages of unknown outcome did not come again: the broker had
-// their acknowledgements.
+// assumeConfirmed counts all unknown outcomes as confirmed. The caller has observed that the broker
+// did not redeliver those messages.
 func (b *ackTracker) assumeConfirmed() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

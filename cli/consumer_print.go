@@ -7,15 +7,15 @@ import (
 	"sync"
 )
 
-// bodies prints the bodies of messages, each with a line break behind it.
+// A bodyPrinter prints message bodies, each followed by a newline.
 type bodyPrinter struct {
 	out      io.Writer
 	terminal bool
 	mu       sync.Mutex
 }
 
-// print returns an error if a body was not written as a whole. On a terminal control
-// characters are shown, not obeyed.
+// write prints one body. It returns an error unless the whole body was written. On a terminal,
+// control characters are escaped.
 func (b *bodyPrinter) write(body []byte) error {
 	text := string(body)
 	if b.terminal {
@@ -28,7 +28,7 @@ func (b *bodyPrinter) write(body []byte) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if _, err := io.WriteString(b.out, text+"\n"); err != nil {
-		return fmt.Errorf("print a message, which stays in its queue: %w", err)
+		return fmt.Errorf("cannot print a message, so it stays in its queue: %w", err)
 	}
 	return nil
 }

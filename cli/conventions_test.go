@@ -65,7 +65,7 @@ func TestPrompts(t *testing.T) {
 		args []string
 		want string
 	}{
-		"cluster replace": {[]string{"b:1", "--data", data}, "Give up the seat of b:1? [yes/no]"},
+		"cluster replace": {[]string{"b:1", "--data", data}, "Remove the member b:1? [yes/no]"},
 		"cluster init":    {[]string{"--data", data}, "Initialize the cluster from the node a:1? [yes/no]"},
 		"cluster recover": {[]string{store}, "Create a new cluster from the store " + store + "? [yes/no]"},
 	}
@@ -89,11 +89,12 @@ func TestPrompts(t *testing.T) {
 		}
 	})
 	if out, code := runHere(t, "cluster", "replace", "c:1", "--data", data); code != 1 || strings.Contains(out, "yes/no") {
-		t.Errorf("a name that is no member: exit status %d: %s", code, out)
+		t.Errorf("a name that is not a member: exit status %d: %s", code, out)
 	}
 }
 
-// stoppedStore returns the store of a stopped node that has one message, and leaves an archive beside it.
+// stoppedStore returns the store of a stopped node that has one message. It also exports the store
+// to all.tar in the parent directory.
 func stoppedStore(t *testing.T) string {
 	t.Helper()
 	data, err := filepath.EvalSymlinks(t.TempDir())
@@ -118,7 +119,7 @@ func TestBackupPlacesAndArchives(t *testing.T) {
 			t.Errorf("%s is accepted", inside)
 		}
 	}
-	if out, code := runHere(t, "restore", archive, "--store", filepath.Join(t.TempDir(), "a"), "--broker", "other"); code != 1 || !strings.Contains(out, "not of other") {
+	if out, code := runHere(t, "restore", archive, "--store", filepath.Join(t.TempDir(), "a"), "--broker", "other"); code != 1 || !strings.Contains(out, "not to other") {
 		t.Errorf("another broker: exit status %d: %s", code, out)
 	}
 	dir := t.TempDir()
@@ -140,23 +141,24 @@ func TestCopiesOfOneBroker(t *testing.T) {
 		t.Errorf("broker a: %v, %v", got, err)
 	}
 	if _, err := copiesOf([]*backup.Copy{a, b}, ""); err == nil {
-		t.Error("restore chooses between two brokers")
+		t.Error("copiesOf accepted backups of two brokers without a broker name")
 	}
 }
 
 func TestBackupProgress(t *testing.T) {
 	var out strings.Builder
 	now := time.Now()
-	tell := backupProgress(&out, func() time.Time { return now })
-	tell(1, 3)
+	progress := backupProgress(&out, func() time.Time { return now })
+	progress(1, 3)
 	now = now.Add(time.Second)
-	tell(2, 3)
+	progress(2, 3)
 	if want := size(2) + " of " + size(3) + " copied\n"; out.String() != want {
 		t.Errorf("%q, want %q", &out, want)
 	}
 }
 
-// --complete exits with 0 only on proof.
+// cluster status --complete exits with status 0 only if the node's status proves that the cluster
+// is complete.
 func TestCompleteNeedsProof(t *testing.T) {
 	one := []console.Member{{Seat: "a", Up: true}}
 	for name, c := range map[string]struct {
@@ -164,12 +166,12 @@ func TestCompleteNeedsProof(t *testing.T) {
 		plain, complete int
 		want            string
 	}{
-		"a single node":        {console.Status{Node: "a", Master: "a", Ready: true, Replicas: 1, ConfiguredReplicas: 1, Members: one}, 0, 0, ""},
-		"one node of three":    {console.Status{Node: "a", Master: "a", Ready: true, Replicas: 1, ConfiguredReplicas: 3, Members: one}, 0, 1, "1 of 3 configured"},
-		"a node with no seat":  {console.Status{Node: "d", Master: "a", Ready: true, Members: one}, 0, 1, "d is not a member"},
-		"elected, not serving": {console.Status{Node: "a", Master: "a", Members: one}, 1, 1, "a is not ready"},
-		"a current site":       {console.Status{Ready: true, Site: &console.Site{Last: 9}}, 0, 0, ": 0 entries behind"},
-		"a silent site":        {console.Status{Ready: true, Site: &console.Site{Last: 9, BehindMillis: 60_000}}, 1, 1, "the lag is unknown"},
+		"a single node":               {console.Status{Node: "a", Master: "a", Ready: true, Replicas: 1, ConfiguredReplicas: 1, Members: one}, 0, 0, ""},
+		"one node of three":           {console.Status{Node: "a", Master: "a", Ready: true, Replicas: 1, ConfiguredReplicas: 3, Members: one}, 0, 1, "1 of 3 configured"},
+		"not a member":                {console.Status{Node: "d", Master: "a", Ready: true, Members: one}, 0, 1, "d is not a member"},
+		"elected, not serving":        {console.Status{Node: "a", Master: "a", Members: one}, 1, 1, "a is not ready"},
+		"standby site up to date":     {console.Status{Ready: true, Site: &console.Site{Last: 9}}, 0, 0, ": 0 entries behind"},
+		"primary site not responding": {console.Status{Ready: true, Site: &console.Site{Last: 9, BehindMillis: 60_000}}, 1, 1, "the lag is unknown"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -25,36 +25,35 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// What a demo is.
+// Parameters of the demo cluster.
 const (
 	demoNodes        = 3
-	demoOpenWire     = 3               // the OpenWire ports begin this much above the STOMP ports
-	demoAMQP         = 5672            // the usual port, of the first node
-	demoMQTT         = 1883            // likewise
-	demoReplication  = 10              // … and the replication ports this much
-	demoConsole      = 8161            // the console of the first node
-	demoRestartDelay = 5 * time.Second // after which a node that died is started again
+	demoOpenWire     = 3               // offset of the OpenWire ports from the STOMP ports
+	demoAMQP         = 5672            // the standard AMQP port, used by the first node
+	demoMQTT         = 1883            // the standard MQTT port, used by the first node
+	demoReplication  = 10              // offset of the replication ports from the STOMP ports
+	demoConsole      = 8161            // web console port of the first node
+	demoRestartDelay = 5 * time.Second // delay before a node that exited is restarted
 	demoGrace        = 10 * time.Second
 )
 
 func demoCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "demo",
-		Short: "Run three nodes on this machine, to try a failover",
-		Long: `Runs three nodes as processes on loopback, which elect a master among themselves,
-and shows their logs. A node that dies is started again after a few seconds.
-Ctrl-C stops all three.`,
+		Short: "Run a three-node cluster on this machine to try a failover",
+		Long: `Runs three nodes as separate processes on the loopback interface and shows their logs. The
+nodes elect a master. A node that exits is restarted after a few seconds. Ctrl-C stops all three.`,
 		Args: cobra.NoArgs,
 	}
-	dir := c.Flags().String("dir", "", "directory for the data; without one it is temporary, and removed at the end")
-	base := c.Flags().Int("base-port", 61613, "STOMP port of the first node; the others have the next two, OpenWire is "+fmt.Sprint(demoOpenWire)+" above, replication "+fmt.Sprint(demoReplication))
+	dir := c.Flags().String("dir", "", "directory for the nodes' data; the default is a temporary directory that is deleted on exit")
+	base := c.Flags().Int("base-port", 61613, fmt.Sprintf("STOMP port of the first node; the other nodes use the next two ports. The OpenWire ports are %d higher, and the replication ports are %d higher", demoOpenWire, demoReplication))
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return runDemo(c.Context(), c.OutOrStdout(), *dir, *base)
 	}
 	return c
 }
 
-// A demo is three child processes and their output.
+// A demo supervises three node processes and merges their output.
 type demo struct {
 	bin   string
 	dir   string
@@ -66,7 +65,7 @@ type demo struct {
 	ports []demoPort
 }
 
-// A demoPort is what the nodes speak besides STOMP, each on a port of its own.
+// A demoPort is a protocol other than STOMP. Each node serves it on its own port.
 type demoPort struct {
 	protocol, flag, scheme string
 	first                  int // port of the first node
@@ -79,12 +78,12 @@ type demoNode struct {
 	dir    string
 
 	mu  sync.Mutex
-	cmd *exec.Cmd // nil while it does not run
+	cmd *exec.Cmd // nil while the node is not running
 }
 
 func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
 	if base < 1 || base+demoReplication+demoNodes > 65535 {
-		return usagef("--base-port %d: want 1 to %d", base, 65535-demoReplication-demoNodes)
+		return usagef("--base-port %d: must be between 1 and %d", base, 65535-demoReplication-demoNodes)
 	}
 	bin, err := daemon.Executable()
 	if err != nil {
@@ -98,7 +97,7 @@ func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
 	}
 	d := &demo{bin: bin, dir: dir, base: base, token: rand.Text(), out: &lineWriter{w: out}, paint: paintFor(out)}
 	if err := errors.Join(checkPortsFree(d.stomp), checkPortsFree(d.replication)); err != nil {
-		return fmt.Errorf("%w\nfor other ports run bin/quorate demo --base-port 62613", err)
+		return fmt.Errorf("%w\nto use other ports, run bin/quorate demo --base-port 62613", err)
 	}
 	d.ports = d.availablePorts()
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
@@ -124,11 +123,12 @@ func (d *demo) address(above, n int) string {
 	return fmt.Sprintf("127.0.0.1:%d", d.base+above+n-1)
 }
 
-// spoken leaves out the protocols whose ports are taken, and says so.
+// availablePorts returns the protocols whose ports are free. It prints a notice for each other
+// protocol.
 func (d *demo) availablePorts() (open []demoPort) {
 	for _, p := range []demoPort{{"OpenWire", "openwire", "tcp", d.base + demoOpenWire}, {"AMQP", "amqp", "amqp", demoAMQP}, {"MQTT", "mqtt", "mqtt", demoMQTT}} {
 		if err := checkPortsFree(p.address); err != nil {
-			d.out.line(fmt.Sprintf("the nodes do not speak %s: %v", p.protocol, err))
+			d.out.line(fmt.Sprintf("%s is disabled in this demo: %v", p.protocol, err))
 			continue
 		}
 		open = append(open, p)
@@ -136,7 +136,7 @@ func (d *demo) availablePorts() (open []demoPort) {
 	return open
 }
 
-// urls returns a failover URL of all nodes.
+// demoFailoverURL returns a failover URL with all nodes.
 func demoFailoverURL(scheme string, address func(n int) string) string {
 	return "failover:(" + demoURLList(scheme, address) + ")"
 }
@@ -149,13 +149,14 @@ func demoURLList(scheme string, address func(n int) string) string {
 	return strings.Join(all, ",")
 }
 
-// free says at once what three logs would say later: which ports of one kind are taken.
+// checkPortsFree returns an error for each node whose port is in use. The check reports the problem
+// earlier and more clearly than the nodes' logs would.
 func checkPortsFree(address func(n int) string) error {
 	var errs []error
 	for i := 1; i <= demoNodes; i++ {
 		ln, err := net.Listen("tcp", address(i))
 		if err != nil {
-			errs = append(errs, fmt.Errorf("port %s is taken (%w)", address(i), err))
+			errs = append(errs, fmt.Errorf("port %s is in use (%w)", address(i), err))
 			continue
 		}
 		ln.Close()
@@ -163,9 +164,8 @@ func checkPortsFree(address func(n int) string) error {
 	return errors.Join(errs...)
 }
 
-// keep runs one node until ctx ends, and again when it dies. Its goroutine
-// keeps its thread, since the system ends the child with the thread that
-// started it.
+// supervise runs one node until ctx ends, and restarts it whenever it exits. The goroutine stays on
+// one OS thread, because the kernel terminates the child when the thread that started it exits.
 func (d *demo) supervise(ctx context.Context, n *demoNode) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -174,7 +174,7 @@ func (d *demo) supervise(ctx context.Context, n *demoNode) {
 		if ctx.Err() != nil {
 			return
 		}
-		d.out.line(d.paint.colour(bold, fmt.Sprintf("node%d has ended (%v); it is started again in %v and comes back as a slave", n.number, err, demoRestartDelay)))
+		d.out.line(d.paint.colour(bold, fmt.Sprintf("node%d has exited (%v); it will be restarted in %v and rejoin as a slave", n.number, err, demoRestartDelay)))
 		select {
 		case <-ctx.Done():
 		case <-time.After(demoRestartDelay):
@@ -182,7 +182,7 @@ func (d *demo) supervise(ctx context.Context, n *demoNode) {
 	}
 }
 
-// run runs one node once.
+// run starts the process of one node and waits until it exits.
 func (d *demo) run(ctx context.Context, n *demoNode) error {
 	var peers []string
 	for i := 1; i <= demoNodes; i++ {
@@ -228,7 +228,7 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 	close(finished)
 	wg.Wait()
 	if err == nil {
-		return errors.New("exit code 0")
+		return errors.New("exit status 0")
 	}
 	return err
 }
@@ -248,11 +248,11 @@ func (n *demoNode) pid() int {
 	return n.cmd.Process.Pid
 }
 
-// explain waits for each new master and says what can be tried now.
+// watchMaster announces each new master. For the first master it also prints commands to try.
 func (d *demo) watchMaster(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	term := uint64(0) // of the master that was announced
+	term := uint64(0) // term of the last announced master
 	for {
 		select {
 		case <-ctx.Done():
@@ -283,41 +283,41 @@ func (d *demo) announce(n *demoNode, pid int, first bool) {
 	var others strings.Builder
 	for _, p := range d.ports {
 		url := demoFailoverURL(p.scheme, p.address)
-		if p.flag == "mqtt" { // whose clients do not know failover
+		if p.flag == "mqtt" { // MQTT clients do not support failover URLs
 			url = demoURLList(p.scheme, p.address)
 		}
 		fmt.Fprintf(&others, "  %-10s %s\n", p.protocol, url)
 	}
-	var all strings.Builder // any of them may be master by then
+	var all strings.Builder // lists every node, because any of them may be master when the drill runs
 	for _, o := range d.nodes {
 		all.WriteString(" --data " + o.dir)
 	}
 	d.out.line(d.paint.colour(bold, fmt.Sprintf(`
-Three nodes are up, and node%[1]d is master. In other terminals:
+Three nodes are up, and node%[1]d is master. Run these commands in other terminals:
 
   %[2]s consumer --broker-url "%[3]s" --destination /queue/demo
   %[2]s producer --broker-url "%[3]s" --destination /queue/demo --rate 100 --count 0
 
-then kill the master, and see what they say:
+Then kill the master and watch their output:
 
   kill -9 %[4]d
 
-Who is master, and how far the others are:
+Show the master and the state of each node:
 
   %[2]s cluster status --data %[5]s
 
-Hand the mastership over, and get a score of how that went:
+Transfer leadership and measure the effect on clients:
 
   %[2]s drill%[6]s
 
-Other clients find the master at these ports; the slaves refuse them:
+Clients of other protocols can use these URLs. Only the master accepts connections:
 
 %[7]s
-Ctrl-C stops all three.
+Ctrl-C stops all three nodes.
 `, n.number, os.Args[0], demoFailoverURL("stomp", d.stomp), pid, n.dir, all.String(), others.String())))
 }
 
-// prefixed writes whole lines of several sources.
+// A lineWriter merges the output of several sources without mixing their lines.
 type lineWriter struct {
 	mu sync.Mutex
 	w  io.Writer
@@ -329,7 +329,7 @@ func (p *lineWriter) line(text string) {
 	io.WriteString(p.w, text+"\n")
 }
 
-// copy copies lines until the source ends. An overlong one is cut in pieces.
+// copy writes the lines of r, each with prefix, until r ends. A line longer than 64 KiB is split.
 func (p *lineWriter) copy(r io.Reader, prefix string) {
 	in := bufio.NewReaderSize(r, 64<<10)
 	for {

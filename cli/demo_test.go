@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestDemoLeavesOut takes the port of one protocol: the demo goes on without it, and says so.
+// TestDemoSkipsPortInUse occupies the port of one protocol. The demo must print a notice and
+// continue without that protocol.
 func TestDemoSkipsPortInUse(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -17,9 +18,9 @@ func TestDemoSkipsPortInUse(t *testing.T) {
 	var out strings.Builder
 	d := &demo{base: ln.Addr().(*net.TCPAddr).Port - demoOpenWire, out: &lineWriter{w: &out}}
 	if slices.ContainsFunc(d.availablePorts(), func(p demoPort) bool { return p.protocol == "OpenWire" }) {
-		t.Error("OpenWire is offered on a port that is taken")
+		t.Error("OpenWire is offered on a port that is in use")
 	}
-	if want := "do not speak OpenWire: port " + ln.Addr().String() + " is taken"; !strings.Contains(out.String(), want) {
-		t.Errorf("it says %q, want %q", out.String(), want)
+	if want := "OpenWire is disabled in this demo: port " + ln.Addr().String() + " is in use"; !strings.Contains(out.String(), want) {
+		t.Errorf("got %q, want %q", out.String(), want)
 	}
 }

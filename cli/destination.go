@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// kindBefore finds the kind before the name of a destination, in the spellings of
-// different clients: /queue/a, queue://a, queue:a, Queue/a.
+// kindPrefix matches the type prefix of a destination in the notations of various clients:
+// /queue/a, queue://a, queue:a, Queue/a.
 var kindPrefix = regexp.MustCompile(`(?i)^/?(queue|topic|temp-queue|temp-topic)(?::/{0,2}|/+)(.*)$`)
 
-// splitName returns the kind that stands before a name, such as "queue", or "", and
-// the name without it.
+// splitName splits a destination into its kind, such as "queue", and its name. The kind is "" if
+// there is no prefix.
 func splitName(text string) (kind, name string) {
 	name = strings.TrimSpace(text)
-	if len(name) > 1 && (name[0] == '"' || name[0] == '\'') && name[len(name)-1] == name[0] { // that no shell removed
+	if len(name) > 1 && (name[0] == '"' || name[0] == '\'') && name[len(name)-1] == name[0] { // quotes that no shell has removed
 		name = strings.TrimSpace(name[1 : len(name)-1])
 	}
 	if m := kindPrefix.FindStringSubmatch(name); m != nil {
@@ -22,22 +22,22 @@ func splitName(text string) (kind, name string) {
 	return "", name
 }
 
-// nameOf returns the name of a destination that can only be of one kind.
+// nameOf returns the name of a destination that must be of the kind want.
 func nameOf(want, text string) (string, error) {
 	kind, name := splitName(text)
 	switch {
 	case kind != "" && !strings.EqualFold(kind, want):
-		return "", usagef("%q is a %s: want the name of a %s", text, kind, want)
+		return "", usagef("%q is a %s: expected the name of a %s", text, kind, want)
 	case name == "":
-		return "", usagef("%q has no name", text)
-	case strings.TrimSpace(text) != text: // it may be another one's that has none
-		return "", usagef("%q has blanks around it", text)
+		return "", usagef("%q does not contain a destination name", text)
+	case strings.TrimSpace(text) != text: // trimming could select a different destination
+		return "", usagef("%q has leading or trailing spaces", text)
 	}
 	return name, nil
 }
 
-// destinations returns one or several destinations, with commas between, as STOMP's
-// clients write them. A name alone is a queue's.
+// destinations converts a comma-separated list of destinations to STOMP notation. A first name
+// without a prefix is a queue.
 func destinations(text string) (string, error) {
 	var all []string
 	for one := range strings.SplitSeq(text, ",") {
@@ -48,15 +48,15 @@ func destinations(text string) (string, error) {
 		case kind != "":
 			name = "/" + kind + "/" + name
 		case strings.HasPrefix(name, "/") && !strings.HasPrefix(name, "/temp-") && !strings.HasPrefix(name, "/remote-temp-"):
-			return "", usagef("--destination %q: want /queue/NAME or /topic/NAME", text)
+			return "", usagef("--destination %q: expected /queue/NAME or /topic/NAME", text)
 		case len(all) == 0 && !strings.HasPrefix(name, "/"):
 			name = "/queue/" + name
 		}
 		if strings.ContainsAny(name, "\u201c\u201d\u201e") {
-			return "", usagef("--destination %q has quotation marks of a word processor: remove them", text)
+			return "", usagef("--destination %q contains typographic quotation marks: remove them", text)
 		}
 		if _, second, ok := strings.Cut(name, ";"); ok && kindPrefix.MatchString(strings.TrimSpace(second)) {
-			return "", usagef("--destination %q: several are separated by commas", text)
+			return "", usagef("--destination %q: separate several destinations with commas", text)
 		}
 		all = append(all, name)
 	}

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// TestDestinations reads names as the clients of different protocols write them.
+// TestDestinations parses destinations in the notations of the various protocols.
 func TestDestinations(t *testing.T) {
 	for text, want := range map[string]string{
 		"a": "/queue/a", " a ": "/queue/a", "/queue/a": "/queue/a", "queue://a": "/queue/a", "queue/a": "/queue/a", "queue:a": "/queue/a",
 		"Queue://a": "/queue/a", "/QUEUE/a ": "/queue/a", "/queue://a": "/queue/a", "topic:a": "/topic/a", "topic/a.b": "/topic/a.b", "TOPIC://a/b": "/topic/a/b",
 		"/queue/queue/a": "/queue/queue/a", "queues": "/queue/queues", "queue.a": "/queue/queue.a", "a/b": "/queue/a/b",
 		"/queue/a,b": "/queue/a,b", "a, topic://b": "/queue/a,/topic/b", "/temp-queue/a": "/temp-queue/a", "temp-queue://a": "/temp-queue/a", "'/queue/a'": "/queue/a", `"a"`: "/queue/a", "a;b": "/queue/a;b",
-		"": "name", "/queue/": "name", "queue://": "name", "/queue/a,": "name", "/queues/a": "want /queue/NAME", "/a": "want /queue/NAME", "\u201ca\u201d": "word processor", "/queue/a;/queue/b": "commas",
+		"": "name", "/queue/": "name", "queue://": "name", "/queue/a,": "name", "/queues/a": "expected /queue/NAME", "/a": "expected /queue/NAME", "\u201ca\u201d": "typographic quotation marks", "/queue/a;/queue/b": "commas",
 	} {
 		got, err := destinations(text)
 		if !strings.HasPrefix(want, "/") {
@@ -25,11 +25,12 @@ func TestDestinations(t *testing.T) {
 		}
 	}
 	if got, err := nameOf("queue", "topic://a"); err == nil {
-		t.Errorf("a topic is the queue %q", got)
+		t.Errorf("a topic was accepted as the queue %q", got)
 	}
 }
 
-// TestMoment reads times as people write them, in the zone that job list uses.
+// TestParseTime parses times in the accepted formats. They use the local time zone, as job list
+// does.
 func TestParseTime(t *testing.T) {
 	zone := time.FixedZone("", 3600)
 	now := time.Date(2026, 12, 23, 17, 0, 0, 0, zone)
@@ -46,7 +47,7 @@ func TestParseTime(t *testing.T) {
 	}
 }
 
-// TestFlagValues: the flags of all commands take values as a configuration file does.
+// TestFlagValues checks the errors for invalid flag values and arguments.
 func TestFlagValues(t *testing.T) {
 	for args, want := range map[string]string{
 		"producer --count 1,000x":    `"1,000x" is not a whole number`,
@@ -54,8 +55,8 @@ func TestFlagValues(t *testing.T) {
 		"consumer --timeout 5":       `write 5s for seconds, 5ms for milliseconds`,
 		"start --wait soon":          `"soon" is not a duration`,
 		"producer --threads 1e3":     `"1e3" is not a whole number`,
-		"explain queue topic://a":    `want the name of a queue`,
-		"queue purge topic/a":        `want the name of a queue`,
+		"explain queue topic://a":    `expected the name of a queue`,
+		"queue purge topic/a":        `expected the name of a queue`,
 		"job move ID:job-1 tomorrow": `2026-12-24 18:00`,
 	} {
 		if _, errs, code := quorate(t, strings.Fields(args)...); code == 0 || !strings.Contains(errs, want) {

@@ -21,17 +21,17 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// How a drill goes.
+// Durations and limits of a drill.
 const (
-	drillBefore   = 3 * time.Second // of steady traffic
+	drillBefore   = 3 * time.Second // steady traffic before the fault
 	drillAfter    = 5 * time.Second
-	drillConnect  = 15 * time.Second // for the canary to connect, and to go again
-	drillDrain    = 30 * time.Second // for what is on its way at the end
-	drillMaxRate  = 1000             // messages a second at most
-	drillMaxWatch = time.Hour        // at most
+	drillConnect  = 15 * time.Second // limit for connecting, and for deleting the queue
+	drillDrain    = 30 * time.Second // limit for in-flight messages to arrive at the end
+	drillMaxRate  = 1000             // messages per second
+	drillMaxWatch = time.Hour        // limit for --watch
 )
 
-// A drill exercises the failover of a live cluster.
+// A drillRun holds the flags and the state of one run of the drill command.
 type drillRun struct {
 	*traffic
 	*sockets
@@ -46,44 +46,43 @@ type drillRun struct {
 	asJSON   bool
 	history  string
 
-	endTime atomic.Int64 // when it is over, as far as is known; Unix nanoseconds, 0 if nobody knows
+	endTime atomic.Int64 // expected end of the drill in Unix nanoseconds; 0 if unknown
 }
 
 func drillCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drill",
-		Short: "Exercise the failover of a live cluster, and get a score",
-		Long: `Sends and receives on a queue of its own while the mastership is handed over, or
-while a node is restarted or killed, and tells what a client would have noticed:
-the longest gaps, and whether anything was lost, doubled or out of order. The queue
-is deleted at the end, also after Ctrl-C. The exit code is 1 if the score is bad.
+		Short: "Test the failover of a live cluster and measure its effect on clients",
+		Long: `Sends and receives test messages on a separate queue while leadership is transferred, or while
+a node is restarted or killed. The command then prints a score: the longest interruptions, and
+the numbers of lost, duplicated and reordered messages. It deletes the queue at the end, even
+after Ctrl-C. The exit status is 1 if the drill fails.
 
-As with each change of master, all clients reconnect, and messages that are not
-persistent are gone. Run it on the master's machine. It refuses while a node is
-missing.
+As in any failover, all clients reconnect and non-persistent messages are lost. Run the command
+on the master's machine. It refuses to run while a node is missing.
 
-  quorate drill --data DIR                               hand over (the default)
-  quorate drill --data DIR --watch 60s                   measure while you do something yourself
+  quorate drill --data DIR                               transfer leadership (the default)
+  quorate drill --data DIR --watch 60s                   measure while you cause a failure yourself
   quorate drill --data DIR --restart 'systemctl restart quorate'
-  quorate drill --data DIR --kill DIR                    kill -9 the node of this directory
-  quorate drill history --data DIR                       the scores of before`,
+  quorate drill --data DIR --kill DIR                    kill the node of this directory with SIGKILL
+  quorate drill history --data DIR                       show the scores of earlier drills`,
 		Args: cobra.NoArgs,
 	}
 	d := &drillRun{traffic: &traffic{threads: 1}, sockets: socketsOf(c)}
 	f := c.Flags()
 	d.addLoginFlags(c, "")
-	f.Lookup("broker-url").Usage += "; without it, what the node tells"
-	f.BoolVarP(&d.quiet, "quiet", "q", false, "no progress, only the score")
-	f.BoolVar(&d.transfer, "transfer", false, "hand the mastership to the best slave; the default")
-	f.StringVar(&d.restart, "restart", "", "`command` for the shell that restarts a node")
-	periodVar(f, &d.watch, "watch", 0, "only measure for this long, while you restart or kill a node yourself")
-	f.StringVar(&d.kill, "kill", "", "kill -9 the node with this data `directory` on this machine")
-	f.Float64Var(&d.rate, "rate", 50, fmt.Sprintf("messages a second, %d at most", drillMaxRate))
-	periodVar(f, &d.maxGap, "max-gap", 3*time.Second, "the score is bad if nothing was confirmed or delivered for longer")
-	periodVar(f, &d.timeout, "timeout", 2*time.Minute, "how long the fault may take, with the return of service")
-	f.BoolVar(&d.force, "force", false, "do it though a node is missing, or though it is an outage")
-	f.BoolVar(&d.asJSON, "json", false, "print the score as JSON, and progress to the error output")
-	f.StringVar(&d.history, "history", "", "`file` that keeps the scores; without it "+historyName+" in the data directory")
+	f.Lookup("broker-url").Usage += ". The default is derived from the status of the local node"
+	f.BoolVarP(&d.quiet, "quiet", "q", false, "print only the score, without progress")
+	f.BoolVar(&d.transfer, "transfer", false, "transfer leadership to the best slave (the default)")
+	f.StringVar(&d.restart, "restart", "", "run this shell `command` to restart a node")
+	periodVar(f, &d.watch, "watch", 0, "inject no fault and measure for this long, while you restart or kill a node yourself")
+	f.StringVar(&d.kill, "kill", "", "send SIGKILL to the local node with this data `directory`")
+	f.Float64Var(&d.rate, "rate", 50, fmt.Sprintf("messages per second, at most %d", drillMaxRate))
+	periodVar(f, &d.maxGap, "max-gap", 3*time.Second, "fail the drill if no message is confirmed or delivered for longer than this")
+	periodVar(f, &d.timeout, "timeout", 2*time.Minute, "time limit for injecting the fault and for service to resume")
+	f.BoolVar(&d.force, "force", false, "run even if a node is down or the drill will interrupt service")
+	f.BoolVar(&d.asJSON, "json", false, "print the score as JSON, and progress to standard error")
+	f.StringVar(&d.history, "history", "", "`file` to append the score to; the default is "+historyName+" in the data directory")
 	c.MarkFlagsMutuallyExclusive("transfer", "restart", "watch", "kill")
 	c.RunE = func(c *cobra.Command, _ []string) error { return d.run(c) }
 	c.AddCommand(drillHistoryCommand())
@@ -93,9 +92,9 @@ missing.
 func (d *drillRun) run(c *cobra.Command) error {
 	switch {
 	case !(d.rate > 0 && d.rate <= drillMaxRate):
-		return usagef("--rate %v: want more than 0, and %d at most", d.rate, drillMaxRate)
+		return usagef("--rate %v: must be more than 0 and at most %d", d.rate, drillMaxRate)
 	case d.watch < 0 || d.watch > drillMaxWatch:
-		return usagef("--watch %v: want %v at most", d.watch, drillMaxWatch)
+		return usagef("--watch %v: must be between 0 and %v", d.watch, drillMaxWatch)
 	}
 	if d.kill != "" && d.file == "" && len(d.data) == 0 {
 		d.data = []string{d.kill}
@@ -111,7 +110,7 @@ func (d *drillRun) run(c *cobra.Command) error {
 	}
 	ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, stop) // a second Ctrl-C ends it at once
+	context.AfterFunc(ctx, stop) // a second Ctrl-C terminates the process
 	s, err := d.measure(ctx, id)
 	if s == nil {
 		return err
@@ -123,7 +122,7 @@ func (d *drillRun) run(c *cobra.Command) error {
 		err = errors.Join(err, printScore(c.OutOrStdout(), s))
 	}
 	if ctx.Err() != nil {
-		d.println("it was interrupted, so the history does not have it")
+		d.println("the drill was interrupted, so its score is not added to the history")
 		return errors.Join(err, exit(130))
 	}
 	if err = errors.Join(err, d.saveScore(s)); err == nil && !s.OK {
@@ -132,8 +131,8 @@ func (d *drillRun) run(c *cobra.Command) error {
 	return err
 }
 
-// measure runs the drill. It gives a score once there was traffic, also with an
-// error: then the queue is left behind.
+// measure runs the drill. It returns a score if traffic has started. If it returns both a score and
+// an error, the queue could not be deleted.
 func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error) {
 	clients, err := d.clients()
 	if err != nil {
@@ -145,7 +144,7 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	}
 	st := bestInformed(answers)
 	if st.Master == "" {
-		return nil, fmt.Errorf("there is no master, so there is nothing to drill: quorate cluster status tells more (%s)", st.Reason)
+		return nil, fmt.Errorf("cannot run a drill because there is no master: see quorate cluster status (%s)", st.Reason)
 	}
 	f, err := d.chooseFault(ctx, answers, nodes)
 	if err != nil {
@@ -161,8 +160,8 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	}
 	s := &drill.Score{Time: time.Now().UTC(), Drill: id, Broker: st.Broker, Fault: f.Name, Replicas: st.Replicas,
 		MasterBefore: st.Master, Rate: d.rate, MaxGap: d.maxGap.Seconds()}
-	d.println(d.paint.colour(bold, fmt.Sprintf("Broker %s, master %s, %d nodes. %g messages a second on %s.", st.Broker, st.Master, st.Replicas, d.rate, d.destination)))
-	d.println(fmt.Sprintf("Plan: %v of steady traffic; %s; %v more. About %v%s.", drillBefore, f.Plan, drillAfter, drillBefore+f.Duration+drillAfter+time.Second, f.DurationNote))
+	d.println(d.paint.colour(bold, fmt.Sprintf("Broker %s, master %s, %d nodes. Sending %g messages per second to %s.", st.Broker, st.Master, st.Replicas, d.rate, d.destination)))
+	d.println(fmt.Sprintf("Plan: send for %v; %s; send for another %v. This takes about %v%s.", drillBefore, f.Plan, drillAfter, drillBefore+f.Duration+drillAfter+time.Second, f.DurationNote))
 	canary, err := drill.StartCanary(ctx, drill.Options{URL: d.url, Destination: d.destination, Rate: d.rate,
 		Producer: d.options(1), Consumer: d.options(2), ConnectTimeout: drillConnect})
 	if err != nil {
@@ -172,7 +171,7 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	drainTimeout := drillDrain
 	if ctx.Err() != nil {
 		failure, drainTimeout = nil, drillConnect/3
-		if d.watch == 0 { // Ctrl-C is a regular end only for --watch
+		if d.watch == 0 { // Ctrl-C is a normal way to end only with --watch
 			failure = errors.New("the drill was interrupted")
 		}
 	}
@@ -180,13 +179,13 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 	s.Duration = time.Since(s.Time).Seconds()
 	s.Evaluate(failure)
 	d.masterAfter(nodes, s)
-	// Ctrl-C has ended ctx; the queue goes all the same.
+	// The queue must be deleted even if Ctrl-C has cancelled ctx.
 	cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), drillConnect)
 	defer cancel()
 	return s, canary.DeleteQueue(cleanup)
 }
 
-// through is the time from the first message to the last.
+// runPhases runs the three phases of a drill: steady traffic, the fault, and steady traffic again.
 func (d *drillRun) runPhases(ctx context.Context, c *drill.Canary, f *drill.Fault) error {
 	reporting, done := context.WithCancel(ctx)
 	var report sync.WaitGroup
@@ -208,9 +207,9 @@ func (d *drillRun) runPhases(ctx context.Context, c *drill.Canary, f *drill.Faul
 		return err
 	}
 	if err := c.AwaitService(limited); err != nil {
-		return fmt.Errorf("nothing is confirmed %v after the fault: %w", d.timeout, err)
+		return fmt.Errorf("no message was confirmed within %v after the fault: %w", d.timeout, err)
 	}
-	d.println(fmt.Sprintf("messages are confirmed; %v more", drillAfter))
+	d.println(fmt.Sprintf("messages are being confirmed; sending for another %v", drillAfter))
 	d.setRemaining(drillAfter)
 	return sleep(ctx, drillAfter)
 }
@@ -220,7 +219,7 @@ func (d *drillRun) setRemaining(t time.Duration) { d.endTime.Store(time.Now().Ad
 func (d *drillRun) report(ctx context.Context, c *drill.Canary) {
 	d.progress(ctx, func(float64) string {
 		s := c.Progress()
-		text := fmt.Sprintf("%d sent, %d confirmed, longest gap %v, of deliveries %v", s.Sent, s.Confirmed,
+		text := fmt.Sprintf("%d sent, %d confirmed, longest confirmation gap %v, longest delivery gap %v", s.Sent, s.Confirmed,
 			drill.Seconds(s.ConfirmGap), drill.Seconds(s.DeliveryGap))
 		if ends := d.endTime.Load(); ends != 0 {
 			text += fmt.Sprintf("; %v left", max(0, time.Until(time.Unix(0, ends))).Round(time.Second))
@@ -229,8 +228,8 @@ func (d *drillRun) report(ctx context.Context, c *drill.Canary) {
 	})
 }
 
-// masterAfter names the master as a node of this machine knows it. If none
-// answers, the address that the producer had last stays.
+// masterAfter sets s.MasterAfter to the master that a local node reports. If no node responds, the
+// field keeps the producer's last address.
 func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -241,7 +240,7 @@ func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 	}
 }
 
-// keep adds the score to the history.
+// saveScore appends the score to the history file.
 func (d *drillRun) saveScore(s *drill.Score) error {
 	file, err := d.historyFile(d.history)
 	if err != nil {
@@ -250,7 +249,7 @@ func (d *drillRun) saveScore(s *drill.Score) error {
 	return drill.AppendHistory(file, s)
 }
 
-// print shows the score and the verdict.
+// printScore prints the score and whether the drill passed.
 func printScore(out io.Writer, s *drill.Score) error {
 	paint := paintFor(out)
 	count := strconv.Itoa
@@ -262,22 +261,22 @@ func printScore(out io.Writer, s *drill.Score) error {
 		{"unknown", count(s.Unknown)},
 		{"refused", count(s.Refused)},
 		{"lost", count(s.Lost)},
-		{"doubled, with the mark (allowed)", count(s.Redelivered)},
-		{"doubled, without the mark", count(s.Doubled)},
-		{"doubled, though acknowledged", count(s.DoubledAcked)},
+		{"redelivered with the flag (allowed)", count(s.Redelivered)},
+		{"duplicated without the flag", count(s.Doubled)},
+		{"duplicated after acknowledgement", count(s.DoubledAcked)},
 		{"out of order", count(s.OutOfOrder)},
 		{"master before", s.MasterBefore},
 		{"master after", s.MasterAfter},
 	}
-	if err := printTable(out, []string{"SCORE OF " + s.Drill, s.Fault}, rows, nil); err != nil {
+	if err := printTable(out, []string{"SCORE OF DRILL " + s.Drill, s.Fault}, rows, nil); err != nil {
 		return err
 	}
-	verdict := paint.colour(green, "fine: nothing lost, doubled or out of order, and no gap above "+drill.Seconds(s.MaxGap).String())
+	verdict := paint.colour(green, "passed: no message was lost, duplicated or reordered, and no gap exceeded "+drill.Seconds(s.MaxGap).String())
 	if !s.OK {
-		verdict = paint.colour(red, "not fine: "+strings.Join(s.Problems, "; "))
+		verdict = paint.colour(red, "failed: "+strings.Join(s.Problems, "; "))
 	}
 	if s.OK && s.MasterBefore == s.MasterAfter {
-		verdict += "\nthe master is the same as before, so this score does not prove that a failover works"
+		verdict += "\nthe master has not changed, so this score does not prove that a failover works"
 	}
 	_, err := fmt.Fprintf(out, "\n%s\n", verdict)
 	return err

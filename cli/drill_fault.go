@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/internal/drill"
 )
 
-// choose gives the fault that the flags ask for. nodes are those of this machine
-// that answer.
+// chooseFault returns the fault that the flags select. nodes are the local nodes that responded,
+// and answers are their statuses.
 func (d *drillRun) chooseFault(ctx context.Context, answers []console.Status, nodes []*console.Client) (*drill.Fault, error) {
 	best := bestInformed(answers)
 	switch {
@@ -40,23 +40,23 @@ func (d *drillRun) chooseFault(ctx context.Context, answers []console.Status, no
 	case d.watch > 0:
 		return drill.Watch(d.watch), nil
 	case best.Replicas == 1 && d.transfer:
-		return nil, errors.New("--transfer: the cluster has one node, there is nobody to hand over to")
+		return nil, errors.New("--transfer: the cluster has only one node, so leadership cannot be transferred")
 	case best.Replicas == 1:
 		return drill.None(), nil
 	case !slices.ContainsFunc(answers, func(s console.Status) bool { return s.Role == console.Master }):
-		return nil, fmt.Errorf("a hand-over is asked of the master: run this on the machine of %s, or use --watch here", best.Master)
+		return nil, fmt.Errorf("only the master can transfer leadership: run this command on the machine of %s, or use --watch here", best.Master)
 	}
 	return drill.Transfer(best.Master, func(ctx context.Context) error { return transfer(ctx, d.out, nodes, "") }), nil
 }
 
-// spare refuses a drill that would be an outage.
+// checkRedundancy returns an error if injecting the fault could cause an outage.
 func checkRedundancy(st console.Status, f *drill.Fault) error {
 	missing := unhealthyMembers(st)
 	switch {
 	case len(missing) > 0:
-		return fmt.Errorf("not all nodes are fit (%s), and a drill with no spare may be an outage: wait until they are, or say --force", strings.Join(missing, "; "))
+		return fmt.Errorf("not all nodes are healthy (%s), so a drill may cause an outage: wait until they are, or use --force", strings.Join(missing, "; "))
 	case f.StopsNode && len(st.Members) <= st.Quorum:
-		return fmt.Errorf("the cluster needs %d of its %d nodes, so this drill would be an outage: say --force if you want that", st.Quorum, st.Replicas)
+		return fmt.Errorf("the cluster needs %d of its %d nodes, so this drill would cause an outage: use --force to run it anyway", st.Quorum, st.Replicas)
 	}
 	return nil
 }
@@ -73,8 +73,8 @@ func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error)
 	return err == nil && st.Master != "", err
 }
 
-// addresses makes a failover URL of what nodes say: the ports of those that were
-// asked, and the same port on the machines of the others.
+// failoverURL builds a failover URL for the whole cluster from the statuses of the local nodes. It
+// assumes that the remote members use the same client port as the local nodes.
 func failoverURL(answers []console.Status) (string, error) {
 	var hosts []string
 	add := func(host, port string) {
@@ -88,11 +88,11 @@ func failoverURL(answers []console.Status) (string, error) {
 		asked[st.Node] = true
 		for _, c := range st.Connectors[:min(1, len(st.Connectors))] {
 			if c.TLS {
-				return "", fmt.Errorf("clients of %s need TLS: say --broker-url 'failover:(stomp+ssl://…,stomp+ssl://…)?nested.socket.trustStore=FILE'", st.Node)
+				return "", fmt.Errorf("%s requires TLS for clients: specify --broker-url 'failover:(stomp+ssl://…,stomp+ssl://…)?nested.socket.trustStore=FILE'", st.Node)
 			}
 			host, p, err := net.SplitHostPort(c.Address)
 			if err != nil {
-				return "", fmt.Errorf("the address of %s: %w; say --broker-url", st.Node, err)
+				return "", fmt.Errorf("invalid client address of %s: %w; specify --broker-url", st.Node, err)
 			}
 			if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 				host = "127.0.0.1"
@@ -108,7 +108,7 @@ func failoverURL(answers []console.Status) (string, error) {
 		}
 	}
 	if len(hosts) < max(1, len(members)) {
-		return "", errors.New("where clients of all nodes connect is not known here: say --broker-url 'failover:(stomp://…,stomp://…)'")
+		return "", errors.New("cannot determine the client addresses of all nodes: specify --broker-url 'failover:(stomp://…,stomp://…)'")
 	}
 	return "failover:(" + strings.Join(hosts, ",") + ")", nil
 }

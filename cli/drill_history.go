@@ -10,22 +10,22 @@ import (
 	"github.com/quorate/quorate/internal/drill"
 )
 
-// historyName is the file of scores in a data directory: a JSON object a line.
+// historyName is the file in the data directory that holds the scores, one JSON object per line.
 const historyName = "drills.jsonl"
 
 func drillHistoryCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "history",
-		Short: "Show the scores of before, and whether the gaps grow",
-		Long: `Shows the last drills, the newest at the end. TREND compares the gap without a
-confirmation with the median of up to five earlier drills of the same kind: 2.0x is
-twice as long.`,
+		Short: "Show the scores of earlier drills and their trend",
+		Long: `Shows the most recent drills, oldest first. TREND compares a drill's longest confirmation gap
+with the median of up to five earlier drills with the same fault. For example, 2.0x means that
+the gap was twice as long.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
-	file := c.Flags().String("history", "", "`file` with the scores; without it "+historyName+" in the data directory")
-	limit := c.Flags().Int("count", 20, "how many at most; 0 is all")
-	asJSON := c.Flags().Bool("json", false, "print them as JSON")
+	file := c.Flags().String("history", "", "`file` with the scores; the default is "+historyName+" in the data directory")
+	limit := c.Flags().Int("count", 20, "maximum number of drills to show; 0 shows all")
+	asJSON := c.Flags().Bool("json", false, "print the scores as JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		path, err := s.historyFile(*file)
 		if err != nil {
@@ -51,27 +51,27 @@ func printHistory(c *cobra.Command, scores []drill.Score, trends []float64) erro
 	paint := paintFor(c.OutOrStdout())
 	var rows [][]string
 	for i, s := range scores {
-		trend, verdict := "", "fine"
+		trend, verdict := "", "passed"
 		if trends[i] > 0 {
 			trend = strconv.FormatFloat(trends[i], 'f', 1, 64) + "x"
 		}
 		if !s.OK {
-			verdict = "not fine"
+			verdict = "failed"
 		}
 		rows = append(rows, []string{s.Time.Local().Format(time.DateTime), s.Fault, drill.Seconds(s.ConfirmGap).String(), trend, drill.Seconds(s.DeliveryGap).String(),
 			strconv.Itoa(s.Confirmed), strconv.Itoa(s.Lost), strconv.Itoa(s.Doubled + s.DoubledAcked), strconv.Itoa(s.OutOfOrder), s.MasterBefore, s.MasterAfter, verdict})
 	}
-	return printTable(c.OutOrStdout(), []string{"TIME", "FAULT", "GAP", "TREND", "DELIVERY GAP", "CONFIRMED", "LOST", "DOUBLED", "DISORDER", "MASTER BEFORE", "AFTER", ""}, rows,
+	return printTable(c.OutOrStdout(), []string{"TIME", "FAULT", "CONFIRMATION GAP", "TREND", "DELIVERY GAP", "CONFIRMED", "LOST", "DUPLICATED", "OUT OF ORDER", "MASTER BEFORE", "MASTER AFTER", "RESULT"}, rows,
 		func(_, column int, cell string) string {
-			if column == 11 && cell != "fine" {
+			if column == 11 && cell != "passed" {
 				return paint.colour(red, cell)
 			}
 			return cell
 		})
 }
 
-// historyFile is the file that was asked for, or the one in the data directory of
-// the node that is asked.
+// historyFile returns asked if it is not empty, and otherwise the history file in the selected
+// node's data directory.
 func (s *sockets) historyFile(asked string) (string, error) {
 	if asked != "" {
 		return asked, nil

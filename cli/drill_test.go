@@ -33,9 +33,9 @@ func TestDrillHistory(t *testing.T) {
 	}
 	golden(t, "testdata/drill-history.golden", stdout)
 	if stdout, _, _ := quorate(t, "drill", "history", "--history", file, "--count", "1"); strings.Contains(stdout, "kill") || !strings.Contains(stdout, "2.0x") {
-		t.Errorf("the last one:\n%s", stdout)
+		t.Errorf("--count 1:\n%s", stdout)
 	}
-	// A full disk has cut off the last line. The scores around it are kept.
+	// A full disk has truncated the last line. The scores before and after that line must be kept.
 	whole, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -47,15 +47,15 @@ func TestDrillHistory(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := drill.ReadHistory(file); err != nil || len(got) != 3 || got[1].Fault != "kill" || got[2].Fault != "later" {
-		t.Errorf("after a line that was cut off: %+v, %v", got, err)
+		t.Errorf("after a truncated line: %+v, %v", got, err)
 	}
-	if _, stderr, code := quorate(t, "drill", "history", "--data", t.TempDir()); code != 1 || !strings.Contains(stderr, "there was no drill yet") {
+	if _, stderr, code := quorate(t, "drill", "history", "--data", t.TempDir()); code != 1 || !strings.Contains(stderr, "no drill has been recorded") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }
 
-// TestDrillRefuses: what would be an outage is not done, and what cannot be done
-// says why.
+// TestDrillRefuses checks that a drill does not run if it would cause an outage or is impossible,
+// and that it prints the reason.
 func TestDrillRefuses(t *testing.T) {
 	up := func(seats ...string) (ms []console.Member) {
 		for _, s := range seats {
@@ -79,17 +79,17 @@ func TestDrillRefuses(t *testing.T) {
 		args []string
 		want string
 	}{
-		"no master":        {with(func(s *console.Status) { s.Role, s.Master = console.Electing, "" }), []string{"--force"}, "there is no master"},
-		"a slave":          {with(func(s *console.Status) { s.Node, s.Role = "h2:61619", console.Slave }), nil, "run this on the machine of h1:61619"},
-		"one is missing":   {missing, nil, "h3:61619 is missing"},
-		"one node":         {single, []string{"--transfer"}, "nobody to hand over to"},
-		"one, restarted":   {single, []string{"--restart", "true"}, "would be an outage"},
-		"two, one dies":    {with(func(s *console.Status) { s.Replicas, s.Members = 2, up("h1:61619", "h2:61619") }), []string{"--restart", "true"}, "needs 2 of its 2 nodes"},
-		"nobody to kill":   {node, []string{"--kill", "nowhere"}, "no node is running here"},
-		"too much at once": {node, []string{"--rate", "5000"}, "--rate 5000"},
-		"too long":         {node, []string{"--watch", "48h"}, "--watch 48h"},
-		"two faults":       {node, []string{"--transfer", "--watch", "1s"}, "[transfer watch]"},
-		"unknown ports":    {with(func(s *console.Status) { s.Connectors = nil }), nil, "--broker-url"},
+		"no master":             {with(func(s *console.Status) { s.Role, s.Master = console.Electing, "" }), []string{"--force"}, "there is no master"},
+		"a slave":               {with(func(s *console.Status) { s.Node, s.Role = "h2:61619", console.Slave }), nil, "run this command on the machine of h1:61619"},
+		"node missing":          {missing, nil, "h3:61619 is missing"},
+		"one node":              {single, []string{"--transfer"}, "leadership cannot be transferred"},
+		"restart of one node":   {single, []string{"--restart", "true"}, "would cause an outage"},
+		"restart of one of two": {with(func(s *console.Status) { s.Replicas, s.Members = 2, up("h1:61619", "h2:61619") }), []string{"--restart", "true"}, "needs 2 of its 2 nodes"},
+		"no node to kill":       {node, []string{"--kill", "nowhere"}, "no node is running here"},
+		"too fast":              {node, []string{"--rate", "5000"}, "--rate 5000"},
+		"too long":              {node, []string{"--watch", "48h"}, "--watch 48h"},
+		"two faults":            {node, []string{"--transfer", "--watch", "1s"}, "[transfer watch]"},
+		"unknown ports":         {with(func(s *console.Status) { s.Connectors = nil }), nil, "--broker-url"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, _ := serve(t, c.st)
@@ -115,7 +115,7 @@ func TestScoreIsPrinted(t *testing.T) {
 	if err := printScore(&out, &s); err != nil {
 		t.Fatal(err)
 	}
-	s.Evaluate(errors.New("hand over from h1: no slave is up to date"))
+	s.Evaluate(errors.New("transfer leadership from h1: no slave is up to date"))
 	if err := printScore(&out, &s); err != nil {
 		t.Fatal(err)
 	}

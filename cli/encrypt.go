@@ -14,23 +14,23 @@ import (
 func encryptCommand() *cobra.Command {
 	return cipherCommand(&cobra.Command{
 		Use:   "encrypt",
-		Short: "Encrypt a value for a configuration file, as ActiveMQ does",
-		Long: `Encrypts a text. ENC(TEXT) may then take its place in an activemq.xml and in property files;
-a node finds the password in ` + config.EncryptionVariable + `, as ActiveMQ does. What one
-of both has encrypted, the other can read.
+		Short: "Encrypt a value for a configuration file, in ActiveMQ's format",
+		Long: `Encrypts a text. Write the result as ENC(TEXT) in activemq.xml or in a properties file. Like
+ActiveMQ, a node reads the password from ` + config.EncryptionVariable + `. Quorate and
+ActiveMQ can decrypt each other's values.
 
   export ` + config.EncryptionVariable + `=...
   quorate encrypt --input secret
-  quorate encrypt                    asks for the text, so that no history has it`,
+  quorate encrypt                    prompt for the text, to keep it out of the shell history`,
 	}, "Encrypted text: ", (*jasypt.Cipher).Encrypt)
 }
 
 func decryptCommand() *cobra.Command {
 	return cipherCommand(&cobra.Command{
 		Use:   "decrypt",
-		Short: "Decrypt a value of a configuration file, as ActiveMQ does",
-		Long: `Decrypts what quorate encrypt or activemq encrypt has encrypted, with or without the
-ENC(…) around it.
+		Short: "Decrypt a value from a configuration file, in ActiveMQ's format",
+		Long: `Decrypts a value that 'quorate encrypt' or ActiveMQ's encrypt task has produced. The
+surrounding ENC(…) is optional.
 
   quorate decrypt --input 'ENC(s2ZPoZ/Ni5Y=)'`,
 	}, "Decrypted text: ", func(c *jasypt.Cipher, text string) (string, error) {
@@ -41,16 +41,17 @@ ENC(…) around it.
 	})
 }
 
-// cipherCommand makes a command that has do change a text.
+// cipherCommand completes c as a command that applies do to its input, and prints the result after
+// the label says.
 func cipherCommand(c *cobra.Command, says string, do func(*jasypt.Cipher, string) (string, error)) *cobra.Command {
 	c.Args = cobra.NoArgs
-	password := c.Flags().String("password", "", "of the encryption; better in "+config.EncryptionVariable+", since others see the arguments of a command")
-	input := c.Flags().String("input", "", "the text; asked for if it is not given")
-	algorithm := c.Flags().String("algorithm", jasypt.Standard, jasypt.Algorithms)
+	password := c.Flags().String("password", "", "encryption password; prefer the variable "+config.EncryptionVariable+", because other users can see command arguments")
+	input := c.Flags().String("input", "", "the input text; if omitted, the command prompts for it")
+	algorithm := c.Flags().String("algorithm", jasypt.Standard, "encryption algorithm: "+jasypt.Algorithms)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		*password = cmp.Or(*password, os.Getenv(config.EncryptionVariable))
 		if *password == "" {
-			return fmt.Errorf("there is no password: give %s, or --password", config.EncryptionVariable)
+			return fmt.Errorf("no password was given: set %s or use --password", config.EncryptionVariable)
 		}
 		cipher, err := jasypt.New(*algorithm, *password)
 		if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// typed runs a command with what somebody types.
+// runWithInput runs a command with text as its standard input, and returns its output or its error.
 func runWithInput(t *testing.T, text string, args ...string) string {
 	t.Helper()
 	var out, errors strings.Builder
@@ -24,7 +24,8 @@ func runWithInput(t *testing.T, text string, args ...string) string {
 	return strings.TrimSuffix(out.String(), "\n")
 }
 
-// TestEncryptAndDecrypt: what one command writes the other reads, as with ActiveMQ's.
+// TestEncryptAndDecrypt checks that decrypt reverses encrypt, and that both use ActiveMQ's output
+// format.
 func TestEncryptAndDecrypt(t *testing.T) {
 	t.Setenv(config.EncryptionVariable, "key")
 	for _, algorithm := range []string{"PBEWithMD5AndDES", "PBEWITHHMACSHA256ANDAES_256"} {
@@ -42,18 +43,18 @@ func TestEncryptAndDecrypt(t *testing.T) {
 		}
 	}
 	t.Setenv(config.EncryptionVariable, "")
-	if got := runWithInput(t, "x", "encrypt"); !strings.Contains(got, "give "+config.EncryptionVariable) {
+	if got := runWithInput(t, "x", "encrypt"); !strings.Contains(got, "set "+config.EncryptionVariable) {
 		t.Errorf("without a password: %q", got)
 	}
 }
 
-// TestPasswordHash: what the command prints may take the place of the password.
+// TestPasswordHash checks that the printed hash works in place of the password.
 func TestPasswordHash(t *testing.T) {
 	hash := runWithInput(t, "s3cret\r\n", "password", "hash")
 	users := access.NewUsers()
 	users.Add("ann", hash, "")
 	if id := users.Login(&access.Attempt{User: "ann", Password: "s3cret"}); id == nil {
-		t.Errorf("%q is not the hash", hash)
+		t.Errorf("the hash %q does not match the password", hash)
 	}
 	if got := runWithInput(t, "", "password", "hash"); !strings.HasPrefix(got, "error: read the password") {
 		t.Errorf("without a password: %q", got)

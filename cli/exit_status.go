@@ -13,8 +13,8 @@ const (
 	exitInterrupted exit = 130 // Ctrl-C
 )
 
-// verdict returns the exit code for a cluster: whether it serves, or whether it
-// would after one more fault.
+// clusterExitStatus returns exit status 1 if the cluster is not serving. If complete is true, it
+// also returns 1 if the cluster has less than its full redundancy.
 func clusterExitStatus(st console.Status, complete bool) error {
 	serves := st.Master != "" && (st.Master != st.Node || st.Ready)
 	if st.Site != nil {
@@ -26,11 +26,12 @@ func clusterExitStatus(st console.Status, complete bool) error {
 	return nil
 }
 
-// gaps returns the reasons why a node's status does not prove that the cluster is complete.
+// incompleteReasons returns the reasons why a node's status does not prove that the cluster is
+// complete.
 func incompleteReasons(st console.Status) (reasons []string) {
 	if st.Site != nil {
 		if st.Site.Unknown || st.Site.Behind > 0 {
-			return []string{"the first site has not confirmed that this node has all its entries"}
+			return []string{"the primary site has not confirmed that this node has all its log entries"}
 		}
 		return nil
 	}
@@ -43,7 +44,7 @@ func incompleteReasons(st console.Status) (reasons []string) {
 	return append(reasons, unhealthyMembers(st)...)
 }
 
-// memberGaps names the configured nodes that could not take over.
+// unhealthyMembers describes each configured node that could not take over as master.
 func unhealthyMembers(st console.Status) (reasons []string) {
 	if st.Replicas < st.ConfiguredReplicas {
 		reasons = append(reasons, fmt.Sprintf("%d of %d configured nodes are members", st.Replicas, st.ConfiguredReplicas))
@@ -51,7 +52,7 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 	for _, m := range st.Members {
 		switch {
 		case m.Vacant:
-			reasons = append(reasons, "a seat that nobody has taken")
+			reasons = append(reasons, "a member position is vacant")
 		case !m.Up:
 			reasons = append(reasons, m.Seat+" is missing")
 		case m.Learning:
@@ -63,7 +64,8 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 	return reasons
 }
 
-// allDone returns a failure if an operation on messages left some of them out. The command has printed the counts.
+// failIfSkipped returns exit status 1 if an operation skipped messages. The command has already
+// printed the counts, and printed is the error of that output.
 func failIfSkipped(printed error, skipped int) error {
 	if printed == nil && skipped > 0 {
 		return exit(1)

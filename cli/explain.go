@@ -23,11 +23,13 @@ import (
 func explainCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "explain",
-		Short: "Tell what holds for a destination, and which line of the file says so",
-		Long: `Tells what holds for a queue or a topic: the policy, each value with the line that it
-comes from, where messages are copied or forwarded to, and the limits that all
-destinations share. With a file the configuration is read as a node would, and none
-has to run; without one the node of the data directory is asked.
+		Short: "Show the settings that apply to a destination, and where they are configured",
+		Long: `Shows the settings that apply to a queue or a topic: its policy with the source line of each
+value, the destinations that its messages are copied or forwarded to, and the limits that all
+destinations share.
+
+With --config, the command reads the file as a node would, and no node has to be running.
+Otherwise it queries the running node of the data directory.
 
   quorate explain queue orders.eu --config conf/activemq.xml
   quorate explain topic prices --config conf/activemq.xml --all
@@ -46,11 +48,11 @@ has to run; without one the node of the data directory is asked.
 func explainKind(name string, kind message.Kind) *cobra.Command {
 	c := &cobra.Command{
 		Use:   name + " NAME",
-		Short: "Tell what holds for the " + name + " of that name",
+		Short: "Show the settings that apply to the " + name + " NAME",
 		Args:  cobra.ExactArgs(1),
 	}
-	all := c.Flags().Bool("all", false, "print what is at its default as well")
-	asJSON := c.Flags().Bool("json", false, "print JSON, always of everything")
+	all := c.Flags().Bool("all", false, "also show the settings that have their default value")
+	asJSON := c.Flags().Bool("json", false, "print all settings as JSON")
 	s := settingsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		destination, err := nameOf(name, args[0])
@@ -73,8 +75,10 @@ func explainKind(name string, kind message.Kind) *cobra.Command {
 	return c
 }
 
-// explain asks the node of the data directory, unless a file or flags say how a
-// node would be configured: then none has to run. The master also tells why the messages of a queue do not move.
+// explain returns the settings of a destination. If a file or flags define a configuration, or if
+// no node is running, it evaluates the configuration itself. Otherwise it queries the node of the
+// data directory. For a queue, the master also returns the reasons why messages are not being
+// consumed.
 func explain(ctx context.Context, s *settings, d message.Destination) (x console.Explanation, reasons []model.Reason, err error) {
 	cfg, report, err := s.load(nil)
 	if err != nil {
@@ -86,7 +90,7 @@ func explain(ctx context.Context, s *settings, d message.Destination) (x console
 		node := console.NewClient(cfg.AdminSocket)
 		if x, err = node.Explain(ctx, d); !errors.Is(err, console.ErrNotRunning) {
 			if d.Kind == message.Queue && err == nil && node.Ask(ctx, http.MethodGet, "/api/v1/queues/"+url.PathEscape(d.Name)+"/why", nil, &reasons) != nil {
-				reasons = nil // a slave, or there is no such queue yet
+				reasons = nil // the node is a slave, or the queue does not exist yet
 			}
 			return x, reasons, err
 		}
@@ -95,21 +99,21 @@ func explain(ctx context.Context, s *settings, d message.Destination) (x console
 	return x, nil, err
 }
 
-// An explanation is printed for a person.
+// An explanation is a console.Explanation with methods that print it as text.
 type explanation console.Explanation
 
-// print writes it for a person: what was configured first.
+// print writes the explanation as text. Configured values come before default values.
 func (x *explanation) print(out io.Writer, all bool) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", x.Destination)
 	file := x.File
 	if file == "" {
-		file = "no file: --config or " + config.FileVariable + " names one"
+		file = "no file: specify one with --config or " + config.FileVariable
 	}
 	fmt.Fprintf(&b, "read from    %s\n", file)
-	fmt.Fprintf(&b, "policy       %s\n", entryText(x.Policy, "none: the defaults hold"))
+	fmt.Fprintf(&b, "policy       %s\n", entryText(x.Policy, "none: the defaults apply"))
 	for _, o := range x.Others {
-		fmt.Fprintf(&b, "             %s matches too and does not hold: one entry holds alone, the most specific, or the latest of those\n", entryText(o, ""))
+		fmt.Fprintf(&b, "             %s also matches but does not apply: only the most specific entry applies, or the last of equally specific entries\n", entryText(o, ""))
 	}
 	if x.Redelivery.From != "" {
 		fmt.Fprintf(&b, "redelivery   %s\n", entryText(x.Redelivery, ""))
@@ -120,7 +124,7 @@ func (x *explanation) print(out io.Writer, all bool) error {
 		return err
 	}
 	if rest > 0 {
-		fmt.Fprintf(&b, "%d attributes are at their defaults; --all shows them\n", rest)
+		fmt.Fprintf(&b, "%d attributes have their default values; --all shows them\n", rest)
 	}
 	if len(x.Routing) > 0 {
 		b.WriteByte('\n')
@@ -146,8 +150,8 @@ func entryText(h console.ExplainedEntry, none string) string {
 	return h.Pattern + " (" + h.From + ")"
 }
 
-// table prints what was set, and with all the rest below it, whose number it
-// gives otherwise.
+// printSettings prints a table of the configured settings. If all is true, the settings with
+// default values follow. Otherwise their number is returned.
 func printSettings(out io.Writer, heading string, keys []console.ExplainedSetting, all bool) (rest int, err error) {
 	var set, unset [][]string
 	for _, k := range keys {
@@ -167,7 +171,7 @@ func printSettings(out io.Writer, heading string, keys []console.ExplainedSettin
 	return rest, printTable(out, []string{heading, "VALUE", "DEFAULT", "FROM"}, rows, nil)
 }
 
-// shown makes an empty value visible.
+// quoteEmpty returns v, or a pair of quotes if v is empty.
 func quoteEmpty(v string) string {
 	if v == "" {
 		return `""`

@@ -15,16 +15,17 @@ import (
 func explainAccess() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "access USER DESTINATION",
-		Short: "Tell what a user may do with a destination, and which line says so",
-		Long: `Tells what a user may do with a queue or a topic, and which line of the file says so.
-Where a right is missing, the lines are named that give it to others. The files are read
-as a node would; none has to run. An empty USER ("") is somebody who gives no name.
+		Short: "Show a user's permissions on a destination, and where they are configured",
+		Long: `Shows the permissions of USER on a queue or a topic, and the configuration lines that grant
+them. For a permission that is denied, it shows the lines that grant it to other users. The
+command reads the files as a node would, and no node has to be running. An empty USER ("")
+means an anonymous client.
 
   quorate explain access ann orders.eu --config conf/activemq.xml
   quorate explain access ann 'topic://prices.>' --config conf/activemq.xml`,
 		Args: cobra.ExactArgs(2),
 	}
-	asJSON := c.Flags().Bool("json", false, "print JSON")
+	asJSON := c.Flags().Bool("json", false, "print the result as JSON")
 	s := settingsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		d, err := message.ParseDestination(args[1])
@@ -32,7 +33,7 @@ as a node would; none has to run. An empty USER ("") is somebody who gives no na
 			return err
 		}
 		if d.Composite() {
-			return fmt.Errorf("%s names several destinations: ask for each", d)
+			return fmt.Errorf("%s is a composite destination: run the command for each destination separately", d)
 		}
 		cfg, _, err := s.load(nil)
 		if err != nil {
@@ -55,7 +56,7 @@ as a node would; none has to run. An empty USER ("") is somebody who gives no na
 	return c
 }
 
-// rights are what a user may do with a destination.
+// rights lists the permissions of a user on a destination.
 type rights struct {
 	User        string   `json:"user"`
 	Groups      []string `json:"groups"`
@@ -66,23 +67,23 @@ type rights struct {
 type right struct {
 	Name    string `json:"name"`
 	Allowed bool   `json:"allowed"`
-	From    string `json:"from,omitempty"` // lines of the file
+	From    string `json:"from,omitempty"` // the configuration lines that decide
 	For     string `json:"for"`
 }
 
 func explainRights(g *access.Guard, user string, d message.Destination) (*rights, error) {
 	if g == nil {
-		return nil, errors.New("the configuration has no logins: everybody may do everything")
+		return nil, errors.New("the configuration has no authentication, so every client has all permissions")
 	}
 	id := g.Login.Find(user)
 	if id == nil {
-		return nil, fmt.Errorf("no user %q can log in", user)
+		return nil, fmt.Errorf("the user %q does not exist or cannot log in", user)
 	}
 	x := &rights{User: id.User, Groups: id.Groups, Destination: d.String()}
 	for _, r := range []struct {
 		right access.Right
 		uses  string
-	}{{access.Read, "subscribe, browse"}, {access.Write, "send"}, {access.Create, "create, also by the first use; delete"}} {
+	}{{access.Read, "subscribe, browse"}, {access.Write, "send"}, {access.Create, "create (also on first use), delete"}} {
 		a := access.Answer{Allowed: true}
 		if g.Permissions != nil {
 			a = g.Permissions.Ask(id, r.right, access.Destination{Kind: access.Kind(d.Kind.String()), Name: d.Name})
@@ -92,7 +93,7 @@ func explainRights(g *access.Guard, user string, d message.Destination) (*rights
 	return x, nil
 }
 
-// print writes it for a person.
+// print writes the permissions as text.
 func (x *rights) print(out io.Writer) error {
 	groups := strings.Join(x.Groups, ", ")
 	if groups == "" {
@@ -108,11 +109,11 @@ func (x *rights) print(out io.Writer) error {
 			allowed = "yes"
 		}
 		if from == "" && r.Allowed {
-			from = "nothing restricts it"
+			from = "not restricted"
 		} else if from == "" {
-			from = "no entry is for it"
+			from = "no matching entry"
 		}
 		rows = append(rows, []string{r.Name, allowed, from, r.For})
 	}
-	return printTable(out, []string{"RIGHT", "ALLOWED", "FROM", "TO"}, rows, nil)
+	return printTable(out, []string{"PERMISSION", "ALLOWED", "FROM", "OPERATIONS"}, rows, nil)
 }

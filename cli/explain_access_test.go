@@ -24,15 +24,15 @@ func TestExplainRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := strings.Join(strings.Fields(b.String()), " ")
-	want := "queue://orders.eu user ann groups clerks RIGHT ALLOWED FROM TO read yes activemq.xml:8 subscribe, browse " +
-		"write no activemq.xml:8, activemq.xml:7 send admin no activemq.xml:8, activemq.xml:7 create, also by the first use; delete"
+	want := "queue://orders.eu user ann groups clerks PERMISSION ALLOWED FROM OPERATIONS read yes activemq.xml:8 subscribe, browse " +
+		"write no activemq.xml:8, activemq.xml:7 send admin no activemq.xml:8, activemq.xml:7 create (also on first use), delete"
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	if _, err := explainRights(g, "ghost", message.Destination{Kind: message.Queue, Name: "a"}); err == nil {
-		t.Error("there is a ghost")
+		t.Error("no error for an unknown user")
 	}
 	if _, err := explainRights(nil, "ann", message.Destination{Kind: message.Queue, Name: "a"}); err == nil {
-		t.Error("nothing is said of a file without logins")
+		t.Error("no error for a configuration without authentication")
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// Flags are written as the values of a configuration file are: 1,000, 1 kb, 5 min.
+// Flag values use the same syntax as values in a configuration file: 1,000, 1 kb, 5 min.
 
-// number is a flag for a whole number.
+// number is a flag value for an integer.
 type number int
 
 func (n *number) String() string { return strconv.Itoa(int(*n)) }
@@ -25,7 +25,7 @@ func (n *number) Set(s string) error {
 	return err
 }
 
-// bytesize is a flag for a size.
+// bytesize is a flag value for a size in bytes.
 type bytesize int
 
 func (b *bytesize) String() string { return strconv.Itoa(int(*b)) }
@@ -36,8 +36,8 @@ func (b *bytesize) Set(s string) error {
 	return err
 }
 
-// period is a flag for a duration. A number alone could be seconds as well as
-// milliseconds.
+// period is a flag value for a duration. It requires a unit, because a bare number could mean
+// seconds or milliseconds.
 type period time.Duration
 
 func (p *period) String() string { return time.Duration(*p).String() }
@@ -66,12 +66,11 @@ func periodVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Durat
 	f.Var((*period)(p), name, usage)
 }
 
-// moments are the ways to write a time of the day or of a day, in the zone of this
-// machine, as job list prints them.
+// timeLayouts are the accepted formats of a local time, with or without a date. job list prints the
+// first format.
 var timeLayouts = []string{time.DateTime, "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.TimeOnly, "15:04"}
 
-// moment reads a time, or how long it is from now. A time without a day is the next
-// one.
+// parseTime parses a time, or a duration from now. A time without a date means its next occurrence.
 func parseTime(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if at, err := time.Parse(time.RFC3339, text); err == nil {

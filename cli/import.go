@@ -109,7 +109,7 @@ func (im *storeImport) importFrom(ctx context.Context, out io.Writer, dirs []str
 	return r.finish(out, im.dryRun, im.asJSON)
 }
 
-// during reports progress each second while work runs.
+// during prints progress every second while work runs.
 func (im *storeImport) during(ctx context.Context, line func(seconds float64) string, work func()) {
 	ctx, done := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
@@ -135,7 +135,7 @@ func (im *storeImport) read(ctx context.Context, dirs []string) (source *amqstor
 func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *importReport) (err error) {
 	if im.to.url == "" {
 		if im.to.url, err = im.localClusterURL(ctx); err != nil {
-			reason, _, _ := strings.Cut(err.Error(), ": say --broker-url") // the flag of other commands
+			reason, _, _ := strings.Cut(err.Error(), ": specify --broker-url") // import has --to instead of this flag
 			return fmt.Errorf("the import needs a running broker: start the node of this machine, or pass --to with an OpenWire URL (%s)", reason)
 		}
 	}

@@ -15,19 +15,20 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// defaults is the directory of this machine's own settings, /etc/default if empty. Tests have none.
+// defaultsDir is the directory of the system-wide settings. Empty means /etc/default. Tests set it
+// to a path that does not exist.
 var defaultsDir string
 
-// An installation is what ActiveMQ's start script would find, with our own file.
+// An installation describes the configuration that was found in the way of ActiveMQ's start script.
 type installation struct {
-	settings string // the file that changed variables, "" if there is none
-	unread   string // an activemq.xml that is there and does not count, and why
+	settings string // the settings file that changed environment variables, or ""
+	unread   string // an activemq.xml that exists but is not used, and the reason
 
 	implied *service // the packaged service, if the command uses it without naming it
 }
 
-// install completes sources by the installation that this program belongs to. Where no
-// file is named, its conf/activemq.xml is read.
+// applyInstallation completes src with the settings of the installation that contains this program.
+// If src names no file, the installation's conf/activemq.xml is used.
 func applyInstallation(src *config.Sources) (*installation, error) {
 	in := &installation{}
 	h, err := home.Find(home.Search{Program: os.Args[0], Environ: src.Environ, Defaults: defaultsDir})
@@ -45,7 +46,7 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 	switch {
 	case configuredByFlags(src) && !asActiveMQ() && !inImage(src):
 		if h.Config != "" {
-			in.unread = h.Config + ": flags or variables say where nodes and clients connect. To read it as well, give --config"
+			in.unread = h.Config + ": flags or environment variables set the node's addresses. To read this file too, use --config"
 		}
 		*src = bare
 		return in, nil
@@ -57,8 +58,8 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 	}
 	full := bare
 	full.File, full.Environ = h.Config, h.Environ
-	if !inImage(src) && !hasStore(&full) && hasStore(&bare) { // an earlier version read no file that was not named
-		in.unread = h.Config + ": a node without a file has its store here, and goes on with it. To read the file, give --config"
+	if !inImage(src) && !hasStore(&full) && hasStore(&bare) { // earlier versions read a file only if it was named
+		in.unread = h.Config + ": the node continues with its existing store, which was created without a configuration file. To read this file, use --config"
 		*src = bare
 		return in, nil
 	}
@@ -66,8 +67,9 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 	return in, switchUser(h.Environ)
 }
 
-// named completes sources with a file that was named. The settings of the installation hold
-// for its own file, and for ActiveMQ's command, which also finds a name in conf.
+// completeNamed completes sources that name a configuration file. The installation's settings apply
+// if the file is the installation's own, or if the program is called activemq. In the latter case
+// the file is also searched for in the conf directory.
 func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	if asActiveMQ() && h.Config != "" && !exists(config.FilePath(src.File)) {
 		if file := filepath.Join(filepath.Dir(h.Config), config.FilePath(src.File)); exists(file) {
@@ -83,7 +85,7 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	}
 	full := *src
 	full.Environ, full.Options = h.Environ, h.Options
-	if before := *src; !hasStore(&full) && hasStore(&before) { // an earlier version knew no settings
+	if before := *src; !hasStore(&full) && hasStore(&before) { // earlier versions ignored the installation's settings
 		src.Options = h.Options
 		return nil
 	}
@@ -91,7 +93,8 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	return switchUser(h.Environ)
 }
 
-// selfMade reports whether flags or variables make a node by themselves, without a file.
+// configuredByFlags reports whether flags or environment variables set the node's addresses, so
+// that no file is needed.
 func configuredByFlags(src *config.Sources) bool {
 	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool {
 		if !slices.Contains([]string{"store.peers", "store.zkAddress", "stomp.bind", "openwire.bind"}, k.Name) {
@@ -109,7 +112,7 @@ func hasStore(src *config.Sources) bool {
 	return err == nil && exists(filepath.Join(cfg.Store.Dir, "IDENTITY"))
 }
 
-// become makes this process one of the user in ACTIVEMQ_USER, if root runs it.
+// switchUser changes this process to the user in ACTIVEMQ_USER, if it runs as root.
 func switchUser(environ []string) error {
 	name := ""
 	for _, v := range environ {
@@ -137,7 +140,7 @@ func switchUser(environ []string) error {
 	}
 	uid, gid := ids[len(ids)-1], ids[len(ids)-2]
 	if err := platform.SetUser(uid, gid, ids[:len(ids)-2]); err != nil {
-		return fmt.Errorf("become %s, as ACTIVEMQ_USER says: %w", name, err)
+		return fmt.Errorf("switch to the user %s (ACTIVEMQ_USER): %w", name, err)
 	}
 	return nil
 }
@@ -154,11 +157,11 @@ func parseInts(texts []string) ([]int, error) {
 	return out, nil
 }
 
-// asActiveMQ reports whether this program was called by the name of ActiveMQ's.
+// asActiveMQ reports whether the name of this program starts with "activemq".
 func asActiveMQ() bool { return strings.HasPrefix(filepath.Base(os.Args[0]), "activemq") }
 
-// calledAs returns the name by which this program was called, for a child that is to find
-// the same installation.
+// calledAs returns the name that this program was started with. A child process needs that name to
+// find the same installation.
 func calledAs(bin string) string {
 	if !strings.Contains(os.Args[0], "/") {
 		return os.Args[0]

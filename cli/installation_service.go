@@ -29,7 +29,8 @@ type service struct {
 	root string // empty, unless the package is unpacked below another directory
 }
 
-// findService returns the installed service whose file own is at path, or nil.
+// findService returns the installed service if path is the packaged file own, possibly below
+// another root. Otherwise it returns nil.
 func findService(path, own string) *service {
 	abs, err := filepath.Abs(path)
 	root, ok := strings.CutSuffix(abs, own)
@@ -39,9 +40,10 @@ func findService(path, own string) *service {
 	return &service{root}
 }
 
-// useService completes src with the settings of the packaged service, if src means that service.
-// It does if it names the service's file and no other data directory. It also does if it
-// names no node at all, the program is the packaged one, and the working directory has no store.
+// useService completes src with the settings of the packaged service if src refers to that service.
+// This is the case if src names the service's file and no other data directory. It is also the case
+// if src names no node at all, the program is the packaged binary, and the working directory has no
+// store.
 func (in *installation) useService(src *config.Sources) error {
 	implied := src.File == ""
 	s := findService(config.FilePath(src.File), serviceConfig)
@@ -57,7 +59,7 @@ func (in *installation) useService(src *config.Sources) error {
 		return err
 	}
 	full := *src
-	full.Environ = slices.Concat(environ, src.Environ, []string{"QUORATE_DATA=" + s.root + serviceData}) // the last value counts
+	full.Environ = slices.Concat(environ, src.Environ, []string{"QUORATE_DATA=" + s.root + serviceData}) // the last value takes effect
 	if implied {
 		full.File, in.implied = s.root+serviceConfig, s
 		if _, err := os.ReadFile(full.File); err != nil {
@@ -70,14 +72,15 @@ func (in *installation) useService(src *config.Sources) error {
 	return nil
 }
 
-// checkOwner refuses to run the service's node as another user. The service could not open the files of such a node.
+// checkOwner returns an error if the current user is not the service's user. The service could not
+// open files that another user has created.
 func (s *service) checkOwner() error {
 	info, err := os.Stat(s.root + serviceData)
 	if err != nil {
 		return err
 	}
 	if uid, _, ok := platform.Owner(info); ok && uid != os.Geteuid() {
-		return fmt.Errorf("%s belongs to the user of the service: use systemctl to start or restart the service, or give --data DIR for another node", s.root+serviceData)
+		return fmt.Errorf("%s belongs to the service's user: use systemctl to start or restart the service, or use --data DIR for another node", s.root+serviceData)
 	}
 	return nil
 }
@@ -85,7 +88,7 @@ func (s *service) checkOwner() error {
 // readEnvironmentFile reads the NAME=value lines of an EnvironmentFile of systemd. The file is optional.
 func readEnvironmentFile(path string) ([]string, error) {
 	text, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // earlier packages let only root read it
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) { // in earlier packages only root can read the file
 		return nil, nil
 	}
 	if err != nil {
@@ -120,8 +123,8 @@ func variable(environ []string, name string) string {
 // Only the image sets this variable, as ActiveMQ's image does.
 func inImage(src *config.Sources) bool { return variable(src.Environ, "ACTIVEMQ_INSTALL_PATH") != "" }
 
-// checkStorePlace refuses to create a store whose place depends on the working directory and
-// not on the configuration file. A node that starts in another directory would not find the store.
+// checkStorePlace returns an error if the store's location depends on the working directory rather
+// than on the configuration file. A node that starts in another directory would not find the store.
 func checkStorePlace(cfg *config.Config) error {
 	here, err := os.Getwd()
 	below := func(dir, path string) bool {
@@ -133,5 +136,5 @@ func checkStorePlace(cfg *config.Config) error {
 	if err != nil || cfg.File == "" || !cfg.StoreIsRelative() || own || !below(here, cfg.Store.Dir) {
 		return err
 	}
-	return usagef("with %s the store would be %s, which depends on the working directory: give the node's --data DIR, or --store DIR", cfg.File, cfg.Store.Dir)
+	return usagef("with %s the store would be %s, which depends on the working directory: specify the node's --data DIR, or --store DIR", cfg.File, cfg.Store.Dir)
 }

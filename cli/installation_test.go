@@ -15,13 +15,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// An amq is an installation with this program as its bin/activemq.
+// An amq is an ActiveMQ installation whose bin/activemq is this program.
 type amq struct {
 	*testing.T
 	root, workDir string
 }
 
-// newAMQ makes one whose node is alone, on ports that are free.
+// newAMQ creates an installation of a single node that uses a free port.
 func newAMQ(t *testing.T) *amq {
 	a := &amq{t, t.TempDir(), t.TempDir()}
 	bin, err := os.Executable()
@@ -78,7 +78,8 @@ func (a *amq) want(code int, text string, program string, args ...string) {
 	}
 }
 
-// TestTasks calls ActiveMQ's tasks, whose exit codes are those of its start script 5.15.3.
+// TestTasks runs ActiveMQ's tasks. The expected exit statuses are those of the start script of
+// ActiveMQ 5.15.3.
 func TestTasks(t *testing.T) {
 	a := newAMQ(t)
 	a.want(1, "ActiveMQ not running", "bin/activemq", "status")
@@ -100,24 +101,25 @@ func TestTasks(t *testing.T) {
 	a.want(0, "JMS_BODY_FIELD:JMSText = hello", "bin/activemq", "browse", "--amqurl", "tcp://localhost:61616", "orders")
 	a.want(0, "Removed: 1 messages", "bin/activemq", "purge", "--msgsel", "JMSMessageID='ID:*',JMSPriority=4", "orders")
 	a.want(0, "destinationType=Queue,type=Broker].pause = null", "bin/activemq", "query", "-QQueue=orders", "--invoke", "pause")
-	a.want(0, "copied the state", "bin/activemq", "export", "--file", a.root+"/data/orders.tar")
+	a.want(0, "backed up the state", "bin/activemq", "export", "--file", a.root+"/data/orders.tar")
 	a.want(2, "run the task on old.example", "bin/activemq", "query", "--jmxurl", "service:jmx:rmi:///jndi/rmi://old.example:1099/jmxrmi")
 	a.want(1, "there is no queue://nosuch", "bin/activemq", "purge", "nosuch")
 	a.want(0, "sending SIGKILL", "bin/activemq", "kill")
-	over := func() bool { // the process ends in its own time
+	over := func() bool { // the process may take some time to exit
 		out, code := a.run("bin/activemq", "dstat")
 		return code == 1 && strings.Contains(out, "no node is running here")
 	}
 	if !waitUntil(t.Context(), 2*time.Minute, over) {
-		t.Error("the node is still there")
+		t.Error("the node is still running")
 	}
 	a.want(2, "quorate store dump", "bin/activemq", "journal")
 	a.want(0, "Encrypted text: ", "bin/activemq", "encrypt", "--password", "p", "--input", "secret")
 	a.want(2, "unknown command", "bin/activemq", "strat")
 }
 
-// TestEarlierStore: version 0.1 read no file that was not named, and kept its store in the
-// working directory. It is found there, and a node made of flags reads no file either.
+// Version 0.1 read a configuration file only if it was named, and kept its store in the working
+// directory. Such a store must still be found. A node that is configured by flags must not read a
+// file either.
 func TestEarlierStore(t *testing.T) {
 	a := newAMQ(t)
 	for _, c := range []struct{ args, want string }{
@@ -135,7 +137,7 @@ func TestEarlierStore(t *testing.T) {
 	a.want(1, "quorate is not running ("+a.root+"/data)", "bin/quorate", "status")
 }
 
-// TestMistyped: a command that does not exist does nothing, and its exit code is no answer.
+// TestMistyped checks that an unknown command or flag does nothing and exits with status 2.
 func TestMistyped(t *testing.T) {
 	for line, want := range map[string]string{
 		"queue prge q": "did you mean purge?", "cluster sttus": "did you mean status?", "nix": "unknown command", "status --dta x": "unknown flag: --dta", "config chek": "did you mean check?",
@@ -146,7 +148,7 @@ func TestMistyped(t *testing.T) {
 	}
 }
 
-// TestTakenPort: start names what keeps a node from serving, and does not call it a success.
+// TestPortInUse checks that start prints why the node cannot serve, and exits with status 1.
 func TestPortInUse(t *testing.T) {
 	a := newAMQ(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -155,8 +157,8 @@ func TestPortInUse(t *testing.T) {
 	}
 	defer ln.Close()
 	a.write("conf/activemq.xml", fmt.Sprintf(`<broker><transportConnectors><transportConnector name="openwire" uri="tcp://%s"/></transportConnectors></broker>`, ln.Addr()))
-	taken := fmt.Sprintf("connector openwire: port %d on 127.0.0.1 is taken by another process", ln.Addr().(*net.TCPAddr).Port)
-	for wait := time.Second; ; wait *= 2 { // longer where a node takes longer to begin
+	taken := fmt.Sprintf("connector openwire: port %d on 127.0.0.1 is in use by another process", ln.Addr().(*net.TCPAddr).Port)
+	for wait := time.Second; ; wait *= 2 { // a slow machine needs longer to start the node
 		out, code := a.run("bin/activemq", "start", "--wait", wait.String())
 		if strings.Contains(out, taken) {
 			if code != 1 {

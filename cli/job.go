@@ -16,15 +16,15 @@ import (
 )
 
 func jobCommand() *cobra.Command {
-	c := &cobra.Command{Use: "job", Short: "Look at messages that wait for their time, remove or move them"}
+	c := &cobra.Command{Use: "job", Short: "List, remove or reschedule scheduled messages"}
 	c.AddCommand(jobListCommand(), jobRemoveCommand(), jobMoveCommand())
 	return c
 }
 
 func jobListCommand() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "List scheduled messages in the order of their times", Args: cobra.NoArgs}
+	c := &cobra.Command{Use: "list", Short: "List scheduled messages by delivery time", Args: cobra.NoArgs}
 	l := listingOf(c)
-	limit := c.Flags().Int("count", 100, "how many at most; 0 is all")
+	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
 			all, err := l.jobs(c, *limit)
@@ -33,14 +33,14 @@ func jobListCommand() *cobra.Command {
 				for _, j := range all {
 					rows = append(rows, jobRow(j))
 				}
-				return printTable(out, []string{"JOB", "AT", "DESTINATION", "SIZE", "REPEATED"}, rows, nil)
+				return printTable(out, []string{"JOB", "DUE", "DESTINATION", "SIZE", "REPEATS"}, rows, nil)
 			}, err
 		})
 	}
 	return c
 }
 
-// jobs reads scheduled messages, page by page; most is how many, 0 for all.
+// jobs fetches up to limit scheduled messages, page by page. A limit of 0 fetches all.
 func (s *sockets) jobs(c *cobra.Command, limit int) ([]console.Job, error) {
 	all, after := []console.Job{}, console.JobPlace{}
 	for {
@@ -89,8 +89,8 @@ func jobRemoveCommand() *cobra.Command {
 func jobMoveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "move JOB TIME",
-		Short: "Have a scheduled message delivered at another time",
-		Long:  "TIME is like 2026-12-24 18:00 or 18:00, in the time zone of this machine as in\njob list, or like 2026-12-24T18:00:00+01:00, or a duration from now like 90m.",
+		Short: "Change the delivery time of a scheduled message",
+		Long:  "Changes the delivery time of a scheduled message. TIME is a local time such as 2026-12-24 18:00\nor 18:00, a time with an offset such as 2026-12-24T18:00:00+01:00, or a duration from now\nsuch as 90m.",
 		Args:  cobra.RangeArgs(2, 3),
 	}
 	s := socketsOf(c)

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// managed gives a master with its socket.
+// startMaster starts a master with a management socket. run runs a command against it.
 func startMaster(t *testing.T) (st *station.Station, run func(args ...string) string) {
 	t.Helper()
 	st = station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
@@ -33,7 +33,7 @@ func startMaster(t *testing.T) (st *station.Station, run func(args ...string) st
 	}
 }
 
-// TestQueueCommands holds the commands to what they say and to what they do.
+// TestQueueCommands checks the output and the effects of the queue commands.
 func TestQueueCommands(t *testing.T) {
 	st, run := startMaster(t)
 	for _, text := range []string{"one", "two", "three"} {
@@ -42,24 +42,24 @@ func TestQueueCommands(t *testing.T) {
 	st.Send(t, "orders.us", "four")
 	for _, c := range []struct{ args, want string }{
 		{"queue pause queue://orders.us", "paused orders.us\n"},
-		{"queue list orders.*", `DESTINATION        PENDING  SIZE   CONSUMERS  ENQUEUED  DEQUEUED  EXPIRED  DEAD  
-queue://orders.eu  3        SIZE1  0          3         0         0        0     
-queue://orders.us  1        SIZE2  0          1         0         0        0     paused
+		{"queue list orders.*", `DESTINATION        PENDING  SIZE   CONSUMERS  ENQUEUED  DEQUEUED  EXPIRED  DEAD-LETTERED  
+queue://orders.eu  3        SIZE1  0          3         0         0        0              
+queue://orders.us  1        SIZE2  0          1         0         0        0              paused
 `},
-		{"queue list orders.*.x", "DESTINATION  PENDING  SIZE  CONSUMERS  ENQUEUED  DEQUEUED  EXPIRED  DEAD  \n"},
+		{"queue list orders.*.x", "DESTINATION  PENDING  SIZE  CONSUMERS  ENQUEUED  DEQUEUED  EXPIRED  DEAD-LETTERED  \n"},
 		{"queue resume orders.us", "resumed orders.us\n"},
-		{"queue groups orders.us", "GROUP  CONSUMER  OUTSTANDING  WAITING\n"},
-		{"queue drop-group orders.us g", "took 0 groups of orders.us from their consumers\n"},
+		{"queue groups orders.us", "GROUP  CONSUMER  IN FLIGHT  WAITING\n"},
+		{"queue drop-group orders.us g", "released 0 groups of orders.us from their consumers\n"},
 		{"queue selectors orders.us", "SELECTOR\n"},
 		{"queue drop-selector orders.us", "deleted 0 cached selectors of orders.us\n"},
-		{"queue retry orders.us", "sent 0 messages of orders.us back where they died\n"},
+		{"queue retry orders.us", "moved 0 messages from orders.us back to their original destinations\n"},
 		{"queue purge orders.eu", "purged orders.eu\n"},
 		{"queue delete orders.us", "deleted orders.us\n"},
-		{"message list orders.eu", "MESSAGE  SENT  SIZE  FAILED  WITH  BODY\n"},
+		{"message list orders.eu", "MESSAGE  SENT  SIZE  FAILED DELIVERIES  CONSUMER  BODY\n"},
 		{"transaction list", "TRANSACTION  AGE  SENDS  REMOVES  STATE\n"},
 	} {
 		out := run(strings.Fields(c.args)...)
-		for i, name := range []string{"orders.eu", "orders.us"} { // sizes are those of headers, too
+		for i, name := range []string{"orders.eu", "orders.us"} { // the sizes include the headers
 			d, _ := st.Broker.Destination(message.Destination{Kind: message.Queue, Name: name})
 			old := "SIZE" + string(rune('1'+i))
 			c.want = strings.Replace(c.want, old, size(int64(d.Bytes))+strings.Repeat(" ", max(0, len(old)-len(size(int64(d.Bytes))))), 1)
@@ -73,13 +73,14 @@ queue://orders.us  1        SIZE2  0          1         0         0        0    
 		t.Fatalf("in the bin: %+v, %v", all, err)
 	}
 	for _, d := range all {
-		if out, want := run("bin", "restore", d.ID), fmt.Sprintf("%d messages are back\n", map[string]int{"deleted": 1, "purged": 3}[d.How]); out != want {
+		if out, want := run("bin", "restore", d.ID), fmt.Sprintf("restored %d messages\n", map[string]int{"deleted": 1, "purged": 3}[d.How]); out != want {
 			t.Errorf("%+v: %q, want %q", d, out, want)
 		}
 	}
 }
 
-// TestEmptyWords: a script whose variable is empty means no whole queue, and a name means no other queue that resembles it.
+// TestEmptyArguments checks that an empty argument, as from an unset shell variable, never selects
+// a whole queue. It also checks that a name never selects another queue with a similar name.
 func TestEmptyArguments(t *testing.T) {
 	st, run := startMaster(t)
 	for _, queue := range []string{"orders", "a:b"} {
@@ -91,7 +92,7 @@ func TestEmptyArguments(t *testing.T) {
 		}
 	}
 	if out := run("query", "-QBroker=*", "-xQBroker=*"); out != "" {
-		t.Errorf("what was left out is there: %s", out)
+		t.Errorf("the excluded MBeans were printed: %s", out)
 	}
 	for _, queue := range []string{"orders", "a:b"} {
 		if d, _ := st.Broker.Destination(message.Destination{Kind: message.Queue, Name: queue}); d.Pending != 1 {
@@ -103,7 +104,7 @@ func TestEmptyArguments(t *testing.T) {
 	}
 }
 
-// TestNamesOfDots: "." and ".." are names of queues as others, and no steps in a path.
+// TestDotNames checks that "." and ".." are treated as queue names, not as path elements.
 func TestDotNames(t *testing.T) {
 	st, run := startMaster(t)
 	for _, queue := range []string{".", ".."} {
@@ -117,7 +118,7 @@ func TestDotNames(t *testing.T) {
 	}
 }
 
-// TestCompletion: a shell gets the names that begin as what was typed.
+// TestCompletion checks that shell completion returns the names with the typed prefix.
 func TestCompletion(t *testing.T) {
 	st, _ := startMaster(t)
 	st.Send(t, "orders.eu", "1")
@@ -130,7 +131,7 @@ func TestCompletion(t *testing.T) {
 	}
 }
 
-// TestLongNumbers: many a property is an identifier of 19 digits.
+// TestLongNumbers checks that a 19-digit property is printed exactly. Such identifiers are common.
 func TestLongNumbers(t *testing.T) {
 	st, run := startMaster(t)
 	const order = 1234567890123456789
@@ -171,7 +172,7 @@ func TestJobCommands(t *testing.T) {
 	}
 }
 
-// TestTransactionCommands ends prepared transactions.
+// TestTransactionCommands commits and rolls back prepared transactions.
 func TestTransactionCommands(t *testing.T) {
 	st, run := startMaster(t)
 	st.Send(t, "q", "one")

@@ -16,15 +16,15 @@ import (
 )
 
 func messageCommand() *cobra.Command {
-	c := &cobra.Command{Use: "message", Short: "Look at the messages of a queue; trace, send, move, copy, remove and retry them"}
+	c := &cobra.Command{Use: "message", Short: "List, trace, send, move, copy, remove or retry messages"}
 	c.AddCommand(
 		messageListCommand(),
 		messageTraceCommand(),
 		messageSendCommand(),
-		messageOperation("move", "Move messages of a queue to another destination"),
-		messageOperation("copy", "Copy messages of a queue to another destination"),
+		messageOperation("move", "Move messages from a queue to another destination"),
+		messageOperation("copy", "Copy messages from a queue to another destination"),
 		messageOperation("remove", "Remove messages from a queue"),
-		messageOperation("retry", "Send dead letters back to where they died"),
+		messageOperation("retry", "Move messages from a dead letter queue back to their original destinations"),
 	)
 	completeNames(c, "queues")
 	return c
@@ -32,13 +32,13 @@ func messageCommand() *cobra.Command {
 
 func messageListCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "list QUEUE", Short: "List messages of a queue, without taking them", Args: cobra.ExactArgs(1),
-		Long: "Lists messages of a queue in their order, without taking them. --json has all headers and properties, and bodies.",
+		Use: "list QUEUE", Short: "List the messages of a queue without consuming them", Args: cobra.ExactArgs(1),
+		Long: "Lists the messages of a queue in order, without consuming them. With --json, the output\nincludes all headers, properties and bodies.",
 	}
 	l := listingOf(c)
-	selector := c.Flags().String("selector", "", "only messages for which it is true, such as \"JMSPriority > 4\"")
-	text := c.Flags().String("text", "", "only messages that have this text in their body")
-	limit := c.Flags().Int("count", 100, "how many at most; 0 is all")
+	selector := c.Flags().String("selector", "", "list only messages that match this selector, such as \"JMSPriority > 4\"")
+	text := c.Flags().String("text", "", "list only messages whose body contains this text")
+	limit := c.Flags().Int("count", 100, "maximum number of messages to list; 0 lists all")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := nameOf("queue", args[0])
 		if err != nil {
@@ -52,7 +52,8 @@ func messageListCommand() *cobra.Command {
 	return c
 }
 
-// messages reads the messages of a queue, page by page; most is how many, 0 for all.
+// messages fetches the messages of a queue, page by page. It stops after most messages, unless most
+// is 0.
 func (s *sockets) messages(c *cobra.Command, queue string, query url.Values, most int) ([]api.Message, error) {
 	const page = 1000
 	all := []api.Message{}
@@ -77,7 +78,7 @@ func (s *sockets) messages(c *cobra.Command, queue string, query url.Values, mos
 	}
 }
 
-// noteTruncated says on the error output that a list stops at --count.
+// noteTruncated prints to standard error that --count has cut a list short.
 func noteTruncated(c *cobra.Command, shown int) {
 	fmt.Fprintf(c.ErrOrStderr(), "quorate: the list stops after %d entries; --count 0 lists all\n", shown)
 }
@@ -99,24 +100,24 @@ func printMessages(out io.Writer, all []api.Message) error {
 		}
 		rows = append(rows, []string{m.ID, sent, size(int64(m.Size)), strconv.Itoa(m.Failures), m.Consumer, string(body)})
 	}
-	return printTable(out, []string{"MESSAGE", "SENT", "SIZE", "FAILED", "WITH", "BODY"}, rows, nil)
+	return printTable(out, []string{"MESSAGE", "SENT", "SIZE", "FAILED DELIVERIES", "CONSUMER", "BODY"}, rows, nil)
 }
 
 func messageSendCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "send DESTINATION [TEXT]", Short: "Send one message; without TEXT it is read from the input", Args: cobra.RangeArgs(1, 2),
-		Long: "Sends one persistent message. DESTINATION is queue://NAME, topic://NAME, or the name of a queue.\nWithout TEXT the body is read from the standard input.",
+		Use: "send DESTINATION [TEXT]", Short: "Send one message", Args: cobra.RangeArgs(1, 2),
+		Long: "Sends one persistent message. DESTINATION is queue://NAME, topic://NAME, or the name of a queue.\nIf TEXT is omitted, the body is read from standard input.",
 	}
 	s := socketsOf(c)
-	properties := c.Flags().StringArray("property", nil, "name=value; may be repeated")
-	correlation := c.Flags().String("correlation-id", "", "JMSCorrelationID")
+	properties := c.Flags().StringArray("property", nil, "message property as name=value; may be repeated")
+	correlation := c.Flags().String("correlation-id", "", "JMSCorrelationID of the message")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		kind, name := splitName(args[0])
 		m := api.NewMessage{CorrelationID: *correlation, Properties: map[string]any{}}
 		for _, p := range *properties {
 			n, v, ok := strings.Cut(p, "=")
 			if !ok {
-				return usageError{fmt.Errorf("--property %s: want name=value", p)}
+				return usageError{fmt.Errorf("--property %s: expected name=value", p)}
 			}
 			m.Properties[n] = v
 		}
@@ -142,27 +143,28 @@ func messageSendCommand() *cobra.Command {
 	return c
 }
 
-// messageOperation does something with messages that are chosen by an id or a selector, or with all. What
-// comes while it works is left alone.
+// messageOperation returns a command that applies the operation do to one message, to the messages
+// that match a selector, or to all messages. The operation does not affect messages that arrive
+// while it runs.
 func messageOperation(do, short string) *cobra.Command {
 	hasDestination := do == "move" || do == "copy"
-	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\nSay which: --id, --selector or --all. Messages that consumers have stay with them.\nThe exit status is 1 if a selected message stays, or if no message has the id."}
+	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\n\nSelect the messages with --id, --selector or --all. Messages that are in flight to consumers\nare skipped. The exit status is 1 if a selected message is skipped, or if no message has the ID."}
 	if hasDestination {
 		c.Use, c.Args = do+" QUEUE DESTINATION", cobra.ExactArgs(2)
 	}
 	s := socketsOf(c)
 	sel := api.Selection{}
-	c.Flags().StringVar(&sel.ID, "id", "", "the message with this JMSMessageID")
-	c.Flags().StringVar(&sel.Selector, "selector", "", "messages for which it is true, such as \"color = 'red'\"")
-	c.Flags().BoolVar(&sel.All, "all", false, "all messages")
-	c.Flags().IntVar(&sel.Most, "count", 0, "how many at most; 0 is no bound")
+	c.Flags().StringVar(&sel.ID, "id", "", "select the message with this JMSMessageID")
+	c.Flags().StringVar(&sel.Selector, "selector", "", "select the messages that match this selector, such as \"color = 'red'\"")
+	c.Flags().BoolVar(&sel.All, "all", false, "select all messages")
+	c.Flags().IntVar(&sel.Most, "count", 0, "maximum number of messages to process; 0 means no limit")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := nameOf("queue", args[0])
 		if err != nil {
 			return err
 		}
 		if (sel.ID != "" || sel.Selector != "") == sel.All {
-			return usageError{errors.New("say which messages: --id or --selector, or else --all")}
+			return usageError{errors.New("select the messages either with --id or --selector, or with --all")}
 		}
 		if hasDestination {
 			kind, to := splitName(args[1])
@@ -175,15 +177,15 @@ func messageOperation(do, short string) *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, do}, nil, sel, &done); err != nil {
 			return err
 		}
-		text := fmt.Sprintf("%d done", done.Done)
+		text := fmt.Sprintf("%d processed", done.Done)
 		if done.Busy > 0 {
-			text += fmt.Sprintf(", %d stay with consumers", done.Busy)
+			text += fmt.Sprintf(", %d skipped because consumers hold them", done.Busy)
 		}
 		if done.Left > 0 {
-			text += fmt.Sprintf(", %d stay because nothing would keep them there", done.Left)
+			text += fmt.Sprintf(", %d skipped because their target would not store them", done.Left)
 		}
 		if sel.ID != "" && done.Done+done.Busy+done.Left == 0 {
-			return fmt.Errorf("queue %s has no matching message with the id %s", name, sel.ID)
+			return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
 		}
 		return failIfSkipped(printResult(c, "%s", text), int(done.Busy+done.Left))
 	}

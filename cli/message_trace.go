@@ -26,22 +26,22 @@ const traceTime = time.DateTime + ".000"
 func messageTraceCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "trace ID", Short: "Show what happened to a message", Args: cobra.ExactArgs(1),
-		Long: `Shows when a message arrived and from whom, where it was copied, to whom it was
-delivered, how it left, and where its stored copies are now. ID is the JMSMessageID,
-or the message-id of an AMQP message.
+		Long: `Shows the history of a message: when and from which client it arrived, where it was copied,
+which consumers received it, and how it left the broker. It also shows where copies of the
+message are stored now. ID is the JMSMessageID, or the message-id of an AMQP message.
 
-The history is bounded and is in the memory of the master. A failover erases it.
+The history has a limited size and is kept in the master's memory. A failover erases it.
 
 Exit status:
   0  an event or a stored copy was found
-  1  the master could not be asked
-  3  the message is not in the store, and not in the history since its start
+  1  the master could not be queried
+  3  the message is neither in the store nor in the retained history
   4  nothing was found, but the history is disabled or the search is incomplete`,
 	}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if args[0] == "" {
-			return usageError{errors.New("the message id is empty")}
+			return usageError{errors.New("the message ID is empty")}
 		}
 		var t api.Trace
 		err := l.show(c, func() (any, func(io.Writer) error, error) {

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// wantLines checks that an output has some lines, whatever the widths of its columns.
+// wantLines checks that out contains each of lines, ignoring the widths of columns.
 func wantLines(t *testing.T, out string, lines ...string) {
 	t.Helper()
 	narrow := regexp.MustCompile(` +`).ReplaceAllString(out, " ")
@@ -68,7 +68,7 @@ func TestBalanceCommands(t *testing.T) {
 		st.Send(t, "orders", "x")
 	}
 	run("message", "remove", "orders", "--all", "--count", "2")
-	wantLines(t, run("queue", "show", "orders"), "\nenqueued 3 ", "\npending 1 ", "\nleft: removed 2 An operator removed the message.\n", "\nunaccounted 0 ")
+	wantLines(t, run("queue", "show", "orders"), "\nenqueued 3 ", "\npending 1 ", "\nexit: removed 2 An operator removed the message.\n", "\nunaccounted 0 ")
 	wantLines(t, run("queue", "list", "orders"), " removed=2\n")
 
 	run("subscription", "create", "c", "s", "prices", "--selector", "color = 'red'")

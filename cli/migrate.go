@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/migrate"
 )
 
-// A migration moves the messages of one broker to another one.
+// A migration holds the flags and the progress of one run of the migrate command.
 type migration struct {
 	from, to *traffic
 	*sockets
@@ -28,45 +28,46 @@ type migration struct {
 	allowCopies     bool
 
 	mu           sync.Mutex
-	moved        map[string]int // by place
-	currentPlace string         // the last place
-	total        int            // that the plan had; 0: nobody knows
+	moved        map[string]int // messages moved per queue or subscription
+	currentPlace string         // the queue or subscription that was moved most recently
+	total        int            // expected number of messages; 0 if unknown
 }
 
 func migrateCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "migrate URL",
-		Short: "Move the messages of an ActiveMQ here, or back",
-		Long: `Moves all queues, what waits for durable subscriptions, and scheduled messages from the
-broker at URL to another one, while applications use both. Nothing is lost or doubled:
-after an interruption, whatever it was, the same command goes on. It ends when the old
-broker has nothing more. The exit code is 1 if something had to stay there.
+		Short: "Move messages from a running ActiveMQ to Quorate, or back",
+		Long: `Moves all queues, the pending messages of durable subscriptions, and scheduled messages from
+the source broker at URL to a target broker. Applications can use both brokers meanwhile. No
+message is lost or duplicated. After any interruption, run the same command again to continue.
+The command ends when the source broker has no messages left. The exit status is 1 if some
+messages could not be moved.
 
-The old broker needs no change. It has to have its port for OpenWire open, advisories on
-(as they are by default), and the user needs all rights for what is to be moved, for
-ActiveMQ.Advisory.>, and for temporary queues.
+The source broker needs no changes, but its OpenWire port must be reachable and advisories
+must be enabled (the default). The user needs all permissions on the destinations to move, on
+ActiveMQ.Advisory.> and on temporary queues.
 
-  quorate migrate tcp://old:61616 --dry-run                what there is
-  quorate migrate tcp://old:61616                          to the node of this machine
+  quorate migrate tcp://old:61616 --dry-run                list the contents of the source broker
+  quorate migrate tcp://old:61616                          move them to the local node's cluster
   quorate migrate tcp://old:61616 --to 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)'
   quorate migrate 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)' --to tcp://old:61616`,
 		Args: cobra.ExactArgs(1),
 	}
 	m := &migration{from: &traffic{}, to: &traffic{}, sockets: socketsOf(c), moved: map[string]int{}}
 	f := c.Flags()
-	f.StringVar(&m.to.url, "to", "", "where the messages go, as URL is written; without it the cluster of this machine's node")
-	f.StringVar(&m.from.user, "user", "", "name to log in with at URL")
-	f.StringVar(&m.from.password, "password", "", "password to log in with at URL")
-	f.StringVar(&m.to.user, "to-user", "", "name to log in with at --to")
-	f.StringVar(&m.to.password, "to-password", "", "password to log in with at --to")
-	f.StringVar(&m.from.tokenFile, "token-file", "", "`file` with an OAuth 2 token to log in with at URL")
-	f.StringVar(&m.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token to log in with at --to")
-	f.StringArrayVar(&m.queues, "queue", nil, "`pattern` of the queues to move, such as ORDERS.>, or topic://NEWS.> for the durable subscriptions of topics; may be repeated")
-	f.StringArrayVar(&m.exclude, "exclude", nil, "`pattern` of what is not to be moved; may be repeated")
-	f.BoolVar(&m.dryRun, "dry-run", false, "only show what there is")
+	f.StringVar(&m.to.url, "to", "", "URL of the target broker; the default is the local node's cluster")
+	f.StringVar(&m.from.user, "user", "", "user name for the source broker")
+	f.StringVar(&m.from.password, "password", "", "password for the source broker")
+	f.StringVar(&m.to.user, "to-user", "", "user name for the target broker")
+	f.StringVar(&m.to.password, "to-password", "", "password for the target broker")
+	f.StringVar(&m.from.tokenFile, "token-file", "", "`file` with an OAuth 2 token for the source broker")
+	f.StringVar(&m.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token for the target broker")
+	f.StringArrayVar(&m.queues, "queue", nil, "move only destinations that match this `pattern`, such as ORDERS.> for queues or topic://NEWS.> for durable subscriptions; may be repeated")
+	f.StringArrayVar(&m.exclude, "exclude", nil, "do not move destinations that match this `pattern`; may be repeated")
+	f.BoolVar(&m.dryRun, "dry-run", false, "only list the contents of the source broker")
 	f.BoolVar(&m.allowCopies, "allow-copies", false, "move messages to an ActiveMQ even if it then delivers them to additional subscriptions or queues")
-	f.BoolVar(&m.asJSON, "json", false, "print the result as JSON, and progress to the error output")
-	f.BoolVarP(&m.from.quiet, "quiet", "q", false, "no progress, only the result")
+	f.BoolVar(&m.asJSON, "json", false, "print the result as JSON, and progress to standard error")
+	f.BoolVarP(&m.from.quiet, "quiet", "q", false, "print only the result, without progress")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		m.from.url = args[0]
 		m.from.out = c.OutOrStdout()
@@ -76,7 +77,7 @@ ActiveMQ.Advisory.>, and for temporary queues.
 		m.from.paint = paintFor(m.from.out)
 		ctx, stop := signal.NotifyContext(c.Context(), syscall.SIGINT, syscall.SIGTERM)
 		defer stop()
-		context.AfterFunc(ctx, stop) // a second Ctrl-C ends it at once
+		context.AfterFunc(ctx, stop) // a second Ctrl-C terminates the process
 		return m.run(ctx, c.OutOrStdout())
 	}
 	return c
@@ -104,16 +105,17 @@ func (m *migration) run(ctx context.Context, out io.Writer) error {
 	done()
 	report.Wait()
 	if ctx.Err() != nil {
-		m.from.println(fmt.Sprintf("interrupted: %s have moved, and the same command goes on", plural(m.sum(), "message")))
+		m.from.println(fmt.Sprintf("interrupted after moving %s; run the same command again to continue", plural(m.sum(), "message")))
 		return exit(130)
 	}
 	if err != nil {
-		return fmt.Errorf("%w\n%s have moved; the same command goes on", err, plural(m.sum(), "message"))
+		return fmt.Errorf("%w\nmoved %s; run the same command again to continue", err, plural(m.sum(), "message"))
 	}
 	return m.printResult(out, left, time.Since(began))
 }
 
-// warn says what will stay, and what to do about it.
+// printPlan summarizes the plan, and warns about subscriptions that cannot be moved because they
+// are in use.
 func (m *migration) printPlan(p *migrate.Plan) {
 	if m.from.quiet {
 		return
@@ -121,12 +123,12 @@ func (m *migration) printPlan(p *migrate.Plan) {
 	m.from.println(fmt.Sprintf("%s, %s, %s", plural(len(p.Queues), "queue"), plural(len(p.Subscriptions), "durable subscription"), plural(p.Scheduled, "scheduled message")))
 	for _, s := range p.Subscriptions {
 		if s.InUse {
-			m.from.println(m.from.paint.colour(yellow, printable(fmt.Sprintf("%s is in use and stays: stop its application, run this again, and start it with the new URL", s.String()))))
+			m.from.println(m.from.paint.colour(yellow, printable(fmt.Sprintf("%s is in use and cannot be moved: stop its application, run this command again, and then start the application with the new URL", s.String()))))
 		}
 	}
 }
 
-// options turns the flags into what package migrate takes.
+// options converts the flags to the options of package migrate.
 func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 	o := migrate.Options{Takes: m.matches, Moved: m.count, AllowCopies: m.allowCopies, CountSubscriptions: m.dryRun, Say: func(text string) {
 		if !m.from.quiet {
@@ -139,7 +141,7 @@ func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 	if m.to.url == "" && !m.dryRun {
 		url, err := m.localClusterURL(ctx)
 		if err != nil {
-			return o, fmt.Errorf("--to is missing, and the node of this machine does not tell where it is: %w", err)
+			return o, fmt.Errorf("--to is not set, and the address of the local node cannot be determined: %w", err)
 		}
 		m.to.url = url
 	}
@@ -154,13 +156,13 @@ func (m *migration) options(ctx context.Context) (migrate.Options, error) {
 	}
 	for _, pattern := range slices.Concat(m.queues, m.exclude) {
 		if kind, name := splitName(pattern); name == "" || kind != "" && kind != "queue" && kind != "topic" {
-			return o, usageError{fmt.Errorf("pattern %q: want one like ORDERS.> or *.EU, for durable subscriptions topic://NEWS.>", pattern)}
+			return o, usageError{fmt.Errorf("invalid pattern %q: expected a pattern such as ORDERS.> or *.EU, or topic://NEWS.> for durable subscriptions", pattern)}
 		}
 	}
 	return o, nil
 }
 
-// here returns the URL of the cluster that the node of this machine belongs to.
+// localClusterURL returns the OpenWire failover URL of the local node's cluster.
 func (m *migration) localClusterURL(ctx context.Context) (string, error) {
 	clients, err := m.clients()
 	if err != nil {
@@ -177,7 +179,7 @@ func (m *migration) localClusterURL(ctx context.Context) (string, error) {
 	return strings.ReplaceAll(url, "stomp://", "tcp://"), err
 }
 
-// takes reports whether the patterns want a destination.
+// matches reports whether --queue and --exclude select a destination.
 func (m *migration) matches(destination string) bool {
 	destKind, name, _ := strings.Cut(destination, "://")
 	matches := func(pattern string) bool {
@@ -203,7 +205,8 @@ func (m *migration) sum() (n int) {
 	return n
 }
 
-// expect notes how many messages there are, if the old broker has told all of them.
+// setTotal sets the expected number of messages. The total is unknown if the count of any queue is
+// only a lower bound.
 func (m *migration) setTotal(p *migrate.Plan) {
 	for _, q := range p.Queues {
 		if m.total += q.Messages; q.More {
@@ -233,7 +236,7 @@ func (m *migration) report(ctx context.Context, began time.Time) {
 	})
 }
 
-// show prints what there is.
+// printDryRun prints the contents of the source broker.
 func (m *migration) printDryRun(out io.Writer, p *migrate.Plan) error {
 	if m.asJSON {
 		return printJSON(out, p)
@@ -248,24 +251,24 @@ func (m *migration) printDryRun(out io.Writer, p *migrate.Plan) error {
 			n = atLeast(s.Messages, s.More)
 		}
 		if s.InUse {
-			note = "in use: stop its application before it can move"
+			note = "in use: stop its application before moving it"
 		}
 		rows = append(rows, []string{fmt.Sprintf("topic://%s for %s", s.Topic, s.String()), n, "", note})
 	}
 	for _, t := range p.Temporary {
-		rows = append(rows, []string{t, "", "", "stays: it ends with its connection"})
+		rows = append(rows, []string{t, "", "", "not moved: temporary, ends with its connection"})
 	}
 	for _, l := range p.Left {
-		rows = append(rows, []string{l.Place, "", "", "stays: " + l.Why})
+		rows = append(rows, []string{l.Place, "", "", "not moved: " + l.Why})
 	}
-	if err := printTable(out, []string{"PLACE", "MESSAGES", "CONSUMERS", ""}, rows, nil); err != nil {
+	if err := printTable(out, []string{"DESTINATION", "MESSAGES", "CONSUMERS", ""}, rows, nil); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "\n%s, and %s\n", plural(len(p.Queues), "queue"), plural(p.Scheduled, "scheduled message"))
 	return err
 }
 
-// atLeast writes a count that may be a lower bound.
+// atLeast formats a count that may be a lower bound.
 func atLeast(n int, more bool) string {
 	if more {
 		return fmt.Sprintf("%d or more", n)
@@ -273,7 +276,7 @@ func atLeast(n int, more bool) string {
 	return fmt.Sprint(n)
 }
 
-// A migrated is what --json prints at the end.
+// A migrationResult is the result of a migration, as --json prints it.
 type migrationResult struct {
 	Moved    int            `json:"moved"`
 	Places   map[string]int `json:"places"`
@@ -283,7 +286,8 @@ type migrationResult struct {
 	Filtered bool           `json:"filtered"` // Complete only covers the destinations that match --queue and --exclude
 }
 
-// verdict tells what has moved and what has not.
+// printResult prints the number of moved messages and the destinations that were not moved. It
+// returns exit status 1 if messages remain.
 func (m *migration) printResult(out io.Writer, p *migrate.Plan, took time.Duration) error {
 	result := migrationResult{Moved: m.sum(), Places: m.moved, Left: p.Left, Seconds: took.Seconds(), Complete: len(p.Left) == 0, Filtered: len(m.queues)+len(m.exclude) > 0}
 	var failure error
@@ -294,26 +298,26 @@ func (m *migration) printResult(out io.Writer, p *migrate.Plan, took time.Durati
 		return errors.Join(printJSON(out, result), failure)
 	}
 	paint := paintFor(out)
-	fmt.Fprintf(out, "%s have moved in %v\n", plural(result.Moved, "message"), took.Round(time.Millisecond))
+	fmt.Fprintf(out, "moved %s in %v\n", plural(result.Moved, "message"), took.Round(time.Millisecond))
 	for _, t := range p.Temporary {
-		fmt.Fprintf(out, "%s stays: it ends with its connection\n", printable(t))
+		fmt.Fprintf(out, "%s was not moved: it is temporary and ends with its connection\n", printable(t))
 	}
 	for _, l := range p.Left {
-		fmt.Fprintln(out, paint.colour(red, printable(l.Place+" stays: "+l.Why)))
+		fmt.Fprintln(out, paint.colour(red, printable(l.Place+" was not moved: "+l.Why)))
 	}
 	switch filtered := result.Filtered; {
 	case !result.Complete:
 	case filtered && len(p.Queues)+len(p.Subscriptions)+result.Moved == 0:
-		fmt.Fprintln(out, paint.colour(yellow, "no queue or durable subscription of the old broker matches the patterns"))
+		fmt.Fprintln(out, paint.colour(yellow, "no queue or durable subscription of the source broker matches the patterns"))
 	case filtered:
-		fmt.Fprintln(out, paint.colour(green, "the old broker has nothing more that matches the patterns; other destinations were not checked"))
+		fmt.Fprintln(out, paint.colour(green, "the source broker has no messages left that match the patterns; other destinations were not checked"))
 	default:
-		fmt.Fprintln(out, paint.colour(green, "the old broker has nothing more"))
+		fmt.Fprintln(out, paint.colour(green, "the source broker has no messages left"))
 	}
 	return failure
 }
 
-// plural writes a number with its noun.
+// plural formats a count with the singular or plural of noun.
 func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun

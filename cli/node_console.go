@@ -22,17 +22,18 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// consoleName is the command that a node's process runs, whoever started it.
+// consoleName is the command that every node process runs, including a node that start has started.
 const consoleName = "console"
 
 func consoleCommand(world node.World) *cobra.Command {
 	c := &cobra.Command{
 		Use:   consoleName + " [xbean:file:FILE]",
 		Short: "Run a node in the foreground",
-		Long: `Runs a node in the foreground, its log on standard output. A first SIGINT or
-SIGTERM stops it gracefully: it hands over to a slave, lets its clients go, and
-ends. A second one ends it at once. On SIGHUP it opens its log file again; without
-a log file, or in a terminal, it stops.`,
+		Long: `Runs a node in the foreground and writes its log to standard output.
+
+The first SIGINT or SIGTERM stops the node gracefully: a master transfers leadership to a
+slave, disconnects its clients and exits. A second signal terminates the process immediately.
+SIGHUP reopens the log file. If the node has no log file or runs in a terminal, SIGHUP stops it.`,
 	}
 	s := settingsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -54,7 +55,7 @@ a log file, or in a terminal, it stops.`,
 	return c
 }
 
-// runNode runs a node until it is told to stop, or fails.
+// runNode runs a node until it is stopped or fails.
 func runNode(ctx context.Context, world node.World, cfg *config.Config, report *config.Report) error {
 	if err := durable.MakeDir(vfs.Default, cfg.DataDir, 0o755); err != nil {
 		return fmt.Errorf("data directory: %w", err)
@@ -99,22 +100,22 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 	return runUntilSignal(ctx, n, cfg.StopTimeout, log, daemon.FindLogFiles(cfg.Log.File, daemon.OutputFile(cfg)))
 }
 
-// runner is what a node is to the command that runs it.
+// runner is the part of a node that runUntilSignal uses.
 type runner interface {
-	Run(ctx context.Context) error // until ctx ends or a stop is complete
+	Run(ctx context.Context) error // returns when ctx ends or a stop is complete
 	Stop()                         // begins a graceful stop
 }
 
-// runUntilSignal runs n. A first signal stops it gracefully; when that has
-// taken as long as it may, the node is ended by way of its context. A second
-// signal ends the process at once. SIGHUP opens the files again, if there are any.
+// runUntilSignal runs n and handles signals. The first signal starts a graceful stop. If that stop
+// takes longer than limit, the node's context is cancelled. A second signal returns immediately. If
+// there are log files, SIGHUP reopens them instead of stopping the node.
 func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slog.Logger, files daemon.LogFiles) error {
 	log = log.With(logline.ComponentKey, "quorate.node")
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	if len(files) > 0 || !signal.Ignored(syscall.SIGHUP) { // nohup is about terminals, not about logs
+	if len(files) > 0 || !signal.Ignored(syscall.SIGHUP) { // log rotation must work under nohup too
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	defer signal.Stop(signals)
@@ -130,27 +131,27 @@ func runUntilSignal(ctx context.Context, n runner, limit time.Duration, log *slo
 			return err
 		case <-rotation.C:
 			if err := files.Rotate(daemon.MaxLogSize); err != nil {
-				log.Error("the log could not be put aside", "error", err)
+				log.Error("cannot rotate the log file", "error", err)
 			}
 		case sig := <-signals:
 			if sig == syscall.SIGHUP && len(files) > 0 {
 				if err := files.Reopen(); err != nil {
-					log.Error("the log goes on in the old file", "error", err)
+					log.Error("cannot reopen the log file; logging continues in the old file", "error", err)
 				} else {
-					log.Info("the log file is opened again")
+					log.Info("reopened the log file")
 				}
 				continue
 			}
 			if stopping {
-				log.Warn("ending at once", "signal", sig.String())
+				log.Warn("exiting immediately", "signal", sig.String())
 				return exit(130)
 			}
 			stopping = true
-			log.Info("stopping gracefully; a second signal ends at once", "signal", sig.String())
+			log.Info("stopping gracefully; a second signal exits immediately", "signal", sig.String())
 			stopDeadline = time.After(limit)
 			n.Stop()
 		case <-stopDeadline:
-			log.Warn("the graceful stop takes too long: cutting it short", "limit", limit)
+			log.Warn("the graceful stop timed out; stopping now", "limit", limit)
 			cancel()
 		}
 	}

@@ -17,7 +17,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// must runs a command that has to succeed.
+// must runs a command and returns its standard output. It fails the test unless the command
+// succeeds.
 func must(t *testing.T, args ...string) string {
 	t.Helper()
 	out, errs, code := quorate(t, args...)
@@ -36,7 +37,7 @@ func statusOf(t *testing.T, data string) console.Status {
 	return st
 }
 
-// TestLiveNode has one node in the background, and the commands that a person gives it.
+// TestLiveNode starts one node in the background and runs operator commands against it.
 func TestLiveNode(t *testing.T) {
 	ports, err := proc.Ports(1)
 	if err != nil {
@@ -46,9 +47,9 @@ func TestLiveNode(t *testing.T) {
 	url := "stomp://" + address
 	data := filepath.Join(t.TempDir(), "data")
 	must(t, "start", "--wait", "2m", "--data", data, "--broker-name", "orders", "--stomp", address)
-	defer quorate(t, "stop", "--data", data) // if a part of the test has failed
+	defer quorate(t, "stop", "--data", data) // in case the test fails early
 
-	t.Run("what cannot be printed stays", func(t *testing.T) {
+	t.Run("a message that cannot be printed stays in the queue", func(t *testing.T) {
 		must(t, "producer", "-q", "--broker-url", url, "--destination", "/queue/q", "--count", "3", "--message", "hello")
 		full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 		if err != nil {
@@ -78,48 +79,48 @@ func TestLiveNode(t *testing.T) {
 		output, err := consume(file)
 		got, _ := os.ReadFile(file.Name())
 		if err != nil || string(got) != "hello\nhello\nhello\n" {
-			t.Errorf("then: %v, the file has %q\n%s", err, got, output)
+			t.Errorf("second attempt: %v, the file has %q\n%s", err, got, output)
 		}
 	})
 
-	t.Run("what has no text is empty", func(t *testing.T) {
+	t.Run("an empty text sends an empty body", func(t *testing.T) {
 		must(t, "producer", "-q", "--broker-url", url, "--destination", "queue:empty", "--count", "1", "--message", "")
 		if got := must(t, "consumer", "--broker-url", url, "--destination", "queue/empty", "--count", "1", "--print"); got != "\n" {
 			t.Errorf("the body is %q", got)
 		}
 		if _, errs, code := quorate(t, "queue", "groups", "nowhere", "--data", data); code != 1 || !strings.Contains(errs, "nowhere") || strings.Contains(errs, "json") {
-			t.Errorf("groups of a queue that is not there: %d, %s", code, errs)
+			t.Errorf("groups of an unknown queue: %d, %s", code, errs)
 		}
 	})
 
-	t.Run("messages are managed", func(t *testing.T) {
+	t.Run("message commands", func(t *testing.T) {
 		want := func(text string, args ...string) {
 			t.Helper()
 			if out := must(t, append(args, "--data", data)...); !strings.Contains(out, text) {
-				t.Errorf("%s says %q, want %q", strings.Join(args, " "), out, text)
+				t.Errorf("%s printed %q, want %q", strings.Join(args, " "), out, text)
 			}
 		}
-		want("queue://in is there", "queue", "create", "in")
+		want("queue://in exists now", "queue", "create", "in")
 		want("ID:", "message", "send", "in", "one", "--property", "color=red")
 		want("ID:", "message", "send", "queue://in", "two", "--property", "color=blue")
 		want("two", "message", "list", "in", "--selector", "color = 'blue'")
 		want(`"color": "red"`, "message", "list", "in", "--json", "--count", "1")
-		want("1 done", "message", "move", "in", "out", "--selector", "color = 'red'")
-		want("1 done", "message", "copy", "in", "topic://news", "--all")
-		want("nobody consumes", "queue", "why", "out")
-		want("1 done", "message", "remove", "out", "--all")
-		want("topic://news is there", "topic", "create", "news")
-		want("s of c is there", "subscription", "create", "c", "s", "news")
-		want("away", "subscription", "list")
-		want("s of c is deleted", "subscription", "delete", "c", "s")
+		want("1 processed", "message", "move", "in", "out", "--selector", "color = 'red'")
+		want("1 processed", "message", "copy", "in", "topic://news", "--all")
+		want("the queue has no consumers", "queue", "why", "out")
+		want("1 processed", "message", "remove", "out", "--all")
+		want("topic://news exists now", "topic", "create", "news")
+		want("subscription s of client c exists now", "subscription", "create", "c", "s", "news")
+		want("offline", "subscription", "list")
+		want("deleted the subscription s of client c", "subscription", "delete", "c", "s")
 		want("news", "topic", "list", "ne*s")
 		want("PROTOCOL", "connection", "list")
 		if _, errs, code := quorate(t, "message", "remove", "in", "--data", data); code != 2 || !strings.Contains(errs, "--all") {
-			t.Errorf("removing without saying what: exit code %d, %s", code, errs)
+			t.Errorf("remove without a selection: exit code %d, %s", code, errs)
 		}
 	})
 
-	t.Run("a store that root restores is the user's of the node", func(t *testing.T) {
+	t.Run("a store that root restores belongs to the node's user", func(t *testing.T) {
 		const nobody = 65534
 		dir, home := t.TempDir(), t.TempDir()
 		if err := os.Chown(home, nobody, nobody); err != nil {
@@ -149,24 +150,25 @@ func TestLiveNode(t *testing.T) {
 		}
 		written := func() bool {
 			raw, err := os.ReadFile(log)
-			return err == nil && strings.Contains(string(raw), "opened again")
+			return err == nil && strings.Contains(string(raw), "reopened the log file")
 		}
 		if !waitUntil(t.Context(), 2*time.Minute, written) {
-			t.Error("nothing is written to a new file")
+			t.Error("the node did not write to the new log file")
 		}
 	})
 
-	t.Run("restart keeps what start was told", func(t *testing.T) {
+	t.Run("restart keeps the flags of start", func(t *testing.T) {
 		before := statusOf(t, data)
 		must(t, "restart", "--wait", "2m", "--data", data, "--log-level", "DEBUG")
 		after := statusOf(t, data)
 		if after.PID == before.PID || after.Broker != "orders" || len(after.Connectors) != 1 || after.Connectors[0].Address != address {
-			t.Errorf("after %+v the node is %+v", before, after)
+			t.Errorf("before the restart: %+v; after: %+v", before, after)
 		}
 	})
 
-	// The number in a node's pid file means another process for whoever sees others.
-	t.Run("only the node is stopped", func(t *testing.T) {
+	// The PID in a node's PID file may belong to another process in a different PID namespace, so
+	// stop must work without the file.
+	t.Run("stop without a PID file", func(t *testing.T) {
 		if err := os.Remove(filepath.Join(data, "quorate.pid")); err != nil {
 			t.Fatal(err)
 		}

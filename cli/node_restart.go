@@ -22,15 +22,15 @@ import (
 func restartCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restart [xbean:file:FILE]",
-		Short: "Stop the node, if one runs, and start it",
-		Long: `Stops a node gracefully and starts it again. Without a file on the command line the
-node comes back as it was started, with the flags given here changed, so that
-"restart --data DIR" is enough.`,
+		Short: "Restart a node, or start it if it is not running",
+		Long: `Stops a node gracefully and starts it again. If no configuration file is given, the node is
+started with its previous command line, so 'quorate restart --data DIR' is enough. Flags that
+are given here override the previous values.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
 	periodVar(c.Flags(), &wait, "wait", 10*time.Second, "how long to wait until the node is ready")
-	ready := c.Flags().Bool("ready", false, "exit with 1 unless the node is ready after that time")
+	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, out := c.Context(), c.OutOrStdout()
 		cfg, err := s.locate(args)
@@ -47,7 +47,7 @@ node comes back as it was started, with the flags given here changed, so that
 		var before *launch
 		if s.file == "" && len(args) == 0 && os.Getenv(config.FileVariable) == "" {
 			if before, err = launchOf(pid); err != nil {
-				return fmt.Errorf("how the node was started cannot be seen; give its flags, or --config: %w", err)
+				return fmt.Errorf("cannot read the node's original command line; specify its flags or --config: %w", err)
 			}
 		}
 		if err := stop(ctx, out, cfg); err != nil {
@@ -62,17 +62,18 @@ node comes back as it was started, with the flags given here changed, so that
 	return c
 }
 
-// A launch is how a running node was started.
+// A launch describes how a running node was started.
 type launch struct {
 	flags   *settings
 	args    []string
 	dir     string
-	name    string // by which the program was called
+	name    string // the name that the program was started with
 	environ []string
 	ready   bool // the next start fails unless the node becomes ready
 }
 
-// launchOf reads it from the kernel, which keeps it for as long as the process runs.
+// launchOf reads the command line, the environment and the working directory of a running node from
+// /proc.
 func launchOf(pid int) (*launch, error) {
 	proc := filepath.Join("/proc", strconv.Itoa(pid))
 	line, err := readNULSeparated(filepath.Join(proc, "cmdline"))
@@ -80,7 +81,7 @@ func launchOf(pid int) (*launch, error) {
 		return nil, err
 	}
 	if len(line) < 2 || line[1] != consoleName {
-		return nil, fmt.Errorf("process %d is %q: want quorate %s", pid, strings.Join(line, " "), consoleName)
+		return nil, fmt.Errorf("process %d runs %q, expected quorate %s", pid, strings.Join(line, " "), consoleName)
 	}
 	l := &launch{name: line[0]}
 	if l.environ, err = readNULSeparated(filepath.Join(proc, "environ")); err != nil {
@@ -98,7 +99,7 @@ func launchOf(pid int) (*launch, error) {
 	return l, nil
 }
 
-// words reads a file of strings that end in NUL.
+// readNULSeparated reads a file of NUL-terminated strings.
 func readNULSeparated(name string) ([]string, error) {
 	raw, err := os.ReadFile(name)
 	if err != nil || len(raw) == 0 {
@@ -107,7 +108,7 @@ func readNULSeparated(name string) ([]string, error) {
 	return strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"), nil
 }
 
-// again starts a node as this one was started, but for what changes says.
+// relaunch starts a node in the same way as l, except for the settings in changes.
 func (l *launch) relaunch(ctx context.Context, out io.Writer, changes *settings, wait time.Duration) error {
 	l.flags.override(changes)
 	bin, err := daemon.Executable()

@@ -24,24 +24,25 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// pollEvery is how often a command looks whether a node has got further.
+// pollInterval is how often a command checks the state of a node while it waits.
 const pollInterval = 100 * time.Millisecond
 
 func startCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "start [xbean:file:FILE]",
 		Short: "Start a node in the background",
-		Long: `Starts a node in the background, its log in the data directory,
-and waits until it is ready: a master that serves, or a slave that follows one.
-A node that waits for others to come is left waiting, which is no failure. The exit
-code is 1 if the node has ended, or if something keeps it from serving that a person
-has to look at: a port that is taken, a ZooKeeper that does not answer. It goes on
-trying then. A service of systemd gets 0 as long as the node runs.`,
+		Long: `Starts a node in the background and waits until it is ready. A master is ready when it serves
+clients, and a slave is ready when it follows a master. The log is in the data directory.
+
+A node that is still waiting for other nodes keeps running, and the exit status is 0. The exit
+status is 1 if the node exits. It is also 1 if the node has a problem that needs an operator,
+such as a port in use or an unreachable ZooKeeper; the node then keeps running and retries.
+In a systemd service, the exit status is 0 as long as the node runs.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
 	periodVar(c.Flags(), &wait, "wait", 10*time.Second, "how long to wait until the node is ready")
-	ready := c.Flags().Bool("ready", false, "exit with 1 unless the node is ready after that time, as a script needs that restarts one node after the other")
+	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait; use this in a rolling restart")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, report, err := s.load(args)
 		if err != nil {
@@ -56,10 +57,10 @@ trying then. A service of systemd gets 0 as long as the node runs.`,
 func stopCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "stop [xbean:file:FILE]",
-		Short: "Stop the node of a data directory",
-		Long: `Stops a node gracefully: it hands over to a slave, lets its clients go, and ends.
-One that has not ended after --stop-timeout is killed, which loses nothing that
-was confirmed.`,
+		Short: "Stop a node",
+		Long: `Stops a node gracefully: a master transfers leadership to a slave, disconnects its clients and
+exits. A node that is still running after --stop-timeout is killed. No confirmed message is
+lost in either case.`,
 	}
 	s := settingsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -75,13 +76,14 @@ was confirmed.`,
 func statusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status [xbean:file:FILE]",
-		Short: "Tell whether the node runs, and what it is",
-		Long: `Tells whether the node of a data directory runs. The exit code is 0 if it does, and 1 if not.
-With --ready it is 0 only for a master that serves clients, and for a slave that follows one.`,
+		Short: "Show whether a node is running, and its role",
+		Long: `Shows whether a node is running. The exit status is 0 if it is running, and 1 otherwise.
+With --ready, the exit status is 0 only for a master that serves clients or a slave that
+follows a master.`,
 	}
 	s := settingsOf(c)
-	asJSON := c.Flags().Bool("json", false, "print everything that the node knows as JSON")
-	ready := c.Flags().Bool("ready", false, "exit with 1 also if the node runs and is not ready")
+	asJSON := c.Flags().Bool("json", false, "print the node's full status as JSON")
+	ready := c.Flags().Bool("ready", false, "also exit with status 1 if the node is running but not ready")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		cfg, err := s.locate(args)
 		if err != nil {
@@ -108,15 +110,15 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 		fmt.Fprintf(out, "%s: %s\n", runningText(st.PID), describeState(st))
 		return code
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("whether a node runs cannot be seen by this user: %w", err)
+		return fmt.Errorf("this user has no permission to check whether a node is running: %w", err)
 	case !running && daemon.Unreachable(err):
-		return fmt.Errorf("whether a node runs is unknown: %w", err)
+		return fmt.Errorf("cannot determine whether a node is running: %w", err)
 	case asJSON && running:
-		return cmp.Or(printJSON(out, console.Status{PID: pid, Reason: "the node does not answer: " + err.Error(), Fault: true}), code)
+		return cmp.Or(printJSON(out, console.Status{PID: pid, Reason: "the node does not respond: " + err.Error(), Fault: true}), code)
 	case asJSON:
 		return cmp.Or(printJSON(out, console.Status{Reason: "no node is running in " + cfg.DataDir}), error(exit(1)))
 	case running:
-		fmt.Fprintf(out, "%s, and does not answer at its socket: %v\n", runningText(pid), err)
+		fmt.Fprintf(out, "%s, but does not respond on its management socket: %v\n", runningText(pid), err)
 		return code
 	}
 	if asActiveMQ() {
@@ -127,7 +129,8 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 	return exit(1)
 }
 
-// isRunning says so as monitors expect it from the program that was called.
+// runningText returns the status line of a running node. If the program is called activemq, it uses
+// ActiveMQ's wording, which monitoring scripts expect.
 func runningText(pid int) string {
 	if asActiveMQ() {
 		return fmt.Sprintf("ActiveMQ is running (pid '%d')", pid)
@@ -135,7 +138,7 @@ func runningText(pid int) string {
 	return fmt.Sprintf("quorate is running (process %d)", pid)
 }
 
-// inWords tells a node's state in half a line.
+// describeState returns a short description of a node's role and state.
 func describeState(st console.Status) string {
 	text := string(st.Role)
 	switch {
@@ -150,8 +153,8 @@ func describeState(st console.Status) string {
 	return text
 }
 
-// introduce tells which file and which store a node is about to use, and which options of
-// Java have no effect.
+// printSummary prints the configuration file and the store that a node is about to use, and the
+// Java options that have no effect.
 func (s *settings) printSummary(out io.Writer, cfg *config.Config, report *config.Report) {
 	file := cmp.Or(cfg.File, "none")
 	if s.installed.settings != "" {
@@ -173,12 +176,12 @@ func (s *settings) printSummary(out io.Writer, cfg *config.Config, report *confi
 		fmt.Fprintln(out, "  "+report.Text(f))
 	}
 	if _, command := amqstore.Leftover(cfg.Store.Dir, cfg.DataDir); command != "" {
-		fmt.Fprintln(out, "  a store of ActiveMQ is there, and its messages are not served until you import them (docs/importing.md): "+command)
+		fmt.Fprintln(out, "  found an ActiveMQ store; its messages are not served until you import them (docs/importing.md): "+command)
 	}
 }
 
-// start runs this binary again as a process of its own session, and waits until
-// the node in it is ready.
+// start runs this binary as a background process in a new session, and waits until its node is
+// ready.
 func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string, wait time.Duration) error {
 	if pid, running := daemon.RunningPID(cfg.PIDFile); running {
 		return &daemon.RunningError{PID: pid, Path: cfg.PIDFile}
@@ -213,8 +216,8 @@ func start(ctx context.Context, out io.Writer, cfg *config.Config, args []string
 	return awaitReady(ctx, out, cfg, ended, wait, func() { tail(out, name, before) })
 }
 
-// awaitReady reports progress until the node is ready, has ended, or time is
-// up. printLog shows what it logged.
+// awaitReady prints the node's progress until the node is ready, the node exits, or wait has
+// passed. If the node exits, it calls printLog.
 func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-chan error, wait time.Duration, printLog func()) error {
 	client := console.NewClient(cfg.AdminSocket)
 	ctx, cancel := context.WithTimeout(ctx, wait)
@@ -227,17 +230,17 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 		case err := <-ended:
 			printLog()
 			if err == nil {
-				err = errors.New("exit code 0")
+				err = errors.New("exit status 0")
 			}
-			return fmt.Errorf("the node has ended: %w", err)
+			return fmt.Errorf("the node has exited: %w", err)
 		case <-ctx.Done():
-			fmt.Fprintln(out, "the node is running, and is not ready yet; see quorate status")
+			fmt.Fprintln(out, "the node is running but is not ready yet; see quorate status")
 			return &notReadyError{last}
 		case <-tick.C:
 		}
 		st, err := client.Status(ctx)
 		if err != nil {
-			continue // not there yet
+			continue // the node has not opened its socket yet
 		}
 		last = st
 		if text := describeState(st); text != lastText {
@@ -251,14 +254,15 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 	}
 }
 
-// A waitingError says that a node runs and was not ready in time.
+// A notReadyError reports that a node is running but did not become ready in time.
 type notReadyError struct{ status console.Status }
 
 // Error implements error.
 func (e *notReadyError) Error() string { return "the node is not ready yet: " + e.status.Reason }
 
-// started returns what start returns as an exit code. systemd would end the node if the command that
-// started it failed, although ZooKeeper may come a minute later.
+// startResult converts the error of start to the result of the command. In a systemd service, a
+// node that is not ready counts as started unless ready is set. systemd would kill the node if the
+// command failed, although ZooKeeper may become available a minute later.
 func startResult(err error, ready bool) error {
 	var notReady *notReadyError
 	if !errors.As(err, &notReady) {
@@ -271,7 +275,7 @@ func startResult(err error, ready bool) error {
 	return nil
 }
 
-// tail prints the last lines that a file got since an offset.
+// tail prints the data that was appended to a file after the offset from, but only the last 4 KiB.
 func tail(out io.Writer, name string, from int64) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -288,7 +292,8 @@ func tail(out io.Writer, name string, from int64) {
 	}
 }
 
-// stop asks the node to stop, and waits until its process is gone.
+// stop asks the node to stop and waits until its process has exited. It kills a node that does not
+// stop in time.
 func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	pid, err := daemon.FindProcess(ctx, cfg)
 	if errors.Is(err, console.ErrNotRunning) {
@@ -307,8 +312,8 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	switch {
 	case err == nil:
 	case !visible:
-		return fmt.Errorf("%w; it does not answer here: %w", daemon.ErrNotVisible, err)
-	default: // it has not come as far as its socket, or hangs
+		return fmt.Errorf("%w; the node does not respond on its socket either: %w", daemon.ErrNotVisible, err)
+	default: // the node has not opened its socket yet, or it hangs
 		if err := platform.Signal(pid, syscall.SIGTERM); err != nil && !errors.Is(err, syscall.ESRCH) {
 			return fmt.Errorf("stop process %d: %w", pid, err)
 		}
@@ -329,12 +334,12 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 		return fmt.Errorf("kill process %d: %w", pid, err)
 	}
 	if !waitUntil(ctx, 10*time.Second, exited) {
-		return fmt.Errorf("process %d is still there", pid)
+		return fmt.Errorf("process %d is still running after SIGKILL", pid)
 	}
 	return nil
 }
 
-// waitUntil reports whether something has come true within a time.
+// waitUntil polls done, and reports whether it returned true within limit.
 func waitUntil(ctx context.Context, limit time.Duration, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -16,11 +16,11 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// worker is a node that runs until it may end.
+// fakeRunner is a runner whose graceful stop completes when the test allows it.
 type fakeRunner struct {
 	started chan struct{}
 	stop    chan struct{}
-	finish  chan struct{} // closed: a stop completes
+	finish  chan struct{} // closing it lets a graceful stop complete
 }
 
 func newFakeRunner() *fakeRunner {
@@ -56,7 +56,7 @@ func TestSignals(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Run("a first one is graceful", func(t *testing.T) {
+	t.Run("the first signal stops gracefully", func(t *testing.T) {
 		w := newFakeRunner()
 		done := run(w, time.Minute)
 		kill()
@@ -66,7 +66,7 @@ func TestSignals(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Run("a second one is not", func(t *testing.T) {
+	t.Run("the second signal exits immediately", func(t *testing.T) {
 		w := newFakeRunner()
 		done := run(w, time.Minute)
 		kill()
@@ -76,7 +76,7 @@ func TestSignals(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Run("a stop has a limit", func(t *testing.T) {
+	t.Run("a graceful stop times out", func(t *testing.T) {
 		w := newFakeRunner()
 		done := run(w, time.Millisecond)
 		kill()
@@ -86,7 +86,7 @@ func TestSignals(t *testing.T) {
 	})
 }
 
-// A post answers at a management socket.
+// A fakeNode responds to requests on a management socket.
 type fakeNode struct {
 	status console.Status
 	to     chan string
@@ -103,14 +103,14 @@ func (s *fakeNode) Transfer(_ context.Context, to string) error {
 	return nil
 }
 
-// serve gives the data directory of a node that says so.
+// serve starts a fake node that reports the status st, and returns its data directory.
 func serve(t *testing.T, st console.Status) (string, *fakeNode) {
 	t.Helper()
 	s := &fakeNode{status: st, to: make(chan string, 1)}
 	return listen(t, console.New(s, slog.New(slog.DiscardHandler))), s
 }
 
-// listen gives the data directory of a node whose socket a server has.
+// listen runs srv on the management socket of a new data directory, and returns the directory.
 func listen(t *testing.T, srv *console.Server) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -153,11 +153,11 @@ func TestCluster(t *testing.T) {
 	}
 	golden(t, "testdata/cluster-status.golden", stdout)
 
-	if _, stderr, code := quorate(t, "cluster", "transfer", "--data", slaveDir); code != 1 || !strings.Contains(stderr, "run this on the machine of h1:61619") {
+	if _, stderr, code := quorate(t, "cluster", "transfer", "--data", slaveDir); code != 1 || !strings.Contains(stderr, "run this command on the machine of h1:61619") {
 		t.Errorf("exit code %d, %s", code, stderr)
 	}
 	stdout, stderr, code = quorate(t, "cluster", "transfer", "h4:61619", "--data", slaveDir, "--data", masterDir)
-	if to := <-masterNode.to; code != 0 || to != "h4:61619" || !strings.Contains(stdout, "h1:61619 has handed over to h4:61619") {
+	if to := <-masterNode.to; code != 0 || to != "h4:61619" || !strings.Contains(stdout, "h1:61619 transferred leadership to h4:61619") {
 		t.Errorf("exit code %d, to %q: %s%s", code, to, stdout, stderr)
 	}
 	stdout, _, code = quorate(t, "cluster", "status", "--json", "--data", slaveDir)
@@ -187,12 +187,12 @@ func TestShares(t *testing.T) {
 
 func TestNoColoursInAFile(t *testing.T) {
 	if p := paintFor(&bytes.Buffer{}); p.colour(red, "x") != "x" {
-		t.Error("colours where there is no terminal")
+		t.Error("the output has colours although it is not a terminal")
 	}
 }
 
-// TestExplainAsks: without a file the node is asked, if one runs; what is given
-// on the command line is a configuration of its own.
+// Without a configuration file, explain queries the running node, if there is one. A file or a
+// configuration flag on the command line is evaluated locally instead.
 func TestExplainQueriesRunningNode(t *testing.T) {
 	dir, _ := serve(t, console.Status{})
 	for _, c := range []struct {
@@ -211,7 +211,7 @@ func TestExplainQueriesRunningNode(t *testing.T) {
 	}
 }
 
-// Only the master is asked to do something.
+// Commands that change a queue run only on the master. On a slave, the error names the master.
 func TestQueueCommandsNeedTheMaster(t *testing.T) {
 	dir, _ := serve(t, console.Status{Role: console.Slave, Master: "node2:61619"})
 	_, errs, code := quorate(t, "queue", "purge", "q", "--data", dir)

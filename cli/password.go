@@ -17,7 +17,7 @@ import (
 )
 
 func passwordCommand() *cobra.Command {
-	c := &cobra.Command{Use: "password", Short: "Make what stands for a password in a file"}
+	c := &cobra.Command{Use: "password", Short: "Hash a password for use in a configuration file"}
 	c.AddCommand(passwordHashCommand())
 	return c
 }
@@ -26,14 +26,15 @@ func passwordHashCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "hash",
 		Short: "Print the hash of a password",
-		Long: `Reads a password and prints its hash (bcrypt), which may take the place of the password
-in users.properties and in an authenticationUser. Nobody can read the password from it.
+		Long: `Reads a password and prints its bcrypt hash. Use the hash instead of the password in
+users.properties or in an authenticationUser element. The password cannot be read back from
+the hash.
 
   quorate password hash
   echo "$PASSWORD" | quorate password hash`,
 		Args: cobra.NoArgs,
 	}
-	cost := c.Flags().Int("cost", access.StandardCost, fmt.Sprintf("how slow the hash is, %d to %d: each step doubles the time of a login", access.LeastCost, access.MostCost))
+	cost := c.Flags().Int("cost", access.StandardCost, fmt.Sprintf("bcrypt cost, from %d to %d; each step doubles the time that a login takes", access.LeastCost, access.MostCost))
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		password, err := readSecret(c.Context(), c.InOrStdin(), c.ErrOrStderr(), "Password: ")
 		if err != nil {
@@ -49,9 +50,9 @@ in users.properties and in an authenticationUser. Nobody can read the password f
 	return c
 }
 
-// readSecret reads a line. Somebody at a terminal is asked for it and does not see it.
+// readSecret reads one line. On a terminal it prints the prompt and turns off the echo.
 func readSecret(ctx context.Context, in io.Reader, out io.Writer, prompt string) (string, error) {
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // which must not leave the terminal as it is meanwhile
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt) // Ctrl-C must not leave the echo turned off
 	defer stop()
 	if f, ok := in.(*os.File); ok {
 		if restore, ok := platform.HideTyping(int(f.Fd())); ok {

@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// The colours, where the output is a terminal.
+// ANSI codes of the colours and styles that are used on a terminal.
 const (
 	red    = "31"
 	green  = "32"
@@ -23,11 +23,11 @@ const (
 	dim    = "2"
 )
 
-// A painter colours text, or leaves it alone.
+// A painter colours text if it is true, and leaves text unchanged otherwise.
 type painter bool
 
-// paintFor gives a painter for an output: colours for a terminal, unless
-// NO_COLOR is set.
+// paintFor returns the painter for out. Colours are enabled only on a terminal, and not if NO_COLOR
+// is set or TERM is "dumb".
 func paintFor(out io.Writer) painter {
 	f, ok := out.(*os.File)
 	return painter(ok && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb" && isTerminal(f))
@@ -54,7 +54,8 @@ func printJSON(out io.Writer, v any) error {
 	return err
 }
 
-// harmless writes what would draw on a terminal as JSON can say it: the encoder leaves some of it.
+// escapeJSONControls replaces terminal control characters in JSON text with \u escapes.
+// encoding/json leaves some of them unescaped.
 func escapeJSONControls(text string) string {
 	draws := func(r rune) bool { return r != '\n' && isTerminalControl(r) }
 	if !strings.ContainsFunc(text, draws) {
@@ -71,8 +72,8 @@ func escapeJSONControls(text string) string {
 	return b.String()
 }
 
-// printable writes control characters, and those that turn the direction of writing, as Go does: a
-// client chose the name of its destination, and must not draw on the terminal.
+// printable replaces control characters and bidirectional controls with Go escapes. Clients choose
+// destination names and other text, and must not be able to control the operator's terminal.
 func printable(s string) string {
 	if !strings.ContainsFunc(s, isTerminalControl) {
 		return s
@@ -88,13 +89,13 @@ func printable(s string) string {
 	return b.String()
 }
 
-// draws reports whether a character does something to a terminal instead of standing there.
+// isTerminalControl reports whether r is a control character or changes the direction of text.
 func isTerminalControl(r rune) bool {
 	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
 }
 
-// printTable prints rows under headings, the columns as wide as they need to
-// be. paint, if not nil, colours a cell.
+// printTable prints rows under headings, in aligned columns. If paint is not nil, it colours each
+// cell.
 func printTable(out io.Writer, headings []string, rows [][]string, paint func(row, column int, cell string) string) error {
 	width := make([]int, len(headings))
 	for _, row := range append([][]string{headings}, rows...) {
@@ -126,7 +127,7 @@ func printTable(out io.Writer, headings []string, rows [][]string, paint func(ro
 	return err
 }
 
-// size writes a number of bytes as ActiveMQ's users write it: 4 kb, 1.5 mb.
+// size formats a number of bytes in ActiveMQ's notation, such as 4.0 kb or 1.5 mb.
 func size(n int64) string {
 	const units = "kmgt"
 	if n < 1<<10 {

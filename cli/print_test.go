@@ -17,7 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/amqtask"
 )
 
-// TestNamesDoNotDraw has a client's idea of a destination in a table.
+// TestTableEscapesControls prints a table with a destination name that contains control characters.
 func TestTableEscapesControls(t *testing.T) {
 	var b strings.Builder
 	rows := [][]string{{"queue://a\nb\x1b[31m", "1"}, {"queue://ä", "2"}}
@@ -30,7 +30,8 @@ func TestTableEscapesControls(t *testing.T) {
 	}
 }
 
-// TestJSONDoesNotDraw: what the encoder leaves as it is, is written so that it is the same text and does nothing.
+// TestJSONEscapesControls checks that control characters that encoding/json leaves unescaped are
+// escaped too.
 func TestJSONEscapesControls(t *testing.T) {
 	const name = "a\u009b2J\u202egpj.exe\x1b\n"
 	var b strings.Builder
@@ -45,7 +46,7 @@ func TestJSONEscapesControls(t *testing.T) {
 	}
 }
 
-// TestPropertiesDoNotDraw has a client's idea of a property in a message that is shown.
+// TestBrowseEscapesControls browses a message whose property contains control characters.
 func TestBrowseEscapesControls(t *testing.T) {
 	var b strings.Builder
 	env := taskEnv(&sockets{}, &b)
@@ -69,7 +70,7 @@ func TestBrowseEscapesControls(t *testing.T) {
 	}
 }
 
-// TestWatchGoesOn: whoever watches a queue wants to see it again after a failover.
+// TestWatchSurvivesFailover checks that --watch keeps running while there is no master.
 func TestWatchSurvivesFailover(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var out, problems strings.Builder

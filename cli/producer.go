@@ -19,22 +19,22 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A producer sends messages and counts what became of them.
+// A producer holds the flags and the counters of the producer command.
 type producer struct {
 	*traffic
 	size       int
 	rate       float64
 	persistent bool
 	text       string
-	empty      bool // --message was given, without a text
+	empty      bool // --message was given with an empty text
 	headers    []string
 	window     int
 
 	activeMQFlags
 	textSize   int
 	payloadURL string
-	batch      int // messages of a transaction; 0: no transactions
-	ttl        int // milliseconds; 0: for ever
+	batch      int // messages per transaction; 0 means no transactions
+	ttl        int // time to live in milliseconds; 0 means no expiry
 	group      string
 
 	confirmed atomic.Uint64
@@ -47,29 +47,29 @@ type producer struct {
 func producerCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "producer",
-		Short: "Send messages, and count the confirmed ones",
-		Long: `Sends messages with receipts and counts the confirmed ones. Across a failover it
-connects again and sends again what was not confirmed; the broker recognises what
-it has already. The gap is the longest time without a confirmation.
+		Short: "Send messages and count the confirmations",
+		Long: `Sends messages and counts the broker's confirmations. After a failover, the command reconnects
+and resends the unconfirmed messages, and the broker discards duplicates. The reported gap is
+the longest time without a confirmation.
 
-The options of ActiveMQ's own producer are understood as well, such as --brokerUrl,
+The options of ActiveMQ's producer command are accepted too, such as --brokerUrl,
 --messageSize, --parallelThreads and --persistent false.`,
 		Args: acceptBoolArg("persistent"),
 	}
 	p := &producer{traffic: trafficOf(c)}
 	f := c.Flags()
-	bytesVar(f, &p.size, "size", 1024, "bytes of a message")
-	f.Float64Var(&p.rate, "rate", 0, "messages a second, of all threads together; 0 is as fast as it goes")
-	f.BoolVar(&p.persistent, "persistent", true, "whether the broker keeps them on disk")
-	f.StringVar(&p.text, "message", "", "text to send instead of --size bytes")
-	f.StringArrayVar(&p.headers, "header", nil, "`name:value` to add; may be repeated")
-	numberVar(f, &p.window, "window", 1000, "how many may be unconfirmed on a connection")
+	bytesVar(f, &p.size, "size", 1024, "size of each message body")
+	f.Float64Var(&p.rate, "rate", 0, "messages per second for all threads together; 0 means no limit")
+	f.BoolVar(&p.persistent, "persistent", true, "send persistent messages")
+	f.StringVar(&p.text, "message", "", "send this text instead of --size bytes")
+	f.StringArrayVar(&p.headers, "header", nil, "add the header `name:value`; may be repeated")
+	numberVar(f, &p.window, "window", 1000, "maximum number of unconfirmed messages per connection")
 	p.activeMQFlags.flags(f)
-	bytesVar(f, &p.textSize, "textMessageSize", 0, "characters of a text to send instead of --size bytes")
-	f.StringVar(&p.payloadURL, "payloadUrl", "", "file with the text to send")
-	numberVar(f, &p.batch, "transactionBatchSize", 0, "messages of a transaction; 0 is no transactions")
-	numberVar(f, &p.ttl, "msgTTL", 0, "milliseconds until a message expires; 0 is never")
-	f.StringVar(&p.group, "msgGroupID", "", "group that the messages belong to: one consumer gets them all")
+	bytesVar(f, &p.textSize, "textMessageSize", 0, "send a generated text of this length instead of --size bytes")
+	f.StringVar(&p.payloadURL, "payloadUrl", "", "send the text in this file, given as a path or a file URL")
+	numberVar(f, &p.batch, "transactionBatchSize", 0, "messages per transaction; 0 sends without transactions")
+	numberVar(f, &p.ttl, "msgTTL", 0, "time to live in milliseconds; 0 means that messages never expire")
+	f.StringVar(&p.group, "msgGroupID", "", "message group (JMSXGroupID); one consumer receives all messages of a group")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		p.empty = c.Flags().Changed("message") && p.text == ""
 		if err := p.prepare(c.OutOrStdout()); err != nil {
@@ -84,7 +84,7 @@ The options of ActiveMQ's own producer are understood as well, such as --brokerU
 
 func (p *producer) run(ctx context.Context) error {
 	if p.size < 0 || p.textSize < 0 || p.batch < 0 || p.ttl < 0 {
-		return usagef("--size, --textMessageSize, --transactionBatchSize and --msgTTL cannot be below 0")
+		return usagef("--size, --textMessageSize, --transactionBatchSize and --msgTTL must not be negative")
 	}
 	if err := p.activeMQFlags.apply(p.traffic); err != nil {
 		return err
@@ -132,14 +132,15 @@ func (p *producer) message() (*client.Message, error) {
 	for _, h := range p.headers {
 		name, value, ok := bytes.Cut([]byte(h), []byte(":"))
 		if !ok || len(name) == 0 {
-			return nil, usagef("--header %q: want name:value", h)
+			return nil, usagef("--header %q: expected name:value", h)
 		}
 		m.Headers = append(m.Headers, frame.Header{Name: string(name), Value: string(value)})
 	}
 	return m, nil
 }
 
-// send is one thread. It returns when everything it sent has an outcome.
+// send runs thread n with its own connection. It returns when every message that it sent has an
+// outcome.
 func (p *producer) send(ctx context.Context, n int, m *client.Message) error {
 	share := p.share(n)
 	if share == 0 && p.count > 0 {
@@ -162,7 +163,8 @@ func (p *producer) send(ctx context.Context, n int, m *client.Message) error {
 	return s.stream(ctx, share)
 }
 
-// drain waits for the outcome of what is open; after Ctrl-C, two seconds.
+// drain waits for the outcomes of the messages in flight. After Ctrl-C it waits at most two
+// seconds.
 func drain(ctx context.Context, c *client.Client, open *sync.WaitGroup) error {
 	settled := make(chan struct{})
 	go func() {
@@ -177,13 +179,13 @@ func drain(ctx context.Context, c *client.Client, open *sync.WaitGroup) error {
 	select {
 	case <-settled:
 	case <-time.After(2 * time.Second):
-		c.Close() // which gives the rest their outcome
+		c.Close() // fails the remaining sends
 		<-settled
 	}
 	return nil
 }
 
-// unlessStopped leaves out what Ctrl-C brought about.
+// unlessStopped returns err, or nil if Ctrl-C has cancelled ctx.
 func unlessStopped(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -200,7 +202,8 @@ func (p *producer) countOutcome(err error) {
 	p.firstErr.CompareAndSwap(nil, &err)
 }
 
-// gap is the longest time that a connection waited for a confirmation.
+// gap returns the longest time that any connection waited for a confirmation, and the number of
+// unconfirmed messages.
 func (p *producer) gap() (longest time.Duration, waiting int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -226,9 +229,9 @@ func (p *producer) report(ctx context.Context) {
 func (p *producer) summary(took time.Duration) error {
 	gap, waiting := p.gap()
 	n, refused := p.confirmed.Load(), p.refused.Load()
-	p.println(fmt.Sprintf("%d messages confirmed in %v, %s a second, longest gap %v", n, took.Round(time.Millisecond), rate(n, took), gap.Round(time.Millisecond)))
+	p.println(fmt.Sprintf("%d messages confirmed in %v, %s per second, longest gap %v", n, took.Round(time.Millisecond), rate(n, took), gap.Round(time.Millisecond)))
 	if waiting > 0 {
-		p.println(fmt.Sprintf("%d without an outcome", waiting))
+		p.println(fmt.Sprintf("%d messages have an unknown outcome", waiting))
 	}
 	if refused > 0 {
 		return fmt.Errorf("%d messages were not confirmed: %w", refused, *p.firstErr.Load())

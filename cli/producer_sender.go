@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A sender is one thread of a producer, with a connection of its own.
+// A sender is one thread of a producer, with its own connection.
 type sender struct {
 	*producer
 	client  *client.Client
@@ -33,7 +33,7 @@ func (s *sender) numbered(i int) *client.Message {
 	return &m
 }
 
-// next waits until another message is due.
+// next waits until message i is due.
 func (s *sender) next(ctx context.Context, i int) error {
 	if i > 1 && s.sleep > 0 {
 		if err := sleep(ctx, s.pause()); err != nil {
@@ -43,8 +43,8 @@ func (s *sender) next(ctx context.Context, i int) error {
 	return s.pacer.Wait(ctx)
 }
 
-// stream sends share messages, or without end if share is 0, each confirmed by itself. It
-// returns when everything it sent has an outcome.
+// stream sends share messages without transactions, or sends without limit if share is 0. It
+// returns when every message that it sent has an outcome.
 func (s *sender) stream(ctx context.Context, share int) (err error) {
 	var open sync.WaitGroup
 	for i := 1; share == 0 || i <= share; i++ {
@@ -64,7 +64,7 @@ func (s *sender) stream(ctx context.Context, share int) (err error) {
 	return errors.Join(drain(ctx, s.client, &open), unlessStopped(ctx, err))
 }
 
-// transactions sends share messages, a batch in each transaction.
+// transactions sends share messages, with one transaction per batch.
 func (s *sender) transactions(ctx context.Context, share int) error {
 	for from := 1; share == 0 || from <= share; from += s.batch {
 		n := s.batch
@@ -72,7 +72,7 @@ func (s *sender) transactions(ctx context.Context, share int) error {
 			n = min(n, share-from+1)
 		}
 		err := client.ErrLost
-		for errors.Is(err, client.ErrLost) { // nothing of it has happened
+		for errors.Is(err, client.ErrLost) { // the transaction had no effect, so it can be retried
 			err = s.transaction(ctx, from, n)
 		}
 		if ctx.Err() != nil {

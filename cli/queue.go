@@ -19,15 +19,15 @@ import (
 )
 
 func queueCommand() *cobra.Command {
-	c := &cobra.Command{Use: "queue", Short: "Look at queues and topics, purge, pause, delete, retry"}
+	c := &cobra.Command{Use: "queue", Short: "List, inspect, purge, pause or delete queues"}
 	c.AddCommand(
 		queueListCommand(),
 		showCommand("queue"),
 		queueGroupsCommand(),
-		queueOperation("purge", "purged", "Remove all that waits in a queue", "What is with consumers stays with them. It takes no time, however much there is.\n'quorate bin' brings it back."),
-		queueOperation("pause", "paused", "Deliver nothing from a queue until it is resumed", "Messages can still be sent to it. The pause outlives a change of master."),
-		queueOperation("resume", "resumed", "Deliver from a paused queue again", ""),
-		queueOperation("delete", "deleted", "Delete a queue with all that is in it", "One with consumers is refused."),
+		queueOperation("purge", "purged", "Remove all pending messages from a queue", "Messages that are in flight to consumers are kept.\nA purge is fast regardless of the size of the queue. 'quorate bin' can restore the messages."),
+		queueOperation("pause", "paused", "Stop deliveries from a queue until it is resumed", "Producers can still send to the queue.\nThe queue stays paused after a failover."),
+		queueOperation("resume", "resumed", "Resume deliveries from a paused queue", ""),
+		queueOperation("delete", "deleted", "Delete a queue and all its messages", "A queue that has consumers cannot be deleted."),
 		queueRetryCommand(),
 		queueDropGroupCommand(),
 		queueSelectorsCommand(),
@@ -39,7 +39,8 @@ func queueCommand() *cobra.Command {
 	return c
 }
 
-// master asks each node of this machine until one answers as the master.
+// onMaster calls do with the client of the selected local node that is master. It returns an error
+// if none of them is master.
 func (s *sockets) onMaster(ctx context.Context, do func(*console.Client) error) error {
 	clients, err := s.clients()
 	if err != nil {
@@ -52,11 +53,11 @@ func (s *sockets) onMaster(ctx context.Context, do func(*console.Client) error) 
 		}
 	}
 	if len(answers) > 0 {
-		hint := "none is known"
+		hint := "no master is known"
 		if m := answers[0].Master; m != "" {
-			hint = "it is " + m
+			hint = "the master is " + m
 		}
-		return errors.Join(err, fmt.Errorf("ask the master of the cluster: %s", hint))
+		return errors.Join(err, fmt.Errorf("this command must run on the master's machine: %s", hint))
 	}
 	return err
 }
@@ -64,16 +65,16 @@ func (s *sockets) onMaster(ctx context.Context, do func(*console.Client) error) 
 func queueListCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATTERN]",
-		Short: "List queues, topics and durable subscriptions with what is pending",
-		Long: `Lists the destinations of the master that match PATTERN, with ActiveMQ's
-wildcards: ORDERS.> or *.EU. Advisory topics are left out unless --all is given.
+		Short: "List queues, topics and durable subscriptions with their message counts",
+		Long: `Lists the destinations that match PATTERN. The pattern uses ActiveMQ's wildcards, such as
+ORDERS.> or *.EU. Advisory topics are omitted unless --all is given.
 
-A row ends with the counts of all reasons except "acknowledged", such as purged=3.
+Each row ends with the counts of all outcomes other than "acknowledged", such as purged=3.
 'quorate queue show' explains them.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	l := listingOf(c)
-	all := c.Flags().Bool("all", false, "advisory topics, too")
+	all := c.Flags().Bool("all", false, "include advisory topics")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		kind, pattern := "", ">"
 		if len(args) > 0 {
@@ -106,7 +107,7 @@ func printDestinations(out io.Writer, list []console.Destination) error {
 		}
 		rows = append(rows, []string{name, count(d.Pending), size(int64(d.Bytes)), strconv.Itoa(d.Consumers), count(d.Enqueued), count(d.Dequeued), count(d.Expired), count(d.Dead), joined(" ", state, unusualCounts(d.Balance))})
 	}
-	return printTable(out, []string{"DESTINATION", "PENDING", "SIZE", "CONSUMERS", "ENQUEUED", "DEQUEUED", "EXPIRED", "DEAD", ""}, rows,
+	return printTable(out, []string{"DESTINATION", "PENDING", "SIZE", "CONSUMERS", "ENQUEUED", "DEQUEUED", "EXPIRED", "DEAD-LETTERED", ""}, rows,
 		func(_, column int, cell string) string {
 			if column == 8 {
 				return paint.colour(yellow, cell)
@@ -117,7 +118,8 @@ func printDestinations(out io.Writer, list []console.Destination) error {
 
 func count(n uint64) string { return strconv.FormatUint(n, 10) }
 
-// queueOperation does something with a whole queue; done is what is said then.
+// queueOperation returns a command that applies the operation do to a whole queue. After success it
+// prints the word done.
 func queueOperation(do, done, short, long string) *cobra.Command {
 	c := &cobra.Command{Use: do + " NAME", Short: short, Long: strings.TrimSpace(short + ". " + long), Args: cobra.ExactArgs(1)}
 	s := socketsOf(c)
@@ -140,9 +142,9 @@ func queueOperation(do, done, short, long string) *cobra.Command {
 
 func queueRetryCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "retry NAME", Short: "Send the dead letters of a queue back where they died", Args: cobra.ExactArgs(1),
-		Long: `Sends the dead letters of a queue back where they died. NAME is a dead letter queue,
-such as ActiveMQ.DLQ. Messages without an original destination stay.`,
+		Use: "retry NAME", Short: "Move messages from a dead letter queue back to their original destinations", Args: cobra.ExactArgs(1),
+		Long: `Moves all messages from the dead letter queue NAME, such as ActiveMQ.DLQ, back to their
+original destinations. Messages without an original destination stay in the queue.`,
 	}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -154,12 +156,12 @@ such as ActiveMQ.DLQ. Messages without an original destination stay.`,
 		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &result); err != nil {
 			return err
 		}
-		text := fmt.Sprintf("sent %d messages of %s back where they died", result.Done, name)
+		text := fmt.Sprintf("moved %d messages from %s back to their original destinations", result.Done, name)
 		if result.Busy > 0 {
-			text += fmt.Sprintf("; %d stay with consumers", result.Busy)
+			text += fmt.Sprintf("; %d skipped because consumers hold them", result.Busy)
 		}
 		if result.Left > 0 {
-			text += fmt.Sprintf("; %d stay, because no durable subscription to their topic wants them", result.Left)
+			text += fmt.Sprintf("; %d skipped because no durable subscription of their topic matches them", result.Left)
 		}
 		return failIfSkipped(printResult(c, "%s", text), int(result.Left+result.Busy))
 	}
@@ -167,7 +169,7 @@ such as ActiveMQ.DLQ. Messages without an original destination stay.`,
 }
 
 func queueGroupsCommand() *cobra.Command {
-	c := &cobra.Command{Use: "groups NAME", Short: "List the message groups of a queue and who has them", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "groups NAME", Short: "List the message groups of a queue and their consumers", Args: cobra.ExactArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := nameOf("queue", args[0])
@@ -182,7 +184,7 @@ func queueGroupsCommand() *cobra.Command {
 				for _, g := range list {
 					rows = append(rows, []string{g.Name, g.Consumer, strconv.Itoa(g.Outstanding), strconv.Itoa(g.Waiting)})
 				}
-				return printTable(out, []string{"GROUP", "CONSUMER", "OUTSTANDING", "WAITING"}, rows, nil)
+				return printTable(out, []string{"GROUP", "CONSUMER", "IN FLIGHT", "WAITING"}, rows, nil)
 			}, err
 		})
 	}
@@ -192,9 +194,10 @@ func queueGroupsCommand() *cobra.Command {
 func queueDropGroupCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drop-group NAME [GROUP]",
-		Short: "Take a message group, or all, from its consumer",
-		Long: `The next message of the group goes to whichever consumer is free, once what the
-old one holds is settled.`,
+		Short: "Release one or all message groups of a queue from their consumers",
+		Long: `Releases GROUP from its consumer, or all groups of the queue if GROUP is omitted. When the
+previous consumer has no unacknowledged messages of the group left, the group's next message
+goes to any available consumer.`,
 		Args: cobra.RangeArgs(1, 2),
 	}
 	s := socketsOf(c)
@@ -206,7 +209,7 @@ old one holds is settled.`,
 		query := url.Values{}
 		if len(args) > 1 {
 			if args[1] == "" {
-				return usageError{errors.New("the group has no name: without one all groups are meant")}
+				return usageError{errors.New("the group name is empty: omit it to release all groups")}
 			}
 			query.Set("group", args[1])
 		}
@@ -214,7 +217,7 @@ old one holds is settled.`,
 		if err := s.api(c.Context(), http.MethodDelete, []string{"queues", name, "groups"}, query, nil, &removed); err != nil {
 			return err
 		}
-		return printResult(c, "took %d groups of %s from their consumers", removed.Dropped, name)
+		return printResult(c, "released %d groups of %s from their consumers", removed.Dropped, name)
 	}
 	return c
 }

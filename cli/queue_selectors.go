@@ -17,7 +17,7 @@ func queueSelectorsCommand() *cobra.Command {
 		Use:   "selectors NAME",
 		Short: "List the cached selectors of a virtual topic's queue",
 		Long: `The queue receives the messages that match these selectors even while it has no
-consumer. TRUE stands for a consumer without a selector.`,
+consumer. TRUE represents a consumer without a selector.`,
 		Args: cobra.ExactArgs(1),
 	}
 	l := listingOf(c)

@@ -11,7 +11,7 @@ import (
 )
 
 func queueWhyCommand() *cobra.Command {
-	c := &cobra.Command{Use: "why NAME", Short: "Tell why the messages of a queue do not move, and what helps", Args: cobra.ExactArgs(1)}
+	c := &cobra.Command{Use: "why NAME", Short: "Explain why the messages of a queue are not being consumed, and suggest a fix", Args: cobra.ExactArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := nameOf("queue", args[0])
@@ -37,7 +37,7 @@ func printReasons(out io.Writer, reasons []model.Reason) error {
 			fmt.Fprintln(out, "  "+printable(e))
 		}
 		if r.Remedy != "" {
-			fmt.Fprintln(out, "  what helps: "+printable(r.Remedy))
+			fmt.Fprintln(out, "  suggestion: "+printable(r.Remedy))
 		}
 	}
 	return nil

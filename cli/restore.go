@@ -25,15 +25,16 @@ import (
 func restoreCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore BACKUP",
-		Short: "Found a new cluster from a backup",
-		Long: `Makes the store of this node from a backup: a directory of quorate backup, an archive,
-or - for an archive at the standard input. Run it on one node only. The node has to be
-stopped, and its store's directory to be empty. When it starts, it is the first node of a new cluster with everything that the
-backup has. The other nodes start with empty directories and catch up. A node that still
-has the old store cannot join.
+		Short: "Create a new cluster from a backup",
+		Long: `Creates the store of this node from a backup. BACKUP is a directory that 'quorate backup' has
+written, an archive file, or - for an archive on standard input. The node must be stopped, and
+its store directory must be empty.
 
---until goes back to a moment, if the log of the backup has it: a time, how long ago that is,
-or the number of an entry.
+Run the command on one node only. When that node starts, it is the first node of a new cluster
+with all data of the backup. Start the other nodes with empty stores, and they catch up. A node
+that still has its old store cannot join.
+
+--until restores an earlier point in time, if the backup's log covers it.
 
   quorate restore /backup/orders --config conf/activemq.xml
   quorate restore /backup/orders --config conf/activemq.xml --until '2026-12-24 11:59'
@@ -41,9 +42,9 @@ or the number of an entry.
 		Args: cobra.ExactArgs(1),
 	}
 	s := socketsOf(c)
-	store := c.Flags().String("store", "", "directory of the store to make, instead of that of --config")
-	until := c.Flags().String("until", "", "moment up to which it is restored")
-	broker := c.Flags().String("broker", "", "`name` of the broker whose backup is restored; without it the brokerName of the configuration")
+	store := c.Flags().String("store", "", "store directory to create; the default is the store directory in the configuration")
+	until := c.Flags().String("until", "", "restore up to this point: a time, a duration before now such as 90m, or the number of a log entry")
+	broker := c.Flags().String("broker", "", "`name` of the broker whose backup is restored; the default is the brokerName in the configuration")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		u, err := parseUntil(*until, time.Now())
 		if err != nil {
@@ -52,8 +53,9 @@ or the number of an entry.
 		dir := *store
 		if dir == "" {
 			if s.file == "" && os.Getenv(config.FileVariable) == "" && (len(s.data) > 0 || os.Getenv("QUORATE_DATA") != "") {
-				// The node may have been started with a file or with flags: a store in the wrong place would be passed over in silence.
-				return usageError{errors.New("a data directory does not say where the node has its store: give its --config, or --store DIR (DATA/store if it has no file)")}
+				// The location of the store depends on whether the node is started with a file or
+				// with flags. The node would silently ignore a store in the wrong location.
+				return usageError{errors.New("the data directory does not determine the location of the store: specify the node's --config, or --store DIR (DATA/store for a node without a configuration file)")}
 			}
 			cfg, err := s.configuration()
 			if err != nil {
@@ -67,13 +69,13 @@ or the number of an entry.
 				*broker = cmp.Or(*broker, cfg.BrokerName)
 			}
 		}
-		ownerModel := dir // by whom the node runs as
+		ownerModel := dir // belongs to the user that the node runs as
 		if !exists(dir) {
 			ownerModel = filepath.Dir(filepath.Clean(dir))
 		}
 		if info, statErr := os.Stat(args[0]); args[0] == "-" || statErr == nil && !info.IsDir() {
 			if *until != "" {
-				return usageError{errors.New("--until is for a directory: an archive has one moment and no log")}
+				return usageError{errors.New("--until requires a backup directory: an archive holds a single point in time and no log")}
 			}
 			err = restoreArchive(c, args[0], *broker, dir)
 		} else {
@@ -103,11 +105,11 @@ func restoreArchive(c *cobra.Command, name, broker, dir string) error {
 	return restoreStream(ctx, c.OutOrStdout(), in, broker, dir)
 }
 
-// restoreDirectory restores the broker's copy that reaches a moment.
+// restoreDirectory restores the broker's backup that covers the point u.
 func restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir string) error {
 	all, err := backup.Copies(vfs.Default, name)
 	if n := len(all); err != nil && n > 0 {
-		err = fmt.Errorf("%w\nto restore another copy, name its own directory; the newest is %s", err, filepath.Join(name, all[n-1].Name))
+		err = fmt.Errorf("%w\nto restore another backup, name its own directory; the newest is %s", err, filepath.Join(name, all[n-1].Name))
 	}
 	if err == nil {
 		all, err = copiesOf(all, broker)
@@ -121,13 +123,14 @@ func restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir
 	}
 	fmt.Fprintf(c.OutOrStdout(), "%s: %s\n", from.Name, describeCopy(from))
 	if other := earlierUnrelatedCopy(all, from); other != nil {
-		fmt.Fprintf(c.OutOrStdout(), "%s is of a cluster before it, whose messages are not in this one: %s\nto restore that instead, name %s\n", other.Name, describeCopy(other), filepath.Join(name, other.Name))
+		fmt.Fprintf(c.OutOrStdout(), "%s is a backup of an earlier cluster, whose messages are not in the selected backup: %s\nto restore it instead, name %s\n", other.Name, describeCopy(other), filepath.Join(name, other.Name))
 	}
 	return restore(c.Context(), c.OutOrStdout(), from, at, dir)
 }
 
-// passedOver returns the last copy before another one that is of a cluster which that did not come out
-// of; nil if there is none. A cluster may have begun empty after a loss, and have been copied since.
+// earlierUnrelatedCopy returns the latest backup before from whose cluster is not an ancestor of
+// from's cluster, or nil. A cluster may have started empty after a data loss and have been backed
+// up since.
 func earlierUnrelatedCopy(all []*backup.Copy, from *backup.Copy) *backup.Copy {
 	for _, c := range slices.Backward(all[:slices.Index(all, from)]) {
 		if !backup.CameOutOf(from.Cluster, c.Cluster) {
@@ -141,22 +144,22 @@ func restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index
 	if err := from.Restore(ctx, vfs.Default, dir, at); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "%s has the store of %s as it was at entry %d; %s\nstart this node first, then the others with empty stores; do not restore on them\n",
+	_, err := fmt.Fprintf(out, "%s now holds the store of %s as of log entry %d; %s\nstart this node first, then start the other nodes with empty stores; do not restore on them\n",
 		dir, cmp.Or(from.Broker, from.Node), at, describeContents(dir, at))
 	return err
 }
 
-// restoreStream restores an archive, which is unpacked beside the store.
+// restoreStream restores an archive. It unpacks the archive next to the store directory.
 func restoreStream(ctx context.Context, out io.Writer, in io.Reader, broker, dir string) (err error) {
-	if err := backup.Vacant(vfs.Default, dir); err != nil { // before all of it is read
+	if err := backup.Vacant(vfs.Default, dir); err != nil { // fail before reading the whole archive
 		return err
 	}
 	tmp := filepath.Clean(dir) + ".unpacked"
 	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
-	if err := os.RemoveAll(tmp); err != nil { // of a command that was killed: that archive would take the place of one that does not come
+	if err := os.RemoveAll(tmp); err != nil { // the leftovers of a killed command could be mistaken for the contents of an empty archive
 		return err
 	}
-	pipe, w := io.Pipe() // which ends with ctx, as a read of the standard input does not
+	pipe, w := io.Pipe() // unlike a read from standard input, a read from the pipe can be cancelled
 	go func() {
 		_, err := io.Copy(w, in)
 		_ = w.CloseWithError(err)
@@ -173,7 +176,7 @@ func restoreStream(ctx context.Context, out io.Writer, in io.Reader, broker, dir
 	return restore(ctx, out, from, from.Position, dir)
 }
 
-// untilOf reads a moment of the past, or the number of an entry.
+// parseUntil parses a time in the past, a duration before now, or the number of a log entry.
 func parseUntil(text string, now time.Time) (u backup.Until, err error) {
 	if text == "" {
 		return u, nil
@@ -187,10 +190,10 @@ func parseUntil(text string, now time.Time) (u backup.Until, err error) {
 	}
 	at, err := parseTime(text, now)
 	if err == nil && at.After(now) && strings.Contains(text, ":") && !strings.Contains(text, "-") {
-		at = at.AddDate(0, 0, -1) // the hour without a day, which moment looks for ahead
+		at = at.AddDate(0, 0, -1) // parseTime resolves a time without a date to the future
 	}
 	if err == nil && at.After(now) {
-		err = fmt.Errorf("%s is not over yet", text)
+		err = fmt.Errorf("%s is in the future", text)
 	}
 	return backup.Until{Time: at}, err
 }

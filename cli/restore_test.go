@@ -31,16 +31,17 @@ func TestUntil(t *testing.T) {
 			t.Errorf("%q is %v, want %v, %v", text, got, want, err)
 		}
 	}
-	for _, text := range []string{"2026-12-24 11:59", "2026-12-24T11:59:00Z"} { // and not the day before
-		if got, err := parseUntil(text, now); err == nil || !strings.Contains(err.Error(), "is not over yet") {
+	for _, text := range []string{"2026-12-24 11:59", "2026-12-24T11:59:00Z"} { // must not be moved to the previous day
+		if got, err := parseUntil(text, now); err == nil || !strings.Contains(err.Error(), "is in the future") {
 			t.Errorf("%q is %v, %v", text, got, err)
 		}
 	}
 }
 
-// Whoever restores sees how much is in the copy that was taken: the newest one may be that of a
-// cluster which began empty after a loss. And a copy that cannot be read hides no other. The messages
-// of this one are all in the log: the node was stopped before it had written a table.
+// Restore prints the contents of the selected backup, because the newest backup may belong to a
+// cluster that started empty after a data loss. An unreadable backup must not hide the other
+// backups. In this test all messages are in the log, because the node stopped before it wrote a
+// table.
 func TestRestoreReportsContents(t *testing.T) {
 	disk, dir := vfs.NewMem(), t.TempDir()
 	h := lone.Start(t, disk)
@@ -61,7 +62,7 @@ func TestRestoreReportsContents(t *testing.T) {
 	if ok, err := vfs.Clone(disk, vfs.Default, "/backup", dir); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	if out, errs, code := quorate(t, "restore", dir, "--store", filepath.Join(t.TempDir(), "a")); code != 0 || !strings.HasPrefix(out, made.Name+": 0 messages") || !strings.Contains(out, "reaches to entry 4") {
+	if out, errs, code := quorate(t, "restore", dir, "--store", filepath.Join(t.TempDir(), "a")); code != 0 || !strings.HasPrefix(out, made.Name+": 0 messages") || !strings.Contains(out, "extends to entry 4") {
 		t.Errorf("exit code %d: %s%s", code, out, errs)
 	}
 	if err := os.Mkdir(filepath.Join(dir, "20261201T000000.000Z"), 0o750); err != nil {
@@ -70,12 +71,13 @@ func TestRestoreReportsContents(t *testing.T) {
 	if _, errs, code := quorate(t, "restore", dir, "--store", filepath.Join(t.TempDir(), "b")); code == 0 || !strings.Contains(errs, "the newest is "+filepath.Join(dir, made.Name)) {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
-	if out, _, code := quorate(t, "backup", "check", dir); code == 0 || !strings.Contains(out, made.Name+": sound") {
+	if out, _, code := quorate(t, "backup", "check", dir); code == 0 || !strings.Contains(out, made.Name+": intact") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 }
 
-// Where an empty cluster was copied after a loss, the copy that somebody wants may be the one before.
+// If an empty cluster was backed up after a data loss, the operator may need the backup before that
+// one.
 func TestEarlierUnrelatedCopy(t *testing.T) {
 	lost, empty := seat.NewCluster(), seat.NewCluster()
 	var all []*backup.Copy
@@ -84,12 +86,12 @@ func TestEarlierUnrelatedCopy(t *testing.T) {
 	}
 	for i, want := range []*backup.Copy{nil, all[0], all[0]} {
 		if got := earlierUnrelatedCopy(all, all[i]); got != want {
-			t.Errorf("before copy %d stands %p, want %p", i, got, want)
+			t.Errorf("backup %d: got %p, want %p", i, got, want)
 		}
 	}
 }
 
-// An archive that does not come is none, also where an earlier command was killed that had unpacked another one.
+// An empty input must fail, even if a killed command has left another archive unpacked.
 func TestNoArchive(t *testing.T) {
 	disk, dir := vfs.NewMem(), filepath.Join(t.TempDir(), "store")
 	h := lone.Start(t, disk)
@@ -108,7 +110,7 @@ func TestNoArchive(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := restoreStream(t.Context(), io.Discard, strings.NewReader(""), "", dir); !errors.Is(err, backup.ErrDamaged) {
-		t.Errorf("restored from nothing: %v", err)
+		t.Errorf("empty input: %v", err)
 	}
 	ctx, interrupt := context.WithCancel(t.Context())
 	silent, w := io.Pipe()
@@ -119,9 +121,9 @@ func TestNoArchive(t *testing.T) {
 	}
 }
 
-// An archive has one moment: whoever asks for another one does not get that.
+// An archive holds a single point in time, so --until must be rejected.
 func TestArchiveHasNoLog(t *testing.T) {
-	if _, errs, code := quorate(t, "restore", "-", "--until", "90m", "--store", t.TempDir()); code == 0 || !strings.Contains(errs, "--until is for a directory") {
+	if _, errs, code := quorate(t, "restore", "-", "--until", "90m", "--store", t.TempDir()); code == 0 || !strings.Contains(errs, "--until requires a backup directory") {
 		t.Errorf("exit code %d: %s", code, errs)
 	}
 }

@@ -12,23 +12,23 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// settings are the flags that configure a node: --config, -D and those of the
-// table of keys.
+// settings holds the flags that configure a node: --config, -D, and the flags of the keys in
+// package config.
 type settings struct {
 	file   string
 	define []string
 	set    *pflag.FlagSet
 	starts bool // the command starts a node
 
-	installed *installation // that was found when the sources were read
+	installed *installation // set by sources
 }
 
-// settingsOf adds the flags to a command.
+// settingsOf adds the configuration flags to a command.
 func settingsOf(c *cobra.Command) *settings {
 	s := &settings{set: c.Flags(), starts: slices.Contains([]string{"start", "restart", consoleName}, c.Name())}
 	c.Flags().SortFlags = false
-	c.Flags().StringVarP(&s.file, "config", "c", "", "activemq.xml to read; without one (or "+config.FileVariable+") a node alone on loopback")
-	c.Flags().StringArrayVarP(&s.define, "define", "D", nil, "`name=value` for ${name} in the file; may be repeated")
+	c.Flags().StringVarP(&s.file, "config", "c", "", "activemq.xml to read; without a file (from this flag or "+config.FileVariable+"), the default is a single node on the loopback interface")
+	c.Flags().StringArrayVarP(&s.define, "define", "D", nil, "set ${name} in the file with `name=value`; may be repeated")
 	for _, k := range config.Keys() {
 		if k.Flag == "" {
 			continue
@@ -38,12 +38,12 @@ func settingsOf(c *cobra.Command) *settings {
 	return s
 }
 
-// A keyValue is the text that a flag of the table was given. A list may come one
-// by one; of other values the last holds, as usual.
+// A keyValue is the flag value of a configuration key. The flag of a list may be repeated, once for
+// each element. For other keys the last value takes effect.
 type keyValue struct {
 	text, kind string
 	list       bool
-	gotList    bool // one text alone was a list
+	gotList    bool // a single value contained several elements
 }
 
 // String, Set and Type implement pflag.Value.
@@ -55,14 +55,14 @@ func (v *keyValue) Set(s string) error {
 	case !v.list || v.text == "":
 		v.text = s
 	case v.gotList:
-		return errors.New("a list was given before: write all of it once, separated by commas")
+		return errors.New("a list cannot be combined with another value: give all elements in one comma-separated list")
 	default:
 		v.text += "," + s
 	}
 	return nil
 }
 
-// flagKind is the one word by which --help calls a value.
+// flagKind returns the type name that --help shows for a key.
 func flagKind(k config.Key) string {
 	kind := strings.TrimPrefix(k.Type, "list of ")
 	if strings.Contains(kind, " or ") {
@@ -71,7 +71,8 @@ func flagKind(k config.Key) string {
 	return kind
 }
 
-// flagUsage is the line of --help: the first sentence and the default.
+// flagUsage returns the description that --help shows for a key: the first sentence of its
+// documentation, and its default.
 func flagUsage(k config.Key) string {
 	doc, _, _ := strings.Cut(k.Doc, ". ")
 	def := k.Default
@@ -81,8 +82,8 @@ func flagUsage(k config.Key) string {
 	return strings.ReplaceAll(strings.TrimSuffix(doc, ".")+" (default: "+def+")", "`", "")
 }
 
-// sources are what the node is configured from. args may hold the file, also in
-// the way of ActiveMQ: xbean:file:PATH.
+// sources returns the sources of the node's configuration. args may name the file, as a path or in
+// ActiveMQ's form xbean:file:PATH.
 func (s *settings) sources(args []string) (config.Sources, error) {
 	src := config.Sources{File: s.file, Environ: os.Environ(), Flags: map[string]string{}, Define: map[string]string{}}
 	named := s.set.Lookup("config") == nil || s.set.Changed("config")
@@ -94,10 +95,10 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 	}
 	for _, a := range args {
 		if !isFile(a) {
-			return src, usagef("argument %q: want flags, or the path of an activemq.xml", a)
+			return src, usagef("argument %q: expected a flag or the path of an activemq.xml", a)
 		}
 		if src.File != "" {
-			return src, usagef("argument %q: the file %s is given already", a, src.File)
+			return src, usagef("argument %q: the configuration file %s was already given", a, src.File)
 		}
 		src.File = a
 	}
@@ -107,7 +108,7 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 	for _, d := range s.define {
 		name, value, ok := strings.Cut(d, "=")
 		if !ok || name == "" {
-			return src, usagef("-D%s: want -Dname=value", d)
+			return src, usagef("-D%s: expected -Dname=value", d)
 		}
 		src.Define[name] = value
 	}
@@ -134,10 +135,10 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// locates reports whether a key says where a node is, not how it behaves.
+// isLocationKey reports whether a key identifies a node's location rather than its behaviour.
 func isLocationKey(k config.Key) bool { return k.Name == "broker.data" || k.Name == "broker.socket" }
 
-// change takes over what other sets, but for the place of the node.
+// override copies the flags that are set in other to s, except the location of the node.
 func (s *settings) override(other *settings) {
 	s.define = append(s.define, other.define...)
 	for _, k := range config.Keys() {
@@ -149,7 +150,7 @@ func (s *settings) override(other *settings) {
 	}
 }
 
-// configures reports whether flags say more than where a node is.
+// configures reports whether any flag other than the node's location is set.
 func (s *settings) configures() bool {
 	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool {
 		return k.Flag != "" && !isLocationKey(k) && s.set.Changed(k.Flag)
@@ -165,8 +166,8 @@ func (s *settings) load(args []string) (*config.Config, *config.Report, error) {
 	return config.Load(src)
 }
 
-// locate reads where the node is. Commands that need no more work also while the file
-// has a line that is refused.
+// locate reads only the node's location from the configuration. Commands that need nothing else
+// therefore work even if the file contains a refused setting.
 func (s *settings) locate(args []string) (*config.Config, error) {
 	src, err := s.sources(args)
 	if err != nil {
@@ -175,8 +176,8 @@ func (s *settings) locate(args []string) (*config.Config, error) {
 	return config.Locate(src)
 }
 
-// arguments gives the flags back as they would be written, for a child that is
-// configured in the same way.
+// arguments returns the flags and args as a command line, for a child process with the same
+// configuration.
 func (s *settings) arguments(args []string) []string {
 	var out []string
 	if s.file != "" {

@@ -7,15 +7,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// TestSettings reads flags and arguments as people write them.
+// TestSettings parses common spellings of flags and arguments.
 func TestSettings(t *testing.T) {
 	t.Setenv("QUORATE_CONFIG", "")
-	for line, want := range map[string]string{ // file, --peers, --stomp; or part of the error
+	for line, want := range map[string]string{ // want is "file|peers|stomp", or a part of the error
 		"":                                 "||",
 		"--peers n1 --peers=n2 --peers n3": "|n1,n2,n3|",
 		"--peers n1,n2,n3":                 "|n1,n2,n3|",
-		"--peers n1,n2,n3 --peers n4":      "a list was given before",
-		"--peers n1 --peers n2;n3":         "a list was given before",
+		"--peers n1,n2,n3 --peers n4":      "a list cannot be combined",
+		"--peers n1 --peers n2;n3":         "a list cannot be combined",
 		"--stomp a:1 --stomp b:1":          "||b:1",
 		"-c a.xml":                         "a.xml||",
 		"--config=":                        "is empty",
@@ -25,10 +25,10 @@ func TestSettings(t *testing.T) {
 		"a.xml":                            "a.xml||",
 		"file:a":                           "file:a||",
 		"xbean:file:a":                     "xbean:file:a||",
-		"settings.go":                      "settings.go||", // it exists
+		"settings.go":                      "settings.go||", // accepted because the file exists
 		"nothing":                          "the path of an activemq.xml",
-		"a.xml b.xml":                      "given already",
-		"-D x":                             "want -Dname=value",
+		"a.xml b.xml":                      "already given",
+		"-D x":                             "expected -Dname=value",
 	} {
 		c := &cobra.Command{SilenceErrors: true, SilenceUsage: true}
 		s := settingsOf(c)

@@ -29,12 +29,12 @@ import (
 )
 
 func siteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "site", Short: "Follow another cluster, and take its place"}
+	c := &cobra.Command{Use: "site", Short: "Promote a standby site, or turn a former primary site into a standby site"}
 	c.AddCommand(sitePromoteCommand(), siteFollowCommand())
 	return c
 }
 
-// printSite tells how a node follows another cluster.
+// printSite prints the replication lag of a standby site's node.
 func printSite(out io.Writer, s *console.Site) error {
 	if s == nil {
 		return nil
@@ -43,33 +43,34 @@ func printSite(out io.Writer, s *console.Site) error {
 	state := fmt.Sprintf("%d entries and %v behind", s.Behind, late)
 	switch {
 	case s.Fetching && s.Last > 0:
-		state = fmt.Sprintf("a checkpoint is on its way; until it has come, all that was confirmed in the last %v is missing", late)
+		state = fmt.Sprintf("receiving a snapshot; until it is complete, the data that was confirmed in the last %v is missing", late)
 	case s.Fetching:
-		state = "a checkpoint is on its way"
+		state = "receiving a snapshot"
 	case s.Last == 0:
-		state = "the lag is unknown: the first site has not answered since this node started"
+		state = "the lag is unknown: the primary site has not responded since this node started"
 	case s.Unknown || s.Problem != "":
-		state = fmt.Sprintf("the lag is unknown: the first site does not answer. This node has all messages that were confirmed until %s (%v ago). "+
-			"Later messages, if there are any, are missing", formatTime(time.Now().Add(-late)), late)
+		state = fmt.Sprintf("the lag is unknown: the primary site does not respond. This node has all messages that were confirmed until %s (%v ago). "+
+			"Any later messages are missing", formatTime(time.Now().Add(-late)), late)
 	case s.Behind == 0:
 		state = "0 entries behind"
 	}
-	_, err := fmt.Fprintf(out, "\nfollows %s: %s\n", cmp.Or(s.Leader, "another cluster"), state)
+	_, err := fmt.Fprintf(out, "\nreplicating from %s: %s\n", cmp.Or(s.Leader, "another cluster"), state)
 	return err
 }
 
-// sitePatience is how long a status waits for the next answer of the first site.
+// siteConfirmTimeout is how long confirmedSite waits for the next response of the primary site.
 const siteConfirmTimeout = 2 * time.Second
 
-// confirmedSite returns a status of a second site that the first site has confirmed after the call began.
-// Without such a confirmation, "0 entries" would only describe the past, so the lag is marked as unknown.
+// confirmedSite returns a status of a standby node that the primary site has confirmed after the
+// call began. Without such a confirmation, "0 entries behind" would only describe the past, so the
+// lag is marked as unknown.
 func confirmedSite(ctx context.Context, node *console.Client, st console.Status) console.Status {
 	ctx, cancel := context.WithTimeout(ctx, siteConfirmTimeout)
 	defer cancel()
 	for began := time.Now(); st.Site != nil && st.Ready; {
 		if sleep(ctx, pollInterval) != nil {
 			if st.Site.Behind == 0 {
-				st.Site.Unknown, st.Ready, st.Reason = true, false, "the first site does not answer"
+				st.Site.Unknown, st.Ready, st.Reason = true, false, "the primary site does not respond"
 			}
 			break
 		}
@@ -86,25 +87,26 @@ func confirmedSite(ctx context.Context, node *console.Client, st console.Status)
 func sitePromoteCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "promote",
-		Short: "Make a node that follows another cluster lead",
-		Long: `Ends the following. This node founds a new cluster with all that has come, and serves
-clients. What had not come is lost to it: quorate cluster status says how much that is at
-most. Nodes of the first cluster cannot join.
+		Short: "Promote a standby node to master of a new cluster",
+		Long: `Stops replicating from the primary site. This node bootstraps a new cluster with the data that
+it has received, and starts serving clients. Data that it has not received is not part of the
+new cluster; 'quorate cluster status' shows an upper bound for that data. Nodes of the primary
+site cannot join the new cluster.
 
-While the first cluster serves, this is refused: stop its nodes first.`,
+The command refuses to run while the primary site is serving. Stop its nodes first.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
-	force := c.Flags().Bool("force", false, "do it although the first cluster serves: two clusters go on then, each with messages of its own")
+	force := c.Flags().Bool("force", false, "promote even if the primary site is serving; the two clusters then run independently, each with its own messages")
 	var timeout time.Duration
-	periodVar(c.Flags(), &timeout, "timeout", time.Minute, "how long to wait until the node serves")
+	periodVar(c.Flags(), &timeout, "timeout", time.Minute, "how long to wait until the node serves clients")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		clients, err := s.clients()
 		if err != nil {
 			return err
 		}
 		if len(clients) != 1 {
-			return usageError{errors.New("promote is for one node: the others join it")}
+			return usageError{errors.New("promote only one node: the other nodes join it")}
 		}
 		answers, _, err := queryStatus(c.Context(), clients)
 		if err != nil {
@@ -119,21 +121,21 @@ While the first cluster serves, this is refused: stop its nodes first.`,
 			return err
 		}
 		if !*force {
-			fmt.Fprintln(c.OutOrStdout(), "no master of the first site was reached; if only the network is down, both sites serve from now on")
+			fmt.Fprintln(c.OutOrStdout(), "no master of the primary site was reachable; if only the network is down, both sites are serving from now on")
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)
 		defer cancel()
 		if err := awaitMaster(ctx, clients[0]); err != nil {
 			return err
 		}
-		return printResult(c, "%s leads", answers[0].Node)
+		return printResult(c, "%s is now master", answers[0].Node)
 	}
 	return c
 }
 
-// awaitLead waits until a node that starts anew serves clients.
+// awaitMaster waits until a promoted node has restarted and is master.
 func awaitMaster(ctx context.Context, node *console.Client) error {
-	reason := "it starts anew"
+	reason := "it is restarting"
 	for {
 		st, err := node.Status(ctx)
 		if err == nil && st.Role == console.Master {
@@ -145,7 +147,7 @@ func awaitMaster(ctx context.Context, node *console.Client) error {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("the node was promoted, and does not serve yet: %s", printable(reason))
+			return fmt.Errorf("the node was promoted but is not serving yet: %s", printable(reason))
 		}
 	}
 }
@@ -153,11 +155,13 @@ func awaitMaster(ctx context.Context, node *console.Client) error {
 func siteFollowCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "follow",
-		Short: "Have the stopped node of a former cluster follow the one that took its place",
-		Long: `Puts the store of this node aside, so that it follows the cluster that follow in its
-configuration names. It first says what that cluster never got: how many entries of the
-log, and the messages among them that are still pending. The node has to be stopped. The
-store stays in a directory within its own until you remove it.`,
+		Short: "Turn a stopped node of the former primary site into a standby node",
+		Long: `Moves the store of this node aside, so that the node replicates from the cluster that the
+follow setting names. The node must be stopped.
+
+The command first shows the data that the other cluster never received: the number of log
+entries, and the pending messages among them. The old store is kept in a subdirectory of the
+store directory until you delete it.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
@@ -171,16 +175,16 @@ store stays in a directory within its own until you remove it.`,
 			return err
 		}
 		if len(cfg.Store.Follow) == 0 {
-			return errors.New("the configuration has no follow: name the consoles of the cluster that leads now")
+			return errors.New("follow is not set in the configuration: set it to the console addresses of the current primary site")
 		}
 		member, err := site.Member(vfs.Default, cfg.Store.Dir)
 		if err != nil {
 			return err
 		}
 		if !member {
-			return printResult(c, "%s has no store of a cluster: the node follows when it starts", cfg.Store.Dir)
+			return printResult(c, "%s does not hold the store of a cluster member: the node will replicate from the primary site when it starts", cfg.Store.Dir)
 		}
-		if !exists(filepath.Join(cfg.Store.Dir, replica.Leaving)) { // else an earlier run has told it, and was interrupted
+		if !exists(filepath.Join(cfg.Store.Dir, replica.Leaving)) { // otherwise an interrupted run has already printed this
 			if err := printUnreplicated(c.Context(), c.OutOrStdout(), cfg); err != nil {
 				return err
 			}
@@ -189,12 +193,13 @@ store stays in a directory within its own until you remove it.`,
 		if err != nil {
 			return err
 		}
-		return printResult(c, "the former store is in %s; start the node, and it follows", to)
+		return printResult(c, "the old store was moved to %s; start the node to replicate from the primary site", to)
 	}
 	return c
 }
 
-// tellLost says what the cluster that leads now never got from this one.
+// printUnreplicated prints the data in the local store that the current primary site never
+// received.
 func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (err error) {
 	dir := cfg.Store.Dir
 	identity, err := seat.LoadIdentity(vfs.Default, dir)
@@ -211,21 +216,22 @@ func printUnreplicated(ctx context.Context, out io.Writer, cfg *config.Config) (
 		return err
 	}
 	if s == nil || s.Cluster != hex.EncodeToString(identity.Cluster[:]) {
-		_, err := fmt.Fprintln(out, "the cluster to follow did not take the place of this one: nothing of this store is known to be there")
+		_, err := fmt.Fprintln(out, "the primary site was not promoted from this node's cluster, so it is not known to have any data of this store")
 		return err
 	}
 	lost, err := old.After(ctx, wal.Index(s.Position))
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%d entries of the log never arrived there, after entry %d\n", lost.Entries, s.Position)
+	fmt.Fprintf(out, "%d log entries after entry %d never reached the current primary site\n", lost.Entries, s.Position)
 	for _, q := range lost.Messages {
-		fmt.Fprintf(out, "  %d pending messages of %s\n", q.Messages, printable(q.Name))
+		fmt.Fprintf(out, "  %d pending messages in %s\n", q.Messages, printable(q.Name))
 	}
 	return nil
 }
 
-// succession asks the cluster to follow whose place it took.
+// fetchSuccession asks the primary site which cluster it replaced when it was promoted. It returns
+// nil if the site reports none.
 func fetchSuccession(ctx context.Context, cfg *config.Config) (*api.Succession, error) {
 	var errs []error
 	for _, l := range node.Leaders(cfg) {
@@ -241,13 +247,14 @@ func fetchSuccession(ctx context.Context, cfg *config.Config) (*api.Succession, 
 		}
 	}
 	if len(errs) == len(cfg.Store.Follow) {
-		return nil, fmt.Errorf("the cluster to follow does not answer: %w", errors.Join(errs...))
+		return nil, fmt.Errorf("the primary site does not respond: %w", errors.Join(errs...))
 	}
 	return nil, nil
 }
 
-// putAside moves all that is in a directory into one within it, which gets its last name when all is
-// there: until then no node starts, and another run goes on.
+// moveStoreAside moves the contents of dir to a subdirectory and returns its path. The subdirectory
+// gets its final name only when the move is complete. Until then no node starts, and a repeated
+// call continues the move.
 func moveStoreAside(dir string, now time.Time) (string, error) {
 	names, err := os.ReadDir(dir)
 	if err != nil {
@@ -258,7 +265,7 @@ func moveStoreAside(dir string, now time.Time) (string, error) {
 		return "", err
 	}
 	for _, e := range names {
-		if name := e.Name(); name != replica.Leaving && !isFormer(name) && name != "lost+found" { // which is root's
+		if name := e.Name(); name != replica.Leaving && !isFormer(name) && name != "lost+found" { // only root can move lost+found
 			if err := os.Rename(filepath.Join(dir, name), filepath.Join(leavingDir, name)); err != nil {
 				return "", err
 			}

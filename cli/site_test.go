@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// Where a disk is mounted, its lost+found is no part of the store: only root may move it. A run that was
-// killed half-way is gone on with, and no node starts before.
+// The lost+found directory of a mounted disk is not part of the store, and only root may move it. A
+// move that was killed halfway is continued, and no node starts until it is complete.
 func TestMoveStoreAside(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"IDENTITY", "leaving/log", "lost+found", "store"} {
@@ -21,7 +21,7 @@ func TestMoveStoreAside(t *testing.T) {
 		}
 	}
 	if err := replica.Finished(vfs.Default, dir); err == nil {
-		t.Error("a node starts with half a store")
+		t.Error("a node could start with an incomplete store")
 	}
 	to, err := moveStoreAside(dir, time.Now())
 	if err != nil {

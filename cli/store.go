@@ -18,7 +18,7 @@ import (
 )
 
 func storeCommand() *cobra.Command {
-	c := &cobra.Command{Use: "store", Short: "Verify or dump a store that is not in use"}
+	c := &cobra.Command{Use: "store", Short: "Verify or dump the store of a stopped node"}
 	c.AddCommand(storeVerifyCommand(), storeDumpCommand())
 	return c
 }
@@ -26,22 +26,22 @@ func storeCommand() *cobra.Command {
 func storeVerifyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "verify DIR...",
-		Short: "Read a store and check every record of it",
-		Long: `Reads every record of a store's log and of its index, checks it, and tells what it
-found. Nothing is changed. The node must not run. The exit code is 1 if something
-is damaged. What the log holds beyond the index is checked record by record, and
-applied when the node starts.
+		Short: "Verify every record of a store",
+		Long: `Reads and verifies every record of a store's log and index, and prints the result. The command
+changes nothing. The node must be stopped. Log entries that are not yet in the index are
+verified but not applied; the node applies them when it starts. The exit status is 1 if the
+store is damaged.
 
-With --compare the stores of all nodes of a cluster are given. They are checked, and
-then compared: each must hold the same at the same entry of the log. The exit code is 4
-if no difference was found, but a store is behind and could not be compared.`,
+With --compare, give the stores of all nodes of a cluster. The command verifies them, and then
+checks that they have the same contents at the same log entry. The exit status is 4 if no
+difference was found but a store is behind and could not be compared.`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	compare := c.Flags().Bool("compare", false, "compare the contents of the stores with each other")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
 		out := c.OutOrStdout()
 		if *compare && len(dirs) < 2 {
-			return usagef("--compare needs at least two stores")
+			return usagef("--compare requires at least two stores")
 		}
 		var errs []error
 		for _, dir := range dirs {
@@ -68,10 +68,10 @@ func verifyLog(out io.Writer, dir string) error {
 	fmt.Fprintf(out, "log: %d segments, %d bytes, %d entries from %d to %d, term %d, committed %d\n",
 		r.Segments, r.Bytes, r.Entries, r.First, r.Last, r.State.Term, r.State.Commit)
 	if !r.Clean && err == nil {
-		fmt.Fprintln(out, "log: the process that wrote it did not close it")
+		fmt.Fprintln(out, "log: not closed cleanly")
 	}
 	if r.Torn > 0 {
-		fmt.Fprintf(out, "log: %d bytes at the end are incomplete and will be cut; nothing in them was confirmed\n", r.Torn)
+		fmt.Fprintf(out, "log: the last %d bytes are incomplete and will be truncated; they contain no confirmed data\n", r.Torn)
 	}
 	for _, name := range r.Leftover {
 		fmt.Fprintf(out, "log: %s is not needed and will be removed\n", name)
@@ -79,24 +79,24 @@ func verifyLog(out io.Writer, dir string) error {
 	if err != nil {
 		return fmt.Errorf("log: %w", err)
 	}
-	fmt.Fprintln(out, "log: sound")
+	fmt.Fprintln(out, "log: intact")
 	return nil
 }
 
 func verifyIndex(out io.Writer, dir string) error {
 	index := filepath.Join(dir, storedir.State)
 	if _, err := vfs.Default.Stat(index); errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintln(out, "index: none yet")
+		fmt.Fprintln(out, "index: not created yet")
 		return nil
 	}
 	if err := store.Verify(vfs.Default, index, prefixWriter{out, "index: "}); err != nil {
 		return fmt.Errorf("index: %w", err)
 	}
-	fmt.Fprintln(out, "index: sound")
+	fmt.Fprintln(out, "index: intact")
 	return nil
 }
 
-// lines puts a word before each line that is written; each Write is one.
+// A prefixWriter writes a prefix before each line. Each call of Write must pass exactly one line.
 type prefixWriter struct {
 	out    io.Writer
 	prefix string
@@ -113,12 +113,12 @@ func (l prefixWriter) Write(p []byte) (int, error) {
 func storeDumpCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dump DIR",
-		Short: "Print the segments of a store's log, its records, or its index",
+		Short: "Print the log segments, the log records or the index of a store",
 		Args:  cobra.ExactArgs(1),
 	}
 	records := c.Flags().Bool("records", false, "print every record")
 	index := c.Flags().Bool("index", false, "print the index instead of the log")
-	data := c.Flags().Int("data", 0, "print this many bytes of each entry")
+	data := c.Flags().Int("data", 0, "number of data bytes to print for each entry")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		release, err := recovery.Lock(recovery.Disk, args[0])
 		if err != nil {
@@ -156,6 +156,6 @@ func compareStores(out io.Writer, dirs []string) error {
 		fmt.Fprintf(out, "incomplete: %d of %d stores have entry %d; whether the others agree is unknown\n", compared, len(dirs), c.Index)
 		return exitUnknown
 	}
-	fmt.Fprintln(out, "the same state")
+	fmt.Fprintln(out, "all stores have the same state")
 	return nil
 }

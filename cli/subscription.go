@@ -11,13 +11,13 @@ import (
 )
 
 func subscriptionCommand() *cobra.Command {
-	c := &cobra.Command{Use: "subscription", Short: "Look at durable subscriptions, create and delete them"}
+	c := &cobra.Command{Use: "subscription", Short: "List, create or delete durable subscriptions"}
 	c.AddCommand(subscriptionListCommand(), subscriptionShowCommand(), subscriptionCreateCommand(), subscriptionDeleteCommand())
 	return c
 }
 
 func subscriptionListCommand() *cobra.Command {
-	c := &cobra.Command{Use: "list [TEXT]", Short: "List the durable subscriptions whose client id, name or topic have TEXT in them", Args: cobra.MaximumNArgs(1)}
+	c := &cobra.Command{Use: "list [TEXT]", Short: "List durable subscriptions; TEXT filters by client ID, name or topic", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
@@ -25,7 +25,7 @@ func subscriptionListCommand() *cobra.Command {
 			return all, func(out io.Writer) error {
 				var rows [][]string
 				for _, o := range all {
-					state := "away"
+					state := "offline"
 					if o.Active {
 						state = "connected"
 					}
@@ -40,11 +40,11 @@ func subscriptionListCommand() *cobra.Command {
 
 func subscriptionCreateCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "create CLIENT NAME TOPIC", Short: "Create a durable subscription before its client comes", Args: cobra.ExactArgs(3),
-		Long: "Creates a durable subscription, so that messages are kept for a client from now on. It takes the\nsubscription over when it subscribes with this client id and name.",
+		Use: "create CLIENT NAME TOPIC", Short: "Create a durable subscription before its client connects", Args: cobra.ExactArgs(3),
+		Long: "Creates a durable subscription, so that the broker keeps messages for a client from now on.\nThe client uses the subscription when it subscribes with this client ID and name.",
 	}
 	s := socketsOf(c)
-	selector := c.Flags().String("selector", "", "messages that it gets, such as \"color = 'red'\"")
+	selector := c.Flags().String("selector", "", "keep only messages that match this selector, such as \"color = 'red'\"")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		topic, err := nameOf("topic", args[2])
 		if err != nil {
@@ -54,19 +54,19 @@ func subscriptionCreateCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodPost, []string{"subscriptions"}, nil, o, nil); err != nil {
 			return err
 		}
-		return printResult(c, "%s of %s is there", o.Name, o.Client)
+		return printResult(c, "the subscription %s of client %s exists now", o.Name, o.Client)
 	}
 	return c
 }
 
 func subscriptionDeleteCommand() *cobra.Command {
-	c := &cobra.Command{Use: "delete CLIENT NAME", Short: "Delete a durable subscription with all that waits for it", Args: cobra.ExactArgs(2)}
+	c := &cobra.Command{Use: "delete CLIENT NAME", Short: "Delete a durable subscription and its pending messages", Args: cobra.ExactArgs(2)}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"subscriptions"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, nil); err != nil {
 			return err
 		}
-		return printResult(c, "%s of %s is deleted", args[1], args[0])
+		return printResult(c, "deleted the subscription %s of client %s", args[1], args[0])
 	}
 	return c
 }

@@ -12,14 +12,14 @@ import (
 )
 
 func topicCommand() *cobra.Command {
-	c := &cobra.Command{Use: "topic", Short: "Look at topics, create and delete them"}
+	c := &cobra.Command{Use: "topic", Short: "List, inspect, create or delete topics"}
 	c.AddCommand(topicListCommand(), showCommand("topic"), createCommand("topic"), topicDeleteCommand())
 	completeNames(c, "topics")
 	return c
 }
 
 func topicListCommand() *cobra.Command {
-	c := &cobra.Command{Use: "list [TEXT]", Short: "List the topics whose names have TEXT in them; * is any text", Args: cobra.MaximumNArgs(1)}
+	c := &cobra.Command{Use: "list [TEXT]", Short: "List topics; TEXT filters by name, and * matches any text", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
@@ -36,7 +36,8 @@ func topicListCommand() *cobra.Command {
 	return c
 }
 
-// everything reads a whole list of the API, page by page.
+// listAll fetches all items of an API list, page by page. The first element of search, if any,
+// filters the list.
 func listAll[T any](c *cobra.Command, s *sockets, resource string, search []string) ([]T, error) {
 	all := []T{}
 	query := url.Values{"limit": {"1000"}}
@@ -67,7 +68,7 @@ func topicDeleteCommand() *cobra.Command {
 		if err := s.api(c.Context(), http.MethodDelete, []string{"topics", name}, nil, nil, nil); err != nil {
 			return err
 		}
-		return printResult(c, "topic://%s is deleted", name)
+		return printResult(c, "deleted topic://%s", name)
 	}
 	return c
 }

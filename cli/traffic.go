@@ -18,7 +18,8 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// traffic is what producer and consumer have in common.
+// traffic holds the connection flags and the progress output of the commands that act as messaging
+// clients.
 type traffic struct {
 	url         string
 	destination string
@@ -27,52 +28,53 @@ type traffic struct {
 	user        string
 	password    string
 	tokenFile   string
-	tls         *tls.Config // of connections that have it
+	tls         *tls.Config // nil unless the URL uses TLS
 	quiet       bool
 
 	paint           painter
 	out             io.Writer
-	mu              sync.Mutex // of out
-	lastRetryNotice time.Time  // when unanswered said something last
+	mu              sync.Mutex // guards out and lastRetryNotice
+	lastRetryNotice time.Time  // when reportRetry last printed
 }
 
 func trafficOf(c *cobra.Command) *traffic {
 	t := &traffic{}
 	f := c.Flags()
-	f.StringVar(&t.destination, "destination", "/queue/TEST", "/queue/NAME or /topic/NAME; queue://NAME and topic://NAME are the same")
-	numberVar(f, &t.count, "count", 1000, "how many messages, of all threads together; 0 goes on until Ctrl-C")
-	numberVar(f, &t.threads, "threads", 1, "how many connections")
+	f.StringVar(&t.destination, "destination", "/queue/TEST", "destination as /queue/NAME or /topic/NAME; queue://NAME and topic://NAME are accepted too")
+	numberVar(f, &t.count, "count", 1000, "number of messages for all threads together; 0 runs until Ctrl-C")
+	numberVar(f, &t.threads, "threads", 1, "number of threads, each with its own connection")
 	t.addLoginFlags(c, "failover:(stomp://127.0.0.1:61613)")
-	f.BoolVarP(&t.quiet, "quiet", "q", false, "no progress, only the summary")
+	f.BoolVarP(&t.quiet, "quiet", "q", false, "print only the summary, without progress")
 	return t
 }
 
-// login adds the flags that say where to connect, and as whom.
+// addLoginFlags adds the flags for the broker's URL and the credentials. url is the default URL.
 func (t *traffic) addLoginFlags(c *cobra.Command, url string) {
 	f := c.Flags()
-	f.StringVar(&t.url, "broker-url", url, "where to connect: stomp://host:port or tcp://host:port (OpenWire), or failover:(tcp://h1:61616,tcp://h2:61616); with TLS ssl:// or stomp+ssl://, and ?socket.trustStore=ca.pem")
-	f.StringVar(&t.user, "user", "", "name to log in with")
-	f.StringVar(&t.password, "password", "", "password to log in with")
-	f.StringVar(&t.tokenFile, "token-file", "", "`file` with an OAuth 2 token to log in with, in place of --password")
+	f.StringVar(&t.url, "broker-url", url, "URL of the broker: stomp://host:port, tcp://host:port (OpenWire) or failover:(tcp://h1:61616,tcp://h2:61616). For TLS, use ssl:// or stomp+ssl:// and append ?socket.trustStore=ca.pem")
+	f.StringVar(&t.user, "user", "", "user name for the login")
+	f.StringVar(&t.password, "password", "", "password for the login")
+	f.StringVar(&t.tokenFile, "token-file", "", "`file` with an OAuth 2 token to use instead of --password")
 }
 
-// prepare checks the flags and takes the output.
+// prepare validates the flags, sets the output, and loads the credentials.
 func (t *traffic) prepare(out io.Writer) error {
 	var err error
 	if t.destination, err = destinations(t.destination); err != nil {
 		return err
 	}
 	if t.threads < 1 || t.threads > 10_000 {
-		return usagef("--threads %d: want 1 to 10000", t.threads)
+		return usagef("--threads %d: must be between 1 and 10000", t.threads)
 	}
 	if t.count < 0 {
-		return usagef("--count %d: want 0 or more", t.count)
+		return usagef("--count %d: must be 0 or more", t.count)
 	}
 	t.out, t.paint = out, paintFor(out)
 	return t.loadCredentials()
 }
 
-// stores reads the token, and the stores that ActiveMQ's own commands take from the environment.
+// loadCredentials reads the token file. For a TLS URL it also loads the key store and the trust
+// store that the Java options in the environment name, as ActiveMQ's commands do.
 func (t *traffic) loadCredentials() error {
 	if err := t.readToken(); err != nil {
 		return err
@@ -89,7 +91,7 @@ func (t *traffic) loadCredentials() error {
 	return stores.Apply(t.tls)
 }
 
-// options are those of connection number n.
+// options returns the client options for connection number n.
 func (t *traffic) options(n int) client.Options {
 	return client.Options{Login: t.user, Passcode: t.password, TLS: t.tls, Failed: t.reportRetry, Changed: func(e client.Event) {
 		if t.quiet || errors.Is(e.Err, client.ErrClosed) {
@@ -99,21 +101,22 @@ func (t *traffic) options(n int) client.Options {
 			t.println(t.paint.colour(yellow, fmt.Sprintf("connection %d to %s lost: %v", n, e.Address, e.Err)))
 			return
 		}
-		t.println(t.paint.colour(green, fmt.Sprintf("connection %d to %s", n, e.Address)))
+		t.println(t.paint.colour(green, fmt.Sprintf("connection %d to %s established", n, e.Address)))
 	}}
 }
 
-// unanswered says, at most every two seconds, why there is no connection.
+// reportRetry prints why a connection attempt failed, at most once every two seconds.
 func (t *traffic) reportRetry(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now := time.Now(); !t.quiet && now.Sub(t.lastRetryNotice) >= 2*time.Second {
 		t.lastRetryNotice = now
-		fmt.Fprintln(t.out, t.paint.colour(yellow, "still trying: "+strings.ReplaceAll(err.Error(), "\n", "; ")))
+		fmt.Fprintln(t.out, t.paint.colour(yellow, "not connected, retrying: "+strings.ReplaceAll(err.Error(), "\n", "; ")))
 	}
 }
 
-// share gives the number of messages of thread n: 0 is without end.
+// share returns the number of messages for thread n. If --count is 0, it returns 0, which means no
+// limit.
 func (t *traffic) share(n int) int {
 	share := t.count / t.threads
 	if n < t.count%t.threads {
@@ -128,8 +131,8 @@ func (t *traffic) println(text string) {
 	fmt.Fprintln(t.out, text)
 }
 
-// progress calls line each second with the seconds since the last call and
-// says what it gives, until ctx ends.
+// progress calls line once per second with the seconds since the previous call, and prints the
+// result unless --quiet is set. It returns when ctx ends.
 func (t *traffic) progress(ctx context.Context, line func(seconds float64) string) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -147,7 +150,7 @@ func (t *traffic) progress(ctx context.Context, line func(seconds float64) strin
 	}
 }
 
-// rest waits for a time, or until ctx ends.
+// sleep waits for d, or returns the error of ctx if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()

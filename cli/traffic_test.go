@@ -13,11 +13,11 @@ import (
 	"github.com/quorate/quorate/openwire"
 )
 
-// TestActiveMQsOptions calls producer and consumer as ActiveMQ's are called, over OpenWire.
+// TestActiveMQsOptions runs producer and consumer over OpenWire with ActiveMQ's option names.
 func TestActiveMQsOptions(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
 	url := "tcp://" + n.Serve(func(ctx context.Context, c net.Conn) { _ = openwire.Serve(ctx, c, n.Broker, openwire.Options{}) }) +
-		"?wireFormat.maxInactivityDuration=60000" // a busy machine is silent now and then
+		"?wireFormat.maxInactivityDuration=60000" // a busy machine may delay the keep-alive frames
 
 	output := must(t, "producer", "--brokerUrl", url, "--user", "system", "--password", "manager", "--destination", "queue://orders",
 		"--messageCount", "3", "--parallelThreads", "2", "--message", "hello", "--sleep", "1")

@@ -12,15 +12,16 @@ import (
 // maxTokenFile is the maximum size of a token file. No login can carry a larger token.
 const maxTokenFile = 64 << 10
 
-// readToken makes the token in --token-file the password. A file keeps the token out of the process list.
+// readToken reads the token in --token-file and uses it as the password. A file keeps the token out
+// of the process list.
 func (t *traffic) readToken() error {
 	switch {
 	case t.tokenFile == "":
 		return nil
 	case oauth.IsToken(t.tokenFile):
-		return usagef("--token-file has a token as its value: want the name of a file")
+		return usagef("--token-file must be the name of a file, not the token itself")
 	case t.password != "":
-		return usagef("both --token-file and --password are given: want one of them")
+		return usagef("--token-file and --password cannot be used together")
 	}
 	f, err := os.Open(t.tokenFile)
 	if err != nil {
@@ -33,7 +34,7 @@ func (t *traffic) readToken() error {
 	}
 	token := strings.TrimSpace(string(data))
 	if !oauth.IsToken(token) {
-		return fmt.Errorf("--token-file %s: want a JSON Web Token as the only content", t.tokenFile)
+		return fmt.Errorf("--token-file %s: the file must contain only a JSON Web Token", t.tokenFile)
 	}
 	t.password, t.tokenFile = token, ""
 	return nil

@@ -17,10 +17,10 @@ func TestTokenFile(t *testing.T) {
 		t.Errorf("the passcode is %q, error %v", tr.options(0).Passcode, err)
 	}
 	for want, tr := range map[string]*traffic{
-		"want one of them":        {tokenFile: file, password: "secret"},
-		"want the name of a file": {tokenFile: token},
-		"no such file":            {tokenFile: file + ".missing"},
-		"want a JSON Web Token":   {tokenFile: ca.File(t, dir, "response", []byte(`{"access_token":"`+token+`"}`))},
+		"cannot be used together":            {tokenFile: file, password: "secret"},
+		"must be the name of a file":         {tokenFile: token},
+		"no such file":                       {tokenFile: file + ".missing"},
+		"must contain only a JSON Web Token": {tokenFile: ca.File(t, dir, "response", []byte(`{"access_token":"`+token+`"}`))},
 	} {
 		if err := tr.readToken(); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), token) {
 			t.Errorf("got %v, want %q without the token", err, want)

@@ -14,25 +14,26 @@ import (
 
 func transactionCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "transaction", Short: "Look at prepared distributed transactions (XA), commit them or roll them back",
-		Long: `A prepared transaction waits until its transaction manager decides, however long that takes
-and whichever node is the master. The messages that it removes are locked meanwhile.
-Decide yourself only if the transaction manager never will: it may have decided
-otherwise for the other resources of the transaction.`,
+		Use: "transaction", Short: "List, commit or roll back prepared XA transactions",
+		Long: `A prepared XA transaction waits for the decision of its transaction manager, without a time
+limit and across failovers. The messages that it consumes stay locked until then.
+
+Commit or roll back a transaction yourself only if its transaction manager will never do so.
+The transaction manager may have made the opposite decision for the transaction's other resources.`,
 	}
 	c.AddCommand(
 		transactionListCommand(),
-		transactionEndCommand("commit", "committed", "Commit a prepared transaction in place of its transaction manager"),
-		transactionEndCommand("rollback", "rolled back", "Roll a prepared transaction back in place of its transaction manager"),
+		transactionEndCommand("commit", "committed", "Commit a prepared transaction without its transaction manager"),
+		transactionEndCommand("rollback", "rolled back", "Roll back a prepared transaction without its transaction manager"),
 	)
 	return c
 }
 
 func transactionListCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use: "list", Short: "List prepared transactions, and those that operators ended", Args: cobra.NoArgs,
-		Long: `Lists the transactions that are prepared, the oldest first. One that an operator ended
-stays in the list until its transaction manager has been told.`,
+		Use: "list", Short: "List prepared transactions, and transactions that an operator has completed", Args: cobra.NoArgs,
+		Long: `Lists the prepared transactions, oldest first. A transaction that an operator has committed or
+rolled back stays in the list until its transaction manager has received the outcome.`,
 	}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -56,7 +57,7 @@ func printTransactions(out io.Writer, list []console.Transaction) error {
 func transactionEndCommand(do, done, short string) *cobra.Command {
 	c := &cobra.Command{
 		Use: do + " TRANSACTION", Short: short, Args: cobra.ExactArgs(1),
-		Long: short + ".\nTRANSACTION is the name that 'transaction list' shows. The transaction manager is told\nof the decision when it asks for the transaction.",
+		Long: short + ".\nTRANSACTION is the name that 'quorate transaction list' shows. The broker reports the outcome\nto the transaction manager when it next asks for the transaction.",
 	}
 	s := socketsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -18,7 +18,7 @@ func checkUsage(c *cobra.Command) {
 	}
 	check := c.Args
 	if check == nil && c.HasSubCommands() {
-		return // cobra or strict reports unknown names
+		return // cobra or rejectUnknownCommands reports unknown names
 	}
 	c.Args = func(c *cobra.Command, args []string) error {
 		var err error

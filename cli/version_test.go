@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The version comes from make, or from the module that "go install" has fetched.
+// The version comes from the Makefile, or from the module that "go install" has fetched.
 func TestVersionOf(t *testing.T) {
 	for _, c := range []struct{ set, module, want string }{
 		{"v1.2.3", "v1.0.0", "v1.2.3"}, {"dev", "v1.0.0", "v1.0.0"}, {"dev", "(devel)", "dev"}, {"dev", "", "dev"},

@@ -1,4 +1,5 @@
-// Command quorate is the message broker and everything that goes with it.
+// Command quorate is the message broker and its command-line tools. docs/cli.md describes all
+// commands.
 package main
 
 import (

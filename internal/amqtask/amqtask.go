@@ -37,12 +37,12 @@ type Task struct {
 // Tasks returns all tasks, sorted by name.
 func Tasks() []Task {
 	return []Task{
-		{"browse", "Show the messages of queues", browseQueues},
-		{"bstat", "Show what the broker does", statBroker},
-		{"dstat", "Show what the destinations do: all, queues or topics", statDestinations},
-		{"list", "Name the broker", listBrokers},
-		{"purge", "Remove the messages of queues", purgeQueues},
-		{"query", "Show attributes of queues, topics and everything else", queryBeans},
+		{"browse", "Print the messages in queues", browseQueues},
+		{"bstat", "Print the statistics of the broker and its queues", statBroker},
+		{"dstat", "Print the statistics of all destinations, or only of queues or topics", statDestinations},
+		{"list", "Print the name of the broker", listBrokers},
+		{"purge", "Remove messages from queues", purgeQueues},
+		{"query", "Print the attributes of queues, topics and other MBeans", queryBeans},
 	}
 }
 

@@ -12,13 +12,14 @@ import (
 	"strings"
 )
 
-// A bean is what Jolokia says of one.
+// A bean is an MBean with the attributes that Jolokia returned.
 type bean struct {
 	name       string
 	attributes map[string]any
 }
 
-// read asks for the beans that a name with wildcards means.
+// read returns the MBeans that match an object name, which may contain wildcards. Without
+// attributes, it reads all attributes.
 func (t *run) read(ctx context.Context, name string, attributes ...string) ([]bean, error) {
 	request := map[string]any{"type": "read", "mbean": name}
 	if len(attributes) > 0 {
@@ -50,7 +51,7 @@ func (t *run) read(ctx context.Context, name string, attributes ...string) ([]be
 	return all, nil
 }
 
-// search returns the names of the beans that a name with wildcards means.
+// search returns the names of the MBeans that match an object name with wildcards.
 func (t *run) search(ctx context.Context, name string) ([]string, error) {
 	var answer struct {
 		Status int
@@ -64,7 +65,7 @@ func (t *run) search(ctx context.Context, name string) ([]string, error) {
 	return answer.Value, err
 }
 
-// key returns a property of a bean's name.
+// key returns a key property of the MBean's object name.
 func (b *bean) key(name string) string {
 	_, properties, _ := strings.Cut(b.name, ":")
 	for p := range strings.SplitSeq(properties, ",") {
@@ -75,7 +76,7 @@ func (b *bean) key(name string) string {
 	return ""
 }
 
-// javaText writes a value as Java prints it.
+// javaText formats a value as Java's toString does.
 func javaText(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -125,7 +126,7 @@ func statBroker(ctx context.Context, t *run) error {
 		all = slices.DeleteFunc(all, func(b bean) bool { return b.key("brokerName") != t.args[0] })
 	}
 	if len(all) == 0 {
-		return fmt.Errorf("there is no broker %s", strings.Join(t.args, " "))
+		return fmt.Errorf("there is no broker named %s", strings.Join(t.args, " "))
 	}
 	for _, b := range all {
 		for _, a := range shown {
@@ -134,7 +135,7 @@ func statBroker(ctx context.Context, t *run) error {
 		fmt.Fprint(t.Out, "\n\n")
 	}
 	t.view = []string{"Name", "destinationName", "destinationType", "EnqueueCount", "DequeueCount", "ConsumerCount", "DispatchCount"}
-	t.include, t.attributes = []string{objectName("Queue", "*")}, t.view // there may be 100,000
+	t.include, t.attributes = []string{objectName("Queue", "*")}, t.view // read only these attributes, because there may be 100,000 queues
 	return queryBeans(ctx, t)
 }
 
@@ -147,7 +148,7 @@ func statDestinations(ctx context.Context, t *run) error {
 		case "topics", "topic":
 			kinds = kinds[1:]
 		default:
-			return UsageError{fmt.Errorf("dstat %s: want queues, topics or nothing", t.args[0])}
+			return UsageError{fmt.Errorf("dstat %s: expected queues, topics or no argument", t.args[0])}
 		}
 	}
 	columns := []struct{ title, attribute string }{{"Queue Size", "QueueSize"}, {"Producer #", "ProducerCount"}, {"Consumer #", "ConsumerCount"}, {"Enqueue #", "EnqueueCount"},
@@ -217,8 +218,8 @@ func queryBeans(ctx context.Context, t *run) error {
 	return nil
 }
 
-// call has a bean do what --invoke says, an operation with commas before its arguments, and prints the result
-// as ActiveMQ does.
+// invokeOperation invokes the operation in --invoke on an MBean, and prints the result as ActiveMQ
+// does. Commas separate the operation and its arguments.
 func (t *run) invokeOperation(ctx context.Context, name string) error {
 	words := strings.Split(t.invoke, ",")
 	request := map[string]any{"type": "exec", "mbean": name, "operation": words[0], "arguments": words[1:]}
@@ -237,7 +238,7 @@ func (t *run) invokeOperation(ctx context.Context, name string) error {
 	return err
 }
 
-// show prints the attributes that are asked for, and the properties of the name.
+// show prints the key properties and the attributes of an MBean, filtered by --view.
 func (t *run) show(b *bean) {
 	_, properties, _ := strings.Cut(b.name, ":")
 	for p := range strings.SplitSeq(properties, ",") {

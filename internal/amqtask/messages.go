@@ -15,10 +15,12 @@ import (
 	"github.com/quorate/quorate/console/api"
 )
 
-// quoted is a comparison with a text that has a wildcard in it, as --msgsel has it.
+// wildcardComparison matches a comparison with a string literal that contains * or ?, as --msgsel
+// allows.
 var wildcardComparison = regexp.MustCompile(`\s*=\s*('[^']*[*?][^']*')`)
 
-// selector returns what --msgsel means: conditions with commas between, in which * is any text and ? any character.
+// selector converts the values of --msgsel to a JMS selector. Commas separate conditions that must
+// all be true. In a string literal, * matches any text and ? matches one character.
 func (t *run) selector() string {
 	var all []string
 	for _, s := range t.selectors {
@@ -43,18 +45,19 @@ func (t *run) selector() string {
 	return "(" + strings.Join(all, ") AND (") + ")"
 }
 
-// queues returns the queues that the arguments name, * and ? being wildcards.
+// queues returns the queues that the arguments name. The arguments may contain the wildcards * and
+// ?.
 func (t *run) queues(ctx context.Context) ([]string, error) {
 	if len(t.args) == 0 {
-		return nil, UsageError{errors.New("no queue is named")}
+		return nil, UsageError{errors.New("a queue name is required")}
 	}
 	var all []string
 	for _, a := range t.args {
 		kind, name := t.SplitName(a)
 		if kind != "" && kind != "queue" {
-			return nil, UsageError{fmt.Errorf("%s: want the name of a queue", a)}
+			return nil, UsageError{fmt.Errorf("%s: expected the name of a queue", a)}
 		}
-		if !strings.ContainsAny(name, "*?") { // whose MBean may be that of another queue: a:b is a_b there
+		if !strings.ContainsAny(name, "*?") { // an MBean name could refer to another queue, because it writes a:b as a_b
 			var one api.Destination
 			if err := t.API(ctx, http.MethodGet, []string{"queues", name}, nil, nil, &one); err != nil {
 				return nil, err
@@ -102,7 +105,7 @@ func purgeQueues(ctx context.Context, t *run) error {
 	return nil
 }
 
-// afresh begins the statistics of a queue anew, if --reset asks for it.
+// resetStatistics resets the statistics of a queue if --reset was given.
 func (t *run) resetStatistics(ctx context.Context, queue string) error {
 	if !t.reset {
 		return nil
@@ -129,7 +132,7 @@ func browseQueues(ctx context.Context, t *run) error {
 			}
 			for i := range part.Items {
 				m := &part.Items[i]
-				if m.Body.Cut { // a list has the beginning only
+				if m.Body.Cut { // the list contains only the start of a long body
 					if err := t.API(ctx, http.MethodGet, []string{"queues", q, "messages", m.Place}, nil, nil, m); err != nil {
 						return err
 					}

@@ -50,7 +50,7 @@ func Parse(args []string) (*Options, error) {
 		case known:
 			if !given {
 				if i++; i == len(args) {
-					return nil, fmt.Errorf("%s: want a value", name)
+					return nil, fmt.Errorf("%s requires a value", name)
 				}
 				value = args[i]
 			}
@@ -75,26 +75,28 @@ func Parse(args []string) (*Options, error) {
 	return o, err
 }
 
-// selects takes a --msgsel. An empty one, as a script makes it of a variable that is not set, would mean all messages.
+// addSelector adds a value of --msgsel. It rejects an empty value, which would select all messages.
+// An unset variable in a script produces such a value.
 func (o *Options) addSelector(text string) error {
 	if strings.Trim(text, ", ") == "" {
-		return errors.New("--msgsel: want a condition, such as \"JMSPriority>5\"")
+		return errors.New("--msgsel requires a condition, such as \"JMSPriority>5\"")
 	}
 	o.selectors = append(o.selectors, text)
 	return nil
 }
 
-// here refuses the address of another machine: the node of this one answers.
+// requireLocal rejects the address of another machine, because the tasks always query the local
+// node.
 func requireLocal(address string) error {
 	text := address[max(strings.LastIndex(address, "rmi://"), 0):]
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || slices.Contains([]string{"localhost", "127.0.0.1", "::1", "0.0.0.0"}, u.Hostname()) {
 		return nil
 	}
-	return fmt.Errorf("%s: the node of this machine answers; run the task on %s, or ask http://%s:8161/api/jolokia", address, u.Hostname(), u.Hostname())
+	return fmt.Errorf("%s: tasks can query only the local node; run the task on %s, or use http://%s:8161/api/jolokia", address, u.Hostname(), u.Hostname())
 }
 
-// inDomain completes an object name that begins with its properties.
+// withDomain adds ActiveMQ's JMX domain to an object name that has no domain.
 func withDomain(name string) string {
 	if before, _, _ := strings.Cut(name, "="); strings.Contains(before, ":") {
 		return name
@@ -102,7 +104,7 @@ func withDomain(name string) string {
 	return "org.apache.activemq:" + name
 }
 
-// beanOf returns the object name that -Q means.
+// objectName returns the MBean object name for the option -Q<kind>=<name>.
 func objectName(kind, name string) string {
 	const broker = "org.apache.activemq:type=Broker,brokerName=*"
 	switch strings.ToLower(kind) {

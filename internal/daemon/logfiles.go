@@ -17,12 +17,13 @@ import (
 	"github.com/quorate/quorate/logline"
 )
 
-// logFiles are the files that this process logs to, its output included. A program that
-// rotates logs renames them and then sends SIGHUP.
-type LogFiles map[int]string // name by descriptor
+// LogFiles is the set of open files that this process logs to, including its redirected standard
+// output. An external log rotation tool renames the files and then sends SIGHUP.
+type LogFiles map[int]string // file name by descriptor
 
-// openLog opens the log of a node. ActiveMQ's console task writes to its file as well as to
-// the terminal, and so does this program under that name.
+// OpenLog returns the logger of a node and a function that closes it. asActiveMQ means that the
+// program was called activemq. The logger then writes to OutputFile as well as to standard output,
+// as ActiveMQ's console task does.
 func OpenLog(cfg *config.Config, asActiveMQ bool) (*slog.Logger, func() error, error) {
 	name := OutputFile(cfg)
 	if !asActiveMQ || cfg.Log.File != "" || isStdout(name) {
@@ -39,16 +40,16 @@ func OpenLog(cfg *config.Config, asActiveMQ bool) (*slog.Logger, func() error, e
 	return slog.New(logline.New(io.MultiWriter(os.Stdout, f), cfg.Log.Format, level)), f.Close, nil
 }
 
-// isOutput reports whether the standard output goes to a file, as that of a node in the
-// background does.
+// isStdout reports whether standard output is redirected to the named file, as it is for a node in
+// the background.
 func isStdout(name string) bool {
 	named, errNamed := os.Stat(name)
 	out, err := os.Stdout.Stat()
 	return errNamed == nil && err == nil && os.SameFile(named, out)
 }
 
-// findLogFiles returns those of names that this process has open. It returns none for a
-// process of a terminal, which sends SIGHUP when it is closed.
+// FindLogFiles returns those of the named files that this process has open. It returns none if the
+// process has a terminal, because SIGHUP then means that the terminal was closed.
 func FindLogFiles(names ...string) LogFiles {
 	if tty, err := os.Open("/dev/tty"); err == nil {
 		tty.Close()
@@ -75,14 +76,15 @@ func FindLogFiles(names ...string) LogFiles {
 	return files
 }
 
-// How much of ActiveMQ's log is kept: its own configuration rolls the file, so nobody has
-// told another program to.
+// Limits for activemq.log. ActiveMQ rotates this file itself, so existing installations have no
+// external rotation for it.
 const (
-	MaxLogSize = 10 << 20 // bytes of a file
-	maxOldLogs = 5        // files besides the present one
+	MaxLogSize = 10 << 20 // bytes per file
+	maxOldLogs = 5        // rotated files that are kept
 )
 
-// roll puts a log of ActiveMQ's name aside that is long, as activemq.log.1 and so on.
+// Rotate renames each activemq.log that is larger than maxSize to activemq.log.1, shifts the older
+// files, and reopens the log. It does not rotate files with other names.
 func (l LogFiles) Rotate(maxSize int64) error {
 	var errs []error
 	for _, name := range slices.Compact(slices.Sorted(maps.Values(l))) {
@@ -95,7 +97,7 @@ func (l LogFiles) Rotate(maxSize int64) error {
 	return errors.Join(errs...)
 }
 
-// reopen opens each file by its name again, in the place of the open one.
+// Reopen opens each file again by its name, and redirects the existing descriptor to it.
 func (l LogFiles) Reopen() error {
 	var errs []error
 	for fd, name := range l {
@@ -104,14 +106,15 @@ func (l LogFiles) Reopen() error {
 			err = errors.Join(platform.Redirect(fd, f), f.Close())
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("open the log again: %w", err))
+			errs = append(errs, fmt.Errorf("reopen the log file: %w", err))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// outputFile takes what a node in the background writes. It has ActiveMQ's name where the
-// node has ActiveMQ's file, unless an earlier version has begun another one.
+// OutputFile returns the file that receives the output of a node in the background. It is
+// activemq.log if the node has a configuration file, unless an earlier version has already created
+// quorate.log. Otherwise it is quorate.log.
 func OutputFile(cfg *config.Config) string {
 	own := filepath.Join(cfg.DataDir, "quorate.log")
 	existing, err := filepath.Glob(own + "*")

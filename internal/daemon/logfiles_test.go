@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestRoll: a long log of ActiveMQ's name is put aside, the oldest goes, and the process
-// writes to the new one.
+// TestRotate checks that a large activemq.log is renamed, that the oldest file is deleted, and that
+// the process then writes to a new file.
 func TestRotate(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "activemq.log")
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)

@@ -12,12 +12,11 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// A pidFile holds the id of the running process and is locked by it, so that a
-// file left behind, or an id taken by another process, is not mistaken for a
-// running node.
+// A PIDFile is a PID file that this process has locked. The lock ensures that a stale file, or a
+// PID that another process has reused, is not mistaken for a running node.
 type PIDFile struct{ f *os.File }
 
-// A runningError says that a node runs already.
+// A RunningError reports that a node is already running.
 type RunningError struct {
 	PID  int
 	Path string
@@ -25,17 +24,17 @@ type RunningError struct {
 
 // Error implements error.
 func (e *RunningError) Error() string {
-	return fmt.Sprintf("a node is running already, process %d (%s)", e.PID, e.Path)
+	return fmt.Sprintf("a node is already running, process %d (%s)", e.PID, e.Path)
 }
 
-// copyPID writes this process's id where ActiveMQ's tools look for it, and returns what
-// removes it. A broker of ActiveMQ that runs there keeps its file.
+// CopyPID writes the PID of this process to the file that ActiveMQ's tools read, and returns a
+// function that removes the file. It fails if the file belongs to a running ActiveMQ.
 func CopyPID(path string) (remove func(), err error) {
 	if raw, err := os.ReadFile(path); err == nil {
 		pid := strings.TrimSpace(string(raw))
 		line, err := os.ReadFile(filepath.Join("/proc", filepath.Base("/"+pid), "cmdline"))
 		if err == nil && strings.Contains(string(line), "activemq.jar") {
-			return nil, fmt.Errorf("ActiveMQ itself runs with this data directory, process %s (%s): stop it first", pid, path)
+			return nil, fmt.Errorf("ActiveMQ is running with this data directory, process %s (%s): stop it first", pid, path)
 		}
 	}
 	text := strconv.Itoa(os.Getpid()) + "\n"
@@ -49,7 +48,8 @@ func CopyPID(path string) (remove func(), err error) {
 	}, nil
 }
 
-// lockPIDFile keeps others from running here, or says who runs already.
+// LockPIDFile creates and locks the PID file, so that no other node can start with it. It returns a
+// *RunningError if a node is already running.
 func LockPIDFile(path string) (*PIDFile, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("pid file: %w", err)
@@ -66,6 +66,7 @@ func LockPIDFile(path string) (*PIDFile, error) {
 	return &PIDFile{f}, nil
 }
 
+// Write replaces the contents of the file with the PID of this process.
 func (p *PIDFile) Write() error {
 	if err := errors.Join(p.f.Truncate(0), writeAll(p.f, strconv.Itoa(os.Getpid())+"\n")); err != nil {
 		return fmt.Errorf("pid file: %w", err)
@@ -73,8 +74,8 @@ func (p *PIDFile) Write() error {
 	return nil
 }
 
-// lockFile opens and locks the file that has the name now: one that was
-// removed by its owner between the two is not it any more.
+// lockFile opens and locks a file. It retries if the previous owner removed the file between those
+// two steps, because the lock would then be on a deleted file.
 func lockFile(path string) (*os.File, error) {
 	for {
 		f, err := platform.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
@@ -99,14 +100,14 @@ func writeAll(f *os.File, text string) error {
 	return err
 }
 
-// release removes the file, and then the lock.
+// Release removes the file and then releases the lock.
 func (p *PIDFile) Release() {
 	os.Remove(p.f.Name())
 	p.f.Close()
 }
 
-// runningPID gives the id in the file, if the process that wrote it still
-// runs.
+// RunningPID returns the PID in the file, and reports whether the process that wrote it is still
+// running.
 func RunningPID(path string) (pid int, running bool) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) || err != nil {

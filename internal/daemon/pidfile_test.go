@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// takePIDFile writes this process's id, or says who runs already.
+// takePIDFile locks the PID file and writes the PID of this process to it.
 func takePIDFile(path string) (*PIDFile, error) {
 	p, err := LockPIDFile(path)
 	if err != nil {
@@ -31,11 +31,11 @@ func TestPIDFile(t *testing.T) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte("1\n"), 0o644); err != nil { // left behind; process 1 lives
+	if err := os.WriteFile(path, []byte("1\n"), 0o644); err != nil { // a stale file whose PID belongs to a live process
 		t.Fatal(err)
 	}
 	if pid, running := RunningPID(path); running {
-		t.Errorf("process %d is taken for a node", pid)
+		t.Errorf("process %d was mistaken for a node", pid)
 	}
 	p, err := takePIDFile(path)
 	if err != nil {
@@ -44,17 +44,18 @@ func TestPIDFile(t *testing.T) {
 	if pid, running := RunningPID(path); !running || pid != os.Getpid() {
 		t.Errorf("got %d, %v", pid, running)
 	}
-	if _, err := takePIDFile(path); err == nil || !strings.Contains(err.Error(), "running already") {
-		t.Errorf("taken twice: %v", err)
+	if _, err := takePIDFile(path); err == nil || !strings.Contains(err.Error(), "already running") {
+		t.Errorf("second lock: %v", err)
 	}
 	p.Release()
 	if _, err := os.Stat(path); err == nil {
-		t.Error("the file is left behind")
+		t.Error("Release did not remove the file")
 	}
 }
 
-// TestForeignNumber has a node that hangs before its socket is there, and that wrote the
-// number of another process: as in a container, with its data directory on a volume.
+// TestForeignPID simulates a node that hangs before it opens its socket, and whose PID file holds
+// the PID of an unrelated process. This happens if the node runs in a container with its data
+// directory on a volume.
 func TestForeignPID(t *testing.T) {
 	unrelated := exec.Command("sleep", "600")
 	if err := unrelated.Start(); err != nil {
@@ -69,12 +70,12 @@ func TestForeignPID(t *testing.T) {
 	}
 	defer held.Release()
 	if pid, err := FindProcess(context.Background(), cfg); err != nil || pid != os.Getpid() {
-		t.Errorf("its own number: %d, %v", pid, err)
+		t.Errorf("the node's own PID: %d, %v", pid, err)
 	}
 	if err := os.WriteFile(cfg.PIDFile, []byte(strconv.Itoa(unrelated.Process.Pid)+"\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if pid, err := FindProcess(context.Background(), cfg); !errors.Is(err, ErrNotVisible) {
-		t.Errorf("another's number: %d, %v", pid, err)
+		t.Errorf("the PID of another process: %d, %v", pid, err)
 	}
 }

@@ -7,14 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// yield gives this process the lowest priority for processor and disk: nodes go first.
+// LowerPriority gives this process the lowest CPU and I/O priority, so that it does not slow down a
+// node.
 //
-// Linux knows priorities of threads only. A new thread has that of the one that starts it, so
-// there may be more to do until a look finds no other thread.
+// On Linux, priorities belong to threads, and a new thread inherits the priority of its creator.
+// LowerPriority therefore repeats until it finds no new thread.
 func LowerPriority() {
 	seen := map[string]bool{}
 	for more := true; more; {
-		threads, _ := os.ReadDir("/proc/self/task") // without it, the command works as fast as others
+		threads, _ := os.ReadDir("/proc/self/task") // without /proc, the priority stays unchanged
 		more = false
 		for _, t := range threads {
 			if id, err := strconv.Atoi(t.Name()); err == nil && !seen[t.Name()] {

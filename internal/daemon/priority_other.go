@@ -2,5 +2,5 @@
 
 package daemon
 
-// LowerPriority does nothing where it is not known how.
+// LowerPriority does nothing. It is implemented only for Linux.
 func LowerPriority() {}

@@ -16,13 +16,16 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// errElsewhere says that a node runs and its process cannot be reached from here.
-var ErrNotVisible = errors.New("the node's process cannot be seen from here, as when it runs in a container: run the command there")
+// ErrNotVisible means that a node is running, but this process cannot see or signal the node's
+// process.
+var ErrNotVisible = errors.New("the node's process is not visible from here, for example because it runs in a container: run the command where the node runs")
 
-// processOf returns the process of the node that cfg leads to, by the number that it has
-// here. The number in the node's own files means another process where the node runs in a
-// container, so it counts only if that process holds the file. The error is
-// console.ErrNotRunning if there is no node, and errElsewhere if it cannot be seen.
+// FindProcess returns the PID of the node that cfg describes, in the caller's PID namespace. If the
+// node runs in a container, the number in its PID file refers to a different process here. That
+// number is therefore used only if its process has the PID file open.
+//
+// The error is console.ErrNotRunning if no node is running, and ErrNotVisible if the node's process
+// is not visible.
 func FindProcess(ctx context.Context, cfg *config.Config) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -33,9 +36,9 @@ func FindProcess(ctx context.Context, cfg *config.Config) (int, error) {
 	if err == nil {
 		return 0, ErrNotVisible
 	}
-	pid, running := RunningPID(cfg.PIDFile) // a node that has not come as far as its socket, or has left it
+	pid, running := RunningPID(cfg.PIDFile) // the node may not have opened its socket yet, or may have closed it
 	if !running && Unreachable(err) {
-		return 0, fmt.Errorf("whether a node runs is unknown: %w", err)
+		return 0, fmt.Errorf("cannot determine whether a node is running: %w", err)
 	}
 	if !running {
 		return 0, fmt.Errorf("%w (%s)", console.ErrNotRunning, cfg.DataDir)
@@ -46,12 +49,13 @@ func FindProcess(ctx context.Context, cfg *config.Config) (int, error) {
 	return pid, nil
 }
 
-// unreachable reports whether an error of the management socket leaves open whether a node runs.
+// Unreachable reports whether an error from the management socket leaves it unknown whether a node
+// is running.
 func Unreachable(err error) bool {
 	return errors.Is(err, os.ErrPermission) || errors.Is(err, context.DeadlineExceeded)
 }
 
-// holds reports whether a process has a file open. Without /proc it is taken for true.
+// hasOpen reports whether a process has a file open. It returns true on systems without /proc.
 func hasOpen(pid int, file string) bool {
 	if _, err := os.Stat("/proc/self/fd"); err != nil {
 		return true
@@ -72,7 +76,7 @@ func hasOpen(pid int, file string) bool {
 	return false
 }
 
-// ended reports whether a process is gone, or only waits for its parent to ask for its end.
+// Exited reports whether a process has exited. A zombie process counts as exited.
 func Exited(pid int) bool {
 	if errors.Is(platform.Signal(pid, 0), syscall.ESRCH) {
 		return true
@@ -81,6 +85,6 @@ func Exited(pid int) bool {
 	if err != nil {
 		return false
 	}
-	_, state, ok := strings.Cut(string(stat), ") ") // the name before it may hold anything
+	_, state, ok := strings.Cut(string(stat), ") ") // the state follows the process name, which may contain spaces
 	return ok && strings.HasPrefix(state, "Z")
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// again makes this process begin anew, with the same arguments, environment,
-// output and id: whoever started it notices nothing. It returns only an error.
+// Reexec restarts this process in place, with the same arguments, environment, output and PID, so
+// that its parent does not notice. It returns only if it fails.
 func Reexec() error {
 	bin, err := Executable()
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("start again: %w", platform.Reexec(bin))
+	return fmt.Errorf("restart the process: %w", platform.Reexec(bin))
 }
 
-// self is the path of this binary, to run it again.
+// Executable returns the path of this program's binary.
 func Executable() (string, error) {
 	path, err := os.Executable()
 	if err != nil {

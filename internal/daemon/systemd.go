@@ -51,9 +51,9 @@ func reportChanges(ctx context.Context, socket string, state func(context.Contex
 	}
 }
 
-// notify sends one message of sd_notify(3).
+// notify sends one sd_notify(3) message.
 func notify(socket, message string) error {
-	if socket[0] == '@' { // a name without a file
+	if socket[0] == '@' { // an abstract socket, which has no file
 		socket = "\x00" + socket[1:]
 	}
 	conn, err := net.Dial("unixgram", socket)

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// canaryNumber is the header with a canary message's number.
+// canaryNumber is the header that holds the sequence number of a canary message.
 const canaryNumber = "canary"
 
 // Options configures a Canary.
@@ -28,8 +28,8 @@ type Options struct {
 	ConnectTimeout time.Duration // for both connections and the subscription together
 }
 
-// A canary sends and receives at a steady rate on a queue of its own, each over
-// its own connection.
+// A Canary sends and receives test messages at a steady rate on a dedicated queue. The producer and
+// the consumer have separate connections.
 type Canary struct {
 	opts  Options
 	tally *tally
@@ -41,7 +41,7 @@ type Canary struct {
 	receiving        sync.WaitGroup
 }
 
-// startCanary connects within a time and begins.
+// StartCanary connects to the broker and starts sending and receiving. The caller must call Finish.
 func StartCanary(ctx context.Context, opts Options) (*Canary, error) {
 	c := &Canary{opts: opts, tally: newTally()}
 	dialling, cancel := context.WithTimeout(ctx, opts.ConnectTimeout)
@@ -87,9 +87,10 @@ func (c *Canary) receive(ctx context.Context, sub *client.Subscription) {
 		if err != nil {
 			return
 		}
-		n, _ := strconv.Atoi(d.Header(canaryNumber)) // 0 was never sent
+		n, _ := strconv.Atoi(d.Header(canaryNumber)) // an invalid header yields 0, which counts as never sent
 		c.tally.delivered(n, d.Redelivered(), time.Now())
-		// Not confirmed: it comes again, with the mark.
+		// If the acknowledgement is not confirmed, the message is redelivered with the redelivered
+		// flag.
 		_ = d.AckAsync(func(err error) {
 			if err == nil {
 				c.tally.acked(n)
@@ -116,14 +117,14 @@ func (c *Canary) measure(s *Score) {
 	c.tally.score(s, time.Now())
 }
 
-// finish stops sending, waits for what is on its way, at most for limit, and
-// fills in the score.
+// Finish stops sending, waits up to limit for the messages in flight, fills in the counts and gaps
+// of s, and disconnects.
 func (c *Canary) Finish(limit time.Duration, s *Score) {
 	c.stopSending()
 	c.sending.Wait()
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	_ = c.tally.awaitDrained(ctx) // what is missing then is in the score
+	_ = c.tally.awaitDrained(ctx) // after a timeout, the score shows the missing messages
 	c.measure(s)
 	c.stopReceiving()
 	c.receiving.Wait()
@@ -131,8 +132,8 @@ func (c *Canary) Finish(limit time.Duration, s *Score) {
 	c.receiver.Close()
 }
 
-// remove deletes the queue, whichever node is master now, with what is left in
-// it.
+// DeleteQueue deletes the queue and its remaining messages on the current master. It retries until
+// ctx ends.
 func (c *Canary) DeleteQueue(ctx context.Context) error {
 	for {
 		err := c.tryDeleteQueue(ctx)
@@ -140,7 +141,7 @@ func (c *Canary) DeleteQueue(ctx context.Context) error {
 			return nil
 		}
 		if sleep(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("%s is left behind, delete it with quorate queue delete: %w", c.opts.Destination, err)
+			return fmt.Errorf("cannot delete %s; delete it with quorate queue delete: %w", c.opts.Destination, err)
 		}
 	}
 }

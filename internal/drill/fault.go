@@ -24,7 +24,7 @@ type Fault struct {
 
 // Transfer returns a fault that transfers leadership away from master by calling transfer.
 func Transfer(master string, transfer func(context.Context) error) *Fault {
-	return &Fault{Name: "transfer", Plan: "hand the mastership of " + master + " to the best slave", Inject: transfer}
+	return &Fault{Name: "transfer", Plan: "transfer leadership from " + master + " to the best slave", Inject: transfer}
 }
 
 // Restart returns a fault that runs a shell command, and then waits until complete returns true, which
@@ -41,19 +41,19 @@ func Restart(command string, complete func(context.Context) (bool, error), repor
 		if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 			return fmt.Errorf("%s: %w", command, err)
 		}
-		report("the command has ended; waiting until all nodes are back")
+		report("the command has finished; waiting until all nodes have rejoined")
 		for {
 			ok, err := complete(ctx)
 			if ok {
 				return nil
 			}
 			if sleep(ctx, 200*time.Millisecond) != nil {
-				return errors.Join(errors.New("the cluster is not whole again"), err)
+				return errors.Join(errors.New("not all nodes have rejoined the cluster"), err)
 			}
 		}
 	}
-	return &Fault{Name: "restart", Plan: fmt.Sprintf("run %q and wait until all nodes are back", command),
-		DurationNote: ", and as long as the restart takes", StopsNode: true, Inject: inject}
+	return &Fault{Name: "restart", Plan: fmt.Sprintf("run %q and wait until all nodes have rejoined", command),
+		DurationNote: ", plus the time for the restart", StopsNode: true, Inject: inject}
 }
 
 // Kill returns a fault that sends SIGKILL to the process of a node. It passes its progress to report.
@@ -62,7 +62,7 @@ func Kill(pid int, node, role string, report func(string)) *Fault {
 		if err := platform.Signal(pid, syscall.SIGKILL); err != nil {
 			return fmt.Errorf("kill process %d: %w", pid, err)
 		}
-		report(fmt.Sprintf("%s is dead; whatever supervises it, or you, has to start it again", node))
+		report(fmt.Sprintf("%s was killed; start it again unless a supervisor restarts it", node))
 		return nil
 	}
 	return &Fault{Name: "kill", Plan: fmt.Sprintf("kill -9 process %d, %s (%s)", pid, node, role), StopsNode: true, Inject: inject}
@@ -70,12 +70,12 @@ func Kill(pid int, node, role string, report func(string)) *Fault {
 
 // Watch returns a fault that only waits for d, while the operator disrupts the cluster by hand.
 func Watch(d time.Duration) *Fault {
-	return &Fault{Name: "watch", Plan: "your turn: restart, kill or cut off a node now", Duration: d,
+	return &Fault{Name: "watch", Plan: "wait while you restart, kill or disconnect a node", Duration: d,
 		Inject: func(ctx context.Context) error { return sleep(ctx, d) }}
 }
 
 // None returns a fault that does nothing. It is the default for a cluster of one node.
 func None() *Fault {
-	return &Fault{Name: "none", Plan: "nothing: one node has nobody to hand over to, so only its steady state is measured",
+	return &Fault{Name: "none", Plan: "inject no fault, because a single node cannot transfer leadership",
 		Inject: func(context.Context) error { return nil }}
 }

@@ -10,11 +10,11 @@ import (
 	"slices"
 )
 
-// trendOver is with how many drills of the same kind before it one is compared.
+// trendWindow is the maximum number of earlier drills that a drill is compared with.
 const trendWindow = 5
 
-// trends gives, for each drill, its gap divided by the median of those before it
-// with the same fault; 0 without any.
+// Trends returns, for each score, its confirmation gap divided by the median gap of up to five
+// earlier drills with the same fault. The value is 0 if there is no such drill.
 func Trends(scores []Score) []float64 {
 	before := map[string][]float64{}
 	out := make([]float64, len(scores))
@@ -32,13 +32,14 @@ func Trends(scores []Score) []float64 {
 	return out
 }
 
-// cutOff reports whether a file ends within a line.
+// endsMidLine reports whether a file is not empty and lacks a final newline.
 func endsMidLine(path string) bool {
 	all, err := os.ReadFile(path)
 	return err == nil && len(all) > 0 && all[len(all)-1] != '\n'
 }
 
-// appendScore adds a line to a history.
+// AppendHistory appends a score to a history file, which has one JSON object per line. It creates
+// the file if necessary.
 func AppendHistory(path string, s *Score) error {
 	line, err := json.Marshal(s)
 	if err != nil {
@@ -46,7 +47,7 @@ func AppendHistory(path string, s *Score) error {
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	if err != nil {
-		return fmt.Errorf("keep the score: %w", err)
+		return fmt.Errorf("save the score: %w", err)
 	}
 	line = append(line, '\n')
 	if endsMidLine(path) {
@@ -54,16 +55,17 @@ func AppendHistory(path string, s *Score) error {
 	}
 	_, err = f.Write(line)
 	if err = errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("keep the score: %w", err)
+		return fmt.Errorf("save the score: %w", err)
 	}
 	return nil
 }
 
-// readScores reads a history, the oldest first.
+// ReadHistory returns the scores in a history file, oldest first. It skips lines that it cannot
+// parse.
 func ReadHistory(path string) ([]Score, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("there was no drill yet that %s would know of", path)
+		return nil, fmt.Errorf("no drill has been recorded yet: %s does not exist", path)
 	}
 	if err != nil {
 		return nil, err
@@ -75,12 +77,12 @@ func ReadHistory(path string) ([]Score, error) {
 	lines.Buffer(nil, 1<<20)
 	for ; lines.Scan(); read++ {
 		var s Score
-		if json.Unmarshal(lines.Bytes(), &s) == nil { // a full disk may have cut a line off
+		if json.Unmarshal(lines.Bytes(), &s) == nil { // a full disk may have truncated a line
 			all = append(all, s)
 		}
 	}
 	if len(all) == 0 && read > 0 {
-		return nil, fmt.Errorf("%s holds no scores of drills", path)
+		return nil, fmt.Errorf("%s contains no drill scores", path)
 	}
 	return all, lines.Err()
 }

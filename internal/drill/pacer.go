@@ -5,12 +5,13 @@ import (
 	"time"
 )
 
-// A pace holds back so that no more than a rate is done in a second.
+// A Pacer limits the rate of test traffic. It is not safe for concurrent use.
 type Pacer struct {
-	interval time.Duration // 0: no limit
+	interval time.Duration // 0 means no limit
 	next     time.Time
 }
 
+// NewPacer returns a Pacer for perSecond messages per second. A rate of 0 or less means no limit.
 func NewPacer(perSecond float64) *Pacer {
 	if perSecond <= 0 {
 		return &Pacer{}
@@ -18,7 +19,8 @@ func NewPacer(perSecond float64) *Pacer {
 	return &Pacer{interval: time.Duration(float64(time.Second) / perSecond), next: time.Now()}
 }
 
-// wait waits for the next turn. Turns that were missed are not made up for.
+// Wait blocks until the next message is due or ctx ends. After a delay, the Pacer catches up on at
+// most one second of missed messages.
 func (p *Pacer) Wait(ctx context.Context) error {
 	if p.interval == 0 {
 		return ctx.Err()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A score is what a drill gave, and one line of its history. Names end with
-// their unit, so that they can become metrics as they are.
+// A Score is the result of one drill, and one line of the history file. The JSON names end with
+// their unit, so that they can be used as metric names.
 type Score struct {
 	Time         time.Time `json:"time"`
 	Drill        string    `json:"drill"`
@@ -14,31 +14,32 @@ type Score struct {
 	Fault        string    `json:"fault"` // transfer, restart, kill, watch or none
 	Replicas     int       `json:"replicas"`
 	MasterBefore string    `json:"master_before"`
-	MasterAfter  string    `json:"master_after"` // its STOMP address if no node of this machine knows it
+	MasterAfter  string    `json:"master_after"` // the producer's last address if no local node reports the master
 	Duration     float64   `json:"duration_seconds"`
 	Rate         float64   `json:"rate_messages_per_second"`
 
 	ConfirmGap  float64 `json:"longest_confirmation_gap_seconds"`
 	DeliveryGap float64 `json:"longest_delivery_gap_seconds"`
-	MaxGap      float64 `json:"max_gap_seconds"` // what was asked for
+	MaxGap      float64 `json:"max_gap_seconds"` // the longest gap that passes
 
 	Sent         int `json:"sent_messages"`
 	Confirmed    int `json:"confirmed_messages"`
-	Unknown      int `json:"unknown_messages"` // no answer until the end
+	Unknown      int `json:"unknown_messages"` // neither confirmed nor refused by the end of the drill
 	Refused      int `json:"refused_messages"`
-	Lost         int `json:"lost_messages"`                 // confirmed, and never delivered
-	Redelivered  int `json:"redelivered_messages"`          // again, with the mark, not acknowledged before
-	Doubled      int `json:"doubled_messages"`              // again, without the mark
-	DoubledAcked int `json:"doubled_acknowledged_messages"` // again, after a confirmed acknowledgement
+	Lost         int `json:"lost_messages"`                 // confirmed but never delivered
+	Redelivered  int `json:"redelivered_messages"`          // delivered again with the redelivered flag and no confirmed acknowledgement
+	Doubled      int `json:"doubled_messages"`              // delivered again without the redelivered flag
+	DoubledAcked int `json:"doubled_acknowledged_messages"` // delivered again after a confirmed acknowledgement
 	OutOfOrder   int `json:"out_of_order_messages"`
-	NeverSent    int `json:"never_sent_messages"` // in the queue of the drill, and not its own
+	NeverSent    int `json:"never_sent_messages"` // received from the drill's queue but not sent by the drill
 
-	Refusal  string   `json:"refusal,omitempty"` // why one was refused
+	Refusal  string   `json:"refusal,omitempty"` // the error of the last refused message
 	OK       bool     `json:"ok"`
 	Problems []string `json:"problems,omitempty"`
 }
 
-// judge sets the verdict. failure is what kept the drill from going as planned.
+// Evaluate sets OK and Problems. failure is the error, if any, that kept the drill from running as
+// planned.
 func (s *Score) Evaluate(failure error) {
 	s.Problems = nil
 	if failure != nil {
@@ -46,22 +47,22 @@ func (s *Score) Evaluate(failure error) {
 	}
 	for _, c := range []struct {
 		n    int
-		what string
+		text string
 	}{
-		{s.Lost, "confirmed and not delivered"},
-		{s.Doubled, "delivered again without the redelivered mark"},
+		{s.Lost, "confirmed but not delivered"},
+		{s.Doubled, "delivered again without the redelivered flag"},
 		{s.DoubledAcked, "delivered again after a confirmed acknowledgement"},
 		{s.OutOfOrder, "out of order"},
-		{s.NeverSent, "in the queue that nobody of this drill sent"},
+		{s.NeverSent, "received but not sent by this drill"},
 		{s.Refused, "refused: " + s.Refusal},
-		{s.Unknown, "without an answer until the end"},
+		{s.Unknown, "neither confirmed nor refused"},
 	} {
 		if c.n > 0 {
-			s.Problems = append(s.Problems, fmt.Sprintf("%d %s", c.n, c.what))
+			s.Problems = append(s.Problems, fmt.Sprintf("%d %s", c.n, c.text))
 		}
 	}
 	if gap := max(s.ConfirmGap, s.DeliveryGap); gap > s.MaxGap {
-		s.Problems = append(s.Problems, fmt.Sprintf("a gap of %v, more than %v", Seconds(gap), Seconds(s.MaxGap)))
+		s.Problems = append(s.Problems, fmt.Sprintf("a gap of %v exceeds the limit of %v", Seconds(gap), Seconds(s.MaxGap)))
 	}
 	if s.Confirmed == 0 && len(s.Problems) == 0 {
 		s.Problems = append(s.Problems, "no message was confirmed, so nothing was measured")
@@ -69,7 +70,7 @@ func (s *Score) Evaluate(failure error) {
 	s.OK = len(s.Problems) == 0
 }
 
-// seconds is for people: whole milliseconds.
+// Seconds converts a number of seconds to a duration that is rounded to milliseconds, for display.
 func Seconds(s float64) time.Duration {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond)
 }

@@ -9,33 +9,33 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// What became of a canary message.
+// Bits of the state of a canary message.
 const (
 	stateConfirmed uint8 = 1 << iota
 	stateRefused
 	stateDelivered
-	stateAcked // an acknowledgement of it was confirmed
+	stateAcked // the broker confirmed an acknowledgement of the message
 )
 
-// A tally judges canary messages, which have the numbers 1, 2, 3, …, by what a
-// client may expect: what is confirmed comes, once and in order, or again with
-// the redelivered mark if its acknowledgement was not confirmed.
+// A tally checks the canary's messages, which are numbered from 1, against the delivery guarantees.
+// Every confirmed message must be delivered, once and in order. A message may be delivered again
+// only if it has the redelivered flag and its acknowledgement was not confirmed.
 type tally struct {
-	changed chan struct{} // holds a token when something changed; one waits at a time
+	changed chan struct{} // signals a change to the single waiting goroutine
 
 	mu struct {
 		sync.Mutex
-		states           []uint8 // of message n at n-1
+		states           []uint8 // the state of message n is at index n-1
 		confirmed        int
 		refused          int
-		missing          int // confirmed, and not delivered yet
-		flagged          int // came again with the mark, as it may
-		unflagged        int // came again without
-		afterAck         int // came again though its acknowledgement was confirmed
-		outOfOrder       int // came behind one that was sent later
-		foreign          int // was never sent
-		lastConfirmed    int // highest number that was confirmed
-		highestDelivered int // highest number that came
+		missing          int // confirmed but not yet delivered
+		flagged          int // delivered again with the redelivered flag, which is allowed
+		unflagged        int // delivered again without the flag
+		afterAck         int // delivered again after a confirmed acknowledgement
+		outOfOrder       int // delivered after a message with a higher number
+		foreign          int // delivered but never sent
+		lastConfirmed    int // highest confirmed number
+		highestDelivered int // highest delivered number
 		lastDelivery     time.Time
 		gap              time.Duration // longest time between two deliveries
 		refusal          error
@@ -44,7 +44,7 @@ type tally struct {
 
 func newTally() *tally { return &tally{changed: make(chan struct{}, 1)} }
 
-// next numbers a message that is about to be sent.
+// next returns the number for a message that is about to be sent.
 func (t *tally) next() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -52,15 +52,15 @@ func (t *tally) next() int {
 	return len(t.mu.states)
 }
 
-// withdraw takes the last number back: its message never left.
+// withdraw cancels the last call of next, because the message was not sent.
 func (t *tally) withdraw() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.states = t.mu.states[:len(t.mu.states)-1]
 }
 
-// settled notes the outcome of a send. One that is neither confirmed nor refused
-// stays unknown.
+// settled records the outcome of sending message n. If the message was neither confirmed nor
+// refused, its outcome stays unknown.
 func (t *tally) settled(n int, err error) {
 	defer t.signal()
 	t.mu.Lock()
@@ -82,7 +82,7 @@ func (t *tally) settled(n int, err error) {
 	}
 }
 
-// delivered notes that a message came, at a time that never goes back.
+// delivered records a delivery of message n. The times of successive calls must not decrease.
 func (t *tally) delivered(n int, redelivered bool, at time.Time) {
 	defer t.signal()
 	t.mu.Lock()
@@ -115,7 +115,7 @@ func (t *tally) delivered(n int, redelivered bool, at time.Time) {
 	*state |= stateDelivered
 }
 
-// acked notes that the acknowledgement of a message was confirmed.
+// acked records that the broker confirmed the acknowledgement of message n.
 func (t *tally) acked(n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,7 +131,7 @@ func (t *tally) signal() {
 	}
 }
 
-// await waits until a condition of the tally holds. It is asked with mu held.
+// await waits until condition returns true. It calls condition with mu held.
 func (t *tally) await(ctx context.Context, condition func() bool) error {
 	for {
 		t.mu.Lock()
@@ -148,8 +148,8 @@ func (t *tally) await(ctx context.Context, condition func() bool) error {
 	}
 }
 
-// served waits until a message is confirmed that was not sent yet when it was
-// called.
+// awaitNewConfirmation waits until the broker confirms a message that was sent after the call
+// began.
 func (t *tally) awaitNewConfirmation(ctx context.Context) error {
 	t.mu.Lock()
 	sent := len(t.mu.states)
@@ -157,15 +157,16 @@ func (t *tally) awaitNewConfirmation(ctx context.Context) error {
 	return t.await(ctx, func() bool { return t.mu.lastConfirmed > sent })
 }
 
-// drained waits until every message has its outcome and every confirmed one came.
+// awaitDrained waits until every message is confirmed or refused, and every confirmed message is
+// delivered.
 func (t *tally) awaitDrained(ctx context.Context) error {
 	return t.await(ctx, func() bool {
 		return t.mu.missing == 0 && t.mu.confirmed+t.mu.refused == len(t.mu.states)
 	})
 }
 
-// score fills in what a drill keeps. While a confirmed message is missing, the
-// time since the last delivery is a gap, too.
+// score fills in the message counts and the delivery gap of s. While a confirmed message is
+// undelivered, the time since the last delivery also counts as a gap.
 func (t *tally) score(s *Score, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

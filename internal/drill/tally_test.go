@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// TestTally has messages 1 to n confirmed, and then come in some way.
+// TestTally confirms the messages 1 to n, and then delivers them in various patterns.
 func TestTally(t *testing.T) {
 	type delivery struct {
 		n                  int
@@ -22,14 +22,14 @@ func TestTally(t *testing.T) {
 		want      Score
 		problem   string
 	}{
-		"as it should be": {3, []delivery{{1, false, true}, {2, false, true}, {3, false, true}}, Score{}, ""},
-		"lost":            {3, []delivery{{1, false, true}, {3, false, true}}, Score{Lost: 1}, "1 confirmed and not delivered"},
-		"again, as it may": {3, []delivery{{1, false, true}, {2, false, false}, {3, false, false}, {2, true, true}, {3, true, true}},
+		"no problem": {3, []delivery{{1, false, true}, {2, false, true}, {3, false, true}}, Score{}, ""},
+		"lost":       {3, []delivery{{1, false, true}, {3, false, true}}, Score{Lost: 1}, "1 confirmed but not delivered"},
+		"allowed redelivery": {3, []delivery{{1, false, true}, {2, false, false}, {3, false, false}, {2, true, true}, {3, true, true}},
 			Score{Redelivered: 2}, ""},
-		"again without a mark":  {1, []delivery{{1, false, false}, {1, false, true}}, Score{Doubled: 1}, "without the redelivered mark"},
-		"again after its ack":   {1, []delivery{{1, false, true}, {1, true, true}}, Score{DoubledAcked: 1}, "after a confirmed acknowledgement"},
-		"one overtakes another": {3, []delivery{{1, false, true}, {3, false, true}, {2, false, true}}, Score{OutOfOrder: 1}, "1 out of order"},
-		"from nowhere":          {1, []delivery{{1, false, true}, {7, false, true}, {0, false, true}}, Score{NeverSent: 2}, "nobody of this drill sent"},
+		"duplicate without the flag": {1, []delivery{{1, false, false}, {1, false, true}}, Score{Doubled: 1}, "without the redelivered flag"},
+		"duplicate after the ack":    {1, []delivery{{1, false, true}, {1, true, true}}, Score{DoubledAcked: 1}, "after a confirmed acknowledgement"},
+		"out of order":               {3, []delivery{{1, false, true}, {3, false, true}, {2, false, true}}, Score{OutOfOrder: 1}, "1 out of order"},
+		"never sent":                 {1, []delivery{{1, false, true}, {7, false, true}, {0, false, true}}, Score{NeverSent: 2}, "not sent by this drill"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newTally()
@@ -71,12 +71,12 @@ func TestTallyOutcomes(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := l.awaitDrained(ctx); err == nil {
-		t.Error("one has no outcome, and it is drained")
+		t.Error("awaitDrained succeeded although a message has no outcome")
 	}
 }
 
-// TestGaps: the longest silence counts, and one that still lasts while something
-// is missing.
+// TestGaps checks that the score has the longest delivery gap. An ongoing gap counts only while a
+// confirmed message is undelivered.
 func TestGaps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newTally()
@@ -97,10 +97,10 @@ func TestGaps(t *testing.T) {
 		}
 		l.settled(l.next(), nil)
 		if g := gap(); g != 2*time.Second {
-			t.Errorf("with one missing: %v", g)
+			t.Errorf("with an undelivered message: %v", g)
 		}
 		s := Score{ConfirmGap: 3, MaxGap: 2.5}
-		if s.Evaluate(nil); s.OK || s.Problems[0] != "a gap of 3s, more than 2.5s" {
+		if s.Evaluate(nil); s.OK || s.Problems[0] != "a gap of 3s exceeds the limit of 2.5s" {
 			t.Errorf("got %+v", s.Problems)
 		}
 	})
@@ -116,7 +116,7 @@ func TestAwaitNewConfirmation(t *testing.T) {
 		l.settled(old, nil) // sent before the fault was over
 		synctest.Wait()
 		if len(done) > 0 {
-			t.Fatal("an old message is taken for a new one")
+			t.Fatal("the confirmation of an old message ended the wait")
 		}
 		l.settled(l.next(), nil)
 		if err := <-done; err != nil {

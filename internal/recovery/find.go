@@ -31,7 +31,7 @@ func FindStore(disk FS, dir string) (string, error) {
 		}
 	}
 	if len(found) != 1 {
-		return "", fmt.Errorf("%s is not the directory of a store, and there are %d in it: name that of the store", dir, len(found))
+		return "", fmt.Errorf("%s is not a store directory and contains %d stores: specify the store directory", dir, len(found))
 	}
 	return found[0], nil
 }
@@ -56,7 +56,7 @@ func (e *LockError) Unwrap() error { return e.Err }
 // Lock locks the store in dir, so that no node can open it until release is called. A failure is a *LockError.
 func Lock(disk FS, dir string) (release func() error, err error) {
 	if _, err := disk.Stat(filepath.Join(dir, storedir.Log)); err != nil {
-		return nil, &LockError{dir, fmt.Errorf("%s is not the directory of a store: %w", dir, err)}
+		return nil, &LockError{dir, fmt.Errorf("%s is not a store directory: %w", dir, err)}
 	}
 	lock, err := disk.Lock(filepath.Join(dir, "LOCK"))
 	if errors.Is(err, syscall.EROFS) { // no node can use a read-only store, so no lock is needed

@@ -42,7 +42,7 @@ func inspect(disk FS, dir string) *Store {
 	case err != nil:
 		s.Trouble = err.Error()
 	case s.survivor.Identity.Cluster == [16]byte{} && lost != "":
-		s.Damage, s.damagedLog = "its node found the log damaged", lost
+		s.Damage, s.damagedLog = "the node detected damage in its log", lost
 	}
 	s.Entry, s.Term = uint64(log.Last), log.Term
 	return s
@@ -82,7 +82,7 @@ func measureDamaged(disk FS, all []*Store) error {
 			_, err = newReport(disk, s, fresh, all)
 		}
 		if err = errors.Join(err, discardCopy(disk, s.Directory)); err != nil {
-			return fmt.Errorf("%s cannot be read, leave it out to go on with the others: %w", s.Directory, err)
+			return fmt.Errorf("%s cannot be read; omit it to continue with the other stores: %w", s.Directory, err)
 		}
 	}
 	return nil
@@ -105,12 +105,12 @@ func checkSameCluster(all []*Store) error {
 		case seat.Succeeds(b, a):
 			return replacedError(first, s)
 		case a != b:
-			return fmt.Errorf("%s and %s are of different clusters: name the stores of one", first.Directory, s.Directory)
+			return fmt.Errorf("%s and %s belong to different clusters: specify only stores of the same cluster", first.Directory, s.Directory)
 		}
 	}
 	return nil
 }
 
 func replacedError(old, successor *Store) error {
-	return fmt.Errorf("%s is of a cluster that a person gave up, and %s of the one that took its place: leave the first out", old.Directory, successor.Directory)
+	return fmt.Errorf("%s belongs to a cluster that an earlier recovery replaced, and %s belongs to the new cluster: omit the first store", old.Directory, successor.Directory)
 }

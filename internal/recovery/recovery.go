@@ -60,7 +60,7 @@ type DoneError struct{ Dir string }
 
 // Error implements error.
 func (e *DoneError) Error() string {
-	return fmt.Sprintf("%s has the store of the new cluster already: start its node", e.Dir)
+	return fmt.Sprintf("%s already holds the store of the new cluster: start its node", e.Dir)
 }
 
 // A Plan is a recovery that is prepared but not yet carried out. It holds the locks of all its stores.

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// write makes files, whose directories are made too. Each has its name as its text.
+// write creates files and their parent directories. Each file contains its own base name.
 func write(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	for _, name := range names {
@@ -29,7 +29,7 @@ func write(t *testing.T, dir string, names ...string) {
 	}
 }
 
-// files lists what is in a directory, with its text.
+// files lists the files below dir with their contents.
 func files(t *testing.T, dir string) string {
 	t.Helper()
 	var all []string
@@ -48,7 +48,8 @@ func files(t *testing.T, dir string) string {
 	return strings.Join(all, " ")
 }
 
-// How far a store is says nothing beside one of another cluster, such as one that was given up.
+// The log positions of different clusters cannot be compared, even if one cluster has replaced the
+// other.
 func TestRecoverComparesStoresOfOneCluster(t *testing.T) {
 	first := seat.NewCluster()
 	store := func(name string, cluster [16]byte) *Store {
@@ -61,9 +62,9 @@ func TestRecoverComparesStoresOfOneCluster(t *testing.T) {
 		want   string
 	}{
 		{[]*Store{old, broken, old}, ""},
-		{[]*Store{old, next}, "old is of a cluster that a person gave up"},
-		{[]*Store{broken, next, old}, "old is of a cluster that a person gave up"},
-		{[]*Store{old, other}, "old and other are of different clusters"},
+		{[]*Store{old, next}, "old belongs to a cluster that an earlier recovery replaced"},
+		{[]*Store{broken, next, old}, "old belongs to a cluster that an earlier recovery replaced"},
+		{[]*Store{old, other}, "old and other belong to different clusters"},
 	} {
 		err := checkSameCluster(c.stores)
 		if (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
@@ -72,8 +73,9 @@ func TestRecoverComparesStoresOfOneCluster(t *testing.T) {
 	}
 }
 
-// On a file system that cannot exchange directories the old store is away for a moment. A command
-// that is interrupted then is completed by the next one, and no node begins anew in between.
+// Without an atomic exchange, the store directory does not exist between the two renames. If the
+// command is interrupted then, the next run completes the swap, and no node starts with an empty
+// store in between.
 func TestRecoverWithoutExchange(t *testing.T) {
 	data := t.TempDir()
 	dir := filepath.Join(data, "leveldb")
@@ -89,11 +91,11 @@ func TestRecoverWithoutExchange(t *testing.T) {
 	if err := errors.Join(setPhase(Disk, fresh, phaseReady), replica.Finished(vfs.Default, dir), os.Rename(dir, unusedOldName(Disk, dir))); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Mkdir(dir, 0o755); err != nil { // by a node that is started
+	if err := os.Mkdir(dir, 0o755); err != nil { // as a starting node does
 		t.Fatal(err)
 	}
 	if err := replica.Finished(vfs.Default, dir); err == nil {
-		t.Error("a node begins anew")
+		t.Error("a node could start with an empty store")
 	}
 	if found, err := FindStore(Disk, data); err != nil || found != dir {
 		t.Errorf("found %s, %v", found, err)

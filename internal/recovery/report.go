@@ -54,7 +54,7 @@ func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	from, term, membership := s.Applied()
-	if from == 0 { // nothing is in the index yet: the members stand beside it
+	if from == 0 { // the index is still empty, so the membership comes from the bootstrap record
 		if from, term, membership, err = replica.Founding(disk, fresh); err != nil {
 			return nil, err
 		}
@@ -90,15 +90,17 @@ func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err
 	if r.Newest, err = newest(s); err != nil {
 		return nil, err
 	}
-	// A crash does not note how the master was lost. Then there is only an earlier loss.
+	// A node that crashes does not record the loss of its master. A recorded loss that is older
+	// than the newest message is therefore out of date.
 	if loss := best.survivor.Loss; loss != nil && (r.Newest == nil || loss.At.After(*r.Newest)) {
 		r.MasterLost, r.MasterEntry, r.masterTerm = &loss.At, uint64(loss.Master.Index), loss.Master.Term
 	}
 	return r, nil
 }
 
-// seats tells whose stores are missing. Each confirmation was on a majority of the disks, so
-// if there are too few missing for one, the best of the others has everything.
+// findMissing records the members for which no intact store was given. Every confirmed entry was on
+// a majority of the disks. If fewer than a majority are missing, the best remaining store therefore
+// has every confirmed entry.
 func (r *Report) findMissing(t *seat.Table, all []*Store) {
 	r.Nodes, r.Missing = t.Replicas, []string{}
 	for _, s := range t.Seats {
@@ -111,7 +113,7 @@ func (r *Report) findMissing(t *seat.Table, all []*Store) {
 	r.Complete = len(r.Missing) < t.Replicas/2+1 && !r.GivenUp
 }
 
-// newest returns when the newest pending message was sent, nil without one.
+// newest returns when the newest pending message was sent, or nil if there is none.
 func newest(s *store.Store) (*time.Time, error) {
 	var last int64
 	for _, q := range s.Queues() {

@@ -15,7 +15,7 @@ import (
 
 // A recovery builds the new store in DIR.new, next to the old store in DIR, and then swaps the two.
 // Until the swap is complete, the new store contains the marker file replica.Unfinished, and no node
-// opens it. After a crash, the location and the content of the marker tell resume what to do:
+// opens it. After a crash, the location and the content of the marker determine how resume continues:
 //
 //	DIR.new, "copying"  The copy is incomplete. Remove it.
 //	DIR.new, "ready"    If DIR is still the old store, remove the copy. Otherwise rename the copy to DIR.
@@ -194,7 +194,7 @@ func resume(disk FS, dir string) (done bool, err error) {
 		return true, finish(disk, dir)
 	case phaseOf(disk, fresh) == phaseReady && vacated(disk, dir):
 		if err := disk.Remove(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return false, fmt.Errorf("move what is there away, the new store is in %s: %w", fresh, err)
+			return false, fmt.Errorf("move the existing directory away so that the new store in %s can replace it: %w", fresh, err)
 		}
 		if err := disk.Rename(fresh, dir); err != nil {
 			return false, err
@@ -203,7 +203,7 @@ func resume(disk FS, dir string) (done bool, err error) {
 	case phaseOf(disk, fresh) != "":
 		return false, disk.RemoveAll(fresh)
 	case exists(disk, fresh) && disk.Remove(fresh) != nil: // an empty directory is a copy that has no marker yet
-		return false, fmt.Errorf("%s is in the way: move it away", fresh)
+		return false, fmt.Errorf("%s already exists and is not part of a recovery: move it away", fresh)
 	}
 	return false, nil
 }

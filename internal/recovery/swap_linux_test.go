@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A store whose directory is a mount point gives its place to the new one inside, also when
-// the command is interrupted between two files.
+// If the store directory is a mount point, the stores are swapped inside it. The swap completes
+// even if it is interrupted between two files.
 func TestRecoverInMountPoint(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("test", dir, "tmpfs", 0, ""); err != nil {
@@ -18,7 +18,7 @@ func TestRecoverInMountPoint(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	if !Disk.IsMountPoint(dir) {
-		t.Skip("this kernel does not tell mount points")
+		t.Skip("this kernel does not report mount points")
 	}
 	fresh := filepath.Join(dir, "store.new")
 	for name, interrupt := range map[string]func(){
@@ -27,14 +27,14 @@ func TestRecoverInMountPoint(t *testing.T) {
 				t.Fatal(err)
 			}
 		},
-		"while the old files leave": func() {
+		"while the old files are moved out": func() {
 			write(t, fresh, "former/IDENTITY")
 			_ = os.Remove(filepath.Join(dir, "IDENTITY"))
 			if err := errors.Join(setPhase(Disk, fresh, phaseReady), setPhase(Disk, dir, phaseReady)); err != nil {
 				t.Fatal(err)
 			}
 		},
-		"while the new files enter": func() {
+		"while the new files are moved in": func() {
 			write(t, fresh, "former/IDENTITY", "former/log/1", "former/store/2")
 			_ = errors.Join(os.Remove(filepath.Join(dir, "IDENTITY")), os.RemoveAll(filepath.Join(dir, "log")), os.RemoveAll(filepath.Join(dir, "store")))
 			if err := errors.Join(os.Rename(filepath.Join(fresh, "log"), filepath.Join(dir, "log")), setPhase(Disk, fresh, phaseReady), setPhase(Disk, dir, phaseEntering)); err != nil {
