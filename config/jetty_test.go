@@ -47,7 +47,7 @@ func serverFiles(properties, configure string) map[string]string {
 	}
 }
 
-// TestUnknownProtectionIsRefused lists settings that protect in ActiveMQ and are not implemented.
+// TestUnknownProtectionIsRefused lists security settings of ActiveMQ that are not implemented.
 func TestUnknownProtectionIsRefused(t *testing.T) {
 	const handler, factory = "security.ConstraintSecurityHandler", "util.ssl.SslContextFactory$Server"
 	const connector = `<bean class="org.eclipse.jetty.server.ServerConnector"><constructor-arg ref="f"/></bean>`

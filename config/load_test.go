@@ -149,7 +149,7 @@ func TestFlagsAndVariables(t *testing.T) {
 			file: "testdata/article.xml", flags: map[string]string{"peers": "h1,h2,h3", "self": "h1"},
 			check: func(c *Config) bool { return c.Store.Election == Peers && c.Store.ZK.Addresses == nil },
 		},
-		"the data directory moves what refers to it": {
+		"--data also moves the store": {
 			file: "testdata/article.xml", flags: map[string]string{"data": "/d"},
 			check: func(c *Config) bool { return c.DataDir == "/d" && c.Store.Dir == "/d/leveldb" },
 		},

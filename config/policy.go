@@ -5,7 +5,7 @@ import "time"
 // A Kind is one of ActiveMQ's kinds of destination.
 type Kind string
 
-// The kinds.
+// The destination kinds.
 const (
 	Queue     Kind = "queue"
 	Topic     Kind = "topic"
@@ -52,12 +52,12 @@ type Policy struct {
 	ExpirePeriod time.Duration // between scans; 0 disables them
 	ExpirePage   int           // messages per scan
 
-	// Memory of the master.
+	// Limits on the master's memory.
 	WindowMessages int
 	WindowBytes    int64
 	PendingBytes   int64 // memory for a destination's non-persistent messages before they spill to disk
 
-	// Limits of a queue. 0: none.
+	// Limits of a queue. 0 means no limit.
 	QueueMessages       int
 	QueueBytes          int64
 	Overflow            string // reject or dropOldest

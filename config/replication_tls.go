@@ -26,7 +26,7 @@ func (l *loader) checkReplicationCertificate(context *sslcontext.Context) {
 	host := l.target.cfg.Store.certificateHost()
 	context.Linked(host)
 	if err := context.Alike(host); err != nil {
-		l.warn("store.bind", "other nodes with the same trustStore will refuse this node: "+err.Error())
+		l.warn("store.bind", "other nodes with the same trustStore will reject this node's certificate: "+err.Error())
 	}
 }
 

@@ -147,7 +147,7 @@ var messagingAttributes = map[string]rule{
 	pathPolicy + "@advancedMessageStatisticsEnabled":  ignored("statistics are always kept"),
 	pathPolicy + "@advancedNetworkStatisticsEnabled":  ignored("statistics are always kept"),
 
-	pathBridgeFilter + "@selectorAware": ignored("messages stay here while any local consumer is connected, whatever its selector"),
+	pathBridgeFilter + "@selectorAware": ignored("messages stay here while any local consumer is connected, regardless of its selector"),
 	pathBridgeFilter + "@rateLimit":     ignored("the prefetchSize of the network connector limits the messages that a bridge takes"),
 	pathBridgeFilter + "@rateDuration":  ignored("the prefetchSize of the network connector limits the messages that a bridge takes"),
 
