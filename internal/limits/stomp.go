@@ -11,6 +11,6 @@ var stomp = []Limit{
 		Beyond: "`ERROR`, and the connection is closed."},
 	{Resource: "Open transactions", Scope: "connection", Source: "stomp.maxTransactions",
 		Beyond: "`ERROR`."},
-	{Resource: "Receipts not yet written", Scope: "connection", Source: "stomp.maxOwed",
+	{Resource: "Receipts not yet written", Scope: "connection", Source: "stomp.maxPendingReplies",
 		Beyond: "The node stops reading from the connection."},
 }
