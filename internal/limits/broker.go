@@ -76,7 +76,7 @@ var broker = []Limit{
 		Beyond: "The request is refused."},
 	{Resource: "Nesting of composite destinations", Scope: "message", Source: "broker.maxForwards",
 		Beyond: "The send is refused."},
-	{Resource: "Entries in the bin", Scope: "broker", Source: "broker.mostInBin",
+	{Resource: "Entries in the bin", Scope: "broker", Source: "broker.maxBinEntries",
 		Beyond: "The oldest entries are removed."},
 }
 
