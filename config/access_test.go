@@ -206,8 +206,8 @@ func TestInvalidSecurityIsRefused(t *testing.T) {
 		permit(`<authorizationEntry queue="a"/>`): "it may affect authentication or permissions",
 		login + `<authorizationPlugin><map><lDAPAuthorizationMap/></map></authorizationPlugin>`:                                "use cachedLDAPAuthorizationMap",
 		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap queueSearchBse="x"/></map></authorizationPlugin>`:       "did you mean queueSearchBase?",
-		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap connectionURL="http://x"/></map></authorizationPlugin>`: "want ldap://HOST",
-		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap connectionPassword=""/></map></authorizationPlugin>`:    "want both",
+		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap connectionURL="http://x"/></map></authorizationPlugin>`: "use ldap://HOST",
+		login + `<authorizationPlugin><map><cachedLDAPAuthorizationMap connectionPassword=""/></map></authorizationPlugin>`:    "both required",
 		`<jaasCertificateAuthenticationPlugin/>`:        "cannot load the login modules",
 		`<jaasDualAuthenticationPlugin sslConfig="x"/>`: "did you mean sslConfiguration?",
 	} {
