@@ -128,7 +128,7 @@ func TestBrowser(t *testing.T) {
 	page.See(".preview", body)
 }
 
-// TestScreenshots takes the pictures of docs/console.md.
+// TestScreenshots takes the pictures of docs/monitoring.md.
 func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("QUORATE_SCREENSHOTS")
 	if dir == "" {
