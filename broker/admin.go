@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Purge removes all that waits in a queue, in O(1) whatever its depth; BringBack brings it back.
-// What is delivered and not acknowledged stays with its consumers; it is not delivered again.
+// Purge removes all pending messages of a queue in constant time. BringBack can restore them.
+// Unacknowledged deliveries stay with their consumers, but are not redelivered.
 func (b *Broker) Purge(ctx context.Context, name string) error {
 	r, box, err := b.lookupQueue("purge", name)
 	if err != nil {
@@ -25,14 +25,14 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 	return queueOpError("purge", box, out, err)
 }
 
-// there returns the error of an operation on a queue: also that the queue was deleted
-// just before.
+// queueOpError returns the error of an operation on a queue. It also returns an error if the queue
+// was deleted first, or is locked by a prepared transaction.
 func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
 	if err == nil && out.Code == store.NoQueue {
 		return errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
 	}
 	if err == nil && out.Code == store.Locked {
-		return errorf(KindInUse, op, "a prepared transaction sends to %s, or removes messages from it", box.dest)
+		return errorf(KindInUse, op, "%s is in use by a prepared XA transaction", box.dest)
 	}
 	return err
 }
@@ -42,7 +42,7 @@ func (b *mailbox) purge(x *exit) {
 	defer b.gate.open()
 	b.shard.releaseHeld(b)
 	if b.machine != nil {
-		b.shard.perform(b) // what spills goes first
+		b.shard.perform(b) // write the pending spills before the spill is cleared
 	}
 	b.shard.clearSpill(b)
 	b.shard.r.retained.state.clear(b.id, delayPrefix)
@@ -50,18 +50,18 @@ func (b *mailbox) purge(x *exit) {
 		return
 	}
 	for _, e := range b.machine.Outstanding() {
-		b.shard.batch.SetCount(b.id, b.pos(e), max(e.Count, 1)) // for the bin: somebody has seen it
+		b.shard.batch.SetCount(b.id, b.pos(e), max(e.Count, 1)) // a consumer has seen the message, so a restore from the bin marks it as redelivered
 	}
 	x.countVolatile(b.stats.volatile.Load() - int64(b.machine.Purge()))
 }
 
-// Pause stops the deliveries of a queue until Resume, across changes of master
-// too. What is delivered may be acknowledged, and messages arrive.
+// Pause stops dispatch from a queue until Resume. The pause survives a failover. Consumers can
+// still acknowledge, and producers can still send.
 func (b *Broker) Pause(ctx context.Context, name string) error {
 	return b.pause(ctx, "pause", name, true)
 }
 
-// Resume ends what Pause began.
+// Resume restarts dispatch from a paused queue.
 func (b *Broker) Resume(ctx context.Context, name string) error {
 	return b.pause(ctx, "resume", name, false)
 }
@@ -85,7 +85,7 @@ func (r *master) pause(ctx context.Context, op string, box *mailbox, paused bool
 	return queueOpError(op, box, out, err)
 }
 
-// Delete deletes a queue with all that is in it, which BringBack brings back. One with consumers is
+// Delete deletes a queue with its messages. BringBack can restore them. A queue with consumers is
 // refused.
 func (b *Broker) Delete(ctx context.Context, name string) error {
 	const op = "delete"
@@ -100,16 +100,16 @@ func (b *Broker) Delete(ctx context.Context, name string) error {
 	return queueOpError(op, box, out, err)
 }
 
-// Delete deletes a queue with all that is in it, or a topic, for a client. One with
-// consumers or durable subscriptions is refused; one that does not exist is deleted already.
-// It blocks until the log has it; done, which may be nil, is called in the order of the
-// connection's requests.
+// Delete deletes a topic, or a queue with its messages, on a client's request. A destination with
+// consumers or durable subscriptions is refused. Deleting a missing destination succeeds.
+//
+// Delete blocks until the deletion is logged. done may be nil, and is called in request order.
 func (c *Conn) Delete(d message.Destination, done func(error)) {
 	const op = "delete"
 	d = c.r.dotted(d)
 	asked := d
 	if d.Kind != message.Topic {
-		asked.Kind = message.Queue // whose name is looked up
+		asked.Kind = message.Queue // the name is looked up among the queues
 	}
 	err := c.mayAll(access.Delete, asked)
 	if err != nil {
@@ -139,8 +139,8 @@ func (c *Conn) deleteQueue(op string, box *mailbox) error {
 	}
 }
 
-// unheard returns an error if somebody listens to a topic. Without that, nothing of it has to
-// be deleted.
+// checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic
+// without them has no stored state to delete.
 func (r *master) checkNoSubscribers(op string, d message.Destination) error {
 	reg := &r.registry
 	reg.mu.RLock()
@@ -159,11 +159,12 @@ func hasConsumersError(d message.Destination) error {
 	return activeMQError(KindInUse, "Destination still has an active subscription: %s", d)
 }
 
-// DeleteUnused deletes a queue that is empty and has no consumers, for the client
-// that made it for itself; any other is refused with KindInUse. What somebody
-// else commits to it at the same moment may go with it, so it is not for queues
-// that others know. It blocks until the log has it; done, which may be nil, is
-// called in the order of the connection's requests.
+// DeleteUnused deletes a private queue of the client if the queue is empty and has no consumers.
+// Otherwise the error has KindInUse. A message that another client commits at the same moment may
+// be deleted with the queue, so DeleteUnused is not for shared queues.
+//
+// DeleteUnused blocks until the deletion is logged. done may be nil, and is called in request
+// order.
 func (c *Conn) DeleteUnused(queue string, done func(error)) {
 	const op = "delete"
 	c.submit(failedOp(op, done, c.deleteUnused(op, queue)))
@@ -179,7 +180,7 @@ func (c *Conn) deleteUnused(op, queue string) error {
 		return err
 	}
 	if !box.unused() {
-		return errorf(KindInUse, op, "%s has consumers, or messages", box.dest)
+		return errorf(KindInUse, op, "%s has consumers or messages", box.dest)
 	}
 	out, err := r.deleteQueue(c.ctx, op, &exit{box: box, reason: ReasonDeleted, onlyEmpty: true})
 	if err == nil && out.Code == store.NotEmpty {
@@ -188,7 +189,7 @@ func (c *Conn) deleteUnused(op, queue string) error {
 	return err
 }
 
-// deleted follows the deletion of a queue in the log.
+// queueDeleted updates the master's state after the log has applied the deletion of a queue.
 func (r *master) queueDeleted(name string, box *mailbox) {
 	r.registry.mu.Lock()
 	if r.registry.queues[name] == box {
@@ -203,7 +204,7 @@ func (r *master) queueDeleted(name string, box *mailbox) {
 func (b *Broker) lookupQueue(op, name string) (*master, *mailbox, error) {
 	r := b.current()
 	if r == nil {
-		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	box, err := r.lookupQueue(op, name)
 	return r, box, err

@@ -9,41 +9,41 @@ import (
 )
 
 const (
-	maxPageBytes = 4 << 20                // of one answer, about: the message that exceeds it is the last
-	maxPageTime  = 200 * time.Millisecond // for the search of one answer
+	maxPageBytes = 4 << 20                // approximate size limit of a Page; the message that exceeds it is the last
+	maxPageTime  = 200 * time.Millisecond // time limit for the search for one Page
 )
 
-// A Question asks for messages of a queue, as they stand there.
+// A Question is a query for the pending messages of a queue.
 type Question struct {
-	After    Place                       // where an earlier answer ended; empty: from the first
-	Most     int                         // messages; 0: 100
-	Selector string                      //
+	After    Place                       // Page.Next of the previous page; empty: start at the first message
+	Most     int                         // maximum number of messages; 0 means 100
+	Selector string                      // a JMS selector; empty: all messages
 	ID       string                      // the JMSMessageID; empty: any
-	Match    func(*message.Message) bool // beside the Selector, with the body; nil: all
-	Patient  bool                        // search until there is something to answer, or nothing more
-	Bare     bool                        // the bodies of stored messages are not needed
+	Match    func(*message.Message) bool // a filter in addition to Selector, which also sees the body; nil: all
+	Patient  bool                        // continue the search until a message is found or the queue ends
+	Bare     bool                        // omit the bodies of stored messages
 
 	counts bool // see Count
 }
 
-// A Seen message is one that stands in a queue.
+// A Seen is a pending message that Browse has found.
 type Seen struct {
 	Place       Place
-	Message     *message.Message // not to be changed
+	Message     *message.Message // read-only
 	Count       int              // failed deliveries
 	Redelivered bool
-	Consumer    *Subscription // that has it; nil: nobody does
-	Due         time.Time     // of its redelivery; zero: it does not wait for that
-	Parked      bool          // it waits for the consumer of its group
+	Consumer    *Subscription // the consumer that holds the message, or nil
+	Due         time.Time     // time of a delayed redelivery; zero if there is none
+	Parked      bool          // the message waits for the owner of its group
 }
 
-// entry gives a seen message as a Selection looks at it.
+// entry converts the message to the form that a Selection matches.
 func (s *Seen) entry(op string) (*queue.Entry, error) {
 	at, err := s.Place.parse(op)
 	return &queue.Entry{Place: at, Value: s.Message, Count: uint32(s.Count), Redelivered: s.Redelivered}, err
 }
 
-// Identifier gives what a name in a selector stands for.
+// Identifier returns the value of a selector identifier for the message.
 func (s *Seen) Identifier(name string) any {
 	switch name {
 	case "JMSRedelivered":
@@ -54,18 +54,18 @@ func (s *Seen) Identifier(name string) any {
 	return identifier(s.Message, name)
 }
 
-// A Page is what was seen of a queue.
+// A Page is the result of one call of Browse.
 type Page struct {
 	Messages []Seen
-	Next     Place // where the next Question goes on; empty: that was all
-	UpTo     Place // for a Selection that means what was there by now
-	Looked   int   // messages of the store that were looked at
+	Next     Place // After for the next Question; empty at the end of the queue
+	UpTo     Place // the current end of the queue, for Selection.UpTo
+	Looked   int   // number of stored messages that were scanned
 
 	counted int // see Count
 }
 
-// Browse looks at a part of a queue. Nobody is kept from the messages, and a queue of any length
-// costs no more than the answer: a search that takes long ends in the middle, with Next.
+// Browse returns one page of a queue's messages. It does not block consumers, and its cost does not
+// depend on the length of the queue. A long search returns early and sets Page.Next.
 func (b *Broker) Browse(ctx context.Context, name string, q Question) (Page, error) {
 	const op = "browse"
 	r, box, err := b.lookupQueue(op, name)
@@ -115,16 +115,17 @@ func (r *master) browse(ctx context.Context, op string, box *mailbox, q Question
 		box.shard.inbox.post(event{kind: evFunc, box: box, call: v.browser.stop})
 		return Page{}, &Error{Kind: KindInternal, Op: op, Err: ctx.Err()}
 	case <-r.ctx.Done():
-		return Page{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker stops"}
+		return Page{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 	}
 }
 
-// A viewing is a browser that answers a Question instead of a client. Its shard has it.
+// A browseQuery collects the messages of a browser into a Page instead of delivering them to a
+// client. Only the shard uses it.
 type browseQuery struct {
 	Question
 	browser *browser
 	start   queue.Place
-	until   time.Time // it looks no further, if it has come forward at all
+	until   time.Time // the search stops at this time if it has made any progress
 	bytes   int
 	page    Page
 	done    chan browseResult
@@ -135,7 +136,7 @@ type browseResult struct {
 	err  error
 }
 
-// see takes a message that the browser has come to.
+// add adds a message from the browser to the page, if the message matches.
 func (v *browseQuery) add(e *queue.Entry) {
 	m := e.Value.(*message.Message)
 	if v.ID != "" && !hasID(m, v.ID) || v.Match != nil && !v.Match(m) {
@@ -162,23 +163,23 @@ func (v *browseQuery) add(e *queue.Entry) {
 	v.browser.credit--
 }
 
-// full reports whether the answer is to be given now, though there is more.
+// full reports whether the page must be returned although the queue has more messages.
 func (v *browseQuery) full() bool {
 	late := v.browser.cursor != v.start && time.Now().After(v.until) && !(v.Patient && len(v.page.Messages) == 0)
 	return v.browser.credit <= 0 || v.bytes >= maxPageBytes || late
 }
 
-// end answers; next is where there is more.
+// end returns the page to the caller. next is the place at which the next page continues.
 func (v *browseQuery) end(next Place, err error) {
 	v.page.Next = next
 	v.done <- browseResult{v.page, err}
 }
 
-// countTime is how long one Count takes at most, about.
+// countTime is the approximate time limit of one call of Count.
 const countTime = time.Second
 
-// Count counts the messages that a Question finds, without a look at their bodies if it has no Match. Where that takes
-// long it ends in the middle, with the Next of the Page, which has no messages.
+// Count counts the messages that match a Question. It reads bodies only if the Question has a Match
+// function. A long count returns early and sets Page.Next. The Page contains no messages.
 func (b *Broker) Count(ctx context.Context, name string, q Question) (n int, page Page, err error) {
 	q.Most, q.counts = 1<<30, true
 	for began := time.Now(); time.Since(began) < countTime; {

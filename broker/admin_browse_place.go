@@ -6,8 +6,9 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 )
 
-// A Place is where a message stands in its queue, as text: it stays the same for as long as the
-// message is there, and is found at once in a queue of any length. The empty one is before the first.
+// A Place is the position of a message in its queue, in text form. It is stable while the message
+// is pending, and allows a direct lookup in a queue of any length. The empty Place precedes the
+// first message.
 type Place string
 
 func placeOf(p queue.Place) Place { return Place(fmt.Sprintf("%d-%d-%d", p.Lane, p.Seq, p.Sub)) }
@@ -17,12 +18,12 @@ func (p Place) parse(op string) (at queue.Place, err error) {
 		return at, nil
 	}
 	if _, err := fmt.Sscanf(string(p), "%d-%d-%d", &at.Lane, &at.Seq, &at.Sub); err != nil || placeOf(at) != p {
-		return queue.Place{}, errorf(KindInvalidArgument, op, "%q is no place in a queue: want one as an earlier answer had it, such as 0-17-0", string(p))
+		return queue.Place{}, errorf(KindInvalidArgument, op, "%q is not a valid message position: use a value from an earlier response, such as 0-17-0", string(p))
 	}
 	return at, nil
 }
 
-// Before returns a place behind which this one is the first.
+// Before returns the place to use as Question.After so that the message at p is the first result.
 func (p Place) Before() (Place, error) {
 	at, err := p.parse("browse")
 	if err != nil {

@@ -20,16 +20,16 @@ func groupKey(id string) string {
 	return fmt.Sprintf("%s...%x", strings.ToValidUTF8(id[:kept], ""), sha256.Sum256([]byte(id)))
 }
 
-// GroupStats tells about a message group of a queue.
+// GroupStats describes a message group of a queue.
 type GroupStats struct {
 	Name        string
-	Owner       *Subscription // nil: none
-	Outstanding int           // with the owner, or acknowledged and not settled
-	Waiting     int           // in memory, until the owner takes more or there is another one
+	Owner       *Subscription // nil if the group has no owner
+	Outstanding int           // messages that the owner holds, or has acknowledged without settlement yet
+	Waiting     int           // messages in memory that wait for the owner's credit or for a new owner
 }
 
-// Groups gives the message groups of a queue that have a consumer or wait for
-// one, in order of name.
+// Groups returns the message groups of a queue that have a consumer or wait for one, sorted by
+// name.
 func (b *Broker) Groups(ctx context.Context, name string) ([]GroupStats, error) {
 	return inspect(ctx, b, "list groups", name, func(m *queue.Machine) []GroupStats {
 		var out []GroupStats
@@ -44,9 +44,9 @@ func (b *Broker) Groups(ctx context.Context, name string) ([]GroupStats, error) 
 	})
 }
 
-// DropGroup takes a message group from its consumer: what comes next of it may
-// go to another one, once what is outstanding is settled. The empty name stands
-// for all groups. It says how many had a consumer.
+// DropGroup removes the assignment of a message group to its consumer. After the outstanding
+// messages are settled, the group may go to another consumer. An empty group name selects all
+// groups. DropGroup returns the number of groups that had a consumer.
 func (b *Broker) DropGroup(ctx context.Context, name, group string) (int, error) {
 	return inspect(ctx, b, "drop groups", name, func(m *queue.Machine) int {
 		if group == "" {
@@ -59,8 +59,8 @@ func (b *Broker) DropGroup(ctx context.Context, name, group string) (int, error)
 	})
 }
 
-// inspect gives what fn finds in the machine of a queue, on its shard; the zero
-// value if there is none.
+// inspect calls fn with the machine of a queue, on the queue's shard, and returns the result. It
+// returns the zero value if the queue has no machine.
 func inspect[T any](ctx context.Context, b *Broker, op, name string, fn func(*queue.Machine) T) (T, error) {
 	var zero T
 	r, box, err := b.lookupQueue(op, name)
@@ -81,6 +81,6 @@ func inspect[T any](ctx context.Context, b *Broker, op, name string, fn func(*qu
 	case <-ctx.Done():
 		return zero, &Error{Kind: KindUnknown, Op: op, Err: ctx.Err()}
 	case <-r.ctx.Done():
-		return zero, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker stops"}
+		return zero, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 	}
 }

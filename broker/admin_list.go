@@ -7,15 +7,15 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Found destination is one of a list. What it costs to look at it is paid when somebody does.
+// A Found is a destination in a listing. Its statistics are computed only on request.
 type Found struct {
-	q        *mailbox // one of the two
+	q        *mailbox // exactly one of q and t is set
 	t        *topic
 	inFlight map[*counters]int
 	r        *master
 }
 
-// Destination names it: a durable subscription by its topic.
+// Destination returns the destination. For a durable subscription, it returns the topic.
 func (f *Found) Destination() message.Destination {
 	if f.t != nil {
 		return f.t.dest
@@ -23,10 +23,10 @@ func (f *Found) Destination() message.Destination {
 	return f.q.dest
 }
 
-// Durable reports whether it is a durable subscription.
+// Durable reports whether f is a durable subscription.
 func (f *Found) Durable() bool { return f.q != nil && f.q.durable != nil }
 
-// Stats looks at it.
+// Stats returns the statistics of the destination.
 func (f *Found) Stats() DestinationStats {
 	if f.t != nil {
 		return f.r.topicStatus(f.t, f.inFlight[&f.t.stats])
@@ -34,8 +34,8 @@ func (f *Found) Stats() DestinationStats {
 	return f.q.status(f.inFlight[&f.q.stats])
 }
 
-// Counted looks at it, and leaves out what only the store knows: Pending and Bytes of its persistent messages, Paused and
-// DeadLetters. For sums over 100,000 queues that is much cheaper.
+// Counted is like Stats, but omits the values that need the store: Pending and Bytes of persistent
+// messages, Paused and DeadLetters. It is much cheaper for sums over 100,000 queues.
 func (f *Found) Counted() DestinationStats {
 	if f.t != nil {
 		return f.Stats()
@@ -43,7 +43,7 @@ func (f *Found) Counted() DestinationStats {
 	return f.q.counted(f.inFlight[&f.q.stats])
 }
 
-// compare orders by kind and name, and durable subscriptions behind their topic.
+// compare orders by kind and name, and durable subscriptions of one topic by their names.
 func (f *Found) compare(o *Found) int {
 	a, b := f.Destination(), o.Destination()
 	if a.Kind != b.Kind {
@@ -55,13 +55,15 @@ func (f *Found) compare(o *Found) int {
 	return cmp.Compare(f.q.name, o.q.name)
 }
 
-// A listing is the order of all destinations that are not temporary. It is good until one comes or goes.
+// A listing is the sorted list of all destinations except temporary ones. It is valid until a
+// destination is added or removed.
 type listing struct {
 	generation uint64
 	all        []Found
 }
 
-// Find gives the destinations that keep wants, all with nil, in order of kind and name; nil when not serving.
+// Find returns the destinations for which keep returns true, sorted by kind and name. A nil keep
+// selects all. Find returns nil if this node is not the master.
 func (b *Broker) Find(keep func(*Found) bool) []Found {
 	r := b.current()
 	if r == nil {
@@ -81,9 +83,10 @@ func (b *Broker) Find(keep func(*Found) bool) []Found {
 	return out
 }
 
-// Each looks at all destinations, in that order. What fn gets is good until it returns.
+// Each calls fn with the statistics of each destination, in the order of Find. The argument is
+// valid only until fn returns.
 func (b *Broker) Each(fn func(*DestinationStats)) {
-	var s DestinationStats // one for all: there may be 100,000
+	var s DestinationStats // reused, because there may be 100,000 destinations
 	b.Walk(func(f *Found) bool {
 		s = f.Stats()
 		fn(&s)
@@ -91,7 +94,8 @@ func (b *Broker) Each(fn func(*DestinationStats)) {
 	})
 }
 
-// Walk goes through all destinations, in that order, until fn returns false. What fn gets is good until it returns.
+// Walk calls fn for each destination, in the order of Find, until fn returns false. The argument is
+// valid only until fn returns.
 func (b *Broker) Walk(fn func(*Found) bool) {
 	r := b.current()
 	if r == nil {
@@ -133,7 +137,7 @@ func (r *master) listed() []Found {
 	return all
 }
 
-// temporary gives those that end with their connections.
+// temporary returns the temporary destinations, sorted by kind and name.
 func (r *master) temporary() (all []Found) {
 	for _, x := range r.registry.allTemps() {
 		f := Found{r: r}

@@ -9,28 +9,28 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// seizedAtOnce is how many messages an operation takes in one step.
+// bulkStepSize is the number of messages that a bulkOp takes in one step.
 const bulkStepSize = 500
 
-// A Selection says which messages of a queue an operation is about: those that all of its
-// fields hold for. The zero value selects all.
+// A Selection selects messages of a queue for an operation. A message must match all fields. The
+// zero value selects all messages.
 type Selection struct {
-	Places   []Place // of some messages; nil: any
+	Places   []Place // positions of individual messages; nil: any
 	ID       string  // the JMSMessageID
 	Selector string
-	UpTo     Place // what came later is left alone, see Page.UpTo; empty: what comes from now on
-	Most     int   // messages at most, the first ones; 0: no bound
+	UpTo     Place // exclude later messages, see Page.UpTo; empty: exclude messages that arrive after the operation starts
+	Most     int   // select only the first Most messages; 0: no limit
 }
 
-// A Change says what an operation on messages has done.
+// A Change is the result of an operation on messages.
 type Change struct {
-	Done int // messages
-	Busy int // that are selected and stay, because consumers have them
-	Left int // that stay because nothing would keep them where they were to go
+	Done int // messages processed
+	Busy int // selected messages that were skipped because consumers hold them
+	Left int // selected messages that were skipped because no target would store them
 }
 
-// Remove removes messages of a queue, wherever they stand in it; BringBack brings them back. Those
-// that consumers have stay with them. An error comes with what was done until then.
+// Remove removes the selected messages from any position in a queue. BringBack can restore them.
+// Messages that consumers hold are skipped. With an error, the Change reports the progress so far.
 func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, error) {
 	const op = "remove"
 	r, box, err := b.lookupQueue(op, name)
@@ -46,15 +46,15 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 	return r.runBulkOp(ctx, op, s, z)
 }
 
-// Move moves messages of a queue to another destination, as if they had been sent there, each
-// in one operation of the log. Otherwise it is as Remove.
+// Move moves the selected messages of a queue to another destination, and routes them like new
+// sends. Each message moves atomically. In other respects Move is like Remove.
 func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.Destination) (Change, error) {
 	const op = "move"
 	if err := checkNames(op, to); err != nil {
 		return Change{}, err
 	}
 	if to == (message.Destination{Kind: message.Queue, Name: name}) {
-		return Change{}, errorf(KindInvalidArgument, op, "the messages are in %s already", to)
+		return Change{}, errorf(KindInvalidArgument, op, "the messages are already in %s", to)
 	}
 	return b.runMove(ctx, op, name, s, func(r *master, m *message.Message) (*outgoing, error) {
 		c := r.asCopy(m)
@@ -64,17 +64,17 @@ func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.
 	})
 }
 
-// SendBack moves dead letters of a queue back to where they died: the queue, the durable subscription, or the
-// topic if that subscription is not there any more. Each is moved in one logged operation, as it was before it
-// died but without an expiration. Change.Left counts those that would get to nobody; what is no dead letter is
-// not meant.
+// SendBack retries the selected dead letters of a queue. It moves each one atomically to its
+// original queue, durable subscription or topic, without the dead letter properties and without an
+// expiration. Change.Left counts the dead letters that no queue or subscription would store.
+// Messages that are not dead letters are ignored.
 func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change, error) {
 	const op = "retry"
 	r, box, err := b.lookupQueue(op, name)
 	if err != nil {
 		return Change{}, err
 	}
-	wants := func(m *message.Message) bool { // one that an operator has moved from a dead letter queue to this one is not to go back there
+	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
 		return retryable(m) && (box.isDLQ() || !r.cfg.Policies.isDLQ(m.Original.Name))
 	}
 	return r.runBulkOp(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(r *master, m *message.Message) (*outgoing, error) {
@@ -102,10 +102,11 @@ func (b *Broker) Retry(ctx context.Context, name string) (int, error) {
 	return c.Done, err
 }
 
-// A forwarder says where a message goes that is moved: nil if it stays. It may take time.
+// A forwarder routes a message that is being moved. It returns nil if the message stays in its
+// queue. It may block.
 type forwarder func(*master, *message.Message) (*outgoing, error)
 
-// matcher gives what decides about an entry, and where to look.
+// matcher returns the predicate of a selection, and the range of places to scan.
 func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, upTo queue.Place, err error) {
 	sel, err := parseSelector(op, s.Selector)
 	if err != nil {
@@ -135,21 +136,22 @@ func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, up
 	}, after, upTo, nil
 }
 
-// A seizing is an operation that takes messages out of a queue. Its shard has it.
+// A bulkOp is an operator's removal, move or retry of messages of one queue. Only the queue's shard
+// uses it.
 type bulkOp struct {
 	queue.Seizure
 	box       *mailbox
 	reason    Reason
 	actor     *traceLabel
-	left      int                         // to be taken at most
-	mark      queue.Place                 // what came since is not meant
-	to        forwarder                   // nil: the messages are removed …
-	bin       store.QueueID               // … and go there; 0: they are gone
-	memory    bool                        // only what is not stored is meant
-	filter    func(*message.Message) bool // nil: any
-	open      int                         // taken, and neither moved nor back yet
+	left      int                         // number of messages that may still be taken
+	mark      queue.Place                 // later messages are excluded
+	to        forwarder                   // nil: the messages are removed
+	bin       store.QueueID               // bin entry for removed messages; 0: they are destroyed
+	memory    bool                        // select only non-persistent messages
+	filter    func(*message.Message) bool // nil: all messages
+	open      int                         // messages that are taken and not yet moved or put back
 	more      bool
-	cancelled bool // nobody waits for it any more
+	cancelled bool // the caller has stopped waiting
 	change    Change
 	done      chan Change
 }
@@ -162,7 +164,8 @@ func (b *Broker) runMove(ctx context.Context, op, name string, s Selection, to f
 	return r.runBulkOp(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: to})
 }
 
-// seized has an operation done, whose mailbox and way for messages are set.
+// runBulkOp runs z on the selected messages and waits for the result. The caller has set the
+// mailbox and the target of z.
 func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkOp) (Change, error) {
 	box := z.box
 	match, after, last, err := s.matcher(op)
@@ -188,7 +191,7 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 		}}
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		box.shard.releaseHeld(box)
-		if s.UpTo == "" { // what it sends must not come round again
+		if s.UpTo == "" { // exclude messages that the operation itself sends to this queue
 			z.mark = box.open().Mark()
 		}
 		z.step()
@@ -197,13 +200,13 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	case c := <-z.done:
 		return c, nil
 	case <-ctx.Done():
-		return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "it was ended before all messages were looked at", Err: ctx.Err()}
+		return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were processed", Err: ctx.Err()}
 	case <-r.ctx.Done():
-		return Change{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker stops"}
+		return Change{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 	}
 }
 
-// interrupt ends the operation early, and says what it has done.
+// interrupt cancels the operation and returns its progress.
 func (z *bulkOp) interrupt() Change {
 	result := make(chan Change, 1)
 	z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: func() {
@@ -218,7 +221,7 @@ func (z *bulkOp) interrupt() Change {
 	}
 }
 
-// step takes the next messages.
+// step requests the next messages from the machine.
 func (z *bulkOp) step() {
 	if z.cancelled || z.box.deleted.Load() {
 		z.finish()
@@ -227,7 +230,7 @@ func (z *bulkOp) step() {
 	z.box.open().Seize(&z.Seizure, min(z.left, bulkStepSize))
 }
 
-// taken gets the messages of a step.
+// taken receives the messages of one step.
 func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
 	z.change.Busy += busy
 	z.left -= len(list)
@@ -249,14 +252,14 @@ func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
 	}
 }
 
-// send finds where messages go, and has the shard move them.
+// send routes the messages, and posts their moves to the shard.
 func (z *bulkOp) send(list []*queue.Entry) {
 	s := z.box.shard
 	for _, e := range list {
 		m := e.Value.(*message.Message)
 		on, err := z.to(s.r, m)
 		if err != nil {
-			s.r.logFailure(err, "cannot move a message: it stays", "from", z.box.dest.String(), "id", m.ID)
+			s.r.logFailure(err, "Cannot move a message; it stays in its queue", "from", z.box.dest.String(), "id", m.ID)
 		}
 		s.inbox.post(event{kind: evFunc, box: z.box, call: func() {
 			if on == nil || err != nil {
@@ -278,7 +281,7 @@ func (z *bulkOp) moved() {
 	z.closed()
 }
 
-// stays puts back what nothing would keep elsewhere.
+// putBack returns a message to its queue because no target would store it.
 func (z *bulkOp) putBack(e *queue.Entry) {
 	if z.box.machine != nil {
 		z.box.machine.Release(e)
@@ -296,7 +299,7 @@ func (z *bulkOp) closed() {
 
 func (z *bulkOp) advance() {
 	if z.more {
-		z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: z.step}) // others have their turn
+		z.box.shard.inbox.post(event{kind: evFunc, box: z.box, call: z.step}) // lets the shard handle other events first
 		return
 	}
 	z.finish()

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// bodies gives what stands in a queue, in order.
+// bodies returns the bodies of a queue's messages that match q, in queue order.
 func (r *rig) bodies(name string, q Question) []string {
 	r.t.Helper()
 	var all []string
@@ -35,7 +35,8 @@ func (r *rig) wantBodies(name string, want ...string) {
 	}
 }
 
-// TestBrowseInParts looks at a queue page by page: stored and volatile messages, some of them with a consumer.
+// TestBrowseInPages browses a queue with persistent, non-persistent and delivered messages, page by
+// page.
 func TestBrowseInPages(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -48,11 +49,11 @@ func TestBrowseInPages(t *testing.T) {
 	want := []string{"1", "2", "3", "4", "5", "6", "7", "8"}
 	for maximum := 1; maximum <= 9; maximum++ {
 		if got := r.bodies("q", Question{Most: maximum}); !slices.Equal(got, want) {
-			t.Errorf("in parts of %d: %q", maximum, got)
+			t.Errorf("with pages of %d: got %q", maximum, got)
 		}
 	}
 	c.sends(queueNamed("ids"), 1, 12)
-	for _, id := range []string{"ID:1", "ID:12"} { // which is in the header of others, too
+	for _, id := range []string{"ID:1", "ID:12"} { // "ID:1" is also a substring of other headers
 		if got := r.bodies("ids", Question{ID: id}); len(got) != 1 || "ID:"+got[0] != id {
 			t.Errorf("with the id %s: %q", id, got)
 		}
@@ -63,7 +64,7 @@ func TestBrowseInPages(t *testing.T) {
 	r.wantBodies("copies", "1", "12")
 	page, err := r.b.Browse(t.Context(), "q", Question{Most: 3})
 	if err != nil || page.Messages[1].Consumer != sub || page.Messages[2].Consumer != nil {
-		t.Errorf("%v: who has the messages: %+v", err, page.Messages)
+		t.Errorf("error %v, or wrong consumers in %+v", err, page.Messages)
 	}
 	if page, err := r.b.Browse(t.Context(), "q", Question{Most: 1, Bare: true}); err != nil || len(page.Messages) != 1 || page.Messages[0].Message.ID != "ID:1" || page.Messages[0].Message.Body != nil {
 		t.Errorf("without bodies: %+v, %v", page.Messages, err)
@@ -79,7 +80,8 @@ func TestBrowseInPages(t *testing.T) {
 	}
 }
 
-// TestRemoveMessages removes by selector, place and id, also from a paused queue, and leaves what a consumer has.
+// TestRemoveMessages removes messages by selector, place and id from a paused queue. Messages that
+// a consumer holds stay.
 func TestRemoveMessages(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -117,7 +119,8 @@ func TestRemoveMessages(t *testing.T) {
 	r.wantBodies("q", "1", "8")
 }
 
-// TestMoveMessages moves to a queue and to a topic with subscribers, and leaves what nobody would keep.
+// TestMoveMessages moves messages to a queue and to a topic. Messages stay if the topic has no
+// subscription to store them.
 func TestMoveMessages(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("client")
@@ -140,7 +143,7 @@ func TestMoveMessages(t *testing.T) {
 	d.subscribe(Spec{Destination: queueNamed("b"), Prefetch: 10})
 	for _, m := range d.expect("1", "2") {
 		if m.Original() != queueNamed("a") {
-			t.Errorf("%s does not say where it was sent first: %v", bodyOf(m), m.Original())
+			t.Errorf("%s has the original destination %v, want queue a", bodyOf(m), m.Original())
 		}
 	}
 	if _, err := r.b.Move(t.Context(), "b", Selection{}, queueNamed("b")); KindOf(err) != KindInvalidArgument {
@@ -152,8 +155,8 @@ func TestMoveMessages(t *testing.T) {
 	r.wantBodies("c", "2")
 }
 
-// TestOperationsLeaveLaterMessages: what comes after the look at a queue is not meant, be it stored or not; and copies
-// are not copied again.
+// An operation with UpTo ignores later messages, whether or not they are persistent. Copy does not
+// copy its own copies.
 func TestOperationsLeaveLaterMessages(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -178,7 +181,8 @@ func TestOperationsLeaveLaterMessages(t *testing.T) {
 	}
 }
 
-// TestMoveIsOverThoughAllStays: many messages in memory that nothing would keep elsewhere are looked at once.
+// A move examines each message once and ends, even if none of many non-persistent messages has a
+// target.
 func TestMoveEndsIfNothingCanMove(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -193,7 +197,7 @@ func TestMoveEndsIfNothingCanMove(t *testing.T) {
 	}
 }
 
-// TestRetrySomeMessages sends one dead letter back.
+// TestRetrySomeMessages retries one of several dead letters.
 func TestRetrySomeMessages(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -215,12 +219,13 @@ func TestRetrySomeMessages(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if got, err := r.b.SendBack(t.Context(), "by hand", Selection{}); got != (Change{}) || err != nil {
-		t.Errorf("a dead letter that was moved by hand: %+v, %v", got, err)
+		t.Errorf("retry of a dead letter that an operator moved: %+v, %v", got, err)
 	}
 	r.wantBodies("ActiveMQ.DLQ", "3")
 }
 
-// TestOperationsOnALongQueue works where most of the queue is behind the window, beside a consumer that drains it.
+// TestOperationsOnALongQueue removes and moves messages beyond the window, while a consumer drains
+// the queue.
 func TestOperationsOnALongQueue(t *testing.T) {
 	const messages = 5000
 	r := newRig(t, func(c *Config) {
@@ -252,7 +257,7 @@ func TestOperationsOnALongQueue(t *testing.T) {
 		select {
 		case m := <-d.got:
 			if seen[bodyOf(m)] {
-				t.Fatalf("%s came twice", bodyOf(m))
+				t.Fatalf("%s was delivered twice", bodyOf(m))
 			}
 			seen[bodyOf(m)] = true
 			sub.Ack(m, false, nil, nil)

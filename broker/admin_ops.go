@@ -11,18 +11,19 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Create makes a queue or a topic, unless it is there. What no policy allows is refused.
+// Create creates a queue or a topic unless it exists. It returns an error if the destination
+// exceeds a limit of its policy.
 func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	const op = "create"
 	r := b.current()
 	if r == nil {
-		return &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	if err := checkName(op, d); err != nil {
 		return err
 	}
 	if d.Kind.IsTemp() || wildcard.IsPattern(d.Name) || d.Composite() {
-		return errorf(KindInvalidDestination, op, "%s: want the name of one queue or topic", d)
+		return errorf(KindInvalidDestination, op, "%s: name a single queue or topic that is not temporary, without wildcards or commas", d)
 	}
 	if d.Kind == message.Topic {
 		return r.declareTopic(op, d)
@@ -31,12 +32,12 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 	return err
 }
 
-// DeleteTopic deletes a topic that nobody listens to.
+// DeleteTopic deletes a topic that has no subscriptions.
 func (b *Broker) DeleteTopic(name string) error {
 	const op = "delete"
 	r, d := b.current(), message.Destination{Kind: message.Topic, Name: name}
 	if r == nil {
-		return &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	if _, t := r.find(d); t == nil {
 		return errorf(KindInvalidDestination, op, "%s does not exist", d)
@@ -48,11 +49,11 @@ func (b *Broker) DeleteTopic(name string) error {
 	return nil
 }
 
-// subscribed returns the mailbox of a durable subscription.
+// lookupDurable returns the mailbox of a durable subscription.
 func (b *Broker) lookupDurable(op, client, name string) (*master, *mailbox, error) {
 	r := b.current()
 	if r == nil {
-		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	reg := &r.registry
 	reg.mu.RLock()
@@ -63,18 +64,18 @@ func (b *Broker) lookupDurable(op, client, name string) (*master, *mailbox, erro
 	return r, nil, activeMQError(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
 }
 
-// CreateDurable makes a durable subscription whose client has not come yet.
+// CreateDurable creates a durable subscription without a connected client.
 func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) error {
 	const op = "subscribe"
 	r := b.current()
 	if r == nil {
-		return &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	if want.Client == "" || want.Name == "" {
-		return errorf(KindInvalidArgument, op, "a durable subscription has a client id and a name")
+		return errorf(KindInvalidArgument, op, "a durable subscription needs a client id and a name")
 	}
 	if _, _, err := b.lookupDurable(op, want.Client, want.Name); err == nil {
-		return errorf(KindInUse, op, "client %q has a subscription %q already", want.Client, want.Name)
+		return errorf(KindInUse, op, "client %q already has a subscription %q", want.Client, want.Name)
 	}
 	c := r.internalConn(want.Client)
 	defer c.Close()
@@ -85,8 +86,8 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 	return c.await(ctx, func(done func(error)) error { s.Close(done); return nil })
 }
 
-// DeleteDurable deletes a durable subscription with all that waits for it, which BringBack brings back.
-// An active one is refused.
+// DeleteDurable deletes a durable subscription with its pending messages. BringBack can restore
+// them. An active subscription is refused.
 func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	r, box, err := b.lookupDurable("unsubscribe", client, name)
 	if err != nil {
@@ -96,14 +97,15 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	return r.dropDurable(ctx, op, box, func() *exit { return r.exitAll(ctx, op, box, ReasonDeleted) })
 }
 
-// internalProtocol is the protocol of the connections that self returns.
+// internalProtocol is the protocol of the connections that internalConn returns.
 const internalProtocol = "broker"
 
-// self begins a connection of the broker itself, which nobody sees. It ends with Close.
+// internalConn opens a connection for the broker's own use. The connection is not listed in
+// Connections. The caller must close it.
 func (r *master) internalConn(client string) *Conn {
 	c := newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:"), ClientID: client, Protocol: internalProtocol}, out: discardOutlet{}, since: r.cfg.Now()})
 	c.ctx, c.cancel = context.WithCancel(r.ctx)
-	c.producerSet.named.Store(true) // nobody is told of a producer
+	c.producerSet.named.Store(true) // suppresses producer advisories
 	return c
 }
 
@@ -119,17 +121,17 @@ func (c *Conn) await(ctx context.Context, request func(done func(error)) error) 
 	case <-ctx.Done():
 		return &Error{Kind: KindUnknown, Err: ctx.Err()}
 	case <-c.r.ctx.Done():
-		return &Error{Kind: KindUnknown, Detail: "the broker stops"}
+		return &Error{Kind: KindUnknown, Detail: "the broker is stopping"}
 	}
 }
 
-// Post sends a message in the name of the broker, and returns when it is confirmed. A message
-// without an ID gets one, which is returned. No permission is checked. With Config.UserIDs the
-// message names the user of WithUser as its sender.
+// Post sends a message on an internal connection, and returns when the message is confirmed. It
+// returns the message's ID, which it generates if m has none. No permission is checked. With
+// Config.UserIDs, the message names the user of WithUser as its sender.
 func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err error) {
 	r := b.current()
 	if r == nil {
-		return "", &Error{Kind: KindNotMaster, Op: "send", Detail: "the broker does not serve"}
+		return "", &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
 	c := r.internalConn("")
 	defer c.Close()
@@ -143,12 +145,13 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
 }
 
-// postAll sends messages, which it may change, in the name of the broker, and returns how many are confirmed: all, unless there is an error. The log
-// flushes many of them at once.
+// postAll sends messages on an internal connection, and may modify them. It returns the number of
+// confirmed messages, which is len(all) unless there is an error. The sends are pipelined, so that
+// one log flush covers many of them.
 func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int, err error) {
 	r := b.current()
 	if r == nil {
-		return 0, &Error{Kind: KindNotMaster, Op: "send", Detail: "the broker does not serve"}
+		return 0, &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
 	c := r.internalConn("")
 	defer c.Close()
@@ -175,14 +178,14 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 		case <-ctx.Done():
 			return done, &Error{Kind: KindUnknown, Op: "send", Err: ctx.Err()}
 		case <-r.ctx.Done():
-			return done, &Error{Kind: KindUnknown, Op: "send", Detail: "the broker stops"}
+			return done, &Error{Kind: KindUnknown, Op: "send", Detail: "the broker is stopping"}
 		}
 	}
 	return done, err
 }
 
-// Copy sends copies of messages to another destination, and says how many. What comes to the
-// queue meanwhile is not copied.
+// Copy sends copies of the selected messages to another destination, and returns their number.
+// Messages that arrive during the operation are not copied.
 func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.Destination) (int, error) {
 	const op = "copy"
 	match, after, last, err := s.matcher(op)
@@ -228,14 +231,15 @@ func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.
 	}
 }
 
-// ErrNoConnection says that there is no connection of an id.
-var ErrNoConnection = errors.New("there is no such connection")
+// ErrNoConnection means that no connection has the given id.
+var ErrNoConnection = errors.New("no such connection")
 
-// Disconnect ends a connection: its client is told that an operator wants it.
+// Disconnect closes a connection. The client receives an error that says that an operator closed
+// it.
 func (b *Broker) Disconnect(id string) error {
 	r := b.current()
 	if r == nil {
-		return &Error{Kind: KindNotMaster, Op: "disconnect", Detail: "the broker does not serve"}
+		return &Error{Kind: KindNotMaster, Op: "disconnect", Detail: "this node is not the master"}
 	}
 	r.conns.Lock()
 	c := r.conns.ids[id]
@@ -243,11 +247,12 @@ func (b *Broker) Disconnect(id string) error {
 	if c == nil {
 		return &Error{Kind: KindNotFound, Op: "disconnect", Detail: id, Err: ErrNoConnection}
 	}
-	c.fail(errorf(KindInternal, "disconnect", "an operator has ended the connection"))
+	c.fail(errorf(KindInternal, "disconnect", "an operator has closed the connection"))
 	return nil
 }
 
-// ResetStatistics begins to count anew: for one destination, or for all and all connections with the zero one.
+// ResetStatistics resets the counters of a destination. If d is zero, it resets those of all
+// destinations and connections.
 func (b *Broker) ResetStatistics(d message.Destination) {
 	r := b.current()
 	if r == nil {
@@ -274,9 +279,9 @@ func (b *Broker) ResetStatistics(d message.Destination) {
 	}
 }
 
-// Holding returns the prepared transactions that lock messages of a queue, or send to it.
+// Holding returns the prepared XA branches that lock messages of a queue or send to it.
 func (b *Broker) Holding(name string) (all []store.Branch, err error) {
-	r, box, err := b.lookupQueue("look for transactions", name)
+	r, box, err := b.lookupQueue("list transactions", name)
 	if err != nil {
 		return nil, err
 	}

@@ -2,8 +2,8 @@ package broker
 
 import "testing"
 
-// A purge counts what is with consumers until it is settled or comes back. Then it is
-// gone.
+// After a purge, delivered messages count as pending until they are settled or returned. They are
+// not redelivered.
 func TestPurgeWhileAcknowledged(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -23,7 +23,7 @@ func TestPurgeWhileAcknowledged(t *testing.T) {
 	}
 	r.quiet()
 	if n := r.depth(q); n != 3 {
-		t.Errorf("%d messages are with the consumer, not 3", n)
+		t.Errorf("the consumer holds %d messages, want 3", n)
 	}
 	if err := wait(t, tx.Commit); err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestPurgeWhileAcknowledged(t *testing.T) {
 	a.send(volatileMessage(q, "4"), nil)
 	r.quiet()
 	if n := r.depth(q); n != 1 {
-		t.Errorf("%d messages, not 1", n)
+		t.Errorf("%d messages, want 1", n)
 	}
 	b.subscribe(Spec{Destination: q})
 	b.expect("4")

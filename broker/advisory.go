@@ -11,16 +11,15 @@ import (
 // advisoryType is the JMSType of an advisory.
 const advisoryType = "Advisory"
 
-// advisoryKinds are the kinds of a destination in the names of advisory topics.
+// advisoryKinds are the spellings of destination kinds in the names of advisory topics.
 var advisoryKinds = [...]string{message.Queue: "Queue", message.Topic: "Topic", message.TempQueue: "TempQueue", message.TempTopic: "TempTopic"}
 
-// advisoryTopics say where an event is told: of the destination, its kind and
-// its name follow. ActiveMQ takes temporary ones together with the others of
-// their kind for some, and apart for others.
+// advisoryTopics describes the advisory topic of each event kind. For some events, ActiveMQ names a
+// temporary destination with the kind Queue or Topic. For others, it uses TempQueue or TempTopic.
 var advisoryTopics = [...]struct {
 	prefix string
-	of     bool // the destination's kind and name follow
-	apart  bool // temporary ones have a kind of their own
+	of     bool // the destination's kind and name follow the prefix
+	apart  bool // temporary destinations use TempQueue and TempTopic
 }{
 	ConnectionStarted: {"Connection", false, false}, ConnectionStopped: {"Connection", false, false},
 	ConsumerAdded: {"Consumer.", true, false}, ConsumerRemoved: {"Consumer.", true, false},
@@ -33,7 +32,7 @@ var advisoryTopics = [...]struct {
 	SubscriptionRemoved: {"Consumer.", true, false},
 }
 
-// advisoryTopic gives the topic that an event is told on.
+// advisoryTopic returns the topic on which an event is published.
 func advisoryTopic(e *Event) message.Destination {
 	d := e.Destination
 	name := advisoryPrefix
@@ -57,9 +56,9 @@ func advisoryTopic(e *Event) message.Destination {
 	return message.Destination{Kind: message.Topic, Name: name}
 }
 
-// message makes the advisory of an event, with the properties that ActiveMQ
-// sets (misspelled as there) and a few that say what its body says in ActiveMQ.
-// A protocol that has the body builds it from these.
+// message builds the advisory for an event. It sets ActiveMQ's properties, with ActiveMQ's
+// misspellings, and adds properties for the data that ActiveMQ puts into the body. A protocol that
+// needs that body builds it from these properties.
 func (a *advisor) message(e *Event, to message.Destination) *message.Message {
 	a.sequence++
 	kept := *e
@@ -67,7 +66,7 @@ func (a *advisor) message(e *Event, to message.Destination) *message.Message {
 		ID: a.id + strconv.FormatUint(a.sequence, 10), Destination: to, Type: advisoryType,
 		Timestamp: a.r.now(), Attached: &kept,
 	}
-	if e.Kind == NoConsumers { // it is the message itself
+	if e.Kind == NoConsumers { // the advisory is the message itself
 		c := *e.Message
 		c.Original, c.Destination, c.Attached = e.Destination, to, &kept
 		return &c
@@ -100,7 +99,7 @@ func (a *advisor) message(e *Event, to message.Destination) *message.Message {
 	return m
 }
 
-// properties are those of an advisory.
+// properties collects the message properties of an advisory.
 type properties []message.Property
 
 func (p *properties) text(name, value string) {
@@ -113,8 +112,8 @@ func (p *properties) number(name string, n int) {
 	*p = append(*p, message.Property{Name: name, Value: int32(n)})
 }
 
-// about says which message, consumer, producer and connection an event is
-// about.
+// addIdentifiers adds the properties that identify the event's message, consumer, producer and
+// connection.
 func (p *properties) addIdentifiers(e *Event) {
 	if e.Message != nil {
 		p.text("orignalMessageId", e.Message.ID)
@@ -143,7 +142,7 @@ func (p *properties) addIdentifiers(e *Event) {
 	}
 }
 
-// consumer says what a consumer has asked for, where that is not the usual.
+// consumer adds the consumer's id, its prefetch, and its options that differ from the defaults.
 func (p *properties) consumer(s *Subscription) {
 	spec := &s.spec
 	p.text("consumerId", s.ID())

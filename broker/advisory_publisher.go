@@ -9,23 +9,23 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// maxAdvisories bounds the events that wait to become advisories. More of them
-// are lost, and the log says how many. What others cannot work without is not lost:
-// Java clients send to no temporary destination that they have not heard of, and bridges
-// forward nothing to consumers that they have not heard of.
+// maxAdvisories limits the events that are queued for publication as advisories. Further events are
+// dropped, and their number is logged. Essential events are never dropped: Java clients send only
+// to temporary destinations that were advised, and bridges forward only to consumers that were
+// advised.
 const maxAdvisories = 10000
 
-// An advisor publishes what happens as ActiveMQ's advisory messages. Events are
-// told on any goroutine, with any lock held; its own one publishes them. While
-// nobody subscribes to advisories of its subject an event costs it a look at a number.
+// An advisor publishes events as ActiveMQ's advisory messages, on its own goroutine. Any goroutine
+// may enqueue an event, with any lock held. An event whose subject has no subscribers costs one
+// atomic load.
 type advisor struct {
 	r        *master
 	off      bool
-	watchers [len(advisorySubjects)]atomic.Int64 // live subscriptions that may take advisories of each subject
+	watchers [len(advisorySubjects)]atomic.Int64 // for each subject, the number of non-durable subscriptions that may receive its advisories
 	waiting  atomic.Int64
 	lost     atomic.Int64
 	inbox    inbox[Event]
-	id       string // of its messages, without their number
+	id       string // prefix of the advisories' message ids
 	sequence uint64
 }
 
@@ -35,7 +35,7 @@ func (a *advisor) init(r *master) {
 	a.inbox.init()
 }
 
-// tell takes an event. It does not block.
+// enqueue queues an event for publication. It does not block.
 func (a *advisor) enqueue(e Event) {
 	comes := e.Kind == ConsumerAdded && e.Consumer.advised != 0
 	if !comes && (a.watchers[subject(&e)].Load() == 0 || isAdvisory(e.Destination)) || a.off {
@@ -74,7 +74,7 @@ func (a *advisor) run() {
 		}
 		clear(events)
 		if n := a.lost.Swap(0); n > 0 {
-			a.r.cfg.Logger.Warn("advisories were lost: more happened than could be published", "messages", n, "limit", maxAdvisories)
+			a.r.cfg.Logger.Warn("Advisories were dropped: events occurred faster than they could be published", "messages", n, "limit", maxAdvisories)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (a *advisor) handle(e *Event) {
 		}
 	}
 	if isAdvisory(e.Destination) || e.Kind.ofProducer() && e.Destination.IsZero() {
-		return // ActiveMQ tells nothing of producers without a destination either
+		return // ActiveMQ does not advise anonymous producers either
 	}
 	to := advisoryTopic(e)
 	t, watchers := a.subscribers(to)
@@ -106,8 +106,8 @@ func (a *advisor) handle(e *Event) {
 	}
 }
 
-// confide tells of an event with a message. Those who may not read from its destination are
-// told which one it is, and not what it says.
+// publishRestricted publishes an event that contains a message. Subscribers who may not read the
+// message's destination receive only its id, destination and timestamp.
 func (a *advisor) publishRestricted(e *Event, to message.Destination, all []*source) {
 	var trusted, others []*source
 	for _, l := range all {
@@ -127,16 +127,16 @@ func (a *advisor) publishRestricted(e *Event, to message.Destination, all []*sou
 	}
 }
 
-// give has live subscriptions get a message.
+// publishTo posts a message to non-durable topic subscriptions.
 func publishTo(m *message.Message, to []*source) {
 	for _, l := range to {
 		l.box.shard.inbox.post(event{kind: evPublish, sources: []*source{l}, msg: m})
 	}
 }
 
-// audience gives an advisory topic, which is there if somebody has named it, or
-// else the subscriptions with wildcards that match it: the topic is not made for
-// them, there would be one more for each destination that ever was.
+// subscribers returns an advisory topic if it exists, or else the wildcard subscriptions that match
+// its name. The topic is not created for wildcard subscriptions, because that would leave advisory
+// topics for every destination that ever existed.
 func (a *advisor) subscribers(to message.Destination) (*topic, []*source) {
 	reg := &a.r.registry
 	reg.mu.RLock()
@@ -153,8 +153,8 @@ func (a *advisor) subscribers(to message.Destination) (*topic, []*source) {
 	return nil, watchers
 }
 
-// replay tells a new subscriber to advisories what is there already, as
-// ActiveMQ does: its clients learn so which temporary destinations there are.
+// replay sends a new advisory subscriber the advisories of the existing objects, as ActiveMQ does.
+// Java clients learn about temporary destinations in this way.
 func (a *advisor) replay(s *Subscription) {
 	reg := &a.r.registry
 	reg.mu.RLock()
@@ -178,9 +178,10 @@ func (a *advisor) replay(s *Subscription) {
 	a.emitExisting(s.advised, emit)
 }
 
-// introduces returns what the beginning of a subscription waits for: a client that asks for
-// destinations must know those that are there when it is told that it listens. It sends to no
-// temporary one before it has heard of it, and programs ask its list of queues right away.
+// newReplayDone returns the channel on which Subscribe waits for the replay, or nil if it need not
+// wait. A subscriber to destination advisories must have received the existing destinations when
+// Subscribe returns. A Java client sends only to temporary destinations that were advised, and
+// applications query its list of queues right after connecting.
 func (a *advisor) newReplayDone(s *Subscription) chan struct{} {
 	if !slices.ContainsFunc(advisorySubjects[:4], s.advised.has) {
 		return nil
@@ -188,7 +189,8 @@ func (a *advisor) newReplayDone(s *Subscription) chan struct{} {
 	return make(chan struct{})
 }
 
-// introduced lets a subscription go on when its shard has handed out what it was given.
+// signalReplayDone lets Subscribe return after the subscription's shard has dispatched the replayed
+// advisories.
 func (a *advisor) signalReplayDone(s *Subscription) {
 	a.r.registry.mu.RLock()
 	box := s.box
@@ -199,13 +201,13 @@ func (a *advisor) signalReplayDone(s *Subscription) {
 	}
 	inbox := &box.shard.inbox
 	inbox.post(event{kind: evFunc, box: box, call: func() {
-		// Between two rounds everything is handed out.
+		// The shard dispatches between two rounds of events.
 		inbox.post(event{kind: evFunc, box: box, call: func() { close(s.replayDone) }})
 	}})
 }
 
-// present tells what is there of some subjects, and looks at nothing else: all clients
-// subscribe at about the same time after a change of master.
+// emitExisting emits an event for each existing object of the given subjects. It skips other
+// subjects, because all clients subscribe at about the same time after a failover.
 func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 	reg := &a.r.registry
 	if of.has("TempQueue") || of.has("TempTopic") {
@@ -256,7 +258,8 @@ func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 	}
 }
 
-// watches notes a live subscription that may take advisories, or its end.
+// countWatcher counts a subscription that may receive advisories. n is 1 when it starts and -1 when
+// it ends.
 func (a *advisor) countWatcher(s *Subscription, n int64) {
 	for i := range a.watchers {
 		if s.advised&(1<<i) != 0 {
@@ -265,7 +268,7 @@ func (a *advisor) countWatcher(s *Subscription, n int64) {
 	}
 }
 
-// adviseAbout gives the subjects of the advisories that a subscription may get.
+// matchingSubjects returns the subjects of the advisories that a subscription may receive.
 func (s *Subscription) matchingSubjects() (of subjects) {
 	if s.browser != nil || s.spec.durable() {
 		return 0
@@ -284,25 +287,26 @@ func (s *Subscription) matchingSubjects() (of subjects) {
 
 const advisoryPrefix = "ActiveMQ.Advisory."
 
-// isAdvisory reports whether d is an advisory topic, or all of several.
+// isAdvisory reports whether d is an advisory topic, or a list that begins with one.
 func isAdvisory(d message.Destination) bool {
 	return d.Kind == message.Topic && strings.HasPrefix(d.Name, advisoryPrefix)
 }
 
-// advisorySubjects are what stands behind the prefix in the names of advisory topics.
+// advisorySubjects are the name elements that follow advisoryPrefix in advisory topics.
 var advisorySubjects = [...]string{
 	"Queue", "Topic", "TempQueue", "TempTopic", "Connection", "Consumer", "Producer", "Expired", "NoConsumer", "MessageDLQd",
 	"MessageDiscarded", "MessageDelivered", "MessageDispatched", "MessageConsumed", "SlowConsumer", "FastProducer", "FULL", virtualSubject,
 }
 
-// subjects are a set of advisorySubjects.
+// subjects is a bit set of advisorySubjects.
 type subjects uint32
 
 func (of subjects) has(subject string) bool {
 	return of&(1<<slices.Index(advisorySubjects[:], subject)) != 0
 }
 
-// subjectsOf says for each kind of event which subject it has; destinations have their own.
+// subjectsOf maps an event kind to the index of its subject. The subject of a destination event
+// depends on the kind of destination; see subject.
 var subjectsOf = func() (list [len(advisoryTopics)]int) {
 	for kind, t := range advisoryTopics {
 		list[kind] = slices.Index(advisorySubjects[:], strings.TrimSuffix(t.prefix, "."))
@@ -310,7 +314,7 @@ var subjectsOf = func() (list [len(advisoryTopics)]int) {
 	return list
 }()
 
-// subject gives the index of an event's subject.
+// subject returns the index of an event's subject.
 func subject(e *Event) int {
 	if e.Kind == DestinationAdded || e.Kind == DestinationRemoved {
 		return slices.Index(advisorySubjects[:4], advisoryKinds[e.Destination.Kind])
@@ -318,7 +322,7 @@ func subject(e *Event) int {
 	return subjectsOf[e.Kind]
 }
 
-// adviseAbout gives the subjects of the advisory topics that a name may match.
+// subjectsMatching returns the subjects of the advisory topics that a name or pattern may match.
 func subjectsMatching(name string) subjects {
 	for _, e := range []string{"ActiveMQ", "Advisory"} {
 		first, rest, more := strings.Cut(name, ".")

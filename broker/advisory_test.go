@@ -21,7 +21,7 @@ func (r *rig) watch(topics ...string) *client {
 	return w
 }
 
-// advisorIdle waits until all that was told has been published.
+// advisorIdle waits until all queued advisories are published.
 func (r *rig) advisorIdle() {
 	r.t.Helper()
 	r.quiet()
@@ -29,7 +29,8 @@ func (r *rig) advisorIdle() {
 	r.quiet()
 }
 
-// from takes the next delivery from a topic; what comes from others waits.
+// nextAdvisory returns the next delivery from one advisory topic. It keeps deliveries from other
+// topics for later calls.
 func (o *client) nextAdvisory(name string) *Delivery {
 	o.t.Helper()
 	for i, d := range o.others {
@@ -47,8 +48,8 @@ func (o *client) nextAdvisory(name string) *Delivery {
 	}
 }
 
-// advised takes the next advisories: "TOPIC name=value …" with the properties
-// that each wanted line names.
+// expectAdvisories checks the next advisories. Each line has the form "TOPIC name=value ..." and
+// lists the properties to compare.
 func (o *client) expectAdvisories(want ...string) {
 	o.t.Helper()
 	for _, line := range want {
@@ -66,13 +67,13 @@ func (o *client) expectAdvisories(want ...string) {
 	}
 }
 
-// silent holds that no advisory came.
+// expectNoAdvisory checks that no further advisory has arrived.
 func (o *client) expectNoAdvisory(r *rig) {
 	o.t.Helper()
 	r.advisorIdle()
 	o.nothing(r)
 	if len(o.others) > 0 {
-		o.t.Fatalf("%v came, too", o.others[0].Destination)
+		o.t.Fatalf("unexpected advisory on %v", o.others[0].Destination)
 	}
 }
 
@@ -98,8 +99,8 @@ func TestConsumerAdvisories(t *testing.T) {
 	w.expectAdvisories("Consumer.Topic.x&sbquo;queue://y event=ConsumerRemoved consumerCount=1")
 }
 
-// Nothing is made or sent for topics that nobody listens to, and there are no
-// advisories about advisories.
+// Advisory topics without subscribers are not created, and there are no advisories about advisory
+// topics.
 func TestAdvisoriesOnDemand(t *testing.T) {
 	r := newRig(t, nil)
 	w := r.watch("Consumer.Queue.q")
@@ -111,7 +112,7 @@ func TestAdvisoriesOnDemand(t *testing.T) {
 	w.expectNoAdvisory(r)
 	for _, d := range r.b.Destinations() {
 		if n := d.Destination.Name; strings.HasPrefix(n, advisoryPrefix) && n != advisoryPrefix+"Queue" && n != advisoryPrefix+"Consumer.Queue.q" {
-			t.Fatalf("%s was made", n)
+			t.Fatalf("%s was created", n)
 		}
 	}
 }
@@ -123,7 +124,8 @@ func TestNoAdvisories(t *testing.T) {
 	w.expectNoAdvisory(r)
 }
 
-// Producers of a protocol that does not name them are known by what they send.
+// If a protocol does not announce producers, the first send to a destination creates a producer
+// advisory.
 func TestProducerAdvisories(t *testing.T) {
 	r := newRig(t, nil)
 	w := r.watch("Producer.Queue.q", "Producer.Topic.t", "Producer.Topic.t.later")
@@ -157,8 +159,7 @@ func TestProducerAdvisories(t *testing.T) {
 	}
 }
 
-// Clients learn from what they are told when they come which temporary
-// destinations there are.
+// A new advisory subscriber receives the existing connections and temporary destinations.
 func TestAdvisoriesOfConnectionsAndDestinations(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("a")
@@ -261,8 +262,8 @@ func TestAdvisoriesOfLimits(t *testing.T) {
 	w.expectAdvisories("FastProducer.Queue.q clientId=a producerId="+a.c.ID()+":1:1", "FULL.Queue.q usageName=maxQueueMessages usageCount=1")
 }
 
-// Who watches all advisories with a wildcard does not leave a topic for each
-// destination that ever was.
+// A wildcard subscription to all advisories does not leave an advisory topic for each deleted
+// destination.
 func TestWatchingAdvisoriesLeavesNoTopics(t *testing.T) {
 	r := newRig(t, nil)
 	w := r.watch(">")
@@ -284,11 +285,11 @@ func TestWatchingAdvisoriesLeavesNoTopics(t *testing.T) {
 	}
 	r.advisorIdle()
 	if n := len(r.b.current().registry.allTopics()); n != before {
-		t.Fatalf("%d topics, there were %d", n, before)
+		t.Fatalf("%d topics, want %d", n, before)
 	}
 }
 
-// A subscription to advisories is told of what it asks for, and costs nothing for the rest.
+// A subscription counts only for the advisory subjects that its name can match.
 func TestSubjectsOfAdvisories(t *testing.T) {
 	for name, want := range map[string]string{
 		"ActiveMQ.Advisory.TempQueue": "TempQueue", "ActiveMQ.Advisory.Consumer.Queue.>": "Consumer", "ActiveMQ.Advisory.Consumer.*.a": "Consumer",
@@ -302,13 +303,14 @@ func TestSubjectsOfAdvisories(t *testing.T) {
 	for _, name := range []string{">", "ActiveMQ.>", "ActiveMQ.Advisory.>", "ActiveMQ.*.*.Queue.a"} {
 		for _, subject := range advisorySubjects {
 			if !subjectsMatching(name).has(subject) {
-				t.Errorf("%s is not told of %s", name, subject)
+				t.Errorf("%s does not match the subject %s", name, subject)
 			}
 		}
 	}
 }
 
-// However much happens, every client hears of temporary destinations: it sends to no other.
+// Advisories for temporary destinations are never dropped, because Java clients send only to
+// advised ones.
 func TestTemporaryDestinationsAreNeverMissed(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -324,28 +326,29 @@ func TestTemporaryDestinationsAreNeverMissed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	reported := map[any]bool{} // two topics have no common order
+	reported := map[any]bool{} // the order between two topics is undefined
 	for range 2 {
 		d, _ := await(t, b.got).Message.Property("orignalDestination")
 		reported[d] = true
 	}
 	if !reported[first.String()] || !reported[second.String()] {
-		t.Errorf("told of %v, not of %v and %v", reported, first, second)
+		t.Errorf("got advisories for %v, want %v and %v", reported, first, second)
 	}
 }
 
-// A program asks ActiveMQ's client for the queues as soon as it is connected.
+// Existing destinations are advised before Subscribe returns, because applications query them right
+// after connecting.
 func TestDestinationsAreKnownAtOnce(t *testing.T) {
 	r := newRig(t, nil)
 	r.connect("").sends(queueNamed("orders"), 1, 1)
 	b := r.connect("")
 	b.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Queue")})
 	if len(b.got) == 0 {
-		t.Error("the queue is not known when the subscription has begun")
+		t.Error("the queue was not advised before Subscribe returned")
 	}
 }
 
-// However much happens, a bridge hears of every consumer: it forwards nothing to others.
+// Consumer advisories are never dropped, because a bridge forwards only to advised consumers.
 func TestConsumersAreNeverMissed(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -357,12 +360,12 @@ func TestConsumersAreNeverMissed(t *testing.T) {
 	a.subscribe(Spec{Destination: topicNamed("t")}).Close(nil)
 	for _, want := range []string{"ConsumerAdded", "ConsumerRemoved"} {
 		if got, _ := await(t, b.got).Message.Property("event"); got != want {
-			t.Errorf("told of %v, not of %s", got, want)
+			t.Errorf("got event %v, want %s", got, want)
 		}
 	}
 }
 
-// After a change of master all clients subscribe to advisories at once.
+// After a failover, all clients subscribe to advisories at once.
 func TestManyClientsWatchTemporaryDestinations(t *testing.T) {
 	const clients = 1000
 	r := newRig(t, nil)
@@ -383,8 +386,8 @@ func TestManyClientsWatchTemporaryDestinations(t *testing.T) {
 	}
 }
 
-// A subscription whose connection ends before it is announced is not counted: advisories
-// would be made for nobody from then on.
+// A subscription whose connection closes before announce is not counted. Otherwise the broker would
+// keep generating advisories without a subscriber.
 func TestAnnounceAfterClose(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -392,6 +395,6 @@ func TestAnnounceAfterClose(t *testing.T) {
 	a.c.Close()
 	s.announce()
 	if n := r.b.current().advisor.watchers[slices.Index(advisorySubjects[:], "Connection")].Load(); n != 0 {
-		t.Errorf("%d subscriptions are counted, there are none", n)
+		t.Errorf("%d subscriptions are counted, want 0", n)
 	}
 }

@@ -6,59 +6,63 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// The interfaces of this file are what a protocol's conversation calls, in the order in
-// which it comes to need it. They are here to be read: a conversation uses Conn,
-// Subscription and Tx themselves, or declares the part that it needs.
+// The interfaces in this file summarize the API for protocol implementations, in the order in which
+// a protocol needs the methods. They are documentation. A protocol uses Conn, Subscription and Tx
+// directly, or declares the subset that it needs.
 //
-// A conversation is an [Outlet]. [Broker.Connect] lets it in and returns a [Conn].
+// A protocol connection implements [Outlet]. [Broker.Connect] authenticates it and returns a
+// [Conn].
 //
-//   - No error: the request is accepted, and done is called later, once, in the order of the
-//     requests of its line. Answer the client there.
-//   - An error has a [Kind], see [KindOf]. A table in the protocol turns kinds into its
-//     codes. After [ErrUnknown] and [ErrNotMaster] nothing is answered: close the
-//     socket, and the client asks the next master.
-//   - Outlet.Deliver gets the messages, and must not block. Delivery.Sub.Value() is what the
-//     Spec had, so no map is needed. Call Delivery.Written when the message has left, and set
-//     Delivery.Message to nil then.
-//   - Ask Broker.Leased right before the socket is written to, for messages and answers.
+//   - If a request returns no error, it is accepted. done is called exactly once, in the order of
+//     the request queue. Respond to the client in done.
+//   - Every error has a [Kind]; see [KindOf]. The protocol maps kinds to its codes in one table.
+//     After [ErrUnknown] and [ErrNotMaster], close the socket without a response. The client then
+//     retries on the next master.
+//   - Outlet.Deliver receives the messages and must not block. Delivery.Sub.Value() returns
+//     Spec.Value, so the protocol needs no map of subscriptions. After writing a message, call
+//     Delivery.Written and set Delivery.Message to nil.
+//   - Check Broker.Leased immediately before each write to the socket, for both messages and
+//     responses.
 
-// A Line is a line of requests. One goroutine at a time makes them; acknowledgements and
-// Close may come from another one while that is blocked in Send or Commit.
+// A Line is a request queue of a connection. One goroutine at a time submits requests. While that
+// goroutine is blocked in Send or Commit, another one may acknowledge and call Close.
 type Line interface {
-	// Session returns another line of the same connection.
+	// Session returns another request queue of the same connection.
 	Session() *Conn
-	// TempDestination makes a temporary destination, DeleteTemp deletes it.
+	// TempDestination creates a temporary destination, and DeleteTemp deletes it.
 	TempDestination(kind message.Kind, name string) (message.Destination, error)
 	DeleteTemp(message.Destination) error
-	// AddProducer and RemoveProducer are for protocols that name their producers.
+	// AddProducer and RemoveProducer are for protocols that announce their producers.
 	AddProducer(id string, to message.Destination)
 	RemoveProducer(id string)
-	// Ready says whether a send would block, SendFrom sends: with a Producer what comes twice
-	// after a failover is found.
+	// Ready reports whether a send would block. SendFrom sends a message. Its Producer enables
+	// duplicate detection across a failover.
 	Ready(bytes int, persistent bool) <-chan struct{}
 	SendFrom(Producer, *message.Message, *Tx, func(done error)) error
 	Subscribe(Spec) (*Subscription, error)
 	RemoveDurable(client, name string, done func(error))
 	Begin() (*Tx, error)
-	// Close ends the connection, whatever is still open.
+	// Close ends the connection with all its subscriptions and transactions.
 	Close()
 }
 
 // A Consumer is one subscription.
 type Consumer interface {
 	Value() any
-	// Settle takes every acknowledgement of every protocol; see Result.
+	// Settle handles all kinds of acknowledgement of all protocols; see Result.
 	Settle(first, last uint64, how Outcome, tx *Tx, done func(error))
-	// SetPrefetch and Flow say how much more may come.
+	// SetPrefetch and Flow control the consumer's credit.
 	SetPrefetch(int)
 	Flow(n int, wait time.Duration, empty func()) error
-	// Close gives back what is outstanding as Returned, CloseAfter as the client reports it.
+	// Close returns the outstanding deliveries as Returned. CloseAfter uses the client's report of
+	// its last processed delivery.
 	Close(done func(error))
 	CloseAfter(last int64, done func(error))
 }
 
-// A Transaction is local to its connection. What is sent and settled with it happens at
-// Commit. Fail is for a request in it that was refused without an answer.
+// A Transaction is local to its connection. Its sends and acknowledgements take effect at Commit.
+// Call Fail if a request in the transaction was refused and the client gets no response to that
+// request.
 type Transaction interface {
 	Fail(error)
 	Commit(done func(error))

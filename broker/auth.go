@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A pass is who somebody has proved to be, and the configuration that says so. Another one
-// takes its place when that changes.
+// A principal is an authenticated user together with the access configuration that authenticated
+// the user. A change of the configuration replaces the principal.
 type principal struct {
 	guard *access.Guard
 	user  *access.Identity
@@ -20,21 +20,21 @@ type principal struct {
 	// that existed when the message was scheduled is missing after a failover.
 	anyTopic bool
 
-	final bool // it is not renewed: it is for one piece of deferred work, or its user was removed
+	final bool // never refreshed: the principal serves one piece of deferred work, or its user was removed
 }
 
-// longestName is how much of a name the logs have, in characters, if nobody gets in by it: a
-// stranger must not fill them.
+// maxLoggedName is the number of characters that are logged of a user name whose login failed. The
+// limit keeps an unauthenticated client from filling the logs.
 const maxLoggedName = 200
 
-// A Login is a user who was let in before the connection begins.
+// A Login is the result of authenticating a user before Connect.
 type Login struct {
 	principal *principal
 	user      string
 }
 
-// LogIn lets a user in, or refuses, for protocols that ask for the password before they know the client id.
-// Connect takes the result as ConnInfo.Login.
+// LogIn authenticates a user. It is for protocols that receive the password before the client id.
+// Pass the result to Connect as ConnInfo.Login.
 func (b *Broker) LogIn(info ConnInfo) (*Login, error) {
 	r := b.current()
 	if r == nil {
@@ -48,11 +48,11 @@ func (b *Broker) LogIn(info ConnInfo) (*Login, error) {
 }
 
 func notServing() error {
-	return &Error{Kind: KindNotMaster, Op: "connect", Detail: "the broker does not serve"}
+	return &Error{Kind: KindNotMaster, Op: "connect", Detail: "this node is not the master"}
 }
 
-// enter lets a user in, or refuses with the same text, after the same time, whether there is
-// such a user. The password is gone afterwards.
+// authenticate checks the credentials in info and clears the password. A refusal has the same text
+// and the same delay whether or not the user exists.
 func (b *Broker) authenticate(r *master, info *ConnInfo) (*principal, error) {
 	a := access.Attempt{Password: info.Password, TLS: info.TLS, Remote: info.Remote, Gone: info.Gone}
 	info.User, info.Password, info.TLS = access.WithoutToken(info.User), "", nil
@@ -75,8 +75,8 @@ func (b *Broker) authenticate(r *master, info *ConnInfo) (*principal, error) {
 		return &principal{guard: guard, user: id}, nil
 	}
 	select {
-	case <-info.Gone: // perhaps before the password was looked at
-		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the client has gone"}
+	case <-info.Gone: // possibly before the password was checked
+		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the client has disconnected"}
 	default:
 	}
 	info.User = fmt.Sprintf("%.*s", maxLoggedName, info.User)
@@ -97,18 +97,19 @@ func (b *Broker) authenticate(r *master, info *ConnInfo) (*principal, error) {
 	return nil, &Error{Kind: KindSecurity, Detail: err.Error()}
 }
 
-// accessKinds are those of the permissions.
+// accessKinds maps destination kinds to the kinds that permissions use.
 var accessKinds = [...]access.Kind{
 	message.Queue: access.Queue, message.Topic: access.Topic, message.TempQueue: access.TempQueue, message.TempTopic: access.TempTopic,
 }
 
-// may returns an error if the user has not got a right to a destination. The broker
-// itself, and nil, may do everything.
+// may returns an error if the user lacks a permission for a destination. Internal connections and a
+// nil Conn have all permissions.
 func (c *Conn) may(right access.Right, d message.Destination) error {
 	return c.checkAccess((*access.Guard).Check, right, d)
 }
 
-// mayAll is may for a name whose wildcards are not asked for one by one.
+// mayAll is like may, but requires the permission for each name of a list and for every destination
+// that a wildcard can match.
 func (c *Conn) mayAll(right access.Right, d message.Destination) error {
 	list, err := d.Split()
 	if err != nil {
@@ -126,7 +127,7 @@ type accessCheck func(*access.Guard, *access.Identity, access.Right, access.Dest
 
 func (c *Conn) checkAccess(check accessCheck, right access.Right, d message.Destination) error {
 	if !c.authEnabled() || int(d.Kind) >= len(accessKinds) {
-		return nil // a kind that is none is refused by checkName
+		return nil // checkName refuses an invalid kind
 	}
 	p := c.principal.Load()
 	err := check(p.guard, p.user, right, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name})
@@ -140,18 +141,19 @@ func (c *Conn) checkAccess(check accessCheck, right access.Right, d message.Dest
 	return &Error{Kind: KindSecurity, Detail: err.Error()}
 }
 
-// judged reports whether rights are asked for: not of the broker itself, nor of nil.
+// authEnabled reports whether the connection's permissions are checked. It is false for internal
+// connections and for a nil Conn.
 func (c *Conn) authEnabled() bool { return c != nil && c.principal.Load() != nil }
 
-// A permit is that somebody may send to a destination.
+// A permit records that a principal may send to a destination.
 type permit struct {
 	by *principal
 	to message.Destination
 }
 
-// maySend asks whether the user may write to a destination, or to each of several with
-// commas between. Where a composite or virtual destination passes a message on takes no right:
-// the configuration sends it there, as in ActiveMQ.
+// maySend checks that the user may write to a destination, or to each destination of a
+// comma-separated list. As in ActiveMQ, the targets of a composite or virtual destination need no
+// write permission, because the configuration forwards the message.
 func (c *Conn) maySend(d message.Destination) error {
 	now := permit{c.principal.Load(), d}
 	if now.by == nil || now == c.lastPermit {
@@ -180,15 +182,15 @@ func (c *Conn) maySendOrRequest(d message.Destination) error {
 	return c.maySendAll(d)
 }
 
-// maySubscribe asks whether the user may read from all destinations of a subscription, and make
-// those that are not there.
+// maySubscribe checks that the user may read all destinations of a subscription, and may create
+// those that do not exist.
 func (c *Conn) maySubscribe(all []message.Destination, durable bool) error {
 	for _, d := range all {
 		if err := c.mayRead(d, durable); err != nil {
 			return err
 		}
 		if !durable && c.r.watches(d) || d.Kind.IsTopic() && wildcard.IsPattern(d.Name) {
-			continue // it makes nothing
+			continue // a wildcard creates no destination
 		}
 		if err := c.mayCreate(d); err != nil {
 			return err
@@ -197,8 +199,9 @@ func (c *Conn) maySubscribe(all []message.Destination, durable bool) error {
 	return nil
 }
 
-// mayRead asks for one destination of a subscription. What one with wildcards finds is asked
-// for again, but by a durable subscription, which gets messages while its user is not there.
+// mayRead checks the read permission for one destination of a subscription. A wildcard subscription
+// is checked again for each destination that it matches. A durable subscription receives messages
+// while its user is offline, so it needs the permission for the whole pattern now.
 func (c *Conn) mayRead(d message.Destination, durable bool) error {
 	if !durable && c.r.watches(d) {
 		return c.may(access.Read, d)
@@ -206,7 +209,7 @@ func (c *Conn) mayRead(d message.Destination, durable bool) error {
 	return c.checkAccess((*access.Guard).CheckAll, access.Read, d)
 }
 
-// mayMakeAll is mayMake for several destinations with commas between.
+// mayCreateAll is mayCreate for a comma-separated list of destinations.
 func (c *Conn) mayCreateAll(d message.Destination) error {
 	if !c.authEnabled() {
 		return nil
@@ -223,8 +226,8 @@ func (c *Conn) mayCreateAll(d message.Destination) error {
 	return nil
 }
 
-// MaySend returns the error that a message to a destination would get because of its user's
-// rights, for a protocol whose clients announce their producers. The zero destination is none.
+// MaySend returns the permission error that a send to d would get. It is for protocols whose
+// clients announce their producers. The zero destination is always allowed.
 func (c *Conn) MaySend(d message.Destination) error {
 	if d.IsZero() {
 		return nil
@@ -235,8 +238,8 @@ func (c *Conn) MaySend(d message.Destination) error {
 // MayCreate is MaySend for a client that creates a destination before it uses it.
 func (c *Conn) MayCreate(d message.Destination) error { return c.mayCreateAll(c.r.dotted(d)) }
 
-// mayMake asks whether the user may create a destination, unless it is there. Topics of
-// advisories are made by the broker.
+// mayCreate checks that the user may create a destination, unless the destination exists. Advisory
+// topics need no permission, because the broker creates them.
 func (c *Conn) mayCreate(d message.Destination) error {
 	if !c.authEnabled() || d.Kind.IsTemp() || isAdvisory(d) || d.Kind == message.Topic && c.principal.Load().anyTopic {
 		return nil

@@ -18,7 +18,7 @@ func (c *Conn) userRecord() string {
 	return c.principal.Load().user.Record()
 }
 
-// passFor returns the current permissions of a recorded user. A user who was removed has none.
+// principalFor returns the current permissions of a recorded user. A user who was removed has none.
 // The result is nil if the broker has no logins, or if the record is empty.
 func (r *master) principalFor(record string) *principal {
 	if r.cfg.Access == nil || record == "" {
@@ -42,7 +42,7 @@ func (r *master) onBehalfOf(record string) *Conn {
 // when the message is confirmed. The connection may be closed. The message must have an ID.
 func (c *Conn) SendDeferred(ctx context.Context, m *message.Message) error {
 	if c.r.ctx.Err() != nil {
-		return &Error{Kind: KindNotMaster, Op: "send", Detail: "the broker does not serve"}
+		return &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
 	user := c.r.onBehalfOf(c.userRecord())
 	user.info.ClientID = c.info.ClientID // for the client's own subscriptions with No Local

@@ -36,7 +36,8 @@ func TestJobOfEarlierVersion(t *testing.T) {
 	}
 }
 
-// TestJobWaitsForDirectory: a job is neither delivered nor refused while the permissions are not known.
+// TestJobWaitsForDirectory: a job is neither delivered nor refused until the permissions are loaded
+// from the LDAP server.
 func TestJobWaitsForDirectory(t *testing.T) {
 	var guard atomic.Pointer[access.Guard]
 	var asked atomic.Int64
@@ -79,7 +80,8 @@ func TestScheduledTopicAfterFailover(t *testing.T) {
 	reader.expect("x")
 }
 
-// TestBranchInMemoryOfOthers: a prepared branch that only publishes to live subscribers is protected, too.
+// A prepared branch is protected from other users even if it only publishes to non-durable
+// subscribers.
 func TestInMemoryBranchOfAnotherUser(t *testing.T) {
 	r := newRig(t, withPermissions)
 	o := r.login("wa")

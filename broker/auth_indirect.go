@@ -2,18 +2,19 @@ package broker
 
 import "github.com/quorate/quorate/message"
 
-// What a user may not do directly must not be possible on another way either. Scheduled messages
-// have theirs in jobowner.go, distributed transactions in branchowner.go, advisories in advisor.go.
+// This file keeps a user from doing indirectly what the permissions forbid. The same checks for
+// scheduled messages are in auth_schedule.go, for XA transactions in auth_xa.go, and for advisories
+// in advisory_publisher.go.
 
-// mayReplace reports whether a connection may end another one, whose names it has: where users
-// log in, only the same user's.
+// mayReplace reports whether c may close and replace a connection with the same ID or client id.
+// With access control, both connections must have the same user.
 func (c *Conn) mayReplace(o *Conn) bool {
 	self, other := c.principal.Load(), o.principal.Load()
 	return self == nil || other == nil || self.user.Is(other.user) || !self.user.Proven() && !other.user.Proven() && self.user.User == other.user.User
 }
 
-// mayRoute asks whether the user may make all that a message to a destination would have made,
-// on whichever way it goes there, without making it.
+// mayRoute checks that the user may create every destination that a send to d would create,
+// including the targets of composite destinations. It creates nothing.
 func (c *Conn) mayRoute(d message.Destination) error {
 	if !c.authEnabled() {
 		return nil
@@ -22,9 +23,9 @@ func (c *Conn) mayRoute(d message.Destination) error {
 	return b.to(c.ctx, "send", d, nil)
 }
 
-// honest returns a message without an original destination that its sender may not write to: it
-// could make a dead letter of it, which an operator would send there. Path separators are converted first,
-// because a retry uses the name as it is.
+// stripForgedOrigin returns m without its original destination if the sender may not write to that
+// destination. Otherwise the sender could forge a dead letter, which an operator's retry would send
+// there. Path separators are converted first, because a retry uses the name as it is.
 func (c *Conn) stripForgedOrigin(m *message.Message) *message.Message {
 	if m.Original.IsZero() || !c.authEnabled() {
 		return m

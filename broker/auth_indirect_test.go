@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// another is login for a user who may be connected already.
+// loginAgain is login without a client id, for a user who may already be connected.
 func (r *rig) loginAgain(user string) *client {
 	r.t.Helper()
 	o := &client{t: r.t, got: make(chan *Delivery, 100), closed: make(chan error, 1)}
@@ -22,7 +22,7 @@ func (r *rig) loginAgain(user string) *client {
 	return o
 }
 
-// scheduledTo returns a message that waits for an hour.
+// scheduledTo returns a message with a delay of one hour.
 func scheduledTo(d message.Destination, body string) *message.Message {
 	m := persistent(d, body)
 	m.Properties = []message.Property{{Name: propDelay, Value: int64(3600_000)}}
@@ -35,8 +35,8 @@ func (o *client) manage(action string, props ...message.Property) error {
 		Properties: append(props, message.Property{Name: propAction, Value: action})}, nil)
 }
 
-// TestJobsOfOthers: who may manage scheduled messages sees and removes his own, and those to
-// destinations that he may read from, or is admin of. The others stay.
+// A user may browse and remove the user's own scheduled messages. Those of other users need the
+// read permission to browse, and the admin permission to remove.
 func TestJobsOfOtherUsers(t *testing.T) {
 	r := newRig(t, withPermissions)
 	root, writer, reader, admin := r.login("root"), r.login("w"), r.login("rw"), r.login("wa")
@@ -59,7 +59,7 @@ func TestJobsOfOtherUsers(t *testing.T) {
 		}
 		for _, d := range replies.expect(c.want...) {
 			if _, reported := d.Message.Property(propOwner); reported {
-				t.Errorf("%s has the name of its sender", bodyOf(d))
+				t.Errorf("%s reveals the name of its sender", bodyOf(d))
 			}
 		}
 		replies.nothing(r)
@@ -67,11 +67,11 @@ func TestJobsOfOtherUsers(t *testing.T) {
 
 	jobs, err := r.b.Jobs(store.JobPos{}, 10)
 	if err != nil || len(jobs) != 3 {
-		t.Fatalf("there are %v, %v", jobs, err)
+		t.Fatalf("jobs: %v, %v", jobs, err)
 	}
 	err = writer.manage(actionRemove, message.Property{Name: propJob, Value: jobs[1].ID})
 	if KindOf(err) != KindSecurity || !strings.Contains(err.Error(), "not authorized to remove: queue://t.q") {
-		t.Errorf("got %v for the message of another", err)
+		t.Errorf("removal of another user's message: got %v, want a refusal", err)
 	}
 	for _, c := range []struct {
 		o    *client
@@ -86,7 +86,7 @@ func TestJobsOfOtherUsers(t *testing.T) {
 	}
 }
 
-// TestOwnerOfJobIsNotForged: the name of the sender is the broker's to write.
+// The broker overwrites the owner property that a sender has set.
 func TestOwnerOfJobIsNotForged(t *testing.T) {
 	r := newRig(t, withPermissions)
 	root, writer := r.login("root"), r.login("w")
@@ -96,15 +96,14 @@ func TestOwnerOfJobIsNotForged(t *testing.T) {
 	writer.send(m, nil)
 	jobs, err := r.b.Jobs(store.JobPos{}, 10)
 	if err != nil || len(jobs) != 1 {
-		t.Fatalf("there are %v, %v", jobs, err)
+		t.Fatalf("jobs: %v, %v", jobs, err)
 	}
 	if v, _ := jobs[0].Message.Property(propOwner); v != "w" {
-		t.Errorf("it is %v's", v)
+		t.Errorf("the owner is %v, want w", v)
 	}
 }
 
-// TestForgedDeadLetter: nobody has an operator send messages back to where the sender must not
-// write.
+// A user cannot forge a dead letter that an operator's retry would send to a forbidden destination.
 func TestForgedDeadLetter(t *testing.T) {
 	r := newRig(t, withPermissions)
 	root, writer := r.login("root"), r.login("w")
@@ -125,8 +124,8 @@ func TestForgedDeadLetter(t *testing.T) {
 	}
 }
 
-// TestMirrorIsTheBrokers: who may make a queue need not have the right to make its mirror, which
-// shows its messages only to those who may read there.
+// Creating a queue needs no permission for its mirror topic. Subscribing to the mirror needs its
+// own read permission.
 func TestMirrorIsCreatedByTheBroker(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
@@ -134,12 +133,12 @@ func TestMirrorIsCreatedByTheBroker(t *testing.T) {
 	})
 	r.login("wa").send(persistent(queueNamed("t.new"), "1"), nil)
 	if _, err := r.login("rwa").c.Subscribe(Spec{Destination: topicNamed("mirror.t.new")}); KindOf(err) != KindSecurity {
-		t.Errorf("the mirror is open to those who may read the queue: %v", err)
+		t.Errorf("a reader of the queue was not refused on the mirror: %v", err)
 	}
 }
 
-// TestBranchesOfOthers: a branch is ended by who began it, also on another connection, or by
-// somebody who may do all that it does. Others do not even see it, also after a failover.
+// A branch can be ended by the user who began it, on any connection, or by a user with the
+// permissions for all its operations. Other users cannot list it, even after a failover.
 func TestBranchesOfOtherUsers(t *testing.T) {
 	for _, failover := range []bool{false, true} {
 		r := newRig(t, withPermissions)
@@ -151,10 +150,10 @@ func TestBranchesOfOtherUsers(t *testing.T) {
 		s := o.subscribe(Spec{Destination: queueNamed("t.q"), Prefetch: 1})
 		tx := o.begin(branchName)
 		if _, err := r.loginAgain("w").c.Branch(branchName, false); KindOf(err) != KindSecurity {
-			t.Errorf("somebody else takes part: %v", err)
+			t.Errorf("another user was not refused: %v", err)
 		}
 		if _, err := r.loginAgain("rw").c.Branch(branchName, false); err != nil {
-			t.Errorf("the same user may not take part on another connection: %v", err)
+			t.Errorf("the same user cannot join on another connection: %v", err)
 		}
 		d := o.expect("0")[0]
 		if err := wait(t, func(done func(error)) { s.Ack(d, false, tx, done) }); err != nil {
@@ -188,8 +187,7 @@ func TestBranchesOfOtherUsers(t *testing.T) {
 	}
 }
 
-// TestAdvisoriesKeepSecrets: an advisory with a message says what is in it only to those who may
-// read it.
+// An advisory shows the content of a message only to users who may read its destination.
 func TestAdvisoriesHideUnreadableContent(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
@@ -224,7 +222,7 @@ func TestAdvisoriesHideUnreadableContent(t *testing.T) {
 	}
 }
 
-// TestNobodyTakesTheConnectionOfAnother: neither by its id nor by its client id.
+// A user cannot take over the connection of another user, by connection id or by client id.
 func TestTakeoverNeedsTheSameUser(t *testing.T) {
 	r := newRig(t, withPermissions)
 	victim := &client{t: t, got: make(chan *Delivery, 1), closed: make(chan error, 1)}
@@ -238,15 +236,15 @@ func TestTakeoverNeedsTheSameUser(t *testing.T) {
 		}
 	}
 	if len(victim.closed) > 0 {
-		t.Error("the connection was ended")
+		t.Error("the first connection was closed")
 	}
 	if _, err := r.b.Connect(ConnInfo{ClientID: "c", User: "r", Password: "pw", Steal: true}, &client{got: make(chan *Delivery, 1), closed: make(chan error, 1)}); err != nil {
-		t.Errorf("the same user may not come back: %v", err)
+		t.Errorf("the same user cannot reconnect: %v", err)
 	}
 }
 
-// TestForgetTakesARight: a stranger neither sees how an operator ended a branch, nor makes the broker
-// forget it before its transaction manager knows.
+// A user without a permission for the branch's queues can neither list nor forget a branch that an
+// operator has ended.
 func TestForgetNeedsPermission(t *testing.T) {
 	r := newRig(t, withPermissions)
 	root := r.login("root")

@@ -5,9 +5,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// AccessChanged has open connections judged by what Config.Access returns now. Somebody who is
-// not known any more, or has a subscription to what he may not read any more, loses the
-// connection: when he comes back he is told what he may not do, and has the rest.
+// AccessChanged checks all open connections against the current result of Config.Access. It closes
+// a connection if its user no longer exists, or may no longer read a destination of one of its
+// subscriptions. After a reconnect, the client gets errors only for the forbidden operations.
 func (b *Broker) AccessChanged() {
 	r := b.current()
 	if r == nil || b.cfg.Access == nil {
@@ -18,7 +18,7 @@ func (b *Broker) AccessChanged() {
 	}
 }
 
-// renew exchanges the pass of a connection if the configuration has changed since.
+// refreshPrincipal replaces the connection's principal if the access configuration has changed.
 func (c *Conn) refreshPrincipal() {
 	old := c.principal.Load()
 	if old == nil || old.final {
@@ -47,14 +47,14 @@ func (c *Conn) refreshPrincipal() {
 	}
 }
 
-// lock ends a connection whose user has lost what it needs.
+// closeUnauthorized closes a connection whose user has lost a required permission.
 func (c *Conn) closeUnauthorized(err error) {
-	c.r.cfg.Logger.Warn("Connection closed: its user's rights have changed", "user", c.info.User, "remote", c.info.Remote, "error", err)
+	c.r.cfg.Logger.Warn("Connection closed: its user's permissions have changed", "user", c.info.User, "remote", c.info.Remote, "error", err)
 	c.fail(err)
 }
 
-// mayGoOn asks again whether the user may read all that a subscription takes from. One with
-// wildcards also gets what may be read now.
+// recheckAccess checks again that the user may read all destinations of a subscription. A wildcard
+// subscription also attaches to the destinations that have become readable.
 func (s *Subscription) recheckAccess() error {
 	c := s.conn
 	all, err := s.spec.Destination.Split()
@@ -80,7 +80,7 @@ func (s *Subscription) recheckAccess() error {
 	return nil
 }
 
-// found returns what the wildcards of a subscription have found.
+// wildcardMatches returns the destinations to which a wildcard subscription is attached.
 func (s *Subscription) wildcardMatches() (all []message.Destination) {
 	reg := &s.conn.r.registry
 	reg.mu.RLock()

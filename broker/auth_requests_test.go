@@ -7,8 +7,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// lockStatistics enables the statistics plugin. The user "monitor" may only write to its queues. Both users
-// may use the queue "replies" and all temporary destinations.
+// withStatisticsUsers enables the statistics plugin and adds two users. The user "monitor" may only
+// write to the plugin's queues. Both users may use the queue "replies" and all temporary
+// destinations.
 func withStatisticsUsers(c *Config) {
 	withStatistics(c)
 	users, all := access.NewUsers(), []string{"users"}

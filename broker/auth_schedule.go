@@ -13,8 +13,8 @@ import (
 // An earlier version reads the first value, and removes both before a delivery.
 const propOwner = "quorate-scheduled-by"
 
-// signed returns a message that is to be scheduled with the name of its sender, if that is
-// proven, and with nobody else's.
+// withOwner returns a message for scheduling whose propOwner identifies the connection's user. A
+// value that the client supplied is removed.
 func (c *Conn) withOwner(m *message.Message) *message.Message {
 	if c.authEnabled() {
 		user, name := c.principal.Load().user, ""
@@ -64,7 +64,7 @@ type jobSender struct {
 }
 
 // errPermissionsPending postpones deferred work until the permissions are known.
-var errPermissionsPending = errors.New("the directory has not supplied the permissions yet")
+var errPermissionsPending = errors.New("the permissions have not been loaded from the LDAP server yet")
 
 // maySend returns an error if the owner of a job may no longer send its message. A job without an
 // owner was scheduled by an operator, or while the broker had no logins.
@@ -84,7 +84,7 @@ func (s *jobSender) maySend(r *master, m *message.Message) error {
 		return errPermissionsPending
 	}
 	if s.conn == nil {
-		s.conn = r.internalConn("") // it owns nothing, and ends with the reign
+		s.conn = r.internalConn("") // the connection owns no resources, and ends with the term as master
 	}
 	if guard != s.guard || record != s.record {
 		p := r.principalFor(record)
@@ -95,9 +95,9 @@ func (s *jobSender) maySend(r *master, m *message.Message) error {
 	return s.conn.maySendAll(m.Destination)
 }
 
-// mayManage asks whether the user may see a scheduled message, which takes the right to read
-// where it goes, or remove it, which takes admin there. Everybody may do both with his own. In
-// ActiveMQ whoever may manage any may manage all.
+// mayManage checks that the user may see or remove a scheduled message. Seeing it needs the read
+// permission for its destination, and removing it needs the admin permission. Users may do both
+// with their own messages. In ActiveMQ, a user who may manage one scheduled message may manage all.
 func (c *Conn) mayManage(right access.Right, m *message.Message) error {
 	if !c.authEnabled() {
 		return nil
@@ -110,8 +110,8 @@ func (c *Conn) mayManage(right access.Right, m *message.Message) error {
 	return c.mayAll(right, m.Destination)
 }
 
-// mayRemove is mayManage for a job as the store has it. One that cannot be read is removed by
-// operators alone.
+// mayRemove is mayManage for a stored job. Only operators can remove a job whose header cannot be
+// decoded.
 func (c *Conn) mayRemove(j *store.Job) error {
 	if !c.authEnabled() {
 		return nil
@@ -123,7 +123,7 @@ func (c *Conn) mayRemove(j *store.Job) error {
 	return c.mayManage(access.Delete, m)
 }
 
-// mayRemoveJob is mayRemove for the number of a job, which may be gone.
+// mayRemoveJob is mayRemove for a job id. A job that does not exist is allowed.
 func (c *Conn) mayRemoveJob(n store.JobID) error {
 	if !c.authEnabled() {
 		return nil

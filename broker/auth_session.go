@@ -65,8 +65,8 @@ func (r *master) ownerNotes(client string) (all []string, err error) {
 	return all, nil
 }
 
-// ownerPass returns the current permissions of the owner of a session. A session without an owner
-// was stored by an earlier version or without logins, and the result is nil.
+// ownerPrincipal returns the current permissions of the owner of a session. A session without an
+// owner was stored by an earlier version or without logins, and the result is nil.
 func (r *master) ownerPrincipal(client string) (*principal, error) {
 	notes, err := r.ownerNotes(client)
 	if len(notes) == 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// permitUsers gives all users of lockStatistics every permission for some patterns.
+// permitUsers grants all users of withStatisticsUsers every permission for some patterns.
 func permitUsers(c *Config, kind access.Kind, patterns ...string) {
 	p, all := c.Access().Permissions, []string{"users"}
 	for _, pattern := range patterns {

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// lock gives the groups r, w and a one right each to what is below "t", and to temporary
-// destinations. Users are called by their groups.
+// withPermissions grants the groups r, w and a the read, write and admin permission for "t.>" and
+// for temporary destinations. The name of each user lists the user's groups.
 func withPermissions(c *Config) {
 	users := access.NewUsers()
 	for mask := range 8 {
@@ -24,7 +24,7 @@ func withPermissions(c *Config) {
 	queues, topics := e, e
 	queues.Kind, topics.Kind = access.Queue, access.Topic
 	hidden := access.Entry{Kind: access.Queue, Pattern: "hidden.>", Admin: []string{"root"}, Write: []string{"root"}, Read: []string{"root"}}
-	in := access.Entry{Kind: access.Queue, Pattern: "in.*", Write: []string{"w"}} // they pass on, and are never made
+	in := access.Entry{Kind: access.Queue, Pattern: "in.*", Write: []string{"w"}} // these queues only forward, and are never created
 	jobs := access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Scheduler.>", Write: []string{"*"}, Admin: []string{"*"}}
 	users.Add("root", "pw", "r,w,a,root")
 	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{queues, topics, hidden, in, jobs}, Temp: &e}}
@@ -36,7 +36,7 @@ func withPermissions(c *Config) {
 	c.Virtual.Composites = []Composite{to("in.there", "hidden.there"), to("in.new", "hidden.new")}
 }
 
-// rights names the groups of a set of them.
+// groupNames returns the names of the groups in a bit mask.
 func groupNames(mask int) string {
 	name := ""
 	for i, g := range []string{"r", "w", "a"} {
@@ -58,8 +58,8 @@ func (r *rig) login(user string) *client {
 	return o
 }
 
-// TestEveryRight tries each set of rights with each operation. Those that are needed let it
-// pass, and without one of them it is refused in ActiveMQ's words.
+// TestEveryPermission tries each operation with each set of permissions. The operation succeeds
+// with the required permissions, and otherwise fails with ActiveMQ's error text.
 func TestEveryPermission(t *testing.T) {
 	r := newRig(t, withPermissions)
 	root := r.login("root")
@@ -120,10 +120,10 @@ func TestEveryPermission(t *testing.T) {
 			defer tx.Rollback(nil)
 			return o.c.Send(&message.Message{Destination: queueNamed("t.q")}, tx, nil)
 		}},
-		{"have jobs sent", "w", func(o *client, _ string) error {
+		{"browse jobs", "w", func(o *client, _ string) error {
 			return o.c.Send(&message.Message{Destination: topicNamed("ActiveMQ.Scheduler.Management"), ReplyTo: queueNamed("t.q"), Properties: browse}, nil, nil)
 		}},
-		{"have jobs sent to a hidden queue", "never", func(o *client, _ string) error {
+		{"browse jobs with a hidden reply queue", "never", func(o *client, _ string) error {
 			return o.c.Send(&message.Message{Destination: topicNamed("ActiveMQ.Scheduler.Management"), ReplyTo: queueNamed("hidden.there"), Properties: browse}, nil, nil)
 		}},
 		{"announce a producer", "w", func(o *client, _ string) error { return o.c.MaySend(queueNamed("t.q")) }},
@@ -149,7 +149,7 @@ func TestEveryPermission(t *testing.T) {
 		{"browse a hidden queue", "never", func(o *client, _ string) error {
 			return subscribe(o, Spec{Destination: queueNamed("hidden.there"), Browser: true})
 		}},
-		{"change somebody's durable subscription", "r", func(o *client, n string) error {
+		{"replace another user's durable subscription", "r", func(o *client, n string) error {
 			c, err := r.b.Connect(ConnInfo{User: "root", Password: "pw", ClientID: n}, &client{got: make(chan *Delivery, 1), closed: make(chan error, 1)})
 			if err != nil {
 				return err
@@ -205,16 +205,15 @@ func TestEveryPermission(t *testing.T) {
 			want := !slices.ContainsFunc(strings.Split(op.needs, ""), func(g string) bool { return !strings.Contains(user, g) })
 			switch {
 			case want && err != nil:
-				t.Errorf("%s with rights %s: %v", op.name, user, err)
+				t.Errorf("%s with permissions %s: %v", op.name, user, err)
 			case !want && (KindOf(err) != KindSecurity || !strings.HasPrefix(err.Error(), "User "+user+" is not authorized to ")):
-				t.Errorf("%s with rights %s: got %v, want it refused", op.name, user, err)
+				t.Errorf("%s with permissions %s: got %v, want a refusal", op.name, user, err)
 			}
 		}
 	}
 }
 
-// TestWildcardsFindWhatMayBeRead: a subscription with wildcards leaves out what its user may
-// not read, whether it was there before or comes later.
+// A wildcard subscription skips existing and new destinations that its user may not read.
 func TestWildcardsSkipUnreadableDestinations(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
@@ -246,7 +245,7 @@ func TestWildcardsSkipUnreadableDestinations(t *testing.T) {
 		case d := <-o.got:
 			got = append(got, string(d.Message.Body))
 		case <-time.After(testTimeout):
-			t.Fatalf("only %q came", got)
+			t.Fatalf("received only %q", got)
 		}
 	}
 	if slices.Sort(got); !slices.Equal(got, []string{"x.late", "x.open"}) {
@@ -262,7 +261,7 @@ func TestWildcardsSkipUnreadableDestinations(t *testing.T) {
 	}
 }
 
-// TestLoginIsRefused: the same answer for an unknown user and a wrong password.
+// An unknown user and a wrong password get the same error.
 func TestLoginIsRefused(t *testing.T) {
 	r := newRig(t, withPermissions)
 	for user, password := range map[string]string{"root": "wrong", "ghost": "pw", "": ""} {
@@ -272,11 +271,11 @@ func TestLoginIsRefused(t *testing.T) {
 		}
 	}
 	if o := r.login("root"); o.c.Info().Password != "" {
-		t.Error("the password is kept")
+		t.Error("the password was not cleared")
 	}
 }
 
-// TestLongNameOfAStranger: who does not get in cannot fill the logs with a name.
+// A failed login cannot fill the logs with a long user name.
 func TestRefusedUserNameIsTruncated(t *testing.T) {
 	var loggedName string
 	r := newRig(t, func(c *Config) {
@@ -286,11 +285,11 @@ func TestRefusedUserNameIsTruncated(t *testing.T) {
 	_, err := r.b.Connect(ConnInfo{User: strings.Repeat("x", 4000), Password: "pw"}, &client{})
 	wantKind(t, err, KindSecurity)
 	if loggedName != strings.Repeat("x", 200) {
-		t.Errorf("the log gets %d bytes", len(loggedName))
+		t.Errorf("%d bytes of the name are logged, want 200", len(loggedName))
 	}
 }
 
-// TestRightsChange: what the configuration says now holds for open connections, too.
+// A change of the permissions applies to open connections.
 func TestPermissionsChange(t *testing.T) {
 	var now atomic.Pointer[access.Guard]
 	r := newRig(t, func(c *Config) {
@@ -315,22 +314,21 @@ func TestPermissionsChange(t *testing.T) {
 	take(append(slices.Clone(before), more)...)
 	root.send(persistent(queueNamed("t.q"), "3"), nil)
 	if len(reader.closed)+len(finder.closed) > 0 {
-		t.Error("somebody has lost the connection, and no right")
+		t.Error("a connection was closed although it lost no permission")
 	}
 	take(access.Entry{Kind: access.Queue, Pattern: "t.>", Read: []string{"a"}, Write: []string{"root"}, Admin: []string{"a"}})
 	if err := sender.trySend(persistent(queueNamed("t.q"), "4"), nil); KindOf(err) != KindSecurity {
-		t.Errorf("got %v for a right that is gone", err)
+		t.Errorf("send without the write permission: got %v, want a refusal", err)
 	}
 	if err := await(t, reader.closed); err.Error() != "User r is not authorized to read from: queue://t.q" {
-		t.Errorf("the consumer was told %v", err)
+		t.Errorf("the consumer's connection was closed with %v", err)
 	}
 	if len(finder.closed) > 0 {
-		t.Error("a consumer has lost the connection that may read all it takes from")
+		t.Error("a consumer was disconnected although it may read all its queues")
 	}
 }
 
-// TestUserGoes: the connections of somebody who is not known any more end. A new password ends
-// none.
+// Removing a user closes the user's connections. Changing a password does not.
 func TestUserIsRemoved(t *testing.T) {
 	users := func(all ...string) *access.Guard {
 		list := access.NewUsers()
@@ -354,6 +352,6 @@ func TestUserIsRemoved(t *testing.T) {
 func wantSecurity(t *testing.T, err error) {
 	t.Helper()
 	if KindOf(err) != KindSecurity {
-		t.Errorf("got %v, want it refused", err)
+		t.Errorf("got %v, want a refusal", err)
 	}
 }

@@ -19,9 +19,9 @@ func claimsUser(p message.Property) bool {
 	return p.Name == propUserID
 }
 
-// withUserID returns a message that names the connection's user as its sender, and nobody else.
-// Every message passes here, whatever its protocol. An internal connection keeps the name, which
-// the broker has set. The message is copied only if it changes.
+// withUserID returns a message that names only the connection's user as its sender. Messages of all
+// protocols pass through it. An internal connection keeps the name that the broker has set. The
+// message is copied only if it changes.
 func (c *Conn) withUserID(m *message.Message) *message.Message {
 	user := m.UserID
 	if c.info.Protocol != internalProtocol {

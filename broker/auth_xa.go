@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// mayEnd asks whether the user may take part in a branch that there is, and end it: who began it
-// may, on any connection. When that is not known any more, or somebody else recovers a prepared
-// one, it takes the rights to all that the branch does.
+// mayEnd checks that the user may join and end an existing branch. The user who began the branch
+// may do so on any connection. If that user is no longer known, or if another user recovers a
+// prepared branch, the user needs the permissions for all operations of the branch.
 func (c *Conn) mayEnd(b *branch) error {
 	if !c.authEnabled() {
 		return nil
@@ -26,14 +26,14 @@ func (c *Conn) mayEnd(b *branch) error {
 	return nil
 }
 
-// mayForget asks whether the user may know how an operator ended a branch, and say so: it takes a
-// right to one of the queues that the branch used. What it had sent through a composite is not
-// known any more, so it need not be all of them.
+// mayForget checks that the user may see and forget a branch that an operator has ended. A
+// permission for one of the branch's queues is enough, because the store no longer records which
+// messages were sent through a composite destination.
 func (c *Conn) mayForget(x store.Xid) error {
 	if !c.authEnabled() {
 		return nil
 	}
-	exists := false // a queue that has not been deleted since
+	exists := false // whether any queue of the branch still exists
 	for _, u := range c.r.cfg.Store.Uses(x) {
 		box, right := c.r.boxOf(u.Queue), access.Write
 		if box == nil {
@@ -53,7 +53,7 @@ func (c *Conn) mayForget(x store.Xid) error {
 	return &Error{Kind: KindSecurity, Detail: fmt.Sprintf("User %s is not authorized to end: transaction %s", c.principal.Load().user.User, x)}
 }
 
-// A touch is a destination that a branch uses, and the permission that the use needs.
+// A destinationUse is a destination that a branch uses, and the permission that the use needs.
 type destinationUse struct {
 	right access.Right
 	dest  message.Destination
@@ -72,7 +72,8 @@ func (g *txWork) destinations() map[destinationUse]struct{} {
 	return all
 }
 
-// mayTouch asks for the permissions to all destinations of a prepared branch, which may be nil.
+// mayUseDestinations reports whether the user has the permissions for all destinations of a
+// prepared branch. prepared may be nil.
 func (c *Conn) mayUseDestinations(prepared *txWork) bool {
 	if prepared == nil {
 		return true
@@ -85,7 +86,8 @@ func (c *Conn) mayUseDestinations(prepared *txWork) bool {
 	return true
 }
 
-// mayDo asks for the rights to what a prepared branch does.
+// mayPerform reports whether the user has the permissions for the stored operations of a prepared
+// branch.
 func (c *Conn) mayPerform(touches []store.Touch) bool {
 	for _, t := range touches {
 		if t.Header != nil {

@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// BenchmarkPath is the way of one message of 1 KiB through the broker: sent,
-// applied by a log that answers at once, delivered, acknowledged, applied. Permissions are asked for
-// where the name says so.
+// BenchmarkPath measures one message of 1 KiB from the send to the applied acknowledgement, with a
+// log that applies at once. One variant also checks permissions.
 func BenchmarkPath(b *testing.B) {
 	for _, kind := range []string{"persistent", "non-persistent", "non-persistent with permissions"} {
 		b.Run(kind, func(b *testing.B) {
@@ -43,8 +42,8 @@ func BenchmarkPath(b *testing.B) {
 	}
 }
 
-// An acker acknowledges what it gets. Deliveries of one queue come from one
-// goroutine.
+// An acker acknowledges every delivery. It needs no lock, because the deliveries of one queue come
+// from one goroutine.
 type acker struct {
 	c    *Conn
 	left int

@@ -9,20 +9,20 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Bin says what is kept of that which operators purge, delete and remove.
+// Bin configures the recycle bin, which keeps purged, deleted and removed messages.
 type Bin struct {
-	Keep  time.Duration // how long it can be brought back; 0: nothing is kept
-	Bytes int64         // of headers and bodies that the bin has at most; 0: a tenth of Limits.Store
+	Keep  time.Duration // how long messages can be restored; 0 disables the bin
+	Bytes int64         // size limit for headers and bodies; 0 means a tenth of Limits.Store
 }
 
-// A Discard is what went into the bin with one operation, or in one minute of removing messages
-// one by one.
+// A Discard is an entry of the bin. It holds the messages of one purge or deletion, or the messages
+// that were removed individually within one minute.
 type Discard struct {
 	ID          uint64
 	Destination message.Destination // a queue, or the topic of a subscription
-	Durable     *store.Subscription // nil for a queue; not to be changed
+	Durable     *store.Subscription // nil for a queue; read-only
 	How         store.How
-	User        string // who did it, "" where that is not known
+	User        string // the user who requested the operation; empty if unknown
 	At, Until   time.Time
 	Messages    uint64
 	Bytes       uint64
@@ -30,7 +30,7 @@ type Discard struct {
 
 type userKey struct{}
 
-// WithUser notes in whose name something is purged, deleted or removed.
+// WithUser returns a context that names the user who requests a purge, deletion or removal.
 func WithUser(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, userKey{}, name)
 }
@@ -40,7 +40,7 @@ func userOf(ctx context.Context) string {
 	return name[:min(len(name), store.MaxName)]
 }
 
-// InBin lists what can be brought back, the oldest first.
+// InBin returns the entries of the bin, the oldest first.
 func (b *Broker) InBin() []Discard {
 	r := b.current()
 	if r == nil {
@@ -55,9 +55,9 @@ func (b *Broker) InBin() []Discard {
 	return all
 }
 
-// Discarded returns what is in the bin under an id, false if it is not there (any more).
+// Discarded returns the bin entry with the given id, and reports whether it exists.
 func (b *Broker) Discarded(id uint64) (Discard, bool) {
-	r, q, err := b.lookupBinEntry("look into the bin", id)
+	r, q, err := b.lookupBinEntry("read bin entry", id)
 	if err != nil {
 		return Discard{}, false
 	}
@@ -76,22 +76,23 @@ func (r *master) discard(q *store.QueueInfo) Discard {
 	return d
 }
 
-// keeps reports whether what is discarded now goes to the bin. Where a node of an earlier version
-// takes part it cannot. The end of the request is ignored, because the deletion that follows is
-// proposed in any case and would then bypass the bin.
+// usesBin reports whether discarded messages go to the bin. The bin is unavailable while the
+// cluster may have a node of an earlier version. Cancellation of the request is ignored, because
+// the deletion that follows is proposed in any case and would then bypass the bin.
 func (r *master) usesBin(ctx context.Context, op string) bool {
 	return r.cfg.Bin.Keep > 0 && r.raiseFormatVersion(r.ctx, op) == nil
 }
 
-// mostRescued is how many messages that are not persistent a purge keeps: each has to be logged.
+// maxVolatileInBin limits the non-persistent messages that a purge keeps, because each one must be
+// logged.
 const maxVolatileInBin = 10_000
 
-// rescue takes what only the master has to the bin.
+// moveVolatileToBin moves the non-persistent messages of a mailbox to the bin.
 func (r *master) moveVolatileToBin(ctx context.Context, box *mailbox, reason Reason) {
 	some := make(chan bool, 1)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { some <- box.stats.volatile.Load() > 0 }})
 	select {
-	case exists := <-some: // the shard has counted what was sent before
+	case exists := <-some: // the shard has counted all earlier sends
 		if !exists {
 			return
 		}
@@ -103,11 +104,11 @@ func (r *master) moveVolatileToBin(ctx context.Context, box *mailbox, reason Rea
 		_, err = r.runBulkOp(ctx, "purge", Selection{Most: maxVolatileInBin}, &bulkOp{box: box, reason: reason, memory: true, bin: place})
 	}
 	if err != nil {
-		r.logFailure(err, "cannot keep messages that are not persistent", "destination", box.dest.String())
+		r.logFailure(err, "Cannot move non-persistent messages to the bin", "destination", box.dest.String())
 	}
 }
 
-// Forget ends what is in the bin, for good.
+// Forget permanently deletes an entry of the bin.
 func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	const op = "forget"
 	r, q, err := b.lookupBinEntry(op, id)
@@ -123,10 +124,10 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 func (b *Broker) lookupBinEntry(op string, id uint64) (*master, *store.QueueInfo, error) {
 	r := b.current()
 	if r == nil {
-		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return nil, nil, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	if q, ok := r.cfg.Store.Discarded(store.QueueID(id)); ok && q.Depth > 0 {
 		return r, &q, nil
 	}
-	return nil, nil, errorf(KindNotFound, op, "there is no %s in the bin (any more)", strconv.FormatUint(id, 10))
+	return nil, nil, errorf(KindNotFound, op, "the bin has no entry %s", strconv.FormatUint(id, 10))
 }

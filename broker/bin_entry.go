@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// places are where removed messages go: one for each queue and user, for a minute. The lock is not held while the log
-// makes one: without a quorum that takes as long as the quorum is away.
+// removalBins tracks the bin entries that collect individually removed messages. Each queue and
+// user has one entry per minute. The lock is not held while the log creates an entry, because that
+// blocks for as long as there is no quorum.
 type removalBins struct {
 	sync.Mutex
 	all map[removalKey]*removalBin
@@ -22,14 +23,15 @@ type removalKey struct {
 
 type removalBin struct {
 	since   time.Time
-	created chan struct{} // closed when the log has answered
-	id      store.QueueID // from then on; 0: there is no such place
+	created chan struct{} // closed when the log has returned the outcome
+	id      store.QueueID // valid after created is closed; 0 if the creation failed
 }
 
-// placeAge is how long removed messages go to the same place.
+// removalBinAge is how long removed messages go to the same bin entry.
 const removalBinAge = time.Minute
 
-// find returns the place for what is removed now, made in the log if there is none.
+// find returns the bin entry for messages that are removed now. It creates the entry in the log if
+// necessary.
 func (p *removalBins) find(ctx context.Context, r *master, box *mailbox) (store.QueueID, error) {
 	const op = "remove"
 	key := removalKey{box.id, userOf(ctx)}
@@ -48,14 +50,15 @@ func (p *removalBins) find(ctx context.Context, r *master, box *mailbox) (store.
 			if _, exists := r.cfg.Store.Discarded(entry.id); exists {
 				return entry.id, nil
 			}
-			p.forget(key, entry) // it was emptied since, or never made
+			p.forget(key, entry) // the entry was deleted in the meantime, or its creation failed
 		case <-ctx.Done():
 			return 0, &Error{Kind: KindUnknown, Op: op, Err: ctx.Err()}
 		}
 	}
 }
 
-// claim returns the place that is there or being made; mine says that the caller has to make it.
+// claim returns the current entry for a key. If owned is true, the entry is new and the caller must
+// create it in the log.
 func (p *removalBins) claim(key removalKey, now time.Time) (entry *removalBin, owned bool) {
 	p.Lock()
 	defer p.Unlock()
@@ -83,7 +86,7 @@ func (p *removalBins) forget(key removalKey, entry *removalBin) {
 	}
 }
 
-// settle tells those who wait for a place what became of it.
+// complete records the result of creating an entry, and wakes the goroutines that wait for it.
 func (p *removalBins) complete(key removalKey, entry *removalBin, id store.QueueID, err error) {
 	p.Lock()
 	defer p.Unlock()

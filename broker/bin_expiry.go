@@ -7,13 +7,14 @@ import (
 )
 
 const (
-	binPeriod       = time.Second // between two looks at the bin …
-	binScanFactor   = 50          // … or that many times as long as the last one took: there may be many discards
-	binMinFreeSpace = 64 << 20    // bytes that the disks leave for clients below which the bin gives its room back
-	maxBinEntries   = 100_000     // discards. Every node has them in memory, as it has queues, and a script may delete that many
+	binPeriod       = time.Second // shortest time between two scans of the bin
+	binScanFactor   = 50          // the pause is at least this multiple of the last scan's duration, because the bin may have many entries
+	binMinFreeSpace = 64 << 20    // the bin is emptied when the disks have fewer free bytes for clients
+	maxBinEntries   = 100_000     // every node keeps the entries in memory, like queues, and a script may delete this many queues
 )
 
-// keepBin ends what is in the bin when its time is over, or its room is wanted, until the reign ends.
+// binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
+// stops being master.
 func (r *master) binExpiryLoop() {
 	t := time.NewTimer(binPeriod)
 	defer t.Stop()
@@ -31,7 +32,7 @@ func (r *master) binExpiryLoop() {
 	}
 }
 
-// empty ends discards for good.
+// deleteBinEntries permanently deletes entries of the bin.
 func (r *master) deleteBinEntries(ids []store.QueueID) {
 	var batch store.Batch
 	for _, id := range ids {
@@ -39,12 +40,12 @@ func (r *master) deleteBinEntries(ids []store.QueueID) {
 	}
 	if batch.Len() > 0 {
 		if _, err := r.proposeAndWait(r.ctx, "empty the bin", &batch, nil); err != nil {
-			r.logFailure(err, "cannot give back the room of what was deleted")
+			r.logFailure(err, "Cannot delete expired bin entries")
 		}
 	}
 }
 
-// binLimit returns how many bytes the bin has at most: 0 where nothing is kept.
+// binLimit returns the size limit of the bin in bytes, or 0 if the bin is disabled or unavailable.
 func (r *master) binLimit() int64 {
 	older := r.cfg.Older != nil && r.cfg.Store.Level() < store.BatchVersion && r.cfg.Older() != nil
 	switch n := r.cfg.Bin.Bytes; {
@@ -56,8 +57,8 @@ func (r *master) binLimit() int64 {
 	return r.cfg.Limits.Store / 10
 }
 
-// overdue chooses what has to go. all begins with the oldest. What the bin has no room for even alone goes
-// before anything else.
+// expiredBinEntries selects the entries to delete. all is sorted oldest first. An entry that alone
+// exceeds the size limit is always deleted, and displaces no other entry.
 func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) {
 	limit := r.binLimit()
 	sum, early := int64(0), uint64(0)

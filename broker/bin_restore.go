@@ -8,12 +8,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// BringBack moves what is in the bin to the queue or the durable subscription that it was in, behind
-// what is there; one that was deleted is made anew. Each message comes back once, whoever else asks,
-// and whatever master is asked. Those that a consumer had when the queue was purged, and still has,
-// stay in the bin until it has acknowledged them or given them back: Change.Busy counts them.
+// BringBack restores a bin entry. It appends the messages to their original queue or durable
+// subscription, which it creates again if necessary. Each message is restored once, even with
+// concurrent requests or a failover.
+//
+// A message that a consumer received before the purge and still holds stays in the bin until the
+// consumer acknowledges or returns it. Change.Busy counts such messages.
 func (b *Broker) BringBack(ctx context.Context, id uint64) (Change, error) {
-	const op = "bring back"
+	const op = "restore from the bin"
 	r, q, err := b.lookupBinEntry(op, id)
 	if err != nil {
 		return Change{}, err
@@ -30,7 +32,7 @@ func (b *Broker) BringBack(ctx context.Context, id uint64) (Change, error) {
 		}
 	}
 	if q.Binned.How == store.HowRemoved {
-		return back.change, nil // more may be put there; the keeper ends it
+		return back.change, nil // further removals may use the entry; binExpiryLoop deletes it
 	}
 	var end store.Batch
 	end.DeleteIdle(q.ID)
@@ -38,7 +40,7 @@ func (b *Broker) BringBack(ctx context.Context, id uint64) (Change, error) {
 	return back.change, err
 }
 
-// whence returns the mailbox that messages in the bin belong to.
+// restoreTarget returns the mailbox into which a bin entry is restored.
 func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInfo) (*mailbox, error) {
 	if q.Binned.Kind == store.KindSubscription {
 		return r.restoreDurable(ctx, op, *q.Subscription)
@@ -52,7 +54,8 @@ func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInf
 	return box, r.pause(ctx, op, box, true)
 }
 
-// revivedDurable returns the mailbox of a durable subscription that was deleted, or is there.
+// restoreDurable returns the mailbox of a durable subscription, and creates the subscription again
+// if it was deleted.
 func (r *master) restoreDurable(ctx context.Context, op string, want store.Subscription) (*mailbox, error) {
 	key := subscriber{want.Client, want.Name}
 	reg := &r.registry
@@ -71,12 +74,12 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		box = find()
 	}
 	if box == nil || *box.durable != want {
-		return nil, errorf(KindInUse, op, "client %q has another subscription %q now: delete that first", want.Client, want.Name)
+		return nil, errorf(KindInUse, op, "client %q now has a different subscription named %q: delete that subscription first", want.Client, want.Name)
 	}
 	return box, nil
 }
 
-// returning moves messages out of the bin, a batch after the other.
+// A binRestore moves the messages of a bin entry to a mailbox, one batch at a time.
 type binRestore struct {
 	r      *master
 	from   *store.QueueInfo
@@ -85,7 +88,7 @@ type binRestore struct {
 	change Change
 }
 
-// A returned message is on its way to the queue.
+// A restoredMessage is a message in a proposed restore batch.
 type restoredMessage struct {
 	msg    *message.Message
 	bare   bool
@@ -94,7 +97,7 @@ type restoredMessage struct {
 
 func (b *binRestore) step(ctx context.Context, op string) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
-		return false, &Error{Kind: KindInternal, Op: op, Detail: "it was ended before all messages were back", Err: err}
+		return false, &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were restored", Err: err}
 	}
 	list, err := b.r.cfg.Store.Load(b.from.ID, b.after, moveBatchMessages, moveBatchBytes)
 	if err != nil || len(list) == 0 {
@@ -119,7 +122,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 		}
 		failed := st.Count
 		if st.Index < b.r.cfg.Store.ReignIndex() {
-			failed = max(failed, 1) // somebody may have seen it
+			failed = max(failed, 1) // an earlier master may have delivered the message
 		}
 		m, header := b.r.storedAsCopy(m, st.Header)
 		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, header)
@@ -131,7 +134,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 	return true, b.log(ctx, op, &batch, on)
 }
 
-// log has a batch applied, and tells the queue what has come.
+// log proposes a batch, waits for the result, and posts the restored messages to the queue's shard.
 func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on []restoredMessage) error {
 	if len(on) == 0 {
 		return nil
@@ -169,8 +172,8 @@ func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on 
 	}
 }
 
-// taken finds the messages that consumers have had since before the purge, or that a transaction has
-// acknowledged which is still open.
+// inUse returns the messages of list that a consumer has held since before the purge, or that an
+// open transaction has acknowledged.
 func (b *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.Pos]bool, error) {
 	if b.from.Binned.How != store.HowPurged || b.from.Binned.Queue != b.to.id {
 		return b.r.orphanAcks.among(b.from.Binned.Queue, list), nil
@@ -192,6 +195,6 @@ func (b *binRestore) inUse(ctx context.Context, list []store.Stored) (map[store.
 	case <-ctx.Done():
 		return nil, &Error{Kind: KindInternal, Err: ctx.Err()}
 	case <-b.r.ctx.Done():
-		return nil, &Error{Kind: KindNotMaster, Detail: "the broker stops"}
+		return nil, &Error{Kind: KindNotMaster, Detail: "the broker is stopping"}
 	}
 }

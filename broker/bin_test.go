@@ -13,7 +13,7 @@ import (
 
 func withBin(c *Config) { c.Bin.Keep = time.Hour }
 
-// back brings back all that is in the bin.
+// restoreAll restores all entries of the bin and checks the total result.
 func (r *rig) restoreAll(want Change) {
 	r.t.Helper()
 	var sum Change
@@ -26,11 +26,12 @@ func (r *rig) restoreAll(want Change) {
 		sum.Busy += c.Busy
 	}
 	if sum != want {
-		r.t.Errorf("brought back %+v, want %+v", sum, want)
+		r.t.Errorf("restored %+v, want %+v", sum, want)
 	}
 }
 
-// TestBinRoom: where nothing is kept the bin has no room, which operators are told before they purge.
+// A disabled or unavailable bin reports a limit of 0, so that operators can be warned before a
+// purge.
 func TestBinLimit(t *testing.T) {
 	older := func(c *Config) {
 		withBin(c)
@@ -43,14 +44,14 @@ func TestBinLimit(t *testing.T) {
 	}{{"on", withBin, true}, {"off", nil, false}, {"an earlier version", older, false}} {
 		t.Run(c.name, func(t *testing.T) {
 			if n := newRig(t, c.with).b.Usage().BinLimit; n > 0 != c.keeps {
-				t.Errorf("it has %d bytes", n)
+				t.Errorf("the bin limit is %d bytes", n)
 			}
 		})
 	}
 }
 
-// TestBringBackPurged: what a consumer had at the time of the purge comes back only if it has not
-// acknowledged it, and nothing comes twice.
+// A message that a consumer held during the purge is restored only if it was not acknowledged. No
+// message is restored twice.
 func TestBringBackPurged(t *testing.T) {
 	r := newRig(t, withBin)
 	a, b := r.connect(""), r.connect("")
@@ -84,7 +85,7 @@ func TestBringBackPurged(t *testing.T) {
 	}
 }
 
-// TestBringBackDeleted makes the queue anew, on another master, also with what was not persistent.
+// A new master restores a deleted queue, including its non-persistent messages and its pause.
 func TestBringBackDeleted(t *testing.T) {
 	r := newRig(t, withBin)
 	c := r.connect("")
@@ -106,11 +107,11 @@ func TestBringBackDeleted(t *testing.T) {
 		t.Errorf("the queue has %q", got)
 	}
 	if info, _ := r.b.Destination(q); !info.Paused {
-		t.Error("the queue is not paused any more")
+		t.Error("the restored queue is not paused")
 	}
 }
 
-// TestBringBackRemoved: messages that are removed one by one within a minute come back together.
+// Messages that are removed individually within a minute share one bin entry.
 func TestBringBackRemoved(t *testing.T) {
 	r := newRig(t, withBin)
 	c := r.connect("")
@@ -134,7 +135,7 @@ func TestBringBackRemoved(t *testing.T) {
 	r.restoreAll(Change{Done: 1})
 }
 
-// TestRemovedAfterForgotten: whoever empties the bin finds there what is removed a moment later.
+// A removal right after its bin entry was deleted creates a new entry.
 func TestRemovedAfterForgotten(t *testing.T) {
 	r := newRig(t, withBin)
 	r.connect("").sends(queueNamed("q"), 1, 2)
@@ -152,7 +153,7 @@ func TestRemovedAfterForgotten(t *testing.T) {
 	}
 }
 
-// TestBringBackSubscription makes a durable subscription anew that an operator has deleted.
+// TestBringBackSubscription restores a durable subscription that an operator has deleted.
 func TestBringBackSubscription(t *testing.T) {
 	r := newRig(t, withBin)
 	want := store.Subscription{Client: "c", Name: "s", Topic: "t", Selector: "JMSPriority = 4"}
@@ -173,8 +174,8 @@ func TestBringBackSubscription(t *testing.T) {
 	}
 }
 
-// TestPreparedAndPurged: a message that a prepared transaction has consumed does not come back, and one
-// that it gives back does.
+// A purged message that a prepared transaction has acknowledged is restored after a rollback, but
+// not after a commit.
 func TestPreparedAndPurged(t *testing.T) {
 	for _, commit := range []bool{true, false} {
 		r := newRig(t, withBin)
@@ -209,8 +210,8 @@ func TestPreparedAndPurged(t *testing.T) {
 	}
 }
 
-// TestBringBackAcknowledgedInTransaction: the consumer has gone, its transaction is open, and the queue is deleted. What the
-// transaction acknowledged comes back only if it is rolled back.
+// A queue is deleted while an open transaction has acknowledged a message of a closed consumer.
+// That message is restored only after a rollback.
 func TestBringBackAcknowledgedInTransaction(t *testing.T) {
 	for _, purged := range []bool{false, true} {
 		for _, commit := range []bool{false, true} {
@@ -251,20 +252,20 @@ func TestBringBackAcknowledgedInTransaction(t *testing.T) {
 			want := []string{"2", "3", "1"}
 			r.wantBodies("q", want[:2+late.Done]...)
 			if n := len(r.b.current().orphanAcks.all); n != 0 {
-				t.Errorf("messages of %d queues are still thought to be in a transaction", n)
+				t.Errorf("orphaned acknowledgements remain for %d queues", n)
 			}
 		}
 	}
 }
 
-// TestRemoveWithoutQuorum: while the log does not answer one removal, others end when their time is over.
+// While one removal waits for the log, another removal still ends when its context is canceled.
 func TestRemoveWithoutQuorum(t *testing.T) {
 	r := newRig(t, withBin)
 	c := r.connect("")
 	for _, name := range []string{"a", "b"} {
 		c.sends(queueNamed(name), 1, 1)
 	}
-	if _, err := r.b.Remove(t.Context(), "b", Selection{ID: "ID:none"}); err != nil { // the log's level is raised
+	if _, err := r.b.Remove(t.Context(), "b", Selection{ID: "ID:none"}); err != nil { // raises the format version
 		t.Fatal(err)
 	}
 	resume := r.log.pause()
@@ -291,7 +292,7 @@ func TestRemoveWithoutQuorum(t *testing.T) {
 	}
 }
 
-// TestOverdue: the oldest goes first, when its time is over or there is too much.
+// Bin entries are deleted oldest first, when they expire or the bin is full.
 func TestBinExpiry(t *testing.T) {
 	now := time.UnixMilli(1e12)
 	r := &master{cfg: &Config{Logger: slog.New(slog.DiscardHandler), Now: func() time.Time { return now }, Bin: Bin{Keep: time.Hour, Bytes: 100}}}
@@ -301,18 +302,18 @@ func TestBinExpiry(t *testing.T) {
 	all := []store.QueueInfo{in(1, time.Hour, 1, 10), in(2, 30*time.Minute, 1, 70), in(3, 3*time.Minute, 0, 0), in(4, time.Minute, 1, 60), in(5, time.Second, 0, 0)}
 	r.usage.store.disk.Store(binMinFreeSpace)
 	if got, want := r.expiredBinEntries(all), []store.QueueID{1, 2, 3}; !slices.Equal(got, want) {
-		t.Errorf("%v go, want %v", got, want)
+		t.Errorf("deleted %v, want %v", got, want)
 	}
 	if got, want := r.expiredBinEntries([]store.QueueInfo{in(6, time.Minute, 1, 90), in(7, time.Second, 1, 101)}), []store.QueueID{7}; !slices.Equal(got, want) {
-		t.Errorf("%v go with one that is larger than the bin, want %v", got, want)
+		t.Errorf("deleted %v with an entry that is larger than the bin, want %v", got, want)
 	}
 	r.usage.store.disk.Store(binMinFreeSpace - 1)
 	if got := r.expiredBinEntries(all); len(got) != len(all) {
-		t.Errorf("on a full disk %v go", got)
+		t.Errorf("deleted only %v on a full disk", got)
 	}
 }
 
-// TestManyRemovals: a script that removes something from each of 50,000 queues pushes nothing older out of the bin.
+// Removals from 50,000 queues do not evict older entries from the bin.
 func TestManyRemovals(t *testing.T) {
 	r := &master{cfg: &Config{Now: func() time.Time { return time.UnixMilli(1e12) }, Bin: Bin{Keep: time.Hour, Bytes: 1 << 30}}}
 	r.usage.store.disk.Store(binMinFreeSpace)
@@ -321,12 +322,11 @@ func TestManyRemovals(t *testing.T) {
 		all[i] = store.QueueInfo{ID: store.QueueID(i + 1), Depth: 1, Bytes: 100, Binned: &store.Binned{How: store.HowRemoved, Wall: 1e12}}
 	}
 	if got := r.expiredBinEntries(all); len(got) > 0 {
-		t.Errorf("%d entries go, among them %d", len(got), got[0])
+		t.Errorf("%d entries are deleted, including %d", len(got), got[0])
 	}
 }
 
-// TestBringBackInterrupted: the master is lost while messages are on their way back. Whoever asks the next one
-// gets the rest, and no message twice.
+// A failover interrupts a restore. The next master restores the remaining messages, and none twice.
 func TestBringBackInterrupted(t *testing.T) {
 	r := newRig(t, withBin)
 	c := r.connect("")
@@ -338,13 +338,13 @@ func TestBringBackInterrupted(t *testing.T) {
 	}
 	id := r.b.InBin()[0].ID
 	ctx, cancel := context.WithCancel(t.Context())
-	r.log.proposed(cancel) // the first batch is on its way, and may arrive
+	r.log.proposed(cancel) // the first batch is proposed, and may be applied
 	if _, err := r.b.BringBack(ctx, id); err == nil {
-		t.Error("it was not interrupted")
+		t.Error("the restore was not interrupted")
 	}
 	r.failover()
 	ended := make(chan struct{}, 2)
-	for range 2 { // two operators ask at the same time, and one may find nothing
+	for range 2 { // two concurrent restores, one of which may find nothing
 		go func() {
 			_, _ = r.b.BringBack(t.Context(), id)
 			ended <- struct{}{}
@@ -355,7 +355,7 @@ func TestBringBackInterrupted(t *testing.T) {
 	seen := map[string]bool{}
 	for _, body := range r.bodies("q", Question{Most: n}) {
 		if seen[body] {
-			t.Fatalf("message %s is there twice", body)
+			t.Fatalf("message %s was restored twice", body)
 		}
 		seen[body] = true
 	}
@@ -364,8 +364,8 @@ func TestBringBackInterrupted(t *testing.T) {
 	}
 }
 
-// TestNothingKeptForOlderNodes: a node that does not read the new operations goes on in the cluster, and a purge
-// is what it was.
+// While a node of an earlier version is in the cluster, a purge bypasses the bin and does not raise
+// the format version.
 func TestNothingKeptForOlderNodes(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withBin(c)
@@ -380,6 +380,6 @@ func TestNothingKeptForOlderNodes(t *testing.T) {
 	}
 	r.wantBodies("q")
 	if list := r.b.InBin(); len(list) != 0 || r.st.Level() >= store.BatchVersion {
-		t.Errorf("the log has what an older node does not read: %+v", list)
+		t.Errorf("the log has operations that an earlier version cannot read: %+v", list)
 	}
 }

@@ -1,21 +1,21 @@
-// Package broker is messaging: connections, destinations, subscriptions,
-// dispatch, acknowledgement, transactions, dead letters, limits. It knows
-// neither the protocol that calls it nor whether its store is replicated.
+// Package broker implements messaging: connections, destinations, subscriptions, dispatch,
+// acknowledgements, transactions, dead letter queues and limits. It is independent of the client
+// protocols and of how the store is replicated.
 //
 //	protocol ─ Conn.Send ─ Subscription.Ack ─ Tx.Commit      (any goroutine of the protocol)
-//	               │ admission, one pipeline a connection
+//	               │ admission, one pipeline per connection
 //	               ▼
 //	          Store.Propose … applied … done                 (the goroutine that applies the log)
 //	               │ arrivals, settlements: events
 //	               ▼
-//	          shard: queue.Machine of each mailbox           (one goroutine a shard)
+//	          shard: queue.Machine of each mailbox           (one goroutine per shard)
 //	               │ effects
 //	               ▼
 //	          Outlet.Deliver, loader, Store.Propose
 //
-// A Broker serves in reigns: Start on promotion, Stop on demotion. All memory
-// of a reign (dispatch, non-persistent messages, temporary destinations) goes
-// with it. DESIGN.md tells the rules.
+// A Broker serves clients only while its node is master: call Start on promotion and Stop on
+// demotion. Stop discards all state in memory, including dispatch state, non-persistent messages
+// and temporary destinations. DESIGN.md describes the design.
 package broker
 
 import (
@@ -30,74 +30,74 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Config is what a Broker needs. Store is required; the zero value of every
-// other field means a default.
+// Config configures a Broker. Store is required. The zero value of every other field selects a
+// default.
 type Config struct {
 	Name     string
-	URL      string // where clients reach the broker, for advisories
+	URL      string // the URL at which clients reach the broker; used in advisories
 	Policies Policies
-	Access   func() *access.Guard // who may log in, and what they may do at this moment, never nil; nil: everybody, everything
+	Access   func() *access.Guard // returns the current users and permissions, never nil; a nil function disables access control
 	Limits   Limits
 	Bin      Bin
 	Store    Store
-	Spill    Spill            // where non-persistent backlog goes; nil: it stays in memory and is bounded by Limits.Memory
-	Room     func() Room      // what the disks hold besides; nil: only the limits count
-	Older    func() error     // why the log must not have yet what an earlier version does not read; nil: it may
-	Leased   func() bool      // may this node deliver and confirm now? nil: always
+	Spill    Spill            // disk storage for non-persistent backlogs; if nil, they stay in memory within Limits.Memory
+	Room     func() Room      // returns the free disk space; if nil, only Limits apply
+	Older    func() error     // returns an error while a node may be unable to read the newest log format; may be nil
+	Leased   func() bool      // reports whether this node may deliver and confirm now; nil means always
 	Now      func() time.Time // wall time, for expiry; nil: time.Now
 	Logger   *slog.Logger
-	Shards   int         // event loops; default 4
-	Observe  func(Event) // told of what happens to destinations and their users, see Event; must not block
+	Shards   int         // number of event loops; default 4
+	Observe  func(Event) // receives every Event; must not block
 
-	// LoggedIn is told of each login that Access has let in, or refused for a reason; it must
-	// not block. nil: nobody is told.
+	// LoggedIn is called for each login that Access accepts or refuses. refused is nil for an
+	// accepted login. LoggedIn must not block, and may be nil.
 	LoggedIn func(info ConnInfo, refused error)
 
-	Destinations  []message.Destination // queues and topics that are there from Start on
+	Destinations  []message.Destination // queues and topics that Start creates
 	Virtual       Virtual
 	SelectorCache SelectorCache
 	Statistics    StatisticsPlugin
-	NoScheduler   bool // the properties AMQ_SCHEDULED_* mean nothing
-	MaxRepeat     int  // deliveries of one scheduled message at most; 0: no bound
+	NoScheduler   bool // ignore the AMQ_SCHEDULED_* properties
+	MaxRepeat     int  // limit for the repeats of one scheduled message; 0: no limit
 	NoAdvisories  bool
 	UserIDs       bool // each message names the user who sent it, and a sender cannot name another user
 	NoDurables    bool // durable subscriptions are refused
 
-	GCPeriod     time.Duration // between two looks for inactive destinations; 0: never
-	GCSweep      int           // destinations that one look deletes at most; 0: no bound
-	IdleDurables time.Duration // a durable subscription without a consumer for so long is deleted; 0: never
-	TempGrace    time.Duration // after Start, messages to unknown temporary destinations wait so long for them; 0: for protocols whose clients do not make theirs again
+	GCPeriod     time.Duration // time between two scans for inactive destinations; 0: no scans
+	GCSweep      int           // limit for the destinations that one scan deletes; 0: no limit
+	IdleDurables time.Duration // a durable subscription is deleted after it has been offline for this long; 0: never
+	TempGrace    time.Duration // how long after Start a send waits for an unknown temporary destination; 0 if clients do not recreate theirs
 	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
 	Stamp        Stamp
 	Force        Persistence
 
-	// OlderPayloads says why a node may be unable to deliver compressed bodies and blob messages, or returns nil.
-	// raised is set once the log says that all nodes could. A nil function is a cluster of this version.
+	// OlderPayloads returns an error if a node may be unable to deliver compressed bodies and blob
+	// messages. raised is true once the log records that all nodes could. A nil function means that
+	// all nodes run this version.
 	OlderPayloads func(raised bool) error
 }
 
-// Stamp corrects the times of messages, as ActiveMQ's timeStampingBrokerPlugin
-// does. The zero value leaves them alone.
+// Stamp corrects the timestamps of messages, as ActiveMQ's timeStampingBrokerPlugin does. The zero
+// value changes nothing.
 type Stamp struct {
-	On         bool          // the time of sending is the broker's
-	FutureOnly bool          // … unless the message would expire earlier by that
-	ZeroTTL    time.Duration // time to live of messages that have none; 0: none
-	MaxTTL     time.Duration // no time to live is longer; 0: no bound
-	Network    bool          // messages from other brokers are corrected, too
+	On         bool          // set the timestamp from the broker's clock
+	FutureOnly bool          // keep the original times if the correction would make the message expire earlier
+	ZeroTTL    time.Duration // time to live for messages that have none; 0: they never expire
+	MaxTTL     time.Duration // upper limit for the time to live; 0: no limit
+	Network    bool          // also correct messages from other brokers
 }
 
-// Persistence says whether messages are persistent, whatever their senders say.
+// Persistence overrides the delivery mode that senders choose.
 type Persistence uint8
 
-// The persistences.
+// The values of Persistence.
 const (
 	AsSent Persistence = iota
 	AlwaysPersistent
 	NeverPersistent
 )
 
-// A Broker serves connections while it reigns. Its methods may be called by
-// any goroutine.
+// A Broker serves connections while its node is master. It is safe for concurrent use.
 type Broker struct {
 	cfg      Config
 	failures access.Failures
@@ -108,7 +108,7 @@ type Broker struct {
 	}
 }
 
-// New gives a broker that does not serve yet.
+// New returns a broker. The broker refuses connections until Start is called.
 func New(cfg Config) *Broker {
 	cfg.Limits = cfg.Limits.withDefaults()
 	if cfg.Leased == nil {
@@ -135,17 +135,17 @@ func New(cfg Config) *Broker {
 	return &Broker{cfg: cfg}
 }
 
-// Start begins a reign: it reads the names of the queues from the store and
-// starts the event loops, which end with Stop or with ctx. The reign record
-// must have been applied.
+// Start begins a term as master. It reads the list of queues from the store and starts the event
+// loops, which run until Stop is called or ctx ends. The leader's term record must have been
+// applied.
 func (b *Broker) Start(ctx context.Context) error {
 	if b.cfg.Store == nil {
-		return errors.New("start broker: no store")
+		return errors.New("start broker: Config.Store is nil")
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.mu.reign != nil {
-		return errors.New("start broker: it is running")
+		return errors.New("start broker: already running")
 	}
 	r, err := newMaster(ctx, b)
 	if err != nil {
@@ -155,16 +155,16 @@ func (b *Broker) Start(ctx context.Context) error {
 	return nil
 }
 
-// PrepareStop tells that clients lose their connections from now on because Stop follows. What ends with its last consumer
-// waits for the next master.
+// PrepareStop announces that connections are about to be closed because Stop follows. Subscriptions
+// that would end with their last consumer are then kept for the next master.
 func (b *Broker) PrepareStop() {
 	if r := b.current(); r != nil {
 		r.stopping.Store(true)
 	}
 }
 
-// Stop ends the reign: every connection's Outlet is closed with err, what was
-// in memory only is dropped, and the event loops have ended on return.
+// Stop ends the term as master. It closes the Outlet of every connection with err, discards all
+// state that is only in memory, and waits for the event loops to exit.
 func (b *Broker) Stop(err error) {
 	b.mu.Lock()
 	r := b.mu.reign
@@ -175,11 +175,11 @@ func (b *Broker) Stop(err error) {
 	}
 }
 
-// Leased reports whether this node may deliver and confirm at this moment. An
-// Outlet asks again just before the socket [M8].
+// Leased reports whether this node may deliver and confirm at this moment. An Outlet checks it
+// again just before it writes to the socket [M8].
 func (b *Broker) Leased() bool { return b.cfg.Leased() }
 
-// Name gives the broker's name.
+// Name returns the broker's name.
 func (b *Broker) Name() string { return b.cfg.Name }
 
 func (b *Broker) current() *master {
@@ -188,44 +188,44 @@ func (b *Broker) current() *master {
 	return b.mu.reign
 }
 
-// ConnInfo says who connects.
+// ConnInfo describes a connecting client.
 type ConnInfo struct {
-	ID       string // unique in the cluster; empty: the broker makes one. The same client may come back under it: see Connect
-	Protocol string // "stomp+1.2"
-	ClientID string // may be empty; otherwise exclusive
-	Steal    bool   // ends another connection that has the client id, instead of being refused
+	ID       string // unique in the cluster; generated if empty. A client may reconnect with the same ID; see Connect
+	Protocol string // for example "stomp+1.2"
+	ClientID string // may be empty; otherwise only one connection can use it at a time
+	Steal    bool   // close another connection with the same client id instead of being refused
 	User     string
-	Password string               // is not kept
-	TLS      *tls.ConnectionState // of the connection, with verified certificates; nil: it has none. It is not kept
-	Gone     <-chan struct{}      // closed when nobody waits for an answer any more; nil: never
+	Password string               // cleared after authentication
+	TLS      *tls.ConnectionState // state with verified certificates, or nil without TLS; cleared after authentication
+	Gone     <-chan struct{}      // closed when the client has disconnected; may be nil
 	Remote   string               // address of the peer
-	Trusted  bool                 // who it is was proved elsewhere, and has all rights
+	Trusted  bool                 // the client was authenticated elsewhere and has all permissions
 	AsOwner  bool                 // no login: the connection has the current permissions of the owner of ClientID's session
-	Login    *Login               // of LogIn, which has seen User, Password and TLS; nil: they are looked at now
-	Via      string               // of a broker of a network: itself, as Spec.Via has it
+	Login    *Login               // the result of LogIn; if nil, Connect checks User, Password and TLS
+	Via      string               // set if the client is another broker of a network; same format as Spec.Via
 
-	// MaxConsumers and MaxProducers bound what the connection has at the same time; 0 is
-	// unlimited. Listeners to advisories count, and are never refused.
+	// MaxConsumers and MaxProducers limit the connection's concurrent consumers and producers; 0 is
+	// unlimited. Advisory consumers count toward the limit, but are never refused.
 	MaxConsumers, MaxProducers int
 }
 
-// An Outlet is a protocol's connection, as the broker sees it. Its methods are
-// called by goroutines of the broker and of the log, several at a time; none of
-// them may block. They may acknowledge, and call nothing else of the broker.
+// An Outlet is the broker's view of a protocol connection. Goroutines of the broker and of the log
+// call its methods concurrently, so the methods must not block. They may acknowledge deliveries,
+// but must not call any other method of the broker.
 type Outlet interface {
-	// Deliver hands over a message. What is outstanding is bounded by the
-	// prefetch of its subscription, and what of it waits to be written, until
-	// the Outlet calls Delivery.Written, by maxUnwritten bytes.
+	// Deliver passes a message to the protocol. The subscription's prefetch limits the outstanding
+	// deliveries. maxUnwritten limits the bytes of the deliveries for which the Outlet has not
+	// called Delivery.Written.
 	Deliver(*Delivery)
-	// Close ends the connection, called at most once. If err is ErrUnknown or
-	// ErrNotMaster nothing more is written to the client. The protocol calls
-	// Conn.Close afterwards, from a goroutine of its own.
+	// Close ends the connection. It is called at most once. If err is ErrUnknown or ErrNotMaster,
+	// the protocol must write nothing more to the client. The protocol then calls Conn.Close from
+	// one of its own goroutines.
 	Close(err error)
 }
 
-// Connect begins a connection. A client whose old connection nobody has noticed to be
-// lost comes back under the same ID, client id and user: then the old one is ended first,
-// with all that it had, and its Outlet is closed.
+// Connect opens a connection. A client may reconnect before the loss of its old connection is
+// detected. If ID, client id and user are the same, Connect first closes the old connection and its
+// Outlet, and releases all its resources.
 func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
 	r := b.current()
 	if r == nil {
@@ -239,7 +239,7 @@ func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.refreshPrincipal() // it was not known when the others were told of a change
+	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
 	c.endWithToken()
 	r.observe(Event{Kind: ConnectionStarted, Conn: c})
 	return c, nil

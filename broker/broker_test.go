@@ -50,7 +50,7 @@ func TestCompetingConsumersArePrefetchBound(t *testing.T) {
 	c.nothing(r)
 }
 
-// A producer that mixes both kinds sees its order kept [S2].
+// The order of one producer's persistent and non-persistent messages is preserved [S2].
 func TestOrderAcrossKinds(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -76,7 +76,7 @@ func TestOrderAcrossKinds(t *testing.T) {
 	}
 }
 
-// nothing2 is nothing for a log that stands still.
+// nothingWhilePaused is like nothing, but works while the log is paused.
 func (o *client) nothingWhilePaused(t *testing.T) {
 	t.Helper()
 	if len(o.got) > 0 {
@@ -145,7 +145,7 @@ func TestDeadLetter(t *testing.T) {
 	if dead.Message.Original != d || dead.Message.Destination != queueNamed("ActiveMQ.DLQ") {
 		t.Fatalf("original %v, destination %v", dead.Message.Original, dead.Message.Destination)
 	}
-	for range 9 { // a dead letter has nowhere to go
+	for range 9 { // the shared dead letter queue has no redelivery limit
 		dead.Sub.Nack(dead, false, nil, nil)
 		dead = b.expect("1")[0]
 	}
@@ -185,7 +185,7 @@ func TestExpiry(t *testing.T) {
 	b.subscribe(Spec{Destination: queueNamed("ActiveMQ.DLQ")})
 	dead := b.expect("0")[0]
 	if dead.Message.Expiration != 0 {
-		t.Fatal("a dead letter expires")
+		t.Fatal("the dead letter has an expiration")
 	}
 	if v, _ := dead.Message.Property("originalExpiration"); v != int64(999_999) {
 		t.Fatalf("originalExpiration %v", v)
@@ -212,7 +212,7 @@ func TestTransaction(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	take("1") // the prefetch is 1: the transaction's acknowledgement makes room
+	take("1") // the prefetch is 1, and an acknowledgement in a transaction returns the credit
 	take("2")
 	a.send(persistent(queueNamed("out"), "p"), tx)
 	a.send(volatileMessage(queueNamed("out"), "v"), tx)
@@ -252,7 +252,7 @@ func TestTransactionOfADeadConnection(t *testing.T) {
 	a.c.Close()
 	b.subscribe(Spec{Destination: queueNamed("q")})
 	if d := b.expect("1")[0]; !d.Redelivered {
-		t.Fatal("not marked")
+		t.Fatal("the message lacks the redelivered flag")
 	}
 	b.nothing(r)
 }
@@ -272,7 +272,7 @@ func TestTopic(t *testing.T) {
 	c.nothing(r)
 	ack(t, list[1], true)
 	if n := len(r.st.Queues()); n != 0 {
-		t.Fatalf("a topic made %d queues", n)
+		t.Fatalf("a topic created %d queues", n)
 	}
 }
 
@@ -308,7 +308,7 @@ func TestDurableSubscription(t *testing.T) {
 	c := r.connect("B")
 	c.subscribe(spec)
 	if d := c.expect("2")[0]; !d.Redelivered {
-		t.Fatal("not marked after a failover")
+		t.Fatal("the message lacks the redelivered flag after a failover")
 	}
 	c.c.Close()
 	r.quiet()
@@ -338,7 +338,7 @@ func TestRequestReply(t *testing.T) {
 	a.c.Close()
 	wantKind(t, b.trySend(persistent(reply, "late"), nil), KindInvalidDestination)
 	if n := len(r.st.Queues()); n != 0 {
-		t.Fatalf("a temporary queue made %d queues", n)
+		t.Fatalf("a temporary queue created %d stored queues", n)
 	}
 }
 
@@ -393,7 +393,7 @@ func TestFailover(t *testing.T) {
 		t.Fatalf("closed with %v", err)
 	}
 	if err := a.c.Send(persistent(d, "x"), nil, nil); KindOf(err) != KindNotMaster {
-		t.Fatalf("a send after the end: %v", err)
+		t.Fatalf("send on a closed connection: %v", err)
 	}
 	r.failover()
 	if err := await(t, b.closed); !errors.Is(err, ErrUnknown) {
@@ -410,7 +410,7 @@ func TestFailover(t *testing.T) {
 	}
 	c.send(persistent(d, "new"), nil)
 	if d := c.expect("new")[0]; d.Redelivered {
-		t.Fatal("a message of this reign is marked")
+		t.Fatal("a message sent to this master has the redelivered flag")
 	}
 }
 
@@ -511,10 +511,10 @@ func TestLimitsExplainThemselves(t *testing.T) {
 		t.Fatalf("got  %v\nwant %v", err, want)
 	}
 	if a.c.Ready(1, true) == nil {
-		t.Fatal("ready for a persistent message")
+		t.Fatal("Ready allows a persistent message")
 	}
 	if a.c.Ready(1, false) != nil {
-		t.Fatal("not ready for another")
+		t.Fatal("Ready blocks a non-persistent message")
 	}
 	m := volatileMessage(queueNamed("q"), "x")
 	m.Body = make([]byte, 900)
@@ -623,7 +623,7 @@ func TestPurgeAndDelete(t *testing.T) {
 	a.expect("8")
 }
 
-// A client deletes a queue only if nobody needs it.
+// DeleteUnused deletes a queue only if it has neither messages nor consumers.
 func TestDeleteUnused(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -647,7 +647,7 @@ func TestDeleteUnused(t *testing.T) {
 	a.expect("2")
 }
 
-// A store that cannot read for a moment delays, and loses nothing.
+// A temporary read error of the store delays messages, but loses none.
 func TestPagesThatCannotBeRead(t *testing.T) {
 	broken := &brokenStore{}
 	r := newRig(t, func(c *Config) {
@@ -674,8 +674,8 @@ func (s *brokenStore) Load(q store.QueueID, after store.Pos, n, maxBytes int) ([
 	return s.Store.Load(q, after, n, maxBytes)
 }
 
-// Where the broker redelivers, a rejected message has failed once and comes
-// again until that was once too often.
+// With a redelivery delay, a rejection counts as a failed delivery. The message is redelivered
+// until it exceeds the limit.
 func TestRejectIsRedeliveredByPolicy(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {

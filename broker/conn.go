@@ -10,54 +10,56 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Conn is one connection. Its requests complete in the order in which they
-// were made: sends, acknowledgements and commits in one line. One goroutine at
-// a time makes requests, with one exception: while it is blocked in Send or
-// Commit, another one may acknowledge and close. Session gives further lines.
+// A Conn is a client connection with one request queue. Sends, acknowledgements and commits
+// complete in the order in which they were submitted. Session returns further request queues.
+//
+// Only one goroutine at a time may submit requests. As an exception, another goroutine may
+// acknowledge and close while the first is blocked in Send or Commit.
 type Conn struct {
 	*connection
 	pipe pipeline
-	last message.Destination // of a message sent
+	last message.Destination // destination of the last message sent
 
-	lastPermit permit // the last one; zero before the first
+	lastPermit permit // caches the last successful write check; zero before the first
 }
 
-// Session returns another line of requests of the same connection, for a protocol whose
-// sessions do not wait for each other: what blocks one of them, or waits for the log,
-// does not hold up the others. What is begun on a line (subscriptions, transactions)
-// completes its requests there. All else belongs to the connection: Close ends it, on
-// whichever line, and so does the first request whose outcome is unknown.
+// Session returns another request queue of the same connection. It is for protocols with
+// independent sessions: a session that blocks or waits for the log does not delay the others.
+//
+// Subscriptions and transactions complete their requests on the request queue that created them.
+// All other state belongs to the connection. Close on any request queue ends the connection, and so
+// does the first request with an unknown outcome.
 func (c *Conn) Session() *Conn { return &Conn{connection: c.connection} }
 
-// is reports whether two lines are of the same connection; o may be nil.
+// is reports whether c and o belong to the same connection. o may be nil.
 func (c *Conn) is(o *Conn) bool { return o != nil && c.connection == o.connection }
 
-// A connection is what the lines of requests share.
+// A connection is the state that the request queues of one client share.
 type connection struct {
-	main      *Conn // the first line
+	main      *Conn // the first request queue
 	r         *master
 	id        uint64
 	info      ConnInfo
-	principal atomic.Pointer[principal] // nil: the broker itself, or nobody asks
+	principal atomic.Pointer[principal] // nil for an internal connection, or if access control is off
 	out       Outlet
 	since     time.Time
 	ctx       context.Context
 	cancel    context.CancelFunc
-	ended     atomic.Bool   // Outlet.Close was called, or Close
-	done      chan struct{} // closed when all that it had has ended
-	lastID    atomic.Uint64 // of a delivery
-	room      *queue.Room   // for what the Outlet has and has not written; nil: it writes at once
-	opened    atomic.Uint64 // how often the room had space again
+	ended     atomic.Bool   // Outlet.Close or Conn.Close was called
+	done      chan struct{} // closed when all resources of the connection are released
+	lastID    atomic.Uint64 // ID of the last delivery
+	room      *queue.Room   // budget for the deliveries that the Outlet has not written; nil if it writes at once
+	opened    atomic.Uint64 // counts how often space became available in room
 	stats     counters
 	label     *traceLabel
 
 	unackedBytes atomic.Int64 // see countUnacked
 
 	charge  charge
-	advised atomic.Bool // it has had its one free consumer of advisories
+	advised atomic.Bool // the connection has used its one free advisory consumer
 
 	producerSet producerSet
-	lastSub     atomic.Uint64 // number of a subscription
+	lastSub     atomic.Uint64 // number of the last subscription
 
 	mu struct {
 		sync.Mutex
@@ -74,8 +76,9 @@ func newConn(shared *connection) *Conn {
 	return shared.main
 }
 
-// UserID returns whom messages of the connection are from, for JMSXUserID: the user as the login knows
-// him, and where nobody has to log in the name that the client gives. A guest cannot choose it.
+// UserID returns the JMSXUserID for the connection's messages. With access control, it is the
+// authenticated name, which a guest cannot choose. Otherwise it is the name that the client
+// supplied.
 func (c *Conn) UserID() string {
 	if p := c.principal.Load(); p != nil {
 		return p.user.Principal
@@ -83,10 +86,10 @@ func (c *Conn) UserID() string {
 	return c.info.User
 }
 
-// Info says who is connected.
+// Info returns the description of the client.
 func (c *Conn) Info() ConnInfo { return c.info }
 
-// fail ends the connection from the broker's side, once.
+// fail ends the connection from the broker's side. Only the first call has an effect.
 func (c *Conn) fail(err error) {
 	if c.ended.CompareAndSwap(false, true) {
 		c.cancel()
@@ -94,19 +97,19 @@ func (c *Conn) fail(err error) {
 	}
 }
 
-// usable gives the error of a request on a connection that has ended.
+// usable returns an error if the connection has ended.
 func (c *Conn) usable(op string) error {
 	if c.ended.Load() {
-		return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection has ended"}
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection is closed"}
 	}
 	return nil
 }
 
-// Close ends the connection from the protocol's side: open transactions are
-// rolled back, what is delivered and not acknowledged goes back, temporary
-// destinations are deleted. A message counts as failed once at most because of
-// lost connections, however many there are. Close does not block and may be called
-// twice. Requests in flight still complete.
+// Close ends the connection from the protocol's side. It rolls back open transactions, returns
+// unacknowledged messages to their queues, and deletes temporary destinations. Lost connections add
+// at most one failed delivery to a message, however many there are.
+//
+// Close does not block and may be called more than once. Requests in flight still complete.
 func (c *Conn) Close() {
 	c.ended.Store(true)
 	c.cancel()
@@ -135,14 +138,15 @@ func (c *Conn) Close() {
 	}
 }
 
-// Leave tells that the client has gone, while the protocol still handles what it had sent. Its
-// consumers end, and somebody else may have its client id. Close follows.
+// Leave reports that the client has disconnected while the protocol is still processing its last
+// requests. Leave closes the consumers and releases the client id. The protocol calls Close
+// afterwards.
 func (c *Conn) Leave() {
 	for _, s := range c.subscriptions() {
 		disown(c, &c.mu.subs, s)
 		s.end(queue.Lost)
 	}
-	c.ReleaseClientID() // now that its durable subscriptions are free
+	c.ReleaseClientID() // only after its durable subscriptions are free
 }
 
 // ReleaseClientID lets another connection use the client id. The caller has closed its subscriptions.
@@ -155,7 +159,7 @@ func (c *Conn) ReleaseClientID() {
 	}
 }
 
-// Followed reports whether another connection has the client id by now.
+// Followed reports whether another connection has taken over the client id.
 func (c *Conn) Followed() bool {
 	r := c.r
 	r.conns.Lock()
@@ -164,8 +168,8 @@ func (c *Conn) Followed() bool {
 	return next != nil && next != c.main
 }
 
-// own notes something that ends with the connection. It reports false if the
-// connection has ended.
+// own registers a resource that ends with the connection. It reports false if the connection is
+// closed.
 func own[K comparable](c *Conn, set *map[K]struct{}, k K) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// mayConsume returns an error if the connection has as many consumers as it may have. The
-// client's own listener to advisories counts, as in ActiveMQ, but is not refused.
+// mayConsume returns an error if the connection has reached its consumer limit. As in ActiveMQ, an
+// advisory consumer counts toward the limit but is not refused.
 func (c *Conn) mayConsume(all []message.Destination) error {
 	c.mu.Lock()
 	n := len(c.mu.subs)
@@ -19,8 +19,8 @@ func (c *Conn) mayConsume(all []message.Destination) error {
 	return nil
 }
 
-// MayProduce returns the error that a new producer gets, because of its user's rights or of how
-// many there are. to may be zero.
+// MayProduce returns an error if a new producer lacks a permission or exceeds a limit. to may be
+// zero.
 func (c *Conn) MayProduce(to message.Destination) error {
 	c.mu.Lock()
 	n := len(c.producerSet.all)
@@ -44,7 +44,8 @@ func producerCharge(to message.Destination) charge {
 	return c
 }
 
-// chargeConsumer counts a new consumer whose compiled selectors take so many bytes, or refuses it.
+// chargeConsumer counts a new consumer, or refuses it. selectors is the size of its compiled
+// selectors in bytes.
 func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors int) (charge, error) {
 	const op = "subscribe"
 	rs := &c.r.registry.resources
@@ -65,7 +66,7 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors i
 	if spec.Resumed {
 		return rs.takeReserved(c, want), nil
 	}
-	// Each Java client listens to advisories, and cannot connect without that consumer.
+	// Each Java client subscribes to advisories, and cannot connect without that consumer.
 	advisories := !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind != message.Topic || !isAdvisory(d) })
 	if advisories && want.weight == 1 && c.advised.CompareAndSwap(false, true) {
 		return charge{}, nil
@@ -94,7 +95,7 @@ func (c *Conn) hasDurable(name string) bool {
 	return reg.subs[subscriber{c.info.ClientID, name}] != nil
 }
 
-// countMatch adds n to the wildcard matches if the link is to one of several queues.
+// countMatch adds n to the wildcard matches if the source is one of several queues.
 func (l *source) countMatch(n int64) {
 	if l.sub.pool != nil && !l.box.isTopicSubscriber() {
 		l.sub.conn.r.registry.resources.matches.Add(n * limits.TopicsPerMatch)

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestQuota fills a connection with consumers and producers. Listeners to advisories count and
-// are let in, and whoever goes makes room.
+// TestQuota reaches the consumer and producer limits of a connection. Advisory consumers count but
+// are not refused. Closing a consumer or producer frees its slot.
 func TestQuota(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connectAs(ConnInfo{MaxConsumers: 2, MaxProducers: 1}).c
@@ -22,14 +22,14 @@ func TestQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := subscribe(queueNamed("b")); !errors.Is(err, &Error{Kind: KindResourceLimit}) || !strings.Contains(err.Error(), "maximumConsumersAllowedPerConnection") {
-		t.Errorf("a consumer too many: %v", err)
+		t.Errorf("a consumer beyond the limit: %v", err)
 	}
 	first.Close(nil)
 	if _, err := subscribe(queueNamed("b")); err != nil {
-		t.Errorf("after another one has gone: %v", err)
+		t.Errorf("after a consumer has closed: %v", err)
 	}
 	if _, err := subscribe(topicNamed("ActiveMQ.Advisory.Queue")); err != nil {
-		t.Errorf("a listener to advisories: %v", err)
+		t.Errorf("an advisory consumer: %v", err)
 	}
 
 	if err := c.MayProduce(queueNamed("a")); err != nil {
@@ -37,7 +37,7 @@ func TestQuota(t *testing.T) {
 	}
 	c.AddProducer("p", queueNamed("a"))
 	if err := c.MayProduce(message.Destination{}); !errors.Is(err, &Error{Kind: KindResourceLimit}) || !strings.Contains(err.Error(), "maximumProducersAllowedPerConnection") {
-		t.Errorf("a producer too many: %v", err)
+		t.Errorf("a producer beyond the limit: %v", err)
 	}
 	c.RemoveProducer("p")
 	if err := c.MayProduce(message.Destination{}); err != nil {

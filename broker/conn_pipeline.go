@@ -7,58 +7,58 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A pipeline completes the requests of one connection in their order, whether
-// they went through the log or not: a request that has nothing to log waits
-// for those before it, so that its effect follows theirs [S2]. Effects do not
-// wait for the answers to those before: another goroutine may be giving them.
+// A pipeline completes the requests of one connection in order, whether or not they are logged. A
+// request that logs nothing waits for the earlier requests, so that its effect follows theirs [S2].
+// An effect does not wait for the callbacks of earlier requests, which another goroutine may be
+// running.
 type pipeline struct {
-	effects sync.Mutex // held by who lets requests have their effect
+	effects sync.Mutex // held while the effects of requests are applied
 
 	mu       sync.Mutex
 	ops      []*op
-	head     int // the next to be answered
-	acted    int // the next to have its effect; head is not behind it
+	head     int // index of the next op whose callback is due
+	acted    int // index of the next op whose effect is due; never less than head
 	draining bool
-	err      error // the first request that was not accepted ends them all [M11]
+	err      error // the first refused or unknown outcome, which also fails all later requests [M11]
 
-	producerKey   producerKey   // only the goroutine that sends uses it
-	discardPermit discardPermit // likewise
+	producerKey   producerKey   // only the sending goroutine uses it
+	discardPermit discardPermit // only the sending goroutine uses it
 }
 
 // An op is one request in a pipeline.
 type op struct {
 	c          *Conn
 	name       string
-	bytes      int64       // of the admission, given back when the op is applied
-	shardBytes int64       // of the admission too, but the shards give it back, unless nothing comes of the op
+	bytes      int64       // in-flight bytes that are released when the op is applied
+	shardBytes int64       // in-flight bytes that the shards release, or the pipeline if the op fails
 	ready      bool        // the outcome is known
-	err        error       // it
-	local      func()      // the effect of a request that is not logged, or what follows a logged one
-	done       func(error) // the caller's, may be nil
+	err        error       // the outcome
+	local      func()      // the effect of an unlogged request, or an additional effect of a logged one
+	done       func(error) // the caller's callback; may be nil
 
-	// applied is called with the outcome of a logged request, in log order,
-	// before the op completes; its error goes to done only.
+	// applied is called with the result of a logged request, in log order, before the op completes.
+	// Its error is passed to done.
 	applied func(*op, store.Result) error
-	undo    func(*op) // what follows if it was not accepted, may be nil
+	undo    func(*op) // called if the request failed; may be nil
 	send    outgoing
 	ack     ackSet
 }
 
-// submit adds a request that needs no log.
+// submit adds a request that needs no log entry.
 func (c *Conn) submit(o *op) {
 	o.c, o.ready = c, true
 	c.pipe.add(o)
 	c.pipe.drain()
 }
 
-// propose adds a request and logs its batch.
+// propose adds a request and proposes its batch.
 func (c *Conn) propose(o *op, b *store.Batch) {
 	o.c = c
 	c.pipe.add(o)
 	c.r.cfg.Store.Propose(b, o.outcome)
 }
 
-// outcome is called on the goroutine that applies the log.
+// outcome receives the result of a proposal, on the goroutine that applies the log.
 func (o *op) outcome(res store.Result, err error) {
 	if err == nil {
 		err = o.applied(o, res)
@@ -85,7 +85,8 @@ func (p *pipeline) add(o *op) {
 	p.ops = append(p.ops, o)
 }
 
-// act lets what is ready have its effect, up to the first request that is not.
+// applyEffects applies the effects of the ready requests, up to the first request that is not
+// ready.
 func (p *pipeline) applyEffects() {
 	p.effects.Lock()
 	defer p.effects.Unlock()
@@ -96,7 +97,7 @@ func (p *pipeline) applyEffects() {
 	}
 }
 
-// due takes the next request that is to have its effect.
+// nextEffect returns the next request whose effect is due, or nil.
 func (p *pipeline) nextEffect() *op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -113,8 +114,8 @@ func (p *pipeline) nextEffect() *op {
 	return o
 }
 
-// next takes the next request that is to be answered, and ends draining if
-// there is none.
+// next returns the next request whose callback is due. If there is none, it clears draining and
+// returns nil.
 func (p *pipeline) next() *op {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,7 +137,8 @@ func (p *pipeline) next() *op {
 	return o
 }
 
-// drain completes what is ready at the front. One goroutine at a time answers.
+// drain completes the ready requests at the front of the pipeline. Only one goroutine at a time
+// runs the callbacks.
 func (p *pipeline) drain() {
 	p.applyEffects()
 	p.mu.Lock()
@@ -162,12 +164,13 @@ func (p *pipeline) drain() {
 	}
 }
 
-// lost reports an outcome after which nothing more of a connection is accepted.
+// endsConnection reports whether err is an outcome after which the connection accepts no more
+// requests.
 func endsConnection(err error) bool {
 	return err != nil && (errors.Is(err, ErrUnknown) || errors.Is(err, ErrNotMaster))
 }
 
-// storeError turns an error of the store into one of the broker.
+// storeError converts an error of the store to an Error.
 func storeError(op string, err error) error {
 	switch {
 	case err == nil:

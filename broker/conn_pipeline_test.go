@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What was admitted is given back, however a message ends: a non-persistent one
-// that stood behind a refused one as well, alone or in a transaction.
+// A failed send releases its in-flight bytes. This includes a non-persistent message that follows a
+// refused one, with or without a transaction.
 func TestRefusedSendsReleaseInFlightBytes(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -37,12 +37,12 @@ func TestRefusedSendsReleaseInFlightBytes(t *testing.T) {
 	r.log.failWith(nil)
 	r.quiet()
 	if n := r.b.Usage().InFlight; n != 0 {
-		t.Fatalf("%d bytes are in flight for ever", n)
+		t.Fatalf("%d in-flight bytes were not released", n)
 	}
 }
 
-// The bytes of a transaction's non-persistent messages are in flight until
-// their shard has them.
+// The non-persistent messages of a transaction count as in flight until their shard has handled
+// them.
 func TestTransactionStaysAdmittedUntilItsShardHasIt(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -61,24 +61,23 @@ func TestTransactionStaysAdmittedUntilItsShardHasIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r.b.Usage().InFlight == 0 {
-		t.Error("nothing is in flight, while the shard has not got the message")
+		t.Error("no bytes are in flight although the shard has not handled the message")
 	}
 	close(free)
 	r.quiet()
 	if n := r.b.Usage().InFlight; n != 0 {
-		t.Errorf("%d bytes are in flight for ever", n)
+		t.Errorf("%d in-flight bytes were not released", n)
 	}
 }
 
-// A non-persistent message stands where it was sent, between two persistent
-// ones, also when another goroutine is completing requests of the connection at
-// the moment when the first of them is applied [S2].
+// A non-persistent message keeps its position between two persistent messages, even if another
+// goroutine is running callbacks of the connection when the first one is applied [S2].
 func TestOrderAcrossKindsWhileAnotherCompletes(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
 	q := queueNamed("q")
 	a.sends(q, 0, 0)
-	r.quiet() // otherwise the log's goroutine may still be answering, and would run the blocking callback
+	r.quiet() // otherwise the log's goroutine may still be draining the pipeline, and would run the blocking callback
 	busy, free := make(chan struct{}), make(chan struct{})
 	go a.c.submit(&op{name: "busy", done: func(error) { close(busy); <-free }})
 	await(t, busy)

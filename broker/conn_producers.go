@@ -8,15 +8,14 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// maxProducers bounds how many destinations of a connection are counted as
-// having a producer, where its protocol does not name them.
+// maxProducers limits the implicit producers of a connection, for protocols that do not announce
+// producers.
 const maxProducers = 1000
 
-// producing is what is known of the producers of a connection. One that its
-// protocol does not name begins with the first message to a destination, and
-// ends with the connection.
+// A producerSet holds the producers of a connection. If the protocol does not announce producers,
+// the first message to a destination creates an implicit producer, which ends with the connection.
 type producerSet struct {
-	named atomic.Bool // the protocol names its producers
+	named atomic.Bool // the protocol announces its producers
 
 	// Guarded by Conn.mu.
 	all map[string]producer // by id
@@ -25,14 +24,14 @@ type producerSet struct {
 }
 
 type producer struct {
-	to    message.Destination // zero: whatever each message says
-	count *atomic.Int64       // of the destination; nil if it is not a single one
-	taken charge              // zero if the protocol does not name its producers
+	to    message.Destination // zero for an anonymous producer
+	count *atomic.Int64       // the destination's producer count; nil unless to is a single existing destination
+	taken charge              // zero for an implicit producer
 }
 
-// AddProducer tells of a producer, for a protocol that names them. id is unique
-// within the cluster, to may be zero for one without a destination of its own.
-// A producer ends with RemoveProducer or with the connection.
+// AddProducer registers a producer, for protocols that announce producers. id must be unique in the
+// cluster. to is zero for an anonymous producer. The producer ends with RemoveProducer or with the
+// connection.
 func (c *Conn) AddProducer(id string, to message.Destination) {
 	c.producerSet.named.Store(true)
 	c.addProducer(id, c.r.dotted(to))
@@ -57,7 +56,7 @@ func (c *Conn) addProducer(id string, to message.Destination) {
 	c.r.observe(Event{Kind: ProducerAdded, Destination: to, Conn: c, Producer: id, Count: p.add(1)})
 }
 
-// RemoveProducer tells that a producer has ended.
+// RemoveProducer unregisters a producer.
 func (c *Conn) RemoveProducer(id string) {
 	c.mu.Lock()
 	p, ok := c.producerSet.all[id]
@@ -76,8 +75,8 @@ func (c *Conn) removed(id string, p producer) {
 	}
 }
 
-// add changes how many producers the destination has. One that comes before its destination is
-// the only one.
+// add adds n to the destination's producer count and returns the new count. A producer that was
+// registered before its destination existed counts only itself.
 func (p *producer) add(n int64) int {
 	if p.count == nil {
 		return int(min(n+1, 1))
@@ -85,8 +84,8 @@ func (p *producer) add(n int64) int {
 	return int(p.count.Add(n))
 }
 
-// sendsTo notes that the connection sends to d. It costs a comparison for one
-// that sends to the same destination again.
+// sendsTo registers an implicit producer for d. Repeated sends to the same destination cost one
+// comparison.
 func (c *Conn) sendsTo(d message.Destination) {
 	p := &c.producerSet
 	if c.last == d || p.named.Load() {
@@ -109,7 +108,7 @@ func (c *Conn) sendsTo(d message.Destination) {
 	c.addProducer(id, d)
 }
 
-// producerTo gives the id of a producer to d, empty if none is known.
+// producerTo returns the id of a producer to d, or "" if there is none.
 func (c *Conn) producerTo(d message.Destination) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,7 +120,7 @@ func (c *Conn) producerTo(d message.Destination) string {
 	return ""
 }
 
-// endProducers ends those that are left when the connection ends.
+// endProducers removes the remaining producers of a closed connection.
 func (c *Conn) endProducers() {
 	c.mu.Lock()
 	all := c.producerSet.all
@@ -132,7 +131,8 @@ func (c *Conn) endProducers() {
 	}
 }
 
-// producersOf gives the count of a destination that is there, nil for others.
+// producersOf returns the producer count of a destination, or nil if the destination does not
+// exist.
 func (r *master) producersOf(d message.Destination) *atomic.Int64 {
 	reg := &r.registry
 	reg.mu.RLock()
@@ -157,10 +157,10 @@ func (r *master) producersOf(d message.Destination) *atomic.Int64 {
 	return nil
 }
 
-// ID names the connection, uniquely within the cluster.
+// ID returns the connection's id, which is unique in the cluster.
 func (c *Conn) ID() string { return c.info.ID }
 
-// ID names the subscription, uniquely within the cluster.
+// ID returns the subscription's id, which is unique in the cluster.
 func (s *Subscription) ID() string {
 	if s.spec.ID != "" {
 		return s.spec.ID
@@ -168,8 +168,7 @@ func (s *Subscription) ID() string {
 	return s.conn.ID() + ":1:" + strconv.FormatUint(s.number, 10)
 }
 
-// consumersThere gives how many consumers the destinations of a subscription
-// have now.
+// consumerCount returns the current number of consumers of the subscription's destinations.
 func (s *Subscription) consumerCount() int { return consumers(s.destinationCounters()) }
 
 func consumers(all []*counters) (n int) {
@@ -179,7 +178,7 @@ func consumers(all []*counters) (n int) {
 	return n
 }
 
-// consuming gives the counters of the destinations of a subscription.
+// destinationCounters returns the counters of the subscription's destinations.
 func (s *Subscription) destinationCounters() []*counters {
 	var all []*counters
 	for _, l := range s.currentSources() {

@@ -6,9 +6,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// This file is for protocols whose clients come back to what they had.
+// This file supports protocols whose clients resume a persistent session.
 
-// OwnDurables returns the durable subscriptions of the connection's client id, in the order in which they were made.
+// OwnDurables returns the durable subscriptions of the connection's client id, in order of
+// creation.
 func (c *Conn) OwnDurables() []store.Subscription {
 	reg := &c.r.registry
 	reg.mu.RLock()
@@ -30,5 +31,5 @@ func (c *Conn) QueuesWith(prefix string) (all []string) {
 	return all
 }
 
-// After calls done when the requests before it are complete, and in their order.
+// After calls done in request order, when all earlier requests are complete.
 func (c *Conn) After(done func(error)) { c.submit(&op{name: "wait", done: done}) }

@@ -37,8 +37,9 @@ func (rs *resources) checkSessionBytes(op string) error {
 	return nil
 }
 
-// checkExchange returns an error if a session with so many notes must not begin another QoS 2 exchange.
-// A session of ordinary size can publish even if other sessions have used up the limit.
+// checkExchange returns an error if a session with the given number of notes must not begin another
+// QoS 2 exchange. A session of ordinary size can publish even if other sessions have used up the
+// limit.
 func (rs *resources) checkExchange(notes int) error {
 	if notes < limits.SessionRecords {
 		return nil

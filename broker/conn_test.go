@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What one session waits for holds up no other one of the connection.
+// A blocked session does not delay the other sessions of its connection.
 func TestSessionsDoNotWaitForEachOther(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Limits.InFlight = 1000 })
 	a := r.connect("")
@@ -52,7 +52,7 @@ func TestSessionsDoNotWaitForEachOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(stored)+len(blocked) > 0 {
-		t.Fatal("the log stands still, and something is stored")
+		t.Fatal("a send completed although the log is paused")
 	}
 	resume()
 	for _, ch := range []chan error{stored, blocked} {
@@ -62,7 +62,7 @@ func TestSessionsDoNotWaitForEachOther(t *testing.T) {
 	}
 }
 
-// Sessions work at the same time, and what is the connection's is all of theirs.
+// Sessions run concurrently and share the connection's state, such as its temporary destinations.
 func TestSessionsShareTheirConnection(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -93,7 +93,7 @@ func TestSessionsShareTheirConnection(t *testing.T) {
 	for range 200 {
 		await(t, a.got)
 	}
-	// The first unknown outcome ends them all.
+	// The first unknown outcome ends all sessions.
 	r.log.failWith(store.ErrUnknown)
 	a.c.Session().Send(persistent(queueNamed("q0"), "x"), nil, nil)
 	await(t, a.closed)
@@ -102,8 +102,8 @@ func TestSessionsShareTheirConnection(t *testing.T) {
 	r.log.failWith(nil)
 }
 
-// TestBackWhileItLeaves: a client whose connection breaks may be back before all its durable subscriptions have ended. It
-// gets each of them.
+// A client may reconnect before all durable subscriptions of its lost connection are closed. It can
+// resume each of them.
 func TestReconnectDuringLeave(t *testing.T) {
 	names := []string{"a", "b"}
 	var r *rig

@@ -14,8 +14,9 @@ import (
 // It is written only while a limit per user applies.
 const creatorKey = "creator"
 
-// A creator is who causes a destination to be created. The zero value is the configuration, an operator,
-// or the broker when it moves a message that it has already accepted. The limits do not refuse those.
+// A creator identifies the client that causes a destination to be created. The zero value stands
+// for the configuration, an operator, or the broker when it moves a message that it has already
+// accepted. The limits do not apply to the zero value.
 type creator struct {
 	limited bool
 	user    string // see Conn.account
@@ -59,7 +60,7 @@ func (c *Conn) createScheduled(ctx context.Context, to message.Destination) erro
 	return nil
 }
 
-// chargeDestination counts a new destination, or refuses it. The directory's write lock is held.
+// chargeDestination counts a new destination, or refuses it. The registry's write lock is held.
 func (r *master) chargeDestination(op string, d message.Destination, by creator) (charge, error) {
 	rs := &r.registry.resources
 	want := destinationCharge(by.user, d)

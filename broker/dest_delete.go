@@ -7,16 +7,16 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// deletionPatience is how long a sender waits until the log has said what becomes of a
-// queue that is being deleted. That takes as long as a flush.
+// deletionTimeout is how long a sender waits for the outcome of a queue's deletion. A deletion
+// normally takes one log flush.
 const deletionTimeout = time.Second
 
-// deleteQueue deletes the queue of an exit. A sender to the queue waits until the log has
-// answered, and then creates the queue again.
+// deleteQueue deletes the queue of an exit. A sender to the queue waits for the outcome, and then
+// creates the queue again.
 func (r *master) deleteQueue(ctx context.Context, op string, x *exit) (store.Outcome, error) {
 	box, ended := x.box, make(chan struct{})
 	if !box.deletion.CompareAndSwap(nil, &ended) {
-		return store.Outcome{}, errorf(KindInUse, op, "%s is being deleted already", box.dest)
+		return store.Outcome{}, errorf(KindInUse, op, "%s is already being deleted", box.dest)
 	}
 	return r.proposeAndWait(ctx, op, x.batch(), func(out store.Outcome, err error) {
 		defer close(ended)

@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Who sends to a queue while it is deleted gets it anew, also at the end of a
-// transaction.
+// A send or commit to a queue that is being deleted creates the queue again.
 func TestSendToAQueueThatIsBeingDeleted(t *testing.T) {
 	for _, inTx := range []bool{false, true} {
 		r := newRig(t, nil)
@@ -43,12 +42,12 @@ func TestSendToAQueueThatIsBeingDeleted(t *testing.T) {
 		b.subscribe(Spec{Destination: q})
 		b.expect("2")
 		if r.queueBox("q").id == old {
-			t.Error("the queue is the old one")
+			t.Error("the queue was not created again")
 		}
 	}
 }
 
-// A commit whose queue goes behind the broker's back says which message is nowhere.
+// If a queue is deleted directly in the store, the commit's error names the lost message.
 func TestCommitToADeletedQueue(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -74,7 +73,7 @@ func TestCommitToADeletedQueue(t *testing.T) {
 	}
 }
 
-// What is done to a queue that is not there any more is no success.
+// Operations on a queue that was just deleted fail.
 func TestOperateOnADeletedQueue(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")

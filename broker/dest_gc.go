@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	minInactive = 2 * time.Second // no inactive destination is deleted sooner
-	idlePeriod  = 5 * time.Minute // between two looks for idle durable subscriptions, as ActiveMQ has it
+	minInactive = 2 * time.Second // lower limit for the inactivity timeout of a destination
+	idlePeriod  = 5 * time.Minute // time between two scans for idle durable subscriptions, as in ActiveMQ
 )
 
-// collect looks for inactive destinations and idle durable subscriptions, until
-// the reign ends.
+// gcLoop periodically deletes inactive destinations and idle durable subscriptions, until the node
+// stops being master.
 func (r *master) gcLoop() {
 	period := r.cfg.GCPeriod
 	if period <= 0 {
@@ -35,7 +35,7 @@ func (r *master) gcLoop() {
 	}
 }
 
-// sweep deletes what nobody has used for long enough.
+// sweep deletes the destinations and durable subscriptions that have been unused for too long.
 func (r *master) sweep() {
 	n := 0
 	more := func() bool {
@@ -78,11 +78,11 @@ func (r *master) inactive(b *mailbox) bool {
 // unused reports whether a queue has neither consumers nor messages in memory.
 func (b *mailbox) unused() bool { return b.stats.consumers.Load() == 0 && b.stats.volatile.Load() <= 0 }
 
-// collectQueue deletes a queue. Who wants it from here on waits until it is gone
-// and makes it anew; who looked it up before has noted a use, which keeps it. What
-// is on its way all the same is not lost: a message in the log's hands keeps
-// the queue, since only an empty one is deleted, and one that is not logged is
-// sent on to the new queue.
+// collectQueue deletes an inactive queue. A later lookup waits for the deletion and creates the
+// queue again. An earlier lookup has recorded a use, which prevents the deletion.
+//
+// Messages in flight are not lost. A proposed message keeps the queue, because the store deletes
+// only an empty queue. A non-persistent message is resent to the new queue.
 func (r *master) collectQueue(b *mailbox) {
 	reg := &r.registry
 	name := b.dest.Name
@@ -91,7 +91,7 @@ func (r *master) collectQueue(b *mailbox) {
 		reg.mu.Unlock()
 		return
 	}
-	if !b.unused() { // a consumer came at the same moment
+	if !b.unused() { // a consumer attached concurrently
 		b.lastUse.begin(r.now())
 		reg.mu.Unlock()
 		return
@@ -123,12 +123,12 @@ func (r *master) collectQueue(b *mailbox) {
 		r.queueDeleted(name, b)
 	})
 	if err != nil {
-		r.logFailure(err, "cannot delete an inactive queue", "queue", name)
+		r.logFailure(err, "Cannot delete an inactive queue", "queue", name)
 	}
 }
 
-// shut closes a queue for what the shard is told from here on, if nothing of
-// what it was told before is left in it.
+// closeIfIdle closes a queue to further events, unless earlier events have left messages or
+// consumers in it. It reports whether it closed the queue.
 func (r *master) closeIfIdle(b *mailbox) bool {
 	shut := make(chan bool, 1)
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
@@ -144,8 +144,8 @@ func (r *master) closeIfIdle(b *mailbox) bool {
 	}
 }
 
-// settled reports whether nothing waits in the queue, and nothing of what left it is
-// still on its way. Called by the shard.
+// settled reports whether the machine has no messages and no move from the queue is pending. The
+// shard calls it.
 func (b *mailbox) settled() bool {
 	if b.machine == nil {
 		return b.pendingMoves == 0
@@ -154,18 +154,18 @@ func (b *mailbox) settled() bool {
 	return b.pendingMoves == 0 && st.Held+st.Delivered+st.Ready+st.Parked+st.Delayed == 0
 }
 
-// restore brings a queue back that could not be deleted. Its machine is made
-// anew: it was not told of what arrived meanwhile. done is closed when it is back.
+// restore reopens a queue that could not be deleted, and then closes done. The machine is rebuilt,
+// because it has missed the arrivals since closeIfIdle.
 func (r *master) restore(b *mailbox, done chan struct{}) {
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		defer close(done)
 		if b.deleted.Load() {
-			b.shard.forget(b, ReasonDeleted) // it has no non-persistent message
+			b.shard.forget(b, ReasonDeleted) // the queue has no non-persistent messages
 			if info, ok := r.cfg.Store.Queue(b.id); ok {
 				b.tail = max(b.tail, uint64(info.Last))
 			}
 			b.deleted.Store(false)
-			for _, l := range b.consumers() { // who found the queue just before it was shut
+			for _, l := range b.consumers() { // consumers that found the queue just before it was closed
 				if l.added {
 					b.open().Add(l.consumer)
 				}
@@ -180,15 +180,14 @@ func (r *master) restore(b *mailbox, done chan struct{}) {
 	}})
 }
 
-// sendOn gives a message that is not logged to the queue that follows one that
-// was collected.
+// resend passes a non-persistent message to the successor of a queue that was deleted as inactive.
 func (r *master) resend(b *mailbox, m *message.Message) {
 	r.wg.Go(func() {
 		next, err := r.queue(r.ctx, "send", b.dest)
 		if err != nil {
 			if r.ctx.Err() == nil {
 				r.notEnqueued(ReasonDestinationDeleted, b.dest, nil, m, nil)
-				r.cfg.Logger.Error("a non-persistent message is lost: its queue was inactive and cannot be made again", "queue", b.dest.Name, "err", err)
+				r.cfg.Logger.Error("A non-persistent message was lost: its queue was deleted as inactive and cannot be created again", "queue", b.dest.Name, "err", err)
 			}
 			return
 		}
@@ -196,7 +195,7 @@ func (r *master) resend(b *mailbox, m *message.Message) {
 	})
 }
 
-// following gives the topic that has followed t if it was collected.
+// currentTopic returns t, or its successor if t was deleted as inactive.
 func (r *master) currentTopic(t *topic) *topic {
 	if !t.lastUse.ended() {
 		return t
@@ -207,11 +206,11 @@ func (r *master) currentTopic(t *topic) *topic {
 	return t
 }
 
-// collectable reports whether a topic goes when nobody uses it. Advisory topics
-// always do: they come with each destination.
+// collectable reports whether the topic is deleted when it is inactive. Advisory topics always are,
+// because each destination can add several of them.
 func (t *topic) collectable() bool { return t.policy.GCInactive || isAdvisory(t.dest) }
 
-// collectTopic forgets a topic that has no subscriptions.
+// collectTopic deletes an inactive topic that has no subscriptions.
 func (r *master) collectTopic(t *topic) {
 	reg := &r.registry
 	name := t.dest.Name
@@ -226,7 +225,7 @@ func (r *master) collectTopic(t *topic) {
 	r.removeTopicLocked(t)
 }
 
-// removeTopicLocked forgets a topic that nobody uses. The directory's lock is held.
+// removeTopicLocked removes an unused topic from the registry. The registry's lock is held.
 func (r *master) removeTopicLocked(t *topic) {
 	reg := &r.registry
 	delete(reg.topics, t.dest.Name)
@@ -237,7 +236,8 @@ func (r *master) removeTopicLocked(t *topic) {
 	r.observe(Event{Kind: DestinationRemoved, Destination: t.dest})
 }
 
-// forgetTopic removes a topic on a client's request, unless somebody has come meanwhile.
+// forgetTopic removes a topic on request, unless the topic has gained a subscription in the
+// meantime.
 func (r *master) forgetTopic(name string) {
 	reg := &r.registry
 	reg.mu.Lock()
@@ -256,12 +256,12 @@ func (r *master) collectDurable(b *mailbox) {
 		r.cfg.Logger.Info(fmt.Sprintf("Destroying durable subscriber due to inactivity: %s, %s", b.durable.Client, b.durable.Name),
 			"topic", b.durable.Topic, "offline", r.cfg.IdleDurables)
 	case KindOf(err) != KindInUse:
-		r.logFailure(err, "cannot delete an idle durable subscription", "client", b.durable.Client, "subscription", b.durable.Name)
+		r.logFailure(err, "Cannot delete an idle durable subscription", "client", b.durable.Client, "subscription", b.durable.Name)
 	}
 }
 
-// use notes that the destinations of a message are used. It reports false if one
-// of them is not there any more: the message needs another route.
+// use records a use of the message's destinations. It reports false if one of them was deleted, in
+// which case the message must be routed again.
 func (s *outgoing) use(r *master) bool {
 	for _, b := range s.boxes {
 		if b.removed.Load() || b.policy.GCInactive && !b.lastUse.use(r.now()) {
@@ -276,9 +276,9 @@ func (s *outgoing) use(r *master) bool {
 	return true
 }
 
-// keep gives a message another route if one of its destinations is not there any
-// more: it may have waited for room, or for the end of its transaction. A message of a
-// transaction is refused if that is not certain: the log would commit the others.
+// refreshRoute routes a message again if one of its destinations was deleted while the message was
+// blocked by flow control or waited for its commit. A commit is refused if the outcome of a
+// deletion is still unknown, because the log would commit the other messages without this one.
 func (c *Conn) refreshRoute(op string, s *outgoing) error {
 	for range 10 {
 		if !s.awaitDeletions(c.ctx) && op == "commit" {

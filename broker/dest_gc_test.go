@@ -10,13 +10,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A clock is moved by hand.
+// A clock is a fake clock that the test advances.
 type clock struct{ ms atomic.Int64 }
 
 func (c *clock) now() time.Time           { return time.UnixMilli(1_000_000 + c.ms.Load()) }
 func (c *clock) advance(by time.Duration) { c.ms.Add(by.Milliseconds()) }
 
-// collecting is a configuration whose destinations go after ten seconds.
+// withGC configures the deletion of destinations after ten seconds of inactivity.
 func withGC(c *clock, more func(*Config)) func(*Config) {
 	return func(cfg *Config) {
 		cfg.Now, cfg.GCPeriod = c.now, time.Hour
@@ -29,7 +29,7 @@ func withGC(c *clock, more func(*Config)) func(*Config) {
 
 func (r *rig) sweep() { r.b.current().sweep() }
 
-// names gives the names of all destinations that are no advisories.
+// names returns the names of all destinations except advisory topics.
 func (r *rig) names() string {
 	var all []string
 	for _, d := range r.b.Destinations() {
@@ -71,7 +71,7 @@ func TestInactiveDestinationsAreDeleted(t *testing.T) {
 	if n := log.count("empty Inactive for longer than 10000 ms - removing ..."); n != 1 {
 		t.Fatalf("%d lines, want 1", n)
 	}
-	a.sends(queueNamed("empty"), 2, 2) // it is made anew
+	a.sends(queueNamed("empty"), 2, 2) // creates the queue again
 	r.take(queueNamed("empty"))
 	a.sends(topicNamed("quiet"), 1, 1)
 }
@@ -93,8 +93,8 @@ func TestASweepIsBounded(t *testing.T) {
 	}
 }
 
-// A message that is in the log's hands when its queue is deleted keeps it, also for
-// who comes meanwhile to take from all queues.
+// A proposed message prevents the deletion of its inactive queue. A wildcard consumer that attaches
+// in the meantime receives the message.
 func TestMessageInFlightKeepsItsQueue(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, nil))
@@ -104,14 +104,14 @@ func TestMessageInFlightKeepsItsQueue(t *testing.T) {
 	c.advance(time.Minute)
 	resume := r.log.pause()
 	box := r.queueBox("q")
-	// As one that noted its use so long ago that it is forgotten.
+	// Simulate a sender whose recorded use is older than the timeout.
 	var b store.Batch
 	m := persistent(queueNamed("q"), "2")
 	b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id}}, Header: m.AppendHeader(nil), Body: m.Body})
 	r.st.Propose(&b, func(store.Result, error) { box.countEnqueued() })
 	swept := make(chan struct{})
 	go func() { r.sweep(); close(swept) }()
-	r.until("the shard has shut the queue", box.deleted.Load)
+	r.until("the shard has closed the queue", box.deleted.Load)
 	w := r.connect("")
 	w.subscribe(Spec{Destination: queueNamed(">")})
 	res := make(chan error, 1)
@@ -124,8 +124,8 @@ func TestMessageInFlightKeepsItsQueue(t *testing.T) {
 	w.expect("2", "3")
 }
 
-// Whoever uses a queue while it is deleted gets it anew: senders, consumers, and
-// a transaction that found it long before its commit.
+// A queue that is used during its deletion is created again: by a sender, by a consumer, or by a
+// transaction that sent to it long before the commit.
 func TestUseWhileAQueueIsDeleted(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, nil))
@@ -168,7 +168,7 @@ func TestUseWhileAQueueIsDeleted(t *testing.T) {
 	}
 }
 
-// Senders, consumers and the collector at once lose nothing.
+// No message is lost while senders, consumers and the collector run concurrently.
 func TestCollectionUnderLoad(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, nil))
@@ -190,7 +190,7 @@ func TestCollectionUnderLoad(t *testing.T) {
 		d := queueNamed(fmt.Sprint("q", i%2))
 		m := persistent(d, fmt.Sprint(i))
 		m.Persistent = i%3 > 0
-		// Time flies here: a use may be forgotten before the message is logged.
+		// The fake clock is fast, so the queue may become inactive before the message is logged.
 		r.until("a message is sent", func() bool { return a.trySend(m, nil) == nil })
 		if got := r.takeNoWait(d); got == nil || string(got.Body) != fmt.Sprint(i) {
 			t.Errorf("message %d is lost", i)
@@ -201,7 +201,7 @@ func TestCollectionUnderLoad(t *testing.T) {
 	await(t, swept)
 }
 
-// take1 is take without waiting for what follows.
+// takeNoWait is like take, but does not wait for the broker to become idle.
 func (r *rig) takeNoWait(d message.Destination) *message.Message {
 	a := r.connect("")
 	defer a.c.Close()
@@ -227,7 +227,7 @@ func TestIdleDurableSubscriptionsAreDeleted(t *testing.T) {
 	a.c.Close()
 	r.quiet()
 	c.advance(59 * time.Minute)
-	r.failover() // the new master has not seen how long it was offline
+	r.failover() // the new master restarts the offline time
 	b = r.connect("B")
 	b.subscribe(spec)
 	c.advance(2 * time.Minute)
@@ -245,7 +245,8 @@ func TestIdleDurableSubscriptionsAreDeleted(t *testing.T) {
 	}
 }
 
-// A consumer that found its queue just before that was shut gets what kept the queue.
+// A consumer that attaches just before its queue is closed receives the message that prevents the
+// deletion.
 func TestConsumerOfAQueueThatIsKept(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, nil))
@@ -262,12 +263,12 @@ func TestConsumerOfAQueueThatIsKept(t *testing.T) {
 	r.st.Propose(&b, func(store.Result, error) { box.countEnqueued() })
 	swept := make(chan struct{})
 	go func() { r.sweep(); close(swept) }()
-	r.until("the shard has shut the queue", box.deleted.Load)
+	r.until("the shard has closed the queue", box.deleted.Load)
 	s.attach(s.newSource(box))
 	resume()
 	await(t, swept)
 	if box.lastUse.ended() {
-		t.Fatal("the queue is gone")
+		t.Fatal("the queue was deleted")
 	}
 	a.expect("2")
 }

@@ -2,19 +2,19 @@ package broker
 
 import "sync/atomic"
 
-// collected is what a life has been used at when it has ended.
+// collected is the value of lastUse.used after the destination was deleted as inactive.
 const collected = -1
 
-// useEvery is how long a use is good for, in milliseconds: one that is younger
-// is not written again.
+// useResolution is the resolution of lastUse in milliseconds. A use within this time of the
+// recorded one is not written.
 const useResolution = 1000
 
-// A life knows when a destination was last used, so that one that nobody uses
-// can be collected, and that nobody begins to use it while it is.
+// A lastUse records when a destination was last used. It lets the collector delete an inactive
+// destination, and prevents new uses during the deletion.
 type lastUse struct{ used atomic.Int64 } // milliseconds since 1970, or collected
 
-// use notes a use. It reports false if the destination has been collected: it
-// has to be looked up again, and is made anew.
+// use records a use. It reports false if the destination was collected. The caller must then look
+// the destination up again, which creates a new one.
 func (l *lastUse) use(now int64) bool {
 	for {
 		last := l.used.Load()
@@ -36,11 +36,12 @@ func (l *lastUse) idle(then int64) bool {
 	return last != collected && last <= then
 }
 
-// end ends the life if the last use was at or before then.
+// end marks the destination as collected if its last use was at or before then, and reports whether
+// it did.
 func (l *lastUse) end(then int64) bool {
 	last := l.used.Load()
 	return last != collected && last <= then && l.used.CompareAndSwap(last, collected)
 }
 
-// begin begins a life, or one anew that had ended.
+// begin marks a new or restored destination as used at now.
 func (l *lastUse) begin(now int64) { l.used.Store(now) }

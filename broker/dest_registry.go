@@ -13,48 +13,48 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A directory knows the destinations by name.
+// A registry indexes the destinations by name.
 type registry struct {
-	declared chan struct{} // closed when the destinations of the configuration exist; nil: there are none
+	declared chan struct{} // closed when the configured destinations exist; nil if none are configured
 
 	resources resources
 	creators  sync.Once // see countCreators
 
 	seed          maphash.Seed
-	uniformPolicy *Policy // of every destination, if it is the same for all
+	uniformPolicy *Policy // set if all destinations have the same policy
 
-	// generation is raised when a queue, a durable subscription or a topic has
-	// come or gone: routes that were made before are made anew.
+	// generation is incremented when a change of the queues, durable subscriptions or topics
+	// invalidates the cached routes.
 	generation atomic.Uint64
 
 	mu               sync.RWMutex
 	queues           map[string]*mailbox
 	topics           map[string]*topic
 	temps            map[message.Destination]any // *mailbox or *topic
-	tempCreated      chan struct{}               // closed when the next of them comes, if somebody waits for one
+	tempCreated      chan struct{}               // closed when the next temporary destination is created; nil unless a sender is waiting
 	subs             map[subscriber]*mailbox
-	clients          map[string][]*mailbox   // of subs, by client id
+	clients          map[string][]*mailbox   // the mailboxes of subs, by client id
 	durables         map[string]*durableList // by topic
-	patterns         map[string]*durableList // durable subscriptions to topics with wildcards, by what those begin with; see literal
-	backfilling      []*mailbox              // of subs; see backfill
+	patterns         map[string]*durableList // durable subscriptions with wildcards, by the literal prefix of the pattern; see wildcard.Prefix
+	backfilling      []*mailbox              // the mailboxes of subs with a running backfill
 	quotas           []quota
 	watchers         watchers
 	queueNames       nameIndex
 	topicNames       nameIndex
 	eviction         topicEviction
-	creating         map[string]chan struct{} // being created; closed when that has ended
+	creating         map[string]chan struct{} // queues that are being created; the channel is closed when the attempt ends
 	routes           map[message.Destination]*route
-	routesGeneration uint64 // generation of routes
-	routesWeight     int    // of all routes
+	routesGeneration uint64 // generation of the cached routes
+	routesWeight     int    // total weight of the cached routes
 
-	listing       atomic.Pointer[listing] // as it was asked for last
-	topicsCreated atomic.Uint64           // which generation does not count
+	listing       atomic.Pointer[listing] // cached result of the last listing
+	topicsCreated atomic.Uint64           // counts the topics created, which do not change generation
 }
 
-// A subscriber is the name of a durable subscription.
+// A subscriber identifies a durable subscription.
 type subscriber struct{ client, name string }
 
-// load makes the mailboxes of what is in the store.
+// load creates a mailbox for each queue and durable subscription in the store.
 func (d *registry) load(r *master) {
 	d.seed = maphash.MakeSeed()
 	if len(r.cfg.Destinations) > 0 {
@@ -110,7 +110,7 @@ func (r *master) mailbox(d message.Destination, id store.QueueID, sub *store.Sub
 	return b
 }
 
-// follow goes on with what the store has from earlier reigns.
+// recoverFrom initializes the mailbox from the state that earlier masters left in the store.
 func (b *mailbox) recoverFrom(q store.QueueInfo) {
 	b.tail = uint64(q.Last)
 	b.countRecovered(q.Depth)
@@ -119,14 +119,14 @@ func (b *mailbox) recoverFrom(q store.QueueInfo) {
 	}
 }
 
-// addDurable makes the mailbox of a durable subscription; the lock is held. taken is zero if the
+// addDurable creates the mailbox of a durable subscription. The lock is held. taken is zero if the
 // subscription has not been counted yet.
 func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscription, taken charge) *mailbox {
 	b := r.mailbox(message.Destination{Kind: message.Topic, Name: sub.Topic}, id, sub)
 	b.name, b.shard = name, r.shardOf(name)
 	sel, err := parseSelector("load subscription", sub.Selector)
-	if err != nil { // it was checked when the subscription was made
-		r.cfg.Logger.Error("a durable subscription gets nothing: its selector cannot be read", "client", sub.Client, "subscription", sub.Name, "err", err)
+	if err != nil { // the selector was validated when the subscription was created
+		r.cfg.Logger.Error("A durable subscription receives no messages: its selector cannot be parsed", "client", sub.Client, "subscription", sub.Name, "err", err)
 		sel = matchNone
 	}
 	b.selector = sel
@@ -152,7 +152,7 @@ func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscripti
 	return b
 }
 
-// removeDurable forgets the mailbox of a durable subscription; the lock is held.
+// removeDurable removes the mailbox of a durable subscription from the registry. The lock is held.
 func (r *master) removeDurable(b *mailbox) {
 	reg := &r.registry
 	key := subscriber{b.durable.Client, b.durable.Name}
@@ -177,7 +177,8 @@ func (r *master) removeDurable(b *mailbox) {
 	reg.generation.Add(1)
 }
 
-// rosterOf returns where a durable subscription is listed. The lock is held.
+// durableListOf returns the map and the key under which a durable subscription is listed. The lock
+// is held.
 func (d *registry) durableListOf(b *mailbox) (all map[string]*durableList, key string) {
 	switch {
 	case !b.wildcard:
@@ -188,8 +189,7 @@ func (d *registry) durableListOf(b *mailbox) (all map[string]*durableList, key s
 	return d.patterns, wildcard.Prefix(b.durable.Topic)
 }
 
-// durablesOf gives the durable subscriptions to a topic, by name and with
-// wildcards.
+// durablesOf returns the durable subscriptions that match a topic, by name or by wildcard.
 func (d *registry) durablesOf(topic string) []*mailbox {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -200,7 +200,7 @@ func (d *registry) durablesOf(topic string) []*mailbox {
 		all = l.present(nil, nil)
 	}
 	follows := func(b *mailbox) bool { return b.subscribesTo(topic) }
-	for i := 0; i <= len(topic); i++ { // each of the beginnings that a pattern may have
+	for i := 0; i <= len(topic); i++ { // try each literal prefix that a matching pattern can have
 		if i > 0 && i < len(topic) && topic[i] != '.' {
 			continue
 		}
@@ -211,8 +211,8 @@ func (d *registry) durablesOf(topic string) []*mailbox {
 	return d.withoutBackfilling(all)
 }
 
-// follows reports whether a durable subscription is to a topic: its name, a pattern, or several
-// of them with commas between.
+// subscribesTo reports whether a durable subscription matches a topic. The subscription may have a
+// name, a pattern, or a comma-separated list of these.
 func (b *mailbox) subscribesTo(topic string) bool {
 	for one := range strings.SplitSeq(b.durable.Topic, ",") {
 		if Match(one, topic) {
@@ -222,23 +222,23 @@ func (b *mailbox) subscribesTo(topic string) bool {
 	return false
 }
 
-// checkName refuses what is not the name of a destination.
+// checkName returns an error if d is not a valid destination.
 func checkName(op string, d message.Destination) error {
 	switch {
 	case d.Name == "":
-		return errorf(KindInvalidDestination, op, "a destination without a name")
+		return errorf(KindInvalidDestination, op, "the destination name is empty")
 	case d.Kind < message.Queue || d.Kind > message.TempTopic:
 		return errorf(KindInvalidDestination, op, "%s is neither a queue nor a topic", d)
 	case len(d.Name) > store.MaxName:
-		return errorf(KindInvalidDestination, op, "a name of %d bytes, at most %d are allowed", len(d.Name), store.MaxName)
+		return errorf(KindInvalidDestination, op, "the destination name has %d bytes, and the limit is %d", len(d.Name), store.MaxName)
 	case d.Kind.IsTemp() && wildcard.IsPattern(d.Name):
-		return errorf(KindInvalidDestination, op, "%s: there are no wildcards for temporary destinations", d)
+		return errorf(KindInvalidDestination, op, "%s: the name of a temporary destination must not contain wildcards", d)
 	}
 	return nil
 }
 
-// queue gives the mailbox of a queue, made on first use. It may block until
-// the log has the new queue.
+// queue returns the mailbox of a queue, and creates the queue on first use. It may block until the
+// creation is logged.
 func (r *master) queue(ctx context.Context, op string, d message.Destination) (*mailbox, error) {
 	return r.queueFor(ctx, op, d, creator{})
 }
@@ -258,7 +258,7 @@ func (r *master) queueFor(ctx context.Context, op string, d message.Destination,
 			return b, nil
 		}
 		if d.Kind == message.TempQueue {
-			return nil, errorf(KindInvalidDestination, op, "%s does not exist (any more)", d)
+			return nil, errorf(KindInvalidDestination, op, "%s does not exist", d)
 		}
 		wait, owned := reg.beginCreate(d.Name)
 		if !owned {
@@ -276,8 +276,8 @@ func (r *master) queueFor(ctx context.Context, op string, d message.Destination,
 	}
 }
 
-// makeQueueDetached finishes the creation even if the client disconnects. The log creates the queue
-// in any case, so the queue must be listed and counted.
+// createQueueDetached finishes the creation even if the client disconnects. The log creates the
+// queue in any case, so the queue must be listed and counted.
 func (r *master) createQueueDetached(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	var box *mailbox
 	done := make(chan error, 1)
@@ -302,8 +302,8 @@ func (r *master) createQueueDetached(ctx context.Context, op string, d message.D
 	}
 }
 
-// make reports whether the caller is the one to create the queue; it calls made
-// afterwards. Otherwise the channel is closed when another one has.
+// beginCreate reports whether the caller must create the queue and then call endCreate. Otherwise
+// another goroutine is creating the queue, and the channel is closed when that attempt ends.
 func (d *registry) beginCreate(name string) (<-chan struct{}, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -324,7 +324,7 @@ func (d *registry) endCreate(name string) {
 func (r *master) createQueue(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	defer r.registry.endCreate(d.Name)
 	r.registry.mu.RLock()
-	b := r.registry.queues[d.Name] // made since the caller looked
+	b := r.registry.queues[d.Name] // the queue may have been created since the caller's lookup
 	err := r.mayAdd(op, d)
 	r.registry.mu.RUnlock()
 	if b != nil {
@@ -360,8 +360,8 @@ func (r *master) createQueue(ctx context.Context, op string, d message.Destinati
 	return b, nil
 }
 
-// addQueue makes a queue known, also to those that take from all that match a name. The
-// lock is held.
+// addQueue registers a queue and attaches the wildcard subscriptions that match it. The lock is
+// held.
 func (d *registry) addQueue(b *mailbox) {
 	d.queues[b.dest.Name] = b
 	d.queueNames.add(b.dest.Name)
@@ -372,11 +372,11 @@ func (d *registry) addQueue(b *mailbox) {
 	}
 }
 
-// attachedAtOnce is how many queues a subscription joins while nobody else finds any:
-// there may be a hundred thousand.
+// attachedAtOnce limits the queues that a subscription attaches to while it holds the registry's
+// lock. A wildcard may match 100,000 queues.
 const attachedAtOnce = 500
 
-// attach lets a subscription take from those queues that are still there.
+// attach attaches a subscription to those of the queues that still exist.
 func (d *registry) attach(s *Subscription, boxes []*mailbox) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -387,7 +387,7 @@ func (d *registry) attach(s *Subscription, boxes []*mailbox) {
 	}
 }
 
-// dropQueue forgets a queue. The lock is held.
+// dropQueue removes a queue from the registry. The lock is held.
 func (d *registry) dropQueue(b *mailbox) {
 	delete(d.queues, b.dest.Name)
 	d.queueNames.remove(b.dest.Name)
@@ -395,9 +395,9 @@ func (d *registry) dropQueue(b *mailbox) {
 	d.generation.Add(1)
 }
 
-// logged proposes a batch of one operation and waits for its outcome. What
-// follows from it is then's: it is called in the order of the log, before what
-// was logged later has its effect, and also if nobody waits any more.
+// proposeAndWait proposes a batch of one operation and waits for its outcome. The callback then, if
+// not nil, is called in log order, before later entries take effect. It is called even if ctx has
+// ended.
 func (r *master) proposeAndWait(ctx context.Context, op string, b *store.Batch, then func(store.Outcome, error)) (store.Outcome, error) {
 	type answer struct {
 		out store.Outcome

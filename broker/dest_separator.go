@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// dotted replaces Virtual.PathSeparators in a destination's name by dots, as ActiveMQ's
-// destinationPathSeparatorPlugin does. Every request of a client converts its destination
-// before the permission check.
+// dotted replaces Virtual.PathSeparators in a destination's name with dots, as ActiveMQ's
+// destinationPathSeparatorPlugin does. Every request of a client converts its destination before
+// the permission check.
 func (r *master) dotted(d message.Destination) message.Destination {
 	separators := r.cfg.Virtual.PathSeparators
 	if separators == "" || d.Kind.IsTemp() || !strings.ContainsAny(d.Name, separators) {

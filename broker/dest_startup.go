@@ -4,7 +4,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// makeDestinations makes those that are to be there from the start.
+// createConfigured creates the destinations of Config.Destinations.
 func (r *master) createConfigured() {
 	const op = "create destination"
 	defer close(r.registry.declared)
@@ -18,27 +18,27 @@ func (r *master) createConfigured() {
 		case d.Kind == message.Queue:
 			_, err = r.queue(r.ctx, op, d)
 		default:
-			err = errorf(KindInvalidDestination, op, "%s: a temporary destination begins with its connection", d)
+			err = errorf(KindInvalidDestination, op, "%s: only a connection can create a temporary destination", d)
 		}
 		if r.ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			r.logFailure(err, "cannot make a configured destination", "destination", d.String())
+			r.logFailure(err, "Cannot create a configured destination", "destination", d.String())
 		}
 	}
 }
 
-// graveOp is what makes a dead letter queue: no limit keeps it from being made.
+// createDLQOp is the operation that creates a dead letter queue. No limit applies to it.
 const createDLQOp = "create dead letter queue"
 
-// A quota counts the destinations that match a policy which bounds their number.
+// A quota counts the destinations that match a policy with MaxDestinations.
 type quota struct {
 	entry          *Entry
 	queues, topics int
 }
 
-// quotas are those of all policies.
+// quotas returns a quota for each policy that has MaxDestinations.
 func (ps *Policies) quotas() []quota {
 	var all []quota
 	add := func(e *Entry) {
@@ -53,7 +53,8 @@ func (ps *Policies) quotas() []quota {
 	return all
 }
 
-// count notes that a queue or a topic has come (1) or gone (-1). The lock is held.
+// count updates the quotas for a destination that was added (n is 1) or removed (n is -1). The lock
+// is held.
 func (d *registry) count(to message.Destination, n int) {
 	for i := range d.quotas {
 		switch q := &d.quotas[i]; {
@@ -66,8 +67,8 @@ func (d *registry) count(to message.Destination, n int) {
 	}
 }
 
-// mayAdd refuses a destination that is one too many for its policy. The
-// directory's lock is held.
+// mayAdd refuses a destination that would exceed MaxDestinations of its policy. The registry's lock
+// is held.
 func (r *master) mayAdd(op string, d message.Destination) error {
 	if len(r.registry.quotas) == 0 || op == createDLQOp || isAdvisory(d) {
 		return nil
@@ -79,14 +80,14 @@ func (r *master) mayAdd(op string, d message.Destination) error {
 			n = q.topics
 		}
 		if q.entry == e && n >= e.Policy.MaxDestinations {
-			return errorf(KindResourceLimit, op, "%s would be one too many: maxDestinations of the policy for %q is %d, and there are %d",
+			return errorf(KindResourceLimit, op, "cannot create %s: maxDestinations of the policy for %q is %d, and %d exist",
 				d, e.pattern(), e.Policy.MaxDestinations, n)
 		}
 	}
 	return nil
 }
 
-// pattern gives what an entry is for; the default one is for everything.
+// pattern returns the pattern of an entry. The default entry matches everything.
 func (e *Entry) pattern() string {
 	if e.Pattern == "" {
 		return ">"

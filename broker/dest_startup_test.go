@@ -13,8 +13,8 @@ func TestDestinationsAtStart(t *testing.T) {
 		c.Logger = log.logger()
 		c.Destinations = []message.Destination{queueNamed("a"), topicNamed("b"), queueNamed(""), {Kind: message.TempQueue, Name: "c"}}
 	})
-	r.until("they are made", func() bool { return r.names() == "[queue://a topic://b]" })
-	r.until("the others are told of", func() bool { return log.count("cannot make a configured destination") == 2 })
+	r.until("the valid destinations are created", func() bool { return r.names() == "[queue://a topic://b]" })
+	r.until("the invalid destinations are logged", func() bool { return log.count("Cannot create a configured destination") == 2 })
 }
 
 func TestMaxDestinations(t *testing.T) {
@@ -29,7 +29,7 @@ func TestMaxDestinations(t *testing.T) {
 	}
 	err := a.trySend(persistent(queueNamed("few.3"), "1"), nil)
 	wantKind(t, err, KindResourceLimit)
-	if !strings.Contains(err.Error(), `queue://few.3 would be one too many: maxDestinations of the policy for "few.>" is 2, and there are 2`) {
+	if !strings.Contains(err.Error(), `cannot create queue://few.3: maxDestinations of the policy for "few.>" is 2, and 2 exist`) {
 		t.Fatal(err)
 	}
 	wantKind(t, a.trySend(persistent(topicNamed("few.3"), "1"), nil), KindResourceLimit)
@@ -44,7 +44,7 @@ func TestMaxDestinations(t *testing.T) {
 	r.failover()
 	a = r.connect("")
 	wantKind(t, a.trySend(persistent(queueNamed("few.4"), "1"), nil), KindResourceLimit)
-	// Dead letters find their queue all the same.
+	// The limit does not apply to the dead letter queue.
 	r.reject(Spec{Destination: queueNamed("few.1")}, "")
 	r.until("the dead letter queue exists", func() bool { return strings.Contains(r.names(), "ActiveMQ.DLQ") }) // a consumer could not create it
 	r.take(queueNamed("ActiveMQ.DLQ"))

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// maxTemps is how many temporary destinations one connection may have.
+// maxTemps limits the temporary destinations of one connection.
 const maxTemps = 10000
 
 func (c *Conn) countTemps() int {
@@ -17,17 +17,17 @@ func (c *Conn) countTemps() int {
 	return len(c.mu.temps)
 }
 
-// TempDestination makes a temporary queue or topic. It is memory of the master
-// only [S17] and ends with the connection. Every connection may send to it,
-// only this one may consume. An empty name gets a unique one; a name that this
-// connection has already gives the same destination again.
+// TempDestination creates a temporary queue or topic. It exists only in the master's memory [S17]
+// and ends with the connection. Any connection may send to it, but only this connection may consume
+// from it. An empty name is replaced with a unique one. If the connection already owns the name,
+// the existing destination is returned.
 func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destination, error) {
 	const op = "create temporary destination"
 	if err := c.usable(op); err != nil {
 		return message.Destination{}, err
 	}
 	if !kind.IsTemp() {
-		return message.Destination{}, errorf(KindInvalidArgument, op, "%v is not a temporary kind", kind)
+		return message.Destination{}, errorf(KindInvalidArgument, op, "%v is not a kind of temporary destination", kind)
 	}
 	if err := c.may(access.Create, message.Destination{Kind: kind, Name: name}); err != nil {
 		return message.Destination{}, err
@@ -50,7 +50,7 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 		return d, nil
 	}
 	if n := c.countTemps(); n >= maxTemps {
-		return d, errorf(KindResourceLimit, op, "%s would be one too many: a connection may have %d temporary destinations, and has %d", d, maxTemps, n)
+		return d, errorf(KindResourceLimit, op, "cannot create %s: the limit is %d temporary destinations per connection, and this connection has %d", d, maxTemps, n)
 	}
 	taken, err := c.r.chargeDestination(op, d, c.creator())
 	if err != nil {
@@ -77,8 +77,8 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 	return d, nil
 }
 
-// awaitTemp waits until a temporary destination is there, for Config.TempGrace after the
-// reign began: its owner may make it again as soon as it has found the new master.
+// awaitTemp waits for a temporary destination to exist, until Config.TempGrace after this node
+// became master. The owner may create the destination again as soon as it has reconnected.
 func (r *master) awaitTemp(ctx context.Context, d message.Destination) {
 	left := r.cfg.TempGrace - time.Since(r.began)
 	if left <= 0 {
@@ -101,8 +101,8 @@ func (r *master) awaitTemp(ctx context.Context, d message.Destination) {
 	}
 }
 
-// withoutTemp returns nil if a temporary destination is there, else a channel that is
-// closed when the next one comes.
+// missingTemp returns nil if a temporary destination exists. Otherwise it returns a channel that is
+// closed when the next temporary destination is created.
 func (reg *registry) missingTemp(d message.Destination) <-chan struct{} {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -125,8 +125,8 @@ func tempOwner(x any) *Conn {
 	return nil
 }
 
-// DeleteTemp deletes a temporary destination of this connection. One with consumers is
-// refused with KindInUse [JMS 1.1 §4.4.3], one that does not exist is deleted already.
+// DeleteTemp deletes a temporary destination of this connection. A destination with consumers is
+// refused with KindInUse [JMS 1.1 §4.4.3]. Deleting a missing destination succeeds.
 func (c *Conn) DeleteTemp(d message.Destination) error {
 	const op = "delete temporary destination"
 	if n := c.r.consumersOfTemp(d); n > 0 {
@@ -140,7 +140,7 @@ func (c *Conn) DeleteTemp(d message.Destination) error {
 		return nil
 	}
 	if !owned {
-		return errorf(KindInvalidDestination, op, "%s is not this connection's", d)
+		return errorf(KindInvalidDestination, op, "%s belongs to another connection", d)
 	}
 	c.r.deleteTemp(d)
 	return nil

@@ -12,12 +12,13 @@ func (c *Conn) CheckTemp(d message.Destination) error {
 	if !d.Kind.IsTemp() || d.Composite() {
 		return nil
 	}
-	// A name that the broker has chosen never returns. Names of OpenWire clients have further colons.
+	// A name that the broker generated is never created again. Names from OpenWire clients have
+	// further colons.
 	if rest, ours := strings.CutPrefix(d.Name, "ID:"+c.r.cfg.Name+"-"); !ours || strings.Contains(rest, ":") {
 		c.r.awaitTemp(c.ctx, d)
 	}
 	if c.r.registry.missingTemp(d) != nil {
-		return errorf(KindInvalidDestination, "produce", "%s does not exist (any more)", d)
+		return errorf(KindInvalidDestination, "produce", "%s does not exist", d)
 	}
 	return nil
 }

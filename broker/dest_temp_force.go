@@ -9,7 +9,7 @@ func (c *Conn) ForceDeleteTemp(d message.Destination) error {
 	delete(c.mu.temps, d)
 	c.mu.Unlock()
 	if !owned {
-		return c.DeleteTemp(d) // it chooses the error
+		return c.DeleteTemp(d) // DeleteTemp returns the appropriate error
 	}
 	c.r.deleteTemp(d)
 	return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// connectAs connects with everything that a client says of itself.
+// connectAs connects a client with the given ConnInfo.
 func (r *rig) connectAs(info ConnInfo) *client {
 	r.t.Helper()
 	o := &client{t: r.t, got: make(chan *Delivery, 1000), closed: make(chan error, 1)}
@@ -19,8 +19,9 @@ func (r *rig) connectAs(info ConnInfo) *client {
 	return o
 }
 
-// A client that comes back before its old connection was noticed to be lost gets what
-// that one had, and its own temporary destinations under their names.
+// A client reconnects before the loss of its old connection is detected. It receives the old
+// connection's messages, and can reuse its subscriptions and the names of its temporary
+// destinations.
 func TestTakeover(t *testing.T) {
 	r := newRig(t, nil)
 	info := ConnInfo{ID: "ID:client-1", ClientID: "c", User: "u"}
@@ -49,12 +50,12 @@ func TestTakeover(t *testing.T) {
 	again.subscribe(Spec{Destination: q})
 	again.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
 	if d := again.expect("1")[0]; !d.Redelivered {
-		t.Error("not marked")
+		t.Error("the message lacks the redelivered flag")
 	}
 	if same, err := again.c.TempDestination(message.TempQueue, "ID:client-1:1"); err != nil || same != temp {
 		t.Errorf("%v, %v", same, err)
 	}
-	old.c.Close() // the protocol has noticed
+	old.c.Close() // the protocol detects the loss late
 	again.send(volatileMessage(temp, "answer"), nil)
 	again.subscribe(Spec{Destination: temp})
 	again.expect("answer")
@@ -64,7 +65,8 @@ func TestTakeover(t *testing.T) {
 	replacement.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
 }
 
-// After a change of master an answer may come before the requester is back.
+// After a failover, a reply may be sent before the requester has created its temporary destination
+// again.
 func TestRepliesWaitForTemporaryDestination(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.TempGrace = time.Hour })
 	for _, kind := range []message.Kind{message.TempQueue, message.TempTopic} {
@@ -77,7 +79,7 @@ func TestRepliesWaitForTemporaryDestination(t *testing.T) {
 			}
 		}()
 		reg := &r.b.current().registry
-		r.until("the answer waits", func() bool {
+		r.until("the reply waits", func() bool {
 			reg.mu.Lock()
 			defer reg.mu.Unlock()
 			return reg.tempCreated != nil
@@ -99,14 +101,14 @@ func TestRepliesWaitForTemporaryDestination(t *testing.T) {
 	}
 }
 
-// Without a time of grace, or after it, nobody waits.
+// After TempGrace, a send to a missing temporary destination fails at once.
 func TestReplyToMissingTemporaryDestination(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.TempGrace = time.Nanosecond })
 	a := r.connect("")
 	wantKind(t, a.trySend(volatileMessage(message.Destination{Kind: message.TempQueue, Name: "none"}, "x"), nil), KindInvalidDestination)
 }
 
-// A temporary destination is not deleted under its consumers.
+// A temporary destination with consumers cannot be deleted.
 func TestDeleteTempInUse(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")

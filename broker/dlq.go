@@ -10,25 +10,26 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Properties that a dead letter gets, as ActiveMQ names them.
+// ActiveMQ's names for the properties that are added to a dead letter.
 const (
 	propCause      = "dlqDeliveryFailureCause"
 	propExpiration = "originalExpiration"
 	propMode       = "originalDeliveryMode"
 )
 
-// propSubscription names the durable subscription that a dead letter died in, so
-// that it can go back to that one alone. ActiveMQ has nothing of the kind.
+// propSubscription names the durable subscription from which a message was dead-lettered, so that a
+// retry returns it only to that subscription. ActiveMQ has no such property.
 const propSubscription = "originalSubscription"
 
-// bury moves a dead message to its dead letter queue or drops it. The machine
-// holds it until then.
+// moveToDLQ moves an undeliverable message to its dead letter queue, or discards it. The machine
+// holds the entry until the move completes.
 func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	if cause == queue.Expired {
 		box.stats.expired.Add(1)
 	}
 	box.pendingMoves++
-	// A queue takes the body over as it stands in the store, a topic or a composite is to get it.
+	// A move to a queue reuses the stored body. A topic or a composite destination needs the body
+	// in memory.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.isComposite(to) }
 	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, box.nonPersistent(e, m), cause))) {
 		s.moveMessageToDLQ(box, e, m, cause)
@@ -85,17 +86,17 @@ func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
 	return e.Volatile && (b.dest.Kind != message.TempQueue || !m.Persistent)
 }
 
-// discards reports whether the policy of the mailbox asks to discard a dead message.
+// discards reports whether the policy of the mailbox discards an undeliverable message.
 func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
 	p := &b.policy.DeadLetter
 	return p.Kind == DeadLetterDiscard || b.isTopicSubscriber() || volatile && !p.ProcessNonPersistent ||
 		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
 }
 
-// deadLettersTo returns the destination for a dead message of the mailbox, or the zero
-// Destination if there is none. A dead letter that fails again goes to the shared queue, if that
-// is another queue: a chain of individual queues would never end. A dead letter that expires
-// has no destination.
+// deadLettersTo returns the dead letter destination for a message of the mailbox, or the zero
+// Destination if there is none. A dead letter that fails again goes to the shared queue, unless it
+// is already there. A chain of individual queues would never end. A dead letter that expires has no
+// destination.
 func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.Cause) message.Destination {
 	p := &b.policy.DeadLetter
 	if cause == queue.Expired {
@@ -133,25 +134,25 @@ func (r *master) unroutableLetter(m *message.Message, cause error) *message.Mess
 	return letter
 }
 
-// topic reports whether the mailbox is a live subscription to a topic: what it
-// does not consume is nobody's loss.
+// isTopicSubscriber reports whether the mailbox belongs to a non-durable topic subscription. Its
+// messages are never dead-lettered.
 func (b *mailbox) isTopicSubscriber() bool { return b.dest.Kind.IsTopic() && b.durable == nil }
 
-// maxGraveName bounds the name of an individual dead letter queue, in bytes: a
-// longer one is replaced by the shared queue.
+// maxDLQName limits the name of an individual dead letter queue, in bytes. The shared queue is used
+// instead of a longer name.
 const maxDLQName = 1024
 
 // shared returns the shared dead letter queue.
 func (p *DeadLetter) shared() message.Destination {
-	if p.Queue == "" || len(p.Queue) > store.MaxName { // that queue cannot be created
+	if p.Queue == "" || len(p.Queue) > store.MaxName { // a queue with that name cannot be created
 		return message.Destination{Kind: message.Queue, Name: DefaultPolicy().DeadLetter.Queue}
 	}
 	return message.Destination{Kind: message.Queue, Name: p.Queue}
 }
 
-// destination gives the dead letter destination of a mailbox's message, called
-// as ActiveMQ calls it: prefix, name, for a durable subscription ".client:name"
-// if the policy says so, suffix.
+// destination returns the dead letter destination for a message of a mailbox. As in ActiveMQ, an
+// individual name consists of the prefix, the source name, ".client:name" for a durable
+// subscription if PerDurable is set, and the suffix.
 func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destination {
 	shared := p.shared()
 	if p.Kind != DeadLetterIndividual {
@@ -175,13 +176,12 @@ func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destina
 	return message.Destination{Kind: message.Queue, Name: name}
 }
 
-// grave reports whether the mailbox is a queue that dead letters go to, whoever's
-// they are.
+// isDLQ reports whether the mailbox is the dead letter queue of any policy.
 func (b *mailbox) isDLQ() bool {
 	if b.dest.Kind != message.Queue {
 		return false
 	}
-	if known := b.dlqCache.Load(); known != nil { // the policies of a reign do not change
+	if known := b.dlqCache.Load(); known != nil { // the policies do not change during a term as master
 		return *known
 	}
 	is := b.shard.r.cfg.Policies.isDLQ(b.dest.Name)
@@ -189,7 +189,7 @@ func (b *mailbox) isDLQ() bool {
 	return is
 }
 
-// grave reports whether some policy's dead letters go to the queue of that name.
+// isDLQ reports whether any policy sends dead letters to the named queue.
 func (ps *Policies) isDLQ(name string) bool {
 	if ps.Default == nil {
 		p := DefaultPolicy()
@@ -218,14 +218,15 @@ func (p *DeadLetter) usesQueue(queue string) bool {
 	return queue == p.Queue
 }
 
-// between reports whether name has the affixes, one of which there must be.
+// hasAffixes reports whether name has the prefix and the suffix. At least one of the two must be
+// non-empty.
 func hasAffixes(name, prefix, suffix string) bool {
 	return prefix+suffix != "" && len(name) > len(prefix)+len(suffix) &&
 		strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
 }
 
-// brief gives a dead letter whose header would be too long with nothing noted
-// but that it is one.
+// minimalDeadLetter shortens a dead letter whose header is too long. Of the added properties it
+// keeps only an empty cause, which marks the message as a dead letter.
 func minimalDeadLetter(letter *message.Message) *message.Message {
 	c := *letter
 	c.Identity = ""
@@ -233,7 +234,7 @@ func minimalDeadLetter(letter *message.Message) *message.Message {
 	for i := range c.Properties {
 		if c.Properties[i].Name == propCause {
 			c.Properties[i].Value = ""
-			c.Properties = c.Properties[:i+1] // what follows was noted, too
+			c.Properties = c.Properties[:i+1] // the properties after the cause were also added by the broker
 			break
 		}
 	}
@@ -260,8 +261,8 @@ func causeText(m *message.Message, e *queue.Entry, box *mailbox, cause queue.Cau
 	return "Rejected by the consumer"
 }
 
-// deadLetter gives m of a mailbox as it stands in its dead letter queue: always
-// persistent, as in ActiveMQ, which notes what it was before.
+// deadLetter returns the copy of m for the dead letter queue. As in ActiveMQ, the copy is always
+// persistent, and properties record the original delivery mode and expiration.
 func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause string, now int64) *message.Message {
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+4)

@@ -9,44 +9,45 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Dead letters come in bursts: a backlog expires, a consumer with a large
-// prefetch fails. They are logged in batches of their own, a bounded number of
-// them in flight, and a mailbox with many does not read on until they are gone.
+// Dead letters arrive in bursts, for example when a backlog expires or a consumer with a large
+// prefetch fails. They are logged in separate batches, with a limit on the batches in flight. A
+// mailbox with many pending moves loads no more pages until the moves complete.
 const (
-	moveBatchMessages  = 500       // dead letters of one batch
-	moveBatchBytes     = 200 << 10 // bytes of one batch, about: one entry of the log
-	moveBatchBodyBytes = 2 << 20   // bytes of bodies that one batch moves: each node has them in memory while it applies the batch
-	maxMoveBatches     = 4         // batches of a shard in flight
-	maxPendingMoves    = 2000      // dead messages of a mailbox above which it does not read on
+	moveBatchMessages  = 500       // messages per batch
+	moveBatchBytes     = 200 << 10 // approximate bytes per batch, which is one log entry
+	moveBatchBodyBytes = 2 << 20   // body bytes per batch; each node holds the bodies in memory while it applies the batch
+	maxMoveBatches     = 4         // batches in flight per shard
+	maxPendingMoves    = 2000      // pending moves at which a mailbox stops loading pages
 )
 
-// A grave is where a dead letter goes: a queue, or a topic's durable
-// subscriptions and its live ones.
+// A dlqTarget is the destination of a dead letter: a queue, or the durable and non-durable
+// subscriptions of a topic.
 type dlqTarget struct {
 	boxes []*mailbox
 	topic *topic
 
-	route     *route   // of a composite destination, until burial.forward applies it
+	route     *route   // route of a composite destination, until dlqMove.forward applies it
 	forwarded []*topic // further topics on that route
 }
 
-// A burial is one dead message on its way out of its mailbox.
+// A dlqMove is a pending move of one message out of its mailbox: to a dead letter queue, to the
+// bin, or to a destination that an operator chose.
 type dlqMove struct {
 	box    *mailbox
 	entry  *queue.Entry
-	msg    *message.Message // as it is in box
+	msg    *message.Message // the message as it is in box
 	reason Reason
-	actor  *traceLabel      // the operator who moves it; may be nil
-	cause  string           // of a dead letter
-	letter *message.Message // nil: it is dropped
-	header []byte           // of the letter, or of what goes to the bin
-	bin    store.QueueID    // where a removed message goes; 0: nowhere
+	actor  *traceLabel      // the operator who requested the move; may be nil
+	cause  string           // why the message is dead-lettered
+	letter *message.Message // the message for the target; nil if the message is discarded
+	header []byte           // encoded header of letter, or of the message for the bin
+	bin    store.QueueID    // bin entry for a removed message; 0: none
 	to     dlqTarget
 
-	onNoTarget func() // of one that is sent back: called if there is no place for it after all
-	then       func() // what follows, on the shard; may be nil
+	onNoTarget func() // set for an operator's move or retry; called if the message has no target
+	then       func() // called on the shard after the move; may be nil
 
-	at, last int // its first and last operation in the batch
+	at, last int // indexes of the move's first and last operation in the batch
 }
 
 // exit returns the exit of the message from its mailbox.
@@ -54,23 +55,23 @@ func (b *dlqMove) exit() *exit {
 	return &exit{box: b.box, reason: b.reason, entry: b.entry, msg: b.msg, actor: b.actor, cause: b.cause, bin: b.bin, header: b.header}
 }
 
-// burials are the dead messages of a shard. Only the shard touches them.
+// dlqMoves holds the pending moves of a shard. Only the shard uses it.
 type dlqMoves struct {
 	waiting  []dlqMove
-	refused  []dlqMove // by the log: they are tried again
+	refused  []dlqMove // moves that the log refused and that will be retried
 	inFlight int
-	creating map[message.Destination]*pendingDLQ // queues that are being made
-	failed   int                                 // of those, to be tried again
+	creating map[message.Destination]*pendingDLQ // dead letter queues that are being created
+	failed   int                                 // number of creations that failed and will be retried
 }
 
-// A digging is a dead letter queue that is being made.
+// A pendingDLQ is a dead letter queue that is being created.
 type pendingDLQ struct {
 	waiting []func(dlqTarget)
-	failed  bool // it is tried again
-	logged  bool // the log has that it failed
+	failed  bool // the creation will be retried
+	logged  bool // the failure was logged
 }
 
-// add takes a dead message. What has nothing to log has its effect at once.
+// add queues a move. A move that needs no log entry takes effect at once.
 func (g *dlqMoves) add(s *shard, b dlqMove) {
 	if b.forward(); b.letter != nil && b.to.topic != nil {
 		b.to.boxes = slices.DeleteFunc(slices.Clone(b.to.boxes), func(box *mailbox) bool { return !box.accepts(b.letter, nil) })
@@ -111,7 +112,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 	s.finishMove(&b)
 }
 
-// binDeadLetter moves a dead letter to the bin because its topic has no subscription that takes it.
+// binDeadLetter moves a dead letter to the bin because no subscription of its topic selects it.
 func (s *shard) binDeadLetter(b dlqMove) {
 	b.count()
 	b.publishToTopics() // the topic may keep it for retroactive subscriptions
@@ -126,7 +127,7 @@ func (s *shard) binDeadLetter(b dlqMove) {
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {
 			if err != nil {
-				b.box.held.rejecter = nil // no consumer ends the pause
+				b.box.held.rejecter = nil // no consumer's close ends the hold early
 				s.hold(b.box, b.entry)
 				return
 			}
@@ -135,10 +136,10 @@ func (s *shard) binDeadLetter(b dlqMove) {
 	})
 }
 
-// strand lets go of a message that cannot be moved: one that is stored stays out
-// of the way until the next reign, and its mailbox reads on.
+// abandonMove ends a move that is impossible. A stored message is not delivered again until the
+// next term as master. The mailbox continues with its other messages.
 func (s *shard) abandonMove(b *dlqMove) {
-	s.r.cfg.Logger.Error("cannot move a dead letter: with what is noted in it its header is too long",
+	s.r.cfg.Logger.Error("Cannot move a message: its header is too long with the dead letter properties",
 		"destination", b.box.dest.String(), "id", b.letter.ID, "bytes", len(b.header), "limit", store.MaxHeader, "lost", b.entry.Volatile)
 	switch {
 	case b.onNoTarget != nil:
@@ -154,7 +155,7 @@ func (s *shard) abandonMove(b *dlqMove) {
 
 func (b *dlqMove) logs() bool { return !b.entry.Volatile || len(b.stored()) > 0 || b.bin != 0 }
 
-// stored gives the mailboxes in the store that the letter goes to.
+// stored returns the target mailboxes that are in the store.
 func (b *dlqMove) stored() []*mailbox {
 	if len(b.to.boxes) > 0 && b.to.boxes[0].id == 0 {
 		return nil // a temporary queue
@@ -162,8 +163,9 @@ func (b *dlqMove) stored() []*mailbox {
 	return b.to.boxes
 }
 
-// log adds the burial to a batch, and reports whether the message leaves. moved is the size
-// of the body if the nodes have to read it into memory: a large body stays where it is.
+// log adds the move to a batch, and reports whether the message leaves its mailbox. moved is the
+// size of the body if the nodes must read it into memory. A large body is not copied and does not
+// count.
 func (b *dlqMove) log(batch *store.Batch) (moved int, leaves bool) {
 	x := b.exit()
 	if x.body = b.msg.Body; b.letter != nil {
@@ -181,7 +183,7 @@ func (b *dlqMove) log(batch *store.Batch) (moved int, leaves bool) {
 	return moved, leaves
 }
 
-// propose logs the pending burials, as far as the bound allows.
+// propose logs the pending moves, up to maxMoveBatches batches in flight.
 func (g *dlqMoves) propose(s *shard) {
 	for len(g.waiting) > 0 && g.inFlight < maxMoveBatches {
 		var batch store.Batch
@@ -208,7 +210,7 @@ func (g *dlqMoves) propose(s *shard) {
 	}
 }
 
-// stay keeps a message in its mailbox because its target is not in the store.
+// keepInMailbox keeps a message in its mailbox because its target is not in the store.
 func (s *shard) keepInMailbox(b *dlqMove) {
 	if b.onNoTarget != nil {
 		b.onNoTarget()
@@ -217,10 +219,10 @@ func (s *shard) keepInMailbox(b *dlqMove) {
 	}
 }
 
-// waits reports whether something is to be tried again.
+// needsRetry reports whether a move or the creation of a dead letter queue must be retried.
 func (g *dlqMoves) needsRetry() bool { return len(g.refused) > 0 || g.failed > 0 }
 
-// retry proposes again what the log has refused.
+// retry proposes the refused moves again, and retries the failed creations.
 func (g *dlqMoves) retry(s *shard) {
 	g.waiting = append(g.refused, g.waiting...)
 	g.refused = nil
@@ -228,15 +230,15 @@ func (g *dlqMoves) retry(s *shard) {
 	s.retryCreateDLQs()
 }
 
-// logged follows a batch in the log's order.
+// logged handles the result of a batch of moves. It is called in log order.
 func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error) {
 	if err != nil {
-		s.r.logFailure(err, "cannot log dead letters", "destination", list[0].box.dest.String(), "messages", len(list))
+		s.r.logFailure(err, "Cannot replicate the move of dead letters", "destination", list[0].box.dest.String(), "messages", len(list))
 		s.inbox.post(event{kind: evFunc, call: func() {
 			g.inFlight--
 			if errors.Is(err, store.ErrRefused) {
 				g.refused = append(g.refused, list...)
-			} // else they stay where they are, out of the way until the next reign
+			} // otherwise the messages stay in their queue, and are not delivered until the next term as master
 		}})
 		return
 	}
@@ -250,7 +252,7 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 			orphans = append(orphans, b)
 			continue
 		} else if (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
-			again = append(again, b) // the dead letter queue, the place in the bin, or the mailbox, was deleted meanwhile
+			again = append(again, b) // the dead letter queue, the bin entry or the source mailbox was deleted in the meantime
 			continue
 		} else if b.letter != nil && out.Code == store.Done {
 			b.arrive(out)
@@ -286,14 +288,14 @@ func (s *shard) binOrphan(b dlqMove) {
 				_, err = r.proposeAndWait(r.ctx, createDLQOp, x.batch(), nil)
 			}
 			if err != nil {
-				r.logFailure(err, "cannot put a message into the bin after its targets were deleted", "destination", b.box.dest.String(), "id", b.msg.ID)
+				r.logFailure(err, "Cannot move a message to the bin after its targets were deleted", "destination", b.box.dest.String(), "id", b.msg.ID)
 			}
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() { s.finishMove(&b) }})
 	})
 }
 
-// arrive tells who gets the letter.
+// arrive posts the moved message to its target mailboxes and topics.
 func (b *dlqMove) arrive(out *store.Outcome) {
 	b.count()
 	for i, box := range b.stored() {
@@ -305,7 +307,7 @@ func (b *dlqMove) arrive(out *store.Outcome) {
 	b.publishToTopics()
 }
 
-// publish hands over a letter that is not logged.
+// publish passes a message to its targets if the move is not logged.
 func (b *dlqMove) publish() {
 	if b.letter == nil {
 		return
@@ -317,7 +319,7 @@ func (b *dlqMove) publish() {
 	b.publishToTopics()
 }
 
-// count counts a message that has left its mailbox with a letter.
+// count counts a moved message in the statistics of its source mailbox.
 func (b *dlqMove) count() {
 	if b.onNoTarget != nil {
 		b.box.stats.dequeued.Add(1)
@@ -326,15 +328,15 @@ func (b *dlqMove) count() {
 	}
 }
 
-// live hands the letter to the live subscriptions of its topics.
+// publishToTopics passes the moved message to the non-durable subscribers of its target topics.
 func (b *dlqMove) publishToTopics() {
 	for _, t := range b.to.topics() {
 		t.r.currentTopic(t).publish(b.letter, nil, 0, len(b.to.boxes) > 0)
 	}
 }
 
-// exhume buries again what could not be moved because one of the two queues is
-// gone, if it is not its own.
+// retryMove retries a move that failed because a queue was deleted. If the source queue was
+// deleted, the message is dropped.
 func (s *shard) retryMove(b dlqMove) {
 	if _, ok := s.r.cfg.Store.Queue(b.box.id); b.box.id != 0 && !ok || b.box.deleted.Load() {
 		s.finishMove(&b)
@@ -351,7 +353,7 @@ func (s *shard) retryMove(b dlqMove) {
 	})
 }
 
-// over ends a burial.
+// finishMove completes a move and calls its callback.
 func (s *shard) finishMove(b *dlqMove) {
 	s.settleMoved(b.exit())
 	if b.then != nil {
@@ -359,7 +361,7 @@ func (s *shard) finishMove(b *dlqMove) {
 	}
 }
 
-// buried ends a dead message.
+// settleMoved removes a moved message from the machine of its mailbox.
 func (s *shard) settleMoved(x *exit) {
 	box := x.box
 	if box.machine != nil {
@@ -369,8 +371,8 @@ func (s *shard) settleMoved(x *exit) {
 	s.releaseMove(box)
 }
 
-// rested notes that a mailbox has one dead message less to get rid of, and lets
-// it read on when few are left.
+// releaseMove decrements the pending moves of a mailbox. When few moves remain, it starts the
+// deferred page loads.
 func (s *shard) releaseMove(box *mailbox) {
 	box.pendingMoves--
 	if box.pendingMoves < maxPendingMoves/2 && len(box.deferred) > 0 {
@@ -381,7 +383,7 @@ func (s *shard) releaseMove(box *mailbox) {
 	}
 }
 
-// load has a page read, later if the mailbox has too many dead messages.
+// load requests a page. The request is deferred while the mailbox has too many pending moves.
 func (s *shard) load(q request) {
 	if q.box.pendingMoves >= maxPendingMoves {
 		q.box.deferred = append(q.box.deferred, q)
@@ -390,11 +392,11 @@ func (s *shard) load(q request) {
 	s.loader.inbox.post(q)
 }
 
-// findGrave calls fn on the shard with where dead letters for d go, at once if
-// it is there, else when it has been made.
+// resolveDLQ calls fn on the shard with the target for the dead letter destination d. The call is
+// immediate if the destination exists, and otherwise follows its creation.
 func (s *shard) resolveDLQ(d message.Destination, fn func(dlqTarget)) {
 	if pending := s.moves.creating[d]; pending != nil {
-		pending.waiting = append(pending.waiting, fn) // nobody overtakes
+		pending.waiting = append(pending.waiting, fn) // preserves the order of the moves
 		return
 	}
 	if g, ok := s.r.lookupDLQ(d); ok {
@@ -409,7 +411,7 @@ func (s *shard) resolveDLQ(d message.Destination, fn func(dlqTarget)) {
 	s.createDLQ(d, pending)
 }
 
-// dig makes a dead letter queue, or finds out how to put something into it.
+// createDLQ creates a dead letter destination and resolves its targets, in the background.
 func (s *shard) createDLQ(d message.Destination, pending *pendingDLQ) {
 	r := s.r
 	pending.failed = false
@@ -418,7 +420,7 @@ func (s *shard) createDLQ(d message.Destination, pending *pendingDLQ) {
 		s.inbox.post(event{kind: evFunc, call: func() {
 			if err != nil {
 				if !pending.logged {
-					r.logFailure(err, "cannot create the dead letter queue, it is tried again", "queue", d.Name)
+					r.logFailure(err, "Cannot create the dead letter queue; retrying", "queue", d.Name)
 				}
 				pending.failed, pending.logged = true, true
 				s.moves.failed++
@@ -433,7 +435,7 @@ func (s *shard) createDLQ(d message.Destination, pending *pendingDLQ) {
 	})
 }
 
-// digAgain tries again what could not be made.
+// retryCreateDLQs retries the failed creations of dead letter queues.
 func (s *shard) retryCreateDLQs() {
 	if s.moves.failed == 0 {
 		return
@@ -446,7 +448,8 @@ func (s *shard) retryCreateDLQs() {
 	}
 }
 
-// grave gives where dead letters for d go; false: that takes time.
+// lookupDLQ returns the target for the dead letter destination d. It reports false if resolving the
+// target would block.
 func (r *master) lookupDLQ(d message.Destination) (dlqTarget, bool) {
 	if r.isComposite(d) {
 		return dlqTarget{}, false

@@ -10,8 +10,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A message whose header is as long as one may be becomes a dead letter without
-// the text of its cause.
+// A message with a header near the size limit is dead-lettered without the text of the cause.
 func TestDeadLetterWithALongHeader(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -26,7 +25,7 @@ func TestDeadLetterWithALongHeader(t *testing.T) {
 	}
 }
 
-// One that cannot be moved at all stays out of the way, and its queue is read on.
+// A message whose header is too long for a dead letter stays in its queue, and its move ends.
 func TestDeadLetterThatCannotBeMoved(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -35,13 +34,13 @@ func TestDeadLetterThatCannotBeMoved(t *testing.T) {
 	m.Properties[0].Value = strings.Repeat("x", store.MaxHeader-len(m.AppendHeader(nil))-4)
 	a.send(m, nil)
 	r.reject(Spec{Destination: queueNamed("q")}, "")
-	r.until("nothing is dying", func() bool { return r.pendingMoves("q") == 0 }) // the dead letter queue is made first
+	r.until("no move is pending", func() bool { return r.pendingMoves("q") == 0 }) // the dead letter queue is created first
 	if n := r.depth(queueNamed("q")); n != 1 {
 		t.Fatalf("the queue has %d messages, want 1", n)
 	}
 }
 
-// A dead letter queue that cannot be made is made later.
+// A failed creation of the dead letter queue is retried.
 func TestDeadLetterQueueCreationIsRetried(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -52,7 +51,7 @@ func TestDeadLetterQueueCreationIsRetried(t *testing.T) {
 	r.log.failWith(store.ErrRefused)
 	r.log.proposed(func() { close(proposed) })
 	s.Reject(got[0], nil)
-	await(t, proposed) // the queue
+	await(t, proposed) // the creation of the queue
 	refused := make(chan error, 1)
 	r.st.Propose(new(store.Batch), func(_ store.Result, err error) { refused <- err })
 	await(t, refused)
@@ -63,7 +62,7 @@ func TestDeadLetterQueueCreationIsRetried(t *testing.T) {
 	b.expect("1", "2")
 }
 
-// The bound of the number of topics does not hold for one that dead letters go to.
+// maxDestinations does not apply to a dead letter topic.
 func TestDeadLetterTopicBeyondTheBound(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) {
@@ -81,7 +80,7 @@ func TestDeadLetterTopicBeyondTheBound(t *testing.T) {
 	}
 }
 
-// dying returns how many dead messages a queue has not got rid of.
+// pendingMoves returns the number of incomplete moves out of a queue.
 func (r *rig) pendingMoves(queue string) int {
 	r.t.Helper()
 	box := r.queueBox(queue)
@@ -90,7 +89,7 @@ func (r *rig) pendingMoves(queue string) int {
 	return await(r.t, moves)
 }
 
-// A batchStore notes how many operations the largest batch has.
+// A batchStore records the number of operations in the largest batch.
 type batchStore struct {
 	Store
 	largest atomic.Int64
@@ -101,12 +100,11 @@ func (s *batchStore) Propose(b *store.Batch, done func(store.Result, error)) {
 	s.Store.Propose(b, done)
 }
 
-// Each node takes the bodies of a batch of dead letters into memory, so there are few
-// large ones in a batch, whether the master has them in its window or not, and also
-// when they go back.
+// Each node holds the bodies of a batch of moves in memory, so a batch has few large messages. This
+// applies inside and beyond the master's window, and also to a retry.
 func TestLargeDeadLettersGoInSmallBatches(t *testing.T) {
 	const n, size = 60, 200_000
-	for name, window := range map[string]int{"in the window": n, "behind the window": 2} {
+	for name, window := range map[string]int{"in the window": n, "beyond the window": 2} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var c clock
@@ -123,9 +121,9 @@ func TestLargeDeadLettersGoInSmallBatches(t *testing.T) {
 				m.Expiration = c.now().UnixMilli() + 1000
 				a.send(m, nil)
 			}
-			resume := r.log.pause() // until all of them wait
+			resume := r.log.pause() // until all moves are pending
 			c.advance(time.Minute)
-			r.until("all are dying", func() bool { return r.pendingMoves("q") == n })
+			r.until("all moves are pending", func() bool { return r.pendingMoves("q") == n })
 			resume()
 			r.untilDepth(dlq, func(exists uint64) bool { return exists == n })
 			r.retry(dlq, n)

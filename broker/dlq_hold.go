@@ -8,7 +8,7 @@ import (
 
 const (
 	// holdTime is how long a rejected dead letter is not delivered. Without the pause, a consumer
-	// that always rejects it would get it again in a tight loop.
+	// that always rejects the message would receive it again in a tight loop.
 	holdTime = 30 * time.Second
 	// maxHeld is the number of held messages above which a queue reads no further pages.
 	maxHeld = 20_000
@@ -21,10 +21,10 @@ type heldMessages struct {
 	entries []*queue.Entry
 	until   int64 // milliseconds since 1970; 0: no message is held
 
-	rejecter *queue.Consumer // that rejected a message of the mailbox last
+	rejecter *queue.Consumer // the consumer that last rejected a message of the mailbox
 }
 
-// hold keeps a message in its queue that the machine has given up as dead.
+// hold keeps a message in its queue although the machine has marked it for dead-lettering.
 func (s *shard) hold(box *mailbox, e *queue.Entry) {
 	if !e.Volatile {
 		e.Value = nil // the store has it
@@ -35,7 +35,7 @@ func (s *shard) hold(box *mailbox, e *queue.Entry) {
 		s.releaseMove(box)
 	}
 	switch {
-	case h.rejecter != nil && h.rejecter.Gone(): // it closed while the message was read from the store
+	case h.rejecter != nil && h.rejecter.Gone(): // the consumer closed while the message was read from the store
 		h.until = s.now()
 	case h.until == 0:
 		h.until = s.now() + holdTime.Milliseconds()

@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// returns reports whether a dead letter may be sent to its original queue or topic. A topic needs a
-// durable subscription that would store it. The dead letter of a durable subscription returns only
-// to that subscription, because the topic's other subscribers have their own copies.
+// canRetry reports whether a dead letter may be sent to its original queue or topic. A topic needs
+// a durable subscription that would store it. The dead letter of a durable subscription returns
+// only to that subscription, because the topic's other subscribers have their own copies.
 func (r *master) canRetry(m *message.Message) bool {
 	if !m.Original.Kind.IsTopic() {
 		return true
@@ -20,13 +20,14 @@ func (r *master) canRetry(m *message.Message) bool {
 	return slices.ContainsFunc(r.registry.durablesOf(m.Original.Name), func(b *mailbox) bool { return b.accepts(letter, nil) })
 }
 
-// revivable reports whether a message is a dead letter that has a place to go
-// back to.
+// retryable reports whether a message is a dead letter whose original destination is known and not
+// temporary.
 func retryable(m *message.Message) bool {
 	return isDeadLetter(m) && !m.Original.IsZero() && !m.Original.Kind.IsTemp()
 }
 
-// revive gives a dead letter as it was before it died, but for its expiration.
+// withoutDeadLetterFields returns a dead letter as it was before it was dead-lettered, but
+// persistent and without an expiration.
 func withoutDeadLetterFields(m *message.Message) *message.Message {
 	c := *m
 	c.Properties = nil
@@ -41,8 +42,8 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	return &c
 }
 
-// subscriptionNamed gives the durable subscription that a dead letter died in,
-// nil if it is none or gone.
+// subscriptionNamed returns the durable subscription from which a message was dead-lettered. It
+// returns nil if the message names none, or if the subscription no longer exists.
 func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	v, _ := m.Property(propSubscription)
 	name, ok := v.(string)

@@ -19,7 +19,7 @@ func (r *rig) retry(queue string, want int) {
 
 const dlq = "ActiveMQ.DLQ"
 
-// die makes n dead letters.
+// makeDeadLetters rejects n messages and waits until they are in the dead letter queue.
 func (r *rig) makeDeadLetters(spec Spec, client string, n int) {
 	r.t.Helper()
 	before := r.depth(queueNamed(dlq))
@@ -38,7 +38,7 @@ func TestRetry(t *testing.T) {
 	r.makeDeadLetters(Spec{Destination: queueNamed("q")}, "", 2)
 	r.makeDeadLetters(Spec{Destination: queueNamed("other")}, "", 1)
 	a.send(persistent(queueNamed(dlq), "no dead letter"), nil)
-	r.failover() // it is all in the log
+	r.failover() // a retry needs only stored state
 	r.retry(dlq, 3)
 	b := r.connect("b")
 	b.subscribe(Spec{Destination: queueNamed("q")})
@@ -60,7 +60,8 @@ func TestRetry(t *testing.T) {
 	wantKind(t, err, KindInvalidDestination)
 }
 
-// A dead letter of a durable subscription goes back to it alone, and stays if it was deleted.
+// A dead letter of a durable subscription is retried only to that subscription. It stays in the
+// dead letter queue if the subscription was deleted.
 func TestRetryOfADurableSubscription(t *testing.T) {
 	r := newRig(t, nil)
 	spec := Spec{Destination: topicNamed("t"), DurableName: "s"}
@@ -83,8 +84,8 @@ func TestRetryOfADurableSubscription(t *testing.T) {
 	b.nothing(r)
 }
 
-// What a consumer holds stays with it, and the messages of many are moved while
-// others die again.
+// A retry skips the messages that a consumer holds, and ends although the retried messages are
+// dead-lettered again.
 func TestRetryBesideConsumers(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("a")
@@ -104,7 +105,7 @@ func TestRetryBesideConsumers(t *testing.T) {
 	}
 	stop := make(chan struct{})
 	ended := make(chan struct{})
-	go func() { // they die again
+	go func() { // rejects the retried messages
 		defer close(ended)
 		for {
 			select {
@@ -122,7 +123,7 @@ func TestRetryBesideConsumers(t *testing.T) {
 	close(stop)
 	await(t, ended)
 	ack(t, held[0], false)
-	r.until("what was acknowledged has gone", func() bool {
+	r.until("the acknowledged message is removed", func() bool {
 		r.quiet()
 		return r.depth(queueNamed(dlq))+r.depth(queueNamed("q")) <= n-1
 	})
@@ -158,7 +159,7 @@ func TestRetryThatIsInterrupted(t *testing.T) {
 	}
 }
 
-// A dead letter that would get to nobody stays where it is.
+// A dead letter stays in its queue if no subscription would store it.
 func TestRetryWithoutSubscription(t *testing.T) {
 	r := newRig(t, nil)
 	spec := Spec{Destination: topicNamed("t"), DurableName: "s"}

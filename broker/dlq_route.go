@@ -31,7 +31,7 @@ func (r *master) createDeadLetterTarget(d message.Destination) (g dlqTarget, err
 		return g, err
 	}
 	if g.route, err = r.routeTo(r.ctx, createDLQOp, d, nil); err != nil && r.usage.shouldLog("forward "+d.Name) {
-		r.logFailure(err, "cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
+		r.logFailure(err, "Cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
 	}
 	return g, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// reject makes the next message of d a dead letter.
+// reject rejects the next message of a subscription.
 func (r *rig) reject(spec Spec, client string) {
 	r.t.Helper()
 	a := r.connect(client)
@@ -23,7 +23,7 @@ func (r *rig) reject(spec Spec, client string) {
 	r.quiet()
 }
 
-// take gets one message of d.
+// take consumes one message of d.
 func (r *rig) take(d message.Destination) *message.Message {
 	r.t.Helper()
 	a := r.connect("")
@@ -74,8 +74,7 @@ func TestIndividualDeadLetters(t *testing.T) {
 	}
 }
 
-// Dead letters may go to a topic: durable subscriptions hold them, live ones
-// see them.
+// A dead letter topic delivers to both durable and non-durable subscriptions.
 func TestDeadLettersToATopic(t *testing.T) {
 	r := newRig(t, deadLetters(func(d *DeadLetter) { d.Kind, d.TopicForQueues = DeadLetterIndividual, true }))
 	dlqTopic := topicNamed("ActiveMQ.DLQ.Queue.q")
@@ -111,12 +110,12 @@ func TestDiscardedDeadLetters(t *testing.T) {
 	}
 	for e := await(t, seen); e.Kind != MessageDiscarded; e = await(t, seen) {
 		if e.Kind == MessageDead {
-			t.Fatal("a dropped message is a dead letter")
+			t.Fatal("a discarded message was dead-lettered")
 		}
 	}
 }
 
-// What failed is dropped where the policy says so, what expired is kept.
+// Without ProcessFailed, a rejected message is discarded.
 func TestFailedDeadLetters(t *testing.T) {
 	seen := make(chan Event, 100)
 	r := newRig(t, func(c *Config) {
@@ -128,7 +127,7 @@ func TestFailedDeadLetters(t *testing.T) {
 	r.reject(Spec{Destination: queueNamed("q")}, "")
 	for e := await(t, seen); e.Kind != MessageDiscarded; e = await(t, seen) {
 		if e.Kind == MessageDead {
-			t.Fatal("a dropped message is a dead letter")
+			t.Fatal("a discarded message was dead-lettered")
 		}
 	}
 	if n := r.depth(queueNamed("q")); n != 0 || len(r.st.Queues()) != 1 {
@@ -136,13 +135,13 @@ func TestFailedDeadLetters(t *testing.T) {
 	}
 }
 
-// A non-persistent message that dies is persistent from then on, as in ActiveMQ.
+// A non-persistent message becomes persistent when it is dead-lettered, as in ActiveMQ.
 func TestNonPersistentDeadLetters(t *testing.T) {
 	r := newRig(t, deadLetters(func(d *DeadLetter) { d.ProcessNonPersistent = true }))
 	a := r.connect("")
 	a.send(volatileMessage(queueNamed("q"), "1"), nil)
 	r.reject(Spec{Destination: queueNamed("q")}, "")
-	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n > 0 }) // the queue is made first
+	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n > 0 }) // the queue is created first
 	r.failover()
 	m := r.take(queueNamed("ActiveMQ.DLQ"))
 	if mode, _ := m.Property(propMode); mode != "NON_PERSISTENT" || !m.Persistent || string(m.Body) != "1" {
@@ -150,7 +149,8 @@ func TestNonPersistentDeadLetters(t *testing.T) {
 	}
 }
 
-// What fails in a dead letter queue goes to the shared one, and stays there.
+// A message that fails in a dead letter queue moves to the shared dead letter queue, and stays
+// there.
 func TestDeadLetterFailsAgain(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	r := newRig(t, func(c *Config) {
@@ -175,13 +175,13 @@ func TestDeadLetterFailsAgain(t *testing.T) {
 	if m := r.take(queueNamed("mine")); m.Expiration != 1_001_000 {
 		t.Fatalf("expires at %d", m.Expiration)
 	}
-	// One that was never a dead letter becomes one, though its queue takes them.
+	// A message that was sent directly to a dead letter queue is dead-lettered like any other.
 	a.send(persistent(queueNamed("mine"), "3"), nil)
 	r.reject(Spec{Destination: queueNamed("mine")}, "")
 	r.take(queueNamed("ActiveMQ.DLQ"))
 }
 
-// A backlog that dies at once goes in batches, and its mailbox reads on.
+// An expired backlog is moved in batches, and its queue continues to deliver.
 func TestABurstOfDeadLetters(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	r := newRig(t, func(c *Config) { c.Now = func() time.Time { return now } })
@@ -213,11 +213,11 @@ func TestABurstOfDeadLetters(t *testing.T) {
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
 	if e := len(r.log.entries) - before; e > n/10 {
-		t.Fatalf("%d entries of the log for %d dead letters", e, n)
+		t.Fatalf("%d log entries for %d dead letters", e, n)
 	}
 }
 
-// A dead letter queue that is deleted is made again.
+// A deleted dead letter queue is created again.
 func TestDeletedDeadLetterQueue(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -225,7 +225,7 @@ func TestDeletedDeadLetterQueue(t *testing.T) {
 	r.reject(Spec{Destination: queueNamed("q"), Prefetch: 1}, "")
 	s := a.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 1})
 	d := a.expect("2")[0]
-	// The deletion enters the log first, and is told after the move was proposed.
+	// The deletion enters the log first, but is applied after the move was proposed.
 	box := r.queueBox("ActiveMQ.DLQ")
 	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n >= 1 })
 	resume := r.log.pause()
@@ -248,11 +248,11 @@ func TestDeletedDeadLetterQueue(t *testing.T) {
 	}
 }
 
-// queueBox gives the mailbox of a queue, once it is there.
+// queueBox waits until a queue exists, and returns its mailbox.
 func (r *rig) queueBox(name string) (b *mailbox) {
 	r.t.Helper()
 	reg := &r.b.current().registry
-	r.until(name+" is there", func() bool {
+	r.until(name+" exists", func() bool {
 		reg.mu.RLock()
 		defer reg.mu.RUnlock()
 		b = reg.queues[name]
@@ -261,8 +261,8 @@ func (r *rig) queueBox(name string) (b *mailbox) {
 	return b
 }
 
-// settled waits until the shards have handled what they were told so far,
-// though the log stands still.
+// syncShards waits until the shards have handled all posted events. It works while the log is
+// paused.
 func (r *rig) syncShards() {
 	r.t.Helper()
 	for _, s := range r.b.current().shards {
@@ -274,8 +274,7 @@ func (r *rig) syncShards() {
 	}
 }
 
-// Dead letters that the log refused for a while, and those that follow, are
-// moved when it takes them again.
+// Moves that the log has refused are retried, and later moves succeed too.
 func TestDeadLettersThatTheLogRefused(t *testing.T) {
 	r := newRig(t, nil)
 	a, dlq := r.connect(""), r.connect("")

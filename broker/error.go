@@ -5,24 +5,23 @@ import (
 	"fmt"
 )
 
-// A Kind says what a caller can do about an Error. Each protocol maps kinds
-// to its own codes in one table.
+// A Kind classifies an Error. Each protocol maps kinds to its own error codes in one table.
 type Kind uint8
 
 // The kinds of an Error.
 const (
 	KindInternal           Kind = iota // a fault of the broker
-	KindInvalidDestination             // no such destination, or not usable like this
-	KindInvalidSelector                // a selector that cannot be evaluated
+	KindInvalidDestination             // the destination does not exist, or does not support the operation
+	KindInvalidSelector                // the selector is invalid
 	KindInvalidClientID                // the client identifier is missing or in use
-	KindInvalidArgument                // a request that makes no sense
-	KindSecurity                       // not allowed
-	KindResourceLimit                  // a limit of the configuration was reached; Detail names it
-	KindInUse                          // exclusive and held by somebody else
-	KindNotFound                       // the delivery, subscription or transaction is not there (any more)
+	KindInvalidArgument                // the request is invalid
+	KindSecurity                       // authentication failed, or a permission is missing
+	KindResourceLimit                  // a configured limit was reached; Detail names it
+	KindInUse                          // another client has exclusive use of the object
+	KindNotFound                       // the delivery, subscription or transaction does not exist
 	KindTxRolledBack                   // the transaction was rolled back
-	KindNotMaster                      // refused before the log: this node does not serve (any more)
-	KindUnknown                        // in the log or not, nobody knows: never answered, the connection ends
+	KindNotMaster                      // the request was refused before it was logged, because this node is not the master
+	KindUnknown                        // the request may or may not be in the log; the connection closes without a response
 )
 
 var kindNames = [...]string{
@@ -30,7 +29,7 @@ var kindNames = [...]string{
 	"not allowed", "resource limit", "in use", "not found", "transaction rolled back", "not master", "unknown outcome",
 }
 
-// String gives the kind in words.
+// String returns a short description of the kind.
 func (k Kind) String() string {
 	if int(k) < len(kindNames) {
 		return kindNames[k]
@@ -38,15 +37,15 @@ func (k Kind) String() string {
 	return fmt.Sprintf("kind %d", uint8(k))
 }
 
-// An Error tells why the broker did not do what was asked.
+// An Error describes why a request to the broker failed.
 type Error struct {
 	Kind   Kind
-	Op     string // what was asked: "send", "subscribe", "commit", …; empty where the text is ActiveMQ's
-	Detail string // for a person: what, which limit, which usage
+	Op     string // the operation, such as "send" or "commit"; empty if the text is ActiveMQ's
+	Detail string // a readable description, including any limit and its usage
 	Err    error  // the cause, may be nil
 }
 
-// Error gives operation, detail and cause in one line.
+// Error returns the operation, the detail and the cause in one line.
 func (e *Error) Error() string {
 	s := ""
 	if e.Op != "" {
@@ -63,19 +62,19 @@ func (e *Error) Error() string {
 	return s
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Is makes errors.Is(err, ErrUnknown) and the like compare kinds only.
+// Is matches errors by kind, so that errors.Is(err, ErrUnknown) and similar tests work.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Op == "" && t.Kind == e.Kind
 }
 
-// What callers branch on, for errors.Is.
+// Sentinel errors for use with errors.Is.
 var (
-	// ErrUnknown is never answered to a client: the connection is closed, and
-	// the client's own failover resolves it [M11].
+	// ErrUnknown means that the outcome of a request is unknown. It is never sent to a client. The
+	// connection is closed instead, and the client's failover logic resolves the request [M11].
 	ErrUnknown = &Error{Kind: KindUnknown}
 	// ErrNotMaster means that the request did not enter the log and never will.
 	ErrNotMaster = &Error{Kind: KindNotMaster}
@@ -83,7 +82,7 @@ var (
 	ErrClosed = &Error{Kind: KindNotFound}
 )
 
-// KindOf gives the kind of err, KindInternal for foreign errors.
+// KindOf returns the kind of err, or KindInternal if err is not an Error.
 func KindOf(err error) Kind {
 	var e *Error
 	if errors.As(err, &e) {
@@ -92,7 +91,7 @@ func KindOf(err error) Kind {
 	return KindInternal
 }
 
-// same returns an error with the text that ActiveMQ has, which programs may look for.
+// activeMQError returns an error with exactly ActiveMQ's text, which applications may match.
 func activeMQError(k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Detail: fmt.Sprintf(format, args...)}
 }

@@ -5,30 +5,30 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// An EventKind says what happened.
+// An EventKind is the type of an Event.
 type EventKind uint8
 
-// The kinds of an Event, with the fields that each has beside Destination.
+// The kinds of an Event. Each comment lists the fields that are set in addition to Destination.
 const (
-	DestinationAdded    EventKind = iota + 1 // Conn, of a temporary one
-	DestinationRemoved                       // likewise
+	DestinationAdded    EventKind = iota + 1 // Conn, for a temporary destination
+	DestinationRemoved                       // as DestinationAdded
 	ConnectionStarted                        // Conn
 	ConnectionStopped                        // Conn
-	ConsumerAdded                            // Conn, Consumer; Count of those that the destination has now
-	ConsumerRemoved                          // likewise
-	ProducerAdded                            // Conn, Producer; Count of those that the destination has now
-	ProducerRemoved                          // likewise
-	MessageExpired                           // Message; it may become a dead letter, too
-	MessageDead                              // Message went to the dead letters
-	MessageDiscarded                         // Message was dropped; Consumer for whom, and Count in all, if it was a topic's
-	MessageDelivered                         // Message came to the broker, if Advise.Delivery
-	MessageDispatched                        // Message went to Consumer, if Advise.Dispatched
-	MessageConsumed                          // Message was acknowledged, if Advise.Consumed
-	NoConsumers                              // Message, which is not persistent, found nobody, if Advise.IfNoConsumers
+	ConsumerAdded                            // Conn, Consumer; Count is the destination's current number of consumers
+	ConsumerRemoved                          // as ConsumerAdded
+	ProducerAdded                            // Conn, Producer; Count is the destination's current number of producers
+	ProducerRemoved                          // as ProducerAdded
+	MessageExpired                           // Message, which may also be dead-lettered
+	MessageDead                              // Message was dead-lettered
+	MessageDiscarded                         // Message was dropped; for a topic, also Consumer and its total Count of dropped messages
+	MessageDelivered                         // Message reached the broker; only with Advise.Delivery
+	MessageDispatched                        // Message was dispatched to Consumer; only with Advise.Dispatched
+	MessageConsumed                          // Message was acknowledged; only with Advise.Consumed
+	NoConsumers                              // a non-persistent Message had no consumer; only with Advise.IfNoConsumers
 	SlowConsumer                             // Conn, Consumer
-	ProducerBlocked                          // Conn, with Producer if it is known, has to wait for room, or gets an error, if Advise.FastProducers
-	LimitReached                             // Limit stops Conn, with Used of it in use, if Advise.WhenFull
-	SubscriptionRemoved                      // Durable, a subscription to a topic that was deleted
+	ProducerBlocked                          // Conn, and Producer if known, is blocked or refused by flow control; only with Advise.FastProducers
+	LimitReached                             // Limit blocks Conn, and Used is its usage; only with Advise.WhenFull
+	SubscriptionRemoved                      // Durable was deleted
 )
 
 var eventNames = [...]string{
@@ -42,7 +42,7 @@ var eventNames = [...]string{
 	SubscriptionRemoved: "SubscriptionRemoved",
 }
 
-// String gives the kind's name.
+// String returns the name of the kind.
 func (k EventKind) String() string {
 	if int(k) < len(eventNames) && eventNames[k] != "" {
 		return eventNames[k]
@@ -50,19 +50,18 @@ func (k EventKind) String() string {
 	return "Unknown"
 }
 
-// ofProducer reports whether a producer has come or gone.
+// ofProducer reports whether the kind is ProducerAdded or ProducerRemoved.
 func (k EventKind) ofProducer() bool { return k == ProducerAdded || k == ProducerRemoved }
 
-// An Event is one thing that happened on the master. Config.Observe gets them
-// on whatever goroutine they happen, with locks held; advisories are made of
-// them.
+// An Event reports a change on the master. Config.Observe receives it on the goroutine that caused
+// it, possibly with locks held. Advisories are generated from events.
 type Event struct {
 	Kind        EventKind
 	Destination message.Destination
 	Conn        *Conn
 	Consumer    *Subscription
 	Producer    string           // the id of a producer
-	Message     *message.Message // not to be changed
+	Message     *message.Message // read-only
 	Durable     *store.Subscription
 	Count       int
 	Limit       string
@@ -71,7 +70,7 @@ type Event struct {
 	virtual *virtualConsumer // in place of Consumer, if Destination is a virtual destination
 }
 
-// observe tells who listens.
+// observe passes an event to Config.Observe and to the advisor.
 func (r *master) observe(e Event) {
 	r.cfg.Observe(e)
 	r.advisor.enqueue(e)
@@ -80,14 +79,14 @@ func (r *master) observe(e Event) {
 	}
 }
 
-// adviseQueue tells of a message that is not persistent, and for which nobody is there.
+// adviseQueue emits NoConsumers for a non-persistent message to a queue without consumers.
 func (c *Conn) adviseQueue(s *outgoing, box *mailbox) {
 	if box.policy.Advise.IfNoConsumers && !s.msg.Persistent && box.durable == nil && len(box.consumers()) == 0 {
 		c.r.observe(Event{Kind: NoConsumers, Destination: box.dest, Conn: c, Message: s.msg})
 	}
 }
 
-// advise tells what a topic's policy wants to be told of a message to it.
+// advise emits the events that a topic's policy requests for a published message.
 func (c *Conn) advise(s *outgoing, t *topic, subscribed bool) {
 	p := &t.policy.Advise
 	if p.Delivery {

@@ -218,7 +218,8 @@ func (a *balanceAudit) check() {
 	a.suspects = next
 }
 
-// account checks the balances and flushes the exit log periodically, until the node stops being master.
+// auditLoop periodically checks the balances and flushes the exit log, until the node stops being
+// master.
 func (r *master) auditLoop() {
 	audit := balanceAudit{r: r}
 	t := time.NewTicker(auditPeriod)

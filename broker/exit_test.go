@@ -69,7 +69,8 @@ func TestOneExit(t *testing.T) {
 	}
 }
 
-// isNotABatch reports whether a receiver is one of the others that have a method of such a name.
+// isNotABatch reports whether a receiver is known not to be a store.Batch, although it has a method
+// with the same name.
 func isNotABatch(receiver ast.Expr) bool {
 	switch x := receiver.(type) {
 	case *ast.Ident:

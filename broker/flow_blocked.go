@@ -8,16 +8,16 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// tellAgain is how long a limit is not logged again, as ActiveMQ's
-// blockedProducerWarningInterval.
+// logInterval is the shortest time between two log lines about the same limit. It corresponds to
+// ActiveMQ's blockedProducerWarningInterval.
 const logInterval = 30 * time.Second
 
-// A reason says why a sender has to wait.
+// A blockReason is the limit that blocks a sender.
 type blockReason interface {
 	fmt.Stringer
-	key() string                  // what of the log is to be limited in its rate
-	usage() (string, int64)       // name and usage of the limit
-	describeUsage(*master) string // who holds what is used, may be empty
+	key() string                  // key for rate-limiting the log lines
+	usage() (string, int64)       // name of the limit, and the amount in use
+	describeUsage(*master) string // describes the usage and its largest holders; may be empty
 }
 
 func (l *limit) key() string            { return l.name }
@@ -34,20 +34,20 @@ func (l *limit) describeUsage(r *master) string {
 	return s
 }
 
-// A blocked sender waits for room.
+// A blockedSend is a send that is blocked by flow control.
 type blockedSend struct {
 	u      *usage
 	c      *Conn
 	dest   message.Destination
 	why    blockReason
-	first  string // the reason at first, for those who look
+	first  string // the initial reason, for BlockedStats
 	since  time.Time
-	timer  *time.Timer // of SendTimeout; nil: it does not wait at all
+	timer  *time.Timer // runs for SendTimeout; nil if the send fails without waiting
 	logged bool
-	failed bool // it got an error, or its connection ended
+	failed bool // the send was refused, or its connection ended
 }
 
-// block begins to wait, and tells so in the log and as events.
+// block registers a blocked send, logs a warning and emits the events.
 func (u *usage) block(c *Conn, dest message.Destination, why blockReason) *blockedSend {
 	b := &blockedSend{u: u, c: c, dest: dest, why: why, first: fmt.Sprintf("%v: %s", why, why.describeUsage(u.r)), since: time.Now()}
 	u.mu.Lock()
@@ -70,12 +70,13 @@ func (u *usage) block(c *Conn, dest message.Destination, why blockReason) *block
 	return b
 }
 
-// stopping is what ActiveMQ logs and answers.
+// stopMessage returns ActiveMQ's text for a blocked producer, which is used in the log and in the
+// error.
 func (b *blockedSend) stopMessage() string {
 	return fmt.Sprintf("%v. Stopping producer (%s) to prevent flooding %v", b.why, b.c.name(), b.dest)
 }
 
-// tell reports whether it is time to log something about a limit again.
+// shouldLog reports whether logInterval has passed since the last log line with the same key.
 func (u *usage) shouldLog(key string) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -90,8 +91,8 @@ func (u *usage) shouldLog(key string) bool {
 	return true
 }
 
-// wait waits for one of two channels, and gives the error of a sender that has
-// waited for long enough.
+// wait waits until one of two channels is ready. It returns an error if the send times out or ctx
+// ends.
 func (b *blockedSend) wait(ctx context.Context, one, other <-chan struct{}) error {
 	if b.timer == nil {
 		return b.refuse()
@@ -113,12 +114,12 @@ func (b *blockedSend) refuse() error {
 	b.failed = true
 	text := b.stopMessage() + ": " + b.why.describeUsage(b.u.r)
 	if b.timer != nil {
-		text += fmt.Sprintf("; no room came within %v", b.u.r.cfg.Limits.SendTimeout)
+		text += fmt.Sprintf("; timed out after %v", b.u.r.cfg.Limits.SendTimeout)
 	}
 	return &Error{Kind: KindResourceLimit, Op: "send", Detail: text}
 }
 
-// stop makes it not wait at all.
+// stop makes later calls of wait fail at once.
 func (b *blockedSend) stop() {
 	if b.timer != nil {
 		b.timer.Stop()
@@ -126,7 +127,7 @@ func (b *blockedSend) stop() {
 	}
 }
 
-// end is the end of waiting.
+// end unregisters the blocked send.
 func (b *blockedSend) end() {
 	b.u.blockedCount.Add(-1)
 	b.u.mu.Lock()
@@ -134,6 +135,6 @@ func (b *blockedSend) end() {
 	b.u.mu.Unlock()
 	b.stop()
 	if b.logged && !b.failed {
-		b.u.r.cfg.Logger.Info(fmt.Sprintf("Producer (%s) to %v goes on after %v", b.c.name(), b.dest, time.Since(b.since).Round(time.Millisecond)))
+		b.u.r.cfg.Logger.Info(fmt.Sprintf("Producer (%s) to %v resumed after %v", b.c.name(), b.dest, time.Since(b.since).Round(time.Millisecond)))
 	}
 }

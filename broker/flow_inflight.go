@@ -5,17 +5,16 @@ import (
 	"sync"
 )
 
-// An admission bounds the bytes that were accepted and have not had their
-// effect yet: proposals in the log's hands, messages on the way to a shard. Who
-// has to wait is served in the order of asking, and a connection asks for one
-// message at a time, so that none can crowd out the others.
+// An admission limits the bytes in flight: proposals that the log has not applied, and messages
+// that have not reached their shard. Waiting senders are admitted in FIFO order. A connection
+// requests one message at a time, so no connection can starve the others.
 type admission struct {
 	limit int64
 
 	mu      sync.Mutex
 	used    int64
 	waiters []*waiter
-	changed chan struct{} // closed at the next release, if somebody looks
+	changed chan struct{} // closed at the next release; nil unless a caller of ready is waiting
 }
 
 type waiter struct {
@@ -23,8 +22,8 @@ type waiter struct {
 	grant chan struct{}
 }
 
-// acquire takes n bytes, blocking while there are none. A single message larger
-// than the limit is admitted when nothing else is in flight.
+// acquire reserves n bytes, and blocks until they are available. A message larger than the limit is
+// admitted when nothing else is in flight.
 func (a *admission) acquire(ctx context.Context, n int64) error {
 	a.mu.Lock()
 	if len(a.waiters) == 0 && a.fits(n) {
@@ -54,7 +53,7 @@ func (a *admission) acquire(ctx context.Context, n int64) error {
 	return ctx.Err()
 }
 
-// take adds n bytes without waiting: those who ask next wait for them.
+// take reserves n bytes without waiting, even beyond the limit.
 func (a *admission) take(n int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -83,8 +82,8 @@ func (a *admission) serve() {
 	}
 }
 
-// ready gives nil if n bytes would be admitted now, else a channel that is
-// closed when it is worth asking again.
+// ready returns nil if n bytes would be admitted now. Otherwise it returns a channel that is closed
+// when the caller should try again.
 func (a *admission) ready(n int64) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()

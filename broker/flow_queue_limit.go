@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 )
 
-// A gate lets those go on who wait for room in a mailbox.
+// A gate wakes the senders that wait for space in a mailbox.
 type gate struct {
-	waiting atomic.Bool // changed may be there
+	waiting atomic.Bool // changed may be non-nil
 
 	mu      sync.Mutex
-	changed chan struct{} // closed when it opens, if somebody waits
+	changed chan struct{} // closed by open; nil unless a sender is waiting
 }
 
 func (g *gate) wait() <-chan struct{} {
@@ -25,8 +25,8 @@ func (g *gate) wait() <-chan struct{} {
 	return g.changed
 }
 
-// open is called whenever something leaves the mailbox: it costs a look at a
-// flag if nobody waits.
+// open is called whenever a message leaves the mailbox. Without waiting senders it costs one atomic
+// load.
 func (g *gate) open() {
 	if !g.waiting.Load() {
 		return
@@ -40,7 +40,7 @@ func (g *gate) open() {
 	g.waiting.Store(false)
 }
 
-// overflowing is why a queue takes no more.
+// queueFull is the blockReason for a queue that has reached its message or byte limit.
 type queueFull struct {
 	box           *mailbox
 	depth, bytes  int64
@@ -65,16 +65,16 @@ func (o *queueFull) usage() (string, int64) {
 }
 
 func (o *queueFull) describeUsage(*master) string {
-	return fmt.Sprintf("%d messages of %d bytes are pending and it has %d consumers", o.depth, o.bytes, o.box.stats.consumers.Load())
+	return fmt.Sprintf("%d messages of %d bytes in total are pending, and the queue has %d consumers", o.depth, o.bytes, o.box.stats.consumers.Load())
 }
 
-// bounded reports whether roomIn has to be asked.
+// bounded reports whether the queue has a limit that blocks or refuses senders.
 func (b *mailbox) bounded() bool {
 	p := b.policy
 	return (p.QueueMessages > 0 || p.QueueBytes > 0) && p.Overflow != OverflowDropOldest && !b.dest.Kind.IsTopic()
 }
 
-// full gives why the queue does not take a message of size bytes, nil if it does.
+// full returns the limit that refuses a message of size bytes, or nil if the message fits.
 func (b *mailbox) full(size int64) *queueFull {
 	o := &queueFull{box: b, depth: max(b.stats.volatile.Load(), 0)}
 	if b.id != 0 {
@@ -94,12 +94,12 @@ func (b *mailbox) full(size int64) *queueFull {
 	return nil
 }
 
-// roomIn lets a message of size bytes into a queue whose limits reject what
-// does not fit: at once, after the sender waited for room for SendTimeout at
-// most if the policy has flow control, or not at all. What the log has not
-// applied yet is not counted, so a queue may end up longer than its limit by
-// what its senders have in flight: Limits.InFlight bytes at most, all queues
-// together.
+// awaitQueueSpace checks that a message of size bytes fits into a queue with OverflowReject. If the
+// queue is full and the policy has producer flow control, it waits for up to SendTimeout. Without
+// flow control it fails at once.
+//
+// Messages that the log has not applied are not counted. Queues can therefore exceed their limits
+// by the messages in flight, which are at most Limits.InFlight bytes for all queues together.
 func (c *Conn) awaitQueueSpace(ctx context.Context, box *mailbox, size int64) error {
 	if !box.bounded() {
 		return nil
@@ -125,7 +125,7 @@ func (c *Conn) awaitQueueSpace(ctx context.Context, box *mailbox, size int64) er
 	}
 }
 
-// blockedBy tells of a sender that has to wait.
+// adviseBlocked emits the events that the policy requests for a blocked sender.
 func (r *master) adviseBlocked(b *blockedSend) {
 	p := r.policy(b.dest)
 	if p.Advise.FastProducers {

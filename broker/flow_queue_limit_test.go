@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A logged is what was logged.
+// A logBuffer collects log output.
 type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -27,7 +27,7 @@ func (l *logBuffer) Write(b []byte) (int, error) {
 	return l.buf.Write(b)
 }
 
-// count says how many lines have all the words.
+// count returns the number of lines that contain all the words.
 func (l *logBuffer) count(words ...string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -81,8 +81,7 @@ func TestAFullQueueRejects(t *testing.T) {
 	a.send(persistent(queueNamed("drops"), "2"), nil)
 }
 
-// A sender that waits for room in a queue goes on when something leaves it, and
-// the log tells of both.
+// A sender that is blocked by a full queue resumes when a message leaves. Both events are logged.
 func TestFullQueueBlocksItsSender(t *testing.T) {
 	var log logBuffer
 	r := newRig(t, func(c *Config) {
@@ -104,12 +103,12 @@ func TestFullQueueBlocksItsSender(t *testing.T) {
 	if n := log.count("level=WARN", "queue://q is Full, 100% of 1 messages. Stopping producer (a) to prevent flooding queue://q"); n != 1 {
 		t.Fatalf("%d warnings, want 1", n)
 	}
-	if n := log.count("level=INFO", "Producer (a) to queue://q goes on"); n != 1 {
-		t.Fatalf("%d lines that it goes on, want 1", n)
+	if n := log.count("level=INFO", "Producer (a) to queue://q resumed"); n != 1 {
+		t.Fatalf("%d lines about the resumed producer, want 1", n)
 	}
 }
 
-// A full disk's error names who fills it, and the log is not flooded.
+// The error for a full store names the largest destinations, and the warning is logged once.
 func TestAFullDiskNamesItsHolders(t *testing.T) {
 	var log logBuffer
 	var used atomic.Int64
@@ -133,7 +132,7 @@ func TestAFullDiskNamesItsHolders(t *testing.T) {
 		text := err.Error()
 		if !strings.Contains(text, "Persistent store is Full, 120% of 100.") || !strings.Contains(text, "120 bytes are used, most by queue://much (") ||
 			!strings.Contains(text, `queue://more (`) || !strings.Contains(text, `the durable subscription "s" of client "b" (`) ||
-			strings.Contains(text, "little (") || !strings.HasSuffix(text, "; no room came within 1ns") {
+			strings.Contains(text, "little (") || !strings.HasSuffix(text, "; timed out after 1ns") {
 			t.Fatal(err)
 		}
 	}
@@ -142,7 +141,7 @@ func TestAFullDiskNamesItsHolders(t *testing.T) {
 	}
 }
 
-// Room that came is seen, however often senders try meanwhile.
+// Freed space is detected even if senders retry continuously.
 func TestRetryingSendersSeeFreedSpace(t *testing.T) {
 	var used atomic.Int64
 	r := newRig(t, func(c *Config) {
@@ -158,7 +157,7 @@ func TestRetryingSendersSeeFreedSpace(t *testing.T) {
 	for a.trySend(persistent(queueNamed("q"), "1"), nil) != nil {
 		select {
 		case <-late:
-			t.Fatal("there is room, and no sender gets it")
+			t.Fatal("sends still fail although the store has space")
 		default:
 		}
 	}
@@ -171,7 +170,7 @@ type usedStore struct {
 
 func (s usedStore) Usage() store.Usage { return store.Usage{Used: s.used.Load()} }
 
-// The log warns before a limit stops anybody, once at each step.
+// A warning is logged once at each threshold, before the limit blocks senders.
 func TestDisksThatFillUp(t *testing.T) {
 	var log logBuffer
 	var used atomic.Int64
@@ -192,7 +191,7 @@ func TestDisksThatFillUp(t *testing.T) {
 		}
 	}
 	if log.count("Persistent store is at 70% of 100: 70 bytes are used, most by queue://q (") != 2 {
-		t.Error("nobody holds it")
+		t.Error("the warning does not name the largest queue")
 	}
 }
 

@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	topHolders = 3           // destinations that an error names
-	holdersAge = time.Second // how long a look at all of them is good for
+	topHolders = 3           // number of destinations that an error names
+	holdersAge = time.Second // how long the list of the largest destinations is cached
 )
 
-// A holder is a destination with what it holds.
+// A holder is a destination with its share of a limit.
 type holder struct {
 	name  string
 	n     uint64
-	bytes bool // n are bytes, else messages
+	bytes bool // n counts bytes instead of messages
 }
 
 func (h holder) String() string {
@@ -29,14 +29,14 @@ func (h holder) String() string {
 	return fmt.Sprintf("%s (%d %s)", h.name, h.n, unit)
 }
 
-// A holding is who holds most, at one moment.
+// A holdersCache caches the description of the largest holders of a limit.
 type holdersCache struct {
 	text string
 	at   time.Time
 }
 
-// heldBy names the destinations that hold most of what a limit bounds. All
-// blocked senders of a second share one look.
+// heldBy describes the destinations that use most of a limit. The result is cached for holdersAge,
+// so that blocked senders share one scan.
 func (u *usage) heldBy(l *limit) string {
 	u.mu.Lock()
 	h, ok := u.topHolders[l.name]
@@ -56,7 +56,7 @@ func (u *usage) heldBy(l *limit) string {
 	return h.text
 }
 
-// most gives those that hold most, the greatest first.
+// largestHolders returns the topHolders largest holders, in descending order.
 func largestHolders(all []holder) []holder {
 	all = slices.DeleteFunc(all, func(h holder) bool { return h.n == 0 })
 	slices.SortFunc(all, func(a, b holder) int {
@@ -71,8 +71,8 @@ func largestHolders(all []holder) []holder {
 	return all[:min(len(all), topHolders)]
 }
 
-// storeHolders gives the queues and durable subscriptions in the store, and the
-// messages that wait for their time.
+// storeHolders returns the store usage of each queue, of each durable subscription, and of the
+// scheduled messages.
 func storeHolders(r *master) []holder {
 	var all []holder
 	for _, q := range r.cfg.Store.Queues() {
@@ -82,24 +82,25 @@ func storeHolders(r *master) []holder {
 		}
 		all = append(all, holder{name, q.Bytes, true})
 	}
-	return append(all, holder{"messages that are scheduled for later", r.cfg.Store.Usage().JobBytes, true})
+	return append(all, holder{"scheduled messages", r.cfg.Store.Usage().JobBytes, true})
 }
 
 func durableName(s *store.Subscription) string {
 	return fmt.Sprintf("the durable subscription %q of client %q", s.Name, s.Client)
 }
 
-// volatileHolders gives who has non-persistent messages.
+// volatileHolders returns the number of non-persistent messages of each mailbox.
 func volatileHolders(r *master) []holder {
 	return r.holders(func(c *counters) holder { return holder{n: uint64(max(c.volatile.Load(), 0))} })
 }
 
-// spillHolders gives who has messages in the spill.
+// spillHolders returns the spilled bytes of each mailbox.
 func spillHolders(r *master) []holder {
 	return r.holders(func(c *counters) holder { return holder{n: uint64(max(c.spilled.Load(), 0)), bytes: true} })
 }
 
-// holders gives what all mailboxes hold, those of live subscriptions too.
+// holders applies measure to all mailboxes, including those of non-durable topic subscriptions, and
+// returns the non-zero results.
 func (r *master) holders(measure func(*counters) holder) []holder {
 	var all []holder
 	add := func(b *mailbox, name func() string) {
@@ -127,7 +128,7 @@ func (r *master) holders(measure func(*counters) holder) []holder {
 	return all
 }
 
-// subscriptions gives the subscriptions of a connection.
+// subscriptions returns the subscriptions of a connection.
 func (c *Conn) subscriptions() []*Subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,7 +139,7 @@ func (c *Conn) subscriptions() []*Subscription {
 	return all
 }
 
-// takesFrom gives the links of a subscription: not to be changed.
+// currentSources returns the sources of a subscription. The caller must not modify the slice.
 func (s *Subscription) currentSources() []*source {
 	s.mu.Lock()
 	defer s.mu.Unlock()

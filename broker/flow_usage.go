@@ -12,62 +12,62 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Room is how many bytes senders may still put on disk. What is behind it is kept for
-// the log, the index and acknowledgements, so that a full cluster can be drained.
+// Room is the free disk space that senders may use, in bytes. The remaining space is reserved for
+// the log, the index and acknowledgements, so that consumers can drain a full cluster.
 type Room struct {
-	Store int64  // for persistent messages, on the disks of a majority with this node's
-	Temp  int64  // for the others, on this node's disk
-	Where string // whose disk has least
+	Store int64  // for persistent messages, on the disks of a majority that includes this node
+	Temp  int64  // for non-persistent messages, on this node's disk
+	Where string // the node with the least free space
 }
 
-// usage knows how much of each limit is used. The store is looked at once in
-// usagePeriod, and more often when there is little room; memory is counted by the shards.
+// usage tracks the usage of each limit. The store is measured once per usagePeriod, and more often
+// when space is scarce. The shards count the memory.
 type usage struct {
 	r            *master
 	store        diskUsage
 	temp         diskUsage
 	memory       atomic.Int64
 	inflow       inflow
-	blockedCount atomic.Int32  // senders that are blocked now, by these or by the limits of a queue
-	wake         chan struct{} // holds a token when a sender has begun to wait
+	blockedCount atomic.Int32  // senders that are blocked by these limits or by the limits of a queue
+	wake         chan struct{} // holds a token when a sender has become blocked
 
 	mu         sync.Mutex
-	changed    chan struct{} // closed at the next look, if somebody waits
+	changed    chan struct{} // closed at the next refresh; nil unless a sender is waiting
 	lastLogged map[string]time.Time
 	topHolders map[string]holdersCache
 	blocked    map[*blockedSend]struct{}
 
-	warned map[string]int64 // step of each limit; whoever looks has it
+	warned map[string]int64 // last warning threshold of each limit; only refresh uses it
 }
 
-// A share is what messages may take of a disk.
+// A diskUsage is the used and the available disk space of the store or the spill.
 type diskUsage struct {
 	used atomic.Int64
-	left atomic.Int64 // what the configured limit leaves
-	disk atomic.Int64 // what the disk leaves; senders count it down until the next look
-	full atomic.Bool  // the files take too much, though the messages do not
-	node atomic.Value // whose disk that is, a string
+	left atomic.Int64 // bytes until the configured limit is reached
+	disk atomic.Int64 // free bytes on the disk; senders decrement it between refreshes
+	full atomic.Bool  // the files exceed the limit although the messages do not
+	node atomic.Value // name of the node that disk refers to, as a string
 }
 
-// refuses reports whether a message of size bytes has to wait. The last one may go beyond
-// the limit, but not beyond the disk.
+// refuses reports whether a message of size bytes must wait. The last message may exceed the
+// configured limit, but not the free disk space.
 func (s *diskUsage) refuses(size int64) bool {
 	return s.left.Load() <= 0 || s.full.Load() || s.disk.Load() < max(size, 1)
 }
 
-// take counts what a sender is about to store. It is in the log still when it is in the
-// index already, and so it takes twice its size until the next look.
+// take counts a message that is about to be stored. The message is in both the log and the index
+// for a while, so it counts twice until the next refresh.
 func (u *usage) take(size int64) {
 	size *= 2
 	u.store.disk.Add(-size)
 	u.inflow.sum.Add(size)
 }
 
-// inflow is what senders have stored. What a node says of its disk is a moment old when it
-// is heard: what came since has to be taken off.
+// inflow tracks the bytes that senders have stored recently. The free space that another node
+// reports is slightly outdated, so these bytes are subtracted from it.
 type inflow struct {
 	sum   atomic.Int64
-	marks []inflowMark // whoever looks has them
+	marks []inflowMark // only refresh uses them
 }
 
 type inflowMark struct {
@@ -75,10 +75,11 @@ type inflowMark struct {
 	sum int64
 }
 
-// roomAge is how old the room of another node may be.
+// freeSpaceAge is the maximum age of the free space that another node has reported.
 const freeSpaceAge = 400 * time.Millisecond
 
-// recent returns the bytes that came within roomAge, or since the look before.
+// recent returns the bytes stored within freeSpaceAge, or since the previous call if that is longer
+// ago.
 func (f *inflow) recent() int64 {
 	now := inflowMark{time.Now(), f.sum.Load()}
 	f.marks = append(f.marks, now)
@@ -90,17 +91,17 @@ func (f *inflow) recent() int64 {
 	return now.sum - f.marks[0].sum
 }
 
-// A limit is one of the broker's limits that a sender ran into.
+// A limit is the blockReason for the broker's store, temp or memory limit.
 type limit struct {
 	name      string
 	title     string
-	full      string // how ActiveMQ says that it is reached
+	full      string // ActiveMQ's text for reaching the limit
 	used, max int64
-	why       string // why max is less than what was configured
+	why       string // why max is lower than the configured value
 	holders   func(*master) []holder
 }
 
-// String gives the limit as ActiveMQ's log has it.
+// String formats the limit as in ActiveMQ's log.
 func (l *limit) String() string {
 	return fmt.Sprintf("%s, %d%% of %d", l.full, percent(l.used, l.max), l.max)
 }
@@ -119,8 +120,8 @@ func (u *usage) init(r *master) {
 	u.refresh()
 }
 
-// garbage is how many bytes the store's files may have beyond its limit: the room of
-// consumed messages is free at once, and comes back to the disk a little later.
+// garbageAllowance returns the bytes by which the store's files may exceed the limit. Consumed
+// messages stop counting at once, but their disk space is reclaimed later.
 func garbageAllowance(limit int64) int64 { return limit/4 + 64<<20 }
 
 func (u *usage) refresh() {
@@ -170,12 +171,12 @@ func (u *usage) run(ctx context.Context) func() {
 			if u.blockedCount.Load() > 0 || u.store.scarce() || u.r.cfg.Spill != nil && u.temp.scarce() {
 				period = scarcePeriod
 			}
-			t.Reset(period - time.Since(looked)) // however many senders hurry
+			t.Reset(period - time.Since(looked)) // wake-ups do not postpone the next refresh
 		}
 	}
 }
 
-// scarce reports whether senders may fill what is left before the next look.
+// scarce reports whether senders could use up the remaining space before the next refresh.
 func (s *diskUsage) scarce() bool { return min(s.left.Load(), s.disk.Load()) < 256<<20 }
 
 func (u *usage) wait() <-chan struct{} {
@@ -187,7 +188,7 @@ func (u *usage) wait() <-chan struct{} {
 	return u.changed
 }
 
-// full gives the limit that a send of size bytes runs into, nil if none.
+// full returns the limit that blocks a send of size bytes, or nil.
 func (u *usage) full(stored bool, size int64) *limit {
 	cfg := u.r.cfg
 	switch {
@@ -215,27 +216,26 @@ func (u *usage) tempLimit() *limit {
 	return u.temp.limit(&limit{name: "temp", title: "Temp Store", full: "Temp Store is Full", max: u.r.cfg.Limits.Temp, holders: spillHolders})
 }
 
-// limit fills in how much is used, and lowers the limit to what there is room for.
+// limit sets the usage in l, and lowers its maximum if the disk has less free space.
 func (s *diskUsage) limit(l *limit) *limit {
 	l.used = s.used.Load()
 	switch disk := max(s.disk.Load(), 0); {
 	case disk < s.left.Load():
-		l.max, l.why = l.used+disk, fmt.Sprintf("the disk of %s has room for %d bytes more", s.node.Load(), disk)
+		l.max, l.why = l.used+disk, fmt.Sprintf("the disk of %s has %d bytes available", s.node.Load(), disk)
 	case s.full.Load():
-		l.why = "the room of messages that are consumed is being given back"
+		l.why = "the disk space of consumed messages is being reclaimed"
 	}
 	return l
 }
 
-// warnings are the percentages at which the log tells of a limit on disk before
-// it stops anybody.
+// warnings are the usage percentages of a disk limit at which a warning is logged.
 var warnings = [...]int64{70, 85, 95}
 
-// warn tells once that a limit has come to one of the steps, and again after
-// its usage has fallen well below it.
+// warn logs once when the usage of a limit reaches a threshold. It logs the same threshold again
+// only after the usage has dropped well below it.
 func (u *usage) warn(l *limit) {
 	if l.used == 0 {
-		return // a full disk is not its affair
+		return // messages did not cause the disk to fill
 	}
 	now := percent(l.used, l.max)
 	last := u.warned[l.name]
@@ -254,8 +254,7 @@ func (u *usage) warn(l *limit) {
 	}
 }
 
-// room blocks while the limit for a message of size bytes to dest is reached, for
-// SendTimeout at most.
+// awaitSpace blocks while a limit refuses a message of size bytes to dest, for at most SendTimeout.
 func (u *usage) awaitSpace(ctx context.Context, c *Conn, stored bool, size int64, dest message.Destination) error {
 	l := u.full(stored, size)
 	if l == nil {

@@ -6,17 +6,17 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// raise has the log note that all nodes read the latest format, which is needed once for
-// what an earlier version does not know. From then on no node can go back to an earlier
-// version, so this waits until somebody needs it. The error names a node that may not
-// read it.
+// raiseFormatVersion records in the log that all nodes read the newest format. This is required
+// once before the first operation that earlier versions cannot read. It rules out a downgrade, so
+// it is deferred until such an operation is needed. The error names a node that may be unable to
+// read the format.
 func (r *master) raiseFormatVersion(ctx context.Context, op string) error {
 	if r.cfg.Store.Level() >= store.BatchVersion {
 		return nil
 	}
 	if r.cfg.Older != nil {
 		if err := r.cfg.Older(); err != nil {
-			return &Error{Kind: KindResourceLimit, Op: op, Detail: "not before all nodes run this version", Err: err}
+			return &Error{Kind: KindResourceLimit, Op: op, Detail: "all nodes must run this version first", Err: err}
 		}
 	}
 	var b store.Batch

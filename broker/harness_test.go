@@ -21,8 +21,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A singleLog is a log of one node: its goroutine applies what is proposed, in
-// order, one entry each.
+// A singleLog is a single-node log. Its goroutine applies the proposals in order, one entry each.
 type singleLog struct {
 	s    *store.Store
 	in   inbox[proposal]
@@ -32,9 +31,9 @@ type singleLog struct {
 	mu        sync.Mutex
 	entries   [][]byte
 	term      uint64
-	hold      chan struct{} // not nil: nothing is applied until it is closed
-	fail      error         // not nil: proposals end with it
-	onPropose func()        // not nil: called once, at the next proposal
+	hold      chan struct{} // if not nil, nothing is applied until it is closed
+	fail      error         // if not nil, proposals fail with it
+	onPropose func()        // if not nil, called once at the next proposal
 }
 
 type proposal struct {
@@ -53,7 +52,7 @@ func (l *singleLog) Propose(data []byte, done func(any, error)) {
 	}
 }
 
-// proposed has fn called at the next proposal.
+// proposed arranges for fn to be called at the next proposal.
 func (l *singleLog) proposed(fn func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +108,7 @@ func (l *singleLog) apply(p proposal) {
 	l.s.Settle(index, term, nil)
 }
 
-// pause keeps proposals waiting until the function is called.
+// pause stops applying proposals until resume is called.
 func (l *singleLog) pause() (resume func()) {
 	ch := make(chan struct{})
 	l.mu.Lock()
@@ -123,7 +122,7 @@ func (l *singleLog) pause() (resume func()) {
 	}
 }
 
-// failWith makes proposals end with err, nil: be applied again.
+// failWith makes proposals fail with err. With nil, they are applied again.
 func (l *singleLog) failWith(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -189,7 +188,7 @@ func (r *rig) checkBalances() {
 	}
 }
 
-// reign begins a reign with a new broker.
+// startMaster begins a new term and starts a new broker.
 func (r *rig) startMaster() {
 	r.t.Helper()
 	r.log.mu.Lock()
@@ -209,7 +208,7 @@ func (r *rig) startMaster() {
 	}
 }
 
-// failover ends the reign as a lost leadership does, and begins the next.
+// failover stops the broker as a loss of leadership does, and starts the next master.
 func (r *rig) failover() {
 	r.log.failWith(store.ErrUnknown)
 	r.b.Stop(ErrUnknown)
@@ -217,15 +216,15 @@ func (r *rig) failover() {
 	r.startMaster()
 }
 
-// A client is an Outlet that keeps what it gets.
+// A client is an Outlet that collects its deliveries.
 type client struct {
 	t      testing.TB
 	c      *Conn
 	got    chan *Delivery
 	closed chan error
 
-	others []*Delivery // see from
-	stuck  atomic.Bool // it reads nothing: what is delivered is not written
+	others []*Delivery // see nextAdvisory
+	stuck  atomic.Bool // simulates a client that does not read: deliveries are never marked as written
 }
 
 func (r *rig) connect(id string) *client {
@@ -255,7 +254,7 @@ func await[T any](t testing.TB, ch <-chan T) T {
 	case v := <-ch:
 		return v
 	case <-time.After(testTimeout):
-		t.Fatal("nothing came")
+		t.Fatal("timed out waiting for a value")
 		panic("unreachable")
 	}
 }
@@ -277,26 +276,26 @@ func volatileMessage(d message.Destination, body string) *message.Message {
 	return m
 }
 
-// until waits for what other goroutines bring about, and fails after a while.
+// until polls cond, and fails the test after testTimeout.
 func (r *rig) until(desc string, cond func() bool) {
 	r.t.Helper()
 	for end := time.Now().Add(testTimeout); !cond(); runtime.Gosched() {
 		if time.Now().After(end) {
-			r.t.Fatalf("%s: that did not happen", desc)
+			r.t.Fatalf("timed out waiting until %s", desc)
 		}
 	}
 }
 
-// untilDepth waits until as many messages are in a queue as enough wants.
+// untilDepth waits until enough accepts the depth of a queue.
 func (r *rig) untilDepth(name string, enough func(n uint64) bool) {
 	r.t.Helper()
-	r.until(name+" has as many messages as expected", func() bool {
+	r.until(name+" has the expected depth", func() bool {
 		r.quiet()
 		return enough(r.depth(queueNamed(name)))
 	})
 }
 
-// wait turns a done function into an error.
+// wait starts a request and returns the error that its callback receives.
 func wait(t testing.TB, f func(done func(error))) error {
 	t.Helper()
 	ch := make(chan error, 1)
@@ -344,7 +343,7 @@ func (o *client) subscribe(spec Spec) *Subscription {
 	return s
 }
 
-// expect takes the next deliveries and holds their bodies to what is wanted.
+// expect takes the next deliveries and checks their bodies.
 func (o *client) expect(bodies ...string) []*Delivery {
 	o.t.Helper()
 	var list []*Delivery
@@ -368,8 +367,7 @@ func bodyOf(d *Delivery) string {
 	return string(d.Message.Body)
 }
 
-// nothing holds that nothing was delivered, once all that is under way in the
-// shards and the log has been handled.
+// nothing waits until the log and the shards are idle, and checks that nothing was delivered.
 func (o *client) nothing(r *rig) {
 	o.t.Helper()
 	r.quiet()
@@ -380,8 +378,8 @@ func (o *client) nothing(r *rig) {
 	}
 }
 
-// quiet waits until everything asked for so far has had its effect: it sends
-// a marker through log, shards and loaders, three times.
+// quiet waits until all earlier requests have taken effect. It sends a marker through the log, the
+// shards and the loaders, three times.
 func (r *rig) quiet() {
 	r.t.Helper()
 	current := r.b.current()
@@ -423,11 +421,11 @@ func wantKind(t testing.TB, err error, k Kind) {
 	}
 	var e *Error
 	if !errors.As(err, &e) || e.Op == "" && e.Detail == "" {
-		t.Fatalf("%v has neither an operation nor a text of ActiveMQ's", err)
+		t.Fatalf("%v has neither an operation nor a detail", err)
 	}
 }
 
-// policyWith gives the default policy, changed.
+// policyWith returns the default policy with a change applied.
 func policyWith(change func(*Policy)) Policy {
 	p := DefaultPolicy()
 	change(&p)

@@ -7,19 +7,19 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-// Limits bound what the broker holds. A zero field takes its default.
+// Limits are the broker's resource limits. A zero field selects its default.
 type Limits struct {
-	InFlight    int64         // bytes proposed and not yet applied, all connections; default 32 MiB
-	Memory      int64         // bytes of messages held in memory; default 64 MiB. Never blocks a persistent send
-	Store       int64         // bytes on disk of the durable store; default none
-	Temp        int64         // bytes on disk of spilled non-persistent messages; default none
-	SendTimeout time.Duration // how long Store and Temp may block a sender before it gets an error; default 10 s; negative: at once
-	Transaction int64         // bytes of one transaction; default 128 MiB. All open ones together have as many, or four times a smaller limit
+	InFlight    int64         // bytes that are proposed and not yet applied, for all connections; default 32 MiB
+	Memory      int64         // bytes of messages in memory; default 64 MiB. It never blocks a persistent send
+	Store       int64         // bytes of the persistent store on disk; default unlimited
+	Temp        int64         // bytes of spilled non-persistent messages on disk; default unlimited
+	SendTimeout time.Duration // how long Store and Temp may block a sender before the send fails; default 10 s; negative: fail at once
+	Transaction int64         // bytes of one transaction; default 128 MiB. All open transactions together may have four times as much, but at most 128 MiB or this limit if it is higher
 	MessageSize int           // bytes of one message's body; default 100 MiB
 
 	InflatedSize int // bytes of a compressed body after inflation; default 100 MiB
 
-	Quotas *limits.Quotas // on the objects that clients create
+	Quotas *limits.Quotas // limits on the objects that clients create
 }
 
 func (l Limits) withDefaults() Limits {

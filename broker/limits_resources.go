@@ -20,7 +20,7 @@ const (
 	resourceKinds
 )
 
-// A charge is what one object counts for. The zero value counts for nothing.
+// A charge is the amount that one object counts toward the limits. The zero value counts nothing.
 type charge struct {
 	user   string // limits.UserKey; empty: no user's limit applies
 	weight int32  // toward the limit of the broker
@@ -32,7 +32,7 @@ type charge struct {
 
 // chargeFor returns the charge of an object from the bytes of the object itself, its names and its compiled selectors.
 func chargeFor(kind resource, user string, object, name, selector int) charge {
-	const copies = 2 // of a name
+	const copies = 2 // copies of a name in memory
 	weight := 1 + name/limits.NameUnit + selector/limits.SelectorUnit
 	return charge{user: user, weight: int32(weight), bytes: int32(object + copies*name + selector), kind: kind}
 }
@@ -44,7 +44,8 @@ func destinationCharge(user string, d message.Destination) charge {
 	return chargeFor(resDestination, user, limits.QueueBytes, len(d.Name), 0)
 }
 
-// A resourceLimit is the limit of one kind of resource, with the words of its error.
+// A resourceLimit is the limit of one kind of resource, with the noun and the configuration key for
+// its error.
 type resourceLimit struct {
 	max       int // 0: no limit
 	noun, key string
@@ -72,12 +73,12 @@ type resources struct {
 	sessionBytes      atomic.Int64 // memory of all notes
 	retained          atomic.Int64 // retained messages
 	retainedNames     atomic.Int64 // bytes of the names of their topics
-	bytes             atomic.Int64 // of all charges
+	bytes             atomic.Int64 // sum of all charges
 
 	mu   sync.Mutex // also guards userLimit.used, and each charge after it was taken
 	used [resourceKinds]int
 
-	reserveBytes int64 // of the charges with mayUseReserve; guarded by mu
+	reserveBytes int64 // sum of the charges with mayUseReserve; guarded by mu
 
 	reserved map[*Conn]int // see Conn.ReserveSubscriptions; guarded by mu
 }
@@ -158,7 +159,7 @@ func (rs *resources) memory() int64 {
 		rs.retained.Load()*limits.RetainedBytes + rs.retainedNames.Load()
 }
 
-// checkMemory returns an error if there is no memory for a new object of so many bytes.
+// checkMemory returns an error if a new object of the given size would exceed the memory limit.
 func (rs *resources) checkMemory(op string, bytes int) error {
 	if maximum := rs.quotas.ObjectBytes; rs.memory()+int64(bytes) > maximum {
 		return errorf(KindResourceLimit, op, "destinations, subscriptions, producers and sessions have together reached the limit of %d MiB of memory (broker.memory)", maximum>>20)

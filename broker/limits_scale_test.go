@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// BenchmarkManyDestinations does single things where there are very many queues and
-// durable subscriptions to one topic: QUORATE_QUEUES of each, 100,000. What is done a
-// thousand times is told for one.
+// BenchmarkManyDestinations measures single operations with many queues and many durable
+// subscriptions to one topic. QUORATE_QUEUES sets both numbers, and the default is 100,000. For
+// repeated operations it reports the time of one.
 func BenchmarkManyDestinations(b *testing.B) {
 	n := 100_000
 	if given := os.Getenv("QUORATE_QUEUES"); given != "" {
@@ -64,7 +64,7 @@ func BenchmarkManyDestinations(b *testing.B) {
 	}
 }
 
-// creates logs n creations, a thousand at once.
+// createMany logs n creations in batches of 1,000.
 func (r *rig) createMany(n int, create func(*store.Batch, int)) {
 	r.t.Helper()
 	for i := 0; i < n; {

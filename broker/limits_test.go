@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// All open transactions together have a bound, too, whose error tells how much
-// there is. What ends gives its part back.
+// The open transactions of all connections have a combined limit, which the error names. A
+// transaction releases its bytes when it ends.
 func TestBoundOfOpenTransactions(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Limits.Transaction = 10000 })
 	var open []*Tx
@@ -34,7 +34,7 @@ func TestBoundOfOpenTransactions(t *testing.T) {
 	for range maxOpenTxFactor {
 		if err := send(); err != nil {
 			wantKind(t, err, KindResourceLimit)
-			if !strings.Contains(err.Error(), "the limit for them is 40000") {
+			if !strings.Contains(err.Error(), "their combined limit is 40000") {
 				t.Fatal(err)
 			}
 			break
@@ -57,12 +57,11 @@ func TestBoundOfOpenTransactions(t *testing.T) {
 	}
 	open[len(open)-1].c.Close()
 	if n := r.b.current().openTxBytes.Load(); n != 0 {
-		t.Fatalf("%d bytes are left of a connection that has ended", n)
+		t.Fatalf("%d bytes are still counted for a closed connection", n)
 	}
 }
 
-// A connection has a bounded number of temporary destinations, and room again
-// when one of them is deleted.
+// A connection has a limit on temporary destinations. Deleting one frees its slot.
 func TestBoundOfTemporaryDestinations(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -77,7 +76,7 @@ func TestBoundOfTemporaryDestinations(t *testing.T) {
 	_, err := a.c.TempDestination(message.TempTopic, "more")
 	wantKind(t, err, KindResourceLimit)
 	if _, err := a.c.TempDestination(message.TempQueue, last.Name); err != nil {
-		t.Fatal(err) // it is there
+		t.Fatal(err) // the destination already exists
 	}
 	if err := a.c.DeleteTemp(last); err != nil {
 		t.Fatal(err)
@@ -87,7 +86,7 @@ func TestBoundOfTemporaryDestinations(t *testing.T) {
 	}
 }
 
-// Who leaves a topic has only the part of its own shard copied.
+// Unsubscribing from a topic copies only the subscriber list of the subscription's shard.
 func TestLeavingATopicLeavesOtherShardsAlone(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -108,7 +107,7 @@ func TestLeavingATopicLeavesOtherShardsAlone(t *testing.T) {
 	}
 	for i := 1; i < len(before.parts); i++ {
 		if &before.parts[i].sources[0] != &after.parts[i].sources[0] {
-			t.Fatal("the part of another shard was copied")
+			t.Fatal("the list of another shard was copied")
 		}
 	}
 	for _, list := range subs {
@@ -117,12 +116,12 @@ func TestLeavingATopicLeavesOtherShardsAlone(t *testing.T) {
 		}
 	}
 	if r.quiet(); tp.subscribers.Load() != nil {
-		t.Fatal("somebody is left")
+		t.Fatal("the topic still has subscribers")
 	}
 }
 
-// What a large transaction sends is not kept in memory beside the log, and arrives whole, at
-// who waits for it as well.
+// A large transaction releases its bodies at the commit. Waiting consumers still receive the
+// complete messages.
 func TestLargeTransaction(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -149,7 +148,7 @@ func TestLargeTransaction(t *testing.T) {
 	for range n {
 		got := bodyOf(await(t, b.got))
 		if got == fmt.Sprint(n-1, body) {
-			continue // of the topic
+			continue // the topic's message
 		}
 		if got != fmt.Sprint(next, body) {
 			t.Fatalf("message %d has %d bytes: %.20s", next, len(got), got)
@@ -158,7 +157,7 @@ func TestLargeTransaction(t *testing.T) {
 	}
 }
 
-// Acknowledgements are a part of a transaction that takes memory, too.
+// Acknowledgements count toward the size limit of a transaction.
 func TestTooManyAcksInATransaction(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Limits.Transaction = 3 * ackBytes })
 	a := r.connect("")
@@ -178,8 +177,7 @@ func TestTooManyAcksInATransaction(t *testing.T) {
 	}
 }
 
-// A transaction that is to fail takes no more acknowledgements than another one, however long
-// its client goes on.
+// The limit on acknowledgements also applies to a transaction that has already failed.
 func TestAcksInAFailedTransaction(t *testing.T) {
 	const maximum = 5
 	r := newRig(t, func(c *Config) { c.Limits.Transaction = maximum * ackBytes })
@@ -199,7 +197,7 @@ func TestAcksInAFailedTransaction(t *testing.T) {
 		}
 	}
 	if refused != 20-maximum {
-		t.Errorf("%d of 20 acknowledgements were refused, the transaction has room for %d", refused, maximum)
+		t.Errorf("%d of 20 acknowledgements were refused, and the limit is %d", refused, maximum)
 	}
 	wantKind(t, wait(t, tx.Commit), KindTxRolledBack)
 	if n := r.b.current().openTxBytes.Load(); n != 0 {

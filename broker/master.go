@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	expiryPeriod = 30 * time.Second      // between two scans of the windows for what has expired
-	usagePeriod  = time.Second           // between two looks at the usage of the disk
-	scarcePeriod = 50 * time.Millisecond // … while room is scarce or somebody waits for it
+	expiryPeriod = 30 * time.Second      // time between two scans of a shard for idle machines and unscanned mailboxes
+	usagePeriod  = time.Second           // time between two measurements of the disk usage
+	scarcePeriod = 50 * time.Millisecond // the same, while space is scarce or a sender is blocked
 )
 
-// A reign is everything that a broker holds from Start to Stop.
+// A master is the state of a Broker during one term as master, from Start to Stop.
 type master struct {
 	broker      *Broker
 	cfg         *Config
@@ -31,21 +31,21 @@ type master struct {
 	usage       usage
 	advisor     advisor
 	scheduler   scheduler
-	stamped     bool // messages are corrected, see stamp
+	stamped     bool // stamp may change messages
 	composites  []composite
 	jobReaders  chan struct{} // see jobPage
-	openTxBytes atomic.Int64  // bytes of open transactions
-	branches    branches      // of distributed transactions
+	openTxBytes atomic.Int64  // bytes of all open transactions
+	branches    branches      // XA branches
 	retained    retainedStore
-	removalBins removalBins // in the bin
+	removalBins removalBins // bin entries for removed messages
 	orphanAcks  orphanAcks
-	totals      ledger // of all destinations
+	totals      ledger // sum over all destinations
 	trace       traceLog
 	exitLog     exitLog
-	ids         atomic.Uint64 // for names that are unique within the reign
+	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
-	accepted    atomic.Uint64 // connections
-	stopping    atomic.Bool   // clients are sent away, for the next master to serve them
+	accepted    atomic.Uint64 // number of accepted connections
+	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
 
 	conns struct {
 		sync.Mutex
@@ -54,7 +54,7 @@ type master struct {
 		clients     map[string]*Conn // by client id
 		ids         map[string]*Conn // by ConnInfo.ID
 		closedStats map[string]ProtocolStats
-		connected   map[string]bool // see Came; nil: nobody asks
+		connected   map[string]bool // see Came; nil until its first call
 	}
 }
 
@@ -103,8 +103,8 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	return r, nil
 }
 
-// complain logs what the broker could not do and ought to. That the log takes
-// nothing because the mastership ends is no error: the next master does it.
+// logFailure logs a failed background operation. It logs nothing if the cause is the loss of
+// leadership, because the next master performs the operation.
 func (r *master) logFailure(err error, text string, args ...any) {
 	if r.ctx.Err() == nil && !endsConnection(err) && !endsConnection(storeError("", err)) {
 		r.cfg.Logger.Error(text, append(args, "err", err)...)
@@ -128,8 +128,8 @@ func (r *master) stop(err error) {
 	r.wg.Wait()
 	r.exitLog.flush()
 	if r.cfg.Spill != nil {
-		if err := r.cfg.Spill.Clear(); err != nil { // nothing in it is anybody's any more
-			r.cfg.Logger.Warn("cannot drop spilled messages", "err", err)
+		if err := r.cfg.Spill.Clear(); err != nil { // the spilled messages are lost with the term
+			r.cfg.Logger.Warn("Cannot delete spilled messages", "err", err)
 		}
 	}
 }
@@ -157,25 +157,25 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*Conn, error)
 			r.accepted.Add(1)
 			return c, nil
 		}
-		old.fail(errorf(KindInvalidClientID, "connect", "the client has connected again from %s", info.Remote))
+		old.fail(errorf(KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
 		old.Close()
 		<-old.done // another goroutine may be closing it
 	}
 }
 
-// admit lets a connection in, or returns another one that it replaces.
+// admit registers a connection, or returns an existing connection that must be closed first.
 func (r *master) admit(c *Conn) (replaces *Conn, err error) {
 	r.conns.Lock()
 	defer r.conns.Unlock()
 	if r.conns.closed {
-		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the broker stops"}
+		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the broker is stopping"}
 	}
 	info := &c.info
 	if o := r.conns.ids[info.ID]; o != nil {
 		if o.info.User == info.User && o.info.ClientID == info.ClientID && c.mayReplace(o) {
 			return o, nil
 		}
-		return nil, errorf(KindInvalidClientID, "connect", "broker %s: connection %s exists already, of another user or client, from %s", r.cfg.Name, info.ID, o.info.Remote)
+		return nil, errorf(KindInvalidClientID, "connect", "broker %s: connection id %s is in use by another user or client, from %s", r.cfg.Name, info.ID, o.info.Remote)
 	}
 	if id := info.ClientID; id != "" {
 		if o := r.conns.clients[id]; o != nil {
@@ -199,7 +199,7 @@ func (r *master) admit(c *Conn) (replaces *Conn, err error) {
 	return nil, nil
 }
 
-// HasClient reports whether a client of this identifier is connected.
+// HasClient reports whether a client with the given client id is connected.
 func (b *Broker) HasClient(id string) bool {
 	r := b.current()
 	if r == nil {
@@ -210,8 +210,8 @@ func (b *Broker) HasClient(id string) bool {
 	return r.conns.clients[id] != nil
 }
 
-// Came returns the identifiers of the clients that have come since the last call, also if they have gone again. The first call
-// returns none.
+// Came returns the ids of the clients that have connected since the last call, even if they have
+// disconnected again. The first call returns none.
 func (b *Broker) Came() map[string]bool {
 	r := b.current()
 	if r == nil {
@@ -238,11 +238,11 @@ func (r *master) disconnect(c *Conn) {
 	}
 }
 
-// name gives a name that is unique in the cluster for as long as the reign's
-// first moment is.
+// name generates a name from the broker's name, the current time and a counter. The time makes it
+// unique across masters.
 func (r *master) name(prefix string) string {
 	return prefix + r.cfg.Name + "-" + strconv.FormatInt(r.cfg.Now().UnixNano(), 36) + "-" + strconv.FormatUint(r.ids.Add(1), 10)
 }
 
-// now gives the wall time in milliseconds since 1970.
+// now returns the wall time in milliseconds since 1970.
 func (r *master) now() int64 { return r.cfg.Now().UnixMilli() }

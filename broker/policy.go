@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// A Policy is what holds for one destination, complete: start from
-// DefaultPolicy. The tag of a field is the attribute of ActiveMQ's policyEntry
-// that it comes from, or the name that an operator sees.
+// A Policy is the complete set of settings for one destination. Start from DefaultPolicy. The attr
+// tag of a field is the corresponding attribute of ActiveMQ's policyEntry, or else the name that is
+// shown to operators.
 type Policy struct {
 	// Consumers.
 	QueuePrefetch           int           `attr:"queuePrefetch"`
@@ -15,48 +15,48 @@ type Policy struct {
 	DurableTopicPrefetch    int           `attr:"durableTopicPrefetch"`
 	QueueBrowserPrefetch    int           `attr:"queueBrowserPrefetch"`
 	AllExclusive            bool          `attr:"allConsumersExclusiveByDefault"`
-	ConsumersBeforeDispatch int           `attr:"consumersBeforeDispatchStarts"` // nothing is delivered before so many are there …
-	TimeBeforeDispatch      time.Duration `attr:"timeBeforeDispatchStarts"`      // … or so long after the first; 0: ConsumersBeforeDispatch alone
+	ConsumersBeforeDispatch int           `attr:"consumersBeforeDispatchStarts"` // dispatch starts when this many consumers are attached
+	TimeBeforeDispatch      time.Duration `attr:"timeBeforeDispatchStarts"`      // or this long after the first consumer; 0: no timeout
 	UseConsumerPriority     bool          `attr:"useConsumerPriority"`
 
 	// Consumers at other brokers of a network.
-	Replay      bool          `attr:"replayWhenNoConsumers"` // messages go back to a broker where they have been, while nobody consumes here
-	ReplayDelay time.Duration `attr:"replayDelay"`           // so long after the last consumer has gone
+	Replay      bool          `attr:"replayWhenNoConsumers"` // while there is no local consumer, messages may return to a broker that they have passed through
+	ReplayDelay time.Duration `attr:"replayDelay"`           // time from the close of the last local consumer to the replay
 
 	// Order.
-	Prioritized bool `attr:"prioritizedMessages"` // a higher priority is delivered first; else in order of arrival
-	StrictOrder bool `attr:"strictOrderDispatch"` // what waits for its redelivery holds up those behind it
+	Prioritized bool `attr:"prioritizedMessages"` // deliver higher priorities first; otherwise in order of arrival
+	StrictOrder bool `attr:"strictOrderDispatch"` // a message with a delayed redelivery blocks the messages after it
 
 	// Redelivery by the broker.
-	MaxRedeliveries     int           `attr:"maximumRedeliveries"`    // deliveries after the first before a message is dead; -1 never
+	MaxRedeliveries     int           `attr:"maximumRedeliveries"`    // redeliveries before a message is dead-lettered; -1: unlimited
 	RedeliveryDelay     time.Duration `attr:"initialRedeliveryDelay"` // before the first redelivery
-	NextRedeliveryDelay time.Duration `attr:"redeliveryDelay"`        // before the others, without back-off; 0: RedeliveryDelay
-	RedeliveryBackOff   float64       `attr:"backOffMultiplier"`      // of the delay, from one to the next; at most 1: none
-	MaxRedeliveryDelay  time.Duration `attr:"maximumRedeliveryDelay"` // 0: no bound
+	NextRedeliveryDelay time.Duration `attr:"redeliveryDelay"`        // before later redeliveries, without back-off; 0: RedeliveryDelay
+	RedeliveryBackOff   float64       `attr:"backOffMultiplier"`      // factor from one delay to the next; 1 or less: no back-off
+	MaxRedeliveryDelay  time.Duration `attr:"maximumRedeliveryDelay"` // 0: no limit
 	DeadLetter          DeadLetter
 
 	// Expiry.
-	ExpirePeriod time.Duration `attr:"expireMessagesPeriod"` // between two scans; 0: only what is about to be delivered is looked at
-	ExpirePage   int           `attr:"maxExpirePageSize"`    // messages that one scan looks at
+	ExpirePeriod time.Duration `attr:"expireMessagesPeriod"` // time between two expiry scans; 0: check expiry only at dispatch
+	ExpirePage   int           `attr:"maxExpirePageSize"`    // messages per step of an expiry scan
 
 	// Memory of the master.
-	WindowMessages int `attr:"windowMessages"` // messages of a queue held ready
-	WindowBytes    int `attr:"windowBytes"`    // bytes of them
-	PendingBytes   int `attr:"memoryLimit"`    // bytes of non-persistent messages that a queue or a topic's subscription holds before it spills; 0: as much as Limits.Memory has room for
+	WindowMessages int `attr:"windowMessages"` // messages of a queue that are cached for dispatch
+	WindowBytes    int `attr:"windowBytes"`    // bytes of these messages
+	PendingBytes   int `attr:"memoryLimit"`    // bytes of non-persistent messages that a queue or subscription keeps in memory before it spills; 0: only Limits.Memory applies
 
-	// Limits of a queue, of everything that is pending in it. 0: none.
+	// Limits on all pending messages of a queue. 0 means no limit.
 	QueueMessages       int64    `attr:"maxQueueMessages"`
 	QueueBytes          int64    `attr:"maxQueueBytes"`
 	Overflow            Overflow `attr:"overflow"`
-	ProducerFlowControl bool     `attr:"producerFlowControl"` // a full queue holds its senders up for Limits.SendTimeout before they get an error; else they get it at once
+	ProducerFlowControl bool     `attr:"producerFlowControl"` // a full queue blocks senders for up to Limits.SendTimeout; otherwise the send fails at once
 
 	// Subscriptions to topics.
-	PendingLimit      int           `attr:"pendingMessageLimit"`           // messages that a slow subscription may have waiting, -1: no bound but PendingBytes
-	PendingRate       float64       `attr:"pendingMessageLimitMultiplier"` // above 0: PendingLimit is this many times the prefetch
+	PendingLimit      int           `attr:"pendingMessageLimit"`           // pending messages that a slow subscription may have; -1: no limit, messages beyond PendingBytes spill
+	PendingRate       float64       `attr:"pendingMessageLimitMultiplier"` // if positive, the pending limit is this multiple of the prefetch
 	Eviction          Eviction      `attr:"messageEvictionStrategy"`
-	EvictionProperty  string        `attr:"evictionProperty"` // of EvictUnique
+	EvictionProperty  string        `attr:"evictionProperty"` // for EvictUniqueProperty
 	Recovery          Recovery      `attr:"subscriptionRecoveryPolicy"`
-	RecoverySize      int64         `attr:"recoverySize"` // messages of RecoverCount, bytes of RecoverBytes
+	RecoverySize      int64         `attr:"recoverySize"` // messages for RecoverCount, bytes for RecoverBytes
 	RecoveryTime      time.Duration `attr:"recoverDuration"`
 	AlwaysRetroactive bool          `attr:"alwaysRetroactive"`
 
@@ -65,15 +65,15 @@ type Policy struct {
 	// Housekeeping.
 	GCInactive      bool          `attr:"gcInactiveDestinations"`
 	InactiveTimeout time.Duration `attr:"inactiveTimeoutBeforeGC"`
-	MaxDestinations int           `attr:"maxDestinations"` // that match the entry; 0: no bound
+	MaxDestinations int           `attr:"maxDestinations"` // limit for the destinations that match the entry; 0: no limit
 
 	Advise Advise
 
 	NoTrace bool `attr:"disableMessageTrace"` // the history of message events leaves this destination out
 }
 
-// pendingBytes is PendingBytes as a bound: without one of its own a destination has
-// that of all.
+// pendingBytes returns PendingBytes as an upper limit. If it is 0, only the broker's memory limit
+// applies.
 func (p *Policy) pendingBytes() int {
 	if p.PendingBytes == 0 {
 		return math.MaxInt
@@ -81,13 +81,13 @@ func (p *Policy) pendingBytes() int {
 	return p.PendingBytes
 }
 
-// Overflow says what becomes of a message for a full queue.
+// Overflow determines what happens when a message is sent to a full queue.
 type Overflow string
 
-// The ways to overflow.
+// The overflow strategies.
 const (
-	OverflowReject     Overflow = "reject"     // its sender gets an error
-	OverflowDropOldest Overflow = "dropOldest" // the oldest of the queue goes, to the dead letters if the policy has them
+	OverflowReject     Overflow = "reject"     // the send fails
+	OverflowDropOldest Overflow = "dropOldest" // the oldest message is dead-lettered or discarded, according to the dead letter policy
 )
 
 // A DeadLetterKind is one of ActiveMQ's dead letter strategies.
@@ -100,24 +100,24 @@ const (
 	DeadLetterDiscard    DeadLetterKind = "discarding"
 )
 
-// DeadLetter says what becomes of a message that cannot be delivered.
+// DeadLetter configures the handling of undeliverable messages.
 type DeadLetter struct {
 	Kind                 DeadLetterKind `attr:"deadLetterStrategy"`
-	Queue                string         `attr:"deadLetterQueue"` // of DeadLetterShared
-	QueuePrefix          string         `attr:"queuePrefix"`     // of DeadLetterIndividual, as the four that follow
+	Queue                string         `attr:"deadLetterQueue"` // for DeadLetterShared
+	QueuePrefix          string         `attr:"queuePrefix"`     // this field and the next four are for DeadLetterIndividual
 	QueueSuffix          string         `attr:"queueSuffix"`
 	TopicPrefix          string         `attr:"topicPrefix"`
 	TopicSuffix          string         `attr:"topicSuffix"`
-	TopicForQueues       bool           `attr:"useTopicForQueueMessages"` // dead letters of a queue go to a topic, in ActiveMQ useQueueForQueueMessages="false"
+	TopicForQueues       bool           `attr:"useTopicForQueueMessages"` // send a queue's dead letters to a topic; ActiveMQ's useQueueForQueueMessages="false"
 	TopicForTopics       bool           `attr:"useTopicForTopicMessages"`
-	PerDurable           bool           `attr:"destinationPerDurableSubscriber"` // the name of a topic's gets client id and subscription behind it
-	ProcessFailed        bool           `attr:"processFailed"`                   // what was delivered too often, or rejected
+	PerDurable           bool           `attr:"destinationPerDurableSubscriber"` // append the client id and subscription name for a durable subscription
+	ProcessFailed        bool           `attr:"processFailed"`                   // keep messages that were rejected or exceeded the redelivery limit
 	ProcessExpired       bool           `attr:"processExpired"`
 	ProcessNonPersistent bool           `attr:"processNonPersistent"`
-	Expiration           time.Duration  `attr:"deadLetterExpiration"` // time to live of a dead letter; 0: for ever
+	Expiration           time.Duration  `attr:"deadLetterExpiration"` // time to live of a dead letter; 0: unlimited
 }
 
-// Eviction chooses what a subscription with too many waiting messages loses.
+// Eviction selects the message that is dropped when a subscription exceeds its pending limit.
 type Eviction string
 
 // The strategies.
@@ -127,8 +127,7 @@ const (
 	EvictUniqueProperty Eviction = "uniquePropertyMessageEvictionStrategy"
 )
 
-// Recovery says which messages of a topic a retroactive subscription gets that
-// were published before it came.
+// Recovery selects the earlier messages of a topic that a new retroactive subscription receives.
 type Recovery string
 
 // The policies.
@@ -140,20 +139,20 @@ const (
 	RecoverTimed   Recovery = "timedSubscriptionRecoveryPolicy"
 )
 
-// Slow says when a consumer is slow, and that it is disconnected then. Zero
-// durations and counts do not count.
+// Slow configures the detection and disconnection of slow consumers. A zero duration or count
+// disables its criterion.
 type Slow struct {
 	Abort            bool          `attr:"slowConsumerStrategy"`
-	MaxCount         int           `attr:"maxSlowCount"`        // looks in a row at which it was slow
-	MaxDuration      time.Duration `attr:"maxSlowDuration"`     // that it has been slow for
-	MaxSinceAck      time.Duration `attr:"maxTimeSinceLastAck"` // abortSlowAckConsumerStrategy
+	MaxCount         int           `attr:"maxSlowCount"`        // consecutive checks that find the consumer slow
+	MaxDuration      time.Duration `attr:"maxSlowDuration"`     // how long the consumer may stay slow
+	MaxSinceAck      time.Duration `attr:"maxTimeSinceLastAck"` // for abortSlowAckConsumerStrategy
 	CheckPeriod      time.Duration `attr:"checkPeriod"`
-	AbortConnection  bool          `attr:"abortConnection"` // the whole connection, not its subscription alone
+	AbortConnection  bool          `attr:"abortConnection"` // close the whole connection instead of only the subscription
 	IgnoreIdle       bool          `attr:"ignoreIdleConsumers"`
 	IgnoreNetworking bool          `attr:"ignoreNetworkConsumers"`
 }
 
-// Advise says which advisories are made beside those that always are.
+// Advise enables the optional advisories.
 type Advise struct {
 	SlowConsumers bool `attr:"advisoryForSlowConsumers"`
 	FastProducers bool `attr:"advisoryForFastProducers"`
@@ -166,7 +165,7 @@ type Advise struct {
 	IncludeBody   bool `attr:"includeBodyForAdvisory"`
 }
 
-// DefaultPolicy gives ActiveMQ's defaults where it has them.
+// DefaultPolicy returns the default policy. It uses ActiveMQ's defaults where they exist.
 func DefaultPolicy() Policy {
 	return Policy{
 		QueuePrefetch: 1000, TopicPrefetch: 32767, DurableTopicPrefetch: 100, QueueBrowserPrefetch: 500,

@@ -10,31 +10,31 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Setting is one value of a policy, and where it comes from.
+// A Setting is one value of a policy, with its origin.
 type Setting struct {
-	Name    string // the attribute
-	Value   string // as an operator would write it
+	Name    string // the attribute name
+	Value   string // in configuration syntax
 	Default string
-	From    string // where it was written; empty: it is the default
+	From    string // location in the configuration; empty for the default
 }
 
 // An Explanation is the effective policy of one destination.
 type Explanation struct {
 	Destination message.Destination
-	Entry       Held   // the entry that holds
-	Redelivery  Held   // the Redelivery that does
-	Others      []Held // entries that match as well and do not hold: another is more specific, or later
+	Entry       Held   // the policy entry that applies
+	Redelivery  Held   // the Redelivery that applies
+	Others      []Held // other matching entries, which a more specific or later entry overrides
 	Settings    []Setting
 }
 
-// Held is an entry, told by its pattern. The zero value is none.
+// Held identifies a policy entry by its pattern. The zero value means no entry.
 type Held struct {
-	Pattern string // empty in a default entry
-	At      string // where it was written
+	Pattern string // empty for a default entry
+	At      string // location in the configuration
 }
 
-// Explain tells what holds for d, in the order of the fields of Policy, and
-// where each value comes from.
+// Explain returns the effective policy of d and the origin of each value. The settings are in the
+// order of the fields of Policy.
 func (ps *Policies) Explain(d message.Destination) Explanation {
 	x := Explanation{Destination: d}
 	origins := map[string]string{}
@@ -66,7 +66,7 @@ func (ps *Policies) Explain(d message.Destination) Explanation {
 	return x
 }
 
-// add appends the fields of a policy or of a part of it.
+// add appends the fields of a Policy or of one of its nested structs.
 func (x *Explanation) add(v, def reflect.Value, origins map[string]string) {
 	for i := range v.NumField() {
 		name, ok := v.Type().Field(i).Tag.Lookup("attr")
@@ -88,7 +88,7 @@ func formatValue(v any) string {
 		return "0"
 	}
 	text := d.String()
-	for _, zero := range []string{"m0s", "h0m"} { // 1h0m0s is 1h
+	for _, zero := range []string{"m0s", "h0m"} { // print 1h0m0s as 1h
 		if strings.HasSuffix(text, zero) {
 			text = text[:len(text)-2]
 		}

@@ -16,8 +16,7 @@ func changedPolicy(change func(p *Policy)) Policy {
 	return p
 }
 
-// TestPoliciesFor: one entry holds, alone, and the redelivery and what is
-// dropped come on top.
+// Exactly one entry applies to a destination. Redelivery and Drop then override parts of it.
 func TestPoliciesFor(t *testing.T) {
 	prefetch := func(n int) Policy { return changedPolicy(func(p *Policy) { p.QueuePrefetch = n }) }
 	ps := Policies{
@@ -57,8 +56,7 @@ func TestPoliciesFor(t *testing.T) {
 	}
 }
 
-// TestExplainPolicy: a value tells where it was written, also when it is what a
-// redelivery put in the place of another.
+// Explain reports the origin of each value, including values that a Redelivery overrides.
 func TestExplainPolicy(t *testing.T) {
 	ps := Policies{
 		Entries: []Entry{
@@ -89,7 +87,7 @@ func TestExplainPolicy(t *testing.T) {
 		delete(want, s.Name)
 	}
 	if len(want) > 0 {
-		t.Errorf("not told: %v", want)
+		t.Errorf("missing settings: %v", want)
 	}
 	for _, s := range ps.Explain(message.Destination{Kind: message.Topic, Name: "t"}).Settings {
 		if s.Name == "processFailed" && s.From != "f:9" {
@@ -98,7 +96,7 @@ func TestExplainPolicy(t *testing.T) {
 	}
 }
 
-// TestWays compares what is told of routing with what was configured.
+// TestExplainRoutes compares the explained routes with the configuration.
 func TestExplainRoutes(t *testing.T) {
 	topic := func(name string) message.Destination { return message.Destination{Kind: message.Topic, Name: name} }
 	v := Virtual{

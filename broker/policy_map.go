@@ -15,16 +15,16 @@ type Entry struct {
 	Kind    message.Kind // Queue or Topic; temporary destinations use their kinds; zero: any
 	Pattern string
 	Policy  Policy
-	// Said tells where each attribute that the entry sets was written, for
-	// Explain, by the names of the fields' tags; At where the entry was.
+	// Said maps each attribute that the entry sets to its location in the configuration, for
+	// Explain. The keys are the attr tags of Policy. At is the location of the entry itself.
 	Said map[string]string
 	At   string
 
 	Interceptor Interceptor
 }
 
-// A Redelivery is an entry of ActiveMQ's redeliveryPlugin. It replaces the part
-// of a Policy that it is called after, with the meaning of those fields.
+// A Redelivery is an entry of ActiveMQ's redeliveryPlugin. It overrides the redelivery fields of a
+// Policy, and its fields have the same meanings as those.
 type Redelivery struct {
 	Kind     message.Kind
 	Pattern  string
@@ -37,33 +37,34 @@ type Redelivery struct {
 	At       string
 }
 
-// Drop says whose dead letters are thrown away whatever their policy says, as
-// ActiveMQ's discardingDLQBrokerPlugin does. The zero value drops none.
+// Drop selects the destinations whose dead letters are discarded regardless of their policy, as
+// ActiveMQ's discardingDLQBrokerPlugin does. The zero value selects none.
 type Drop struct {
 	All        bool
 	TempQueues bool
 	TempTopics bool
-	Only       []*regexp.Regexp // of whole names
-	Said       string           // where it was written
+	Only       []*regexp.Regexp // patterns for whole destination names
+	Said       string           // location in the configuration
 }
 
-// Policies are the entries of the configuration.
+// Policies holds the configured destination policies.
 type Policies struct {
-	Default *Entry // where none matches; nil: DefaultPolicy
+	Default *Entry // applies if no entry matches; nil means DefaultPolicy
 	Entries []Entry
 
-	DefaultRedelivery *Redelivery // where none matches; nil: the policy holds
+	DefaultRedelivery *Redelivery // applies if no Redelivery matches; if nil, the Policy's own values apply
 	Redelivery        []Redelivery
-	// Where it was written that what failed too often is dropped: where a
-	// Redelivery holds, and where none does. Empty: the policy holds.
+	// If non-empty, these fields discard messages that exceed the redelivery limit. DropExceeded
+	// applies to destinations with a Redelivery, and DropUnmatched to the others. The value is the
+	// location in the configuration.
 	DropExceeded, DropUnmatched string
 
 	Drop Drop
 }
 
-// For gives the policy of d, that of the entry which ActiveMQ would choose among those
-// that match, and of it alone. Of two entries for the same pattern the later wins. The
-// Redelivery is chosen by itself, in the same way.
+// For returns the policy of d. It uses only the one matching entry that ActiveMQ would choose. Of
+// two entries with the same pattern, the later wins. The Redelivery is chosen separately, by the
+// same rules.
 func (ps *Policies) For(d message.Destination) Policy {
 	p := DefaultPolicy()
 	if e := ps.entry(d); e != nil {
@@ -82,13 +83,13 @@ func (ps *Policies) For(d message.Destination) Policy {
 	return p
 }
 
-// uniform reports whether one policy holds for all destinations.
+// uniform reports whether the same policy applies to all destinations.
 func (ps *Policies) uniform() bool {
 	x := &ps.Drop
 	return len(ps.Entries) == 0 && len(ps.Redelivery) == 0 && !x.TempQueues && !x.TempTopics && len(x.Only) == 0
 }
 
-// entry gives the entry that holds for d, nil if none.
+// entry returns the entry that applies to d, or nil.
 func (ps *Policies) entry(d message.Destination) *Entry {
 	if IsMigrationQueue(d) {
 		return nil
@@ -106,7 +107,7 @@ func (ps *Policies) entry(d message.Destination) *Entry {
 	return best
 }
 
-// redelivery gives the Redelivery that holds for d, nil if none.
+// redelivery returns the Redelivery that applies to d, or nil.
 func (ps *Policies) redelivery(d message.Destination) *Redelivery {
 	var best *Redelivery
 	for i := range ps.Redelivery {
@@ -121,8 +122,8 @@ func (ps *Policies) redelivery(d message.Destination) *Redelivery {
 	return best
 }
 
-// dropFailed tells where it was written that what failed too often is dropped,
-// r being the Redelivery that holds.
+// dropFailed returns the location of the setting that discards messages beyond the redelivery
+// limit, or "". r is the Redelivery that applies.
 func (ps *Policies) dropFailed(r *Redelivery) string {
 	if r == nil {
 		return ps.DropUnmatched
@@ -137,12 +138,12 @@ func matches(kind message.Kind, pattern string, d message.Destination) bool {
 // redeliveryNames are the attributes that a Redelivery replaces.
 var redeliveryNames = []string{"maximumRedeliveries", "initialRedeliveryDelay", "redeliveryDelay", "backOffMultiplier", "maximumRedeliveryDelay"}
 
-// RedeliveryNames gives the attributes that a Redelivery replaces, as the tags
-// of Policy have them.
+// RedeliveryNames returns the attributes that a Redelivery overrides, as spelled in the attr tags
+// of Policy.
 func RedeliveryNames() []string { return slices.Clone(redeliveryNames) }
 
-// replace keeps the delay above 0: with a policy for redeliveries the broker
-// redelivers, what was rejected as well.
+// replace overrides the redelivery fields of p. It keeps the delay above 0, because a positive
+// delay makes the broker redeliver rejected messages too.
 func (r *Redelivery) replace(p *Policy) {
 	p.MaxRedeliveries, p.RedeliveryDelay, p.NextRedeliveryDelay = r.Max, max(r.Delay, time.Millisecond), r.Next
 	p.RedeliveryBackOff, p.MaxRedeliveryDelay = r.BackOff, r.MaxDelay

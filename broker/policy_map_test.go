@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestTheEntryThatHolds compares with what ActiveMQ answers, for policies and for
-// redeliveries.
+// TestMatchingEntry compares the choice of policy and redelivery entries with ActiveMQ's recorded
+// choices.
 func TestMatchingEntry(t *testing.T) {
 	text, err := os.ReadFile("testdata/policies.txt")
 	if err != nil {
@@ -30,7 +30,7 @@ func TestMatchingEntry(t *testing.T) {
 			ps.Entries = append(ps.Entries, Entry{Kind: message.Queue, Pattern: pattern})
 			ps.Redelivery = append(ps.Redelivery, Redelivery{Kind: message.Queue, Pattern: pattern})
 		}
-		for range 2 { // the order means nothing
+		for range 2 { // the order of the entries does not matter
 			if got := ps.entry(queueNamed(fields[1])).Pattern; got != fields[2] {
 				t.Errorf("%s: got %s", line, got)
 			}
@@ -42,11 +42,11 @@ func TestMatchingEntry(t *testing.T) {
 		}
 	}
 	if n == 0 {
-		t.Error("there is nothing to compare with")
+		t.Error("testdata/policies.txt has no cases")
 	}
 }
 
-// TestEntriesThatAreEqual has those of which ActiveMQ takes one or the other.
+// TestEntriesThatAreEqual covers the cases in which ActiveMQ's choice is not deterministic.
 func TestEntriesThatAreEqual(t *testing.T) {
 	for _, c := range []struct{ patterns, name, holds string }{
 		{"a.* a.>", "a.b", "a.*"}, {"a.> a.*", "a.b", "a.*"}, {"*.* a.>", "a.b", "a.>"}, {"*.> a.>", "a.b", "a.>"},
@@ -61,7 +61,7 @@ func TestEntriesThatAreEqual(t *testing.T) {
 	}
 }
 
-// Plug-ins choose destinations also where there is no policyEntry.
+// The redelivery and discarding plug-ins apply even without a policyEntry.
 func TestPluginsWithoutEntries(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Policies = Policies{
@@ -77,7 +77,7 @@ func TestPluginsWithoutEntries(t *testing.T) {
 		s.Reject(a.expect(name)[0], nil)
 		if name == "again.q" {
 			if got := a.expect(name)[0]; got.Count != 1 {
-				t.Errorf("%s came again with count %d", name, got.Count)
+				t.Errorf("%s was redelivered with count %d", name, got.Count)
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// TestLiteral: what a pattern is listed under is a beginning of each name that it matches.
+// A pattern is indexed under a prefix of every name that it matches.
 func TestPatternPrefix(t *testing.T) {
 	for pattern, want := range map[string]string{">": "", "*": "", "*.b": "", "a.>": "a", "a.*.c": "a", "a.b.>": "a.b", "a..*": "a.", "a>.*": "a>"} {
 		if got := wildcard.Prefix(pattern); got != want {
@@ -27,6 +27,6 @@ func TestPatternPrefix(t *testing.T) {
 	}
 	slices.Sort(got)
 	if want := []string{"*.b", ">", "a.*", "a.>", "a.b", "a.b,x", "a.b.>"}; !slices.Equal(got, want) {
-		t.Errorf("%q follow, want %q", got, want)
+		t.Errorf("%q match, want %q", got, want)
 	}
 }

@@ -8,33 +8,33 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// A route is where the messages to one destination go. It is kept until a
-// queue, a durable subscription or a topic comes or goes.
+// A route lists the targets of the messages that are sent to one destination. It is cached until
+// the registry's generation changes.
 type route struct {
 	generation uint64
 	targets    []target
 	topics     []topicTarget
-	plain      []*mailbox // the mailboxes of legs, if none has a condition
+	plain      []*mailbox // the mailboxes of targets, if no target has a condition
 	persistent bool       // the Interceptor of a destination makes messages persistent
 }
 
-// A leg leads to a mailbox, for the messages that condition holds for.
+// A target is a mailbox that receives the messages that satisfy condition.
 type target struct {
 	box       *mailbox
-	condition condition // nil: all
+	condition condition // nil: all messages
 }
 
-// A stop is a topic whose live subscriptions get the messages that condition
-// holds for.
+// A topicTarget is a topic whose non-durable subscribers receive the messages that satisfy
+// condition.
 type topicTarget struct {
 	topic     *topic
 	condition condition
 }
 
-// A condition decides whether a message takes a leg.
+// A condition reports whether a message goes to a target.
 type condition func(m *message.Message, from *Conn) bool
 
-// both gives the conjunction of two conditions, each of which may be nil.
+// both returns the conjunction of two conditions. Either may be nil.
 func both(a, b condition) condition {
 	if a == nil {
 		return b
@@ -45,7 +45,8 @@ func both(a, b condition) condition {
 	return func(m *message.Message, from *Conn) bool { return a(m, from) && b(m, from) }
 }
 
-// either gives the disjunction: nil, which is always true, if one of them is nil.
+// either returns the disjunction of two conditions. A nil condition is always true, so the result
+// is nil if a or b is nil.
 func either(a, b condition) condition {
 	if a == nil || b == nil {
 		return nil
@@ -60,9 +61,8 @@ func selectorCondition(sel *selector.Selector) condition {
 	return func(m *message.Message, _ *Conn) bool { return selects(sel, m) }
 }
 
-// route finds where s.msg goes: to which mailboxes, and to the live
-// subscriptions of which topics. A queue that is not there is made, which may
-// block.
+// route sets the target mailboxes and topics of s. It creates missing queues, and may block to do
+// so.
 func (r *master) route(ctx context.Context, op string, s *outgoing, from *Conn) error {
 	if s.only != nil {
 		return s.routeToOnly(op)
@@ -101,7 +101,7 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *Conn) 
 	return nil
 }
 
-// straight is the route of a message that is for one place alone.
+// routeToOnly routes a message that goes to the mailbox s.only and nowhere else.
 func (s *outgoing) routeToOnly(op string) error {
 	if s.only.removed.Load() {
 		return errorf(KindInvalidDestination, op, "%s was deleted", s.only.dest)
@@ -114,7 +114,7 @@ func (s *outgoing) routeToOnly(op string) error {
 	return nil
 }
 
-// order puts the mailboxes that are in the store before those in memory.
+// order moves the stored mailboxes before those that are only in memory, and sets s.stored.
 func (s *outgoing) order() {
 	inStore := func(b *mailbox) bool { return b.id != 0 }
 	if i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.id == 0 }); i < 0 || !slices.ContainsFunc(s.boxes[i:], inStore) {
@@ -139,8 +139,7 @@ func (s *outgoing) order() {
 	}
 }
 
-// routeTo gives the route of a destination, made anew if what it rests on has
-// changed.
+// routeTo returns the route of a destination, and rebuilds it if the cached route is outdated.
 func (r *master) routeTo(ctx context.Context, op string, d message.Destination, from *Conn) (*route, error) {
 	reg := &r.registry
 	reg.mu.RLock()
@@ -149,7 +148,7 @@ func (r *master) routeTo(ctx context.Context, op string, d message.Destination, 
 	if rt != nil && rt.generation == reg.generation.Load() {
 		return rt, nil
 	}
-	// What changes while it is made makes it old again.
+	// The generation is read first, so that a change during the build invalidates the route.
 	rt = &route{generation: reg.generation.Load()}
 	b := router{r: r, rt: rt, from: from}
 	if err := b.to(ctx, op, d, nil); err != nil {
@@ -170,23 +169,24 @@ func (r *master) routeTo(ctx context.Context, op string, d message.Destination, 
 	return rt, nil
 }
 
-// temporary reports whether something of a route may go with its connection.
+// temporary reports whether a route includes a temporary destination.
 func (rt *route) temporary() bool {
 	return slices.ContainsFunc(rt.targets, func(l target) bool { return l.box.owner != nil }) ||
 		slices.ContainsFunc(rt.topics, func(t topicTarget) bool { return t.topic.owner != nil })
 }
 
-// maxRoutes bounds what the remembered routes hold: a client can name the same
-// few queues in any number of ways, with commas between.
+// maxRoutes limits the total weight of the cached routes. A client can combine a few queues into
+// any number of comma-separated names.
 const maxRoutes = 50000
 
-// weight is what a route holds, in legs and stops, a name of 64 bytes as one.
+// weight returns the size of a route in the cache. Each target counts as one, and so do 64 bytes of
+// the name.
 func (rt *route) weight(to message.Destination) int {
 	return 1 + len(rt.targets) + len(rt.topics) + len(to.Name)/64
 }
 
-// keep remembers a route. All that are old go when the first new one comes, and
-// all of them when they are too many.
+// cacheRoute adds a route to the cache. The cache is cleared when the first route of a new
+// generation is added, and when it is full.
 func (d *registry) cacheRoute(to message.Destination, rt *route) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

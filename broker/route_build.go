@@ -9,31 +9,29 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// maxForwards is how far a message may go from one composite destination to the
-// next.
+// maxForwards limits the length of a chain of composite destinations.
 const maxForwards = 16
 
-// A router makes one route: it follows composite and virtual destinations from
-// where a message is sent to the mailboxes and topics that it ends in.
+// A router builds one route. It follows composite and virtual destinations from the sender's
+// destination to the final mailboxes and topics.
 type router struct {
 	r           *master
 	rt          *route
-	from        *Conn                 // who sends, and makes what is not there
-	checkOnly   bool                  // it only finds out whether from may do so
-	path        []message.Destination // from the first destination to the present one
-	targetIndex map[*mailbox]int      // where in rt.legs a mailbox is
+	from        *Conn                 // the sender, which creates the missing destinations
+	checkOnly   bool                  // only check the permissions of from, and create nothing
+	path        []message.Destination // the chain from the first destination to the current one
+	targetIndex map[*mailbox]int      // index of each mailbox in rt.targets
 
-	topicIndex map[*topic]int               // where in rt.topics a topic is
-	done       map[message.Destination]bool // followed: true for all messages
-	revisits   int                          // destinations that were followed again
+	topicIndex map[*topic]int               // index of each topic in rt.topics
+	done       map[message.Destination]bool // visited destinations; true if visited without a condition
+	revisits   int                          // number of repeated visits
 }
 
-// maxRounds is how many destinations of a route may be followed again, for the
-// messages of other conditions: composites that forward to each other have very many
-// ways through them.
+// maxRevisits limits how often the router visits destinations again with other conditions.
+// Composite destinations that forward to each other have a very large number of paths.
 const maxRevisits = 1000
 
-// to adds what d leads to, for the messages that c holds for.
+// to adds the targets of d for the messages that satisfy c.
 func (b *router) to(ctx context.Context, op string, d message.Destination, c condition) error {
 	list, err := d.Split()
 	if err != nil {
@@ -47,28 +45,28 @@ func (b *router) to(ctx context.Context, op string, d message.Destination, c con
 	return nil
 }
 
-// one adds what a single destination leads to. One that leads back to itself is
-// where its messages stay.
+// one adds the targets of a single destination. If a destination forwards to itself, directly or in
+// a cycle, it keeps the messages.
 func (b *router) one(ctx context.Context, op string, d message.Destination, c condition) error {
 	if err := checkName(op, d); err != nil {
 		return err
 	}
 	if wildcard.IsPattern(d.Name) {
-		return errorf(KindInvalidDestination, op, "%s: a message goes to one destination or to several by name, wildcards are for consumers", d)
+		return errorf(KindInvalidDestination, op, "%s: cannot send to a wildcard; name one destination or a list of destinations", d)
 	}
 	if !b.checkOnly && b.r.managesJobs(d) { // a bridge would forward it as a request of the bridge's own user
-		return errorf(KindInvalidDestination, op, "%s takes only direct requests, not messages to a list of names, replies or forwarded messages", d)
+		return errorf(KindInvalidDestination, op, "%s accepts only direct requests, not messages to a list of names, replies or forwarded messages", d)
 	}
 	back := slices.Contains(b.path, d)
 	all, seen := b.done[d]
 	if all && !back {
-		return nil // whatever leads here again adds nothing
+		return nil // the destination already receives all messages
 	}
 	if seen && !back {
 		b.revisits++
 	}
 	if b.revisits > maxRevisits {
-		return errorf(KindInvalidDestination, op, "%s: composite destinations lead to it and to others in more than %d ways", d, maxRevisits)
+		return errorf(KindInvalidDestination, op, "%s: the composite destinations forward to each other over more than %d paths", d, maxRevisits)
 	}
 	if len(b.path) >= maxForwards {
 		return errorf(KindInvalidDestination, op, "%s is forwarded more than %d times: %v", b.path[0], maxForwards, b.path)
@@ -110,15 +108,15 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	b.addTarget(box, c)
 	if m := b.r.cfg.Virtual.Mirror; m != nil && !back && d.Kind == message.Queue {
 		from := b.from
-		b.from = nil // the broker makes the topic, as in ActiveMQ
+		b.from = nil // the broker creates the mirror topic, as in ActiveMQ
 		defer func() { b.from = from }()
 		return b.one(ctx, op, message.Destination{Kind: message.Topic, Name: m.Prefix + d.Name + m.Postfix}, c)
 	}
 	return nil
 }
 
-// forward follows the composites that d is one of. stays tells whether messages
-// go to d itself, too, and rest the condition for it.
+// forward follows the composite destinations that match d. stays reports whether d itself also
+// receives messages, and rest is the condition for those.
 func (b *router) forward(ctx context.Context, op string, d message.Destination, c condition) (stays bool, rest condition, err error) {
 	stays, rest = true, c
 	for i := range b.r.composites {
@@ -142,8 +140,8 @@ func (b *router) forward(ctx context.Context, op string, d message.Destination, 
 	return stays, rest, nil
 }
 
-// topic adds the live subscriptions of a topic, its durable ones, and the queues
-// that take from it as a virtual topic.
+// topic adds the targets of a topic: its non-durable subscribers, its durable subscriptions, and
+// its consumer queues if it is a virtual topic.
 func (b *router) topic(op string, d message.Destination, c condition) error {
 	t, err := b.r.topicFor(op, d, b.from.creator())
 	if err != nil {
@@ -192,8 +190,9 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 	return nil
 }
 
-// awaitVirtualQueues waits until a new master knows which queues take from a topic: the configured
-// queues exist, and the stored selectors are loaded. Both steps also end when the broker stops.
+// awaitVirtualQueues waits until a new master has the consumer queues of a virtual topic: the
+// configured queues exist, and the stored selectors are loaded. Both steps also end when the broker
+// stops.
 func (r *master) awaitVirtualQueues(topic string) {
 	for i := range r.cfg.Virtual.Topics {
 		if v := &r.cfg.Virtual.Topics[i]; Match(v.Name, topic) {

@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/access"
 )
 
-// A user who may only publish learns the subscribers of a topic only if the advisories would show them too.
+// A user who may only publish sees the subscribers of a topic only if the user may read their
+// advisories.
 func TestTopicDemandNeedsPermission(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)

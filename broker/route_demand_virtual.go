@@ -24,8 +24,8 @@ type virtualConsumer struct {
 	queue string // the name of the queue, if there is no real consumer
 }
 
-// tellVirtual queues the advisories of virtual destinations that follow from an event. Bridges depend on
-// them, so maxAdvisories does not apply.
+// enqueueVirtual queues the advisories of virtual destinations that follow from an event. Bridges
+// depend on them, so maxAdvisories does not apply.
 func (a *advisor) enqueueVirtual(e *Event) {
 	if a.watchers[virtualIndex].Load() == 0 {
 		return
@@ -90,7 +90,7 @@ func (r *master) virtualSources(of message.Destination) (sources []message.Desti
 				continue // no message can be sent to it
 			}
 			for _, to := range forwards {
-				dotted := to.Name // r.dotted would take the directory's lock
+				dotted := to.Name // r.dotted would take the registry's lock
 				if separators := r.cfg.Virtual.PathSeparators; separators != "" {
 					dotted = joinWithDots(to.Name, separators)
 				}

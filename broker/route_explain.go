@@ -7,16 +7,15 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Way is one way that messages go from or to a destination because of a
-// virtual one.
+// A Way is a route from or to a destination that results from a virtual destination.
 type Way struct {
-	Verb  string // what happens: "copied to", "forwarded to", "gets copies from", "gets what is sent to", "keeps"
-	Other string // the other destination, or the pattern of several; "nothing" or "what no filter takes" with "keeps"
-	When  string // for which messages; empty: all
-	From  string // where it was written; empty: it is the default
+	Verb  string // one of "copied to", "forwarded to", "gets copies from", "gets what is sent to" and "keeps"
+	Other string // the other destination or pattern; with "keeps", "nothing" or "what no filter takes"
+	When  string // the condition for the messages; empty: all
+	From  string // location in the configuration; empty for the default
 }
 
-// Explain tells how messages go from and to d.
+// Explain returns the routes from and to d.
 func (v *Virtual) Explain(d message.Destination) []Way {
 	if d.Kind.IsTemp() {
 		return nil
@@ -24,7 +23,7 @@ func (v *Virtual) Explain(d message.Destination) []Way {
 	return append(v.from(d), v.to(d)...)
 }
 
-// from gives the ways that begin at d.
+// from returns the routes that start at d.
 func (v *Virtual) from(d message.Destination) []Way {
 	var routes []Way
 	stays := true
@@ -65,7 +64,7 @@ func (v *Virtual) from(d message.Destination) []Way {
 	return routes
 }
 
-// to gives the ways that end at d.
+// to returns the routes that end at d.
 func (v *Virtual) to(d message.Destination) []Way {
 	var routes []Way
 	for _, c := range v.Composites {
@@ -99,7 +98,8 @@ func (v *Virtual) to(d message.Destination) []Way {
 	return routes
 }
 
-// inside cuts a name out of what stands around it.
+// trimAffixes removes a prefix and a postfix from name. It reports false if one is missing or
+// nothing remains.
 func trimAffixes(name, prefix, postfix string) (string, bool) {
 	name, ok := strings.CutPrefix(name, prefix)
 	if !ok {

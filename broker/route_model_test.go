@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestRoutesModel holds random sends to all kinds of destinations, alone and in
-// transactions, to a simple model, while queues and durable subscriptions come
-// and go and reigns end.
+// TestRoutesModel compares the broker with a simple model. It sends random messages to all kinds of
+// destinations, with and without transactions, while it creates and deletes queues and durable
+// subscriptions and triggers failovers.
 func TestRoutesModel(t *testing.T) {
 	m := &routeModel{
 		t: t, rnd: rand.New(rand.NewPCG(seed.Of(t), 1)),
@@ -34,7 +34,7 @@ func TestRoutesModel(t *testing.T) {
 	m.drain()
 }
 
-// A routed message is where the model has it.
+// A routed is a pending message in the model.
 type routed struct {
 	body   string
 	stored bool
@@ -55,7 +55,7 @@ type routeModel struct {
 	t   *testing.T
 	rnd *rand.Rand
 	r   *rig
-	a   *client // sends
+	a   *client // the sender
 	n   int
 
 	queues   map[string][]routed
@@ -72,7 +72,7 @@ var (
 	modelTopics = []string{"t.1", "t.2", "t.*", ">", "VirtualTopic.x", "VirtualTopic.>"}
 )
 
-// begin connects the sender of a reign.
+// begin connects the sender to the current master.
 func (m *routeModel) begin() { m.a, m.tx, m.inTx = m.r.connect("sender"), nil, nil }
 
 func (m *routeModel) step() {
@@ -119,7 +119,7 @@ func (m *routeModel) send() {
 	m.a.send(msg, m.tx)
 	m.inTx = append(m.inTx, s)
 	for _, name := range m.targets(s, map[string]bool{}) {
-		m.create(name) // it is made when the message is sent to the transaction
+		m.create(name) // the send creates the queue, even before the commit
 	}
 }
 
@@ -140,14 +140,14 @@ func (m *routeModel) endTx() {
 	m.tx, m.inTx = nil, nil
 }
 
-// make is what naming a queue does.
+// create adds a queue to the model unless it exists.
 func (m *routeModel) create(target string) {
 	if name, ok := strings.CutPrefix(target, "queue "); ok && m.queues[name] == nil {
 		m.queues[name] = []routed{}
 	}
 }
 
-// arrive puts a message where the model says that it goes.
+// arrive adds a message to its targets in the model.
 func (m *routeModel) arrive(s modelSend) {
 	for _, target := range m.targets(s, map[string]bool{}) {
 		m.create(target)
@@ -161,7 +161,7 @@ func (m *routeModel) arrive(s modelSend) {
 	}
 }
 
-// targets gives where a message goes, "queue NAME" or "durable CLIENT", each once.
+// targets returns the distinct targets of a message, as "queue NAME" or "durable CLIENT".
 func (m *routeModel) targets(s modelSend, seen map[string]bool) (all []string) {
 	add := func(target string) {
 		if !seen[target] {
@@ -209,13 +209,13 @@ func (m *routeModel) deleteQueue() {
 	name := []string{"a", "b", "odd", "Consumer.A.VirtualTopic.x", "Consumer.B.VirtualTopic.y.z"}[m.rnd.IntN(5)]
 	exists := m.exists(name)
 	if err := m.r.b.Delete(m.t.Context(), name); (err == nil) != exists {
-		m.t.Fatalf("delete %s: %v, it is there: %v", name, err, exists)
+		m.t.Fatalf("delete %s: %v, exists: %v", name, err, exists)
 	}
 	delete(m.queues, name)
 }
 
-// there reports whether there is a queue. The model does not know of those that
-// were made because a filter leads to them, and let nothing through.
+// exists reports whether a queue exists. It also asks the broker, because the model omits queues
+// that a filter has created without forwarding a message to them.
 func (m *routeModel) exists(name string) bool {
 	is := func(s DestinationStats) bool { return s.Destination == queueNamed(name) }
 	return m.queues[name] != nil || slices.ContainsFunc(m.r.b.Destinations(), is)
@@ -236,7 +236,7 @@ func (m *routeModel) take(id string, maximum int) {
 	m.consume(c, Spec{Destination: topicNamed(d.topic), DurableName: "n"}, &d.pending, maximum)
 }
 
-// consume takes some messages, which must be the first, and goes.
+// consume receives some messages, checks that they are the oldest pending ones, and disconnects.
 func (m *routeModel) consume(c *client, spec Spec, pending *[]routed, maximum int) {
 	m.t.Helper()
 	sub := c.subscribe(spec)
@@ -249,7 +249,7 @@ func (m *routeModel) consume(c *client, spec Spec, pending *[]routed, maximum in
 		ack(m.t, d, false)
 	}
 	*pending = (*pending)[n:]
-	if err := wait(m.t, sub.Close); err != nil { // in order: what is left did not fail
+	if err := wait(m.t, sub.Close); err != nil { // an orderly close, so the remaining messages do not count as failed
 		m.t.Fatal(err)
 	}
 	c.c.Close()
@@ -268,7 +268,7 @@ func (m *routeModel) unsubscribe() {
 	}
 }
 
-// failover ends the reign, and with it what was not stored.
+// failover starts a new master, and drops the non-persistent messages from the model.
 func (m *routeModel) failover() {
 	m.r.failover()
 	volatile := func(x routed) bool { return !x.stored }
@@ -281,7 +281,7 @@ func (m *routeModel) failover() {
 	m.begin()
 }
 
-// check holds the depths to the model.
+// check compares the queue depths with the model.
 func (m *routeModel) check() {
 	m.t.Helper()
 	m.r.quiet()
@@ -295,7 +295,7 @@ func (m *routeModel) check() {
 	}
 }
 
-// drain takes everything, in order.
+// drain consumes all messages and checks their order.
 func (m *routeModel) drain() {
 	for name := range m.queues {
 		q := m.queues[name]

@@ -6,11 +6,13 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 )
 
-// A message that came from another broker of a network does not go back there: its consumer was here.
-// If that consumer moves to the other broker, the message would wait for ever. So the policy may let it
-// go back while nobody consumes here, as ActiveMQ's conditionalNetworkBridgeFilterFactory does.
+// In a network of brokers, a message is normally not forwarded back to a broker that it came from.
+// If its consumer moves to that broker, the message is stranded. The policy can therefore allow the
+// replay of messages while there is no local consumer, as ActiveMQ's
+// conditionalNetworkBridgeFilterFactory does.
 
-// replay has the consumers at other brokers select what the policy lets them have now.
+// replay switches the consumers of other brokers between their normal selector and their replay
+// selector, as the policy requires.
 func (b *mailbox) replay(now int64) {
 	all := b.consumers()
 	switch {
@@ -36,7 +38,7 @@ func (b *mailbox) replay(now int64) {
 	}
 }
 
-// replayAt returns when messages may go back that must not yet, else 0.
+// replayAt returns the time at which a pending replay starts, or 0 if no replay is pending.
 func (b *mailbox) replayAt(now int64) int64 {
 	if at := b.remoteOnlySince + b.policy.ReplayDelay.Milliseconds(); b.remoteOnlySince > 0 && now < at {
 		return at

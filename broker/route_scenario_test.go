@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestRoutes runs the files of testdata/routes: where messages go. A line is
+// TestRoutes runs the routing scenarios in testdata/routes. The commands are:
 //
 //	composite DESTINATION [only] [unmatched] TARGET[selector] …
 //	virtual NAME prefix=P postfix=P [aware]      mirror prefix=P postfix=P
@@ -20,8 +20,8 @@ import (
 //	send [WHO] DESTINATION BODY [volatile] [name=value …]
 //	got WHO      ack WHO      consume WHO      count WHO      depth DESTINATION
 //
-// Blanks in a selector are written as "_". Run with -rewrite to write the
-// answers anew, and read the difference.
+// Write spaces in a selector as "_". Run with -rewrite to regenerate the expected output, and
+// review the diff.
 func TestRoutes(t *testing.T) {
 	datadriven.Walk(t, "testdata/routes", func(t *testing.T, path string) {
 		s := &routeScenario{t: t, clients: map[string]*client{}, subs: map[string]*Subscription{}, held: map[string][]*Delivery{}}
@@ -70,7 +70,7 @@ func (s *routeScenario) client(name string) *client {
 	return c
 }
 
-// words splits what follows a verb into plain words and name=value options.
+// options splits the arguments of a command into plain words and name=value options.
 func options(words []string) (plain []string, opts map[string]string) {
 	opts = map[string]string{}
 	for _, w := range words {
@@ -173,8 +173,8 @@ func (s *routeScenario) send(out *strings.Builder, plain []string, opts map[stri
 	}
 }
 
-// got prints what a client has been given, in order of destination and then of
-// delivery; with ack it acknowledges all that it holds.
+// got prints a client's new deliveries, sorted by destination and then in delivery order. With
+// acknowledge, it also acknowledges all deliveries that the client holds.
 func (s *routeScenario) got(out *strings.Builder, who string, acknowledge bool) {
 	s.rig().quiet()
 	s.rig().quiet()

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// The routes that are remembered are bounded, however many names a client
-// gives to a few queues.
+// The route cache stays bounded, however many different lists of a few queues a client names.
 func TestRoutesAreBounded(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -21,18 +20,18 @@ func TestRoutesAreBounded(t *testing.T) {
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	if n := len(reg.routes); n == 0 || n > maxRoutes/3 {
-		t.Fatalf("%d routes are remembered", n)
+		t.Fatalf("%d routes are cached", n)
 	}
 	sum := 0
 	for to, rt := range reg.routes {
 		sum += rt.weight(to)
 	}
 	if sum != reg.routesWeight {
-		t.Fatalf("they weigh %d, counted are %d", sum, reg.routesWeight)
+		t.Fatalf("the routes weigh %d, but routesWeight is %d", sum, reg.routesWeight)
 	}
 }
 
-// clique gives composites that all forward to each other.
+// clique returns n composite queues that all forward to each other.
 func clique(n int, selector string) (all []Composite) {
 	for i := range n {
 		c := Composite{Destination: queueNamed(fmt.Sprint(i))}
@@ -46,8 +45,8 @@ func clique(n int, selector string) (all []Composite) {
 	return all
 }
 
-// Composites that forward to each other have very many ways through them: each is
-// followed once.
+// Composite destinations that forward to each other have very many paths. The router visits each
+// destination once.
 func TestCompositesThatForwardToEachOther(t *testing.T) {
 	const n = 12
 	r := newRig(t, func(c *Config) { c.Virtual.Composites = clique(n, "") })
@@ -60,7 +59,7 @@ func TestCompositesThatForwardToEachOther(t *testing.T) {
 	}
 }
 
-// With filters each way counts, and there is a bound.
+// With filters, each path has its own condition, so the router refuses the send at maxRevisits.
 func TestFiltersThatForwardToEachOther(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Virtual.Composites = clique(12, "x = 1") })
 	a := r.connect("")

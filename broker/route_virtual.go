@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// Virtual says how messages go elsewhere than where they are sent.
+// Virtual configures virtual topics, composite destinations and mirrored queues.
 type Virtual struct {
 	Topics     []VirtualTopic // nil: DefaultVirtualTopic
 	Composites []Composite
@@ -24,45 +24,44 @@ type Virtual struct {
 	QueueDemand bool
 }
 
-// A VirtualTopic is a topic whose messages are copied to queues: those that
-// are called like the topic, between Prefix and Postfix.
+// A VirtualTopic is a topic whose messages are copied to consumer queues. The name of such a queue
+// is Prefix, the topic's name, and Postfix.
 type VirtualTopic struct {
-	Name          string // pattern of the topics: "VirtualTopic.>"
-	Prefix        string // of the queues, with "*" for the consumer's name: "Consumer.*."
+	Name          string // pattern of the topics, such as "VirtualTopic.>"
+	Prefix        string // prefix of the queues, with "*" for the consumer's name, such as "Consumer.*."
 	Postfix       string
-	SelectorAware bool   // a queue gets only what one of its consumers selects
-	Local         bool   // … and nothing that came from another broker
-	Original      bool   // messages keep the topic as original destination
-	Said          string // where it was written, for Explain
+	SelectorAware bool   // a queue receives only the messages that one of its consumers selects
+	Local         bool   // messages from other brokers are not copied
+	Original      bool   // messages keep the topic as their original destination
+	Said          string // location in the configuration, for Explain
 }
 
-// DefaultVirtualTopic is what ActiveMQ has without configuration.
+// DefaultVirtualTopic returns ActiveMQ's default virtual topic.
 func DefaultVirtualTopic() VirtualTopic {
 	return VirtualTopic{Name: "VirtualTopic.>", Prefix: "Consumer.*.", Original: true}
 }
 
-// A Composite is a queue or topic that forwards what is sent to it.
+// A Composite is a queue or topic that forwards its messages to other destinations.
 type Composite struct {
 	Destination message.Destination // Name may be a pattern
 	Forward     []Forward
-	ForwardOnly bool // nothing stays in Destination itself
-	Unmatched   bool // with ForwardOnly: what no filter takes stays in Destination
+	ForwardOnly bool // Destination itself keeps no copy
+	Unmatched   bool // with ForwardOnly: Destination keeps the messages that no filter matches
 	Said        string
 }
 
-// A Forward is one place that a Composite forwards to.
+// A Forward is one target of a Composite.
 type Forward struct {
 	Destination message.Destination
-	Selector    string // only what it selects; empty: everything
+	Selector    string // filter for the forwarded messages; empty: all
 }
 
-// A Mirror copies every message of a queue to a topic, called like the queue
-// between Prefix and Postfix.
+// A Mirror copies every message of a queue to a topic. The name of the topic is Prefix, the queue's
+// name, and Postfix.
 type Mirror struct{ Prefix, Postfix, Said string }
 
-// takes reports whether a queue of that name takes from the topic. A queue may
-// be called with wildcards, Consumer.A.VirtualTopic.>, and takes from all topics
-// that match.
+// takes reports whether the named queue receives the messages of a topic. A queue name with
+// wildcards, such as Consumer.A.VirtualTopic.>, receives from all matching topics.
 func (v *VirtualTopic) takes(queue, topic string) bool {
 	if queue == v.Prefix+topic+v.Postfix {
 		return true
@@ -74,8 +73,8 @@ func (v *VirtualTopic) takes(queue, topic string) bool {
 	return Match(queue, consumer+"."+topic+v.Postfix)
 }
 
-// consumes reports whether a queue's name, with wildcards, is that of a consumer
-// of this virtual topic: then it is a queue of its own.
+// consumes reports whether a queue name with wildcards is a consumer queue of this virtual topic.
+// Such a name is an ordinary queue, not a pattern.
 func (v *VirtualTopic) consumes(queue string) bool {
 	consumer, rest, ok := cutElements(queue, strings.Count(v.Prefix, "."))
 	if !ok || wildcard.IsPattern(consumer) || !Match(strings.TrimSuffix(v.Prefix, "."), consumer) {
@@ -86,7 +85,7 @@ func (v *VirtualTopic) consumes(queue string) bool {
 	return first == begins || first == ">" || first == "*"
 }
 
-// feeds reports whether a queue of that name can take from one of the topics.
+// feeds reports whether the named queue can receive from any topic of v.
 func (v *VirtualTopic) feeds(queue string) bool {
 	topic, ok := strings.CutPrefix(queue, v.Prefix)
 	if !ok {
@@ -97,7 +96,7 @@ func (v *VirtualTopic) feeds(queue string) bool {
 	return ok && (wildcard.IsPattern(topic) || Match(v.Name, strings.TrimSuffix(topic, v.Postfix)))
 }
 
-// cutElements gives the first n elements of a name, and the others.
+// cutElements splits a name after its first n dot-separated elements.
 func cutElements(name string, n int) (head, rest string, ok bool) {
 	at := 0
 	for ; n > 0; n-- {
@@ -134,7 +133,7 @@ func compile(all []Composite) ([]composite, error) {
 	return out, nil
 }
 
-// unmatched holds for what none of the filters takes.
+// unmatched is the condition that no filter of the composite destination matches a message.
 func (c *composite) unmatched(m *message.Message, _ *Conn) bool {
 	for _, f := range c.filters {
 		if selects(f, m) {
@@ -164,7 +163,8 @@ func (r *master) deadLetterTargets(topic string) []*mailbox {
 	return boxes
 }
 
-// wanted reports whether a durable subscription wants a message. A queue wants every message.
+// accepts reports whether a message passes the selector and the noLocal flag of a durable
+// subscription. A queue accepts every message.
 func (b *mailbox) accepts(m *message.Message, from *Conn) bool {
 	if b.durable == nil {
 		return true
@@ -180,7 +180,7 @@ func (b *mailbox) selected(m *message.Message, _ *Conn) bool {
 	return slices.ContainsFunc(b.consumers(), func(l *source) bool { return selects(l.sub.selector, m) })
 }
 
-// local holds for what was sent to this broker first.
+// local is the condition that a message was not forwarded by another broker.
 func local(m *message.Message, _ *Conn) bool {
 	_, travelled := m.Property(message.BrokerPath)
 	return !travelled

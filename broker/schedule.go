@@ -13,23 +13,24 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Properties of a message that is delivered later, as ActiveMQ names them.
+// ActiveMQ's names for the properties of a scheduled message.
 const (
-	propScheduled = "AMQ_SCHEDULED_" // what the next four begin with
+	propScheduled = "AMQ_SCHEDULED_" // common prefix of the next four names
 	propDelay     = "AMQ_SCHEDULED_DELAY"
 	propPeriod    = "AMQ_SCHEDULED_PERIOD"
 	propRepeat    = "AMQ_SCHEDULED_REPEAT"
 	propCron      = "AMQ_SCHEDULED_CRON"
-	propJob       = "scheduledJobId" // of a message that was delivered later; one that has it is delivered at once
+	propJob       = "scheduledJobId" // set on delivery; a message that has it is not scheduled again
 )
 
-// later is what a sending has besides if its message waits for its time.
+// A scheduledSend holds the schedule of an outgoing message.
 type scheduledSend struct {
 	plan *schedule.Plan
 	due  int64 // milliseconds since 1970, set when it is logged
 }
 
-// direct finds where a message goes, or when. One that has its place has waited before.
+// routeOrSchedule routes a message, or attaches a schedule if its properties request one. A message
+// with a fixed target (s.only) is never scheduled again.
 func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *Conn) error {
 	if s.only != nil {
 		return r.route(ctx, "send", s, from)
@@ -46,9 +47,9 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *Conn) e
 		return err
 	}
 	if list, err := s.msg.Destination.Split(); err == nil && slices.ContainsFunc(list, r.managesJobs) {
-		return errorf(KindInvalidDestination, "send", "%s: %s takes only direct requests, not messages to a list of names", s.msg.Destination, jobDestination)
+		return errorf(KindInvalidDestination, "send", "%s: %s accepts only direct requests, not messages to a list of names", s.msg.Destination, jobDestination)
 	}
-	if err := from.mayRoute(s.msg.Destination); err != nil { // the broker itself makes it when the time comes
+	if err := from.mayRoute(s.msg.Destination); err != nil { // check now, because the broker creates missing destinations itself when the message is due
 		return err
 	}
 	if err := from.createScheduled(ctx, s.msg.Destination); err != nil {
@@ -58,7 +59,8 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *Conn) e
 	return nil
 }
 
-// checkNames refuses what a message could not be sent to when its time comes.
+// checkNames returns an error if d contains a name that is invalid or has wildcards, so that a
+// later send to d would fail.
 func checkNames(op string, d message.Destination) error {
 	list, err := d.Split()
 	if err != nil {
@@ -69,13 +71,13 @@ func checkNames(op string, d message.Destination) error {
 			return err
 		}
 		if wildcard.IsPattern(one.Name) {
-			return errorf(KindInvalidDestination, op, "%s: a message goes to one destination or to several by name, wildcards are for consumers", one)
+			return errorf(KindInvalidDestination, op, "%s: cannot send to a wildcard; name one destination or a list of destinations", one)
 		}
 	}
 	return nil
 }
 
-// plan gives what the properties of a message ask for, nil for nothing.
+// plan returns the schedule that the properties of a message request, or nil.
 func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
 	if r.cfg.NoScheduler || !slices.ContainsFunc(m.Properties, func(p message.Property) bool { return strings.HasPrefix(p.Name, propScheduled) }) {
 		return nil, nil
@@ -91,7 +93,7 @@ func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
 		switch p.Name {
 		case propJob:
 			return nil, nil
-		case propDelay: // one that is over already is none
+		case propDelay: // a negative delay counts as zero
 			n, err = toInt64(p.Value)
 			asked, q.Delay = true, max(n, 0)
 		case propPeriod:
@@ -114,7 +116,7 @@ func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
 		return nil, nil
 	}
 	if max := r.cfg.MaxRepeat; max > 0 && q.Repeat > max {
-		return nil, errorf(KindInvalidArgument, "send", "property %s: %d, at most maxSchedulerRepeatAllowed, which is %d, is allowed", propRepeat, q.Repeat, max)
+		return nil, errorf(KindInvalidArgument, "send", "property %s is %d, and the limit is %d (maxSchedulerRepeatAllowed)", propRepeat, q.Repeat, max)
 	}
 	plan, err := schedule.New(q)
 	if err != nil {
@@ -123,7 +125,7 @@ func (r *master) plan(m *message.Message) (*schedule.Plan, error) {
 	return plan, nil
 }
 
-// whole reads the value of a property as a whole number, as ActiveMQ converts it.
+// toInt64 converts a property value to an integer, as ActiveMQ does.
 func toInt64(v any) (int64, error) {
 	switch v := v.(type) {
 	case int8:
@@ -143,15 +145,15 @@ func toInt64(v any) (int64, error) {
 	case string:
 		n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("%q is not a whole number", v)
+			return 0, fmt.Errorf("%q is not an integer", v)
 		}
 		return n, nil
 	}
-	return 0, fmt.Errorf("%v (%T) is not a whole number", v, v)
+	return 0, fmt.Errorf("%v (%T) is not an integer", v, v)
 }
 
-// schedule adds the message to a batch as one that waits. Its time counts from
-// now: in a transaction, from its commit.
+// schedule adds the message to a batch as a scheduled message. Its delay starts now, which in a
+// transaction is the time of the commit.
 func (s *outgoing) schedule(r *master, b *store.Batch) {
 	now := r.cfg.Now()
 	s.scheduled.due = s.scheduled.plan.First(now.UnixMilli(), now.Location())
@@ -164,9 +166,9 @@ func (s *outgoing) schedule(r *master, b *store.Batch) {
 	headers.Put(h)
 }
 
-// occurrence gives a scheduled message as it is delivered at now: with its job's
-// id and without what asked for it. If it comes more than once each has an id
-// of its own. A time to live begins now [ActiveMQ SchedulerBroker].
+// occurrence returns the form in which a scheduled message is delivered at now: with its job id and
+// without the scheduling properties. Each delivery of a repeating message gets a new id. The time
+// to live starts at now [ActiveMQ SchedulerBroker].
 func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Plan, now int64) *message.Message {
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+1)
@@ -192,12 +194,12 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 	return &c
 }
 
-// jobPrefix and the number of the job are its scheduledJobId.
+// jobPrefix followed by the job number is the scheduledJobId.
 const jobPrefix = "ID:job-"
 
 func jobName(id store.JobID) string { return jobPrefix + strconv.FormatUint(uint64(id), 10) }
 
-// jobNamed reads what jobName gives; false for another string, which names no job.
+// parseJobName is the inverse of jobName. It reports false if name is not a job id.
 func parseJobName(name string) (store.JobID, bool) {
 	text, ok := strings.CutPrefix(name, jobPrefix)
 	n, err := strconv.ParseUint(text, 10, 64)

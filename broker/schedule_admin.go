@@ -10,22 +10,22 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A Job is a message that waits for its time.
+// A Job is a scheduled message.
 type Job struct {
-	At       store.JobPos // its place: due time and number
-	ID       string       // its scheduledJobId
+	At       store.JobPos // position in the schedule: due time and job number
+	ID       string       // the scheduledJobId
 	Message  *message.Message
-	BodySize int              // of the message, whose Body is not read
-	Asked    schedule.Request // what its properties asked for
-	Left     int              // deliveries behind the next one, -1 without end
+	BodySize int              // size of the body; Message.Body is not loaded
+	Asked    schedule.Request // the schedule that the message's properties requested
+	Left     int              // number of deliveries after the next one; -1: unlimited
 }
 
-// Jobs gives the next n jobs behind after in the order of their times. The zero
-// place is before the first; the last one's At goes on.
+// Jobs returns up to n jobs that follow after, in the order of their due times. Pass the zero
+// position to start, and the At of the last job to continue.
 func (b *Broker) Jobs(after store.JobPos, n int) ([]Job, error) {
 	r := b.current()
 	if r == nil {
-		return nil, &Error{Kind: KindNotMaster, Op: "list jobs", Detail: "the broker does not serve"}
+		return nil, &Error{Kind: KindNotMaster, Op: "list jobs", Detail: "this node is not the master"}
 	}
 	page, err := r.cfg.Store.Jobs(after, n, jobBytes)
 	if err != nil {
@@ -60,16 +60,15 @@ func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 	return r.jobChange(ctx, op, id, &batch, func() {})
 }
 
-// Reschedule says that the next delivery of a job is at due instead; one whose
-// cron entry begins series has its next series begin then. What follows goes by
-// its plan.
+// Reschedule moves the next delivery of a job to due. If the job's cron entry starts series of
+// deliveries, the next series starts at due. Later deliveries follow the job's schedule.
 func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error {
 	const op = "reschedule job"
 	at := due.UnixMilli()
 	if at <= 0 {
 		return errorf(KindInvalidArgument, op, "%s is before 1970", due)
 	}
-	for { // until nothing fires it between the look and the change
+	for { // retry if the job fires between the read and the change
 		r, n, err := b.job(op, id)
 		if err != nil {
 			return err
@@ -92,7 +91,7 @@ func (b *Broker) Reschedule(ctx context.Context, id string, due time.Time) error
 	}
 }
 
-// jobChange logs a change of one job.
+// jobChange logs a change of one job, and calls then if the change succeeds.
 func (r *master) jobChange(ctx context.Context, op, id string, b *store.Batch, then func()) error {
 	out, err := r.proposeAndWait(ctx, op, b, func(out store.Outcome, err error) {
 		if err == nil && out.Code == store.Done {
@@ -108,7 +107,7 @@ func (r *master) jobChange(ctx context.Context, op, id string, b *store.Batch, t
 func (b *Broker) job(op, id string) (*master, store.JobID, error) {
 	r := b.current()
 	if r == nil {
-		return nil, 0, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return nil, 0, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	if n, ok := parseJobName(id); ok {
 		return r, n, nil
@@ -122,7 +121,7 @@ func (b *Broker) job(op, id string) (*master, store.JobID, error) {
 
 func jobError(op, id string, err error) error {
 	if errors.Is(err, store.ErrNoJob) {
-		return errorf(KindNotFound, op, "there is no job %q", id)
+		return errorf(KindNotFound, op, "scheduled job %q does not exist", id)
 	}
 	return &Error{Kind: KindInternal, Op: op, Detail: id, Err: err}
 }

@@ -12,32 +12,31 @@ import (
 )
 
 const (
-	jobPage         = 256              // jobs that are read at once
-	jobBytes        = 1 << 20          // … and bytes of their headers
-	maxJobsInFlight = 1024             // occurrences in the hands of the log
-	jobWait         = 30 * time.Second // at most this long nobody looks at the wall clock
+	jobPage         = 256              // jobs per page
+	jobBytes        = 1 << 20          // header bytes per page
+	maxJobsInFlight = 1024             // deliveries that are proposed and not yet applied
+	jobWait         = 30 * time.Second // longest sleep before the scheduler checks the wall clock again
 )
 
-// scheduler sends messages whose time has come: one goroutine that reads the
-// store's jobs in the order of their times, a page at a time, and holds nothing
-// of those behind it. It fires a job on condition of the time that it is due
-// at, so an occurrence happens once, whoever else tries.
+// The scheduler delivers scheduled messages when they are due. One goroutine reads the jobs from
+// the store in the order of their due times, and holds only one page in memory. Firing a job is
+// conditional on its due time, so each occurrence happens once, even if it is proposed twice.
 type scheduler struct {
 	r    *master
-	c    *Conn // who sends; nobody's connection
+	c    *Conn // the internal connection that sends the messages
 	wake chan struct{}
 
 	sender jobSender
-	cursor store.JobPos             // jobs up to here were looked at; of the goroutine
-	bad    map[store.JobID]struct{} // jobs that cannot be read, told once; of the goroutine
+	cursor store.JobPos             // position of the last job processed; only the scheduler's goroutine uses it
+	bad    map[store.JobID]struct{} // unreadable jobs that were already logged; only the scheduler's goroutine uses it
 
 	mu       sync.Mutex
-	rewind   store.JobPos // the first job that came since the last page was read; zero for none
-	until    int64        // it sleeps until then; 0: it does not
+	rewind   store.JobPos // the earliest job added since the last page was read; zero: none
+	until    int64        // end of the current sleep; 0 while the scheduler is awake
 	inFlight map[store.JobPos]struct{}
 }
 
-// nobody is the outlet of a connection that has no client.
+// discardOutlet is the Outlet of an internal connection.
 type discardOutlet struct{}
 
 func (discardOutlet) Deliver(*Delivery) {}
@@ -67,8 +66,8 @@ func (s *scheduler) run() {
 	}
 }
 
-// sleep says how long to sleep until a moment, 0 if something came meanwhile that there
-// is room for.
+// sleep returns how long to sleep before until. It returns 0 if an earlier job was added in the
+// meantime and another delivery may be in flight.
 func (s *scheduler) sleep(until int64) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -83,8 +82,8 @@ func (s *scheduler) sleep(until int64) time.Duration {
 	return wait
 }
 
-// arrived tells of a job that was scheduled or goes on at p. Called on the
-// goroutine that applies the log.
+// arrived reports a job that was added or rescheduled at p. It is called on the goroutine that
+// applies the log.
 func (s *scheduler) arrived(p store.JobPos) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,8 +102,7 @@ func (s *scheduler) signal() {
 	}
 }
 
-// begin notes an occurrence that is about to be logged. It reports false if it is
-// noted already.
+// begin marks an occurrence as in flight. It reports false if the occurrence is already in flight.
 func (s *scheduler) begin(p store.JobPos) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,8 +122,8 @@ func (s *scheduler) complete(p store.JobPos) {
 	delete(s.inFlight, p)
 }
 
-// from gives where the next page begins, and whether there is room for what is
-// on it.
+// from returns the position after which the next page starts, and reports whether more deliveries
+// may be in flight.
 func (s *scheduler) from() (store.JobPos, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -140,7 +138,7 @@ func (s *scheduler) from() (store.JobPos, bool) {
 	return s.cursor, true
 }
 
-// round fires what is due, and says until when there is nothing to do.
+// round fires the jobs that are due, and returns the time of the next round.
 func (s *scheduler) round() (until int64) {
 	for s.r.ctx.Err() == nil {
 		after, ok := s.from()
@@ -149,7 +147,7 @@ func (s *scheduler) round() (until int64) {
 		}
 		page, err := s.r.cfg.Store.Jobs(after, jobPage, jobBytes)
 		if err != nil {
-			s.r.cfg.Logger.Error("cannot read scheduled messages", "err", err)
+			s.r.cfg.Logger.Error("Cannot read scheduled messages", "err", err)
 			return s.r.now() + loadRetry.Milliseconds()
 		}
 		if len(page) == 0 {
@@ -169,14 +167,13 @@ func (s *scheduler) round() (until int64) {
 	return math.MaxInt64
 }
 
-// fire sends a job whose time has come. It reports false if it has to be tried
-// again.
+// fire delivers a job that is due. It reports false if the job must be retried.
 func (s *scheduler) fire(j *store.Job) bool {
 	m, plan, err := readJob(j)
 	if err != nil {
 		if _, logged := s.bad[j.ID]; !logged {
 			s.bad[j.ID] = struct{}{}
-			s.r.cfg.Logger.Error("a scheduled message cannot be read, it stays where it is", "job", jobName(j.ID), "err", err)
+			s.r.cfg.Logger.Error("Cannot decode a scheduled message; it stays in the store", "job", jobName(j.ID), "err", err)
 		}
 		return true
 	}
@@ -190,9 +187,9 @@ func (s *scheduler) fire(j *store.Job) bool {
 		s.complete(j.JobPos)
 		return true
 	case err != nil && endsConnection(err) || s.r.ctx.Err() != nil:
-	case errors.Is(err, errPermissionsPending): // the directory's failure is logged elsewhere
+	case errors.Is(err, errPermissionsPending): // the LDAP failure is logged elsewhere
 	case err != nil:
-		s.r.cfg.Logger.Error("cannot send a scheduled message yet", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
+		s.r.cfg.Logger.Error("Cannot deliver a scheduled message; retrying", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 	default:
 		o.propose()
 		return true
@@ -210,17 +207,18 @@ func readJob(j *store.Job) (*message.Message, *schedule.Plan, error) {
 	return m, plan, err
 }
 
-// occurrence is one firing of a job.
+// An occurrence is one firing of a job.
 type occurrence struct {
 	s    *scheduler
 	job  store.JobPos
 	fire store.Fire
 	send outgoing // msg is nil if nothing is delivered
 
-	unroutable *message.Message // that cannot reach its destination; send has its dead letter, if any
+	unroutable *message.Message // the message, if it cannot reach its destination; send then has its dead letter, if any
 }
 
-// make prepares the firing. After an error the job stays, and is tried again.
+// prepare builds the operation that fires the job. After an error, the job is unchanged and is
+// retried.
 func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Plan) (err error) {
 	r := o.s.r
 	now := r.cfg.Now()
@@ -246,7 +244,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	}
 	if err != nil && !endsConnection(err) && r.ctx.Err() == nil {
 		if r.usage.shouldLog("unroutable " + m.Destination.Name) {
-			r.cfg.Logger.Warn("cannot send a scheduled message", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
+			r.cfg.Logger.Warn("Cannot send a scheduled message to its destination", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 		}
 		o.unroutable = m
 		if send.msg = r.unroutableLetter(m, err); send.msg == nil {
@@ -265,7 +263,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	return nil
 }
 
-// admit finds the targets of a message, and waits until its bytes may be in flight.
+// admit routes a message and reserves its in-flight bytes, which may block.
 func (o *occurrence) admit(op string, send *outgoing) error {
 	r := o.s.r
 	if err := r.route(r.ctx, op, send, o.s.c); err != nil {
@@ -281,7 +279,7 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	return err
 }
 
-// propose logs the firing. What follows from it follows in the log's order.
+// propose logs the firing. Its effects are applied in log order.
 func (o *occurrence) propose() {
 	var b store.Batch
 	b.Fire(o.fire)
@@ -297,14 +295,14 @@ func (o *occurrence) done(err error) {
 		if m := o.send.msg; m != nil {
 			o.s.r.notEnqueued(ReasonDestinationDeleted, m.Destination, nil, m, o.s.c)
 		}
-		o.s.r.cfg.Logger.Warn("a scheduled message was not delivered", "job", jobName(o.job.ID), "err", err)
+		o.s.r.cfg.Logger.Warn("A scheduled message was not delivered", "job", jobName(o.job.ID), "err", err)
 	}
 }
 
 func (o *occurrence) applied(_ *op, res store.Result) error {
 	out := &res.Ops[0]
 	o.s.complete(o.job)
-	if out.Code != store.Done { // it was removed or changed meanwhile
+	if out.Code != store.Done { // the job was removed or rescheduled in the meantime
 		return nil
 	}
 	if o.fire.Next != 0 {
@@ -316,7 +314,7 @@ func (o *occurrence) applied(_ *op, res store.Result) error {
 	if o.send.msg == nil {
 		return nil
 	}
-	o.send.size = 0 // the op has it
+	o.send.size = 0 // the op releases the in-flight bytes
 	o.s.c.stats.enqueued.Add(1)
 	if o.send.stored == 0 {
 		out = nil

@@ -10,26 +10,27 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A message to the management destination asks for something that concerns
-// scheduled messages [ActiveMQ ScheduledMessage].
+// A message to the management destination is a request to browse or remove scheduled messages
+// [ActiveMQ ScheduledMessage].
 const (
 	jobDestination = "ActiveMQ.Scheduler.Management"
 
 	propAction = "AMQ_SCHEDULER_ACTION"
-	propStart  = "ACTION_START_TIME" // with propEnd: jobs that are due from here to there, in milliseconds since 1970
+	propStart  = "ACTION_START_TIME" // with propEnd, the range of due times, in milliseconds since 1970
 	propEnd    = "ACTION_END_TIME"
 
-	actionBrowse    = "BROWSE"    // a message to JMSReplyTo for each job
-	actionRemove    = "REMOVE"    // the job that scheduledJobId names, by its job id or its JMSMessageID
-	actionRemoveAll = "REMOVEALL" // all jobs
+	actionBrowse    = "BROWSE"    // send one message for each job to JMSReplyTo
+	actionRemove    = "REMOVE"    // remove the job that scheduledJobId names, by its job id or its JMSMessageID
+	actionRemoveAll = "REMOVEALL" // remove all jobs
 )
 
 // jobRemovals is how many jobs one batch removes.
 const jobRemovals = 500
 
-// managesJobs reports whether messages to d are for the scheduler. As in ActiveMQ, that is every queue or topic
-// that begins with the name, in any case. Temporary destinations are excluded, because their permissions do not
-// depend on the name. A list of names is no request; the router refuses a list that contains this name.
+// managesJobs reports whether messages to d are scheduler requests. As in ActiveMQ, that is true
+// for every queue or topic whose name begins with jobDestination, ignoring case. Temporary
+// destinations are excluded, because their permissions do not depend on the name. A list of names
+// is not a request; the router refuses a list that contains this name.
 func (r *master) managesJobs(d message.Destination) bool {
 	return !r.cfg.NoScheduler && !d.Kind.IsTemp() && len(d.Name) >= len(jobDestination) &&
 		strings.EqualFold(d.Name[:len(jobDestination)], jobDestination) && !d.Composite()
@@ -42,9 +43,9 @@ func (b *Broker) ChangesSchedules(m *message.Message) bool {
 	return asks && action != actionBrowse && (r == nil || r.managesJobs(r.dotted(m.Destination)))
 }
 
-// manageJobs does what a message to the management destination asks for. It is
-// not part of a transaction. What asks for nothing is ignored, as in ActiveMQ.
-// done is called when it has happened.
+// manageJobs executes a request to the management destination, outside any transaction. As in
+// ActiveMQ, a message without a known action is ignored. done is called when the request is
+// complete.
 func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 	action, _ := m.Property(propAction)
 	from, to, err := dueRange(m)
@@ -85,11 +86,11 @@ func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 	return err
 }
 
-// caughtUp waits until the connection's requests so far have had their effect:
-// what it has just scheduled is a job.
+// awaitRequests waits until the earlier requests of the connection have taken effect, so that a
+// message that it has just scheduled exists as a job.
 func (c *Conn) awaitRequests() error {
 	done := make(chan error, 1)
-	c.submit(&op{name: "catch up", done: func(err error) { done <- err }})
+	c.submit(&op{name: "wait for earlier requests", done: func(err error) { done <- err }})
 	select {
 	case err := <-done:
 		return err
@@ -98,11 +99,11 @@ func (c *Conn) awaitRequests() error {
 	}
 }
 
-// ignoring is how a removal ends whose job may be gone already.
+// ignoreOutcome is the applied callback of a removal whose job may no longer exist.
 func ignoreOutcome(*op, store.Result) error { return nil }
 
-// span gives the due times that a management message is about: all, unless it
-// has both bounds.
+// dueRange returns the range of due times that a management message selects. The range is unlimited
+// unless the message has both bounds.
 func dueRange(m *message.Message) (from, to int64, err error) {
 	start, ok := m.Property(propStart)
 	end, both := m.Property(propEnd)
@@ -118,12 +119,11 @@ func dueRange(m *message.Message) (from, to int64, err error) {
 	return max(from, 1), to, nil
 }
 
-// jobReaders is how many connections read a page of jobs at a time. Each of them takes
-// a thread while it waits for the disk, and the page.
+// jobReaders limits the connections that read a page of jobs concurrently. Each reader holds a page
+// in memory, and occupies a thread while it waits for the disk.
 const jobReaders = 4
 
-// eachJob calls f for the jobs that are due from a time to another, a page at a
-// time.
+// eachJob calls f for each page of the jobs that are due in a time range.
 func (r *master) eachJob(from, to int64, f func(page []store.Job) error) error {
 	after := store.JobPos{Due: from - 1, ID: math.MaxUint64 - 1}
 	for {
@@ -135,7 +135,8 @@ func (r *master) eachJob(from, to int64, f func(page []store.Job) error) error {
 	}
 }
 
-// jobPage calls f for the next jobs behind after, and returns the place of the last.
+// jobPage calls f for the page of jobs that follows after, and returns the position of the last
+// job.
 func (r *master) jobPage(after store.JobPos, to int64, f func(page []store.Job) error) (last store.JobPos, err error) {
 	select {
 	case r.jobReaders <- struct{}{}:
@@ -175,8 +176,8 @@ func (c *Conn) removeJobs(from, to int64, done func(error)) error {
 	return err
 }
 
-// browseJobs sends a message for each job: the scheduled message itself, with
-// the properties that asked for it and its id, not persistent.
+// browseJobs sends a non-persistent copy of each scheduled message, with its scheduling properties
+// and its job id.
 func (c *Conn) browseJobs(from, to int64, ask *message.Message) error {
 	return c.r.eachJob(from, to, func(page []store.Job) error {
 		for i := range page {
@@ -195,14 +196,14 @@ func (c *Conn) browseJobs(from, to int64, ask *message.Message) error {
 	})
 }
 
-// Properties that the answer to BROWSE has besides ActiveMQ's if the question has the first of them: a message says when it
-// was sent and what was asked for then, not when it comes next.
+// Additional properties of a BROWSE reply, which are set if the request has propDue. ActiveMQ's
+// properties have only the time of the send and the requested schedule, not the next delivery.
 const (
 	propDue  = "QuorateDue"  // the next delivery, in milliseconds since 1970
-	propLeft = "QuorateLeft" // deliveries behind that one
+	propLeft = "QuorateLeft" // number of deliveries after the next one
 )
 
-// jobMessage returns what tells of a job, if the user may see it.
+// jobMessage returns the BROWSE reply for a job, or an error if the user may not see the job.
 func (c *Conn) jobMessage(j *store.Job, ask *message.Message) (*message.Message, error) {
 	r := c.r
 	m, plan, err := readJob(j)
@@ -224,7 +225,7 @@ func (c *Conn) jobMessage(j *store.Job, ask *message.Message) (*message.Message,
 	return m, nil
 }
 
-// sendReply sends a message of the broker in answer to one of the connection's.
+// sendReply sends the broker's reply to a request of the connection.
 func (c *Conn) sendReply(m *message.Message) error {
 	// The client's connection creates the reply destination, so that its permissions and limits apply.
 	if _, err := c.r.routeTo(c.ctx, "browse jobs", m.Destination, c); err != nil {

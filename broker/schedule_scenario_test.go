@@ -16,17 +16,17 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// TestSchedules runs the files of testdata/schedules, each from midnight on the
-// first of January 2000, UTC, with a clock that only the lines move:
+// TestSchedules runs the scenarios in testdata/schedules. Each starts at 2000-01-01 00:00 UTC, on a
+// fake clock that only the commands advance:
 //
-//	listen DESTINATION          deliveries are told from now on, and acknowledged
+//	listen DESTINATION          print and acknowledge the deliveries from now on
 //	send DESTINATION BODY [NAME=VALUE …] [volatile] [ttl=SECONDS] [reply=DESTINATION] [tx]
-//	commit                      of what was sent with tx
-//	run SECONDS                 lets time pass
+//	commit                      commit the messages that were sent with tx
+//	run SECONDS                 advance the clock
 //	jobs   remove JOB   move JOB SECONDS-FROM-NOW
-//	failover [SECONDS]          nobody reigns for so long
+//	failover [SECONDS]          start a new master after this long without one
 //
-// Blanks in a value are written as "_".
+// Write spaces in a value as "_".
 func TestSchedules(t *testing.T) {
 	datadriven.Walk(t, "testdata/schedules", func(t *testing.T, path string) {
 		synctest.Test(t, func(t *testing.T) {
@@ -67,8 +67,8 @@ type scheduleScenario struct {
 	out        *strings.Builder
 }
 
-// heard is a delivery. Which of two destinations gets its message first is
-// nobody's promise.
+// A scenarioDelivery is one delivery in a scenario. Deliveries are sorted for printing, because the
+// order between two destinations is undefined.
 type scenarioDelivery struct {
 	at   int64
 	to   string
@@ -153,7 +153,7 @@ func (x *scheduleScenario) do(words []string) {
 	case "failover":
 		x.failover(words)
 	default:
-		x.t.Fatalf("no line %q", words)
+		x.t.Fatalf("unknown command %q", words)
 	}
 }
 

@@ -13,15 +13,14 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// delayed gives a message that is to be delivered after ms milliseconds.
+// delayed returns a message with a delay of ms milliseconds.
 func delayed(d message.Destination, body string, ms int) *message.Message {
 	m := persistent(d, body)
 	m.Properties = []message.Property{{Name: propDelay, Value: fmt.Sprint(ms)}}
 	return m
 }
 
-// A producer that sends a delayed message twice across a failover has it
-// delivered once.
+// A delayed message that is resent after a failover is delivered once.
 func TestDelayedDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -48,7 +47,7 @@ func TestDelayedDuplicate(t *testing.T) {
 	})
 }
 
-// A body of several parts is delivered as it was sent, to each queue.
+// A scheduled message whose body is stored in several parts reaches each queue intact.
 func TestDelayedBigBody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -68,8 +67,8 @@ func TestDelayedBigBody(t *testing.T) {
 	})
 }
 
-// Without the scheduler the properties mean nothing, and the management
-// destination is one like others.
+// With NoScheduler, the scheduling properties are ignored, and the management destination is an
+// ordinary topic.
 func TestNoScheduler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) { c.NoScheduler = true })
@@ -86,8 +85,8 @@ func TestNoScheduler(t *testing.T) {
 	})
 }
 
-// Jobs of many pages that are due at once are delivered in the order in which they
-// were sent, each once, and what comes meanwhile with an earlier time goes between.
+// Many pages of jobs with the same due time are delivered once each, in send order. A job that is
+// added in the meantime is delivered too.
 func TestManyDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -135,8 +134,8 @@ func TestManyDue(t *testing.T) {
 	})
 }
 
-// A message that is sent again under its id is kept once, delayed or not, in a
-// transaction or not, and across a failover.
+// A message that is resent with the same duplicate id is stored once. This also holds with a delay,
+// in a transaction, and across a failover.
 func TestDuplicateIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -182,17 +181,17 @@ func TestDuplicateIDs(t *testing.T) {
 	})
 }
 
-// Who meets a full disk learns how much of it is messages that wait.
+// The error for a full store includes the size of the scheduled messages.
 func TestScheduledMessagesHoldDisk(t *testing.T) {
 	r := newRig(t, nil)
 	r.connect("").send(delayed(queueNamed("q"), "1", 3600_000), nil)
 	top := largestHolders(storeHolders(r.b.current()))
-	if len(top) != 1 || top[0].n == 0 || !strings.Contains(top[0].String(), "scheduled for later") {
+	if len(top) != 1 || top[0].n == 0 || !strings.Contains(top[0].String(), "scheduled messages") {
 		t.Fatal(top)
 	}
 }
 
-// While the log has all that it is given at a time, the scheduler waits for it.
+// The scheduler sleeps while maxJobsInFlight deliveries are in flight.
 func TestSchedulerWaitsForTheLog(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.NoScheduler = true })
 	s := &r.b.current().scheduler
@@ -201,10 +200,10 @@ func TestSchedulerWaitsForTheLog(t *testing.T) {
 	}
 	s.arrived(store.JobPos{Due: 1, ID: maxJobsInFlight})
 	if s.sleep(math.MaxInt64) == 0 {
-		t.Error("it looks again and again")
+		t.Error("the scheduler spins instead of sleeping")
 	}
 	s.complete(store.JobPos{Due: 1})
 	if wait := s.sleep(math.MaxInt64); wait != 0 || len(s.wake) == 0 {
-		t.Errorf("it sleeps for %v though there is room", wait)
+		t.Errorf("the scheduler sleeps for %v although another delivery may be in flight", wait)
 	}
 }

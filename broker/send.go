@@ -8,40 +8,39 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// sending is the part of an op, or one message of a transaction, that is a
-// message on its way.
+// An outgoing is a message that is being sent, either in an op or in a transaction.
 type outgoing struct {
 	msg        *message.Message
 	producer   Producer
-	boxes      []*mailbox     // where it is to be kept
-	topics     []topicTarget  // whose live subscriptions get it
-	stored     int            // it is logged for so many of boxes, the first
-	size       int64          // what it counts for in the admission
-	scheduled  *scheduledSend // it waits for its time; then boxes and topics are empty
-	bare       bool           // msg is without its body, which the log has
-	forceStore bool           // it is stored where that is possible, though it may not be persistent
-	only       *mailbox       // it goes there and nowhere else; nil: where its destination leads
-	failed     uint32         // deliveries in vain before it came here
-	retain     bool           // it is the retained message of its topic from now on
-	note       *[2]string     // owner and name of a note that is made with it, see SendOnce; nil: none
+	boxes      []*mailbox     // the target mailboxes
+	topics     []topicTarget  // topics whose non-durable subscribers receive the message
+	stored     int            // the message is logged for boxes[:stored]
+	size       int64          // bytes that count as in flight
+	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
+	bare       bool           // msg has no body; the body is in the log
+	forceStore bool           // store the message where possible, even if it is not persistent
+	only       *mailbox       // if not nil, the only target; the message is not routed
+	failed     uint32         // failed deliveries at another broker
+	retain     bool           // the message becomes the retained message of its topic
+	note       *[2]string     // owner and name of a note to store with the message, see SendOnce; may be nil
 }
 
-// logged reports whether the log has to know of the message.
+// logged reports whether the message needs a log entry.
 func (s *outgoing) logged() bool { return s.stored > 0 || s.scheduled != nil }
 
-// A Producer numbers its messages, so that one sent twice across a failover is
-// found [M16]. The zero Producer is not checked.
+// A Producer identifies a message for duplicate detection, so that a message that is resent after a
+// failover is stored once [M16]. The zero Producer disables the check.
 type Producer struct {
 	Name     string
-	Sequence uint64 // from 1
+	Sequence uint64 // starts at 1
 
-	// New is for a protocol that knows that the message was not sent before. If its number
-	// was used, then by an earlier client of the same name, and the message is taken all the same.
+	// New means that the protocol knows that the message was not sent before. If the sequence
+	// number is already in use, an earlier client with the same name used it, and the message is
+	// accepted.
 	New bool
 
-	// ID is for who does not number its messages: one that was sent to the same
-	// destination under the same ID is found, among the last of the whole cluster. At most
-	// MaxDuplicateID bytes.
+	// ID is for senders that do not number their messages. A message is a duplicate if one of the
+	// cluster's recent messages had the same ID and destination. The limit is MaxDuplicateID bytes.
 	ID string
 
 	// Forwarded marks a message from another broker, whose Name or ID includes its destination.
@@ -50,53 +49,54 @@ type Producer struct {
 	Forwarded bool
 }
 
-// ProducerWindow is how many numbers are remembered for a Producer's name, up to the highest.
+// ProducerWindow is the number of most recent sequence numbers that are remembered for each
+// Producer name.
 const ProducerWindow = store.ProducerWindow
 
-// MaxDuplicateID bounds Producer.ID, in bytes.
+// MaxDuplicateID is the maximum length of Producer.ID, in bytes.
 const MaxDuplicateID = 512
 
-// id names a message for the store.
+// id returns the store's duplicate key for p.ID and a destination.
 func (p *Producer) id(to message.Destination) (string, error) {
 	if p.ID == "" {
 		return "", nil
 	}
 	id := p.ID + "\x00" + to.String()
 	if len(p.ID) > MaxDuplicateID || len(id) > store.MaxSentID {
-		return "", errorf(KindInvalidArgument, "send", "an id of %d bytes for a message to %.100s, at most %d are allowed, and %d with the destination",
+		return "", errorf(KindInvalidArgument, "send", "the duplicate id has %d bytes in a message to %.100s; the limit is %d, or %d including the destination",
 			len(p.ID), to, MaxDuplicateID, store.MaxSentID)
 	}
 	return id, nil
 }
 
-// Send accepts a message. It blocks while too many bytes are in flight and,
-// for Limits.SendTimeout at most, while the disk is full; Ready tells so
-// beforehand. An error means that the message was refused and done will not be
-// called. Otherwise done, which may be nil, is called in the order of the
-// connection's requests: without an error the message is held by the majority,
-// if it is persistent and goes to something durable. With tx, done only says
-// that the transaction has it. The message must not change afterwards.
+// Send sends a message, which must not be modified afterwards. Send blocks while too many bytes are
+// in flight, and for up to Limits.SendTimeout while the disk is full. Ready reports in advance
+// whether it would block.
+//
+// If Send returns an error, the message was refused and done is not called. Otherwise done, which
+// may be nil, is called in request order. A nil error in done means that a majority has stored the
+// message, if it is persistent and has a durable target. With tx, done reports only that the
+// message has joined the transaction.
 func (c *Conn) Send(m *message.Message, tx *Tx, done func(error)) error {
 	return c.SendFrom(Producer{}, m, tx, done)
 }
 
-// SendFrom is Send for a message that its producer numbered. A message whose
-// number was seen before is confirmed and otherwise ignored.
+// SendFrom is Send with duplicate detection. A duplicate is confirmed and otherwise ignored.
 func (c *Conn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error {
 	return c.sendTo(outgoing{msg: m, producer: p}, tx, done)
 }
 
-// SendTo is Send for a message that goes to the queue or the durable subscription that a consumer
-// of this connection reads from, and nowhere else: no composite, mirror or other subscription gets it,
-// and no schedule or time stamp changes it. So a message that another broker has distributed takes
-// its place here. failed is how often it was delivered there in vain.
+// SendTo is like Send, but delivers only to the queue or durable subscription of one of the
+// connection's consumers. Composite destinations, mirrors, other subscriptions, scheduling and
+// timestamp correction do not apply. It imports a message that another broker has already routed.
+// failed is the number of failed deliveries at that broker.
 func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
 	box := to.storedMailbox()
 	switch {
 	case !c.is(to.conn) || box == nil:
-		return errorf(KindInvalidDestination, "send", "%s is neither one queue nor a durable subscription of this connection", to.spec.Destination)
+		return errorf(KindInvalidDestination, "send", "%s is not a single queue or a durable subscription of this connection", to.spec.Destination)
 	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesTo(m.Destination.Name):
-		return errorf(KindInvalidDestination, "send", "a message to %s for a consumer of %s", m.Destination, to.spec.Destination)
+		return errorf(KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
 	}
 	if err := box.checkNoDrop(m, tx); err != nil {
 		return err
@@ -104,7 +104,8 @@ func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *T
 	return c.sendTo(outgoing{msg: m, only: box, failed: failed}, tx, done)
 }
 
-// place returns the one mailbox in the store that a subscription reads from, nil if there is none.
+// storedMailbox returns the subscription's mailbox if it has exactly one and that mailbox is in the
+// store. Otherwise it returns nil.
 func (s *Subscription) storedMailbox() *mailbox {
 	if s.browser != nil {
 		return s.browser.at.Load()
@@ -117,7 +118,7 @@ func (s *Subscription) storedMailbox() *mailbox {
 	return s.sources[0].box
 }
 
-// sendTo is SendFrom for a message that may have a place of its own.
+// sendTo implements Send and its variants.
 func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	m, p := s.msg, &s.producer
 	if c.r.cfg.Virtual.PathSeparators != "" && s.only == nil {
@@ -187,10 +188,9 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	return nil
 }
 
-// Ready gives nil if a message of n bytes would be accepted at once, else a
-// channel that is closed when it is worth asking again. A protocol that asks
-// before Send can go on reading a bounded number of frames and handle the
-// acknowledgements among them [S4].
+// Ready returns nil if a message of n bytes would be accepted at once. Otherwise it returns a
+// channel that is closed when the caller should try again. A protocol that calls Ready before Send
+// can keep reading a limited number of frames, and process the acknowledgements among them [S4].
 func (c *Conn) Ready(n int, persistent bool) <-chan struct{} {
 	if c.r.usage.full(persistent, int64(n)) != nil {
 		return c.r.usage.wait()
@@ -221,15 +221,15 @@ func (c *Conn) admit(s *outgoing) error {
 	return nil
 }
 
-// gone replaces the error of an ended context.
+// closedError replaces err with a KindNotMaster error if the connection's context has ended.
 func (c *Conn) closedError(err error) error {
 	if err == nil || c.ctx.Err() == nil {
 		return err
 	}
-	return &Error{Kind: KindNotMaster, Op: "send", Detail: "the connection has ended"}
+	return &Error{Kind: KindNotMaster, Op: "send", Detail: "the connection is closed"}
 }
 
-// log adds what the log has to know of the message to a batch.
+// log adds the operations for the message to a batch.
 func (s *outgoing) log(r *master, b *store.Batch) {
 	if s.scheduled != nil {
 		s.schedule(r, b)
@@ -257,7 +257,7 @@ func (s *outgoing) enqueue(b *store.Batch) {
 	headers.Put(h)
 }
 
-// targets appends where the store is to put the message.
+// targets appends the store targets of the message.
 func (s *outgoing) targets(to []store.Target) []store.Target {
 	for _, box := range s.boxes[:s.stored] {
 		to = append(to, store.Target{Queue: box.id, Lane: store.Lane(box.lane(s.msg))})
@@ -265,10 +265,10 @@ func (s *outgoing) targets(to []store.Target) []store.Target {
 	return to
 }
 
-// errNumberUsed is for a new message that the store took for one that was sent again.
-var errNumberUsed = errors.New("the message has the number of an earlier one")
+// errNumberUsed means that the store reported a duplicate for a message whose Producer has New set.
+var errNumberUsed = errors.New("an earlier message has the same sequence number")
 
-// sent has the outcome of one logged message.
+// sendApplied handles the result of one logged message.
 func sendApplied(o *op, res store.Result) error {
 	if res.Ops[0].Code == store.Duplicate && o.send.producer.New {
 		return errNumberUsed
@@ -279,7 +279,7 @@ func sendApplied(o *op, res store.Result) error {
 	return o.c.publish(&o.send, &res.Ops[0])
 }
 
-// sendUnchecked logs a message again, without its number.
+// sendUnchecked proposes a message again without duplicate detection.
 func (o *op) sendUnchecked() {
 	o.send.producer, o.send.msg = Producer{}, o.c.r.asCopy(o.send.msg)
 	var b store.Batch
@@ -287,10 +287,9 @@ func (o *op) sendUnchecked() {
 	o.c.r.cfg.Store.Propose(&b, o.outcome)
 }
 
-// publish gives a message to the mailboxes, at the places that the store gave
-// it (out) or as a volatile one (nil), and to the live subscriptions. Its bytes
-// are given back to the admission by the last shard that has it, if no operation
-// has them.
+// publish passes a message to its mailboxes and to the non-durable subscribers of its topics. out
+// has the positions that the store assigned, and is nil if the message was not logged. For an
+// unlogged message, the last shard that receives it releases its in-flight bytes.
 func (c *Conn) publish(s *outgoing, out *store.Outcome) error {
 	arrived := 0
 	if out != nil {
@@ -303,7 +302,7 @@ func (c *Conn) publish(s *outgoing, out *store.Outcome) error {
 			c.duplicate(s)
 			return nil
 		default:
-			return errorf(KindInternal, "send", "the message did not enter %s: %v", s.msg.Destination, out.Code)
+			return errorf(KindInternal, "send", "the message was not stored in %s: %v", s.msg.Destination, out.Code)
 		}
 		if s.scheduled != nil {
 			c.r.scheduler.arrived(store.JobPos{Due: s.scheduled.due, ID: out.Job})
@@ -342,7 +341,7 @@ func (c *Conn) publish(s *outgoing, out *store.Outcome) error {
 		c.r.admission.release(bytes)
 	}
 	if s.missed(out) {
-		return errorf(KindInvalidDestination, "send", "a queue that %s goes to was deleted because it was inactive at the same moment: the message has to be sent again", s.msg.Destination)
+		return errorf(KindInvalidDestination, "send", "a target queue of %s was deleted as inactive during the send: send the message again", s.msg.Destination)
 	}
 	if out != nil && arrived == 0 && len(rest) == 0 && len(s.topics) == 0 {
 		return errorf(KindInvalidDestination, "send", "%s was deleted", s.msg.Destination)
@@ -351,7 +350,7 @@ func (c *Conn) publish(s *outgoing, out *store.Outcome) error {
 	return nil
 }
 
-// duplicate counts a message that is confirmed and dropped because the store had it before.
+// duplicate counts a message that is confirmed and dropped as a duplicate.
 func (c *Conn) duplicate(s *outgoing) {
 	l := c.r.ledgerOf(s.msg.Destination)
 	if l == nil && len(s.boxes) > 0 {
@@ -373,7 +372,7 @@ func (c *Conn) countMissing(s *outgoing, out *store.Outcome) {
 	}
 }
 
-// bodySize is the length of the body, or 1 if only the log has it.
+// bodySize returns the length of the body, or 1 if the body is only in the log.
 func (s *outgoing) bodySize() int {
 	if s.bare {
 		return 1
@@ -381,7 +380,8 @@ func (s *outgoing) bodySize() int {
 	return len(s.msg.Body)
 }
 
-// missed reports whether a queue was collected just before the message came.
+// missed reports whether a target queue was deleted as inactive just before the message was
+// applied.
 func (s *outgoing) missed(out *store.Outcome) bool {
 	if out == nil {
 		return false
@@ -394,8 +394,8 @@ func (s *outgoing) missed(out *store.Outcome) bool {
 	return out.Code == store.NoQueue && s.stored > 0 && s.boxes[0].lastUse.ended()
 }
 
-// arrive tells the shards where the store put a message, and says in how many
-// mailboxes it is.
+// arrive posts the stored positions of a message to the shards, and returns the number of mailboxes
+// that received it.
 func (s *outgoing) arrive(out *store.Outcome, from *Conn) (n int) {
 	for i, box := range s.boxes[:s.stored] {
 		if i < len(out.Seqs) && out.Seqs[i] != 0 {

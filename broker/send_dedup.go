@@ -5,21 +5,21 @@ import (
 	"strings"
 )
 
-// The identifier of a message ends with four numbers:
+// A JMS message id ends with four numbers:
 //
 //	ID:host-port-time-factory : connection : session : producer : message
 //
-// The broker remembers ProducerWindow numbers for each of a limited number of names.
-// With the producer as the name, a JmsTemplate would take a name for each message: it makes a
-// producer for it and, without a pool, a session and a connection. But such a program counts
-// up only one of the four, and those behind it stay small. So the name given to the broker is
-// what stands before the one that is counted up, and the number is made of that one and the
-// small ones.
+// For duplicate detection, the broker remembers ProducerWindow sequence numbers for each of a
+// limited number of names. The producer id would be a poor name. A JmsTemplate creates a producer
+// for each message and, without a pool, also a session and a connection. However, such a program
+// increments only one of the four numbers, and the numbers after that one stay small. The name is
+// therefore the part of the id before the incremented number. The sequence number combines the
+// incremented number with the small ones.
 
-// counts are about the four numbers, from the last to the first.
+// idParts describes the four numbers, from the last to the first.
 var idParts = [...]struct {
-	few  int64 // below it, it is small, and the one before it may be counted up
-	last int64 // so many are remembered at most: their names are used in turn
+	few  int64 // a smaller value counts as small, so the preceding number may be the incremented one
+	last int64 // number of values that are remembered; their names are reused in rotation
 }{
 	{few: 8, last: 1 << 14},
 	{few: 4, last: 1 << 21},
@@ -27,8 +27,9 @@ var idParts = [...]struct {
 	{last: 1 << 21},
 }
 
-// Numbered returns a Producer for a message of a JMS client, which says who it is by the identifier of its connection and
-// three numbers. No two messages have its name and its number in common.
+// Numbered returns the Producer for duplicate detection of a JMS message, from the connection id
+// and the three other numbers of the message id. Different messages never have the same name and
+// sequence number.
 func Numbered(connectionID string, session, producer, message int64) Producer {
 	factory, connection := cutNumber(connectionID)
 	numbers := [len(idParts)]int64{message, producer, session, connection}
@@ -38,14 +39,14 @@ func Numbered(connectionID string, session, producer, message int64) Producer {
 		unit *= idParts[i].few
 		i++
 	}
-	room := ProducerWindow / unit // so many of the counted numbers have one name
+	room := ProducerWindow / unit // number of incremented values that share one name
 	turn, n := numbers[i]/room, numbers[i]%room
 	names := idParts[i].last / room
 	return Producer{Name: numberedName(connectionID, factory, session, producer, i, turn%names), Sequence: uint64(turn/names*ProducerWindow + n*unit + small + 1)}
 }
 
-// numberedName returns the name for the messages of which the i-th number from the end is
-// counted: what stands before that, and which of the names in turn it is.
+// numberedName returns the name for messages whose i-th number from the end is the incremented one.
+// The name consists of the id before that number, i, and the position in the rotation.
 func numberedName(connectionID, factory string, session, producer int64, i int, turn int64) string {
 	b := make([]byte, 0, 128) // on the stack
 	if i == len(idParts)-1 {
@@ -60,7 +61,7 @@ func numberedName(connectionID, factory string, session, producer int64, i int, 
 	return string(strconv.AppendInt(append(b, '/'), turn, 10))
 }
 
-// cutNumber cuts the number off that an identifier ends with; -1 if it ends with none.
+// cutNumber splits the trailing number from an id. n is -1 if the id does not end with a number.
 func cutNumber(id string) (before string, n int64) {
 	i := strings.LastIndexByte(id, ':')
 	digits := id[i+1:]

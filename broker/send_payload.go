@@ -24,7 +24,7 @@ func (c *Conn) admitPayload(m *message.Message) (*message.Message, error) {
 		}
 		return &kept, nil
 	case m.Wire.Blob:
-		return nil, &Error{Kind: KindResourceLimit, Op: "send", Detail: "a blob message is not accepted before all nodes run this version", Err: older}
+		return nil, &Error{Kind: KindResourceLimit, Op: "send", Detail: "blob messages are not accepted until all nodes run this version", Err: older}
 	}
 	if m, err = payload.Inflated(m, min(limit, c.r.cfg.Limits.MessageSize)); err != nil {
 		return nil, errorf(KindInvalidArgument, "send", "the compressed body must be inflated within maxInflatedDataSize, because %v: %v", older, err)
@@ -38,7 +38,8 @@ func (c *Conn) HasOlderNodes() bool {
 	return older != nil && older(true) != nil
 }
 
-// raisePayloadLevel records in the log that all nodes read store.PayloadVersion. older says why they may not.
+// raisePayloadLevel records in the log that all nodes read store.PayloadVersion. If a node may be
+// unable to, it records nothing and returns the reason as older.
 func (r *master) raisePayloadLevel(ctx context.Context) (older, err error) {
 	raised := r.cfg.Store.Level() >= store.PayloadVersion
 	if r.cfg.OlderPayloads != nil {

@@ -5,11 +5,10 @@ import "github.com/quorate/quorate/message"
 // stamps reports whether stamp may change a message.
 func (cfg *Config) stamps() bool { return cfg.Stamp.On || cfg.Force != AsSent || cfg.Policies.stamps() }
 
-// stamp gives m as the broker takes it: its times corrected as ActiveMQ's
-// timeStampingBrokerPlugin does, its persistence as the broker forces it. m
-// itself does not change. A message without a time was sent so on purpose and
-// keeps it so; a dead letter keeps its times, and so does a message from another
-// broker unless Stamp.Network is set.
+// stamp returns a copy of m with the configured delivery mode, and with its times corrected as by
+// ActiveMQ's timeStampingBrokerPlugin. A message without a timestamp is not corrected, because its
+// sender disabled timestamps. Neither is a dead letter, or a message from another broker unless
+// Stamp.Network is set.
 func (r *master) stamp(m *message.Message) *message.Message {
 	c := *m
 	switch r.cfg.Force {
@@ -30,7 +29,7 @@ func (r *master) stamp(m *message.Message) *message.Message {
 	return &c
 }
 
-// times sets the time of sending to now, and moves the expiration with it.
+// times sets the timestamp to now, and moves the expiration accordingly.
 func (s *Stamp) times(m *message.Message, now int64) {
 	life := s.ZeroTTL.Milliseconds()
 	if m.Expiration > 0 {

@@ -16,10 +16,10 @@ func TestStamp(t *testing.T) {
 		wantSent, wantEx int64
 	}{
 		{"a time to live is kept", Stamp{}, 10, 110, now, now + 100},
-		{"a message of the future", Stamp{}, 2_000_000, 2_000_100, now, now + 100},
+		{"a timestamp in the future", Stamp{}, 2_000_000, 2_000_100, now, now + 100},
 		{"no time to live", Stamp{}, 10, 0, now, 0},
-		{"… gets one", Stamp{ZeroTTL: time.Second}, 10, 0, now, now + 1000},
-		{"… which is bounded", Stamp{ZeroTTL: time.Minute, MaxTTL: time.Second}, 10, 0, now, now + 1000},
+		{"ZeroTTL adds a time to live", Stamp{ZeroTTL: time.Second}, 10, 0, now, now + 1000},
+		{"MaxTTL limits ZeroTTL", Stamp{ZeroTTL: time.Minute, MaxTTL: time.Second}, 10, 0, now, now + 1000},
 		{"a ceiling", Stamp{MaxTTL: time.Second}, 10, 60_010, now, now + 1000},
 		{"below the ceiling", Stamp{MaxTTL: time.Hour}, 10, 60_010, now, now + 60_000},
 		{"future only: later", Stamp{FutureOnly: true}, 10, 110, now, now + 100},

@@ -9,72 +9,72 @@ import (
 )
 
 const (
-	// leaseRetry is how often a shard asks whether it may deliver again.
+	// leaseRetry is how often a shard without the lease checks the lease again.
 	leaseRetry = 10 * time.Millisecond
-	// loadRetry is how long it waits after a page that could not be read.
+	// loadRetry is the delay before a failed read is retried.
 	loadRetry = 500 * time.Millisecond
-	// roundEvents is how many events a shard handles before it dispatches.
+	// roundEvents is the maximum number of events that a shard handles between two dispatches.
 	roundEvents = 512
 )
 
 type eventKind uint8
 
 const (
-	evArrive   eventKind = iota // a message is in the store
-	evVolatile                  // a message that is not stored, for one mailbox
-	evPublish                   // a message for live subscriptions to a topic
-	evAck                       // entries are acknowledged by consumer
-	evExtend                    // … not yet, but consumer has room for as many more
-	evResume                    // … not after all
+	evArrive   eventKind = iota // a message was stored
+	evVolatile                  // a non-persistent message for one mailbox
+	evPublish                   // a message for non-durable topic subscriptions
+	evAck                       // consumer has acknowledged entries
+	evExtend                    // consumer keeps entries, and regains their credit
+	evResume                    // the acknowledgement of entries was rolled back
 	evSettle                    // entries have left the queue
-	evReturn                    // consumer gives entries back
-	evReject                    // consumer makes entries dead
+	evReturn                    // consumer returns entries to the queue
+	evReject                    // consumer rejects entries, which are dead-lettered
 	evExpire                    // consumer found entries expired
-	evRetry                     // consumer tries entries again by itself
+	evRetry                     // consumer retries entries by itself
 	evLoaded                    // a page was read
-	evFunc                      // call
+	evFunc                      // run call
 )
 
-// An event is something that a shard is told.
+// An event is a message to a shard.
 type event struct {
 	kind        eventKind
 	box         *mailbox
-	sources     []*source // whose subscriptions a message is published to
-	from        *Conn     // who published
+	sources     []*source // the subscriptions that receive a published message
+	from        *Conn     // the connection that caused the event
 	msg         *message.Message
-	bare        bool // msg is without its body, which is in the store
+	bare        bool // msg has no body; the body is in the store
 	seq         uint64
-	failed      uint32 // deliveries of msg in vain, elsewhere
-	bytes       int64  // given back to the admission when handled
+	failed      uint32 // failed deliveries of msg before it arrived
+	bytes       int64  // in-flight bytes to release after the event is handled
 	consumer    *queue.Consumer
 	entries     []*queue.Entry
-	why         queue.Reason // of evReturn
-	note        string       // of evReject and evSettle
-	reason      Reason       // of evSettle
-	publication *publication // of evPublish; nil: nobody needs to know whether a subscription selects msg
+	why         queue.Reason // for evReturn
+	note        string       // for evReject and evSettle
+	reason      Reason       // for evSettle
+	publication *publication // for evPublish; nil if it does not matter whether a subscription selects msg
 	page        *page
 	call        func()
 }
 
-// A shard is the event loop of some of the mailboxes: the only goroutine that
-// touches their machines.
+// A shard is the event loop for a subset of the mailboxes. It is the only goroutine that uses their
+// machines.
 type shard struct {
 	r      *master
 	inbox  inbox[event]
 	loader loader
 
-	boxes     map[*mailbox]struct{} // those with a machine
+	boxes     map[*mailbox]struct{} // the mailboxes that have a machine
 	dirty     []*mailbox
 	effects   []queue.Effect
-	batch     store.Batch // of the round's counts
-	bytes     int         // of all machines
-	lowMemory bool        // bytes is above the shard's part of the memory limit
-	paused    bool        // not leased: nothing is dispatched
-	failed    []*page     // to be asked for again
+	batch     store.Batch // delivery counts to log at the end of the round
+	bytes     int         // memory of all machines
+	lowMemory bool        // bytes exceeds the shard's share of the memory limit
+	paused    bool        // the node has no lease, so nothing is dispatched
+	failed    []*page     // failed reads to retry
 	moves     dlqMoves
 	alarms    alarms
-	time      int64      // when it last looked at the clock, in milliseconds since 1970
-	unscanned []*mailbox // with messages that may expire, to be looked at once
+	time      int64      // last reading of the clock, in milliseconds since 1970
+	unscanned []*mailbox // mailboxes with messages from earlier masters that need one expiry scan
 }
 
 func newShard(r *master) *shard {
@@ -128,7 +128,7 @@ func (s *shard) run() {
 	}
 }
 
-// patience is how long to wait before what was not possible is tried again.
+// retryDelay returns the delay before the shard retries a lease check or a failed operation.
 func (s *shard) retryDelay() time.Duration {
 	if s.paused {
 		return leaseRetry
@@ -213,15 +213,15 @@ func (s *shard) acknowledge(ev *event) {
 	}
 }
 
-// consumed tells of a message that was acknowledged.
+// consumed emits MessageConsumed for an acknowledged message.
 func (s *shard) consumed(box *mailbox, e *queue.Entry) {
 	if m, ok := e.Value.(*message.Message); ok && e.State() != queue.Gone {
 		s.r.observe(Event{Kind: MessageConsumed, Destination: box.destination(m), Message: m})
 	}
 }
 
-// settle takes a message that has left out of its machine. A non-persistent message is
-// counted here. A stored message was counted when the log applied its removal.
+// settle removes a message that has exited from its machine. A non-persistent message is counted
+// here. A stored message was counted when the log applied its removal.
 func (s *shard) settle(x *exit) {
 	box, e := x.box, x.entry
 	if e.State() == queue.Gone {
@@ -249,14 +249,14 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *Conn) {
 	}
 	box.stats.volatile.Add(1)
 	box.countEnqueued()
-	if !box.isTopicSubscriber() { // a topic records one event for all its live subscriptions
+	if !box.isTopicSubscriber() { // a topic records one event for all its non-durable subscriptions
 		s.r.trace.enqueued(box, m, 0, from)
 	}
 	box.open().ArriveVolatile(box.entry(m, 0))
 	s.mark(box)
 }
 
-// mark makes the next dispatch look at a mailbox.
+// mark includes a mailbox in the next dispatch.
 func (s *shard) mark(box *mailbox) {
 	if !box.dirty {
 		box.dirty = true
@@ -264,7 +264,8 @@ func (s *shard) mark(box *mailbox) {
 	}
 }
 
-// dispatch lets the machines that something happened to act, if this node may.
+// dispatch runs the machines of the marked mailboxes. It delivers messages only while this node
+// holds the lease.
 func (s *shard) dispatch() {
 	if len(s.dirty) == 0 {
 		s.paused = false
@@ -298,7 +299,7 @@ func (s *shard) dispatch() {
 	s.checkMemory()
 }
 
-// act lets a machine do what there is to do.
+// act runs one machine: it expires, trims and dispatches messages, and sets the next alarm.
 func (s *shard) act(box *mailbox, now int64) {
 	m := box.machine
 	if box.policy.Replay {
@@ -320,7 +321,7 @@ func (s *shard) act(box *mailbox, now int64) {
 	s.alarms.at(box, earliest(m.Due(), box.expiry, box.held.until, box.nextPull(), box.replayAt(now)))
 }
 
-// earliest gives the first of some times, of which 0 is none.
+// earliest returns the smallest non-zero time, or 0 if there is none.
 func earliest(times ...int64) int64 {
 	first := int64(0)
 	for _, t := range times {
@@ -331,7 +332,7 @@ func earliest(times ...int64) int64 {
 	return first
 }
 
-// ring looks at the mailboxes whose time has come.
+// fireAlarms marks the mailboxes whose alarms are due.
 func (s *shard) fireAlarms() {
 	now := s.now()
 	for box := s.alarms.due(now); box != nil; box = s.alarms.due(now) {
@@ -339,7 +340,7 @@ func (s *shard) fireAlarms() {
 	}
 }
 
-// perform does what a machine asks for.
+// perform executes the pending effects of a machine.
 func (s *shard) perform(box *mailbox) {
 	s.effects = box.machine.Take(s.effects)
 	delays := false
@@ -390,14 +391,14 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	case advise.Consumed: // the advisory needs the message
 		d.kilobytes = uint32(e.Size >> 10)
 	case !e.Volatile:
-		e.Value = nil // the store has it
+		e.Value = nil // the store has the message
 	case box.machine.ShouldOffload(e):
 		s.offload(box, e, m)
 	}
 	s.r.trace.delivered(d, m) // before the push, which may lead to an acknowledgement at once
 	if !sub.push(d) {
 		d.Written()
-		return // the consumer's removal is on its way, and gives e back
+		return // the pending removal of the consumer requeues e
 	}
 	if advise.Dispatched {
 		s.r.observe(Event{Kind: MessageDispatched, Destination: d.Destination, Conn: sub.conn, Consumer: sub, Message: m})
@@ -410,8 +411,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	}
 }
 
-// discarded follows the loss of a message that a topic's subscription had too
-// many of.
+// discarded counts a message that a topic subscription dropped at its pending limit.
 func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 	(&exit{box: box, reason: ReasonSlowSubscriber, entry: f.Entry, msg: f.Entry.Value.(*message.Message)}).countVolatile(1)
 	box.stats.discarded.Add(1)
@@ -425,7 +425,7 @@ func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 	f.Entry.Value = nil
 }
 
-// flush logs the dead letters and the counts that changed.
+// flush logs the pending moves and the changed delivery counts.
 func (s *shard) flush() {
 	s.moves.propose(s)
 	s.flushCounts()

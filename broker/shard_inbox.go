@@ -2,9 +2,9 @@ package broker
 
 import "sync"
 
-// An inbox hands values from many goroutines to one, in order, without ever
-// blocking the senders: who fills it is bounded otherwise (by bytes in flight,
-// prefetch, one page a mailbox).
+// An inbox passes values from many goroutines to one, in order. It has no size limit and never
+// blocks a sender. Each sender has a limit of its own: the bytes in flight, the prefetch, or one
+// page per mailbox.
 type inbox[T any] struct {
 	mu    sync.Mutex
 	items []T
@@ -26,7 +26,7 @@ func (b *inbox[T]) post(v T) {
 	}
 }
 
-// take gives what was posted and keeps spare for the next ones.
+// take returns the posted values, and reuses spare as the buffer for the next ones.
 func (b *inbox[T]) take(spare []T) []T {
 	b.mu.Lock()
 	defer b.mu.Unlock()

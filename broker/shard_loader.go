@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	scanBatch = 512                  // headers that a scan reads at once
-	scanBytes = 1 << 20              // bytes of them
-	scanTime  = 5 * time.Millisecond // after which a scan answers with what it has
+	scanBatch = 512                  // headers per read of a scan
+	scanBytes = 1 << 20              // bytes per read of a scan
+	scanTime  = 5 * time.Millisecond // a scan returns its partial result after this time
 )
 
 // A loader reads pages for one shard, so that the shard never waits for the
@@ -23,25 +23,25 @@ type loader struct {
 	unwritten unwrittenMessages
 }
 
-// A request is something to be read, or something for the spill.
+// A request is a read or a spill operation for the loader.
 type request struct {
 	box   *mailbox
 	query *queue.Query
-	then  func(*page)  // of a browser or a burial; nil: the machine's
-	retry bool         // then is to have the page: one that cannot be read is asked for again
-	key   spillKey     // of the spill
-	keep  bool         // what is read from the spill stays there
-	spill *queue.Entry // to be written there
-	drop  bool         // the list is not wanted any more
+	then  func(*page)  // receives the page for a browser or a move; if nil, the machine receives it
+	retry bool         // retry a failed read instead of passing the error to then
+	key   spillKey     // the spill list
+	keep  bool         // do not remove the messages that are read from the spill
+	spill *queue.Entry // entry to append to the spill list
+	drop  bool         // delete the spill list
 	erase *queue.Entry // to be removed from the list; only its Place is read
 }
 
-// A page is what was read.
+// A page is the result of a read request.
 type page struct {
 	request
 	entries []*queue.Entry
-	last    queue.Place // up to which everything was looked at
-	end     bool        // there is no more behind it
+	last    queue.Place // all messages up to this place were scanned
+	end     bool        // no messages follow last
 	err     error
 	bytes   int
 	scanned int
@@ -101,13 +101,13 @@ func (l *loader) serve(q *request) {
 	l.s.inbox.post(event{kind: evLoaded, box: p.box, page: p})
 }
 
-// full reports whether a page has what was asked for.
+// full reports whether the page has reached a limit of its query.
 func (p *page) full() bool {
 	q := p.query
 	return len(p.entries) >= q.N || p.bytes >= q.Bytes || q.Look > 0 && p.scanned >= q.Look
 }
 
-// next gives how many messages to read at once, and of how many bytes.
+// next returns the limits for the next read, in messages and bytes.
 func (p *page) next() (n, bytes int) {
 	q := p.query
 	if q.Match == nil {
@@ -121,9 +121,9 @@ func (p *page) take(e *queue.Entry) {
 	p.bytes += e.Size
 }
 
-// stored reads until the page is full or the queue ends. The store's limit
-// counts headers, ours counts what is held. A scan decides on headers, and reads
-// the bodies of what matches.
+// stored reads from the store until the page is full or the queue ends. The store's byte limit
+// counts headers only, while the page's limit includes bodies. A scan selects by header, and reads
+// the bodies of the matching messages.
 func (l *loader) stored(p *page) error {
 	st := l.s.r.cfg.Store
 	began := time.Now()
@@ -152,7 +152,7 @@ func (l *loader) stored(p *page) error {
 	return nil
 }
 
-// consider takes one message into the page if it is wanted there.
+// consider adds a stored message to the page if it matches the query.
 func (l *loader) consider(p *page, st *store.Stored) error {
 	if text := p.query.Text; text != nil && !bytes.Contains(st.Header, text) {
 		p.last = queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}
@@ -166,7 +166,7 @@ func (l *loader) consider(p *page, st *store.Stored) error {
 	p.last = e.Place
 	p.scanned++
 	if st.Locked && p.then == nil {
-		return nil // only browsers see it
+		return nil // only browsers see locked messages
 	}
 	e.Missing = int(st.BodySize)
 	if p.query.Match != nil && !p.query.Match(e) {
@@ -175,14 +175,14 @@ func (l *loader) consider(p *page, st *store.Stored) error {
 	if e.Bare = p.query.Header && st.BodySize > 0; !p.query.Header {
 		e.Missing = 0
 		if ok, err := l.body(p.box, e, st); !ok || err != nil {
-			return err // or it was consumed since the page was read
+			return err // nil if the message was consumed after its header was read
 		}
 	}
 	p.take(e)
 	return nil
 }
 
-// at reads the messages at the places wanted. Neighbours are read together.
+// readAt reads the stored messages at the places of want. Adjacent messages are read together.
 func (l *loader) readAt(p *page, want []*queue.Entry) error {
 	for len(want) > 0 {
 		list, err := l.s.r.cfg.Store.Load(p.box.id, posBefore(want[0].Place), len(want), scanBytes)
@@ -192,7 +192,7 @@ func (l *loader) readAt(p *page, want []*queue.Entry) error {
 		for i := range list {
 			st := &list[i]
 			for len(want) > 0 && storePos(want[0].Place).Less(st.Pos) {
-				want = want[1:] // not there any more
+				want = want[1:] // the message is no longer in the store
 			}
 			if len(want) == 0 || storePos(want[0].Place) != st.Pos {
 				break
@@ -215,19 +215,21 @@ func (l *loader) readAt(p *page, want []*queue.Entry) error {
 	return nil
 }
 
-// place gives the position in the store that p is at or behind.
+// storePos returns the store position of p. For a non-persistent message, that is the position that
+// precedes it.
 func storePos(p queue.Place) store.Pos {
 	return store.Pos{Lane: store.Lane(p.Lane), Seq: store.Seq(p.Seq)}
 }
 
-// before gives a position behind which p's message is the first in the store.
+// posBefore returns the position to pass to Store.Load so that the message at p is the first
+// result.
 func posBefore(p queue.Place) store.Pos {
 	pos := storePos(p)
 	pos.Seq--
 	return pos
 }
 
-// entry makes the entry of a stored message, its body missing.
+// entry creates the entry for a stored message, without its body.
 func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 	m, err := message.DecodeHeader(st.Header)
 	if err != nil {
@@ -242,7 +244,7 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 	return e, nil
 }
 
-// body adds the body. It reports false if the message is not there any more.
+// body loads the body of an entry. It reports false if the message is no longer in the store.
 func (l *loader) body(box *mailbox, e *queue.Entry, st *store.Stored) (bool, error) {
 	if st.BodySize == 0 {
 		return true, nil
@@ -256,10 +258,10 @@ func (l *loader) body(box *mailbox, e *queue.Entry, st *store.Stored) (bool, err
 	return true, nil
 }
 
-// loaded hands a page to who asked for it.
+// loaded passes a page to its requester.
 func (s *shard) loaded(box *mailbox, p *page) {
 	if p.err != nil && s.r.ctx.Err() == nil {
-		s.r.cfg.Logger.Error("cannot read pending messages", "destination", box.dest.String(), "err", p.err)
+		s.r.cfg.Logger.Error("Cannot read pending messages", "destination", box.dest.String(), "err", p.err)
 	}
 	if p.lost > 0 && p.key == box.spill { // otherwise a purge or deletion has counted them
 		(&exit{box: box, reason: ReasonSpillLost}).countVolatile(p.lost)
@@ -274,8 +276,7 @@ func (s *shard) loaded(box *mailbox, p *page) {
 	}
 }
 
-// again lets the machines ask again for the pages that could not be read, and
-// logs the dead letters that were refused.
+// retryFailed retries the page reads that failed and the moves that the log refused.
 func (s *shard) retryFailed() {
 	for _, p := range s.failed {
 		if p.box.deleted.Load() {

@@ -11,61 +11,61 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A mailbox is what one queue machine serves: a queue, a durable subscription,
-// a temporary queue, or what one live subscription to a topic has not got yet.
+// A mailbox is the in-memory state of a queue, a durable subscription, a temporary queue, or the
+// pending messages of a non-durable topic subscription. Each mailbox has at most one queue.Machine.
 type mailbox struct {
-	id       store.QueueID // 0: nothing of it is in the store
-	name     string        // of the queue, or a unique one
+	id       store.QueueID // 0 if the mailbox is not in the store
+	name     string        // the queue name, or a unique name for a subscription
 	dest     message.Destination
-	durable  *store.Subscription // of a durable subscription
-	wildcard bool                // of a durable subscription to all topics that match its name
-	owner    *Conn               // of a temporary queue
+	durable  *store.Subscription // set for a durable subscription
+	wildcard bool                // the durable subscription has a pattern or a list of topics
+	owner    *Conn               // set for a temporary queue
 	policy   *Policy
 	shard    *shard
 	stats    counters
 	ledger   ledger
 	label    *traceLabel               // nil: its messages are not traced
-	removed  atomic.Bool               // it has ended: nothing is sent to it any more
-	deleted  atomic.Bool               // its shard knows so
-	active   atomic.Bool               // a durable subscription has its consumer
-	shared   sharedConsumers           // or several
-	selector *selector.Selector        // of a durable subscription
-	sources  atomic.Pointer[[]*source] // who consumes
-	gate     gate                      // who waits for room
+	removed  atomic.Bool               // the mailbox has left the registry and accepts no more sends
+	deleted  atomic.Bool               // the shard has processed the removal
+	active   atomic.Bool               // the durable subscription has a consumer
+	shared   sharedConsumers           // the consumers of a shared subscription
+	selector *selector.Selector        // selector of a durable subscription
+	sources  atomic.Pointer[[]*source] // the consumers
+	gate     gate                      // wakes the senders that wait for space
 	lastUse  lastUse
 	base     atomic.Int32                  // see baseLane
-	dlqCache atomic.Pointer[bool]          // see grave
-	retained *retainedStore                // what comes here is kept there, and delivered to nobody
-	deletion atomic.Pointer[chan struct{}] // of a queue that is being deleted: closed when that has ended
+	dlqCache atomic.Pointer[bool]          // cached result of isDLQ
+	retained *retainedStore                // set for the mailbox of the retained message store, which delivers nothing
+	deletion atomic.Pointer[chan struct{}] // set while the queue is being deleted; the channel is closed when the outcome is known
 
 	charge        charge
-	sourcesMu     sync.Mutex   // held while links is replaced
-	closedSources atomic.Int32 // links that have left and are still in the list
+	sourcesMu     sync.Mutex   // held while sources is replaced
+	closedSources atomic.Int32 // number of closed sources that are still in the list
 
 	backfilled chan struct{} // closed when the backfill has ended; nil if there was none
 
-	topicLedger *ledger // of the topic, for a subscription to exactly one topic; otherwise nil
+	topicLedger *ledger // the topic's ledger, for a subscription to exactly one topic; otherwise nil
 
-	// What follows is the shard's own.
+	// Only the shard uses the following fields.
 	machine         *queue.Machine
-	tail            uint64 // last Seq that arrived, as events tell it: the store may be ahead
+	tail            uint64 // highest Seq in an arrival event; the store may be ahead
 	dirty           bool
 	lowMemory       bool
-	bytes           int // of the machine, as last counted in the shard's sum
+	bytes           int // memory of the machine, as last added to shard.bytes
 	browsers        []*browser
 	spill           spillKey // 0: nothing was spilled
 	offloaded       spillKey // the list of delivered non-persistent messages; see shard.offload
-	alarm           int64    // when it is to be looked at though nothing happens
-	alarmAt         int      // its place among the alarms, from 1; 0: none
-	expiry          int64    // when what has expired is looked for
+	alarm           int64    // time of the next dispatch without an event
+	alarmAt         int      // index in the alarm heap plus 1; 0: no alarm
+	expiry          int64    // time of the next expiry scan
 	pulls           []pullWaiter
 	held            heldMessages
-	remoteOnlySince int64     // since when nobody consumes but other brokers, see replay; 0: somebody does
-	pendingMoves    int       // messages that are dead and not yet gone
-	deferred        []request // pages to be read when fewer are dying
+	remoteOnlySince int64     // since when only other brokers consume, see replay; 0 while there is a local consumer
+	pendingMoves    int       // messages whose move out of the mailbox has not completed
+	deferred        []request // page reads that wait until pendingMoves has dropped
 
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
-	omitsClient    atomic.Pointer[string] // likewise, for a queue
+	omitsClient    atomic.Pointer[string] // the same, for a queue
 }
 
 func (b *mailbox) limits() queue.Limits {
@@ -94,12 +94,13 @@ func (b *mailbox) limits() queue.Limits {
 		l.Pending = math.MaxInt
 	}
 	if b.isDLQ() {
-		l.MaxRedeliveries = -1 // a dead letter has nowhere to go
+		l.MaxRedeliveries = -1 // a dead letter queue has no further queue to move messages to
 	}
 	return l
 }
 
-// topicLimits says what a live subscription to a topic may have waiting.
+// topicLimits sets the pending message limit and the eviction strategy of a non-durable topic
+// subscription.
 func (b *mailbox) topicLimits(l *queue.Limits) {
 	p := b.policy
 	l.MaxWaiting = p.PendingLimit
@@ -108,7 +109,7 @@ func (b *mailbox) topicLimits(l *queue.Limits) {
 		if p.PendingRate > 0 {
 			prefetch := spec.Prefetch
 			if prefetch == 0 {
-				prefetch = p.TopicPrefetch // it begins later
+				prefetch = p.TopicPrefetch // the consumer sets its prefetch later
 			}
 			l.MaxWaiting = int(p.PendingRate * float64(prefetch))
 		}
@@ -133,7 +134,7 @@ func (b *mailbox) topicLimits(l *queue.Limits) {
 	}
 }
 
-// open gives the machine, made from the store if there is none. Called by the shard.
+// open returns the machine, and creates it from the store's state if necessary. The shard calls it.
 func (b *mailbox) open() *queue.Machine {
 	if b.machine == nil {
 		var info store.QueueInfo
@@ -148,7 +149,8 @@ func (b *mailbox) open() *queue.Machine {
 	return b.machine
 }
 
-// end releases a mailbox that has left the directory. Its non-persistent messages leave for the reason.
+// end releases a mailbox that has left the registry. Its non-persistent messages exit with the
+// given reason.
 func (b *mailbox) end(reason Reason) {
 	b.removed.Store(true)
 	b.shard.inbox.post(event{kind: evFunc, call: func() {

@@ -2,7 +2,7 @@ package broker
 
 import "slices"
 
-// account keeps the sum of bytes in memory.
+// account updates the memory usage of a mailbox, its shard and the broker.
 func (s *shard) account(box *mailbox) {
 	n := box.machine.Bytes()
 	s.r.usage.memory.Add(int64(n - box.bytes))
@@ -11,8 +11,8 @@ func (s *shard) account(box *mailbox) {
 	box.stats.memory.Store(int64(n))
 }
 
-// relieve makes all windows small while the shard holds more than its part of
-// the memory limit: what is in the store leaves memory, and what is not spills.
+// checkMemory shrinks the windows of all mailboxes while the shard exceeds its share of the memory
+// limit. Stored messages are then evicted from memory, and non-persistent messages spill.
 func (s *shard) checkMemory() {
 	budget := int(s.r.cfg.Limits.Memory) / len(s.r.shards)
 	switch {
@@ -30,11 +30,11 @@ func (s *shard) checkMemory() {
 	}
 }
 
-// wakeAtOnce bounds how many sleeping mailboxes are looked at in one scan.
+// maxOpensPerScan limits the unscanned mailboxes that one scan opens.
 const maxOpensPerScan = 1000
 
-// sleepers notes the mailboxes that have messages from before this reign: what
-// has expired among them is to be found though nobody consumes.
+// listUnscanned collects the mailboxes that may have messages from earlier masters. Their expired
+// messages must be found even if no consumer attaches.
 func (s *shard) listUnscanned() {
 	d := &s.r.registry
 	d.mu.RLock()
@@ -50,7 +50,7 @@ func (s *shard) listUnscanned() {
 	})
 }
 
-// scan lets go of idle machines, and wakes some of the sleepers.
+// scan releases idle machines, and opens some of the unscanned mailboxes.
 func (s *shard) scan() {
 	for box := range s.boxes {
 		if box.machine.Idle() && !box.dirty && len(box.browsers) == 0 && len(box.pulls) == 0 {
@@ -73,7 +73,8 @@ func (s *shard) scan() {
 	}
 }
 
-// expire looks for what has expired in a mailbox, once in its policy's period, and more often while there is much.
+// expire starts an expiry scan of a mailbox once per ExpirePeriod, and more often while many
+// messages are expired.
 func (s *shard) expire(box *mailbox, now int64) {
 	period := box.policy.ExpirePeriod.Milliseconds()
 	if period <= 0 {
@@ -91,8 +92,8 @@ func (s *shard) expire(box *mailbox, now int64) {
 	}
 }
 
-// excess gives by how many messages and bytes a queue that drops its oldest is
-// above its limits.
+// excess returns the messages and bytes by which a queue with OverflowDropOldest exceeds its
+// limits.
 func (b *mailbox) excess() (n, bytes int) {
 	p := b.policy
 	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
@@ -114,7 +115,7 @@ func (b *mailbox) excess() (n, bytes int) {
 	return n, bytes
 }
 
-// forget drops a mailbox that has ended. Its non-persistent messages leave for the reason.
+// forget releases a mailbox that has ended. Its non-persistent messages exit with the given reason.
 func (s *shard) forget(box *mailbox, reason Reason) {
 	box.deleted.Store(true)
 	(&exit{box: box, reason: reason}).countVolatile(box.stats.volatile.Load())

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// One message in each of many queues without consumers respects the memory limit, and is still delivered.
+// Many queues with one message each and no consumers stay within the memory limit, and all messages
+// are still delivered.
 func TestManyQueuesRespectTheMemoryLimit(t *testing.T) {
 	const limit, queues = 1 << 20, 200
 	body := strings.Repeat("x", 50<<10)

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 )
 
-// A search that ended among expired messages is not the last one for a whole period.
+// If an expiry scan stops among expired messages, the next scan starts early.
 func TestExpiryScanSpeedsUp(t *testing.T) {
 	m := queue.New(queue.Limits{Messages: 8, Bytes: 1000, ExpirePage: 1}, 1000, true)
 	box := &mailbox{machine: m, policy: &Policy{ExpirePeriod: 30 * time.Second}}
@@ -15,20 +15,20 @@ func TestExpiryScanSpeedsUp(t *testing.T) {
 	s.expire(box, 1)
 	s.expire(box, 30_001)
 	if box.expiry != 60_001 {
-		t.Fatalf("the next search is at %d", box.expiry)
+		t.Fatalf("the next scan is at %d", box.expiry)
 	}
 	for seq := uint64(1); !m.Overdue(); seq++ {
 		asked := m.Take(nil)
 		if len(asked) == 0 {
-			t.Fatal("the search ended as if there was nothing more")
+			t.Fatal("the scan ended before the backlog did")
 		}
 		at := queue.Place{Seq: seq}
 		m.Loaded(asked[len(asked)-1].Query, []*queue.Entry{{Place: at, Expires: 1}}, at, false)
 	}
 	if s.expire(box, 30_100); box.expiry != 31_100 {
-		t.Errorf("the next search is at %d, want 31100", box.expiry)
+		t.Errorf("the next scan is at %d, want 31100", box.expiry)
 	}
 	if s.expire(box, 31_100); m.Overdue() {
-		t.Error("nobody searches")
+		t.Error("no new scan was started")
 	}
 }

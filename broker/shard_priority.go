@@ -6,11 +6,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// topPriority is the most urgent priority [JMS 1.1 §3.4.10].
+// topPriority is the highest message priority [JMS 1.1 §3.4.10].
 const topPriority = 9
 
-// lane gives the lane that a message stands in: the most urgent first if the
-// policy has priorities served strictly, else all of them in one.
+// lane returns the lane of a message. With a prioritized policy, each priority has a lane, and the
+// highest priority has lane 0. Otherwise all messages share the base lane.
 func (b *mailbox) lane(m *message.Message) uint8 {
 	if !b.policy.Prioritized {
 		return b.baseLane()
@@ -18,14 +18,15 @@ func (b *mailbox) lane(m *message.Message) uint8 {
 	return topPriority - min(m.Priority, topPriority)
 }
 
-// unknownLane is the base lane of a mailbox that has to look into the store for it.
+// unknownLane marks a base lane that has not been read from the store yet.
 const unknownLane = -1
 
-// baseLane returns the lane of all messages of a mailbox without priorities, the same
-// for the whole reign. It is 0, unless messages wait that came while the mailbox had
-// priorities: then it is the last lane that has some, so that what comes now overtakes
-// none of them. The first call may read from the store, so whoever may wait calls it before a
-// shard does.
+// baseLane returns the lane for all new messages of a mailbox without priorities. It is constant
+// during a term as master. The lane is 0, unless messages are pending from a time when the mailbox
+// had priorities. Then it is the last non-empty lane, so that new messages do not overtake them.
+//
+// The first call may read from the store. Goroutines that may block therefore call baseLane before
+// a shard does.
 func (b *mailbox) baseLane() uint8 {
 	if n := b.base.Load(); n != unknownLane {
 		return uint8(n)
@@ -34,7 +35,7 @@ func (b *mailbox) baseLane() uint8 {
 	for last < topPriority {
 		next, err := b.shard.r.cfg.Store.Load(b.id, store.Pos{Lane: last + 1}, 1, 1)
 		if err != nil {
-			b.shard.r.logFailure(err, "cannot find out in which order messages wait", "destination", b.dest.String())
+			b.shard.r.logFailure(err, "Cannot read the priority order of pending messages", "destination", b.dest.String())
 		}
 		if len(next) == 0 {
 			break
@@ -45,17 +46,16 @@ func (b *mailbox) baseLane() uint8 {
 	return uint8(b.base.Load())
 }
 
-// layered reports whether a message that came earlier may stand behind one that came
-// later.
+// hasPriorityLanes reports whether the queue order can differ from the order of arrival.
 func (b *mailbox) hasPriorityLanes() bool { return b.policy.Prioritized || b.base.Load() != 0 }
 
-// entry makes the entry of a message that was sent in this reign, seq its place
-// in the store or 0.
+// entry creates the entry for a message that was sent to this master. seq is its sequence number in
+// the store, or 0.
 func (b *mailbox) entry(m *message.Message, seq uint64) *queue.Entry {
 	return b.entryAt(queue.Place{Lane: b.lane(m), Seq: seq}, m)
 }
 
-// entryAt makes the entry of a message at a known place.
+// entryAt creates the entry for a message at a known place.
 func (b *mailbox) entryAt(p queue.Place, m *message.Message) *queue.Entry {
 	e := &queue.Entry{Place: p, Size: m.Size(), Expires: m.Expiration, Value: m}
 	if !b.dest.Kind.IsTopic() {

@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// What is sent to a queue whose policy has no priorities any more, or not on this
-// node, comes behind all that waits.
+// After priorities are disabled for a queue, new messages are delivered after all pending ones.
 func TestPrioritiesSwitchedOff(t *testing.T) {
 	for name, spec := range map[string]Spec{
 		"queue":                {Destination: queueNamed("q")},
@@ -29,7 +28,7 @@ func TestPrioritiesSwitchedOff(t *testing.T) {
 				}
 			}
 			prioritized(true)
-			if err := wait(t, r.connect("b").subscribe(spec).Close); err != nil { // a durable one is there from now on
+			if err := wait(t, r.connect("b").subscribe(spec).Close); err != nil { // creates the durable subscription
 				t.Fatal(err)
 			}
 			send(1, 2, 4, persistent)
@@ -53,14 +52,14 @@ func TestPrioritiesSwitchedOff(t *testing.T) {
 			r.failover()
 			for _, b := range r.b.current().registry.boxes() {
 				if lane := b.baseLane(); lane != 0 {
-					t.Errorf("%s goes on in lane %d when it is empty", b.dest, lane)
+					t.Errorf("%s uses lane %d although it was empty, want 0", b.dest, lane)
 				}
 			}
 		})
 	}
 }
 
-// Who browses such a queue sees all of it.
+// A browser sees all messages of a queue whose priorities were disabled.
 func TestBrowseWithPrioritiesSwitchedOff(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Prioritized = true })}

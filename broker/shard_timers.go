@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// alarms are the mailboxes of a shard that have something to do at a time: one
-// timer for all of them.
+// alarms holds the mailboxes of a shard that have a deadline. They share one timer.
 type alarms struct {
 	heap  alarmHeap
 	timer *time.Timer
-	set   int64 // what the timer is set to, 0: it is not running
+	set   int64 // the timer's deadline; 0 if the timer is stopped
 }
 
 type alarmHeap []*mailbox
@@ -35,8 +34,8 @@ func (h *alarmHeap) Pop() any {
 	return b
 }
 
-// at sets when a mailbox is to be looked at, in milliseconds since 1970; 0:
-// only when something happens to it.
+// at sets the time of a mailbox's next dispatch, in milliseconds since 1970. A time of 0 cancels
+// the alarm.
 func (a *alarms) at(box *mailbox, when int64) {
 	if box.alarm == when {
 		return
@@ -52,7 +51,7 @@ func (a *alarms) at(box *mailbox, when int64) {
 	}
 }
 
-// due gives a mailbox whose time has come, nil if there is none.
+// due removes and returns a mailbox whose alarm is due, or nil.
 func (a *alarms) due(now int64) *mailbox {
 	if len(a.heap) == 0 || a.heap[0].alarm > now {
 		return nil
@@ -62,20 +61,21 @@ func (a *alarms) due(now int64) *mailbox {
 	return box
 }
 
-// setBack brings all of them forward by ms.
+// setBack moves all alarms ms milliseconds earlier.
 func (a *alarms) setBack(ms int64) {
 	for _, box := range a.heap {
 		box.alarm -= ms
 	}
-	a.set = -1 // to nothing that can be: it is set anew
+	a.set = -1 // an impossible deadline, so that arm resets the timer
 }
 
-// clockSlack is by how many milliseconds a clock may go back unnoticed: those who
-// keep it right do so in small steps.
+// clockSlack is the largest backward step of the clock that is ignored, in milliseconds. Time
+// synchronization makes such small steps.
 const clockSlack = 500
 
-// now gives the time. What waits for a time to pass does not wait longer because
-// the clock was set back; what expires does so by the clock.
+// now returns the wall time in milliseconds since 1970. If the clock was set back, now moves all
+// delays and timeouts by the same amount, so that they do not get longer. Message expiry follows
+// the wall clock.
 func (s *shard) now() int64 {
 	now := s.r.now()
 	if back := s.time - now; back > clockSlack {
@@ -94,7 +94,7 @@ func (s *shard) now() int64 {
 	return now
 }
 
-// arm sets the timer for the first of them.
+// arm sets the timer to the earliest alarm.
 func (a *alarms) arm(now int64) {
 	first := int64(0)
 	if len(a.heap) > 0 {

@@ -8,8 +8,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A clock that was ahead and is set right again holds nothing up: neither the
-// search for what has expired nor what waits to be redelivered.
+// Setting the clock back delays neither the expiry scan nor a delayed redelivery.
 func TestClockSetBack(t *testing.T) {
 	var ahead atomic.Int64
 	p := policyWith(func(p *Policy) { p.ExpirePeriod, p.RedeliveryDelay = 20*time.Millisecond, 20*time.Millisecond })
@@ -19,7 +18,7 @@ func TestClockSetBack(t *testing.T) {
 	})
 	ahead.Store(int64(time.Hour))
 	a := r.connect("a")
-	a.sends(queueNamed("unused"), 1, 1) // its expiry is looked for from now on
+	a.sends(queueNamed("unused"), 1, 1) // starts the expiry scans of this queue
 	a.sends(queueNamed("failing"), 1, 1)
 	s := a.subscribe(Spec{Destination: queueNamed("failing")})
 	s.Nack(a.expect("1")[0], false, nil, nil)
@@ -34,8 +33,8 @@ func TestClockSetBack(t *testing.T) {
 	}
 }
 
-// What expires behind the window comes whole to who waits for dead letters, at a
-// topic and at a queue.
+// Messages that expire beyond the window reach the consumers of a dead letter topic or queue with
+// their bodies.
 func TestExpiredBeyondTheWindow(t *testing.T) {
 	for dead, individual := range map[message.Destination]bool{topicNamed("ActiveMQ.DLQ.Queue.q"): true, queueNamed("ActiveMQ.DLQ"): false} {
 		t.Run(dead.String(), func(t *testing.T) {
@@ -61,7 +60,8 @@ func TestExpiredBeyondTheWindow(t *testing.T) {
 	}
 }
 
-// … also where somebody chooses among more dead letters than are in memory.
+// Expired messages keep their bodies if the consumer of the dead letter queue has a selector and
+// the queue exceeds its window.
 func TestExpiredBeyondTheWindowWithSelector(t *testing.T) {
 	p := policyWith(func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 2, 20*time.Millisecond })
 	r := newRig(t, func(c *Config) { c.Policies.Default = &Entry{Policy: p} })

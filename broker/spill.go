@@ -8,13 +8,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Spill keeps non-persistent messages on disk that do not fit into memory
-// [S18]: a list for each key, in order of places. It is wiped when the node
-// starts.
+// A Spill stores non-persistent messages on disk when they do not fit into memory [S18]. It has one
+// list for each key, sorted by place. It is cleared when the node starts.
 type Spill interface {
 	Append(key uint64, p store.SpillPlace, header, body []byte) error
-	// Load reads the next n messages behind after, or fewer when they exceed
-	// maxBytes, at least one; none if there are none. They stay in the list.
+	// Load returns up to n messages that follow after. It returns fewer if they exceed maxBytes,
+	// but at least one if any exists. The messages stay in the list.
 	Load(key uint64, after store.SpillPlace, n, maxBytes int) ([]store.Spilled, error)
 	Remove(key uint64, places ...store.SpillPlace) error
 	Drop(key uint64) error
@@ -22,12 +21,12 @@ type Spill interface {
 	Usage() int64 // bytes on disk
 }
 
-// spillKey is the list of a mailbox; 0 is one that does not exist.
+// A spillKey identifies a spill list of a mailbox. 0 means no list.
 type spillKey uint64
 
-// spill has e written to disk by the loader, which also reads: what happens to
-// a list happens in one order. The bytes on their way count as in flight, so
-// that a disk slower than its producers slows them down.
+// spill passes e to the loader, which writes it to disk. The loader also does the reads, so all
+// operations on a list are ordered. The bytes count as in flight until they are written, so a slow
+// disk throttles the producers.
 func (s *shard) spill(box *mailbox, e *queue.Entry) {
 	if box.spill == 0 {
 		box.spill = spillKey(s.r.ids.Add(1))
@@ -35,14 +34,14 @@ func (s *shard) spill(box *mailbox, e *queue.Entry) {
 	s.write(box, box.spill, e)
 }
 
-// write has the loader append e to a list.
+// write asks the loader to append e to a spill list.
 func (s *shard) write(box *mailbox, k spillKey, e *queue.Entry) {
 	s.r.admission.take(int64(e.Size))
-	s.r.usage.temp.left.Add(-int64(e.Size)) // senders must not run far past the limit until the next look
+	s.r.usage.temp.left.Add(-int64(e.Size)) // keeps senders from far exceeding the limit before the next measurement
 	s.loader.inbox.post(request{box: box, key: k, spill: e})
 }
 
-// write spills one message, or keeps it until the spill takes it.
+// write spills one message. If the spill refuses it, the message stays in memory for a retry.
 func (l *loader) write(q *request) {
 	if len(l.unwritten.lists[q.key]) == 0 {
 		err := l.append(q.box, q.key, q.spill)
@@ -50,13 +49,13 @@ func (l *loader) write(q *request) {
 			return
 		}
 		if l.s.r.usage.shouldLog("spill") {
-			l.s.r.cfg.Logger.Error("cannot spill non-persistent messages: they stay in memory until the disk takes them", "destination", q.box.dest.String(), "err", err)
+			l.s.r.cfg.Logger.Error("Cannot spill non-persistent messages; they stay in memory until the disk has space", "destination", q.box.dest.String(), "err", err)
 		}
 	}
 	l.unwritten.add(q.box, q.key, q.spill)
 }
 
-// append hands a message to the spill.
+// append writes a message to the spill.
 func (l *loader) append(box *mailbox, k spillKey, e *queue.Entry) error {
 	m := e.Value.(*message.Message)
 	if err := l.s.r.cfg.Spill.Append(uint64(k), spillPlace(e.Place), m.AppendHeader(nil), m.Body); err != nil {
@@ -73,9 +72,9 @@ func spillPlace(p queue.Place) store.SpillPlace {
 	return store.SpillPlace{Lane: p.Lane, Seq: p.Seq, Sub: p.Sub}
 }
 
-// spilled reads a page of what a mailbox has on disk, and of what the disk has not
-// taken. What is read for the machine leaves both: it would not survive a restart
-// there either.
+// spilled reads a page of a mailbox's spilled messages, including those that are not written yet.
+// Messages that are read for the machine are removed from the spill, because they would not survive
+// a restart there either.
 func (l *loader) spilled(p *page) error {
 	p.end = p.key == 0
 	for !p.full() && !p.end {
@@ -86,7 +85,7 @@ func (l *loader) spilled(p *page) error {
 			if !p.key.offloaded() {
 				p.box.stats.spilled.Add(-lost.Bytes)
 			}
-			l.s.r.cfg.Logger.Error("non-persistent messages are lost", "destination", p.box.dest.String(), "messages", lost.Messages, "err", err)
+			l.s.r.cfg.Logger.Error("Non-persistent messages were lost: they cannot be read from temporary storage", "destination", p.box.dest.String(), "messages", lost.Messages, "err", err)
 			continue
 		}
 		if err != nil {
@@ -109,13 +108,13 @@ func (l *loader) spilled(p *page) error {
 		p.box.stats.spilled.Add(-int64(e.Size))
 	}
 	if err := l.s.r.cfg.Spill.Remove(uint64(p.key), places...); err != nil {
-		l.s.r.cfg.Logger.Warn("cannot remove spilled messages", "err", err) // the spill is broken, and gives them up
+		l.s.r.cfg.Logger.Warn("Cannot remove spilled messages", "err", err) // the spill is damaged and discards the messages
 	}
 	return nil
 }
 
-// weave looks at the messages that the spill gave and, in their places between them, at
-// those that it did not take. An empty list is the end of the spill.
+// mergeUnwritten adds the messages of list and the unwritten messages to a page, in the order of
+// their places. An empty list marks the end of the spill.
 func (l *loader) mergeUnwritten(p *page, list []store.Spilled) error {
 	look := func(e *queue.Entry) (more bool) {
 		p.last = e.Place
@@ -162,7 +161,7 @@ func unspilled(box *mailbox, r *store.Spilled) (*queue.Entry, error) {
 	return e, nil
 }
 
-// clearSpill drops what a mailbox has on disk.
+// clearSpill deletes the spilled messages of a mailbox.
 func (s *shard) clearSpill(box *mailbox) {
 	if box.spill != 0 {
 		s.loader.inbox.post(request{box: box, key: box.spill, drop: true})
@@ -173,11 +172,11 @@ func (s *shard) clearSpill(box *mailbox) {
 func (l *loader) drop(k spillKey) {
 	l.s.r.admission.release(l.unwritten.drop(k))
 	if err := l.s.r.cfg.Spill.Drop(uint64(k)); err != nil {
-		l.s.r.cfg.Logger.Warn("cannot drop spilled messages", "err", err)
+		l.s.r.cfg.Logger.Warn("Cannot delete spilled messages", "err", err)
 	}
 }
 
-// ignoreMissing turns the error for a message that has gone into none.
+// ignoreMissing returns nil if err means that the message is no longer in the store.
 func ignoreMissing(err error) error {
 	if errors.Is(err, store.ErrNotFound) {
 		return nil

@@ -13,7 +13,7 @@ const offloadedList spillKey = 1 << 62
 
 func (k spillKey) offloaded() bool { return k&offloadedList != 0 }
 
-// list returns the key of the spill list that has a source of the mailbox.
+// list returns the key of the mailbox's spill list for spilled or offloaded messages.
 func (b *mailbox) list(s queue.Source) spillKey {
 	if s == queue.Spilled {
 		return b.spill
@@ -44,7 +44,7 @@ func (l *loader) erase(k spillKey, p queue.Place) {
 		return
 	}
 	if err := l.s.r.cfg.Spill.Remove(uint64(k), spillPlace(p)); err != nil {
-		l.s.r.cfg.Logger.Warn("cannot remove spilled messages", "err", err)
+		l.s.r.cfg.Logger.Warn("Cannot remove spilled messages", "err", err)
 	}
 }
 

@@ -14,8 +14,8 @@ const (
 	offloadCount   = 60   // messages of about 1,000 bytes
 )
 
-// hoard sends non-persistent messages to a consumer that does not acknowledge them, and checks that
-// they leave memory. With mixed, every tenth message is persistent.
+// receiveWithoutAck sends non-persistent messages to a consumer that does not acknowledge them, and
+// checks that they leave memory. With mixed, every tenth message is persistent.
 func receiveWithoutAck(r *rig, d message.Destination, mixed bool) (*client, []*Delivery, []string) {
 	r.t.Helper()
 	c := r.connect("hoarder")
@@ -189,7 +189,8 @@ func TestDequeueCountIncludesEveryExit(t *testing.T) {
 	}
 }
 
-// A selector has to read each returned message. Those that it passes over must leave memory again.
+// A selector has to read each returned message. The messages that it does not match must leave
+// memory again.
 func TestSelectorPassesOverOffloadedMessages(t *testing.T) {
 	const count = 600
 	r, _ := spillRig(t, offloadPending, nil)

@@ -8,19 +8,19 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// withheldRetry is how often the spill is offered again what it did not take.
+// spillRetry is the time between two attempts to write messages that the spill has refused.
 const spillRetry = 200 * time.Millisecond
 
-// withheld are messages that the spill did not take, most likely because its disk is
-// full. They are confirmed, so they stay in memory until the disk takes them or
-// somebody consumes them. They count as in flight for as long, which holds senders
-// back. Each list is in the order of places. It belongs to a loader.
+// unwrittenMessages holds the messages that the spill has refused, usually because its disk is
+// full. They are already confirmed, so they stay in memory until they are written or consumed.
+// Until then they count as in flight, which throttles the senders. Each list is sorted by place.
+// Only the loader uses the lists.
 type unwrittenMessages struct {
 	lists map[spillKey][]unwrittenMessage
-	timer *time.Timer // runs while there are any
+	timer *time.Timer // runs while any list is non-empty
 }
 
-// A withholding is one of them.
+// An unwrittenMessage is one message that the spill has refused.
 type unwrittenMessage struct {
 	box   *mailbox
 	entry *queue.Entry
@@ -32,7 +32,7 @@ func (w *unwrittenMessages) init() {
 	w.timer.Stop()
 }
 
-// fresh returns the message as one that was read.
+// newEntry returns a new entry for the message, as if it had been read from the spill.
 func (w unwrittenMessage) newEntry() *queue.Entry {
 	e := w.box.entryAt(w.entry.Place, w.entry.Value.(*message.Message))
 	e.Volatile = true
@@ -47,12 +47,13 @@ func (w *unwrittenMessages) add(box *mailbox, k spillKey, e *queue.Entry) {
 	w.lists[k] = slices.Insert(w.lists[k], i, unwrittenMessage{box, e})
 }
 
-// find returns where a place is in a list, or would be.
+// find returns the index at which a place is or would be in a list, and reports whether it is
+// present.
 func (w *unwrittenMessages) find(k spillKey, p queue.Place) (int, bool) {
 	return slices.BinarySearchFunc(w.lists[k], p, func(w unwrittenMessage, p queue.Place) int { return w.entry.Place.Compare(p) })
 }
 
-// between returns those behind a place and before next, which may be nil.
+// between returns the messages after a place and before next. next may be nil.
 func (w *unwrittenMessages) between(k spillKey, after queue.Place, next *queue.Entry) []unwrittenMessage {
 	list := w.lists[k]
 	to := len(list)
@@ -66,7 +67,7 @@ func (w *unwrittenMessages) between(k spillKey, after queue.Place, next *queue.E
 	return list[min(from, to):to]
 }
 
-// remove forgets a message, and reports whether it was there.
+// remove removes a message, and reports whether it was present.
 func (w *unwrittenMessages) remove(k spillKey, p queue.Place) bool {
 	i, found := w.find(k, p)
 	if found {
@@ -81,7 +82,7 @@ func (w *unwrittenMessages) cut(k spillKey, from, to int) {
 	}
 }
 
-// drop forgets a list and returns how many bytes it had.
+// drop removes a list and returns its size in bytes.
 func (w *unwrittenMessages) drop(k spillKey) (bytes int64) {
 	for _, h := range w.lists[k] {
 		bytes += int64(h.entry.Size)
@@ -90,7 +91,7 @@ func (w *unwrittenMessages) drop(k spillKey) (bytes int64) {
 	return bytes
 }
 
-// offer hands what was withheld to the spill again.
+// retrySpill tries again to write the unwritten messages to the spill.
 func (l *loader) retrySpill() {
 	for k, list := range l.unwritten.lists {
 		for i, h := range list {

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A pickySpill takes nothing while it is full.
+// A fillableSpill refuses all writes while full is set.
 type fillableSpill struct {
 	*store.Spill
 	full atomic.Bool
@@ -25,7 +25,7 @@ func (s *fillableSpill) Append(key uint64, p store.SpillPlace, header, body []by
 	return s.Spill.Append(key, p, header, body)
 }
 
-// spilling gives a broker whose mailboxes hold pending bytes in memory, and a spill.
+// spillRig returns a broker whose mailboxes keep pending bytes in memory, and its spill.
 func spillRig(t *testing.T, pending int, change func(*Config)) (*rig, *fillableSpill) {
 	t.Helper()
 	disk, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
@@ -49,8 +49,8 @@ func spillRig(t *testing.T, pending int, change func(*Config)) (*rig, *fillableS
 	return r, spill
 }
 
-// takes consumes what a client has got, one after the other, and returns how many there
-// were and in which order they came.
+// drain acknowledges deliveries one at a time until no more arrive, and returns their bodies in
+// order.
 func (o *client) drain(r *rig) (bodies []string) {
 	for r.quiet(); len(o.got) > 0; r.quiet() {
 		d := <-o.got
@@ -64,10 +64,10 @@ func numbered(d message.Destination, n int) *message.Message {
 	return volatileMessage(d, fmt.Sprintf("%-1000d", n))
 }
 
-// What the spill does not take stays in memory, in its place: before and behind what the
-// spill has, and before a persistent message that came later.
+// Messages that the spill refuses stay in memory. They keep their order relative to spilled
+// messages and to a later persistent message.
 func TestSpillIsFullForAWhile(t *testing.T) {
-	for name, freed := range map[string]bool{"there is room again": true, "it stays full": false} {
+	for name, freed := range map[string]bool{"space is freed": true, "the spill stays full": false} {
 		t.Run(name, func(t *testing.T) {
 			r, spill := spillRig(t, 4000, nil)
 			a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
@@ -84,7 +84,7 @@ func TestSpillIsFullForAWhile(t *testing.T) {
 				spill.full.Store(false)
 				r.until("the spill has everything", func() bool { return r.b.Usage().InFlight == 0 })
 			} else if r.b.Usage().InFlight == 0 {
-				t.Error("senders do not feel that messages stay in memory")
+				t.Error("unwritten messages do not count as in flight")
 			}
 			b.subscribe(Spec{Destination: q, Prefetch: 1})
 			got := b.drain(r)
@@ -103,8 +103,8 @@ func TestSpillIsFullForAWhile(t *testing.T) {
 	}
 }
 
-// Messages that the spill does not take hold up senders. Who consumes them in transactions makes
-// room, and does not wait behind the senders.
+// Messages that the spill refuses block the senders. A consumer's commits free space, and are not
+// queued behind the blocked senders.
 func TestCommitUnblocksSenders(t *testing.T) {
 	r, spill := spillRig(t, 4000, func(c *Config) { c.Limits.InFlight = 20_000 })
 	a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
@@ -143,7 +143,8 @@ func TestCommitUnblocksSenders(t *testing.T) {
 	}
 }
 
-// A subscriber whose messages the spill refused once gets all that follow.
+// After the spill has refused messages of a subscriber, the subscriber still receives all later
+// messages.
 func TestSubscriberAfterAFullSpill(t *testing.T) {
 	r, spill := spillRig(t, 4000, nil)
 	a, b, topic := r.connect("a"), r.connect("b"), topicNamed("t")
@@ -154,7 +155,7 @@ func TestSubscriberAfterAFullSpill(t *testing.T) {
 		a.send(numbered(topic, i), nil)
 	}
 	if n := len(b.drain(r)); n < 100 {
-		t.Errorf("%d messages, 100 may wait", n)
+		t.Errorf("%d messages, want at least the pending limit of 100", n)
 	}
 	for range 2 {
 		for i := range 5 {
@@ -166,7 +167,7 @@ func TestSubscriberAfterAFullSpill(t *testing.T) {
 	}
 }
 
-// What was spilled ends with the reign, also where its owner was just leaving.
+// A failover clears the spill, including the lists of subscriptions that were just closing.
 func TestSpillIsClearedAtFailover(t *testing.T) {
 	r, spill := spillRig(t, 4000, nil)
 	a, topic := r.connect("a"), topicNamed("t")
@@ -193,8 +194,7 @@ func TestSpillIsClearedAtFailover(t *testing.T) {
 	}
 }
 
-// A message counts for each copy that may be spilled, so that few of them are on their
-// way when the spill comes to its limit.
+// Each copy that may be spilled counts as in flight, so the spill exceeds its limit only slightly.
 func TestCopiesAreAdmitted(t *testing.T) {
 	const queues, limit = 50, 100_000
 	r, spill := spillRig(t, 1000, func(c *Config) {
@@ -213,7 +213,7 @@ func TestCopiesAreAdmitted(t *testing.T) {
 		}
 	}
 	r.quiet()
-	if n := spill.Usage(); n > queues/5*limit { // as many as are under way at the time; uncounted copies would be 50 times the limit
+	if n := spill.Usage(); n > queues/5*limit { // allows for the copies in flight; uncounted copies would reach 50 times the limit
 		t.Errorf("%d bytes are in the spill, its limit is %d", n, limit)
 	}
 	for i := range queues {

@@ -11,8 +11,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// counters count what happened to a destination or a connection since the
-// reign began.
+// counters holds the statistics of a destination or a connection since this node became master.
 type counters struct {
 	enqueued    atomic.Uint64 // messages accepted
 	dispatched  atomic.Uint64 // deliveries
@@ -21,20 +20,21 @@ type counters struct {
 	expired     atomic.Uint64
 	dead        atomic.Uint64 // moved to a dead letter queue
 	redelivered atomic.Uint64 // deliveries of messages that may have been delivered before
-	discarded   atomic.Uint64 // messages that a topic's subscriber was too slow for
+	discarded   atomic.Uint64 // messages dropped because a topic subscriber was too slow
 	consumers   atomic.Int64
 	producers   atomic.Int64
 	volatile    atomic.Int64 // pending messages that are not in the store
-	spilled     atomic.Int64 // bytes of those that are on disk
-	memory      atomic.Int64 // bytes of those in memory
-	sizes       summary      // of the messages accepted, in bytes
+	spilled     atomic.Int64 // bytes of non-persistent messages on disk
+	memory      atomic.Int64 // bytes of messages in memory
+	sizes       summary      // sizes of the accepted messages, in bytes
 	waits       summary      // milliseconds from the sending of a message to its delivery
 }
 
-// leastSize is what a message counts for in ActiveMQ's statistics beside its body, in bytes.
+// messageOverhead is the number of bytes that ActiveMQ's statistics add to the body size of a
+// message.
 const messageOverhead = 1024
 
-// accept counts a message that has come.
+// accept counts an incoming message.
 func (c *counters) accept(m *message.Message, bare bool) {
 	c.enqueued.Add(1)
 	if !bare {
@@ -53,7 +53,7 @@ func (c *counters) deliver(d *Delivery, m *message.Message, now int64) {
 	}
 }
 
-// reset begins to count anew. What is there now stays counted.
+// reset clears the cumulative counters. Gauges such as the number of consumers are unchanged.
 func (c *counters) reset() {
 	for _, n := range []*atomic.Uint64{&c.enqueued, &c.dispatched, &c.dequeued, &c.left, &c.expired, &c.dead, &c.redelivered, &c.discarded} {
 		n.Store(0)
@@ -62,13 +62,13 @@ func (c *counters) reset() {
 	c.waits.reset()
 }
 
-// Counts is a look at counters.
+// Counts is a snapshot of the statistics of a destination or a connection.
 type Counts struct {
 	Enqueued, Dispatched, Dequeued, Expired, Dead uint64
-	Redelivered                                   uint64 // of Dispatched, those that may have been delivered before
+	Redelivered                                   uint64 // the part of Dispatched that had the redelivered flag
 	Left                                          uint64 // messages that left a queue or a durable subscription, for any reason
 	Consumers, Producers                          int
-	Sizes                                         Spread // of the messages accepted, in bytes
+	Sizes                                         Spread // sizes of the accepted messages, in bytes
 	Waits                                         Spread // milliseconds from the sending of a message to its delivery
 }
 
@@ -80,21 +80,21 @@ func (c *counters) counts() Counts {
 	}
 }
 
-// DestinationStats tells about a queue, a topic or a durable subscription.
+// DestinationStats describes a queue, a topic or a durable subscription.
 type DestinationStats struct {
 	Destination message.Destination
-	Durable     *store.Subscription // of a durable subscription; not to be changed
-	Active      bool                // a durable subscription has its consumer
-	Pending     uint64              // messages not acknowledged, on disk and in memory
-	Bytes       uint64              // of those in the store
-	Spilled     uint64              // bytes of non-persistent ones on disk
+	Durable     *store.Subscription // set for a durable subscription; read-only
+	Active      bool                // the durable subscription has a consumer
+	Pending     uint64              // unacknowledged messages, on disk and in memory
+	Bytes       uint64              // bytes of the pending messages in the store
+	Spilled     uint64              // bytes of non-persistent messages on disk
 	Paused      bool                // nothing is delivered until Resume
-	InFlight    int                 // deliveries that are not acknowledged
+	InFlight    int                 // unacknowledged deliveries
 	Memory      int64               // bytes of messages in memory
-	DeadLetters bool                // some policy sends them here
-	Policy      *Policy             // that holds; not to be changed
-	Owner       string              // connection of a temporary one
-	Durables    int                 // durable subscriptions to a topic, which are not among Consumers
+	DeadLetters bool                // the queue is the dead letter queue of a policy
+	Policy      *Policy             // the effective policy; read-only
+	Owner       string              // id of the connection that owns a temporary destination
+	Durables    int                 // durable subscriptions of a topic; not included in Consumers
 	Balance     Balance
 	Counts
 }
@@ -108,18 +108,19 @@ func (s *DestinationStats) DequeueCount() uint64 {
 	return s.Left
 }
 
-// ConnStats tells about a connection. Its Enqueued are the messages it sent,
-// its Dispatched and Dequeued those that it received and acknowledged.
+// ConnStats describes a connection. Enqueued counts the messages that the client sent. Dispatched
+// and Dequeued count the messages that it received and acknowledged.
 type ConnStats struct {
 	ConnInfo
 	Since         time.Time
 	Subscriptions int
-	Transactions  int  // that are open
-	Unread        bool // its client does not read what it gets
+	Transactions  int  // open transactions
+	Unread        bool // the client is not reading from its connection
 	Counts
 }
 
-// Destinations gives all destinations, in order of kind and name; nil when not serving.
+// Destinations returns the statistics of all destinations, sorted by kind and name. It returns nil
+// if this node is not the master.
 func (b *Broker) Destinations() []DestinationStats {
 	found := b.Find(nil)
 	if found == nil {
@@ -132,7 +133,7 @@ func (b *Broker) Destinations() []DestinationStats {
 	return out
 }
 
-// Destination gives one of them, but no durable subscription. It reports false if it is not there.
+// Destination returns the statistics of one queue or topic, and reports whether it exists.
 func (b *Broker) Destination(d message.Destination) (DestinationStats, bool) {
 	r := b.current()
 	if r == nil {
@@ -156,7 +157,7 @@ func (b *Broker) Destination(d message.Destination) (DestinationStats, bool) {
 	return DestinationStats{}, false
 }
 
-// find returns a destination that is there: a queue or a topic, or neither.
+// find returns the existing queue or topic for d. Both results are nil if it does not exist.
 func (r *master) find(d message.Destination) (q *mailbox, t *topic) {
 	reg := &r.registry
 	reg.mu.RLock()
@@ -173,7 +174,8 @@ func (r *master) find(d message.Destination) (q *mailbox, t *topic) {
 	return q, t
 }
 
-// inFlight counts the deliveries that are not acknowledged, by the counters of their destination.
+// inFlight counts the unacknowledged deliveries of each destination. The key is the destination's
+// counters.
 func (r *master) inFlight() map[*counters]int {
 	all := map[*counters]int{}
 	for _, c := range r.connections() {
@@ -199,7 +201,7 @@ func (s *Subscription) countHeld(all map[*counters]int) {
 	}
 }
 
-// holds returns how many messages of a mailbox the subscription has.
+// holds returns the number of the subscription's unacknowledged deliveries from a mailbox.
 func (s *Subscription) holds(q *mailbox) (n int) {
 	if s.pool == nil {
 		return s.Outstanding()
@@ -214,8 +216,7 @@ func (s *Subscription) holds(q *mailbox) (n int) {
 	return n
 }
 
-// boxes gives all mailboxes of the directory: queues, temporary ones too, and
-// durable subscriptions.
+// boxes returns the mailboxes of all queues, temporary queues and durable subscriptions.
 func (d *registry) boxes() []*mailbox {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -234,14 +235,14 @@ func (d *registry) boxes() []*mailbox {
 	return all
 }
 
-// allTemps gives all temporary destinations: a *mailbox or a *topic each.
+// allTemps returns all temporary destinations. Each value is a *mailbox or a *topic.
 func (d *registry) allTemps() map[message.Destination]any {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return maps.Clone(d.temps)
 }
 
-// allTopics gives all topics, temporary ones too.
+// allTopics returns all topics, including temporary ones.
 func (d *registry) allTopics() []*topic {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -281,7 +282,7 @@ func (b *mailbox) status(inFlight int) DestinationStats {
 	return s
 }
 
-// counted returns what the broker itself knows of a mailbox, which costs little.
+// counted returns the statistics of a mailbox that are available without the store.
 func (b *mailbox) counted(inFlight int) DestinationStats {
 	s := DestinationStats{
 		Destination: b.dest, Durable: b.durable, Active: b.active.Load(), InFlight: inFlight, Policy: b.policy, Memory: b.stats.memory.Load(),
@@ -295,7 +296,8 @@ func (b *mailbox) counted(inFlight int) DestinationStats {
 	return s
 }
 
-// Connections gives the live connections, the oldest first; nil when not serving.
+// Connections returns the open connections, the oldest first. It returns nil if this node is not
+// the master.
 func (b *Broker) Connections() []ConnStats {
 	r := b.current()
 	if r == nil {
@@ -319,7 +321,7 @@ func (c *Conn) status() ConnStats {
 	return s
 }
 
-// ConnectionCount gives the number of live connections.
+// ConnectionCount returns the number of open connections.
 func (b *Broker) ConnectionCount() int {
 	r := b.current()
 	if r == nil {
@@ -330,7 +332,7 @@ func (b *Broker) ConnectionCount() int {
 	return len(r.conns.all)
 }
 
-// connections gives the live connections, the oldest first.
+// connections returns the open connections, the oldest first.
 func (r *master) connections() []*Conn {
 	r.conns.Lock()
 	all := make([]*Conn, 0, len(r.conns.all))
@@ -342,14 +344,14 @@ func (r *master) connections() []*Conn {
 	return all
 }
 
-// producers gives the producers of a connection.
+// producers returns the producers of a connection.
 func (c *Conn) producers() map[string]producer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.producerSet.all)
 }
 
-// name says whose connection it is, in errors and in the log.
+// name identifies the client in errors and log lines.
 func (c *Conn) name() string {
 	if c.info.ClientID != "" {
 		return c.info.ClientID
@@ -357,21 +359,21 @@ func (c *Conn) name() string {
 	return c.info.Protocol + " " + c.info.Remote
 }
 
-// UsageStats tells how much of each limit is used, in bytes.
+// UsageStats reports the usage of each limit, in bytes.
 type UsageStats struct {
 	InFlight, InFlightLimit int64
 	Memory, MemoryLimit     int64
 	Store, StoreLimit       int64
 	Temp, TempLimit         int64
-	Bin, BinLimit           int64 // what was purged, removed or deleted, beside Store
-	Blocked                 int   // senders that wait for room, because of these or of a queue's limits
+	Bin, BinLimit           int64 // the bin; not included in Store
+	Blocked                 int   // senders that are blocked by these limits or by the limits of a queue
 
-	Stored         uint64 // messages in the store that are not acknowledged
-	Jobs, JobBytes uint64 // messages that wait for their time, part of Store
-	Accepted       uint64 // connections since the reign began
+	Stored         uint64 // unacknowledged messages in the store
+	Jobs, JobBytes uint64 // scheduled messages; included in Store
+	Accepted       uint64 // connections accepted since this node became master
 }
 
-// Usage gives the usage of the limits, zero when not serving.
+// Usage returns the usage of the limits. The result is zero if this node is not the master.
 func (b *Broker) Usage() UsageStats {
 	r := b.current()
 	if r == nil {

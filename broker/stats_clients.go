@@ -8,22 +8,22 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// ConsumerStats tells about one subscription.
+// ConsumerStats describes one subscription.
 type ConsumerStats struct {
-	ID, Conn    string // of the subscription and its connection
+	ID, Conn    string // ids of the subscription and of its connection
 	Spec        Spec
-	Prefetch    int    // now
-	Outstanding int    // deliveries that are not acknowledged
-	Staged      int    // … that are, in transactions that have not ended
-	Waiting     uint64 // messages that wait for it alone: of a live subscription to topics, or a durable one
+	Prefetch    int    // the current prefetch
+	Outstanding int    // unacknowledged deliveries
+	Staged      int    // deliveries that are acknowledged in open transactions
+	Waiting     uint64 // undelivered messages of a topic subscription, durable or not
 	Dispatched  uint64
 	Dequeued    uint64
-	Discarded   uint64    // messages of topics that it was too slow for
-	Oldest      time.Time // of the deliveries that are not acknowledged; zero: there are none
-	Unread      bool      // its client does not read what it gets
+	Discarded   uint64    // topic messages that were dropped because the consumer was too slow
+	Oldest      time.Time // time of the oldest unacknowledged delivery; zero if there is none
+	Unread      bool      // the client is not reading from its connection
 }
 
-// Consumers gives the subscriptions of all connections.
+// Consumers returns the subscriptions of all connections.
 func (b *Broker) Consumers() []ConsumerStats {
 	r := b.current()
 	if r == nil {
@@ -40,7 +40,7 @@ func (b *Broker) Consumers() []ConsumerStats {
 	return all
 }
 
-// ConsumersOf gives the subscriptions that take from a destination.
+// ConsumersOf returns the subscriptions that consume from a destination.
 func (b *Broker) ConsumersOf(d message.Destination) []ConsumerStats {
 	r := b.current()
 	if r == nil {
@@ -80,15 +80,15 @@ func (s *Subscription) stats() ConsumerStats {
 	return st
 }
 
-// ProducerStats tells about a producer.
+// ProducerStats describes a producer.
 type ProducerStats struct {
 	ID, Conn    string
-	Destination message.Destination // zero: each of its messages says where it goes
-	Sent        uint64              // messages, if Counted
-	Counted     bool                // it is the only one of its connection
+	Destination message.Destination // zero for an anonymous producer, whose messages name their destinations
+	Sent        uint64              // messages sent; valid if Counted
+	Counted     bool                // the producer is the only one of its connection
 }
 
-// Producers gives the producers of all connections.
+// Producers returns the producers of all connections.
 func (b *Broker) Producers() []ProducerStats {
 	r := b.current()
 	if r == nil {
@@ -110,15 +110,15 @@ func (b *Broker) Producers() []ProducerStats {
 	return all
 }
 
-// BlockedStats tells about a sender that has to wait.
+// BlockedStats describes a sender that is blocked by flow control.
 type BlockedStats struct {
 	Conn        string
 	Destination message.Destination
 	Since       time.Time
-	Why         string // the limit, and who holds what is used
+	Why         string // the limit, and the destinations that use most of it
 }
 
-// Blocked gives the senders that wait for room, the first of them first.
+// Blocked returns the senders that are blocked by flow control, the longest-blocked first.
 func (b *Broker) Blocked() []BlockedStats {
 	r := b.current()
 	if r == nil {
@@ -139,7 +139,7 @@ func (b *Broker) Blocked() []BlockedStats {
 	return all
 }
 
-// Connection tells about one connection, by its ID, or returns ErrNoConnection.
+// Connection returns the statistics of the connection with the given ID, or ErrNoConnection.
 func (b *Broker) Connection(id string) (ConnStats, error) {
 	r := b.current()
 	if r == nil {

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// ProtocolStats tells what the clients of a protocol have done since the reign began.
+// ProtocolStats counts the activity of one protocol's clients since this node became master.
 type ProtocolStats struct {
-	Protocol    string // without its version: stomp, openwire
-	Connections int    // that are open
-	Sent        uint64 // messages that came from clients
-	Delivered   uint64 // messages that went to clients
-	Dequeued    uint64 // messages that they acknowledged
+	Protocol    string // the name without a version, such as stomp or openwire
+	Connections int    // open connections
+	Sent        uint64 // messages received from clients
+	Delivered   uint64 // messages delivered to clients
+	Dequeued    uint64 // messages acknowledged by clients
 }
 
 func (p *ProtocolStats) add(c *counters) {
@@ -21,7 +21,8 @@ func (p *ProtocolStats) add(c *counters) {
 	p.Dequeued += c.dequeued.Load()
 }
 
-// Protocols returns the statistics of each protocol that a client has spoken, by name; nil when not serving.
+// Protocols returns the statistics of each protocol that a client has used, sorted by name. It
+// returns nil if this node is not the master.
 func (b *Broker) Protocols() []ProtocolStats {
 	r := b.current()
 	if r == nil {
@@ -48,13 +49,13 @@ func (b *Broker) Protocols() []ProtocolStats {
 	return out
 }
 
-// protocol returns what the client speaks, without the version.
+// protocol returns the name of the client's protocol, without the version.
 func (c *Conn) protocol() string {
 	name, _, _ := strings.Cut(c.info.Protocol, "+")
 	return name
 }
 
-// keepLocked keeps what a connection has done that is about to go.
+// retainStatsLocked adds the counters of a closing connection to the totals of its protocol.
 func (r *master) retainStatsLocked(c *Conn) {
 	if _, exists := r.conns.all[c]; exists {
 		p := r.conns.closedStats[c.protocol()]

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestProtocols: what a client has done counts for its protocol when the client has gone, too.
+// The statistics of a protocol include the clients that have disconnected.
 func TestProtocols(t *testing.T) {
 	r := newRig(t, nil)
 	q := queueNamed("q")

@@ -2,11 +2,11 @@ package broker
 
 import "sync/atomic"
 
-// A spread knows how numbers from 0 are spread: how many there were, their sum, the least and
-// the greatest. Any goroutine may add to it.
+// A summary tracks the count, sum, minimum and maximum of non-negative values. It is safe for
+// concurrent use.
 type summary struct {
 	n, sum, max atomic.Int64
-	min         atomic.Int64 // plus 1; 0: there was none
+	min         atomic.Int64 // the minimum plus 1; 0 if there are no values
 }
 
 func (s *summary) add(v int64) {
@@ -27,14 +27,15 @@ func (s *summary) reset() {
 	}
 }
 
-// A Spread is a look at how numbers are spread. The zero value is that of none.
+// A Spread summarizes a series of values by count, sum, minimum and maximum. The zero value is the
+// summary of an empty series.
 type Spread struct{ N, Sum, Least, Most int64 }
 
 func (s *summary) snapshot() Spread {
 	return Spread{N: s.n.Load(), Sum: s.sum.Load(), Least: max(s.min.Load()-1, 0), Most: s.max.Load()}
 }
 
-// Mean returns the average, 0 of none.
+// Mean returns the average, or 0 for an empty series.
 func (s Spread) Mean() float64 {
 	if s.N == 0 {
 		return 0
@@ -42,7 +43,7 @@ func (s Spread) Mean() float64 {
 	return float64(s.Sum) / float64(s.N)
 }
 
-// With returns the spread of the numbers of both.
+// With returns the combined summary of s and o.
 func (s Spread) With(o Spread) Spread {
 	switch {
 	case s.N == 0:

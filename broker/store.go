@@ -5,13 +5,13 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A Writer takes operations. done is called once for each batch, in the order
-// of the calls, on the goroutine that applies the log; it must be quick.
+// A Writer proposes batches of operations. done is called once for each batch, in the order of the
+// proposals, on the goroutine that applies the log. It must return quickly.
 type Writer interface {
 	Propose(b *store.Batch, done func(store.Result, error))
 }
 
-// A Directory knows the queues.
+// A Directory lists the stored queues and the entries of the bin.
 type Directory interface {
 	Queues() []store.QueueInfo
 	Queue(id store.QueueID) (store.QueueInfo, bool)
@@ -26,14 +26,14 @@ type Reader interface {
 	ReignIndex() wal.Index
 }
 
-// A Timetable has the messages that wait for their time, in its order.
+// A Timetable reads scheduled messages in the order of their due times.
 type Timetable interface {
 	Jobs(after store.JobPos, n, maxBytes int) ([]store.Job, error)
 	Job(id store.JobID) (store.Job, error)
 	JobBody(j *store.Job) ([]byte, error)
 }
 
-// A Ledger knows the branches of distributed transactions, and what all nodes read.
+// A Ledger reports the stored XA branches and the cluster's format version.
 type Ledger interface {
 	Branch(store.Xid) store.Branch
 	Branches() []store.Branch
@@ -42,7 +42,7 @@ type Ledger interface {
 	Level() uint64
 }
 
-// Store is the durable state, as the broker uses it.
+// Store is the broker's interface to the durable state.
 type Store interface {
 	Writer
 	Directory

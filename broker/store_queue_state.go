@@ -11,12 +11,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// queueState is a replicated key-value table for each queue. It holds the state that must survive
-// a failover and has no field in the store: redelivery delays and cached selectors.
+// queueState is a replicated key-value table for each queue. It holds the state that must survive a
+// failover and has no field in the store, such as redelivery delays and cached selectors.
 //
-// Each record is stored as a note (notes.go) with the owner stateOwner and the name
-// "<queue id> <value> <key>". Every released version reads such notes and leaves them alone, so
-// the records need no new batch version.
+// Each record is stored as a note (topic_session_state.go) with the owner stateOwner and the name
+// "<queue id> <value> <key>". Every released version reads such notes and leaves them alone, so the
+// records need no new batch version.
 //
 // Changes take effect in memory at once and never block. One goroutine writes them to the log.
 type queueState struct {
@@ -45,7 +45,7 @@ type stateRecord struct {
 	queue   store.QueueID
 	key     string
 	value   string    // contains no space; empty: the record is deleted
-	pos     store.Pos // of the note in the store; zero: none
+	pos     store.Pos // position of the note in the store; zero: none
 	changed bool      // the record is in queueState.changed
 }
 
@@ -210,7 +210,7 @@ func (q *queueState) run() {
 	for q.r.ctx.Err() == nil {
 		var retry <-chan time.Time
 		if err := q.flush(); err != nil {
-			q.r.logFailure(err, "cannot store redelivery delays and cached selectors; retrying")
+			q.r.logFailure(err, "Cannot store redelivery delays and cached selectors; retrying")
 			retry = time.After(loadRetry)
 		}
 		select {

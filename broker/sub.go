@@ -15,36 +15,37 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// A Spec says what a subscription wants.
+// A Spec describes a subscription.
 type Spec struct {
-	// Destination is a queue or a topic, several with commas between
-	// (an element may have a prefix of its own, "A,topic://B"), or all that match
-	// a name with wildcards, those included that come later.
+	// Destination is a queue, a topic, a comma-separated list or a wildcard pattern. An element of
+	// a list may have its own prefix, as in "A,topic://B". A pattern also matches destinations that
+	// are created later.
 	Destination message.Destination
-	Prefetch    int    // deliveries outstanding at most; 0 is the destination's policy
-	Pull        bool   // a prefetch of 0: nothing comes unless Pull or Flow asks for it, or SetPrefetch changes that
-	DurableName string // of a durable topic subscription; the connection has a client id then
-	Durable     bool   // it is one, though DurableName may be empty
-	Group       string // with DurableName: the subscription is that of this client id, and its consumers share the messages; see SharedBy
-	Selector    string // only what it selects [JMS 1.1 §3.8.1]
-	Replay      string // queues: the selector of a consumer at another broker while the policy's Replay holds; empty: Selector
-	Browser     bool   // look at a queue without taking anything
-	NoLocal     bool   // topics: not what this connection (durable: this client id) sends
-	Redelivers  bool   // after a rollback the client has what it acknowledged, and handles or acknowledges that again; else it goes back to its queue
-	Exclusive   bool   // queues: alone, as long as this is the first exclusive consumer; with Group: refused while it has others
-	Priority    int    // queues: consumers of a higher one are served first
-	Retroactive bool   // topics: what the topic's policy has kept, too
+	Prefetch    int    // limit on outstanding deliveries; 0 selects the destination's policy
+	Pull        bool   // prefetch 0: deliver only on Pull or Flow, until SetPrefetch is called
+	DurableName string // name of a durable topic subscription; requires a client id
+	Durable     bool   // the subscription is durable even if DurableName is empty
+	Group       string // with DurableName, makes a shared subscription that is stored under this client id; see SharedBy
+	Selector    string // message selector [JMS 1.1 §3.8.1]
+	Replay      string // queues: selector for another broker's consumer while the policy's Replay is in effect; empty: Selector
+	Browser     bool   // browse a queue without consuming
+	NoLocal     bool   // topics: exclude messages from this connection or, if durable, from this client id
+	Redelivers  bool   // after a rollback the client keeps its deliveries and redelivers them itself; otherwise they are requeued
+	Exclusive   bool   // queues: the first exclusive consumer receives all messages; with Group: fail if there are other consumers
+	Priority    int    // queues: consumers with a higher priority are served first
+	Retroactive bool   // topics: also receive the earlier messages that the topic's policy has kept
 	Backfill    bool   // a new durable subscription starts with the backlogs of the other durable subscriptions of its topics
-	MaxWaiting  int    // topics: messages that may wait for a slow subscriber, where the destination's policy has a higher limit; 0 is the policy's
-	ID          string // of the consumer, unique in the cluster; empty: the broker makes one
-	Via         string // the brokers of a network that stand between the consumer and this one, as "[east, west]"; advisories tell
-	Resumed     bool   // part of a stored session: the default limits, and those of the broker and the user, do not refuse it
-	Value       any    // the caller's: deliveries may come before Subscribe returns, and Delivery.Sub has it
+	MaxWaiting  int    // topics: lowers the policy's pending message limit for this subscriber; 0: use the policy's
+	ID          string // consumer id, unique in the cluster; generated if empty
+	Via         string // the brokers between the consumer and this broker, such as "[east, west]"; included in advisories
+	Resumed     bool   // part of a stored session, which the default, broker and user limits do not refuse
+	Value       any    // the caller's data; available through Delivery.Sub, even before Subscribe returns
 }
 
 func (s *Spec) durable() bool { return s.Durable || s.DurableName != "" }
 
-// neighbour returns the broker of a network that a subscription of it is made by, or "".
+// adjacentBroker returns the name of the network broker that created the subscription, or "" for a
+// local consumer.
 func (s *Spec) adjacentBroker() string {
 	path := strings.Trim(s.Via, "[]")
 	if i := strings.LastIndex(path, ", "); i >= 0 {
@@ -57,63 +58,63 @@ func (s *Spec) adjacentBroker() string {
 // one goroutine at a time.
 type Subscription struct {
 	conn                 *Conn
-	number               uint64 // within the connection
+	number               uint64 // unique within the connection
 	spec                 Spec
 	charge               charge
 	selector             *selector.Selector
-	replay               *selector.Selector // nil: selector holds in any case
-	pool                 *queue.Pool        // the credit of all links, if there may be several
-	room                 *queue.Room        // its part of the connection's room; nil if the connection has none
+	replay               *selector.Selector // compiled Spec.Replay; if nil, selector always applies
+	pool                 *queue.Pool        // shared credit, if the subscription may have several sources
+	room                 *queue.Room        // its share of the connection's write budget; nil if the connection has none
 	browser              *browser
 	dispatched, dequeued atomic.Uint64
-	advised              subjects      // of the advisories that it may get
-	replayDone           chan struct{} // closed when it was given what is there already; nil: nobody waits for that
-	pulling              atomic.Bool   // a Pull waits for its message
-	box                  *mailbox      // of a browser, or what a live subscription has not got yet
+	advised              subjects      // subjects of the advisories that it may receive
+	replayDone           chan struct{} // closed after the advisories of existing objects are dispatched; nil if Subscribe does not wait
+	pulling              atomic.Bool   // a Pull is pending
+	box                  *mailbox      // the pending messages of a non-durable topic subscription, or the queue of a browseQuery
 
-	// Guarded by the directory's lock.
-	live    *source  // of a live subscription
-	topics  []*topic // that it has joined
+	// Guarded by the registry's lock.
+	live    *source  // the source of a non-durable topic subscription
+	topics  []*topic // the topics that it has joined
 	pattern []message.Destination
 
-	announceMu sync.Mutex // what is told of the consumer, in its order
-	announced  bool       // it was told that it is there
+	announceMu sync.Mutex // orders the ConsumerAdded and ConsumerRemoved events
+	announced  bool       // ConsumerAdded was emitted
 
-	// handing keeps deliveries of several shards in the order of their numbers:
-	// who acknowledges all up to one must have been given those before it.
+	// deliverMu makes deliveries from several shards reach the Outlet in the order of their IDs. A
+	// cumulative acknowledgement must cover only deliveries that the client has received.
 	deliverMu sync.Mutex
 
 	mu        sync.Mutex
 	closed    bool
-	window    int                   // the prefetch as it is now
-	pullCount uint64                // counts Pull and Flow
-	pullTimer *time.Timer           // of the last one that asked several mailboxes; nil: it does not run
+	window    int                   // the current prefetch
+	pullCount uint64                // number of calls of Pull and Flow
+	pullTimer *time.Timer           // timeout of the last request to several mailboxes; nil if none is running
 	sources   []*source             // only appended to, or replaced
-	boxes     map[*mailbox]struct{} // of links
-	pending   []*Delivery           // pending[head:] in order of ID, some of them taken
+	boxes     map[*mailbox]struct{} // the mailboxes of sources
+	pending   []*Delivery           // pending[head:] is sorted by ID and may include taken deliveries
 	head      int
 	taken     int
-	staged    int // of pending, what open transactions have acknowledged
-	kept      int // of pending, see Kept
+	staged    int // deliveries in pending that open transactions have acknowledged
+	kept      int // deliveries in pending with the result Kept
 	upTo      struct {
 		tx *Tx
 		id uint64
-	} // the last transaction with all up to a delivery
-	acks         uint64 // deliveries that were acknowledged or given back
+	} // the last cumulative acknowledgement in a transaction
+	acks         uint64 // deliveries that were acknowledged or returned
 	unackedBytes int64  // see countUnacked
 }
 
-// Spec gives what was asked for, the prefetch filled in as it was at first.
+// Spec returns the subscription's Spec, with the initial effective prefetch.
 func (s *Subscription) Spec() Spec { return s.spec }
 
-// Value gives what the caller had in the Spec.
+// Value returns Spec.Value.
 func (s *Subscription) Value() any { return s.spec.Value }
 
-// Conn gives the connection of the subscription.
+// Conn returns the connection of the subscription.
 func (s *Subscription) Conn() *Conn { return s.conn }
 
-// Subscribe begins a subscription; deliveries may come before it returns. It
-// blocks while a new destination is being created in the log.
+// Subscribe opens a subscription. Deliveries may arrive before it returns. It blocks while a new
+// destination is created in the log.
 func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	const op = "subscribe"
 	if err := c.usable(op); err != nil {
@@ -175,7 +176,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 		}
 	}
 	if c.opened.Load() != opened {
-		s.reopened() // it was not known when the others were told
+		s.reopened() // Conn.reopened may have missed the new subscription
 	}
 	if !c.r.advisor.off {
 		s.advised = s.matchingSubjects()
@@ -190,7 +191,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	return s, nil
 }
 
-// announce tells that the consumer is there, unless its connection has ended meanwhile.
+// announce emits ConsumerAdded, unless the subscription has been closed in the meantime.
 func (s *Subscription) announce() {
 	r, count := s.conn.r, s.consumerCount()
 	s.announceMu.Lock()
@@ -207,8 +208,8 @@ func (s *Subscription) announce() {
 	r.observe(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn, Consumer: s, Count: count})
 }
 
-// settled waits until what the connection has acknowledged so far is gone from the store, where
-// a browser would still see it.
+// awaitAcks waits until the messages that the connection has acknowledged are removed from the
+// store, so that a browser does not see them.
 func (c *Conn) awaitAcks() error {
 	lines := map[*Conn]bool{c: true}
 	c.mu.Lock()
@@ -224,8 +225,7 @@ func (c *Conn) awaitAcks() error {
 	return nil
 }
 
-// openBrowser begins to look through queues: those with commas between, and those that are there
-// and match wildcards.
+// openBrowser starts a browser over the named queues and the existing queues that match a wildcard.
 func (s *Subscription) openBrowser(all []message.Destination) error {
 	const op = "subscribe"
 	var boxes []*mailbox
@@ -255,7 +255,7 @@ func (s *Subscription) openBrowser(all []message.Destination) error {
 	return nil
 }
 
-// queue gives a queue that this connection may consume from.
+// queue returns the mailbox of a queue, unless it is a temporary queue of another connection.
 func (s *Subscription) queue(d message.Destination) (*mailbox, error) {
 	const op = "subscribe"
 	if err := checkName(op, d); err != nil {
@@ -271,7 +271,7 @@ func (s *Subscription) queue(d message.Destination) (*mailbox, error) {
 	return box, nil
 }
 
-// open begins a subscription to queues and topics, by name or with wildcards.
+// open starts a non-durable subscription to queues and topics, by name or with wildcards.
 func (s *Subscription) open(all []message.Destination) error {
 	r := s.conn.r
 	p := r.policy(all[0])
@@ -298,8 +298,8 @@ func (s *Subscription) open(all []message.Destination) error {
 	return nil
 }
 
-// watches reports whether a subscription to d takes from all that match its
-// wildcards. A consumer of a virtual topic with wildcards has a queue of its own.
+// watches reports whether d is a pattern that subscribes to all matching destinations. The consumer
+// queue of a virtual topic is an ordinary queue even if its name has wildcards.
 func (r *master) watches(d message.Destination) bool {
 	if !wildcard.IsPattern(d.Name) {
 		return false
@@ -314,7 +314,7 @@ func (r *master) watches(d message.Destination) bool {
 	return true
 }
 
-// takeFrom takes from one of the destinations of the subscription.
+// takeFrom attaches the subscription to one of its destinations.
 func (s *Subscription) takeFrom(d message.Destination) error {
 	switch {
 	case s.conn.r.watches(d):
@@ -332,11 +332,11 @@ func (s *Subscription) takeFrom(d message.Destination) error {
 		if !s.attach(l) || !box.lastUse.ended() && !box.removed.Load() {
 			return nil
 		}
-		s.removeSource(l) // the queue was deleted meanwhile: it is made anew
+		s.removeSource(l) // the queue was deleted in the meantime; create it again
 	}
 }
 
-// join takes what is published on one topic.
+// join subscribes to one topic.
 func (s *Subscription) join(d message.Destination) error {
 	const op = "subscribe"
 	r := s.conn.r
@@ -352,7 +352,7 @@ func (s *Subscription) join(d message.Destination) error {
 			return err
 		}
 	case t == nil:
-		return errorf(KindInvalidDestination, op, "%s does not exist (any more)", d)
+		return errorf(KindInvalidDestination, op, "%s does not exist", d)
 	case !s.conn.is(t.owner):
 		return errorf(KindInvalidDestination, op, "%s belongs to another connection", d)
 	}
@@ -360,7 +360,7 @@ func (s *Subscription) join(d message.Destination) error {
 	return nil
 }
 
-// watch takes from all that match a name with wildcards, now and later.
+// watch subscribes to all existing and future destinations that match a pattern.
 func (s *Subscription) watch(d message.Destination) {
 	reg := &s.conn.r.registry
 	reg.mu.Lock()
@@ -371,11 +371,11 @@ func (s *Subscription) watch(d message.Destination) {
 		s.listenLocked(d, nil)
 	}
 	reg.mu.Unlock()
-	s.find(d) // what comes from here on is met
+	s.find(d) // destinations created from here on are attached through reg.watchers
 }
 
-// find takes from all that is there, matches a name with wildcards and may be read, unless the
-// subscription does so already.
+// find attaches the subscription to the existing destinations that match a pattern and that the
+// user may read. It skips destinations that are already attached.
 func (s *Subscription) find(d message.Destination) {
 	reg := &s.conn.r.registry
 	reg.mu.Lock()
@@ -394,7 +394,7 @@ func (s *Subscription) find(d message.Destination) {
 	}
 }
 
-// matching returns the queues that match a name with wildcards and may be read.
+// matching returns the queues that match a pattern and that the user may read.
 func (s *Subscription) matching(d message.Destination) (all []*mailbox) {
 	reg := &s.conn.r.registry
 	reg.mu.RLock()
@@ -407,8 +407,8 @@ func (s *Subscription) matching(d message.Destination) (all []*mailbox) {
 	return all
 }
 
-// meetQueue and meetTopic tell of a new destination. The directory's lock is
-// held.
+// queueCreated and topicCreated attach a wildcard subscription to a new destination that it
+// matches. The registry's lock is held.
 func (s *Subscription) queueCreated(box *mailbox) {
 	if s.watching(box.dest) {
 		s.attach(s.newSource(box))
@@ -421,8 +421,8 @@ func (s *Subscription) topicCreated(t *topic) {
 	}
 }
 
-// watching reports whether a subscription with wildcards takes from a destination: what its
-// user may not read is left out, as in ActiveMQ.
+// watching reports whether a wildcard subscription matches a destination. As in ActiveMQ,
+// destinations that the user may not read are excluded.
 func (s *Subscription) watching(d message.Destination) bool {
 	for _, p := range s.pattern {
 		if p.Kind == d.Kind && Match(p.Name, d.Name) {
@@ -432,8 +432,8 @@ func (s *Subscription) watching(d message.Destination) bool {
 	return false
 }
 
-// listenLocked makes the mailbox of what a live subscription to topics has not
-// got yet. t is nil for a name with wildcards. The directory's lock is held.
+// listenLocked creates the mailbox for the pending messages of a non-durable topic subscription. t
+// is nil for a pattern. The registry's lock is held.
 func (s *Subscription) listenLocked(d message.Destination, t *topic) {
 	if s.live != nil {
 		return
@@ -442,14 +442,14 @@ func (s *Subscription) listenLocked(d message.Destination, t *topic) {
 	name := fmt.Sprintf("%s#%d", d.Name, r.ids.Add(1))
 	s.box = &mailbox{name: name, dest: d, policy: r.policy(d), shard: r.shardOf(name)}
 	s.box.label = r.trace.place(d, nil, s.box.policy)
-	if s.pool == nil { // the subscription takes from this topic alone
+	if s.pool == nil { // the subscription has only this topic
 		s.box.topicLedger = &t.ledger
 	}
 	s.live = s.newSource(s.box)
 	s.attach(s.live)
 }
 
-// joinLocked takes what is published on a topic. The directory's lock is held.
+// joinLocked adds the subscription to the subscribers of a topic. The registry's lock is held.
 func (s *Subscription) joinLocked(t *topic) {
 	s.listenLocked(t.dest, t)
 	if s.live.closed.Load() || s.hasJoined(t) {
@@ -471,7 +471,7 @@ func (s *Subscription) hasJoined(t *topic) bool {
 	return slices.ContainsFunc(a.parts, func(p shardSources) bool { return p.shard == s.live.box.shard && slices.Contains(p.sources, s.live) })
 }
 
-// setTopics replaces the list of joined topics. The directory's lock is held.
+// setTopics replaces the list of joined topics. The registry's lock is held.
 func (s *Subscription) setTopics(topics []*topic) {
 	if s.pool != nil {
 		s.conn.r.registry.resources.matches.Add(int64(len(topics) - len(s.topics)))
@@ -479,7 +479,7 @@ func (s *Subscription) setTopics(topics []*topic) {
 	if s.topics = topics; len(topics) == 1 {
 		s.live.topic.Store(topics[0])
 	} else if s.live != nil {
-		s.live.topic.Store(nil) // what is delivered counts for none
+		s.live.topic.Store(nil) // with several topics, deliveries count toward none of them
 	}
 }
 
@@ -493,24 +493,24 @@ func (s *Subscription) prefetch(fallback int) {
 	s.window = s.spec.Prefetch
 }
 
-// Close ends the subscription. What was delivered and not acknowledged goes
-// back to its place, marked as redelivered, its count unchanged. done, which
-// may be nil, is called in the order of the connection's requests.
+// Close ends the subscription. Unacknowledged messages return to their places in the queue, with
+// the redelivered flag and an unchanged count. done may be nil, and is called in request order.
 func (s *Subscription) Close(done func(error)) {
 	disown(s.conn, &s.conn.mu.subs, s)
 	s.end(queue.Seen)
 	s.conn.submit(&op{name: "unsubscribe", done: done})
 }
 
-// What CloseAfter is told by clients that report no delivery.
+// Special values for the argument last of CloseAfter.
 const (
-	NothingDelivered  = -1 // the client has looked at none
-	DeliveriesUnknown = -2 // nobody knows
+	NothingDelivered  = -1 // the application has seen no delivery
+	DeliveriesUnknown = -2 // the client has not reported its progress
 )
 
-// CloseAfter is Close for a client that reports how far it got: deliveries with an ID up to
-// last go back marked as redelivered, the others as if they had never been delivered. If last
-// is among them they count as failed once more. It may be NothingDelivered or DeliveriesUnknown.
+// CloseAfter is Close for a client that reports the last delivery that the application has seen.
+// Deliveries with IDs up to last are requeued with the redelivered flag, and the others as if they
+// had never been delivered. If delivery last is itself outstanding, the seen deliveries also count
+// as failed. last may be NothingDelivered or DeliveriesUnknown.
 func (s *Subscription) CloseAfter(last int64, done func(error)) {
 	disown(s.conn, &s.conn.mu.subs, s)
 	if last == DeliveriesUnknown {
@@ -521,11 +521,11 @@ func (s *Subscription) CloseAfter(last int64, done func(error)) {
 	s.conn.submit(&op{name: "unsubscribe", done: done})
 }
 
-// end takes the consumer away; why says how what it holds goes back.
+// end removes the consumer. why determines how its outstanding messages are requeued.
 func (s *Subscription) end(why queue.Reason) { s.endAfter(0, why) }
 
-// endAfter is end, but deliveries with an ID up to seen go back as Seen, or as Tried if the
-// client had that one last and did not settle it.
+// endAfter is like end, but requeues the deliveries with IDs up to seen as queue.Seen, or as
+// queue.Tried if delivery seen is still unsettled.
 func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 	counts := s.destinationCounters()
 	s.mu.Lock()
@@ -557,8 +557,9 @@ func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 	}
 }
 
-// giveBack returns the deliveries up to seen. They have failed once more if the client had that
-// one last and did not settle it; else its last one was another consumer's. mu is held.
+// giveBack requeues the deliveries with IDs up to seen. They count as failed if delivery seen is an
+// unsettled delivery of this subscription. Otherwise the client's last delivery was settled or
+// belonged to another consumer. mu is held.
 func (s *Subscription) giveBack(seen uint64) {
 	var marked, failed ackSet
 	list := s.between(0, seen)
@@ -576,7 +577,7 @@ func (s *Subscription) giveBack(seen uint64) {
 	failed.post(evReturn, queue.Tried)
 }
 
-// parted tells that the consumer has gone, from destinations with these counters.
+// announceRemoval emits ConsumerRemoved. from holds the counters of the consumer's destinations.
 func (s *Subscription) announceRemoval(from []*counters) {
 	r := s.conn.r
 	s.announceMu.Lock()
@@ -591,7 +592,7 @@ func (s *Subscription) announceRemoval(from []*counters) {
 	}
 }
 
-// leave ends what is known of the subscription in the directory.
+// leave removes the subscription from the registry and from its topics.
 func (s *Subscription) leave() {
 	reg := &s.conn.r.registry
 	reg.mu.Lock()
@@ -606,8 +607,8 @@ func (s *Subscription) leave() {
 	s.topics = nil
 }
 
-// push notes a delivery as outstanding and hands it to the Outlet. It reports
-// false if the subscription has ended. Called by the shard.
+// push records a delivery as outstanding and passes it to the Outlet. It reports false if the
+// subscription has ended. The shard calls it.
 func (s *Subscription) push(d *Delivery) bool {
 	if s.pool != nil {
 		s.deliverMu.Lock()

@@ -5,37 +5,36 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// acking is deliveries of one subscription that are settled together: those of one
-// link, and what follows them.
+// An ackSet holds deliveries of one subscription that are settled together, grouped by source.
 type ackSet struct {
-	source  *source // nil: none
+	source  *source // nil if the set is empty
 	entries []*queue.Entry
 	one     [1]*queue.Entry
-	more    []ackSet // of other links
+	more    []ackSet // deliveries from other sources
 	outcome Outcome
-	held    []*Delivery // of a transaction, which has them until it ends
+	held    []*Delivery // deliveries that a transaction holds until it ends
 }
 
-// Ack acknowledges d, with cumulative also every earlier delivery of the
-// subscription that is outstanding. The consumer may get the next message at
-// once; done, which may be nil, is called in the order of the connection's
-// requests, when the majority knows that persistent messages are consumed.
-// With tx the acknowledgement is part of the transaction, and done says only
-// that the transaction has it. The error has KindNotFound if d is not outstanding,
-// and KindInUse if another transaction has it.
+// Ack acknowledges d. With cumulative, it also acknowledges every earlier outstanding delivery of
+// the subscription. The consumer may receive the next message at once.
+//
+// done may be nil. It is called in request order, after a majority has logged the removal of the
+// persistent messages. With tx, the acknowledgement joins the transaction, and done reports only
+// that. The error has KindNotFound if d is not outstanding, and KindInUse if another transaction
+// holds d.
 func (s *Subscription) Ack(d *Delivery, cumulative bool, tx *Tx, done func(error)) {
 	s.settleOne("ack", d, cumulative, Outcome{}, tx, done)
 }
 
-// Nack gives d back, with cumulative also every earlier delivery that is
-// outstanding: redelivered, with its count raised, and a dead letter when that
-// was once too often. With tx it happens when the transaction is committed.
+// Nack returns d to its queue as a failed delivery. With cumulative, it also returns every earlier
+// outstanding delivery. Each message is redelivered with a higher count, or is dead-lettered if it
+// exceeds the redelivery limit. With tx, Nack takes effect at the commit.
 func (s *Subscription) Nack(d *Delivery, cumulative bool, tx *Tx, done func(error)) {
 	s.settleOne("nack", d, cumulative, Outcome{Result: Failed}, tx, done)
 }
 
-// Reject makes d a dead letter at once, or has it redelivered if the policy of
-// its destination gives a delay for that.
+// Reject dead-letters d at once. If the destination's policy has a redelivery delay, Reject counts
+// as a failed delivery instead.
 func (s *Subscription) Reject(d *Delivery, done func(error)) {
 	s.settleOne("reject", d, false, Outcome{Result: Rejected}, nil, done)
 }
@@ -54,12 +53,12 @@ func (s *Subscription) settleOne(name string, d *Delivery, cumulative bool, how 
 	s.settle(o, first, d.ID, how, tx, d)
 }
 
-// missing is the error for what is not outstanding.
+// notOutstandingError returns the error for a delivery that is not outstanding.
 func (s *Subscription) notOutstandingError(op string) error {
 	return errorf(KindNotFound, op, "the message is not outstanding on the subscription to %s", s.spec.Destination)
 }
 
-// add notes one message.
+// add adds one message to the set.
 func (a *ackSet) add(l *source, e *queue.Entry) {
 	if a.source == nil {
 		a.source, a.entries = l, a.one[:0]
@@ -77,8 +76,7 @@ func (a *ackSet) add(l *source, e *queue.Entry) {
 	a.more = append(a.more, ackSet{source: l, entries: []*queue.Entry{e}})
 }
 
-// remove adds the removal of what is in the store to a batch, and says how
-// much that is.
+// remove adds the removal of the stored messages to a batch, and returns their number.
 func (a *ackSet) remove(b *store.Batch) int {
 	n := 0
 	for _, e := range a.entries {
@@ -103,8 +101,8 @@ func (a *ackSet) exit(how Outcome, e *queue.Entry) exit {
 	return x
 }
 
-// settled counts the consumed messages, and tells the shards that they have left. outs begins
-// with the outcomes of the operations that remove added. settled returns the remaining outcomes.
+// settled counts the consumed messages and notifies their shards. outs begins with the outcomes of
+// the operations that remove added. settled returns the remaining outcomes.
 func (a *ackSet) settled(how Outcome, outs []store.Outcome) []store.Outcome {
 	x := a.exit(how, nil)
 	for _, e := range a.entries {
@@ -129,7 +127,7 @@ func (a *ackSet) settled(how Outcome, outs []store.Outcome) []store.Outcome {
 	return outs
 }
 
-// tell tells the shards of the messages what became of them.
+// notifyShards posts the outcome of the messages to their shards.
 func (a *ackSet) notifyShards(how Outcome) {
 	if a.source == nil {
 		return
@@ -141,7 +139,7 @@ func (a *ackSet) notifyShards(how Outcome) {
 	}
 }
 
-// post posts an event for the messages of each link.
+// post posts one event for the messages of each source.
 func (a *ackSet) post(kind eventKind, why queue.Reason) {
 	if a.source == nil {
 		return

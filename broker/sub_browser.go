@@ -11,27 +11,28 @@ import (
 )
 
 const (
-	browsePage      = 100     // messages of one page
-	browseBytes     = 1 << 20 // bytes of one page
-	browseScanLimit = 2000    // messages that one page with a selector looks at
-	countPage       = 1000    // messages of one page whose reader keeps few of them
+	browsePage      = 100     // messages per page
+	browseBytes     = 1 << 20 // bytes per page
+	browseScanLimit = 2000    // messages that are scanned for one page with a selector
+	countPage       = 1000    // messages per page for a count or a filter, which keeps few of them
 )
 
-// A browser looks through queues once, one after the other and each in order: what is pending,
-// delivered messages included, up to what had arrived when it began with the queue. It seeks by key for
-// each page and holds nothing of the queue between two pages. A page comes from
-// the store, then from the spill, and is merged with what only memory has. All
-// of it belongs to the shard of the queue that it is at.
+// A browser iterates once over a list of queues, each in queue order. It returns the pending
+// messages, including delivered ones, that had arrived when it started on that queue.
+//
+// The browser seeks by key for each page and holds no messages between pages. It reads a page from
+// the store, then from the spill, and merges both with the messages that are only in memory. Only
+// the shard of the current queue uses the browser.
 type browser struct {
 	sub     *Subscription
 	at      atomic.Pointer[mailbox]
-	rest    []*mailbox // after that one
+	rest    []*mailbox // the queues after the current one
 	credit  int
-	cursor  queue.Place // of the last one seen
-	end     uint64      // last Seq to be seen
+	cursor  queue.Place // place of the last message visited
+	end     uint64      // highest Seq to return
 	busy    bool        // a page is being read
 	stopped bool
-	query   *browseQuery // who gets what is seen instead of the client; nil: nobody
+	query   *browseQuery // if not nil, receives the messages instead of the client
 }
 
 func newBrowser(s *Subscription, all []*mailbox) *browser {
@@ -40,15 +41,15 @@ func newBrowser(s *Subscription, all []*mailbox) *browser {
 	return b
 }
 
-// tell has call done on the shard of the queue that the browser is at; the dispatch that follows
-// advances it.
+// post runs call on the shard of the browser's current queue. The following dispatch advances the
+// browser.
 func (b *browser) post(call func()) {
 	box := b.at.Load()
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		if b.at.Load() == box {
 			call()
 		} else {
-			b.post(call) // it has gone on meanwhile
+			b.post(call) // the browser has moved to another queue
 		}
 	}})
 }
@@ -70,7 +71,7 @@ func (b *browser) stop() {
 	b.leave()
 }
 
-// leave ends that its queue knows of it.
+// leave removes the browser from its current queue.
 func (b *browser) leave() {
 	box := b.at.Load()
 	if i := slices.Index(box.browsers, b); i >= 0 {
@@ -80,8 +81,8 @@ func (b *browser) leave() {
 
 func (b *browser) grant(n int) { b.credit += n }
 
-// advance asks for the next page if the client can take it and has taken what
-// it got so far.
+// advance requests the next page if the client has credit and its connection can take more
+// deliveries.
 func (b *browser) advance() {
 	if b.stopped || b.busy || b.endIfFull() || b.credit <= 0 || b.sub.room.Full() {
 		return
@@ -94,7 +95,7 @@ func (b *browser) advance() {
 	b.read(queue.Stored, b.readSpill)
 }
 
-// read asks for a page of one source.
+// read requests a page from the store or from a spill list.
 func (b *browser) read(s queue.Source, then func(*page)) {
 	box := b.at.Load()
 	q := &queue.Query{Source: s, After: b.cursor, N: min(b.credit, browsePage), Bytes: browseBytes}
@@ -116,14 +117,14 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, then: then})
 }
 
-// readSpill asks for the spilled messages that go with a page of stored ones.
+// readSpill reads the spilled and offloaded messages that correspond to a page of stored messages.
 func (b *browser) readSpill(stored *page) {
 	b.readList(queue.Spilled, stored, func(spilled *page) {
 		b.readList(queue.Offloaded, stored, func(offloaded *page) { b.deliverPages(stored, spilled, offloaded) })
 	})
 }
 
-// readList reads a page of a spill list. The page is empty if there is no need for it.
+// readList reads a page of a spill list. The page is empty if the read is unnecessary.
 func (b *browser) readList(s queue.Source, stored *page, then func(*page)) {
 	if b.stopped || stored.err != nil || b.at.Load().list(s) == 0 {
 		then(&page{end: true})
@@ -148,8 +149,8 @@ func (b *browser) pendingOffloaded(p *page) []*queue.Entry {
 	})
 }
 
-// show delivers three pages merged, with the volatile messages between their
-// places.
+// deliverPages merges three pages with the non-persistent messages in memory, and delivers the
+// result in queue order.
 func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 	b.busy = false
 	if b.stopped {
@@ -160,7 +161,7 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 		return
 	}
 	if !b.sub.conn.r.cfg.Leased() {
-		return // the next dispatch asks again
+		return // the next dispatch requests the pages again
 	}
 	if b.query != nil {
 		b.query.page.Looked += stored.scanned
@@ -179,9 +180,9 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 		}
 		if b.credit <= 0 || b.query != nil && b.query.full() {
 			b.endIfFull()
-			return // acknowledgements bring it on
+			return // acknowledgements restart the browser
 		}
-		again := e.Place == b.cursor // read back from the spill meanwhile
+		again := e.Place == b.cursor // the message was read back from the spill in the meantime
 		b.cursor = e.Place
 		if e.Seq <= b.end && !again {
 			b.deliver(e)
@@ -195,7 +196,7 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 	b.advance()
 }
 
-// volatile gives what only memory has, up to a place.
+// volatile returns the messages up to a place that are only in memory.
 func (b *browser) volatile(upTo queue.Place) []*queue.Entry {
 	m := b.at.Load().machine
 	if m == nil {
@@ -214,8 +215,8 @@ func (b *browser) volatile(upTo queue.Place) []*queue.Entry {
 	return some
 }
 
-// first takes the entry with the first place from the lists, nil if none is left
-// up to a place.
+// popFirst removes and returns the entry with the lowest place in the lists. It returns nil if no
+// entry is at or before upTo.
 func popFirst(lists [][]*queue.Entry, upTo queue.Place) *queue.Entry {
 	best := -1
 	for i, l := range lists {
@@ -248,7 +249,7 @@ func (b *browser) deliver(e *queue.Entry) {
 	}
 }
 
-// finish goes on with the next queue, or tells the client that it has seen all.
+// finish moves to the next queue, or sends the end marker to the client.
 func (b *browser) finish() {
 	if b.query != nil {
 		b.stop()
@@ -260,7 +261,7 @@ func (b *browser) finish() {
 		b.cursor = queue.Place{}
 		next := b.rest[0]
 		b.rest = b.rest[1:]
-		b.at.Store(next) // from here on it is not this shard's any more
+		b.at.Store(next) // the next queue's shard owns the browser from here on
 		b.post(b.start)
 		return
 	}
@@ -278,7 +279,7 @@ func (b *browser) fail(err error) {
 	b.query.end("", &Error{Kind: KindInternal, Op: "browse", Err: err})
 }
 
-// rests ends a viewing that has enough, and reports whether it has.
+// endIfFull completes a browseQuery whose page is full, and reports whether it did.
 func (b *browser) endIfFull() bool {
 	if b.query == nil || !b.query.full() {
 		return false

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// maxDeclined is the number of declined messages that a link remembers individually.
+// maxDeclined is the number of declined messages that a source remembers individually.
 const maxDeclined = 10_000
 
 // declined holds the messages of one mailbox that are too large for one consumer. The shard and its
@@ -58,7 +58,7 @@ func (s *Subscription) Decline(d *Delivery, cause string) {
 	s.Settle(d.ID, d.ID, Outcome{Result: Unread}, nil, nil)
 }
 
-// decline excludes a message from the selection of the link's consumer. The shard calls it.
+// decline excludes a message from the selection of the source's consumer. The shard calls it.
 func (l *source) decline(e *queue.Entry) {
 	if l.box.machine == nil {
 		return

@@ -7,39 +7,39 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Delivery is one message on its way to one subscription. The Outlet reads it
-// and keeps it for the acknowledgement; when Message has been written it may
-// set it to nil, so that an unacknowledged backlog does not hold bodies.
+// A Delivery is one message that is dispatched to one subscription. The Outlet keeps the Delivery
+// for the acknowledgement. After writing the message, the Outlet may set Message to nil, so that
+// unacknowledged deliveries do not keep bodies in memory.
 type Delivery struct {
-	ID          uint64 // unique and rising within the connection
+	ID          uint64 // unique and increasing within the connection
 	Sub         *Subscription
-	Message     *message.Message    // shared with others: not to be changed
-	Destination message.Destination // of the queue, or the topic: Message may have been sent elsewhere
-	First       bool                // the first of its group for this consumer: JMSXGroupFirstForConsumer
-	Redelivered bool                // may have been delivered before
-	Inherited   bool                // by an earlier master, if at all; nobody has failed at it, or had it since
+	Message     *message.Message    // shared and read-only
+	Destination message.Destination // the queue or topic that delivers the message; Message may have been sent to another destination
+	First       bool                // the consumer's first message of this group (JMSXGroupFirstForConsumer)
+	Redelivered bool                // the message may have been delivered before
+	Inherited   bool                // only an earlier master may have delivered the message, and no delivery has failed
 	Count       uint32              // failed deliveries before this one
-	End         bool                // a browser has seen all; Message is nil, there is nothing to acknowledge
+	End         bool                // marks the end of a browse; Message is nil and needs no acknowledgement
 
-	suspended bool // see Suspend; the Outlet's own
+	suspended bool // see Suspend; only the Outlet uses it
 
 	source *source // nil for a browser
-	size   int64   // bytes of the connection's room that it takes
+	size   int64   // bytes that count against the connection's budget for unwritten deliveries
 	entry  *queue.Entry
-	tx     *Tx  // that has acknowledged it and has not ended; under the subscription's lock
-	taken  bool // acknowledged or returned; likewise
+	tx     *Tx  // the open transaction that has acknowledged the delivery; guarded by Subscription.mu
+	taken  bool // acknowledged or returned; guarded by Subscription.mu
 
-	counted bool // the client has reported that it failed; likewise
-	kept    bool // see Kept; likewise
+	counted bool // the client has reported a failure; guarded by Subscription.mu
+	kept    bool // see Kept; guarded by Subscription.mu
 
 	pinned bool // see Pinned
 
-	priority uint8 // of Message, which the Outlet may drop
+	priority uint8 // copied from Message, which the Outlet may clear
 
 	attempts  uint32 // delayed redeliveries so far
-	kilobytes uint32 // of a message that stays in memory for an advisory; see cost
+	kilobytes uint32 // size of a message that stays in memory for an advisory; see cost
 
-	at int64 // when it was made, in milliseconds since 1970
+	at int64 // time of the dispatch, in milliseconds since 1970
 }
 
 // RedeliveryDelay returns the length of the message's last redelivery delay. It is 0 if the broker
@@ -51,8 +51,8 @@ func (d *Delivery) RedeliveryDelay() time.Duration {
 	return time.Duration(d.source.box.policy.redeliveryDelay(d.attempts)) * time.Millisecond
 }
 
-// Number returns the queue or durable subscription that the message waits in and its number there, which stay the same
-// from one master to the next. They are 0 if the message is only in memory.
+// Number returns the id of the message's queue or durable subscription, and its sequence number
+// there. Both stay the same across a failover. They are 0 if the message is only in memory.
 func (d *Delivery) Number() (queue, number uint64) {
 	if d.source == nil || d.entry == nil || d.entry.Volatile {
 		return 0, 0
@@ -60,9 +60,9 @@ func (d *Delivery) Number() (queue, number uint64) {
 	return uint64(d.source.box.id), d.entry.Seq
 }
 
-// Written tells that the delivery has left for the client, or never will: the
-// Outlet calls it once. Beyond maxUnwritten bytes of which that is not told a
-// connection gets nothing more.
+// Written reports that the delivery was written to the client, or never will be. The Outlet calls
+// it once for each delivery. Dispatch to a connection pauses while more than maxUnwritten bytes are
+// unwritten.
 func (d *Delivery) Written() {
 	n := d.size
 	d.size = 0
@@ -75,8 +75,9 @@ func (d *Delivery) Written() {
 	}
 }
 
-// Original gives where the message was sent first: what it says itself, else its
-// destination if that is not Destination.
+// Original returns the destination to which the message was first sent. That is Message.Original if
+// it is set, or else Message.Destination if it differs from d.Destination. Otherwise the result is
+// zero.
 func (d *Delivery) Original() message.Destination {
 	o := d.Message.Original
 	if o.IsZero() && d.Message.Destination != d.Destination {
@@ -85,8 +86,8 @@ func (d *Delivery) Original() message.Destination {
 	return o
 }
 
-// destination gives what a message is delivered as: what is in a queue belongs
-// to that queue, wherever it was sent.
+// destination returns the destination that a delivery of m reports. For a queue, that is the queue
+// itself, wherever the message was sent.
 func (b *mailbox) destination(m *message.Message) message.Destination {
 	if !b.dest.Kind.IsTopic() {
 		return b.dest

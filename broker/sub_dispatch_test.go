@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// policed gives a broker with one policy for everything, and a spill.
+// policyRig returns a broker with a spill and one policy for all destinations.
 func policyRig(t *testing.T, change func(*Policy)) *rig {
 	t.Helper()
 	p := DefaultPolicy()
@@ -33,8 +33,8 @@ func withProperty(m *message.Message, name string, value any) *message.Message {
 	return m.With(name, value)
 }
 
-// What a selector selects is found behind a window full of other messages, in
-// the store and in the spill, in the order of sending; the rest stays.
+// A selector finds its messages beyond a window full of other messages, in the store and in the
+// spill, in send order. The other messages stay.
 func TestSelectorsOverTheWholeQueue(t *testing.T) {
 	for _, kind := range []string{"persistent", "non-persistent"} {
 		t.Run(kind, func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestSelectorsOverTheWholeQueue(t *testing.T) {
 	}
 }
 
-// Many consumers wait for the answer to their own question on one queue.
+// Many consumers on one queue each select their own reply by correlation id.
 func TestAnswersByCorrelation(t *testing.T) {
 	r := policyRig(t, func(p *Policy) { p.WindowMessages = 10 })
 	d := queueNamed("answers")
@@ -91,8 +91,8 @@ func TestAnswersByCorrelation(t *testing.T) {
 	}
 }
 
-// The messages of a group go to one consumer, in order, and to another one when
-// it has gone; after a failover, too.
+// The messages of a group go to one consumer, in order. They move to another consumer after a
+// disconnect or a failover.
 func TestGroups(t *testing.T) {
 	r := newRig(t, nil)
 	d := queueNamed("q")
@@ -116,7 +116,7 @@ func TestGroups(t *testing.T) {
 	c.subscribe(Spec{Destination: d, Prefetch: 1})
 	second := check(c, 1)
 	if !first.First || !second.First {
-		t.Fatal("the first of a group does not say so")
+		t.Fatal("the first message of a group lacks First")
 	}
 	ack(t, second, false)
 	third := check(c, 3)
@@ -125,9 +125,9 @@ func TestGroups(t *testing.T) {
 		t.Fatalf("groups %+v, %v", groups, err)
 	}
 	if third.First {
-		t.Fatal("the second of a group says that it is the first")
+		t.Fatal("the second message of a group has First")
 	}
-	// b never acknowledges: c gets all of its own group, and then that of b.
+	// b never acknowledges. c receives its own group, and b's group after b disconnects.
 	for n := 3; n < 20; n += 2 {
 		ack(t, third, false)
 		if n < 19 {
@@ -138,7 +138,7 @@ func TestGroups(t *testing.T) {
 	b.c.Close()
 	back := check(c, 0)
 	if !back.Redelivered || !back.First {
-		t.Fatal("what another consumer had comes without its marks")
+		t.Fatal("a message from the previous owner lacks Redelivered or First")
 	}
 	ack(t, back, false)
 	check(c, 2)
@@ -150,7 +150,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// What failed waits for its time, and holds up nobody.
+// A failed message is redelivered after its delay, and does not block other messages.
 func TestRedeliveryDelay(t *testing.T) {
 	r := policyRig(t, func(p *Policy) { p.RedeliveryDelay, p.RedeliveryBackOff, p.MaxRedeliveries = 30*time.Millisecond, 2, 2 })
 	d := queueNamed("q")
@@ -168,7 +168,7 @@ func TestRedeliveryDelay(t *testing.T) {
 		}
 		one = a.expect("1")[0]
 		if took := time.Since(began); took < delay*time.Millisecond-2*time.Millisecond {
-			t.Fatalf("came back after %v, not after %v", took, delay*time.Millisecond)
+			t.Fatalf("redelivered after %v, want at least %v", took, delay*time.Millisecond)
 		}
 	}
 	s.Nack(one, false, nil, nil)
@@ -203,7 +203,7 @@ func TestPause(t *testing.T) {
 	b.expect("1", "2")
 }
 
-// A queue that drops its oldest is never longer than its limit for long.
+// A queue with OverflowDropOldest shrinks to its limit and keeps the newest messages.
 func TestDropOldest(t *testing.T) {
 	r := policyRig(t, func(p *Policy) { p.QueueMessages, p.Overflow, p.WindowMessages = 5, OverflowDropOldest, 10 })
 	d := queueNamed("q")
@@ -212,11 +212,11 @@ func TestDropOldest(t *testing.T) {
 	r.untilDepth("q", func(n uint64) bool { return n <= 5 })
 	a.subscribe(Spec{Destination: d})
 	a.expect("196", "197", "198", "199", "200")
-	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n <= 5 }) // it has the same policy
+	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n <= 5 }) // the dead letter queue has the same policy
 }
 
-// A slow subscription to a topic keeps the newest messages. It may ask to keep fewer than the
-// policy says. Without a limit there it loses nothing, as with ActiveMQ.
+// A slow topic subscription keeps the newest messages. It may request a lower limit than the
+// policy's. If the policy has no limit, no message is dropped, as in ActiveMQ.
 func TestPendingLimit(t *testing.T) {
 	for _, test := range []struct {
 		policy, own int
@@ -245,8 +245,7 @@ func TestPendingLimit(t *testing.T) {
 	}
 }
 
-// What expires behind the window is found though nobody consumes, in a new reign
-// as well.
+// Messages beyond the window expire even if the queue has no consumer.
 func TestExpiryBeyondTheWindow(t *testing.T) {
 	r := policyRig(t, func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 5, 20*time.Millisecond })
 	d := queueNamed("q")
@@ -262,7 +261,7 @@ func TestExpiryBeyondTheWindow(t *testing.T) {
 	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n >= 50 })
 }
 
-// Strict priorities, in the store, in memory and in the spill.
+// Strict priority order applies to messages in the store, in memory and in the spill.
 func TestPriorities(t *testing.T) {
 	for _, kind := range []string{"persistent", "non-persistent"} {
 		t.Run(kind, func(t *testing.T) {

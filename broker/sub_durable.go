@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// openDurable begins a durable topic subscription, created in the log if it is
-// new; one with another topic, selector or noLocal than before is replaced
-// [JMS 1.1 §6.11.1]. The backlog of the old subscription goes to the bin.
+// openDurable opens a durable topic subscription, and creates it in the log if it is new. A
+// subscription whose topic, selector or noLocal flag has changed is replaced [JMS 1.1 §6.11.1].
+// The backlog of the old subscription goes to the bin.
 func (s *Subscription) openDurable(all []message.Destination) error {
 	const op = "subscribe"
 	c := s.conn
@@ -29,7 +29,7 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 		case d.Kind == message.TempTopic:
 			return activeMQError(KindInvalidArgument, "A durable subscription cannot be created for a temporary topic.")
 		case d.Kind != message.Topic:
-			return errorf(KindInvalidDestination, op, "%s: only a topic has durable subscriptions", d)
+			return errorf(KindInvalidDestination, op, "%s is not a topic: only topics have durable subscriptions", d)
 		case isAdvisory(d):
 			return activeMQError(KindInvalidArgument, "Cannot create a durable subscription for an advisory Topic")
 		}
@@ -38,14 +38,14 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 		}
 		names[i] = d.Name
 	}
-	slices.Sort(names) // the same subscription, in whatever order they are named
+	slices.Sort(names) // the order of the names does not matter
 	d := message.Destination{Kind: message.Topic, Name: strings.Join(slices.Compact(names), ",")}
 	if err := checkName(op, d); err != nil {
 		return err
 	}
 	want := store.Subscription{Client: s.owner(), Name: s.spec.DurableName, Topic: d.Name, Selector: s.spec.Selector, NoLocal: s.spec.NoLocal}
 	if other := c.r.conflictingDurable(&want); other != nil {
-		return errorf(KindInUse, op, "client %q has a subscription %q already, and one of the two is shared", c.info.ClientID, want.Name)
+		return errorf(KindInUse, op, "client %q already has a subscription %q: a shared and an unshared subscription cannot have the same name", c.info.ClientID, want.Name)
 	}
 	box, err := s.durableMailbox(want)
 	for err == nil && !box.acquire(s.spec.Group != "" && !s.spec.Exclusive) {
@@ -68,7 +68,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 	c := s.conn
 	key := subscriber{want.Client, want.Name}
 	reg := &c.r.registry
-	var held charge // for the new subscription, until the log has the request
+	var held charge // charge of the new subscription, until its creation is proposed
 	defer reg.resources.release(&held)
 	for {
 		if err := c.usable(op); err != nil {
@@ -93,7 +93,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			return box, c.awaitBackfill(box)
 		default:
 			if err := c.mayAll(access.Read, box.dest); err != nil {
-				return nil, err // it may be somebody else's
+				return nil, err // the old subscription may belong to another user
 			}
 			// A refused replacement must leave the old subscription in place.
 			if err := s.admitDurable(&want, &held, &box.charge); err != nil {
@@ -120,8 +120,8 @@ func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge)
 	return err
 }
 
-// createdDurable follows the creation of a durable subscription in the log. One
-// that was there already stays what it was. taken is the charge for a new one, or zero.
+// createdDurable handles the outcome of the creation of a durable subscription. A subscription that
+// already existed is unchanged. taken is the charge for a new subscription, or zero.
 func (r *master) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, backfill bool) {
 	defer r.registry.resources.release(&taken)
 	if err != nil {
@@ -166,13 +166,13 @@ func inUse(s *store.Subscription) error {
 	return activeMQError(KindInUse, "Durable consumer is in use for client: %s and subscriptionName: %s", s.Client, s.Name)
 }
 
-// subscriptionName is the queue's name of a durable subscription, unambiguous
-// whatever its two parts are.
+// subscriptionName returns the store's queue name for a durable subscription. The name is
+// unambiguous for any client id and subscription name.
 func subscriptionName(k subscriber) string {
 	return strings.NewReplacer("%", "%25", ":", "%3A").Replace(k.client) + ":" + k.name
 }
 
-// subscriberOf is the reverse of subscriptionName.
+// subscriberOf is the inverse of subscriptionName.
 func subscriberOf(name string) subscriber {
 	client, sub, _ := strings.Cut(name, ":")
 	return subscriber{strings.NewReplacer("%3A", ":", "%25", "%").Replace(client), sub}
@@ -206,9 +206,9 @@ func (r *master) durableDeleted(x *exit, out *store.Outcome, err error) {
 	r.observe(Event{Kind: SubscriptionRemoved, Destination: box.dest, Durable: box.durable})
 }
 
-// RemoveDurable deletes a durable subscription with all that is pending in it.
-// It blocks until the log has it; done, which may be nil, is called in the order
-// of the connection's requests. An active one is refused.
+// RemoveDurable deletes a durable subscription with its pending messages. An active subscription is
+// refused. RemoveDurable blocks until the deletion is logged. done may be nil, and is called in
+// request order.
 func (c *Conn) RemoveDurable(client, name string, done func(error)) {
 	const op = "unsubscribe"
 	reg := &c.r.registry

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	backfillMessages = 500     // in one batch, and in the pages of all cursors together
-	backfillBytes    = 1 << 20 // likewise
+	backfillMessages = 500     // limit for one batch, and for the pages of all cursors together
+	backfillBytes    = 1 << 20 // the same limit, in bytes
 	backfillDigests  = 1 << 20 // copied messages that one backfill remembers
 )
 
@@ -57,7 +57,8 @@ func (h *cursors) Pop() any {
 	return last
 }
 
-// startBackfill begins the copy for a subscription that was just created. The directory's lock is held.
+// startBackfill begins the copy for a subscription that was just created. The registry's lock is
+// held.
 func (r *master) startBackfill(box *mailbox) {
 	reg, done := &r.registry, make(chan struct{})
 	box.backfilled = done
@@ -65,7 +66,7 @@ func (r *master) startBackfill(box *mailbox) {
 	r.wg.Go(func() {
 		defer close(done)
 		if err := (&backfill{box: box}).run(); err != nil {
-			r.logFailure(err, "cannot copy all earlier messages to a retroactive durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
+			r.logFailure(err, "Cannot copy all earlier messages to a retroactive durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 		}
 		reg.mu.Lock()
 		defer reg.mu.Unlock()
@@ -176,7 +177,7 @@ func (f *backfill) advance() (err error) {
 	return nil
 }
 
-// copy adds a message to the batch if the subscription wants it and has no copy of it yet.
+// copy adds a message to the batch if the subscription selects it and has no copy of it yet.
 func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) error {
 	box, r := f.box, f.box.shard.r
 	m, err := message.DecodeHeader(st.Header)
@@ -217,8 +218,9 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	return f.flush()
 }
 
-// nearlyFull reports whether so many more bytes would leave less than a tenth of the capacity. A backfill ends
-// there. Otherwise a user who may only read could block all producers with a few subscriptions.
+// nearlyFull reports whether storing the additional bytes would leave less than a tenth of the
+// capacity. A backfill stops at that point. Otherwise a user who may only read could block all
+// producers with a few subscriptions.
 func (s *diskUsage) nearlyFull(bytes int64) bool {
 	return s.full.Load() || min(s.left.Load(), s.disk.Load())-bytes <= (s.used.Load()+bytes)/9
 }

@@ -13,10 +13,10 @@ func TestRetroactiveDurableStartsWithOtherBacklogs(t *testing.T) {
 		spec Spec
 		want []string
 	}{
-		"one topic":    {Spec{Destination: topicNamed("a.1"), Backfill: true}, []string{"0", "1", "3", large}},
-		"wildcard":     {Spec{Destination: topicNamed("a.*"), Backfill: true}, []string{"0", "1", "2", "3", large}},
-		"selector":     {Spec{Destination: topicNamed("a.1"), Backfill: true, Selector: "JMSPriority <> 1"}, []string{"0", "3", large}},
-		"not demanded": {Spec{Destination: topicNamed("a.1"), Retroactive: true}, nil},
+		"one topic":     {Spec{Destination: topicNamed("a.1"), Backfill: true}, []string{"0", "1", "3", large}},
+		"wildcard":      {Spec{Destination: topicNamed("a.*"), Backfill: true}, []string{"0", "1", "2", "3", large}},
+		"selector":      {Spec{Destination: topicNamed("a.1"), Backfill: true, Selector: "JMSPriority <> 1"}, []string{"0", "3", large}},
+		"not requested": {Spec{Destination: topicNamed("a.1"), Retroactive: true}, nil},
 	} {
 		for _, failover := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, failover %v", name, failover), func(t *testing.T) {

@@ -2,7 +2,7 @@ package broker
 
 import "testing"
 
-// A user who may not read a subscription learns only that something is hidden.
+// A user who may not read a subscription sees only that a subscription is hidden.
 func TestBacklogsNeedPermission(t *testing.T) {
 	r := newRig(t, withPermissions)
 	if _, err := r.login("root").c.Subscribe(Spec{Destination: topicNamed("t.t"), DurableName: "s"}); err != nil {

@@ -1,8 +1,8 @@
 package broker
 
-// A roster is a list of durable subscriptions. Whoever reads it may keep it as it was:
-// it is only appended to, or replaced. Those that have gone stay in it until they are
-// half of it, so that the end of very many costs no more than that of one each.
+// A durableList is a list of durable subscriptions. It is only appended to or replaced, so readers
+// may keep the slice. Removed subscriptions stay in the list until they are half of it, which makes
+// a removal amortized constant time.
 type durableList struct {
 	boxes   []*mailbox
 	removed int
@@ -10,8 +10,7 @@ type durableList struct {
 
 func (l *durableList) add(b *mailbox) { l.boxes = append(l.boxes, b) }
 
-// remove follows the end of a subscription in the list, whose mailbox is marked as
-// removed.
+// remove counts the removal of a subscription whose mailbox is already marked as removed.
 func (l *durableList) remove() {
 	if l.removed++; 2*l.removed < len(l.boxes) {
 		return
@@ -19,7 +18,8 @@ func (l *durableList) remove() {
 	*l = durableList{boxes: l.present(nil, nil)}
 }
 
-// present appends the subscriptions that are there and that ok takes, nil being all.
+// present appends the subscriptions that are not removed and for which ok returns true. A nil ok
+// selects all.
 func (l *durableList) present(to []*mailbox, ok func(*mailbox) bool) []*mailbox {
 	for _, b := range l.boxes {
 		if !b.removed.Load() && (ok == nil || ok(b)) {

@@ -9,9 +9,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A client removes its durable subscription and goes before the log has told
-// so. When it subscribes again it must not get the remains of the one that is
-// deleted, which nothing enters any more.
+// A client removes its durable subscription and disconnects before the removal is applied. Its next
+// subscribe must create a new subscription, because the deleted one receives no messages.
 func TestRemoveDurableThenDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -28,7 +27,7 @@ func TestRemoveDurableThenDisconnect(t *testing.T) {
 		b.c.Close()
 		await(t, removed)
 		resume()
-		synctest.Wait() // while the removal is under way the name is in use
+		synctest.Wait() // the name is in use until the removal is applied
 		b = r.connect("B")
 		s := b.subscribe(spec)
 		r.connect("").send(persistent(d, "1"), nil)
@@ -39,9 +38,9 @@ func TestRemoveDurableThenDisconnect(t *testing.T) {
 	})
 }
 
-// A message that enters right behind a purge is delivered, also if the one who
-// asked for the purge has given up. Without the order of the log the machine
-// forgets it, and the store keeps it.
+// A message that is logged right after a purge is delivered, even if the purge's context was
+// canceled. If the purge reached the machine out of log order, the machine would drop a message
+// that the store still has.
 func TestCancelledPurge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -70,7 +69,7 @@ func TestCancelledPurge(t *testing.T) {
 	})
 }
 
-// A durable subscription that a connection uses is not removed by another one.
+// A durable subscription with a consumer cannot be removed from any connection or session.
 func TestRemoveDurableInUseElsewhere(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect("A"), r.connect("B")
@@ -83,8 +82,8 @@ func TestRemoveDurableInUseElsewhere(t *testing.T) {
 	a.expect("1")
 }
 
-// A durable subscription to several topics keeps what any of them gets, also for a new master,
-// and is the same one in whatever order its topics are named.
+// A durable subscription to several topics stores the messages of each, also after a failover. The
+// order of the topic names does not matter.
 func TestDurableToSeveralTopics(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("A")
@@ -100,7 +99,7 @@ func TestDurableToSeveralTopics(t *testing.T) {
 	b.subscribe(Spec{Destination: topicNamed("u.>,t"), DurableName: "s"})
 	b.expect("1", "3")
 	b.c.Close()
-	b = r.connect("A") // another topic makes another subscription
+	b = r.connect("A") // a different topic replaces the subscription
 	b.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
 	p.send(persistent(topicNamed("u.v"), "4"), nil)
 	p.send(persistent(topicNamed("t"), "5"), nil)

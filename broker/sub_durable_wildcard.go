@@ -63,7 +63,7 @@ func (w *topicWalk) visit(to message.Destination, path []message.Destination) {
 	}
 	for _, d := range list {
 		switch {
-		case slices.Contains(path, d): // a ring ends where it closes
+		case slices.Contains(path, d): // a cycle ends at the destination that closes it
 			w.add(d)
 		case !slices.Contains(w.visited, d):
 			w.visited = append(w.visited, d)

@@ -25,7 +25,7 @@ func (s *Subscription) SetNoLocal(on bool) {
 	if differs {
 		reg := &s.conn.r.registry
 		reg.mu.Lock()
-		reg.generation.Add(1) // cached routes depend on it
+		reg.generation.Add(1) // cached routes depend on the setting
 		reg.mu.Unlock()
 	}
 }

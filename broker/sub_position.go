@@ -22,7 +22,7 @@ func (d *Delivery) VolatileNumber() (queue, number uint64) {
 func (s *Subscription) Prefetched() (queue, first, last uint64, err error) {
 	box := s.storedMailbox()
 	if box == nil {
-		return 0, 0, 0, &Error{Kind: KindNotMaster, Op: "read a subscription", Detail: "the subscription has ended"}
+		return 0, 0, 0, &Error{Kind: KindNotMaster, Op: "read a subscription", Detail: "the subscription is closed"}
 	}
 	var after store.Pos
 	for left := s.spec.Prefetch; left > 0; {

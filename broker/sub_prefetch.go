@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 )
 
-// SetPrefetch changes how many deliveries may be outstanding. A consumer that has more
-// gets nothing until it has settled enough. With 0 it gets what Pull and Flow ask for.
+// SetPrefetch changes the limit on outstanding deliveries. A consumer above the new limit receives
+// nothing until it has settled enough deliveries. With 0, the consumer receives only the messages
+// that Pull and Flow request.
 func (s *Subscription) SetPrefetch(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,18 +35,19 @@ func (s *Subscription) SetPrefetch(n int) {
 	}
 }
 
-// Pull asks for one message, for a subscription without a prefetch: one delivery
-// follows, or empty is called, on a goroutine of the broker that it must
-// not block. It is called after wait; with wait 0 as soon as it is known that there
-// is nothing, in the store neither; never with a negative wait. One Pull at a time:
-// while one waits, another is refused with KindInUse.
+// Pull requests one message for a subscription without a prefetch. Either one delivery follows, or
+// empty is called on a goroutine of the broker, which it must not block.
+//
+// With a positive wait, empty is called after that time. With 0, it is called as soon as neither
+// memory nor the store is found to have a message. With a negative wait, it is never called. While
+// a Pull is pending, another Pull fails with KindInUse.
 func (s *Subscription) Pull(wait time.Duration, empty func()) error {
 	return s.requestCredit("pull", 1, wait, empty, false)
 }
 
-// Flow asks for n messages beside those of the prefetch. What is left of an earlier Flow
-// or Pull is void, and its empty is not called. Else it is as Pull: if not all n were
-// there when the time has come, the rest is void and empty is called.
+// Flow grants credit for n messages in addition to the prefetch. It cancels the remaining credit of
+// an earlier Flow or Pull, whose empty is then not called. wait works as in Pull: if fewer than n
+// messages arrive in time, the remaining credit is canceled and empty is called.
 func (s *Subscription) Flow(n int, wait time.Duration, empty func()) error {
 	return s.requestCredit("flow", n, wait, empty, true)
 }
@@ -55,13 +57,13 @@ func (s *Subscription) requestCredit(op string, n int, wait time.Duration, empty
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-		return errorf(KindNotFound, op, "the subscription to %s has ended", s.spec.Destination)
+		return errorf(KindNotFound, op, "the subscription to %s is closed", s.spec.Destination)
 	case s.browser != nil:
-		return errorf(KindInvalidArgument, op, "a browser of %s has a prefetch", s.spec.Destination)
+		return errorf(KindInvalidArgument, op, "a browser of %s cannot pull messages: it uses its prefetch", s.spec.Destination)
 	case !again && s.window > 0:
-		return errorf(KindInvalidArgument, op, "the subscription to %s has a prefetch of %d", s.spec.Destination, s.window)
+		return errorf(KindInvalidArgument, op, "the subscription to %s cannot pull messages: it has a prefetch of %d", s.spec.Destination, s.window)
 	case !again && s.pulling.Load():
-		return errorf(KindInUse, op, "the subscription to %s waits for a message already", s.spec.Destination)
+		return errorf(KindInUse, op, "the subscription to %s already has a pending pull", s.spec.Destination)
 	}
 	s.pulling.Store(true)
 	s.pullCount++
@@ -76,7 +78,7 @@ func (s *Subscription) requestCredit(op string, n int, wait time.Duration, empty
 		s.requestFromAll(p, n, wait)
 		return nil
 	}
-	if len(s.sources) == 0 { // its queue was deleted at this moment, and is made anew
+	if len(s.sources) == 0 { // the queue was just deleted and is being created again
 		s.conn.r.wg.Go(p.reportEmpty)
 		return nil
 	}
@@ -85,7 +87,7 @@ func (s *Subscription) requestCredit(op string, n int, wait time.Duration, empty
 	return nil
 }
 
-// askAll asks all mailboxes that a subscription takes from. mu is held.
+// requestFromAll passes a pull request to all mailboxes of a subscription. mu is held.
 func (s *Subscription) requestFromAll(p *pullRequest, n int, wait time.Duration) {
 	s.pool.Flow(n)
 	s.stopPullTimer()
@@ -111,9 +113,9 @@ func (s *Subscription) requestFromAll(p *pullRequest, n int, wait time.Duration)
 	}
 }
 
-// stopWaiting ends the time of what was asked of several mailboxes before. Most of it has
-// come long ago: who asks a thousand times a second, and would wait for an hour, must not
-// have millions of timers. mu is held.
+// stopPullTimer stops the timer of the previous request to several mailboxes. Most requests are
+// satisfied long before their timeout. A client that pulls a thousand times per second with a
+// timeout of one hour must not accumulate millions of timers. mu is held.
 func (s *Subscription) stopPullTimer() {
 	if s.pullTimer != nil {
 		s.pullTimer.Stop()
@@ -121,22 +123,22 @@ func (s *Subscription) stopPullTimer() {
 	}
 }
 
-// A pulling is what a subscription has asked for.
+// A pullRequest is one call of Pull or Flow.
 type pullRequest struct {
 	sub      *Subscription
-	number   uint64 // the last one counts
-	deadline int64  // milliseconds since 1970; 0: when it is known that nothing is there; negative: none
+	number   uint64 // only the subscription's latest request is valid
+	deadline int64  // milliseconds since 1970; 0: as soon as no message is available; negative: no deadline
 	empty    func()
-	left     atomic.Int64 // of several mailboxes, those that may have something
+	left     atomic.Int64 // with several mailboxes, the number that may still have a message
 }
 
-// A waiting is a consumer for which something was asked.
+// A pullWaiter is a consumer with a pending pullRequest.
 type pullWaiter struct {
 	consumer *queue.Consumer
 	*pullRequest
 }
 
-// dry notes that a mailbox has nothing: the only one, or one of several.
+// mailboxEmpty records that one of the request's mailboxes has no message for it.
 func (p *pullRequest) mailboxEmpty() {
 	if p.sub.pool == nil {
 		p.reportEmpty()
@@ -145,14 +147,14 @@ func (p *pullRequest) mailboxEmpty() {
 	}
 }
 
-// over ends the waiting for what was asked of several mailboxes.
+// expire ends a request to several mailboxes, and calls empty if credit remains.
 func (p *pullRequest) expire() {
 	if p.sub.pool.Flowing() > 0 {
 		p.reportEmpty()
 	}
 }
 
-// none tells that not all was there, unless the subscription has ended, or asked again.
+// reportEmpty calls empty, unless the subscription has ended or has made a newer request.
 func (p *pullRequest) reportEmpty() {
 	s := p.sub
 	s.mu.Lock()
@@ -169,15 +171,15 @@ func (p *pullRequest) reportEmpty() {
 	}
 }
 
-// current reports whether nothing was asked since.
+// current reports whether p is the subscription's latest request.
 func (p *pullRequest) current() bool {
 	p.sub.mu.Lock()
 	defer p.sub.mu.Unlock()
 	return p.sub.pullCount == p.number
 }
 
-// pull lets a consumer have n messages of its mailbox beside those of its prefetch, or
-// has empty called, on the shard, at the deadline. Called by the shard.
+// pull grants a consumer credit for n messages in addition to its prefetch. If credit remains at
+// the deadline, empty is called on the shard. The shard calls pull.
 func (s *shard) pull(l *source, n int, p *pullRequest) {
 	if l.box.machine == nil {
 		p.reportEmpty()
@@ -188,7 +190,8 @@ func (s *shard) pull(l *source, n int, p *pullRequest) {
 	s.mark(l.box)
 }
 
-// pulled looks at who waits for messages after a dispatch.
+// checkPulls completes the pull requests that are satisfied or have timed out. It runs after a
+// dispatch.
 func (s *shard) checkPulls(box *mailbox, now int64) {
 	var empty []*pullRequest
 	box.pulls = slices.DeleteFunc(box.pulls, func(w pullWaiter) bool {
@@ -197,7 +200,7 @@ func (s *shard) checkPulls(box *mailbox, now int64) {
 			return true
 		case w.consumer.Gone():
 		case box.machine.Flowing(w.consumer) == 0:
-			return true // it has them
+			return true // the consumer has received all requested messages
 		case w.deadline == 0 && box.machine.Dry(w.consumer), w.deadline > 0 && now >= w.deadline:
 			if w.consumer.Pool == nil {
 				box.machine.Flow(w.consumer, 0)
@@ -213,7 +216,8 @@ func (s *shard) checkPulls(box *mailbox, now int64) {
 	}
 }
 
-// unpull tells those who wait for messages of a mailbox that goes.
+// cancelPulls reports an empty mailbox to all pending pull requests, because the mailbox is being
+// removed.
 func (b *mailbox) cancelPulls() {
 	pulls := b.pulls
 	b.pulls = nil
@@ -222,7 +226,7 @@ func (b *mailbox) cancelPulls() {
 	}
 }
 
-// nextPull gives the first deadline of those who wait, 0 if there is none.
+// nextPull returns the earliest deadline of the pending pull requests, or 0 if there is none.
 func (b *mailbox) nextPull() int64 {
 	first := int64(0)
 	for _, w := range b.pulls {

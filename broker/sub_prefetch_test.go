@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// A consumer that pulls gets one message for each Pull, and is told when there
-// is none.
+// Each Pull delivers one message, or calls empty if there is none.
 func TestPull(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -36,11 +35,11 @@ func TestPull(t *testing.T) {
 	wantKind(t, s.Pull(0, nil), KindInUse)
 	s.Nack(d, false, nil, nil)
 	if d := a.expect("2")[0]; !d.Redelivered {
-		t.Fatal("not marked")
+		t.Fatal("the message lacks the redelivered flag")
 	}
 }
 
-// What it waits for may be behind what is in memory.
+// A Pull with a selector finds a message beyond the window.
 func TestPullWithSelector(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.WindowMessages = 10 })}
@@ -65,18 +64,18 @@ func TestPullWithSelector(t *testing.T) {
 			}
 		case <-empty:
 			if n := r.depth(q); n != 199 {
-				t.Fatalf("%d are left: it was told that there is nothing before it had its message", n)
+				t.Fatalf("%d messages are left: empty was called before the message was delivered", n)
 			}
 			return
 		case <-time.After(testTimeout):
-			t.Fatal("nothing came")
+			t.Fatal("timed out waiting for the pull")
 		}
 	}
 	await(t, empty)
 }
 
-// A consumer begins without a prefetch and gets one later, as after a failover, whatever
-// it takes from.
+// A consumer starts without a prefetch and sets one later, as after a failover. This works for one
+// queue, a list and a wildcard.
 func TestSetPrefetch(t *testing.T) {
 	for _, name := range []string{"q", "q,other", "*"} {
 		t.Run(name, func(t *testing.T) {
@@ -102,7 +101,7 @@ func TestSetPrefetch(t *testing.T) {
 	}
 }
 
-// Several queues together give what was asked for, or say that they have nothing.
+// A pull from several queues delivers the requested messages, or calls empty if no queue has more.
 func TestPullFromSeveralQueues(t *testing.T) {
 	for _, name := range []string{"a,b,c", "*", ">"} {
 		t.Run(name, func(t *testing.T) {
@@ -136,13 +135,13 @@ func TestPullFromSeveralQueues(t *testing.T) {
 	}
 }
 
-// The latest of what a client asks for counts.
+// A new Flow replaces the remaining credit of the previous one.
 func TestFlowReplacesEarlierCredit(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
 	q := queueNamed("q")
 	s := a.subscribe(Spec{Destination: q, Pull: true})
-	never := func() { t.Error("the first one was told that there is nothing") }
+	never := func() { t.Error("empty was called for a replaced request") }
 	empty := make(chan struct{}, 1)
 	if err := s.Flow(9, time.Hour, never); err != nil {
 		t.Fatal(err)
@@ -159,12 +158,12 @@ func TestFlowReplacesEarlierCredit(t *testing.T) {
 	a.nothing(r)
 }
 
-// What was asked of several queues has come, or is void: nobody waits for its time any more.
+// A pull from several queues stops its timer when it is replaced or the subscription closes.
 func TestPullLeavesNoTimer(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
 	s := a.subscribe(Spec{Destination: queueNamed("*"), Pull: true})
-	never := func() { t.Error("told that there is nothing") }
+	never := func() { t.Error("empty was called unexpectedly") }
 	for _, next := range []func() error{
 		func() error { return s.Flow(1, time.Hour, never) },
 		func() error { return s.Flow(1, -1, never) },

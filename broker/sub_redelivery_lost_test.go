@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A consumer that loses its connection a hundred times costs nobody a message,
-// however the connection ends and whatever the consumer had of them.
+// A hundred lost connections dead-letter no message, however each connection ends and whatever the
+// consumer held.
 func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 	const messages, losses = 100, 100
 	q := queueNamed("q")
@@ -19,14 +19,14 @@ func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 		stuck     bool // the client reads nothing
 		failovers bool
 	}{
-		"persistent":         {spec: Spec{Destination: q}, failovers: true},
-		"non-persistent":     {spec: Spec{Destination: q}, volatile: true},
-		"durable":            {spec: Spec{Destination: topicNamed("t"), DurableName: "d"}, failovers: true},
-		"durable, volatile":  {spec: Spec{Destination: topicNamed("t"), DurableName: "d"}, volatile: true},
-		"never read":         {spec: Spec{Destination: q}, stuck: true, failovers: true},
-		"no redeliveries":    {spec: Spec{Destination: queueNamed("strict")}, failovers: true},
-		"several queues":     {spec: Spec{Destination: queueNamed("q,other")}, failovers: true},
-		"a delay before all": {spec: Spec{Destination: queueNamed("late")}, volatile: true},
+		"persistent":        {spec: Spec{Destination: q}, failovers: true},
+		"non-persistent":    {spec: Spec{Destination: q}, volatile: true},
+		"durable":           {spec: Spec{Destination: topicNamed("t"), DurableName: "d"}, failovers: true},
+		"durable, volatile": {spec: Spec{Destination: topicNamed("t"), DurableName: "d"}, volatile: true},
+		"never read":        {spec: Spec{Destination: q}, stuck: true, failovers: true},
+		"no redeliveries":   {spec: Spec{Destination: queueNamed("strict")}, failovers: true},
+		"several queues":    {spec: Spec{Destination: queueNamed("q,other")}, failovers: true},
+		"with a delay":      {spec: Spec{Destination: queueNamed("late")}, volatile: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, func(c *Config) {
@@ -68,7 +68,7 @@ func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
 					}
 					s.Ack(d, true, tx, nil)
 				case 2:
-					o.c.fail(errors.New("our fault"))
+					o.c.fail(errors.New("broker error"))
 				case 3:
 					if test.failovers && i%20 == 3 {
 						r.failover()

@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// parseSelector compiles a selector, nil for one that selects everything.
+// parseSelector compiles a selector. It returns nil for an empty selector, which matches every
+// message.
 func parseSelector(op, text string) (*selector.Selector, error) {
 	if text == "" {
 		return nil, nil
@@ -18,13 +19,13 @@ func parseSelector(op, text string) (*selector.Selector, error) {
 	return s, nil
 }
 
-// selects reports whether sel, which may be nil, selects m when it is sent.
+// selects reports whether sel matches a message that has not been delivered yet. sel may be nil.
 func selects(sel *selector.Selector, m *message.Message) bool {
 	return sel == nil || sel.Match(func(name string) any { return identifier(m, name) })
 }
 
-// selectsEntry reports whether sel, which may be nil, selects a message in a
-// queue, which knows what has become of it so far.
+// selectsEntry reports whether sel matches a queued message, including its redelivered flag and
+// delivery count. sel may be nil.
 func selectsEntry(sel *selector.Selector, e *queue.Entry) bool {
 	if sel == nil {
 		return true
@@ -41,12 +42,13 @@ func selectsEntry(sel *selector.Selector, e *queue.Entry) bool {
 	})
 }
 
-// maxSelected is the longest text, in bytes, that selectors see: patterns take
-// time in proportion to it, on the goroutine that serves many queues.
+// maxSelected is the length in bytes of the longest string that selectors see. Pattern matching
+// takes time proportional to the length, on a goroutine that serves many queues.
 const maxSelected = 64 << 10
 
-// identifier gives what a name in a selector stands for [JMS 1.1 §3.8.1.1], nil
-// if m has nothing of that name or too long a text. Header fields win over properties.
+// identifier returns the value of a selector identifier for m [JMS 1.1 §3.8.1.1]. It returns nil
+// if the value is missing or is longer than maxSelected. Header fields take precedence over
+// properties.
 func identifier(m *message.Message, name string) any {
 	if len(name) > 3 && name[:3] == "JMS" {
 		if v, known := header(m, name); known {
@@ -60,9 +62,8 @@ func identifier(m *message.Message, name string) any {
 	return v
 }
 
-// header gives a header field as ActiveMQ's selectors see it: the delivery mode
-// is a word, destinations are written with their prefix. What is given as a
-// pointer does not have to be copied.
+// header returns a header field as ActiveMQ's selectors see it: the delivery mode is a string, and
+// destinations have their prefix. Some values are returned as pointers to avoid a copy.
 func header(m *message.Message, name string) (v any, known bool) {
 	switch name {
 	case "JMSMessageID":
@@ -107,7 +108,7 @@ func header(m *message.Message, name string) (v any, known bool) {
 	return nil, false
 }
 
-// text gives nil for a header field that is not set.
+// textOrNil returns s, or nil if the header field is empty or too long.
 func textOrNil(s *string) any {
 	if *s == "" || len(*s) > maxSelected {
 		return nil
@@ -115,7 +116,7 @@ func textOrNil(s *string) any {
 	return s
 }
 
-// set is text for a header field that may be set to the empty text.
+// textOrBlank is textOrNil for a header field that may be explicitly set to the empty string.
 func textOrBlank(s *string, blank message.Blank) any {
 	if blank != 0 {
 		return s
@@ -123,5 +124,5 @@ func textOrBlank(s *string, blank message.Blank) any {
 	return textOrNil(s)
 }
 
-// nothing is a selector that selects no message.
+// matchNone is a selector that matches no message.
 var matchNone, _ = selector.Parse("FALSE")

@@ -88,7 +88,7 @@ func (c *selectorCache) load() {
 		text := strings.TrimPrefix(rec.key, selectorPrefix)
 		sel, err := selector.Parse(text)
 		if err != nil {
-			c.r.logFailure(err, "cannot parse a cached selector; it matches every message")
+			c.r.logFailure(err, "Cannot parse a cached selector; it matches every message")
 		}
 		cached := rec.value == selectorCached && c.r.cfg.SelectorCache.Enabled
 		c.ofLocked(rec.queue).byText[text] = &knownSelector{selector: sel, cached: cached, inherited: !cached}
@@ -199,8 +199,8 @@ func (c *selectorCache) consumerAdded(l *source) {
 	c.updateLocked(q)
 }
 
-// consumerRemoved follows the end of a consumer. A consumer that the broker disconnects because
-// it stops is expected at the next master.
+// consumerRemoved updates the cache after a consumer has closed. If the broker is stopping, the
+// selector is kept, because the consumer is expected to reconnect to the next master.
 func (c *selectorCache) consumerRemoved(l *source) {
 	if !c.tracks(l.box) {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// What has become of a message in its queue can be selected.
+// Selectors see the delivery count and the redelivered flag.
 func TestSelectDeliveryCount(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -25,7 +25,7 @@ func TestSelectDeliveryCount(t *testing.T) {
 	a.nothing(r)
 }
 
-// Header fields, and what is not set.
+// Selectors see the header fields. Fields that are not set are NULL.
 func TestSelectHeaders(t *testing.T) {
 	m := persistent(queueNamed("q"), "1").With("n", int32(3))
 	m.ID, m.Type, m.GroupID, m.Timestamp = "ID:1", "kind", "g", 5
@@ -47,7 +47,7 @@ func TestSelectHeaders(t *testing.T) {
 	}
 }
 
-// A text that is too long is as one that is not there.
+// A string that is longer than maxSelected is NULL for selectors.
 func TestSelectorsDoNotSeeVeryLongTexts(t *testing.T) {
 	long := strings.Repeat("x", maxSelected+1)
 	for _, c := range []struct {
@@ -64,7 +64,7 @@ func TestSelectorsDoNotSeeVeryLongTexts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !selects(sel, &c.m) {
-			t.Errorf("%s does not hold", c.text)
+			t.Errorf("%s does not match", c.text)
 		}
 	}
 }

@@ -8,38 +8,38 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A Result says what became of deliveries at the client.
+// A Result is the client's outcome for deliveries.
 type Result uint8
 
 // The results. Received, Retrying and Kept leave the deliveries outstanding.
 const (
-	Consumed Result = iota // the messages are gone for good
-	Received               // the client has them and will settle them later: the prefetch has room for as many more
-	Retrying               // the client failed to handle them, and tries again by itself: that is counted
-	Kept                   // as Received, but a range does not settle them: it takes a Settle for one alone
-	Unread                 // nobody looked at them: they go back, neither marked nor counted
-	Returned               // somebody may have looked at them: they go back, marked as redelivered
-	Failed                 // they go back with a failed delivery more, or become dead letters if that is once too often
-	Rejected               // they become dead letters at once, or go back as Failed if the policy has a delay for that
-	Poisoned               // they become dead letters at once: the client has tried often enough
-	Expired                // the client found them expired, which makes them dead letters as well
-	Tried                  // they go back with a failed delivery more, however often: the client decides when that is enough
+	Consumed Result = iota // remove the messages permanently
+	Received               // the client will settle the deliveries later; their prefetch credit is returned now
+	Retrying               // processing failed and the client retries by itself; counts as a failed delivery
+	Kept                   // like Received, but only a Settle of the single delivery settles it, not a range
+	Unread                 // the application never saw the messages; requeue them without the redelivered flag or a count
+	Returned               // the application may have seen the messages; requeue them with the redelivered flag
+	Failed                 // requeue with one more failed delivery, or dead-letter beyond the redelivery limit
+	Rejected               // dead-letter at once, or treat as Failed if the policy has a redelivery delay
+	Poisoned               // dead-letter at once, because the client has exhausted its retries
+	Expired                // the client found the messages expired; dead-letter them
+	Tried                  // requeue with one more failed delivery; the client applies the limit, not the broker
 )
 
 // open reports whether the deliveries stay outstanding.
 func (r Result) open() bool { return r == Received || r == Retrying || r == Kept }
 
-// An Outcome is a Result with what is to be noted about it.
+// An Outcome is a Result with additional details.
 type Outcome struct {
 	Result Result
-	Cause  string // of Rejected and Poisoned: noted in the dead letter; with Skipped: noted in the trace
+	Cause  string // recorded in the dead letter for Rejected and Poisoned, and in the trace for Skipped
 
 	// Skipped says, with Consumed, that no application saw the messages because the subscription
 	// does not apply to them. They are counted as ReasonSkipped.
 	Skipped bool
 }
 
-// event says what the shard of a message has to be told.
+// event returns the shard event for the outcome of a message in box.
 func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
 	switch o.Result {
 	case Received, Kept:
@@ -55,8 +55,7 @@ func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
 	case Tried:
 		return evReturn, queue.Tried
 	case Rejected:
-		// ActiveMQ's redelivery plug-in catches what would go to the dead letters in
-		// the same way.
+		// ActiveMQ's redelivery plug-in also intercepts messages that would be dead-lettered.
 		if box.policy.RedeliveryDelay > 0 {
 			return evReturn, queue.Failed
 		}
@@ -69,20 +68,19 @@ func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
 	return evAck, 0
 }
 
-// Settle tells what became of the deliveries whose ID is from first to last; first 0
-// means the oldest that is outstanding. Those that were settled before are passed
-// over, and so is a range of which nothing is outstanding: a client may acknowledge
-// late what went back to its queue meanwhile. done, which may be nil, is called in the
-// order of the connection's requests, for Consumed when the majority knows that
-// persistent messages are gone.
+// Settle applies an outcome to the deliveries with IDs from first to last. A first of 0 means the
+// oldest outstanding delivery. Deliveries that are already settled are skipped. A range without an
+// outstanding delivery is not an error, because a client may acknowledge a message after it was
+// requeued. done may be nil, and is called in request order. For Consumed, it is called after a
+// majority has logged the removal of the persistent messages.
 //
-// With tx the outcome takes effect when the transaction is committed. Until then the
-// deliveries stay outstanding, but have made room in the prefetch. There a range of
-// which nothing is outstanding makes the commit fail, since somebody else gets the
-// messages. Received, Retrying and Kept take effect at once, and are part of no transaction.
+// With tx, the outcome takes effect at the commit. Until then the deliveries stay outstanding, but
+// their prefetch credit is returned. In a transaction, a range without an outstanding delivery
+// makes the commit fail, because another consumer may receive the messages. Received, Retrying and
+// Kept take effect at once and are never part of a transaction.
 func (s *Subscription) Settle(first, last uint64, how Outcome, tx *Tx, done func(error)) {
 	o := &op{name: "settle", done: done}
-	if s.browser == nil && how.Result.open() { // a browser's client has nothing to settle later
+	if s.browser == nil && how.Result.open() { // a browser's deliveries need no later settlement
 		s.notifyShards(first, last, how)
 		s.conn.submit(o)
 		return
@@ -90,8 +88,8 @@ func (s *Subscription) Settle(first, last uint64, how Outcome, tx *Tx, done func
 	s.settle(o, first, last, how, tx, nil)
 }
 
-// Fresh reports whether a delivery is outstanding whose message is not marked: nobody had it before
-// from this place in its queue.
+// Fresh reports whether a delivery is outstanding and lacks the redelivered flag, which means that
+// its queue has not delivered the message before.
 func (s *Subscription) Fresh(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,7 +97,7 @@ func (s *Subscription) Fresh(id uint64) bool {
 	return len(list) > 0 && !list[0].taken && !list[0].Redelivered
 }
 
-// tell tells the shards about deliveries that stay outstanding.
+// notifyShards posts an outcome that leaves the deliveries outstanding.
 func (s *Subscription) notifyShards(first, last uint64, how Outcome) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,11 +115,11 @@ func (s *Subscription) notifyShards(first, last uint64, how Outcome) {
 	a.notifyShards(how)
 }
 
-// settle settles a range, and submits o. If d is not nil it has to be outstanding.
+// settle settles a range and submits o. If d is not nil, it must be outstanding.
 func (s *Subscription) settle(o *op, first, last uint64, how Outcome, tx *Tx, d *Delivery) {
 	a := &o.ack
 	if tx != nil {
-		a = new(ackSet) // the transaction keeps it
+		a = new(ackSet) // the transaction keeps the set
 	}
 	a.outcome = how
 	n, err := s.take(a, first, last, tx, d)
@@ -144,7 +142,7 @@ func (s *Subscription) settle(o *op, first, last uint64, how Outcome, tx *Tx, d 
 	}
 }
 
-// consume logs that messages are gone.
+// consume logs the removal of the acknowledged messages.
 func (s *Subscription) consume(o *op) {
 	o.applied, o.undo = ackApplied, undoAck
 	var b store.Batch
@@ -161,11 +159,11 @@ func ackApplied(o *op, res store.Result) error {
 	return nil
 }
 
-// unacked gives back what was acknowledged in vain.
+// undoAck requeues the messages of an acknowledgement that failed.
 func undoAck(o *op) { o.ack.post(evReturn, queue.Lost) }
 
-// between gives the deliveries in the list with an ID from first to last, some of
-// which are taken. mu is held.
+// between returns the deliveries in pending with IDs from first to last, including taken ones. mu
+// is held.
 func (s *Subscription) between(first, last uint64) []*Delivery {
 	list := s.pending[s.head:]
 	from := 0
@@ -176,10 +174,10 @@ func (s *Subscription) between(first, last uint64) []*Delivery {
 	return list[:sort.Search(len(list), func(i int) bool { return list[i].ID > last })]
 }
 
-// take collects what is settled, and tells the shards in the same breath, so that
-// they know before they hear of the subscription's end. It returns how many
-// deliveries are settled, those that tx has already among them, and an error if d,
-// which may be nil, is not.
+// take collects the deliveries of a range in a. It notifies the shards under the same lock, so that
+// the outcome reaches them before the end of the subscription does. It returns the number of
+// settled deliveries, including those that tx already holds. It returns an error if d is not nil
+// and cannot be settled.
 func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) (n int, err *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,14 +186,14 @@ func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) 
 	case d.taken || s.closed:
 		return 0, &Error{Kind: KindNotFound, Detail: fmt.Sprintf("the message is not outstanding on the subscription to %s", s.spec.Destination)}
 	case d.tx != nil && d.tx != tx:
-		return 0, &Error{Kind: KindInUse, Detail: "another transaction, which has not ended, has acknowledged the message"}
+		return 0, &Error{Kind: KindInUse, Detail: "another open transaction has acknowledged the message"}
 	}
 	if s.browser != nil {
-		tx = nil // it takes nothing
+		tx = nil // a browser consumes nothing
 	}
 	if tx != nil && first == 0 {
 		if s.upTo.tx == tx {
-			first = s.upTo.id + 1 // the transaction has what is before
+			first = s.upTo.id + 1 // the transaction already holds the earlier deliveries
 		}
 		if last < first {
 			return 1, nil
@@ -211,7 +209,7 @@ func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) 
 			s.kept--
 		}
 		switch {
-		case d.tx != nil: // by an earlier range
+		case d.tx != nil: // an earlier range has added it to the transaction
 		case tx != nil:
 			d.tx = tx
 			s.staged++
@@ -240,8 +238,8 @@ func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) 
 	return n, nil
 }
 
-// release lets go of what a transaction had, which has ended. What is gone leaves the
-// list of outstanding deliveries.
+// release detaches deliveries from a transaction that has ended. If settled is true, they are no
+// longer outstanding.
 func (s *Subscription) release(a *ackSet, settled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,7 +264,7 @@ func (s *Subscription) release(a *ackSet, settled bool) {
 	s.trim()
 }
 
-// trim drops what was taken from the list of outstanding deliveries.
+// trim removes the taken deliveries from pending.
 func (s *Subscription) trim() {
 	for s.head < len(s.pending) && s.pending[s.head].taken {
 		s.pending[s.head] = nil
@@ -294,8 +292,8 @@ func (s *Subscription) trim() {
 	}
 }
 
-// Outstanding gives the number of deliveries that are not acknowledged, not in an
-// open transaction either.
+// Outstanding returns the number of unacknowledged deliveries. It excludes deliveries that are
+// acknowledged in an open transaction.
 func (s *Subscription) Outstanding() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

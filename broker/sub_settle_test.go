@@ -18,7 +18,7 @@ func settle(t *testing.T, s *Subscription, first, last *Delivery, how Outcome, t
 	}
 }
 
-// A range covers what is outstanding of it, and nothing else.
+// A range settles only the outstanding deliveries within it.
 func TestSettleRanges(t *testing.T) {
 	r := newRig(t, nil)
 	q := queueNamed("q")
@@ -28,26 +28,26 @@ func TestSettleRanges(t *testing.T) {
 	d := a.expect("1", "2", "3", "4", "5", "6")
 	settle(t, s, d[2], d[3], Outcome{}, nil)
 	if n := r.depth(q); n != 4 {
-		t.Fatalf("%d pending, not 4", n)
+		t.Fatalf("%d pending, want 4", n)
 	}
 	settle(t, s, d[1], d[4], Outcome{}, nil)
-	settle(t, s, d[1], d[4], Outcome{}, nil) // late, and again
+	settle(t, s, d[1], d[4], Outcome{}, nil) // a repeated acknowledgement
 	if n := r.depth(q); n != 2 {
-		t.Fatalf("%d pending, not 2", n)
+		t.Fatalf("%d pending, want 2", n)
 	}
 	settle(t, s, nil, d[5], Outcome{}, nil)
 	if n := r.depth(q); n != 0 {
-		t.Fatalf("%d pending, not 0", n)
+		t.Fatalf("%d pending, want 0", n)
 	}
 }
 
-// Each outcome has its effect on where the message goes, its mark and its count.
+// Each outcome determines the message's next queue, its redelivered flag and its delivery count.
 func TestOutcomes(t *testing.T) {
 	for _, test := range []struct {
 		how    Outcome
 		marked bool
 		count  uint32
-		dead   string // why
+		dead   string // the expected dead letter cause
 	}{
 		{how: Outcome{Result: Unread}},
 		{how: Outcome{Result: Returned}, marked: true},
@@ -82,7 +82,7 @@ func TestOutcomes(t *testing.T) {
 				if test.dead != "" {
 					b.subscribe(Spec{Destination: queueNamed("ActiveMQ.DLQ")})
 					if cause, _ := b.expect("1")[0].Message.Property(propCause); cause != test.dead {
-						t.Fatalf("%+v: dead because of %q", test.how, cause)
+						t.Fatalf("%+v: dead-lettered with cause %q", test.how, cause)
 					}
 					return
 				}
@@ -94,8 +94,8 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// What the client has received makes room for more before it is settled, and what it
-// tries again is counted while it has it.
+// Received returns credit before the delivery is settled. Retrying raises the delivery count while
+// the client keeps the message.
 func TestReceivedAndRetrying(t *testing.T) {
 	r := newRig(t, nil)
 	q := queueNamed("q")
@@ -107,7 +107,7 @@ func TestReceivedAndRetrying(t *testing.T) {
 	settle(t, s, nil, d[0], Outcome{Result: Received}, nil)
 	a.expect("3")
 	settle(t, s, nil, d[0], Outcome{}, nil)
-	a.nothing(r) // it has made room already
+	a.nothing(r) // the credit was already returned
 	settle(t, s, d[1], d[1], Outcome{Result: Retrying}, nil)
 	settle(t, s, d[1], d[1], Outcome{Result: Retrying}, nil)
 	a.c.Close()
@@ -115,13 +115,12 @@ func TestReceivedAndRetrying(t *testing.T) {
 	b.subscribe(Spec{Destination: q})
 	for i, d := range b.expect("2", "3", "4") {
 		if want := []uint32{2, 1, 0}[i]; d.Count != want {
-			t.Errorf("%s has failed %d times, not %d", bodyOf(d), d.Count, want)
+			t.Errorf("%s has %d failed deliveries, want %d", bodyOf(d), d.Count, want)
 		}
 	}
 }
 
-// A client that handles again what it rolls back keeps it: nobody else gets it, and
-// it may settle it again.
+// With Redelivers, a rollback leaves the deliveries with their client, which can settle them again.
 func TestRollbackLeavesDeliveriesWithTheirClient(t *testing.T) {
 	r := newRig(t, nil)
 	q := queueNamed("q")
@@ -137,7 +136,7 @@ func TestRollbackLeavesDeliveriesWithTheirClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		settle(t, s, nil, d[1], Outcome{}, tx)
-		settle(t, s, nil, d[0], Outcome{}, tx) // the transaction has it
+		settle(t, s, nil, d[0], Outcome{}, tx) // the transaction already holds this delivery
 		if err := wait(t, tx.Rollback); err != nil {
 			t.Fatal(err)
 		}
@@ -152,11 +151,11 @@ func TestRollbackLeavesDeliveriesWithTheirClient(t *testing.T) {
 	wantKind(t, wait(t, func(done func(error)) { s.Ack(d[1], false, nil, done) }), KindInUse)
 	a.c.Close()
 	if d := b.expect("2")[0]; d.Count != 1 {
-		t.Errorf("it has failed %d times", d.Count)
+		t.Errorf("%d failed deliveries, want 1", d.Count)
 	}
 }
 
-// A transaction that settles what somebody else may have got does not happen.
+// A commit fails if the transaction has acknowledged a delivery that is no longer outstanding.
 func TestCommitOfWhatIsNotOutstanding(t *testing.T) {
 	r := newRig(t, nil)
 	q := queueNamed("q")
@@ -184,7 +183,7 @@ func TestCommitOfWhatIsNotOutstanding(t *testing.T) {
 	}
 }
 
-// A request that was refused without an answer makes the commit fail.
+// After Fail, the commit fails with the first cause.
 func TestFailedTransaction(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -200,7 +199,7 @@ func TestFailedTransaction(t *testing.T) {
 	err = wait(t, tx.Commit)
 	wantKind(t, err, KindTxRolledBack)
 	if !errors.Is(err, cause) {
-		t.Errorf("%v does not say why", err)
+		t.Errorf("%v does not wrap the cause", err)
 	}
 	if n := r.depth(queueNamed("q")); n != 0 {
 		t.Errorf("%d messages were sent", n)
@@ -210,8 +209,8 @@ func TestFailedTransaction(t *testing.T) {
 	}
 }
 
-// Acknowledging many messages one after the other in one transaction takes no longer for
-// the last than for the first.
+// BenchmarkTransactedAcks checks that the cost of a cumulative acknowledgement does not grow with
+// the size of the transaction.
 func BenchmarkTransactedAcks(b *testing.B) {
 	r := newRig(b, nil)
 	q := queueNamed("q")
@@ -229,7 +228,7 @@ func BenchmarkTransactedAcks(b *testing.B) {
 		case d := <-a.got:
 			s.Ack(d, true, tx, nil)
 		case <-time.After(testTimeout):
-			b.Fatal("nothing came")
+			b.Fatal("timed out waiting for a delivery")
 		}
 	}
 	if err := wait(b, tx.Commit); err != nil {
@@ -237,8 +236,8 @@ func BenchmarkTransactedAcks(b *testing.B) {
 	}
 }
 
-// A client that closes a consumer says how far it got: only what it looked at is marked, and
-// has failed.
+// CloseAfter sets the redelivered flag and counts a failure only for the messages that the client
+// has seen.
 func TestCloseAfter(t *testing.T) {
 	for _, test := range []struct {
 		last   func(d []*Delivery) int64
@@ -297,8 +296,8 @@ func TestStatsOfConsumers(t *testing.T) {
 	}
 }
 
-// A browser's client may say only that it has what it was given, as in a transaction, and
-// gets the next messages all the same.
+// A browser receives further messages if its client only reports them as Received, as it does in a
+// transaction.
 func TestBrowserInATransaction(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")

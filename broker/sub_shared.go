@@ -10,24 +10,27 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A sharing counts the consumers of a durable subscription that share its messages, as MQTT 5 and JMS 2.0 have it. Else it has
-// one at a time.
+// sharedConsumers counts the consumers of a shared subscription, as defined by MQTT 5 and JMS 2.0.
+// An unshared durable subscription has one consumer at a time.
 type sharedConsumers struct {
 	sync.Mutex
 	n        int
-	deleting chan struct{} // it is being deleted; closed when that has ended
+	deleting chan struct{} // set while the subscription is being deleted; closed when the attempt ends
 }
 
-// The store knows shared subscriptions by the client ids that they stand under. Those of passingBy end with their last consumer.
+// A shared subscription is stored under a client id with one of these prefixes. A non-durable
+// shared subscription ends with its last consumer.
 const (
 	sharedPrefix           = "$share/"
 	nonDurableSharedPrefix = "$share-live/"
 )
 
-// passingGrace is for how long subscriptions that end with their last consumer wait for one after a failover.
+// nonDurableSharedGrace is how long a non-durable shared subscription waits for a consumer after a
+// failover.
 const nonDurableSharedGrace = time.Minute
 
-// SharedBy returns the Spec.Group of a shared subscription of a client, or of all if client is empty. One that does not last ends
+// SharedBy returns the Spec.Group of a shared subscription that belongs to a client id. An empty
+// client means a global subscription. If lasts is false, the subscription is non-durable and ends
 // with its last consumer.
 func SharedBy(client string, lasts bool) string {
 	if lasts {
@@ -45,8 +48,8 @@ func isNonDurableShared(s *store.Subscription) bool {
 	return s != nil && strings.HasPrefix(s.Client, nonDurableSharedPrefix)
 }
 
-// enter lets a consumer take from a durable subscription. It reports false if another one does that does not share it, or if
-// it is being deleted.
+// acquire admits a consumer to a durable subscription. It reports false if the subscription has a
+// consumer and either consumer is unshared, or if the subscription is being deleted.
 func (b *mailbox) acquire(shares bool) bool {
 	b.shared.Lock()
 	defer b.shared.Unlock()
@@ -59,7 +62,8 @@ func (b *mailbox) acquire(shares bool) bool {
 	return true
 }
 
-// exit follows the end of a consumer. It reports whether the subscription has to go: nobody enters it any more.
+// release removes a consumer. It reports true if the subscription must now be deleted, and then
+// admits no further consumers.
 func (b *mailbox) release() (last bool) {
 	b.shared.Lock()
 	defer b.shared.Unlock()
@@ -68,8 +72,8 @@ func (b *mailbox) release() (last bool) {
 	return isNonDurableShared(b.durable) && b.beginDeleteLocked()
 }
 
-// retire keeps consumers from a subscription that is about to be deleted. It reports false while it has some, or if somebody
-// else deletes it.
+// beginDelete blocks new consumers of a subscription that is about to be deleted. It reports false
+// if the subscription has consumers or is already being deleted.
 func (b *mailbox) beginDelete() bool {
 	b.shared.Lock()
 	defer b.shared.Unlock()
@@ -84,7 +88,8 @@ func (b *mailbox) beginDeleteLocked() bool {
 	return true
 }
 
-// retired ends an attempt to delete the subscription. If it was not deleted, consumers may attach again.
+// endDelete ends an attempt to delete the subscription. If it was not deleted, consumers may attach
+// again.
 func (b *mailbox) endDelete(deleted bool) {
 	b.shared.Lock()
 	defer b.shared.Unlock()
@@ -95,7 +100,8 @@ func (b *mailbox) endDelete(deleted bool) {
 	}
 }
 
-// going waits while the subscription is deleted, so that it can be made anew. It reports false if it is not.
+// awaitDelete waits for a running deletion of the subscription, so that the caller can create it
+// again. It reports false if no deletion is running.
 func (b *mailbox) awaitDelete(ctx context.Context) bool {
 	b.shared.Lock()
 	deleting := b.shared.deleting
@@ -110,7 +116,8 @@ func (b *mailbox) awaitDelete(ctx context.Context) bool {
 	return true
 }
 
-// pass deletes a subscription whose last consumer has left. It does not block.
+// deleteShared deletes a non-durable shared subscription whose last consumer has closed. It does
+// not block.
 func (r *master) deleteShared(box *mailbox) {
 	x := &exit{box: box, reason: ReasonSubscriberClosed}
 	r.cfg.Store.Propose(x.batch(), func(res store.Result, err error) {
@@ -119,14 +126,15 @@ func (r *master) deleteShared(box *mailbox) {
 			out = &res.Ops[0]
 		}
 		r.durableDeleted(x, out, err)
-		if err != nil { // passOver tries again
-			r.logFailure(err, "cannot delete a shared subscription that nobody uses", "client", box.durable.Client, "subscription", box.durable.Name)
+		if err != nil { // sharedCleanupLoop retries the deletion
+			r.logFailure(err, "Cannot delete an unused shared subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 		}
 	})
 }
 
-// passOver deletes the subscriptions that end with their last consumer and have none: it has not come back since the last
-// master, or it had gone before its subscription was there.
+// sharedCleanupLoop deletes non-durable shared subscriptions without a consumer. They remain if no
+// consumer reconnects after a failover, or if the consumer disconnected while the subscription was
+// being created.
 func (r *master) sharedCleanupLoop() {
 	t := time.NewTicker(nonDurableSharedGrace)
 	defer t.Stop()
@@ -144,8 +152,8 @@ func (r *master) sharedCleanupLoop() {
 	}
 }
 
-// rival returns the subscription that keeps another one from being made: one that is shared and one that is not cannot
-// have the same name and client id [JMS 2.0 §8.3.4]. nil: there is none.
+// conflictingDurable returns the subscription that prevents the creation of want, or nil. A shared
+// and an unshared subscription cannot have the same name and client id [JMS 2.0 §8.3.4].
 func (r *master) conflictingDurable(want *store.Subscription) *mailbox {
 	client, shared := strings.CutPrefix(want.Client, sharedPrefix)
 	if !shared {
@@ -157,5 +165,5 @@ func (r *master) conflictingDurable(want *store.Subscription) *mailbox {
 	return reg.subs[subscriber{client, want.Name}]
 }
 
-// owner returns the client id that a durable subscription of the connection stands under.
+// owner returns the client id under which the durable subscription is stored.
 func (s *Subscription) owner() string { return cmp.Or(s.spec.Group, s.conn.info.ClientID) }

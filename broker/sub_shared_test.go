@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// takesPart begins a consumer of a shared subscription that belongs to a client id, "" for none.
+// joinShared opens a consumer of a shared subscription. owner is the subscription's client id, or
+// "" for a global one.
 func (o *client) joinShared(topic, name, owner string, lasts bool) *Subscription {
 	o.t.Helper()
 	return o.subscribe(Spec{Destination: topicNamed(topic), DurableName: name, Group: SharedBy(owner, lasts), Prefetch: 1})
 }
 
-// isThere reports whether the store has a shared subscription that belongs to no client id.
+// hasShared reports whether the store has a global shared subscription of that name.
 func (r *rig) hasShared(name string, lasts bool) bool {
 	for _, q := range r.st.Queues() {
 		if q.Subscription != nil && q.Subscription.Client == SharedBy("", lasts) && q.Subscription.Name == name {
@@ -22,8 +23,9 @@ func (r *rig) hasShared(name string, lasts bool) bool {
 	return false
 }
 
-// TestSharedSubscription: each message goes to one consumer, and what is left when all have gone waits for the next, also of
-// another master. The durable subscription of a client with the same name has its own.
+// Each message of a shared subscription goes to one consumer. Unacknowledged messages wait for the
+// next consumer, also after a failover. An unshared subscription with the same name has its own
+// copies.
 func TestSharedSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -48,12 +50,13 @@ func TestSharedSubscription(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := wait(t, func(done func(error)) { c.c.RemoveDurable(SharedBy("", true), "s", done) }); err != nil || r.hasShared("s", true) {
-			t.Errorf("after the removal, which ended with %v, it is still there", err)
+			t.Errorf("the removal returned %v, or the subscription still exists", err)
 		}
 	})
 }
 
-// TestSharedWhileUsed: a subscription that does not last ends with its last consumer, and the next one begins a new one.
+// A non-durable shared subscription ends with its last consumer. The next consumer creates a new
+// one.
 func TestSharedWhileUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -73,7 +76,7 @@ func TestSharedWhileUsed(t *testing.T) {
 			_, err := c.c.Subscribe(Spec{Destination: topicNamed("u"), DurableName: "s", Group: SharedBy("", false)})
 			began <- err
 		}()
-		synctest.Wait() // it waits for the end of the first one
+		synctest.Wait() // Subscribe waits until the first subscription is deleted
 		resume()
 		if err := <-began; err != nil {
 			t.Fatal(err)
@@ -83,12 +86,12 @@ func TestSharedWhileUsed(t *testing.T) {
 		c.c.Close()
 		synctest.Wait()
 		if r.hasShared("s", false) {
-			t.Error("it is still there without a consumer")
+			t.Error("the subscription still exists without a consumer")
 		}
 	})
 }
 
-// TestSharedWhileUsedAfterFailover: consumers have a minute to come back to a subscription that ends with the last of them.
+// After a failover, consumers have one minute to return to a non-durable shared subscription.
 func TestSharedWhileUsedAfterFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -98,7 +101,7 @@ func TestSharedWhileUsedAfterFailover(t *testing.T) {
 		r.connect("").sends(topicNamed("t"), 1, 1)
 		a.expect("1", "1")
 		r.b.PrepareStop()
-		a.c.Close() // the ports are closed first
+		a.c.Close() // as in a shutdown, the connections close first
 		synctest.Wait()
 		r.failover()
 		b := r.connect("a")
@@ -107,16 +110,17 @@ func TestSharedWhileUsedAfterFailover(t *testing.T) {
 		time.Sleep(nonDurableSharedGrace + time.Second)
 		synctest.Wait()
 		if !r.hasShared("back", false) || r.hasShared("gone", false) {
-			t.Errorf("there are back: %v, gone: %v; want the first", r.hasShared("back", false), r.hasShared("gone", false))
+			t.Errorf("back exists: %v, gone exists: %v; want true and false", r.hasShared("back", false), r.hasShared("gone", false))
 		}
 	})
 }
 
-// TestSharedWithoutConsumer: one whose only consumer has gone before it was there ends, too.
+// A non-durable shared subscription is deleted if its only consumer disconnected during its
+// creation.
 func TestSharedWithoutConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
-		time.Sleep(nonDurableSharedGrace * 3 / 2) // nobody waits for consumers of the last master any more
+		time.Sleep(nonDurableSharedGrace * 3 / 2) // past the grace period for consumers of the previous master
 		a, resume, began := r.connect("a"), r.log.pause(), make(chan error)
 		go func() {
 			_, err := a.c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: "s", Group: SharedBy("", false)})
@@ -125,22 +129,23 @@ func TestSharedWithoutConsumer(t *testing.T) {
 		synctest.Wait()
 		a.c.Close()
 		if err := <-began; err == nil {
-			t.Error("a client that has gone has a consumer")
+			t.Error("Subscribe succeeded on a closed connection")
 		}
 		resume()
 		synctest.Wait()
 		if !r.hasShared("s", false) {
-			t.Fatal("the log was to have it")
+			t.Fatal("the log did not create the subscription")
 		}
 		time.Sleep(nonDurableSharedGrace)
 		synctest.Wait()
 		if r.hasShared("s", false) {
-			t.Error("it stays, and keeps messages for nobody")
+			t.Error("the subscription still exists without a consumer")
 		}
 	})
 }
 
-// TestSharedAnew: consumers that come together and want another selector than those before them share one subscription.
+// Consumers that concurrently change the selector of a shared subscription end up sharing one new
+// subscription.
 func TestSharedIsReplacedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)
@@ -155,7 +160,7 @@ func TestSharedIsReplacedOnce(t *testing.T) {
 				began <- err
 			}()
 		}
-		synctest.Wait() // both wait for the end of the old one
+		synctest.Wait() // both wait until the old subscription is deleted
 		resume()
 		for range 2 {
 			if err := <-began; err != nil {
@@ -165,7 +170,7 @@ func TestSharedIsReplacedOnce(t *testing.T) {
 	})
 }
 
-// TestSharedRefusals has what JMS 2.0 does not allow.
+// TestSharedRefusals covers the subscriptions that JMS 2.0 forbids.
 func TestSharedRefusals(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("a")
@@ -173,11 +178,11 @@ func TestSharedRefusals(t *testing.T) {
 	a.joinShared("t", "live", "a", false)
 	a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "own"})
 	for name, spec := range map[string]Spec{
-		"one's own with the name of a shared one": {DurableName: "shared"},
-		"a shared one with the name of one's own": {DurableName: "own", Group: SharedBy("a", true)},
-		"another selector while it is used":       {DurableName: "shared", Group: SharedBy("a", true), Selector: "x = 1"},
-		"the same, if it does not last":           {DurableName: "live", Group: SharedBy("a", false), Selector: "x = 1"},
-		"alone while others take part":            {DurableName: "shared", Group: SharedBy("a", true), Exclusive: true},
+		"unshared with the name of a shared one":  {DurableName: "shared"},
+		"shared with the name of an unshared one": {DurableName: "own", Group: SharedBy("a", true)},
+		"another selector while in use":           {DurableName: "shared", Group: SharedBy("a", true), Selector: "x = 1"},
+		"another selector, non-durable":           {DurableName: "live", Group: SharedBy("a", false), Selector: "x = 1"},
+		"exclusive with other consumers":          {DurableName: "shared", Group: SharedBy("a", true), Exclusive: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			spec.Destination = topicNamed("t")
@@ -185,6 +190,6 @@ func TestSharedRefusals(t *testing.T) {
 			wantKind(t, err, KindInUse)
 		})
 	}
-	a.joinShared("t", "own", "a", false) // which is another one
+	a.joinShared("t", "own", "a", false) // a non-durable shared subscription has its own namespace
 	a.joinShared("t", "own", "", true)
 }

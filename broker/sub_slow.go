@@ -8,35 +8,35 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 )
 
-// leastCheck bounds how often slow consumers are looked for.
+// minCheckPeriod is the shortest time between two checks for slow consumers.
 const minCheckPeriod = 100 * time.Millisecond
 
-// An Aborter is an Outlet that can end one subscription and leave the connection
-// to its client. The subscription has ended already, and reason says why. With
-// another Outlet the connection ends.
+// An Aborter is an Outlet that can close one subscription and keep the connection open. When Abort
+// is called, the subscription has already ended for the given reason. If an Outlet is not an
+// Aborter, the broker closes the connection instead.
 type Aborter interface {
 	Abort(s *Subscription, reason error)
 }
 
-// slowness is what is known of one consumer from earlier looks. A consumer is
-// slow if its prefetch is full and messages wait for it, or, where the policy
-// says so, if it has not acknowledged anything for too long.
+// A slowState holds the results of earlier checks of one consumer. A consumer is slow if its
+// prefetch is full while messages are pending. With Slow.MaxSinceAck, it is slow if it has not
+// acknowledged for that long.
 type slowState struct {
-	next  time.Time // look
-	acks  uint64    // that it had made at the last look
-	acked time.Time // when they were fewer, or it had nothing to acknowledge
-	since time.Time // it is slow since then; zero: it is not
-	count int       // looks in a row
+	next  time.Time // time of the next check
+	acks  uint64    // acknowledgement count at the last check
+	acked time.Time // last check at which the consumer had made progress or was idle
+	since time.Time // when the consumer became slow; zero if it is not slow
+	count int       // consecutive checks that found it slow
 }
 
-// A laggard is a consumer that was slow for too long.
+// A slowConsumer is a consumer that has been slow for too long.
 type slowConsumer struct {
 	sub    *Subscription
 	policy *Policy
 	state  *slowState
 }
 
-// slowWatch looks for slow consumers. Only its goroutine touches it.
+// A slowMonitor detects slow consumers. Only its goroutine uses it.
 type slowMonitor struct {
 	r    *master
 	seen map[*Subscription]*slowState
@@ -46,7 +46,7 @@ func newSlowMonitor(r *master) *slowMonitor {
 	return &slowMonitor{r: r, seen: map[*Subscription]*slowState{}}
 }
 
-// period gives the time between two looks, 0 if no policy asks for them.
+// period returns the time between two checks, or 0 if no policy requires checks.
 func (w *slowMonitor) period() (period time.Duration) {
 	ps := &w.r.cfg.Policies
 	add := func(p *Policy) {
@@ -82,7 +82,7 @@ func (w *slowMonitor) run() {
 	}
 }
 
-// look looks at all consumers whose policy says that it is time.
+// check evaluates all consumers whose check is due.
 func (w *slowMonitor) check() {
 	now := w.r.cfg.Now()
 	alive := map[*Subscription]*slowState{}
@@ -112,8 +112,8 @@ func (w *slowMonitor) check() {
 	w.seen = alive
 }
 
-// slowPolicy gives the policy of what a subscription takes from, nil if it does
-// not ask for a look.
+// slowPolicy returns the first policy among the subscription's sources that requires checks, or
+// nil.
 func (s *Subscription) slowPolicy() *Policy {
 	if s.browser != nil {
 		return nil
@@ -126,8 +126,7 @@ func (s *Subscription) slowPolicy() *Policy {
 	return nil
 }
 
-// judge notes whether a consumer is slow, and reports whether it has been for
-// too long.
+// evaluate updates the state of a consumer, and reports whether the consumer must be aborted.
 func (w *slowMonitor) evaluate(s *Subscription, p *Policy, k *slowState, now time.Time) bool {
 	s.mu.Lock()
 	outstanding, window, acks := len(s.pending)-s.head-s.taken-s.staged-s.kept, s.window, s.acks
@@ -187,7 +186,7 @@ func (w *slowMonitor) waiting(s *Subscription) bool {
 	return false
 }
 
-// abort ends slow subscriptions of one connection, or the connection.
+// abort closes the slow subscriptions of one connection, or the whole connection.
 func (w *slowMonitor) abort(c *Conn, slow []slowConsumer, now time.Time) {
 	if len(slow) == 0 {
 		return
@@ -207,16 +206,16 @@ func (w *slowMonitor) abort(c *Conn, slow []slowConsumer, now time.Time) {
 	}
 }
 
-// reason says why a consumer is aborted.
+// reason returns the error with which the consumer is aborted.
 func (l *slowConsumer) reason(now time.Time) error {
 	p := &l.policy.Slow
-	detail := fmt.Sprintf("its prefetch of %d has been full while messages wait for %v", l.sub.spec.Prefetch, now.Sub(l.state.since))
+	detail := fmt.Sprintf("its prefetch of %d has been full for %v with messages pending", l.sub.spec.Prefetch, now.Sub(l.state.since))
 	if l.sub.spec.Pull {
-		detail = fmt.Sprintf("it has had unacknowledged messages and no credit while messages wait for %v", now.Sub(l.state.since))
+		detail = fmt.Sprintf("it has had unacknowledged messages and no credit for %v with messages pending", now.Sub(l.state.since))
 	}
 	if p.MaxSinceAck > 0 {
 		detail = fmt.Sprintf("it has acknowledged nothing for %v (maxTimeSinceLastAck is %v)", now.Sub(l.state.acked), p.MaxSinceAck)
 	}
-	return errorf(KindResourceLimit, "consume", "the consumer of %s is slow: %s, seen %d times (maxSlowDuration is %v, maxSlowCount %d)",
+	return errorf(KindResourceLimit, "consume", "the consumer of %s is slow: %s, in %d consecutive checks (maxSlowDuration is %v, maxSlowCount is %d)",
 		l.sub.spec.Destination, detail, l.state.count, p.MaxDuration, p.MaxCount)
 }

@@ -30,7 +30,7 @@ func TestSlowConsumersAreAborted(t *testing.T) {
 	r := newRig(t, func(cfg *Config) { slowPolicy(&c, func(*Policy) {})(cfg); cfg.Logger = log.logger() })
 	w := newSlowMonitor(r.b.current())
 	if p := w.period(); p != 30*time.Second {
-		t.Fatalf("a look each %v", p)
+		t.Fatalf("the check period is %v, want 30s", p)
 	}
 	a, full, idle, live, east := r.connect("a"), r.connect("full"), r.connect("idle"), r.connect("live"), r.connect("east")
 	full.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 2})
@@ -40,7 +40,7 @@ func TestSlowConsumersAreAborted(t *testing.T) {
 	r.quiet()
 	a.sends(queueNamed("q"), 1, 3)
 	a.sends(queueNamed("q3"), 1, 3)
-	a.sends(queueNamed("q2"), 1, 2) // its prefetch is full, but nothing waits
+	a.sends(queueNamed("q2"), 1, 2) // the prefetch is full, but no further message is pending
 	a.send(volatileMessage(topicNamed("t"), "1"), nil)
 	a.send(volatileMessage(topicNamed("t"), "2"), nil)
 	list := full.expect("1", "2")
@@ -54,11 +54,11 @@ func TestSlowConsumersAreAborted(t *testing.T) {
 	w.check()
 	err := await(t, full.closed)
 	wantKind(t, err, KindResourceLimit)
-	if want := "consume: the consumer of queue://q is slow: its prefetch of 2 has been full while messages wait for 30s, seen 2 times (maxSlowDuration is 30s, maxSlowCount 0)"; err.Error() != want {
+	if want := "consume: the consumer of queue://q is slow: its prefetch of 2 has been full for 30s with messages pending, in 2 consecutive checks (maxSlowDuration is 30s, maxSlowCount is 0)"; err.Error() != want {
 		t.Fatalf("got  %v\nwant %v", err, want)
 	}
 	if len(idle.closed)+len(live.closed)+len(east.closed) > 0 {
-		t.Fatal("another one was aborted")
+		t.Fatal("a consumer that is not slow was aborted")
 	}
 	if n := log.count("aborting connection:" + full.c.ID() + " with 1 slow consumers"); n != 1 {
 		t.Fatalf("%d lines, want 1", n)
@@ -88,11 +88,11 @@ func TestSlowConsumersByCount(t *testing.T) {
 		c.advance(30 * time.Second)
 	}
 	if len(a.aborted) > 0 {
-		t.Fatal("too early")
+		t.Fatal("the consumer was aborted too early")
 	}
 	w.check()
 	wantKind(t, await(t, a.aborted), KindResourceLimit)
-	// The subscription alone has ended: its messages go to the next one.
+	// Only the subscription has ended. The next subscription receives its messages.
 	a.subscribe(Spec{Destination: queueNamed("q")})
 	if d := a.expect("1", "2", "3")[0]; d.Count != 1 {
 		t.Fatalf("count %d, want 1", d.Count)
@@ -118,7 +118,7 @@ func TestSlowAcknowledgements(t *testing.T) {
 		for i := range 5 {
 			w.check()
 			if len(slow.closed) > 0 {
-				t.Fatalf("aborted at look %d", i)
+				t.Fatalf("aborted at check %d", i)
 			}
 			ack(t, list[i], false)
 			c.advance(10 * time.Second)
@@ -129,7 +129,7 @@ func TestSlowAcknowledgements(t *testing.T) {
 			t.Fatal(err)
 		}
 		if len(quick.closed) > 0 {
-			t.Fatal("the quick one was aborted")
+			t.Fatal("the fast consumer was aborted")
 		}
 		if (len(idle.closed) > 0) == ignore {
 			t.Fatalf("idle consumers ignored %v, aborted %v", ignore, len(idle.closed) > 0)
@@ -157,12 +157,11 @@ func TestSlowConsumerAdvisory(t *testing.T) {
 	watch.expectAdvisories("SlowConsumer.Queue.q event=SlowConsumer consumerId=" + s.ID())
 	watch.expectNoAdvisory(r)
 	if len(a.closed) > 0 {
-		t.Fatal("it was aborted, which nobody asked for")
+		t.Fatal("the consumer was aborted although the policy only requests an advisory")
 	}
 }
 
-// TestKeptIsNotSlow: a consumer has acknowledged nothing for long, because all that it has is kept for
-// its client.
+// A consumer is not slow if all its unacknowledged deliveries have the result Kept.
 func TestKeptIsNotSlow(t *testing.T) {
 	var c clock
 	r := newRig(t, slowPolicy(&c, func(p *Policy) {
@@ -189,6 +188,6 @@ func TestKeptIsNotSlow(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := first.Sub.Outstanding(); n != 1 {
-		t.Errorf("%d messages are with the client, want 1", n)
+		t.Errorf("the client holds %d messages, want 1", n)
 	}
 }

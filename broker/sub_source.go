@@ -7,21 +7,20 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 )
 
-// A link joins a subscription to one mailbox that it takes messages from. Most
-// subscriptions have one; one to a pattern or to several destinations has more,
-// which share its credit.
+// A source connects a subscription to one mailbox from which it consumes. Most subscriptions have
+// one source. A subscription to a pattern or a list has several, which share its credit.
 type source struct {
 	sub      *Subscription
 	box      *mailbox
 	consumer *queue.Consumer
-	topic    atomic.Pointer[topic] // of a live subscription to just one
-	closed   atomic.Bool           // it has ended, and may still be in lists
-	added    bool                  // the mailbox's machine has the consumer; the shard's own
-	replays  bool                  // the subscription's replay selects, not its selector; likewise
-	declined *declined             // nil until the consumer has declined a message; the shard's own
+	topic    atomic.Pointer[topic] // the topic of a non-durable subscription to exactly one topic
+	closed   atomic.Bool           // the source has ended, but may still be in lists
+	added    bool                  // the consumer was added to the machine; only the shard uses it
+	replays  bool                  // the replay selector applies instead of the normal one; only the shard uses it
+	declined *declined             // nil until the consumer declines a message; only the shard uses it
 }
 
-// link makes a link to a mailbox.
+// newSource creates a source for a mailbox.
 func (s *Subscription) newSource(box *mailbox) *source {
 	l := &source{sub: s, box: box}
 	l.consumer = &queue.Consumer{Value: l, Room: s.room, Exclusive: s.spec.Exclusive || box.policy.AllExclusive}
@@ -36,8 +35,8 @@ func (s *Subscription) newSource(box *mailbox) *source {
 	return l
 }
 
-// attach lets a link take from its mailbox. It reports false if the
-// subscription has ended or has this mailbox already.
+// attach starts consuming from a source. It reports false if the subscription has ended or already
+// consumes from that mailbox.
 func (s *Subscription) attach(l *source) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -54,7 +53,7 @@ func (s *Subscription) attach(l *source) bool {
 	if s.pool == nil {
 		l.consumer.Credit = s.window
 	}
-	s.sources = append(s.sources, l) // readers have the list as it was
+	s.sources = append(s.sources, l) // readers keep their shorter slice
 	l.box.addConsumer(l)
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
 		l.box.open().Add(l.consumer)
@@ -63,7 +62,7 @@ func (s *Subscription) attach(l *source) bool {
 	return true
 }
 
-// unlink takes back an attach. It reports false if that was done already.
+// removeSource undoes attach. It reports false if the source was already removed.
 func (s *Subscription) removeSource(l *source) bool {
 	s.mu.Lock()
 	i := slices.Index(s.sources, l)
@@ -78,14 +77,14 @@ func (s *Subscription) removeSource(l *source) bool {
 	return i >= 0
 }
 
-// orphaned follows the deletion of the queue that a link takes from. Only
-// subscriptions with wildcards, and those that came at the moment of the
-// deletion, have links to a queue that is deleted: the former let go of it, the
-// latter take from the queue that is made anew. Called by the shard.
+// queueDeleted handles the deletion of the source's queue. Only two kinds of subscription can have
+// a source on a deleted queue. A wildcard subscription drops the source. A subscription that
+// attached during the deletion creates the queue again and attaches to it. The shard calls
+// queueDeleted.
 func (l *source) queueDeleted() {
 	s, r := l.sub, l.sub.conn.r
 	if !s.removeSource(l) {
-		return // the subscription has ended, or looks for the queue itself
+		return // the subscription has ended, or is looking up the queue itself
 	}
 	r.registry.mu.RLock()
 	watches := s.watching(l.box.dest)
@@ -95,12 +94,13 @@ func (l *source) queueDeleted() {
 	}
 	r.wg.Go(func() {
 		if err := s.takeFrom(l.box.dest); err != nil && s.conn.ctx.Err() == nil {
-			r.logFailure(err, "a consumer gets nothing: its queue was deleted and cannot be made again", "queue", l.box.name, "client", s.conn.name())
+			r.logFailure(err, "A consumer receives no messages: its queue was deleted and cannot be created again", "queue", l.box.name, "client", s.conn.name())
 		}
 	})
 }
 
-// detach takes a link away for good; why says how what it holds goes back.
+// detach permanently removes a source from its mailbox. why determines how its outstanding messages
+// are returned.
 func (l *source) detach(why queue.Reason) {
 	box := l.box
 	if box.isTopicSubscriber() {
@@ -115,18 +115,19 @@ func (l *source) detach(why queue.Reason) {
 			box.shard.releaseHeld(box)
 		}
 	}})
-	// The next one attaches behind this event, so it may be let in at once.
+	// The next consumer's attach event follows this event, so that consumer can be admitted at
+	// once.
 	if box.release() && !l.sub.conn.r.stopping.Load() {
 		l.sub.conn.r.deleteShared(box)
 	}
 }
 
-// maxUnwritten is how many bytes of deliveries may wait for a connection to be
-// written: a client that does not read costs no more memory, whatever its prefetch.
+// maxUnwritten limits the bytes of deliveries that are not yet written to a connection. It bounds
+// the memory of a client that does not read, whatever its prefetch.
 const maxUnwritten = 1 << 20
 
-// reopened lets everything that the connection's subscriptions take from look
-// again: there is room for more.
+// reopened restarts dispatch to all subscriptions of the connection, because its write budget has
+// space again.
 func (c *Conn) reopened() {
 	c.opened.Add(1)
 	for _, s := range c.subscriptions() {
@@ -154,8 +155,9 @@ func (s *Subscription) reopened() {
 	}
 }
 
-// lent lets a mailbox look again: its consumer has got a credit that it waited for.
+// creditGranted restarts dispatch from a mailbox whose consumer has received a credit from its
+// pool.
 func creditGranted(c *queue.Consumer) {
 	box := c.Value.(*source).box
-	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the dispatch that follows takes it
+	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the following dispatch uses the credit
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A client that does not read gets what its room holds and a message more. What
-// is for others goes on, and it gets the rest once it reads.
+// A client that does not read receives at most maxUnwritten bytes plus one message. Other consumers
+// continue, and the client receives the rest when it reads again.
 func TestClientThatDoesNotRead(t *testing.T) {
 	const n, size = 100, 256 << 10
 	for _, d := range []message.Destination{queueNamed("q"), topicNamed("t")} {
@@ -23,7 +23,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 			r.quiet()
 			held := len(slow.got)
 			if maximum := maxUnwritten/size + 1; held == 0 || held > maximum {
-				t.Fatalf("a client that does not read was handed %d messages, want at most %d", held, maximum)
+				t.Fatalf("a client that does not read received %d messages, want at most %d", held, maximum)
 			}
 			if d.Kind == message.Queue {
 				fast.subscribe(Spec{Destination: d, Prefetch: n})

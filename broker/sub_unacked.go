@@ -5,8 +5,8 @@ import "slices"
 // An Unacked describes an outstanding delivery. A protocol uses it to find the deliveries that an
 // acknowledgement covers.
 type Unacked struct {
-	ID       uint64 // of the Delivery
-	Priority uint8  // of the message
+	ID       uint64 // the Delivery's ID
+	Priority uint8  // the message's priority
 	Retrying bool   // the client has reported a failure, and redelivers the message by itself
 }
 

@@ -28,7 +28,7 @@ func (s *Subscription) countUnacked(bytes int64) {
 	case change > 0 && total >= limit:
 		s.room.Pause(true)
 	case change < 0 && total-change >= limit && (total < limit || s.unackedBytes <= freeUnacked):
-		c.r.wg.Go(c.resumeConsumers) // it takes the locks of the subscriptions
+		c.r.wg.Go(c.resumeConsumers) // in a new goroutine, because resumeConsumers takes the locks of the subscriptions
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/internal/wildcard"
 )
 
-// watchers holds the subscriptions with wildcards by the literal prefix of their pattern, so that a new
-// destination is compared only with patterns that can match. The directory's lock guards it.
+// watchers holds the wildcard subscriptions by the literal prefix of their pattern, so that a new
+// destination is compared only with patterns that can match. The registry's lock guards it.
 type watchers map[string]map[*Subscription]struct{}
 
 // watchKey returns the prefix under which a subscription is listed.
@@ -33,7 +33,7 @@ func (w watchers) remove(s *Subscription) {
 	}
 }
 
-// candidates returns each subscription once whose pattern may match a name.
+// candidates returns the subscriptions whose pattern may match a name, each one once.
 func (w watchers) candidates(name string) iter.Seq[*Subscription] {
 	return func(yield func(*Subscription) bool) {
 		for i := 0; i <= len(name) && len(w) > 0; i++ {

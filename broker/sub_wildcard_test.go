@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// ordered is an Outlet that holds deliveries to the order of their numbers: an
-// acknowledgement of all up to one covers what was handed over before it, and
-// nothing else.
+// ordered is an Outlet that checks that deliveries arrive in the order of their IDs. A cumulative
+// acknowledgement depends on that order.
 type ordered struct {
 	mu   sync.Mutex
 	last uint64
@@ -20,15 +19,14 @@ func (o *ordered) Deliver(d *Delivery) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if d.ID < o.last && o.bad == "" {
-		o.bad = fmt.Sprintf("delivery %d was handed over after %d", d.ID, o.last)
+		o.bad = fmt.Sprintf("delivery %d arrived after %d", d.ID, o.last)
 	}
 	o.last = d.ID
 }
 
 func (o *ordered) Close(error) {}
 
-// What a subscription to several queues gets from several shards at once is
-// handed over in the order of its numbers.
+// Concurrent deliveries from several shards reach the Outlet in the order of their IDs.
 func TestSeveralShardsDeliverInOrderOfNumbers(t *testing.T) {
 	r := newRig(t, nil)
 	o := &ordered{}
@@ -55,8 +53,8 @@ func TestSeveralShardsDeliverInOrderOfNumbers(t *testing.T) {
 	}
 }
 
-// deleteMeanwhile deletes a queue that has no consumers, and calls fn when that
-// is decided and the log has not applied it.
+// duringDelete deletes a queue that has no consumers. It calls fn after the deletion is proposed
+// and before it is applied.
 func (r *rig) duringDelete(name string, fn func()) {
 	r.t.Helper()
 	resume := r.log.pause()
@@ -72,8 +70,7 @@ func (r *rig) duringDelete(name string, fn func()) {
 	}
 }
 
-// A consumer that comes at the moment when its queue is deleted takes from the
-// queue that is made anew.
+// A consumer that attaches during the deletion of its queue consumes from the new queue.
 func TestConsumerOfAQueueThatIsBeingDeleted(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -90,8 +87,8 @@ func TestConsumerOfAQueueThatIsBeingDeleted(t *testing.T) {
 	}
 }
 
-// A subscription with wildcards lets go of a queue that is deleted, and gets the
-// credit back that it had lent to it.
+// A wildcard subscription detaches from a deleted queue, and regains the credit of that queue's
+// deliveries.
 func TestWildcardDetachesFromDeletedQueue(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -105,11 +102,11 @@ func TestWildcardDetachesFromDeletedQueue(t *testing.T) {
 	b.expect("3", "4")
 	r.quiet()
 	if n := len(s.currentSources()); n != 1 {
-		t.Errorf("it takes from %d queues, want 1", n)
+		t.Errorf("the subscription has %d sources, want 1", n)
 	}
 }
 
-// Taking from very many queues costs a look at each of them once.
+// Attaching to many queues takes constant time per queue.
 func TestWildcardOverManyQueues(t *testing.T) {
 	const queues = 20000
 	r := newRig(t, nil)
@@ -123,12 +120,11 @@ func TestWildcardOverManyQueues(t *testing.T) {
 		}
 	}
 	if n := len(s.currentSources()); n != queues {
-		t.Fatalf("%d links", n)
+		t.Fatalf("%d sources", n)
 	}
 }
 
-// Each queue that a subscription takes from has its turn, however much waits in
-// the others.
+// A wildcard subscription serves its queues in turn, even if one has a large backlog.
 func TestWildcardTakesFromEachQueueInTurn(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -147,12 +143,12 @@ func TestWildcardTakesFromEachQueueInTurn(t *testing.T) {
 		r.quiet()
 	}
 	if !slices.Contains(got, "101") || !slices.Contains(got, "102") {
-		t.Fatalf("got %v, of 101 and 102 nothing", got)
+		t.Fatalf("got %v, want 101 and 102 among them", got)
 	}
 }
 
-// A subscription that becomes the exclusive consumer of a queue while its credit
-// is spent on another one gets what waits there when the credit comes back.
+// A subscription becomes the exclusive consumer of a queue while another queue uses its credit. It
+// receives the pending message when the credit returns.
 func TestWildcardTakesOverAnExclusiveQueue(t *testing.T) {
 	r := newRig(t, nil)
 	a, first, next := r.connect(""), r.connect(""), r.connect("")
@@ -168,7 +164,8 @@ func TestWildcardTakesOverAnExclusiveQueue(t *testing.T) {
 	next.expect("1")
 }
 
-// BenchmarkWildcardAck acknowledges one by one what waits in very many queues.
+// BenchmarkWildcardAck acknowledges messages one at a time on a wildcard subscription to many
+// queues.
 func BenchmarkWildcardAck(b *testing.B) {
 	for _, queues := range []int{10, 10000} {
 		b.Run(fmt.Sprint(queues), func(b *testing.B) {

@@ -8,11 +8,11 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A topic is a name that feeds subscriptions. Nothing of it is in the store.
+// A topic distributes messages to subscriptions. The topic itself is not stored.
 type topic struct {
 	r           *master
 	dest        message.Destination
-	owner       *Conn // of a temporary topic
+	owner       *Conn // set for a temporary topic
 	policy      *Policy
 	stats       counters
 	ledger      ledger
@@ -21,18 +21,18 @@ type topic struct {
 	charge      charge
 	number      uint64                        // orders the topics by creation
 	declared    atomic.Bool                   // the configuration or an operator has created it, so it is not evicted
-	retroactive *retroactiveBuffer            // of the last messages, nil if the policy has none
-	subscribers atomic.Pointer[subscriberSet] // copied on write under the directory's lock; nil: nobody
-	standby     []*source                     // see served; guarded by the directory's lock
+	retroactive *retroactiveBuffer            // the latest messages; nil if the policy keeps none
+	subscribers atomic.Pointer[subscriberSet] // copied on write under the registry's lock; nil if there are no subscribers
+	standby     []*source                     // see alreadyForwarded; guarded by the registry's lock
 }
 
-// An audience is the live subscriptions of a topic, by shard: a message is one
-// event for each shard, however many listen there.
+// A subscriberSet holds the non-durable subscriptions of a topic, grouped by shard. Publishing a
+// message posts one event per shard, regardless of the number of subscribers.
 type subscriberSet struct {
 	parts      []shardSources
 	n          int
-	closed     int // links in parts that have left; see drop
-	unfiltered int // subscriptions that take every message
+	closed     int // closed sources that are still in parts; see drop
+	unfiltered int // subscriptions that receive every message
 }
 
 type shardSources struct {
@@ -40,9 +40,10 @@ type shardSources struct {
 	sources []*source
 }
 
-// served reports whether another broker gets the messages of the topic another way already: each side may have
-// a connector to the other one, in both directions. It would get them twice. The way that came first counts, as in
-// ActiveMQ, and the others are spare. The directory's lock is held.
+// alreadyForwarded reports whether the remote broker of l already receives the topic's messages
+// over another connection. That happens if each broker has a duplex connector to the other, and it
+// would duplicate the messages. As in ActiveMQ, the first subscription is used, and the others are
+// on standby. The registry's lock is held.
 func (t *topic) alreadyForwarded(l *source) bool {
 	to := l.sub.spec.adjacentBroker()
 	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
@@ -50,7 +51,7 @@ func (t *topic) alreadyForwarded(l *source) bool {
 	})
 }
 
-// join adds a live subscription. The directory's lock is held.
+// join adds a non-durable subscription. The registry's lock is held.
 func (t *topic) join(l *source) {
 	if t.alreadyForwarded(l) {
 		t.standby = append(t.standby, l)
@@ -69,7 +70,7 @@ func (t *topic) join(l *source) {
 		next.parts = append(next.parts, old.parts...)
 		for i := range next.parts {
 			if p := &next.parts[i]; p.shard == l.box.shard {
-				p.sources = append(p.sources, l) // what is behind the end is nobody's yet
+				p.sources = append(p.sources, l) // readers do not access elements beyond the length of their slice
 				found = true
 			}
 		}
@@ -81,7 +82,7 @@ func (t *topic) join(l *source) {
 	t.stats.consumers.Store(int64(next.n))
 }
 
-// leave takes a live subscription away. The directory's lock is held.
+// leave removes a non-durable subscription. The registry's lock is held.
 func (t *topic) leave(l *source) {
 	if i := slices.Index(t.standby, l); i >= 0 {
 		t.standby = slices.Delete(t.standby, i, i+1)
@@ -95,7 +96,7 @@ func (t *topic) leave(l *source) {
 	}
 }
 
-// unfiltered returns 1 if the subscription takes every message, otherwise 0.
+// unfiltered returns 1 if the subscription receives every message, otherwise 0.
 func (l *source) unfiltered() int {
 	if l.sub.selector == nil && !l.sub.spec.NoLocal {
 		return 1
@@ -106,7 +107,7 @@ func (l *source) unfiltered() int {
 // A publication collects from several shards whether any subscription selected a message.
 type publication struct {
 	topic    *topic
-	shards   atomic.Int32 // that have not reported
+	shards   atomic.Int32 // number of shards that have not reported
 	selected atomic.Bool
 }
 
@@ -129,9 +130,10 @@ func (t *topic) noSubscription(m *message.Message, from *Conn) {
 	t.r.trace.add(traceRecord{kind: traceNotEnqueued, why: ReasonNoSubscription}, m, t.label, labelOf(from), "")
 }
 
-// publish hands a message to the live subscriptions, and reports whether there are any. The
-// last shard that gets the message returns bytes to the admission. enqueued says that a queue or
-// a durable subscription has the message; otherwise it is counted if no subscription selects it.
+// publish passes a message to the non-durable subscriptions, and reports whether there are any. The
+// last shard that receives the message releases the in-flight bytes. enqueued means that a queue or
+// a durable subscription has the message. Otherwise a message that no subscription selects is
+// counted as ReasonNoSubscription.
 func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bool) bool {
 	t.stats.accept(m, false)
 	if m.Destination != t.dest && (t.retroactive != nil || t.subscribers.Load() != nil) {
@@ -169,7 +171,7 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bo
 	return true
 }
 
-// listeners returns the live subscriptions; t may be nil.
+// listeners returns the non-durable subscriptions. t may be nil.
 func (t *topic) listeners() (all []*source) {
 	if t == nil {
 		return nil
@@ -180,12 +182,12 @@ func (t *topic) listeners() (all []*source) {
 	return all
 }
 
-// topic gives a topic, made on first use.
+// topic returns a topic, and creates it on first use.
 func (r *master) topic(op string, d message.Destination) (*topic, error) {
 	return r.topicFor(op, d, creator{})
 }
 
-// declareTopic creates a topic that stays although nobody uses it.
+// declareTopic creates a topic that is not evicted when it is unused.
 func (r *master) declareTopic(op string, d message.Destination) error {
 	r.registry.mu.Lock()
 	defer r.registry.mu.Unlock()
@@ -209,7 +211,7 @@ func (r *master) topicFor(op string, d message.Destination, by creator) (*topic,
 		return t, nil
 	}
 	if d.Kind == message.TempTopic {
-		return nil, errorf(KindInvalidDestination, op, "%s does not exist (any more)", d)
+		return nil, errorf(KindInvalidDestination, op, "%s does not exist", d)
 	}
 	if by.user != "" {
 		r.countCreators()
@@ -224,7 +226,7 @@ func (r *master) newTopic(d message.Destination) *topic {
 	return &topic{r: r, dest: d, policy: p, retroactive: newRetroactiveBuffer(r, d, p), label: r.trace.place(d, nil, p)}
 }
 
-// topicLocked is topicFor while the directory's lock is held.
+// topicLocked is topicFor while the registry's lock is held.
 func (r *master) topicLocked(op string, d message.Destination, by creator) (*topic, error) {
 	if t := r.registry.topics[d.Name]; t != nil {
 		return t, nil
@@ -240,10 +242,11 @@ func (r *master) topicLocked(op string, d message.Destination, by creator) (*top
 	return r.addTopic(d, taken), nil
 }
 
-// addTopic creates a topic. All subscriptions with a matching pattern join it. The directory's lock is held.
+// addTopic creates a topic. All subscriptions with a matching pattern join it. The registry's lock
+// is held.
 func (r *master) addTopic(d message.Destination, taken charge) *topic {
 	reg := &r.registry
-	d.Name = strings.Clone(d.Name) // it may be part of a long name with commas
+	d.Name = strings.Clone(d.Name) // the name may be a substring of a long comma-separated list
 	t := r.newTopic(d)
 	t.lastUse.begin(r.now())
 	t.charge, t.number = taken, reg.topicsCreated.Add(1)

@@ -18,14 +18,15 @@ const (
 	idleTopicScan = time.Second
 )
 
-// topicEviction says when the next search for unused topics is due. The directory's lock guards it.
+// topicEviction tracks when the next search for unused topics is due. The registry's lock guards
+// it.
 type topicEviction struct {
 	added   int   // weight of the topics that were created since the last search
 	scanned int64 // time of the last search for idle topics, in milliseconds since 1970
 }
 
-// unused reports whether the topic can be removed without any effect on messages. Subscriptions with
-// wildcards join it again when it is created again. The directory's lock is held.
+// unused reports whether the topic can be removed without any effect on messages. Wildcard
+// subscriptions rejoin the topic when it is created again. The registry's lock is held.
 func (t *topic) unused() bool {
 	if t.declared.Load() || len(t.standby) > 0 || !t.r.registry.durables[t.dest.Name].empty() || !t.retroactive.empty() {
 		return false
@@ -40,8 +41,9 @@ func (t *topic) unused() bool {
 	return true
 }
 
-// limitUnusedTopics is called before a topic is created. Each time that half of the limit has been
-// created, it keeps the other half. The directory's write lock is held.
+// limitUnusedTopics is called before a topic is created. Whenever the new topics reach half of the
+// limit, it evicts unused topics until half of the limit remains. The registry's write lock is
+// held.
 func (r *master) limitUnusedTopics(next message.Destination) {
 	e, half := &r.registry.eviction, r.registry.resources.quotas.UnusedTopics/2
 	if e.added >= half {
@@ -55,8 +57,8 @@ func topicWeight(d message.Destination) int {
 	return int(destinationCharge("", d).weight)
 }
 
-// evictIdleTopics makes space for a destination that a limit refuses. It reports whether it removed a
-// topic. The directory's write lock is held.
+// evictIdleTopics frees capacity for a destination that a limit refuses. It reports whether it
+// removed a topic. The registry's write lock is held.
 func (r *master) evictIdleTopics() bool {
 	e, now := &r.registry.eviction, r.now()
 	if since := now - e.scanned; since >= 0 && since < idleTopicScan.Milliseconds() {
@@ -85,7 +87,7 @@ func (r *master) evictTopics(keep int, before int64) (removed bool) {
 		if keep -= topicWeight(t.dest); keep >= 0 || !t.lastUse.end(t.used) {
 			continue
 		}
-		for _, l := range t.listeners() { // they stay in its audience for a message that is being published
+		for _, l := range t.listeners() { // they stay in the topic's subscribers, for a message that is being published
 			subs[l.sub] = struct{}{}
 		}
 		r.removeTopicLocked(t.topic)

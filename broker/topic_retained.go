@@ -14,54 +14,56 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// What is kept beside the messages of queues: the retained message of each topic, and notes of protocols. Both stand in one
-// durable subscription that no client can have and no topic feeds. The master knows which of its messages is the latest
-// for what, and removes the others; a master of an earlier version leaves them alone.
+// retainedStoreName is the stored name of the durable subscription that holds the retained message
+// of each topic, and the notes of protocols. No client can open this subscription, and no topic
+// feeds it. The master tracks the latest message for each topic or note, and removes the others. A
+// master of an earlier version ignores the subscription.
 const retainedStoreName = "shelf"
 
 var retainedSubscription = store.Subscription{Name: retainedStoreName, Topic: "ActiveMQ.Shelf"}
 
-// The properties that retain a message, and mark a retained one, as in ActiveMQ.
+// ActiveMQ's properties that request the retention of a message, and that mark a retained message.
 const (
 	propRetain   = "ActiveMQ.Retain"
 	propRetained = "ActiveMQ.Retained"
 )
 
-// maxRetained bounds the topics that have a retained message: each costs memory of the master.
+// maxRetained limits the topics that have a retained message, because each one takes memory on the
+// master.
 const maxRetained = 250_000
 
-// A shelf is the index of what is kept.
+// A retainedStore is the in-memory index of the retained messages and notes.
 type retainedStore struct {
 	r      *master
-	loaded chan struct{} // closed when what earlier masters have left is known
+	loaded chan struct{} // closed when the records of earlier masters are loaded
 
 	state     queueState
 	selectors selectorCache
 
 	mu           sync.Mutex
-	complete     bool // likewise
+	complete     bool // the records of earlier masters are loaded
 	box          *mailbox
-	topics       map[string]*retainedEntry            // the latest message of each that was retained
-	last         store.Pos                            // of all that came
-	older        map[string]int                       // how many others the store has that were sent to a topic
+	topics       map[string]*retainedEntry            // the latest retained message of each topic
+	last         store.Pos                            // highest position of any record
+	older        map[string]int                       // for each topic, the number of outdated messages that are still stored
 	notes        map[string]map[string]*retainedEntry // by owner and name
-	claims       map[[2]string]chan struct{}          // notes on their way into the log with a message; closed when their outcome is known
-	pendingNotes map[string]*pendingNotes             // others, by owner
+	claims       map[[2]string]chan struct{}          // notes that are proposed with a message; closed when the outcome is known
+	pendingNotes map[string]*pendingNotes             // other note changes in flight, by owner
 }
 
-// A kept message is one that the shelf has.
+// A retainedEntry is a retained message or a note in the index.
 type retainedEntry struct {
 	pos     store.Pos // zero: only in memory
 	expires int64
-	topics  []string // that it was sent to
-	names   int      // that it is the latest for
-	cleared bool     // it says that there is none any more
+	topics  []string // the topics that the message was sent to
+	names   int      // number of topics for which it is the latest message
+	cleared bool     // the message has no body and clears the retained message
 }
 
 // count counts a retained message that was added (n is 1) or dropped (n is -1). The names of all its topics
 // stay in memory until it is dropped.
 func (ret *retainedStore) count(e *retainedEntry, n int64) {
-	const header = 16 // of a string
+	const header = 16 // size of a string header
 	bytes := cap(e.topics) * header
 	for _, name := range e.topics {
 		bytes += len(name)
@@ -79,18 +81,18 @@ func (ret *retainedStore) init(r *master) {
 	ret.selectors.init(r)
 }
 
-// found takes the queue of the shelf, which is in the store.
+// attach creates the mailbox for the store's queue of retained messages.
 func (ret *retainedStore) attach(id store.QueueID) *mailbox {
 	box := ret.r.mailbox(message.Destination{Kind: message.Topic, Name: retainedSubscription.Topic}, id, &retainedSubscription)
 	box.name, box.retained = subscriptionName(subscriber{"", retainedStoreName}), ret
 	policy := *box.policy
-	policy.Prioritized = false // the latest has the highest place
+	policy.Prioritized = false // the latest message must have the highest position
 	box.policy = &policy
 	ret.box = box
 	return box
 }
 
-// load reads what earlier masters have left.
+// load reads the records that earlier masters have stored.
 func (ret *retainedStore) load() {
 	defer close(ret.loaded)
 	ret.r.wg.Go(ret.state.run)
@@ -103,7 +105,7 @@ func (ret *retainedStore) load() {
 	for after := (store.Pos{}); ret.r.ctx.Err() == nil; {
 		list, err := st.Load(ret.box.id, after, 1000, 1<<20)
 		if err != nil {
-			ret.r.logFailure(err, "cannot read the retained messages")
+			ret.r.logFailure(err, "Cannot read the retained messages")
 		}
 		if len(list) == 0 {
 			break
@@ -111,7 +113,7 @@ func (ret *retainedStore) load() {
 		for i := range list {
 			m, err := message.DecodeHeader(list[i].Header)
 			if err != nil {
-				ret.r.logFailure(err, "cannot read a retained message")
+				ret.r.logFailure(err, "Cannot decode a retained message")
 				continue
 			}
 			if !ret.state.load(m, list[i].Pos) {
@@ -130,7 +132,8 @@ func (ret *retainedStore) load() {
 	ret.remove(obsolete)
 }
 
-// mailbox returns that of the shelf, made in the log if there is none.
+// mailbox returns the mailbox of the retained message store, and creates it in the log if
+// necessary.
 func (ret *retainedStore) mailbox(ctx context.Context, op string) (*mailbox, error) {
 	select {
 	case <-ret.loaded:
@@ -158,12 +161,12 @@ func (ret *retainedStore) mailbox(ctx context.Context, op string) (*mailbox, err
 	return ret.box, nil
 }
 
-// noteOf returns the message that stands for a note.
+// noteOf returns the message that represents a note in the store.
 func noteOf(owner, name string) *message.Message {
 	return &message.Message{Destination: message.Destination{Kind: message.TempQueue, Name: owner}, ID: name, Persistent: true}
 }
 
-// arrived takes up a message that the store has at a place, in whatever order they are told.
+// arrived adds a message that is stored at p to the index. Messages may arrive in any order.
 func (ret *retainedStore) arrived(m *message.Message, p store.Pos, body int) {
 	e := &retainedEntry{pos: p, expires: m.Expiration, cleared: body == 0}
 	ret.mu.Lock()
@@ -187,9 +190,10 @@ func (ret *retainedStore) arrived(m *message.Message, p store.Pos, body int) {
 	ret.remove(obsolete)
 }
 
-// retain makes e the latest message of its topics, where no later one is known. What has to leave the store is added to gone.
+// retain makes e the latest message of each of its topics that has no later message. It appends the
+// positions of the messages to remove to obsolete.
 func (ret *retainedStore) retain(e *retainedEntry, obsolete []store.Pos) []store.Pos {
-	var idle []*retainedEntry // all are known before the first is dropped, which looks at what is older
+	var idle []*retainedEntry // collected before the first drop, because drop needs the final counts in older
 	for _, name := range e.topics {
 		old := ret.topics[name]
 		if old != nil && e.pos.Less(old.pos) {
@@ -217,7 +221,7 @@ func (ret *retainedStore) retain(e *retainedEntry, obsolete []store.Pos) []store
 	return obsolete
 }
 
-// outdate notes that e is not the latest message of a topic any more.
+// outdate records that e is no longer the latest message of a topic.
 func (ret *retainedStore) outdate(e *retainedEntry, name string, obsolete []store.Pos) []store.Pos {
 	ret.older[name]++
 	if e.names--; e.names == 0 {
@@ -226,7 +230,7 @@ func (ret *retainedStore) outdate(e *retainedEntry, name string, obsolete []stor
 	return obsolete
 }
 
-// drop has a message leave the store that is the latest of no topic.
+// drop appends a message that is not the latest of any topic to obsolete.
 func (ret *retainedStore) drop(e *retainedEntry, obsolete []store.Pos) []store.Pos {
 	obsolete = append(obsolete, e.pos)
 	ret.count(e, -1)
@@ -239,8 +243,9 @@ func (ret *retainedStore) drop(e *retainedEntry, obsolete []store.Pos) []store.P
 	return obsolete
 }
 
-// tidy forgets a topic that was cleared, unless the store still has an older message that was sent to it and to others:
-// without the later one the next master would take that for the latest.
+// dropIfCleared removes a topic whose retained message was cleared. The clearing message is kept
+// while the store has an older message that was sent to this topic and to others. Otherwise the
+// next master would take the older message for the latest.
 func (ret *retainedStore) dropIfCleared(name string, obsolete []store.Pos) []store.Pos {
 	e := ret.topics[name]
 	if e == nil || !e.cleared || !ret.complete || ret.older[name] > 0 {
@@ -250,7 +255,8 @@ func (ret *retainedStore) dropIfCleared(name string, obsolete []store.Pos) []sto
 	return ret.outdate(e, name, obsolete)
 }
 
-// take makes e the latest for a name, unless a later one is known, and returns what has no name any more with the others.
+// setLatest makes e the latest entry for a name, unless a later one exists. It appends the position
+// of the entry that is no longer needed to obsolete.
 func setLatest(all map[string]*retainedEntry, name string, e *retainedEntry, obsolete []store.Pos) []store.Pos {
 	old := all[name]
 	if old != nil && e.pos.Less(old.pos) {
@@ -269,7 +275,8 @@ func setLatest(all map[string]*retainedEntry, name string, e *retainedEntry, obs
 	return obsolete
 }
 
-// remove has messages leave the store, all or none. What is left because the reign ends is found by the next master.
+// remove deletes messages from the store atomically. If a failover interrupts the removal, the next
+// master repeats it.
 func (ret *retainedStore) remove(obsolete []store.Pos) {
 	if len(obsolete) == 0 {
 		return
@@ -281,7 +288,8 @@ func (ret *retainedStore) remove(obsolete []store.Pos) {
 	ret.r.cfg.Store.Propose(&b, func(store.Result, error) {})
 }
 
-// retains reports whether a message is to be its topic's retained one. JMS has the property as a boolean, STOMP as text.
+// retains reports whether a message asks to become the retained message of its topic. JMS sets the
+// property as a boolean, and STOMP as a string.
 func retains(m *message.Message) bool {
 	if m.Destination.Kind != message.Topic {
 		return false
@@ -294,7 +302,7 @@ func retains(m *message.Message) bool {
 	return v == true || strings.EqualFold(text, "true")
 }
 
-// shelve adds the shelf to where a message goes that is to be retained.
+// addRetainedTarget adds the retained message store to the targets of a message.
 func (s *outgoing) addRetainedTarget(ctx context.Context, op string, r *master) error {
 	box, err := r.retained.mailbox(ctx, op)
 	if err != nil {
@@ -318,22 +326,24 @@ func (ret *retainedStore) mayRetain(op, topic string) error {
 	case ret.topics[topic] != nil:
 		return nil
 	case len(ret.topics) >= maxRetained:
-		return errorf(KindResourceLimit, op, "%d topics have a retained message, which is the limit", maxRetained)
+		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d topics with a retained message", maxRetained)
 	case rs.retainedNames.Load()+int64(len(topic)) > int64(maximum):
 		return errorf(KindResourceLimit, op, "the names of topics with a retained message have reached the limit of %d bytes, which grows with broker.memory", maximum)
 	}
 	return rs.checkMemory(op, limits.RetainedBytes+len(topic))
 }
 
-// A Retained message is the latest of its topic that was sent to be kept. It is not to be changed.
+// A Retained is the retained message of a topic. It is read-only.
 type Retained struct {
 	*message.Message
-	// Recent: it came after Retained was called. Every live subscription to its topic that was there then gets it anyway.
+	// Recent means that the message arrived after the call of Conn.Retained. Every non-durable
+	// subscription that existed at the call receives it as a normal message too.
 	Recent bool
 }
 
-// Retained gives the retained messages of the topics that match a name with or without wildcards and that the user
-// may read, in the order of the names; nil if there are none. Each is read from the store when its turn comes.
+// Retained returns the retained messages of the topics that match d and that the user may read,
+// sorted by topic. d may have wildcards. The result is nil if no topic matches. The iterator reads
+// each message from the store on demand.
 func (c *Conn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 	ret := &c.r.retained
 	select {
@@ -365,7 +375,8 @@ func (c *Conn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 	}
 }
 
-// topicsOf returns the topics that have a retained message and match a name, in order, and the last place that was taken.
+// topicsOf returns the sorted topics that match a pattern and have a retained message, and the
+// highest position in the index.
 func (ret *retainedStore) topicsOf(pattern string) (names []string, last store.Pos) {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
@@ -384,7 +395,8 @@ func (ret *retainedStore) topicsOf(pattern string) (names []string, last store.P
 	return names, ret.last
 }
 
-// read returns the retained message of a topic and its place, nil if there is none.
+// read returns the retained message of a topic and its position. The message is nil if there is
+// none.
 func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error) {
 	for {
 		ret.mu.Lock()
@@ -406,7 +418,7 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 			return nil, e.pos, storeError("read a retained message", err)
 		}
 		if len(list) == 0 || list[0].Pos != e.pos {
-			continue // another one has come
+			continue // a newer message has replaced it
 		}
 		m, err := message.DecodeHeader(list[0].Header)
 		if err == nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// retains sends a message that topics are to retain; an empty one clears them.
+// sendRetained sends a retained message to a list of topics. An empty body clears their retained
+// messages.
 func (o *client) sendRetained(topics, body string, expires int64) {
 	o.t.Helper()
 	m := persistent(topicNamed(topics), body)
@@ -21,7 +22,7 @@ func (o *client) sendRetained(topics, body string, expires int64) {
 	o.send(m, nil)
 }
 
-// retained returns what is retained, by topic.
+// retained returns the bodies of the retained messages, by topic.
 func (r *rig) retained() map[string]string {
 	r.t.Helper()
 	all := map[string]string{}
@@ -46,12 +47,13 @@ func (r *rig) wantRetained(want map[string]string) {
 	}
 }
 
-// TestRecentlyRetained: who subscribes, and then asks for what is retained, can tell what comes to the subscription as well.
+// Recent marks the retained messages that arrived after the call of Retained, which an existing
+// subscription also receives.
 func TestRecentlyRetained(t *testing.T) {
 	r := newRig(t, nil)
 	o := r.connect("")
 	if o.c.Retained(topicNamed("B")) != nil {
-		t.Error("something is retained for a topic without messages")
+		t.Error("a topic without messages has a retained message")
 	}
 	o.sendRetained("A", "1", 0)
 	o.sendRetained("B", "1", 0)
@@ -71,7 +73,8 @@ func TestRecentlyRetained(t *testing.T) {
 	}
 }
 
-// TestClearOneOfSeveral: a message was retained for several topics and cleared for one, which holds for the next master, too.
+// A message that is retained for several topics can be cleared for one of them. The result survives
+// a failover.
 func TestClearOneOfSeveral(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -83,7 +86,7 @@ func TestClearOneOfSeveral(t *testing.T) {
 	}
 }
 
-// TestExpireOneOfSeveral: the later message of a topic has expired, and the earlier one does not come back.
+// When the latest retained message of a topic expires, an earlier one does not reappear.
 func TestExpireOneOfSeveral(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -95,7 +98,8 @@ func TestExpireOneOfSeveral(t *testing.T) {
 	}
 }
 
-// TestRetainAndClear compares what topics retain with a map, across failovers, and finds nothing in the store when all are cleared.
+// TestRetainAndClear compares the retained messages with a map across failovers. The store must be
+// empty after all topics are cleared.
 func TestRetainAndClear(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed.Of(t), 0))
 	r := newRig(t, nil)

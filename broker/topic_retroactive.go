@@ -11,26 +11,24 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// ActiveMQ's bounds where the configuration gives none.
+// ActiveMQ's defaults for the subscription recovery policies.
 const (
 	defaultRecoverCount = 100
 	defaultRecoverBytes = 64 << 10
 	defaultRecoverTime  = time.Minute
 )
 
-// A recovery keeps the last messages of a topic for retroactive subscriptions.
-// It is memory of the master, counted as such, and bounded by the policy's
-// PendingBytes whatever else the policy says.
+// A retroactiveBuffer keeps the latest messages of a topic for retroactive subscriptions. It counts
+// as memory of the master, and never exceeds the policy's PendingBytes.
 //
-// Publishing and joining hold its lock while they tell the shards, so that they
-// stand in one order: a message is either replayed to who joins or published to
-// it, and what is replayed comes first.
+// Publishing and joining hold its lock while they post to the shards. Each message is therefore
+// either replayed or published to a joining subscription, and the replayed messages come first.
 type retroactiveBuffer struct {
 	count  int
 	bytes  int
-	maxAge time.Duration // 0: for ever
+	maxAge time.Duration // 0: unlimited
 	now    func() time.Time
-	memory *atomic.Int64 // of the broker
+	memory *atomic.Int64 // the broker's memory usage
 
 	mu   sync.Mutex
 	kept []bufferedMessage // the oldest first
@@ -39,11 +37,11 @@ type retroactiveBuffer struct {
 
 type bufferedMessage struct {
 	msg  *message.Message
-	from uint64 // connection, 0 for none
+	from uint64 // id of the sender's connection; 0: none
 	at   time.Time
 }
 
-// newRecovery gives what a topic's policy asks for, nil for nothing.
+// newRetroactiveBuffer returns the buffer that a topic's policy requires, or nil.
 func newRetroactiveBuffer(r *master, d message.Destination, p *Policy) *retroactiveBuffer {
 	v := &retroactiveBuffer{count: math.MaxInt, bytes: p.pendingBytes(), now: r.cfg.Now, memory: &r.usage.memory}
 	n := int(min(p.RecoverySize, math.MaxInt32))
@@ -73,7 +71,7 @@ func newRetroactiveBuffer(r *master, d message.Destination, p *Policy) *retroact
 	return v
 }
 
-// add keeps a message. The lock is held.
+// add appends a message. The lock is held.
 func (v *retroactiveBuffer) add(m *message.Message, from *Conn) {
 	k := bufferedMessage{msg: m}
 	if from != nil {
@@ -87,7 +85,7 @@ func (v *retroactiveBuffer) add(m *message.Message, from *Conn) {
 	v.trim()
 }
 
-// trim drops what is too much or too old, the oldest first. The lock is held.
+// trim drops the oldest messages until the limits on count, size and age are met. The lock is held.
 func (v *retroactiveBuffer) trim() {
 	n := 0
 	var oldest time.Time
@@ -112,7 +110,7 @@ func (v *retroactiveBuffer) grow(n int) {
 	v.memory.Add(int64(n))
 }
 
-// empty reports whether nothing is kept any more.
+// empty reports whether the buffer has no messages. v may be nil.
 func (v *retroactiveBuffer) empty() bool {
 	if v == nil {
 		return true
@@ -123,7 +121,7 @@ func (v *retroactiveBuffer) empty() bool {
 	return len(v.kept) == 0
 }
 
-// replay hands what is kept to a subscription that joins. The lock is held.
+// replay posts the buffered messages to a joining subscription. The lock is held.
 func (v *retroactiveBuffer) replay(l *source) {
 	v.trim()
 	for _, k := range v.kept {
@@ -133,8 +131,9 @@ func (v *retroactiveBuffer) replay(l *source) {
 	}
 }
 
-// recoverDurable replays the kept messages of its topics to a retroactive durable subscription that
-// has never received a message. Like the kept messages, the replayed copies are only in memory.
+// recoverDurable replays the buffered messages of its topics to a retroactive durable subscription
+// that has never received a message. Like the buffered messages, the replayed copies are only in
+// memory.
 func (s *Subscription) recoverDurable(all []message.Destination) {
 	r, box := s.conn.r, s.storedMailbox()
 	unused := func() bool {
@@ -159,7 +158,7 @@ func (s *Subscription) recoverDurable(all []message.Destination) {
 		}
 		v.mu.Unlock()
 	}
-	if !unused() { // a message that arrived meanwhile may be among the kept ones
+	if !unused() { // a message that arrived in the meantime may also be in the buffer
 		return
 	}
 	for _, m := range replay {
@@ -173,7 +172,7 @@ func (ps *Policies) recovers() bool {
 	return ps.Default != nil && keeps(*ps.Default) || slices.ContainsFunc(ps.Entries, keeps)
 }
 
-// recovering returns the topics that match one of the names and keep messages.
+// recovering returns the topics that match one of the names and have a retroactiveBuffer.
 func (d *registry) recovering(names []message.Destination) []*topic {
 	d.mu.RLock()
 	defer d.mu.RUnlock()

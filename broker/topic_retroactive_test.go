@@ -25,10 +25,10 @@ func TestRetroactiveSubscriptions(t *testing.T) {
 		{"none", func(*Policy) {}, nil},
 		{"last", func(p *Policy) { p.Recovery = RecoverLast }, []string{"5"}},
 		{"count", func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 3 }, []string{"3", "4", "5"}},
-		{"count, not said", func(p *Policy) { p.Recovery = RecoverCount }, []string{"1", "2", "3", "4", "5"}},
+		{"default count", func(p *Policy) { p.Recovery = RecoverCount }, []string{"1", "2", "3", "4", "5"}},
 		{"bytes", func(p *Policy) { p.Recovery, p.RecoverySize = RecoverBytes, 600 }, []string{"4", "5"}},
-		{"bytes of memory", func(p *Policy) { p.Recovery, p.PendingBytes = RecoverCount, 300 }, []string{"5"}},
-		{"no limit of its own", func(p *Policy) { p.Recovery, p.PendingBytes = RecoverCount, 0 }, []string{"1", "2", "3", "4", "5"}},
+		{"memory limit", func(p *Policy) { p.Recovery, p.PendingBytes = RecoverCount, 300 }, []string{"5"}},
+		{"no memory limit", func(p *Policy) { p.Recovery, p.PendingBytes = RecoverCount, 0 }, []string{"1", "2", "3", "4", "5"}},
 		{"nothing fits", func(p *Policy) { p.Recovery, p.RecoverySize = RecoverBytes, 10 }, nil},
 		{"time", func(p *Policy) { p.Recovery, p.RecoveryTime = RecoverTimed, 2*time.Second }, []string{"4", "5"}},
 	} {
@@ -70,7 +70,7 @@ func TestRetroactiveSelectorsAndNoLocal(t *testing.T) {
 	b.nothing(r)
 }
 
-// Who joins while messages are published gets each of them once and in order.
+// A retroactive subscriber that joins during publishing receives each message once and in order.
 func TestRetroactiveJoinKeepsOrder(t *testing.T) {
 	var clock clock
 	r := newRig(t, withRecovery(&clock, func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 100000 }))
@@ -102,7 +102,7 @@ func TestRetroactiveJoinKeepsOrder(t *testing.T) {
 	}
 }
 
-// A topic that keeps something is not collected.
+// A topic with buffered messages is not deleted as inactive.
 func TestBufferedMessagesKeepTheirTopic(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, func(cfg *Config) {

@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A note is a name that a protocol remembers in the log for an owner, a client's session for example. The next master knows
-// it, too.
+// A note is a record of session state: a name that a protocol stores in the log for an owner, such
+// as a client's session. Notes survive a failover.
 
-// SendOnce is Send for a message that its client may send again. It notes a name with the message, in one entry of the log.
-// While the note is there, the message has come: it is confirmed and otherwise ignored. A message that goes to nothing
-// that lasts is noted in memory.
+// SendOnce is Send with duplicate detection by note. It stores the note and the message in one log
+// entry. While the note exists, a repeated message is confirmed and otherwise ignored. If the
+// message has no stored target, the note is kept only in memory.
 func (c *Conn) SendOnce(owner, name string, m *message.Message, done func(error)) error {
 	ret := &c.r.retained
 	if _, err := ret.mailbox(c.ctx, "send"); err != nil {
@@ -38,8 +38,8 @@ func (c *Conn) SendOnce(owner, name string, m *message.Message, done func(error)
 	return nil
 }
 
-// claim waits for the outcome of an earlier message with the same note, and reports whether that is there. Else it is the
-// caller's to make.
+// claim waits for the outcome of an earlier message with the same note, and reports whether the
+// note exists. If it does not, the caller must create the note and then call claimed.
 func (ret *retainedStore) claim(c *Conn, owner, name string) (exists bool, err error) {
 	for key := [2]string{owner, name}; ; {
 		ret.mu.Lock()
@@ -62,7 +62,8 @@ func (ret *retainedStore) claim(c *Conn, owner, name string) (exists bool, err e
 	}
 }
 
-// claimed ends a claim. A note that the log has not is in memory.
+// claimed ends a claim. If made is true and the log has not stored the note, the note is added in
+// memory.
 func (ret *retainedStore) claimed(owner, name string, made bool) {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
@@ -88,7 +89,7 @@ func (ret *retainedStore) notesFor(owner, name string) map[string]*retainedEntry
 	return own
 }
 
-// Note notes a name.
+// Note stores a note, which is a named record of session state, for an owner.
 func (c *Conn) Note(owner, name string, done func(error)) error {
 	box, err := c.r.retained.mailbox(c.ctx, "note")
 	if err != nil {
@@ -110,7 +111,7 @@ func (c *Conn) Note(owner, name string, done func(error)) error {
 	return nil
 }
 
-// begin and end count the notes of an owner that are on their way into the log.
+// begin and end count the changes to an owner's notes that are proposed and not yet applied.
 func (ret *retainedStore) begin(owner string) {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
@@ -132,21 +133,22 @@ func (ret *retainedStore) end(owner string) {
 	}
 }
 
-// An underway is how many notes are, and a channel that is closed when there are none.
+// pendingNotes counts the note changes in flight for one owner. none is closed when the count
+// reaches zero.
 type pendingNotes struct {
 	n    int
 	none chan struct{}
 }
 
-// noted takes up a note that the log has.
+// noted adds a note to the index after the log has applied it.
 func (ret *retainedStore) noted(m *message.Message, out *store.Outcome) {
 	if len(out.Seqs) > 0 {
 		ret.arrived(m, store.Pos{Seq: out.Seqs[0]}, 0)
 	}
 }
 
-// Notes returns the names that are noted for an owner, in order. It waits for those that an earlier connection has on their
-// way into the log.
+// Notes returns the sorted names of an owner's notes. It first waits for the changes that an
+// earlier connection has proposed.
 func (c *Conn) Notes(owner string) ([]string, error) {
 	ret := &c.r.retained
 	select {
@@ -175,7 +177,7 @@ func (c *Conn) Notes(owner string) ([]string, error) {
 	return all, nil
 }
 
-// Noted returns, for each owner, the names noted for it that begin with prefix.
+// Noted returns, for each owner, the names of the notes that begin with prefix.
 func (b *Broker) Noted(prefix string) map[string][]string {
 	r := b.current()
 	if r == nil {
@@ -194,7 +196,7 @@ func (b *Broker) Noted(prefix string) map[string][]string {
 	return all
 }
 
-// Forget forgets names of an owner. Those that are not noted are passed over.
+// Forget deletes notes of an owner. Names without a note are ignored.
 func (c *Conn) Forget(owner string, names []string, done func(error)) {
 	ret := &c.r.retained
 	var b store.Batch
@@ -225,7 +227,7 @@ func (c *Conn) Forget(owner string, names []string, done func(error)) {
 		c.submit(&op{name: "forget", done: done, local: forget})
 		return
 	}
-	ret.begin(owner) // the next connection of the client must not find a note that is about to go
+	ret.begin(owner) // the client's next connection must not find a note whose deletion is in flight
 	c.propose(&op{name: "forget", done: func(err error) {
 		ret.end(owner)
 		if done != nil {

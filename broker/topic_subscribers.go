@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// members returns the subscriptions that have not left.
+// members returns the sources that are not closed.
 func (a *subscriberSet) members() iter.Seq[*source] {
 	return func(yield func(*source) bool) {
 		for _, p := range a.parts {
@@ -18,7 +18,8 @@ func (a *subscriberSet) members() iter.Seq[*source] {
 	}
 }
 
-// compact returns a copy without the links that have left. A part that has none is shared.
+// compact returns a copy of the set without closed sources. Lists without a closed source are
+// shared with the original.
 func (a *subscriberSet) compact() *subscriberSet {
 	next := &subscriberSet{n: a.n, unfiltered: a.unfiltered}
 	for _, p := range a.parts {
@@ -29,7 +30,8 @@ func (a *subscriberSet) compact() *subscriberSet {
 	return next
 }
 
-// remaining returns the links that have not left. It does not change the list, which may have readers.
+// remaining returns the sources that are not closed. It does not modify the list, which may have
+// concurrent readers.
 func remaining(sources []*source) []*source {
 	left := func(l *source) bool { return l.closed.Load() }
 	if !slices.ContainsFunc(sources, left) {
@@ -38,7 +40,8 @@ func remaining(sources []*source) []*source {
 	return slices.DeleteFunc(slices.Clone(sources), left)
 }
 
-// recipients returns the audience for a message, or nil. All links in it are members.
+// recipients returns the subscribers for a message, or nil if there are none. The result contains
+// no closed source.
 func (t *topic) recipients() *subscriberSet {
 	a := t.subscribers.Load()
 	if a == nil || a.closed == 0 {
@@ -52,8 +55,9 @@ func (t *topic) recipients() *subscriberSet {
 	return next
 }
 
-// drop takes a subscription out of the audience, because the subscription ends. Its link stays in the
-// list until the next message, or until half of the links have left: many may leave at once.
+// drop removes an ending subscription from the topic's subscribers. Many subscriptions may end at
+// once, so the source stays in the list until the next message, or until half of the sources are
+// closed.
 func (t *topic) drop(l *source) {
 	l.closed.Store(true)
 	old := t.subscribers.Load()
@@ -81,7 +85,7 @@ func (b *mailbox) consumers() []*source {
 	return b.allSources()
 }
 
-// allLinks is consumers, but may include links that have left.
+// allSources is like consumers, but may include closed sources.
 func (b *mailbox) allSources() []*source {
 	if sources := b.sources.Load(); sources != nil {
 		return *sources
@@ -89,7 +93,7 @@ func (b *mailbox) allSources() []*source {
 	return nil
 }
 
-// compactLinks removes the links that have left. linksMu is held.
+// compactSources removes the closed sources. sourcesMu is held.
 func (b *mailbox) compactSources() {
 	next := remaining(b.allSources())
 	b.sources.Store(&next)
@@ -102,7 +106,7 @@ func (b *mailbox) addConsumer(l *source) {
 	l.countMatch(1)
 	b.sourcesMu.Lock()
 	defer b.sourcesMu.Unlock()
-	next := append(b.allSources(), l) // readers do not look behind the end of their list
+	next := append(b.allSources(), l) // readers do not access elements beyond the length of their slice
 	b.sources.Store(&next)
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// defaultTraceBytes holds about 260,000 events. A message that is sent, delivered and
-// acknowledged makes three.
+// defaultTraceBytes holds about 260,000 events. A message that is sent, delivered and acknowledged
+// causes three events.
 const defaultTraceBytes = 8 << 20
 
-// traceChunkRecords is the number of records that are allocated, and forgotten, together.
+// traceChunkRecords is the number of records that are allocated and discarded together.
 const traceChunkRecords = 1024
 
 // A traceLog is the bounded history of message events on the master. It is on the path of
@@ -26,9 +26,9 @@ type traceLog struct {
 
 	mu        sync.Mutex
 	chunks    []*traceChunk // the oldest first; only the last one changes
-	serial    uint64        // of the last chunk
+	serial    uint64        // serial number of the last chunk
 	bytes     int
-	truncated bool // a chunk was forgotten
+	truncated bool // a chunk was discarded
 }
 
 type traceChunk struct {
@@ -39,7 +39,7 @@ type traceChunk struct {
 
 type traceRecord struct {
 	id    uint64 // hash of the JMSMessageID; 0: the message was not in memory, see seq
-	seq   uint64 // of a stored message in its mailbox; 0 for a non-persistent message
+	seq   uint64 // sequence number of a stored message in its mailbox; 0 for a non-persistent message
 	at    int64  // milliseconds since 1970
 	place uint16 // the destination
 	actor uint16
@@ -59,8 +59,8 @@ const (
 	traceDelivered
 	traceRedelivered
 	traceLeft
-	traceAllStoredLeft   // applies to every stored message that was in the place
-	traceAllVolatileLeft // applies to every non-persistent message that was in the place
+	traceAllStoredLeft   // applies to every stored message that was in the destination
+	traceAllVolatileLeft // applies to every non-persistent message that was in the destination
 )
 
 // A traceLabel names a destination, a client or a cause. It keeps no mailbox or connection alive.
@@ -70,8 +70,8 @@ type traceLabel struct {
 	client      TraceClient
 	cause       string
 
-	serial uint64 // of the last chunk that has the label; guarded by traceLog.mu
-	index  uint16 // in that chunk
+	serial uint64 // serial number of the last chunk that has the label; guarded by traceLog.mu
+	index  uint16 // index of the label in that chunk
 }
 
 func (l *traceLabel) size() int {
@@ -142,8 +142,8 @@ func (t *traceLog) add(rec traceRecord, m *message.Message, place, actor *traceL
 	t.mu.Unlock()
 }
 
-// current returns a chunk with space for one more record. It forgets the oldest chunks when
-// the history exceeds its limit. Long labels close a chunk early. mu is held.
+// current returns a chunk with space for one more record. It discards the oldest chunks when the
+// history exceeds its limit. Long labels close a chunk early. mu is held.
 func (t *traceLog) current() *traceChunk {
 	const recordBytes = traceChunkRecords * int(unsafe.Sizeof(traceRecord{}))
 	if n := len(t.chunks); n > 0 && len(t.chunks[n-1].records) < traceChunkRecords && t.chunks[n-1].bytes < 4*recordBytes {

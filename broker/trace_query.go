@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	maxTraceEvents = 1000            // of one Trace: a topic may have many subscribers
-	maxTraceCopies = 1000            // of one Trace
-	traceSearch    = 5 * time.Second // is the time limit for the search of the store
+	maxTraceEvents = 1000            // limit for one Trace, because a topic may have many subscribers
+	maxTraceCopies = 1000            // limit for one Trace
+	traceSearch    = 5 * time.Second // time limit for the search of the store
 )
 
-// A Trace is the answer to "what happened to this message?". Messages with the same id
+// A Trace is the history of a message and the list of its stored copies. Messages with the same id
 // share one trace.
 type Trace struct {
 	// Events come from the memory of the master, the oldest first. A failover erases them.
@@ -79,7 +79,7 @@ type StoredCopy struct {
 	Locked      bool                // a prepared XA transaction has acknowledged the copy
 	Bin         uint64              // the Discard.ID, if the copy is in the bin
 	Job         string              // the job id, if the copy is a scheduled message
-	Due         time.Time           // of a scheduled message
+	Due         time.Time           // due time of a scheduled message
 }
 
 // Trace returns the history and the stored copies of the messages with a JMSMessageID. The
@@ -88,7 +88,7 @@ func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 	const op = "trace message"
 	r := b.current()
 	if r == nil {
-		return Trace{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker does not serve"}
+		return Trace{}, &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
 	if id == "" {
 		return Trace{}, errorf(KindInvalidArgument, op, "the message id is empty")
@@ -111,8 +111,9 @@ func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 	return t, nil
 }
 
-// idSpellings returns the JMSMessageIDs that a user may mean, and the texts of which each
-// contains one. Clients show the same id with and without prefixes [AMQP JMS Mapping 3.2.1.1].
+// idSpellings returns the JMSMessageIDs that a user may mean by id, and search strings of which
+// each such id contains at least one. Clients show the same id with and without prefixes [AMQP JMS
+// Mapping 3.2.1.1].
 func idSpellings(id string) (ids []string, texts [][]byte) {
 	bare, unprefixed := strings.CutPrefix(id, "ID:AMQP_NO_PREFIX:") // Qpid JMS
 	if !unprefixed {
@@ -208,7 +209,7 @@ func (f *traceFilter) matches(rec *traceRecord, place *traceLabel) bool {
 	return named
 }
 
-// close forgets the pending copies that left, and reports whether there were any.
+// close removes the pending copies that have left, and reports whether there were any.
 func (f *traceFilter) close(place *traceLabel, left func(seq uint64) bool) bool {
 	before := f.open[place]
 	if !slices.ContainsFunc(before, left) {

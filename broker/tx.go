@@ -8,22 +8,22 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A Tx is a local transaction: what is sent and settled in it happens at Commit, all
-// or nothing, or not at all. It ends with its connection. What it has settled stays
-// outstanding until then: see Spec.Redelivers for what a rollback does with it.
+// A Tx is a transaction. Its sends and acknowledgements take effect atomically at Commit. It is
+// rolled back if its connection closes. Acknowledged deliveries stay outstanding until the
+// transaction ends; see Spec.Redelivers for the effect of a rollback on them.
 type Tx struct {
 	c   *Conn
-	xid *store.Xid // of a branch of a distributed transaction; nil: it is local
+	xid *store.Xid // id of an XA branch; nil for a local transaction
 
-	principal *principal // of the connection when the transaction began
+	principal *principal // the connection's principal when the transaction began
 
 	mu    sync.Mutex
 	ended bool
-	err   error // of Fail
+	err   error // set by Fail
 	sends []outgoing
 	acks  []*ackSet
-	bytes int64 // of sends
-	held  int64 // for acks
+	bytes int64 // size of sends
+	held  int64 // bytes charged for acks
 }
 
 // Begin begins a transaction.
@@ -43,7 +43,7 @@ func (t *Tx) send(s outgoing, done func(error)) error {
 	t.mu.Lock()
 	if t.ended {
 		t.mu.Unlock()
-		return errorf(KindNotFound, "send", "the transaction has ended")
+		return errorf(KindNotFound, "send", "the transaction has already ended")
 	}
 	if t.err != nil {
 		t.mu.Unlock()
@@ -62,28 +62,29 @@ func (t *Tx) send(s outgoing, done func(error)) error {
 }
 
 const (
-	// maxGathered is how many transactions of the largest size may be open at once, all
-	// connections together, or as many more smaller ones …
+	// maxOpenTxFactor limits the open transactions of all connections to this multiple of
+	// Limits.Transaction.
 	maxOpenTxFactor = 4
-	// … unless they would have more bytes than this, beyond what one may have.
+	// maxOpenTxBytes also limits their sum, unless Limits.Transaction is higher.
 	maxOpenTxBytes = 128 << 20
-	// ackBytes is what an acknowledgement in an open transaction counts for.
+	// ackBytes is the charge for one acknowledgement in an open transaction.
 	ackBytes = 512
 )
 
-// gather takes room for bytes of open transactions.
+// reserveTxBytes charges bytes to the limit for all open transactions.
 func (r *master) reserveTxBytes(op string, bytes int64) error {
 	one := r.cfg.Limits.Transaction
 	limit := max(one, min(maxOpenTxFactor*one, maxOpenTxBytes))
 	if sum := r.openTxBytes.Add(bytes); sum > limit {
 		r.openTxBytes.Add(-bytes)
-		return errorf(KindResourceLimit, op, "the open transactions of all connections would have %d bytes, the limit for them is %d (transactionLimit, for one transaction, is %d)",
+		return errorf(KindResourceLimit, op, "the open transactions of all connections would have %d bytes, and their combined limit is %d (transactionLimit, for one transaction, is %d)",
 			sum, limit, one)
 	}
 	return nil
 }
 
-// gather takes room for more of the transaction. mu is held.
+// reserve charges bytes to the limits for this transaction and for all open transactions. mu is
+// held.
 func (t *Tx) reserve(op string, bytes int64) error {
 	if one := t.c.r.cfg.Limits.Transaction; t.bytes+t.held+bytes > one {
 		return errorf(KindResourceLimit, op, "the transaction would have %d bytes, the limit for one transaction is %d (transactionLimit)", t.bytes+t.held+bytes, one)
@@ -91,13 +92,14 @@ func (t *Tx) reserve(op string, bytes int64) error {
 	return t.c.r.reserveTxBytes(op, bytes)
 }
 
-// settle adds what a settles, which the shards know already, and submits o.
+// settle adds the acknowledgements of a to the transaction, and submits o. The shards have already
+// been notified.
 func (t *Tx) settle(o *op, a *ackSet) {
 	t.mu.Lock()
 	switch bytes := ackBytes * int64(len(a.held)); {
 	case t.ended:
-		o.err = errorf(KindNotFound, o.name, "the transaction has ended")
-	default: // also if the commit is to fail: until then they take memory
+		o.err = errorf(KindNotFound, o.name, "the transaction has already ended")
+	default: // even after Fail, because the acknowledgements take memory until the transaction ends
 		if o.err = t.reserve(o.name, bytes); o.err == nil {
 			t.held += bytes
 		}
@@ -113,8 +115,8 @@ func (t *Tx) settle(o *op, a *ackSet) {
 	t.c.submit(o)
 }
 
-// Fail makes the commit fail with err: for a request within the transaction that was
-// refused, and whose client asked for no answer. What is sent afterwards is dropped.
+// Fail makes the commit fail with err, and drops all sends of the transaction. Call it if a request
+// in the transaction was refused and the client did not ask for a response.
 func (t *Tx) Fail(err error) {
 	t.mu.Lock()
 	if t.err != nil || t.ended {
@@ -128,18 +130,19 @@ func (t *Tx) Fail(err error) {
 	t.c.r.openTxBytes.Add(-bytes)
 }
 
-// A gathering is what a transaction had when it ended.
+// A txWork holds the sends and acknowledgements of a transaction that has ended or is prepared.
 type txWork struct {
 	sends []outgoing
 	acks  []*ackSet
-	bytes int64 // of sends
-	held  int64 // for acks
-	err   error // of Fail
+	bytes int64 // size of sends
+	held  int64 // bytes charged for acks
+	err   error // set by Fail
 
-	touched map[destinationUse]struct{} // by a prepared branch; it does not change
+	touched map[destinationUse]struct{} // destinations of a prepared branch; read-only
 }
 
-// take ends the transaction and gives what it gathered; false if it has ended.
+// take ends the transaction and returns its work. It reports false if the transaction had already
+// ended.
 func (t *Tx) take() (g txWork, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -152,8 +155,8 @@ func (t *Tx) take() (g txWork, ok bool) {
 	return g, true
 }
 
-// undo lets go of all that the transaction has settled. Where the client does not
-// handle it again it goes back to its queue, for the reason given.
+// undo reverts all acknowledgements of the transaction. The messages are requeued with the given
+// reason, unless their client redelivers them itself.
 func (g *txWork) undo(why queue.Reason) {
 	for _, a := range g.acks {
 		a.undo(why)
@@ -170,20 +173,20 @@ func (a *ackSet) undo(why queue.Reason) {
 	s.release(a, !s.spec.Redelivers)
 }
 
-// Commit makes everything in the transaction happen. It may block as Send
-// does. done is called in the order of the connection's requests; with an
-// error other than ErrUnknown nothing has happened, and it was rolled back. The exception is an error that names a message whose queue was
-// deleted at the same moment: then all the rest is committed.
+// Commit commits the transaction. It may block like Send. done is called in request order. After an
+// error other than ErrUnknown, the transaction was rolled back. The exception is an error that
+// names a message whose queue was deleted during the commit: the rest of the transaction is then
+// committed.
 func (t *Tx) Commit(done func(error)) {
 	c := t.c
 	g, ok := t.take()
 	if !ok {
-		c.submit(failedOp("commit", done, errorf(KindNotFound, "commit", "the transaction has ended")))
+		c.submit(failedOp("commit", done, errorf(KindNotFound, "commit", "the transaction has already ended")))
 		return
 	}
 	disown(c, &c.mu.txs, t)
 	t.forgetBranch()
-	defer c.r.openTxBytes.Add(-g.bytes - g.held) // from the admission on they are in flight
+	defer c.r.openTxBytes.Add(-g.bytes - g.held) // after admission, the bytes count as in flight
 	err := g.err
 	if err == nil {
 		err = t.admit(g.sends, g.bytes)
@@ -222,14 +225,14 @@ func (t *Tx) Commit(done func(error)) {
 		}
 	}
 	if b.Len() == 0 {
-		o.local = func() { _ = t.applyCommit(&g, store.Result{}) } // nothing to log, nothing that can be missed
+		o.local = func() { _ = t.applyCommit(&g, store.Result{}) } // without logged messages, no target can be missed
 		c.submit(o)
 		return
 	}
 	o.applied = func(o *op, res store.Result) error {
 		for i := range res.Ops {
 			if c := res.Ops[i].Code; c == store.NoStage || c == store.NoUpload {
-				return errorf(KindTxRolledBack, "commit", "the transaction was dropped before its end: %v", c)
+				return errorf(KindTxRolledBack, "commit", "the store dropped the transaction before the commit: %v", c)
 			}
 		}
 		o.shardBytes = 0
@@ -238,12 +241,12 @@ func (t *Tx) Commit(done func(error)) {
 	c.propose(o, &b)
 }
 
-// largeTransaction is above how many bytes a transaction's messages are not kept in memory
-// beside what is logged of them.
+// largeTransaction is the size in bytes above which a commit releases the message bodies as soon as
+// they are in the batch.
 const largeTransaction = 1 << 20
 
-// unload lets go of the body of a logged message that goes to the store alone: it is read
-// again when somebody is to get it.
+// unload releases the body of a logged message whose targets are all in the store. The body is read
+// again for delivery.
 func (s *outgoing) unload() {
 	if s.scheduled != nil || len(s.topics) > 0 || s.stored < len(s.boxes) {
 		return
@@ -258,16 +261,16 @@ func (s *outgoing) unload() {
 	s.msg, s.bare = &m, true
 }
 
-// admit finds where the transaction's messages go now, and waits for room for
-// all of them. They count as sent when the transaction is committed: who came
-// since gets them.
+// admit routes the transaction's messages and waits until flow control admits all of them. The
+// messages count as sent at the commit, so subscriptions that were created since the send receive
+// them.
 func (t *Tx) admit(sends []outgoing, bytes int64) error {
 	if len(sends) == 0 {
-		return nil // acknowledgements wait for nobody: they may be what makes room
+		return nil // acknowledgements are never blocked, because they may free the space that senders wait for
 	}
 	for i := range sends {
 		s := &sends[i]
-		if p := t.c.principal.Load(); p != nil && p != t.principal { // the permissions have changed since
+		if p := t.c.principal.Load(); p != nil && p != t.principal { // the permissions have changed since the transaction began
 			if err := t.c.mayAll(access.Write, s.msg.Destination); err != nil {
 				return err
 			}
@@ -303,9 +306,9 @@ func (t *Tx) admit(sends []outgoing, bytes int64) error {
 	return nil
 }
 
-// effect is what follows the commit: arrivals in the order of the sends, and
-// settlements. Its error names a message that is nowhere, because its queue was deleted
-// just before.
+// applyCommit applies the effects of a commit: the arrivals in send order, and then the
+// settlements. Its error names a message that was lost because its queue was deleted just before
+// the commit.
 func (t *Tx) applyCommit(g *txWork, res store.Result) (missed error) {
 	n := 0
 	for i := range g.sends {
@@ -317,7 +320,7 @@ func (t *Tx) applyCommit(g *txWork, res store.Result) (missed error) {
 			n++
 		}
 		if err := t.c.publish(s, out); err != nil && missed == nil {
-			missed = &Error{Kind: KindOf(err), Op: "commit", Detail: "all is committed but message " + s.msg.ID, Err: err}
+			missed = &Error{Kind: KindOf(err), Op: "commit", Detail: "the transaction is committed except for message " + s.msg.ID, Err: err}
 		}
 	}
 	outs := res.Ops[n:]
@@ -332,14 +335,14 @@ func (t *Tx) applyCommit(g *txWork, res store.Result) (missed error) {
 	return missed
 }
 
-// Rollback undoes the transaction: nothing was sent. What was settled is with the client
-// again if its subscription has Redelivers, else it goes back as redelivered, its failed
-// delivery counted.
+// Rollback discards the transaction's sends and reverts its acknowledgements. If a subscription has
+// Spec.Redelivers, its deliveries become outstanding again. Otherwise they are requeued with the
+// redelivered flag and one more failed delivery.
 func (t *Tx) Rollback(done func(error)) {
 	g, ok := t.take()
 	t.c.r.openTxBytes.Add(-g.bytes - g.held)
 	if !ok {
-		t.c.submit(failedOp("rollback", done, errorf(KindNotFound, "rollback", "the transaction has ended")))
+		t.c.submit(failedOp("rollback", done, errorf(KindNotFound, "rollback", "the transaction has already ended")))
 		return
 	}
 	disown(t.c, &t.c.mu.txs, t)
@@ -348,8 +351,9 @@ func (t *Tx) Rollback(done func(error)) {
 	t.c.submit(&op{name: "rollback", done: done})
 }
 
-// abandon is the rollback of a connection that has ended. Others that take part in a branch may
-// go on with it, and are to hear of that at its end. They still have what they acknowledged.
+// abandon rolls back a transaction whose connection has closed. An XA branch becomes rollback-only,
+// so that other connections that continue it get an error at its end. Their own acknowledgements
+// are reverted as in a rollback.
 func (t *Tx) abandon() {
 	g, ok := t.take()
 	if ok {
@@ -368,8 +372,8 @@ func (t *Tx) abandon() {
 	}
 }
 
-// giveBack returns all that the transaction has settled to the queues: nobody handles it
-// any more.
+// giveBack requeues all messages that the transaction has acknowledged, even if their client would
+// redeliver them itself.
 func (g *txWork) giveBack() {
 	for _, a := range g.acks {
 		a.giveBack()
@@ -381,8 +385,7 @@ func (a *ackSet) giveBack() {
 	a.source.sub.release(a, true)
 }
 
-// failing gives an op that completes with err in its turn, without ending the
-// connection.
+// failedOp returns an op that completes with err in request order, without ending the connection.
 func failedOp(name string, done func(error), err error) *op {
 	return &op{name: name, done: done, err: err}
 }

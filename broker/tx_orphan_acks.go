@@ -6,14 +6,15 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// lingering knows the stored messages that an open transaction has acknowledged and whose consumer has gone. Their queue can
-// be deleted then, and its machine with it, so that nothing else tells BringBack that the commit will consume them.
+// orphanAcks tracks stored messages that an open transaction has acknowledged and whose consumer
+// has closed. Their queue and its machine can then be deleted. BringBack has no other record that
+// the commit will consume these messages.
 type orphanAcks struct {
 	sync.Mutex
 	all map[store.QueueID]map[store.Pos]struct{}
 }
 
-// add notes those of some deliveries that a transaction has.
+// add records the deliveries of list that a transaction has acknowledged.
 func (l *orphanAcks) add(list []*Delivery) {
 	l.Lock()
 	defer l.Unlock()
@@ -32,7 +33,7 @@ func (l *orphanAcks) add(list []*Delivery) {
 	}
 }
 
-// remove forgets what a transaction had that has ended.
+// remove deletes the deliveries of a transaction that has ended.
 func (l *orphanAcks) remove(list []*Delivery) {
 	l.Lock()
 	defer l.Unlock()
@@ -48,7 +49,8 @@ func (l *orphanAcks) remove(list []*Delivery) {
 	}
 }
 
-// among returns which of some messages of a queue are such.
+// among returns the positions of the messages of list that have an orphaned acknowledgement in
+// queue q.
 func (l *orphanAcks) among(q store.QueueID, list []store.Stored) map[store.Pos]bool {
 	l.Lock()
 	defer l.Unlock()

@@ -2,7 +2,7 @@ package broker
 
 import "testing"
 
-// A message of a transaction is sent when that is committed: to who is there
+// A transaction's messages are routed at the commit, to the subscriptions and queues that exist
 // then.
 func TestTransactionIsRoutedAtCommit(t *testing.T) {
 	r := newRig(t, nil)

@@ -8,17 +8,17 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Why a request about a branch of a distributed transaction was refused, for errors.Is.
+// Errors for requests on an XA branch. Use errors.Is to test for them.
 var (
-	ErrNoBranch       = errors.New("the branch is not known (any more)")
-	ErrNotPrepared    = errors.New("the branch is not prepared")
-	ErrPrepared       = errors.New("the branch is prepared")
-	ErrForced         = errors.New("an operator has committed the branch")
-	ErrForcedBack     = errors.New("an operator has rolled the branch back")
-	ErrBranchFinished = errors.New("the branch was committed")
+	ErrNoBranch       = errors.New("the XA branch does not exist")
+	ErrNotPrepared    = errors.New("the XA branch is not prepared")
+	ErrPrepared       = errors.New("the XA branch is already prepared")
+	ErrForced         = errors.New("an operator has committed the XA branch")
+	ErrForcedBack     = errors.New("an operator has rolled back the XA branch")
+	ErrBranchFinished = errors.New("the XA branch is already committed")
 )
 
-// stateErrors are what the states of a branch mean for those who need another one.
+// stateErrors maps the state of a branch to the error for a request that needs another state.
 var stateErrors = map[store.BranchState]error{
 	store.BranchUnknown: ErrNoBranch, store.BranchPrepared: ErrPrepared, store.BranchCommitted: ErrBranchFinished,
 	store.BranchForced: ErrForced, store.BranchRolledBack: ErrForcedBack,
@@ -28,26 +28,28 @@ func stateError(op string, x store.Xid, s store.BranchState) error {
 	return &Error{Kind: KindNotFound, Op: op, Detail: "transaction " + x.String(), Err: stateErrors[s]}
 }
 
-// branches are the branches that this reign has something of in memory. The store has
-// all that are prepared.
+// branches holds the XA branches that have state in the master's memory. The store has all prepared
+// branches.
 type branches struct {
 	mu           sync.Mutex
 	all          map[store.Xid]*branch
 	rollbackOnly rollbackOnlySet
 }
 
-// A branch is gathered like a local transaction, by whichever connections take part, and
-// then prepared. The consumers' deliveries stay acknowledged until its end: see Tx.
+// A branch is an XA transaction branch. Like a local transaction, it collects sends and
+// acknowledgements, but several connections may take part. It is then prepared. Its deliveries stay
+// acknowledged until the branch ends; see Tx.
 type branch struct {
 	xid  store.Xid
-	busy chan struct{} // has a token while a request on the branch is under way
+	busy chan struct{} // holds a token while a request on the branch is in progress
 
 	// Guarded by branches.mu.
-	tx       *Tx     // nil: nothing is gathered
-	prepared *txWork // of a prepared one; nil: an earlier master prepared it, or it is not prepared
+	tx       *Tx     // nil if this master has no work of the branch
+	prepared *txWork // the prepared work; nil if the branch is not prepared, or was prepared by an earlier master
 }
 
-// claim waits until no other request on the branch is under way, and begins one.
+// claim waits until no other request on the branch is in progress, and takes exclusive use of the
+// branch.
 func (bs *branches) claim(ctx context.Context, op string, x store.Xid) (*branch, error) {
 	for {
 		bs.mu.Lock()
@@ -68,11 +70,11 @@ func (bs *branches) claim(ctx context.Context, op string, x store.Xid) (*branch,
 		if exists {
 			return b, nil
 		}
-		<-b.busy // it ended meanwhile
+		<-b.busy // the branch ended in the meantime
 	}
 }
 
-// release ends a request on a branch, and forgets the branch if nothing is left of it.
+// release ends a request on a branch. It deletes the branch if the branch has no state left.
 func (bs *branches) release(b *branch) {
 	bs.mu.Lock()
 	if b.tx == nil && b.prepared == nil {
@@ -82,14 +84,15 @@ func (bs *branches) release(b *branch) {
 	<-b.busy
 }
 
-// set changes what a branch is.
+// set replaces the state of a branch.
 func (bs *branches) set(b *branch, tx *Tx, prepared *txWork) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	b.tx, b.prepared = tx, prepared
 }
 
-// known returns a branch to look at.
+// known returns a branch for inspection, without claiming it. The result is an empty branch if x is
+// not in memory.
 func (bs *branches) known(x store.Xid) *branch {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
@@ -105,7 +108,7 @@ func (bs *branches) get(b *branch) (*Tx, *txWork) {
 	return b.tx, b.prepared
 }
 
-// leave forgets a transaction that has ended without a prepare.
+// forgetBranch removes the branch of a transaction that has ended without a prepare.
 func (t *Tx) forgetBranch() {
 	if t.xid == nil {
 		return
@@ -120,15 +123,17 @@ func (t *Tx) forgetBranch() {
 	}
 }
 
-// maxOpenBranches bounds the transactions of a connection that begins branches: one takes
-// memory before anything is in it.
+// maxOpenBranches limits the open transactions of a connection that begins XA branches. Even an
+// empty branch takes memory.
 const maxOpenBranches = 10_000
 
-// Branch returns the transaction of a branch that is not prepared, begun if there is none:
-// what is sent and settled in it is part of the branch, whichever connection does it. Until
-// it is prepared it ends with the connection that began it, for good: see ErrTorn. again says that the client
-// repeats what had no answer: a branch that was committed is then the one that it means. The
-// error has the state that the branch is in.
+// Branch returns the transaction of an unprepared XA branch, and begins the branch if necessary.
+// Any connection can send and settle in the transaction. If the connection that began the branch
+// closes before the prepare, the branch becomes rollback-only; see ErrTorn.
+//
+// again means that the client is repeating a request that got no response. A committed branch with
+// the same Xid is then taken to be the client's branch, and is not begun again. The error reports
+// the state of the branch.
 func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	const op = "begin"
 	if err := c.usable(op); err != nil {
@@ -159,7 +164,7 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	open := len(c.mu.txs)
 	c.mu.Unlock()
 	if open >= maxOpenBranches {
-		return nil, errorf(KindResourceLimit, op, "the connection has %d transactions open, the limit is %d", open, maxOpenBranches)
+		return nil, errorf(KindResourceLimit, op, "the connection has %d open transactions, and the limit is %d", open, maxOpenBranches)
 	}
 	tx = &Tx{c: c, xid: &x, principal: c.principal.Load()}
 	if !own(c, &c.mu.txs, tx) {
@@ -169,11 +174,12 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	return tx, nil
 }
 
-// Prepare makes a branch last until it is committed or rolled back, whatever happens to
-// connections and masters. It may block as Send does. done is called when the majority holds the
-// branch; readOnly says that there was nothing in it, and that it has ended. After an error
-// other than ErrUnknown it was rolled back, or did not exist. A repeated Prepare has the same
-// answer.
+// Prepare prepares an XA branch. The branch then survives disconnects and failovers until it is
+// committed or rolled back. Prepare may block like Send.
+//
+// done is called when a majority has stored the branch. readOnly means that the branch was empty
+// and has ended. After an error other than ErrUnknown, the branch was rolled back or did not exist.
+// A repeated Prepare has the same result.
 func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	const op = "prepare"
 	r := c.r
@@ -235,8 +241,8 @@ func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	})
 }
 
-// prepare makes the batch of a branch. With an error nothing is left to be given back but
-// what the branch has settled.
+// prepare builds the batch that prepares a branch. After an error, the caller only has to undo the
+// branch's acknowledgements.
 func (t *Tx) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	r := t.c.r
 	if g.err != nil {
@@ -275,11 +281,11 @@ func preparedError(op string, x store.Xid, res store.Result, err error) error {
 	return &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: err}
 }
 
-// settle makes a prepared branch wait: what the store has of its messages leaves the memory.
+// unloadPrepared releases the memory of a prepared branch's messages that are in the store.
 func (g *txWork) unloadPrepared() {
 	for i := range g.sends {
 		s := &g.sends[i]
-		s.size = 0 // the admission has it back
+		s.size = 0 // the bytes were already released to the admission
 		if s.logged() {
 			s.unload()
 		}

@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// lostAck is how deliveries go back whose acknowledgement has come to nothing.
+// lostAck is the reason with which deliveries are requeued after their acknowledgement has failed.
 const lostAck = queue.Lost
 
-// CommitBranch makes everything in a branch happen. With onePhase the branch may still be
-// gathered: then it is committed as a local transaction is, and not remembered. Else it has to be
-// prepared, by whichever master. A commit that is repeated succeeds.
+// CommitBranch commits an XA branch. With onePhase, an unprepared branch is committed like a local
+// transaction, and its outcome is not remembered. Otherwise the branch must have been prepared, by
+// this master or an earlier one. A repeated commit succeeds.
 func (c *Conn) CommitBranch(x store.Xid, onePhase bool, done func(error)) {
 	c.decide("commit", x, done, func(tx *Tx) {
 		if onePhase {
@@ -24,14 +24,14 @@ func (c *Conn) CommitBranch(x store.Xid, onePhase bool, done func(error)) {
 	}, xaDecision{commit: true})
 }
 
-// RollbackBranch undoes a branch, prepared or not.
+// RollbackBranch rolls back an XA branch, whether or not it is prepared.
 func (c *Conn) RollbackBranch(x store.Xid, done func(error)) {
 	c.decide("rollback", x, done, func(tx *Tx) { tx.Rollback(done) }, xaDecision{})
 }
 
-// ForgetBranch confirms that the client knows how an operator ended the branch. A branch that is not
-// prepared is rolled back, as in ActiveMQ. A prepared one stays: its transaction may have been committed.
-// ForgetBranch may block while another request on the branch is under way.
+// ForgetBranch deletes the record of a branch that an operator has ended. An unprepared branch is
+// rolled back, as in ActiveMQ. A prepared branch stays, because its global transaction may have
+// been committed. ForgetBranch may block while another request on the branch is in progress.
 func (c *Conn) ForgetBranch(x store.Xid, done func(error)) {
 	const op = "forget"
 	if s := c.r.cfg.Store.Branch(x).State; s != store.BranchForced && s != store.BranchRolledBack {
@@ -74,9 +74,9 @@ func (c *Conn) forgetOpen(op string, x store.Xid, done func(error)) {
 	done(err)
 }
 
-// Branches lists the branches that are prepared, and those that operators ended until their
-// transaction managers know it; the oldest first. Those that the user may not end or forget are
-// left out.
+// Branches returns the prepared XA branches, and the branches that an operator has ended and their
+// transaction manager has not yet forgotten, the oldest first. It omits the branches that the user
+// may not end or forget.
 func (c *Conn) Branches() []store.Branch {
 	return slices.DeleteFunc(c.r.cfg.Store.Branches(), func(b store.Branch) bool {
 		if b.State == store.BranchPrepared {
@@ -86,16 +86,17 @@ func (c *Conn) Branches() []store.Branch {
 	})
 }
 
-// Branches lists the same as Conn.Branches.
+// Branches is like Conn.Branches, without permission checks.
 func (b *Broker) Branches() ([]store.Branch, error) {
 	if r := b.current(); r != nil {
 		return r.cfg.Store.Branches(), nil
 	}
-	return nil, &Error{Kind: KindNotMaster, Op: "list transactions", Detail: "the broker does not serve"}
+	return nil, &Error{Kind: KindNotMaster, Op: "list transactions", Detail: "this node is not the master"}
 }
 
-// EndBranch commits a prepared branch, or rolls it back, in place of its transaction manager:
-// that is told so when it asks, and may have decided otherwise for its other resources.
+// EndBranch commits or rolls back a prepared XA branch on an operator's request (a heuristic
+// decision). The transaction manager gets the outcome at its next request for the branch. It may
+// have decided differently for its other resources.
 func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error {
 	op := "roll back transaction"
 	if commit {
@@ -129,13 +130,14 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 	return &Error{Kind: KindNotFound, Op: op, Detail: "transaction " + name, Err: ErrNoBranch}
 }
 
-// A verdict is how a prepared branch ends.
+// An xaDecision is the decision to commit or roll back a prepared branch.
 type xaDecision struct {
 	commit   bool
-	operator bool // … because an operator says so
+	operator bool // an operator made the decision
 }
 
-// decide ends a branch: open does it for one that is not prepared, and calls done.
+// decide ends a branch. If the branch is not prepared, decide calls open instead, which must call
+// done.
 func (c *Conn) decide(op string, x store.Xid, done func(error), open func(*Tx), v xaDecision) {
 	b, err := c.r.branches.claim(c.ctx, op, x)
 	if err != nil {
@@ -166,7 +168,7 @@ func (c *Conn) decide(op string, x store.Xid, done func(error), open func(*Tx), 
 	c.r.endPrepared(op, b, v, done)
 }
 
-// end ends a prepared branch that the caller has claimed. done is called by the goroutine
+// endPrepared ends a prepared branch that the caller has claimed. done is called by the goroutine
 // that applies the log.
 func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error)) {
 	_, prepared := r.branches.get(b)
@@ -204,15 +206,16 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 	})
 }
 
-// answer is the outcome of a verdict on a branch that is in state s and not prepared.
+// result returns the outcome of the decision for a branch in state s, which is not the prepared
+// state.
 func (v xaDecision) result(op string, x store.Xid, s store.BranchState) error {
 	if v.commit && !v.operator && s == store.BranchCommitted {
-		return nil // it is repeated
+		return nil // a repeated commit
 	}
 	return stateError(op, x, s)
 }
 
-// follow tells the shards what became of a prepared branch.
+// applyDecision applies the effects of the commit or rollback of a prepared branch.
 func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, outs []store.Outcome) {
 	tx, g := r.branches.get(b)
 	r.branches.set(b, nil, nil)
@@ -222,8 +225,8 @@ func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, o
 	case g == nil:
 		r.rollBackRecovered(touches)
 	case v.commit:
-		// A message whose durable subscription has gone meanwhile is nowhere, which is
-		// right. Queues stay while a branch sends to them.
+		// The error is ignored: a message for a durable subscription that was deleted in the
+		// meantime is correctly dropped. A queue cannot be deleted while a branch sends to it.
 		_ = tx.applyCommit(g, store.Result{Ops: outs})
 	case v.operator:
 		g.giveBack()
@@ -232,7 +235,7 @@ func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, o
 	}
 }
 
-// boxOf returns the mailbox of a queue in the store, nil if that was deleted.
+// boxOf returns the mailbox of a stored queue, or nil if the queue was deleted.
 func (r *master) boxOf(id store.QueueID) *mailbox {
 	info, ok := r.cfg.Store.Queue(id)
 	if !ok {

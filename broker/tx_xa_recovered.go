@@ -22,7 +22,7 @@ func (r *master) commitRecovered(touches []store.Touch, outs []store.Outcome) {
 		default:
 			s, err := r.recoveredSend(t, &out)
 			if err != nil {
-				r.logFailure(err, "cannot read a message of a committed XA transaction")
+				r.logFailure(err, "Cannot read a message of a committed XA transaction")
 				continue
 			}
 			// An error means that all its durable subscriptions were deleted in the meantime.

@@ -6,18 +6,17 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// ErrTorn says that a branch has lost a part of what was done in it, and can only be rolled
-// back.
-var ErrTorn = errors.New("a part of the branch was lost with a connection")
+// ErrTorn means that an XA branch is rollback-only, because part of its work was lost.
+var ErrTorn = errors.New("part of the XA branch was lost when a connection closed")
 
-// maxTorn is how many torn branches are remembered that nobody has ended.
+// maxRollbackOnly limits the rollback-only branches that are remembered until a client ends them.
 const maxRollbackOnly = 10_000
 
-// torn are the names of branches that have lost a part before they were prepared. Whoever goes
-// on with one, or begins it anew, does not know what is missing.
+// A rollbackOnlySet holds the ids of branches that lost work before they were prepared. A client
+// that continues or restarts such a branch cannot know which work is missing.
 type rollbackOnlySet struct {
 	all  map[store.Xid]struct{}
-	last []store.Xid // in the order in which they came, as a ring
+	last []store.Xid // ring buffer in order of insertion
 	next int
 }
 
@@ -38,14 +37,14 @@ func (t *rollbackOnlySet) add(x store.Xid) {
 	t.all[x] = struct{}{}
 }
 
-// tear notes that a branch has lost a part.
+// markRollbackOnly records that a branch has lost work.
 func (bs *branches) markRollbackOnly(x store.Xid) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
 	bs.rollbackOnly.add(x)
 }
 
-// isTorn reports whether a branch has lost a part.
+// isRollbackOnly reports whether a branch has lost work.
 func (bs *branches) isRollbackOnly(x store.Xid) bool {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
@@ -53,8 +52,8 @@ func (bs *branches) isRollbackOnly(x store.Xid) bool {
 	return is
 }
 
-// endTorn forgets a torn branch, and reports whether it was one: its end is a rollback, whatever
-// was asked for.
+// endRollbackOnly removes a branch from the rollback-only set, and reports whether it was in the
+// set. Such a branch ends with a rollback, whatever the client requested.
 func (bs *branches) endRollbackOnly(x store.Xid) bool {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
@@ -67,9 +66,9 @@ func rollbackOnlyError(op string, x store.Xid) error {
 	return &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: ErrTorn}
 }
 
-// RepeatBranch tells that the client does again what it had done in a branch over an earlier
-// connection. Acknowledgements that belonged to the branch may be lost, and the work of other
-// connections. So it can only be rolled back, unless the store has it.
+// RepeatBranch reports that the client is replaying the work of a branch from an earlier
+// connection. The branch's acknowledgements and the work of other connections may be lost. The
+// branch therefore becomes rollback-only, unless it is in the store.
 func (c *Conn) RepeatBranch(x store.Xid) error {
 	bs := &c.r.branches
 	b, err := bs.claim(c.ctx, "begin", x)

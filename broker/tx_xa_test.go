@@ -38,8 +38,8 @@ func (o *client) rollback(x store.Xid) error {
 	return wait(o.t, func(done func(error)) { o.c.RollbackBranch(x, done) })
 }
 
-// prepared has a client take message 1 of three, and send two to another queue, in a
-// prepared branch.
+// prepared prepares a branch that acknowledges the first of three messages, and sends two messages
+// to another queue.
 func (r *rig) prepared(redelivers bool) (*client, *Subscription) {
 	r.t.Helper()
 	a := r.connect("")
@@ -59,9 +59,8 @@ func (r *rig) prepared(redelivers bool) (*client, *Subscription) {
 	return a, s
 }
 
-// TestBranch: what a branch has done happens at its commit, and is undone by its rollback,
-// whoever decides: the connection that prepared it, another one because that is gone, or
-// one of the next master.
+// A commit applies the work of a branch, and a rollback reverts it. The decision may come from the
+// preparing connection, from another connection, or from a later master.
 func TestBranch(t *testing.T) {
 	for _, who := range []string{"the same connection", "another connection", "the next master", "the master after that"} {
 		for _, commits := range []bool{true, false} {
@@ -85,13 +84,13 @@ func TestBranch(t *testing.T) {
 				b.subscribe(Spec{Destination: queueNamed("in")})
 				b.subscribe(Spec{Destination: queueNamed("out")})
 				if who == "the same connection" {
-					b.expect("3") // it has 2
+					b.expect("3") // the first consumer holds message 2
 				} else {
 					b.expect("2", "3")
 				}
 				b.nothing(r)
 				if n := len(b.c.Branches()); n != 1 {
-					t.Fatalf("%d branches are to be ended, want 1", n)
+					t.Fatalf("%d prepared branches, want 1", n)
 				}
 				if only, err := b.prepare(branchName); only || err != nil {
 					t.Errorf("prepared again: read only %v, %v", only, err)
@@ -115,7 +114,7 @@ func TestBranch(t *testing.T) {
 						t.Fatal(err)
 					}
 					if d := b.expect("1")[0]; !d.Redelivered {
-						t.Error("what was rolled back is not marked")
+						t.Error("the rolled-back message lacks the redelivered flag")
 					}
 					if err := end.rollback(branchName); !errors.Is(err, ErrNoBranch) {
 						t.Errorf("rolled back again: %v", err)
@@ -137,8 +136,8 @@ func TestBranch(t *testing.T) {
 	}
 }
 
-// TestBranchOfOneWhoRedelivers: a client that handles its messages again after a rollback has
-// them still, and nobody else gets them.
+// With Redelivers, the client keeps its deliveries after the rollback of a branch, and no other
+// consumer receives them.
 func TestBranchOfRedeliveringClient(t *testing.T) {
 	r := newRig(t, nil)
 	a, s := r.prepared(true)
@@ -150,14 +149,13 @@ func TestBranchOfRedeliveringClient(t *testing.T) {
 	}
 	b.nothing(r)
 	if n := s.Outstanding(); n != 2 {
-		t.Errorf("%d messages are with the client, want 2", n)
+		t.Errorf("the client holds %d messages, want 2", n)
 	}
 	a.c.Close()
 	b.expect("1", "2")
 }
 
-// TestBranchWithoutPrepare ends with its connection, is committed in one phase, and in two
-// not at all.
+// An unprepared branch ends with its connection. It can be committed in one phase, but not in two.
 func TestBranchWithoutPrepare(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -169,7 +167,7 @@ func TestBranchWithoutPrepare(t *testing.T) {
 	}
 	a = r.connect("")
 	a.send(persistent(queueNamed("q"), "1"), a.begin(branchName))
-	b.send(persistent(queueNamed("q"), "2"), b.begin(branchName)) // joins it
+	b.send(persistent(queueNamed("q"), "2"), b.begin(branchName)) // joins the branch
 	if err := b.commit(branchName, false); !errors.Is(err, ErrNotPrepared) {
 		t.Errorf("commit in two phases: %v", err)
 	}
@@ -191,7 +189,7 @@ func TestBranchWithoutPrepare(t *testing.T) {
 	b.nothing(r)
 }
 
-// TestManyOpenBranches: a connection cannot begin without end.
+// A connection can open at most maxOpenBranches branches.
 func TestManyOpenBranches(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -200,14 +198,14 @@ func TestManyOpenBranches(t *testing.T) {
 	}
 	_, err := a.c.Branch(branchName, false)
 	wantKind(t, err, KindResourceLimit)
-	a.begin(store.Xid{Format: 1}) // which it has
+	a.begin(store.Xid{Format: 1}) // an existing branch is not refused
 	a.c.Close()
 	if n := len(r.b.current().branches.all); n != 0 {
-		t.Errorf("%d branches are left of a connection that has ended", n)
+		t.Errorf("%d branches remain of a closed connection", n)
 	}
 }
 
-// TestBranchEndedByOperator: the transaction manager is told, until it says that it knows.
+// The transaction manager gets the operator's decision as an error until it forgets the branch.
 func TestBranchEndedByOperator(t *testing.T) {
 	for _, commits := range []bool{true, false} {
 		r := newRig(t, nil)
@@ -229,7 +227,7 @@ func TestBranchEndedByOperator(t *testing.T) {
 		}
 		for _, body := range left {
 			if !got[body] {
-				t.Errorf("%s did not come: %v", body, got)
+				t.Errorf("%s was not delivered: %v", body, got)
 			}
 		}
 		b.nothing(r)
@@ -248,7 +246,7 @@ func TestBranchEndedByOperator(t *testing.T) {
 	}
 }
 
-// TestBranchKeepsItsQueues until it ends: its commit was promised.
+// The queues of a prepared branch cannot be deleted, because its commit must succeed.
 func TestBranchKeepsItsQueues(t *testing.T) {
 	r := newRig(t, nil)
 	a, _ := r.prepared(false)
@@ -274,7 +272,8 @@ func TestBranchKeepsItsQueues(t *testing.T) {
 	}
 }
 
-// TestBranchBeforeAllNodesKnowIt is rolled back, and the error names the node.
+// While a node runs an earlier version, a prepare rolls the branch back, and the error names the
+// node.
 func TestBranchWithOlderNodes(t *testing.T) {
 	older := errors.New("node b runs an earlier version")
 	r := newRig(t, func(c *Config) { c.Older = func() error { return older } })
