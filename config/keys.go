@@ -100,7 +100,7 @@ var nodeKeys = []Key{
 		Type: "address", Without: "this node's entry in `peers`; otherwise `tcp://0.0.0.0:61619`", Since: version01,
 		set: setReplicationBind,
 		Doc: "Listen address for replication connections. Port 0 selects a free port and publishes it in ZooKeeper. Every node keeps this port open, not only the master. " +
-			"`ssl://host:port` encrypts replication with the certificates of the [`<sslContext>`](#tls). See [operations.md](operations.md#tls-between-nodes)."},
+			"`ssl://host:port` encrypts replication with the certificates of the [`<sslContext>`](#tls). See [access.md](access.md#tls-between-nodes)."},
 	{Name: "store.plainLinks", Flag: "plain-links", Env: "QUORATE_PLAIN_LINKS", XML: []string{pathReplicated + "@plainLinks"},
 		Type: "true or false", Default: "false", Since: version02, set: boolean(func(t *target) *bool { return &t.cfg.Store.PlainLinks }),
 		Doc: "Whether a node with `bind=\"ssl://…\"` also replicates with nodes that do not use TLS. Use this setting while you enable TLS one node at a time. Quorate only."},
