@@ -88,7 +88,7 @@ func TestTasks(t *testing.T) {
 	a.want(0, "already running", "bin/activemq", "start")
 	a.want(0, "ActiveMQ is running (pid '", "bin/activemq", "status")
 	a.want(0, "master, serving clients", "bin/quorate", "status")
-	a.want(0, "-javaagent:/opt/agent.jar: there is no Java", "bin/activemq", "restart", "--wait", "2m")
+	a.want(0, "-javaagent:/opt/agent.jar: Java agents cannot be loaded", "bin/activemq", "restart", "--wait", "2m")
 	for _, file := range []string{"data/activemq.log", "data/activemq.pid"} {
 		if _, err := os.Stat(filepath.Join(a.root, file)); err != nil {
 			t.Error(err)
