@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A client id whose session outlives its connection (MQTT) has an owner. The owner is a note of
-// the client id, so it is replicated, and an earlier version ignores it.
+// ownerPrefix starts the note that names the owner of a client id whose session outlives its
+// connection (MQTT). As a note of the client id, it is replicated, and an earlier version ignores it.
 const ownerPrefix = "owner "
 
 // IsOwnerNote reports whether a note names the owner of a session.

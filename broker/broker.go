@@ -104,7 +104,7 @@ type Broker struct {
 
 	mu struct {
 		sync.Mutex
-		reign *master
+		master *master
 	}
 }
 
@@ -144,14 +144,14 @@ func (b *Broker) Start(ctx context.Context) error {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.mu.reign != nil {
+	if b.mu.master != nil {
 		return errors.New("start broker: already running")
 	}
 	r, err := newMaster(ctx, b)
 	if err != nil {
 		return err
 	}
-	b.mu.reign = r
+	b.mu.master = r
 	return nil
 }
 
@@ -167,8 +167,8 @@ func (b *Broker) PrepareStop() {
 // state that is only in memory, and waits for the event loops to exit.
 func (b *Broker) Stop(err error) {
 	b.mu.Lock()
-	r := b.mu.reign
-	b.mu.reign = nil
+	r := b.mu.master
+	b.mu.master = nil
 	b.mu.Unlock()
 	if r != nil {
 		r.stop(err)
@@ -185,7 +185,7 @@ func (b *Broker) Name() string { return b.cfg.Name }
 func (b *Broker) current() *master {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.mu.reign
+	return b.mu.master
 }
 
 // ConnInfo describes a connecting client.

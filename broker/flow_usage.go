@@ -126,16 +126,16 @@ func garbageAllowance(limit int64) int64 { return limit/4 + 64<<20 }
 
 func (u *usage) refresh() {
 	cfg := u.r.cfg
-	l, room := &cfg.Limits, Room{Store: math.MaxInt64, Temp: math.MaxInt64}
+	l, free := &cfg.Limits, Room{Store: math.MaxInt64, Temp: math.MaxInt64}
 	if cfg.Room != nil {
-		room = cfg.Room()
+		free = cfg.Room()
 	}
 	st := cfg.Store.Usage()
-	u.store.set(st.Used, l.Store, room.Store-u.inflow.recent(), room.Where)
+	u.store.set(st.Used, l.Store, free.Store-u.inflow.recent(), free.Where)
 	u.store.full.Store(st.Disk-st.Bin-garbageAllowance(l.Store) > l.Store)
 	u.warn(u.storeLimit())
 	if cfg.Spill != nil {
-		u.temp.set(cfg.Spill.Usage(), l.Temp, room.Temp, "this node")
+		u.temp.set(cfg.Spill.Usage(), l.Temp, free.Temp, "this node")
 		u.warn(u.tempLimit())
 	}
 	u.mu.Lock()

@@ -39,9 +39,9 @@ func Numbered(connectionID string, session, producer, message int64) Producer {
 		unit *= idParts[i].few
 		i++
 	}
-	room := ProducerWindow / unit // number of incremented values that share one name
-	turn, n := numbers[i]/room, numbers[i]%room
-	names := idParts[i].last / room
+	perName := ProducerWindow / unit // number of incremented values that share one name
+	turn, n := numbers[i]/perName, numbers[i]%perName
+	names := idParts[i].last / perName
 	return Producer{Name: numberedName(connectionID, factory, session, producer, i, turn%names), Sequence: uint64(turn/names*ProducerWindow + n*unit + small + 1)}
 }
 

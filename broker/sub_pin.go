@@ -6,6 +6,8 @@ import (
 	"github.com/quorate/quorate/broker/queue"
 )
 
+// pinPrefix starts the key of a pin record.
+//
 // A pinned message does not expire, because its consumer has to finish an exchange that has begun.
 // The pin is a record of the queueState with the key "p<lane>/<seq>". The record exists until the
 // message leaves its queue. A master of an earlier version ignores it.

@@ -10,6 +10,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
+// delayPrefix starts the key of a redelivery delay record.
+//
 // A message that waits for a delayed redelivery stays pending at its position in its queue. Its
 // number of attempts and the end of the delay are a record of the queueState, with the key
 // "m<lane>/<seq>" and the value "<attempts>/<milliseconds since 1970>". The record exists from the
