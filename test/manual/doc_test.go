@@ -1,0 +1,6 @@
+// Package manual tests the documentation.
+//
+// The reference tests check that the links, commands, flags, make targets and Go files that the
+// Markdown files name exist. The other tests run the commands of docs/getting-started.md and
+// docs/installation.md, and the programs of docs/clients.md, against real nodes.
+package manual
