@@ -48,7 +48,7 @@ clientPort=2181
 )
 
 // An installed node has bin, conf and data in the directory home of a host of its own.
-type installed struct {
+type installation struct {
 	*testing.T
 	ctx  context.Context
 	host proc.Host
@@ -56,7 +56,7 @@ type installed struct {
 }
 
 // install creates an installation with this activemq.xml. The node is stopped at the end of the test.
-func install(ctx context.Context, t *testing.T, host proc.Host, xml string) *installed {
+func install(ctx context.Context, t *testing.T, host proc.Host, xml string) *installation {
 	t.Helper()
 	bin, err := proc.Binary()
 	if err != nil {
@@ -64,7 +64,7 @@ func install(ctx context.Context, t *testing.T, host proc.Host, xml string) *ins
 	}
 	// Debian's ActiveMQ may be installed, with settings that count for every installation.
 	host.Prefix = append(host.Prefix, "sh", "-c", `mount --bind "$0" /etc/default && exec "$@"`, t.TempDir())
-	n := &installed{t, ctx, host, filepath.Join(t.TempDir(), "activemq")}
+	n := &installation{t, ctx, host, filepath.Join(t.TempDir(), "activemq")}
 	for _, dir := range []string{"bin", "conf"} {
 		if err := os.MkdirAll(filepath.Join(n.home, dir), 0o755); err != nil {
 			t.Fatal(err)
@@ -88,7 +88,7 @@ func install(ctx context.Context, t *testing.T, host proc.Host, xml string) *ins
 }
 
 // task runs a task of bin/activemq from the root directory, as an init script does.
-func (n *installed) task(name string, args ...string) {
+func (n *installation) task(name string, args ...string) {
 	n.Helper()
 	argv := append(append(n.host.Prefix[:len(n.host.Prefix):len(n.host.Prefix)], filepath.Join(n.home, "bin/activemq"), name), args...)
 	cmd := exec.CommandContext(n.ctx, argv[0], argv[1:]...)
@@ -98,7 +98,7 @@ func (n *installed) task(name string, args ...string) {
 	}
 }
 
-func (n *installed) log() string {
+func (n *installation) log() string {
 	raw, err := os.ReadFile(filepath.Join(n.home, "data/activemq.log"))
 	if err != nil && !os.IsNotExist(err) {
 		n.Fatal(err)
@@ -108,7 +108,7 @@ func (n *installed) log() string {
 
 // logs waits until the log has all lines behind an offset, in this order. A line is a regular
 // expression for the message, and the end of the logger's name.
-func (n *installed) logs(from int, lines ...string) {
+func (n *installation) waitForLog(from int, lines ...string) {
 	n.Helper()
 	var order []string
 	for _, line := range lines {
@@ -133,7 +133,7 @@ func TestArticleAsWritten(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	net := hosts.New(t, 3)
 	zk := zookeeper.New(t, zookeeper.Options{Hosts: net.Hosts, Config: articleZoo})
-	var nodes []*installed
+	var nodes []*installation
 	for _, host := range net.Hosts {
 		nodes = append(nodes, install(ctx, t, host, fmt.Sprintf(articleStore, zk.Connect(), host.IP)))
 	}
@@ -141,31 +141,31 @@ func TestArticleAsWritten(t *testing.T) {
 		n.task("start", "--wait", "0s")
 	}
 	const elector, store = "leveldb.replicated.MasterElector", "leveldb.replicated.MasterLevelDBStore"
-	serves := func(n *installed) string {
+	serves := func(n *installation) string {
 		return "Master started: tcp://" + regexp.QuoteMeta(n.host.IP) + `:\d+ | ` + elector
 	}
-	master, slaves := elected(ctx, t, nodes, serves)
+	master, slaves := waitElected(ctx, t, nodes, serves)
 	const id = `[0-9a-f-]{16,36}`
-	master.logs(0, serves(master), "Slave has connected: "+id+" | "+store, "Slave has now caught up: "+id+" | "+store)
+	master.waitForLog(0, serves(master), "Slave has connected: "+id+" | "+store, "Slave has now caught up: "+id+" | "+store)
 	for _, slave := range slaves {
 		// A slave that receives a snapshot before the master's first report has no log file to skip.
-		slave.logs(0, "Slave started | "+elector, `Slave (skipping download of: log/[0-9a-f]{16}\.log|requested: log/[0-9a-f-]+) | leveldb.replicated.SlaveLevelDBStore`,
+		slave.waitForLog(0, "Slave started | "+elector, `Slave (skipping download of: log/[0-9a-f]{16}\.log|requested: log/[0-9a-f-]+) | leveldb.replicated.SlaveLevelDBStore`,
 			"Attached | leveldb.replicated.SlaveLevelDBStore")
 	}
 
 	master.task("stop")
-	next, rest := elected(ctx, t, slaves, serves)
+	next, rest := waitElected(ctx, t, slaves, serves)
 	from := len(next.log())
 	rest[0].task("stop")
 	few := `Not enough cluster members connected to elect a master\. | ` + elector
-	next.logs(from, "Slave has disconnected: "+id+" | "+store, few, "Demoted to slave | "+elector,
+	next.waitForLog(from, "Slave has disconnected: "+id+" | "+store, few, "Demoted to slave | "+elector,
 		`Apache ActiveMQ 5\.15\.3\S* .*\(ganinfo_mq, ID:\S+\) is shutting down | broker.BrokerService`, "Connector openwire stopped | broker.TransportConnector",
 		`Stopped LevelDB\[`+regexp.QuoteMeta(next.home)+`/data/leveldb\] | leveldb.LevelDBStore`, "Master stopped | "+elector, few)
-	next.logs(from, few, few, few)
+	next.waitForLog(from, few, few, few)
 }
 
 // elected waits until one of the nodes is the master, and returns it and the others.
-func elected(ctx context.Context, t *testing.T, nodes []*installed, serves func(*installed) string) (master *installed, others []*installed) {
+func waitElected(ctx context.Context, t *testing.T, nodes []*installation, serves func(*installation) string) (master *installation, others []*installation) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()

@@ -42,7 +42,7 @@ func TestArticleAccounting(t *testing.T) {
 	network := hosts.New(t, 3)
 	zk := zookeeper.New(t, zookeeper.Options{Hosts: network.Hosts, Config: articleZoo})
 	remote := startRemoteBroker(ctx, t, classes, network.Bridge)
-	var nodes []*installed
+	var nodes []*installation
 	var urls []string
 	for _, host := range network.Hosts {
 		xml := strings.Replace(fmt.Sprintf(articleStore, zk.Connect(), host.IP), "<persistenceAdapter>", fmt.Sprintf(articleBridge, remote), 1)
@@ -54,7 +54,7 @@ func TestArticleAccounting(t *testing.T) {
 	clients := exec.CommandContext(ctx, "java", slices.Concat(smallJVM, []string{"-cp", classes, "Accounting",
 		"failover:(" + strings.Join(urls, ",") + ")?maxReconnectDelay=500", "tcp://" + remote})...)
 	clients.Stderr = os.Stderr
-	in, out := begin(t, clients)
+	in, out := startPiped(t, clients)
 	records, read := &articleRecords{flows: map[string]*articleFlow{}}, make(chan error, 1)
 	go func() { read <- records.read(out) }()
 
@@ -107,9 +107,9 @@ func startRemoteBroker(ctx context.Context, t *testing.T, classes, ip string) st
 	return net.JoinHostPort(ip, port)
 }
 
-func (n *installed) openWire() string { return net.JoinHostPort(n.host.IP, "61616") }
+func (n *installation) openWire() string { return net.JoinHostPort(n.host.IP, "61616") }
 
-func (n *installed) pid() int {
+func (n *installation) pid() int {
 	n.Helper()
 	raw, err := os.ReadFile(filepath.Join(n.home, "data/activemq.pid"))
 	if err != nil {
@@ -124,24 +124,24 @@ func (n *installed) pid() int {
 
 // killMaster kills the master with SIGKILL, and restarts it as a slave when another node has
 // taken over. It returns the time until the other node accepted clients.
-func killMaster(ctx context.Context, t *testing.T, nodes []*installed) time.Duration {
+func killMaster(ctx context.Context, t *testing.T, nodes []*installation) time.Duration {
 	t.Helper()
 	master := acceptingNode(ctx, t, nodes)
 	if err := syscall.Kill(master.pid(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
 	killed := time.Now()
-	acceptingNode(ctx, t, slices.DeleteFunc(slices.Clone(nodes), func(n *installed) bool { return n == master }))
+	acceptingNode(ctx, t, slices.DeleteFunc(slices.Clone(nodes), func(n *installation) bool { return n == master }))
 	election := time.Since(killed).Round(time.Millisecond)
 
 	from := len(master.log())
 	master.task("start", "--wait", "0s")
-	master.logs(from, "Attached | leveldb.replicated.SlaveLevelDBStore")
+	master.waitForLog(from, "Attached | leveldb.replicated.SlaveLevelDBStore")
 	return election
 }
 
 // acceptingNode waits until one of the nodes accepts clients.
-func acceptingNode(ctx context.Context, t *testing.T, nodes []*installed) (found *installed) {
+func acceptingNode(ctx context.Context, t *testing.T, nodes []*installation) (found *installation) {
 	t.Helper()
 	accepted := pollUntil(ctx, func() bool {
 		for _, n := range nodes {

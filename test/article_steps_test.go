@@ -32,22 +32,22 @@ func TestArticle(t *testing.T) {
 	for _, slave := range c.Others(master) {
 		wait(slave, 0, "| INFO  | Slave started | org.apache.activemq.leveldb.replicated.MasterElector |")
 		wait(slave, 0, "| INFO  | Attached | org.apache.activemq.leveldb.replicated.SlaveLevelDBStore |")
-		refused(t, slave)
+		wantRefused(t, slave)
 	}
 
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/article"},
 		Producers: 1, Window: 10, Size: 100})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 200)
+	waitConfirmed(ctx, t, run, 200)
 
 	// The master is stopped: another is elected.
-	marks := mark(c.Others(master))
+	marks := logMarks(c.Others(master))
 	if err := master.Stop(ctx); err != nil {
 		t.Fatalf("the master's end: %v", err)
 	}
-	next := promoted(ctx, t, marks)
+	next := waitPromoted(ctx, t, marks)
 	wait(next, marks[next], "Master started: tcp://"+next.Link)
-	confirmAfter(ctx, t, run, 200)
+	waitConfirmed(ctx, t, run, 200)
 
 	// One more is stopped: nobody serves, nothing is lost.
 	last := c.Others(next)
@@ -63,12 +63,12 @@ func TestArticle(t *testing.T) {
 	wait(next, at, "Demoted to slave")
 	wait(next, at, "Connector stomp stopped")
 	wait(next, at, "Master stopped")
-	refused(t, next)
+	wantRefused(t, next)
 
 	// One is started: service resumes. The last one attaches and gets what it missed only.
 	c.Start(third)
 	c.Master(ctx)
-	confirmAfter(ctx, t, run, 200)
+	waitConfirmed(ctx, t, run, 200)
 	at = master.Log.Mark()
 	c.Start(master)
 	wait(master, at, "Slave started")
@@ -93,7 +93,7 @@ func drainOnly(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run
 	return r
 }
 
-func mark(nodes []*proc.Node) map[*proc.Node]int {
+func logMarks(nodes []*proc.Node) map[*proc.Node]int {
 	marks := map[*proc.Node]int{}
 	for _, n := range nodes {
 		marks[n] = n.Log.Mark()
@@ -101,7 +101,7 @@ func mark(nodes []*proc.Node) map[*proc.Node]int {
 	return marks
 }
 
-func refused(t *testing.T, n *proc.Node) {
+func wantRefused(t *testing.T, n *proc.Node) {
 	t.Helper()
 	c, err := net.DialTimeout("tcp", n.Stomp, patience)
 	if err == nil {
@@ -114,7 +114,7 @@ func refused(t *testing.T, n *proc.Node) {
 
 // TestEveryOrder stops and starts the three nodes in every order.
 func TestEveryOrder(t *testing.T) {
-	drivers(t, func(t *testing.T, setup proc.Setup) {
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 8*time.Minute)
 		c := proc.New(t, setup)
 		c.Start()
@@ -125,7 +125,7 @@ func TestEveryOrder(t *testing.T) {
 		orders := [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 		for i, stop := range orders {
 			start := orders[(i*5+1)%len(orders)]
-			confirmAfter(ctx, t, run, 50)
+			waitConfirmed(ctx, t, run, 50)
 			for _, k := range stop {
 				if err := c.Nodes[k].Stop(ctx); err != nil {
 					t.Fatalf("order %v: the end of %s: %v", stop, c.Nodes[k].Name, err)
@@ -136,14 +136,14 @@ func TestEveryOrder(t *testing.T) {
 			}
 			t.Logf("stopped %v, started %v", stop, start)
 		}
-		confirmAfter(ctx, t, run, 50)
-		settle(ctx, t, run)
+		waitConfirmed(ctx, t, run, 50)
+		drainAndCheck(ctx, t, run)
 	})
 }
 
 // TestAllKilled kills all three at once, under load, and starts them again.
 func TestAllKilled(t *testing.T) {
-	drivers(t, func(t *testing.T, setup proc.Setup) {
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
 		c := proc.New(t, setup)
 		c.Start()
@@ -152,7 +152,7 @@ func TestAllKilled(t *testing.T) {
 			Producers: 2, Consumers: 2, Window: 50, Size: 300, Prefetch: 20})
 		defer run.Stop()
 		for i := range rounds(3) {
-			confirmAfter(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 300)
 			for _, n := range c.Nodes {
 				if err := n.Kill(); err != nil {
 					t.Fatal(err)
@@ -162,7 +162,7 @@ func TestAllKilled(t *testing.T) {
 				c.Start(c.Nodes[(k+i)%3])
 			}
 		}
-		confirmAfter(ctx, t, run, 300)
-		settle(ctx, t, run)
+		waitConfirmed(ctx, t, run, 300)
+		drainAndCheck(ctx, t, run)
 	})
 }

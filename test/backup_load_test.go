@@ -29,27 +29,27 @@ import (
 // rate with what it is while the copying stands still. Then it restores, and compares the contents.
 // QUORATE_BACKUP is the number of messages, QUORATE_BACKUP_SIZE the bytes of each.
 func TestBackupUnderLoad(t *testing.T) {
-	n, size := number("QUORATE_BACKUP", 0), number("QUORATE_BACKUP_SIZE", 500)
+	n, size := envInt("QUORATE_BACKUP", 0), envInt("QUORATE_BACKUP_SIZE", 500)
 	if n == 0 {
 		t.Skip("QUORATE_BACKUP is not set: see make backup")
 	}
 	ctx := timeout(t, 10*time.Minute+time.Duration(n)*time.Second/1000)
 	c := proc.New(t, proc.Setup{Nodes: 3})
 	c.Start()
-	b := &backlog{t: t, c: c, each: n / 10, size: size}
+	b := &backlog{t: t, c: c, perQueue: n / 10, size: size}
 	for i := range 10 {
 		b.queues = append(b.queues, fmt.Sprintf("/queue/backlog.%d", i))
 	}
 	b.phase("fill", n, func() error {
 		return b.parallel(8, func(queue string) error {
-			return inRuns(ctx, c, b.each, func(addr string, n int) error { return pour(addr, queue, n, size) })
+			return inBatches(ctx, c, b.perQueue, func(addr string, n int) error { return sendBatch(addr, queue, n, size) })
 		})
 	})
-	b.disk("full")
+	b.diskUsage("full")
 
 	dir, slave := filepath.Join(t.TempDir(), "backup"), c.Others(c.Master(ctx))[0]
-	traffic := newPassage(ctx, t, c, size)
-	stepwise(ctx, t, traffic, "backup", dir, "--data", slave.Dir)
+	traffic := startThroughput(ctx, t, c, size)
+	runWithPauses(ctx, t, traffic, "backup", dir, "--data", slave.Dir)
 	traffic.stop()
 	for _, n := range c.Nodes {
 		peak, err := n.PeakRSS()
@@ -67,12 +67,12 @@ func TestBackupUnderLoad(t *testing.T) {
 			_ = os.RemoveAll(n.Dir)
 		}
 	}
-	alike(ctx, t, dir, filepath.Join(slave.Dir, "leveldb"))
+	compareRestored(ctx, t, dir, filepath.Join(slave.Dir, "leveldb"))
 }
 
 // inRuns does something with n messages, a part after the other. A part during which the master
 // changed is done again.
-func inRuns(ctx context.Context, c *proc.Cluster, n int, do func(addr string, n int) error) error {
+func inBatches(ctx context.Context, c *proc.Cluster, n int, do func(addr string, n int) error) error {
 	for n > 0 {
 		run := min(n, 20_000)
 		err := do(c.Master(ctx).Stomp, run)
@@ -87,7 +87,7 @@ func inRuns(ctx context.Context, c *proc.Cluster, n int, do func(addr string, n 
 }
 
 // pour sends messages and has the last of them confirmed, and with it all before.
-func pour(addr, queue string, n, size int) error {
+func sendBatch(addr, queue string, n, size int) error {
 	c, err := wire.Dial(addr, patience)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func pour(addr, queue string, n, size int) error {
 // stepwise runs a command that stands still every other moment, and compares how many messages
 // pass in both kinds of moments. What else the machine does disturbs both alike. The moments of work
 // are longer, since the log of both is copied in them.
-func stepwise(ctx context.Context, t *testing.T, traffic *passage, args ...string) {
+func runWithPauses(ctx context.Context, t *testing.T, traffic *throughput, args ...string) {
 	t.Helper()
 	const work, rest = 8 * time.Second, 2 * time.Second
 	bin, err := proc.Binary()
@@ -167,7 +167,7 @@ func median(list []float64) float64 {
 
 // alike restores the last moment of a backup, and compares the store with that of the stopped node
 // that was copied, which is no good afterwards.
-func alike(ctx context.Context, t *testing.T, dir, store string) {
+func compareRestored(ctx context.Context, t *testing.T, dir, store string) {
 	t.Helper()
 	copies, err := backup.Copies(vfs.Default, dir)
 	if err != nil {
@@ -201,19 +201,19 @@ func alike(ctx context.Context, t *testing.T, dir, store string) {
 }
 
 // A passage is messages that go through queues, each sent and received by a client.
-type passage struct {
-	t     *testing.T
-	count atomic.Int64
-	over  atomic.Bool
-	wg    sync.WaitGroup
+type throughput struct {
+	t       *testing.T
+	count   atomic.Int64
+	stopped atomic.Bool
+	wg      sync.WaitGroup
 }
 
-func newPassage(ctx context.Context, t *testing.T, c *proc.Cluster, size int) *passage {
-	p := &passage{t: t}
+func startThroughput(ctx context.Context, t *testing.T, c *proc.Cluster, size int) *throughput {
+	p := &throughput{t: t}
 	for i := range 4 {
 		p.wg.Go(func() {
 			const run = 500
-			for k := 0; !p.over.Load() && ctx.Err() == nil; {
+			for k := 0; !p.stopped.Load() && ctx.Err() == nil; {
 				addr, queue := c.Master(ctx).Stomp, fmt.Sprintf("/queue/passage.%d.%d", i, k)
 				errs := make(chan error, 2)
 				go func() { errs <- send(addr, queue, 0, run, size) }()
@@ -231,7 +231,7 @@ func newPassage(ctx context.Context, t *testing.T, c *proc.Cluster, size int) *p
 }
 
 // rate returns how many messages pass a second, for a while.
-func (p *passage) rate(ctx context.Context, d time.Duration) float64 {
+func (p *throughput) rate(ctx context.Context, d time.Duration) float64 {
 	from, began := p.count.Load(), time.Now()
 	select {
 	case <-time.After(d):
@@ -241,7 +241,7 @@ func (p *passage) rate(ctx context.Context, d time.Duration) float64 {
 	return float64(p.count.Load()-from) / time.Since(began).Seconds()
 }
 
-func (p *passage) stop() {
-	p.over.Store(true)
+func (p *throughput) stop() {
+	p.stopped.Store(true)
 	p.wg.Wait()
 }

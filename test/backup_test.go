@@ -32,7 +32,7 @@ func TestBackup(t *testing.T) {
 	}
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"}, Producers: 2, Consumers: 1, Window: 50, Size: 1024, Prefetch: 20})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 500)
+	waitConfirmed(ctx, t, run, 500)
 
 	dir := filepath.Join(t.TempDir(), "backup")
 	slave := c.Others(master)[0]
@@ -74,18 +74,18 @@ func TestBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Start(c.Nodes[2])
-	restored(ctx, t, c, kept)
+	checkRestored(ctx, t, c, kept)
 }
 
 // restored expects the messages that were kept, all nodes, and another failover.
-func restored(ctx context.Context, t *testing.T, c *proc.Cluster, kept int) {
+func checkRestored(ctx context.Context, t *testing.T, c *proc.Cluster, kept int) {
 	t.Helper()
 	master := c.Master(ctx)
 	if err := receive(master.Stomp, "/queue/kept", 0, kept); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range c.Nodes { // one that has not heard of the last change of seats needs the first node to elect
-		complete(ctx, t, n, len(c.Nodes))
+		waitMembers(ctx, t, n, len(c.Nodes))
 	}
 	kill(t, master)
 	if err := receive(c.Master(ctx).Stomp, "/queue/later", 0, kept); err != nil {
@@ -94,7 +94,7 @@ func restored(ctx context.Context, t *testing.T, c *proc.Cluster, kept int) {
 }
 
 // complete waits until a node knows that so many have seats, and are there.
-func complete(ctx context.Context, t *testing.T, n *proc.Node, nodes int) {
+func waitMembers(ctx context.Context, t *testing.T, n *proc.Node, nodes int) {
 	t.Helper()
 	client := console.NewClient(filepath.Join(n.Dir, "quorate.sock"))
 	weak := func(m console.Member) bool { return !m.Up || m.Vacant || m.Learning }

@@ -25,7 +25,7 @@ type network struct {
 	ctx       context.Context
 	cluster   *proc.Cluster
 	neighbour *proc.Node
-	cable     *cable
+	proxy     *tcpProxy
 	urls      [2]string // of the cluster and of the neighbour, for clients
 }
 
@@ -37,14 +37,14 @@ func startNetwork(ctx context.Context, t *testing.T, nodes int) *network {
 		t.Fatal(err)
 	}
 	port := strconv.Itoa(ports[0])
-	n := &network{T: t, ctx: ctx, cable: newCable(t, "127.0.0.1:"+port)}
+	n := &network{T: t, ctx: ctx, proxy: newTCPProxy(t, "127.0.0.1:"+port)}
 	n.neighbour = &proc.Node{Name: "neighbour", Dir: t.TempDir(), Binary: "java"}
 	n.neighbour.Args = []string{"-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", classes, "Neighbour", port, filepath.Join(n.neighbour.Dir, "kahadb")}
 	proc.Cleanup(t, []*proc.Node{n.neighbour})
 	n.cluster = proc.New(t, proc.Setup{Nodes: nodes, OpenWire: true, Elements: `<destinationPolicy><policyMap><policyEntries><policyEntry queue=">">
 		<networkBridgeFilterFactory><conditionalNetworkBridgeFilterFactory replayWhenNoConsumers="true"/></networkBridgeFilterFactory>
 	</policyEntry></policyEntries></policyMap></destinationPolicy><networkConnectors>
-		<networkConnector name="both" duplex="true" uri="static:(tcp://` + n.cable.address + `)?initialReconnectDelay=50&amp;maxReconnectDelay=500"/>
+		<networkConnector name="both" duplex="true" uri="static:(tcp://` + n.proxy.address + `)?initialReconnectDelay=50&amp;maxReconnectDelay=500"/>
 	</networkConnectors>`})
 	n.urls = [2]string{"failover:(tcp://" + strings.Join(n.cluster.OpenWire(), ",tcp://") + ")", "failover:(tcp://127.0.0.1:" + port + "?wireFormat.maxInactivityDuration=30000)"}
 	n.startNeighbour()
@@ -77,7 +77,7 @@ func TestNetwork(t *testing.T) {
 	for _, f := range networkFaults {
 		before := streams.received.Load()
 		f.do(n)
-		streams.more(before, 50)
+		streams.waitMore(before, 50)
 	}
 	streams.finish()
 }
@@ -142,7 +142,7 @@ func TestLongNetwork(t *testing.T) {
 		before := streams.received.Load()
 		f.do(n)
 		done[f.name]++
-		streams.more(before, int64(random.IntN(1000)))
+		streams.waitMore(before, int64(random.IntN(1000)))
 	}
 	streams.finish()
 	t.Logf("%v", done)
@@ -163,7 +163,7 @@ var networkFaults = []struct {
 		}
 		n.startNeighbour()
 	}},
-	{"the cable is cut", func(n *network) { n.cable.cut() }},
+	{"the cable is cut", func(n *network) { n.proxy.cut() }},
 }
 
 func (n *network) restart(m *proc.Node, end func(*proc.Node) error) {
@@ -178,11 +178,11 @@ func (n *network) restart(m *proc.Node, end func(*proc.Node) error) {
 // streams are numbered messages, each from one broker to consumers at the other.
 type streams struct {
 	*network
-	pace     time.Duration // between two messages of a stream
-	received atomic.Int64
-	doubled  atomic.Int64 // by ActiveMQ, which may miss a copy that meets the first one on its way into the store
-	stop     chan struct{}
-	work     sync.WaitGroup
+	pace       time.Duration // between two messages of a stream
+	received   atomic.Int64
+	duplicates atomic.Int64 // by ActiveMQ, which may miss a copy that meets the first one on its way into the store
+	stop       chan struct{}
+	work       sync.WaitGroup
 }
 
 // streams begins some streams in each direction, with so many messages a second in each.
@@ -197,14 +197,14 @@ func (n *network) streams(count, rate int) *streams {
 		}
 		got := new(atomic.Int64)
 		s.work.Go(func() { s.send(from, queue, got) })
-		s.work.Go(func() { s.judge(sub, queue, got, i%2 == 1) })
+		s.work.Go(func() { s.check(sub, queue, got, i%2 == 1) })
 	}
 	return s
 }
 
 func (n *network) dial(broker int) *quorateclient.Client {
 	n.Helper()
-	c, err := quorateclient.Dial(n.ctx, n.urls[broker], patient)
+	c, err := quorateclient.Dial(n.ctx, n.urls[broker], patientOptions)
 	if err != nil {
 		n.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func (n *network) dial(broker int) *quorateclient.Client {
 }
 
 // mostWaiting is how many messages of a stream wait at most: disks of tests are slow.
-const mostWaiting = 500
+const maxPending = 500
 
 // send numbers messages until the streams end. The last one says how many there were.
 func (s *streams) send(c *quorateclient.Client, queue string, got *atomic.Int64) {
@@ -223,7 +223,7 @@ func (s *streams) send(c *quorateclient.Client, queue string, got *atomic.Int64)
 		text := strconv.Itoa(i)
 		select {
 		case <-pace.C:
-			if int64(i)-got.Load() > mostWaiting {
+			if int64(i)-got.Load() > maxPending {
 				i--
 				continue
 			}
@@ -245,7 +245,7 @@ func (s *streams) send(c *quorateclient.Client, queue string, got *atomic.Int64)
 }
 
 // judge receives until the last message. Each has to come, in order, and twice only if it says that it may.
-func (s *streams) judge(sub *quorateclient.Subscription, queue string, count *atomic.Int64, strict bool) {
+func (s *streams) check(sub *quorateclient.Subscription, queue string, count *atomic.Int64, strict bool) {
 	for next := 1; ; {
 		d, err := sub.Receive(s.ctx)
 		if err != nil {
@@ -270,13 +270,13 @@ func (s *streams) judge(sub *quorateclient.Subscription, queue string, count *at
 		case !d.Redelivered() && strict:
 			s.Errorf("%s: message %d came again", queue, got)
 		case !d.Redelivered():
-			s.doubled.Add(1)
+			s.duplicates.Add(1)
 		}
 	}
 }
 
 // more waits until so many messages more than before were received.
-func (s *streams) more(before, n int64) {
+func (s *streams) waitMore(before, n int64) {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
 	for s.received.Load() < before+n && !s.Failed() {
@@ -292,5 +292,5 @@ func (s *streams) more(before, n int64) {
 func (s *streams) finish() {
 	close(s.stop)
 	s.work.Wait()
-	s.Logf("%d messages, of which ActiveMQ has doubled %d", s.received.Load(), s.doubled.Load())
+	s.Logf("%d messages, of which ActiveMQ has doubled %d", s.received.Load(), s.duplicates.Load())
 }

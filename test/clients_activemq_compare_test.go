@@ -30,15 +30,15 @@ func TestBesideActiveMQ(t *testing.T) {
 		t.Fatalf("ActiveMQ cannot be fetched: %v", err)
 	}
 	classes := strings.TrimSpace(string(path))
-	var theirs, ours []part
+	var theirs, ours []section
 	var both sync.WaitGroup
-	use := func(b compared, parts *[]part) func() {
+	use := func(b comparedBroker, parts *[]section) func() {
 		return func() {
 			out, err := jmsProgram(ctx, classes, "compare.Compare", b.url, b.limited, os.Getenv("QUORATE_PARTS")).Output()
 			if err != nil {
 				t.Errorf("the client of %s: %v", b.url, err)
 			}
-			*parts = partsOf(string(out))
+			*parts = parseSections(string(out))
 		}
 	}
 	both.Go(use(startActiveMQ(ctx, t, classes), &theirs))
@@ -48,13 +48,13 @@ func TestBesideActiveMQ(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expected := partsOf(string(wanted))
+	expected := parseSections(string(wanted))
 	listed := 0
 	for i, p := range theirs {
 		if i >= len(ours) || ours[i].name != p.name {
 			t.Fatalf("the program has not come to %q", p.name)
 		}
-		got, want := p.unlike(ours[i]), linesOf(expected, p.name)
+		got, want := p.diff(ours[i]), linesOf(expected, p.name)
 		if !slices.Equal(got, want) {
 			t.Errorf("== %s\n%s", p.name, strings.Join(got, "\n"))
 		}
@@ -64,18 +64,18 @@ func TestBesideActiveMQ(t *testing.T) {
 }
 
 // A part is a section of what the programs print.
-type part struct {
+type section struct {
 	name  string
 	lines []string
 }
 
 // partsOf takes a text apart. Lines that begin with # are comments.
-func partsOf(text string) []part {
-	var all []part
+func parseSections(text string) []section {
+	var all []section
 	for line := range strings.Lines(text) {
 		line = strings.TrimSuffix(line, "\n")
 		if name, ok := strings.CutPrefix(line, "== "); ok {
-			all = append(all, part{name: name})
+			all = append(all, section{name: name})
 		} else if len(all) > 0 && line != "" && line[0] != '#' {
 			last := &all[len(all)-1]
 			last.lines = append(last.lines, line)
@@ -84,7 +84,7 @@ func partsOf(text string) []part {
 	return all
 }
 
-func linesOf(all []part, name string) []string {
+func linesOf(all []section, name string) []string {
 	for _, p := range all {
 		if p.name == name {
 			return p.lines
@@ -94,7 +94,7 @@ func linesOf(all []part, name string) []string {
 }
 
 // unlike returns the lines that only p has, after <, and those that only o has, after >.
-func (p part) unlike(o part) []string {
+func (p section) diff(o section) []string {
 	var diff []string
 	left := slices.Clone(o.lines)
 	for _, line := range p.lines {
@@ -114,13 +114,13 @@ func (p part) unlike(o part) []string {
 }
 
 // A compared broker has read the configuration that both have.
-type compared struct {
+type comparedBroker struct {
 	file, dir    string
 	stomp        string // host:port
 	url, limited string // of its ports for Java clients
 }
 
-func newCompared(t *testing.T) compared {
+func newComparedBroker(t *testing.T) comparedBroker {
 	t.Helper()
 	ports, err := proc.Ports(3)
 	if err != nil {
@@ -132,7 +132,7 @@ func newCompared(t *testing.T) compared {
 	}
 	dir := t.TempDir()
 	text := strings.NewReplacer("DATA", dir, "OPENWIRE", fmt.Sprint(ports[0]), "LIMITED", fmt.Sprint(ports[1]), "STOMP", fmt.Sprint(ports[2])).Replace(string(xml))
-	b := compared{file: filepath.Join(dir, "activemq.xml"), dir: dir, stomp: fmt.Sprintf("127.0.0.1:%d", ports[2]),
+	b := comparedBroker{file: filepath.Join(dir, "activemq.xml"), dir: dir, stomp: fmt.Sprintf("127.0.0.1:%d", ports[2]),
 		url: fmt.Sprintf("tcp://127.0.0.1:%d", ports[0]), limited: fmt.Sprintf("tcp://127.0.0.1:%d", ports[1])}
 	if err := os.WriteFile(b.file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
@@ -141,11 +141,11 @@ func newCompared(t *testing.T) compared {
 }
 
 // startActiveMQ starts a broker of ActiveMQ.
-func startActiveMQ(ctx context.Context, t *testing.T, classes string) compared {
+func startActiveMQ(ctx context.Context, t *testing.T, classes string) comparedBroker {
 	t.Helper()
-	b := newCompared(t)
+	b := newComparedBroker(t)
 	cmd := jmsProgram(ctx, classes, "compare.Broker", b.file)
-	in, out := begin(t, cmd)
+	in, out := startPiped(t, cmd)
 	t.Cleanup(func() {
 		in.Close()
 		_ = cmd.Wait() // of no interest any more
@@ -161,9 +161,9 @@ func startActiveMQ(ctx context.Context, t *testing.T, classes string) compared {
 }
 
 // startNode starts a node of ours.
-func startNode(ctx context.Context, t *testing.T) compared {
+func startNode(ctx context.Context, t *testing.T) comparedBroker {
 	t.Helper()
-	b := newCompared(t)
+	b := newComparedBroker(t)
 	c := &proc.Cluster{T: t, Nodes: []*proc.Node{{Name: "quorate", Dir: b.dir, Stomp: b.stomp, Args: []string{"console", "--config", b.file}}}}
 	proc.Cleanup(t, c.Nodes)
 	c.Start()

@@ -12,8 +12,8 @@ import (
 
 // TestAMQPClients kills masters while qpid-proton and rhea send and receive. Then they commit and abort transactions.
 func TestAMQPClients(t *testing.T) {
-	compatible(t)
-	const apart = 600 // messages from one kill to the next
+	compatVersions(t)
+	const interval = 600 // messages from one kill to the next
 	kills := rounds(10)
 	ctx := timeout(t, time.Duration(4+2*kills)*time.Minute)
 	c, url := amqp(t, 3)
@@ -24,14 +24,14 @@ func TestAMQPClients(t *testing.T) {
 			args := func(verb, queue string, count int) []string {
 				return append(slices.Clone(argv), verb, addresses, queue, strconv.Itoa(count), name, "2")
 			}
-			sent := drive(ctx, t, "confirmed", args("send", queue, (kills+1)*apart)...)
-			received := drive(ctx, t, "received", args("receive", queue, (kills+1)*apart)...)
-			sent.killMasters(ctx, t, c, kills, apart)
+			sent := startKeyChecker(ctx, t, "confirmed", args("send", queue, (kills+1)*interval)...)
+			received := startKeyChecker(ctx, t, "received", args("receive", queue, (kills+1)*interval)...)
+			sent.killMasters(ctx, t, c, kills, interval)
 			sent.finish(ctx)
 			received.finish(ctx)
-			allCame(t, sent, received)
-			if received.unmarked > kills { // the sender may repeat one message after each
-				t.Errorf("%d messages came again without the mark, with %d failovers", received.unmarked, kills)
+			wantAllReceived(t, sent, received)
+			if received.unflagged > kills { // the sender may repeat one message after each
+				t.Errorf("%d messages came again without the mark, with %d failovers", received.unflagged, kills)
 			}
 			if name == "rhea" {
 				return // it has no transactions

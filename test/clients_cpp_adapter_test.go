@@ -14,7 +14,7 @@ import (
 
 // TestCPPCompatibility runs clients/cpp/checks.cpp. It needs ActiveMQ-CPP, which Debian does not package.
 func TestCPPCompatibility(t *testing.T) {
-	compatible(t)
+	compatVersions(t)
 	ctx := timeout(t, 10*time.Minute)
 	flags, err := exec.CommandContext(ctx, "pkg-config", "--cflags", "--libs", "activemq-cpp").Output()
 	if err != nil {
@@ -30,7 +30,7 @@ func TestCPPCompatibility(t *testing.T) {
 
 // TestAdapterCompatibility runs clients/adapter/Adapter.java with ActiveMQ's resource adapter.
 func TestAdapterCompatibility(t *testing.T) {
-	compatible(t)
+	compatVersions(t)
 	users, err := os.ReadFile("clients/adapter/users.xml")
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func runChecks(ctx context.Context, t *testing.T, elements string, command func(
 	url := "failover:(tcp://" + strings.Join(c.OpenWire(), ",tcp://") + ")?maxReconnectDelay=200"
 	var failovers int
 	var done bool
-	p := start(t, command(url, "tcp://"+c.Master(ctx).OpenWire), func(line string) {
+	p := startProgram(t, command(url, "tcp://"+c.Master(ctx).OpenWire), func(line string) {
 		switch {
 		case line == "failover":
 			failovers++

@@ -15,7 +15,7 @@ import (
 var jmsClients = []string{"5.15.3", "5.19.12", "6.4.0"}
 
 // compatible returns the versions that make compat asks for. Elsewhere it skips the test.
-func compatible(t *testing.T) []string {
+func compatVersions(t *testing.T) []string {
 	t.Helper()
 	which := os.Getenv("QUORATE_COMPAT")
 	switch which {
@@ -47,11 +47,11 @@ func testConformance(t *testing.T, classes string) {
 	ctx := timeout(t, 5*time.Minute)
 	c, url := jms(t, 1)
 	c.Master(ctx)
-	conform(ctx, t, classes, url)
+	runConformance(ctx, t, classes, url)
 }
 
 // conform has the suite judge the broker at a URL.
-func conform(ctx context.Context, t *testing.T, classes, url string) {
+func runConformance(ctx context.Context, t *testing.T, classes, url string) {
 	t.Helper()
 	out, err := jmsProgram(ctx, classes, "Conformance", url).Output()
 	if err != nil {
@@ -75,7 +75,7 @@ func testContexts(t *testing.T, classes string) {
 // TestJMSCompatibility runs all versions of the client, and all versions and encodings of the
 // protocol, and prints what works as a table. It takes minutes: make compat.
 func TestJMSCompatibility(t *testing.T) {
-	clients := compatible(t)
+	clients := compatVersions(t)
 	var table strings.Builder
 	row := func(cells ...any) { fmt.Fprintf(&table, strings.Repeat("%-14v", len(cells))+"\n", cells...) }
 	try := func(name string, f func(*testing.T)) string {
@@ -110,7 +110,7 @@ func TestJMSCompatibility(t *testing.T) {
 		}
 		t.Run(fmt.Sprint("protocol", version), func(t *testing.T) {
 			cells := []any{version}
-			for i, err := range features(t, classes, older(featuresText(t), version), options...) {
+			for i, err := range features(t, classes, featuresForVersion(featuresText(t), version), options...) {
 				if err == nil {
 					cells = append(cells, "ok")
 					continue
@@ -125,7 +125,7 @@ func TestJMSCompatibility(t *testing.T) {
 }
 
 // older returns what Features.java prints where the version of the protocol lacks something.
-func older(text string, version int) string {
+func featuresForVersion(text string, version int) string {
 	if version < 7 { // the client does not say why it gives a message up
 		text = strings.Replace(text, "features.poison true", "features.poison false", 1)
 	}

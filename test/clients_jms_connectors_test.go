@@ -64,7 +64,7 @@ func TestClientsLearnTheNodes(t *testing.T) {
 	c.Start()
 	master := c.Master(ctx)
 	cmd := java(ctx, t, "Sender", "failover:(tcp://"+all[slices.Index(c.Nodes, master)]+")")
-	in, out := begin(t, cmd)
+	in, out := startPiped(t, cmd)
 	const before, after = 50, 300
 	handed := make(chan error, 1)
 	longest := 0
@@ -76,9 +76,9 @@ func TestClientsLearnTheNodes(t *testing.T) {
 		switch n {
 		case before:
 			go func() {
-				said, err := quorate(ctx, "cluster", "transfer", "--data", master.Dir)
+				output, err := quorate(ctx, "cluster", "transfer", "--data", master.Dir)
 				if err != nil {
-					err = fmt.Errorf("%w: %s", err, said)
+					err = fmt.Errorf("%w: %s", err, output)
 				}
 				handed <- err
 			}()

@@ -10,7 +10,7 @@ import (
 // tells for how long nothing was confirmed, and how much of that the cluster took: the rest is the client's pause between
 // attempts to connect.
 func TestKillsCompatibility(t *testing.T) {
-	for _, version := range compatible(t) {
+	for _, version := range compatVersions(t) {
 		t.Run(version, func(t *testing.T) {
 			c, url := jms(t, 3)
 			url, _, _ = strings.Cut(url, "?")
@@ -20,10 +20,10 @@ func TestKillsCompatibility(t *testing.T) {
 				for i, gap := range all {
 					waits = append(waits, gap-alone[i])
 				}
-				report(t, mode+", what the client adds", waits)
-				report(t, mode+", the whole of it", all)
+				reportGaps(t, mode+", what the client adds", waits)
+				reportGaps(t, mode+", the whole of it", all)
 			}
-			report(t, "until the next master accepts clients", alone)
+			reportGaps(t, "until the next master accepts clients", alone)
 		})
 	}
 }

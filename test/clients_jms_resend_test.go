@@ -17,7 +17,7 @@ import (
 
 // A muffler stands between clients and a node. It can keep the node's answers to itself, and
 // hang up.
-type muffler struct {
+type mutingProxy struct {
 	net.Listener
 	mu    sync.Mutex
 	node  string // where it connects to; empty: it hangs up
@@ -25,13 +25,13 @@ type muffler struct {
 	conns []net.Conn
 }
 
-func newMuffler(t *testing.T, node string) *muffler {
+func newMutingProxy(t *testing.T, node string) *mutingProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &muffler{Listener: l, node: node}
+	m := &mutingProxy{Listener: l, node: node}
 	t.Cleanup(func() {
 		l.Close()
 		m.connect("")
@@ -42,13 +42,13 @@ func newMuffler(t *testing.T, node string) *muffler {
 			if err != nil {
 				return
 			}
-			go m.pass(client)
+			go m.forward(client)
 		}
 	}()
 	return m
 }
 
-func (m *muffler) pass(client net.Conn) {
+func (m *mutingProxy) forward(client net.Conn) {
 	defer client.Close()
 	m.mu.Lock()
 	address := m.node
@@ -65,15 +65,15 @@ func (m *muffler) pass(client net.Conn) {
 		_, _ = io.Copy(node, client)
 		node.Close()
 	}()
-	_, _ = io.Copy(answers{client, m}, node)
+	_, _ = io.Copy(responseWriter{client, m}, node)
 }
 
-type answers struct {
+type responseWriter struct {
 	io.Writer
-	m *muffler
+	m *mutingProxy
 }
 
-func (a answers) Write(b []byte) (int, error) {
+func (a responseWriter) Write(b []byte) (int, error) {
 	a.m.mu.Lock()
 	defer a.m.mu.Unlock()
 	if a.m.muted {
@@ -82,14 +82,14 @@ func (a answers) Write(b []byte) (int, error) {
 	return a.Writer.Write(b)
 }
 
-func (m *muffler) mute() {
+func (m *mutingProxy) mute() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.muted = true
 }
 
 // connect hangs up, and connects to another node from then on.
-func (m *muffler) connect(node string) {
+func (m *mutingProxy) connect(node string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.conns {
@@ -102,13 +102,13 @@ func (m *muffler) connect(node string) {
 // last ones were lost. The master dies, and others send in the same way. When the client is back
 // it sends again what had no answer: each message is there once. QUORATE_OTHERS says how many
 // messages the others send.
-func TestJMSAway(t *testing.T) {
+func TestJMSResendAfterDisconnect(t *testing.T) {
 	classes := activemq(t)
 	ctx := timeout(t, 10*time.Minute)
 	c, url := jms(t, 3)
 	master := c.Master(ctx)
 	address := func() string { m := c.Master(ctx); return m.Args[len(m.Args)-1] }
-	m := newMuffler(t, address())
+	m := newMutingProxy(t, address())
 	client := jmsProgram(ctx, classes, "Template", "failover:(tcp://"+m.Addr().String()+")?maxReconnectDelay=200", "away", "20", "0")
 	in, err := client.StdinPipe()
 	if err != nil {
@@ -163,11 +163,11 @@ func TestJMSAway(t *testing.T) {
 	if sent := strings.TrimSpace(out.String()); strconv.FormatUint(depth(), 10) != sent {
 		t.Errorf("%d messages are there, %s were sent", depth(), sent)
 	}
-	eachOnce(ctx, t, address(), "away", strings.TrimSpace(out.String()))
+	wantEachOnce(ctx, t, address(), "away", strings.TrimSpace(out.String()))
 }
 
 // eachOnce consumes as many messages as were sent, which have to be the numbers from 1 on.
-func eachOnce(ctx context.Context, t *testing.T, address, queue, sent string) {
+func wantEachOnce(ctx context.Context, t *testing.T, address, queue, sent string) {
 	t.Helper()
 	n, err := strconv.Atoi(sent)
 	if err != nil {

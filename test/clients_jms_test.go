@@ -82,14 +82,14 @@ func features(t *testing.T, classes, want string, options ...string) []error {
 	for i := range all {
 		all[i] = errors.New("the client did not come to it")
 		if i < len(runs) {
-			all[i] = unlike(strings.SplitAfter(strings.TrimSuffix(runs[i], lines[0]), "\n"), lines[1:])
+			all[i] = firstDifference(strings.SplitAfter(strings.TrimSuffix(runs[i], lines[0]), "\n"), lines[1:])
 		}
 	}
 	return all
 }
 
 // unlike returns an error that shows the first line of got that is not as wanted.
-func unlike(got, want []string) error {
+func firstDifference(got, want []string) error {
 	part := ""
 	for i, line := range want {
 		if strings.HasPrefix(line, "==") {
@@ -111,14 +111,14 @@ func jmsProgram(ctx context.Context, classes string, args ...string) *exec.Cmd {
 
 // A jmsJudge follows one way of producing and consuming. Failover.java tells what
 // happens to the numbered messages.
-type jmsJudge struct {
-	t                              *testing.T
-	mode                           string
-	forgets                        bool // the client commits without an acknowledgement of what it has given out, see TestQpidFailover
-	sent, doubt, got, done, undone map[int]bool
-	open                           int  // confirmed and not received
-	ended                          bool // nothing more is sent
-	last                           int  // the highest number that came
+type jmsChecker struct {
+	t                                    *testing.T
+	mode                                 string
+	skipsAcks                            bool // the client commits without an acknowledgement of what it has given out, see TestQpidFailover
+	sent, inDoubt, got, done, rolledBack map[int]bool
+	open                                 int  // confirmed and not received
+	ended                                bool // nothing more is sent
+	last                                 int  // the highest number that came
 
 	// Of a client that forgets. What it had when a transaction was rolled back comes again, before all that is sent after
 	// its next commit. From then on a commit is one.
@@ -132,20 +132,20 @@ type jmsJudge struct {
 	gap       time.Duration // the longest time without a confirmation
 }
 
-func newJMSJudge(t *testing.T, mode string) *jmsJudge {
-	return &jmsJudge{t: t, mode: mode, sent: map[int]bool{}, doubt: map[int]bool{}, got: map[int]bool{}, done: map[int]bool{}, undone: map[int]bool{}}
+func newJMSChecker(t *testing.T, mode string) *jmsChecker {
+	return &jmsChecker{t: t, mode: mode, sent: map[int]bool{}, inDoubt: map[int]bool{}, got: map[int]bool{}, done: map[int]bool{}, rolledBack: map[int]bool{}}
 }
 
 // mark begins to measure anew.
-func (j *jmsJudge) mark() {
+func (j *jmsChecker) mark() {
 	j.before, j.confirmed, j.gap = len(j.sent), time.Now(), 0
-	if j.forgets {
+	if j.skipsAcks {
 		j.kept = maps.Clone(j.done)
 	}
 }
 
-func (j *jmsJudge) see(what string, n int) {
-	switch what {
+func (j *jmsChecker) record(label string, n int) {
+	switch label {
 	case "sent":
 		if j.newest, j.sent[n] = n, true; !j.got[n] {
 			j.open++
@@ -153,18 +153,18 @@ func (j *jmsJudge) see(what string, n int) {
 		now := time.Now()
 		j.gap, j.confirmed = max(j.gap, now.Sub(j.confirmed)), now
 	case "doubt": // nobody can know whether it was committed
-		j.newest, j.doubt[n] = n, true
+		j.newest, j.inDoubt[n] = n, true
 	case "got", "again":
-		if j.got[n] && what == "got" && !j.forgets {
+		if j.got[n] && label == "got" && !j.skipsAcks {
 			j.t.Errorf("%s: %d came twice without the redelivered mark", j.mode, n)
 		}
-		if j.done[n] && j.mode == "transacted" && !j.forgets {
+		if j.done[n] && j.mode == "transacted" && !j.skipsAcks {
 			j.t.Errorf("%s: %d came again after its commit", j.mode, n)
 		}
 		if j.kept[n] {
 			j.t.Errorf("%s: %d came again, and was committed before the failover", j.mode, n)
 		}
-		if j.forgets {
+		if j.skipsAcks {
 			delete(j.done, n)
 		}
 		if j.sent[n] && !j.got[n] {
@@ -179,8 +179,8 @@ func (j *jmsJudge) see(what string, n int) {
 			j.until = j.newest + 5 // a transaction, see Failover.java
 		}
 	case "undone":
-		j.undone[n] = true // or in doubt, like a producer's commit
-		if j.forgets {
+		j.rolledBack[n] = true // or in doubt, like a producer's commit
+		if j.skipsAcks {
 			j.until = math.MaxInt
 		}
 	case "ended":
@@ -189,16 +189,16 @@ func (j *jmsJudge) see(what string, n int) {
 }
 
 // end judges what can only be known when nothing more comes.
-func (j *jmsJudge) end() {
+func (j *jmsChecker) end() {
 	for n := range j.got {
-		if !j.sent[n] && !j.doubt[n] {
+		if !j.sent[n] && !j.inDoubt[n] {
 			j.t.Errorf("%s: %d was received and never sent", j.mode, n)
 		}
-		if !j.done[n] && !j.undone[n] {
+		if !j.done[n] && !j.rolledBack[n] {
 			j.t.Errorf("%s: %d was received and not acknowledged", j.mode, n)
 		}
 	}
-	for n := range j.doubt {
+	for n := range j.inDoubt {
 		if first := (n-1)/5*5 + 1; j.got[n] != j.got[first] {
 			j.t.Errorf("%s: of the transaction from %d on, only a part was received", j.mode, first)
 		}
@@ -206,12 +206,12 @@ func (j *jmsJudge) end() {
 	if j.open > 0 {
 		j.t.Errorf("%s: %d confirmed messages were lost", j.mode, j.open)
 	}
-	j.t.Logf("%s: %d sent, %d in doubt, %d received, %d rolled back", j.mode, len(j.sent), len(j.doubt), len(j.got), len(j.undone))
+	j.t.Logf("%s: %d sent, %d in doubt, %d received, %d rolled back", j.mode, len(j.sent), len(j.inDoubt), len(j.got), len(j.rolledBack))
 }
 
 // died judges the dead letters. After a failover, ActiveMQ's client refuses what it had been given before, and the
 // broker keeps that as a dead letter. One transaction or acknowledgement can be open then.
-func (j *jmsJudge) died(numbers []int, failovers int) {
+func (j *jmsChecker) checkDeadLetters(numbers []int, failovers int) {
 	const open = 7 // see Failover.java
 	if len(numbers) > open*failovers {
 		j.t.Errorf("%s: %d dead letters, with %d failovers of a client that refuses", j.mode, len(numbers), failovers)
@@ -238,15 +238,15 @@ func testFailover(t *testing.T, classes string) {
 func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (alone []time.Duration, gaps map[string][]time.Duration) {
 	ctx := timeout(t, time.Duration(1+kills)*time.Minute)
 	master := c.Master(ctx)
-	judges := map[string]*jmsJudge{}
+	checkers := map[string]*jmsChecker{}
 	for _, mode := range []string{"auto", "client", "transacted"} {
-		judges[mode] = newJMSJudge(t, mode)
-		judges[mode].forgets = mode == "transacted" && strings.Contains(url, "amqp://")
+		checkers[mode] = newJMSChecker(t, mode)
+		checkers[mode].skipsAcks = mode == "transacted" && strings.Contains(url, "amqp://")
 	}
-	all := func(holds func(*jmsJudge) bool) func() bool {
+	all := func(cond func(*jmsChecker) bool) func() bool {
 		return func() bool {
-			for _, j := range judges {
-				if !holds(j) {
+			for _, j := range checkers {
+				if !cond(j) {
 					return false
 				}
 			}
@@ -257,24 +257,24 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 	if strings.Contains(url, "amqp://") {
 		refusals = 0 // Qpid JMS has none
 	}
-	p := start(t, jmsProgram(ctx, classes, "Failover", url), func(line string) {
-		var mode, what string
+	p := startProgram(t, jmsProgram(ctx, classes, "Failover", url), func(line string) {
+		var mode, label string
 		var n int
-		if _, err := fmt.Sscan(line, &mode, &what, &n); err != nil || judges[mode] == nil {
+		if _, err := fmt.Sscan(line, &mode, &label, &n); err != nil || checkers[mode] == nil {
 			t.Logf("the client says %q", line)
 			return
 		}
-		judges[mode].see(what, n)
+		checkers[mode].record(label, n)
 	})
 	const enough = 200
-	rest := all(func(j *jmsJudge) bool {
-		return len(j.sent) >= j.before+enough && len(j.got) >= j.before+enough && (!j.forgets || j.last > j.until)
+	rest := all(func(j *jmsChecker) bool {
+		return len(j.sent) >= j.before+enough && len(j.got) >= j.before+enough && (!j.skipsAcks || j.last > j.until)
 	})
 	gaps = map[string][]time.Duration{}
 	for range kills {
 		p.until(ctx, "a rest", rest)
-		p.look(func() {
-			for _, j := range judges {
+		p.locked(func() {
+			for _, j := range checkers {
 				j.mark()
 			}
 		})
@@ -282,9 +282,9 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 		kill(t, master)
 		master = c.Master(ctx)
 		alone = append(alone, time.Since(killed))
-		p.until(ctx, "the next master", all(func(j *jmsJudge) bool { return len(j.sent) >= j.before+enough }))
-		p.look(func() {
-			for mode, j := range judges {
+		p.until(ctx, "the next master", all(func(j *jmsChecker) bool { return len(j.sent) >= j.before+enough }))
+		p.locked(func() {
+			for mode, j := range checkers {
 				gaps[mode] = append(gaps[mode], j.gap)
 			}
 		})
@@ -292,14 +292,14 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 	}
 	p.until(ctx, "a rest", rest)
 	p.next()
-	p.until(ctx, "its end", all(func(j *jmsJudge) bool { return j.ended && j.open == 0 }))
+	p.until(ctx, "its end", all(func(j *jmsChecker) bool { return j.ended && j.open == 0 }))
 	p.end()
 	dead := deadOrders(ctx, t, c)
-	for mode, j := range judges {
+	for mode, j := range checkers {
 		j.end()
-		j.died(dead["jms."+mode], refusals)
+		j.checkDeadLetters(dead["jms."+mode], refusals)
 	}
-	empty(ctx, t, c)
+	wantEmptyQueues(ctx, t, c)
 	return alone, gaps
 }
 
@@ -311,7 +311,7 @@ func restart(ctx context.Context, c *proc.Cluster, n *proc.Node) {
 }
 
 // empty demands that no queue has a message left.
-func empty(ctx context.Context, t *testing.T, c *proc.Cluster) {
+func wantEmptyQueues(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	depths, err := c.Depths(ctx)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 // TestDevices kills the master again and again under devices that publish and subscribe. What was confirmed comes, in
 // order, and with QoS 2 it comes once.
-func TestDevices(t *testing.T) {
+func TestMQTTFailover(t *testing.T) {
 	ctx := timeout(t, 10*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, MQTT: true})
 	c.Start()
@@ -24,7 +24,7 @@ func TestDevices(t *testing.T) {
 	}
 	progress := func() {
 		for _, run := range runs {
-			confirmAfter(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 300)
 		}
 	}
 	for range rounds(2) {
@@ -37,6 +37,6 @@ func TestDevices(t *testing.T) {
 		c.Attached(ctx, master, mark)
 	}
 	for _, run := range runs {
-		settle(ctx, t, run)
+		drainAndCheck(ctx, t, run)
 	}
 }

@@ -50,8 +50,8 @@ func mqttClients(t *testing.T) map[string][]string {
 // TestMQTTClients lets each client subscribe, publish while masters are killed, and take what came while it was away, in order.
 // Then it does so with QoS 2, without a kill: after one not all of them go on as the protocol has it.
 func TestMQTTClients(t *testing.T) {
-	compatible(t)
-	const apart = 300 // messages from one kill to the next
+	compatVersions(t)
+	const interval = 300 // messages from one kill to the next
 	kills := rounds(4)
 	ctx := timeout(t, time.Duration(20+6*kills)*time.Minute)
 	port, err := proc.Ports(1)
@@ -66,24 +66,24 @@ func TestMQTTClients(t *testing.T) {
 		if slices.Contains(argv, "MQTT_SCHEME=ws") {
 			brokers = pages
 		}
-		for qos, count := range map[int]int{1: (kills + 1) * apart, 2: 30} {
+		for qos, count := range map[int]int{1: (kills + 1) * interval, 2: 30} {
 			t.Run(fmt.Sprintf("%s/QoS %d", name, qos), func(t *testing.T) {
 				t.Setenv("MQTT_QOS", strconv.Itoa(qos))
 				id := fmt.Sprintf("%s-%d", strings.ReplaceAll(name, " ", "-"), qos)
-				run := func(verb, event string) *keyJudge {
-					return drive(ctx, t, event, append(slices.Clone(argv), verb, brokers, "clients/"+id, strconv.Itoa(count), id, "2")...)
+				run := func(verb, event string) *keyChecker {
+					return startKeyChecker(ctx, t, event, append(slices.Clone(argv), verb, brokers, "clients/"+id, strconv.Itoa(count), id, "2")...)
 				}
 				run("subscribe", "").finish(ctx)
 				sent := run("send", "confirmed")
 				if qos == 1 {
-					sent.killMasters(ctx, t, c, kills, apart)
+					sent.killMasters(ctx, t, c, kills, interval)
 				}
 				sent.finish(ctx)
 				received := run("receive", "received")
 				received.finish(ctx)
-				allCame(t, sent, received)
-				if qos == 2 && received.again > 0 {
-					t.Errorf("%d messages came twice", received.again)
+				wantAllReceived(t, sent, received)
+				if qos == 2 && received.duplicates > 0 {
+					t.Errorf("%d messages came twice", received.duplicates)
 				}
 			})
 		}

@@ -44,7 +44,7 @@ func amqp(t *testing.T, nodes int) (*proc.Cluster, string) {
 // TestQpidConversation uses JMS over AMQP as applications do. The first program finds nothing wrong with a real
 // ActiveMQ 5.15.3, which has no shared subscriptions.
 func TestQpidConversation(t *testing.T) {
-	compatible(t)
+	compatVersions(t)
 	for _, version := range qpidClients {
 		t.Run(version, func(t *testing.T) {
 			classes, ctx := qpidClient(t, version), timeout(t, 3*time.Minute)
@@ -61,13 +61,13 @@ func TestQpidConversation(t *testing.T) {
 
 // TestQpidConformance runs the public conformance suite of JMS over AMQP.
 func TestQpidConformance(t *testing.T) {
-	compatible(t)
+	compatVersions(t)
 	for _, version := range qpidClients {
 		t.Run(version, func(t *testing.T) {
 			classes, ctx := qpidClient(t, version), timeout(t, 5*time.Minute)
 			c, url := amqp(t, 1)
 			c.Master(ctx)
-			conform(ctx, t, classes, url)
+			runConformance(ctx, t, classes, url)
 		})
 	}
 }
@@ -77,16 +77,16 @@ func TestQpidConformance(t *testing.T) {
 // them to the program all the same, and commits without acknowledging them. So they come again. What it commits later
 // does not.
 func TestQpidFailover(t *testing.T) {
-	compatible(t)
+	compatVersions(t)
 	for _, version := range qpidClients {
 		t.Run(version, func(t *testing.T) {
 			classes := qpidClient(t, version)
 			c, url := amqp(t, 3)
 			alone, gaps := failOver(t, c, classes, url, rounds(20))
 			for mode, all := range gaps {
-				report(t, mode, all)
+				reportGaps(t, mode, all)
 			}
-			report(t, "until the next master accepts clients", alone)
+			reportGaps(t, "until the next master accepts clients", alone)
 		})
 	}
 }

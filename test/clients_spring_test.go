@@ -15,25 +15,25 @@ import (
 
 // orders is what one part of Orders.java said. The numbers rise by one.
 type orders struct {
-	sent, doubt, again           map[int]bool
-	passed, answered, not, wrong int
-	ended                        bool
+	sent, inDoubt, redelivered          map[int]bool
+	passed, answered, unanswered, wrong int
+	ended                               bool
 }
 
-func (o *orders) see(what string, n int) {
-	switch what {
+func (o *orders) record(label string, n int) {
+	switch label {
 	case "sent":
 		o.sent[n] = true
 	case "doubt":
-		o.doubt[n] = true
+		o.inDoubt[n] = true
 	case "again":
-		o.again[n] = true
+		o.redelivered[n] = true
 	case "passed":
 		o.passed++
 	case "answered":
 		o.answered++
 	case "unanswered", "stuck":
-		o.not++
+		o.unanswered++
 	case "wrong":
 		o.wrong++
 	case "ended":
@@ -50,7 +50,7 @@ func TestSpringCompatibility(t *testing.T) {
 			parts = append(parts, pool+"."+kind)
 		}
 	}
-	for _, version := range compatible(t) {
+	for _, version := range compatVersions(t) {
 		t.Run(version, func(t *testing.T) { testOrders(t, jmsClient(t, version, "apps"), rounds(5), parts...) })
 	}
 }
@@ -62,25 +62,25 @@ func testOrders(t *testing.T, classes string, kills int, names ...string) {
 	master := c.Master(ctx)
 	parts := map[string]*orders{}
 	for _, name := range names {
-		parts[name] = &orders{sent: map[int]bool{}, doubt: map[int]bool{}, again: map[int]bool{}}
+		parts[name] = &orders{sent: map[int]bool{}, inDoubt: map[int]bool{}, redelivered: map[int]bool{}}
 	}
 	app := jmsProgram(ctx, classes, append([]string{"Orders", url}, names...)...)
 	app.Dir = t.TempDir() // where the transaction manager keeps its log
-	p := start(t, app, func(line string) {
-		var part, what string
+	p := startProgram(t, app, func(line string) {
+		var part, label string
 		var n int
-		if _, err := fmt.Sscan(line, &part, &what, &n); err != nil || parts[part] == nil {
+		if _, err := fmt.Sscan(line, &part, &label, &n); err != nil || parts[part] == nil {
 			t.Logf("the application says %q", line)
 			return
 		}
-		parts[part].see(what, n)
+		parts[part].record(label, n)
 	})
-	goOn(ctx, p, parts)
+	waitProgress(ctx, p, parts)
 	for i := range kills {
 		dead := master
 		kill(t, dead)
 		master = c.Master(ctx)
-		goOn(ctx, p, parts)
+		waitProgress(ctx, p, parts)
 		if i < kills-1 {
 			restart(ctx, c, dead)
 		}
@@ -89,25 +89,25 @@ func testOrders(t *testing.T, classes string, kills int, names ...string) {
 	p.until(ctx, "the last order", func() bool {
 		return !slices.ContainsFunc(slices.Collect(maps.Values(parts)), func(o *orders) bool { return !o.ended })
 	})
-	drained(ctx, t, c, ".in")
+	waitDrained(ctx, t, c, ".in")
 	p.end()
 	dead := deadOrders(ctx, t, c)
 	for _, name := range names {
 		if strings.HasSuffix(name, ".asks") {
-			parts[name].judgeReplies(t, name, kills)
+			parts[name].checkReplies(t, name, kills)
 		} else {
-			parts[name].judge(t, name, kills, everything(ctx, t, c, name+".out"), dead[name+".in"])
+			parts[name].check(t, name, kills, drainNumbers(ctx, t, c, name+".out"), dead[name+".in"])
 		}
 	}
-	empty(ctx, t, c)
+	wantEmptyQueues(ctx, t, c)
 }
 
 // goOn waits until every part has done something more.
-func goOn(ctx context.Context, p *program, parts map[string]*orders) {
+func waitProgress(ctx context.Context, p *program, parts map[string]*orders) {
 	p.t.Helper()
 	const enough = 30
 	before := map[string]int{}
-	p.look(func() {
+	p.locked(func() {
 		for name, o := range parts {
 			before[name] = o.passed + o.answered
 		}
@@ -130,47 +130,47 @@ func goOn(ctx context.Context, p *program, parts map[string]*orders) {
 }
 
 // judge compares what was sent with what came out, in that order, and what became dead letters.
-func (o *orders) judge(t *testing.T, part string, kills int, out, dead []int) {
-	came, last := map[int]bool{}, 0
+func (o *orders) check(t *testing.T, part string, kills int, out, dead []int) {
+	received, last := map[int]bool{}, 0
 	for _, n := range out {
 		switch {
-		case !o.sent[n] && !o.doubt[n]:
+		case !o.sent[n] && !o.inDoubt[n]:
 			t.Errorf("%s: %d was never sent", part, n)
-		case came[n] && !(strings.HasSuffix(part, "auto") && o.again[n]):
+		case received[n] && !(strings.HasSuffix(part, "auto") && o.redelivered[n]):
 			t.Errorf("%s: %d was passed on twice", part, n)
-		case !came[n] && n < last:
+		case !received[n] && n < last:
 			t.Errorf("%s: %d was passed on after %d", part, n, last)
 		}
-		came[n], last = true, max(last, n)
+		received[n], last = true, max(last, n)
 	}
 	for _, n := range dead { // the client had them before, and does not say whether their transaction was rolled back
-		came[n] = true
+		received[n] = true
 	}
 	if len(dead) > 3*kills {
 		t.Errorf("%s: %d dead letters, with %d failovers", part, len(dead), kills)
 	}
 	for n := range o.sent {
-		if !came[n] {
+		if !received[n] {
 			t.Errorf("%s: %d was lost", part, n)
 		}
 	}
-	for n := range o.doubt {
-		if first := (n-1)/3*3 + 1; came[n] != came[first] {
+	for n := range o.inDoubt {
+		if first := (n-1)/3*3 + 1; received[n] != received[first] {
 			t.Errorf("%s: of the transaction from %d on, only a part was passed on", part, first)
 		}
 	}
-	t.Logf("%s: %d sent, %d in doubt, %d passed on, %d came again", part, len(o.sent), len(o.doubt), len(out), len(o.again))
+	t.Logf("%s: %d sent, %d in doubt, %d passed on, %d came again", part, len(o.sent), len(o.inDoubt), len(out), len(o.redelivered))
 }
 
 // judgeReplies allows a request without a reply for each master that was killed: replies are in its memory.
-func (o *orders) judgeReplies(t *testing.T, part string, kills int) {
+func (o *orders) checkReplies(t *testing.T, part string, kills int) {
 	if o.wrong > 0 {
 		t.Errorf("%s: %d requests got the reply to another one", part, o.wrong)
 	}
-	if o.not > kills {
-		t.Errorf("%s: %d requests had no reply, with %d failovers", part, o.not, kills)
+	if o.unanswered > kills {
+		t.Errorf("%s: %d requests had no reply, with %d failovers", part, o.unanswered, kills)
 	}
-	t.Logf("%s: %d requests answered, %d not", part, o.answered, o.not)
+	t.Logf("%s: %d requests answered, %d not", part, o.answered, o.unanswered)
 }
 
 // deadOrders takes the dead letters, and returns their numbers by the queues that they come from.
@@ -190,7 +190,7 @@ func deadOrders(ctx context.Context, t *testing.T, c *proc.Cluster) map[string][
 }
 
 // drained waits until the queues whose names end so are empty.
-func drained(ctx context.Context, t *testing.T, c *proc.Cluster, suffix string) {
+func waitDrained(ctx context.Context, t *testing.T, c *proc.Cluster, suffix string) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()

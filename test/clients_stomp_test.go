@@ -128,8 +128,8 @@ func runClient(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string
 func runProgram(ctx context.Context, t *testing.T, argv []string, progress func(int)) []event {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	var complaints strings.Builder
-	cmd.Stderr = &complaints
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func runProgram(ctx context.Context, t *testing.T, argv []string, progress func(
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%s %s: %v\n%v\n%s", argv[1], argv[2], err, events[max(0, len(events)-3):], complaints.String())
+		t.Fatalf("%s %s: %v\n%v\n%s", argv[1], argv[2], err, events[max(0, len(events)-3):], stderr.String())
 	}
 	return events
 }

@@ -13,64 +13,64 @@ import (
 )
 
 // A manager is Mover.java: a transaction manager that moves messages from queue to queue.
-type manager struct {
+type txManager struct {
 	*program
-	asked string // the step at which it waits
+	step  string // the step at which it waits
 	began bool   // a transaction, since somebody looked
-	over  bool   // nothing is left to move
+	done  bool   // nothing is left to move
 }
 
 // see takes what the manager says. Each of its steps is two words.
-func (m *manager) see(t *testing.T, line string) {
+func (m *txManager) record(t *testing.T, line string) {
 	switch verb, _, _ := strings.Cut(line, " "); verb {
 	case "begin":
 		m.began = true
 	case "end":
-		m.over = true
+		m.done = true
 	case "prepare", "commit":
-		m.asked = line
+		m.step = line
 	default:
 		t.Logf("the transaction manager says %q", line)
 	}
 }
 
 // manage starts the transaction manager, which first recovers what its last life left in dir.
-func manage(ctx context.Context, t *testing.T, classes, url, dir string, mode ...string) *manager {
+func startTxManager(ctx context.Context, t *testing.T, classes, url, dir string, mode ...string) *txManager {
 	t.Helper()
-	m := &manager{}
+	m := &txManager{}
 	cmd := jmsProgram(ctx, classes, append([]string{"Mover", url, dir}, mode...)...)
-	m.program = start(t, cmd, func(line string) { m.see(t, line) })
+	m.program = startProgram(t, cmd, func(line string) { m.record(t, line) })
 	return m
 }
 
 // pass lets the manager take its step.
-func (m *manager) pass() {
-	m.look(func() { m.asked = "" })
+func (m *txManager) proceed() {
+	m.locked(func() { m.step = "" })
 	m.next()
 }
 
 // to waits until a transaction that begins now has come to a step.
-func (m *manager) to(ctx context.Context, step string) {
+func (m *txManager) runTo(ctx context.Context, step string) {
 	m.t.Helper()
-	m.look(func() { m.began = false })
+	m.locked(func() { m.began = false })
 	for {
 		here := false
 		m.until(ctx, step, func() bool {
-			here = m.began && m.asked == step
-			return m.asked != ""
+			here = m.began && m.step == step
+			return m.step != ""
 		})
 		if here {
 			return
 		}
-		m.pass()
+		m.proceed()
 	}
 }
 
 // finish lets the manager move what is left.
-func (m *manager) finish(ctx context.Context) {
+func (m *txManager) finish(ctx context.Context) {
 	m.t.Helper()
-	for over := false; ; m.pass() {
-		m.until(ctx, "the end", func() bool { over = m.over; return over || m.asked != "" })
+	for over := false; ; m.proceed() {
+		m.until(ctx, "the end", func() bool { over = m.done; return over || m.step != "" })
 		if over {
 			m.end()
 			return
@@ -82,7 +82,7 @@ func (m *manager) finish(ctx context.Context) {
 // both at each step of a transaction. Every message is moved once, and no branch stays behind. The
 // connection that receives takes its steps between gates 1 and 2, the one that sends between gates 2 and 3.
 func TestManagerCompatibility(t *testing.T) {
-	for _, version := range compatible(t) {
+	for _, version := range compatVersions(t) {
 		classes := jmsClient(t, version, "apps")
 		for _, mode := range []string{"receiver first", "sender first", "receiver first, two branches"} {
 			t.Run(version+"/"+mode, func(t *testing.T) { testManager(t, classes, strings.Fields(mode)...) })
@@ -97,21 +97,21 @@ func testManager(t *testing.T, classes string, mode ...string) {
 	const messages = 60
 	fillNumbered(ctx, t, master, "xa.in", messages)
 	dir := t.TempDir()
-	m := manage(ctx, t, classes, url, dir, mode...)
+	m := startTxManager(ctx, t, classes, url, dir, mode...)
 	for _, step := range []string{"prepare 1", "prepare 2", "prepare 3", "commit 1", "commit 2", "commit 3"} {
 		for _, victims := range []string{"manager", "master", "master at work", "manager and master"} {
-			m.to(ctx, step)
+			m.runTo(ctx, step)
 			if victims == "master at work" {
-				m.pass()
+				m.proceed()
 			}
 			if victims != "manager" {
 				kill(t, master)
 			}
 			if strings.HasPrefix(victims, "manager") {
 				m.kill()
-				m = manage(ctx, t, classes, url, dir, mode...)
+				m = startTxManager(ctx, t, classes, url, dir, mode...)
 			} else if victims == "master" {
-				m.pass()
+				m.proceed()
 			}
 			if dead := master; !dead.Running() {
 				master = c.Master(ctx)
@@ -120,12 +120,12 @@ func testManager(t *testing.T, classes string, mode ...string) {
 		}
 	}
 	m.finish(ctx)
-	moved := everything(ctx, t, c, "xa.out")
+	moved := drainNumbers(ctx, t, c, "xa.out")
 	slices.Sort(moved)
 	if want := upTo(messages); !slices.Equal(moved, want) {
 		t.Errorf("moved\n%v, want\n%v", moved, want)
 	}
-	empty(ctx, t, c)
+	wantEmptyQueues(ctx, t, c)
 	if out, err := quorate(ctx, "transaction", "list", "--json", "--data", master.Dir); err != nil || strings.Contains(out, "{") {
 		t.Errorf("transactions stayed behind: %s %v", out, err)
 	}
@@ -155,7 +155,7 @@ func fillNumbered(ctx context.Context, t *testing.T, master *proc.Node, queue st
 }
 
 // everything takes all numbers out of a queue.
-func everything(ctx context.Context, t *testing.T, c *proc.Cluster, queue string) (all []int) {
+func drainNumbers(ctx context.Context, t *testing.T, c *proc.Cluster, queue string) (all []int) {
 	t.Helper()
 	for _, f := range drain(ctx, t, c, queue) {
 		n, err := strconv.Atoi(string(f.Body))

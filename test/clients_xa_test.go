@@ -11,22 +11,22 @@ import (
 )
 
 // branches starts the client that has distributed transactions.
-func branches(t *testing.T, args ...string) (*exec.Cmd, io.WriteCloser, *bufio.Scanner) {
+func startXAClient(t *testing.T, args ...string) (*exec.Cmd, io.WriteCloser, *bufio.Scanner) {
 	t.Helper()
 	cmd := exec.CommandContext(timeout(t, 2*time.Minute), "java", append([]string{"-Dlog4j.defaultInitOverride=true", "-cp", activemq(t), "Branches"}, args...)...)
 	cmd.Stderr = os.Stderr
-	in, out := begin(t, cmd)
+	in, out := startPiped(t, cmd)
 	return cmd, in, bufio.NewScanner(out)
 }
 
 // TestBranches has ActiveMQ's own client take branches of distributed transactions through
 // their steps. What it prints is what it printed with ActiveMQ 5.15.3 behind it, but for what
 // branches.txt tells.
-func TestBranches(t *testing.T) {
+func TestXABranches(t *testing.T) {
 	activemq(t)
 	c, url := jms(t, 1)
 	c.Master(timeout(t, time.Minute))
-	cmd, _, out := branches(t, url)
+	cmd, _, out := startXAClient(t, url)
 	want, err := os.ReadFile("clients/java/branches.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -45,12 +45,12 @@ func TestBranches(t *testing.T) {
 // TestBranchesSurvive kills the master while branches are prepared. The next one has them and
 // keeps their messages from everybody else, until a client that never saw the first master ends them. A
 // branch whose acknowledgement was lost with the master is not prepared.
-func TestBranchesSurvive(t *testing.T) {
+func TestXABranchesSurviveFailover(t *testing.T) {
 	activemq(t)
 	ctx := timeout(t, time.Minute)
 	c, url := jms(t, 3)
 	master := c.Master(ctx)
-	cmd, in, out := branches(t, url, "survive")
+	cmd, in, out := startXAClient(t, url, "survive")
 	for _, line := range []string{
 		"work: 1", "prepare: 0", "work: 2", "prepare: 0", "work: 3", "prepared",
 		"prepare what has lost its acknowledgement: error 100",

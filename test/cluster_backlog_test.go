@@ -18,23 +18,23 @@ import (
 
 // What a node may take, whatever the backlog.
 const (
-	maxResident = 400 << 20
-	maxRestart  = 3 * time.Second
-	maxGiveBack = patience
-	minFresh    = 0.8 // of the rate without a backlog
+	maxResident    = 400 << 20
+	maxRestart     = 3 * time.Second
+	maxReclaimTime = patience
+	minRateRatio   = 0.8 // of the rate without a backlog
 )
 
 // figures reports whether somebody asks for speeds. The everyday run shares its machine with
 // other tests: it looks at order, memory and disk.
-func figures() bool { return os.Getenv("QUORATE_BACKLOG") != "" }
+func measuring() bool { return os.Getenv("QUORATE_BACKLOG") != "" }
 
 // number gives a number of the environment where somebody wants figures, and
 // the standard of the everyday run else.
-func number(variable string, standard int) int {
+func envInt(variable string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(variable)); err == nil && n > 0 {
 		return n
 	}
-	return standard
+	return fallback
 }
 
 // TestBacklog lets messages pile up, kills all nodes, restarts them and drains
@@ -45,69 +45,69 @@ func number(variable string, standard int) int {
 func TestBacklog(t *testing.T) {
 	for _, queues := range []int{1, 100} {
 		t.Run(fmt.Sprintf("queues=%d", queues), func(t *testing.T) {
-			n, size := number("QUORATE_BACKLOG", 20_000), number("QUORATE_BACKLOG_SIZE", 1024)
+			n, size := envInt("QUORATE_BACKLOG", 20_000), envInt("QUORATE_BACKLOG_SIZE", 1024)
 			ctx := timeout(t, 90*time.Second+time.Duration(n)*time.Second/1000)
 			logLimit := min(max(int64(n*size)>>2, 16<<20), 256<<20) // a quarter of the backlog
 			c := proc.New(t, proc.Setup{Nodes: 3, Extra: fmt.Sprintf(`logLimit="%d"`, logLimit)})
 			c.Start()
-			b := &backlog{t: t, c: c, each: n / queues, size: size}
+			b := &backlog{t: t, c: c, perQueue: n / queues, size: size}
 			for i := range queues {
 				b.queues = append(b.queues, fmt.Sprintf("/queue/backlog.%d", i))
 			}
-			empty := b.fresh(ctx, "empty")
+			empty := b.newTrafficRate(ctx, "empty")
 			b.phase("fill", n, func() error { return b.fill(c.Master(ctx).Stomp) })
-			b.disk("full")
-			b.memory("full")
-			b.beside(empty, b.fresh(ctx, "full"))
+			b.diskUsage("full")
+			b.checkMemory("full")
+			b.checkRate(empty, b.newTrafficRate(ctx, "full"))
 			b.restart(ctx)
-			b.memory("restarted")
-			b.beside(empty, b.fresh(ctx, "restarted"))
+			b.checkMemory("restarted")
+			b.checkRate(empty, b.newTrafficRate(ctx, "restarted"))
 			b.phase("drain", n, func() error { return b.drain(c.Master(ctx).Stomp) })
-			b.memory("drained")
-			b.giveBack(ctx, logLimit+(64<<20))
+			b.checkMemory("drained")
+			b.waitReclaimed(ctx, logLimit+(64<<20))
 		})
 	}
 }
 
 // A backlog is messages of one producer a queue, numbered from 0.
 type backlog struct {
-	t      *testing.T
-	c      *proc.Cluster
-	queues []string
-	each   int // messages a queue
-	size   int // bytes of a body
+	t        *testing.T
+	c        *proc.Cluster
+	queues   []string
+	perQueue int // messages a queue
+	size     int // bytes of a body
 }
 
 // phase runs one part of the test and reports its rate.
-func (b *backlog) phase(what string, n int, f func() error) {
+func (b *backlog) phase(label string, n int, f func() error) {
 	b.t.Helper()
 	began := time.Now()
 	if err := f(); err != nil {
-		b.t.Fatalf("%s: %v", what, err)
+		b.t.Fatalf("%s: %v", label, err)
 	}
 	took := time.Since(began)
-	b.t.Logf("%s: %d messages in %v, %.0f/s", what, n, took.Round(time.Millisecond), float64(n)/took.Seconds())
+	b.t.Logf("%s: %d messages in %v, %.0f/s", label, n, took.Round(time.Millisecond), float64(n)/took.Seconds())
 }
 
 // fill sends all messages and waits for all receipts.
 func (b *backlog) fill(addr string) error {
-	return b.parallel(8, func(queue string) error { return send(addr, queue, 0, b.each, b.size) })
+	return b.parallel(8, func(queue string) error { return send(addr, queue, 0, b.perQueue, b.size) })
 }
 
 // drain receives all messages and checks that each comes, in order.
 func (b *backlog) drain(addr string) error {
-	return b.parallel(4, func(queue string) error { return receive(addr, queue, 0, b.each) })
+	return b.parallel(4, func(queue string) error { return receive(addr, queue, 0, b.perQueue) })
 }
 
 // fresh gives the rate of new traffic through a queue of its own: the median
 // of five runs, as other work on the machine disturbs some. It is 0 where nobody asks.
-func (b *backlog) fresh(ctx context.Context, when string) float64 {
+func (b *backlog) newTrafficRate(ctx context.Context, when string) float64 {
 	b.t.Helper()
-	if !figures() {
+	if !measuring() {
 		return 0
 	}
 	addr := b.c.Master(ctx).Stomp
-	n := min(20_000, b.each)
+	n := min(20_000, b.perQueue)
 	var rates []float64
 	for i := range 5 {
 		queue := fmt.Sprintf("/queue/fresh.%s.%d", when, i)
@@ -126,13 +126,13 @@ func (b *backlog) fresh(ctx context.Context, when string) float64 {
 }
 
 // beside judges new traffic on top of the backlog.
-func (b *backlog) beside(empty, full float64) {
+func (b *backlog) checkRate(empty, full float64) {
 	b.t.Helper()
-	if !figures() {
+	if !measuring() {
 		return
 	}
 	b.t.Logf("new traffic has %.0f %% of its rate without a backlog", 100*full/empty)
-	if full < minFresh*empty {
+	if full < minRateRatio*empty {
 		b.t.Errorf("new traffic has %.0f/s beside the backlog and %.0f/s without", full, empty)
 	}
 }
@@ -176,7 +176,7 @@ func (b *backlog) restart(ctx context.Context) {
 	}
 	b.t.Logf("restart: login after %v, first message after %v", login.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 	limit := time.Minute
-	if figures() {
+	if measuring() {
 		limit = maxRestart
 	}
 	if took := time.Since(began); first != "0" || took > limit {
@@ -200,7 +200,7 @@ func (b *backlog) login(ctx context.Context, began time.Time) (addr string, took
 }
 
 // memory judges the most that each running node took so far.
-func (b *backlog) memory(when string) {
+func (b *backlog) checkMemory(when string) {
 	b.t.Helper()
 	var mb []int64
 	for _, n := range b.c.Nodes {
@@ -216,7 +216,7 @@ func (b *backlog) memory(when string) {
 	b.t.Logf("%s: most resident memory, MB: %v", when, mb)
 }
 
-func (b *backlog) disk(when string) (most int64) {
+func (b *backlog) diskUsage(when string) (most int64) {
 	b.t.Helper()
 	var mb []int64
 	for _, n := range b.c.Nodes {
@@ -232,24 +232,24 @@ func (b *backlog) disk(when string) (most int64) {
 }
 
 // giveBack waits until no node takes more disk than the limit.
-func (b *backlog) giveBack(ctx context.Context, limit int64) {
+func (b *backlog) waitReclaimed(ctx context.Context, limit int64) {
 	b.t.Helper()
 	began := time.Now()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
-	for most := b.disk("drained"); most > limit; {
+	for most := b.diskUsage("drained"); most > limit; {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			b.t.Fatal(ctx.Err())
 		}
-		if time.Since(began) > maxGiveBack {
-			b.disk("after the wait")
+		if time.Since(began) > maxReclaimTime {
+			b.diskUsage("after the wait")
 			for _, part := range []string{"log", "store"} {
 				bytes, _ := proc.DiskUsage(filepath.Join(b.c.Nodes[0].Dir, "leveldb", part)) // told for the report only
 				b.t.Logf("%s: %d MB", part, bytes>>20)
 			}
-			b.t.Fatalf("more than %d MB of disk are taken %v after the backlog is gone", limit>>20, maxGiveBack)
+			b.t.Fatalf("more than %d MB of disk are taken %v after the backlog is gone", limit>>20, maxReclaimTime)
 		}
 		most = 0
 		for _, n := range b.c.Nodes {
@@ -260,5 +260,5 @@ func (b *backlog) giveBack(ctx context.Context, limit int64) {
 			most = max(most, bytes)
 		}
 	}
-	b.disk(fmt.Sprintf("%v later", time.Since(began).Round(time.Millisecond)))
+	b.diskUsage(fmt.Sprintf("%v later", time.Since(began).Round(time.Millisecond)))
 }

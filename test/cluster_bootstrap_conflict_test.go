@@ -51,17 +51,17 @@ func TestThreeHistories(t *testing.T) {
 		start(i)
 	}
 	for _, i := range []int{0, 2} {
-		said := ""
-		for !strings.Contains(said, peers[1]) {
-			said, _ = quorate(ctx, "status", "--data", data(i)) // its socket may not be there yet
+		output := ""
+		for !strings.Contains(output, peers[1]) {
+			output, _ = quorate(ctx, "status", "--data", data(i)) // its socket may not be there yet
 			if ctx.Err() != nil {
-				t.Fatalf("it does not tell of the others: %s", said)
+				t.Fatalf("it does not tell of the others: %s", output)
 			}
 		}
-		if want := fmt.Sprintf("This node has %d messages", 10*(i+1)); !strings.Contains(said, want) {
-			t.Errorf("want %q in %s", want, said)
+		if want := fmt.Sprintf("This node has %d messages", 10*(i+1)); !strings.Contains(output, want) {
+			t.Errorf("want %q in %s", want, output)
 		}
-		if err := follow(ctx, said); err != nil {
+		if err := runSuggestedCommands(ctx, output); err != nil {
 			t.Fatal(err)
 		}
 		start(i)
@@ -73,10 +73,10 @@ func TestThreeHistories(t *testing.T) {
 }
 
 // follow runs the commands in what a node said.
-func follow(ctx context.Context, said string) error {
-	commands := regexp.MustCompile(`run: (.*); then start it as before`).FindStringSubmatch(said)
+func runSuggestedCommands(ctx context.Context, output string) error {
+	commands := regexp.MustCompile(`run: (.*); then start it as before`).FindStringSubmatch(output)
 	if commands == nil {
-		return fmt.Errorf("no commands in %s", said)
+		return fmt.Errorf("no commands in %s", output)
 	}
 	bin, err := proc.Binary()
 	if err != nil {

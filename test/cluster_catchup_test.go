@@ -17,7 +17,7 @@ import (
 func TestCatchUp(t *testing.T) {
 	for _, kind := range []string{"log", "snapshot", "interrupted"} {
 		t.Run(kind, func(t *testing.T) {
-			missed := number("QUORATE_BACKLOG", 40_000)
+			missed := envInt("QUORATE_BACKLOG", 40_000)
 			ctx := timeout(t, time.Minute+time.Duration(missed)*time.Second/500)
 			setup := proc.Setup{Nodes: 3}
 			if kind != "log" {
@@ -26,14 +26,14 @@ func TestCatchUp(t *testing.T) {
 			c := proc.New(t, setup)
 			c.Start()
 			master := c.Master(ctx)
-			b := &backlog{t: t, c: c, each: missed / 4, size: 1024}
+			b := &backlog{t: t, c: c, perQueue: missed / 4, size: 1024}
 			for i := range 4 {
 				b.queues = append(b.queues, fmt.Sprintf("/queue/backlog.%d", i))
 			}
 			run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
 				Producers: 1, Consumers: 1, Window: 20, Size: 1024, Prefetch: 100})
 			defer run.Stop()
-			confirmAfter(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 300)
 			slave := c.Others(master)[0]
 			if err := slave.Kill(); err != nil {
 				t.Fatal(err)
@@ -58,15 +58,15 @@ func TestCatchUp(t *testing.T) {
 			}
 			c.Attached(ctx, slave, mark)
 			took := time.Since(from)
-			confirmAfter(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 300)
 			gap := run.History.Gap(from, time.Now())
 			t.Logf("%s: %d messages missed, attached after %v, longest gap without a confirmation %v",
 				kind, missed, took.Round(time.Millisecond), gap.Round(time.Millisecond))
-			if figures() && gap > time.Second {
+			if measuring() && gap > time.Second {
 				t.Errorf("no confirmation for %v while a slave caught up", gap)
 			}
-			b.memory("caught up")
-			settle(ctx, t, run)
+			b.checkMemory("caught up")
+			drainAndCheck(ctx, t, run)
 		})
 	}
 }

@@ -59,7 +59,7 @@ func fillUp(t *testing.T, addr, queue string, n int) int {
 }
 
 // takeSome consumes the messages from number from to below to, though more may follow.
-func takeSome(ctx context.Context, t *testing.T, addr, queue string, from, to int) {
+func consumeRange(ctx context.Context, t *testing.T, addr, queue string, from, to int) {
 	t.Helper()
 	c, err := wire.DialClient(addr)
 	if err != nil {
@@ -95,7 +95,7 @@ func TestBacklogFillsAllDisks(t *testing.T) {
 	ctx := timeout(t, time.Minute)
 	const queue = "/queue/a"
 	sent := fillUp(t, c.Master(ctx).Stomp, queue, 0)
-	takeSome(ctx, t, c.Master(ctx).Stomp, queue, 0, sent/2)
+	consumeRange(ctx, t, c.Master(ctx).Stomp, queue, 0, sent/2)
 	more := sent
 	for late := ctx.Done(); more == sent; more = fillUp(t, c.Master(ctx).Stomp, queue, sent) {
 		select {
@@ -111,15 +111,15 @@ func TestBacklogFillsAllDisks(t *testing.T) {
 		_ = os.WriteFile(filepath.Join(n.Dir, "ballast"), make([]byte, 64<<20), 0o644) // ends where the disk is full
 	}
 	c.Start()
-	allReady(ctx, t, c) // nodes that start at the same time may take the mastership from each other
+	waitAllReady(ctx, t, c) // nodes that start at the same time may take the mastership from each other
 	if err := receive(c.Master(ctx).Stomp, queue, sent/2, more); err != nil {
 		t.Errorf("of %d messages: %v", more, err)
 	}
-	allReady(ctx, t, c)
+	waitAllReady(ctx, t, c)
 }
 
 // allReady waits until every node is the master or follows it.
-func allReady(ctx context.Context, t *testing.T, c *proc.Cluster) {
+func waitAllReady(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -136,11 +136,11 @@ func allReady(ctx context.Context, t *testing.T, c *proc.Cluster) {
 			}
 		}
 	}
-	whole(ctx, t, c)
+	waitComplete(ctx, t, c)
 }
 
 // whole waits until the disks of all nodes count for the master.
-func whole(ctx context.Context, t *testing.T, c *proc.Cluster) {
+func waitComplete(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	args := []string{"cluster", "status", "--complete"}
 	for _, n := range c.Nodes {
@@ -171,24 +171,24 @@ func TestDiskFull(t *testing.T) {
 			c.Start()
 			master := c.Master(ctx)
 			for (master == small) != (role == "master") {
-				mark := mark(c.Others(master))
+				mark := logMarks(c.Others(master))
 				if out, err := quorate(ctx, "cluster", "transfer", "--data", master.Dir); err != nil {
 					t.Fatalf("cluster transfer: %v\n%s", err, out)
 				}
-				master = promoted(ctx, t, mark)
+				master = waitPromoted(ctx, t, mark)
 			}
 			if err := send(c.Master(ctx).Stomp, "/queue/a", 0, 2000, 1024); err != nil {
 				t.Fatal(err)
 			}
 			_ = os.WriteFile(ballast, make([]byte, 96<<20), 0o644) // ends where the disk is full
-			marks := mark(c.Others(small))
+			marks := logMarks(c.Others(small))
 			err := send(c.Master(ctx).Stomp, "/queue/b", 0, 20_000, 1024)
 			if role == "slave" && err != nil {
 				t.Fatalf("the master stopped because a slave's disk is full: %v", err)
 			}
 			if role == "master" {
 				t.Logf("the master's disk is full: %v", err)
-				promoted(ctx, t, marks)
+				waitPromoted(ctx, t, marks)
 			}
 			if err := os.Remove(ballast); err != nil {
 				t.Fatal(err)

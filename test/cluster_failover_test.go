@@ -15,7 +15,7 @@ import (
 )
 
 // drivers runs a test with each of the two ways to elect a master.
-func drivers(t *testing.T, f func(t *testing.T, setup proc.Setup)) {
+func forEachDriver(t *testing.T, f func(t *testing.T, setup proc.Setup)) {
 	t.Run("peers", func(t *testing.T) { f(t, proc.Setup{Nodes: 3}) })
 	t.Run("zookeeper", func(t *testing.T) { f(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}) })
 }
@@ -23,23 +23,23 @@ func drivers(t *testing.T, f func(t *testing.T, setup proc.Setup)) {
 // hiccup is for how long confirmations may stop though nothing is wrong: a busy
 // machine and a slow disk manage that. What the tests look for takes longer: the
 // faults that must not be noticed last for three seconds and more.
-const hiccup = 2 * time.Second
+const maxNormalGap = 2 * time.Second
 
 // undisturbed does something that must not disturb a cluster under load: the master stays, and
 // confirmations go on. It returns the master. A busy machine deposes one now and then, so it is
 // tried up to five times: a fault of the product shows each time.
-func undisturbed(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run, what string, do func(master *proc.Node)) *proc.Node {
+func undisturbed(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run, label string, do func(master *proc.Node)) *proc.Node {
 	t.Helper()
 	for tries := 1; ; tries++ {
-		master, marks, from := c.Master(ctx), mark(c.Nodes), time.Now()
+		master, marks, from := c.Master(ctx), logMarks(c.Nodes), time.Now()
 		do(master)
 		gap, promotions := run.History.Gap(from, time.Now()), promotions(marks)
-		t.Logf("%s: longest gap %v, %d promotions", what, gap, promotions)
-		if gap <= hiccup && promotions == 0 {
+		t.Logf("%s: longest gap %v, %d promotions", label, gap, promotions)
+		if gap <= maxNormalGap && promotions == 0 {
 			return master
 		}
 		if tries == 5 {
-			t.Fatalf("%s disturbed the cluster each time", what)
+			t.Fatalf("%s disturbed the cluster each time", label)
 		}
 	}
 }
@@ -62,17 +62,17 @@ func timeout(t *testing.T, d time.Duration) context.Context {
 
 // rounds gives how often a fault is repeated: few in the everyday run, as many
 // as QUORATE_ROUNDS says where somebody wants figures.
-func rounds(standard int) int {
+func rounds(fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv("QUORATE_ROUNDS")); err == nil && n > 0 {
 		return n
 	}
-	return standard
+	return fallback
 }
 
 // TestKillMaster kills the master again and again under load. Nothing that was
 // confirmed may be lost, and no producer's order broken.
 func TestKillMaster(t *testing.T) {
-	drivers(t, func(t *testing.T, setup proc.Setup) {
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 10*time.Minute)
 		c := proc.New(t, setup)
 		c.Start()
@@ -82,7 +82,7 @@ func TestKillMaster(t *testing.T) {
 		defer run.Stop()
 		var gaps []time.Duration
 		for range rounds(5) {
-			confirmAfter(ctx, t, run, 500)
+			waitConfirmed(ctx, t, run, 500)
 			marks := map[*proc.Node]int{}
 			for _, n := range c.Nodes {
 				marks[n] = n.Log.Mark()
@@ -91,7 +91,7 @@ func TestKillMaster(t *testing.T) {
 			if err := master.Kill(); err != nil {
 				t.Fatal(err)
 			}
-			confirmAfter(ctx, t, run, 500)
+			waitConfirmed(ctx, t, run, 500)
 			gap := run.History.Gap(killed, time.Now())
 			gaps = append(gaps, gap)
 			dead := master
@@ -100,13 +100,13 @@ func TestKillMaster(t *testing.T) {
 			c.Start(dead)
 			c.Attached(ctx, dead, mark)
 		}
-		settle(ctx, t, run)
-		report(t, "kill -9", gaps)
+		drainAndCheck(ctx, t, run)
+		reportGaps(t, "kill -9", gaps)
 	})
 }
 
 // confirmAfter waits for n more confirmations.
-func confirmAfter(ctx context.Context, t *testing.T, run *load.Run, n int) {
+func waitConfirmed(ctx context.Context, t *testing.T, run *load.Run, n int) {
 	t.Helper()
 	_, from, _ := run.History.Counts()
 	for {
@@ -124,15 +124,15 @@ func confirmAfter(ctx context.Context, t *testing.T, run *load.Run, n int) {
 }
 
 // confirmUntil lets the load run until a moment.
-func confirmUntil(ctx context.Context, t *testing.T, run *load.Run, until time.Time) {
+func runUntil(ctx context.Context, t *testing.T, run *load.Run, until time.Time) {
 	t.Helper()
 	for time.Now().Before(until) {
-		confirmAfter(ctx, t, run, 10)
+		waitConfirmed(ctx, t, run, 10)
 	}
 }
 
 // seated waits until a node counts as a voter: its own status says so.
-func seated(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node) {
+func waitVoter(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -150,32 +150,32 @@ func seated(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node) {
 }
 
 // settle stops the producers, drains the queues and judges.
-func settle(ctx context.Context, t *testing.T, run *load.Run) {
+func drainAndCheck(ctx context.Context, t *testing.T, run *load.Run) {
 	t.Helper()
 	run.StopProducers()
 	if err := run.Drain(ctx); err != nil {
 		t.Error(err)
 	}
 	run.Stop()
-	for _, bad := range run.History.Check(true) {
-		t.Error(bad)
+	for _, violation := range run.History.Check(true) {
+		t.Error(violation)
 	}
 	sent, confirmed, received := run.History.Counts()
 	t.Logf("%d sent, %d confirmed, %d received", sent, confirmed, received)
 }
 
-func report(t *testing.T, what string, gaps []time.Duration) {
+func reportGaps(t *testing.T, label string, gaps []time.Duration) {
 	slices.Sort(gaps)
 	if len(gaps) > 0 {
 		t.Logf("%s: gap without a confirmed send: median %v, worst %v, %d rounds: %v",
-			what, gaps[len(gaps)/2].Round(time.Millisecond), gaps[len(gaps)-1].Round(time.Millisecond), len(gaps), fmt.Sprint(gaps))
+			label, gaps[len(gaps)/2].Round(time.Millisecond), gaps[len(gaps)-1].Round(time.Millisecond), len(gaps), fmt.Sprint(gaps))
 	}
 }
 
 // TestPauseMaster stops the master's process as a machine that hangs. Another
 // takes over; when the old one goes on, it neither confirms nor delivers.
 func TestPauseMaster(t *testing.T) {
-	drivers(t, func(t *testing.T, setup proc.Setup) {
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
 		c := proc.New(t, setup)
 		c.Start()
@@ -185,7 +185,7 @@ func TestPauseMaster(t *testing.T) {
 		defer run.Stop()
 		var gaps []time.Duration
 		for range rounds(3) {
-			confirmAfter(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 300)
 			master := c.Master(ctx) // on a busy machine not always who was promoted last
 			paused := time.Now()
 			marks := map[*proc.Node]int{}
@@ -195,8 +195,8 @@ func TestPauseMaster(t *testing.T) {
 			if err := master.Pause(); err != nil {
 				t.Fatal(err)
 			}
-			promoted(ctx, t, marks)
-			confirmAfter(ctx, t, run, 300)
+			waitPromoted(ctx, t, marks)
+			waitConfirmed(ctx, t, run, 300)
 			gaps = append(gaps, run.History.Gap(paused, time.Now()))
 			mark := master.Log.Mark()
 			if err := master.Resume(); err != nil {
@@ -204,13 +204,13 @@ func TestPauseMaster(t *testing.T) {
 			}
 			c.Attached(ctx, master, mark)
 		}
-		settle(ctx, t, run)
-		report(t, "SIGSTOP", gaps)
+		drainAndCheck(ctx, t, run)
+		reportGaps(t, "SIGSTOP", gaps)
 	})
 }
 
 // promoted waits until one of the nodes says that it became master.
-func promoted(ctx context.Context, t *testing.T, marks map[*proc.Node]int) *proc.Node {
+func waitPromoted(ctx context.Context, t *testing.T, marks map[*proc.Node]int) *proc.Node {
 	t.Helper()
 	found := make(chan *proc.Node, len(marks))
 	wctx, cancel := context.WithCancel(ctx)

@@ -18,7 +18,7 @@ type badNetwork struct {
 	do   func(net *hosts.Net, m, a, b int) (*hosts.Fault, error)
 	// keeps says that the master keeps a slave, so it must go on. Otherwise
 	// another may take over, once.
-	keeps bool
+	keepsQuorum bool
 }
 
 // TestBadNetworks lets the network fail in many ways, one after another, under
@@ -33,7 +33,7 @@ func TestBadNetworks(t *testing.T) {
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
 		Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
-	for _, bad := range []badNetwork{
+	for _, failure := range []badNetwork{
 		{"the master is the only one that sees both", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
 			return n.Middle(m, a, b)
 		}, true},
@@ -65,27 +65,27 @@ func TestBadNetworks(t *testing.T) {
 			return n.Degrade(m, hosts.Line{Rate: 200_000})
 		}, false},
 	} {
-		t.Run(strings.ReplaceAll(bad.name, " ", "-"), func(t *testing.T) { bad.test(ctx, t, net, c, run) })
+		t.Run(strings.ReplaceAll(failure.name, " ", "-"), func(t *testing.T) { failure.test(ctx, t, net, c, run) })
 	}
-	settle(ctx, t, run)
+	drainAndCheck(ctx, t, run)
 }
 
-func (bad badNetwork) test(ctx context.Context, t *testing.T, net *hosts.Net, c *proc.Cluster, run *load.Run) {
-	confirmAfter(ctx, t, run, 200)
+func (failure badNetwork) test(ctx context.Context, t *testing.T, net *hosts.Net, c *proc.Cluster, run *load.Run) {
+	waitConfirmed(ctx, t, run, 200)
 	fail := func(master *proc.Node) {
-		slaves := numbers(c, c.Others(master)...)
-		fault := must(bad.do(net, numbers(c, master)[0], slaves[0], slaves[1]))(t)
-		confirmUntil(ctx, t, run, time.Now().Add(3*time.Second)) // longer than all that waits in a node
+		slaves := hostIndexes(c, c.Others(master)...)
+		fault := must(failure.do(net, hostIndexes(c, master)[0], slaves[0], slaves[1]))(t)
+		runUntil(ctx, t, run, time.Now().Add(3*time.Second)) // longer than all that waits in a node
 		heal(t, fault)
-		seated(ctx, t, c, c.Master(ctx))
-		confirmAfter(ctx, t, run, 200)
+		waitVoter(ctx, t, c, c.Master(ctx))
+		waitConfirmed(ctx, t, run, 200)
 	}
-	if bad.keeps {
-		undisturbed(ctx, t, c, run, bad.name, fail)
+	if failure.keepsQuorum {
+		undisturbed(ctx, t, c, run, failure.name, fail)
 		return
 	}
 	for tries := 1; ; tries++ {
-		marks := mark(c.Nodes)
+		marks := logMarks(c.Nodes)
 		fail(c.Master(ctx))
 		n := promotions(marks)
 		if n <= 4 {

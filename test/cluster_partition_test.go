@@ -24,14 +24,14 @@ func TestCutMaster(t *testing.T) {
 	defer run.Stop()
 	var gaps []time.Duration
 	for range rounds(3) {
-		confirmAfter(ctx, t, run, 300)
+		waitConfirmed(ctx, t, run, 300)
 		master := c.Master(ctx) // on a busy machine not always who was promoted last
-		marks := mark(c.Others(master))
+		marks := logMarks(c.Others(master))
 		at := master.Log.Mark()
 		cut := time.Now()
-		fault := must(net.Partition(numbers(c, master), numbers(c, c.Others(master)...)))(t)
-		promoted(ctx, t, marks)
-		confirmAfter(ctx, t, run, 300)
+		fault := must(net.Partition(hostIndexes(c, master), hostIndexes(c, c.Others(master)...)))(t)
+		waitPromoted(ctx, t, marks)
+		waitConfirmed(ctx, t, run, 300)
 		gaps = append(gaps, run.History.Gap(cut, time.Now()))
 		if _, err := master.Log.Wait(ctx, at, "Master stopped"); err != nil {
 			t.Fatalf("the old master: %v", err)
@@ -40,8 +40,8 @@ func TestCutMaster(t *testing.T) {
 		heal(t, fault)
 		c.Attached(ctx, master, at)
 	}
-	settle(ctx, t, run)
-	report(t, "master cut off", gaps)
+	drainAndCheck(ctx, t, run)
+	reportGaps(t, "master cut off", gaps)
 }
 
 // TestCutSlave cuts one slave off: no confirmation may be missed, and it comes
@@ -55,20 +55,20 @@ func TestCutSlave(t *testing.T) {
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
 		Producers: 1, Consumers: 1, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 300)
 	undisturbed(ctx, t, c, run, "a slave that goes and comes", func(master *proc.Node) {
 		slave, mark := c.Others(master)[0], master.Log.Mark()
-		fault := must(net.Partition(numbers(c, slave), numbers(c, c.Others(slave)...)))(t)
+		fault := must(net.Partition(hostIndexes(c, slave), hostIndexes(c, c.Others(slave)...)))(t)
 		if _, err := master.Log.Wait(ctx, mark, "Slave has disconnected: "); err != nil {
 			t.Fatal(err)
 		}
-		confirmAfter(ctx, t, run, 1000)
+		waitConfirmed(ctx, t, run, 1000)
 		at := slave.Log.Mark()
 		heal(t, fault)
 		c.Attached(ctx, slave, at)
-		confirmAfter(ctx, t, run, 300)
+		waitConfirmed(ctx, t, run, 300)
 	})
-	settle(ctx, t, run)
+	drainAndCheck(ctx, t, run)
 }
 
 // TestSilentDeath kills the master while the network takes every farewell: its
@@ -83,23 +83,23 @@ func TestSilentDeath(t *testing.T) {
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
 		Producers: 1, Consumers: 1, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 300)
-	marks, at := mark(c.Others(master)), master.Log.Mark()
-	fault := must(net.HalfOpen(numbers(c, master)[0]))(t)
+	waitConfirmed(ctx, t, run, 300)
+	marks, at := logMarks(c.Others(master)), master.Log.Mark()
+	fault := must(net.HalfOpen(hostIndexes(c, master)[0]))(t)
 	killed := time.Now()
 	kill(t, master)
-	promoted(ctx, t, marks)
+	waitPromoted(ctx, t, marks)
 	c.Start(master)
 	c.Attached(ctx, master, at)
-	confirmAfter(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 300)
 	t.Logf("gap %v", run.History.Gap(killed, time.Now()))
 	heal(t, fault)
-	confirmAfter(ctx, t, run, 300)
-	settle(ctx, t, run)
+	waitConfirmed(ctx, t, run, 300)
+	drainAndCheck(ctx, t, run)
 }
 
 // numbers gives the hosts on which nodes run.
-func numbers(c *proc.Cluster, nodes ...*proc.Node) []int {
+func hostIndexes(c *proc.Cluster, nodes ...*proc.Node) []int {
 	var list []int
 	for _, n := range nodes {
 		list = append(list, slices.Index(c.Nodes, n))

@@ -35,7 +35,7 @@ func TestRecoveries(t *testing.T) {
 			if zookeeper {
 				setup.Zk = ensemble(t).Connect()
 			}
-			l := &losses{T: t, rng: rng, c: proc.New(t, setup), attic: t.TempDir()}
+			l := &diskLosses{T: t, rng: rng, c: proc.New(t, setup), lostDir: t.TempDir()}
 			l.c.Start()
 			for round := done; round < min(done+5, rounds); round++ {
 				l.round(timeout(t, 10*time.Minute), round)
@@ -45,22 +45,22 @@ func TestRecoveries(t *testing.T) {
 }
 
 // losses are what happens to the disks of one cluster.
-type losses struct {
+type diskLosses struct {
 	*testing.T
 	rng      *rand.Rand
 	c        *proc.Cluster
-	attic    string   // stores that were lost, by node and round
+	lostDir  string   // stores that were lost, by node and round
 	consumed []string // in the round before
 }
 
 // round goes on with the cluster that the one before left.
-func (l *losses) round(ctx context.Context, round int) {
+func (l *diskLosses) round(ctx context.Context, round int) {
 	name := fmt.Sprintf("r%d-", round)
 	nodes := slices.Clone(l.c.Nodes)
 	l.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	kept, lost := nodes[:(len(nodes)-1)/2], nodes[(len(nodes)-1)/2:]
 
-	confirmed, halt := sendOn(ctx, l.c, name)
+	confirmed, halt := sendContinuously(ctx, l.c, name)
 	count := func(n int) int {
 		for i := range n {
 			select {
@@ -90,18 +90,18 @@ func (l *losses) round(ctx context.Context, round int) {
 	}
 	sent += halt() + 1 // the last one has no answer
 	for _, n := range lost {
-		l.must(os.Rename(l.store(n), l.away(n, round)))
+		l.must(os.Rename(l.store(n), l.lostPath(n, round)))
 	}
 
-	announced := l.recover(ctx, kept)
-	best := kept[slices.IndexFunc(kept, func(n *proc.Node) bool { return l.store(n) == announced.Best })]
+	report := l.recover(ctx, kept)
+	best := kept[slices.IndexFunc(kept, func(n *proc.Node) bool { return l.store(n) == report.Best })]
 	for _, n := range kept {
 		if n != best {
-			l.must(os.Rename(l.store(n), l.away(n, round)))
+			l.must(os.Rename(l.store(n), l.lostPath(n, round)))
 		}
 	}
-	found := l.early(ctx, best, l.c.Others(best), round)
-	left := receiveAll(ctx, l.T, best, int(announced.Messages))
+	found := l.startRecovered(ctx, best, l.c.Others(best), round)
+	left := receiveAll(ctx, l.T, best, int(report.Messages))
 	for len(left) > 0 && slices.Contains(l.consumed, left[0]) {
 		left = left[1:] // that it was consumed may be lost as well
 	}
@@ -109,17 +109,17 @@ func (l *losses) round(ctx context.Context, round int) {
 	if len(left) < sure || len(left) > sent || !slices.Equal(left, numbered(name, 0, len(left))) {
 		l.Fatalf("what is left has gaps, or more than was sent: %v", short(left))
 	}
-	if announced.Complete {
+	if report.Complete {
 		l.Error("it was announced that nothing is lost")
 	}
 	l.consumed = append(left, "the last")
-	l.late(ctx, best, found, round)
-	whole(ctx, l.T, l.c)
+	l.joinOthers(ctx, best, found, round)
+	waitComplete(ctx, l.T, l.c)
 }
 
 // recover makes a new cluster out of the best of the stores that are left. The command is
 // killed again and again before it is complete.
-func (l *losses) recover(ctx context.Context, kept []*proc.Node) (a announcement) {
+func (l *diskLosses) recover(ctx context.Context, kept []*proc.Node) (a recoveryReport) {
 	args := []string{"cluster", "recover", "--json"}
 	for _, n := range kept {
 		args = append(args, n.Dir)
@@ -151,20 +151,20 @@ func (l *losses) recover(ctx context.Context, kept []*proc.Node) (a announcement
 
 // early starts the node that is to go on. One former member may be there already: then it serves
 // when that is gone. Others come when it serves. They take no part, and are returned.
-func (l *losses) early(ctx context.Context, best *proc.Node, others []*proc.Node, round int) (found []returned) {
-	back := func(n *proc.Node) returned {
-		l.must(os.Rename(l.away(n, round), l.store(n)))
+func (l *diskLosses) startRecovered(ctx context.Context, best *proc.Node, others []*proc.Node, round int) (found []restartedNode) {
+	back := func(n *proc.Node) restartedNode {
+		l.must(os.Rename(l.lostPath(n, round), l.store(n)))
 		return l.start(n)
 	}
 	if l.rng.IntN(3) == 0 {
 		first := back(others[0])
 		at := l.start(best).at
-		l.heard(ctx, returned{best, at}, "still run with stores of the former cluster")
+		l.waitLog(ctx, restartedNode{best, at}, "still run with stores of the former cluster")
 		l.must(first.Kill())
-		l.heard(ctx, returned{best, at}, "Clients are accepted")
+		l.waitLog(ctx, restartedNode{best, at}, "Clients are accepted")
 		found = append(found, l.start(others[0]))
 	} else {
-		l.heard(ctx, l.start(best), "Clients are accepted")
+		l.waitLog(ctx, l.start(best), "Clients are accepted")
 	}
 	for _, n := range others[len(found):] {
 		if l.rng.IntN(3) == 0 {
@@ -172,23 +172,23 @@ func (l *losses) early(ctx context.Context, best *proc.Node, others []*proc.Node
 		}
 	}
 	for _, n := range found {
-		l.heard(ctx, n, refusal(n.Node))
+		l.waitLog(ctx, n, refusal(n.Node))
 	}
 	return found
 }
 
 // late brings the other nodes into the cluster. Some have the store of an earlier round first.
-func (l *losses) late(ctx context.Context, best *proc.Node, found []returned, round int) {
+func (l *diskLosses) joinOthers(ctx context.Context, best *proc.Node, found []restartedNode, round int) {
 	for _, n := range found {
 		if line := n.Log.Find(n.at, "Clients are accepted"); line != "" {
 			l.Errorf("%s served what was given up: %s", n.Name, line)
 		}
 		l.must(n.Kill())
-		l.must(os.Rename(l.store(n.Node), l.away(n.Node, round)))
+		l.must(os.Rename(l.store(n.Node), l.lostPath(n.Node, round)))
 	}
 	for _, n := range l.c.Others(best) {
-		if old := l.away(n, l.rng.IntN(round+1)); l.rng.IntN(3) == 0 && os.Rename(old, l.store(n)) == nil {
-			l.heard(ctx, l.start(n), refusal(n))
+		if old := l.lostPath(n, l.rng.IntN(round+1)); l.rng.IntN(3) == 0 && os.Rename(old, l.store(n)) == nil {
+			l.waitLog(ctx, l.start(n), refusal(n))
 			l.must(n.Kill())
 			l.must(os.RemoveAll(l.store(n)))
 		}
@@ -197,13 +197,13 @@ func (l *losses) late(ctx context.Context, best *proc.Node, found []returned, ro
 }
 
 // A returned node was started at this place of its log.
-type returned struct {
+type restartedNode struct {
 	*proc.Node
 	at int
 }
 
-func (l *losses) start(n *proc.Node) returned {
-	r := returned{Node: n}
+func (l *diskLosses) start(n *proc.Node) restartedNode {
+	r := restartedNode{Node: n}
 	if n.Log != nil {
 		r.at = n.Log.Mark()
 	}
@@ -211,7 +211,7 @@ func (l *losses) start(n *proc.Node) returned {
 	return r
 }
 
-func (l *losses) heard(ctx context.Context, n returned, text string) {
+func (l *diskLosses) waitLog(ctx context.Context, n restartedNode, text string) {
 	l.Helper()
 	if _, err := n.Log.Wait(ctx, n.at, text); err != nil {
 		l.Fatalf("%s: %v", n.Name, err)
@@ -221,13 +221,13 @@ func (l *losses) heard(ctx context.Context, n returned, text string) {
 // refusal is what the log of a node says that came back with a store of a former cluster.
 func refusal(n *proc.Node) string { return "move the store directory of " + n.Link + " away" }
 
-func (l *losses) store(n *proc.Node) string { return filepath.Join(n.Dir, "leveldb") }
+func (l *diskLosses) store(n *proc.Node) string { return filepath.Join(n.Dir, "leveldb") }
 
-func (l *losses) away(n *proc.Node, round int) string {
-	return filepath.Join(l.attic, fmt.Sprintf("%s-%d", n.Name, round))
+func (l *diskLosses) lostPath(n *proc.Node, round int) string {
+	return filepath.Join(l.lostDir, fmt.Sprintf("%s-%d", n.Name, round))
 }
 
-func (l *losses) must(err error) {
+func (l *diskLosses) must(err error) {
 	l.Helper()
 	if err != nil {
 		l.Fatal(err)
@@ -236,13 +236,13 @@ func (l *losses) must(err error) {
 
 // sendOn sends messages one after the other to whoever is the master, each until it is confirmed,
 // and tells of each. halt ends it, and returns how many were confirmed and not asked for.
-func sendOn(ctx context.Context, c *proc.Cluster, name string) (confirmed <-chan struct{}, halt func() int) {
+func sendContinuously(ctx context.Context, c *proc.Cluster, name string) (confirmed <-chan struct{}, halt func() int) {
 	ctx, cancel := context.WithCancel(ctx)
-	told := make(chan struct{}, 1<<20)
+	reported := make(chan struct{}, 1<<20)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		bodies := numbered(name, 0, cap(told))
+		bodies := numbered(name, 0, cap(reported))
 		for turn := 0; ctx.Err() == nil; turn++ {
 			client, err := wire.DialClient(c.Nodes[turn%len(c.Nodes)].Stomp)
 			if err != nil {
@@ -252,11 +252,11 @@ func sendOn(ctx context.Context, c *proc.Cluster, name string) (confirmed <-chan
 			for err == nil {
 				if err = client.Do(ctx, "SEND", []byte(bodies[0]), "destination", "/queue/recover", "persistent", "true"); err == nil {
 					bodies = bodies[1:]
-					told <- struct{}{}
+					reported <- struct{}{}
 				}
 			}
 			client.Close()
 		}
 	}()
-	return told, func() int { cancel(); <-done; return len(told) }
+	return reported, func() int { cancel(); <-done; return len(reported) }
 }

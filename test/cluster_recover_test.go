@@ -26,25 +26,25 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	c.Master(ctx)
 	stop(ctx, t, found) // both others are needed now, so the disk that will be left has everything
 	large := sendLarge(ctx, t, c)
-	sent := confirm(ctx, t, c, 0, 100)
+	sent := sendConfirmed(ctx, t, c, 0, 100)
 	at := found.Log.Mark()
 	c.Start(found)
 	c.Attached(ctx, found, at)
 	stop(ctx, t, kept)
-	confirm(ctx, t, c, 100, 150)
+	sendConfirmed(ctx, t, c, 100, 150)
 	for _, n := range []*proc.Node{found, lost} {
 		if err := n.Kill(); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	announced := recoverStore(ctx, t, kept.Dir)
-	if announced.Complete || len(announced.Missing) != 2 {
-		t.Errorf("announced: %+v", announced)
+	report := recoverStore(ctx, t, kept.Dir)
+	if report.Complete || len(report.Missing) != 2 {
+		t.Errorf("announced: %+v", report)
 	}
-	serves(ctx, t, kept, func() { c.Start(kept) })
-	s := &stage{T: t, addr: kept.Stomp}
-	s.same("what is left", receiveAll(ctx, t, kept, int(announced.Messages)-large), sent)
+	wantMasterAfter(ctx, t, kept, func() { c.Start(kept) })
+	s := &fixture{T: t, addr: kept.Stomp}
+	s.equal("what is left", receiveAll(ctx, t, kept, int(report.Messages)-large), sent)
 
 	at = found.Log.Mark()
 	c.Start(found)
@@ -65,14 +65,14 @@ func TestReplaceOneOfTwo(t *testing.T) {
 	c := proc.New(t, proc.Setup{Nodes: 2})
 	kept, lost := c.Nodes[0], c.Nodes[1]
 	c.Start()
-	sent := confirm(ctx, t, c, 0, 100)
+	sent := sendConfirmed(ctx, t, c, 0, 100)
 	if err := lost.Kill(); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.RemoveAll(lost.Dir); err != nil {
 		t.Fatal(err)
 	}
-	serves(ctx, t, kept, func() {
+	wantMasterAfter(ctx, t, kept, func() {
 		for { // until the node has noticed
 			out, err := quorate(ctx, "cluster", "replace", lost.Link, "--data", kept.Dir, "--yes")
 			if err == nil {
@@ -83,15 +83,15 @@ func TestReplaceOneOfTwo(t *testing.T) {
 			}
 		}
 	})
-	s := &stage{T: t, addr: kept.Stomp}
-	s.same("what is left", receiveAll(ctx, t, kept, len(sent)), sent)
+	s := &fixture{T: t, addr: kept.Stomp}
+	s.equal("what is left", receiveAll(ctx, t, kept, len(sent)), sent)
 	at := lost.Log.Mark()
 	c.Start(lost)
 	c.Attached(ctx, lost, at)
 }
 
 // serves does something, and waits until a node is the master after it.
-func serves(ctx context.Context, t *testing.T, n *proc.Node, after func()) {
+func wantMasterAfter(ctx context.Context, t *testing.T, n *proc.Node, after func()) {
 	t.Helper()
 	at := n.Log.Mark()
 	after()
@@ -108,14 +108,14 @@ func stop(ctx context.Context, t *testing.T, n *proc.Node) {
 }
 
 // An announcement is what cluster recover tells as JSON.
-type announcement struct {
+type recoveryReport struct {
 	Best     string
 	Messages uint64
 	Complete bool
 	Missing  []string
 }
 
-func recoverStore(ctx context.Context, t *testing.T, dir string) (a announcement) {
+func recoverStore(ctx context.Context, t *testing.T, dir string) (a recoveryReport) {
 	t.Helper()
 	bin, err := proc.Binary()
 	if err != nil {
@@ -150,7 +150,7 @@ func sendLarge(ctx context.Context, t *testing.T, c *proc.Cluster) int {
 
 // confirm sends messages, each until it is confirmed, and returns their bodies. A machine can be
 // so busy that the master changes: then one may be there twice.
-func confirm(ctx context.Context, t *testing.T, c *proc.Cluster, from, until int) []string {
+func sendConfirmed(ctx context.Context, t *testing.T, c *proc.Cluster, from, until int) []string {
 	t.Helper()
 	bodies := numbered("m", from, until)
 	for left := bodies; len(left) > 0; {

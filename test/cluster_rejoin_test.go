@@ -13,7 +13,7 @@ import (
 // new member, is fed by a snapshot with progress, and counts again: after that
 // the cluster survives the loss of another node.
 func TestDeletedDirectory(t *testing.T) {
-	drivers(t, func(t *testing.T, setup proc.Setup) {
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
 		c := proc.New(t, setup)
 		c.Start()
@@ -21,7 +21,7 @@ func TestDeletedDirectory(t *testing.T) {
 		run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
 			Producers: 2, Consumers: 1, Window: 50, Size: 1024, Prefetch: 20}) // b is a backlog
 		defer run.Stop()
-		confirmAfter(ctx, t, run, 3000)
+		waitConfirmed(ctx, t, run, 3000)
 		slaves := c.Others(master)
 		if err := slaves[0].Kill(); err != nil {
 			t.Fatal(err)
@@ -42,12 +42,12 @@ func TestDeletedDirectory(t *testing.T) {
 		if err := slaves[1].Kill(); err != nil {
 			t.Fatal(err)
 		}
-		confirmAfter(ctx, t, run, 500) // the newcomer counts
+		waitConfirmed(ctx, t, run, 500) // the newcomer counts
 		c.Start(slaves[1])
 		run.StopProducers()
 		drain := load.Consume(ctx, run.History, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/b"}, Consumers: 1, Prefetch: 100, Name: "late"})
 		defer drain.Stop()
-		settle(ctx, t, run)
+		drainAndCheck(ctx, t, run)
 	})
 }
 
@@ -62,17 +62,17 @@ func TestTransfer(t *testing.T) {
 	defer run.Stop()
 	var gaps []time.Duration
 	for range rounds(5) {
-		confirmAfter(ctx, t, run, 300)
-		marks := mark(c.Others(master))
+		waitConfirmed(ctx, t, run, 300)
+		marks := logMarks(c.Others(master))
 		from := time.Now()
 		if out, err := quorate(ctx, "cluster", "transfer", "--data", master.Dir); err != nil {
 			t.Fatalf("cluster transfer: %v\n%s", err, out)
 		}
-		next := promoted(ctx, t, marks)
-		confirmAfter(ctx, t, run, 300)
+		next := waitPromoted(ctx, t, marks)
+		waitConfirmed(ctx, t, run, 300)
 		gaps = append(gaps, run.History.Gap(from, time.Now()))
 		master = next
 	}
-	settle(ctx, t, run)
-	report(t, "cluster transfer", gaps)
+	drainAndCheck(ctx, t, run)
+	reportGaps(t, "cluster transfer", gaps)
 }

@@ -41,10 +41,10 @@ func TestTraffic(t *testing.T) {
 	c.Start()
 	s := load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), Rate: rate, Seed: seed.Of(t), Kinds: kinds, Depths: c.Depths})
 	defer s.Stop()
-	judge := func() {
+	check := func() {
 		begun := time.Now()
-		for _, bad := range s.Judge(timeout(t, 2*time.Minute)) {
-			t.Error(bad)
+		for _, violation := range s.Judge(timeout(t, 2*time.Minute)) {
+			t.Error(violation)
 		}
 		t.Logf("judged in %v", time.Since(begun).Round(time.Millisecond))
 	}
@@ -64,10 +64,10 @@ func TestTraffic(t *testing.T) {
 		c.Start(master)
 		c.Attached(ctx, master, mark)
 		if round%10 == 0 {
-			judge()
+			check()
 		}
 	}
-	judge()
+	check()
 	for _, k := range s.Kinds() {
 		t.Logf("%-12s %6d sent %6d confirmed %6d received %5d dead letters", k.Kind, k.Sent, k.Confirmed, k.Received, k.Dead)
 	}
@@ -75,7 +75,7 @@ func TestTraffic(t *testing.T) {
 
 // TestJudgeConvicts purges queues under the traffic's hands: the judge must miss
 // what was in them.
-func TestJudgeConvicts(t *testing.T) {
+func TestCheckerDetectsLoss(t *testing.T) {
 	ctx := timeout(t, 3*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 1})
 	c.Start()
@@ -90,9 +90,9 @@ func TestJudgeConvicts(t *testing.T) {
 				t.Fatalf("%v: %s", err, out)
 			}
 		}
-		bad := strings.Join(s.Judge(ctx), "\n")
-		if told := strings.Contains(bad, "depth: queue://lab.kept.1") && strings.Contains(bad, "kept: lost: kept.p0:"); told != purged || !purged && bad != "" {
-			t.Errorf("purged %v, and the judge says: %s", purged, bad)
+		violations := strings.Join(s.Judge(ctx), "\n")
+		if reported := strings.Contains(violations, "depth: queue://lab.kept.1") && strings.Contains(violations, "kept: lost: kept.p0:"); reported != purged || !purged && violations != "" {
+			t.Errorf("purged %v, and the judge says: %s", purged, violations)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // away is how long ZooKeeper is gone: longer than every session; a minute where
 // somebody wants figures.
-func away() time.Duration {
+func zookeeperOutage() time.Duration {
 	if rounds(0) > 10 {
 		return time.Minute
 	}
@@ -32,17 +32,17 @@ func TestZooKeeperAway(t *testing.T) {
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
 		Producers: 2, Consumers: 2, Window: 10, Size: 256, Prefetch: 50})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 300)
 	master := undisturbed(ctx, t, c, run, "without ZooKeeper", func(*proc.Node) {
 		zk.StartAll() // if this is not the first time
 		zk.StopAll()
-		confirmUntil(ctx, t, run, time.Now().Add(away()))
+		runUntil(ctx, t, run, time.Now().Add(zookeeperOutage()))
 	})
-	marks := mark(c.Others(master))
+	marks := logMarks(c.Others(master))
 	from := time.Now()
 	kill(t, master)
-	promoted(ctx, t, marks)
-	confirmAfter(ctx, t, run, 300)
+	waitPromoted(ctx, t, marks)
+	waitConfirmed(ctx, t, run, 300)
 	t.Logf("the master killed without ZooKeeper: gap %v", run.History.Gap(from, time.Now()))
 	at := master.Log.Mark()
 	c.Start(master) // it knows the others by what it remembers
@@ -50,9 +50,9 @@ func TestZooKeeperAway(t *testing.T) {
 	undisturbed(ctx, t, c, run, "the return of ZooKeeper", func(*proc.Node) {
 		zk.StopAll() // if this is not the first time
 		zk.StartAll()
-		confirmUntil(ctx, t, run, time.Now().Add(6*time.Second))
+		runUntil(ctx, t, run, time.Now().Add(6*time.Second))
 	})
-	settle(ctx, t, run)
+	drainAndCheck(ctx, t, run)
 }
 
 // TestCutFromZooKeeper cuts first the master and then both slaves off from
@@ -68,29 +68,29 @@ func TestCutFromZooKeeper(t *testing.T) {
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
 		Producers: 1, Consumers: 1, Window: 10, Size: 256, Prefetch: 50})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 300)
 	for who, slaves := range map[string]bool{"the master": false, "the slaves": true} {
 		undisturbed(ctx, t, c, run, who+" without ZooKeeper", func(master *proc.Node) {
 			nodes := []*proc.Node{master}
 			if slaves {
 				nodes = c.Others(master)
 			}
-			fault := must(net.Partition(numbers(c, nodes...), []int{3, 4, 5}))(t)
-			confirmUntil(ctx, t, run, time.Now().Add(away()/2))
+			fault := must(net.Partition(hostIndexes(c, nodes...), []int{3, 4, 5}))(t)
+			runUntil(ctx, t, run, time.Now().Add(zookeeperOutage()/2))
 			heal(t, fault)
-			confirmUntil(ctx, t, run, time.Now().Add(3*time.Second))
+			runUntil(ctx, t, run, time.Now().Add(3*time.Second))
 		})
 	}
 	undisturbed(ctx, t, c, run, "the end of the master's session", func(master *proc.Node) {
 		for ended := 0; ended == 0; { // it may have none at this moment, or be moving to another server
 			var err error
-			if ended, err = zk.Expire(net.Hosts[numbers(c, master)[0]].IP); ctx.Err() != nil {
+			if ended, err = zk.Expire(net.Hosts[hostIndexes(c, master)[0]].IP); ctx.Err() != nil {
 				t.Fatalf("no session of the master ends: %v", err)
 			}
 		}
-		confirmUntil(ctx, t, run, time.Now().Add(4*time.Second))
+		runUntil(ctx, t, run, time.Now().Add(4*time.Second))
 	})
-	settle(ctx, t, run)
+	drainAndCheck(ctx, t, run)
 }
 
 // TestReplaceEveryNode deletes the directory of every node in turn, each time
@@ -103,7 +103,7 @@ func TestReplaceEveryNode(t *testing.T) {
 	c.Master(ctx)
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/kept"}, Producers: 1, Window: 20, Size: 512})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 500)
+	waitConfirmed(ctx, t, run, 500)
 	for _, n := range c.Nodes {
 		at := n.Log.Mark()
 		kill(t, n)
@@ -112,11 +112,11 @@ func TestReplaceEveryNode(t *testing.T) {
 		}
 		c.Start(n)
 		c.Attached(ctx, n, at)
-		seated(ctx, t, c, n)
-		confirmAfter(ctx, t, run, 100)
+		waitVoter(ctx, t, c, n)
+		waitConfirmed(ctx, t, run, 100)
 	}
 	run.StopProducers()
 	late := load.Consume(ctx, run.History, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/kept"}, Consumers: 1, Prefetch: 100, Name: "late"})
 	defer late.Stop()
-	settle(ctx, t, run)
+	drainAndCheck(ctx, t, run)
 }

@@ -15,7 +15,7 @@ type daemon struct {
 }
 
 // background starts a program whose words go to a file. The end of the file is logged if the test fails.
-func background(t *testing.T, cmd *exec.Cmd, log string) *daemon {
+func startDaemon(t *testing.T, cmd *exec.Cmd, log string) *daemon {
 	t.Helper()
 	out, err := os.OpenFile(log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -40,7 +40,7 @@ func background(t *testing.T, cmd *exec.Cmd, log string) *daemon {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		d.end(syscall.SIGKILL)
+		d.stop(syscall.SIGKILL)
 		const most = 3000
 		if text, err := os.ReadFile(log); err == nil && t.Failed() {
 			t.Logf("%s says last\n%s", cmd.Path, text[max(len(text)-most, 0):])
@@ -50,7 +50,7 @@ func background(t *testing.T, cmd *exec.Cmd, log string) *daemon {
 }
 
 // end signals the program, and waits for its end.
-func (d *daemon) end(s syscall.Signal) {
+func (d *daemon) stop(s syscall.Signal) {
 	_ = d.cmd.Process.Signal(s) // it may have ended
 	<-d.exited
 }

@@ -12,29 +12,29 @@ import (
 )
 
 // A keyJudge follows what a program of test/clients says of its messages.
-type keyJudge struct {
+type keyChecker struct {
 	*program
 	event string // that counts: "confirmed" or "received"
 	done  bool
 
-	keys            []string // in the order in which they came first
-	seen            map[string]bool
-	again, unmarked int // that came more than once, and those without the mark
-	last            time.Time
-	gap             time.Duration // the longest time between two
+	keys                  []string // in the order in which they came first
+	seen                  map[string]bool
+	duplicates, unflagged int // that came more than once, and those without the mark
+	last                  time.Time
+	gap                   time.Duration // the longest time between two
 }
 
 // drive starts a program, and follows what it says of an event.
-func drive(ctx context.Context, t *testing.T, event string, argv ...string) *keyJudge {
+func startKeyChecker(ctx context.Context, t *testing.T, event string, argv ...string) *keyChecker {
 	t.Helper()
-	j := &keyJudge{event: event, seen: map[string]bool{}}
+	j := &keyChecker{event: event, seen: map[string]bool{}}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stderr = os.Stderr
-	j.program = start(t, cmd, func(line string) { j.see(t, line) })
+	j.program = startProgram(t, cmd, func(line string) { j.record(t, line) })
 	return j
 }
 
-func (j *keyJudge) see(t *testing.T, line string) {
+func (j *keyChecker) record(t *testing.T, line string) {
 	var e event
 	if err := json.Unmarshal([]byte(line), &e); err != nil {
 		t.Errorf("the client prints %q: %v", line, err)
@@ -46,8 +46,8 @@ func (j *keyJudge) see(t *testing.T, line string) {
 		j.done = true
 	case e.Event != j.event:
 	case j.seen[e.Key]:
-		if j.again++; !e.Redelivered {
-			j.unmarked++
+		if j.duplicates++; !e.Redelivered {
+			j.unflagged++
 		}
 	default:
 		now := time.Now()
@@ -59,10 +59,10 @@ func (j *keyJudge) see(t *testing.T, line string) {
 }
 
 // killMasters kills a master each time that the client has got so many messages further.
-func (j *keyJudge) killMasters(ctx context.Context, t *testing.T, c *proc.Cluster, kills, apart int) {
+func (j *keyChecker) killMasters(ctx context.Context, t *testing.T, c *proc.Cluster, kills, interval int) {
 	t.Helper()
 	for i := range kills {
-		j.until(ctx, "the next kill", func() bool { return len(j.keys) >= (i+1)*apart })
+		j.until(ctx, "the next kill", func() bool { return len(j.keys) >= (i+1)*interval })
 		master := c.Master(ctx)
 		kill(t, master)
 		c.Master(ctx) // another one
@@ -71,15 +71,15 @@ func (j *keyJudge) killMasters(ctx context.Context, t *testing.T, c *proc.Cluste
 }
 
 // finish waits until the client has done all.
-func (j *keyJudge) finish(ctx context.Context) {
+func (j *keyChecker) finish(ctx context.Context) {
 	j.t.Helper()
 	j.until(ctx, "its end", func() bool { return j.done })
 }
 
 // allCame demands that what was sent has come, in order.
-func allCame(t *testing.T, sent, received *keyJudge) {
+func wantAllReceived(t *testing.T, sent, received *keyChecker) {
 	t.Helper()
-	t.Logf("%d messages confirmed, %d received, %d of them again; the longest time without a confirmation was %v", len(sent.keys), len(received.keys), received.again, sent.gap)
+	t.Logf("%d messages confirmed, %d received, %d of them again; the longest time without a confirmation was %v", len(sent.keys), len(received.keys), received.duplicates, sent.gap)
 	for i, key := range sent.keys {
 		if i == len(received.keys) {
 			t.Errorf("%s was confirmed and not received", key)

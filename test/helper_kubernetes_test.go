@@ -62,7 +62,7 @@ func (k *kubernetes) write(name, text string) {
 // daemon runs a program until the test ends.
 func (k *kubernetes) daemon(ctx context.Context, name string, args ...string) {
 	k.t.Helper()
-	background(k.t, exec.CommandContext(ctx, filepath.Join(k.tools, name), args...), filepath.Join(k.dir, name+".log"))
+	startDaemon(k.t, exec.CommandContext(ctx, filepath.Join(k.tools, name), args...), filepath.Join(k.dir, name+".log"))
 }
 
 // try runs kubectl, helm or another program against the API server.
@@ -73,11 +73,11 @@ func (k *kubernetes) try(name string, args ...string) ([]byte, error) {
 	}
 	cmd := exec.Command(path, args...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(k.dir, "config"), "HOME="+k.dir)
-	var complaints bytes.Buffer
-	cmd.Stderr = &complaints
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		err = fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, complaints.String())
+		err = fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, stderr.String())
 	}
 	return out, err
 }
@@ -99,19 +99,19 @@ func (k *kubernetes) get(into any, args ...string) {
 	}
 }
 
-func (k *kubernetes) until(ctx context.Context, what string, holds func() (bool, string)) {
+func (k *kubernetes) until(ctx context.Context, label string, cond func() (bool, string)) {
 	k.t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		held, text := holds()
+		held, text := cond()
 		if held {
 			return
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			k.t.Fatalf("%s: %s", what, text)
+			k.t.Fatalf("%s: %s", label, text)
 		}
 	}
 }

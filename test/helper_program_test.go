@@ -12,19 +12,19 @@ import (
 // A program is a client that tells line by line what happens to it. A line that it gets makes it
 // go on.
 type program struct {
-	t     *testing.T
-	cmd   *exec.Cmd
-	in    io.WriteCloser
-	heard func(line string)
-	ended chan struct{}
-	err   error // how it ended; set before ended is closed
+	t      *testing.T
+	cmd    *exec.Cmd
+	in     io.WriteCloser
+	onLine func(line string)
+	ended  chan struct{}
+	err    error // how it ended; set before ended is closed
 
 	mu      sync.Mutex    // held while heard runs, and while a condition of until does
 	changed chan struct{} // closed with the next line
 }
 
 // begin starts a process, and returns what it reads and what it writes.
-func begin(t *testing.T, cmd *exec.Cmd) (in io.WriteCloser, out io.Reader) {
+func startPiped(t *testing.T, cmd *exec.Cmd) (in io.WriteCloser, out io.Reader) {
 	t.Helper()
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -41,11 +41,11 @@ func begin(t *testing.T, cmd *exec.Cmd) (in io.WriteCloser, out io.Reader) {
 }
 
 // start starts a program. It hands each line to heard, one at a time.
-func start(t *testing.T, cmd *exec.Cmd, heard func(line string)) *program {
+func startProgram(t *testing.T, cmd *exec.Cmd, onLine func(line string)) *program {
 	t.Helper()
-	p := &program{t: t, cmd: cmd, heard: heard, ended: make(chan struct{}), changed: make(chan struct{})}
+	p := &program{t: t, cmd: cmd, onLine: onLine, ended: make(chan struct{}), changed: make(chan struct{})}
 	var out io.Reader
-	p.in, out = begin(t, cmd)
+	p.in, out = startPiped(t, cmd)
 	go func() {
 		p.read(out)
 		p.err = cmd.Wait()
@@ -58,7 +58,7 @@ func start(t *testing.T, cmd *exec.Cmd, heard func(line string)) *program {
 func (p *program) read(out io.Reader) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		p.mu.Lock()
-		p.heard(lines.Text())
+		p.onLine(lines.Text())
 		close(p.changed)
 		p.changed = make(chan struct{})
 		p.mu.Unlock()
@@ -66,28 +66,28 @@ func (p *program) read(out io.Reader) {
 }
 
 // look looks at what was heard, while nothing more is.
-func (p *program) look(at func()) {
+func (p *program) locked(at func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at()
 }
 
 // until waits until a condition holds, which every line may change.
-func (p *program) until(ctx context.Context, what string, holds func() bool) {
+func (p *program) until(ctx context.Context, label string, cond func() bool) {
 	p.t.Helper()
 	for {
 		var held bool
 		var changed chan struct{}
-		p.look(func() { held, changed = holds(), p.changed })
+		p.locked(func() { held, changed = cond(), p.changed })
 		if held {
 			return
 		}
 		select {
 		case <-changed:
 		case <-p.ended:
-			p.t.Fatalf("the client ended before %s: %v", what, p.err)
+			p.t.Fatalf("the client ended before %s: %v", label, p.err)
 		case <-ctx.Done():
-			p.t.Fatalf("the client did not come to %s: %v", what, ctx.Err())
+			p.t.Fatalf("the client did not come to %s: %v", label, ctx.Err())
 		}
 	}
 }

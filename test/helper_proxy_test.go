@@ -8,19 +8,19 @@ import (
 )
 
 // A cable passes connections on to an address, until it is cut.
-type cable struct {
+type tcpProxy struct {
 	address string
 	mu      sync.Mutex
-	ends    []net.Conn
+	conns   []net.Conn
 }
 
-func newCable(t *testing.T, to string) *cable {
+func newTCPProxy(t *testing.T, to string) *tcpProxy {
 	t.Helper()
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &cable{address: port.Addr().String()}
+	w := &tcpProxy{address: port.Addr().String()}
 	var work sync.WaitGroup
 	work.Go(func() {
 		for {
@@ -34,10 +34,10 @@ func newCable(t *testing.T, to string) *cable {
 				continue
 			}
 			w.mu.Lock()
-			w.ends = append(w.ends, here, there)
+			w.conns = append(w.conns, here, there)
 			w.mu.Unlock()
-			work.Go(func() { pass(here, there) })
-			work.Go(func() { pass(there, here) })
+			work.Go(func() { forward(here, there) })
+			work.Go(func() { forward(there, here) })
 		}
 	})
 	t.Cleanup(func() {
@@ -48,18 +48,18 @@ func newCable(t *testing.T, to string) *cable {
 	return w
 }
 
-func pass(to, from net.Conn) {
+func forward(to, from net.Conn) {
 	_, _ = io.Copy(to, from) // an end of the cable breaks the other one
 	to.Close()
 	from.Close()
 }
 
 // cut breaks all connections. New ones may follow.
-func (w *cable) cut() {
+func (w *tcpProxy) cut() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, c := range w.ends {
+	for _, c := range w.conns {
 		c.Close()
 	}
-	w.ends = nil
+	w.conns = nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // patient are the options of clients that give a busy machine time.
-var patient = quorateclient.Options{Login: "app", Passcode: "secret", DialTimeout: 30 * time.Second, HeartBeat: [2]time.Duration{10 * time.Second, 10 * time.Second}}
+var patientOptions = quorateclient.Options{Login: "app", Passcode: "secret", DialTimeout: 30 * time.Second, HeartBeat: [2]time.Duration{10 * time.Second, 10 * time.Second}}
 
 // quorate runs a command of the binary and gives what it printed.
 func quorate(ctx context.Context, args ...string) (string, error) {

@@ -16,7 +16,7 @@ var adminRules = []rule{
 }
 
 // admin runs a command of the binary against the cluster, as an operator does.
-func (s *stage) admin(args ...string) string {
+func (s *fixture) admin(args ...string) string {
 	s.Helper()
 	for _, n := range s.c.Nodes {
 		if n.Running() {
@@ -31,39 +31,39 @@ func (s *stage) admin(args ...string) string {
 }
 
 // paused pauses a queue, lets the master die, and resumes it.
-func paused(s *stage) func(*stage) {
+func paused(s *fixture) func(*fixture) {
 	const queue = "/queue/admin.pause"
 	c := s.connect()
 	sub := c.subscribe(queue)
 	c.send(queue, "before")
-	s.same("before", sub.take(1), []string{"before"})
+	s.equal("before", sub.take(1), []string{"before"})
 	s.admin("queue", "pause", "admin.pause")
 	c.fill(queue, numbered("m", 0, 10), nil)
-	s.same("what waits", c.browse(queue), numbered("m", 0, 10))
-	sub.quiet()
+	s.equal("what waits", c.browse(queue), numbered("m", 0, 10))
+	sub.wantNoMessages()
 	sub.unsubscribe()
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		sub := c.subscribe(queue)
 		c.send(queue, "m10")
-		s.same("what waits", c.browse(queue), numbered("m", 0, 11))
-		sub.quiet()
+		s.equal("what waits", c.browse(queue), numbered("m", 0, 11))
+		sub.wantNoMessages()
 		s.admin("queue", "resume", "admin.pause")
-		s.same("resumed", sub.take(11), numbered("m", 0, 11))
+		s.equal("resumed", sub.take(11), numbered("m", 0, 11))
 	}
 }
 
 // purged purges a long queue under a selector that finds nothing in it.
-func purged(s *stage) func(*stage) {
+func purged(s *fixture) func(*fixture) {
 	const queue = "/queue/admin.purge"
-	round := func(s *stage, prefix string) {
+	round := func(s *fixture, prefix string) {
 		c := s.connect()
 		c.fill(queue, numbered(prefix, 0, 5000), nil)
 		needle := c.subscribe(queue, "selector", "kind = 'needle'")
 		held := c.subscribe(queue, "activemq.prefetchSize", "1").next()
 		s.admin("queue", "purge", "admin.purge")
 		c.send(queue, prefix+" needle", "kind", "needle")
-		s.same("sent behind the purge", needle.take(1), []string{prefix + " needle"})
+		s.equal("sent behind the purge", needle.take(1), []string{prefix + " needle"})
 		for _, b := range c.browse(queue) {
 			if b != string(held.Body) {
 				s.Fatalf("%s is there after the purge", b)
@@ -72,7 +72,7 @@ func purged(s *stage) func(*stage) {
 		c.do("DISCONNECT", "")
 	}
 	round(s, "a")
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		for _, b := range c.browse(queue) {
 			if b != "a0" {
@@ -83,7 +83,7 @@ func purged(s *stage) func(*stage) {
 	}
 }
 
-func retried(s *stage) func(*stage) {
+func retried(s *fixture) func(*fixture) {
 	const queue, dead = "/queue/admin.retry", "/queue/DLQ.admin.retry"
 	c := s.connect()
 	c.fill(queue, numbered("m", 0, 5), nil)
@@ -92,12 +92,12 @@ func retried(s *stage) func(*stage) {
 		sub.nack(f)
 	}
 	sub.unsubscribe()
-	c.settles(dead, numbered("m", 0, 5))
-	return func(s *stage) {
+	c.waitContents(dead, numbered("m", 0, 5))
+	return func(s *fixture) {
 		s.admin("queue", "retry", "DLQ.admin.retry")
-		s.ledger.again(queue)
+		s.checker.forget(queue)
 		c := s.connect()
-		c.settles(dead, nil)
+		c.waitContents(dead, nil)
 		sub := c.subscribe(queue)
 		for i, f := range sub.peek(5) {
 			if string(f.Body) != fmt.Sprint("m", i) || f.Headers["dlqDeliveryFailureCause"] != "" || f.Headers["destination"] != queue {
@@ -108,9 +108,9 @@ func retried(s *stage) func(*stage) {
 	}
 }
 
-func droppedGroup(s *stage) func(*stage) {
+func droppedGroup(s *fixture) func(*fixture) {
 	const queue = "/queue/admin.groups"
-	round := func(s *stage, from int) {
+	round := func(s *fixture, from int) {
 		c := s.connect()
 		subs := []*sub{c.subscribe(queue), c.subscribe(queue)}
 		send := func(k int) {
@@ -128,19 +128,19 @@ func droppedGroup(s *stage) func(*stage) {
 		g.take(1, subs...)
 	}
 	round(s, 0)
-	return func(s *stage) { round(s, 2) }
+	return func(s *fixture) { round(s, 2) }
 }
 
 // collected looks at which queues are there.
-func collected(s *stage) func(*stage) {
+func collected(s *fixture) func(*fixture) {
 	const used, unused = "/queue/inactive.used", "/queue/inactive.unused"
 	c := s.connect()
 	c.send(used, "stays")
 	sub := c.subscribe(unused)
 	c.send(unused, "goes")
-	s.same("taken", sub.take(1), []string{"goes"})
+	s.equal("taken", sub.take(1), []string{"goes"})
 	sub.unsubscribe()
-	return func(s *stage) {
+	return func(s *fixture) {
 		for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 			out := s.admin("queue", "list", "inactive.>")
 			if !strings.Contains(out, "inactive.used") {
@@ -153,6 +153,6 @@ func collected(s *stage) func(*stage) {
 				s.Fatalf("an unused queue is still there:\n%s", out)
 			}
 		}
-		s.same("used", s.connect().subscribe(used).take(1), []string{"stays"})
+		s.equal("used", s.connect().subscribe(used).take(1), []string{"stays"})
 	}
 }

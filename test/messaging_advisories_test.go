@@ -18,7 +18,7 @@ var advisoryRules = []rule{
 }
 
 // told gives the next advisory, which must have these headers.
-func (b *sub) told(headers ...string) *wire.Frame {
+func (b *sub) wantAdvisory(headers ...string) *wire.Frame {
 	b.c.s.Helper()
 	f := b.next()
 	for i := 0; i+1 < len(headers); i += 2 {
@@ -29,42 +29,42 @@ func (b *sub) told(headers ...string) *wire.Frame {
 	return f
 }
 
-func adviseConsumers(s *stage) func(*stage) {
-	round := func(s *stage) {
+func adviseConsumers(s *fixture) func(*fixture) {
+	round := func(s *fixture) {
 		c := s.connect()
 		watch := c.subscribe("/topic/ActiveMQ.Advisory.Consumer.Queue.advise.c")
 		other := s.connect()
 		a := other.subscribe("/queue/advise.c")
-		watch.told("consumerCount", "1", "type", "Advisory")
+		watch.wantAdvisory("consumerCount", "1", "type", "Advisory")
 		other.subscribe("/queue/advise.c", "selector", "a = 1")
-		watch.told("consumerCount", "2")
+		watch.wantAdvisory("consumerCount", "2")
 		a.unsubscribe()
-		watch.told("consumerCount", "1")
+		watch.wantAdvisory("consumerCount", "1")
 		other.Close()
-		watch.told("consumerCount", "0")
-		watch.quiet()
+		watch.wantAdvisory("consumerCount", "0")
+		watch.wantNoMessages()
 	}
 	round(s)
 	return round
 }
 
-func adviseQueues(s *stage) func(*stage) {
+func adviseQueues(s *fixture) func(*fixture) {
 	const kept = "/queue/advise.kept"
 	s.connect().send(kept, "kept")
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		watch := c.subscribe("/topic/ActiveMQ.Advisory.Queue")
 		c.send("/queue/advise.new", "new")
 		seen := map[string]bool{}
 		// Whoever comes is told of the queues that there are.
 		for !seen["queue://advise.new"] || !seen["queue://advise.kept"] {
-			seen[watch.told("type", "Advisory").Headers["orignalDestination"]] = true
+			seen[watch.wantAdvisory("type", "Advisory").Headers["orignalDestination"]] = true
 		}
 	}
 }
 
-func adviseMessages(s *stage) func(*stage) {
-	round := func(s *stage, body string) {
+func adviseMessages(s *fixture) func(*fixture) {
+	round := func(s *fixture, body string) {
 		c := s.connect()
 		delivered := c.subscribe("/topic/ActiveMQ.Advisory.MessageDelivered.Queue.advise.q")
 		dispatched := c.subscribe("/topic/ActiveMQ.Advisory.MessageDispatched.Queue.advise.q")
@@ -76,24 +76,24 @@ func adviseMessages(s *stage) func(*stage) {
 		f := q.next()
 		id := f.Headers["message-id"]
 		for _, watch := range []*sub{delivered, dispatched} {
-			if got := watch.told("orignalMessageId", id, "orignalDestination", "queue://advise.q"); string(got.Body) != body {
+			if got := watch.wantAdvisory("orignalMessageId", id, "orignalDestination", "queue://advise.q"); string(got.Body) != body {
 				s.Errorf("an advisory has the body %q, want %q", got.Body, body)
 			}
 		}
 		q.ack(f)
-		consumed.told("orignalMessageId", id)
+		consumed.wantAdvisory("orignalMessageId", id)
 		c.send("/queue/advise.q", body+" dies")
 		f = q.next()
 		q.nack(f)
-		dead.told("orignalMessageId", f.Headers["message-id"])
+		dead.wantAdvisory("orignalMessageId", f.Headers["message-id"])
 		c.do("SEND", body, "destination", "/topic/advise.t") // of a persistent one nothing is told
-		nobody.told()
+		nobody.wantAdvisory()
 	}
 	round(s, "a")
-	return func(s *stage) { round(s, "b") }
+	return func(s *fixture) { round(s, "b") }
 }
 
-func explained(s *stage) func(*stage) {
+func explained(s *fixture) func(*fixture) {
 	ctx := timeout(s.T, 10*time.Second)
 	for _, n := range s.c.Nodes {
 		out, err := quorate(ctx, "explain", "queue", "explain.me", "--config", n.Dir+".xml")

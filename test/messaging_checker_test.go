@@ -12,17 +12,19 @@ import (
 // A ledger judges what one rule sent and got: nothing is invented, and what
 // comes again has the redelivered mark and was not acknowledged. Whether all
 // came that had to is the rule's own knowledge.
-type ledger struct {
-	mu     sync.Mutex
-	bodies map[string]bool // that were sent, or may have been
-	seen   map[string]bool // place and message, and whether it was acknowledged
-	bad    []string
+type deliveryChecker struct {
+	mu         sync.Mutex
+	bodies     map[string]bool // that were sent, or may have been
+	seen       map[string]bool // place and message, and whether it was acknowledged
+	violations []string
 }
 
-func newLedger() *ledger { return &ledger{bodies: map[string]bool{}, seen: map[string]bool{}} }
+func newDeliveryChecker() *deliveryChecker {
+	return &deliveryChecker{bodies: map[string]bool{}, seen: map[string]bool{}}
+}
 
 // sent notes bodies that may come from now on.
-func (l *ledger) sent(bodies ...string) {
+func (l *deliveryChecker) sent(bodies ...string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, b := range bodies {
@@ -31,7 +33,7 @@ func (l *ledger) sent(bodies ...string) {
 }
 
 // received notes a delivery. A place is a queue, or a topic and its reader.
-func (l *ledger) received(place string, f *wire.Frame) {
+func (l *deliveryChecker) received(place string, f *wire.Frame) {
 	if strings.HasPrefix(place, "/topic/ActiveMQ.Advisory.") {
 		return
 	}
@@ -41,38 +43,38 @@ func (l *ledger) received(place string, f *wire.Frame) {
 	acked, again := l.seen[key]
 	switch {
 	case !l.bodies[string(f.Body)]:
-		l.complain("invented: %.60q in %s was never sent", f.Body, place)
+		l.addViolation("invented: %.60q in %s was never sent", f.Body, place)
 	case acked:
-		l.complain("resurrected: %.60q in %s came again although its acknowledgement was confirmed", f.Body, place)
+		l.addViolation("resurrected: %.60q in %s came again although its acknowledgement was confirmed", f.Body, place)
 	case again && f.Headers["redelivered"] != "true":
-		l.complain("doubled: %.60q in %s came again without the redelivered mark", f.Body, place)
+		l.addViolation("doubled: %.60q in %s came again without the redelivered mark", f.Body, place)
 	}
 	l.seen[key] = acked
 }
 
 // acked notes a confirmed acknowledgement.
-func (l *ledger) acked(place string, f *wire.Frame) {
+func (l *deliveryChecker) acked(place string, f *wire.Frame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seen[place+" "+f.Headers["message-id"]] = true
 }
 
 // again notes that an operator sends what came to a place there once more.
-func (l *ledger) again(place string) {
+func (l *deliveryChecker) forget(place string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.seen, func(key string, _ bool) bool { return strings.HasPrefix(key, place+" ") })
 }
 
-func (l *ledger) complain(format string, args ...any) {
-	if len(l.bad) < 20 {
-		l.bad = append(l.bad, fmt.Sprintf(format, args...))
+func (l *deliveryChecker) addViolation(format string, args ...any) {
+	if len(l.violations) < 20 {
+		l.violations = append(l.violations, fmt.Sprintf(format, args...))
 	}
 }
 
 // verdict gives what was wrong so far.
-func (l *ledger) verdict() []string {
+func (l *deliveryChecker) result() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.bad
+	return l.violations
 }

@@ -19,78 +19,78 @@ var consumerRules = []rule{
 }
 
 // exclusive has one consumer that is served, and one that waits for its end.
-func exclusive(s *stage) func(*stage) {
+func exclusive(s *fixture) func(*fixture) {
 	const queue = "/queue/exclusive"
-	round := func(s *stage, prefix string) {
+	round := func(s *fixture, prefix string) {
 		first, second := s.connect(), s.connect()
 		a := first.subscribe(queue, "activemq.exclusive", "true")
 		b := second.subscribe(queue, "activemq.exclusive", "true")
 		plain := second.subscribe(queue)
 		first.fill(queue, numbered(prefix, 0, 10), nil)
-		s.same("the first", a.take(4), numbered(prefix, 0, 4))
-		s.same("the first", bodies(a.peek(6)), numbered(prefix, 4, 10))
-		b.quiet()
-		plain.quiet()
+		s.equal("the first", a.take(4), numbered(prefix, 0, 4))
+		s.equal("the first", bodies(a.peek(6)), numbered(prefix, 4, 10))
+		b.wantNoMessages()
+		plain.wantNoMessages()
 		first.Close()
 		again := b.peek(6)
-		s.same("the second", bodies(again), numbered(prefix, 4, 10))
+		s.equal("the second", bodies(again), numbered(prefix, 4, 10))
 		for _, f := range again {
 			b.ack(f)
 		}
-		plain.quiet()
+		plain.wantNoMessages()
 	}
 	round(s, "a")
 	c := s.connect()
 	c.send(queue, "between")
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
-		s.same("between", c.subscribe(queue, "activemq.exclusive", "true").take(1), []string{"between"})
+		s.equal("between", c.subscribe(queue, "activemq.exclusive", "true").take(1), []string{"between"})
 		c.do("DISCONNECT", "")
 		round(s, "b")
 	}
 }
 
-func allExclusive(s *stage) func(*stage) {
+func allExclusive(s *fixture) func(*fixture) {
 	const queue = "/queue/exclusive.all"
-	round := func(s *stage, prefix string) {
+	round := func(s *fixture, prefix string) {
 		c := s.connect()
 		a, b := c.subscribe(queue), c.subscribe(queue)
 		c.fill(queue, numbered(prefix, 0, 10), nil)
-		s.same("the first", a.take(10), numbered(prefix, 0, 10))
-		b.quiet()
+		s.equal("the first", a.take(10), numbered(prefix, 0, 10))
+		b.wantNoMessages()
 	}
 	round(s, "a")
-	return func(s *stage) { round(s, "b") }
+	return func(s *fixture) { round(s, "b") }
 }
 
 // consumerPriority fills the prefetch of the one that comes first.
-func consumerPriority(s *stage) func(*stage) {
+func consumerPriority(s *fixture) func(*fixture) {
 	const queue = "/queue/consumer.priority"
-	round := func(s *stage, prefix string) {
+	round := func(s *fixture, prefix string) {
 		c := s.connect()
 		low := c.subscribe(queue, "activemq.priority", "-5", "activemq.prefetchSize", "3")
 		high := c.subscribe(queue, "activemq.priority", "5", "activemq.prefetchSize", "3")
 		c.fill(queue, numbered(prefix, 0, 6), nil)
 		h, l := high.peek(3), low.peek(3)
-		s.same("high", bodies(h), numbered(prefix, 0, 3))
-		s.same("low", bodies(l), numbered(prefix, 3, 6))
+		s.equal("high", bodies(h), numbered(prefix, 0, 3))
+		s.equal("low", bodies(l), numbered(prefix, 3, 6))
 		for i := range 3 {
 			high.ack(h[i])
 			low.ack(l[i])
 		}
 	}
 	round(s, "a")
-	return func(s *stage) { round(s, "b") }
+	return func(s *fixture) { round(s, "b") }
 }
 
 // A groupReader takes messages of groups and notes which consumer got what.
 type groupReader struct {
-	s     *stage
+	s     *fixture
 	owner map[string]*sub
 	last  map[string]int
 }
 
-func newGroupReader(s *stage) *groupReader {
+func newGroupReader(s *fixture) *groupReader {
 	return &groupReader{s: s, owner: map[string]*sub{}, last: map[string]int{}}
 }
 
@@ -135,7 +135,7 @@ func (g *groupReader) any(subs []*sub) int {
 }
 
 // groups has two consumers, one of which goes; one group is closed.
-func groups(s *stage) func(*stage) {
+func groups(s *fixture) func(*fixture) {
 	const queue, n = "/queue/groups", 4
 	send := func(c *client, from, to int) {
 		for k := from; k < to; k++ {
@@ -179,7 +179,7 @@ func groups(s *stage) func(*stage) {
 	send(c, 8, 20)
 	b.peek(2) // delivered when the master dies
 	last := g.last
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		a, b := c.subscribe(queue, "activemq.prefetchSize", "2"), c.subscribe(queue, "activemq.prefetchSize", "2")
 		g := newGroupReader(s)
@@ -191,7 +191,7 @@ func groups(s *stage) func(*stage) {
 }
 
 // priorities has a backlog longer than what the queue holds ready.
-func priorities(s *stage) func(*stage) {
+func priorities(s *fixture) func(*fixture) {
 	const queue, n = "/queue/priority.a", 1000
 	priority := func(i int) int { return (i * 7) % 10 }
 	order := func(list []int) (want []string) {
@@ -212,21 +212,21 @@ func priorities(s *stage) func(*stage) {
 	c.fill(queue, numbered("p", 0, n), func(i int) []string { return []string{"priority", strconv.Itoa(priority(i))} })
 	want := order(list)
 	sub := c.subscribe(queue, "activemq.prefetchSize", "1")
-	s.same("by priority", sub.take(150), want[:150])
+	s.equal("by priority", sub.take(150), want[:150])
 	sub.unsubscribe()
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		// Of the highest priority, and last of all.
 		c.send(queue, "top", "priority", "9")
 		c.send(queue, "bottom", "priority", "0")
 		sub := c.subscribe(queue, "activemq.prefetchSize", "1")
 		rest := slices.Concat([]string{"top"}, want[150:], []string{"bottom"})
-		s.same("by priority", sub.take(n-150+2), rest)
+		s.equal("by priority", sub.take(n-150+2), rest)
 	}
 }
 
 // stuckConsumer has one consumer that reads nothing of big messages.
-func stuckConsumer(s *stage) func(*stage) {
+func stuckConsumer(s *fixture) func(*fixture) {
 	const queue, size = "/queue/stuck", 1 << 20
 	big := func(prefix string, n int) []string {
 		list := numbered(prefix, 0, n)
@@ -246,7 +246,7 @@ func stuckConsumer(s *stage) func(*stage) {
 			s.Errorf("%d bytes of %d came", len(b), len(first[0]))
 		}
 	}
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		var want []string
 		for _, b := range first {
@@ -258,6 +258,6 @@ func stuckConsumer(s *stage) func(*stage) {
 		for i := range again {
 			again[i] = again[i][:2]
 		}
-		s.same("what nobody read", again, want)
+		s.equal("what nobody read", again, want)
 	}
 }

@@ -24,17 +24,17 @@ var deadRules = []rule{
 }
 
 // in gives the expires header of a message that lives for d.
-func in(d time.Duration) []string {
+func expiresIn(d time.Duration) []string {
 	return []string{"expires", strconv.FormatInt(time.Now().Add(d).UnixMilli(), 10)}
 }
 
 // expired has messages that expire unseen, delivered and while the master dies.
-func expired(s *stage) func(*stage) {
+func expired(s *fixture) func(*fixture) {
 	c := s.connect()
-	c.send("/queue/expire.a", "short", in(50*time.Millisecond)...)
+	c.send("/queue/expire.a", "short", expiresIn(50*time.Millisecond)...)
 	c.send("/queue/expire.a", "stays")
-	c.settles("/queue/DLQ.expire.a", []string{"short"})
-	letter := c.look("/queue/DLQ.expire.a")[0]
+	c.waitContents("/queue/DLQ.expire.a", []string{"short"})
+	letter := c.browseFrames("/queue/DLQ.expire.a")[0]
 	for header, want := range map[string]string{"expires": "0", "persistent": "true"} {
 		if letter.Headers[header] != want {
 			s.Errorf("a dead letter has %s %q, want %q", header, letter.Headers[header], want)
@@ -46,18 +46,18 @@ func expired(s *stage) func(*stage) {
 	if letter.Headers["originalExpiration"] == "" {
 		s.Errorf("there is no originalExpiration: %v", letter.Headers)
 	}
-	c.send("/queue/expire.b", "soon", in(time.Second)...)
-	return func(s *stage) {
+	c.send("/queue/expire.b", "soon", expiresIn(time.Second)...)
+	return func(s *fixture) {
 		c := s.connect()
-		c.settles("/queue/DLQ.expire.b", []string{"soon"})
-		s.same("expire.a", c.browse("/queue/expire.a"), []string{"stays"})
-		s.same("expire.b", c.browse("/queue/expire.b"), nil)
-		s.same("dead letters", c.subscribe("/queue/DLQ.expire.a").take(1), []string{"short"})
+		c.waitContents("/queue/DLQ.expire.b", []string{"soon"})
+		s.equal("expire.a", c.browse("/queue/expire.a"), []string{"stays"})
+		s.equal("expire.b", c.browse("/queue/expire.b"), nil)
+		s.equal("dead letters", c.subscribe("/queue/DLQ.expire.a").take(1), []string{"short"})
 	}
 }
 
 // poison rejects a message as often as it may be delivered again.
-func poison(s *stage) func(*stage) {
+func poison(s *fixture) func(*fixture) {
 	const queue, dead = "/queue/poison.own", "/queue/DLQ.poison.own.dead"
 	c := s.connect()
 	sub := c.subscribe(queue)
@@ -68,8 +68,8 @@ func poison(s *stage) func(*stage) {
 		s.Errorf("it came again without the mark: %v", f.Headers)
 	}
 	sub.nack(f)
-	c.settles(dead, []string{"poison"})
-	letter := c.look(dead)[0]
+	c.waitContents(dead, []string{"poison"})
+	letter := c.browseFrames(dead)[0]
 	for header, want := range map[string]string{"colour": "green", "correlation-id": "x", "original-destination": queue} {
 		if letter.Headers[header] != want {
 			s.Errorf("a dead letter has %s %q, want %q", header, letter.Headers[header], want)
@@ -81,39 +81,39 @@ func poison(s *stage) func(*stage) {
 	c.send(queue, "once")
 	sub.nack(sub.next()) // counted in the log: one more delivery after the failover
 	sub.unsubscribe()
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		sub := c.subscribe(queue)
 		f := sub.next()
-		s.same("again", []string{string(f.Body), f.Headers["redelivered"]}, []string{"once", "true"})
+		s.equal("again", []string{string(f.Body), f.Headers["redelivered"]}, []string{"once", "true"})
 		sub.nack(f)
-		c.settles(dead, []string{"poison", "once"})
-		s.same("the queue", c.browse(queue), nil)
-		s.same("dead letters", c.subscribe(dead).take(2), []string{"poison", "once"})
+		c.waitContents(dead, []string{"poison", "once"})
+		s.equal("the queue", c.browse(queue), nil)
+		s.equal("dead letters", c.subscribe(dead).take(2), []string{"poison", "once"})
 	}
 }
 
 // poisonDurable has two durable subscriptions, one of which rejects.
-func poisonDurable(s *stage) func(*stage) {
+func poisonDurable(s *fixture) func(*fixture) {
 	const topic, dead = "/topic/poison.topic", "/queue/DLT.poison.topic.poisoned:bad"
 	c := s.connect("client-id", "poisoned")
 	bad, good := c.durable(topic, "bad"), c.durable(topic, "good")
 	c.send(topic, "one")
 	bad.nack(bad.next())
-	s.same("good", good.take(1), []string{"one"})
-	c.settles(dead, []string{"one"})
+	s.equal("good", good.take(1), []string{"one"})
+	c.waitContents(dead, []string{"one"})
 	c.send(topic, "two")
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect("client-id", "poisoned")
 		bad, good := c.durable(topic, "bad"), c.durable(topic, "good")
 		bad.nack(bad.next())
-		s.same("good", good.take(1), []string{"two"})
-		c.settles(dead, []string{"one", "two"})
+		s.equal("good", good.take(1), []string{"two"})
+		c.waitContents(dead, []string{"one", "two"})
 	}
 }
 
 // poisonShared has two queues with one dead letter queue.
-func poisonShared(s *stage) func(*stage) {
+func poisonShared(s *fixture) func(*fixture) {
 	c := s.connect()
 	want := []string{}
 	for _, q := range []string{"a", "b"} {
@@ -122,51 +122,51 @@ func poisonShared(s *stage) func(*stage) {
 		sub := c.subscribe(queue)
 		sub.nack(sub.next())
 		want = append(want, "from "+q)
-		c.settles("/queue/DLQ.shared", want)
+		c.waitContents("/queue/DLQ.shared", want)
 	}
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		sub := c.subscribe("/queue/DLQ.shared")
 		f := sub.next()
 		for range 16 { // what is rolled back stays with the client, however often
-			sub.undo(f)
+			sub.ackAndRollBack(f)
 		}
 		sub.ack(f)
 		got := append(sub.take(1), string(f.Body))
 		slices.Sort(got)
-		s.same("dead letters", got, want)
+		s.equal("dead letters", got, want)
 	}
 }
 
-func poisonDiscarded(s *stage) func(*stage) {
+func poisonDiscarded(s *fixture) func(*fixture) {
 	const queue = "/queue/poison.gone"
-	round := func(s *stage, n int) {
+	round := func(s *fixture, n int) {
 		c := s.connect()
 		sub := c.subscribe(queue)
 		c.send(queue, fmt.Sprint("poison", n))
 		sub.nack(sub.next())
-		c.settles(queue, nil)
-		for _, letter := range c.look("/queue/ActiveMQ.DLQ") {
+		c.waitContents(queue, nil)
+		for _, letter := range c.browseFrames("/queue/ActiveMQ.DLQ") {
 			if strings.HasPrefix(string(letter.Body), "poison") {
 				s.Errorf("%s is a dead letter", letter.Body)
 			}
 		}
 	}
 	round(s, 1)
-	return func(s *stage) { round(s, 2) }
+	return func(s *fixture) { round(s, 2) }
 }
 
 // noPoison delivers before and after a failover a message that may be delivered
 // just once.
-func noPoison(s *stage) func(*stage) {
+func noPoison(s *fixture) func(*fixture) {
 	const queue = "/queue/poison.not"
 	c := s.connect()
 	c.send(queue, "innocent")
 	sub := c.subscribe(queue)
-	s.same("delivered", bodies(sub.peek(1)), []string{"innocent"})
-	return func(s *stage) {
-		if s.reborn {
-			s.same("delivered", s.connect().subscribe(queue).take(1), []string{"innocent"})
+	s.equal("delivered", bodies(sub.peek(1)), []string{"innocent"})
+	return func(s *fixture) {
+		if s.afterFailover {
+			s.equal("delivered", s.connect().subscribe(queue).take(1), []string{"innocent"})
 		}
 	}
 }

@@ -18,24 +18,24 @@ const patience = 2 * time.Minute
 
 // A stage is where one half of a rule plays: a broker that serves, and what the
 // rule has said and seen so far.
-type stage struct {
+type fixture struct {
 	*testing.T
-	c      *proc.Cluster
-	addr   string // of the master
-	ledger *ledger
-	keeper testing.TB // when it ends the connections are broken
-	reborn bool       // the master died since the first half, or its process was restarted
+	c             *proc.Cluster
+	addr          string // of the master
+	checker       *deliveryChecker
+	connOwner     testing.TB // when it ends the connections are broken
+	afterFailover bool       // the master died since the first half, or its process was restarted
 }
 
 // wait gives a context for one thing that must come.
-func (s *stage) wait() context.Context {
+func (s *fixture) wait() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	s.Cleanup(cancel)
 	return ctx
 }
 
 // must ends the half on an error.
-func (s *stage) must(err error) {
+func (s *fixture) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
@@ -43,10 +43,10 @@ func (s *stage) must(err error) {
 }
 
 // same compares what came with what had to come.
-func (s *stage) same(what string, got, want []string) {
+func (s *fixture) equal(label string, got, want []string) {
 	s.Helper()
 	if !slices.Equal(got, want) {
-		s.Fatalf("%s:\n got %v\nwant %v", what, short(got), short(want))
+		s.Fatalf("%s:\n got %v\nwant %v", label, short(got), short(want))
 	}
 }
 
@@ -74,14 +74,14 @@ func numbered(prefix string, from, to int) []string {
 // A client is a connection of a rule.
 type client struct {
 	*wire.Client
-	s    *stage
+	s    *fixture
 	txs  map[string][]string // what was sent in each open transaction
 	subs int
 }
 
 // connect logs a client in. It says goodbye when the half ends, so that the next one finds its
 // messages, or goes with the master that dies after it.
-func (s *stage) connect(headers ...string) *client {
+func (s *fixture) connect(headers ...string) *client {
 	s.Helper()
 	c, err := wire.DialClient(s.addr, headers...)
 	for wait := s.wait(); err != nil && strings.Contains(err.Error(), "client id") && wait.Err() == nil; {
@@ -90,7 +90,7 @@ func (s *stage) connect(headers ...string) *client {
 		c, err = wire.DialClient(s.addr, headers...)
 	}
 	s.must(err)
-	s.keeper.Cleanup(func() {
+	s.connOwner.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
 		c.Leave(ctx)
@@ -107,7 +107,7 @@ func (c *client) do(command, body string, headers ...string) {
 // send sends a persistent message and waits until it is confirmed.
 func (c *client) send(destination, body string, headers ...string) {
 	c.s.Helper()
-	c.note(body, headers)
+	c.recordSend(body, headers)
 	c.do("SEND", body, append([]string{"destination", destination, "persistent", "true"}, headers...)...)
 }
 
@@ -119,7 +119,7 @@ func (c *client) fill(destination string, bodies []string, headers func(i int) [
 		if headers != nil {
 			h = append(h, headers(i)...)
 		}
-		c.note(body, h)
+		c.recordSend(body, h)
 		if i == len(bodies)-1 {
 			c.do("SEND", body, h...)
 		} else {
@@ -129,19 +129,19 @@ func (c *client) fill(destination string, bodies []string, headers func(i int) [
 }
 
 // note writes down what is about to be sent.
-func (c *client) note(body string, headers []string) {
+func (c *client) recordSend(body string, headers []string) {
 	if i := slices.Index(headers, "transaction"); i >= 0 {
 		c.txs[headers[i+1]] = append(c.txs[headers[i+1]], body)
 		return
 	}
-	c.s.ledger.sent(body)
+	c.s.checker.sent(body)
 }
 
 func (c *client) begin(tx string) { c.s.Helper(); c.do("BEGIN", "", "transaction", tx) }
 
 func (c *client) commit(tx string) {
 	c.s.Helper()
-	c.s.ledger.sent(c.txs[tx]...)
+	c.s.checker.sent(c.txs[tx]...)
 	c.do("COMMIT", "", "transaction", tx)
 }
 
@@ -149,7 +149,7 @@ func (c *client) abort(tx string) { c.s.Helper(); c.do("ABORT", "", "transaction
 
 // refused sends a frame that must be answered with an ERROR frame which has all
 // of the words.
-func (c *client) refused(words []string, command, body string, headers ...string) {
+func (c *client) wantError(words []string, command, body string, headers ...string) {
 	c.s.Helper()
 	err := c.Do(c.s.wait(), command, []byte(body), headers...)
 	var r *wire.Refusal
@@ -204,7 +204,7 @@ func (b *sub) next() *wire.Frame {
 	f, err := b.c.Next(b.c.s.wait(), b.id)
 	b.c.s.must(err)
 	if f.Headers["browser"] == "" {
-		b.c.s.ledger.received(f.Headers["destination"]+b.reader, f)
+		b.c.s.checker.received(f.Headers["destination"]+b.reader, f)
 	}
 	return f
 }
@@ -214,12 +214,12 @@ func (b *sub) ack(f *wire.Frame, headers ...string) {
 	b.c.s.Helper()
 	b.c.do("ACK", "", append([]string{"id", f.Headers["ack"]}, headers...)...)
 	if !slices.Contains(headers, "transaction") {
-		b.c.s.ledger.acked(f.Headers["destination"]+b.reader, f)
+		b.c.s.checker.acked(f.Headers["destination"]+b.reader, f)
 	}
 }
 
 // undo acknowledges a message and takes that back: the client still has it.
-func (b *sub) undo(f *wire.Frame) {
+func (b *sub) ackAndRollBack(f *wire.Frame) {
 	b.c.s.Helper()
 	b.c.subs++
 	tx := fmt.Sprintf("undo%d", b.c.subs)
@@ -244,7 +244,7 @@ func (b *sub) take(n int) []string {
 		bodies = append(bodies, string(f.Body))
 		if i < n-1 {
 			b.c.s.must(b.c.Post("ACK", nil, "id", f.Headers["ack"]))
-			b.c.s.ledger.acked(f.Headers["destination"]+b.reader, f)
+			b.c.s.checker.acked(f.Headers["destination"]+b.reader, f)
 		} else {
 			b.ack(f)
 		}
@@ -264,7 +264,7 @@ func (b *sub) peek(n int) []*wire.Frame {
 
 // quiet says that nothing came that was not taken. What would have come is
 // known to be decided: the caller has seen something later.
-func (b *sub) quiet() {
+func (b *sub) wantNoMessages() {
 	b.c.s.Helper()
 	if n := b.c.Waiting(b.id); n > 0 {
 		b.c.s.Fatalf("%d messages came that should not, the first: %s", n, b.next().Body)
@@ -283,11 +283,11 @@ func bodies(frames []*wire.Frame) []string {
 // browse gives the bodies of everything in a queue.
 func (c *client) browse(queue string, headers ...string) []string {
 	c.s.Helper()
-	return bodies(c.look(queue, headers...))
+	return bodies(c.browseFrames(queue, headers...))
 }
 
 // look gives everything in a queue.
-func (c *client) look(queue string, headers ...string) []*wire.Frame {
+func (c *client) browseFrames(queue string, headers ...string) []*wire.Frame {
 	c.s.Helper()
 	b := c.subscribe(queue, append([]string{"browser", "true", "ack", "auto"}, headers...)...)
 	var frames []*wire.Frame
@@ -304,7 +304,7 @@ func (c *client) look(queue string, headers ...string) []*wire.Frame {
 
 // settles waits until a queue holds exactly these bodies: for what happens
 // after an acknowledgement, such as a dead letter.
-func (c *client) settles(queue string, want []string) {
+func (c *client) waitContents(queue string, want []string) {
 	c.s.Helper()
 	deadline := time.Now().Add(patience)
 	got := c.browse(queue)
@@ -312,5 +312,5 @@ func (c *client) settles(queue string, want []string) {
 		time.Sleep(20 * time.Millisecond) // there is nothing to wait on outside the broker
 		got = c.browse(queue)
 	}
-	c.s.same(queue, got, want)
+	c.s.equal(queue, got, want)
 }

@@ -9,13 +9,13 @@ import (
 )
 
 var limitRules = []rule{
-	{name: "a full queue refuses, and says why", before: full,
+	{name: "a full queue refuses, and says why", before: fullQueue,
 		policy: `<policyEntry queue="limit.reject" maxQueueMessages="5" producerFlowControl="false"/>`},
 	{name: "a full queue lets its oldest messages go", before: dropOldest,
 		policy: `<policyEntry queue="limit.drop" maxQueueMessages="5" overflow="dropOldest"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>`},
 	{name: "a non-persistent backlog spills and keeps its order", before: spills,
 		policy: `<policyEntry queue="limit.spill" memoryLimit="64kb"/>`},
-	{name: "what was sent twice is there once", before: twice},
+	{name: "what was sent twice is there once", before: duplicateSends},
 	{name: "a queue that is deleted for want of use loses nothing", before: inactive,
 		policy: `<policyEntry queue="inactive.>" gcInactiveDestinations="true" inactiveTimeoutBeforeGC="50"/>`},
 	{name: "a destination of the configuration is there from the start", before: startup,
@@ -24,36 +24,36 @@ var limitRules = []rule{
 }
 
 // full sends to a queue until it refuses.
-func full(s *stage) func(*stage) {
+func fullQueue(s *fixture) func(*fixture) {
 	const queue = "/queue/limit.reject"
 	c := s.connect()
 	c.fill(queue, numbered("m", 0, 5), nil)
-	c.refused([]string{"limit.reject", "5", "100%"}, "SEND", "too much", "destination", queue, "persistent", "true")
-	return func(s *stage) {
-		s.connect().refused([]string{"limit.reject"}, "SEND", "too much", "destination", queue, "persistent", "true")
+	c.wantError([]string{"limit.reject", "5", "100%"}, "SEND", "too much", "destination", queue, "persistent", "true")
+	return func(s *fixture) {
+		s.connect().wantError([]string{"limit.reject"}, "SEND", "too much", "destination", queue, "persistent", "true")
 		c := s.connect()
 		sub := c.subscribe(queue, "activemq.prefetchSize", "1")
-		s.same("taken", sub.take(1), []string{"m0"})
+		s.equal("taken", sub.take(1), []string{"m0"})
 		c.send(queue, "m5")
-		s.same("the rest", sub.take(5), numbered("m", 1, 6))
+		s.equal("the rest", sub.take(5), numbered("m", 1, 6))
 	}
 }
 
-func dropOldest(s *stage) func(*stage) {
+func dropOldest(s *fixture) func(*fixture) {
 	const queue, dead = "/queue/limit.drop", "/queue/DLQ.limit.drop"
 	c := s.connect()
 	c.fill(queue, numbered("m", 0, 8), nil)
-	c.settles(dead, numbered("m", 0, 3))
-	return func(s *stage) {
+	c.waitContents(dead, numbered("m", 0, 3))
+	return func(s *fixture) {
 		c := s.connect()
 		c.send(queue, "m8")
-		c.settles(dead, numbered("m", 0, 4))
-		s.same("the newest", c.subscribe(queue).take(5), numbered("m", 4, 9))
+		c.waitContents(dead, numbered("m", 0, 4))
+		s.equal("the newest", c.subscribe(queue).take(5), numbered("m", 4, 9))
 	}
 }
 
 // spills has persistent and non-persistent messages of one producer.
-func spills(s *stage) func(*stage) {
+func spills(s *fixture) func(*fixture) {
 	const queue, n = "/queue/limit.spill", 2000
 	list := numbered("m", 0, n)
 	for i := range list {
@@ -63,13 +63,13 @@ func spills(s *stage) func(*stage) {
 	c := s.connect()
 	c.fillMixed(queue, list, persistent)
 	sub := c.subscribe(queue)
-	s.same("the first half", sub.take(n/2), list[:n/2])
-	return func(s *stage) {
+	s.equal("the first half", sub.take(n/2), list[:n/2])
+	return func(s *fixture) {
 		rest := list[n/2:]
-		if s.reborn {
+		if s.afterFailover {
 			rest = slices.DeleteFunc(slices.Clone(rest), func(b string) bool { return !persistent(slices.Index(list, b)) })
 		}
-		s.same("the second half", s.connect().subscribe(queue).take(len(rest)), rest)
+		s.equal("the second half", s.connect().subscribe(queue).take(len(rest)), rest)
 	}
 }
 
@@ -77,14 +77,14 @@ func spills(s *stage) func(*stage) {
 func (c *client) fillMixed(queue string, list []string, persistent func(i int) bool) {
 	c.s.Helper()
 	for i, b := range list {
-		c.s.ledger.sent(b)
+		c.s.checker.sent(b)
 		c.s.must(c.Post("SEND", []byte(b), "destination", queue, "persistent", fmt.Sprint(persistent(i))))
 	}
 	c.do("SEND", "end", "destination", "/queue/limit.end")
 }
 
 // twice sends again what a client was not sure of.
-func twice(s *stage) func(*stage) {
+func duplicateSends(s *fixture) func(*fixture) {
 	const queue = "/queue/twice"
 	send := func(c *client, n int) {
 		c.send(queue, fmt.Sprintf("m%d", n), "quorate-producer", "p", "quorate-sequence", fmt.Sprint(n))
@@ -93,29 +93,29 @@ func twice(s *stage) func(*stage) {
 	for _, n := range []int{1, 2, 2, 3, 1} {
 		send(c, n)
 	}
-	s.same("once", c.browse(queue), numbered("m", 1, 4))
+	s.equal("once", c.browse(queue), numbered("m", 1, 4))
 	// A client that cannot count gives each message an id.
 	for _, b := range []string{"x", "y", "x"} {
 		c.send("/queue/twice.id", b, "duplicate-id", b)
 	}
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		for _, n := range []int{3, 2, 4, 4} {
 			send(c, n)
 		}
-		s.same("once", c.subscribe(queue).take(4), numbered("m", 1, 5))
-		s.same("left", c.browse(queue), nil)
+		s.equal("once", c.subscribe(queue).take(4), numbered("m", 1, 5))
+		s.equal("left", c.browse(queue), nil)
 		for _, b := range []string{"y", "z"} {
 			c.send("/queue/twice.id", b, "duplicate-id", b)
 		}
-		s.same("once by id", c.browse("/queue/twice.id"), []string{"x", "y", "z"})
+		s.equal("once by id", c.browse("/queue/twice.id"), []string{"x", "y", "z"})
 	}
 }
 
 // inactive uses queues just when they are about to be deleted.
-func inactive(s *stage) func(*stage) {
+func inactive(s *fixture) func(*fixture) {
 	const queues, rounds = 8, 6
-	play := func(s *stage) {
+	play := func(s *fixture) {
 		var wg sync.WaitGroup
 		for q := range queues {
 			c := s.connect()
@@ -137,27 +137,27 @@ func inactive(s *stage) func(*stage) {
 	}
 	play(s)
 	s.connect().send("/queue/inactive.0", "stays")
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
-		s.same("stays", c.subscribe("/queue/inactive.0").take(1), []string{"stays"})
+		s.equal("stays", c.subscribe("/queue/inactive.0").take(1), []string{"stays"})
 		c.do("DISCONNECT", "")
 		play(s)
 	}
 }
 
 // startup has the queue of a virtual topic before anybody consumed from it.
-func startup(s *stage) func(*stage) {
+func startup(s *fixture) func(*fixture) {
 	c := s.connect()
 	c.send("/topic/VirtualTopic.Startup", "early")
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		c.send("/topic/VirtualTopic.Startup", "late")
-		s.same("from the start", c.subscribe("/queue/Consumer.Early.VirtualTopic.Startup").take(2), []string{"early", "late"})
+		s.equal("from the start", c.subscribe("/queue/Consumer.Early.VirtualTopic.Startup").take(2), []string{"early", "late"})
 	}
 }
 
 // bigTransactions commits one, rolls one back and leaves one open.
-func bigTransactions(s *stage) func(*stage) {
+func bigTransactions(s *fixture) func(*fixture) {
 	const queue, size = "/queue/big", 1 << 20
 	big := func(name string) string { return name + strings.Repeat("x", size) }
 	c := s.connect()
@@ -169,11 +169,11 @@ func bigTransactions(s *stage) func(*stage) {
 	}
 	c.abort("abort")
 	c.commit("commit")
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		odd := c.subscribe(queue, "selector", "n = 1 OR n = 3", "activemq.prefetchSize", "1")
-		s.same("odd", odd.take(2), []string{big("commit1"), big("commit3")})
-		s.same("even", c.subscribe(queue).take(2), []string{big("commit0"), big("commit2")})
-		s.same("left", c.browse(queue), nil)
+		s.equal("odd", odd.take(2), []string{big("commit1"), big("commit3")})
+		s.equal("even", c.subscribe(queue).take(2), []string{big("commit0"), big("commit2")})
+		s.equal("left", c.browse(queue), nil)
 	}
 }

@@ -65,7 +65,7 @@ func TestMessagingUnderLoad(t *testing.T) {
 		p.Queues, p.From, p.Consumers = []string{"/topic/VirtualTopic.Load"}, []string{virtualQueue}, 1
 	})
 	begin("delayed", false, func(p *load.Plan) {
-		p.Headers = func(k history.Key) []string { return later(time.Duration(k.Seq%10) * 100 * time.Millisecond) }
+		p.Headers = func(k history.Key) []string { return delayHeaders(time.Duration(k.Seq%10) * 100 * time.Millisecond) }
 	})
 	begin("durable", true, func(p *load.Plan) {
 		p.Queues, p.Consumers = []string{"/topic/load.durable"}, 1
@@ -78,13 +78,13 @@ func TestMessagingUnderLoad(t *testing.T) {
 	})
 	for range rounds(2) {
 		for _, run := range runs {
-			confirmAfter(ctx, t, run, 100)
+			waitConfirmed(ctx, t, run, 100)
 		}
 		kill(t, master)
 		dead := master
 		master = c.Master(ctx)
 		for _, run := range runs {
-			confirmAfter(ctx, t, run, 100)
+			waitConfirmed(ctx, t, run, 100)
 		}
 		mark := dead.Log.Mark()
 		c.Start(dead)
@@ -96,8 +96,8 @@ func TestMessagingUnderLoad(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		run.Stop()
-		for _, bad := range run.History.Check(ordered[name]) {
-			t.Errorf("%s: %s", name, bad)
+		for _, violation := range run.History.Check(ordered[name]) {
+			t.Errorf("%s: %s", name, violation)
 		}
 		sent, confirmed, received := run.History.Counts()
 		t.Logf("%s: %d sent, %d confirmed, %d received", name, sent, confirmed, received)

@@ -9,7 +9,7 @@ import (
 const tick = time.Millisecond
 
 var redeliveryRules = []rule{
-	{name: "a redelivery that waits holds up its group, and nobody else", before: setAside,
+	{name: "a redelivery that waits holds up its group, and nobody else", before: delayedRedelivery,
 		policy: `<policyEntry queue="aside.>" maximumRedeliveries="2" initialRedeliveryDelay="3600000"/>`},
 	{name: "a redelivery waits, longer each time", before: backOff,
 		policy: `<policyEntry queue="backoff.>" maximumRedeliveries="2" initialRedeliveryDelay="200" backOffMultiplier="2"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>`},
@@ -18,22 +18,22 @@ var redeliveryRules = []rule{
 }
 
 // setAside fails the first of many messages, which does not come again for an hour.
-func setAside(s *stage) func(*stage) {
+func delayedRedelivery(s *fixture) func(*fixture) {
 	c := s.connect()
 	c.fill("/queue/aside.one", numbered("m", 0, 20), nil)
 	one := c.subscribe("/queue/aside.one", "activemq.prefetchSize", "1")
 	one.nack(one.next())
-	s.same("the others", one.take(19), numbered("m", 1, 20))
+	s.equal("the others", one.take(19), numbered("m", 1, 20))
 
 	c.sendGroups("/queue/aside.group", "")
 	group := c.subscribe("/queue/aside.group", "activemq.prefetchSize", "1")
 	group.nack(group.next())
-	s.same("the other group", group.take(3), numbered("h", 0, 3))
+	s.equal("the other group", group.take(3), numbered("h", 0, 3))
 	return nil
 }
 
 // backOff fails a message until it is a dead letter.
-func backOff(s *stage) func(*stage) {
+func backOff(s *fixture) func(*fixture) {
 	const queue, dead = "/queue/backoff.a", "/queue/DLQ.backoff.a"
 	c := s.connect()
 	c.send(queue, "m0")
@@ -48,14 +48,14 @@ func backOff(s *stage) func(*stage) {
 		}
 	}
 	sub.nack(f)
-	c.settles(dead, []string{"m0"})
+	c.waitContents(dead, []string{"m0"})
 	c.send(queue, "late")
 	sub.nack(sub.next())
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		sub := c.subscribe(queue)
 		f := sub.next()
-		s.same("again", []string{string(f.Body), f.Headers["redelivered"]}, []string{"late", "true"})
+		s.equal("again", []string{string(f.Body), f.Headers["redelivered"]}, []string{"late", "true"})
 		began := time.Now()
 		sub.nack(f)
 		f = sub.next()
@@ -63,7 +63,7 @@ func backOff(s *stage) func(*stage) {
 			s.Errorf("the second delay after a failover was %v, want 400ms: the count is in the log", waited)
 		}
 		sub.nack(f)
-		c.settles(dead, []string{"m0", "late"})
+		c.waitContents(dead, []string{"m0", "late"})
 	}
 }
 
@@ -77,14 +77,14 @@ func (c *client) sendGroups(queue, prefix string) {
 }
 
 // backOffGroup fails the first message of a group.
-func backOffGroup(s *stage) func(*stage) {
+func backOffGroup(s *fixture) func(*fixture) {
 	const queue = "/queue/backoff.group"
-	begin := func(s *stage, prefix string) *sub {
+	begin := func(s *fixture, prefix string) *sub {
 		c := s.connect()
 		c.sendGroups(queue, prefix)
 		sub := c.subscribe(queue, "activemq.prefetchSize", "1")
 		f := sub.next()
-		s.same("first", []string{string(f.Body)}, []string{"g" + prefix + "0"})
+		s.equal("first", []string{string(f.Body)}, []string{"g" + prefix + "0"})
 		sub.nack(f)
 		return sub
 	}
@@ -93,12 +93,12 @@ func backOffGroup(s *stage) func(*stage) {
 		for _, b := range sub.take(6) {
 			groups[b[0]] = append(groups[b[0]], b)
 		}
-		sub.c.s.same("both groups", slices.Concat(groups['g'], groups['h']), slices.Concat(numbered("g"+prefix, 0, 3), numbered("h"+prefix, 0, 3)))
+		sub.c.s.equal("both groups", slices.Concat(groups['g'], groups['h']), slices.Concat(numbered("g"+prefix, 0, 3), numbered("h"+prefix, 0, 3)))
 		sub.unsubscribe()
 	}
 	end(begin(s, "a"), "a")
 	begin(s, "b")
-	return func(s *stage) {
+	return func(s *fixture) {
 		end(s.connect().subscribe(queue, "activemq.prefetchSize", "1"), "b")
 		end(begin(s, "c"), "c")
 	}

@@ -17,7 +17,7 @@ var scheduleRules = []rule{
 }
 
 // later gives the headers of a message that comes after d.
-func later(d time.Duration, headers ...string) []string {
+func delayHeaders(d time.Duration, headers ...string) []string {
 	return append([]string{"AMQ_SCHEDULED_DELAY", strconv.FormatInt(d.Milliseconds(), 10)}, headers...)
 }
 
@@ -25,7 +25,7 @@ func later(d time.Duration, headers ...string) []string {
 type span struct{ from, to time.Time }
 
 // delayedMessages has some due before the master dies, and some after.
-func delayedMessages(s *stage) func(*stage) {
+func delayedMessages(s *fixture) func(*fixture) {
 	const queue = "/queue/later.once"
 	c := s.connect()
 	sub := c.subscribe(queue)
@@ -39,7 +39,7 @@ func delayedMessages(s *stage) func(*stage) {
 		body string
 		d    time.Duration
 	}{{"fourth", 1500 * time.Millisecond}, {"third", 1200 * time.Millisecond}, {"second", 50 * time.Millisecond}} {
-		delay(m.body, m.d, func() { c.send(queue, m.body, later(m.d, "colour", "red")...) })
+		delay(m.body, m.d, func() { c.send(queue, m.body, delayHeaders(m.d, "colour", "red")...) })
 	}
 	delay("first", 0, func() { c.send(queue, "first") })
 	var got []string // on a slow machine a later one may have come as well
@@ -48,14 +48,14 @@ func delayedMessages(s *stage) func(*stage) {
 	}
 	delay("fifth", 1600*time.Millisecond, func() {
 		c.begin("tx")
-		c.send(queue, "fifth", later(1600*time.Millisecond, "transaction", "tx", "colour", "red")...)
+		c.send(queue, "fifth", delayHeaders(1600*time.Millisecond, "transaction", "tx", "colour", "red")...)
 		c.commit("tx")
 	})
 	c.begin("not")
-	c.send(queue, "never", later(10*time.Millisecond, "transaction", "not")...)
+	c.send(queue, "never", delayHeaders(10*time.Millisecond, "transaction", "not")...)
 	c.abort("not")
 	sub.unsubscribe()
-	return func(s *stage) {
+	return func(s *fixture) {
 		sub := s.connect().subscribe(queue)
 		for _, f := range sub.peek(len(due) - len(got)) {
 			got = append(got, string(f.Body))
@@ -74,7 +74,7 @@ func delayedMessages(s *stage) func(*stage) {
 }
 
 // repeatedMessage counts the deliveries before and after the master dies.
-func repeatedMessage(s *stage) func(*stage) {
+func repeatedMessage(s *fixture) func(*fixture) {
 	const queue, period = "/queue/later.again", "150"
 	c := s.connect()
 	first := c.subscribe(queue)
@@ -88,17 +88,17 @@ func repeatedMessage(s *stage) func(*stage) {
 		}
 	}
 	count(first, 2)
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		sub := c.subscribe(queue)
 		count(sub, 6)
-		c.send(queue, "last", later(300*time.Millisecond)...)
-		s.same("behind the repetitions", sub.take(1), []string{"last"})
+		c.send(queue, "last", delayHeaders(300*time.Millisecond)...)
+		s.equal("behind the repetitions", sub.take(1), []string{"last"})
 	}
 }
 
 // managedJobs keeps to jobs that are due in a week, since others' are there too.
-func managedJobs(s *stage) func(*stage) {
+func managedJobs(s *fixture) func(*fixture) {
 	const queue, week = "/queue/later.much", 7 * 24 * time.Hour
 	at := func(d time.Duration) string { return strconv.FormatInt(time.Now().Add(d).UnixMilli(), 10) }
 	about := []string{"destination", "/topic/ActiveMQ.Scheduler.Management", "ACTION_START_TIME", at(week - time.Hour), "ACTION_END_TIME", at(week + time.Hour)}
@@ -112,36 +112,36 @@ func managedJobs(s *stage) func(*stage) {
 	}
 	c := s.connect()
 	for i, body := range []string{"a", "b", "c"} {
-		c.send(queue, body, later(week+time.Duration(i)*time.Minute)...)
+		c.send(queue, body, delayHeaders(week+time.Duration(i)*time.Minute)...)
 	}
-	s.same("jobs", bodies(browse(c, 3)), []string{"a", "b", "c"})
-	return func(s *stage) {
+	s.equal("jobs", bodies(browse(c, 3)), []string{"a", "b", "c"})
+	return func(s *fixture) {
 		c := s.connect()
 		jobs := browse(c, 3)
-		s.same("jobs", bodies(jobs), []string{"a", "b", "c"})
+		s.equal("jobs", bodies(jobs), []string{"a", "b", "c"})
 		manage(c, "AMQ_SCHEDULER_ACTION", "REMOVE", "scheduledJobId", jobs[1].Headers["scheduledJobId"])
 		c = s.connect()
-		s.same("with one removed", bodies(browse(c, 2)), []string{"a", "c"})
+		s.equal("with one removed", bodies(browse(c, 2)), []string{"a", "c"})
 		manage(c, "AMQ_SCHEDULER_ACTION", "REMOVEALL")
 		c = s.connect()
 		replies := c.subscribe("/temp-queue/jobs")
 		manage(c, "AMQ_SCHEDULER_ACTION", "BROWSE", "reply-to", "/temp-queue/jobs")
 		c.send("/temp-queue/jobs", "none")
-		s.same("with all removed", replies.take(1), []string{"none"})
+		s.equal("with all removed", replies.take(1), []string{"none"})
 	}
 }
 
 // manyDelayed has messages that are due before, while and after the master dies.
-func manyDelayed(s *stage) func(*stage) {
+func manyDelayed(s *fixture) func(*fixture) {
 	const queue, n = "/queue/later.many", 40
 	c := s.connect()
 	due := map[string]time.Time{}
 	for i, b := range numbered("d", 0, n) {
 		d := time.Duration(n-i) * 100 * time.Millisecond // the last one is due first
 		due[b] = time.Now().Add(d)
-		c.send(queue, b, later(d)...)
+		c.send(queue, b, delayHeaders(d)...)
 	}
-	return func(s *stage) {
+	return func(s *fixture) {
 		c := s.connect()
 		sub := c.subscribe(queue)
 		for range n {
@@ -154,16 +154,16 @@ func manyDelayed(s *stage) func(*stage) {
 			delete(due, b)
 			sub.ack(f)
 		}
-		s.same("left", c.browse(queue), nil)
+		s.equal("left", c.browse(queue), nil)
 	}
 }
 
-func calendar(s *stage) func(*stage) {
+func calendar(s *fixture) func(*fixture) {
 	const queue = "/queue/later.cron"
 	c := s.connect()
 	c.send(queue, "new year", "AMQ_SCHEDULED_CRON", "0 0 1 1 *")
-	s.connect().refused([]string{"AMQ_SCHEDULED_", "61 * * * *", "0 to 60"}, "SEND", "bad", "destination", queue, "AMQ_SCHEDULED_CRON", "61 * * * *")
-	return func(s *stage) {
+	s.connect().wantError([]string{"AMQ_SCHEDULED_", "61 * * * *", "0 to 60"}, "SEND", "bad", "destination", queue, "AMQ_SCHEDULED_CRON", "61 * * * *")
+	return func(s *fixture) {
 		c := s.connect()
 		replies := c.subscribe("/temp-queue/jobs", "ack", "auto")
 		c.do("SEND", "", "destination", "/topic/ActiveMQ.Scheduler.Management", "AMQ_SCHEDULER_ACTION", "BROWSE", "reply-to", "/temp-queue/jobs")
@@ -171,7 +171,7 @@ func calendar(s *stage) func(*stage) {
 			f, err := c.Next(s.wait(), replies.id) // jobs of other rules, too
 			s.must(err)
 			if string(f.Body) == "new year" {
-				s.same("entry", []string{f.Headers["AMQ_SCHEDULED_CRON"]}, []string{"0 0 1 1 *"})
+				s.equal("entry", []string{f.Headers["AMQ_SCHEDULED_CRON"]}, []string{"0 0 1 1 *"})
 				return
 			}
 		}

@@ -17,7 +17,7 @@ type rule struct {
 	interceptors string // others that redirect
 	elements     string // elements of the broker that it needs
 	// before sets up and sends, and gives what must hold afterwards.
-	before func(s *stage) (after func(s *stage))
+	before func(s *fixture) (after func(s *fixture))
 }
 
 // rules are all rules. Each uses destinations of its own, so that one cluster
@@ -46,28 +46,28 @@ func setup(s proc.Setup) proc.Setup {
 // restarted in the middle, and on three of which the master is killed. Who elects the next
 // one makes no difference to messages, so ZooKeeper does it only where QUORATE_E2E is "long".
 func TestMessaging(t *testing.T) {
-	t.Run("alone", func(t *testing.T) { play(t, proc.Setup{Nodes: 1}, nil) })
-	t.Run("restart", func(t *testing.T) { play(t, proc.Setup{Nodes: 1}, restarted) })
-	t.Run("peers", func(t *testing.T) { play(t, proc.Setup{Nodes: 3}, killed) })
+	t.Run("alone", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, nil) })
+	t.Run("restart", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, restartNode) })
+	t.Run("peers", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 3}, killCurrentMaster) })
 	if os.Getenv("QUORATE_E2E") == "long" {
-		t.Run("zookeeper", func(t *testing.T) { play(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}, killed) })
+		t.Run("zookeeper", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}, killCurrentMaster) })
 	}
 }
 
 // restarted kills the node and starts it again.
-func restarted(t *testing.T, c *proc.Cluster) {
+func restartNode(t *testing.T, c *proc.Cluster) {
 	kill(t, c.Nodes[0])
 	c.Start()
 }
 
 // killed kills the master and lets the others elect another.
-func killed(t *testing.T, c *proc.Cluster) {
+func killCurrentMaster(t *testing.T, c *proc.Cluster) {
 	kill(t, c.Master(timeout(t, patience)))
 }
 
 // play plays all first halves, lets the disaster happen, and plays all second
 // halves. Without a disaster the halves of a rule follow each other.
-func play(parent *testing.T, s proc.Setup, disaster func(*testing.T, *proc.Cluster)) {
+func runRules(parent *testing.T, s proc.Setup, fault func(*testing.T, *proc.Cluster)) {
 	t := parent
 	c := proc.New(t, setup(s))
 	c.Start()
@@ -75,33 +75,33 @@ func play(parent *testing.T, s proc.Setup, disaster func(*testing.T, *proc.Clust
 	master := c.Master(ctx).Stomp
 	var rest []func(t *testing.T)
 	for _, r := range rules() {
-		var after func(*stage)
-		l := newLedger()
-		half := func(name, addr string, reborn bool, f func(*stage)) {
+		var after func(*fixture)
+		l := newDeliveryChecker()
+		half := func(name, addr string, afterFailover bool, f func(*fixture)) {
 			t.Run(name, func(t *testing.T) {
-				s := &stage{T: t, c: c, addr: addr, ledger: l, keeper: t, reborn: reborn}
-				if disaster != nil && !reborn {
-					s.keeper = parent
+				s := &fixture{T: t, c: c, addr: addr, checker: l, connOwner: t, afterFailover: afterFailover}
+				if fault != nil && !afterFailover {
+					s.connOwner = parent
 				}
 				f(s)
-				for _, bad := range l.verdict() {
-					t.Error(bad)
+				for _, violation := range l.result() {
+					t.Error(violation)
 				}
 			})
 		}
-		half(r.name, master, false, func(s *stage) { after = r.before(s) })
+		half(r.name, master, false, func(s *fixture) { after = r.before(s) })
 		switch {
 		case after == nil:
-		case disaster == nil:
+		case fault == nil:
 			half(r.name+", then", master, false, after)
 		default:
 			rest = append(rest, func(t *testing.T) { half(r.name+", then", c.Master(ctx).Stomp, true, after) })
 		}
 	}
-	if disaster == nil {
+	if fault == nil {
 		return
 	}
-	disaster(t, c)
+	fault(t, c)
 	for _, then := range rest {
 		then(t)
 	}

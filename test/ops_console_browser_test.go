@@ -57,7 +57,7 @@ func TestBrowser(t *testing.T) {
 	page.Call("/topics", `{"name":"prices"}`)
 	page.Call("/subscriptions", `{"client":"ann","name":"all","topic":"prices"}`)
 	page.Call("/queues/later/messages", `{"properties":{"AMQ_SCHEDULED_DELAY":3600000}}`)
-	prepare(ctx, t, master.OpenWire)
+	prepareXABranch(ctx, t, master.OpenWire)
 	for _, view := range [][3]string{
 		{"#/topics", "Topics", "prices"}, {"#/subscriptions", "Durable subscribers", "ann"}, {"#/connections", "Connections", "painter"},
 		{"#/scheduled", "Scheduled messages", "queue://later"}, {"#/transactions", "Prepared transactions", "prepared"},
@@ -179,7 +179,7 @@ func withConsoles(t *testing.T) (*proc.Cluster, map[*proc.Node]string) {
 }
 
 // prepare has a client with a branch of a distributed transaction that waits for its end.
-func prepare(ctx context.Context, t *testing.T, address string) {
+func prepareXABranch(ctx context.Context, t *testing.T, address string) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {

@@ -58,7 +58,7 @@ func TestDrill(t *testing.T) {
 	c := proc.New(t, proc.Setup{Nodes: 3})
 	c.Start()
 	first := c.Master(ctx)
-	allReady(ctx, t, c)
+	waitAllReady(ctx, t, c)
 	history := filepath.Join(t.TempDir(), "drills")
 	common := []string{"--history", history, "--max-gap", "30s", "--broker-url", "failover:(stomp://" + strings.Join(c.Addrs(), ",stomp://") + ")"}
 	for _, n := range c.Nodes {
@@ -70,7 +70,7 @@ func TestDrill(t *testing.T) {
 		t.Errorf("a hand-over: exit code %d, %+v", code, s)
 	}
 	second := c.Master(ctx)
-	allReady(ctx, t, c)
+	waitAllReady(ctx, t, c)
 	s, code = runDrill(t, ctx, append(common, "--kill", second.Dir)...)
 	if code != 0 || !s.OK || s.Fault != "kill" || s.MasterBefore != second.Link || s.MasterAfter == second.Link || s.Confirmed != s.Sent || s.Gap <= 0 {
 		t.Errorf("a crash: exit code %d, %+v", code, s)
@@ -109,9 +109,9 @@ func TestDrillIsInterrupted(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	var said strings.Builder
+	var output strings.Builder
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		said.WriteString(lines.Text() + "\n")
+		output.WriteString(lines.Text() + "\n")
 		if strings.HasPrefix(lines.Text(), "now: your turn") {
 			if err := cmd.Process.Signal(os.Interrupt); err != nil {
 				t.Fatal(err)
@@ -119,8 +119,8 @@ func TestDrillIsInterrupted(t *testing.T) {
 		}
 	}
 	_ = cmd.Wait()
-	if code := cmd.ProcessState.ExitCode(); code != 130 || !strings.Contains(said.String(), "fine: nothing lost") {
-		t.Errorf("exit code %d\n%s", code, said.String())
+	if code := cmd.ProcessState.ExitCode(); code != 130 || !strings.Contains(output.String(), "fine: nothing lost") {
+		t.Errorf("exit code %d\n%s", code, output.String())
 	}
 	if left, err := quorate(ctx, "queue", "list", "quorate.>", "--data", n.Dir); err != nil || strings.Contains(left, "drill") {
 		t.Errorf("left behind: %v\n%s", err, left)

@@ -24,7 +24,7 @@ import (
 // its own, the files of the image and nothing else, and the names of the others come late. The three nodes start together,
 // the service leads to the master, and messages outlive a restart of each pod at a new address.
 func TestChart(t *testing.T) {
-	tools, ctx := monitors(t), timeout(t, 10*time.Minute)
+	tools, ctx := monitoringTools(t), timeout(t, 10*time.Minute)
 	net := hosts.New(t, 3)
 	k := startKubernetes(ctx, t, tools, net.Bridge)
 	k.run("helm", "install", "orders", "../deploy/helm/quorate", "--set", "users.ann=secret", "--set", "groups.admins={ann}")
@@ -34,11 +34,11 @@ func TestChart(t *testing.T) {
 		return strings.Count(names, "pod/") == 3, names
 	})
 	for i := range net.Hosts {
-		c.place(i)
+		c.schedule(i)
 		c.start(i, net.Hosts[i])
 	}
-	c.introduce()
-	first := c.led()
+	c.publishHosts()
+	first := c.waitForService()
 	client, err := quorateclient.Dial(ctx, "stomp://"+first.host.IP+":61613", quorateclient.Options{Login: "ann", Passcode: "secret"})
 	if err != nil {
 		t.Fatal(err)
@@ -57,10 +57,10 @@ func TestChart(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start(i, host)
-		c.introduce()
-		c.led()
+		c.publishHosts()
+		c.waitForService()
 	}
-	last := c.led()
+	last := c.waitForService()
 	client, err = quorateclient.Dial(ctx, "stomp://"+last.host.IP+":61613", quorateclient.Options{Login: "ann", Passcode: "secret"})
 	if err != nil {
 		t.Fatal(err)
@@ -112,7 +112,7 @@ type podSpec struct {
 }
 
 // place puts a pod on a machine of its own, as the scheduler does.
-func (c *chart) place(i int) {
+func (c *chart) schedule(i int) {
 	c.t.Helper()
 	c.write("node", fmt.Sprintf(`{apiVersion: v1, kind: Node, metadata: {name: machine%d}}`, i))
 	c.run("kubectl", "create", "-f", filepath.Join(c.dir, "node"))
@@ -120,7 +120,7 @@ func (c *chart) place(i int) {
 	c.run("kubectl", "create", "--raw", fmt.Sprintf("/api/v1/namespaces/default/pods/orders-quorate-%d/binding", i), "-f", filepath.Join(c.dir, "binding"))
 }
 
-const nobody = 65532 // the user of the image
+const imageUID = 65532 // the user of the image
 
 // start runs the containers of a pod on a host.
 func (c *chart) start(i int, host proc.Host) {
@@ -171,10 +171,10 @@ func (c *chart) start(i int, host proc.Host) {
 			}
 			env = append(env, e.Name+"="+strings.ReplaceAll(e.Value, "$(POD_NAME)", p.name))
 		}
-		args := append(host.Prefix[1:len(host.Prefix):len(host.Prefix)], chroot, fmt.Sprintf("--userspec=%d:%d", nobody, nobody), p.root, "/quorate")
+		args := append(host.Prefix[1:len(host.Prefix):len(host.Prefix)], chroot, fmt.Sprintf("--userspec=%d:%d", imageUID, imageUID), p.root, "/quorate")
 		cmd := exec.CommandContext(c.ctx, host.Prefix[0], append(args, o.Args...)...)
 		cmd.Env = env
-		p.containers = append(p.containers, background(c.t, cmd, filepath.Join(p.root, fmt.Sprint("log", k))))
+		p.containers = append(p.containers, startDaemon(c.t, cmd, filepath.Join(p.root, fmt.Sprint("log", k))))
 	}
 }
 
@@ -195,7 +195,7 @@ func (c *chart) image() string {
 			c.t.Fatal(err)
 		}
 	}
-	if err := os.Chown(filepath.Join(root, "data"), nobody, nobody); err != nil {
+	if err := os.Chown(filepath.Join(root, "data"), imageUID, imageUID); err != nil {
 		c.t.Fatal(err)
 	}
 	c.put(filepath.Join(root, "etc/hosts"), "127.0.0.1 localhost\n")
@@ -231,7 +231,7 @@ func (c *chart) unpack(root, kind, name string) {
 }
 
 // introduce tells all pods where the names lead now, which they hear of long after their start.
-func (c *chart) introduce() {
+func (c *chart) publishHosts() {
 	c.t.Helper()
 	names := "127.0.0.1 localhost\n"
 	for _, p := range c.pods {
@@ -244,17 +244,17 @@ func (c *chart) introduce() {
 
 // led waits until all pods are ready, and the service for clients leads to the master alone. It tells Kubernetes what the probes
 // say, as its machines do.
-func (c *chart) led() (master *chartPod) {
+func (c *chart) waitForService() (master *chartPod) {
 	c.t.Helper()
 	c.until(c.ctx, "the service does not lead to the master", func() (bool, string) {
 		master = nil
 		ready := 0
 		for _, p := range c.pods {
-			ok := p.answers("/readyz")
+			ok := p.probe("/readyz")
 			if ok {
 				ready++
 			}
-			if p.answers("/leaderz") {
+			if p.probe("/leaderz") {
 				master = p
 			}
 			status, err := json.Marshal(map[string]any{"status": map[string]any{
@@ -289,7 +289,7 @@ func (c *chart) led() (master *chartPod) {
 }
 
 // answers reports whether a probe succeeds.
-func (p *chartPod) answers(path string) bool {
+func (p *chartPod) probe(path string) bool {
 	client := http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + p.host.IP + ":8161" + path)
 	if err != nil {
@@ -303,7 +303,7 @@ func (p *chartPod) answers(path string) bool {
 func (p *chartPod) stop() {
 	var ending sync.WaitGroup
 	for _, c := range p.containers {
-		ending.Go(func() { c.end(syscall.SIGTERM) })
+		ending.Go(func() { c.stop(syscall.SIGTERM) })
 	}
 	ending.Wait()
 }

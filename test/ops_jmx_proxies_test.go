@@ -13,7 +13,7 @@ import (
 
 // TestProxies manages a node as programs of Java do: by ActiveMQ's own interfaces for JMX, whose calls go over Jolokia.
 func TestProxies(t *testing.T) {
-	tools, ctx := monitors(t), timeout(t, 5*time.Minute)
+	tools, ctx := monitoringTools(t), timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 1})
 	ports, err := proc.Ports(1)
 	if err != nil {

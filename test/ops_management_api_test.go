@@ -46,19 +46,19 @@ func TestManagement(t *testing.T) {
 		}
 		return resp.StatusCode, string(text)
 	}
-	until := func(what string, holds func() (bool, string)) {
+	until := func(label string, cond func() (bool, string)) {
 		t.Helper()
 		tick := time.NewTicker(20 * time.Millisecond)
 		defer tick.Stop()
 		for {
-			held, text := holds()
+			held, text := cond()
 			if held {
 				return
 			}
 			select {
 			case <-tick.C:
 			case <-ctx.Done():
-				t.Fatalf("%s: %s", what, text)
+				t.Fatalf("%s: %s", label, text)
 			}
 		}
 	}
@@ -69,9 +69,9 @@ func TestManagement(t *testing.T) {
 			ready, _ := ask(n, "GET", "/readyz", "")
 			leader, _ := ask(n, "GET", "/leaderz", "")
 			queues, text := ask(n, "GET", "/api/v1/queues", "")
-			told := n == master && leader == http.StatusOK && queues == http.StatusOK ||
+			reported := n == master && leader == http.StatusOK && queues == http.StatusOK ||
 				n != master && leader == http.StatusServiceUnavailable && queues == http.StatusServiceUnavailable && strings.Contains(text, master.Link+" is")
-			return ready == http.StatusOK && told, fmt.Sprint(n.Name, " ", ready, " ", leader, " ", queues, " ", text)
+			return ready == http.StatusOK && reported, fmt.Sprint(n.Name, " ", ready, " ", leader, " ", queues, " ", text)
 		})
 	}
 	// A busy machine elects now and then: whoever was to hand over is no master any more, or the next one is none for

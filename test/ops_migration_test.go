@@ -21,7 +21,7 @@ import (
 )
 
 // A migrating is a real ActiveMQ and a cluster, between which messages move.
-type migrating struct {
+type migration struct {
 	t       *testing.T
 	classes string
 	old     *exec.Cmd
@@ -32,12 +32,12 @@ type migrating struct {
 	ours    string
 }
 
-func startMigrating(ctx context.Context, t *testing.T, nodes int) *migrating {
+func startMigration(ctx context.Context, t *testing.T, nodes int) *migration {
 	t.Helper()
 	if os.Getenv("QUORATE_MIGRATION") == "" {
 		t.Skip("make migration runs this")
 	}
-	m := &migrating{t: t, classes: activemq(t), dir: t.TempDir()}
+	m := &migration{t: t, classes: activemq(t), dir: t.TempDir()}
 	ports, err := proc.Ports(1)
 	if err != nil {
 		t.Fatal(err)
@@ -50,22 +50,22 @@ func startMigrating(ctx context.Context, t *testing.T, nodes int) *migrating {
 	return m
 }
 
-func (m *migrating) startOld(ctx context.Context) {
+func (m *migration) startOld(ctx context.Context) {
 	m.t.Helper()
 	m.old = jmsProgram(ctx, m.classes, "OldBroker", m.dir, strconv.Itoa(m.port))
-	_, out := begin(m.t, m.old)
+	_, out := startPiped(m.t, m.old)
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "started\n" {
 		m.t.Fatalf("ActiveMQ says %q, %v", line, err)
 	}
 }
 
-func (m *migrating) killOld() {
+func (m *migration) killOld() {
 	_ = m.old.Process.Kill()
 	_ = m.old.Wait() // it was killed
 }
 
 // stock runs the program that fills and checks, which prints what is wrong.
-func (m *migrating) stock(ctx context.Context, args ...string) {
+func (m *migration) stock(ctx context.Context, args ...string) {
 	m.t.Helper()
 	out, err := jmsProgram(ctx, m.classes, append([]string{"Stock"}, args...)...).Output()
 	if err != nil || string(out) != "done\n" {
@@ -77,7 +77,7 @@ var movedSoFar = regexp.MustCompile(`^(\d+) moved`)
 
 // interrupted runs the command until it has moved so many messages, does harm then, and ends it when it has
 // moved as many again: beside a producer that never rests it would go on. It reports whether it came to that.
-func (m *migrating) interrupted(ctx context.Context, from, to string, after int, harm func(command *exec.Cmd)) bool {
+func (m *migration) interrupted(ctx context.Context, from, to string, after int, fault func(command *exec.Cmd)) bool {
 	m.t.Helper()
 	bin, err := proc.Binary()
 	if err != nil {
@@ -85,7 +85,7 @@ func (m *migrating) interrupted(ctx context.Context, from, to string, after int,
 	}
 	cmd := exec.CommandContext(ctx, bin, "migrate", from, "--to", to)
 	cmd.Stderr = os.Stderr
-	_, out := begin(m.t, cmd)
+	_, out := startPiped(m.t, cmd)
 	did := false
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		n := movedSoFar.FindStringSubmatch(lines.Text())
@@ -96,7 +96,7 @@ func (m *migrating) interrupted(ctx context.Context, from, to string, after int,
 		case did && moved >= 2*after:
 			_ = cmd.Process.Signal(os.Interrupt) // it may have ended
 		case !did && moved >= after:
-			harm(cmd)
+			fault(cmd)
 			did = true
 		}
 	}
@@ -105,7 +105,7 @@ func (m *migrating) interrupted(ctx context.Context, from, to string, after int,
 }
 
 // finish runs the command until there is nothing more.
-func (m *migrating) finish(ctx context.Context, from, to string) {
+func (m *migration) finish(ctx context.Context, from, to string) {
 	m.t.Helper()
 	if out, err := quorate(ctx, "migrate", from, "--to", to); err != nil {
 		m.t.Fatalf("migrate: %v\n%s", err, out)
@@ -115,7 +115,7 @@ func (m *migrating) finish(ctx context.Context, from, to string) {
 // TestMigration moves what a real ActiveMQ has into a node, with a command that is killed on the way.
 func TestMigration(t *testing.T) {
 	ctx := timeout(t, 10*time.Minute)
-	m := startMigrating(ctx, t, 1)
+	m := startMigration(ctx, t, 1)
 	m.stock(ctx, "fill", m.amq, "600", "6", "20")
 	m.interrupted(ctx, m.amq, m.ours, 1, func(c *exec.Cmd) { _ = c.Process.Kill() })
 	m.finish(ctx, m.amq, m.ours)
@@ -131,7 +131,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 		t.Skip("make migration runs this")
 	}
 	ctx := timeout(t, 40*time.Minute)
-	m := startMigrating(ctx, t, 3)
+	m := startMigration(ctx, t, 3)
 	const subscriptions, scheduled = 50, 1000
 	for _, way := range []struct {
 		from, to string
@@ -141,7 +141,7 @@ func TestMigrationUnderLoad(t *testing.T) {
 		m.stock(ctx, "fill", from, strconv.Itoa(messages), strconv.Itoa(subscriptions), strconv.Itoa(way.schedule))
 		live := m.startLive(ctx, from, to)
 		began := time.Now()
-		for i, harm := range []func(*exec.Cmd){
+		for i, fault := range []func(*exec.Cmd){
 			func(c *exec.Cmd) { _ = c.Process.Kill() },
 			func(*exec.Cmd) { m.killOld(); m.startOld(ctx) },
 			func(*exec.Cmd) {
@@ -151,25 +151,25 @@ func TestMigrationUnderLoad(t *testing.T) {
 				}
 			},
 		} {
-			if !m.interrupted(ctx, from, to, messages/10, harm) {
+			if !m.interrupted(ctx, from, to, messages/10, fault) {
 				t.Errorf("interruption %d did not happen", i)
 			}
 		}
 		live.stopSending()
 		m.finish(ctx, from, to)
 		t.Logf("moved in %v", time.Since(began).Round(time.Second))
-		live.judge(ctx)
+		live.check(ctx)
 		m.stock(ctx, "check", to, strconv.Itoa(messages), strconv.Itoa(subscriptions))
 		m.stock(ctx, "schedule", to, strconv.Itoa(scheduled))
 	}
 }
 
 // A live is an application that still sends to one broker, and receives from the other one.
-type live struct {
+type liveApp struct {
 	t    *testing.T
 	stop context.CancelFunc
 	end  context.CancelFunc // of receiving
-	over chan struct{}      // closed when nothing is received any more
+	done chan struct{}      // closed when nothing is received any more
 	work sync.WaitGroup
 	sent int
 	mu   sync.Mutex
@@ -177,13 +177,13 @@ type live struct {
 	more chan struct{} // holds a token when one came
 }
 
-func (m *migrating) startLive(ctx context.Context, from, to string) *live {
+func (m *migration) startLive(ctx context.Context, from, to string) *liveApp {
 	m.t.Helper()
-	a, err := clients.Dial(ctx, from, patient)
+	a, err := clients.Dial(ctx, from, patientOptions)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	b, err := clients.Dial(ctx, to, patient)
+	b, err := clients.Dial(ctx, to, patientOptions)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -191,7 +191,7 @@ func (m *migrating) startLive(ctx context.Context, from, to string) *live {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	l := &live{t: m.t, more: make(chan struct{}, 1), over: make(chan struct{})}
+	l := &liveApp{t: m.t, more: make(chan struct{}, 1), done: make(chan struct{})}
 	sending, stop := context.WithCancel(ctx)
 	l.stop = stop
 	l.work.Go(func() {
@@ -208,17 +208,17 @@ func (m *migrating) startLive(ctx context.Context, from, to string) *live {
 	l.end = end
 	m.t.Cleanup(end)
 	go func() {
-		defer close(l.over)
+		defer close(l.done)
 		defer b.Close()
-		unsure := map[int]bool{} // acknowledged without an answer: they may come again
+		inDoubt := map[int]bool{} // acknowledged without an answer: they may come again
 		for {
 			d, err := sub.Receive(receiving)
 			if err != nil {
 				return
 			}
 			n, _ := strconv.Atoi(string(d.Body))
-			known := unsure[n]
-			unsure[n] = d.Ack(ctx) != nil
+			known := inDoubt[n]
+			inDoubt[n] = d.Ack(ctx) != nil
 			l.mu.Lock()
 			if !known {
 				l.got = append(l.got, n)
@@ -233,18 +233,18 @@ func (m *migrating) startLive(ctx context.Context, from, to string) *live {
 	return l
 }
 
-func (l *live) stopSending() {
+func (l *liveApp) stopSending() {
 	l.stop()
 	l.work.Wait()
 }
 
 // judge waits until all that was sent has come, and looks whether it came once. Then nothing is received any
 // more: on the way back messages move from here.
-func (l *live) judge(ctx context.Context) {
+func (l *liveApp) check(ctx context.Context) {
 	l.t.Helper()
 	defer func() {
 		l.end()
-		<-l.over
+		<-l.done
 	}()
 	for {
 		l.mu.Lock()
@@ -273,7 +273,7 @@ func TestMigrationPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx := timeout(t, 10*time.Minute)
-	m := startMigrating(ctx, t, 1)
+	m := startMigration(ctx, t, 1)
 	m.stock(ctx, "fill", m.amq, "30", "1", "3")
 	commands := regexp.MustCompile(`(?m)^ {4,}(quorate migrate .*)$`).FindAllStringSubmatch(string(page), -1)
 	if len(commands) < 5 {

@@ -21,7 +21,7 @@ import (
 )
 
 // monitors returns the directory of the tools of scripts/monitors.sh.
-func monitors(t *testing.T) string {
+func monitoringTools(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv("QUORATE_MONITORS")
 	if dir == "" {
@@ -33,7 +33,7 @@ func monitors(t *testing.T) string {
 // TestPrometheus has a real Prometheus scrape a cluster, as deploy/monitoring has it. Every query of the dashboard has an answer,
 // and every alert is evaluated.
 func TestPrometheus(t *testing.T) {
-	tools, ctx := monitors(t), timeout(t, 5*time.Minute)
+	tools, ctx := monitoringTools(t), timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
 	ports, err := proc.Ports(4)
 	if err != nil {
@@ -87,7 +87,7 @@ func TestPrometheus(t *testing.T) {
 func traffic(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(ctx)
-	client, err := quorateclient.Dial(ctx, "failover:(stomp://"+strings.Join(c.Addrs(), ",stomp://")+")", patient)
+	client, err := quorateclient.Dial(ctx, "failover:(stomp://"+strings.Join(c.Addrs(), ",stomp://")+")", patientOptions)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +147,7 @@ func (p *prometheus) start(ctx context.Context, tools string, targets []string) 
 		p.t.Fatal(err)
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(tools, "prometheus"), "--config.file="+file, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+strings.TrimPrefix(p.url, "http://"))
-	background(p.t, cmd, filepath.Join(dir, "log"))
+	startDaemon(p.t, cmd, filepath.Join(dir, "log"))
 }
 
 // get asks for JSON, and returns it as text, too.
@@ -171,19 +171,19 @@ func (p *prometheus) get(ctx context.Context, path string, into any) string {
 	return string(text)
 }
 
-func (p *prometheus) until(ctx context.Context, what string, holds func() (bool, string)) {
+func (p *prometheus) until(ctx context.Context, label string, cond func() (bool, string)) {
 	p.t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		held, text := holds()
+		held, text := cond()
 		if held {
 			return
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			p.t.Fatalf("%s: %s", what, text)
+			p.t.Fatalf("%s: %s", label, text)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // TestNodeAlone follows somebody who tries one node without a file: start in
 // the background, send and receive, restart, stop, verify.
-func TestNodeAlone(t *testing.T) {
+func TestSingleNode(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	ports, err := proc.Ports(1)
 	if err != nil {

@@ -125,7 +125,7 @@ func (x *tracer) must(err error) {
 }
 
 func (x *tracer) dial(address string) *quorateclient.Client {
-	c, err := quorateclient.Dial(x.ctx, address, patient)
+	c, err := quorateclient.Dial(x.ctx, address, patientOptions)
 	x.must(err)
 	x.t.Cleanup(func() { c.Close() })
 	return c

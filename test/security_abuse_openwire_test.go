@@ -50,13 +50,13 @@ func hugeCommands(_ context.Context, t *testing.T, n *proc.Node) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		announced := append(binary.BigEndian.AppendUint32(nil, 1<<31-1), byte(codec.TypeBytesMessage))
-		_, _ = c.Write(append(announced, make([]byte, 100_000)...)) // the other side may close at any byte
+		report := append(binary.BigEndian.AppendUint32(nil, 1<<31-1), byte(codec.TypeBytesMessage))
+		_, _ = c.Write(append(report, make([]byte, 100_000)...)) // the other side may close at any byte
 	}
 }
 
 // silent has thousands of connections that say nothing. A client that does gets in.
-func silent(_ context.Context, t *testing.T, n *proc.Node) {
+func silentConnections(_ context.Context, t *testing.T, n *proc.Node) {
 	for i := range 5000 {
 		c, err := net.DialTimeout("tcp", n.OpenWire, patience)
 		if err != nil {

@@ -25,20 +25,20 @@ func TestAbuse(t *testing.T) {
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
 		Producers: 2, Consumers: 2, Window: 20, Size: 512, Prefetch: 50})
 	defer run.Stop()
-	confirmAfter(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 300)
 	pid := master.Pid()
 	for _, abuse := range []struct {
 		name string
 		do   func(context.Context, *testing.T, *proc.Node)
 	}{
-		{"garbage on the client port", func(ctx context.Context, t *testing.T, n *proc.Node) { garbage(t, n.Stomp) }},
-		{"garbage on the link port", func(ctx context.Context, t *testing.T, n *proc.Node) { garbage(t, n.Link) }},
-		{"huge lengths", huge},
-		{"idle connections", idle},
+		{"garbage on the client port", func(ctx context.Context, t *testing.T, n *proc.Node) { sendGarbage(t, n.Stomp) }},
+		{"garbage on the link port", func(ctx context.Context, t *testing.T, n *proc.Node) { sendGarbage(t, n.Link) }},
+		{"huge lengths", hugeFrames},
+		{"idle connections", idleConnections},
 		{"a client that never reads", func(_ context.Context, t *testing.T, n *proc.Node) { neverReads(t, n.Stomp, wire.Dial) }},
-		{"garbage on the OpenWire port", func(ctx context.Context, t *testing.T, n *proc.Node) { garbage(t, n.OpenWire) }},
+		{"garbage on the OpenWire port", func(ctx context.Context, t *testing.T, n *proc.Node) { sendGarbage(t, n.OpenWire) }},
 		{"huge OpenWire commands", hugeCommands},
-		{"silent connections", silent},
+		{"silent connections", silentConnections},
 		{"slow writers", slowWriters},
 		{"an OpenWire client that never reads", func(_ context.Context, t *testing.T, n *proc.Node) { neverReads(t, n.OpenWire, wire.DialOpenWire) }},
 	} {
@@ -48,7 +48,7 @@ func TestAbuse(t *testing.T) {
 			if lines := master.Log.Count(mark, "Connection closed:"); lines > 4 {
 				t.Errorf("%d lines tell of it", lines)
 			}
-			confirmAfter(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 300)
 			rss, err := master.RSS()
 			if err != nil {
 				t.Fatal(err)
@@ -62,11 +62,11 @@ func TestAbuse(t *testing.T) {
 	if master.Pid() != pid {
 		t.Errorf("the master is not the same process any more")
 	}
-	settle(ctx, t, run)
+	drainAndCheck(ctx, t, run)
 }
 
 // garbage sends random bytes on many connections.
-func garbage(t *testing.T, addr string) {
+func sendGarbage(t *testing.T, addr string) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 	for range 100 {
 		c, err := net.DialTimeout("tcp", addr, patience)
@@ -86,7 +86,7 @@ func garbage(t *testing.T, addr string) {
 }
 
 // huge announces frames of 2 GB, before and after the login, and endless headers.
-func huge(_ context.Context, t *testing.T, n *proc.Node) {
+func hugeFrames(_ context.Context, t *testing.T, n *proc.Node) {
 	announce := []byte("SEND\ndestination:/queue/huge\ncontent-length:2147483647\n\nx")
 	for _, first := range []bool{true, false} {
 		var conns []net.Conn
@@ -133,7 +133,7 @@ func dialMaybeLogin(addr string, login bool) (net.Conn, error) {
 }
 
 // idle holds thousands of connections that logged in and do nothing.
-func idle(ctx context.Context, t *testing.T, n *proc.Node) {
+func idleConnections(ctx context.Context, t *testing.T, n *proc.Node) {
 	before, err := n.RSS()
 	if err != nil {
 		t.Fatal(err)

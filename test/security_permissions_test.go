@@ -11,7 +11,7 @@ import (
 
 // TestRights has users with each set of rights try every operation, with ActiveMQ's own client and
 // over STOMP. ActiveMQ itself has given the answers that are expected.
-func TestRights(t *testing.T) {
+func TestPermissions(t *testing.T) {
 	classes := activemq(t)
 	ctx := timeout(t, 3*time.Minute)
 	elements, err := os.ReadFile("clients/java/rights.xml")
@@ -29,9 +29,9 @@ func TestRights(t *testing.T) {
 	if err != nil {
 		t.Errorf("the client: %v", err)
 	}
-	got, want := answersOf(string(out)), answersOf(string(expected))
+	got, want := parseResults(string(out)), parseResults(string(expected))
 	for key, theirs := range want {
-		if ours := got[key]; ours != theirs && ours != different(key, theirs) {
+		if ours := got[key]; ours != theirs && ours != intendedDifference(key, theirs) {
 			t.Errorf("%s: got %q, want %q", key, ours, theirs)
 		}
 	}
@@ -41,22 +41,22 @@ func TestRights(t *testing.T) {
 }
 
 // answersOf returns what Rights.java has printed by operation and user.
-func answersOf(printed string) map[string]string {
+func parseResults(printed string) map[string]string {
 	all := map[string]string{}
-	what := ""
+	label := ""
 	for line := range strings.Lines(printed) {
 		line = strings.TrimSuffix(line, "\n")
 		if name, ok := strings.CutPrefix(line, "== "); ok {
-			what = name
+			label = name
 		} else if user, answer, ok := strings.Cut(line, ": "); ok && line[0] != '#' {
-			all[what+" by "+user] = answer
+			all[label+" by "+user] = answer
 		}
 	}
 	return all
 }
 
 // different returns the answer that is meant to be another one than ActiveMQ's, or "".
-func different(key, theirs string) string {
+func intendedDifference(key, theirs string) string {
 	operation, user, _ := strings.Cut(key, " by ")
 	before, _, _ := strings.Cut(theirs, ": ")
 	switch operation {

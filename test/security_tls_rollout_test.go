@@ -20,15 +20,15 @@ import (
 // node, while clients with failover: go on. make protection does it with all kinds of traffic.
 func TestProtectedWhileItServes(t *testing.T) {
 	if os.Getenv("QUORATE_PROTECTION") == "" {
-		protect(t, proc.Setup{Nodes: 3}, nil)
+		rollOutTLS(t, proc.Setup{Nodes: 3}, nil)
 		return
 	}
-	drivers(t, func(t *testing.T, setup proc.Setup) { protect(t, setup, steady) })
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) { rollOutTLS(t, setup, firstReleaseKinds) })
 }
 
 // protect changes the files of the nodes twice. The first time each node takes both: clients and nodes
 // with TLS, and those without. The second time what has none is refused.
-func protect(t *testing.T, setup proc.Setup, kinds []string) {
+func rollOutTLS(t *testing.T, setup proc.Setup, kinds []string) {
 	ctx := timeout(t, 15*time.Minute)
 	setup.OpenWire = true
 	c := proc.New(t, setup)
@@ -45,7 +45,7 @@ func protect(t *testing.T, setup proc.Setup, kinds []string) {
 	}
 	c.Start()
 	c.Master(ctx)
-	plainly := startFlow(ctx, t, "plain", "failover:("+strings.Join(plain, ",")+")")
+	plainFlow := startFlow(ctx, t, "plain", "failover:("+strings.Join(plain, ",")+")")
 	var traffic *load.Streams
 	if kinds != nil {
 		traffic = load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), Kinds: kinds, Depths: c.Depths})
@@ -61,7 +61,7 @@ func protect(t *testing.T, setup proc.Setup, kinds []string) {
 			clients.until(ctx, began+100)
 		}
 	}
-	change(plainly, func(i int, n *proc.Node) *strings.Replacer {
+	change(plainFlow, func(i int, n *proc.Node) *strings.Replacer {
 		return strings.NewReplacer(
 			`bind="tcp://`, `plainLinks="true" bind="ssl://`,
 			`<persistenceAdapter>`, fmt.Sprintf(`<sslContext><sslContext keyStore="%s" trustStore="%s"/></sslContext>
@@ -70,15 +70,15 @@ func protect(t *testing.T, setup proc.Setup, kinds []string) {
 			`</transportConnectors>`, fmt.Sprintf(`<transportConnector name="secure" uri="%s"/></transportConnectors>`, secure[i]))
 	})
 	// Now every node serves both, and the clients go over to TLS.
-	safely := startFlow(ctx, t, "safe", "failover:("+strings.Join(secure, ",")+")?nested.socket.trustStore="+trust)
-	plainly.judge(ctx)
-	change(safely, func(_ int, n *proc.Node) *strings.Replacer {
+	tlsFlow := startFlow(ctx, t, "safe", "failover:("+strings.Join(secure, ",")+")?nested.socket.trustStore="+trust)
+	plainFlow.finish(ctx)
+	change(tlsFlow, func(_ int, n *proc.Node) *strings.Replacer {
 		return strings.NewReplacer(`plainLinks="true"`, "", fmt.Sprintf(`<transportConnector name="openwire" uri="tcp://%s"/>`, n.OpenWire), "")
 	})
-	safely.judge(ctx)
+	tlsFlow.finish(ctx)
 	if traffic != nil {
-		for _, bad := range traffic.Judge(ctx) {
-			t.Error(bad)
+		for _, violation := range traffic.Judge(ctx) {
+			t.Error(violation)
 		}
 	}
 	for _, n := range c.Nodes {
@@ -181,7 +181,7 @@ func startFlow(ctx context.Context, t *testing.T, name, url string) *flow {
 
 func (f *flow) dial(ctx context.Context, url string) *quorateclient.Client {
 	f.t.Helper()
-	c, err := quorateclient.Dial(ctx, url, patient)
+	c, err := quorateclient.Dial(ctx, url, patientOptions)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -215,7 +215,7 @@ func (f *flow) until(ctx context.Context, n int64) {
 }
 
 // judge ends the producer, and waits for all that was confirmed.
-func (f *flow) judge(ctx context.Context) {
+func (f *flow) finish(ctx context.Context) {
 	f.t.Helper()
 	f.end()
 	n := <-f.sent

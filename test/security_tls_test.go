@@ -35,7 +35,7 @@ func TestJavaOverTLS(t *testing.T) {
 		"-Djavax.net.ssl.trustStoreType=PKCS12", "-Djavax.net.ssl.trustStore=" + ca.File(t, dir, "trust.p12", root.TrustStore(t, "changeit")), "-Djavax.net.ssl.trustStorePassword=changeit",
 		"-Djavax.net.ssl.keyStoreType=PKCS12", "-Djavax.net.ssl.keyStore=" + ca.File(t, dir, "ann.p12", root.Issue(t, "ann").Store(t, "changeit")), "-Djavax.net.ssl.keyStorePassword=changeit",
 	}, " "))
-	in, out := begin(t, cmd)
+	in, out := startPiped(t, cmd)
 	sent := 0
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		switch sent++; sent {

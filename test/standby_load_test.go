@@ -15,7 +15,7 @@ import (
 // nodes, through which for QUORATE_SITE_TIME as many messages pass as the machine lets.
 func TestSiteUnderLoad(t *testing.T) {
 	const size = 200
-	nodes := number("QUORATE_SITE_NODES", 0)
+	nodes := envInt("QUORATE_SITE_NODES", 0)
 	if nodes == 0 {
 		t.Skip("make site-load runs this")
 	}
@@ -30,9 +30,9 @@ func TestSiteUnderLoad(t *testing.T) {
 	here.Master(ctx)
 	there.follow(here)
 	there.Start()
-	there.even(ctx, here)
+	there.waitCaughtUp(ctx, here)
 
-	traffic := newPassage(ctx, t, here.Cluster, size)
+	traffic := startThroughput(ctx, t, here.Cluster, size)
 	traffic.rate(ctx, 5*time.Second) // all are at work then
 	from := traffic.count.Load()
 	follower, began := console.NewClient(filepath.Join(there.Nodes[0].Dir, "quorate.sock")), time.Now()
@@ -54,5 +54,5 @@ func TestSiteUnderLoad(t *testing.T) {
 	t.Logf("%.0f messages of %d bytes a second; the second site was behind by %v (median), %v (99 of 100 looks) and %v at most",
 		float64(to-from)/time.Since(began).Seconds(), size, behind[len(behind)/2], behind[len(behind)*99/100], behind[len(behind)-1])
 	traffic.stop()
-	there.even(ctx, here)
+	there.waitCaughtUp(ctx, here)
 }

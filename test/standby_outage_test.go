@@ -37,15 +37,15 @@ func TestBrokenLine(t *testing.T) {
 	kept := load.Start(ctx, load.Plan{Addrs: both.Addrs(), Queues: []string{"/queue/kept"}, Producers: 1, Rate: 20, Window: 10, Size: 1000})
 	defer kept.Stop()
 
-	here.change(ctx, 0)
+	here.changeSettings(ctx, 0)
 	there.follow(here)
 	there.Start(there.Nodes[0])
-	there.even(ctx, here)
+	there.waitCaughtUp(ctx, here)
 	cut := must(net.Partition([]int{0, 1, 2}, []int{3, 4, 5}))(t)
 	from, end := here.status(ctx).Position, time.Now().Add(broken)
 	_, confirmed, _ := traffic.Counts()
 	for i := 1; time.Now().Before(end); i++ {
-		here.change(ctx, i)
+		here.changeSettings(ctx, i)
 		if i == 2 { // the others go on, and it comes back
 			master := here.Master(ctx)
 			kill(t, master)
@@ -61,26 +61,26 @@ func TestBrokenLine(t *testing.T) {
 	t.Logf("while the line was cut, %d messages and %d entries came", later-confirmed, here.status(ctx).Position-from)
 	healed := time.Now()
 	heal(t, cut)
-	there.even(ctx, here)
+	there.waitCaughtUp(ctx, here)
 	t.Logf("made up for in %v; the longest gap of the first site was %v", time.Since(healed).Round(time.Millisecond), traffic.Gap(healed, time.Now()))
 
-	for _, way := range [][2]*aSite{{here, there}, {there, here}} {
+	for _, way := range [][2]*siteCluster{{here, there}, {there, here}} {
 		from, to := way[0], way[1]
 		kept.StopProducers()
-		for _, bad := range traffic.JudgeAnd(ctx, func() { to.takeOver(ctx, from) }) {
-			t.Error(bad)
+		for _, violation := range traffic.JudgeAnd(ctx, func() { to.takeOver(ctx, from) }) {
+			t.Error(violation)
 		}
 		kept.StartProducers()
-		to.complete(ctx)
+		to.joinOthers(ctx)
 		if err := traffic.Confirmed(ctx, 500); err != nil {
 			t.Fatal(err)
 		}
 		if from == here {
-			from.comeBack(ctx, to)
+			from.becomeStandby(ctx, to)
 		}
 	}
-	for _, bad := range traffic.Judge(ctx) {
-		t.Error(bad)
+	for _, violation := range traffic.Judge(ctx) {
+		t.Error(violation)
 	}
 	kept.StopProducers()
 	taken := load.Consume(ctx, kept.History, load.Plan{Addrs: both.Addrs(), Queues: []string{"/queue/kept"}, Consumers: 1, Prefetch: 100})
@@ -88,22 +88,22 @@ func TestBrokenLine(t *testing.T) {
 	if err := taken.Drain(ctx); err != nil {
 		t.Error(err)
 	}
-	for _, bad := range kept.History.Check(true) {
-		t.Error(bad)
+	for _, violation := range kept.History.Check(true) {
+		t.Error(violation)
 	}
 	sent, confirmed, received := kept.History.Counts()
 	t.Logf("kept over all: %d sent, %d confirmed, %d received", sent, confirmed, received)
 }
 
 // aSite is a cluster of three nodes with consoles that other machines reach.
-type aSite struct {
+type siteCluster struct {
 	*proc.Cluster
 	consoles []string
 }
 
-func newSite(t *testing.T, at []proc.Host) *aSite {
+func newSite(t *testing.T, at []proc.Host) *siteCluster {
 	t.Helper()
-	s := &aSite{Cluster: proc.New(t, proc.Setup{Nodes: len(at), Hosts: at, Extra: fmt.Sprintf("logLimit=%q", cmp.Or(os.Getenv("QUORATE_LINE_LOG"), "256 mb")),
+	s := &siteCluster{Cluster: proc.New(t, proc.Setup{Nodes: len(at), Hosts: at, Extra: fmt.Sprintf("logLimit=%q", cmp.Or(os.Getenv("QUORATE_LINE_LOG"), "256 mb")),
 		Elements: `<plugins><simpleAuthenticationPlugin anonymousAccessAllowed="true"><users><authenticationUser username="site" password="secret" groups="admins"/></users></simpleAuthenticationPlugin></plugins>`})}
 	for i, n := range s.Nodes {
 		n.Args = append(n.Args, "--console", at[i].IP+":8161")
@@ -113,7 +113,7 @@ func newSite(t *testing.T, at []proc.Host) *aSite {
 }
 
 // follow writes into the configuration of the first node whom to follow.
-func (s *aSite) follow(other *aSite) {
+func (s *siteCluster) follow(other *siteCluster) {
 	s.T.Helper()
 	path := s.Nodes[0].Dir + ".xml"
 	text, err := os.ReadFile(path)
@@ -126,7 +126,7 @@ func (s *aSite) follow(other *aSite) {
 	}
 }
 
-func (s *aSite) command(ctx context.Context, args ...string) string {
+func (s *siteCluster) command(ctx context.Context, args ...string) string {
 	s.T.Helper()
 	out, err := quorate(ctx, args...)
 	if err != nil {
@@ -136,7 +136,7 @@ func (s *aSite) command(ctx context.Context, args ...string) string {
 }
 
 // change changes settings that are in the store. One that a change of the master prevents is left out.
-func (s *aSite) change(ctx context.Context, i int) {
+func (s *siteCluster) changeSettings(ctx context.Context, i int) {
 	s.T.Helper()
 	dir, queue := s.Master(ctx).Dir, fmt.Sprint("setting.", i)
 	for _, args := range [][]string{{"create", queue}, {"pause", queue}, {"resume", fmt.Sprint("setting.", max(i-1, 0))}} {
@@ -147,7 +147,7 @@ func (s *aSite) change(ctx context.Context, i int) {
 }
 
 // status returns that of the master, or of the node that follows.
-func (s *aSite) status(ctx context.Context) console.Status {
+func (s *siteCluster) status(ctx context.Context) console.Status {
 	s.T.Helper()
 	for {
 		for _, n := range s.Nodes {
@@ -168,7 +168,7 @@ func (s *aSite) status(ctx context.Context) console.Status {
 }
 
 // even waits until the node that follows has all that the other site has now.
-func (s *aSite) even(ctx context.Context, with *aSite) {
+func (s *siteCluster) waitCaughtUp(ctx context.Context, with *siteCluster) {
 	s.T.Helper()
 	for last := with.status(ctx).Position; ; {
 		st := s.status(ctx)
@@ -184,11 +184,11 @@ func (s *aSite) even(ctx context.Context, with *aSite) {
 }
 
 // takeOver ends the other site, compares what both have, and has this one lead.
-func (s *aSite) takeOver(ctx context.Context, from *aSite) {
+func (s *siteCluster) takeOver(ctx context.Context, from *siteCluster) {
 	s.T.Helper()
 	follower := s.Nodes[0]
 	for {
-		s.even(ctx, from)
+		s.waitCaughtUp(ctx, from)
 		last := from.Master(ctx)
 		for _, n := range append(from.Others(last), last, follower) {
 			if n.Running() {
@@ -211,7 +211,7 @@ func (s *aSite) takeOver(ctx context.Context, from *aSite) {
 }
 
 // complete has the other nodes join.
-func (s *aSite) complete(ctx context.Context) {
+func (s *siteCluster) joinOthers(ctx context.Context) {
 	s.T.Helper()
 	for _, n := range s.Nodes[1:] {
 		if err := os.RemoveAll(n.Dir); err != nil {
@@ -220,15 +220,15 @@ func (s *aSite) complete(ctx context.Context) {
 		s.Start(n)
 	}
 	for _, n := range s.Nodes {
-		complete(ctx, s.T.(*testing.T), n, len(s.Nodes))
+		waitMembers(ctx, s.T.(*testing.T), n, len(s.Nodes))
 	}
 }
 
 // comeBack has the first node of a former site follow the one that leads now.
-func (s *aSite) comeBack(ctx context.Context, to *aSite) {
+func (s *siteCluster) becomeStandby(ctx context.Context, to *siteCluster) {
 	s.T.Helper()
 	s.follow(to)
 	s.T.Logf("%s", s.command(ctx, "site", "follow", "--config", s.Nodes[0].Dir+".xml"))
 	s.Start(s.Nodes[0])
-	s.even(ctx, to)
+	s.waitCaughtUp(ctx, to)
 }

@@ -21,7 +21,7 @@ func TestSite(t *testing.T) {
 		t.Fatal(err)
 	}
 	at := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
-	first, second := &place{t, t.TempDir(), at(0), at(1)}, &place{t, t.TempDir(), at(2), at(3)}
+	first, second := &siteNode{t, t.TempDir(), at(0), at(1)}, &siteNode{t, t.TempDir(), at(2), at(3)}
 	t.Setenv("QUORATE_FOLLOW_PASSWORD", "admin")
 	first.start(ctx)
 	if err := send(first.stomp, "/queue/q", 0, 500, 100); err != nil {
@@ -31,7 +31,7 @@ func TestSite(t *testing.T) {
 	if err := send(first.stomp, "/queue/q", 500, 1000, 100); err != nil {
 		t.Fatal(err)
 	}
-	second.even(ctx, first)
+	second.waitCaughtUp(ctx, first)
 	if out, err := quorate(ctx, "site", "promote", "--data", second.dir); err == nil || !strings.Contains(out, "still serves") {
 		t.Errorf("promoted beside a master: %v\n%s", err, out)
 	}
@@ -57,22 +57,22 @@ func TestSite(t *testing.T) {
 		t.Errorf("what never arrived: %s", out)
 	}
 	first.start(ctx)
-	first.even(ctx, second)
+	first.waitCaughtUp(ctx, second)
 }
 
 // A place has one node in the background.
-type place struct {
+type siteNode struct {
 	t                   *testing.T
 	dir, stomp, console string
 }
 
-func (p *place) start(ctx context.Context, args ...string) {
+func (p *siteNode) start(ctx context.Context, args ...string) {
 	p.t.Helper()
 	p.command(ctx, append([]string{"start", "--wait", "2m", "--stomp", p.stomp, "--console", p.console}, args...)...)
 	p.t.Cleanup(func() { _, _ = quorate(context.Background(), "stop", "--data", p.dir) }) // it may have ended
 }
 
-func (p *place) command(ctx context.Context, args ...string) string {
+func (p *siteNode) command(ctx context.Context, args ...string) string {
 	p.t.Helper()
 	out, err := quorate(ctx, append(args, "--data", p.dir)...)
 	if err != nil {
@@ -82,9 +82,9 @@ func (p *place) command(ctx context.Context, args ...string) string {
 }
 
 // even waits until this node has everything of another one.
-func (p *place) even(ctx context.Context, of *place) {
+func (p *siteNode) waitCaughtUp(ctx context.Context, of *siteNode) {
 	p.t.Helper()
-	status := func(p *place) (st console.Status) {
+	status := func(p *siteNode) (st console.Status) {
 		st, err := console.NewClient(filepath.Join(p.dir, "quorate.sock")).Status(ctx)
 		if err != nil && ctx.Err() != nil {
 			p.t.Fatal(err)

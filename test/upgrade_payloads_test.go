@@ -23,7 +23,7 @@ func TestUpgradePayloads(t *testing.T) {
 	if earlier == "" || os.Getenv("QUORATE_RELEASED_COMMIT") == firstRelease {
 		t.Skip("make upgrade runs this for releases that speak OpenWire")
 	}
-	today, err := proc.Binary()
+	current, err := proc.Binary()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestUpgradePayloads(t *testing.T) {
 
 	old := c.Master(ctx)
 	for _, n := range c.Others(old) {
-		replace(ctx, t, c, n, today)
+		replace(ctx, t, c, n, current)
 	}
 	replace(ctx, t, c, old, earlier) // an upgraded node becomes the master
 	p.sendCompressed("mixed", "mixed.kept")
@@ -54,12 +54,12 @@ func TestUpgradePayloads(t *testing.T) {
 	p.wantText("mixed", false)
 	p.wantText("absent", false)
 
-	replace(ctx, t, c, old, today)
+	replace(ctx, t, c, old, current)
 	if err := p.send(blobMessage("blob")); err != nil {
 		t.Fatalf("all nodes are upgraded, and a blob message is refused: %v", err)
 	}
 	p.sendCompressed("upgraded")
-	replace(ctx, t, c, c.Master(ctx), today) // the next master reads them from its store
+	replace(ctx, t, c, c.Master(ctx), current) // the next master reads them from its store
 	p.wantText("released", false)
 	p.wantText("upgraded", true)
 	if m := p.receive("blob"); m.Kind != openwire.TypeBlobMessage || m.RemoteBlobURL != blobURL {

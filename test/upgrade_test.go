@@ -22,17 +22,17 @@ func TestUpgrade(t *testing.T) {
 	if earlier == "" {
 		t.Skip("make upgrade runs this")
 	}
-	today, err := proc.Binary()
+	current, err := proc.Binary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	drivers(t, func(t *testing.T, setup proc.Setup) {
+	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		setup.OpenWire = true // the first release leaves that port closed
 		if os.Getenv("QUORATE_RELEASED_COMMIT") != firstRelease {
 			setup.AMQP, setup.MQTT = true, true
 		}
-		t.Run("slaves first", func(t *testing.T) { upgrade(t, setup, false, earlier, today, earlier) })
-		t.Run("master first", func(t *testing.T) { upgrade(t, setup, true, earlier, today, earlier) })
+		t.Run("slaves first", func(t *testing.T) { upgrade(t, setup, false, earlier, current, earlier) })
+		t.Run("master first", func(t *testing.T) { upgrade(t, setup, true, earlier, current, earlier) })
 	})
 }
 
@@ -42,14 +42,14 @@ const firstRelease = "fa9011f"
 // upgradeTraffic returns the traffic for a cluster. Later releases get every kind of traffic over all four protocols.
 func upgradeTraffic(c *proc.Cluster, setup proc.Setup) load.Traffic {
 	if !setup.AMQP {
-		return load.Traffic{Addrs: c.Addrs(), Kinds: steady, Depths: c.Depths}
+		return load.Traffic{Addrs: c.Addrs(), Kinds: firstReleaseKinds, Depths: c.Depths}
 	}
 	return load.Traffic{Addrs: c.Addrs(), MQTT: c.MQTT(), Depths: c.Depths,
 		OpenWire: load.OpenWire{Addrs: c.OpenWire(), Share: 0.3}, AMQP: load.OpenWire{Addrs: c.AMQP(), Share: 0.3}}
 }
 
 // steady are the kinds of traffic that the first release served without a fault.
-var steady = []string{"plain", "big", "volatile", "transactions", "cumulative", "backlog", "expiring", "delayed", "groups", "selectors", "repeated", "copies", "durable", "kept"}
+var firstReleaseKinds = []string{"plain", "big", "volatile", "transactions", "cumulative", "backlog", "expiring", "delayed", "groups", "selectors", "repeated", "copies", "durable", "kept"}
 
 // upgrade takes a cluster from one version to the next.
 func upgrade(t *testing.T, setup proc.Setup, masterFirst bool, versions ...string) {
@@ -60,7 +60,7 @@ func upgrade(t *testing.T, setup proc.Setup, masterFirst bool, versions ...strin
 		n.Fell = func(err error) { t.Errorf("%s has ended by itself: %v", n.Name, err) }
 	}
 	c.Start()
-	stock := fillStock(ctx, t, c)
+	stock := fillStore(ctx, t, c)
 	traffic := load.StartAll(ctx, upgradeTraffic(c, setup))
 	defer traffic.Stop()
 	for _, version := range versions[1:] {
@@ -80,8 +80,8 @@ func upgrade(t *testing.T, setup proc.Setup, masterFirst bool, versions ...strin
 			}
 			t.Logf("%s is replaced; for %v nothing was confirmed", n.Name, traffic.Gap(began, time.Now()).Round(time.Millisecond))
 		}
-		for _, bad := range traffic.Judge(ctx) {
-			t.Error(bad)
+		for _, violation := range traffic.Judge(ctx) {
+			t.Error(violation)
 		}
 		stock.check(ctx, t, c)
 	}
@@ -105,60 +105,60 @@ func replace(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node, v
 	n.Binary = version
 	c.Start(n)
 	c.Attached(ctx, n, mark)
-	seated(ctx, t, c, n)
+	waitVoter(ctx, t, c, n)
 }
 
 // A stock is what a store is full of. Nobody consumes it.
-type stock struct{ backlog, subscribed []string }
+type storedData struct{ backlog, subscribed []string }
 
 const (
-	stockNumbered = 200 // messages whose producer may send them again
-	stockLater    = 50  // messages that are due tomorrow
+	dedupMessages     = 200 // messages whose producer may send them again
+	scheduledMessages = 50  // messages that are due tomorrow
 )
 
-func (s stock) stage(ctx context.Context, t *testing.T, c *proc.Cluster) *stage {
-	return &stage{T: t, c: c, addr: c.Master(ctx).Stomp, ledger: newLedger(), keeper: t}
+func (s storedData) fixture(ctx context.Context, t *testing.T, c *proc.Cluster) *fixture {
+	return &fixture{T: t, c: c, addr: c.Master(ctx).Stomp, checker: newDeliveryChecker(), connOwner: t}
 }
 
-func fillStock(ctx context.Context, t *testing.T, c *proc.Cluster) stock {
+func fillStore(ctx context.Context, t *testing.T, c *proc.Cluster) storedData {
 	t.Helper()
-	all := stock{backlog: numbered("waits ", 0, 3000), subscribed: numbered("published ", 0, 300)}
-	s := all.stage(ctx, t, c)
+	all := storedData{backlog: numbered("waits ", 0, 3000), subscribed: numbered("published ", 0, 300)}
+	s := all.fixture(ctx, t, c)
 	all.subscribe(s).unsubscribe()
 	o := s.connect()
 	o.fill("/queue/stock.backlog", all.backlog, nil)
 	o.fill("/topic/stock", all.subscribed, nil)
-	o.fill("/queue/stock.later", numbered("later ", 0, stockLater), func(int) []string { return later(24 * time.Hour) })
+	o.fill("/queue/stock.later", numbered("later ", 0, scheduledMessages), func(int) []string { return delayHeaders(24 * time.Hour) })
 	all.sendNumbered(o)
 	return all
 }
 
 // subscribe returns the durable subscription, whose client is new each time.
-func (s stock) subscribe(on *stage) *sub {
+func (s storedData) subscribe(on *fixture) *sub {
 	return on.connect("client-id", "stock").durable("/topic/stock", "stock", "activemq.prefetchSize", "1000")
 }
 
 // sendNumbered sends the same messages each time. The cluster keeps them once.
-func (s stock) sendNumbered(o *client) {
-	o.fill("/queue/stock.numbered", numbered("number ", 0, stockNumbered), func(i int) []string {
+func (s storedData) sendNumbered(o *client) {
+	o.fill("/queue/stock.numbered", numbered("number ", 0, dedupMessages), func(i int) []string {
 		return []string{"quorate-producer", "stock", "quorate-sequence", fmt.Sprint(i + 1)}
 	})
 }
 
 // check looks whether everything is there, in its order, and once.
-func (s stock) check(ctx context.Context, t *testing.T, c *proc.Cluster) {
+func (s storedData) check(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
-	on := s.stage(ctx, t, c)
+	on := s.fixture(ctx, t, c)
 	o := on.connect()
 	s.sendNumbered(o)
-	on.same("numbered messages", o.browse("/queue/stock.numbered"), numbered("number ", 0, stockNumbered))
-	on.same("the backlog", o.browse("/queue/stock.backlog"), s.backlog)
+	on.equal("numbered messages", o.browse("/queue/stock.numbered"), numbered("number ", 0, dedupMessages))
+	on.equal("the backlog", o.browse("/queue/stock.backlog"), s.backlog)
 	sub := s.subscribe(on)
-	on.same("the durable subscription", bodies(sub.peek(len(s.subscribed))), s.subscribed)
+	on.equal("the durable subscription", bodies(sub.peek(len(s.subscribed))), s.subscribed)
 	sub.unsubscribe()
 	master := c.Master(ctx) // an earlier version answers its own commands only
 	out, err := exec.CommandContext(ctx, master.Binary, "job", "list", "--count", "0", "--data", master.Dir).CombinedOutput()
-	if n := strings.Count(string(out), "stock.later"); err != nil || n != stockLater {
-		t.Errorf("%d of %d scheduled messages are there: %v", n, stockLater, err)
+	if n := strings.Count(string(out), "stock.later"); err != nil || n != scheduledMessages {
+		t.Errorf("%d of %d scheduled messages are there: %v", n, scheduledMessages, err)
 	}
 }

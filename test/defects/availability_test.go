@@ -13,7 +13,7 @@ import (
 // that member went, a slave or not, the master resigned and all began anew. Here
 // the oldest member is a slave and dies. It fails if the death of any slave costs
 // a client its connection.
-func oldestMemberMayGo(s *stage) {
+func oldestMemberMayFail(s *fixture) {
 	c, m := s.trio()
 	var oldest *proc.Node
 	s.until("the oldest member is a slave", func() bool {
@@ -25,7 +25,7 @@ func oldestMemberMayGo(s *stage) {
 		}
 		if oldest == m {
 			_, _ = s.console(m).Transfer(s.ctx, "")
-			m = s.whole(c)
+			m = s.waitHealthy(c)
 		}
 		return oldest != nil && oldest != m
 	})
@@ -48,7 +48,7 @@ func oldestMemberMayGo(s *stage) {
 // an expired session nobody watched any more. Here ZooKeeper dies and comes back
 // without memory of the sessions. It fails if that disturbs a client, or if no
 // node notices a death after it.
-func coordinationMayGo(s *stage) {
+func zookeeperMayFail(s *fixture) {
 	c, m := s.trio()
 	z := s.zookeeper()
 	p := s.connect(m)
@@ -58,23 +58,23 @@ func coordinationMayGo(s *stage) {
 	}
 	z.Kill(0)
 	for _, n := range c.Nodes {
-		s.logged(n, marks[n], "ZooKeeper is lost")
+		s.waitLog(n, marks[n], "ZooKeeper is lost")
 	}
 	p.send("/queue/17", numbered(50)...)
 	z.StartAll()
 	for _, n := range c.Nodes {
-		s.logged(n, marks[n], "Connected to ZooKeeper")
+		s.waitLog(n, marks[n], "Connected to ZooKeeper")
 	}
 	p.send("/queue/17", "still the same connection")
 	s.kill(m)
-	s.holds(s.master(c), "/queue/17", append(numbered(50), "still the same connection")...)
+	s.wantContents(s.master(c), "/queue/17", append(numbered(50), "still the same connection")...)
 }
 
 // Defect 18: if a new session could not be begun at the first attempt, as when a
 // name did not resolve, the thread that should have tried again ended. Here a
 // node starts where ZooKeeper's name means nothing, and later does. It fails if
 // any error ends the attempts.
-func sessionIsTriedForEver(s *stage) {
+func sessionIsRetried(s *fixture) {
 	s.needs("unshare", "--mount", "true")
 	c, m := s.trio()
 	slave := c.Others(m)[0]
@@ -93,9 +93,9 @@ func sessionIsTriedForEver(s *stage) {
 	err = slave.Start()
 	slave.Prefix = nil
 	s.must(err)
-	s.logged(slave, mark, "ZooKeeper cannot be reached; trying on")
+	s.waitLog(slave, mark, "ZooKeeper cannot be reached; trying on")
 	s.must(os.WriteFile(names, []byte("127.0.0.1 localhost zookeeper.test\n"), 0o600))
-	s.logged(slave, mark, "Connected to ZooKeeper")
+	s.waitLog(slave, mark, "Connected to ZooKeeper")
 	s.kill(slave)
 }
 
@@ -103,15 +103,15 @@ func sessionIsTriedForEver(s *stage) {
 // without an address, until everything was restarted. Here the port of a slave is
 // taken, and the mastership is handed to it. It fails if a failed promotion is not
 // passed on.
-func failedPromotionPassesOn(s *stage) {
+func failedPromotionPassesOn(s *fixture) {
 	c, m := s.trio()
 	slave := c.Others(m)[0]
 	s.occupy(slave.Stomp)
-	to, mark := s.tells(slave).Node, slave.Log.Mark()
+	to, mark := s.waitStatus(slave).Node, slave.Log.Mark()
 	if _, err := s.console(m).Transfer(s.ctx, to); err != nil {
 		s.Logf("the one who handed over is told: %v", err)
 	}
-	s.logged(slave, mark, "The promotion failed")
+	s.waitLog(slave, mark, "The promotion failed")
 	if next := s.master(c); next == slave {
 		s.Errorf("%s serves, and its port is taken", slave.Name)
 	}
@@ -121,7 +121,7 @@ func failedPromotionPassesOn(s *stage) {
 // gone, never tried again and was still counted as a member. Here one has a token
 // that the others get later. It fails if a refusal ends the attempts, or if a
 // refused node counts.
-func refusedSlaveTriesOn(s *stage) {
+func rejectedSlaveRetries(s *fixture) {
 	c, m := s.trio()
 	slave, other := c.Others(m)[0], c.Others(m)[1]
 	s.kill(slave)
@@ -132,15 +132,15 @@ func refusedSlaveTriesOn(s *stage) {
 	}
 	at := m.Log.Mark()
 	s.must(slave.Start())
-	s.logged(m, at, "A link is refused")
+	s.waitLog(m, at, "A link is refused")
 	s.kill(other)
-	s.logged(m, at, "Demoted to slave")
-	s.nobodyServes(m, slave)
+	s.waitLog(m, at, "Demoted to slave")
+	s.wantNoMaster(m, slave)
 	s.kill(m)
 	pid := slave.Pid()
 	s.must(m.Start())
 	s.must(other.Start())
-	s.whole(c)
+	s.waitHealthy(c)
 	if slave.Pid() != pid {
 		s.Error("the slave had to be restarted")
 	}
@@ -149,7 +149,7 @@ func refusedSlaveTriesOn(s *stage) {
 // Defect 23: a write waited for slaves without limit, and a cluster that had lost
 // its quorum needed a restart to go on. Here both slaves hang and come back. It
 // fails if a sender waits for ever, or if any process has to be restarted.
-func writesDoNotHang(s *stage) {
+func writesDoNotHang(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m)
 	s.pause(c.Others(m)...)
@@ -162,14 +162,14 @@ func writesDoNotHang(s *stage) {
 	}
 	s.Logf("the sender was told after %v", time.Since(begin).Round(time.Millisecond))
 	s.resume(c.Others(m)...)
-	s.connect(s.whole(c)).send("/queue/23.after", "on")
+	s.connect(s.waitHealthy(c)).send("/queue/23.after", "on")
 }
 
 // Defect 24: a master that became a slave stopped the whole broker and built a
 // new one in the same process, which hung, or left its port open. Here the
 // mastership goes round. It fails if a change of roles ends a process, leaves a
 // port open, or leaves files open.
-func rolesChangeInOneProcess(s *stage) {
+func rolesChangeInOneProcess(s *fixture) {
 	c, m := s.trio()
 	pids := map[*proc.Node]int{}
 	for _, n := range c.Nodes {
@@ -180,7 +180,7 @@ func rolesChangeInOneProcess(s *stage) {
 		_, err := s.console(m).Transfer(s.ctx, "")
 		s.must(err)
 		old := m
-		m = s.whole(c)
+		m = s.waitHealthy(c)
 		if old != m && old.Accepts() {
 			s.Errorf("%s is a slave and its port is open", old.Name)
 		}
@@ -198,7 +198,7 @@ func rolesChangeInOneProcess(s *stage) {
 	}
 }
 
-func (s *stage) openFiles(c *proc.Cluster) (sum int) {
+func (s *fixture) openFiles(c *proc.Cluster) (sum int) {
 	s.Helper()
 	for _, n := range c.Nodes {
 		files, err := os.ReadDir(filepath.Join("/proc", itoa(n.Pid()), "fd"))

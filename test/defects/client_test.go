@@ -12,10 +12,10 @@ import (
 // A client is a connection to one node.
 type client struct {
 	*wire.Client
-	s *stage
+	s *fixture
 }
 
-func (s *stage) connect(n *proc.Node, headers ...string) *client {
+func (s *fixture) connect(n *proc.Node, headers ...string) *client {
 	s.Helper()
 	var c *wire.Client
 	s.until(n.Name+" takes a client", func() (ok bool) {
@@ -49,7 +49,7 @@ func (c *client) send(destination string, bodies ...string) {
 
 // pour sends persistent messages, of which the last is waited for: all are
 // confirmed then.
-func (c *client) pour(destination string, bodies ...string) {
+func (c *client) sendBatch(destination string, bodies ...string) {
 	c.s.Helper()
 	for _, b := range bodies[:len(bodies)-1] {
 		c.post("SEND", b, "destination", destination, "persistent", "true")
@@ -82,7 +82,7 @@ func (c *client) take(id string, n int) []string {
 }
 
 // silenced waits until the broker ended the connection.
-func (c *client) silenced() {
+func (c *client) waitClosed() {
 	c.s.Helper()
 	begin := time.Now()
 	if c.Ended(c.s.ctx) == nil {
@@ -91,7 +91,7 @@ func (c *client) silenced() {
 }
 
 // browse gives the bodies of all messages in a queue.
-func (s *stage) browse(n *proc.Node, queue string) []string {
+func (s *fixture) browse(n *proc.Node, queue string) []string {
 	s.Helper()
 	c := s.connect(n)
 	defer c.Close()
@@ -108,7 +108,7 @@ func (s *stage) browse(n *proc.Node, queue string) []string {
 }
 
 // holds compares what is in a queue with what has to be.
-func (s *stage) holds(n *proc.Node, queue string, want ...string) {
+func (s *fixture) wantContents(n *proc.Node, queue string, want ...string) {
 	s.Helper()
 	got := s.browse(n, queue)
 	if !slices.Equal(got, want) {

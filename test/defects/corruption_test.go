@@ -15,7 +15,7 @@ import (
 // of a slave's log flips. It fails if a failover leaves anything that does not
 // pass its checksum, if a confirmed message is missing, or if a damaged node goes
 // on with what it has.
-func damageHeals(s *stage) {
+func corruptionIsRepaired(s *fixture) {
 	c, m := s.trio()
 	run := load.Start(s.ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/08"}, Producers: 1, Consumers: 1, Window: 20, Size: 1024, Prefetch: 20})
 	defer run.Stop()
@@ -23,7 +23,7 @@ func damageHeals(s *stage) {
 		_, from, _ := run.History.Counts()
 		s.until("messages are confirmed", func() bool { _, now, _ := run.History.Counts(); return now > from+200 })
 		s.kill(m)
-		m = s.whole(c)
+		m = s.waitHealthy(c)
 	}
 	run.StopProducers()
 	s.must(run.Drain(s.ctx))
@@ -38,17 +38,17 @@ func damageHeals(s *stage) {
 		s.Errorf("the log after failovers has %d entries: %v", r.Entries, err)
 	}
 	s.connect(m).send("/queue/08.after", numbered(5)...)
-	s.flip(dir)
+	s.flipBit(dir)
 	mark := slave.Log.Mark()
 	s.must(slave.Start())
-	s.logged(slave, mark, "This node may have forgotten what it acknowledged")
-	s.logged(slave, mark, "| Attached |")
-	m = s.whole(c)
-	s.holds(m, "/queue/08.after", numbered(5)...)
+	s.waitLog(slave, mark, "This node may have forgotten what it acknowledged")
+	s.waitLog(slave, mark, "| Attached |")
+	m = s.waitHealthy(c)
+	s.wantContents(m, "/queue/08.after", numbered(5)...)
 }
 
 // flip turns one bit over in the middle of what a log holds.
-func (s *stage) flip(dir string) {
+func (s *fixture) flipBit(dir string) {
 	s.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.wal"))
 	s.must(err)

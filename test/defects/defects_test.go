@@ -21,37 +21,37 @@ import (
 // master whose processor others take is deposed for no reason.
 var scenarios = []struct {
 	name string
-	play func(*stage)
+	play func(*fixture)
 }{
 	{"the longest log passes for the latest", longestIsNotLatest},
 	{"an acknowledgement does not cover the commit", commitIsCovered},
-	{"replay stops at a removal", replayGoesOn},
-	{"journals are never purged again", journalsGo},
-	{"a snapshot is taken for newer than it is", snapshotKnowsItsPlace},
+	{"replay stops at a removal", replayContinuesAfterRemovals},
+	{"journals are never purged again", logIsTruncatedAfterSnapshot},
+	{"a snapshot is taken for newer than it is", snapshotPositionIsExact},
 	{"a node that crashed while attaching is electable", halfAttachedNeverServes},
 	{"nothing is flushed", confirmedIsFlushed},
-	{"the store is corrupt after failovers", damageHeals},
+	{"the store is corrupt after failovers", corruptionIsRepaired},
 	{"a consumer gets what no slave has", onlyCommittedIsDelivered},
-	{"acknowledged messages come again", acknowledgedIsGone},
-	{"schedules and subscriptions stay behind", allThatIsDurableFollows},
+	{"acknowledged messages come again", acknowledgedIsNotRedelivered},
+	{"schedules and subscriptions stay behind", durableStateIsReplicated},
 	{"a suspended master goes on", suspendedMasterIsFenced},
-	{"wrong numbers of nodes are accepted", surplusIsNotCounted},
-	{"ghosts count", ghostsDoNotCount},
+	{"wrong numbers of nodes are accepted", spareNodeIsNotCounted},
+	{"ghosts count", staleMembersDoNotCount},
 	{"two machines share one identity", cloneIsRefused},
-	{"the loss of a slave ends the master", oldestMemberMayGo},
-	{"a blip of ZooKeeper ends the service", coordinationMayGo},
-	{"who lost ZooKeeper gives up", sessionIsTriedForEver},
+	{"the loss of a slave ends the master", oldestMemberMayFail},
+	{"a blip of ZooKeeper ends the service", zookeeperMayFail},
+	{"who lost ZooKeeper gives up", sessionIsRetried},
 	{"a failed promotion wedges the cluster", failedPromotionPassesOn},
-	{"a refused slave never tries again", refusedSlaveTriesOn},
+	{"a refused slave never tries again", rejectedSlaveRetries},
 	{"many files cannot be attached", tenThousandFilesAttach},
-	{"failover and rejoin take long", rejoinCostsWhatWasMissed},
+	{"failover and rejoin take long", rejoinTransfersOnlyMissedEntries},
 	{"writes hang without limit", writesDoNotHang},
 	{"a demotion rebuilds the broker", rolesChangeInOneProcess},
-	{"tests of elections are switched off", noTestIsOff},
-	{"one message pins the disk", diskFollowsWhatIsLive},
+	{"tests of elections are switched off", noTestIsDisabled},
+	{"one message pins the disk", diskUsageFollowsLiveData},
 	{"start-up depends on the machine", emptyMachineSuffices},
-	{"whoever reaches the port has all", strangersGetNothing},
-	{"nobody can tell why", everyNodeTellsWhy},
+	{"whoever reaches the port has all", unauthenticatedPeersGetNothing},
+	{"nobody can tell why", everyNodeReportsItsState},
 	{"the store outlives its maintainers", dataCanBeRead},
 }
 
@@ -59,9 +59,9 @@ func TestDefects(t *testing.T) {
 	if _, err := proc.Binary(); err != nil { // no scenario's time
 		t.Fatal(err)
 	}
-	h := &house{t: t}
+	h := &shared{t: t}
 	for i, s := range scenarios {
-		t.Run(fmt.Sprintf("%02d %s", i+1, s.name), func(t *testing.T) { s.play(h.stage(t)) })
+		t.Run(fmt.Sprintf("%02d %s", i+1, s.name), func(t *testing.T) { s.play(h.fixture(t)) })
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 // master went on where it had stopped. Here one wakes up with a message in its
 // socket, while another reigns. It fails if the old master takes that message,
 // confirms it, or keeps its clients.
-func suspendedMasterIsFenced(s *stage) {
+func suspendedMasterIsFenced(s *fixture) {
 	c, old := s.trio()
 	p := s.connect(old)
 	p.send("/queue/12", "before")
@@ -28,13 +28,13 @@ func suspendedMasterIsFenced(s *stage) {
 	m := s.master(c)
 	s.connect(m).send("/queue/12", "after")
 	s.resume(old)
-	p.silenced()
-	s.holds(s.whole(c), "/queue/12", "before", "after")
+	p.waitClosed()
+	s.wantContents(s.waitHealthy(c), "/queue/12", "before", "after")
 }
 
 // guest makes a further node from the file of another one, with a directory and
 // ports of its own, and changes in its configuration as pairs of old and new.
-func (s *stage) guest(like *proc.Node, dir string, changes ...string) *proc.Node {
+func (s *fixture) extraNode(like *proc.Node, dir string, changes ...string) *proc.Node {
 	s.Helper()
 	ports, err := proc.Ports(2)
 	s.must(err)
@@ -55,27 +55,27 @@ func (s *stage) guest(like *proc.Node, dir string, changes ...string) *proc.Node
 // believes in five. It fails if a surplus node votes or counts, if different
 // numbers can be in one cluster, or if two nodes can each be the only one of one
 // ZooKeeper.
-func surplusIsNotCounted(s *stage) {
+func spareNodeIsNotCounted(s *fixture) {
 	c, m := s.trio()
-	fourth := s.guest(m, filepath.Join(s.TempDir(), "fourth"))
-	five := s.guest(m, filepath.Join(s.TempDir(), "five"), `replicas="3"`, `replicas="5"`)
+	fourth := s.extraNode(m, filepath.Join(s.TempDir(), "fourth"))
+	five := s.extraNode(m, filepath.Join(s.TempDir(), "five"), `replicas="3"`, `replicas="5"`)
 	mark := m.Log.Mark()
 	s.must(fourth.Start())
-	s.logged(m, mark, "A node is not taken in")
+	s.waitLog(m, mark, "A node is not taken in")
 	s.must(five.Start())
-	s.logged(five, 0, "has replicas=3, this node 5")
+	s.waitLog(five, 0, "has replicas=3, this node 5")
 	one := c.Others(m)[0]
 	s.kill(m, c.Others(m)[1])
-	s.nobodyServes(one, fourth, five)
+	s.wantNoMaster(one, fourth, five)
 
-	alone := s.guest(m, filepath.Join(s.TempDir(), "alone"), `replicas="3"`, `replicas="1"`)
+	alone := s.extraNode(m, filepath.Join(s.TempDir(), "alone"), `replicas="3"`, `replicas="1"`)
 	if out, err := s.quorate("config", "check", alone.Dir+".xml"); err == nil {
 		s.Errorf("replicas=\"1\" beside a zkAddress passes:\n%s", out)
 	}
 }
 
 // quorate runs a command of the binary.
-func (s *stage) quorate(args ...string) (string, error) {
+func (s *fixture) quorate(args ...string) (string, error) {
 	bin, err := proc.Binary()
 	s.must(err)
 	out, err := exec.CommandContext(s.ctx, bin, args...).CombinedOutput()
@@ -84,10 +84,10 @@ func (s *stage) quorate(args ...string) (string, error) {
 
 // members gives the names of the members at ZooKeeper, the oldest first, and
 // what each has written.
-func (s *stage) members() (names []string, data map[string]string) {
+func (s *fixture) members() (names []string, data map[string]string) {
 	s.Helper()
 	if s.conn == nil {
-		s.conn = s.stranger()
+		s.conn = s.anonymousZK()
 	}
 	conn := s.conn
 	names, _, err := conn.Children("/activemq/leveldb-stores")
@@ -109,7 +109,7 @@ func (s *stage) members() (names []string, data map[string]string) {
 }
 
 // stranger connects to ZooKeeper without a password.
-func (s *stage) stranger() *zk.Conn {
+func (s *fixture) anonymousZK() *zk.Conn {
 	s.Helper()
 	conn, _, err := zk.Connect(s.zookeeper().Addrs(), 5*time.Second, zk.WithLogInfo(false))
 	s.must(err)
@@ -121,16 +121,16 @@ func (s *stage) stranger() *zk.Conn {
 // session expired, and both counted; even the ghost could be elected. Here one
 // node of three comes back while ZooKeeper still names others. It fails if what
 // ZooKeeper says can make a quorum.
-func ghostsDoNotCount(s *stage) {
+func staleMembersDoNotCount(s *fixture) {
 	c, m := s.trio()
 	for left := 0; left < 2; { // two would do as a quorum, whoever they are; on a slow machine ZooKeeper may have forgotten them
-		m = s.whole(c)
+		m = s.waitHealthy(c)
 		s.kill(c.Nodes...)
 		s.must(m.Start())
 		names, _ := s.members()
 		left = len(names)
 	}
-	s.nobodyServes(m)
+	s.wantNoMaster(m)
 	begin := time.Now()
 	s.must(c.Others(m)[0].Start())
 	s.master(c)
@@ -140,18 +140,18 @@ func ghostsDoNotCount(s *stage) {
 // Defect 15: a data directory copied to set up the next node took its identity
 // with it; both threw each other out, and counted as one. Here that is done. It
 // fails if the copy is let in, or if the original suffers.
-func cloneIsRefused(s *stage) {
+func cloneIsRefused(s *fixture) {
 	c, m := s.trio()
 	slave := c.Others(m)[0]
 	s.must(slave.Stop(s.ctx))
 	dir := filepath.Join(s.TempDir(), "clone")
 	s.must(os.CopyFS(dir, os.DirFS(slave.Dir)))
 	s.must(slave.Start())
-	s.whole(c)
-	clone := s.guest(slave, dir)
+	s.waitHealthy(c)
+	clone := s.extraNode(slave, dir)
 	mark := m.Log.Mark()
 	s.must(clone.Start())
-	s.logged(m, mark, "A link is refused")
+	s.waitLog(m, mark, "A link is refused")
 	s.connect(m).send("/queue/15", numbered(20)...)
 	s.until("all but the clone are up", func() bool {
 		st, err := s.status(m)

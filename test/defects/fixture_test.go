@@ -18,7 +18,7 @@ import (
 const patience = 5 * time.Minute
 
 // A house keeps what scenarios share, from its first use to the end of all.
-type house struct {
+type shared struct {
 	t    *testing.T
 	zk   *zookeeper.Ensemble
 	trio *proc.Cluster // elects at ZooKeeper
@@ -26,42 +26,42 @@ type house struct {
 }
 
 // A stage is where one scenario plays.
-type stage struct {
+type fixture struct {
 	*testing.T
-	ctx   context.Context
-	house *house
-	conn  *zk.Conn // of members
+	ctx    context.Context
+	shared *shared
+	conn   *zk.Conn // of members
 }
 
-func (h *house) stage(t *testing.T) *stage {
+func (h *shared) fixture(t *testing.T) *fixture {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	t.Cleanup(cancel)
-	return &stage{T: t, ctx: ctx, house: h}
+	return &fixture{T: t, ctx: ctx, shared: h}
 }
 
 // zookeeper gives the shared ZooKeeper: one server with a quick clock.
-func (s *stage) zookeeper() *zookeeper.Ensemble {
+func (s *fixture) zookeeper() *zookeeper.Ensemble {
 	zookeeper.Needed(s.T)
-	if s.house.zk == nil {
-		s.house.zk = zookeeper.New(s.house.t, zookeeper.Options{Servers: 1, TickTime: 500 * time.Millisecond})
+	if s.shared.zk == nil {
+		s.shared.zk = zookeeper.New(s.shared.t, zookeeper.Options{Servers: 1, TickTime: 500 * time.Millisecond})
 	}
-	return s.house.zk
+	return s.shared.zk
 }
 
 // trio gives the shared cluster that meets at ZooKeeper, whole, and its master.
-func (s *stage) trio() (*proc.Cluster, *proc.Node) {
+func (s *fixture) trio() (*proc.Cluster, *proc.Node) {
 	s.Helper()
-	if s.house.trio == nil {
-		s.house.trio = proc.New(s.house.t, proc.Setup{Nodes: 3, Zk: s.zookeeper().Connect(),
+	if s.shared.trio == nil {
+		s.shared.trio = proc.New(s.shared.t, proc.Setup{Nodes: 3, Zk: s.zookeeper().Connect(),
 			Extra: `securityToken="first token" zkPassword="known to few"`})
 	}
-	s.house.trio.T = s.T
-	return s.house.trio, s.whole(s.house.trio)
+	s.shared.trio.T = s.T
+	return s.shared.trio, s.waitHealthy(s.shared.trio)
 }
 
 // whole starts or resumes what does not run, waits until every node has the
 // whole log, and gives the master.
-func (s *stage) whole(c *proc.Cluster) *proc.Node {
+func (s *fixture) waitHealthy(c *proc.Cluster) *proc.Node {
 	s.Helper()
 	for _, n := range c.Nodes {
 		if n.Running() {
@@ -86,7 +86,7 @@ func (s *stage) whole(c *proc.Cluster) *proc.Node {
 
 // master waits until a node says that it serves as master. (A port that accepts
 // would not do: that of a suspended process does.)
-func (s *stage) master(c *proc.Cluster) *proc.Node {
+func (s *fixture) master(c *proc.Cluster) *proc.Node {
 	s.Helper()
 	var m *proc.Node
 	s.until("a node serves", func() bool {
@@ -103,7 +103,7 @@ func (s *stage) master(c *proc.Cluster) *proc.Node {
 
 // nobodyServes watches nodes that have links to each other for a second, in which
 // they would have elected one of them twice.
-func (s *stage) nobodyServes(nodes ...*proc.Node) {
+func (s *fixture) wantNoMaster(nodes ...*proc.Node) {
 	s.Helper()
 	var end time.Time
 	s.until("the nodes answer", func() bool {
@@ -124,19 +124,19 @@ func (s *stage) nobodyServes(nodes ...*proc.Node) {
 }
 
 // console gives the management of a node.
-func (s *stage) console(n *proc.Node) *console.Client {
+func (s *fixture) console(n *proc.Node) *console.Client {
 	return console.NewClient(filepath.Join(n.Dir, "quorate.sock"))
 }
 
 // status asks a node what it knows. One that is suspended does not answer.
-func (s *stage) status(n *proc.Node) (console.Status, error) {
+func (s *fixture) status(n *proc.Node) (console.Status, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, 500*time.Millisecond)
 	defer cancel()
 	return s.console(n).Status(ctx)
 }
 
 // tells returns what a node knows, which takes it longer on a busy machine.
-func (s *stage) tells(n *proc.Node) (st console.Status) {
+func (s *fixture) waitStatus(n *proc.Node) (st console.Status) {
 	s.Helper()
 	s.until(n.Name+" answers", func() bool {
 		var err error
@@ -147,21 +147,21 @@ func (s *stage) tells(n *proc.Node) (st console.Status) {
 }
 
 // until waits for what only asking can tell.
-func (s *stage) until(what string, holds func() bool) {
+func (s *fixture) until(label string, cond func() bool) {
 	s.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for !holds() {
+	for !cond() {
 		select {
 		case <-tick.C:
 		case <-s.ctx.Done():
-			s.Fatalf("%v passed, and it is not so that %s", patience, what)
+			s.Fatalf("%v passed, and it is not so that %s", patience, label)
 		}
 	}
 }
 
 // logged waits for a line of a node.
-func (s *stage) logged(n *proc.Node, mark int, text string) string {
+func (s *fixture) waitLog(n *proc.Node, mark int, text string) string {
 	s.Helper()
 	line, err := n.Log.Wait(s.ctx, mark, text)
 	if err != nil {
@@ -171,7 +171,7 @@ func (s *stage) logged(n *proc.Node, mark int, text string) string {
 }
 
 // kill ends nodes as a crash does, all before any is waited for.
-func (s *stage) kill(nodes ...*proc.Node) {
+func (s *fixture) kill(nodes ...*proc.Node) {
 	s.Helper()
 	for _, n := range nodes {
 		s.must(n.Pause())
@@ -181,7 +181,7 @@ func (s *stage) kill(nodes ...*proc.Node) {
 	}
 }
 
-func (s *stage) pause(nodes ...*proc.Node) {
+func (s *fixture) pause(nodes ...*proc.Node) {
 	s.Helper()
 	for _, n := range nodes {
 		s.must(n.Pause())
@@ -189,7 +189,7 @@ func (s *stage) pause(nodes ...*proc.Node) {
 	}
 }
 
-func (s *stage) resume(nodes ...*proc.Node) {
+func (s *fixture) resume(nodes ...*proc.Node) {
 	s.Helper()
 	for _, n := range nodes {
 		s.must(n.Resume())
@@ -197,14 +197,14 @@ func (s *stage) resume(nodes ...*proc.Node) {
 }
 
 // needs skips the scenario where a command is not allowed that it is made of.
-func (s *stage) needs(command ...string) {
+func (s *fixture) needs(command ...string) {
 	s.Helper()
 	if err := run(command...); err != nil {
 		s.Skipf("this machine does not allow what the scenario needs: %v", err)
 	}
 }
 
-func (s *stage) must(err error) {
+func (s *fixture) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)

@@ -26,7 +26,7 @@ func itoa(n int) string { return strconv.Itoa(n) }
 func sorted(list []string) []string { slices.Sort(list); return list }
 
 // occupy takes a port until the scenario ends.
-func (s *stage) occupy(addr string) {
+func (s *fixture) occupy(addr string) {
 	s.Helper()
 	l, err := net.Listen("tcp", addr)
 	s.must(err)
@@ -40,10 +40,10 @@ var requested = regexp.MustCompile(`Slave requested: (?:log/([0-9a-f]{16})-([0-9
 // whole index. Here a node misses ten small messages beside a big store. It fails
 // if a node is sent what it has. How long clients wait is told, and judged where
 // the machine is quiet: make availability.
-func rejoinCostsWhatWasMissed(s *stage) {
+func rejoinTransfersOnlyMissedEntries(s *fixture) {
 	c, m := s.trio()
-	s.connect(m).pour("/queue/22", slices.Repeat([]string{strings.Repeat("x", mib)}, 12)...)
-	m = s.whole(c)
+	s.connect(m).sendBatch("/queue/22", slices.Repeat([]string{strings.Repeat("x", mib)}, 12)...)
+	m = s.waitHealthy(c)
 	begin := time.Now()
 	s.kill(m)
 	next := s.master(c)
@@ -51,7 +51,7 @@ func rejoinCostsWhatWasMissed(s *stage) {
 	s.Logf("ten messages were confirmed %v after the master's death", time.Since(begin).Round(time.Millisecond))
 	mark := m.Log.Mark()
 	s.must(m.Start())
-	s.logged(m, mark, "| Attached |")
+	s.waitLog(m, mark, "| Attached |")
 	for _, line := range m.Log.Since(mark) {
 		if entries := requested.FindStringSubmatch(line); entries != nil {
 			first, _ := strconv.ParseUint(entries[1], 16, 64)
@@ -65,7 +65,7 @@ func rejoinCostsWhatWasMissed(s *stage) {
 
 // alone gives a node alone in an otherwise empty directory tree, with nothing but
 // the binary.
-func (s *stage) alone() *proc.Node {
+func (s *fixture) chrootNode() *proc.Node {
 	s.Helper()
 	s.needs("chroot", "/", "true")
 	bin, err := proc.Binary()
@@ -87,19 +87,19 @@ func (s *stage) alone() *proc.Node {
 // the machine did not know, kept the store from starting. Here a node starts where
 // there is no other file at all. It fails if the binary needs a library, a runtime,
 // a file in /etc, or a name.
-func emptyMachineSuffices(s *stage) {
-	n := s.alone()
+func emptyMachineSuffices(s *fixture) {
+	n := s.chrootNode()
 	s.must(n.Start())
 	s.connect(n).send("/queue/27", "here")
-	s.holds(n, "/queue/27", "here")
+	s.wantContents(n, "/queue/27", "here")
 }
 
 // Defect 30: few people knew the store, and when they had gone its data could be
 // read by nothing else. No test shows who will look after a project. What can be
 // shown is that a store tells what is in it without a running broker: it fails if
 // the dump leaves out a queue, or a message's text.
-func dataCanBeRead(s *stage) {
-	n := s.alone()
+func dataCanBeRead(s *fixture) {
+	n := s.chrootNode()
 	s.must(n.Start())
 	s.connect(n).send("/queue/heirloom", "worth keeping")
 	s.must(n.Stop(s.ctx))
@@ -115,14 +115,14 @@ func dataCanBeRead(s *stage) {
 // TestOldStoreIsTold starts a node in the directory that the old store had, as one
 // does who changes the broker and nothing else. It fails if the messages that wait
 // there are passed over in silence.
-func TestOldStoreIsTold(t *testing.T) {
-	s := (&house{t: t}).stage(t)
-	n := s.alone()
+func TestOldStoreIsReported(t *testing.T) {
+	s := (&shared{t: t}).fixture(t)
+	n := s.chrootNode()
 	store := filepath.Join(n.Dir, "store")
 	s.must(os.MkdirAll(store, 0o755))
 	s.must(os.WriteFile(filepath.Join(store, "store-version.txt"), []byte("activemq_leveldb_store:1"), 0o600))
 	s.must(n.Start())
-	s.logged(n, 0, "A store of ActiveMQ is in this directory")
+	s.waitLog(n, 0, "A store of ActiveMQ is in this directory")
 	s.connect(n).send("/queue/new", "here")
 }
 
@@ -131,7 +131,7 @@ func TestOldStoreIsTold(t *testing.T) {
 // election in ZooKeeper. Here a stranger speaks the old protocol, answers a node
 // with its own words, and writes to ZooKeeper. It fails if a byte of a file, the
 // token or a link is to be had without the token.
-func strangersGetNothing(s *stage) {
+func unauthenticatedPeersGetNothing(s *fixture) {
 	_, m := s.trio()
 	conn, err := net.Dial("tcp", m.Link)
 	s.must(err)
@@ -145,7 +145,7 @@ func strangersGetNothing(s *stage) {
 	}
 
 	names, data := s.members()
-	_, err = s.stranger().Set("/activemq/leveldb-stores/"+names[0], []byte(strings.Replace(data[names[0]], `"elected":`, `"elected_":`, 1)), -1)
+	_, err = s.anonymousZK().Set("/activemq/leveldb-stores/"+names[0], []byte(strings.Replace(data[names[0]], `"elected":`, `"elected_":`, 1)), -1)
 	if !errors.Is(err, zk.ErrNoAuth) {
 		s.Errorf("a stranger writes to the election: %v", err)
 	}
@@ -153,10 +153,10 @@ func strangersGetNothing(s *stage) {
 	mirror, err := net.Listen("tcp", "127.0.0.1:0")
 	s.must(err)
 	defer mirror.Close()
-	heard := make(chan []byte, 1)
+	captured := make(chan []byte, 1)
 	go func() {
 		var all bytes.Buffer
-		defer func() { heard <- all.Bytes() }()
+		defer func() { captured <- all.Bytes() }()
 		conn, err := mirror.Accept()
 		if err != nil {
 			return
@@ -165,16 +165,16 @@ func strangersGetNothing(s *stage) {
 		_, _ = io.Copy(conn, io.TeeReader(conn, &all))
 	}()
 	const token = "the token of defect 28"
-	n := s.guest(m, filepath.Join(s.TempDir(), "mirrored"), "second token", token, "first token", token, `replicas="3"`, `replicas="2"`,
+	n := s.extraNode(m, filepath.Join(s.TempDir(), "mirrored"), "second token", token, "first token", token, `replicas="3"`, `replicas="2"`,
 		`zkAddress="`+s.zookeeper().Connect()+`"`, fmt.Sprintf(`peers="LINK,%s"`, mirror.Addr()))
 	text, err := os.ReadFile(n.Dir + ".xml")
 	s.must(err)
 	s.must(os.WriteFile(n.Dir+".xml", bytes.Replace(text, []byte("LINK"), []byte(n.Link), 1), 0o600))
 	s.must(n.Start())
-	if words := <-heard; len(words) == 0 || bytes.Contains(words, []byte(token)) {
+	if words := <-captured; len(words) == 0 || bytes.Contains(words, []byte(token)) {
 		s.Errorf("a node says to a stranger: %q", words)
 	}
-	if st := s.tells(n); st.Role != console.Founding {
+	if st := s.waitStatus(n); st.Role != console.Founding {
 		s.Errorf("a node takes its own words for another's: %v", st.Role)
 	}
 }
@@ -183,10 +183,10 @@ func strangersGetNothing(s *stage) {
 // before it could serve, and a slave told nothing. Here each node is asked, and one
 // that is left alone has to say why it does not serve. It fails if a state has no
 // reason, or a line comes before its fact.
-func everyNodeTellsWhy(s *stage) {
+func everyNodeReportsItsState(s *fixture) {
 	c, m := s.trio()
 	for _, n := range c.Nodes {
-		st := s.tells(n)
+		st := s.waitStatus(n)
 		if (st.Role == console.Master) != (n == m) || st.Master == "" || st.Position == 0 || !strings.Contains(st.Guarantee, "flushed to disk by 2 of 3") {
 			s.Errorf("%s tells %+v", n.Name, st)
 		}
@@ -199,20 +199,20 @@ func everyNodeTellsWhy(s *stage) {
 	if next != last {
 		at, last = 0, next
 	}
-	s.logged(last, at, "Clients are accepted")
+	s.waitLog(last, at, "Clients are accepted")
 	if !last.Accepts() {
 		s.Errorf("%s says that it accepts clients, and does not", last.Name)
 	}
-	s.logged(m, mark, "Demoted to slave")
-	gone := c.Others(last)
+	s.waitLog(m, mark, "Demoted to slave")
+	killed := c.Others(last)
 	at = last.Log.Mark()
-	s.kill(gone...)
-	line := s.logged(last, at, "The quorum of links is lost")
+	s.kill(killed...)
+	line := s.waitLog(last, at, "The quorum of links is lost")
 	s.until("the last node says what it lacks", func() bool {
 		st, err := s.status(last)
-		return err == nil && st.Role == console.Electing && st.Reason != "" && strings.Contains(strings.Join(st.Notes, " "), gone[0].Link)
+		return err == nil && st.Role == console.Electing && st.Reason != "" && strings.Contains(strings.Join(st.Notes, " "), killed[0].Link)
 	})
-	for _, n := range gone {
+	for _, n := range killed {
 		if !strings.Contains(line, n.Link) {
 			s.Errorf("%q does not name %s", line, n.Link)
 		}

@@ -21,7 +21,7 @@ func (d disk) mount() error { return run("mount", "-o", "loop", d.image, d.dir) 
 
 // again mounts a disk after a power cut: a copy of it, since the one that was cut may
 // still be held by a process of another test that has copied all mounts.
-func (d disk) again() error {
+func (d disk) remount() error {
 	after := disk{d.image + ".after", d.dir}
 	return errors.Join(run("umount", d.dir), run("cp", "--sparse=always", d.image, after.image), after.mount())
 }
@@ -50,7 +50,7 @@ func (d disk) cut() error {
 }
 
 // disk gives a node a disk of its own, or skips the scenario where that cannot be.
-func (s *stage) disk(n *proc.Node) disk {
+func (s *fixture) disk(n *proc.Node) disk {
 	s.Helper()
 	d := disk{filepath.Join(s.TempDir(), "disk"), n.Dir}
 	err := os.WriteFile(d.image, nil, 0o600)
@@ -74,14 +74,14 @@ func (s *stage) disk(n *proc.Node) disk {
 // the master's own copy never was by default. Here all three nodes lose their
 // power in the moment of the last confirmation. It fails if a receipt is sent
 // before the log is flushed, or if a new file's name is not.
-func confirmedIsFlushed(s *stage) {
+func confirmedIsFlushed(s *fixture) {
 	c := proc.New(s.T, proc.Setup{Nodes: 3})
 	var disks []disk
 	for _, n := range c.Nodes {
 		disks = append(disks, s.disk(n))
 	}
-	m := s.whole(c)
-	s.connect(m).pour("/queue/07", numbered(500)...)
+	m := s.waitHealthy(c)
+	s.connect(m).sendBatch("/queue/07", numbered(500)...)
 	canary := filepath.Join(m.Dir, "canary")
 	s.must(os.WriteFile(canary, []byte("not flushed"), 0o600))
 	for _, d := range disks {
@@ -89,10 +89,10 @@ func confirmedIsFlushed(s *stage) {
 	}
 	s.kill(c.Nodes...)
 	for _, d := range disks {
-		s.must(d.again())
+		s.must(d.remount())
 	}
 	if b, _ := os.ReadFile(canary); len(b) > 0 {
 		s.Errorf("%q survived: the power was not cut", b)
 	}
-	s.holds(s.whole(c), "/queue/07", numbered(500)...)
+	s.wantContents(s.waitHealthy(c), "/queue/07", numbered(500)...)
 }

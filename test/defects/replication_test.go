@@ -20,18 +20,18 @@ import (
 // is cut off writes a long tail, two others confirm three messages, and the one
 // with the tail meets the one with the three. It fails if nodes are ranked, or
 // votes given, by the position without the term.
-func longestIsNotLatest(s *stage) {
+func longestIsNotLatest(s *fixture) {
 	net := hosts.New(s.T, 3)
 	c := proc.New(s.T, proc.Setup{Nodes: 3, Hosts: net.Hosts})
 	c.Start()
-	tail := s.whole(c)
+	tail := s.waitHealthy(c)
 	p := s.connect(tail)
 	p.send("/queue/01", "before")
 	cut, err := net.Partition([]int{index(c, tail)}, others(c, tail))
 	s.must(err)
 	s.until("the master has a tail of its own", func() bool {
 		p.post("SEND", "tail", "destination", "/queue/01", "persistent", "true")
-		st := s.tells(tail)
+		st := s.waitStatus(tail)
 		return st.Position > st.Committed+40
 	})
 	s.kill(tail)
@@ -51,11 +51,11 @@ func longestIsNotLatest(s *stage) {
 	if m := s.master(c); m != third {
 		s.Errorf("%s became master, whose log is long and old", m.Name)
 	}
-	s.holds(s.master(c), "/queue/01", "before", "1", "2", "3")
+	s.wantContents(s.master(c), "/queue/01", "before", "1", "2", "3")
 }
 
 // position gives the last entry in the log of a node that does not run.
-func (s *stage) position(n *proc.Node) wal.Index {
+func (s *fixture) position(n *proc.Node) wal.Index {
 	s.Helper()
 	r, err := wal.Verify(vfs.Default, filepath.Join(n.Dir, "leveldb", "log"))
 	s.must(err)
@@ -84,7 +84,7 @@ func others(c *proc.Cluster, n *proc.Node) []int {
 // Here the slaves have all ten messages and are suspended before the commit. It
 // fails if a commit is confirmed when only its messages are on a majority, or if
 // a part of a transaction can be seen.
-func commitIsCovered(s *stage) {
+func commitIsCovered(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m)
 	p.do("BEGIN", "", "transaction", "t")
@@ -96,7 +96,7 @@ func commitIsCovered(s *stage) {
 		s.Error("a commit is confirmed that no slave has")
 	}
 	s.resume(c.Others(m)...)
-	m = s.whole(c)
+	m = s.waitHealthy(c)
 	if got := s.browse(m, "/queue/02"); len(got) != 0 && len(got) != 10 {
 		s.Errorf("a part of a transaction is there: %q", got)
 	}
@@ -108,7 +108,7 @@ func commitIsCovered(s *stage) {
 	}
 	p.do("COMMIT", "", "transaction", "t")
 	s.kill(m)
-	s.holds(s.master(c), "/queue/02.b", numbered(10)...)
+	s.wantContents(s.master(c), "/queue/02.b", numbered(10)...)
 }
 
 // Defect 3: the record of a deleted queue could not be read back, and replay
@@ -116,7 +116,7 @@ func commitIsCovered(s *stage) {
 // subscriptions ended and transactions finished between messages, and every node
 // has to read that again from its log. It fails if any of those operations is
 // written in a way that recovery reads otherwise.
-func replayGoesOn(s *stage) {
+func replayContinuesAfterRemovals(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m, "client-id", "03")
 	var kept []string
@@ -133,8 +133,8 @@ func replayGoesOn(s *stage) {
 		kept = append(kept, queue)
 	}
 	s.kill(c.Nodes...)
-	m = s.whole(c)
-	s.holds(m, "/queue/03", kept...)
+	m = s.waitHealthy(c)
+	s.wantContents(m, "/queue/03", kept...)
 	var all []console.Destination
 	s.must(s.console(m).Ask(s.ctx, http.MethodGet, "/api/v1/destinations", nil, &all))
 	for _, d := range all {
@@ -148,7 +148,7 @@ func replayGoesOn(s *stage) {
 // gone after a failover though somebody had seen it. Here a consumer waits while
 // a message is sent that no slave can take. It fails if the master delivers
 // before a majority has flushed.
-func onlyCommittedIsDelivered(s *stage) {
+func onlyCommittedIsDelivered(s *fixture) {
 	c, m := s.trio()
 	consumer, producer := s.connect(m), s.connect(m)
 	consumer.subscribe("s", "/queue/09")
@@ -156,7 +156,7 @@ func onlyCommittedIsDelivered(s *stage) {
 	consumer.take("s", 1)
 	s.pause(c.Others(m)...)
 	producer.post("SEND", "unsafe", "destination", "/queue/09", "persistent", "true")
-	consumer.silenced()
+	consumer.waitClosed()
 	if n := consumer.Waiting("s"); n > 0 {
 		s.Errorf("%d messages were delivered that no slave has", n)
 	}
@@ -167,19 +167,19 @@ func onlyCommittedIsDelivered(s *stage) {
 // doubled theirs. Here the master dies with the last confirmed acknowledgement.
 // It fails if an acknowledgement is confirmed before a majority has it, or if the
 // ids of sent messages do not survive the master.
-func acknowledgedIsGone(s *stage) {
+func acknowledgedIsNotRedelivered(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m)
-	p.pour("/queue/10", numbered(20)...)
+	p.sendBatch("/queue/10", numbered(20)...)
 	p.do("SEND", "once", "destination", "/queue/10.once", "persistent", "true", "duplicate-id", "10-1")
 	consumer := s.connect(m)
 	consumer.subscribe("s", "/queue/10")
 	consumer.take("s", 20)
 	s.kill(m)
 	m = s.master(c)
-	s.holds(m, "/queue/10")
+	s.wantContents(m, "/queue/10")
 	s.connect(m).do("SEND", "once", "destination", "/queue/10.once", "persistent", "true", "duplicate-id", "10-1")
-	s.holds(m, "/queue/10.once", "once")
+	s.wantContents(m, "/queue/10.once", "once")
 }
 
 // Defect 11: delayed messages lived in a store of their own that was not
@@ -187,7 +187,7 @@ func acknowledgedIsGone(s *stage) {
 // Here a message waits for its time, and a subscriber is away, while the master
 // dies. It fails if a schedule, or the pattern of a subscription, is anywhere but
 // in the replicated log.
-func allThatIsDurableFollows(s *stage) {
+func durableStateIsReplicated(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m, "client-id", "11")
 	p.subscribe("d", "/topic/11.>", "activemq.subscriptionName", "all")

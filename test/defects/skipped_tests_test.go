@@ -15,7 +15,7 @@ import (
 // because they failed now and then, and stayed so to the end. Here every test of
 // this repository is read. It fails if one begins by skipping itself, whatever the
 // reason.
-func noTestIsOff(s *stage) {
+func noTestIsDisabled(s *fixture) {
 	root, err := proc.Root()
 	s.must(err)
 	tests := 0

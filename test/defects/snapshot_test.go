@@ -22,30 +22,30 @@ const manyFiles = 10_000
 
 // A heap is a state machine that forgets what it is told and has a checkpoint of
 // many small files.
-type heap struct {
+type manyFilesMachine struct {
 	fs       vfs.FS
 	restored chan int // the number of files that came
 
 	mu sync.Mutex
-	at place
+	at logPosition
 }
 
 // A place is where in the log a checkpoint stands.
-type place struct {
+type logPosition struct {
 	Index      wal.Index
 	Term       uint64
 	Membership []byte
 }
 
-func (h *heap) Applied() (wal.Index, uint64, []byte) {
+func (h *manyFilesMachine) Applied() (wal.Index, uint64, []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.at.Index, h.at.Term, h.at.Membership
 }
 
-func (h *heap) Apply(wal.Index, uint64, int, []byte) any { return nil }
+func (h *manyFilesMachine) Apply(wal.Index, uint64, int, []byte) any { return nil }
 
-func (h *heap) Settle(index wal.Index, term uint64, membership []byte) {
+func (h *manyFilesMachine) Settle(index wal.Index, term uint64, membership []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.at.Index, h.at.Term = index, term
@@ -54,9 +54,9 @@ func (h *heap) Settle(index wal.Index, term uint64, membership []byte) {
 	}
 }
 
-func (h *heap) Low() wal.Index { i, _, _ := h.Applied(); return i }
+func (h *manyFilesMachine) Low() wal.Index { i, _, _ := h.Applied(); return i }
 
-func (h *heap) Checkpoint(dir string) (wal.Index, uint64, []byte, error) {
+func (h *manyFilesMachine) Checkpoint(dir string) (wal.Index, uint64, []byte, error) {
 	index, term, membership := h.Applied()
 	if err := h.fs.MkdirAll(dir, 0o755); err != nil {
 		return 0, 0, nil, err
@@ -64,7 +64,7 @@ func (h *heap) Checkpoint(dir string) (wal.Index, uint64, []byte, error) {
 	for i := range manyFiles {
 		text := fmt.Appendf(nil, "journal %d", i)
 		if i == 0 {
-			text, _ = json.Marshal(place{index, term, membership})
+			text, _ = json.Marshal(logPosition{index, term, membership})
 		}
 		if err := h.write(h.fs.PathJoin(dir, fmt.Sprintf("%016x.log", i)), text); err != nil {
 			return 0, 0, nil, err
@@ -73,7 +73,7 @@ func (h *heap) Checkpoint(dir string) (wal.Index, uint64, []byte, error) {
 	return index, term, membership, nil
 }
 
-func (h *heap) write(path string, text []byte) error {
+func (h *manyFilesMachine) write(path string, text []byte) error {
 	f, err := h.fs.Create(path, "heap")
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (h *heap) write(path string, text []byte) error {
 	return f.Close()
 }
 
-func (h *heap) Restore(dir string) error {
+func (h *manyFilesMachine) Restore(dir string) error {
 	names, err := h.fs.List(dir)
 	if err != nil {
 		return err
@@ -111,15 +111,15 @@ func (h *heap) Restore(dir string) error {
 // of them no slave could attach. Here a node is sent a checkpoint of ten thousand
 // files, over the links that the product uses. It fails if the list, or the time
 // for one file, has a bound that so many exceed.
-func tenThousandFilesAttach(s *stage) {
+func tenThousandFilesAttach(s *fixture) {
 	var nodes []*replica.Node
-	var heaps []*heap
+	var heaps []*manyFilesMachine
 	ctx, stop := context.WithCancel(s.ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
 	for i := range 3 {
-		h := &heap{fs: vfs.NewMem(), restored: make(chan int, 1)}
+		h := &manyFilesMachine{fs: vfs.NewMem(), restored: make(chan int, 1)}
 		n, err := replica.Open(replica.Config{Dir: "/node", FS: h.fs, Machine: h, Seat: fmt.Sprint(i), Replicas: 3,
 			Network: link.TCP{}, Bind: "127.0.0.1:0", Token: "t", Logger: slog.New(slog.DiscardHandler)})
 		s.must(err)
