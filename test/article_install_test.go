@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
 )
 
-// The reference article's two files, with the addresses of this test's hosts. ActiveMQ's own
-// activemq.xml is around the store.
+// The two configuration files of the reference article, with placeholders for the addresses of the
+// test hosts. The store element is embedded in ActiveMQ's stock activemq.xml.
 const (
 	articleZoo = `tickTime=2000
 initLimit=10
@@ -47,7 +47,7 @@ clientPort=2181
 `
 )
 
-// An installed node has bin, conf and data in the directory home of a host of its own.
+// An installation is a node on its own host, with bin, conf and data in the directory home.
 type installation struct {
 	*testing.T
 	ctx  context.Context
@@ -62,7 +62,8 @@ func install(ctx context.Context, t *testing.T, host proc.Host, xml string) *ins
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Debian's ActiveMQ may be installed, with settings that count for every installation.
+	// Hide /etc/default. Debian's ActiveMQ package may have put settings there that apply to every
+	// installation.
 	host.Prefix = append(host.Prefix, "sh", "-c", `mount --bind "$0" /etc/default && exec "$@"`, t.TempDir())
 	n := &installation{t, ctx, host, filepath.Join(t.TempDir(), "activemq")}
 	for _, dir := range []string{"bin", "conf"} {
@@ -106,8 +107,9 @@ func (n *installation) log() string {
 	return string(raw)
 }
 
-// logs waits until the log has all lines behind an offset, in this order. A line is a regular
-// expression for the message, and the end of the logger's name.
+// waitForLog waits until the log contains all lines, in order, after the offset from. Each line has
+// the form "MESSAGE | LOGGER", where MESSAGE is a regular expression and LOGGER is the end of the
+// logger's name.
 func (n *installation) waitForLog(from int, lines ...string) {
 	n.Helper()
 	var order []string
@@ -127,8 +129,8 @@ func (n *installation) waitForLog(from int, lines ...string) {
 	}
 }
 
-// TestArticleAsWritten installs three hosts as the reference article says, and starts them
-// with bin/activemq start. Each of its log lines comes when its event happens.
+// TestArticleAsWritten installs three hosts as the reference article describes and starts them with
+// bin/activemq start. Each log line in the article must appear when its event happens.
 func TestArticleAsWritten(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	net := hosts.New(t, 3)
@@ -164,7 +166,8 @@ func TestArticleAsWritten(t *testing.T) {
 	next.waitForLog(from, few, few, few)
 }
 
-// elected waits until one of the nodes is the master, and returns it and the others.
+// waitElected waits until one of the nodes is the master. It returns the master and the other
+// nodes.
 func waitElected(ctx context.Context, t *testing.T, nodes []*installation, serves func(*installation) string) (master *installation, others []*installation) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)

@@ -178,7 +178,7 @@ func (r *articleRecords) awaitTraffic(ctx context.Context, t *testing.T) {
 	}
 }
 
-// pollUntil reports whether a condition became true within the tests' patience.
+// pollUntil reports whether a condition became true before the patience timeout.
 func pollUntil(ctx context.Context, condition func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestArticle follows the reference article step by step with a real
-// ZooKeeper ensemble: start, the lines of master and slaves, stop the master,
-// stop one more, and back again.
+// TestArticle follows the reference article step by step with a real ZooKeeper ensemble. It starts
+// the cluster, checks the log lines of master and slaves, stops the master, stops a second node,
+// and restarts both.
 func TestArticle(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()})
@@ -40,16 +40,16 @@ func TestArticle(t *testing.T) {
 	defer run.Stop()
 	waitConfirmed(ctx, t, run, 200)
 
-	// The master is stopped: another is elected.
+	// Stop the master. Another node is elected.
 	marks := logMarks(c.Others(master))
 	if err := master.Stop(ctx); err != nil {
-		t.Fatalf("the master's end: %v", err)
+		t.Fatalf("stop the master: %v", err)
 	}
 	next := waitPromoted(ctx, t, marks)
 	wait(next, marks[next], "Master started: tcp://"+next.Link)
 	waitConfirmed(ctx, t, run, 200)
 
-	// One more is stopped: nobody serves, nothing is lost.
+	// Stop a second node. No node serves clients, and no message is lost.
 	last := c.Others(next)
 	third := last[0]
 	if third == master {
@@ -57,7 +57,7 @@ func TestArticle(t *testing.T) {
 	}
 	at := next.Log.Mark()
 	if err := third.Stop(ctx); err != nil {
-		t.Fatalf("the slave's end: %v", err)
+		t.Fatalf("stop the slave: %v", err)
 	}
 	wait(next, at, "Not enough cluster members connected to elect a master.")
 	wait(next, at, "Demoted to slave")
@@ -65,7 +65,8 @@ func TestArticle(t *testing.T) {
 	wait(next, at, "Master stopped")
 	wantRefused(t, next)
 
-	// One is started: service resumes. The last one attaches and gets what it missed only.
+	// Start one node, which restores service. The last node then attaches and receives only the
+	// entries that it missed.
 	c.Start(third)
 	c.Master(ctx)
 	waitConfirmed(ctx, t, run, 200)
@@ -85,7 +86,7 @@ func TestArticle(t *testing.T) {
 	}
 }
 
-// drainOnly consumes what an earlier run sent and records it in its history.
+// drainOnly consumes the messages of an earlier run and records them in the history of that run.
 func drainOnly(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run, queue string) *load.Run {
 	t.Helper()
 	r := load.Consume(ctx, run.History, load.Plan{Addrs: c.Addrs(), Queues: []string{queue}, Consumers: 1, Prefetch: 100})
@@ -128,7 +129,7 @@ func TestEveryOrder(t *testing.T) {
 			waitConfirmed(ctx, t, run, 50)
 			for _, k := range stop {
 				if err := c.Nodes[k].Stop(ctx); err != nil {
-					t.Fatalf("order %v: the end of %s: %v", stop, c.Nodes[k].Name, err)
+					t.Fatalf("order %v: stop %s: %v", stop, c.Nodes[k].Name, err)
 				}
 			}
 			for _, k := range start {
@@ -141,7 +142,7 @@ func TestEveryOrder(t *testing.T) {
 	})
 }
 
-// TestAllKilled kills all three at once, under load, and starts them again.
+// TestAllKilled kills all three nodes at once, under load, and restarts them.
 func TestAllKilled(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)

@@ -25,13 +25,15 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// TestBackupUnderLoad copies a big backlog while senders and receivers work, and compares their
-// rate with what it is while the copying stands still. Then it restores, and compares the contents.
-// QUORATE_BACKUP is the number of messages, QUORATE_BACKUP_SIZE the bytes of each.
+// TestBackupUnderLoad backs up a large backlog while producers and consumers run, and compares
+// their rate with the rate while the backup is paused. It then restores the backup and compares the
+// contents.
+//
+// QUORATE_BACKUP is the number of messages, and QUORATE_BACKUP_SIZE is the size of each in bytes.
 func TestBackupUnderLoad(t *testing.T) {
 	n, size := envInt("QUORATE_BACKUP", 0), envInt("QUORATE_BACKUP_SIZE", 500)
 	if n == 0 {
-		t.Skip("QUORATE_BACKUP is not set: see make backup")
+		t.Skip("QUORATE_BACKUP is not set: see make test-backup")
 	}
 	ctx := timeout(t, 10*time.Minute+time.Duration(n)*time.Second/1000)
 	c := proc.New(t, proc.Setup{Nodes: 3})
@@ -53,7 +55,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	traffic.stop()
 	for _, n := range c.Nodes {
 		peak, err := n.PeakRSS()
-		t.Logf("most resident memory of %s: %d MB, %v", n.Name, peak>>20, err)
+		t.Logf("peak resident memory of %s: %d MB, %v", n.Name, peak>>20, err)
 	}
 	out, err := quorate(ctx, "backup", dir, "--data", slave.Dir, "--log")
 	if err != nil {
@@ -63,15 +65,15 @@ func TestBackupUnderLoad(t *testing.T) {
 		kill(t, n)
 	}
 	for _, n := range c.Nodes {
-		if n != slave { // the disk need not hold all of them and the restored one
+		if n != slave { // free disk space for the restored store
 			_ = os.RemoveAll(n.Dir)
 		}
 	}
 	compareRestored(ctx, t, dir, filepath.Join(slave.Dir, "leveldb"))
 }
 
-// inRuns does something with n messages, a part after the other. A part during which the master
-// changed is done again.
+// inBatches calls do for n messages, one batch at a time. A batch that fails, for example because
+// the master changed, is repeated.
 func inBatches(ctx context.Context, c *proc.Cluster, n int, do func(addr string, n int) error) error {
 	for n > 0 {
 		run := min(n, 20_000)
@@ -86,14 +88,14 @@ func inBatches(ctx context.Context, c *proc.Cluster, n int, do func(addr string,
 	return nil
 }
 
-// pour sends messages and has the last of them confirmed, and with it all before.
+// sendBatch sends n messages and waits for the receipt of the last, which confirms all of them.
 func sendBatch(addr, queue string, n, size int) error {
 	c, err := wire.Dial(addr, patience)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	body := make([]byte, size) // of bytes that a disk could not compress
+	body := make([]byte, size) // filled with incompressible bytes
 	random := rand.NewChaCha8([32]byte{byte(n)})
 	for i := range n {
 		_, _ = random.Read(body) // never fails
@@ -112,9 +114,9 @@ func sendBatch(addr, queue string, n, size int) error {
 	return err
 }
 
-// stepwise runs a command that stands still every other moment, and compares how many messages
-// pass in both kinds of moments. What else the machine does disturbs both alike. The moments of work
-// are longer, since the log of both is copied in them.
+// runWithPauses runs a command, alternately pausing and resuming it, and compares the message rates
+// in the two kinds of interval. Other work on the machine affects both kinds equally. The running
+// intervals are longer, because the command must copy the log that was written during both kinds.
 func runWithPauses(ctx context.Context, t *testing.T, traffic *throughput, args ...string) {
 	t.Helper()
 	const work, rest = 8 * time.Second, 2 * time.Second
@@ -137,27 +139,27 @@ func runWithPauses(ctx context.Context, t *testing.T, traffic *throughput, args 
 		rate := traffic.rate(ctx, work)
 		select {
 		case err = <-done:
-			over = true // somewhere within this moment, which does not count
+			over = true // the command exited during this interval, so the sample is discarded
 			continue
 		default:
 			with = append(with, rate)
 		}
-		_ = cmd.Process.Signal(syscall.SIGSTOP) // it may just have ended
+		_ = cmd.Process.Signal(syscall.SIGSTOP) // the process may have just exited
 		without = append(without, traffic.rate(ctx, rest))
 		_ = cmd.Process.Signal(syscall.SIGCONT)
 	}
 	used, _ := cmd.ProcessState.SysUsage().(*syscall.Rusage)
-	t.Logf("copied (error: %v) in %v with pauses, %v of processor and %d MB of memory:\n%s", err, time.Since(began).Round(time.Millisecond),
+	t.Logf("backup finished (error: %v) in %v including pauses, using %v of CPU time and %d MB of memory:\n%s", err, time.Since(began).Round(time.Millisecond),
 		(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()).Round(time.Millisecond), used.Maxrss>>10, out.String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(with) == 0 {
-		t.Log("the copy was made too soon to compare rates")
+		t.Log("the backup finished too quickly to compare rates")
 		return
 	}
 	a, b := median(with), median(without)
-	t.Logf("messages a second: %.0f while it was copied, %.0f while the copying stood still: %.0f %% (medians of %d and %d moments)", a, b, 100*a/b, len(with), len(without))
+	t.Logf("messages per second: %.0f during the backup, %.0f while it was paused: %.0f %% (medians of %d and %d intervals)", a, b, 100*a/b, len(with), len(without))
 }
 
 func median(list []float64) float64 {
@@ -165,8 +167,8 @@ func median(list []float64) float64 {
 	return list[len(list)/2]
 }
 
-// alike restores the last moment of a backup, and compares the store with that of the stopped node
-// that was copied, which is no good afterwards.
+// compareRestored restores the latest state of a backup and compares it with the store of the
+// stopped node that was backed up. That node's store is unusable afterwards.
 func compareRestored(ctx context.Context, t *testing.T, dir, store string) {
 	t.Helper()
 	copies, err := backup.Copies(vfs.Default, dir)
@@ -200,7 +202,8 @@ func compareRestored(ctx context.Context, t *testing.T, dir, store string) {
 	t.Logf("compared in %v: %x", time.Since(began).Round(time.Millisecond), sums[0])
 }
 
-// A passage is messages that go through queues, each sent and received by a client.
+// A throughput is continuous traffic through several queues, each with one producer and one
+// consumer.
 type throughput struct {
 	t       *testing.T
 	count   atomic.Int64
@@ -220,7 +223,7 @@ func startThroughput(ctx context.Context, t *testing.T, c *proc.Cluster, size in
 				go func() { errs <- receive(addr, queue, 0, run) }()
 				a, b := <-errs, <-errs
 				if a != nil || b != nil {
-					k++ // the master has changed, and what is in the queue is in no order that receive knows
+					k++ // the master changed and the queue's contents are unknown, so use a new queue
 					continue
 				}
 				p.count.Add(run)
@@ -230,7 +233,7 @@ func startThroughput(ctx context.Context, t *testing.T, c *proc.Cluster, size in
 	return p
 }
 
-// rate returns how many messages pass a second, for a while.
+// rate returns the number of messages per second over the duration d.
 func (p *throughput) rate(ctx context.Context, d time.Duration) float64 {
 	from, began := p.count.Load(), time.Now()
 	select {

@@ -15,12 +15,12 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestBackup copies a cluster under load, loses it, and founds another one from the copy: what
-// had been confirmed before is there, the other nodes catch up, and one that still has the old
-// store is refused.
+// TestBackup backs up a cluster under load, destroys the cluster, and bootstraps a new one from the
+// backup. Messages that were confirmed before the backup must be present, the other nodes must
+// catch up, and a node that still has the old store must be rejected.
 func TestBackup(t *testing.T) {
 	if os.Getenv("QUORATE_E2E") != "long" {
-		t.Skip("see make e2e-long")
+		t.Skip("see make test-e2e-long")
 	}
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3})
@@ -61,7 +61,7 @@ func TestBackup(t *testing.T) {
 	}
 	out, err := quorate(ctx, "restore", dir, "--config", c.Nodes[2].Dir+".xml")
 	if err == nil || !strings.Contains(out, "is not empty") {
-		t.Errorf("over a store: %v\n%s", err, out)
+		t.Errorf("restore over an existing store: %v\n%s", err, out)
 	}
 	command("restore", dir, "--config", c.Nodes[0].Dir+".xml")
 	mark := c.Nodes[0].Log.Mark()
@@ -77,14 +77,15 @@ func TestBackup(t *testing.T) {
 	checkRestored(ctx, t, c, kept)
 }
 
-// restored expects the messages that were kept, all nodes, and another failover.
+// checkRestored checks that the restored cluster has the backed-up messages, regains all members,
+// and survives a failover.
 func checkRestored(ctx context.Context, t *testing.T, c *proc.Cluster, kept int) {
 	t.Helper()
 	master := c.Master(ctx)
 	if err := receive(master.Stomp, "/queue/kept", 0, kept); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range c.Nodes { // one that has not heard of the last change of seats needs the first node to elect
+	for _, n := range c.Nodes { // a node that has not seen the last membership change needs the first node for an election
 		waitMembers(ctx, t, n, len(c.Nodes))
 	}
 	kill(t, master)
@@ -93,7 +94,7 @@ func checkRestored(ctx context.Context, t *testing.T, c *proc.Cluster, kept int)
 	}
 }
 
-// complete waits until a node knows that so many have seats, and are there.
+// waitMembers waits until n reports the given number of voters, all of them up.
 func waitMembers(ctx context.Context, t *testing.T, n *proc.Node, nodes int) {
 	t.Helper()
 	client := console.NewClient(filepath.Join(n.Dir, "quorate.sock"))
@@ -106,7 +107,7 @@ func waitMembers(ctx context.Context, t *testing.T, n *proc.Node, nodes int) {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			t.Fatalf("the cluster does not become complete: %+v, %v", st.Members, err)
+			t.Fatalf("the cluster did not reach its full membership: %+v, %v", st.Members, err)
 		}
 	}
 }

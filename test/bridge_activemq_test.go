@@ -18,15 +18,15 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// A network is a cluster and an ActiveMQ, with a connector of the cluster between them that goes
-// through a cable which can be cut.
+// A network is a cluster with a network connector to an ActiveMQ broker. The bridge runs through a
+// proxy that can break the connection.
 type network struct {
 	*testing.T
 	ctx       context.Context
 	cluster   *proc.Cluster
 	neighbour *proc.Node
 	proxy     *tcpProxy
-	urls      [2]string // of the cluster and of the neighbour, for clients
+	urls      [2]string // client URLs of the cluster and of ActiveMQ
 }
 
 func startNetwork(ctx context.Context, t *testing.T, nodes int) *network {
@@ -67,10 +67,11 @@ func (n *network) startNeighbour() {
 	}
 }
 
-// TestNetwork sends both ways while the master, the ActiveMQ and what is between them fail, once each.
+// TestNetwork sends in both directions over a bridge while the master, ActiveMQ and the connection
+// between them each fail.
 func TestNetwork(t *testing.T) {
 	if os.Getenv("QUORATE_NETWORK") == "" {
-		t.Skip("make network runs this: an ActiveMQ that is killed decides on it, too")
+		t.Skip("make test-network runs this: the result also depends on how ActiveMQ recovers from a kill")
 	}
 	n := startNetwork(timeout(t, 10*time.Minute), t, 1)
 	streams := n.streams(1, 500)
@@ -82,10 +83,11 @@ func TestNetwork(t *testing.T) {
 	streams.finish()
 }
 
-// TestNetworkReplay moves a consumer from the cluster to the ActiveMQ, where its messages are from. They go back there.
+// TestNetworkReplay moves a consumer from the cluster to the ActiveMQ broker that its messages came
+// from. The messages must be forwarded back to ActiveMQ.
 func TestNetworkReplay(t *testing.T) {
 	if os.Getenv("QUORATE_NETWORK") == "" {
-		t.Skip("make network runs this")
+		t.Skip("make test-network runs this")
 	}
 	n := startNetwork(timeout(t, 5*time.Minute), t, 1)
 	clients := [2]*quorateclient.Client{n.dial(0), n.dial(1)}
@@ -95,7 +97,7 @@ func TestNetworkReplay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := map[string]bool{} // those that were on their way when the consumer went may come later
+	got := map[string]bool{} // messages that were in flight when the consumer left may arrive out of order
 	for i, until := range []int{all / 2, all} {
 		sub, err := clients[i].Subscribe(n.ctx, quorateclient.Spec{Destination: queue, Prefetch: 1})
 		if err != nil {
@@ -117,12 +119,12 @@ func TestNetworkReplay(t *testing.T) {
 	}
 }
 
-// TestLongNetwork does so for as long as QUORATE_NETWORK says, in any order, with QUORATE_NETWORK_RATE
-// messages a second.
+// TestLongNetwork is like TestNetwork, but injects the faults in random order for the duration
+// QUORATE_NETWORK, at QUORATE_NETWORK_RATE messages per second.
 func TestLongNetwork(t *testing.T) {
 	d, err := time.ParseDuration(os.Getenv("QUORATE_NETWORK"))
 	if err != nil {
-		t.Skip("QUORATE_NETWORK says for how long (make network)")
+		t.Skip("set QUORATE_NETWORK to a duration (make test-network)")
 	}
 	random := rand.New(rand.NewPCG(seed.Of(t), 0))
 	nodes, err := strconv.Atoi(os.Getenv("QUORATE_NETWORK_NODES"))
@@ -134,7 +136,7 @@ func TestLongNetwork(t *testing.T) {
 		rate = 4000
 	}
 	n := startNetwork(timeout(t, d+10*time.Minute), t, nodes)
-	const each = 4 // streams in a direction
+	const each = 4 // streams per direction
 	streams := n.streams(each, max(rate/(2*each), 1))
 	done := map[string]int{}
 	for end := time.Now().Add(d); time.Now().Before(end) && !t.Failed(); {
@@ -148,7 +150,7 @@ func TestLongNetwork(t *testing.T) {
 	t.Logf("%v", done)
 }
 
-// networkFaults are what happens to a network.
+// networkFaults are the faults that the bridge tests inject.
 var networkFaults = []struct {
 	name string
 	do   func(*network)
@@ -163,7 +165,7 @@ var networkFaults = []struct {
 		}
 		n.startNeighbour()
 	}},
-	{"the cable is cut", func(n *network) { n.proxy.cut() }},
+	{"the connection is cut", func(n *network) { n.proxy.cut() }},
 }
 
 func (n *network) restart(m *proc.Node, end func(*proc.Node) error) {
@@ -175,17 +177,17 @@ func (n *network) restart(m *proc.Node, end func(*proc.Node) error) {
 	n.cluster.Master(n.ctx)
 }
 
-// streams are numbered messages, each from one broker to consumers at the other.
+// streams are sequences of numbered messages, each sent to one broker and consumed from the other.
 type streams struct {
 	*network
 	pace       time.Duration // between two messages of a stream
 	received   atomic.Int64
-	duplicates atomic.Int64 // by ActiveMQ, which may miss a copy that meets the first one on its way into the store
+	duplicates atomic.Int64 // caused by ActiveMQ, which may miss a duplicate that arrives while it is storing the original
 	stop       chan struct{}
 	work       sync.WaitGroup
 }
 
-// streams begins some streams in each direction, with so many messages a second in each.
+// streams starts count streams in each direction, each with rate messages per second.
 func (n *network) streams(count, rate int) *streams {
 	s := &streams{network: n, pace: time.Second / time.Duration(rate), stop: make(chan struct{})}
 	for i := range 2 * count {
@@ -212,10 +214,11 @@ func (n *network) dial(broker int) *quorateclient.Client {
 	return c
 }
 
-// mostWaiting is how many messages of a stream wait at most: disks of tests are slow.
+// maxPending limits the pending messages of a stream, because test machines have slow disks.
 const maxPending = 500
 
-// send numbers messages until the streams end. The last one says how many there were.
+// send sends numbered messages until the streams are stopped. The last message contains the total
+// count.
 func (s *streams) send(c *quorateclient.Client, queue string, got *atomic.Int64) {
 	pace := time.NewTicker(s.pace)
 	defer pace.Stop()
@@ -244,7 +247,8 @@ func (s *streams) send(c *quorateclient.Client, queue string, got *atomic.Int64)
 	}
 }
 
-// judge receives until the last message. Each has to come, in order, and twice only if it says that it may.
+// check receives up to the last message. All messages must arrive in order. If strict is set, a
+// duplicate must have the redelivered flag.
 func (s *streams) check(sub *quorateclient.Subscription, queue string, count *atomic.Int64, strict bool) {
 	for next := 1; ; {
 		d, err := sub.Receive(s.ctx)
@@ -252,30 +256,30 @@ func (s *streams) check(sub *quorateclient.Subscription, queue string, count *at
 			s.Errorf("%s: waiting for message %d: %v", queue, next, err)
 			return
 		}
-		_ = d.AckAsync(nil) // it comes again if that is lost
+		_ = d.AckAsync(nil) // the message is redelivered if the acknowledgement is lost
 		if text, end := strings.CutPrefix(string(d.Body), "end "); end {
 			if text != strconv.Itoa(next-1) {
-				s.Errorf("%s: %s messages were sent, and %d came", queue, text, next-1)
+				s.Errorf("%s: %s messages were sent, but %d were received", queue, text, next-1)
 			}
 			return
 		}
 		switch got, _ := strconv.Atoi(string(d.Body)); {
 		case got >= next:
 			if got > next {
-				s.Errorf("%s: message %d came, and %d did not", queue, got, next)
+				s.Errorf("%s: received message %d, want %d", queue, got, next)
 			}
 			next = got + 1
 			count.Store(int64(got))
 			s.received.Add(1)
 		case !d.Redelivered() && strict:
-			s.Errorf("%s: message %d came again", queue, got)
+			s.Errorf("%s: message %d was duplicated", queue, got)
 		case !d.Redelivered():
 			s.duplicates.Add(1)
 		}
 	}
 }
 
-// more waits until so many messages more than before were received.
+// waitMore waits until before+n messages have been received.
 func (s *streams) waitMore(before, n int64) {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
@@ -283,14 +287,14 @@ func (s *streams) waitMore(before, n int64) {
 		select {
 		case <-t.C:
 		case <-s.ctx.Done():
-			s.Fatalf("no more messages come: %d", s.received.Load())
+			s.Fatalf("no progress after %d messages", s.received.Load())
 		}
 	}
 }
 
-// finish ends the streams when everything that was sent has come.
+// finish stops the streams and waits until all sent messages have been received.
 func (s *streams) finish() {
 	close(s.stop)
 	s.work.Wait()
-	s.Logf("%d messages, of which ActiveMQ has doubled %d", s.received.Load(), s.duplicates.Load())
+	s.Logf("%d messages, of which ActiveMQ duplicated %d", s.received.Load(), s.duplicates.Load())
 }

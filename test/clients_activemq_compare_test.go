@@ -17,12 +17,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestBesideActiveMQ runs the programs of test/clients/compare with a real ActiveMQ and with a
-// node that read the same activemq.xml. What they print must be the same, but for the differences
-// of differences.txt, which docs/jms.md explains. QUORATE_PARTS is a pattern of the parts to run.
+// TestBesideActiveMQ runs the programs in test/clients/compare against a real ActiveMQ and against
+// a node with the same activemq.xml. Their output must be equal except for the lines in
+// differences.txt, which docs/differences.md explains. QUORATE_PARTS is a pattern that selects the
+// sections to run.
 func TestBesideActiveMQ(t *testing.T) {
 	if os.Getenv("QUORATE_COMPAT") == "" {
-		t.Skip("make compat runs this")
+		t.Skip("make test-compat runs this")
 	}
 	ctx := timeout(t, 20*time.Minute)
 	path, err := exec.Command("../scripts/compare.sh").Output()
@@ -52,7 +53,7 @@ func TestBesideActiveMQ(t *testing.T) {
 	listed := 0
 	for i, p := range theirs {
 		if i >= len(ours) || ours[i].name != p.name {
-			t.Fatalf("the program has not come to %q", p.name)
+			t.Fatalf("the program did not reach section %q", p.name)
 		}
 		got, want := p.diff(ours[i]), linesOf(expected, p.name)
 		if !slices.Equal(got, want) {
@@ -60,16 +61,16 @@ func TestBesideActiveMQ(t *testing.T) {
 		}
 		listed += len(want)
 	}
-	t.Logf("%d parts, %d lines of wanted differences", len(theirs), listed)
+	t.Logf("%d sections, %d lines of intended differences", len(theirs), listed)
 }
 
-// A part is a section of what the programs print.
+// A section is a named part of the programs' output.
 type section struct {
 	name  string
 	lines []string
 }
 
-// partsOf takes a text apart. Lines that begin with # are comments.
+// parseSections splits text into sections. Lines that begin with # are comments.
 func parseSections(text string) []section {
 	var all []section
 	for line := range strings.Lines(text) {
@@ -93,7 +94,8 @@ func linesOf(all []section, name string) []string {
 	return nil
 }
 
-// unlike returns the lines that only p has, after <, and those that only o has, after >.
+// diff returns the lines that are only in p, prefixed with <, and the lines that are only in o,
+// prefixed with >.
 func (p section) diff(o section) []string {
 	var diff []string
 	left := slices.Clone(o.lines)
@@ -113,11 +115,11 @@ func (p section) diff(o section) []string {
 	return diff
 }
 
-// A compared broker has read the configuration that both have.
+// A comparedBroker is one of the two brokers. Both use the same configuration.
 type comparedBroker struct {
 	file, dir    string
 	stomp        string // host:port
-	url, limited string // of its ports for Java clients
+	url, limited string // URLs of the connectors for Java clients
 }
 
 func newComparedBroker(t *testing.T) comparedBroker {
@@ -140,7 +142,7 @@ func newComparedBroker(t *testing.T) comparedBroker {
 	return b
 }
 
-// startActiveMQ starts a broker of ActiveMQ.
+// startActiveMQ starts an ActiveMQ broker.
 func startActiveMQ(ctx context.Context, t *testing.T, classes string) comparedBroker {
 	t.Helper()
 	b := newComparedBroker(t)
@@ -148,7 +150,7 @@ func startActiveMQ(ctx context.Context, t *testing.T, classes string) comparedBr
 	in, out := startPiped(t, cmd)
 	t.Cleanup(func() {
 		in.Close()
-		_ = cmd.Wait() // of no interest any more
+		_ = cmd.Wait() // the exit status does not matter
 	})
 	lines := bufio.NewScanner(out)
 	for lines.Scan() && lines.Text() != "started" {
@@ -160,7 +162,7 @@ func startActiveMQ(ctx context.Context, t *testing.T, classes string) comparedBr
 	return b
 }
 
-// startNode starts a node of ours.
+// startNode starts a Quorate node.
 func startNode(ctx context.Context, t *testing.T) comparedBroker {
 	t.Helper()
 	b := newComparedBroker(t)

@@ -30,11 +30,11 @@ func TestAMQPClients(t *testing.T) {
 			sent.finish(ctx)
 			received.finish(ctx)
 			wantAllReceived(t, sent, received)
-			if received.unflagged > kills { // the sender may repeat one message after each
-				t.Errorf("%d messages came again without the mark, with %d failovers", received.unflagged, kills)
+			if received.unflagged > kills { // the sender may resend one message after each failover
+				t.Errorf("%d duplicates without the redelivered flag in %d failovers", received.unflagged, kills)
 			}
 			if name == "rhea" {
-				return // it has no transactions
+				return // rhea does not support transactions
 			}
 			runProgram(ctx, t, args("tx", queue+".tx", 5), nil)
 			for _, e := range runProgram(ctx, t, args("receive", queue+".tx", 5), nil) {

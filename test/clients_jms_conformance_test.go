@@ -11,29 +11,30 @@ import (
 	"time"
 )
 
-// jmsClients are the versions of ActiveMQ's Java client that are tested, one of each line.
+// jmsClients are the tested versions of ActiveMQ's Java client, one per release line.
 var jmsClients = []string{"5.15.3", "5.19.12", "6.4.0"}
 
-// compatible returns the versions that make compat asks for. Elsewhere it skips the test.
+// compatVersions returns the client versions that make test-compat selects. In other runs it skips
+// the test.
 func compatVersions(t *testing.T) []string {
 	t.Helper()
 	which := os.Getenv("QUORATE_COMPAT")
 	switch which {
 	case "":
-		t.Skip("make compat runs this")
+		t.Skip("make test-compat runs this")
 	case "all":
 		return jmsClients
 	}
 	return strings.Fields(which)
 }
 
-// jmsClient returns the class path of a version of ActiveMQ's client, as applications have it. A project
-// of test/clients other than jms may be named.
+// jmsClient returns the class path for a version of ActiveMQ's client, with the dependencies that
+// an application would have. The optional project names a directory in test/clients other than jms.
 func jmsClient(t *testing.T, version string, project ...string) string {
 	t.Helper()
 	out, err := exec.Command("../scripts/jms.sh", append([]string{version}, project...)...).Output()
 	if err != nil {
-		t.Skipf("ActiveMQ's client %s is not here: %v (make deps fetches it)", version, err)
+		t.Skipf("ActiveMQ's client %s is not installed: %v (make deps fetches it)", version, err)
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -50,7 +51,7 @@ func testConformance(t *testing.T, classes string) {
 	runConformance(ctx, t, classes, url)
 }
 
-// conform has the suite judge the broker at a URL.
+// runConformance runs the conformance suite against the broker at url.
 func runConformance(ctx context.Context, t *testing.T, classes, url string) {
 	t.Helper()
 	out, err := jmsProgram(ctx, classes, "Conformance", url).Output()
@@ -62,7 +63,7 @@ func runConformance(ctx context.Context, t *testing.T, classes, url string) {
 	}
 }
 
-// testContexts uses the interface of JMS 2.0, which clients have since 6.0.
+// testContexts exercises the JMS 2.0 API, which ActiveMQ's client supports since 6.0.
 func testContexts(t *testing.T, classes string) {
 	ctx := timeout(t, 2*time.Minute)
 	c, url := jms(t, 1)
@@ -72,8 +73,8 @@ func testContexts(t *testing.T, classes string) {
 	}
 }
 
-// TestJMSCompatibility runs all versions of the client, and all versions and encodings of the
-// protocol, and prints what works as a table. It takes minutes: make compat.
+// TestJMSCompatibility tests all client versions and all versions and encodings of OpenWire, and
+// prints the results as a table. It takes minutes and is run by make test-compat.
 func TestJMSCompatibility(t *testing.T) {
 	clients := compatVersions(t)
 	var table strings.Builder
@@ -124,12 +125,13 @@ func TestJMSCompatibility(t *testing.T) {
 	t.Log("\n" + table.String())
 }
 
-// older returns what Features.java prints where the version of the protocol lacks something.
+// featuresForVersion adjusts the expected output of Features.java for the features that an older
+// OpenWire version lacks.
 func featuresForVersion(text string, version int) string {
-	if version < 7 { // the client does not say why it gives a message up
+	if version < 7 { // the client does not report why it rejects a message
 		text = strings.Replace(text, "features.poison true", "features.poison false", 1)
 	}
-	if version < 5 { // nor how far the application has read
+	if version < 5 { // the client does not report how far the application has read
 		text = strings.Replace(text, "3 again, delivery 2\n4\n", "3 again, delivery 2\n4 again, delivery 2\n", 1)
 		text = strings.Replace(text, "== unread messages\n1\n2\n3\n", "== unread messages\n1\n2 again, delivery 2\n3 again, delivery 2\n", 1)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// java prepares a program of test/clients/java.
+// java returns the command that runs a program in test/clients/java.
 func java(ctx context.Context, t *testing.T, program string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dlog4j.defaultInitOverride=true", "-cp", activemq(t), program}, args...)...)
@@ -23,8 +23,8 @@ func java(ctx context.Context, t *testing.T, program string, args ...string) *ex
 	return cmd
 }
 
-// TestJMSAdvisories listens to advisories with the classes that ActiveMQ's client has
-// for it. They say what they say with ActiveMQ 5.15.3 behind them.
+// TestJMSAdvisories consumes advisories with the advisory classes of ActiveMQ's client. The output
+// must equal the output with ActiveMQ 5.15.3.
 func TestJMSAdvisories(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	c, url := jms(t, 1)
@@ -45,8 +45,9 @@ func TestJMSAdvisories(t *testing.T) {
 	}
 }
 
-// TestClientsLearnTheNodes hands the mastership over while a Java client sends that has
-// the address of the master alone. It has to find the next one by what it was told.
+// TestClientsLearnTheNodes transfers leadership while a Java client sends. The client's URL
+// contains only the master, so the client must find the next master from the addresses that the
+// broker advertised.
 func TestClientsLearnTheNodes(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3})
@@ -71,7 +72,7 @@ func TestClientsLearnTheNodes(t *testing.T) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		var n, took int
 		if _, err := fmt.Sscan(lines.Text(), &n, &took); err != nil {
-			t.Fatalf("the client says %q", lines.Text())
+			t.Fatalf("unexpected client output %q", lines.Text())
 		}
 		switch n {
 		case before:
@@ -99,13 +100,13 @@ func TestClientsLearnTheNodes(t *testing.T) {
 		t.Errorf("the client: %v", err)
 	}
 	if now := c.Master(ctx); now == master {
-		t.Error("the mastership was not handed over")
+		t.Error("leadership was not transferred")
 	}
 	t.Logf("the longest send took %d ms", longest)
 }
 
-// TestBridge has a broker of ActiveMQ forward its queues to a cluster whose master is
-// killed meanwhile. Every message arrives, and once.
+// TestBridge kills the master while an ActiveMQ broker forwards its queues to the cluster. Every
+// message must arrive, and any duplicate must have the redelivered flag.
 func TestBridge(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	c, url := jms(t, 3)
@@ -125,7 +126,7 @@ func TestBridge(t *testing.T) {
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		text, again := strings.CutSuffix(lines.Text(), " again")
 		if got[text]++; got[text] > 1 && !again {
-			t.Errorf("%s came twice", text)
+			t.Errorf("%s was received twice", text)
 		}
 		if len(got) == count/3 && master.Running() {
 			kill(t, master)

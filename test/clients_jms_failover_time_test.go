@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// TestKillsCompatibility kills twenty masters under ActiveMQ's plain client, whose URL has no options. It
-// tells for how long nothing was confirmed, and how much of that the cluster took: the rest is the client's pause between
-// attempts to connect.
+// TestKillsCompatibility kills the master twenty times under ActiveMQ's client with a default
+// failover URL. It reports the gaps in confirmations and how much of each gap the election took.
+// The remainder is the client's reconnect delay.
 func TestKillsCompatibility(t *testing.T) {
 	for _, version := range compatVersions(t) {
 		t.Run(version, func(t *testing.T) {
@@ -20,8 +20,8 @@ func TestKillsCompatibility(t *testing.T) {
 				for i, gap := range all {
 					waits = append(waits, gap-alone[i])
 				}
-				reportGaps(t, mode+", what the client adds", waits)
-				reportGaps(t, mode+", the whole of it", all)
+				reportGaps(t, mode+", added by the client", waits)
+				reportGaps(t, mode+", total", all)
 			}
 			reportGaps(t, "until the next master accepts clients", alone)
 		})

@@ -15,12 +15,12 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A muffler stands between clients and a node. It can keep the node's answers to itself, and
-// hang up.
+// A mutingProxy is a TCP proxy between clients and a node. It can discard the node's responses and
+// close the connections.
 type mutingProxy struct {
 	net.Listener
 	mu    sync.Mutex
-	node  string // where it connects to; empty: it hangs up
+	node  string // target address; if empty, new connections are closed
 	muted bool
 	conns []net.Conn
 }
@@ -88,7 +88,7 @@ func (m *mutingProxy) mute() {
 	m.muted = true
 }
 
-// connect hangs up, and connects to another node from then on.
+// connect closes all connections and forwards new connections to node.
 func (m *mutingProxy) connect(node string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -98,10 +98,12 @@ func (m *mutingProxy) connect(node string) {
 	m.conns, m.node, m.muted = nil, node, false
 }
 
-// TestJMSAway cuts a client off that has a producer for each message, after the answers to its
-// last ones were lost. The master dies, and others send in the same way. When the client is back
-// it sends again what had no answer: each message is there once. QUORATE_OTHERS says how many
-// messages the others send.
+// TestJMSResendAfterDisconnect uses a client that creates a producer for each message. The
+// responses to its last sends are dropped, and the client is disconnected. The master is killed,
+// and other clients send in the same way. The client then reconnects and resends its unconfirmed
+// messages. Each message must be stored exactly once.
+//
+// QUORATE_OTHERS is the number of messages that the other clients send.
 func TestJMSResendAfterDisconnect(t *testing.T) {
 	classes := activemq(t)
 	ctx := timeout(t, 10*time.Minute)
@@ -151,7 +153,7 @@ func TestJMSResendAfterDisconnect(t *testing.T) {
 	if out, err := jmsProgram(ctx, classes, "Template", url, "others", "20", others).Output(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	t.Logf("%s others in %v", others, time.Since(began))
+	t.Logf("the other clients sent %s messages in %v", others, time.Since(began))
 	m.connect(address())
 	grow(before + some)
 	if _, err := io.WriteString(in, "\n"); err != nil {
@@ -161,12 +163,13 @@ func TestJMSResendAfterDisconnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	if sent := strings.TrimSpace(out.String()); strconv.FormatUint(depth(), 10) != sent {
-		t.Errorf("%d messages are there, %s were sent", depth(), sent)
+		t.Errorf("the queue has %d messages, but %s were sent", depth(), sent)
 	}
 	wantEachOnce(ctx, t, address(), "away", strings.TrimSpace(out.String()))
 }
 
-// eachOnce consumes as many messages as were sent, which have to be the numbers from 1 on.
+// wantEachOnce consumes the messages that were sent and checks that each number from 1 to sent
+// occurs once.
 func wantEachOnce(ctx context.Context, t *testing.T, address, queue, sent string) {
 	t.Helper()
 	n, err := strconv.Atoi(sent)
@@ -187,7 +190,7 @@ func wantEachOnce(ctx context.Context, t *testing.T, address, queue, sent string
 	}
 	for i := 1; i <= n; i++ {
 		if times := seen[strconv.Itoa(i)]; times != 1 {
-			t.Errorf("message %d is there %d times", i, times)
+			t.Errorf("message %d was received %d times", i, times)
 		}
 	}
 }

@@ -20,12 +20,12 @@ func activemq(t *testing.T) string {
 	t.Helper()
 	out, err := exec.Command("../scripts/activemq.sh").Output()
 	if err != nil {
-		t.Skipf("ActiveMQ's client is not here: %v (make deps fetches it)", err)
+		t.Skipf("ActiveMQ's client is not installed: %v (make deps fetches it)", err)
 	}
 	return strings.TrimSpace(string(out))
 }
 
-// jms starts a cluster that ActiveMQ's clients can use, and returns their URL.
+// jms starts a cluster with OpenWire connectors and returns it with its failover URL.
 func jms(t *testing.T, nodes int) (*proc.Cluster, string) {
 	t.Helper()
 	c := proc.New(t, proc.Setup{Nodes: nodes})
@@ -43,8 +43,8 @@ func jms(t *testing.T, nodes int) (*proc.Cluster, string) {
 	return c, "failover:(" + strings.Join(urls, ",") + ")?maxReconnectDelay=200"
 }
 
-// TestJMSFeatures uses JMS as applications do, through ActiveMQ's own client. What it
-// prints is what it printed with ActiveMQ 5.15.3 behind it.
+// TestJMSFeatures exercises the JMS API with ActiveMQ's client. The output must equal the output
+// with ActiveMQ 5.15.3.
 func TestJMSFeatures(t *testing.T) { testFeatures(t, activemq(t)) }
 
 func testFeatures(t *testing.T, classes string) {
@@ -53,7 +53,7 @@ func testFeatures(t *testing.T, classes string) {
 	}
 }
 
-// featuresText returns what Features.java prints with ActiveMQ.
+// featuresText returns the output of Features.java with ActiveMQ as the broker.
 func featuresText(t *testing.T) string {
 	text, err := os.ReadFile("clients/java/features.txt")
 	if err != nil {
@@ -62,8 +62,8 @@ func featuresText(t *testing.T) string {
 	return string(text)
 }
 
-// features runs Features.java with a client, once for each of the further options of its URL,
-// and returns for each what is not as wanted.
+// features runs Features.java once for each string of URL options. For each run it returns the
+// first difference from want, or nil.
 func features(t *testing.T, classes, want string, options ...string) []error {
 	ctx := timeout(t, time.Duration(1+len(options))*time.Minute)
 	c, url := jms(t, 1)
@@ -80,7 +80,7 @@ func features(t *testing.T, classes, want string, options ...string) []error {
 	runs := strings.SplitAfter(string(out), lines[0])[1:]
 	all := make([]error, len(options))
 	for i := range all {
-		all[i] = errors.New("the client did not come to it")
+		all[i] = errors.New("the client did not reach this run")
 		if i < len(runs) {
 			all[i] = firstDifference(strings.SplitAfter(strings.TrimSuffix(runs[i], lines[0]), "\n"), lines[1:])
 		}
@@ -88,7 +88,7 @@ func features(t *testing.T, classes, want string, options ...string) []error {
 	return all
 }
 
-// unlike returns an error that shows the first line of got that is not as wanted.
+// firstDifference returns an error that shows the first line of got that differs from want, or nil.
 func firstDifference(got, want []string) error {
 	part := ""
 	for i, line := range want {
@@ -102,32 +102,33 @@ func firstDifference(got, want []string) error {
 	return nil
 }
 
-// jmsProgram returns a program of the class path.
+// jmsProgram returns the command that runs a Java program with the given class path.
 func jmsProgram(ctx context.Context, classes string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "java", append([]string{"-Dlog4j.defaultInitOverride=true", "-cp", classes}, args...)...)
 	cmd.Stderr = os.Stderr
 	return cmd
 }
 
-// A jmsJudge follows one way of producing and consuming. Failover.java tells what
-// happens to the numbered messages.
+// A jmsChecker checks the events that Failover.java prints for the numbered messages of one
+// acknowledgement mode.
 type jmsChecker struct {
 	t                                    *testing.T
 	mode                                 string
-	skipsAcks                            bool // the client commits without an acknowledgement of what it has given out, see TestQpidFailover
+	skipsAcks                            bool // the client may commit without acknowledging delivered messages; see TestQpidFailover
 	sent, inDoubt, got, done, rolledBack map[int]bool
-	open                                 int  // confirmed and not received
-	ended                                bool // nothing more is sent
-	last                                 int  // the highest number that came
+	open                                 int  // confirmed but not yet received
+	ended                                bool // the producer has finished
+	last                                 int  // highest number received
 
-	// Of a client that forgets. What it had when a transaction was rolled back comes again, before all that is sent after
-	// its next commit. From then on a commit is one.
-	newest int          // the last number of the producer
-	until  int          // the highest number that it may have sent by that commit
+	// These fields are used only with skipsAcks. The messages that the client held at a rollback
+	// are redelivered before any message that is sent after its next commit. From then on, its
+	// commits acknowledge normally.
+	newest int          // the producer's latest number
+	until  int          // highest number that may have been sent by the time of that commit
 	kept   map[int]bool // committed before the last failover
 
-	// Since the mark.
-	before    int // sent by then
+	// Measurements since the last call of mark.
+	before    int // messages sent before the mark
 	confirmed time.Time
 	gap       time.Duration // the longest time without a confirmation
 }
@@ -136,7 +137,7 @@ func newJMSChecker(t *testing.T, mode string) *jmsChecker {
 	return &jmsChecker{t: t, mode: mode, sent: map[int]bool{}, inDoubt: map[int]bool{}, got: map[int]bool{}, done: map[int]bool{}, rolledBack: map[int]bool{}}
 }
 
-// mark begins to measure anew.
+// mark starts a new measurement.
 func (j *jmsChecker) mark() {
 	j.before, j.confirmed, j.gap = len(j.sent), time.Now(), 0
 	if j.skipsAcks {
@@ -152,17 +153,17 @@ func (j *jmsChecker) record(label string, n int) {
 		}
 		now := time.Now()
 		j.gap, j.confirmed = max(j.gap, now.Sub(j.confirmed)), now
-	case "doubt": // nobody can know whether it was committed
+	case "doubt": // the outcome of the commit is unknown
 		j.newest, j.inDoubt[n] = n, true
 	case "got", "again":
 		if j.got[n] && label == "got" && !j.skipsAcks {
-			j.t.Errorf("%s: %d came twice without the redelivered mark", j.mode, n)
+			j.t.Errorf("%s: %d was received twice without the redelivered flag", j.mode, n)
 		}
 		if j.done[n] && j.mode == "transacted" && !j.skipsAcks {
-			j.t.Errorf("%s: %d came again after its commit", j.mode, n)
+			j.t.Errorf("%s: %d was redelivered after its commit", j.mode, n)
 		}
 		if j.kept[n] {
-			j.t.Errorf("%s: %d came again, and was committed before the failover", j.mode, n)
+			j.t.Errorf("%s: %d was redelivered although it was committed before the failover", j.mode, n)
 		}
 		if j.skipsAcks {
 			delete(j.done, n)
@@ -171,12 +172,12 @@ func (j *jmsChecker) record(label string, n int) {
 			j.open--
 		}
 		if !j.got[n] && n < j.last {
-			j.t.Errorf("%s: %d came for the first time after %d", j.mode, n, j.last)
+			j.t.Errorf("%s: %d was first received after %d", j.mode, n, j.last)
 		}
 		j.got[n], j.last = true, max(j.last, n)
 	case "done":
 		if j.done[n] = true; j.until == math.MaxInt {
-			j.until = j.newest + 5 // a transaction, see Failover.java
+			j.until = j.newest + 5 // the size of a transaction in Failover.java
 		}
 	case "undone":
 		j.rolledBack[n] = true // or in doubt, like a producer's commit
@@ -188,7 +189,7 @@ func (j *jmsChecker) record(label string, n int) {
 	}
 }
 
-// end judges what can only be known when nothing more comes.
+// end runs the checks that require the complete history.
 func (j *jmsChecker) end() {
 	for n := range j.got {
 		if !j.sent[n] && !j.inDoubt[n] {
@@ -209,12 +210,13 @@ func (j *jmsChecker) end() {
 	j.t.Logf("%s: %d sent, %d in doubt, %d received, %d rolled back", j.mode, len(j.sent), len(j.inDoubt), len(j.got), len(j.rolledBack))
 }
 
-// died judges the dead letters. After a failover, ActiveMQ's client refuses what it had been given before, and the
-// broker keeps that as a dead letter. One transaction or acknowledgement can be open then.
+// checkDeadLetters checks the dead-lettered messages. After a failover, ActiveMQ's client rejects
+// messages that it has already seen, and the broker dead-letters them. At most one transaction or
+// one batch of acknowledgements is affected per failover.
 func (j *jmsChecker) checkDeadLetters(numbers []int, failovers int) {
 	const open = 7 // see Failover.java
 	if len(numbers) > open*failovers {
-		j.t.Errorf("%s: %d dead letters, with %d failovers of a client that refuses", j.mode, len(numbers), failovers)
+		j.t.Errorf("%s: %d dead letters after %d failovers in which the client may reject messages", j.mode, len(numbers), failovers)
 	}
 	for _, n := range numbers {
 		if !j.got[n] {
@@ -223,9 +225,9 @@ func (j *jmsChecker) checkDeadLetters(numbers []int, failovers int) {
 	}
 }
 
-// TestJMSFailover kills the master while ActiveMQ's own client produces and consumes
-// through its failover transport. Nothing that was confirmed may be lost, what comes twice
-// carries the mark, and the rest keeps its order.
+// TestJMSFailover kills the master while ActiveMQ's client produces and consumes through its
+// failover transport. No confirmed message may be lost, duplicates must have the redelivered flag,
+// and the other messages must stay in order.
 func TestJMSFailover(t *testing.T) { testFailover(t, activemq(t)) }
 
 func testFailover(t *testing.T, classes string) {
@@ -233,8 +235,8 @@ func testFailover(t *testing.T, classes string) {
 	failOver(t, c, classes, url, rounds(2))
 }
 
-// failOver kills masters one after the other. It returns how long each had no successor that accepts
-// clients, and for how long each way of producing had nothing confirmed then.
+// failOver kills the master repeatedly. For each kill it returns the time until the next master
+// accepted clients and, by acknowledgement mode, the longest gap in confirmations.
 func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (alone []time.Duration, gaps map[string][]time.Duration) {
 	ctx := timeout(t, time.Duration(1+kills)*time.Minute)
 	master := c.Master(ctx)
@@ -255,13 +257,13 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 	}
 	refusals := kills
 	if strings.Contains(url, "amqp://") {
-		refusals = 0 // Qpid JMS has none
+		refusals = 0 // Qpid JMS does not reject redelivered messages
 	}
 	p := startProgram(t, jmsProgram(ctx, classes, "Failover", url), func(line string) {
 		var mode, label string
 		var n int
 		if _, err := fmt.Sscan(line, &mode, &label, &n); err != nil || checkers[mode] == nil {
-			t.Logf("the client says %q", line)
+			t.Logf("client output: %q", line)
 			return
 		}
 		checkers[mode].record(label, n)
@@ -272,7 +274,7 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 	})
 	gaps = map[string][]time.Duration{}
 	for range kills {
-		p.until(ctx, "a rest", rest)
+		p.until(ctx, "steady traffic", rest)
 		p.locked(func() {
 			for _, j := range checkers {
 				j.mark()
@@ -290,9 +292,9 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 		})
 		restart(ctx, c, dead)
 	}
-	p.until(ctx, "a rest", rest)
+	p.until(ctx, "steady traffic", rest)
 	p.next()
-	p.until(ctx, "its end", all(func(j *jmsChecker) bool { return j.ended && j.open == 0 }))
+	p.until(ctx, "completion", all(func(j *jmsChecker) bool { return j.ended && j.open == 0 }))
 	p.end()
 	dead := deadOrders(ctx, t, c)
 	for mode, j := range checkers {
@@ -303,14 +305,14 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 	return alone, gaps
 }
 
-// restart starts a node that was killed, and waits until it has the whole log.
+// restart starts a stopped node and waits until it has caught up with the log.
 func restart(ctx context.Context, c *proc.Cluster, n *proc.Node) {
 	mark := n.Log.Mark()
 	c.Start(n)
 	c.Attached(ctx, n, mark)
 }
 
-// empty demands that no queue has a message left.
+// wantEmptyQueues checks that all queues are empty.
 func wantEmptyQueues(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	depths, err := c.Depths(ctx)

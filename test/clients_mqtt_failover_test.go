@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestDevices kills the master again and again under devices that publish and subscribe. What was confirmed comes, in
-// order, and with QoS 2 it comes once.
+// TestMQTTFailover kills the master repeatedly while MQTT clients publish and subscribe. Confirmed
+// messages must arrive in order, and exactly once with QoS 2.
 func TestMQTTFailover(t *testing.T) {
 	ctx := timeout(t, 10*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, MQTT: true})

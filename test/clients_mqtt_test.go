@@ -14,12 +14,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// mqttClients returns how to run each client of MQTT that is installed. The others are logged.
+// mqttClients returns the command line of each installed MQTT client. It logs the clients that are
+// missing.
 func mqttClients(t *testing.T) map[string][]string {
 	t.Helper()
 	out, err := exec.Command("../scripts/mqtt.sh").Output()
 	if err != nil {
-		t.Skipf("the clients of MQTT are not here: %v", err)
+		t.Skipf("the MQTT clients are not installed: %v", err)
 	}
 	dir := strings.TrimSpace(string(out))
 	t.Setenv("NODE_PATH", filepath.Join(dir, "node_modules"))
@@ -47,8 +48,9 @@ func mqttClients(t *testing.T) map[string][]string {
 	return all
 }
 
-// TestMQTTClients lets each client subscribe, publish while masters are killed, and take what came while it was away, in order.
-// Then it does so with QoS 2, without a kill: after one not all of them go on as the protocol has it.
+// TestMQTTClients makes each client subscribe, publish while masters are killed, and then receive,
+// in order, the messages that were stored while it was offline. It also tests QoS 2, but without a
+// kill, because some clients violate the protocol after a reconnect.
 func TestMQTTClients(t *testing.T) {
 	compatVersions(t)
 	const interval = 300 // messages from one kill to the next
@@ -58,7 +60,7 @@ func TestMQTTClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages := fmt.Sprintf("127.0.0.1:%d", port[0]) // of whoever is the master
+	pages := fmt.Sprintf("127.0.0.1:%d", port[0]) // the current master listens here
 	c := proc.New(t, proc.Setup{Nodes: 3, MQTT: true, Elements: `<transportConnectors><transportConnector name="ws" uri="ws://` + pages + `"/></transportConnectors>`})
 	c.Start()
 	for name, argv := range mqttClients(t) {
@@ -83,7 +85,7 @@ func TestMQTTClients(t *testing.T) {
 				received.finish(ctx)
 				wantAllReceived(t, sent, received)
 				if qos == 2 && received.duplicates > 0 {
-					t.Errorf("%d messages came twice", received.duplicates)
+					t.Errorf("%d messages were received twice", received.duplicates)
 				}
 			})
 		}

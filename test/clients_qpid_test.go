@@ -18,12 +18,12 @@ func qpidClient(t *testing.T, version string) string {
 	t.Helper()
 	out, err := exec.Command("../scripts/qpid.sh", version).Output()
 	if err != nil {
-		t.Skipf("Qpid JMS %s is not here: %v", version, err)
+		t.Skipf("Qpid JMS %s is not installed: %v", version, err)
 	}
 	return strings.TrimSpace(string(out))
 }
 
-// amqp starts a cluster whose nodes speak AMQP, and returns the URL that Qpid JMS fails over with.
+// amqp starts a cluster with AMQP connectors and returns it with its failover URL for Qpid JMS.
 func amqp(t *testing.T, nodes int) (*proc.Cluster, string) {
 	t.Helper()
 	c := proc.New(t, proc.Setup{Nodes: nodes})
@@ -41,8 +41,8 @@ func amqp(t *testing.T, nodes int) (*proc.Cluster, string) {
 	return c, "failover:(" + strings.Join(urls, ",") + ")?failover.maxReconnectDelay=200&failover.reconnectDelay=10&failover.startupMaxReconnectAttempts=-1"
 }
 
-// TestQpidConversation uses JMS over AMQP as applications do. The first program finds nothing wrong with a real
-// ActiveMQ 5.15.3, which has no shared subscriptions.
+// TestQpidConversation exercises the JMS API over AMQP. Conversation.java also passes against a
+// real ActiveMQ 5.15.3. Shared.java tests shared subscriptions, which that version lacks.
 func TestQpidConversation(t *testing.T) {
 	compatVersions(t)
 	for _, version := range qpidClients {
@@ -72,10 +72,10 @@ func TestQpidConformance(t *testing.T) {
 	}
 }
 
-// TestQpidFailover kills the master while Qpid JMS produces and consumes through its failover transport. It judges as
-// TestJMSFailover does, but for one thing: after a failover this client releases the messages that it was given, hands
-// them to the program all the same, and commits without acknowledging them. So they come again. What it commits later
-// does not.
+// TestQpidFailover kills the master while Qpid JMS produces and consumes through its failover
+// transport. The checks are those of TestJMSFailover, with one exception. After a failover, Qpid
+// JMS releases its prefetched messages, still passes them to the application, and commits without
+// acknowledging them. Those messages are redelivered. Messages of later commits must not be.
 func TestQpidFailover(t *testing.T) {
 	compatVersions(t)
 	for _, version := range qpidClients {

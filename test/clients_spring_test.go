@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// orders is what one part of Orders.java said. The numbers rise by one.
+// orders holds the events that one part of Orders.java printed. Order numbers are consecutive.
 type orders struct {
 	sent, inDoubt, redelivered          map[int]bool
 	passed, answered, unanswered, wrong int
@@ -41,8 +41,8 @@ func (o *orders) record(label string, n int) {
 	}
 }
 
-// TestSpringCompatibility kills masters under all kinds of listeners, which have their connections from
-// all kinds of pools.
+// TestSpringCompatibility kills masters under every combination of Spring listener type and
+// connection pool.
 func TestSpringCompatibility(t *testing.T) {
 	parts := []string{"narayana.manager"}
 	for _, pool := range []string{"caching", "activemq-pool", "pooled-jms", "bare"} {
@@ -55,7 +55,7 @@ func TestSpringCompatibility(t *testing.T) {
 	}
 }
 
-// testOrders demands that each order whose sending was confirmed is passed on, once and in its place.
+// testOrders checks that each confirmed order is forwarded exactly once and in sequence.
 func testOrders(t *testing.T, classes string, kills int, names ...string) {
 	ctx := timeout(t, time.Duration(5+2*kills)*time.Minute)
 	c, url := jms(t, 3)
@@ -70,7 +70,7 @@ func testOrders(t *testing.T, classes string, kills int, names ...string) {
 		var part, label string
 		var n int
 		if _, err := fmt.Sscan(line, &part, &label, &n); err != nil || parts[part] == nil {
-			t.Logf("the application says %q", line)
+			t.Logf("application output: %q", line)
 			return
 		}
 		parts[part].record(label, n)
@@ -102,7 +102,7 @@ func testOrders(t *testing.T, classes string, kills int, names ...string) {
 	wantEmptyQueues(ctx, t, c)
 }
 
-// goOn waits until every part has done something more.
+// waitProgress waits until every part has processed more orders.
 func waitProgress(ctx context.Context, p *program, parts map[string]*orders) {
 	p.t.Helper()
 	const enough = 30
@@ -129,7 +129,8 @@ func waitProgress(ctx context.Context, p *program, parts map[string]*orders) {
 	})
 }
 
-// judge compares what was sent with what came out, in that order, and what became dead letters.
+// check compares the sent orders with the forwarded orders, in sequence, and with the dead-lettered
+// orders.
 func (o *orders) check(t *testing.T, part string, kills int, out, dead []int) {
 	received, last := map[int]bool{}, 0
 	for _, n := range out {
@@ -143,7 +144,7 @@ func (o *orders) check(t *testing.T, part string, kills int, out, dead []int) {
 		}
 		received[n], last = true, max(last, n)
 	}
-	for _, n := range dead { // the client had them before, and does not say whether their transaction was rolled back
+	for _, n := range dead { // the client rejected them as duplicates, without reporting whether their transaction was rolled back
 		received[n] = true
 	}
 	if len(dead) > 3*kills {
@@ -159,10 +160,11 @@ func (o *orders) check(t *testing.T, part string, kills int, out, dead []int) {
 			t.Errorf("%s: of the transaction from %d on, only a part was passed on", part, first)
 		}
 	}
-	t.Logf("%s: %d sent, %d in doubt, %d passed on, %d came again", part, len(o.sent), len(o.inDoubt), len(out), len(o.redelivered))
+	t.Logf("%s: %d sent, %d in doubt, %d passed on, %d redelivered", part, len(o.sent), len(o.inDoubt), len(out), len(o.redelivered))
 }
 
-// judgeReplies allows a request without a reply for each master that was killed: replies are in its memory.
+// checkReplies allows one unanswered request per killed master, because replies are kept only in
+// the master's memory.
 func (o *orders) checkReplies(t *testing.T, part string, kills int) {
 	if o.wrong > 0 {
 		t.Errorf("%s: %d requests got the reply to another one", part, o.wrong)
@@ -173,7 +175,7 @@ func (o *orders) checkReplies(t *testing.T, part string, kills int) {
 	t.Logf("%s: %d requests answered, %d not", part, o.answered, o.unanswered)
 }
 
-// deadOrders takes the dead letters, and returns their numbers by the queues that they come from.
+// deadOrders drains the dead letter queue and returns the message numbers by original queue.
 func deadOrders(ctx context.Context, t *testing.T, c *proc.Cluster) map[string][]int {
 	t.Helper()
 	dead := map[string][]int{}
@@ -183,13 +185,13 @@ func deadOrders(ctx context.Context, t *testing.T, c *proc.Cluster) map[string][
 		if err != nil {
 			t.Errorf("a dead letter of %s: %v", from, err)
 		}
-		t.Logf("%d of %s died: %s", n, from, f.Headers["dlqDeliveryFailureCause"])
+		t.Logf("%d of %s was dead-lettered: %s", n, from, f.Headers["dlqDeliveryFailureCause"])
 		dead[from] = append(dead[from], n)
 	}
 	return dead
 }
 
-// drained waits until the queues whose names end so are empty.
+// waitDrained waits until all queues whose names end with suffix are empty.
 func waitDrained(ctx context.Context, t *testing.T, c *proc.Cluster, suffix string) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)

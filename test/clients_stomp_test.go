@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// event is a line that such a client prints.
+// An event is one line of JSON that a program in test/clients prints.
 type event struct {
 	Event       string   `json:"event"`
 	Key         string   `json:"key"`
@@ -24,8 +24,8 @@ type event struct {
 	Reason      string   `json:"reason"`
 }
 
-// TestForeignClients lets each client send through a kill of the master, then
-// receive, and commit and abort transactions.
+// TestForeignClients runs each third-party STOMP client. The client sends while the master is
+// killed, receives the messages, and commits and aborts transactions.
 func TestForeignClients(t *testing.T) {
 	ctx := timeout(t, 4*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3})
@@ -81,14 +81,14 @@ func transactions(ctx context.Context, t *testing.T, c *proc.Cluster, argv []str
 	}
 }
 
-// routed sends to a queue and a virtual topic at once, in groups and each message
-// with a property, and takes the copies with a selector and with a wildcard.
+// routed sends grouped messages with a property to a composite of a queue and a virtual topic. It
+// consumes the copies with selectors and with wildcards.
 func routed(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string, base, name string) {
 	t.Helper()
 	const n = 20
 	consumers := "/queue/Consumer.F.VirtualTopic." + base
 	t.Setenv("STOMP_HEADERS", "{}")
-	runClient(ctx, t, c, argv, "send", consumers, 1, name+"-first", 0, nil) // makes the queue
+	runClient(ctx, t, c, argv, "send", consumers, 1, name+"-first", 0, nil) // creates the queue
 	for _, kind := range []string{"red", "blue"} {
 		t.Setenv("STOMP_HEADERS", `{"kind":"`+kind+`","JMSXGroupID":"`+kind+`"}`)
 		runClient(ctx, t, c, argv, "send", "/queue/all."+base+".1,/topic/VirtualTopic."+base, n, name+"-"+kind, 0, nil)
@@ -106,15 +106,15 @@ func routed(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string, b
 				continue
 			}
 			if want := take.prefix + strconv.Itoa(next); e.Key != want {
-				t.Fatalf("%s with %s gave %s, want %s", take.from, take.headers, e.Key, want)
+				t.Fatalf("%s with %s delivered %s, want %s", take.from, take.headers, e.Key, want)
 			}
 			next++
 		}
 	}
 }
 
-// runClient runs a client to its end and gives what it printed. progress is
-// called with the number of confirmations so far.
+// runClient runs a client to completion and returns the events that it printed. If progress is not
+// nil, it is called with the number of confirmations so far.
 func runClient(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string, verb, queue string, count int, name string, pause int, progress func(int)) []event {
 	t.Helper()
 	args := append(slices.Clone(argv), verb, strings.Join(c.Addrs(), ","), queue, strconv.Itoa(count), name)
@@ -124,7 +124,7 @@ func runClient(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string
 	return runProgram(ctx, t, args, progress)
 }
 
-// runProgram is runClient for a program that gets other arguments.
+// runProgram is like runClient but takes the complete command line.
 func runProgram(ctx context.Context, t *testing.T, argv []string, progress func(int)) []event {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
@@ -165,8 +165,8 @@ func kill(t *testing.T, n *proc.Node) {
 	}
 }
 
-// TestWebSocket does the same as a browser would: the node is killed under the client, which finds
-// it again.
+// TestWebSocket uses STOMP over WebSocket, as a browser does. The node is killed and restarted
+// while the client sends, and the client reconnects.
 func TestWebSocket(t *testing.T) {
 	ctx := timeout(t, time.Minute)
 	ports, err := proc.Ports(1)
@@ -198,6 +198,6 @@ func TestWebSocket(t *testing.T) {
 		}
 	}
 	if len(received) != 50 {
-		t.Errorf("%d of 50 messages came", len(received))
+		t.Errorf("received %d of 50 messages", len(received))
 	}
 }

@@ -12,15 +12,16 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// A manager is Mover.java: a transaction manager that moves messages from queue to queue.
+// A txManager is a running Mover.java, a transaction manager that moves messages from one queue to
+// another.
 type txManager struct {
 	*program
-	step  string // the step at which it waits
-	began bool   // a transaction, since somebody looked
+	step  string // the step at which the manager is waiting
+	began bool   // a transaction began since runTo was called
 	done  bool   // nothing is left to move
 }
 
-// see takes what the manager says. Each of its steps is two words.
+// record handles one line of the manager's output. The name of each step is two words.
 func (m *txManager) record(t *testing.T, line string) {
 	switch verb, _, _ := strings.Cut(line, " "); verb {
 	case "begin":
@@ -30,11 +31,12 @@ func (m *txManager) record(t *testing.T, line string) {
 	case "prepare", "commit":
 		m.step = line
 	default:
-		t.Logf("the transaction manager says %q", line)
+		t.Logf("transaction manager output: %q", line)
 	}
 }
 
-// manage starts the transaction manager, which first recovers what its last life left in dir.
+// startTxManager starts the transaction manager, which first recovers the transactions that its
+// previous run logged in dir.
 func startTxManager(ctx context.Context, t *testing.T, classes, url, dir string, mode ...string) *txManager {
 	t.Helper()
 	m := &txManager{}
@@ -43,13 +45,13 @@ func startTxManager(ctx context.Context, t *testing.T, classes, url, dir string,
 	return m
 }
 
-// pass lets the manager take its step.
+// proceed lets the manager execute the step at which it is waiting.
 func (m *txManager) proceed() {
 	m.locked(func() { m.step = "" })
 	m.next()
 }
 
-// to waits until a transaction that begins now has come to a step.
+// runTo lets the manager run until a new transaction reaches the given step.
 func (m *txManager) runTo(ctx context.Context, step string) {
 	m.t.Helper()
 	m.locked(func() { m.began = false })
@@ -66,7 +68,7 @@ func (m *txManager) runTo(ctx context.Context, step string) {
 	}
 }
 
-// finish lets the manager move what is left.
+// finish lets the manager move the remaining messages.
 func (m *txManager) finish(ctx context.Context) {
 	m.t.Helper()
 	for over := false; ; m.proceed() {
@@ -78,9 +80,10 @@ func (m *txManager) finish(ctx context.Context) {
 	}
 }
 
-// TestManagerCompatibility has a transaction manager move messages from queue to queue, and kills it, the master, or
-// both at each step of a transaction. Every message is moved once, and no branch stays behind. The
-// connection that receives takes its steps between gates 1 and 2, the one that sends between gates 2 and 3.
+// TestManagerCompatibility moves messages between queues with an XA transaction manager, and kills
+// the manager, the master, or both at each step of a transaction. Every message must be moved
+// exactly once, and no XA branch may remain. The receiving connection takes its steps between gates
+// 1 and 2, and the sending connection between gates 2 and 3.
 func TestManagerCompatibility(t *testing.T) {
 	for _, version := range compatVersions(t) {
 		classes := jmsClient(t, version, "apps")
@@ -127,7 +130,7 @@ func testManager(t *testing.T, classes string, mode ...string) {
 	}
 	wantEmptyQueues(ctx, t, c)
 	if out, err := quorate(ctx, "transaction", "list", "--json", "--data", master.Dir); err != nil || strings.Contains(out, "{") {
-		t.Errorf("transactions stayed behind: %s %v", out, err)
+		t.Errorf("unfinished transactions remain: %s %v", out, err)
 	}
 }
 
@@ -154,7 +157,7 @@ func fillNumbered(ctx context.Context, t *testing.T, master *proc.Node, queue st
 	}
 }
 
-// everything takes all numbers out of a queue.
+// drainNumbers consumes all messages in a queue and returns their bodies as numbers.
 func drainNumbers(ctx context.Context, t *testing.T, c *proc.Cluster, queue string) (all []int) {
 	t.Helper()
 	for _, f := range drain(ctx, t, c, queue) {
@@ -167,7 +170,7 @@ func drainNumbers(ctx context.Context, t *testing.T, c *proc.Cluster, queue stri
 	return all
 }
 
-// drain takes all messages out of a queue.
+// drain consumes all messages in a queue.
 func drain(ctx context.Context, t *testing.T, c *proc.Cluster, queue string) (all []*wire.Frame) {
 	t.Helper()
 	depths, err := c.Depths(ctx)
@@ -182,7 +185,7 @@ func drain(ctx context.Context, t *testing.T, c *proc.Cluster, queue string) (al
 	if err := client.Do(ctx, "SUBSCRIBE", nil, "id", queue, "destination", "/queue/"+queue, "ack", "client"); err != nil {
 		t.Fatal(err)
 	}
-	const together = 100 // are acknowledged
+	const together = 100 // messages per acknowledgement
 	for n := depths["queue://"+queue]; n > 0; n-- {
 		f, err := client.Next(ctx, queue)
 		if err == nil && (n == 1 || n%together == 0) {

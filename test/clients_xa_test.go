@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// branches starts the client that has distributed transactions.
+// startXAClient starts Branches.java, a client that uses XA transactions.
 func startXAClient(t *testing.T, args ...string) (*exec.Cmd, io.WriteCloser, *bufio.Scanner) {
 	t.Helper()
 	cmd := exec.CommandContext(timeout(t, 2*time.Minute), "java", append([]string{"-Dlog4j.defaultInitOverride=true", "-cp", activemq(t), "Branches"}, args...)...)
@@ -19,9 +19,8 @@ func startXAClient(t *testing.T, args ...string) (*exec.Cmd, io.WriteCloser, *bu
 	return cmd, in, bufio.NewScanner(out)
 }
 
-// TestBranches has ActiveMQ's own client take branches of distributed transactions through
-// their steps. What it prints is what it printed with ActiveMQ 5.15.3 behind it, but for what
-// branches.txt tells.
+// TestXABranches takes XA branches through their life cycle with ActiveMQ's client. The output must
+// equal the output with ActiveMQ 5.15.3, except where branches.txt notes a difference.
 func TestXABranches(t *testing.T) {
 	activemq(t)
 	c, url := jms(t, 1)
@@ -42,9 +41,10 @@ func TestXABranches(t *testing.T) {
 	}
 }
 
-// TestBranchesSurvive kills the master while branches are prepared. The next one has them and
-// keeps their messages from everybody else, until a client that never saw the first master ends them. A
-// branch whose acknowledgement was lost with the master is not prepared.
+// TestXABranchesSurviveFailover kills the master while XA branches are prepared. The next master
+// must have the branches and withhold their messages from other consumers until a new client
+// commits or rolls them back. A branch whose acknowledgement was lost with the master must fail to
+// prepare.
 func TestXABranchesSurviveFailover(t *testing.T) {
 	activemq(t)
 	ctx := timeout(t, time.Minute)

@@ -16,20 +16,19 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// What a node may take, whatever the backlog.
+// Limits for a node, independent of the size of the backlog.
 const (
 	maxResident    = 400 << 20
 	maxRestart     = 3 * time.Second
 	maxReclaimTime = patience
-	minRateRatio   = 0.8 // of the rate without a backlog
+	minRateRatio   = 0.8 // relative to the rate without a backlog
 )
 
-// figures reports whether somebody asks for speeds. The everyday run shares its machine with
-// other tests: it looks at order, memory and disk.
+// measuring reports whether the tests should check speeds. The default run shares its machine with
+// other tests, so it checks only order, memory and disk usage.
 func measuring() bool { return os.Getenv("QUORATE_BACKLOG") != "" }
 
-// number gives a number of the environment where somebody wants figures, and
-// the standard of the everyday run else.
+// envInt returns the positive integer in an environment variable, or fallback if there is none.
 func envInt(variable string, fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv(variable)); err == nil && n > 0 {
 		return n
@@ -37,11 +36,11 @@ func envInt(variable string, fallback int) int {
 	return fallback
 }
 
-// TestBacklog lets messages pile up, kills all nodes, restarts them and drains
-// everything: memory stays bounded, the restart does not depend on the backlog,
-// new traffic hardly notices, nothing is missing or out of order, and the disk
-// is given back. QUORATE_BACKLOG is the number of messages, QUORATE_BACKLOG_SIZE
-// the bytes of each.
+// TestBacklog builds up a backlog, kills all nodes, restarts them and drains the queues. Memory
+// must stay bounded, the restart time must not depend on the backlog, and new traffic must keep
+// most of its rate. No message may be lost or reordered, and the disk space must be reclaimed.
+//
+// QUORATE_BACKLOG is the number of messages, and QUORATE_BACKLOG_SIZE is the size of each in bytes.
 func TestBacklog(t *testing.T) {
 	for _, queues := range []int{1, 100} {
 		t.Run(fmt.Sprintf("queues=%d", queues), func(t *testing.T) {
@@ -69,13 +68,13 @@ func TestBacklog(t *testing.T) {
 	}
 }
 
-// A backlog is messages of one producer a queue, numbered from 0.
+// A backlog is a set of queues, each filled by one producer with messages numbered from 0.
 type backlog struct {
 	t        *testing.T
 	c        *proc.Cluster
 	queues   []string
-	perQueue int // messages a queue
-	size     int // bytes of a body
+	perQueue int // messages per queue
+	size     int // body size in bytes
 }
 
 // phase runs one part of the test and reports its rate.
@@ -94,13 +93,14 @@ func (b *backlog) fill(addr string) error {
 	return b.parallel(8, func(queue string) error { return send(addr, queue, 0, b.perQueue, b.size) })
 }
 
-// drain receives all messages and checks that each comes, in order.
+// drain receives all messages and checks that they arrive in order.
 func (b *backlog) drain(addr string) error {
 	return b.parallel(4, func(queue string) error { return receive(addr, queue, 0, b.perQueue) })
 }
 
-// fresh gives the rate of new traffic through a queue of its own: the median
-// of five runs, as other work on the machine disturbs some. It is 0 where nobody asks.
+// newTrafficRate returns the message rate through a new queue. It takes the median of five runs,
+// because other work on the machine disturbs some runs. It returns 0 unless speeds are being
+// measured.
 func (b *backlog) newTrafficRate(ctx context.Context, when string) float64 {
 	b.t.Helper()
 	if !measuring() {
@@ -125,7 +125,7 @@ func (b *backlog) newTrafficRate(ctx context.Context, when string) float64 {
 	return rates[2]
 }
 
-// beside judges new traffic on top of the backlog.
+// checkRate compares the rates of new traffic with and without the backlog.
 func (b *backlog) checkRate(empty, full float64) {
 	b.t.Helper()
 	if !measuring() {
@@ -133,7 +133,7 @@ func (b *backlog) checkRate(empty, full float64) {
 	}
 	b.t.Logf("new traffic has %.0f %% of its rate without a backlog", 100*full/empty)
 	if full < minRateRatio*empty {
-		b.t.Errorf("new traffic has %.0f/s beside the backlog and %.0f/s without", full, empty)
+		b.t.Errorf("new traffic reaches %.0f/s with the backlog and %.0f/s without", full, empty)
 	}
 }
 
@@ -159,7 +159,7 @@ func (b *backlog) parallel(n int, f func(queue string) error) error {
 	return errors.Join(errs...)
 }
 
-// restart kills all nodes, starts them and measures until clients are served.
+// restart kills and restarts all nodes, and measures the time until clients are served.
 func (b *backlog) restart(ctx context.Context) {
 	b.t.Helper()
 	for _, n := range b.c.Nodes {
@@ -199,7 +199,7 @@ func (b *backlog) login(ctx context.Context, began time.Time) (addr string, took
 	return "", 0
 }
 
-// memory judges the most that each running node took so far.
+// checkMemory checks the peak resident memory of each node.
 func (b *backlog) checkMemory(when string) {
 	b.t.Helper()
 	var mb []int64
@@ -213,7 +213,7 @@ func (b *backlog) checkMemory(when string) {
 			b.t.Errorf("%s: %s had %d MB resident", when, n.Name, peak>>20)
 		}
 	}
-	b.t.Logf("%s: most resident memory, MB: %v", when, mb)
+	b.t.Logf("%s: peak resident memory, MB: %v", when, mb)
 }
 
 func (b *backlog) diskUsage(when string) (most int64) {
@@ -231,7 +231,7 @@ func (b *backlog) diskUsage(when string) (most int64) {
 	return most
 }
 
-// giveBack waits until no node takes more disk than the limit.
+// waitReclaimed waits until no node uses more than limit bytes of disk.
 func (b *backlog) waitReclaimed(ctx context.Context, limit int64) {
 	b.t.Helper()
 	began := time.Now()
@@ -246,10 +246,10 @@ func (b *backlog) waitReclaimed(ctx context.Context, limit int64) {
 		if time.Since(began) > maxReclaimTime {
 			b.diskUsage("after the wait")
 			for _, part := range []string{"log", "store"} {
-				bytes, _ := proc.DiskUsage(filepath.Join(b.c.Nodes[0].Dir, "leveldb", part)) // told for the report only
+				bytes, _ := proc.DiskUsage(filepath.Join(b.c.Nodes[0].Dir, "leveldb", part)) // only for the failure report
 				b.t.Logf("%s: %d MB", part, bytes>>20)
 			}
-			b.t.Fatalf("more than %d MB of disk are taken %v after the backlog is gone", limit>>20, maxReclaimTime)
+			b.t.Fatalf("more than %d MB of disk are in use %v after the backlog was drained", limit>>20, maxReclaimTime)
 		}
 		most = 0
 		for _, n := range b.c.Nodes {

@@ -13,9 +13,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestThreeHistories follows somebody who tries three machines alone, and then
-// makes a cluster of them. None serves, and each says how to keep the messages of
-// one: those commands are run as they stand there.
+// TestThreeHistories runs three nodes standalone, each with its own messages, and then configures
+// them as one cluster. No node may serve clients. Each node prints the commands that keep the
+// messages of one node, and the test runs those commands verbatim.
 func TestThreeHistories(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	ports, err := proc.Ports(6)
@@ -53,9 +53,9 @@ func TestThreeHistories(t *testing.T) {
 	for _, i := range []int{0, 2} {
 		output := ""
 		for !strings.Contains(output, peers[1]) {
-			output, _ = quorate(ctx, "status", "--data", data(i)) // its socket may not be there yet
+			output, _ = quorate(ctx, "status", "--data", data(i)) // the socket may not exist yet
 			if ctx.Err() != nil {
-				t.Fatalf("it does not tell of the others: %s", output)
+				t.Fatalf("the status does not mention the other nodes: %s", output)
 			}
 		}
 		if want := fmt.Sprintf("This node has %d messages", 10*(i+1)); !strings.Contains(output, want) {
@@ -72,7 +72,7 @@ func TestThreeHistories(t *testing.T) {
 	}
 }
 
-// follow runs the commands in what a node said.
+// runSuggestedCommands runs the shell commands that a node's status output suggests.
 func runSuggestedCommands(ctx context.Context, output string) error {
 	commands := regexp.MustCompile(`run: (.*); then start it as before`).FindStringSubmatch(output)
 	if commands == nil {

@@ -10,10 +10,11 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestCatchUp takes a slave away while a backlog grows, and lets it come back
-// under load: by the log, by a snapshot because the log has gone on, and by a
-// snapshot that is interrupted. Confirmations go on meanwhile, and memory stays
-// bounded. QUORATE_BACKLOG says how many messages of 1 KiB the slave misses.
+// TestCatchUp stops a slave while a backlog grows and restarts it under load. The slave catches up
+// from the log, from a snapshot because the log was truncated, or from a snapshot whose transfer is
+// interrupted. Confirmations must continue meanwhile, and memory must stay bounded.
+//
+// QUORATE_BACKLOG is the number of 1 KiB messages that the slave misses.
 func TestCatchUp(t *testing.T) {
 	for _, kind := range []string{"log", "snapshot", "interrupted"} {
 		t.Run(kind, func(t *testing.T) {

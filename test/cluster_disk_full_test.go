@@ -17,22 +17,23 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// smallDisk gives a node a disk of its own. It skips the test where that is not allowed.
+// smallDisk mounts a small tmpfs on a node's data directory. It skips the test if mounting is not
+// permitted.
 func smallDisk(t *testing.T, n *proc.Node, megabytes int) {
 	t.Helper()
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", megabytes), "tmpfs", n.Dir).CombinedOutput(); err != nil {
-		t.Skipf("no small disk here: %v: %s", err, out)
+		t.Skipf("cannot mount a tmpfs: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
-		_ = n.Kill() // it may have ended
+		_ = n.Kill() // the process may have exited
 		if out, err := exec.Command("umount", n.Dir).CombinedOutput(); err != nil {
 			t.Errorf("umount: %v: %s", err, out)
 		}
 	})
 }
 
-// fillUp sends messages from number n on until the broker says that it is full, and
-// returns the number of the first that it did not confirm.
+// fillUp sends messages, numbered from n, until the broker reports that the store is full. It
+// returns the number of the first rejected message.
 func fillUp(t *testing.T, addr, queue string, n int) int {
 	t.Helper()
 	c, err := wire.Dial(addr, patience)
@@ -43,7 +44,7 @@ func fillUp(t *testing.T, addr, queue string, n int) int {
 	for ; ; n++ {
 		body := append(strconv.AppendInt(nil, int64(n), 10), ' ')
 		body = append(body, make([]byte, 50_000)...)
-		_, _ = rand.Read(body[len(body)-50_000:]) // nothing that a disk could compress
+		_, _ = rand.Read(body[len(body)-50_000:]) // incompressible
 		if err := c.Write("SEND", body, "destination", queue, "persistent", "true", "receipt", "r"); err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +59,7 @@ func fillUp(t *testing.T, addr, queue string, n int) int {
 	}
 }
 
-// takeSome consumes the messages from number from to below to, though more may follow.
+// consumeRange consumes the messages numbered from..to-1. The queue may contain more.
 func consumeRange(ctx context.Context, t *testing.T, addr, queue string, from, to int) {
 	t.Helper()
 	c, err := wire.DialClient(addr)
@@ -83,9 +84,9 @@ func consumeRange(ctx context.Context, t *testing.T, addr, queue string, from, t
 	}
 }
 
-// TestBacklogFillsAllDisks has a backlog fill the disks of all nodes. That stops senders,
-// and nobody else: consumers make room, and senders go on. It is so also for nodes that
-// start on disks that somebody else has filled to the last byte.
+// TestBacklogFillsAllDisks fills the disks of all nodes with a backlog. Only producers may be
+// stopped: consumers free space, and producers can then continue. Consumers must also be served
+// after the nodes restart on disks that another program has filled completely.
 func TestBacklogFillsAllDisks(t *testing.T) {
 	c := proc.New(t, proc.Setup{Nodes: 3, Elements: `<systemUsage><systemUsage sendFailIfNoSpace="true"/></systemUsage>`})
 	for _, n := range c.Nodes {
@@ -100,7 +101,7 @@ func TestBacklogFillsAllDisks(t *testing.T) {
 	for late := ctx.Done(); more == sent; more = fillUp(t, c.Master(ctx).Stomp, queue, sent) {
 		select {
 		case <-late:
-			t.Fatalf("half of %d messages were consumed, and there is no room for one", sent)
+			t.Fatalf("half of %d messages were consumed, but the store is still full", sent)
 		default:
 		}
 	}
@@ -108,17 +109,17 @@ func TestBacklogFillsAllDisks(t *testing.T) {
 		if err := n.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		_ = os.WriteFile(filepath.Join(n.Dir, "ballast"), make([]byte, 64<<20), 0o644) // ends where the disk is full
+		_ = os.WriteFile(filepath.Join(n.Dir, "ballast"), make([]byte, 64<<20), 0o644) // fails when the disk is full
 	}
 	c.Start()
-	waitAllReady(ctx, t, c) // nodes that start at the same time may take the mastership from each other
+	waitAllReady(ctx, t, c) // leadership may change repeatedly when nodes start at the same time
 	if err := receive(c.Master(ctx).Stomp, queue, sent/2, more); err != nil {
 		t.Errorf("of %d messages: %v", more, err)
 	}
 	waitAllReady(ctx, t, c)
 }
 
-// allReady waits until every node is the master or follows it.
+// waitAllReady waits until every node is ready, as master or as slave.
 func waitAllReady(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
@@ -139,7 +140,7 @@ func waitAllReady(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	waitComplete(ctx, t, c)
 }
 
-// whole waits until the disks of all nodes count for the master.
+// waitComplete waits until every node counts toward the master's quorum.
 func waitComplete(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	args := []string{"cluster", "status", "--complete"}
@@ -152,14 +153,14 @@ func waitComplete(ctx context.Context, t *testing.T, c *proc.Cluster) {
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("not all nodes count: %v\n%s", err, out)
+			t.Fatalf("the cluster is not complete: %v\n%s", err, out)
 		}
 	}
 }
 
-// TestDiskFull gives one node a disk that fills up, as a slave and as the
-// master: the others go on with all that was confirmed, and the node comes back
-// after space was made and it was restarted.
+// TestDiskFull fills the disk of one node, once as a slave and once as the master. The other nodes
+// must continue with all confirmed messages. The node must rejoin after space is freed and it is
+// restarted.
 func TestDiskFull(t *testing.T) {
 	for _, role := range []string{"slave", "master"} {
 		t.Run(role, func(t *testing.T) {
@@ -180,7 +181,7 @@ func TestDiskFull(t *testing.T) {
 			if err := send(c.Master(ctx).Stomp, "/queue/a", 0, 2000, 1024); err != nil {
 				t.Fatal(err)
 			}
-			_ = os.WriteFile(ballast, make([]byte, 96<<20), 0o644) // ends where the disk is full
+			_ = os.WriteFile(ballast, make([]byte, 96<<20), 0o644) // fails when the disk is full
 			marks := logMarks(c.Others(small))
 			err := send(c.Master(ctx).Stomp, "/queue/b", 0, 20_000, 1024)
 			if role == "slave" && err != nil {

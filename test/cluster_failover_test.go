@@ -14,20 +14,20 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// drivers runs a test with each of the two ways to elect a master.
+// forEachDriver runs a test with each election driver: peers and ZooKeeper.
 func forEachDriver(t *testing.T, f func(t *testing.T, setup proc.Setup)) {
 	t.Run("peers", func(t *testing.T) { f(t, proc.Setup{Nodes: 3}) })
 	t.Run("zookeeper", func(t *testing.T) { f(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}) })
 }
 
-// hiccup is for how long confirmations may stop though nothing is wrong: a busy
-// machine and a slow disk manage that. What the tests look for takes longer: the
-// faults that must not be noticed last for three seconds and more.
+// maxNormalGap is the longest pause in confirmations that a busy machine or a slow disk can cause
+// without any fault. The injected faults that clients must not notice last three seconds or more,
+// so they would cause a longer pause.
 const maxNormalGap = 2 * time.Second
 
-// undisturbed does something that must not disturb a cluster under load: the master stays, and
-// confirmations go on. It returns the master. A busy machine deposes one now and then, so it is
-// tried up to five times: a fault of the product shows each time.
+// undisturbed runs an action that must not disturb a cluster under load: the master must stay the
+// same and confirmations must continue. It returns the master. A busy machine occasionally causes
+// an election, so the action is tried up to five times. A real bug shows on every attempt.
 func undisturbed(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run, label string, do func(master *proc.Node)) *proc.Node {
 	t.Helper()
 	for tries := 1; ; tries++ {
@@ -44,7 +44,7 @@ func undisturbed(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.R
 	}
 }
 
-// promotions counts how often a node became master since some marks.
+// promotions counts the promotions to master that the nodes logged after their marks.
 func promotions(marks map[*proc.Node]int) (n int) {
 	for node, at := range marks {
 		n += node.Log.Count(at, "Promoted to master")
@@ -52,16 +52,16 @@ func promotions(marks map[*proc.Node]int) (n int) {
 	return n
 }
 
-// timeout returns a context for a whole test. Only one that hangs needs all of its time, so the
-// shortest is long enough for any machine.
+// timeout returns a context for a whole test. Only a test that hangs uses all of its time, so the
+// timeout is at least five minutes, which suffices on any machine.
 func timeout(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), max(d, 5*time.Minute))
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// rounds gives how often a fault is repeated: few in the everyday run, as many
-// as QUORATE_ROUNDS says where somebody wants figures.
+// rounds returns how often a fault is repeated: QUORATE_ROUNDS if it is set, and fallback
+// otherwise.
 func rounds(fallback int) int {
 	if n, err := strconv.Atoi(os.Getenv("QUORATE_ROUNDS")); err == nil && n > 0 {
 		return n
@@ -69,8 +69,8 @@ func rounds(fallback int) int {
 	return fallback
 }
 
-// TestKillMaster kills the master again and again under load. Nothing that was
-// confirmed may be lost, and no producer's order broken.
+// TestKillMaster kills the master repeatedly under load. No confirmed message may be lost, and the
+// messages of each producer must stay in order.
 func TestKillMaster(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 10*time.Minute)
@@ -105,7 +105,7 @@ func TestKillMaster(t *testing.T) {
 	})
 }
 
-// confirmAfter waits for n more confirmations.
+// waitConfirmed waits for n more confirmations.
 func waitConfirmed(ctx context.Context, t *testing.T, run *load.Run, n int) {
 	t.Helper()
 	_, from, _ := run.History.Counts()
@@ -123,7 +123,7 @@ func waitConfirmed(ctx context.Context, t *testing.T, run *load.Run, n int) {
 	}
 }
 
-// confirmUntil lets the load run until a moment.
+// runUntil lets the load run until the given time.
 func runUntil(ctx context.Context, t *testing.T, run *load.Run, until time.Time) {
 	t.Helper()
 	for time.Now().Before(until) {
@@ -131,7 +131,7 @@ func runUntil(ctx context.Context, t *testing.T, run *load.Run, until time.Time)
 	}
 }
 
-// seated waits until a node counts as a voter: its own status says so.
+// waitVoter waits until the status of n shows every node as a voter that is up.
 func waitVoter(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -144,12 +144,12 @@ func waitVoter(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node)
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("%s is not seated: %v\n%s", n.Name, err, out)
+			t.Fatalf("%s did not become a voter: %v\n%s", n.Name, err, out)
 		}
 	}
 }
 
-// settle stops the producers, drains the queues and judges.
+// drainAndCheck stops the producers, drains the queues and checks the history for violations.
 func drainAndCheck(ctx context.Context, t *testing.T, run *load.Run) {
 	t.Helper()
 	run.StopProducers()
@@ -172,8 +172,8 @@ func reportGaps(t *testing.T, label string, gaps []time.Duration) {
 	}
 }
 
-// TestPauseMaster stops the master's process as a machine that hangs. Another
-// takes over; when the old one goes on, it neither confirms nor delivers.
+// TestPauseMaster suspends the master's process to simulate a hung machine. Another node must take
+// over. When the old master resumes, it must neither confirm nor deliver messages.
 func TestPauseMaster(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
@@ -186,7 +186,7 @@ func TestPauseMaster(t *testing.T) {
 		var gaps []time.Duration
 		for range rounds(3) {
 			waitConfirmed(ctx, t, run, 300)
-			master := c.Master(ctx) // on a busy machine not always who was promoted last
+			master := c.Master(ctx) // on a busy machine, not always the node that was promoted last
 			paused := time.Now()
 			marks := map[*proc.Node]int{}
 			for _, n := range c.Others(master) {
@@ -209,7 +209,7 @@ func TestPauseMaster(t *testing.T) {
 	})
 }
 
-// promoted waits until one of the nodes says that it became master.
+// waitPromoted waits until one of the nodes logs its promotion to master, and returns that node.
 func waitPromoted(ctx context.Context, t *testing.T, marks map[*proc.Node]int) *proc.Node {
 	t.Helper()
 	found := make(chan *proc.Node, len(marks))
@@ -226,7 +226,7 @@ func waitPromoted(ctx context.Context, t *testing.T, marks map[*proc.Node]int) *
 	case n := <-found:
 		return n
 	case <-ctx.Done():
-		t.Fatal("nobody was promoted")
+		t.Fatal("no node was promoted")
 		return nil
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// TestMoreClientsThanFiles sends 2,000 clients to nodes that may open 1,024 files. Those
-// that fit are served, the others are told why not, and no node loses its log or
-// its links for them.
+// TestMoreClientsThanFiles connects 2,000 clients to nodes that may open 1,024 files. The clients
+// that fit are served, and the others are rejected with an explanation. No node may run out of file
+// descriptors for its log or its replication connections.
 func TestMoreClientsThanFiles(t *testing.T) {
 	ctx := timeout(t, 4*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `logSize="1mb"`})
@@ -45,7 +45,7 @@ func TestMoreClientsThanFiles(t *testing.T) {
 	if len(in) < 600 {
 		t.Errorf("only %d clients are served", len(in))
 	}
-	// Files of the log are closed and made anew.
+	// Force the log to close segment files and create new ones.
 	for range 4 {
 		if err := sender.Do(ctx, "SEND", make([]byte, 600<<10), "destination", "/queue/q", "persistent", "true"); err != nil {
 			t.Fatal(err)
@@ -56,7 +56,7 @@ func TestMoreClientsThanFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := conn.Conn.Read(make([]byte, 1)); errors.Is(err, io.EOF) {
-			t.Fatalf("client %d was let in and put out", i)
+			t.Fatalf("client %d was accepted and then disconnected", i)
 		}
 	}
 	if c.Master(ctx) != master {

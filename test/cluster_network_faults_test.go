@@ -11,19 +11,18 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A badNetwork is one way in which the network fails three nodes: m is the
-// master, a and b are the slaves.
+// A badNetwork is a network fault among three nodes: m is the master, and a and b are the slaves.
 type badNetwork struct {
 	name string
 	do   func(net *hosts.Net, m, a, b int) (*hosts.Fault, error)
-	// keeps says that the master keeps a slave, so it must go on. Otherwise
-	// another may take over, once.
+	// keepsQuorum means that the master can still reach a slave and must stay master. Otherwise
+	// another node may take over.
 	keepsQuorum bool
 }
 
-// TestBadNetworks lets the network fail in many ways, one after another, under
-// load. Nothing may be lost; a master that has a quorum must stay, and confirm
-// without a pause; and mastership must not wander about.
+// TestBadNetworks injects many network faults, one after another, under load. No message may be
+// lost. A master that has a quorum must stay master and confirm without a pause, and leadership
+// must not flap.
 func TestBadNetworks(t *testing.T) {
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 30*time.Minute)
@@ -34,34 +33,34 @@ func TestBadNetworks(t *testing.T) {
 		Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
 	for _, failure := range []badNetwork{
-		{"the master is the only one that sees both", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
+		{"only the master reaches both other nodes", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
 			return n.Middle(m, a, b)
 		}, true},
-		{"a slave is the only one that sees both", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
+		{"only a slave reaches both other nodes", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
 			return n.Middle(a, m, b)
 		}, true},
-		{"a slave does not hear the master", func(n *hosts.Net, m, a, _ int) (*hosts.Fault, error) {
+		{"a slave receives nothing from the master", func(n *hosts.Net, m, a, _ int) (*hosts.Fault, error) {
 			return n.OneWay([]int{m}, []int{a})
 		}, true},
-		{"the master does not hear a slave", func(n *hosts.Net, m, a, _ int) (*hosts.Fault, error) {
+		{"the master receives nothing from a slave", func(n *hosts.Net, m, a, _ int) (*hosts.Fault, error) {
 			return n.OneWay([]int{a}, []int{m})
 		}, true},
-		{"a slave hears nobody", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
+		{"a slave receives nothing", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
 			return n.OneWay([]int{m, b}, []int{a})
 		}, true},
-		{"nobody hears the master", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
+		{"no node receives from the master", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
 			return n.OneWay([]int{m}, []int{a, b})
 		}, false},
-		{"the master hears nobody", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
+		{"the master receives nothing", func(n *hosts.Net, m, a, b int) (*hosts.Fault, error) {
 			return n.OneWay([]int{a, b}, []int{m})
 		}, false},
 		{"the master loses packets", func(n *hosts.Net, m, _, _ int) (*hosts.Fault, error) {
 			return n.Degrade(m, hosts.Line{Loss: 0.1})
 		}, false},
-		{"the master is far away", func(n *hosts.Net, m, _, _ int) (*hosts.Fault, error) {
+		{"the master has high latency", func(n *hosts.Net, m, _, _ int) (*hosts.Fault, error) {
 			return n.Degrade(m, hosts.Line{Delay: 40 * time.Millisecond, Jitter: 20 * time.Millisecond})
 		}, false},
-		{"the master has a thin line", func(n *hosts.Net, m, _, _ int) (*hosts.Fault, error) {
+		{"the master has low bandwidth", func(n *hosts.Net, m, _, _ int) (*hosts.Fault, error) {
 			return n.Degrade(m, hosts.Line{Rate: 200_000})
 		}, false},
 	} {
@@ -75,7 +74,7 @@ func (failure badNetwork) test(ctx context.Context, t *testing.T, net *hosts.Net
 	fail := func(master *proc.Node) {
 		slaves := hostIndexes(c, c.Others(master)...)
 		fault := must(failure.do(net, hostIndexes(c, master)[0], slaves[0], slaves[1]))(t)
-		runUntil(ctx, t, run, time.Now().Add(3*time.Second)) // longer than all that waits in a node
+		runUntil(ctx, t, run, time.Now().Add(3*time.Second)) // longer than any timeout in a node
 		heal(t, fault)
 		waitVoter(ctx, t, c, c.Master(ctx))
 		waitConfirmed(ctx, t, run, 200)
@@ -91,8 +90,8 @@ func (failure badNetwork) test(ctx context.Context, t *testing.T, net *hosts.Net
 		if n <= 4 {
 			return
 		}
-		if tries == 3 { // a busy machine adds some now and then
-			t.Fatalf("mastership wanders about: %d promotions", n)
+		if tries == 3 { // a busy machine occasionally causes extra elections
+			t.Fatalf("leadership flaps: %d promotions", n)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestCutMaster cuts the master off from both slaves, not from its clients: it
-// must stop serving, another must take over, and nothing may be lost.
+// TestCutMaster partitions the master from both slaves, but not from its clients. The master must
+// stop serving, another node must take over, and no message may be lost.
 func TestCutMaster(t *testing.T) {
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 5*time.Minute)
@@ -25,7 +25,7 @@ func TestCutMaster(t *testing.T) {
 	var gaps []time.Duration
 	for range rounds(3) {
 		waitConfirmed(ctx, t, run, 300)
-		master := c.Master(ctx) // on a busy machine not always who was promoted last
+		master := c.Master(ctx) // on a busy machine, not always the node that was promoted last
 		marks := logMarks(c.Others(master))
 		at := master.Log.Mark()
 		cut := time.Now()
@@ -44,8 +44,8 @@ func TestCutMaster(t *testing.T) {
 	reportGaps(t, "master cut off", gaps)
 }
 
-// TestCutSlave cuts one slave off: no confirmation may be missed, and it comes
-// back with what it missed.
+// TestCutSlave partitions one slave from the other nodes. Confirmations must continue without
+// interruption, and the slave must catch up afterwards.
 func TestCutSlave(t *testing.T) {
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 15*time.Minute)
@@ -56,7 +56,7 @@ func TestCutSlave(t *testing.T) {
 		Producers: 1, Consumers: 1, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
 	waitConfirmed(ctx, t, run, 300)
-	undisturbed(ctx, t, c, run, "a slave that goes and comes", func(master *proc.Node) {
+	undisturbed(ctx, t, c, run, "a temporary partition of a slave", func(master *proc.Node) {
 		slave, mark := c.Others(master)[0], master.Log.Mark()
 		fault := must(net.Partition(hostIndexes(c, slave), hostIndexes(c, c.Others(slave)...)))(t)
 		if _, err := master.Log.Wait(ctx, mark, "Slave has disconnected: "); err != nil {
@@ -71,9 +71,9 @@ func TestCutSlave(t *testing.T) {
 	drainAndCheck(ctx, t, run)
 }
 
-// TestSilentDeath kills the master while the network takes every farewell: its
-// slaves and its clients are left with connections that look alive. Silence must
-// be enough, and the next process on that host must not be taken for the last.
+// TestSilentDeath kills the master while the network drops the packets that would close its
+// connections, so slaves and clients are left with half-open connections. Timeouts alone must
+// trigger the failover, and the restarted process must not be mistaken for the old one.
 func TestSilentDeath(t *testing.T) {
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 3*time.Minute)
@@ -98,7 +98,7 @@ func TestSilentDeath(t *testing.T) {
 	drainAndCheck(ctx, t, run)
 }
 
-// numbers gives the hosts on which nodes run.
+// hostIndexes returns the indexes of the hosts on which the nodes run.
 func hostIndexes(c *proc.Cluster, nodes ...*proc.Node) []int {
 	var list []int
 	for _, n := range nodes {
@@ -107,8 +107,8 @@ func hostIndexes(c *proc.Cluster, nodes ...*proc.Node) []int {
 	return list
 }
 
-// must takes what a net says about a new fault; the test ends on an error, and is skipped
-// where the machine cannot do it.
+// must wraps the result of injecting a network fault. It skips the test if the machine does not
+// support the fault, and fails the test on any other error.
 func must(f *hosts.Fault, err error) func(*testing.T) *hosts.Fault {
 	return func(t *testing.T) *hosts.Fault {
 		t.Helper()

@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestFailedPromotion takes the client ports of two nodes: whoever of them is
-// elected cannot serve, says why, and the third one becomes master.
+// TestFailedPromotion occupies the client ports of two nodes. If one of them is elected, its
+// promotion fails, and the third node must become master.
 func TestFailedPromotion(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 2*time.Minute)
@@ -33,7 +33,7 @@ func TestFailedPromotion(t *testing.T) {
 		drainAndCheck(ctx, t, run)
 		for _, n := range c.Nodes[:2] {
 			if line := n.Log.Find(0, "Clients are accepted"); line != "" {
-				t.Errorf("%s says that it serves, and its port is taken: %s", n.Name, line)
+				t.Errorf("%s claims to serve clients although its port is in use: %s", n.Name, line)
 			}
 		}
 	})

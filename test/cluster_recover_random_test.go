@@ -19,13 +19,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// TestRecoveries, which make recoveries runs, takes the disks of a majority away while clients
-// send, again and again: what is left after each recovery is what was announced, without a gap.
-// Disks that were lost turn up again, now or in a later round, and change nothing.
+// TestRecoveries repeatedly loses the disks of a majority while clients send. After each recovery,
+// the remaining messages must match the report and have no gaps. Lost disks reappear, in the same
+// or a later round, and must have no effect. make torture-recovery runs this test.
 func TestRecoveries(t *testing.T) {
 	rounds, _ := strconv.Atoi(os.Getenv("QUORATE_RECOVERIES"))
 	if rounds == 0 {
-		t.Skip("make recoveries runs this")
+		t.Skip("make torture-recovery runs this")
 	}
 	rng := rand.New(rand.NewPCG(seed.Of(t), 0))
 	for done := 0; done < rounds; done += 5 {
@@ -44,16 +44,16 @@ func TestRecoveries(t *testing.T) {
 	}
 }
 
-// losses are what happens to the disks of one cluster.
+// diskLosses runs rounds of disk loss and recovery on one cluster.
 type diskLosses struct {
 	*testing.T
 	rng      *rand.Rand
 	c        *proc.Cluster
-	lostDir  string   // stores that were lost, by node and round
-	consumed []string // in the round before
+	lostDir  string   // holds the lost stores, by node and round
+	consumed []string // messages consumed in the previous round
 }
 
-// round goes on with the cluster that the one before left.
+// round runs one loss and recovery on the cluster that the previous round left.
 func (l *diskLosses) round(ctx context.Context, round int) {
 	name := fmt.Sprintf("r%d-", round)
 	nodes := slices.Clone(l.c.Nodes)
@@ -66,14 +66,14 @@ func (l *diskLosses) round(ctx context.Context, round int) {
 			select {
 			case <-confirmed:
 			case <-ctx.Done():
-				l.Fatalf("%d of %d are confirmed, and then no more", i, n)
+				l.Fatalf("only %d of %d messages were confirmed", i, n)
 			}
 		}
 		return n
 	}
 	sent := count(1 + l.rng.IntN(60))
 	sure := 0
-	if l.rng.IntN(2) == 0 { // as many are away as can be: what is left then has everything
+	if l.rng.IntN(2) == 0 { // stop as many nodes as possible, so that the surviving nodes get every message
 		for _, n := range lost[1:] {
 			l.must(n.Kill())
 		}
@@ -88,7 +88,7 @@ func (l *diskLosses) round(ctx context.Context, round int) {
 	for _, n := range lost {
 		l.must(n.Kill())
 	}
-	sent += halt() + 1 // the last one has no answer
+	sent += halt() + 1 // the last send is unconfirmed
 	for _, n := range lost {
 		l.must(os.Rename(l.store(n), l.lostPath(n, round)))
 	}
@@ -103,22 +103,22 @@ func (l *diskLosses) round(ctx context.Context, round int) {
 	found := l.startRecovered(ctx, best, l.c.Others(best), round)
 	left := receiveAll(ctx, l.T, best, int(report.Messages))
 	for len(left) > 0 && slices.Contains(l.consumed, left[0]) {
-		left = left[1:] // that it was consumed may be lost as well
+		left = left[1:] // the acknowledgement may have been lost too
 	}
 	l.Logf("round %d: of %d messages, %d are left, %d for certain; %d nodes came back with their stores", round, sent, len(left), sure, len(found))
 	if len(left) < sure || len(left) > sent || !slices.Equal(left, numbered(name, 0, len(left))) {
-		l.Fatalf("what is left has gaps, or more than was sent: %v", short(left))
+		l.Fatalf("the remaining messages have gaps or exceed those sent: %v", short(left))
 	}
 	if report.Complete {
-		l.Error("it was announced that nothing is lost")
+		l.Error("the report claims that nothing was lost")
 	}
 	l.consumed = append(left, "the last")
 	l.joinOthers(ctx, best, found, round)
 	waitComplete(ctx, l.T, l.c)
 }
 
-// recover makes a new cluster out of the best of the stores that are left. The command is
-// killed again and again before it is complete.
+// recover bootstraps a new cluster from the best surviving store. The command is killed up to three
+// times before it completes.
 func (l *diskLosses) recover(ctx context.Context, kept []*proc.Node) (a recoveryReport) {
 	args := []string{"cluster", "recover", "--json"}
 	for _, n := range kept {
@@ -140,17 +140,18 @@ func (l *diskLosses) recover(ctx context.Context, kept []*proc.Node) (a recovery
 			return a
 		}
 		if half.Err() == nil {
-			l.Fatalf("cluster recover, begun again: %v\n%s", err, out)
+			l.Fatalf("cluster recover, rerun: %v\n%s", err, out)
 		}
 	}
 	if out, err := quorate(ctx, append(args, "--yes")...); err != nil {
-		l.Fatalf("cluster recover, begun again: %v\n%s", err, out)
+		l.Fatalf("cluster recover, rerun: %v\n%s", err, out)
 	}
 	return a
 }
 
-// early starts the node that is to go on. One former member may be there already: then it serves
-// when that is gone. Others come when it serves. They take no part, and are returned.
+// startRecovered starts the node with the recovered store. A former member may already be running,
+// in which case the node must not serve until that member stops. Other former members may start
+// afterwards. All former members must be rejected, and they are returned.
 func (l *diskLosses) startRecovered(ctx context.Context, best *proc.Node, others []*proc.Node, round int) (found []restartedNode) {
 	back := func(n *proc.Node) restartedNode {
 		l.must(os.Rename(l.lostPath(n, round), l.store(n)))
@@ -177,11 +178,12 @@ func (l *diskLosses) startRecovered(ctx context.Context, best *proc.Node, others
 	return found
 }
 
-// late brings the other nodes into the cluster. Some have the store of an earlier round first.
+// joinOthers adds the other nodes to the cluster. Some first start with a store from an earlier
+// round and must be rejected.
 func (l *diskLosses) joinOthers(ctx context.Context, best *proc.Node, found []restartedNode, round int) {
 	for _, n := range found {
 		if line := n.Log.Find(n.at, "Clients are accepted"); line != "" {
-			l.Errorf("%s served what was given up: %s", n.Name, line)
+			l.Errorf("%s served clients from an abandoned store: %s", n.Name, line)
 		}
 		l.must(n.Kill())
 		l.must(os.Rename(l.store(n.Node), l.lostPath(n.Node, round)))
@@ -196,7 +198,7 @@ func (l *diskLosses) joinOthers(ctx context.Context, best *proc.Node, found []re
 	}
 }
 
-// A returned node was started at this place of its log.
+// A restartedNode is a node and the position in its log output at which it was started.
 type restartedNode struct {
 	*proc.Node
 	at int
@@ -218,7 +220,7 @@ func (l *diskLosses) waitLog(ctx context.Context, n restartedNode, text string) 
 	}
 }
 
-// refusal is what the log of a node says that came back with a store of a former cluster.
+// refusal returns the text that a node logs when it starts with the store of a former cluster.
 func refusal(n *proc.Node) string { return "move the store directory of " + n.Link + " away" }
 
 func (l *diskLosses) store(n *proc.Node) string { return filepath.Join(n.Dir, "leveldb") }
@@ -234,8 +236,9 @@ func (l *diskLosses) must(err error) {
 	}
 }
 
-// sendOn sends messages one after the other to whoever is the master, each until it is confirmed,
-// and tells of each. halt ends it, and returns how many were confirmed and not asked for.
+// sendContinuously sends messages one at a time to the current master, retries each until it is
+// confirmed, and signals each confirmation on the channel. halt stops the sender and returns the
+// number of signals that were not consumed.
 func sendContinuously(ctx context.Context, c *proc.Cluster, name string) (confirmed <-chan struct{}, halt func() int) {
 	ctx, cancel := context.WithCancel(ctx)
 	reported := make(chan struct{}, 1<<20)

@@ -15,16 +15,16 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// TestRecoverAfterLostMajority takes two of three disks away while the third node is behind.
-// After the recovery exactly what it announced is missing. One of the two disks turns up
-// again: its node stays out, and joins without it.
+// TestRecoverAfterLostMajority loses two of three disks while the third node is behind. After
+// cluster recover, the remaining messages must match the command's report. One of the lost disks
+// then reappears. Its node must be rejected until the old store is moved away.
 func TestRecoverAfterLostMajority(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `generationSize="1 gb"`}) // all is in the log only
+	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `generationSize="1 gb"`}) // keeps all data in the log only
 	kept, found, lost := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.Start()
 	c.Master(ctx)
-	stop(ctx, t, found) // both others are needed now, so the disk that will be left has everything
+	stop(ctx, t, found) // the quorum now needs both other nodes, so the surviving disk gets every message
 	large := sendLarge(ctx, t, c)
 	sent := sendConfirmed(ctx, t, c, 0, 100)
 	at := found.Log.Mark()
@@ -44,7 +44,7 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	}
 	wantMasterAfter(ctx, t, kept, func() { c.Start(kept) })
 	s := &fixture{T: t, addr: kept.Stomp}
-	s.equal("what is left", receiveAll(ctx, t, kept, int(report.Messages)-large), sent)
+	s.equal("remaining messages", receiveAll(ctx, t, kept, int(report.Messages)-large), sent)
 
 	at = found.Log.Mark()
 	c.Start(found)
@@ -58,8 +58,8 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 	c.Attached(ctx, found, at)
 }
 
-// TestReplaceOneOfTwo loses one of two disks. The other one has everything, and goes on when
-// a person says so; then the lost node is fed.
+// TestReplaceOneOfTwo loses one disk of a two-node cluster. The other node has all data and resumes
+// service after an operator runs cluster replace. The lost node then rejoins with an empty store.
 func TestReplaceOneOfTwo(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 2})
@@ -73,7 +73,7 @@ func TestReplaceOneOfTwo(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantMasterAfter(ctx, t, kept, func() {
-		for { // until the node has noticed
+		for { // retry until the node has detected the loss
 			out, err := quorate(ctx, "cluster", "replace", lost.Link, "--data", kept.Dir, "--yes")
 			if err == nil {
 				return
@@ -84,13 +84,13 @@ func TestReplaceOneOfTwo(t *testing.T) {
 		}
 	})
 	s := &fixture{T: t, addr: kept.Stomp}
-	s.equal("what is left", receiveAll(ctx, t, kept, len(sent)), sent)
+	s.equal("remaining messages", receiveAll(ctx, t, kept, len(sent)), sent)
 	at := lost.Log.Mark()
 	c.Start(lost)
 	c.Attached(ctx, lost, at)
 }
 
-// serves does something, and waits until a node is the master after it.
+// wantMasterAfter calls after and then waits until n accepts clients as the master.
 func wantMasterAfter(ctx context.Context, t *testing.T, n *proc.Node, after func()) {
 	t.Helper()
 	at := n.Log.Mark()
@@ -107,7 +107,7 @@ func stop(ctx context.Context, t *testing.T, n *proc.Node) {
 	}
 }
 
-// An announcement is what cluster recover tells as JSON.
+// A recoveryReport is the JSON output of cluster recover.
 type recoveryReport struct {
 	Best     string
 	Messages uint64
@@ -131,8 +131,8 @@ func recoverStore(ctx context.Context, t *testing.T, dir string) (a recoveryRepo
 	return a
 }
 
-// sendLarge sends more than a store of the usual settings keeps out of its index, and returns
-// in how many messages.
+// sendLarge sends more data than a store with default settings keeps outside its index. It returns
+// the number of messages.
 func sendLarge(ctx context.Context, t *testing.T, c *proc.Cluster) int {
 	t.Helper()
 	client, err := wire.DialClient(c.Master(ctx).Stomp)
@@ -148,15 +148,15 @@ func sendLarge(ctx context.Context, t *testing.T, c *proc.Cluster) int {
 	return 5
 }
 
-// confirm sends messages, each until it is confirmed, and returns their bodies. A machine can be
-// so busy that the master changes: then one may be there twice.
+// sendConfirmed sends messages, retrying each until it is confirmed, and returns their bodies. If
+// the master changes on a busy machine, a message may be stored twice.
 func sendConfirmed(ctx context.Context, t *testing.T, c *proc.Cluster, from, until int) []string {
 	t.Helper()
 	bodies := numbered("m", from, until)
 	for left := bodies; len(left) > 0; {
 		client, err := wire.DialClient(c.Master(ctx).Stomp)
 		if err != nil {
-			continue // Master ends it when the time is over
+			continue // Master fails the test when the context expires
 		}
 		for len(left) > 0 && err == nil {
 			err = client.Do(ctx, "SEND", []byte(left[0]), "destination", "/queue/recover", "persistent", "true")
@@ -169,8 +169,8 @@ func sendConfirmed(ctx context.Context, t *testing.T, c *proc.Cluster, from, unt
 	return bodies
 }
 
-// receiveAll takes n messages, and one more that is sent behind them: nothing is in between.
-// One that is there twice counts once.
+// receiveAll sends a marker and checks that exactly n messages precede it. It returns their bodies
+// without consecutive duplicates.
 func receiveAll(ctx context.Context, t *testing.T, from *proc.Node, n int) []string {
 	t.Helper()
 	client, err := wire.DialClient(from.Stomp)
@@ -193,7 +193,7 @@ func receiveAll(ctx context.Context, t *testing.T, from *proc.Node, n int) []str
 		got = append(got, string(f.Body))
 	}
 	if got[n] != "the last" {
-		t.Errorf("behind the announced messages is %q", got[n])
+		t.Errorf("the reported messages are followed by %q, want the marker", got[n])
 	}
 	return slices.Compact(got[:n])
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestDeletedDirectory deletes a slave's store under load: it comes back as a
-// new member, is fed by a snapshot with progress, and counts again: after that
-// the cluster survives the loss of another node.
+// TestDeletedDirectory deletes a slave's store under load. The node must rejoin as a new member,
+// receive a snapshot, log its progress, and become a voter. The cluster must then survive the loss
+// of another node.
 func TestDeletedDirectory(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
@@ -19,7 +19,7 @@ func TestDeletedDirectory(t *testing.T) {
 		c.Start()
 		master := c.Master(ctx)
 		run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
-			Producers: 2, Consumers: 1, Window: 50, Size: 1024, Prefetch: 20}) // b is a backlog
+			Producers: 2, Consumers: 1, Window: 50, Size: 1024, Prefetch: 20}) // queue b builds up a backlog
 		defer run.Stop()
 		waitConfirmed(ctx, t, run, 3000)
 		slaves := c.Others(master)
@@ -42,7 +42,7 @@ func TestDeletedDirectory(t *testing.T) {
 		if err := slaves[1].Kill(); err != nil {
 			t.Fatal(err)
 		}
-		waitConfirmed(ctx, t, run, 500) // the newcomer counts
+		waitConfirmed(ctx, t, run, 500) // the new member counts toward the quorum
 		c.Start(slaves[1])
 		run.StopProducers()
 		drain := load.Consume(ctx, run.History, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/b"}, Consumers: 1, Prefetch: 100, Name: "late"})
@@ -51,7 +51,7 @@ func TestDeletedDirectory(t *testing.T) {
 	})
 }
 
-// TestTransfer hands the mastership over on purpose.
+// TestTransfer transfers leadership repeatedly under load.
 func TestTransfer(t *testing.T) {
 	ctx := timeout(t, 3*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3})

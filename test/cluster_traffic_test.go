@@ -12,20 +12,21 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// pause has a master hang until another one serves, and go on for a moment.
+// pause suspends the master long enough for another node to take over, and then lets it run
+// briefly.
 func pause(t *testing.T, master *proc.Node) {
 	t.Helper()
 	for _, do := range []func() error{master.Pause, master.Resume} {
 		if err := do(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * time.Second) // that long it hangs, and is there beside the new one
+		time.Sleep(2 * time.Second) // first suspended, then running alongside the new master
 	}
 }
 
-// TestTraffic drives all kinds of traffic while masters are killed, and judges
-// them twice. QUORATE_TRAFFIC is how long (10s by default), QUORATE_KINDS which
-// kinds (names separated by commas), QUORATE_RATE how many messages a second.
+// TestTraffic runs all kinds of traffic while masters are killed, and checks the history at least
+// twice. QUORATE_TRAFFIC is the duration (10s by default), QUORATE_KINDS is a comma-separated list
+// of kinds, and QUORATE_RATE is the number of messages per second.
 func TestTraffic(t *testing.T) {
 	d, err := time.ParseDuration(os.Getenv("QUORATE_TRAFFIC"))
 	if err != nil {
@@ -46,7 +47,7 @@ func TestTraffic(t *testing.T) {
 		for _, violation := range s.Judge(timeout(t, 2*time.Minute)) {
 			t.Error(violation)
 		}
-		t.Logf("judged in %v", time.Since(begun).Round(time.Millisecond))
+		t.Logf("checked in %v", time.Since(begun).Round(time.Millisecond))
 	}
 	for round, end := 0, time.Now().Add(d); round < 2 || time.Now().Before(end) && !t.Failed(); round++ {
 		if err := s.Confirmed(ctx, 500); err != nil {
@@ -73,8 +74,8 @@ func TestTraffic(t *testing.T) {
 	}
 }
 
-// TestJudgeConvicts purges queues under the traffic's hands: the judge must miss
-// what was in them.
+// TestCheckerDetectsLoss purges a queue during the traffic. The checker must report the purged
+// messages as lost.
 func TestCheckerDetectsLoss(t *testing.T) {
 	ctx := timeout(t, 3*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 1})
@@ -92,7 +93,7 @@ func TestCheckerDetectsLoss(t *testing.T) {
 		}
 		violations := strings.Join(s.Judge(ctx), "\n")
 		if reported := strings.Contains(violations, "depth: queue://lab.kept.1") && strings.Contains(violations, "kept: lost: kept.p0:"); reported != purged || !purged && violations != "" {
-			t.Errorf("purged %v, and the judge says: %s", purged, violations)
+			t.Errorf("purged %v, but the checker reports: %s", purged, violations)
 		}
 	}
 }

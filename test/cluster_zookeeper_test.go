@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
 )
 
-// away is how long ZooKeeper is gone: longer than every session; a minute where
-// somebody wants figures.
+// zookeeperOutage returns how long ZooKeeper stays down: longer than any session timeout, and a
+// minute in long runs.
 func zookeeperOutage() time.Duration {
 	if rounds(0) > 10 {
 		return time.Minute
@@ -20,9 +20,9 @@ func zookeeperOutage() time.Duration {
 	return 12 * time.Second
 }
 
-// TestZooKeeperAway stops the whole ensemble under load. Not one confirmation
-// may be missed. With ZooKeeper still away the master is killed: there is a new
-// one all the same. Back again, all rejoin.
+// TestZooKeeperAway stops the whole ensemble under load. Confirmations must continue without
+// interruption. The master is then killed while ZooKeeper is still down, and a new master must be
+// elected anyway. Finally ZooKeeper is restarted and all nodes rejoin it.
 func TestZooKeeperAway(t *testing.T) {
 	ctx := timeout(t, 15*time.Minute)
 	zk := ensemble(t)
@@ -34,7 +34,7 @@ func TestZooKeeperAway(t *testing.T) {
 	defer run.Stop()
 	waitConfirmed(ctx, t, run, 300)
 	master := undisturbed(ctx, t, c, run, "without ZooKeeper", func(*proc.Node) {
-		zk.StartAll() // if this is not the first time
+		zk.StartAll() // needed on a retry
 		zk.StopAll()
 		runUntil(ctx, t, run, time.Now().Add(zookeeperOutage()))
 	})
@@ -45,19 +45,19 @@ func TestZooKeeperAway(t *testing.T) {
 	waitConfirmed(ctx, t, run, 300)
 	t.Logf("the master killed without ZooKeeper: gap %v", run.History.Gap(from, time.Now()))
 	at := master.Log.Mark()
-	c.Start(master) // it knows the others by what it remembers
+	c.Start(master) // the node finds its peers from its cached addresses
 	c.Attached(ctx, master, at)
 	undisturbed(ctx, t, c, run, "the return of ZooKeeper", func(*proc.Node) {
-		zk.StopAll() // if this is not the first time
+		zk.StopAll() // needed on a retry
 		zk.StartAll()
 		runUntil(ctx, t, run, time.Now().Add(6*time.Second))
 	})
 	drainAndCheck(ctx, t, run)
 }
 
-// TestCutFromZooKeeper cuts first the master and then both slaves off from
-// ZooKeeper, for longer than their sessions; the links of the nodes stay. Not one
-// confirmation may be missed [M1].
+// TestCutFromZooKeeper partitions the master, and separately both slaves, from ZooKeeper for longer
+// than their session timeout. The replication connections stay up. Confirmations must continue
+// without interruption [M1].
 func TestCutFromZooKeeper(t *testing.T) {
 	net := hosts.New(t, 6)
 	ctx := timeout(t, 15*time.Minute)
@@ -81,11 +81,11 @@ func TestCutFromZooKeeper(t *testing.T) {
 			runUntil(ctx, t, run, time.Now().Add(3*time.Second))
 		})
 	}
-	undisturbed(ctx, t, c, run, "the end of the master's session", func(master *proc.Node) {
-		for ended := 0; ended == 0; { // it may have none at this moment, or be moving to another server
+	undisturbed(ctx, t, c, run, "the expiry of the master's session", func(master *proc.Node) {
+		for ended := 0; ended == 0; { // the master may have no session right now, or be moving to another server
 			var err error
 			if ended, err = zk.Expire(net.Hosts[hostIndexes(c, master)[0]].IP); ctx.Err() != nil {
-				t.Fatalf("no session of the master ends: %v", err)
+				t.Fatalf("cannot expire the master's session: %v", err)
 			}
 		}
 		runUntil(ctx, t, run, time.Now().Add(4*time.Second))
@@ -93,9 +93,9 @@ func TestCutFromZooKeeper(t *testing.T) {
 	drainAndCheck(ctx, t, run)
 }
 
-// TestReplaceEveryNode deletes the directory of every node in turn, each time
-// with the cluster whole: in the end nobody has the disk that the messages were
-// first written to, and all of them are there.
+// TestReplaceEveryNode deletes the data directory of each node in turn and waits for the node to
+// rejoin. In the end no node has the disk that the messages were first written to, but no message
+// may be lost.
 func TestReplaceEveryNode(t *testing.T) {
 	ctx := timeout(t, 4*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3})

@@ -8,13 +8,15 @@ import (
 	"testing"
 )
 
-// A daemon is a program that a test runs beside it. It ends with the test, and with the test's process, however that ends.
+// A daemon is a background process of a test. It is killed when the test ends or the test process
+// dies.
 type daemon struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
 }
 
-// background starts a program whose words go to a file. The end of the file is logged if the test fails.
+// startDaemon starts a program and writes its output to the file log. The end of the file is logged
+// if the test fails.
 func startDaemon(t *testing.T, cmd *exec.Cmd, log string) *daemon {
 	t.Helper()
 	out, err := os.OpenFile(log, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
@@ -26,8 +28,8 @@ func startDaemon(t *testing.T, cmd *exec.Cmd, log string) *daemon {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	d := &daemon{cmd, make(chan struct{})}
 	started := make(chan error, 1)
-	go func() { // ends with the program
-		runtime.LockOSThread() // Pdeathsig follows the thread
+	go func() { // returns when the program exits
+		runtime.LockOSThread() // Pdeathsig fires when the starting thread exits
 		defer runtime.UnlockOSThread()
 		defer close(d.exited)
 		err := cmd.Start()
@@ -43,14 +45,14 @@ func startDaemon(t *testing.T, cmd *exec.Cmd, log string) *daemon {
 		d.stop(syscall.SIGKILL)
 		const most = 3000
 		if text, err := os.ReadFile(log); err == nil && t.Failed() {
-			t.Logf("%s says last\n%s", cmd.Path, text[max(len(text)-most, 0):])
+			t.Logf("last output of %s:\n%s", cmd.Path, text[max(len(text)-most, 0):])
 		}
 	})
 	return d
 }
 
-// end signals the program, and waits for its end.
+// stop sends a signal to the program and waits for it to exit.
 func (d *daemon) stop(s syscall.Signal) {
-	_ = d.cmd.Process.Signal(s) // it may have ended
+	_ = d.cmd.Process.Signal(s) // the process may have exited
 	<-d.exited
 }

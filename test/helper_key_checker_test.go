@@ -11,20 +11,20 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A keyJudge follows what a program of test/clients says of its messages.
+// A keyChecker tracks the message keys that a program in test/clients reports.
 type keyChecker struct {
 	*program
-	event string // that counts: "confirmed" or "received"
+	event string // the event to track: "confirmed" or "received"
 	done  bool
 
-	keys                  []string // in the order in which they came first
+	keys                  []string // in order of first occurrence
 	seen                  map[string]bool
-	duplicates, unflagged int // that came more than once, and those without the mark
+	duplicates, unflagged int // all duplicates, and duplicates without the redelivered flag
 	last                  time.Time
-	gap                   time.Duration // the longest time between two
+	gap                   time.Duration // longest time between two new keys
 }
 
-// drive starts a program, and follows what it says of an event.
+// startKeyChecker starts a program and tracks its reports of one event.
 func startKeyChecker(ctx context.Context, t *testing.T, event string, argv ...string) *keyChecker {
 	t.Helper()
 	j := &keyChecker{event: event, seen: map[string]bool{}}
@@ -58,39 +58,40 @@ func (j *keyChecker) record(t *testing.T, line string) {
 	}
 }
 
-// killMasters kills a master each time that the client has got so many messages further.
+// killMasters kills and restarts the master each time the client has reported another interval
+// messages.
 func (j *keyChecker) killMasters(ctx context.Context, t *testing.T, c *proc.Cluster, kills, interval int) {
 	t.Helper()
 	for i := range kills {
 		j.until(ctx, "the next kill", func() bool { return len(j.keys) >= (i+1)*interval })
 		master := c.Master(ctx)
 		kill(t, master)
-		c.Master(ctx) // another one
+		c.Master(ctx) // wait for the next master
 		restart(ctx, c, master)
 	}
 }
 
-// finish waits until the client has done all.
+// finish waits until the client reports that it is done.
 func (j *keyChecker) finish(ctx context.Context) {
 	j.t.Helper()
-	j.until(ctx, "its end", func() bool { return j.done })
+	j.until(ctx, "completion", func() bool { return j.done })
 }
 
-// allCame demands that what was sent has come, in order.
+// wantAllReceived checks that exactly the confirmed messages were received, in order.
 func wantAllReceived(t *testing.T, sent, received *keyChecker) {
 	t.Helper()
-	t.Logf("%d messages confirmed, %d received, %d of them again; the longest time without a confirmation was %v", len(sent.keys), len(received.keys), received.duplicates, sent.gap)
+	t.Logf("%d messages confirmed, %d received, %d duplicates; the longest time without a confirmation was %v", len(sent.keys), len(received.keys), received.duplicates, sent.gap)
 	for i, key := range sent.keys {
 		if i == len(received.keys) {
 			t.Errorf("%s was confirmed and not received", key)
 			return
 		}
 		if received.keys[i] != key {
-			t.Errorf("%s came in the place of %s", received.keys[i], key)
+			t.Errorf("received %s, want %s", received.keys[i], key)
 			return
 		}
 	}
 	if more := received.keys[len(sent.keys):]; len(more) > 0 {
-		t.Errorf("%v came and were not confirmed", more)
+		t.Errorf("%v were received but not confirmed", more)
 	}
 }

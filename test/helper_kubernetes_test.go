@@ -15,16 +15,17 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A kubernetes is a real API server with the controllers that a chart needs, and no machines.
+// A kubernetes is a real API server with the controllers that the chart needs, but without worker
+// nodes.
 type kubernetes struct {
 	t     *testing.T
 	tools string
 	dir   string
-	host  string // where the API server answers
+	host  string // address of the API server
 	port  int
 }
 
-// startKubernetes runs one at an address, until the test ends.
+// startKubernetes runs an API server on host until the test ends.
 func startKubernetes(ctx context.Context, t *testing.T, tools, host string) *kubernetes {
 	t.Helper()
 	ports, err := proc.Ports(3)
@@ -91,7 +92,7 @@ func (k *kubernetes) run(name string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// get reads objects.
+// get runs kubectl get and decodes the JSON output.
 func (k *kubernetes) get(into any, args ...string) {
 	k.t.Helper()
 	if err := json.Unmarshal([]byte(k.run("kubectl", append([]string{"get", "-o", "json"}, args...)...)), into); err != nil {

@@ -9,21 +9,21 @@ import (
 	"testing"
 )
 
-// A program is a client that tells line by line what happens to it. A line that it gets makes it
-// go on.
+// A program is a client process that prints one event per line. Writing a line to its standard
+// input lets it continue.
 type program struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	in     io.WriteCloser
 	onLine func(line string)
 	ended  chan struct{}
-	err    error // how it ended; set before ended is closed
+	err    error // result of Wait; set before ended is closed
 
-	mu      sync.Mutex    // held while heard runs, and while a condition of until does
-	changed chan struct{} // closed with the next line
+	mu      sync.Mutex    // held while onLine or a condition of until runs
+	changed chan struct{} // closed when the next line arrives
 }
 
-// begin starts a process, and returns what it reads and what it writes.
+// startPiped starts a process and returns pipes to its standard input and output.
 func startPiped(t *testing.T, cmd *exec.Cmd) (in io.WriteCloser, out io.Reader) {
 	t.Helper()
 	in, err := cmd.StdinPipe()
@@ -40,7 +40,7 @@ func startPiped(t *testing.T, cmd *exec.Cmd) (in io.WriteCloser, out io.Reader) 
 	return in, out
 }
 
-// start starts a program. It hands each line to heard, one at a time.
+// startProgram starts a program and calls onLine for each line of its output, one at a time.
 func startProgram(t *testing.T, cmd *exec.Cmd, onLine func(line string)) *program {
 	t.Helper()
 	p := &program{t: t, cmd: cmd, onLine: onLine, ended: make(chan struct{}), changed: make(chan struct{})}
@@ -65,14 +65,14 @@ func (p *program) read(out io.Reader) {
 	}
 }
 
-// look looks at what was heard, while nothing more is.
+// locked calls a function while onLine cannot run.
 func (p *program) locked(at func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at()
 }
 
-// until waits until a condition holds, which every line may change.
+// until waits until cond is true. It evaluates cond again after each line of output.
 func (p *program) until(ctx context.Context, label string, cond func() bool) {
 	p.t.Helper()
 	for {
@@ -85,27 +85,27 @@ func (p *program) until(ctx context.Context, label string, cond func() bool) {
 		select {
 		case <-changed:
 		case <-p.ended:
-			p.t.Fatalf("the client ended before %s: %v", label, p.err)
+			p.t.Fatalf("the client exited before %s: %v", label, p.err)
 		case <-ctx.Done():
-			p.t.Fatalf("the client did not come to %s: %v", label, ctx.Err())
+			p.t.Fatalf("the client did not reach %s: %v", label, ctx.Err())
 		}
 	}
 }
 
-// next lets the program go on.
+// next lets the program continue.
 func (p *program) next() {
 	if _, err := io.WriteString(p.in, "\n"); err != nil {
-		p.t.Errorf("the client takes no line: %v", err)
+		p.t.Errorf("write to the client: %v", err)
 	}
 }
 
-// kill ends the program as a crash does.
+// kill kills the program with SIGKILL and waits for it to exit.
 func (p *program) kill() {
-	_ = p.cmd.Process.Kill() // or it has ended
+	_ = p.cmd.Process.Kill() // the process may have exited
 	<-p.ended
 }
 
-// end tells the program that no more lines come, and waits for its end.
+// end closes the program's standard input and waits for it to exit.
 func (p *program) end() {
 	p.t.Helper()
 	if err := p.in.Close(); err != nil {

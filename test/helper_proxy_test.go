@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A cable passes connections on to an address, until it is cut.
+// A tcpProxy forwards connections to an address and can break them.
 type tcpProxy struct {
 	address string
 	mu      sync.Mutex
@@ -49,12 +49,12 @@ func newTCPProxy(t *testing.T, to string) *tcpProxy {
 }
 
 func forward(to, from net.Conn) {
-	_, _ = io.Copy(to, from) // an end of the cable breaks the other one
+	_, _ = io.Copy(to, from) // when one side closes, close the other
 	to.Close()
 	from.Close()
 }
 
-// cut breaks all connections. New ones may follow.
+// cut breaks all open connections. New connections are still accepted.
 func (w *tcpProxy) cut() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

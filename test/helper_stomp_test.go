@@ -10,7 +10,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// send sends messages from..to of a queue, a window of them unconfirmed.
+// send sends the messages numbered from..to-1 to a queue, with a bounded window of unconfirmed
+// sends.
 func send(addr, queue string, from, to, size int) error {
 	c, err := wire.Dial(addr, patience)
 	if err != nil {
@@ -33,7 +34,7 @@ func send(addr, queue string, from, to, size int) error {
 		}
 		done <- nil
 	}()
-	noise := make([]byte, 1<<20) // nothing that a disk could compress
+	noise := make([]byte, 1<<20) // incompressible
 	rnd := rand.NewChaCha8([32]byte{})
 	_, _ = rnd.Read(noise)
 	for n := from; n < to; n++ {
@@ -51,8 +52,8 @@ func send(addr, queue string, from, to, size int) error {
 	return <-done
 }
 
-// receive takes the messages from..to of a queue, which must come in order, and
-// acknowledges each; the last acknowledgement is confirmed.
+// receive consumes and acknowledges the messages numbered from..to-1, which must arrive in order.
+// It waits for the receipt of the last acknowledgement.
 func receive(addr, queue string, from, to int) error {
 	c, err := wire.Dial(addr, patience)
 	if err != nil {
@@ -87,7 +88,7 @@ func receive(addr, queue string, from, to int) error {
 	return nil
 }
 
-// firstMessage gives the number of the first message of a queue, which stays there.
+// firstMessage returns the number of the first message in a queue and leaves the message there.
 func firstMessage(addr, queue string) (string, error) {
 	c, err := wire.Dial(addr, patience)
 	if err != nil {
@@ -102,7 +103,8 @@ func firstMessage(addr, queue string) (string, error) {
 		return "", err
 	}
 	word, _, _ := strings.Cut(string(f.Body), " ")
-	// The message is in its queue again when the farewell is answered, not when the socket closes.
+	// Only the receipt for DISCONNECT guarantees that the message is back in its queue. Closing the
+	// socket does not.
 	if err := c.Write("DISCONNECT", nil, "receipt", "bye"); err != nil {
 		return "", err
 	}

@@ -1,5 +1,8 @@
-// Package test runs whole clusters of the real binary, with a real ZooKeeper
-// and with clients that this project did not write.
+// Package test contains end-to-end tests. They run clusters of the real binary with a real
+// ZooKeeper and third-party clients.
+//
+// File names start with their subject, such as cluster_, clients_, messaging_, ops_ or security_.
+// The helper_ files contain shared fixtures.
 package test
 
 import (
@@ -11,10 +14,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// patient are the options of clients that give a busy machine time.
+// patientOptions are client options with timeouts that suit a busy machine.
 var patientOptions = quorateclient.Options{Login: "app", Passcode: "secret", DialTimeout: 30 * time.Second, HeartBeat: [2]time.Duration{10 * time.Second, 10 * time.Second}}
 
-// quorate runs a command of the binary and gives what it printed.
+// quorate runs the binary and returns its combined output.
 func quorate(ctx context.Context, args ...string) (string, error) {
 	bin, err := proc.Binary()
 	if err != nil {

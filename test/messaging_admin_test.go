@@ -8,11 +8,11 @@ import (
 
 var adminRules = []rule{
 	{name: "a paused queue delivers nothing until it is resumed", before: paused},
-	{name: "a queue is purged while a selector looks through it", before: purged},
-	{name: "dead letters go back where they died", before: retried,
+	{name: "a queue is purged while a selector scans it", before: purged},
+	{name: "dead letters are moved back to their original queue", before: retried,
 		policy: `<policyEntry queue="admin.retry"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>`},
-	{name: "a message group is taken from its consumer", before: droppedGroup},
-	{name: "an unused queue goes, and one that is used stays", before: collected},
+	{name: "a message group is unassigned from its consumer", before: droppedGroup},
+	{name: "an unused queue is deleted and a used queue is kept", before: collected},
 }
 
 // admin runs a command of the binary against the cluster, as an operator does.
@@ -30,7 +30,7 @@ func (s *fixture) admin(args ...string) string {
 	return out
 }
 
-// paused pauses a queue, lets the master die, and resumes it.
+// paused pauses a queue before the failover and resumes it afterwards.
 func paused(s *fixture) func(*fixture) {
 	const queue = "/queue/admin.pause"
 	c := s.connect()
@@ -39,21 +39,21 @@ func paused(s *fixture) func(*fixture) {
 	s.equal("before", sub.take(1), []string{"before"})
 	s.admin("queue", "pause", "admin.pause")
 	c.fill(queue, numbered("m", 0, 10), nil)
-	s.equal("what waits", c.browse(queue), numbered("m", 0, 10))
+	s.equal("pending messages", c.browse(queue), numbered("m", 0, 10))
 	sub.wantNoMessages()
 	sub.unsubscribe()
 	return func(s *fixture) {
 		c := s.connect()
 		sub := c.subscribe(queue)
 		c.send(queue, "m10")
-		s.equal("what waits", c.browse(queue), numbered("m", 0, 11))
+		s.equal("pending messages", c.browse(queue), numbered("m", 0, 11))
 		sub.wantNoMessages()
 		s.admin("queue", "resume", "admin.pause")
 		s.equal("resumed", sub.take(11), numbered("m", 0, 11))
 	}
 }
 
-// purged purges a long queue under a selector that finds nothing in it.
+// purged purges a long queue that has a consumer whose selector matches nothing.
 func purged(s *fixture) func(*fixture) {
 	const queue = "/queue/admin.purge"
 	round := func(s *fixture, prefix string) {
@@ -63,7 +63,7 @@ func purged(s *fixture) func(*fixture) {
 		held := c.subscribe(queue, "activemq.prefetchSize", "1").next()
 		s.admin("queue", "purge", "admin.purge")
 		c.send(queue, prefix+" needle", "kind", "needle")
-		s.equal("sent behind the purge", needle.take(1), []string{prefix + " needle"})
+		s.equal("sent after the purge", needle.take(1), []string{prefix + " needle"})
 		for _, b := range c.browse(queue) {
 			if b != string(held.Body) {
 				s.Fatalf("%s is there after the purge", b)
@@ -123,7 +123,7 @@ func droppedGroup(s *fixture) func(*fixture) {
 			s.Errorf("the group is not listed:\n%s", out)
 		}
 		s.admin("queue", "drop-group", "admin.groups", "g")
-		delete(g.owner, "g") // whoever has it next has its first message
+		delete(g.owner, "g") // the group's next message counts as the first for its new consumer
 		send(from + 1)
 		g.take(1, subs...)
 	}
@@ -131,7 +131,7 @@ func droppedGroup(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, 2) }
 }
 
-// collected looks at which queues are there.
+// collected checks that an inactive queue is deleted and a queue with a message is not.
 func collected(s *fixture) func(*fixture) {
 	const used, unused = "/queue/inactive.used", "/queue/inactive.unused"
 	c := s.connect()

@@ -9,15 +9,15 @@ import (
 
 var advisoryRules = []rule{
 	{name: "advisories of consumers", before: adviseConsumers},
-	{name: "advisories of queues that come", before: adviseQueues},
-	{name: "advisories of what becomes of messages", before: adviseMessages, policy: `
+	{name: "advisories of new queues", before: adviseQueues},
+	{name: "advisories of message events", before: adviseMessages, policy: `
 		<policyEntry queue="advise.q" maximumRedeliveries="0" advisoryForDelivery="true" advisoryForConsumed="true" advisoryForDispatched="true" includeBodyForAdvisory="true"/>
 		<policyEntry topic="advise.t" sendAdvisoryIfNoConsumers="true"/>`},
-	{name: "explain tells what holds, and which line says so", before: explained,
+	{name: "explain shows the effective settings and their source lines", before: explained,
 		policy: `<policyEntry queue="explain.me" maximumRedeliveries="3" queuePrefetch="7"/>`},
 }
 
-// told gives the next advisory, which must have these headers.
+// wantAdvisory returns the next advisory and checks that it has these headers.
 func (b *sub) wantAdvisory(headers ...string) *wire.Frame {
 	b.c.s.Helper()
 	f := b.next()
@@ -56,7 +56,7 @@ func adviseQueues(s *fixture) func(*fixture) {
 		watch := c.subscribe("/topic/ActiveMQ.Advisory.Queue")
 		c.send("/queue/advise.new", "new")
 		seen := map[string]bool{}
-		// Whoever comes is told of the queues that there are.
+		// A new subscriber also receives advisories for existing queues.
 		for !seen["queue://advise.new"] || !seen["queue://advise.kept"] {
 			seen[watch.wantAdvisory("type", "Advisory").Headers["orignalDestination"]] = true
 		}
@@ -86,7 +86,7 @@ func adviseMessages(s *fixture) func(*fixture) {
 		f = q.next()
 		q.nack(f)
 		dead.wantAdvisory("orignalMessageId", f.Headers["message-id"])
-		c.do("SEND", body, "destination", "/topic/advise.t") // of a persistent one nothing is told
+		c.do("SEND", body, "destination", "/topic/advise.t") // non-persistent, because a persistent message causes no advisory
 		nobody.wantAdvisory()
 	}
 	round(s, "a")
@@ -102,7 +102,7 @@ func explained(s *fixture) func(*fixture) {
 		}
 		for _, want := range []string{"explain.me", "maximumRedeliveries", "3", "queuePrefetch", "7", "default", n.Name + ".xml:"} {
 			if !strings.Contains(out, want) {
-				s.Errorf("explain does not say %q:\n%s", want, out)
+				s.Errorf("explain does not print %q:\n%s", want, out)
 			}
 		}
 	}

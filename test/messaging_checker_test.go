@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// A ledger judges what one rule sent and got: nothing is invented, and what
-// comes again has the redelivered mark and was not acknowledged. Whether all
-// came that had to is the rule's own knowledge.
+// A deliveryChecker checks the deliveries of one rule. Every delivered message must have been sent.
+// A message that is delivered again must have the redelivered flag and must not have been
+// acknowledged. The rule itself checks that no message is missing.
 type deliveryChecker struct {
 	mu         sync.Mutex
-	bodies     map[string]bool // that were sent, or may have been
-	seen       map[string]bool // place and message, and whether it was acknowledged
+	bodies     map[string]bool // bodies that were, or may have been, sent
+	seen       map[string]bool // whether a message was acknowledged, by place and message id
 	violations []string
 }
 
@@ -23,7 +23,7 @@ func newDeliveryChecker() *deliveryChecker {
 	return &deliveryChecker{bodies: map[string]bool{}, seen: map[string]bool{}}
 }
 
-// sent notes bodies that may come from now on.
+// sent records bodies that may be delivered from now on.
 func (l *deliveryChecker) sent(bodies ...string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -32,7 +32,7 @@ func (l *deliveryChecker) sent(bodies ...string) {
 	}
 }
 
-// received notes a delivery. A place is a queue, or a topic and its reader.
+// received records a delivery. A place is a queue, or a topic and its subscriber.
 func (l *deliveryChecker) received(place string, f *wire.Frame) {
 	if strings.HasPrefix(place, "/topic/ActiveMQ.Advisory.") {
 		return
@@ -45,21 +45,22 @@ func (l *deliveryChecker) received(place string, f *wire.Frame) {
 	case !l.bodies[string(f.Body)]:
 		l.addViolation("invented: %.60q in %s was never sent", f.Body, place)
 	case acked:
-		l.addViolation("resurrected: %.60q in %s came again although its acknowledgement was confirmed", f.Body, place)
+		l.addViolation("resurrected: %.60q in %s was redelivered after its acknowledgement was confirmed", f.Body, place)
 	case again && f.Headers["redelivered"] != "true":
-		l.addViolation("doubled: %.60q in %s came again without the redelivered mark", f.Body, place)
+		l.addViolation("duplicated: %.60q in %s was redelivered without the redelivered flag", f.Body, place)
 	}
 	l.seen[key] = acked
 }
 
-// acked notes a confirmed acknowledgement.
+// acked records a confirmed acknowledgement.
 func (l *deliveryChecker) acked(place string, f *wire.Frame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.seen[place+" "+f.Headers["message-id"]] = true
 }
 
-// again notes that an operator sends what came to a place there once more.
+// forget discards the deliveries recorded for a place, because an operator sends those messages
+// there again.
 func (l *deliveryChecker) forget(place string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,7 +73,7 @@ func (l *deliveryChecker) addViolation(format string, args ...any) {
 	}
 }
 
-// verdict gives what was wrong so far.
+// result returns the violations found so far.
 func (l *deliveryChecker) result() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

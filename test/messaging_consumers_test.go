@@ -15,10 +15,11 @@ var consumerRules = []rule{
 	{name: "message groups stick, close and move", before: groups},
 	{name: "prioritized messages come by priority", before: priorities,
 		policy: `<policyEntry queue="priority.>" prioritizedMessages="true" windowMessages="100"/>`},
-	{name: "a consumer that does not read costs itself", before: stuckConsumer},
+	{name: "a consumer that does not read does not block others", before: stuckConsumer},
 }
 
-// exclusive has one consumer that is served, and one that waits for its end.
+// exclusive has an active exclusive consumer and a second one that takes over when the first
+// disconnects.
 func exclusive(s *fixture) func(*fixture) {
 	const queue = "/queue/exclusive"
 	round := func(s *fixture, prefix string) {
@@ -63,7 +64,8 @@ func allExclusive(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, "b") }
 }
 
-// consumerPriority fills the prefetch of the one that comes first.
+// consumerPriority checks that the low-priority consumer receives messages only after the prefetch
+// of the high-priority consumer is full.
 func consumerPriority(s *fixture) func(*fixture) {
 	const queue = "/queue/consumer.priority"
 	round := func(s *fixture, prefix string) {
@@ -83,7 +85,7 @@ func consumerPriority(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, "b") }
 }
 
-// A groupReader takes messages of groups and notes which consumer got what.
+// A groupReader consumes grouped messages and records which consumer owns each group.
 type groupReader struct {
 	s     *fixture
 	owner map[string]*sub
@@ -94,8 +96,8 @@ func newGroupReader(s *fixture) *groupReader {
 	return &groupReader{s: s, owner: map[string]*sub{}, last: map[string]int{}}
 }
 
-// take takes n messages from subscriptions, whoever has some, and checks order
-// and owner of each group. Bodies are GROUP/NUMBER.
+// take consumes n messages from any of the subscriptions and checks the order and owner of each
+// group. Bodies have the form GROUP/NUMBER.
 func (g *groupReader) take(n int, subs ...*sub) {
 	g.s.Helper()
 	for n > 0 {
@@ -114,7 +116,7 @@ func (g *groupReader) take(n int, subs ...*sub) {
 		case owner == nil && !first:
 			g.s.Errorf("%s is the first of its group for its consumer and has no JMSXGroupFirstForConsumer", f.Body)
 		case owner != nil && owner != subs[i]:
-			g.s.Fatalf("%s came to another consumer than those of its group before", f.Body)
+			g.s.Fatalf("%s was delivered to a different consumer than the earlier messages of its group", f.Body)
 		case owner != nil && first:
 			g.s.Errorf("%s is not the first of its group for its consumer and has JMSXGroupFirstForConsumer", f.Body)
 		}
@@ -123,7 +125,8 @@ func (g *groupReader) take(n int, subs ...*sub) {
 	}
 }
 
-// any waits until one of the subscriptions, all of one client, has a message.
+// any waits until one of the subscriptions has a message and returns its index. All subscriptions
+// must belong to one client.
 func (g *groupReader) any(subs []*sub) int {
 	g.s.Helper()
 	i := -1
@@ -134,7 +137,8 @@ func (g *groupReader) any(subs []*sub) int {
 	return i
 }
 
-// groups has two consumers, one of which goes; one group is closed.
+// groups spreads message groups over two consumers. One consumer unsubscribes, and one group is
+// closed.
 func groups(s *fixture) func(*fixture) {
 	const queue, n = "/queue/groups", 4
 	send := func(c *client, from, to int) {
@@ -158,7 +162,7 @@ func groups(s *fixture) func(*fixture) {
 	if owned != n/2 {
 		s.Errorf("one of two consumers has %d of %d groups", owned, n)
 	}
-	// One goes, the other takes over its groups.
+	// One consumer unsubscribes, and the other takes over its groups.
 	send(c, 5, 6)
 	a.unsubscribe()
 	for group, owner := range g.owner {
@@ -167,7 +171,7 @@ func groups(s *fixture) func(*fixture) {
 		}
 	}
 	g.take(n, b)
-	// A group is closed, and begins anew.
+	// A group is closed and then starts again.
 	c.send(queue, "g0/6", "JMSXGroupID", "g0", "JMSXGroupSeq", "-1")
 	g.take(1, b)
 	delete(g.owner, "g0")
@@ -177,7 +181,7 @@ func groups(s *fixture) func(*fixture) {
 		g.last[fmt.Sprintf("g%d", k)] = 7
 	}
 	send(c, 8, 20)
-	b.peek(2) // delivered when the master dies
+	b.peek(2) // in flight when the master is killed
 	last := g.last
 	return func(s *fixture) {
 		c := s.connect()
@@ -190,7 +194,7 @@ func groups(s *fixture) func(*fixture) {
 	}
 }
 
-// priorities has a backlog longer than what the queue holds ready.
+// priorities checks priority order with a backlog that exceeds the queue's in-memory window.
 func priorities(s *fixture) func(*fixture) {
 	const queue, n = "/queue/priority.a", 1000
 	priority := func(i int) int { return (i * 7) % 10 }
@@ -216,7 +220,7 @@ func priorities(s *fixture) func(*fixture) {
 	sub.unsubscribe()
 	return func(s *fixture) {
 		c := s.connect()
-		// Of the highest priority, and last of all.
+		// Each new message is the last of its priority.
 		c.send(queue, "top", "priority", "9")
 		c.send(queue, "bottom", "priority", "0")
 		sub := c.subscribe(queue, "activemq.prefetchSize", "1")
@@ -225,7 +229,7 @@ func priorities(s *fixture) func(*fixture) {
 	}
 }
 
-// stuckConsumer has one consumer that reads nothing of big messages.
+// stuckConsumer sends large messages to two consumers, one of which never reads.
 func stuckConsumer(s *fixture) func(*fixture) {
 	const queue, size = "/queue/stuck", 1 << 20
 	big := func(prefix string, n int) []string {
@@ -237,13 +241,13 @@ func stuckConsumer(s *fixture) func(*fixture) {
 	}
 	c := s.connect()
 	first := big("a", 8)
-	c.subscribe(queue, "activemq.prefetchSize", "4") // never taken
+	c.subscribe(queue, "activemq.prefetchSize", "4") // never read
 	free := c.subscribe(queue, "activemq.prefetchSize", "1")
 	c.fill(queue, first, nil)
 	got := free.take(4)
 	for _, b := range got {
 		if len(b) != len(first[0]) {
-			s.Errorf("%d bytes of %d came", len(b), len(first[0]))
+			s.Errorf("received %d of %d bytes", len(b), len(first[0]))
 		}
 	}
 	return func(s *fixture) {
@@ -258,6 +262,6 @@ func stuckConsumer(s *fixture) func(*fixture) {
 		for i := range again {
 			again[i] = again[i][:2]
 		}
-		s.equal("what nobody read", again, want)
+		s.equal("unread messages", again, want)
 	}
 }

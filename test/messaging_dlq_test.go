@@ -9,26 +9,26 @@ import (
 )
 
 var deadRules = []rule{
-	{name: "an expired message is in the dead letters with its reason", before: expired,
+	{name: "an expired message is dead-lettered with its reason", before: expired,
 		policy: `<policyEntry queue="expire.>" expireMessagesPeriod="100"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>`},
-	{name: "a poison message goes to the queue's own dead letters", before: poison,
+	{name: "a poison message goes to an individual dead letter queue", before: poison,
 		policy: `<policyEntry queue="poison.own" maximumRedeliveries="1" initialRedeliveryDelay="1"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ." queueSuffix=".dead"/></deadLetterStrategy></policyEntry>`},
-	{name: "a durable subscription's poison goes to dead letters of its own", before: poisonDurable,
+	{name: "a durable subscription has its own dead letter queue", before: poisonDurable,
 		policy: `<policyEntry topic="poison.topic"><deadLetterStrategy><individualDeadLetterStrategy topicPrefix="DLT." destinationPerDurableSubscriber="true"/></deadLetterStrategy></policyEntry>`},
-	{name: "dead letters of several queues share one of another name", before: poisonShared,
+	{name: "several queues share a named dead letter queue", before: poisonShared,
 		policy: `<policyEntry queue="poison.shared.>" maximumRedeliveries="0"><deadLetterStrategy><sharedDeadLetterStrategy><deadLetterQueue><queue physicalName="DLQ.shared"/></deadLetterQueue></sharedDeadLetterStrategy></deadLetterStrategy></policyEntry>`},
 	{name: "a discarding strategy keeps no dead letter", before: poisonDiscarded,
 		policy: `<policyEntry queue="poison.gone" maximumRedeliveries="0" expireMessagesPeriod="100"><deadLetterStrategy><discarding/></deadLetterStrategy></policyEntry>`},
-	{name: "a failover alone makes no dead letter", before: noPoison,
+	{name: "a failover alone does not dead-letter a message", before: noPoison,
 		policy: `<policyEntry queue="poison.not" maximumRedeliveries="0"/>`},
 }
 
-// in gives the expires header of a message that lives for d.
+// expiresIn returns the expires header for a message with time to live d.
 func expiresIn(d time.Duration) []string {
 	return []string{"expires", strconv.FormatInt(time.Now().Add(d).UnixMilli(), 10)}
 }
 
-// expired has messages that expire unseen, delivered and while the master dies.
+// expired has one message that expires before the failover and one that expires during it.
 func expired(s *fixture) func(*fixture) {
 	c := s.connect()
 	c.send("/queue/expire.a", "short", expiresIn(50*time.Millisecond)...)
@@ -56,7 +56,7 @@ func expired(s *fixture) func(*fixture) {
 	}
 }
 
-// poison rejects a message as often as it may be delivered again.
+// poison rejects a message until it exceeds the redelivery limit.
 func poison(s *fixture) func(*fixture) {
 	const queue, dead = "/queue/poison.own", "/queue/DLQ.poison.own.dead"
 	c := s.connect()
@@ -65,7 +65,7 @@ func poison(s *fixture) func(*fixture) {
 	sub.nack(sub.next())
 	f := sub.next()
 	if f.Headers["redelivered"] != "true" {
-		s.Errorf("it came again without the mark: %v", f.Headers)
+		s.Errorf("redelivered without the redelivered flag: %v", f.Headers)
 	}
 	sub.nack(f)
 	c.waitContents(dead, []string{"poison"})
@@ -76,10 +76,10 @@ func poison(s *fixture) func(*fixture) {
 		}
 	}
 	if letter.Headers["dlqDeliveryFailureCause"] == "" {
-		s.Error("it has no reason")
+		s.Error("the dead letter has no failure cause")
 	}
 	c.send(queue, "once")
-	sub.nack(sub.next()) // counted in the log: one more delivery after the failover
+	sub.nack(sub.next()) // the count is replicated, so one delivery remains after the failover
 	sub.unsubscribe()
 	return func(s *fixture) {
 		c := s.connect()
@@ -93,7 +93,7 @@ func poison(s *fixture) func(*fixture) {
 	}
 }
 
-// poisonDurable has two durable subscriptions, one of which rejects.
+// poisonDurable has two durable subscriptions, one of which rejects its messages.
 func poisonDurable(s *fixture) func(*fixture) {
 	const topic, dead = "/topic/poison.topic", "/queue/DLT.poison.topic.poisoned:bad"
 	c := s.connect("client-id", "poisoned")
@@ -128,7 +128,7 @@ func poisonShared(s *fixture) func(*fixture) {
 		c := s.connect()
 		sub := c.subscribe("/queue/DLQ.shared")
 		f := sub.next()
-		for range 16 { // what is rolled back stays with the client, however often
+		for range 16 { // a rolled-back message stays with the client, regardless of the number of rollbacks
 			sub.ackAndRollBack(f)
 		}
 		sub.ack(f)
@@ -156,8 +156,8 @@ func poisonDiscarded(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, 2) }
 }
 
-// noPoison delivers before and after a failover a message that may be delivered
-// just once.
+// noPoison checks that a failover does not count as a redelivery: a message with
+// maximumRedeliveries="0" is delivered before and after it.
 func noPoison(s *fixture) func(*fixture) {
 	const queue = "/queue/poison.not"
 	c := s.connect()

@@ -13,28 +13,28 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// patience is how long a rule waits for what must come.
+// patience is the timeout for an event that must happen.
 const patience = 2 * time.Minute
 
-// A stage is where one half of a rule plays: a broker that serves, and what the
-// rule has said and seen so far.
+// A fixture is the environment for one half of a rule: a running broker and the record of the
+// rule's sends and deliveries so far.
 type fixture struct {
 	*testing.T
 	c             *proc.Cluster
 	addr          string // of the master
 	checker       *deliveryChecker
-	connOwner     testing.TB // when it ends the connections are broken
-	afterFailover bool       // the master died since the first half, or its process was restarted
+	connOwner     testing.TB // its cleanup closes the connections
+	afterFailover bool       // the master was killed or restarted since the first half
 }
 
-// wait gives a context for one thing that must come.
+// wait returns a context for waiting for one expected event.
 func (s *fixture) wait() context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	s.Cleanup(cancel)
 	return ctx
 }
 
-// must ends the half on an error.
+// must fails the test if err is not nil.
 func (s *fixture) must(err error) {
 	s.Helper()
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *fixture) must(err error) {
 	}
 }
 
-// same compares what came with what had to come.
+// equal fails the test if got differs from want.
 func (s *fixture) equal(label string, got, want []string) {
 	s.Helper()
 	if !slices.Equal(got, want) {
@@ -50,7 +50,7 @@ func (s *fixture) equal(label string, got, want []string) {
 	}
 }
 
-// short leaves out the middle of a long list, and the ends of long bodies.
+// short omits the middle of a long list and truncates long bodies.
 func short(list []string) []string {
 	list = slices.Clone(list)
 	for i, b := range list {
@@ -62,7 +62,7 @@ func short(list []string) []string {
 	return append(append(list[:12:12], fmt.Sprintf("… %d more …", len(list)-24)), list[len(list)-12:]...)
 }
 
-// numbered gives prefix with the numbers from..to-1.
+// numbered returns prefix followed by each of the numbers from..to-1.
 func numbered(prefix string, from, to int) []string {
 	var list []string
 	for i := from; i < to; i++ {
@@ -71,21 +71,22 @@ func numbered(prefix string, from, to int) []string {
 	return list
 }
 
-// A client is a connection of a rule.
+// A client is a STOMP connection that a rule uses.
 type client struct {
 	*wire.Client
 	s    *fixture
-	txs  map[string][]string // what was sent in each open transaction
+	txs  map[string][]string // bodies sent in each open transaction
 	subs int
 }
 
-// connect logs a client in. It says goodbye when the half ends, so that the next one finds its
-// messages, or goes with the master that dies after it.
+// connect logs a client in. The client disconnects cleanly when the half ends, so that the next
+// half finds its unacknowledged messages. If a fault follows the half, the client stays connected
+// until the master is killed.
 func (s *fixture) connect(headers ...string) *client {
 	s.Helper()
 	c, err := wire.DialClient(s.addr, headers...)
 	for wait := s.wait(); err != nil && strings.Contains(err.Error(), "client id") && wait.Err() == nil; {
-		// The broker has not yet seen that the client's last connection is gone.
+		// The broker has not yet noticed that the client's previous connection is closed.
 		time.Sleep(10 * time.Millisecond)
 		c, err = wire.DialClient(s.addr, headers...)
 	}
@@ -98,7 +99,7 @@ func (s *fixture) connect(headers ...string) *client {
 	return &client{Client: c, s: s, txs: map[string][]string{}}
 }
 
-// do sends a frame that must be confirmed.
+// do sends a frame and waits for its receipt.
 func (c *client) do(command, body string, headers ...string) {
 	c.s.Helper()
 	c.s.must(c.Do(c.s.wait(), command, []byte(body), headers...))
@@ -111,7 +112,7 @@ func (c *client) send(destination, body string, headers ...string) {
 	c.do("SEND", body, append([]string{"destination", destination, "persistent", "true"}, headers...)...)
 }
 
-// fill sends messages without waiting for each; all are confirmed at its end.
+// fill sends persistent messages and waits only for the last receipt, which confirms all of them.
 func (c *client) fill(destination string, bodies []string, headers func(i int) []string) {
 	c.s.Helper()
 	for i, body := range bodies {
@@ -128,7 +129,7 @@ func (c *client) fill(destination string, bodies []string, headers func(i int) [
 	}
 }
 
-// note writes down what is about to be sent.
+// recordSend records a body that is about to be sent.
 func (c *client) recordSend(body string, headers []string) {
 	if i := slices.Index(headers, "transaction"); i >= 0 {
 		c.txs[headers[i+1]] = append(c.txs[headers[i+1]], body)
@@ -147,8 +148,8 @@ func (c *client) commit(tx string) {
 
 func (c *client) abort(tx string) { c.s.Helper(); c.do("ABORT", "", "transaction", tx) }
 
-// refused sends a frame that must be answered with an ERROR frame which has all
-// of the words.
+// wantError sends a frame and checks that the response is an ERROR frame that contains all of the
+// words.
 func (c *client) wantError(words []string, command, body string, headers ...string) {
 	c.s.Helper()
 	err := c.Do(c.s.wait(), command, []byte(body), headers...)
@@ -158,7 +159,7 @@ func (c *client) wantError(words []string, command, body string, headers ...stri
 	}
 	for _, w := range words {
 		if !strings.Contains(r.Error(), w) {
-			c.s.Errorf("%s %v: %q does not say %q", command, headers, r.Error(), w)
+			c.s.Errorf("%s %v: %q does not contain %q", command, headers, r.Error(), w)
 		}
 	}
 }
@@ -167,10 +168,10 @@ func (c *client) wantError(words []string, command, body string, headers ...stri
 type sub struct {
 	c      *client
 	id     string
-	reader string // who reads, for the ledger
+	reader string // identifies a topic subscriber to the deliveryChecker
 }
 
-// subscribe begins a subscription that acknowledges each message by itself.
+// subscribe creates a subscription, by default with client-individual acknowledgement.
 func (c *client) subscribe(destination string, headers ...string) *sub {
 	c.s.Helper()
 	c.subs++
@@ -190,7 +191,7 @@ func (c *client) subscribe(destination string, headers ...string) *sub {
 	return b
 }
 
-// durable begins a durable subscription; its client has a client-id.
+// durable creates or resumes a durable subscription. The client must have a client-id.
 func (c *client) durable(topic, name string, headers ...string) *sub {
 	c.s.Helper()
 	return c.subscribe(topic, append([]string{"activemq.subscriptionName", name}, headers...)...)
@@ -198,7 +199,7 @@ func (c *client) durable(topic, name string, headers ...string) *sub {
 
 func (b *sub) unsubscribe() { b.c.s.Helper(); b.c.do("UNSUBSCRIBE", "", "id", b.id) }
 
-// next takes the next message, which must come.
+// next waits for the next message and returns it.
 func (b *sub) next() *wire.Frame {
 	b.c.s.Helper()
 	f, err := b.c.Next(b.c.s.wait(), b.id)
@@ -209,7 +210,7 @@ func (b *sub) next() *wire.Frame {
 	return f
 }
 
-// ack acknowledges a message; at its return that is confirmed.
+// ack acknowledges a message and waits for the receipt.
 func (b *sub) ack(f *wire.Frame, headers ...string) {
 	b.c.s.Helper()
 	b.c.do("ACK", "", append([]string{"id", f.Headers["ack"]}, headers...)...)
@@ -218,7 +219,8 @@ func (b *sub) ack(f *wire.Frame, headers ...string) {
 	}
 }
 
-// undo acknowledges a message and takes that back: the client still has it.
+// ackAndRollBack acknowledges a message in a transaction and aborts the transaction. The client
+// still holds the message.
 func (b *sub) ackAndRollBack(f *wire.Frame) {
 	b.c.s.Helper()
 	b.c.subs++
@@ -228,14 +230,14 @@ func (b *sub) ackAndRollBack(f *wire.Frame) {
 	b.c.abort(tx)
 }
 
-// nack rejects a message, which makes it a dead letter at once, or has it redelivered if
-// the policy gives a delay for that.
+// nack rejects a message. The broker dead-letters the message at once, or redelivers it if the
+// policy sets a redelivery delay.
 func (b *sub) nack(f *wire.Frame) {
 	b.c.s.Helper()
 	b.c.do("NACK", "", "id", f.Headers["ack"])
 }
 
-// take takes n messages, acknowledges them and gives their bodies.
+// take receives and acknowledges n messages and returns their bodies.
 func (b *sub) take(n int) []string {
 	b.c.s.Helper()
 	var bodies []string
@@ -252,7 +254,7 @@ func (b *sub) take(n int) []string {
 	return bodies
 }
 
-// peek takes n messages and acknowledges none.
+// peek receives n messages without acknowledging them.
 func (b *sub) peek(n int) []*wire.Frame {
 	b.c.s.Helper()
 	var frames []*wire.Frame
@@ -262,16 +264,16 @@ func (b *sub) peek(n int) []*wire.Frame {
 	return frames
 }
 
-// quiet says that nothing came that was not taken. What would have come is
-// known to be decided: the caller has seen something later.
+// wantNoMessages checks that no unread message has arrived. It does not wait, so the caller must
+// already have observed a later event.
 func (b *sub) wantNoMessages() {
 	b.c.s.Helper()
 	if n := b.c.Waiting(b.id); n > 0 {
-		b.c.s.Fatalf("%d messages came that should not, the first: %s", n, b.next().Body)
+		b.c.s.Fatalf("received %d unexpected messages, the first: %s", n, b.next().Body)
 	}
 }
 
-// bodies gives the bodies of frames.
+// bodies returns the bodies of frames.
 func bodies(frames []*wire.Frame) []string {
 	var list []string
 	for _, f := range frames {
@@ -280,13 +282,13 @@ func bodies(frames []*wire.Frame) []string {
 	return list
 }
 
-// browse gives the bodies of everything in a queue.
+// browse returns the bodies of all messages in a queue.
 func (c *client) browse(queue string, headers ...string) []string {
 	c.s.Helper()
 	return bodies(c.browseFrames(queue, headers...))
 }
 
-// look gives everything in a queue.
+// browseFrames returns all messages in a queue.
 func (c *client) browseFrames(queue string, headers ...string) []*wire.Frame {
 	c.s.Helper()
 	b := c.subscribe(queue, append([]string{"browser", "true", "ack", "auto"}, headers...)...)
@@ -302,14 +304,14 @@ func (c *client) browseFrames(queue string, headers ...string) []*wire.Frame {
 	}
 }
 
-// settles waits until a queue holds exactly these bodies: for what happens
-// after an acknowledgement, such as a dead letter.
+// waitContents waits until a queue contains exactly these bodies. Use it for asynchronous effects
+// of an acknowledgement, such as dead-lettering.
 func (c *client) waitContents(queue string, want []string) {
 	c.s.Helper()
 	deadline := time.Now().Add(patience)
 	got := c.browse(queue)
 	for !slices.Equal(got, want) && time.Now().Before(deadline) {
-		time.Sleep(20 * time.Millisecond) // there is nothing to wait on outside the broker
+		time.Sleep(20 * time.Millisecond) // poll, because the broker does not signal the change
 		got = c.browse(queue)
 	}
 	c.s.equal(queue, got, want)

@@ -9,21 +9,21 @@ import (
 )
 
 var limitRules = []rule{
-	{name: "a full queue refuses, and says why", before: fullQueue,
+	{name: "a full queue rejects messages with a reason", before: fullQueue,
 		policy: `<policyEntry queue="limit.reject" maxQueueMessages="5" producerFlowControl="false"/>`},
-	{name: "a full queue lets its oldest messages go", before: dropOldest,
+	{name: "a full queue drops its oldest messages", before: dropOldest,
 		policy: `<policyEntry queue="limit.drop" maxQueueMessages="5" overflow="dropOldest"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>`},
 	{name: "a non-persistent backlog spills and keeps its order", before: spills,
 		policy: `<policyEntry queue="limit.spill" memoryLimit="64kb"/>`},
-	{name: "what was sent twice is there once", before: duplicateSends},
-	{name: "a queue that is deleted for want of use loses nothing", before: inactive,
+	{name: "a message that is sent twice is stored once", before: duplicateSends},
+	{name: "deleting an inactive queue loses no message", before: inactive,
 		policy: `<policyEntry queue="inactive.>" gcInactiveDestinations="true" inactiveTimeoutBeforeGC="50"/>`},
-	{name: "a destination of the configuration is there from the start", before: startup,
+	{name: "a configured destination exists from the start", before: startup,
 		elements: `<destinations><queue physicalName="Consumer.Early.VirtualTopic.Startup"/></destinations>`},
 	{name: "messages of a megabyte in transactions", before: bigTransactions},
 }
 
-// full sends to a queue until it refuses.
+// fullQueue sends to a queue until the queue rejects a message.
 func fullQueue(s *fixture) func(*fixture) {
 	const queue = "/queue/limit.reject"
 	c := s.connect()
@@ -52,7 +52,8 @@ func dropOldest(s *fixture) func(*fixture) {
 	}
 }
 
-// spills has persistent and non-persistent messages of one producer.
+// spills checks the order of mixed persistent and non-persistent messages from one producer when
+// the queue exceeds its memory limit.
 func spills(s *fixture) func(*fixture) {
 	const queue, n = "/queue/limit.spill", 2000
 	list := numbered("m", 0, n)
@@ -73,7 +74,7 @@ func spills(s *fixture) func(*fixture) {
 	}
 }
 
-// fillMixed sends persistent messages and others.
+// fillMixed sends a mix of persistent and non-persistent messages.
 func (c *client) fillMixed(queue string, list []string, persistent func(i int) bool) {
 	c.s.Helper()
 	for i, b := range list {
@@ -83,7 +84,7 @@ func (c *client) fillMixed(queue string, list []string, persistent func(i int) b
 	c.do("SEND", "end", "destination", "/queue/limit.end")
 }
 
-// twice sends again what a client was not sure of.
+// duplicateSends resends messages, as a client does when it missed the confirmations.
 func duplicateSends(s *fixture) func(*fixture) {
 	const queue = "/queue/twice"
 	send := func(c *client, n int) {
@@ -94,7 +95,7 @@ func duplicateSends(s *fixture) func(*fixture) {
 		send(c, n)
 	}
 	s.equal("once", c.browse(queue), numbered("m", 1, 4))
-	// A client that cannot count gives each message an id.
+	// A client without sequence numbers gives each message an id instead.
 	for _, b := range []string{"x", "y", "x"} {
 		c.send("/queue/twice.id", b, "duplicate-id", b)
 	}
@@ -112,7 +113,7 @@ func duplicateSends(s *fixture) func(*fixture) {
 	}
 }
 
-// inactive uses queues just when they are about to be deleted.
+// inactive uses queues just as they are about to be deleted for inactivity.
 func inactive(s *fixture) func(*fixture) {
 	const queues, rounds = 8, 6
 	play := func(s *fixture) {
@@ -126,7 +127,7 @@ func inactive(s *fixture) func(*fixture) {
 					c.send(queue, body)
 					sub := c.subscribe(queue)
 					if got := sub.take(1); got[0] != body {
-						s.Errorf("%s: %s came, want %s", queue, got[0], body)
+						s.Errorf("%s: received %s, want %s", queue, got[0], body)
 					}
 					sub.unsubscribe()
 					time.Sleep(time.Duration(60+17*q) * time.Millisecond) // about as long as a queue may be idle
@@ -145,7 +146,8 @@ func inactive(s *fixture) func(*fixture) {
 	}
 }
 
-// startup has the queue of a virtual topic before anybody consumed from it.
+// startup checks that a configured consumer queue of a virtual topic receives messages before it
+// has had a consumer.
 func startup(s *fixture) func(*fixture) {
 	c := s.connect()
 	c.send("/topic/VirtualTopic.Startup", "early")
@@ -156,7 +158,7 @@ func startup(s *fixture) func(*fixture) {
 	}
 }
 
-// bigTransactions commits one, rolls one back and leaves one open.
+// bigTransactions commits one large transaction, rolls one back and leaves one open.
 func bigTransactions(s *fixture) func(*fixture) {
 	const queue, size = "/queue/big", 1 << 20
 	big := func(name string) string { return name + strings.Repeat("x", size) }

@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// TestMessagingUnderLoad kills the master again and again while messages of many
-// kinds are under way. What was confirmed comes, nothing comes twice that was
-// acknowledged, and where order is promised it holds: of each producer, of each
-// message group, whoever of its consumers breaks off.
+// TestMessagingUnderLoad kills the master repeatedly while many kinds of traffic run. Every
+// confirmed message must be delivered, and no acknowledged message may be redelivered. Order must
+// be kept per producer and per message group wherever it is guaranteed, even if consumers
+// disconnect.
 func TestMessagingUnderLoad(t *testing.T) {
 	const virtualQueue = "/queue/Consumer.L.VirtualTopic.Load"
 	ctx := timeout(t, 10*time.Minute)
@@ -27,7 +27,8 @@ func TestMessagingUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// These get what is sent once they are there.
+	// Create these subscriptions first, because they receive only messages sent after their
+	// creation.
 	for _, headers := range [][]string{
 		{"id", "1", "destination", virtualQueue, "selector", "FALSE"},
 		append([]string{"id", "2", "destination", "/topic/load.durable"}, durable...),

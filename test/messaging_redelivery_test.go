@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// tick is what the broker's clock, which counts whole milliseconds, may take off a delay.
+// tick is the resolution of the broker's clock. A delay may be shorter by this much.
 const tick = time.Millisecond
 
 var redeliveryRules = []rule{
-	{name: "a redelivery that waits holds up its group, and nobody else", before: delayedRedelivery,
+	{name: "a delayed redelivery blocks only its own group", before: delayedRedelivery,
 		policy: `<policyEntry queue="aside.>" maximumRedeliveries="2" initialRedeliveryDelay="3600000"/>`},
-	{name: "a redelivery waits, longer each time", before: backOff,
+	{name: "the redelivery delay grows each time", before: backOff,
 		policy: `<policyEntry queue="backoff.>" maximumRedeliveries="2" initialRedeliveryDelay="200" backOffMultiplier="2"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>`},
 	{name: "a group keeps its order through a redelivery", before: backOffGroup,
 		policy: `<policyEntry queue="backoff.group" maximumRedeliveries="5" initialRedeliveryDelay="300"/>`},
 }
 
-// setAside fails the first of many messages, which does not come again for an hour.
+// delayedRedelivery rejects the first of many messages. The others must be delivered during its
+// redelivery delay of one hour.
 func delayedRedelivery(s *fixture) func(*fixture) {
 	c := s.connect()
 	c.fill("/queue/aside.one", numbered("m", 0, 20), nil)
@@ -32,7 +33,7 @@ func delayedRedelivery(s *fixture) func(*fixture) {
 	return nil
 }
 
-// backOff fails a message until it is a dead letter.
+// backOff rejects a message until it is dead-lettered.
 func backOff(s *fixture) func(*fixture) {
 	const queue, dead = "/queue/backoff.a", "/queue/DLQ.backoff.a"
 	c := s.connect()
@@ -44,7 +45,7 @@ func backOff(s *fixture) func(*fixture) {
 		sub.nack(f)
 		f = sub.next()
 		if waited := time.Since(began); string(f.Body) != "m0" || f.Headers["redelivered"] != "true" || waited < delay-tick {
-			s.Fatalf("%s, redelivered %q, came again after %v, want m0 after %v", f.Body, f.Headers["redelivered"], waited, delay)
+			s.Fatalf("%s, redelivered %q, arrived after %v, want m0 after %v", f.Body, f.Headers["redelivered"], waited, delay)
 		}
 	}
 	sub.nack(f)
@@ -67,7 +68,7 @@ func backOff(s *fixture) func(*fixture) {
 	}
 }
 
-// sendGroups sends three messages of each of two groups, in turn.
+// sendGroups sends three messages to each of two groups, alternating between the groups.
 func (c *client) sendGroups(queue, prefix string) {
 	c.s.Helper()
 	for _, b := range numbered(prefix, 0, 3) {
@@ -76,7 +77,7 @@ func (c *client) sendGroups(queue, prefix string) {
 	}
 }
 
-// backOffGroup fails the first message of a group.
+// backOffGroup rejects the first message of a group and checks that the group stays in order.
 func backOffGroup(s *fixture) func(*fixture) {
 	const queue = "/queue/backoff.group"
 	begin := func(s *fixture, prefix string) *sub {

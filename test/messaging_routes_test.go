@@ -8,7 +8,7 @@ var routeRules = []rule{
 	{name: "a composite destination in SEND and SUBSCRIBE", before: composites},
 	{name: "a virtual topic and its queues", before: virtualTopic,
 		routes: `<virtualTopic name="VirtualTopic.>" prefix="Consumer.*."/>`},
-	{name: "a virtual topic with names of its own whose queues know selectors", before: ownVirtualTopic,
+	{name: "a selector-aware virtual topic with a custom prefix and postfix", before: ownVirtualTopic,
 		routes: `<virtualTopic name="Own.>" prefix="Reader.*." postfix=".in" selectorAware="true"/>`},
 	{name: "composite queues and topics with filters", before: compositeQueues, routes: `
 		<compositeQueue name="fw.all" forwardOnly="false"><forwardTo><queue physicalName="fw.copy"/><topic physicalName="fw.feed"/></forwardTo></compositeQueue>
@@ -18,7 +18,7 @@ var routeRules = []rule{
 	{name: "a mirrored queue", before: mirrored, interceptors: `<mirroredQueue prefix="seen."/>`},
 }
 
-// wildQueues consumes from queues that are there and from one that comes later.
+// wildQueues consumes with wildcards from existing queues and from a queue that is created later.
 func wildQueues(s *fixture) func(*fixture) {
 	c := s.connect()
 	c.send("/queue/wild.eu.in", "eu")
@@ -30,7 +30,7 @@ func wildQueues(s *fixture) func(*fixture) {
 	s.equal(">", bodies(rest.peek(1)), []string{"too deep"})
 	c.send("/queue/wild.us.in", "us")
 	f := in.next()
-	s.equal("a queue that came later", []string{string(f.Body), f.Headers["destination"]}, []string{"us", "/queue/wild.us.in"})
+	s.equal("a queue created later", []string{string(f.Body), f.Headers["destination"]}, []string{"us", "/queue/wild.us.in"})
 	c.send("/queue/wild.as.in", "as")
 	return func(s *fixture) {
 		c := s.connect()
@@ -46,7 +46,7 @@ func wildQueues(s *fixture) func(*fixture) {
 	}
 }
 
-// wildTopics subscribes to many topics, alive and durable.
+// wildTopics subscribes to topics with wildcards, both non-durably and durably.
 func wildTopics(s *fixture) func(*fixture) {
 	c := s.connect("client-id", "wild")
 	live := c.subscribe("/topic/weather.*.wind")
@@ -97,7 +97,7 @@ func composites(s *fixture) func(*fixture) {
 	}
 }
 
-// virtualTopic has two groups of consumers, each of which gets everything once.
+// virtualTopic has two consumer queues, each of which receives every message once.
 func virtualTopic(s *fixture) func(*fixture) {
 	const a, b = "/queue/Consumer.A.VirtualTopic.Orders", "/queue/Consumer.B.VirtualTopic.Orders"
 	c := s.connect()
@@ -122,8 +122,8 @@ func virtualTopic(s *fixture) func(*fixture) {
 	}
 }
 
-// ownVirtualTopic has affixes of its own, and queues that get only what one of
-// their consumers selects.
+// ownVirtualTopic uses a custom prefix and postfix. Each queue receives only the messages that one
+// of its consumers selects.
 func ownVirtualTopic(s *fixture) func(*fixture) {
 	const a, b = "/queue/Reader.A.Own.News.in", "/queue/Reader.B.Own.News.in"
 	publish := func(s *fixture, prefix string) {
@@ -155,7 +155,7 @@ func ownVirtualTopic(s *fixture) func(*fixture) {
 	}
 }
 
-// compositeQueues are those of the configuration.
+// compositeQueues sends to composite destinations that are defined in the configuration.
 func compositeQueues(s *fixture) func(*fixture) {
 	c := s.connect("client-id", "forward")
 	feed := c.durable("/topic/fw.feed", "keep")
@@ -177,12 +177,12 @@ func compositeQueues(s *fixture) func(*fixture) {
 		s.equal("copy", c.subscribe("/queue/fw.copy").take(6), numbered("all", 0, 6))
 		s.equal("red", c.subscribe("/queue/fw.red").take(2), []string{"split0", "split3"})
 		s.equal("blue", c.subscribe("/queue/fw.blue").take(2), []string{"split1", "split4"})
-		s.equal("split keeps what nobody takes", c.subscribe("/queue/fw.split").take(2), []string{"split2", "split5"})
+		s.equal("split keeps the unmatched messages", c.subscribe("/queue/fw.split").take(2), []string{"split2", "split5"})
 		s.equal("topic to queue", c.subscribe("/queue/fw.archive").take(6), numbered("rest", 0, 6))
 	}
 }
 
-// mirrored shows what is sent to a queue on a topic.
+// mirrored checks that messages sent to a queue are copied to its mirror topic.
 func mirrored(s *fixture) func(*fixture) {
 	const queue = "/queue/mirror.q"
 	c := s.connect()

@@ -9,22 +9,23 @@ import (
 )
 
 var scheduleRules = []rule{
-	{name: "delayed messages come in the order of their times", before: delayedMessages},
-	{name: "a repeated message comes as often as it should", before: repeatedMessage},
+	{name: "delayed messages are delivered in the order of their due times", before: delayedMessages},
+	{name: "a repeated message is delivered the requested number of times", before: repeatedMessage},
 	{name: "scheduled messages are browsed and removed", before: managedJobs},
-	{name: "each of many delayed messages comes once and not early", before: manyDelayed},
-	{name: "a calendar entry is listed, and one that cannot be read is refused", before: calendar},
+	{name: "each of many delayed messages is delivered once and not early", before: manyDelayed},
+	{name: "a cron schedule is listed and an invalid one is rejected", before: calendar},
 }
 
-// later gives the headers of a message that comes after d.
+// delayHeaders returns the headers for a message that is delayed by d.
 func delayHeaders(d time.Duration, headers ...string) []string {
 	return append([]string{"AMQ_SCHEDULED_DELAY", strconv.FormatInt(d.Milliseconds(), 10)}, headers...)
 }
 
-// A span is when a delayed message may be due: its delay begins at some moment of its SEND.
+// A span is the interval in which a delayed message becomes due. Its delay starts at an unknown
+// time during the SEND.
 type span struct{ from, to time.Time }
 
-// delayedMessages has some due before the master dies, and some after.
+// delayedMessages has messages that are due before the failover and messages that are due after it.
 func delayedMessages(s *fixture) func(*fixture) {
 	const queue = "/queue/later.once"
 	c := s.connect()
@@ -42,7 +43,7 @@ func delayedMessages(s *fixture) func(*fixture) {
 		delay(m.body, m.d, func() { c.send(queue, m.body, delayHeaders(m.d, "colour", "red")...) })
 	}
 	delay("first", 0, func() { c.send(queue, "first") })
-	var got []string // on a slow machine a later one may have come as well
+	var got []string // on a slow machine, later messages may arrive too
 	for !slices.Contains(got, "first") || !slices.Contains(got, "second") {
 		got = append(got, sub.take(1)...)
 	}
@@ -73,7 +74,7 @@ func delayedMessages(s *fixture) func(*fixture) {
 	}
 }
 
-// repeatedMessage counts the deliveries before and after the master dies.
+// repeatedMessage counts the deliveries of a repeating message before and after the failover.
 func repeatedMessage(s *fixture) func(*fixture) {
 	const queue, period = "/queue/later.again", "150"
 	c := s.connect()
@@ -93,11 +94,12 @@ func repeatedMessage(s *fixture) func(*fixture) {
 		sub := c.subscribe(queue)
 		count(sub, 6)
 		c.send(queue, "last", delayHeaders(300*time.Millisecond)...)
-		s.equal("behind the repetitions", sub.take(1), []string{"last"})
+		s.equal("after the repetitions", sub.take(1), []string{"last"})
 	}
 }
 
-// managedJobs keeps to jobs that are due in a week, since others' are there too.
+// managedJobs browses and removes scheduled messages. It selects only those due in a week, because
+// other rules schedule messages too.
 func managedJobs(s *fixture) func(*fixture) {
 	const queue, week = "/queue/later.much", 7 * 24 * time.Hour
 	at := func(d time.Duration) string { return strconv.FormatInt(time.Now().Add(d).UnixMilli(), 10) }
@@ -131,7 +133,7 @@ func managedJobs(s *fixture) func(*fixture) {
 	}
 }
 
-// manyDelayed has messages that are due before, while and after the master dies.
+// manyDelayed has messages that are due before, during and after the failover.
 func manyDelayed(s *fixture) func(*fixture) {
 	const queue, n = "/queue/later.many", 40
 	c := s.connect()
@@ -149,7 +151,7 @@ func manyDelayed(s *fixture) func(*fixture) {
 			b := string(f.Body)
 			at, ok := due[b]
 			if early := time.Until(at); !ok || early > tick {
-				s.Errorf("%s came again, or %v too early", b, early)
+				s.Errorf("%s was delivered twice, or %v too early", b, early)
 			}
 			delete(due, b)
 			sub.ack(f)
@@ -168,7 +170,7 @@ func calendar(s *fixture) func(*fixture) {
 		replies := c.subscribe("/temp-queue/jobs", "ack", "auto")
 		c.do("SEND", "", "destination", "/topic/ActiveMQ.Scheduler.Management", "AMQ_SCHEDULER_ACTION", "BROWSE", "reply-to", "/temp-queue/jobs")
 		for {
-			f, err := c.Next(s.wait(), replies.id) // jobs of other rules, too
+			f, err := c.Next(s.wait(), replies.id) // includes scheduled messages of other rules
 			s.must(err)
 			if string(f.Body) == "new year" {
 				s.equal("entry", []string{f.Headers["AMQ_SCHEDULED_CRON"]}, []string{"0 0 1 1 *"})

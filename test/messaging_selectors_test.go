@@ -5,18 +5,18 @@ import (
 	"slices"
 )
 
-// far is a backlog longer than what a queue holds ready.
+// longBacklog is a number of messages that exceeds a queue's in-memory window.
 const longBacklog = 20_000
 
 var selectorRules = []rule{
 	{name: "a selector finds its messages behind a long backlog", before: selectFar},
-	{name: "two selectors and none share a queue", before: selectShared},
-	{name: "a thousand consumers each select their answer", before: selectReplies},
-	{name: "a topic's subscriptions get what they select", before: selectTopic},
-	{name: "an acknowledgement that is rolled back gives the message to who selects it", before: selectRolledBack},
+	{name: "consumers with and without selectors share a queue", before: selectShared},
+	{name: "a thousand consumers each select their reply", before: selectReplies},
+	{name: "topic subscriptions receive only matching messages", before: selectTopic},
+	{name: "a rolled-back acknowledgement leaves the message with the selecting consumer", before: selectRolledBack},
 }
 
-// selectFar has its matches at the far end, some in the middle.
+// selectFar selects messages at the end and in the middle of a long backlog.
 func selectFar(s *fixture) func(*fixture) {
 	const queue = "/queue/select.far"
 	match := func(i int) bool { return i == longBacklog/2 || i >= longBacklog-4 }
@@ -52,8 +52,8 @@ func selectFar(s *fixture) func(*fixture) {
 	}
 }
 
-// selectShared has consumers that select by each half of SQL, and one that
-// takes what nobody wants.
+// selectShared has two consumers with different selectors and a third that consumes the unmatched
+// messages.
 func selectShared(s *fixture) func(*fixture) {
 	const queue = "/queue/select.shared"
 	round := func(s *fixture, from, to int) {
@@ -77,7 +77,7 @@ func selectShared(s *fixture) func(*fixture) {
 		}
 		s.equal("red", red.take(len(reds)), reds)
 		s.equal("big", big.take(len(bigs)), bigs)
-		s.equal("what nobody selects", c.browse(queue), others)
+		s.equal("unmatched messages", c.browse(queue), others)
 		red.unsubscribe()
 		big.unsubscribe()
 		s.equal("the others", c.subscribe(queue).take(len(others)), others)
@@ -86,8 +86,8 @@ func selectShared(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, 120, 240) }
 }
 
-// selectAnswers is request and reply over one queue: the answers come in the
-// wrong order, and one consumer is gone when its answer comes.
+// selectReplies does request and reply over one queue. The replies arrive in reverse order, and one
+// consumer unsubscribes before its reply arrives.
 func selectReplies(s *fixture) func(*fixture) {
 	const queue, n = "/queue/select.answers", 1000
 	round := func(s *fixture, name string) {
@@ -110,12 +110,12 @@ func selectReplies(s *fixture) func(*fixture) {
 	return func(s *fixture) {
 		round(s, "second")
 		c := s.connect()
-		s.equal("what nobody waited for", c.subscribe(queue).take(2), []string{"first-7", "second-7"})
+		s.equal("replies without a consumer", c.subscribe(queue).take(2), []string{"first-7", "second-7"})
 		s.equal("left", c.browse(queue), nil)
 	}
 }
 
-// selectTopic has a live and a durable subscription that select.
+// selectTopic has a non-durable and a durable subscription, both with selectors.
 func selectTopic(s *fixture) func(*fixture) {
 	const topic = "/topic/select.news"
 	publish := func(s *fixture, prefix string) {
@@ -149,7 +149,7 @@ func selectTopic(s *fixture) func(*fixture) {
 	}
 }
 
-// selectRolledBack rolls back a transaction that acknowledged and sent.
+// selectRolledBack rolls back a transaction that contains an acknowledgement and a send.
 func selectRolledBack(s *fixture) func(*fixture) {
 	const queue = "/queue/select.rollback"
 	c := s.connect()

@@ -9,24 +9,24 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A rule of messaging is played in two halves. Between them the master may die.
+// A rule is a test of one messaging behaviour. It runs in two halves, and the master may be killed
+// between them.
 type rule struct {
 	name         string
-	policy       string // policy entries that it needs
-	routes       string // virtual destinations that it needs
-	interceptors string // others that redirect
-	elements     string // elements of the broker that it needs
-	// before sets up and sends, and gives what must hold afterwards.
+	policy       string // required policy entries
+	routes       string // required virtual destinations
+	interceptors string // other required destination interceptors
+	elements     string // required child elements of <broker>
+	// before runs the first half and returns the second half, or nil if there is none.
 	before func(s *fixture) (after func(s *fixture))
 }
 
-// rules are all rules. Each uses destinations of its own, so that one cluster
-// plays them all.
+// rules returns all rules. Each rule uses its own destinations, so that all can share one cluster.
 func rules() []rule {
 	return slices.Concat(selectorRules, routeRules, deadRules, redeliveryRules, consumerRules, topicRules, limitRules, advisoryRules, scheduleRules, adminRules)
 }
 
-// setup gives a cluster's configuration with what the rules need.
+// setup adds the configuration that the rules need to s.
 func setup(s proc.Setup) proc.Setup {
 	var policy, routes, interceptors string
 	for _, r := range rules() {
@@ -42,9 +42,9 @@ func setup(s proc.Setup) proc.Setup {
 	return s
 }
 
-// TestMessaging plays every rule: on one node, on one node that is killed and
-// restarted in the middle, and on three of which the master is killed. Who elects the next
-// one makes no difference to messages, so ZooKeeper does it only where QUORATE_E2E is "long".
+// TestMessaging runs every rule on a single node, on a single node that is killed and restarted
+// between the halves, and on three nodes whose master is killed. The election driver does not
+// affect messaging, so ZooKeeper is tested only if QUORATE_E2E is "long".
 func TestMessaging(t *testing.T) {
 	t.Run("alone", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, nil) })
 	t.Run("restart", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, restartNode) })
@@ -54,19 +54,19 @@ func TestMessaging(t *testing.T) {
 	}
 }
 
-// restarted kills the node and starts it again.
+// restartNode kills the only node and starts it again.
 func restartNode(t *testing.T, c *proc.Cluster) {
 	kill(t, c.Nodes[0])
 	c.Start()
 }
 
-// killed kills the master and lets the others elect another.
+// killCurrentMaster kills the master, so that the other nodes elect a new one.
 func killCurrentMaster(t *testing.T, c *proc.Cluster) {
 	kill(t, c.Master(timeout(t, patience)))
 }
 
-// play plays all first halves, lets the disaster happen, and plays all second
-// halves. Without a disaster the halves of a rule follow each other.
+// runRules runs all first halves, injects the fault, and runs all second halves. If fault is nil,
+// the two halves of each rule run consecutively.
 func runRules(parent *testing.T, s proc.Setup, fault func(*testing.T, *proc.Cluster)) {
 	t := parent
 	c := proc.New(t, setup(s))

@@ -3,7 +3,7 @@ package test
 import "strings"
 
 var topicRules = []rule{
-	{name: "nobody gets with no-local what he sends himself", before: noLocal},
+	{name: "a no-local subscriber does not receive its own messages", before: noLocal},
 	{name: "a retroactive subscriber gets the last messages", before: retroactive, policy: `
 		<policyEntry topic="retro.count"><subscriptionRecoveryPolicy><fixedCountSubscriptionRecoveryPolicy maximumSize="5"/></subscriptionRecoveryPolicy></policyEntry>
 		<policyEntry topic="retro.last" alwaysRetroactive="true"><subscriptionRecoveryPolicy><lastImageSubscriptionRecoveryPolicy/></subscriptionRecoveryPolicy></policyEntry>`},
@@ -44,14 +44,14 @@ func retroactive(s *fixture) func(*fixture) {
 		c.send("/topic/retro.count", prefix+"20")
 		c.send("/topic/retro.last", prefix+"20")
 		s.equal("the last five, and live", count.take(6), numbered(prefix, 15, 21))
-		s.equal("live alone", plain.take(1), []string{prefix + "20"})
+		s.equal("live only", plain.take(1), []string{prefix + "20"})
 		s.equal("the last image, and live", last.take(2), numbered(prefix, 19, 21))
 	}
 	round(s, "a")
 	return func(s *fixture) { round(s, "b") }
 }
 
-// evicted has a subscriber that takes one message and no more for a while.
+// evicted has a subscriber that receives one message and then stalls for a while.
 func evicted(s *fixture) func(*fixture) {
 	const topic = "/topic/slow.limit"
 	round := func(s *fixture, prefix string) {
@@ -67,8 +67,7 @@ func evicted(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, "b") }
 }
 
-// notEvicted has a subscriber that waits until far more is pending than memory
-// may hold.
+// notEvicted has a subscriber that stalls until its pending messages far exceed the memory limit.
 func notEvicted(s *fixture) func(*fixture) {
 	const topic, n = "/topic/slow.spill", 1000
 	round := func(s *fixture, prefix string) {
@@ -85,7 +84,7 @@ func notEvicted(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, "b") }
 }
 
-// aborted has a consumer that stops to acknowledge.
+// aborted has a consumer that stops acknowledging.
 func aborted(s *fixture) func(*fixture) {
 	const queue = "/queue/slow.abort"
 	round := func(s *fixture, prefix string) {
@@ -102,7 +101,7 @@ func aborted(s *fixture) func(*fixture) {
 	return func(s *fixture) { round(s, "b") }
 }
 
-// durables has a subscription that stays, and one that ends.
+// durables keeps one durable subscription and removes another.
 func durables(s *fixture) func(*fixture) {
 	const topic = "/topic/durable"
 	c := s.connect("client-id", "durables")
@@ -112,7 +111,7 @@ func durables(s *fixture) func(*fixture) {
 	c.Close()
 	c = s.connect("client-id", "durables")
 	c.do("UNSUBSCRIBE", "", "id", "none", "activemq.subscriptionName", "ends")
-	c.begin("open") // ends with the master
+	c.begin("open") // never committed
 	c.send(topic, "never", "transaction", "open")
 	return func(s *fixture) {
 		c := s.connect("client-id", "durables")
@@ -120,7 +119,7 @@ func durables(s *fixture) func(*fixture) {
 		s.equal("stays", stays.take(3), numbered("m", 0, 3))
 		ends := c.durable(topic, "ends")
 		c.send(topic, "m3")
-		s.equal("begun anew", ends.take(1), []string{"m3"})
+		s.equal("recreated", ends.take(1), []string{"m3"})
 		s.equal("stays", stays.take(1), []string{"m3"})
 	}
 }

@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// TestArchiveOverInstallation unpacks an archive over an installation. Its directories keep their rights, as they do
-// their owner if root unpacks it: conf has passwords, and the broker's user writes into data.
+// TestArchiveOverInstallation unpacks the release archive over an installation. Existing
+// directories must keep their permissions (and their owner, if root unpacks the archive), because
+// conf contains passwords and the broker's user writes to data.
 func TestArchiveOverInstallation(t *testing.T) {
 	dir := t.TempDir()
 	for _, d := range []string{"new/bin", "new/conf/samples", "new/data", "installed/conf", "installed/data"} {

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestBrowser works with the console as a person does: on the master, on a slave, and while the master dies.
+// TestBrowser uses the web console in a browser: on the master, on a slave, and during a failover.
 func TestBrowser(t *testing.T) {
 	c, consoles := withConsoles(t)
 	ctx := timeout(t, 15*time.Minute)
@@ -30,7 +30,7 @@ func TestBrowser(t *testing.T) {
 		slave = c.Nodes[1]
 	}
 
-	t.Log("a queue is made, a message is sent, read and removed")
+	t.Log("create a queue; send, read and remove a message")
 	const body = `<b id="markup">{"is": "text"}</b>`
 	page.Visit(consoles[master], "#/queues")
 	page.Press("New queue …")
@@ -53,7 +53,7 @@ func TestBrowser(t *testing.T) {
 	page.Confirm()
 	page.See(".reason.empty", "no pending messages")
 
-	t.Log("each view shows what there is")
+	t.Log("each view lists its objects")
 	page.Call("/topics", `{"name":"prices"}`)
 	page.Call("/subscriptions", `{"client":"ann","name":"all","topic":"prices"}`)
 	page.Call("/queues/later/messages", `{"properties":{"AMQ_SCHEDULED_DELAY":3600000}}`)
@@ -70,7 +70,7 @@ func TestBrowser(t *testing.T) {
 	page.Confirm()
 	page.See("td", "rolled back by an operator")
 
-	t.Log("messages that stay do not keep others from being moved")
+	t.Log("messages that cannot be moved do not prevent moving the others")
 	page.Call("/queues/orders/messages", `{"properties":{"order":1234567890123456789}}`)
 	page.Visit(consoles[master], "#/queues/orders")
 	page.Do(chromedp.Evaluate(`{
@@ -84,7 +84,7 @@ func TestBrowser(t *testing.T) {
 	page.Click("td a")
 	page.See("td", "1234567890123456789")
 
-	t.Log("the console of a slave leads to the master's, if that has another address")
+	t.Log("a slave's console links to the master's console if that has a different address")
 	page.Visit(strings.Replace(consoles[slave], "127.0.0.1", "localhost", 1), "#/queues")
 	page.See("#notice a", "master's console")
 	page.Visit(consoles[slave], "#/queues")
@@ -109,7 +109,7 @@ func TestBrowser(t *testing.T) {
 	}
 	page.Do(chromedp.Evaluate(`window.fetch = window.real`, nil))
 
-	t.Log("the page stays open while the master dies")
+	t.Log("the page stays open while the master is killed")
 	if err := master.Kill(); err != nil {
 		t.Fatal(err)
 	}
@@ -117,7 +117,7 @@ func TestBrowser(t *testing.T) {
 	page.Visit(consoles[c.Master(ctx)], "#/queues")
 	page.See("td a", "orders/<i>eu</i>")
 
-	t.Log("what was removed before that comes back at the new master, once")
+	t.Log("a message removed before the failover is restored exactly once on the new master")
 	page.Visit(consoles[c.Master(ctx)], "#/bin")
 	page.See("td", "orders/<i>eu</i>")
 	page.Press("Restore")
@@ -128,11 +128,11 @@ func TestBrowser(t *testing.T) {
 	page.See(".preview", body)
 }
 
-// TestScreenshots takes the pictures of docs/monitoring.md.
+// TestScreenshots takes the screenshots of the console for the manual.
 func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("QUORATE_SCREENSHOTS")
 	if dir == "" {
-		t.Skip("make screenshots runs this")
+		t.Skip("make record-screenshots runs this")
 	}
 	c, consoles := withConsoles(t)
 	ctx := timeout(t, 3*time.Minute)
@@ -142,7 +142,7 @@ func TestScreenshots(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	go func() { _ = send(master.Stomp, "/queue/shipping", 0, 1<<20, 300) }() // until the cluster ends
+	go func() { _ = send(master.Stomp, "/queue/shipping", 0, 1<<20, 300) }() // runs until the cluster stops
 	go func() { _ = receive(master.Stomp, "/queue/shipping", 0, 1<<20) }()
 	page := window.Open(ctx, t)
 	for _, shot := range []struct{ file, view, theme, ready string }{
@@ -178,7 +178,7 @@ func withConsoles(t *testing.T) (*proc.Cluster, map[*proc.Node]string) {
 	return c, consoles
 }
 
-// prepare has a client with a branch of a distributed transaction that waits for its end.
+// prepareXABranch connects a client and leaves an XA branch in the prepared state.
 func prepareXABranch(ctx context.Context, t *testing.T, address string) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// drillScore is what the tests read of a score.
+// drillScore has the fields of a drill's JSON report that the tests use.
 type drillScore struct {
 	OK           bool     `json:"ok"`
 	Problems     []string `json:"problems"`
@@ -27,7 +27,7 @@ type drillScore struct {
 	Confirmed    int      `json:"confirmed_messages"`
 }
 
-// runDrill gives the score of a drill and its exit code.
+// runDrill runs a drill and returns its report and exit code.
 func runDrill(t *testing.T, ctx context.Context, args ...string) (drillScore, int) {
 	t.Helper()
 	bin, err := proc.Binary()
@@ -50,8 +50,8 @@ func runDrill(t *testing.T, ctx context.Context, args ...string) (drillScore, in
 	return s, cmd.ProcessState.ExitCode()
 }
 
-// TestDrill exercises a cluster as an operator does: by a hand-over, then by
-// killing the master. Nothing is left of either but the history.
+// TestDrill runs a drill with a leadership transfer and a drill that kills the master. The drills
+// must leave nothing behind except their history entries.
 func TestDrill(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -67,13 +67,13 @@ func TestDrill(t *testing.T) {
 
 	s, code := runDrill(t, ctx, common...)
 	if code != 0 || !s.OK || s.Fault != "transfer" || s.MasterBefore != first.Link || s.MasterAfter == first.Link || s.Confirmed != s.Sent || s.Sent < 100 {
-		t.Errorf("a hand-over: exit code %d, %+v", code, s)
+		t.Errorf("transfer drill: exit code %d, %+v", code, s)
 	}
 	second := c.Master(ctx)
 	waitAllReady(ctx, t, c)
 	s, code = runDrill(t, ctx, append(common, "--kill", second.Dir)...)
 	if code != 0 || !s.OK || s.Fault != "kill" || s.MasterBefore != second.Link || s.MasterAfter == second.Link || s.Confirmed != s.Sent || s.Gap <= 0 {
-		t.Errorf("a crash: exit code %d, %+v", code, s)
+		t.Errorf("kill drill: exit code %d, %+v", code, s)
 	}
 
 	third := c.Master(ctx)
@@ -89,8 +89,8 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// TestDrillIsInterrupted: one node has nobody to hand over to, but can be watched.
-// Ctrl-C ends that with a score, and takes the queue away.
+// TestDrillIsInterrupted runs a drill in watch mode on a single node, which cannot transfer
+// leadership. Ctrl-C must end the drill with a report and delete its queue.
 func TestDrillIsInterrupted(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -126,6 +126,6 @@ func TestDrillIsInterrupted(t *testing.T) {
 		t.Errorf("left behind: %v\n%s", err, left)
 	}
 	if _, err := os.Stat(filepath.Join(n.Dir, "drills.jsonl")); err == nil {
-		t.Error("what was interrupted is in the history")
+		t.Error("the interrupted drill was recorded in the history")
 	}
 }

@@ -20,9 +20,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestChart installs the Helm chart at a real API server of Kubernetes, and plays its machines: each pod has a network of
-// its own, the files of the image and nothing else, and the names of the others come late. The three nodes start together,
-// the service leads to the master, and messages outlive a restart of each pod at a new address.
+// TestChart installs the Helm chart on a real Kubernetes API server and simulates the worker nodes.
+// Each pod has its own network and only the files of the image, and the DNS names of the other pods
+// resolve late. The three pods must start together, the service must route to the master, and
+// messages must survive a restart of each pod at a new address.
 func TestChart(t *testing.T) {
 	tools, ctx := monitoringTools(t), timeout(t, 10*time.Minute)
 	net := hosts.New(t, 3)
@@ -50,7 +51,7 @@ func TestChart(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for i, p := range c.pods { // as a rolling update does it; the first one is the master or will be
+	for i, p := range c.pods { // like a rolling update; one of the restarts hits the master
 		p.stop()
 		_, host, err := net.Add()
 		if err != nil {
@@ -75,7 +76,7 @@ func TestChart(t *testing.T) {
 	}
 }
 
-// A chart is one that is installed, with the machines that run its pods.
+// A chart is an installed Helm chart and the simulated machines that run its pods.
 type chart struct {
 	*kubernetes
 	ctx  context.Context
@@ -83,14 +84,14 @@ type chart struct {
 	pods [3]*chartPod
 }
 
-// A chartPod is a pod that runs.
+// A chartPod is a running pod.
 type chartPod struct {
 	name, root string
 	host       proc.Host
 	containers []*daemon
 }
 
-// A podSpec is what the chart says of a pod, as far as these machines look.
+// A podSpec has the fields of a pod specification that the simulated machines use.
 type podSpec struct {
 	Volumes []struct {
 		Name      string
@@ -111,7 +112,7 @@ type podSpec struct {
 	}
 }
 
-// place puts a pod on a machine of its own, as the scheduler does.
+// schedule binds pod i to its own machine, as the Kubernetes scheduler would.
 func (c *chart) schedule(i int) {
 	c.t.Helper()
 	c.write("node", fmt.Sprintf(`{apiVersion: v1, kind: Node, metadata: {name: machine%d}}`, i))
@@ -120,14 +121,14 @@ func (c *chart) schedule(i int) {
 	c.run("kubectl", "create", "--raw", fmt.Sprintf("/api/v1/namespaces/default/pods/orders-quorate-%d/binding", i), "-f", filepath.Join(c.dir, "binding"))
 }
 
-const imageUID = 65532 // the user of the image
+const imageUID = 65532 // user id in the container image
 
 // start runs the containers of a pod on a host.
 func (c *chart) start(i int, host proc.Host) {
 	c.t.Helper()
 	p := &chartPod{name: fmt.Sprint("orders-quorate-", i), host: host}
 	if c.pods[i] != nil {
-		p.root = c.pods[i].root // the volume stays
+		p.root = c.pods[i].root // the volume survives the restart
 	} else {
 		p.root = c.image()
 	}
@@ -178,11 +179,11 @@ func (c *chart) start(i int, host proc.Host) {
 	}
 }
 
-// image makes the files of the image, as the Containerfile has them.
+// image creates a root directory with the files that the Containerfile puts into the image.
 func (c *chart) image() string {
 	c.t.Helper()
 	root := c.t.TempDir()
-	if err := os.Chmod(root, 0o755); err != nil { // the test's own directories are for its user alone
+	if err := os.Chmod(root, 0o755); err != nil { // t.TempDir is accessible only to its owner
 		c.t.Fatal(err)
 	}
 	bin, err := proc.Binary()
@@ -212,7 +213,7 @@ func (c *chart) put(file, text string) {
 	}
 }
 
-// unpack puts what a ConfigMap or a Secret has into /conf.
+// unpack writes the files of a ConfigMap or Secret to /conf.
 func (c *chart) unpack(root, kind, name string) {
 	c.t.Helper()
 	if kind == "secret" {
@@ -230,7 +231,8 @@ func (c *chart) unpack(root, kind, name string) {
 	}
 }
 
-// introduce tells all pods where the names lead now, which they hear of long after their start.
+// publishHosts writes the current pod addresses to /etc/hosts in every pod. This simulates DNS
+// records that appear long after the pods start.
 func (c *chart) publishHosts() {
 	c.t.Helper()
 	names := "127.0.0.1 localhost\n"
@@ -242,11 +244,11 @@ func (c *chart) publishHosts() {
 	}
 }
 
-// led waits until all pods are ready, and the service for clients leads to the master alone. It tells Kubernetes what the probes
-// say, as its machines do.
+// waitForService waits until all pods are ready and the client service routes only to the master.
+// It reports the probe results to Kubernetes, as the kubelet would.
 func (c *chart) waitForService() (master *chartPod) {
 	c.t.Helper()
-	c.until(c.ctx, "the service does not lead to the master", func() (bool, string) {
+	c.until(c.ctx, "the service does not route to the master", func() (bool, string) {
 		master = nil
 		ready := 0
 		for _, p := range c.pods {
@@ -283,12 +285,12 @@ func (c *chart) waitForService() (master *chartPod) {
 				}
 			}
 		}
-		return ready == 3 && master != nil && len(to) == 1 && to[0] == master.host.IP, fmt.Sprintf("%d pods are ready, it leads to %v", ready, to)
+		return ready == 3 && master != nil && len(to) == 1 && to[0] == master.host.IP, fmt.Sprintf("%d pods are ready, the service routes to %v", ready, to)
 	})
 	return master
 }
 
-// answers reports whether a probe succeeds.
+// probe reports whether an HTTP probe succeeds.
 func (p *chartPod) probe(path string) bool {
 	client := http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + p.host.IP + ":8161" + path)
@@ -299,7 +301,7 @@ func (p *chartPod) probe(path string) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// stop ends a pod as Kubernetes does.
+// stop terminates a pod with SIGTERM, as Kubernetes does.
 func (p *chartPod) stop() {
 	var ending sync.WaitGroup
 	for _, c := range p.containers {

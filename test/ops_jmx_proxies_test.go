@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestProxies manages a node as programs of Java do: by ActiveMQ's own interfaces for JMX, whose calls go over Jolokia.
+// TestProxies manages a node from Java through ActiveMQ's JMX interfaces, with the calls carried
+// over Jolokia.
 func TestProxies(t *testing.T) {
 	tools, ctx := monitoringTools(t), timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 1})

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestManagement asks the console of each node who the master is, hands the mastership over there, and has the next
-// master do something.
+// TestManagement asks the HTTP API of each node for the master, transfers leadership through the
+// API, and creates a queue on the new master.
 func TestManagement(t *testing.T) {
 	ctx := timeout(t, 10*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3})
@@ -64,7 +64,7 @@ func TestManagement(t *testing.T) {
 	}
 	c.Start()
 	for _, n := range c.Nodes {
-		until("a node does not tell what it is", func() (bool, string) {
+		until("a node does not report its role", func() (bool, string) {
 			master := c.Master(ctx)
 			ready, _ := ask(n, "GET", "/readyz", "")
 			leader, _ := ask(n, "GET", "/leaderz", "")
@@ -74,16 +74,16 @@ func TestManagement(t *testing.T) {
 			return ready == http.StatusOK && reported, fmt.Sprint(n.Name, " ", ready, " ", leader, " ", queues, " ", text)
 		})
 	}
-	// A busy machine elects now and then: whoever was to hand over is no master any more, or the next one is none for
-	// long. Then it begins anew.
+	// A busy machine occasionally causes an election, before or soon after the transfer. In that
+	// case the test starts over.
 	var first, next *proc.Node
 	var handed time.Time
-	until("nobody hands over and has the next master do something", func() (bool, string) {
+	until("cannot transfer leadership and use the new master", func() (bool, string) {
 		if time.Since(handed) > patience {
 			first = c.Master(ctx)
 			next = c.Others(first)[0]
 			if code, text := ask(first, "POST", "/api/v1/cluster/transfer", fmt.Sprintf(`{"to":%q}`, next.Link)); code != http.StatusOK {
-				return false, fmt.Sprintf("hand-over: %d %s", code, text)
+				return false, fmt.Sprintf("transfer: %d %s", code, text)
 			}
 			handed = time.Now()
 		}
@@ -91,7 +91,7 @@ func TestManagement(t *testing.T) {
 			return false, fmt.Sprintf("create: %d %s", code, text)
 		}
 		if code, text := ask(first, "GET", "/leaderz", ""); code != http.StatusServiceUnavailable {
-			return false, fmt.Sprintf("the last master: %d %s", code, text)
+			return false, fmt.Sprintf("the previous master: %d %s", code, text)
 		}
 		code, text := ask(next, "GET", "/api/jolokia/read/org.apache.activemq:type=Broker,brokerName=ganinfo_mq,destinationType=Queue,destinationName=orders/QueueSize", "")
 		var answer struct{ Value, Status int }

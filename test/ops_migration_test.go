@@ -20,7 +20,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A migrating is a real ActiveMQ and a cluster, between which messages move.
+// A migration is a real ActiveMQ and a cluster between which messages are migrated.
 type migration struct {
 	t       *testing.T
 	classes string
@@ -28,14 +28,14 @@ type migration struct {
 	dir     string
 	port    int
 	cluster *proc.Cluster
-	amq     string // URLs
+	amq     string // client URLs of ActiveMQ and of the cluster
 	ours    string
 }
 
 func startMigration(ctx context.Context, t *testing.T, nodes int) *migration {
 	t.Helper()
 	if os.Getenv("QUORATE_MIGRATION") == "" {
-		t.Skip("make migration runs this")
+		t.Skip("make test-migration runs this")
 	}
 	m := &migration{t: t, classes: activemq(t), dir: t.TempDir()}
 	ports, err := proc.Ports(1)
@@ -55,7 +55,7 @@ func (m *migration) startOld(ctx context.Context) {
 	m.old = jmsProgram(ctx, m.classes, "OldBroker", m.dir, strconv.Itoa(m.port))
 	_, out := startPiped(m.t, m.old)
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "started\n" {
-		m.t.Fatalf("ActiveMQ says %q, %v", line, err)
+		m.t.Fatalf("ActiveMQ printed %q, %v", line, err)
 	}
 }
 
@@ -64,7 +64,7 @@ func (m *migration) killOld() {
 	_ = m.old.Wait() // it was killed
 }
 
-// stock runs the program that fills and checks, which prints what is wrong.
+// stock runs Stock.java, which fills or checks a broker and prints any discrepancies.
 func (m *migration) stock(ctx context.Context, args ...string) {
 	m.t.Helper()
 	out, err := jmsProgram(ctx, m.classes, append([]string{"Stock"}, args...)...).Output()
@@ -75,8 +75,9 @@ func (m *migration) stock(ctx context.Context, args ...string) {
 
 var movedSoFar = regexp.MustCompile(`^(\d+) moved`)
 
-// interrupted runs the command until it has moved so many messages, does harm then, and ends it when it has
-// moved as many again: beside a producer that never rests it would go on. It reports whether it came to that.
+// interrupted runs quorate migrate and injects the fault once the command has moved the number of
+// messages in after. It interrupts the command at twice that number, because the command would
+// never finish while a producer keeps sending. It reports whether the fault was injected.
 func (m *migration) interrupted(ctx context.Context, from, to string, after int, fault func(command *exec.Cmd)) bool {
 	m.t.Helper()
 	bin, err := proc.Binary()
@@ -94,17 +95,17 @@ func (m *migration) interrupted(ctx context.Context, from, to string, after int,
 		}
 		switch moved, _ := strconv.Atoi(n[1]); {
 		case did && moved >= 2*after:
-			_ = cmd.Process.Signal(os.Interrupt) // it may have ended
+			_ = cmd.Process.Signal(os.Interrupt) // the process may have exited
 		case !did && moved >= after:
 			fault(cmd)
 			did = true
 		}
 	}
-	_ = cmd.Wait() // however it ended, the next one goes on
+	_ = cmd.Wait() // the next run resumes regardless of how this one ended
 	return did
 }
 
-// finish runs the command until there is nothing more.
+// finish runs quorate migrate to completion.
 func (m *migration) finish(ctx context.Context, from, to string) {
 	m.t.Helper()
 	if out, err := quorate(ctx, "migrate", from, "--to", to); err != nil {
@@ -112,7 +113,8 @@ func (m *migration) finish(ctx context.Context, from, to string) {
 	}
 }
 
-// TestMigration moves what a real ActiveMQ has into a node, with a command that is killed on the way.
+// TestMigration migrates the contents of a real ActiveMQ to a node. The command is killed once and
+// run again.
 func TestMigration(t *testing.T) {
 	ctx := timeout(t, 10*time.Minute)
 	m := startMigration(ctx, t, 1)
@@ -123,19 +125,19 @@ func TestMigration(t *testing.T) {
 	m.stock(ctx, "schedule", m.ours, "20")
 }
 
-// TestMigrationUnderLoad moves much, there and back, while applications send and receive, and kills
-// everybody who takes part.
+// TestMigrationUnderLoad migrates many messages to the cluster and back while applications send and
+// receive. It kills the command, ActiveMQ and the master in turn.
 func TestMigrationUnderLoad(t *testing.T) {
 	messages, err := strconv.Atoi(os.Getenv("QUORATE_MIGRATION"))
 	if err != nil {
-		t.Skip("make migration runs this")
+		t.Skip("make test-migration runs this")
 	}
 	ctx := timeout(t, 40*time.Minute)
 	m := startMigration(ctx, t, 3)
 	const subscriptions, scheduled = 50, 1000
 	for _, way := range []struct {
 		from, to string
-		schedule int // the messages that have moved in move back, too
+		schedule int // scheduled messages to add; those migrated earlier are migrated back too
 	}{{m.amq, m.ours, scheduled}, {m.ours, m.amq, 0}} {
 		from, to := way.from, way.to
 		m.stock(ctx, "fill", from, strconv.Itoa(messages), strconv.Itoa(subscriptions), strconv.Itoa(way.schedule))
@@ -164,17 +166,18 @@ func TestMigrationUnderLoad(t *testing.T) {
 	}
 }
 
-// A live is an application that still sends to one broker, and receives from the other one.
+// A liveApp is an application that keeps sending to the source broker and receives from the target
+// broker.
 type liveApp struct {
 	t    *testing.T
 	stop context.CancelFunc
-	end  context.CancelFunc // of receiving
-	done chan struct{}      // closed when nothing is received any more
+	end  context.CancelFunc // stops the consumer
+	done chan struct{}      // closed when the consumer has stopped
 	work sync.WaitGroup
 	sent int
 	mu   sync.Mutex
 	got  []int
-	more chan struct{} // holds a token when one came
+	more chan struct{} // signalled when a message arrives
 }
 
 func (m *migration) startLive(ctx context.Context, from, to string) *liveApp {
@@ -210,7 +213,7 @@ func (m *migration) startLive(ctx context.Context, from, to string) *liveApp {
 	go func() {
 		defer close(l.done)
 		defer b.Close()
-		inDoubt := map[int]bool{} // acknowledged without an answer: they may come again
+		inDoubt := map[int]bool{} // messages whose acknowledgement was not confirmed may be redelivered
 		for {
 			d, err := sub.Receive(receiving)
 			if err != nil {
@@ -238,8 +241,8 @@ func (l *liveApp) stopSending() {
 	l.work.Wait()
 }
 
-// judge waits until all that was sent has come, and looks whether it came once. Then nothing is received any
-// more: on the way back messages move from here.
+// check waits for all sent messages and checks that each was received once. It then stops the
+// consumer, because the reverse migration moves messages out of this broker.
 func (l *liveApp) check(ctx context.Context) {
 	l.t.Helper()
 	defer func() {
@@ -253,7 +256,7 @@ func (l *liveApp) check(ctx context.Context) {
 		slices.Sort(got)
 		if once := slices.Compact(slices.Clone(got)); len(once) == l.sent {
 			if len(got) > l.sent {
-				l.t.Errorf("%d of %d live messages came twice", len(got)-l.sent, l.sent)
+				l.t.Errorf("%d of %d live messages were received twice", len(got)-l.sent, l.sent)
 			}
 			l.t.Logf("%d live messages", l.sent)
 			return
@@ -261,7 +264,7 @@ func (l *liveApp) check(ctx context.Context) {
 		select {
 		case <-l.more:
 		case <-ctx.Done():
-			l.t.Fatalf("%d of %d live messages came", len(got), l.sent)
+			l.t.Fatalf("received %d of %d live messages", len(got), l.sent)
 		}
 	}
 }
@@ -290,13 +293,14 @@ func TestMigrationPage(t *testing.T) {
 			t.Errorf("%s: %v\n%s", c[1], err, out)
 		}
 	}
-	m.stock(ctx, "check", m.amq, "30", "1") // the last one has brought all back
+	m.stock(ctx, "check", m.amq, "30", "1") // the last command migrated everything back
 }
 
-// TestInPlace runs the commands of docs/importing.md for an archive that is unpacked over an ActiveMQ, there and back.
+// TestInPlace runs the commands in docs/importing.md that unpack the release archive over an
+// ActiveMQ installation, and those that revert to ActiveMQ.
 func TestInPlace(t *testing.T) {
 	if os.Getenv("QUORATE_MIGRATION") == "" {
-		t.Skip("make migration runs this")
+		t.Skip("make test-migration runs this")
 	}
 	page, err := os.ReadFile("../docs/importing.md")
 	if err != nil {

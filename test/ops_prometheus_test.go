@@ -20,18 +20,18 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// monitors returns the directory of the tools of scripts/monitors.sh.
+// monitoringTools returns the directory of the tools that scripts/monitors.sh installs.
 func monitoringTools(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv("QUORATE_MONITORS")
 	if dir == "" {
-		t.Skip("make monitors runs this: it needs tools that make deps does not install")
+		t.Skip("make test-monitoring runs this: it needs tools that make deps does not install")
 	}
 	return dir
 }
 
-// TestPrometheus has a real Prometheus scrape a cluster, as deploy/monitoring has it. Every query of the dashboard has an answer,
-// and every alert is evaluated.
+// TestPrometheus scrapes a cluster with a real Prometheus, configured as in deploy/monitoring.
+// Every dashboard query must return data, and every alert rule must be evaluated.
 func TestPrometheus(t *testing.T) {
 	tools, ctx := monitoringTools(t), timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
@@ -51,7 +51,7 @@ func TestPrometheus(t *testing.T) {
 	p := prometheus{t: t, url: fmt.Sprintf("http://127.0.0.1:%d", ports[3])}
 	p.start(ctx, tools, targets)
 	left := dashboard(t)
-	p.until(ctx, "queries without an answer", func() (bool, string) {
+	p.until(ctx, "queries without a result", func() (bool, string) {
 		left = slices.DeleteFunc(left, func(q string) bool {
 			var answer struct {
 				Data struct{ Result []any }
@@ -83,7 +83,7 @@ func TestPrometheus(t *testing.T) {
 	})
 }
 
-// traffic sends to a queue with a consumer, and to one without, until the test ends.
+// traffic sends to a queue with a consumer and to a queue without one until the test ends.
 func traffic(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(ctx)
@@ -122,13 +122,14 @@ func traffic(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	})
 }
 
-// A prometheus is a real one.
+// A prometheus is a running Prometheus server.
 type prometheus struct {
 	t   *testing.T
 	url string
 }
 
-// start runs it with the sample configuration, for these nodes and at a faster pace.
+// start runs Prometheus with the sample configuration, changed to scrape these targets at a shorter
+// interval.
 func (p *prometheus) start(ctx context.Context, tools string, targets []string) {
 	p.t.Helper()
 	dir := p.t.TempDir()
@@ -150,7 +151,7 @@ func (p *prometheus) start(ctx context.Context, tools string, targets []string) 
 	startDaemon(p.t, cmd, filepath.Join(dir, "log"))
 }
 
-// get asks for JSON, and returns it as text, too.
+// get decodes the JSON response for path and also returns it as text.
 func (p *prometheus) get(ctx context.Context, path string, into any) string {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+path, nil)
 	if err != nil {
@@ -158,7 +159,7 @@ func (p *prometheus) get(ctx context.Context, path string, into any) string {
 	}
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
-		return err.Error() // its port is not open yet
+		return err.Error() // the port is not open yet
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)

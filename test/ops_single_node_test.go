@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestNodeAlone follows somebody who tries one node without a file: start in
-// the background, send and receive, restart, stop, verify.
+// TestSingleNode runs one node without a configuration file: start in the background, send,
+// restart, receive, stop and verify.
 func TestSingleNode(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	ports, err := proc.Ports(1)

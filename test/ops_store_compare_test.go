@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestCompare follows two copies of one store that go different ways: the same
-// as long as nobody writes, and told apart by one word in one message.
+// TestCompare runs store verify --compare on two copies of a store. The copies must be equal until
+// they are written to, and must differ after each has received a slightly different message.
 func TestCompare(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	ports, err := proc.Ports(1)

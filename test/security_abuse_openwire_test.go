@@ -13,8 +13,8 @@ import (
 	codec "github.com/quorate/quorate/openwire/wire"
 )
 
-// openWireLogin does what every client says first, and returns a connection on which the
-// shortest form of commands holds.
+// openWireLogin sends the initial commands of an OpenWire client. It returns a connection that uses
+// the shortest encoding of commands.
 func openWireLogin(addr, id string) (net.Conn, *codec.Encoder, error) {
 	c, err := net.DialTimeout("tcp", addr, patience)
 	if err != nil {
@@ -38,7 +38,7 @@ func openWireLogin(addr, id string) (net.Conn, *codec.Encoder, error) {
 	return c, e, err
 }
 
-// hugeCommands announces 2 GB on many connections, and sends a little of it.
+// hugeCommands announces a 2 GB command on many connections and sends only the beginning of it.
 func hugeCommands(_ context.Context, t *testing.T, n *proc.Node) {
 	for i := range 100 {
 		c, err := net.DialTimeout("tcp", n.OpenWire, patience)
@@ -55,7 +55,8 @@ func hugeCommands(_ context.Context, t *testing.T, n *proc.Node) {
 	}
 }
 
-// silent has thousands of connections that say nothing. A client that does gets in.
+// silentConnections opens thousands of connections that send nothing, and checks that a normal
+// client can still connect.
 func silentConnections(_ context.Context, t *testing.T, n *proc.Node) {
 	for i := range 5000 {
 		c, err := net.DialTimeout("tcp", n.OpenWire, patience)
@@ -66,14 +67,14 @@ func silentConnections(_ context.Context, t *testing.T, n *proc.Node) {
 		if i%1000 == 0 {
 			good, err := wire.DialOpenWire(n.OpenWire, patience)
 			if err != nil {
-				t.Fatalf("a client beside %d silent ones: %v", i, err)
+				t.Fatalf("connect with %d silent connections open: %v", i, err)
 			}
 			good.Close()
 		}
 	}
 }
 
-// slowWriters send their login byte by byte, and a few never end it.
+// slowWriters sends the handshake byte by byte on many connections. Half of them never complete it.
 func slowWriters(_ context.Context, t *testing.T, n *proc.Node) {
 	info, err := codec.Options{Version: codec.Newest}.Info()
 	if err != nil {
@@ -108,7 +109,7 @@ func slowWriters(_ context.Context, t *testing.T, n *proc.Node) {
 			t.Fatal(err)
 		}
 		if _, err := c.Read(one[:]); err != nil {
-			t.Fatalf("a slow client is not answered: %v", err)
+			t.Fatalf("a slow client got no response: %v", err)
 		}
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// TestAbuse lets bad clients loose on a master under load: the node stays up,
-// bounded, and serves the others.
+// TestAbuse runs misbehaving clients against a master under load. The node must stay up, keep its
+// memory bounded, and serve the other clients.
 func TestAbuse(t *testing.T) {
 	ctx := timeout(t, 4*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
@@ -46,7 +46,7 @@ func TestAbuse(t *testing.T) {
 			mark := master.Log.Mark()
 			abuse.do(ctx, t, master)
 			if lines := master.Log.Count(mark, "Connection closed:"); lines > 4 {
-				t.Errorf("%d lines tell of it", lines)
+				t.Errorf("%d log lines about closed connections, want at most 4", lines)
 			}
 			waitConfirmed(ctx, t, run, 300)
 			rss, err := master.RSS()
@@ -60,12 +60,12 @@ func TestAbuse(t *testing.T) {
 		})
 	}
 	if master.Pid() != pid {
-		t.Errorf("the master is not the same process any more")
+		t.Errorf("the master process was restarted")
 	}
 	drainAndCheck(ctx, t, run)
 }
 
-// garbage sends random bytes on many connections.
+// sendGarbage sends random bytes on many connections.
 func sendGarbage(t *testing.T, addr string) {
 	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
 	for range 100 {
@@ -85,7 +85,7 @@ func sendGarbage(t *testing.T, addr string) {
 	}
 }
 
-// huge announces frames of 2 GB, before and after the login, and endless headers.
+// hugeFrames announces 2 GB frames, before and after the login, and then sends an endless header.
 func hugeFrames(_ context.Context, t *testing.T, n *proc.Node) {
 	announce := []byte("SEND\ndestination:/queue/huge\ncontent-length:2147483647\n\nx")
 	for _, first := range []bool{true, false} {
@@ -112,13 +112,13 @@ func hugeFrames(_ context.Context, t *testing.T, n *proc.Node) {
 	}
 	line := bytes.Repeat([]byte("h"), 1<<20)
 	sent := 0
-	for range 64 { // 64 MiB of one header line: it must be cut off long before
+	for range 64 { // a 64 MiB header line: the broker must disconnect long before its end
 		m, err := c.Write(line)
 		if sent += m; err != nil {
 			return
 		}
 	}
-	t.Errorf("%d bytes of one header line were taken", sent)
+	t.Errorf("the broker accepted %d bytes of one header line", sent)
 }
 
 func dialMaybeLogin(addr string, login bool) (net.Conn, error) {
@@ -132,7 +132,7 @@ func dialMaybeLogin(addr string, login bool) (net.Conn, error) {
 	return net.DialTimeout("tcp", addr, patience)
 }
 
-// idle holds thousands of connections that logged in and do nothing.
+// idleConnections opens thousands of connections that log in and then do nothing.
 func idleConnections(ctx context.Context, t *testing.T, n *proc.Node) {
 	before, err := n.RSS()
 	if err != nil {

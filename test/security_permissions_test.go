@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestRights has users with each set of rights try every operation, with ActiveMQ's own client and
-// over STOMP. ActiveMQ itself has given the answers that are expected.
+// TestPermissions tries every operation as users with each set of permissions, with ActiveMQ's
+// client and over STOMP. The expected results were recorded from ActiveMQ.
 func TestPermissions(t *testing.T) {
 	classes := activemq(t)
 	ctx := timeout(t, 3*time.Minute)
@@ -36,11 +36,11 @@ func TestPermissions(t *testing.T) {
 		}
 	}
 	if len(got) != len(want) {
-		t.Errorf("there are %d answers, want %d", len(got), len(want))
+		t.Errorf("got %d results, want %d", len(got), len(want))
 	}
 }
 
-// answersOf returns what Rights.java has printed by operation and user.
+// parseResults returns the output of Rights.java, keyed by operation and user.
 func parseResults(printed string) map[string]string {
 	all := map[string]string{}
 	label := ""
@@ -55,17 +55,18 @@ func parseResults(printed string) map[string]string {
 	return all
 }
 
-// different returns the answer that is meant to be another one than ActiveMQ's, or "".
+// intendedDifference returns the result that deliberately differs from ActiveMQ's, or "" if there
+// is none.
 func intendedDifference(key, theirs string) string {
 	operation, user, _ := strings.Cut(key, " by ")
 	before, _, _ := strings.Cut(theirs, ": ")
 	switch operation {
-	case "delete a queue", "delete a topic": // there it takes no right if somebody uses it
+	case "delete a queue", "delete a topic": // ActiveMQ checks no permission if the destination is in use
 		kind := strings.TrimPrefix(operation, "delete a ")
 		if !strings.Contains(user, "a") {
 			return "JMSSecurityException User " + user + " is not authorized to remove: " + kind + "://t.new"
 		}
-	case "send to several": // the one that is refused is named, not all of them
+	case "send to several": // the error names only the denied destination
 		return before + ": queue://t.q"
 	case "send to several, one forbidden":
 		if !strings.Contains(user, "w") {
@@ -77,9 +78,9 @@ func intendedDifference(key, theirs string) string {
 			return before + ": queue://t.p"
 		}
 		return before + ": queue://hidden.q"
-	case "STOMP: create a temporary queue": // the conversation goes on, as after any other refusal
+	case "STOMP: create a temporary queue": // the connection stays open, as after any other denial
 		return strings.TrimSuffix(theirs, ", connection closed")
-	case "send through a composite to a new queue": // one that only forwards has no queue that would be made
+	case "send through a composite to a new queue": // a forward-only composite has no queue of its own to create
 		return before + ": queue://hidden.new"
 	}
 	return ""

@@ -16,8 +16,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestProtectedWhileItServes takes a cluster from nothing to users and to TLS on all its ports, node by
-// node, while clients with failover: go on. make protection does it with all kinds of traffic.
+// TestProtectedWhileItServes enables authentication and TLS on all ports of an unsecured cluster,
+// one node at a time, while failover clients keep running. make test-tls-rollout runs it with many
+// kinds of traffic.
 func TestProtectedWhileItServes(t *testing.T) {
 	if os.Getenv("QUORATE_PROTECTION") == "" {
 		rollOutTLS(t, proc.Setup{Nodes: 3}, nil)
@@ -26,8 +27,8 @@ func TestProtectedWhileItServes(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) { rollOutTLS(t, setup, firstReleaseKinds) })
 }
 
-// protect changes the files of the nodes twice. The first time each node takes both: clients and nodes
-// with TLS, and those without. The second time what has none is refused.
+// rollOutTLS does two rolling restarts with changed configuration. After the first, each node
+// accepts clients and peers both with and without TLS. After the second, each node requires TLS.
 func rollOutTLS(t *testing.T, setup proc.Setup, kinds []string) {
 	ctx := timeout(t, 15*time.Minute)
 	setup.OpenWire = true
@@ -69,7 +70,7 @@ func rollOutTLS(t *testing.T, setup proc.Setup, kinds []string) {
 				<persistenceAdapter>`, keys, trust, kinds != nil),
 			`</transportConnectors>`, fmt.Sprintf(`<transportConnector name="secure" uri="%s"/></transportConnectors>`, secure[i]))
 	})
-	// Now every node serves both, and the clients go over to TLS.
+	// Every node now accepts both, so the clients can switch to TLS.
 	tlsFlow := startFlow(ctx, t, "safe", "failover:("+strings.Join(secure, ",")+")?nested.socket.trustStore="+trust)
 	plainFlow.finish(ctx)
 	change(tlsFlow, func(_ int, n *proc.Node) *strings.Replacer {
@@ -85,7 +86,7 @@ func rollOutTLS(t *testing.T, setup proc.Setup, kinds []string) {
 		linksAreEncrypted(ctx, t, n)
 	}
 	if _, err := quorateclient.Dial(ctx, secure[indexOf(c.Nodes, c.Master(ctx))]+"?socket.trustStore="+trust, quorateclient.Options{Login: "app", Passcode: "wrong"}); err == nil {
-		t.Error("a wrong password gets in")
+		t.Error("a wrong password was accepted")
 	}
 }
 
@@ -98,7 +99,7 @@ func indexOf(nodes []*proc.Node, n *proc.Node) int {
 	return -1
 }
 
-// rewrite changes the file that a node reads when it starts.
+// rewrite edits a node's configuration file.
 func rewrite(t *testing.T, n *proc.Node, edit *strings.Replacer) {
 	t.Helper()
 	text, err := os.ReadFile(n.Dir + ".xml")
@@ -110,8 +111,8 @@ func rewrite(t *testing.T, n *proc.Node, edit *strings.Replacer) {
 	}
 }
 
-// linksAreEncrypted waits until a node has both its links, over TLS. On a busy machine one may just be
-// coming back.
+// linksAreEncrypted waits until both replication connections of a node are up and use TLS. On a
+// busy machine a connection may be reconnecting.
 func linksAreEncrypted(ctx context.Context, t *testing.T, n *proc.Node) {
 	t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -124,21 +125,21 @@ func linksAreEncrypted(ctx context.Context, t *testing.T, n *proc.Node) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("not all links of %s are encrypted: %v\n%s", n.Name, err, out)
+			t.Fatalf("not all replication connections of %s are encrypted: %v\n%s", n.Name, err, out)
 		}
 	}
 }
 
-// A flow is a producer and a consumer that keep their connections through everything.
+// A flow is a producer and a consumer that keep running across restarts of the nodes.
 type flow struct {
 	t        *testing.T
-	received atomic.Int64       // how many of the numbers from 0 on
-	sent     chan int64         // gets how many were confirmed, at the end
-	end      context.CancelFunc // of the producer
+	received atomic.Int64       // count of consecutive numbers received, from 0
+	sent     chan int64         // receives the number of confirmed messages when the producer stops
+	end      context.CancelFunc // stops the producer
 }
 
-// startFlow connects two clients by a URL. One sends numbers, and waits until each is confirmed; the
-// other takes them.
+// startFlow connects a producer and a consumer to url. The producer sends consecutive numbers and
+// waits for each confirmation.
 func startFlow(ctx context.Context, t *testing.T, name, url string) *flow {
 	t.Helper()
 	queue := "/queue/" + name
@@ -188,19 +189,19 @@ func (f *flow) dial(ctx context.Context, url string) *quorateclient.Client {
 	return c
 }
 
-// take notes a message. One may come again, with the mark.
+// take records and acknowledges a message. A duplicate is allowed if it has the redelivered flag.
 func (f *flow) take(d *quorateclient.Delivery) {
 	n, err := strconv.ParseInt(string(d.Body), 10, 64)
 	switch next := f.received.Load(); {
 	case err != nil || n > next || n < next && !d.Redelivered():
-		f.t.Errorf("%q came, and %d was next", d.Body, next)
+		f.t.Errorf("received %q, want %d", d.Body, next)
 	case n == next:
 		f.received.Add(1)
 	}
-	_ = d.Ack(context.Background()) // or it comes again
+	_ = d.Ack(context.Background()) // the message is redelivered if this fails
 }
 
-// until waits until so many numbers have come.
+// until waits until n messages have been received.
 func (f *flow) until(ctx context.Context, n int64) {
 	f.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -209,12 +210,12 @@ func (f *flow) until(ctx context.Context, n int64) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			f.t.Fatalf("%d messages came, and not %d", f.received.Load(), n)
+			f.t.Fatalf("received %d messages, want %d", f.received.Load(), n)
 		}
 	}
 }
 
-// judge ends the producer, and waits for all that was confirmed.
+// finish stops the producer and waits until all confirmed messages have been received.
 func (f *flow) finish(ctx context.Context) {
 	f.t.Helper()
 	f.end()

@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestJavaOverTLS kills the master while a Java client sends over TLS, with a certificate
-// that the broker demands.
+// TestJavaOverTLS kills the master while a Java client sends over TLS with a required client
+// certificate.
 func TestJavaOverTLS(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	root, dir := ca.New(t, "root"), t.TempDir()

@@ -11,13 +11,14 @@ import (
 	"github.com/quorate/quorate/internal/testkit/hosts"
 )
 
-// TestSiteUnderLoad, which make site-load runs, measures how far a second site is behind a first one of QUORATE_SITE_NODES
-// nodes, through which for QUORATE_SITE_TIME as many messages pass as the machine lets.
+// TestSiteUnderLoad measures the replication lag of a standby site. The primary site has
+// QUORATE_SITE_NODES nodes and runs at full load for QUORATE_SITE_TIME. make bench-standby runs
+// this test.
 func TestSiteUnderLoad(t *testing.T) {
 	const size = 200
 	nodes := envInt("QUORATE_SITE_NODES", 0)
 	if nodes == 0 {
-		t.Skip("make site-load runs this")
+		t.Skip("make bench-standby runs this")
 	}
 	d, err := time.ParseDuration(os.Getenv("QUORATE_SITE_TIME"))
 	if err != nil {
@@ -33,7 +34,7 @@ func TestSiteUnderLoad(t *testing.T) {
 	there.waitCaughtUp(ctx, here)
 
 	traffic := startThroughput(ctx, t, here.Cluster, size)
-	traffic.rate(ctx, 5*time.Second) // all are at work then
+	traffic.rate(ctx, 5*time.Second) // warm-up
 	from := traffic.count.Load()
 	follower, began := console.NewClient(filepath.Join(there.Nodes[0].Dir, "quorate.sock")), time.Now()
 	var behind []time.Duration
@@ -51,7 +52,7 @@ func TestSiteUnderLoad(t *testing.T) {
 	}
 	to := traffic.count.Load()
 	slices.Sort(behind)
-	t.Logf("%.0f messages of %d bytes a second; the second site was behind by %v (median), %v (99 of 100 looks) and %v at most",
+	t.Logf("%.0f messages of %d bytes per second; the standby site lagged by %v (median), %v (p99) and %v (maximum)",
 		float64(to-from)/time.Since(began).Seconds(), size, behind[len(behind)/2], behind[len(behind)*99/100], behind[len(behind)-1])
 	traffic.stop()
 	there.waitCaughtUp(ctx, here)

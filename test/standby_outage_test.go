@@ -17,14 +17,14 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestBrokenLine, which make site runs, cuts the line between two sites for QUORATE_LINE under
-// traffic of all kinds, and kills a master meanwhile. The second site makes up for it, takes over,
-// and hands back: three nodes on each side, the same contents each time, and clients that miss
-// nothing.
+// TestBrokenLine cuts the network between the primary and the standby site for QUORATE_LINE, under
+// all kinds of traffic, and kills a master meanwhile. The standby site then catches up and is
+// promoted, and finally the first site takes over again. Each site has three nodes. The stores must
+// be equal at each switch, and clients must lose no message. make test-standby runs this test.
 func TestBrokenLine(t *testing.T) {
 	broken, err := time.ParseDuration(os.Getenv("QUORATE_LINE"))
 	if err != nil {
-		t.Skip("make site runs this")
+		t.Skip("make test-standby runs this")
 	}
 	net := hosts.New(t, 6)
 	ctx := timeout(t, broken+30*time.Minute)
@@ -46,7 +46,7 @@ func TestBrokenLine(t *testing.T) {
 	_, confirmed, _ := traffic.Counts()
 	for i := 1; time.Now().Before(end); i++ {
 		here.changeSettings(ctx, i)
-		if i == 2 { // the others go on, and it comes back
+		if i == 2 { // another node takes over, and the killed node rejoins
 			master := here.Master(ctx)
 			kill(t, master)
 			here.Start(master)
@@ -58,11 +58,11 @@ func TestBrokenLine(t *testing.T) {
 		}
 	}
 	_, later, _ := traffic.Counts()
-	t.Logf("while the line was cut, %d messages and %d entries came", later-confirmed, here.status(ctx).Position-from)
+	t.Logf("%d messages and %d log entries were added during the partition", later-confirmed, here.status(ctx).Position-from)
 	healed := time.Now()
 	heal(t, cut)
 	there.waitCaughtUp(ctx, here)
-	t.Logf("made up for in %v; the longest gap of the first site was %v", time.Since(healed).Round(time.Millisecond), traffic.Gap(healed, time.Now()))
+	t.Logf("the standby site caught up in %v; the longest gap at the primary site was %v", time.Since(healed).Round(time.Millisecond), traffic.Gap(healed, time.Now()))
 
 	for _, way := range [][2]*siteCluster{{here, there}, {there, here}} {
 		from, to := way[0], way[1]
@@ -92,10 +92,10 @@ func TestBrokenLine(t *testing.T) {
 		t.Error(violation)
 	}
 	sent, confirmed, received := kept.History.Counts()
-	t.Logf("kept over all: %d sent, %d confirmed, %d received", sent, confirmed, received)
+	t.Logf("messages kept throughout: %d sent, %d confirmed, %d received", sent, confirmed, received)
 }
 
-// aSite is a cluster of three nodes with consoles that other machines reach.
+// A siteCluster is the cluster of one site. Its consoles are reachable from other hosts.
 type siteCluster struct {
 	*proc.Cluster
 	consoles []string
@@ -112,7 +112,7 @@ func newSite(t *testing.T, at []proc.Host) *siteCluster {
 	return s
 }
 
-// follow writes into the configuration of the first node whom to follow.
+// follow configures the first node to replicate from the other site.
 func (s *siteCluster) follow(other *siteCluster) {
 	s.T.Helper()
 	path := s.Nodes[0].Dir + ".xml"
@@ -135,7 +135,8 @@ func (s *siteCluster) command(ctx context.Context, args ...string) string {
 	return out
 }
 
-// change changes settings that are in the store. One that a change of the master prevents is left out.
+// changeSettings changes settings that are kept in the store. A change that fails because of a
+// failover is skipped.
 func (s *siteCluster) changeSettings(ctx context.Context, i int) {
 	s.T.Helper()
 	dir, queue := s.Master(ctx).Dir, fmt.Sprint("setting.", i)
@@ -146,7 +147,7 @@ func (s *siteCluster) changeSettings(ctx context.Context, i int) {
 	}
 }
 
-// status returns that of the master, or of the node that follows.
+// status returns the status of the master or of the standby node.
 func (s *siteCluster) status(ctx context.Context) console.Status {
 	s.T.Helper()
 	for {
@@ -162,12 +163,12 @@ func (s *siteCluster) status(ctx context.Context) console.Status {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			s.T.Fatal("no node leads or follows")
+			s.T.Fatal("no node is master or standby")
 		}
 	}
 }
 
-// even waits until the node that follows has all that the other site has now.
+// waitCaughtUp waits until the standby node has reached the current log position of the other site.
 func (s *siteCluster) waitCaughtUp(ctx context.Context, with *siteCluster) {
 	s.T.Helper()
 	for last := with.status(ctx).Position; ; {
@@ -178,12 +179,12 @@ func (s *siteCluster) waitCaughtUp(ctx context.Context, with *siteCluster) {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			s.T.Fatalf("behind %d: %+v, %+v", last, st, st.Site)
+			s.T.Fatalf("did not reach position %d: %+v, %+v", last, st, st.Site)
 		}
 	}
 }
 
-// takeOver ends the other site, compares what both have, and has this one lead.
+// takeOver kills the other site, compares the stores of both sites, and promotes this site.
 func (s *siteCluster) takeOver(ctx context.Context, from *siteCluster) {
 	s.T.Helper()
 	follower := s.Nodes[0]
@@ -204,13 +205,13 @@ func (s *siteCluster) takeOver(ctx context.Context, from *siteCluster) {
 			s.T.Logf("%s", out)
 			break
 		}
-		from.Start() // something came in the last moment
+		from.Start() // an entry was written at the last moment, so try again
 	}
 	s.status(ctx)
 	s.command(ctx, "site", "promote", "--timeout", "5m", "--data", follower.Dir)
 }
 
-// complete has the other nodes join.
+// joinOthers starts the remaining nodes with empty stores and waits until they are members.
 func (s *siteCluster) joinOthers(ctx context.Context) {
 	s.T.Helper()
 	for _, n := range s.Nodes[1:] {
@@ -224,7 +225,7 @@ func (s *siteCluster) joinOthers(ctx context.Context) {
 	}
 }
 
-// comeBack has the first node of a former site follow the one that leads now.
+// becomeStandby makes the first node of a former primary site replicate from the new primary site.
 func (s *siteCluster) becomeStandby(ctx context.Context, to *siteCluster) {
 	s.T.Helper()
 	s.follow(to)

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestSite has a node follow another one, promotes it when that is lost, and has the former
-// leader follow: it says what had never arrived.
+// TestSite runs a standby node, promotes it after the primary is lost, and makes the former primary
+// a standby. That command must list the messages that were never replicated.
 func TestSite(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	ports, err := proc.Ports(4)
@@ -33,13 +33,13 @@ func TestSite(t *testing.T) {
 	}
 	second.waitCaughtUp(ctx, first)
 	if out, err := quorate(ctx, "site", "promote", "--data", second.dir); err == nil || !strings.Contains(out, "still serves") {
-		t.Errorf("promoted beside a master: %v\n%s", err, out)
+		t.Errorf("promote while the primary serves: %v\n%s", err, out)
 	}
 	second.command(ctx, "stop")
 	t.Setenv("QUORATE_FOLLOW_PASSWORD", "former")
 	second.start(ctx, "--follow", "http://"+first.console, "--wait", "100ms")
 	if out, err := quorate(ctx, "site", "promote", "--data", second.dir); err == nil || !strings.Contains(out, "does not say whether it serves") {
-		t.Errorf("promoted beside a master that refuses the login: %v\n%s", err, out)
+		t.Errorf("promote while the primary rejects the login: %v\n%s", err, out)
 	}
 	second.command(ctx, "stop")
 	t.Setenv("QUORATE_FOLLOW_PASSWORD", "admin")
@@ -47,20 +47,20 @@ func TestSite(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.command(ctx, "stop")
-	second.start(ctx, "--follow", "http://"+first.console, "--wait", "100ms") // there is nobody to wait for
+	second.start(ctx, "--follow", "http://"+first.console, "--wait", "100ms") // the primary is down, so the node cannot become ready
 	second.command(ctx, "site", "promote")
 	if err := receive(second.stomp, "/queue/q", 0, 1000); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("QUORATE_FOLLOW", "http://"+second.console) // of which the second itself says that it is a member
+	t.Setenv("QUORATE_FOLLOW", "http://"+second.console) // the promoted node reports itself as a member
 	if out := first.command(ctx, "site", "follow"); !strings.Contains(out, "7 pending messages of late") {
-		t.Errorf("what never arrived: %s", out)
+		t.Errorf("the unreplicated messages are not listed: %s", out)
 	}
 	first.start(ctx)
 	first.waitCaughtUp(ctx, second)
 }
 
-// A place has one node in the background.
+// A siteNode is a site with a single node that runs in the background.
 type siteNode struct {
 	t                   *testing.T
 	dir, stomp, console string
@@ -69,7 +69,7 @@ type siteNode struct {
 func (p *siteNode) start(ctx context.Context, args ...string) {
 	p.t.Helper()
 	p.command(ctx, append([]string{"start", "--wait", "2m", "--stomp", p.stomp, "--console", p.console}, args...)...)
-	p.t.Cleanup(func() { _, _ = quorate(context.Background(), "stop", "--data", p.dir) }) // it may have ended
+	p.t.Cleanup(func() { _, _ = quorate(context.Background(), "stop", "--data", p.dir) }) // the node may have stopped
 }
 
 func (p *siteNode) command(ctx context.Context, args ...string) string {
@@ -81,7 +81,7 @@ func (p *siteNode) command(ctx context.Context, args ...string) string {
 	return out
 }
 
-// even waits until this node has everything of another one.
+// waitCaughtUp waits until this node has reached the current log position of another node.
 func (p *siteNode) waitCaughtUp(ctx context.Context, of *siteNode) {
 	p.t.Helper()
 	status := func(p *siteNode) (st console.Status) {
@@ -99,7 +99,7 @@ func (p *siteNode) waitCaughtUp(ctx context.Context, of *siteNode) {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
-			p.t.Fatalf("behind %d: %+v", last, st)
+			p.t.Fatalf("did not reach position %d: %+v", last, st)
 		}
 	}
 }

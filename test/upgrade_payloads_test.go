@@ -21,7 +21,7 @@ import (
 func TestUpgradePayloads(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
 	if earlier == "" || os.Getenv("QUORATE_RELEASED_COMMIT") == firstRelease {
-		t.Skip("make upgrade runs this for releases that speak OpenWire")
+		t.Skip("make test-upgrade runs this for releases that speak OpenWire")
 	}
 	current, err := proc.Binary()
 	if err != nil {
@@ -31,7 +31,7 @@ func TestUpgradePayloads(t *testing.T) {
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
 	for _, n := range c.Nodes {
 		n.Binary = earlier
-		n.Fell = func(err error) { t.Errorf("%s has ended by itself: %v", n.Name, err) }
+		n.Fell = func(err error) { t.Errorf("%s exited unexpectedly: %v", n.Name, err) }
 	}
 	c.Start()
 	p := payloads{t: t, ctx: ctx, c: c}

@@ -14,13 +14,13 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestUpgrade replaces the nodes of a cluster of an earlier version one by one by today's, and
-// goes back the same way, with a full store and under load. It needs the earlier version's binary:
-// make upgrade builds that.
+// TestUpgrade does a rolling upgrade from an earlier release to the current version and a rolling
+// downgrade, with a populated store and under load. It needs the binary of the earlier release,
+// which make test-upgrade builds.
 func TestUpgrade(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
 	if earlier == "" {
-		t.Skip("make upgrade runs this")
+		t.Skip("make test-upgrade runs this")
 	}
 	current, err := proc.Binary()
 	if err != nil {
@@ -48,16 +48,17 @@ func upgradeTraffic(c *proc.Cluster, setup proc.Setup) load.Traffic {
 		OpenWire: load.OpenWire{Addrs: c.OpenWire(), Share: 0.3}, AMQP: load.OpenWire{Addrs: c.AMQP(), Share: 0.3}}
 }
 
-// steady are the kinds of traffic that the first release served without a fault.
+// firstReleaseKinds are the kinds of traffic that the first release handles correctly.
 var firstReleaseKinds = []string{"plain", "big", "volatile", "transactions", "cumulative", "backlog", "expiring", "delayed", "groups", "selectors", "repeated", "copies", "durable", "kept"}
 
-// upgrade takes a cluster from one version to the next.
+// upgrade starts a cluster with the first of the binaries in versions and does a rolling restart to
+// each of the others.
 func upgrade(t *testing.T, setup proc.Setup, masterFirst bool, versions ...string) {
 	ctx := timeout(t, 15*time.Minute)
 	c := proc.New(t, setup)
 	for _, n := range c.Nodes {
 		n.Binary = versions[0]
-		n.Fell = func(err error) { t.Errorf("%s has ended by itself: %v", n.Name, err) }
+		n.Fell = func(err error) { t.Errorf("%s exited unexpectedly: %v", n.Name, err) }
 	}
 	c.Start()
 	stock := fillStore(ctx, t, c)
@@ -94,7 +95,8 @@ func upgrade(t *testing.T, setup proc.Setup, masterFirst bool, versions ...strin
 	}
 }
 
-// replace stops a node, and starts it as another version when the others have gone on.
+// replace stops a node, waits for a master among the other nodes, and restarts the node with the
+// given binary.
 func replace(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node, version string) {
 	t.Helper()
 	if err := n.Stop(ctx); err != nil {
@@ -108,11 +110,11 @@ func replace(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node, v
 	waitVoter(ctx, t, c, n)
 }
 
-// A stock is what a store is full of. Nobody consumes it.
+// storedData is the data that must survive the upgrades. It is never consumed.
 type storedData struct{ backlog, subscribed []string }
 
 const (
-	dedupMessages     = 200 // messages whose producer may send them again
+	dedupMessages     = 200 // messages with sequence numbers, which the producer resends
 	scheduledMessages = 50  // messages that are due tomorrow
 )
 
@@ -133,19 +135,19 @@ func fillStore(ctx context.Context, t *testing.T, c *proc.Cluster) storedData {
 	return all
 }
 
-// subscribe returns the durable subscription, whose client is new each time.
+// subscribe resumes the durable subscription on a new connection.
 func (s storedData) subscribe(on *fixture) *sub {
 	return on.connect("client-id", "stock").durable("/topic/stock", "stock", "activemq.prefetchSize", "1000")
 }
 
-// sendNumbered sends the same messages each time. The cluster keeps them once.
+// sendNumbered sends the same messages on each call. The cluster must discard the duplicates.
 func (s storedData) sendNumbered(o *client) {
 	o.fill("/queue/stock.numbered", numbered("number ", 0, dedupMessages), func(i int) []string {
 		return []string{"quorate-producer", "stock", "quorate-sequence", fmt.Sprint(i + 1)}
 	})
 }
 
-// check looks whether everything is there, in its order, and once.
+// check verifies that all data is present, in order and without duplicates.
 func (s storedData) check(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	on := s.fixture(ctx, t, c)
@@ -156,7 +158,7 @@ func (s storedData) check(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	sub := s.subscribe(on)
 	on.equal("the durable subscription", bodies(sub.peek(len(s.subscribed))), s.subscribed)
 	sub.unsubscribe()
-	master := c.Master(ctx) // an earlier version answers its own commands only
+	master := c.Master(ctx) // an earlier version supports only its own command-line client
 	out, err := exec.CommandContext(ctx, master.Binary, "job", "list", "--count", "0", "--data", master.Dir).CombinedOutput()
 	if n := strings.Count(string(out), "stock.later"); err != nil || n != scheduledMessages {
 		t.Errorf("%d of %d scheduled messages are there: %v", n, scheduledMessages, err)

@@ -9,10 +9,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// Defect 16: the choice of a master stood in the oldest member's node only. When
-// that member went, a slave or not, the master resigned and all began anew. Here
-// the oldest member is a slave and dies. It fails if the death of any slave costs
-// a client its connection.
+// Defect 16: the election result was stored only in the oldest member's znode. When that member
+// left, even as a slave, the master resigned and a new election began. This scenario kills the
+// oldest member while it is a slave. It fails if the loss of a slave disconnects a client.
 func oldestMemberMayFail(s *fixture) {
 	c, m := s.trio()
 	var oldest *proc.Node
@@ -31,7 +30,7 @@ func oldestMemberMayFail(s *fixture) {
 	})
 	p := s.connect(m)
 	s.kill(oldest)
-	s.until("ZooKeeper has forgotten the dead member", func() bool {
+	s.until("ZooKeeper has removed the dead member", func() bool {
 		p.send("/queue/16", "on")
 		_, data := s.members()
 		for _, d := range data {
@@ -44,10 +43,9 @@ func oldestMemberMayFail(s *fixture) {
 	p.send("/queue/16", "and on")
 }
 
-// Defect 17: a master resigned as soon as it lost sight of ZooKeeper, and after
-// an expired session nobody watched any more. Here ZooKeeper dies and comes back
-// without memory of the sessions. It fails if that disturbs a client, or if no
-// node notices a death after it.
+// Defect 17: a master resigned as soon as it lost its connection to ZooKeeper, and watches were not
+// restored after a session expired. This scenario kills and restarts ZooKeeper. It fails if that
+// disturbs a client, or if a later failure of the master goes undetected.
 func zookeeperMayFail(s *fixture) {
 	c, m := s.trio()
 	z := s.zookeeper()
@@ -70,10 +68,9 @@ func zookeeperMayFail(s *fixture) {
 	s.wantContents(s.master(c), "/queue/17", append(numbered(50), "still the same connection")...)
 }
 
-// Defect 18: if a new session could not be begun at the first attempt, as when a
-// name did not resolve, the thread that should have tried again ended. Here a
-// node starts where ZooKeeper's name means nothing, and later does. It fails if
-// any error ends the attempts.
+// Defect 18: if the first attempt to create a new session failed, for example because a name did
+// not resolve, the reconnecting thread exited. This scenario starts a node while ZooKeeper's host
+// name does not resolve, and adds the name later. It fails if an error stops the retries.
 func sessionIsRetried(s *fixture) {
 	s.needs("unshare", "--mount", "true")
 	c, m := s.trio()
@@ -99,28 +96,27 @@ func sessionIsRetried(s *fixture) {
 	s.kill(slave)
 }
 
-// Defect 19: a node that was elected and could not open its port stayed elected,
-// without an address, until everything was restarted. Here the port of a slave is
-// taken, and the mastership is handed to it. It fails if a failed promotion is not
-// passed on.
+// Defect 19: an elected node that could not open its port stayed elected, without an address, until
+// the whole cluster was restarted. This scenario occupies a slave's port and transfers leadership
+// to that slave. It fails if no other node takes over after the failed promotion.
 func failedPromotionPassesOn(s *fixture) {
 	c, m := s.trio()
 	slave := c.Others(m)[0]
 	s.occupy(slave.Stomp)
 	to, mark := s.waitStatus(slave).Node, slave.Log.Mark()
 	if _, err := s.console(m).Transfer(s.ctx, to); err != nil {
-		s.Logf("the one who handed over is told: %v", err)
+		s.Logf("the transfer returned: %v", err)
 	}
 	s.waitLog(slave, mark, "The promotion failed")
 	if next := s.master(c); next == slave {
-		s.Errorf("%s serves, and its port is taken", slave.Name)
+		s.Errorf("%s serves although its port is in use", slave.Name)
 	}
 }
 
-// Defect 20: a slave that was refused once, for a wrong token or a file that had
-// gone, never tried again and was still counted as a member. Here one has a token
-// that the others get later. It fails if a refusal ends the attempts, or if a
-// refused node counts.
+// Defect 20: a slave that was rejected once, because of a wrong token or a deleted file, never
+// retried but still counted as a member. In this scenario a slave has a new token before the other
+// nodes do. It fails if a rejection stops the retries or if a rejected node counts toward the
+// quorum.
 func rejectedSlaveRetries(s *fixture) {
 	c, m := s.trio()
 	slave, other := c.Others(m)[0], c.Others(m)[1]
@@ -146,9 +142,9 @@ func rejectedSlaveRetries(s *fixture) {
 	}
 }
 
-// Defect 23: a write waited for slaves without limit, and a cluster that had lost
-// its quorum needed a restart to go on. Here both slaves hang and come back. It
-// fails if a sender waits for ever, or if any process has to be restarted.
+// Defect 23: a write waited for slaves indefinitely, and a cluster that had lost its quorum needed
+// a restart. This scenario suspends and resumes both slaves. It fails if a producer blocks forever
+// or if any process has to be restarted.
 func writesDoNotHang(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m)
@@ -158,17 +154,16 @@ func writesDoNotHang(s *fixture) {
 		s.Error("a message is confirmed that no slave has")
 	}
 	if s.ctx.Err() != nil {
-		s.Fatal("the sender is told nothing")
+		s.Fatal("the producer received no error")
 	}
-	s.Logf("the sender was told after %v", time.Since(begin).Round(time.Millisecond))
+	s.Logf("the producer received an error after %v", time.Since(begin).Round(time.Millisecond))
 	s.resume(c.Others(m)...)
 	s.connect(s.waitHealthy(c)).send("/queue/23.after", "on")
 }
 
-// Defect 24: a master that became a slave stopped the whole broker and built a
-// new one in the same process, which hung, or left its port open. Here the
-// mastership goes round. It fails if a change of roles ends a process, leaves a
-// port open, or leaves files open.
+// Defect 24: a demoted master stopped the whole broker and built a new one in the same process,
+// which could hang or leave its port open. This scenario transfers leadership repeatedly. It fails
+// if a role change ends a process, leaves a port open, or leaks file descriptors.
 func rolesChangeInOneProcess(s *fixture) {
 	c, m := s.trio()
 	pids := map[*proc.Node]int{}
@@ -184,12 +179,12 @@ func rolesChangeInOneProcess(s *fixture) {
 		if old != m && old.Accepts() {
 			s.Errorf("%s is a slave and its port is open", old.Name)
 		}
-		if i == 2 { // everybody has been master, or nearly
+		if i == 2 { // by now nearly every node has been master
 			before = s.openFiles(c)
 		}
 	}
 	if after := s.openFiles(c); after > before+30 {
-		s.Errorf("%d files are open, and were %d five reigns ago", after, before)
+		s.Errorf("%d files are open, but %d were open five transfers ago", after, before)
 	}
 	for n, pid := range pids {
 		if n.Pid() != pid {

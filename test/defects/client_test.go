@@ -18,7 +18,7 @@ type client struct {
 func (s *fixture) connect(n *proc.Node, headers ...string) *client {
 	s.Helper()
 	var c *wire.Client
-	s.until(n.Name+" takes a client", func() (ok bool) {
+	s.until(n.Name+" accepts a client", func() (ok bool) {
 		var err error
 		c, err = wire.DialClient(n.Stomp, headers...)
 		return err == nil
@@ -27,19 +27,19 @@ func (s *fixture) connect(n *proc.Node, headers ...string) *client {
 	return &client{c, s}
 }
 
-// do sends a frame that must be confirmed.
+// do sends a frame and waits for its receipt.
 func (c *client) do(command, body string, headers ...string) {
 	c.s.Helper()
 	c.s.must(c.Do(c.s.ctx, command, []byte(body), headers...))
 }
 
-// post sends a frame and waits for nothing.
+// post sends a frame without waiting for a receipt.
 func (c *client) post(command, body string, headers ...string) {
 	c.s.Helper()
 	c.s.must(c.Post(command, []byte(body), headers...))
 }
 
-// send sends persistent messages; each is confirmed.
+// send sends persistent messages and waits for the receipt of each.
 func (c *client) send(destination string, bodies ...string) {
 	c.s.Helper()
 	for _, b := range bodies {
@@ -47,8 +47,8 @@ func (c *client) send(destination string, bodies ...string) {
 	}
 }
 
-// pour sends persistent messages, of which the last is waited for: all are
-// confirmed then.
+// sendBatch sends persistent messages and waits only for the last receipt, which confirms all of
+// them.
 func (c *client) sendBatch(destination string, bodies ...string) {
 	c.s.Helper()
 	for _, b := range bodies[:len(bodies)-1] {
@@ -57,14 +57,14 @@ func (c *client) sendBatch(destination string, bodies ...string) {
 	c.send(destination, bodies[len(bodies)-1])
 }
 
-// subscribe begins a subscription named id, which acknowledges one by one.
+// subscribe creates a subscription with client-individual acknowledgement.
 func (c *client) subscribe(id, destination string, headers ...string) {
 	c.s.Helper()
 	c.do("SUBSCRIBE", "", append([]string{"id", id, "destination", destination, "ack", "client-individual"}, headers...)...)
 }
 
-// take takes n messages of a subscription. Their acknowledgements are confirmed
-// at its return, in order and so by the last one.
+// take receives and acknowledges n messages. It waits for the receipt of the last acknowledgement,
+// which confirms all of them.
 func (c *client) take(id string, n int) []string {
 	c.s.Helper()
 	var bodies []string
@@ -81,16 +81,16 @@ func (c *client) take(id string, n int) []string {
 	return bodies
 }
 
-// silenced waits until the broker ended the connection.
+// waitClosed waits until the broker closes the connection.
 func (c *client) waitClosed() {
 	c.s.Helper()
 	begin := time.Now()
 	if c.Ended(c.s.ctx) == nil {
-		c.s.Fatalf("the connection lives after %v", time.Since(begin))
+		c.s.Fatalf("the connection is still open after %v", time.Since(begin))
 	}
 }
 
-// browse gives the bodies of all messages in a queue.
+// browse returns the bodies of all messages in a queue.
 func (s *fixture) browse(n *proc.Node, queue string) []string {
 	s.Helper()
 	c := s.connect(n)
@@ -107,7 +107,7 @@ func (s *fixture) browse(n *proc.Node, queue string) []string {
 	}
 }
 
-// holds compares what is in a queue with what has to be.
+// wantContents checks that a queue contains exactly the given bodies.
 func (s *fixture) wantContents(n *proc.Node, queue string, want ...string) {
 	s.Helper()
 	got := s.browse(n, queue)
@@ -116,7 +116,7 @@ func (s *fixture) wantContents(n *proc.Node, queue string, want ...string) {
 	}
 }
 
-// numbered gives n bodies.
+// numbered returns n numbered bodies.
 func numbered(n int) []string {
 	bodies := make([]string, n)
 	for i := range bodies {

@@ -10,11 +10,10 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Defect 8: after some failovers queues were unreadable or incomplete, and what
-// a slave was sent was never checked. Here masters die under load, and then a bit
-// of a slave's log flips. It fails if a failover leaves anything that does not
-// pass its checksum, if a confirmed message is missing, or if a damaged node goes
-// on with what it has.
+// Defect 8: queues were unreadable or incomplete after some failovers, and data sent to a slave was
+// never verified. This scenario kills masters under load and then flips a bit in a slave's log. It
+// fails if a failover leaves data with a bad checksum, if a confirmed message is missing, or if the
+// corrupt node keeps using its data.
 func corruptionIsRepaired(s *fixture) {
 	c, m := s.trio()
 	run := load.Start(s.ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/08"}, Producers: 1, Consumers: 1, Window: 20, Size: 1024, Prefetch: 20})
@@ -47,7 +46,7 @@ func corruptionIsRepaired(s *fixture) {
 	s.wantContents(m, "/queue/08.after", numbered(5)...)
 }
 
-// flip turns one bit over in the middle of what a log holds.
+// flipBit flips one bit in the middle of the data in the first log segment.
 func (s *fixture) flipBit(dir string) {
 	s.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.wal"))

@@ -1,10 +1,10 @@
-// Package defects plays the thirty known defects of ActiveMQ's replicated
-// LevelDB store against this one: a scenario each, named after what the old
-// store did. docs/defects.md tells the same for those who run brokers.
+// Package defects checks that Quorate has none of the thirty known defects of ActiveMQ's replicated
+// LevelDB store. Each defect has one scenario, named after the behaviour of the old store.
+// docs/defects.md describes the defects for operators.
 //
-// Most scenarios use one cluster of three real processes and a real ZooKeeper,
-// which is whole again before each of them. Comments say how the code would have
-// to be broken for a scenario to fail.
+// Most scenarios share a cluster of three real processes and a real ZooKeeper. The cluster is
+// restored to health before each scenario. The comment on a scenario states which bug would make it
+// fail.
 package defects
 
 import (
@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// scenarios are the defects by number. They are played one after the other: a
-// master whose processor others take is deposed for no reason.
+// scenarios lists the defects by number. They run sequentially, because a master that is starved of
+// CPU time loses its leadership.
 var scenarios = []struct {
 	name string
 	play func(*fixture)
@@ -56,7 +56,7 @@ var scenarios = []struct {
 }
 
 func TestDefects(t *testing.T) {
-	if _, err := proc.Binary(); err != nil { // no scenario's time
+	if _, err := proc.Binary(); err != nil { // build first, so that the build does not count against a scenario's timeout
 		t.Fatal(err)
 	}
 	h := &shared{t: t}
@@ -65,7 +65,7 @@ func TestDefects(t *testing.T) {
 	}
 }
 
-// TestDocument compares docs/defects.md with the scenarios: each has its line.
+// TestDocument checks that docs/defects.md has a table row for each scenario.
 func TestDocument(t *testing.T) {
 	root, err := proc.Root()
 	if err != nil {

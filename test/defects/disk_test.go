@@ -12,8 +12,8 @@ import (
 
 const mib = 1 << 20
 
-// busy gives the shared cluster whose log is cut early, with messages of 64 MB
-// that wait in it, whole, and its master.
+// busyCluster returns the shared cluster that has a small log limit and 64 MB of pending messages,
+// and its master. It waits until the cluster is healthy.
 func (s *fixture) busyCluster() (*proc.Cluster, *proc.Node) {
 	s.Helper()
 	c := s.shared.busy
@@ -31,15 +31,15 @@ func (s *fixture) busyCluster() (*proc.Cluster, *proc.Node) {
 	return c, m
 }
 
-// noise is a quarter of a megabyte that cannot be compressed by itself.
+// noise returns 256 KiB of incompressible data.
 func noise() string {
 	b := make([]byte, mib/4)
 	_, _ = rand.Read(b) // never fails
 	return string(b)
 }
 
-// traffic sends and consumes messages of a quarter of a megabyte. Of every so
-// many it leaves one in the queue named kept.
+// traffic sends and consumes 256 KiB messages in batches of the size every. If kept is not empty,
+// it also leaves one small message per batch in that queue.
 func (s *fixture) traffic(m *proc.Node, megabytes, every int, kept string) {
 	s.Helper()
 	p, consumer := s.connect(m), s.connect(m)
@@ -55,7 +55,7 @@ func (s *fixture) traffic(m *proc.Node, megabytes, every int, kept string) {
 	}
 }
 
-// logs waits until no node's log is longer than some megabytes.
+// waitLogsBelow waits until the log of every node is smaller than the given size.
 func (s *fixture) waitLogsBelow(c *proc.Cluster, megabytes int64) {
 	s.Helper()
 	var sizes []int64
@@ -73,7 +73,7 @@ func (s *fixture) waitLogsBelow(c *proc.Cluster, megabytes int64) {
 	s.Logf("the logs have %v MB", sizes)
 }
 
-// join deletes the directory of a slave and starts it again.
+// rejoinEmpty kills a slave, deletes its data directory and restarts it.
 func (s *fixture) rejoinEmpty(n *proc.Node) (mark int) {
 	s.Helper()
 	s.kill(n)
@@ -83,10 +83,10 @@ func (s *fixture) rejoinEmpty(n *proc.Node) (mark int) {
 	return mark
 }
 
-// Defect 4: when the journal was rotated while a slave attached, the list of what
-// had to be kept was never cleared, and no journal was deleted until a restart.
-// Here a slave attaches by a snapshot while the log goes through many files. It
-// fails if whatever holds the log back for a slave is not let go with it.
+// Defect 4: if the journal was rotated while a slave attached, the list of files to retain was
+// never cleared, and no journal was deleted until a restart. In this scenario a slave attaches with
+// a snapshot while the log rotates through many files. It fails if the log is still retained for
+// the slave afterwards.
 func logIsTruncatedAfterSnapshot(s *fixture) {
 	c, m := s.busyCluster()
 	slave := c.Others(m)[0]
@@ -95,13 +95,13 @@ func logIsTruncatedAfterSnapshot(s *fixture) {
 	s.waitLog(slave, mark, "| Attached |")
 	s.waitHealthy(c)
 	s.traffic(m, 60, 20, "")
-	s.waitLogsBelow(c, 100) // what was sent is kept for half a minute, for another slave
+	s.waitLogsBelow(c, 100) // a snapshot is kept for 30 seconds, in case another slave needs it
 }
 
-// Defect 5: a slave noted the index that it was sent as newer than it was, and a
-// crash of all nodes left out what lay between. Here a slave gets a snapshot
-// while messages go on, all are killed, and the newcomer has to serve. It fails if
-// a snapshot is said to hold one entry more, or less, than it does.
+// Defect 5: a slave recorded too recent a position for the index that it received, so a crash of
+// all nodes lost the entries in between. In this scenario a slave receives a snapshot while
+// messages are sent, all nodes are killed, and that slave becomes master. It fails if the position
+// of a snapshot is off by even one entry.
 func snapshotPositionIsExact(s *fixture) {
 	c, m := s.busyCluster()
 	slave := c.Others(m)[0]
@@ -112,9 +112,9 @@ func snapshotPositionIsExact(s *fixture) {
 		sent = append(sent, fmt.Sprint(i))
 		p.send("/queue/05", sent[i])
 	}
-	s.until("the newcomer is a voter", func() bool { return s.allVoters(m) })
+	s.until("the new member is a voter", func() bool { return s.allVoters(m) })
 	s.kill(c.Nodes...)
-	s.until("the newcomer is master", func() bool {
+	s.until("the new member is master", func() bool {
 		if m = s.waitHealthy(c); m == slave {
 			return true
 		}
@@ -130,20 +130,20 @@ func snapshotPositionIsExact(s *fixture) {
 	}
 }
 
-// seated reports whether every seat is taken by a node that votes.
+// allVoters reports whether every member is an active voter.
 func (s *fixture) allVoters(m *proc.Node) bool {
 	st, err := s.status(m)
 	return err == nil && !slices.ContainsFunc(st.Members, func(o console.Member) bool { return !o.Up || o.Learning || o.Vacant })
 }
 
-// Defect 6: a slave that crashed while it attached had half a store, told its
-// length as its position, and could win. Here one dies in the middle of the
-// transfer, and only it and one other node are left. It fails if a node that is
-// being caught up can vote, stand or serve.
+// Defect 6: a slave that crashed while attaching had a partial store, reported its length as its
+// position, and could win an election. This scenario kills a slave during the transfer and leaves
+// only that slave and one other node running. It fails if a node with an incomplete snapshot can
+// vote, start an election or serve clients.
 func halfAttachedNeverServes(s *fixture) {
 	c, m := s.busyCluster()
 	var half, other *proc.Node
-	for ; ; m = s.waitHealthy(c) { // again if the slave was faster than this test
+	for ; ; m = s.waitHealthy(c) { // retry if the transfer finished before the slave was paused
 		half, other = c.Others(m)[0], c.Others(m)[1]
 		mark := s.rejoinEmpty(half)
 		s.waitLog(half, mark, "Slave requested: ")
@@ -165,15 +165,14 @@ func halfAttachedNeverServes(s *fixture) {
 	}
 }
 
-// Defect 26: the smallest part that could be deleted was a journal of 100 MB, and
-// one message that nobody consumed kept it. Here one of every twenty big messages
-// has a small neighbour that stays. It fails if the disk is given back by whole
-// files of the log, and not by what is live.
+// Defect 26: the unit of deletion was a 100 MB journal, and a single unconsumed message kept the
+// whole journal. This scenario leaves one small message unconsumed for every twenty large messages.
+// It fails if disk usage depends on whole log files instead of on live data.
 func diskUsageFollowsLiveData(s *fixture) {
 	c, m := s.busyCluster()
 	s.traffic(m, 200, 20, "/queue/26")
 	var disks []int64
-	s.until("the disks hold little more than what waits", func() bool {
+	s.until("the disks hold little more than the pending messages", func() bool {
 		disks = disks[:0]
 		for _, n := range c.Nodes {
 			d, err := n.DiskUsage()
@@ -182,7 +181,7 @@ func diskUsageFollowsLiveData(s *fixture) {
 		}
 		return slices.Max(disks) < 64+100
 	})
-	s.Logf("after 200 MB of traffic beside 64 MB that wait, the disks hold %v MB", disks)
+	s.Logf("after 200 MB of traffic with 64 MB pending, the disks hold %v MB", disks)
 	s.wantContents(m, "/queue/26", every(20, 800)...)
 }
 

@@ -15,10 +15,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// Defect 12: nothing in the protocol said whose reign it was, and a suspended
-// master went on where it had stopped. Here one wakes up with a message in its
-// socket, while another reigns. It fails if the old master takes that message,
-// confirms it, or keeps its clients.
+// Defect 12: the protocol had no terms, so a suspended master continued where it had stopped. In
+// this scenario the old master resumes with a message in its socket after another node has become
+// master. It fails if the old master stores or confirms that message, or keeps its clients.
 func suspendedMasterIsFenced(s *fixture) {
 	c, old := s.trio()
 	p := s.connect(old)
@@ -32,8 +31,8 @@ func suspendedMasterIsFenced(s *fixture) {
 	s.wantContents(s.waitHealthy(c), "/queue/12", "before", "after")
 }
 
-// guest makes a further node from the file of another one, with a directory and
-// ports of its own, and changes in its configuration as pairs of old and new.
+// extraNode creates a node from the configuration file of another node, with its own directory and
+// ports. The changes are pairs of old and new text to replace in the file.
 func (s *fixture) extraNode(like *proc.Node, dir string, changes ...string) *proc.Node {
 	s.Helper()
 	ports, err := proc.Ports(2)
@@ -50,11 +49,10 @@ func (s *fixture) extraNode(like *proc.Node, dir string, changes ...string) *pro
 	return n
 }
 
-// Defect 13: five nodes were let into a cluster of three, two of one elected
-// themselves, and a warning was all. Here a fourth node comes, and one that
-// believes in five. It fails if a surplus node votes or counts, if different
-// numbers can be in one cluster, or if two nodes can each be the only one of one
-// ZooKeeper.
+// Defect 13: a cluster of three admitted five nodes, and two nodes with replicas=1 both elected
+// themselves, with only a warning. This scenario adds a fourth node and a node with replicas=5. It
+// fails if a spare node votes or counts toward the quorum, if nodes with different replicas values
+// can form a cluster, or if replicas=1 is accepted together with ZooKeeper.
 func spareNodeIsNotCounted(s *fixture) {
 	c, m := s.trio()
 	fourth := s.extraNode(m, filepath.Join(s.TempDir(), "fourth"))
@@ -70,7 +68,7 @@ func spareNodeIsNotCounted(s *fixture) {
 
 	alone := s.extraNode(m, filepath.Join(s.TempDir(), "alone"), `replicas="3"`, `replicas="1"`)
 	if out, err := s.quorate("config", "check", alone.Dir+".xml"); err == nil {
-		s.Errorf("replicas=\"1\" beside a zkAddress passes:\n%s", out)
+		s.Errorf("replicas=\"1\" is accepted together with zkAddress:\n%s", out)
 	}
 }
 
@@ -82,8 +80,7 @@ func (s *fixture) quorate(args ...string) (string, error) {
 	return string(out), err
 }
 
-// members gives the names of the members at ZooKeeper, the oldest first, and
-// what each has written.
+// members returns the names of the member znodes in ZooKeeper, oldest first, and the data of each.
 func (s *fixture) members() (names []string, data map[string]string) {
 	s.Helper()
 	if s.conn == nil {
@@ -108,7 +105,7 @@ func (s *fixture) members() (names []string, data map[string]string) {
 	return sorted(members), data
 }
 
-// stranger connects to ZooKeeper without a password.
+// anonymousZK connects to ZooKeeper without a password.
 func (s *fixture) anonymousZK() *zk.Conn {
 	s.Helper()
 	conn, _, err := zk.Connect(s.zookeeper().Addrs(), 5*time.Second, zk.WithLogInfo(false))
@@ -117,13 +114,13 @@ func (s *fixture) anonymousZK() *zk.Conn {
 	return conn
 }
 
-// Defect 14: after a quick restart a node was in ZooKeeper twice until its old
-// session expired, and both counted; even the ghost could be elected. Here one
-// node of three comes back while ZooKeeper still names others. It fails if what
-// ZooKeeper says can make a quorum.
+// Defect 14: after a quick restart, a node was registered twice in ZooKeeper until its old session
+// expired. Both entries counted, and the stale entry could even be elected. In this scenario one of
+// three nodes restarts while ZooKeeper still lists others. It fails if ZooKeeper entries alone can
+// form a quorum.
 func staleMembersDoNotCount(s *fixture) {
 	c, m := s.trio()
-	for left := 0; left < 2; { // two would do as a quorum, whoever they are; on a slow machine ZooKeeper may have forgotten them
+	for left := 0; left < 2; { // any two entries would look like a quorum; retry if they expired on a slow machine
 		m = s.waitHealthy(c)
 		s.kill(c.Nodes...)
 		s.must(m.Start())
@@ -137,9 +134,9 @@ func staleMembersDoNotCount(s *fixture) {
 	s.Logf("two nodes had a master after %v", time.Since(begin).Round(time.Millisecond))
 }
 
-// Defect 15: a data directory copied to set up the next node took its identity
-// with it; both threw each other out, and counted as one. Here that is done. It
-// fails if the copy is let in, or if the original suffers.
+// Defect 15: a data directory that was copied to set up another node included the node's identity.
+// The two nodes disconnected each other and counted as one. This scenario starts such a copy. It
+// fails if the copy is admitted or if the original node is affected.
 func cloneIsRefused(s *fixture) {
 	c, m := s.trio()
 	slave := c.Others(m)[0]

@@ -14,23 +14,24 @@ import (
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
 )
 
-// patience bounds a scenario.
+// patience is the timeout for one scenario.
 const patience = 5 * time.Minute
 
-// A house keeps what scenarios share, from its first use to the end of all.
+// shared holds the resources that the scenarios share. Each is created on first use and lasts until
+// all scenarios have ended.
 type shared struct {
 	t    *testing.T
 	zk   *zookeeper.Ensemble
-	trio *proc.Cluster // elects at ZooKeeper
-	busy *proc.Cluster // a list of nodes, small limits, a backlog
+	trio *proc.Cluster // uses ZooKeeper for elections
+	busy *proc.Cluster // uses peers, and has small limits and a backlog
 }
 
-// A stage is where one scenario plays.
+// A fixture is the environment of one scenario.
 type fixture struct {
 	*testing.T
 	ctx    context.Context
 	shared *shared
-	conn   *zk.Conn // of members
+	conn   *zk.Conn // used by the members method
 }
 
 func (h *shared) fixture(t *testing.T) *fixture {
@@ -39,7 +40,7 @@ func (h *shared) fixture(t *testing.T) *fixture {
 	return &fixture{T: t, ctx: ctx, shared: h}
 }
 
-// zookeeper gives the shared ZooKeeper: one server with a quick clock.
+// zookeeper returns the shared ZooKeeper, a single server with a short tick time.
 func (s *fixture) zookeeper() *zookeeper.Ensemble {
 	zookeeper.Needed(s.T)
 	if s.shared.zk == nil {
@@ -48,7 +49,8 @@ func (s *fixture) zookeeper() *zookeeper.Ensemble {
 	return s.shared.zk
 }
 
-// trio gives the shared cluster that meets at ZooKeeper, whole, and its master.
+// trio returns the shared cluster that uses ZooKeeper, and its master. It waits until the cluster
+// is healthy.
 func (s *fixture) trio() (*proc.Cluster, *proc.Node) {
 	s.Helper()
 	if s.shared.trio == nil {
@@ -59,8 +61,8 @@ func (s *fixture) trio() (*proc.Cluster, *proc.Node) {
 	return s.shared.trio, s.waitHealthy(s.shared.trio)
 }
 
-// whole starts or resumes what does not run, waits until every node has the
-// whole log, and gives the master.
+// waitHealthy starts or resumes all nodes, waits until every node has the whole log, and returns
+// the master.
 func (s *fixture) waitHealthy(c *proc.Cluster) *proc.Node {
 	s.Helper()
 	for _, n := range c.Nodes {
@@ -84,8 +86,8 @@ func (s *fixture) waitHealthy(c *proc.Cluster) *proc.Node {
 	return m
 }
 
-// master waits until a node says that it serves as master. (A port that accepts
-// would not do: that of a suspended process does.)
+// master waits until a node reports that it is the master and ready. Connecting to the client port
+// is not a sufficient check, because the port of a suspended process still accepts connections.
 func (s *fixture) master(c *proc.Cluster) *proc.Node {
 	s.Helper()
 	var m *proc.Node
@@ -101,8 +103,8 @@ func (s *fixture) master(c *proc.Cluster) *proc.Node {
 	return m
 }
 
-// nobodyServes watches nodes that have links to each other for a second, in which
-// they would have elected one of them twice.
+// wantNoMaster checks that none of the nodes becomes master within one second, which is enough time
+// for two elections.
 func (s *fixture) wantNoMaster(nodes ...*proc.Node) {
 	s.Helper()
 	var end time.Time
@@ -123,19 +125,20 @@ func (s *fixture) wantNoMaster(nodes ...*proc.Node) {
 	})
 }
 
-// console gives the management of a node.
+// console returns a client for the management API of a node.
 func (s *fixture) console(n *proc.Node) *console.Client {
 	return console.NewClient(filepath.Join(n.Dir, "quorate.sock"))
 }
 
-// status asks a node what it knows. One that is suspended does not answer.
+// status returns the status of a node. The request times out if the node is suspended.
 func (s *fixture) status(n *proc.Node) (console.Status, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, 500*time.Millisecond)
 	defer cancel()
 	return s.console(n).Status(ctx)
 }
 
-// tells returns what a node knows, which takes it longer on a busy machine.
+// waitStatus returns the status of a node and retries after a timeout, which can occur on a busy
+// machine.
 func (s *fixture) waitStatus(n *proc.Node) (st console.Status) {
 	s.Helper()
 	s.until(n.Name+" answers", func() bool {
@@ -146,7 +149,7 @@ func (s *fixture) waitStatus(n *proc.Node) (st console.Status) {
 	return st
 }
 
-// until waits for what only asking can tell.
+// until polls cond until it is true.
 func (s *fixture) until(label string, cond func() bool) {
 	s.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -155,12 +158,12 @@ func (s *fixture) until(label string, cond func() bool) {
 		select {
 		case <-tick.C:
 		case <-s.ctx.Done():
-			s.Fatalf("%v passed, and it is not so that %s", patience, label)
+			s.Fatalf("timed out after %v waiting until %s", patience, label)
 		}
 	}
 }
 
-// logged waits for a line of a node.
+// waitLog waits until a node logs a line that contains text, and returns the line.
 func (s *fixture) waitLog(n *proc.Node, mark int, text string) string {
 	s.Helper()
 	line, err := n.Log.Wait(s.ctx, mark, text)
@@ -170,7 +173,7 @@ func (s *fixture) waitLog(n *proc.Node, mark int, text string) string {
 	return line
 }
 
-// kill ends nodes as a crash does, all before any is waited for.
+// kill simulates a simultaneous crash: it suspends all the nodes and then kills them.
 func (s *fixture) kill(nodes ...*proc.Node) {
 	s.Helper()
 	for _, n := range nodes {
@@ -196,7 +199,7 @@ func (s *fixture) resume(nodes ...*proc.Node) {
 	}
 }
 
-// needs skips the scenario where a command is not allowed that it is made of.
+// needs skips the scenario if the given command fails on this machine.
 func (s *fixture) needs(command ...string) {
 	s.Helper()
 	if err := run(command...); err != nil {

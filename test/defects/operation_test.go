@@ -25,7 +25,7 @@ func itoa(n int) string { return strconv.Itoa(n) }
 
 func sorted(list []string) []string { slices.Sort(list); return list }
 
-// occupy takes a port until the scenario ends.
+// occupy listens on a port until the scenario ends.
 func (s *fixture) occupy(addr string) {
 	s.Helper()
 	l, err := net.Listen("tcp", addr)
@@ -35,11 +35,10 @@ func (s *fixture) occupy(addr string) {
 
 var requested = regexp.MustCompile(`Slave requested: (?:log/([0-9a-f]{16})-([0-9a-f]{16}))?`)
 
-// Defect 22: a failover took the timeout of a session, the replay of a journal and
-// the attaching of a slave; a node that came back was sent up to 100 MB and the
-// whole index. Here a node misses ten small messages beside a big store. It fails
-// if a node is sent what it has. How long clients wait is told, and judged where
-// the machine is quiet: make availability.
+// Defect 22: a failover took a session timeout, a journal replay and the attachment of a slave. A
+// node that rejoined was sent up to 100 MB and the whole index. In this scenario a node with a
+// large store misses ten small messages. It fails if the node is sent data that it already has. The
+// failover time is only logged here; make bench-availability checks it on a quiet machine.
 func rejoinTransfersOnlyMissedEntries(s *fixture) {
 	c, m := s.trio()
 	s.connect(m).sendBatch("/queue/22", slices.Repeat([]string{strings.Repeat("x", mib)}, 12)...)
@@ -63,8 +62,7 @@ func rejoinTransfersOnlyMissedEntries(s *fixture) {
 	}
 }
 
-// alone gives a node alone in an otherwise empty directory tree, with nothing but
-// the binary.
+// chrootNode returns a standalone node in a chroot that contains only the binary.
 func (s *fixture) chrootNode() *proc.Node {
 	s.Helper()
 	s.needs("chroot", "/", "true")
@@ -83,10 +81,9 @@ func (s *fixture) chrootNode() *proc.Node {
 	return n
 }
 
-// Defect 27: another version of a library on the class path, or a host name that
-// the machine did not know, kept the store from starting. Here a node starts where
-// there is no other file at all. It fails if the binary needs a library, a runtime,
-// a file in /etc, or a name.
+// Defect 27: a different library version on the class path, or an unresolvable host name, prevented
+// the store from starting. This scenario starts a node in an otherwise empty file system. It fails
+// if the binary needs a library, a runtime, a file in /etc, or name resolution.
 func emptyMachineSuffices(s *fixture) {
 	n := s.chrootNode()
 	s.must(n.Start())
@@ -94,10 +91,9 @@ func emptyMachineSuffices(s *fixture) {
 	s.wantContents(n, "/queue/27", "here")
 }
 
-// Defect 30: few people knew the store, and when they had gone its data could be
-// read by nothing else. No test shows who will look after a project. What can be
-// shown is that a store tells what is in it without a running broker: it fails if
-// the dump leaves out a queue, or a message's text.
+// Defect 30: few people knew the store, and after they left no other tool could read its data. No
+// test can guarantee maintainers, but this scenario shows that a store can be read without a
+// running broker. It fails if the dump omits a queue or the text of a message.
 func dataCanBeRead(s *fixture) {
 	n := s.chrootNode()
 	s.must(n.Start())
@@ -112,9 +108,8 @@ func dataCanBeRead(s *fixture) {
 	}
 }
 
-// TestOldStoreIsTold starts a node in the directory that the old store had, as one
-// does who changes the broker and nothing else. It fails if the messages that wait
-// there are passed over in silence.
+// TestOldStoreIsReported starts a node in the directory of an ActiveMQ store, as happens when an
+// operator replaces only the broker. It fails if the node ignores the old store without logging it.
 func TestOldStoreIsReported(t *testing.T) {
 	s := (&shared{t: t}).fixture(t)
 	n := s.chrootNode()
@@ -126,11 +121,11 @@ func TestOldStoreIsReported(t *testing.T) {
 	s.connect(n).send("/queue/new", "here")
 }
 
-// Defect 28: the token was sent in clear, whoever reached the replication port
-// could have any file that the broker could read, and everybody could write to the
-// election in ZooKeeper. Here a stranger speaks the old protocol, answers a node
-// with its own words, and writes to ZooKeeper. It fails if a byte of a file, the
-// token or a link is to be had without the token.
+// Defect 28: the token was sent in clear text, any client of the replication port could fetch any
+// file that the broker could read, and anyone could write to the election in ZooKeeper. In this
+// scenario an unauthenticated peer speaks the old protocol, writes to ZooKeeper, and echoes a
+// node's handshake back to it. It fails if file contents, the token or a replication connection can
+// be obtained without the token.
 func unauthenticatedPeersGetNothing(s *fixture) {
 	_, m := s.trio()
 	conn, err := net.Dial("tcp", m.Link)
@@ -141,13 +136,13 @@ func unauthenticatedPeersGetNothing(s *fixture) {
 		"get\n{\"file\":\"../../../../../../etc/passwd\",\"offset\":0,\"length\":100}\x00")
 	s.must(err)
 	if answer, _ := io.ReadAll(conn); bytes.Contains(answer, []byte("root")) || len(answer) > 100 {
-		s.Errorf("a stranger is answered %q", answer)
+		s.Errorf("an unauthenticated peer received %q", answer)
 	}
 
 	names, data := s.members()
 	_, err = s.anonymousZK().Set("/activemq/leveldb-stores/"+names[0], []byte(strings.Replace(data[names[0]], `"elected":`, `"elected_":`, 1)), -1)
 	if !errors.Is(err, zk.ErrNoAuth) {
-		s.Errorf("a stranger writes to the election: %v", err)
+		s.Errorf("an unauthenticated write to the election returned %v", err)
 	}
 
 	mirror, err := net.Listen("tcp", "127.0.0.1:0")
@@ -172,23 +167,23 @@ func unauthenticatedPeersGetNothing(s *fixture) {
 	s.must(os.WriteFile(n.Dir+".xml", bytes.Replace(text, []byte("LINK"), []byte(n.Link), 1), 0o600))
 	s.must(n.Start())
 	if words := <-captured; len(words) == 0 || bytes.Contains(words, []byte(token)) {
-		s.Errorf("a node says to a stranger: %q", words)
+		s.Errorf("the node sent %q to an unauthenticated peer", words)
 	}
 	if st := s.waitStatus(n); st.Role != console.Founding {
-		s.Errorf("a node takes its own words for another's: %v", st.Role)
+		s.Errorf("the node accepted its own echoed handshake: %v", st.Role)
 	}
 }
 
-// Defect 29: most decisions were one line without a reason, a master was announced
-// before it could serve, and a slave told nothing. Here each node is asked, and one
-// that is left alone has to say why it does not serve. It fails if a state has no
-// reason, or a line comes before its fact.
+// Defect 29: most decisions were logged without a reason, a master was announced before it could
+// serve, and a slave reported nothing. This scenario queries the status of each node, and a node
+// that has lost its quorum must explain why it does not serve. It fails if a state has no reason or
+// if a line is logged before its event.
 func everyNodeReportsItsState(s *fixture) {
 	c, m := s.trio()
 	for _, n := range c.Nodes {
 		st := s.waitStatus(n)
 		if (st.Role == console.Master) != (n == m) || st.Master == "" || st.Position == 0 || !strings.Contains(st.Guarantee, "flushed to disk by 2 of 3") {
-			s.Errorf("%s tells %+v", n.Name, st)
+			s.Errorf("%s reports %+v", n.Name, st)
 		}
 	}
 	last := c.Others(m)[0]
@@ -201,14 +196,14 @@ func everyNodeReportsItsState(s *fixture) {
 	}
 	s.waitLog(last, at, "Clients are accepted")
 	if !last.Accepts() {
-		s.Errorf("%s says that it accepts clients, and does not", last.Name)
+		s.Errorf("%s logged that it accepts clients, but does not", last.Name)
 	}
 	s.waitLog(m, mark, "Demoted to slave")
 	killed := c.Others(last)
 	at = last.Log.Mark()
 	s.kill(killed...)
 	line := s.waitLog(last, at, "The quorum of links is lost")
-	s.until("the last node says what it lacks", func() bool {
+	s.until("the last node reports the missing nodes", func() bool {
 		st, err := s.status(last)
 		return err == nil && st.Role == console.Electing && st.Reason != "" && strings.Contains(strings.Join(st.Notes, " "), killed[0].Link)
 	})

@@ -12,15 +12,15 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A disk is an ext4 file system of its own, whose power can be cut: what was
-// not flushed is gone then.
+// A disk is an ext4 file system on a loop device that can simulate a power loss, which discards all
+// unflushed data.
 type disk struct{ image, dir string }
 
-// mount mounts the disk on its directory; what a power cut left is recovered.
+// mount mounts the disk on its directory. After a power loss, this also recovers the file system.
 func (d disk) mount() error { return run("mount", "-o", "loop", d.image, d.dir) }
 
-// again mounts a disk after a power cut: a copy of it, since the one that was cut may
-// still be held by a process of another test that has copied all mounts.
+// remount mounts a copy of the disk after a power loss. The original may still be held by a process
+// of another test that has copied the mount namespace.
 func (d disk) remount() error {
 	after := disk{d.image + ".after", d.dir}
 	return errors.Join(run("umount", d.dir), run("cp", "--sparse=always", d.image, after.image), after.mount())
@@ -33,8 +33,8 @@ func run(args ...string) error {
 	return nil
 }
 
-// cut takes the power away: the kernel drops all that it has not written, the
-// file system's own journal included.
+// cut simulates a power loss. The kernel drops all unwritten data, including the file system's
+// journal.
 func (d disk) cut() error {
 	f, err := os.Open(d.dir)
 	if err != nil {
@@ -49,7 +49,8 @@ func (d disk) cut() error {
 	return errors.Join(err, f.Close())
 }
 
-// disk gives a node a disk of its own, or skips the scenario where that cannot be.
+// disk mounts a new disk on a node's data directory, or skips the scenario if that is not
+// permitted.
 func (s *fixture) disk(n *proc.Node) disk {
 	s.Helper()
 	d := disk{filepath.Join(s.TempDir(), "disk"), n.Dir}
@@ -62,7 +63,7 @@ func (s *fixture) disk(n *proc.Node) disk {
 		s.Skipf("this scenario needs loop devices, which this machine does not allow: %v", err)
 	}
 	s.Cleanup(func() {
-		_ = n.Kill() // it may have ended
+		_ = n.Kill() // the process may have exited
 		if err := run("umount", d.dir); err != nil {
 			s.Error(err)
 		}
@@ -70,10 +71,10 @@ func (s *fixture) disk(n *proc.Node) disk {
 	return d
 }
 
-// Defect 7: up to 5.10 nothing was flushed before a message was confirmed, and
-// the master's own copy never was by default. Here all three nodes lose their
-// power in the moment of the last confirmation. It fails if a receipt is sent
-// before the log is flushed, or if a new file's name is not.
+// Defect 7: up to version 5.10, nothing was flushed before a message was confirmed, and the
+// master's own copy was never flushed by default. In this scenario all three nodes lose power right
+// after the last confirmation. It fails if a receipt is sent before the log, or the directory entry
+// of a new file, is flushed.
 func confirmedIsFlushed(s *fixture) {
 	c := proc.New(s.T, proc.Setup{Nodes: 3})
 	var disks []disk

@@ -15,11 +15,11 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// Defect 1: the node with most bytes won the election, though its last ones were
-// never confirmed, and erased what others had confirmed since. Here a master that
-// is cut off writes a long tail, two others confirm three messages, and the one
-// with the tail meets the one with the three. It fails if nodes are ranked, or
-// votes given, by the position without the term.
+// Defect 1: the node with the longest journal won the election even if its tail was never
+// confirmed, and then erased messages that other nodes had confirmed since. In this scenario a
+// partitioned master writes a long tail while the other two nodes confirm three messages. An
+// election follows between the node with the tail and a node with the three messages. The scenario
+// fails if ranking or voting uses the log position without the term.
 func longestIsNotLatest(s *fixture) {
 	net := hosts.New(s.T, 3)
 	c := proc.New(s.T, proc.Setup{Nodes: 3, Hosts: net.Hosts})
@@ -29,7 +29,7 @@ func longestIsNotLatest(s *fixture) {
 	p.send("/queue/01", "before")
 	cut, err := net.Partition([]int{index(c, tail)}, others(c, tail))
 	s.must(err)
-	s.until("the master has a tail of its own", func() bool {
+	s.until("the master has an uncommitted tail", func() bool {
 		p.post("SEND", "tail", "destination", "/queue/01", "persistent", "true")
 		st := s.waitStatus(tail)
 		return st.Position > st.Committed+40
@@ -49,12 +49,12 @@ func longestIsNotLatest(s *fixture) {
 	s.must(cut.Heal())
 	c.Start(tail, third)
 	if m := s.master(c); m != third {
-		s.Errorf("%s became master, whose log is long and old", m.Name)
+		s.Errorf("%s became master with a long but stale log", m.Name)
 	}
 	s.wantContents(s.master(c), "/queue/01", "before", "1", "2", "3")
 }
 
-// position gives the last entry in the log of a node that does not run.
+// position returns the index of the last log entry of a stopped node.
 func (s *fixture) position(n *proc.Node) wal.Index {
 	s.Helper()
 	r, err := wal.Verify(vfs.Default, filepath.Join(n.Dir, "leveldb", "log"))
@@ -79,11 +79,10 @@ func others(c *proc.Cluster, n *proc.Node) []int {
 	return list
 }
 
-// Defect 2: the master waited until a slave had the messages of a transaction,
-// and not for the mark that ends it, without which recovery threw them away.
-// Here the slaves have all ten messages and are suspended before the commit. It
-// fails if a commit is confirmed when only its messages are on a majority, or if
-// a part of a transaction can be seen.
+// Defect 2: the master waited until a slave had the messages of a transaction, but not the commit
+// record, without which recovery discarded them. In this scenario the slaves are suspended after
+// ten transactional sends and before the commit. It fails if a commit is confirmed before the
+// commit itself is on a majority, or if part of a transaction is visible.
 func commitIsCovered(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m)
@@ -100,7 +99,7 @@ func commitIsCovered(s *fixture) {
 	if got := s.browse(m, "/queue/02"); len(got) != 0 && len(got) != 10 {
 		s.Errorf("a part of a transaction is there: %q", got)
 	}
-	// What is confirmed is there, though the master dies with the last word.
+	// A confirmed commit survives even if the master is killed right after the receipt.
 	p = s.connect(m)
 	p.do("BEGIN", "", "transaction", "t")
 	for _, b := range numbered(10) {
@@ -111,16 +110,15 @@ func commitIsCovered(s *fixture) {
 	s.wantContents(s.master(c), "/queue/02.b", numbered(10)...)
 }
 
-// Defect 3: the record of a deleted queue could not be read back, and replay
-// left out all that came after it, in silence. Here queues are deleted,
-// subscriptions ended and transactions finished between messages, and every node
-// has to read that again from its log. It fails if any of those operations is
-// written in a way that recovery reads otherwise.
+// Defect 3: the record for a deleted queue could not be read back, and replay silently dropped all
+// later records. This scenario deletes queues, removes subscriptions and aborts transactions
+// between sends, and then makes every node replay its log. It fails if recovery misreads any of
+// those operations.
 func replayContinuesAfterRemovals(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m, "client-id", "03")
 	var kept []string
-	for i := range 9 { // eight ids in a row, and one more
+	for i := range 9 { // eight consecutive ids, and one more
 		queue := fmt.Sprintf("03.gone.%d", i)
 		p.send("/queue/"+queue, "gone")
 		s.must(s.console(m).Ask(s.ctx, http.MethodDelete, "/api/v1/queues/"+queue, nil, nil))
@@ -144,10 +142,9 @@ func replayContinuesAfterRemovals(s *fixture) {
 	}
 }
 
-// Defect 9: a message was handed to consumers before any slave had it, and was
-// gone after a failover though somebody had seen it. Here a consumer waits while
-// a message is sent that no slave can take. It fails if the master delivers
-// before a majority has flushed.
+// Defect 9: a message was delivered before any slave had it, so a message that a consumer had seen
+// could vanish in a failover. This scenario sends a message to a waiting consumer while the slaves
+// are suspended. It fails if the master delivers the message before a majority has flushed it.
 func onlyCommittedIsDelivered(s *fixture) {
 	c, m := s.trio()
 	consumer, producer := s.connect(m), s.connect(m)
@@ -162,11 +159,11 @@ func onlyCommittedIsDelivered(s *fixture) {
 	}
 }
 
-// Defect 10: acknowledgements were sent on their way and never waited for, so
-// consumed messages came again after each failover, and clients that sent again
-// doubled theirs. Here the master dies with the last confirmed acknowledgement.
-// It fails if an acknowledgement is confirmed before a majority has it, or if the
-// ids of sent messages do not survive the master.
+// Defect 10: the master never waited for acknowledgements to be replicated, so consumed messages
+// were redelivered after each failover, and messages that clients resent were duplicated. This
+// scenario kills the master right after it confirms the last acknowledgement. It fails if an
+// acknowledgement is confirmed before a majority has it, or if duplicate detection does not survive
+// the failover.
 func acknowledgedIsNotRedelivered(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m)
@@ -182,11 +179,10 @@ func acknowledgedIsNotRedelivered(s *fixture) {
 	s.wantContents(m, "/queue/10.once", "once")
 }
 
-// Defect 11: delayed messages lived in a store of their own that was not
-// replicated, and a durable subscription with a wildcard came back without it.
-// Here a message waits for its time, and a subscriber is away, while the master
-// dies. It fails if a schedule, or the pattern of a subscription, is anywhere but
-// in the replicated log.
+// Defect 11: scheduled messages were kept in a separate store that was not replicated, and a
+// durable subscription lost its wildcard in a failover. This scenario kills the master while a
+// message is scheduled and a durable subscriber is offline. It fails if the schedule or the
+// subscription's pattern is missing from the replicated log.
 func durableStateIsReplicated(s *fixture) {
 	c, m := s.trio()
 	p := s.connect(m, "client-id", "11")
@@ -201,12 +197,12 @@ func durableStateIsReplicated(s *fixture) {
 	reader := s.connect(m, "client-id", "11")
 	reader.subscribe("d", "/topic/11.>", "activemq.subscriptionName", "all")
 	if got := strings.Join(reader.take("d", 2), ", "); got != "missed, missed, too" {
-		s.Errorf("the subscriber was away and got %q", got)
+		s.Errorf("the offline subscriber received %q", got)
 	}
 	reader.subscribe("q", "/queue/11")
 	begin := time.Now()
 	if got := reader.take("q", 1)[0]; got != "later" {
 		s.Errorf("the delayed message is %q", got)
 	}
-	s.Logf("the delayed message came %v after the new master was asked", time.Since(begin).Round(time.Millisecond))
+	s.Logf("the delayed message arrived %v after subscribing on the new master", time.Since(begin).Round(time.Millisecond))
 }

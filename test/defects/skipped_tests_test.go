@@ -11,10 +11,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// Defect 25: the old project's tests of elections and failovers were switched off
-// because they failed now and then, and stayed so to the end. Here every test of
-// this repository is read. It fails if one begins by skipping itself, whatever the
-// reason.
+// Defect 25: ActiveMQ's tests of elections and failovers were disabled because they were flaky, and
+// were never enabled again. This scenario parses every test in the repository. It fails if a test
+// skips itself unconditionally.
 func noTestIsDisabled(s *fixture) {
 	root, err := proc.Root()
 	s.must(err)
@@ -40,7 +39,7 @@ func noTestIsDisabled(s *fixture) {
 			tests++
 			for _, st := range f.Body.List {
 				if skips(st) {
-					s.Errorf("%s: %s is switched off", path, f.Name.Name)
+					s.Errorf("%s: %s is disabled", path, f.Name.Name)
 				}
 			}
 		}
@@ -51,7 +50,7 @@ func noTestIsDisabled(s *fixture) {
 	}
 }
 
-// skips reports whether a statement is a bare call of t.Skip, or its like.
+// skips reports whether a statement is a call of t.Skip, t.Skipf or t.SkipNow.
 func skips(st ast.Stmt) bool {
 	e, ok := st.(*ast.ExprStmt)
 	if !ok {

@@ -17,20 +17,20 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// manyFiles is how many files a checkpoint of a heap has.
+// manyFiles is the number of files in a checkpoint of a manyFilesMachine.
 const manyFiles = 10_000
 
-// A heap is a state machine that forgets what it is told and has a checkpoint of
-// many small files.
+// A manyFilesMachine is a state machine that ignores entries and writes checkpoints of many small
+// files.
 type manyFilesMachine struct {
 	fs       vfs.FS
-	restored chan int // the number of files that came
+	restored chan int // receives the number of restored files
 
 	mu sync.Mutex
 	at logPosition
 }
 
-// A place is where in the log a checkpoint stands.
+// A logPosition is the position of a checkpoint in the log.
 type logPosition struct {
 	Index      wal.Index
 	Term       uint64
@@ -107,10 +107,10 @@ func (h *manyFilesMachine) Restore(dir string) error {
 	return nil
 }
 
-// Defect 21: the list of journals had to fit a frame of 64 KiB, so beyond some 930
-// of them no slave could attach. Here a node is sent a checkpoint of ten thousand
-// files, over the links that the product uses. It fails if the list, or the time
-// for one file, has a bound that so many exceed.
+// Defect 21: the list of journals had to fit into a 64 KiB frame, so no slave could attach once
+// there were more than about 930. This scenario sends a checkpoint of ten thousand files over real
+// replication connections. It fails if the file list has a size limit, or the transfer a time
+// limit, that so many files exceed.
 func tenThousandFilesAttach(s *fixture) {
 	var nodes []*replica.Node
 	var heaps []*manyFilesMachine
@@ -158,9 +158,9 @@ func tenThousandFilesAttach(s *fixture) {
 	select {
 	case n := <-heaps[2].restored:
 		if n != manyFiles {
-			s.Errorf("%d files came, want %d", n, manyFiles)
+			s.Errorf("received %d files, want %d", n, manyFiles)
 		}
 	case <-s.ctx.Done():
-		s.Fatal("the third node is not caught up")
+		s.Fatal("the third node did not catch up")
 	}
 }

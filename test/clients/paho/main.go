@@ -32,7 +32,7 @@ func main() {
 }
 
 func number(s string) int {
-	n, _ := strconv.Atoi(s) // 0 does nothing
+	n, _ := strconv.Atoi(s) // invalid input counts as 0
 	return n
 }
 
@@ -71,7 +71,7 @@ func wait(t mqtt.Token) error {
 	return t.Error()
 }
 
-// send leaves it to the client to connect again, and to send again what had no answer.
+// send relies on the client library to reconnect and to resend unconfirmed messages.
 func send(c mqtt.Client, topic, name string, qos byte, count int, pause time.Duration) error {
 	for i := range count {
 		key := fmt.Sprintf("%s-%d", name, i)
@@ -91,7 +91,7 @@ func receive(got <-chan string, count int) error {
 			say("received", "key", key)
 			seen[key] = true
 		case <-time.After(patience):
-			return fmt.Errorf("%d of %d messages came", len(seen), count)
+			return fmt.Errorf("received %d of %d messages", len(seen), count)
 		}
 	}
 	return nil
