@@ -66,7 +66,7 @@ func TestBackup(t *testing.T) {
 	command("restore", dir, "--config", c.Nodes[0].Dir+".xml")
 	mark := c.Nodes[0].Log.Mark()
 	c.Start()
-	if _, err := c.Nodes[0].Log.Wait(ctx, mark, "with stores of the former cluster"); err != nil {
+	if _, err := c.Nodes[0].Log.Wait(ctx, mark, "nodes of the former cluster are still running"); err != nil {
 		t.Fatalf("the old member is not refused: %v", err)
 	}
 	kill(t, c.Nodes[2])

@@ -109,7 +109,7 @@ func TestBacklogFillsAllDisks(t *testing.T) {
 		if err := n.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		_ = os.WriteFile(filepath.Join(n.Dir, "ballast"), make([]byte, 64<<20), 0o644) // fails when the disk is full
+		_ = os.WriteFile(filepath.Join(n.Dir, "filler"), make([]byte, 64<<20), 0o644) // fails when the disk is full
 	}
 	c.Start()
 	waitAllReady(ctx, t, c) // leadership may change repeatedly when nodes start at the same time
@@ -168,7 +168,7 @@ func TestDiskFull(t *testing.T) {
 			c := proc.New(t, proc.Setup{Nodes: 3})
 			small := c.Nodes[0]
 			smallDisk(t, small, 96)
-			ballast := filepath.Join(small.Dir, "ballast")
+			filler := filepath.Join(small.Dir, "filler")
 			c.Start()
 			master := c.Master(ctx)
 			for (master == small) != (role == "master") {
@@ -181,7 +181,7 @@ func TestDiskFull(t *testing.T) {
 			if err := send(c.Master(ctx).Stomp, "/queue/a", 0, 2000, 1024); err != nil {
 				t.Fatal(err)
 			}
-			_ = os.WriteFile(ballast, make([]byte, 96<<20), 0o644) // fails when the disk is full
+			_ = os.WriteFile(filler, make([]byte, 96<<20), 0o644) // fails when the disk is full
 			marks := logMarks(c.Others(small))
 			err := send(c.Master(ctx).Stomp, "/queue/b", 0, 20_000, 1024)
 			if role == "slave" && err != nil {
@@ -191,7 +191,7 @@ func TestDiskFull(t *testing.T) {
 				t.Logf("the master's disk is full: %v", err)
 				waitPromoted(ctx, t, marks)
 			}
-			if err := os.Remove(ballast); err != nil {
+			if err := os.Remove(filler); err != nil {
 				t.Fatal(err)
 			}
 			if err := small.Kill(); err != nil {

@@ -35,7 +35,7 @@ func TestMoreClientsThanFiles(t *testing.T) {
 		case err == nil:
 			defer conn.Close()
 			in = append(in, conn)
-		case strings.Contains(err.Error(), "ERROR: Could not accept connection") && strings.Contains(err.Error(), "may open 1024 files"):
+		case strings.Contains(err.Error(), "ERROR: Could not accept connection") && strings.Contains(err.Error(), "limited to 1024 open files"):
 			refused++
 		default:
 			t.Fatalf("client %d: %v", len(in)+refused, err)

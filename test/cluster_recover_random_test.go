@@ -160,7 +160,7 @@ func (l *diskLosses) startRecovered(ctx context.Context, best *proc.Node, others
 	if l.rng.IntN(3) == 0 {
 		first := back(others[0])
 		at := l.start(best).at
-		l.waitLog(ctx, restartedNode{best, at}, "still run with stores of the former cluster")
+		l.waitLog(ctx, restartedNode{best, at}, "nodes of the former cluster are still running")
 		l.must(first.Kill())
 		l.waitLog(ctx, restartedNode{best, at}, "Clients are accepted")
 		found = append(found, l.start(others[0]))

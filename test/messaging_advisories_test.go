@@ -70,7 +70,7 @@ func adviseMessages(s *fixture) func(*fixture) {
 		dispatched := c.subscribe("/topic/ActiveMQ.Advisory.MessageDispatched.Queue.advise.q")
 		consumed := c.subscribe("/topic/ActiveMQ.Advisory.MessageConsumed.Queue.advise.q")
 		dead := c.subscribe("/topic/ActiveMQ.Advisory.MessageDLQd.Queue.advise.q")
-		nobody := c.subscribe("/topic/ActiveMQ.Advisory.NoConsumer.Topic.advise.t")
+		noConsumer := c.subscribe("/topic/ActiveMQ.Advisory.NoConsumer.Topic.advise.t")
 		q := c.subscribe("/queue/advise.q")
 		c.send("/queue/advise.q", body)
 		f := q.next()
@@ -87,7 +87,7 @@ func adviseMessages(s *fixture) func(*fixture) {
 		q.nack(f)
 		dead.wantAdvisory("orignalMessageId", f.Headers["message-id"])
 		c.do("SEND", body, "destination", "/topic/advise.t") // non-persistent, because a persistent message causes no advisory
-		nobody.wantAdvisory()
+		noConsumer.wantAdvisory()
 	}
 	round(s, "a")
 	return func(s *fixture) { round(s, "b") }

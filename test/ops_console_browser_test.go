@@ -128,7 +128,7 @@ func TestBrowser(t *testing.T) {
 	page.See(".preview", body)
 }
 
-// TestScreenshots takes the screenshots of the console for the manual.
+// TestScreenshots takes the screenshots in docs/monitoring.md.
 func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("QUORATE_SCREENSHOTS")
 	if dir == "" {

@@ -112,14 +112,14 @@ func TestDrillIsInterrupted(t *testing.T) {
 	var output strings.Builder
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		output.WriteString(lines.Text() + "\n")
-		if strings.HasPrefix(lines.Text(), "now: your turn") {
+		if strings.HasPrefix(lines.Text(), "now: wait while you restart") {
 			if err := cmd.Process.Signal(os.Interrupt); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 	_ = cmd.Wait()
-	if code := cmd.ProcessState.ExitCode(); code != 130 || !strings.Contains(output.String(), "fine: nothing lost") {
+	if code := cmd.ProcessState.ExitCode(); code != 130 || !strings.Contains(output.String(), "passed: no message was lost") {
 		t.Errorf("exit code %d\n%s", code, output.String())
 	}
 	if left, err := quorate(ctx, "queue", "list", "quorate.>", "--data", n.Dir); err != nil || strings.Contains(left, "drill") {

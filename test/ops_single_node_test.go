@@ -36,5 +36,5 @@ func TestSingleNode(t *testing.T) {
 	do("500 messages received", "consumer", "--broker-url", url, "--destination", "/queue/alone", "--count", "500")
 	do("quorum 1 of 1", "cluster", "status", "--data", data)
 	do("stopped", "stop", "--data", data)
-	do("index: sound", "store", "verify", filepath.Join(data, "store"))
+	do("index: intact", "store", "verify", filepath.Join(data, "store"))
 }

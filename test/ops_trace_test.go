@@ -96,7 +96,7 @@ func TestTraceIDs(t *testing.T) {
 
 	// The listed id also selects its message, and the command finds the operator's removal.
 	x.sendAMQP("removed", "order/17")
-	if out, err := quorate(ctx, "message", "remove", "removed", "--id", "ID:order/17", "--data", n.Dir); err != nil || out != "1 done\n" {
+	if out, err := quorate(ctx, "message", "remove", "removed", "--id", "ID:order/17", "--data", n.Dir); err != nil || out != "1 processed\n" {
 		t.Fatalf("message remove: %v: %s", err, out)
 	}
 	if out, err := quorate(ctx, "message", "trace", "order/17", "--data", n.Dir); err != nil || !strings.Contains(out, "removed: An operator") || !strings.Contains(out, "bin entry") {

@@ -38,7 +38,7 @@ func TestSite(t *testing.T) {
 	second.command(ctx, "stop")
 	t.Setenv("QUORATE_FOLLOW_PASSWORD", "former")
 	second.start(ctx, "--follow", "http://"+first.console, "--wait", "100ms")
-	if out, err := quorate(ctx, "site", "promote", "--data", second.dir); err == nil || !strings.Contains(out, "does not say whether it serves") {
+	if out, err := quorate(ctx, "site", "promote", "--data", second.dir); err == nil || !strings.Contains(out, "it is unknown whether it serves") {
 		t.Errorf("promote while the primary rejects the login: %v\n%s", err, out)
 	}
 	second.command(ctx, "stop")
@@ -53,7 +53,7 @@ func TestSite(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("QUORATE_FOLLOW", "http://"+second.console) // the promoted node reports itself as a member
-	if out := first.command(ctx, "site", "follow"); !strings.Contains(out, "7 pending messages of late") {
+	if out := first.command(ctx, "site", "follow"); !strings.Contains(out, "7 pending messages in late") {
 		t.Errorf("the unreplicated messages are not listed: %s", out)
 	}
 	first.start(ctx)

@@ -56,7 +56,7 @@ func zookeeperMayFail(s *fixture) {
 	}
 	z.Kill(0)
 	for _, n := range c.Nodes {
-		s.waitLog(n, marks[n], "ZooKeeper is lost")
+		s.waitLog(n, marks[n], "Lost the connection to ZooKeeper")
 	}
 	p.send("/queue/17", numbered(50)...)
 	z.StartAll()
@@ -90,7 +90,7 @@ func sessionIsRetried(s *fixture) {
 	err = slave.Start()
 	slave.Prefix = nil
 	s.must(err)
-	s.waitLog(slave, mark, "ZooKeeper cannot be reached; trying on")
+	s.waitLog(slave, mark, "ZooKeeper cannot be reached; retrying")
 	s.must(os.WriteFile(names, []byte("127.0.0.1 localhost zookeeper.test\n"), 0o600))
 	s.waitLog(slave, mark, "Connected to ZooKeeper")
 	s.kill(slave)
@@ -128,7 +128,7 @@ func rejectedSlaveRetries(s *fixture) {
 	}
 	at := m.Log.Mark()
 	s.must(slave.Start())
-	s.waitLog(m, at, "A link is refused")
+	s.waitLog(m, at, "Rejected a replication connection")
 	s.kill(other)
 	s.waitLog(m, at, "Demoted to slave")
 	s.wantNoMaster(m, slave)

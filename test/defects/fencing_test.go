@@ -59,9 +59,9 @@ func spareNodeIsNotCounted(s *fixture) {
 	five := s.extraNode(m, filepath.Join(s.TempDir(), "five"), `replicas="3"`, `replicas="5"`)
 	mark := m.Log.Mark()
 	s.must(fourth.Start())
-	s.waitLog(m, mark, "A node is not taken in")
+	s.waitLog(m, mark, "Not adding a node to the cluster")
 	s.must(five.Start())
-	s.waitLog(five, 0, "has replicas=3, this node 5")
+	s.waitLog(five, 0, "has replicas=3, but this node has replicas=5")
 	one := c.Others(m)[0]
 	s.kill(m, c.Others(m)[1])
 	s.wantNoMaster(one, fourth, five)
@@ -148,7 +148,7 @@ func cloneIsRefused(s *fixture) {
 	clone := s.extraNode(slave, dir)
 	mark := m.Log.Mark()
 	s.must(clone.Start())
-	s.waitLog(m, mark, "A link is refused")
+	s.waitLog(m, mark, "Rejected a replication connection")
 	s.connect(m).send("/queue/15", numbered(20)...)
 	s.until("all but the clone are up", func() bool {
 		st, err := s.status(m)

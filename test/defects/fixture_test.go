@@ -203,7 +203,7 @@ func (s *fixture) resume(nodes ...*proc.Node) {
 func (s *fixture) needs(command ...string) {
 	s.Helper()
 	if err := run(command...); err != nil {
-		s.Skipf("this machine does not allow what the scenario needs: %v", err)
+		s.Skipf("the scenario cannot run on this machine: %v", err)
 	}
 }
 

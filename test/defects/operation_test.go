@@ -117,7 +117,7 @@ func TestOldStoreIsReported(t *testing.T) {
 	s.must(os.MkdirAll(store, 0o755))
 	s.must(os.WriteFile(filepath.Join(store, "store-version.txt"), []byte("activemq_leveldb_store:1"), 0o600))
 	s.must(n.Start())
-	s.waitLog(n, 0, "A store of ActiveMQ is in this directory")
+	s.waitLog(n, 0, "Found an ActiveMQ store")
 	s.connect(n).send("/queue/new", "here")
 }
 
@@ -202,7 +202,7 @@ func everyNodeReportsItsState(s *fixture) {
 	killed := c.Others(last)
 	at = last.Log.Mark()
 	s.kill(killed...)
-	line := s.waitLog(last, at, "The quorum of links is lost")
+	line := s.waitLog(last, at, "Lost the quorum")
 	s.until("the last node reports the missing nodes", func() bool {
 		st, err := s.status(last)
 		return err == nil && st.Role == console.Electing && st.Reason != "" && strings.Contains(strings.Join(st.Notes, " "), killed[0].Link)
