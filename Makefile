@@ -97,7 +97,7 @@ test-models: ## check the bootstrap, election and lease models and their mutants
 	./scripts/model.sh
 
 # Options: SEED=n, BINARY=path, ACTIVEMQ=version, SCENARIO='text', SHRINK=n (the number of failures to shrink)
-test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature combinations for TIME (10m); see docs/combinations.md
+test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature combinations for TIME (10m); see docs/dev/combinations.md
 	QUORATE_SEED=$(SEED) QUORATE_BINARY=$(abspath $(or $(BINARY),bin/quorate)) $(GO) test -count=1 -timeout 0 -v ./test/combinations \
 		-time $(or $(TIME),10m) -shrink $(or $(SHRINK),5) $(if $(ACTIVEMQ),-activemq) $(if $(SCENARIO),-scenario '$(SCENARIO)')
 
@@ -179,7 +179,7 @@ torture = $(if $(DRIVER),-driver $(DRIVER)) $(if $(NODES),-nodes $(NODES)) $(if 
 
 # The results are appended to test/torture/ledger.local.tsv, which Git ignores.
 # TRACKED=1 appends them to test/torture/ledger.tsv instead.
-torture: deps ## inject faults into real clusters for TORTURE_TIME (10m); see docs/torture.md
+torture: deps ## inject faults into real clusters for TORTURE_TIME (10m); see docs/dev/torture.md
 	$(GO) run ./test/torture -enter $(if $(TRACKED),-tracked) -for $(TORTURE_TIME) $(torture)
 
 torture-connections: deps ## run 10,000 connections on 1,000 queues for TORTURE_TIME (10m), with a fault every 30 s

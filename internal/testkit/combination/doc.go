@@ -10,5 +10,5 @@
 // scenario's steps is a scenario. Timing decides which states a run reaches, but not whether it
 // passes: an outcome that a client cannot determine is recorded as unknown.
 //
-// docs/combinations.md describes how to run the test.
+// docs/dev/combinations.md describes how to run the test.
 package combination

@@ -61,7 +61,7 @@ func Parse(text string) (Scenario, error) {
 		name, value, _ := strings.Cut(word, "=")
 		f, ok := featureNamed(name)
 		if !ok || f.inSteps {
-			return s, fmt.Errorf("unknown setting %q: settings come before the first semicolon and are listed in docs/combinations.md", name)
+			return s, fmt.Errorf("unknown setting %q: settings come before the first semicolon and are listed in docs/dev/combinations.md", name)
 		}
 		if !slices.Contains(f.values, value) {
 			return s, fmt.Errorf("setting %s: unknown value %q, allowed are %v", name, value, f.values)
