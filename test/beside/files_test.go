@@ -24,7 +24,7 @@ func TestFiles(t *testing.T) {
 	path := classes(t)
 	each(t, "testdata/files/*.xml", func(t *testing.T, file, text string) {
 		var asked []string
-		if m := ask.FindStringSubmatch(text); m != nil {
+		if m := askComment.FindStringSubmatch(text); m != nil {
 			asked = strings.Fields(m[1])
 		}
 		theirs, err := java(t.Context(), path, append([]string{"Beside", "settings", file}, asked...)...).Output()
@@ -35,7 +35,7 @@ func TestFiles(t *testing.T) {
 		if len(asked) > 0 && len(names) == 0 && ours != "refused\n" {
 			t.Error("nothing in the file concerns what is asked for")
 		}
-		compare(t, text, only(string(theirs), names), ours)
+		compare(t, text, filterLines(string(theirs), names), ours)
 	})
 }
 
@@ -57,7 +57,7 @@ func each(t *testing.T, pattern string, test func(t *testing.T, file, text strin
 	}
 }
 
-var ask = regexp.MustCompile(`<!-- ask: (.*?) -->`)
+var askComment = regexp.MustCompile(`<!-- ask: (.*?) -->`)
 
 // explained returns what Quorate makes of a file: a line "destination name value" for
 // each value that the file sets, and the beginnings of these lines.
@@ -88,7 +88,7 @@ func explained(t *testing.T, file string, asked []string) (string, []string) {
 			}
 			if name := d + " " + s.Name + " "; s.From != "" && !slices.Contains(names, name) {
 				names = append(names, name)
-				lines = append(lines, name+plain(s.Value))
+				lines = append(lines, name+normalize(s.Value))
 			}
 		}
 	}
@@ -97,7 +97,7 @@ func explained(t *testing.T, file string, asked []string) (string, []string) {
 }
 
 // plain writes a size in bytes and a duration in milliseconds, as ActiveMQ has them.
-func plain(value string) string {
+func normalize(value string) string {
 	if _, err := strconv.Atoi(value); err == nil {
 		return value
 	}
@@ -111,7 +111,7 @@ func plain(value string) string {
 }
 
 // only returns the lines that begin with one of the names, or that the file was refused.
-func only(text string, names []string) string {
+func filterLines(text string, names []string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "refused") {

@@ -117,7 +117,7 @@ func (p *player) send(name, frame string) {
 }
 
 // own are headers that each broker fills in its own way.
-var own = []string{"session", "server", "message-id", "ack", "timestamp", "expires", "message", "heart-beat", "content-length"}
+var brokerSpecific = []string{"session", "server", "message-id", "ack", "timestamp", "expires", "message", "heart-beat", "content-length"}
 
 // temporary is the name of a temporary destination, behind which comes a number.
 var temporary = regexp.MustCompile(`^(/remote-temp-\w+/).*`)
@@ -151,7 +151,7 @@ func (p *player) receive(name string) {
 	slices.Sort(names)
 	for _, h := range names {
 		value := temporary.ReplaceAllString(headers[h], "$1…")
-		if slices.Contains(own, h) {
+		if slices.Contains(brokerSpecific, h) {
 			value = "…"
 		}
 		fmt.Fprintf(&p.seen, " %s:%s", h, value)

@@ -30,22 +30,22 @@ import (
 func TestDevices(t *testing.T) {
 	both := pair(t, "mqtt.xml", "mqtt", "virtual", "stomp")
 	each(t, "testdata/mqtt/*.txt", func(t *testing.T, _, script string) {
-		compare(t, script, converse(t, both[0], script), converse(t, both[1], script))
+		compare(t, script, playMQTT(t, both[0], script), playMQTT(t, both[1], script))
 	})
 }
 
 const (
-	most = 10 * time.Second // for what has to come, on a busy machine
-	user = "device:secret"
+	readTimeout = 10 * time.Second // for what has to come, on a busy machine
+	user        = "device:secret"
 )
 
 // A device is a client that a script has, and what it saw.
 type device struct {
 	net.Conn
-	r     *wire.Reader
-	stomp *stomp.Conn
-	seen  func(format string, args ...any)
-	asks  bool // whether its session goes on
+	r             *wire.Reader
+	stomp         *stomp.Conn
+	logf          func(format string, args ...any)
+	reportSession bool // whether its session goes on
 
 	// early has the messages that came before a SUBACK. MQTT allows that [MQTT-3.8.4], and ActiveMQ does it
 	// now and then, so they count as if they had come after it.
@@ -53,7 +53,7 @@ type device struct {
 }
 
 // converse plays a script to one broker, and returns what came.
-func converse(t *testing.T, addresses map[string]string, script string) string {
+func playMQTT(t *testing.T, addresses map[string]string, script string) string {
 	t.Helper()
 	var seen strings.Builder
 	all := map[string]*device{}
@@ -64,24 +64,24 @@ func converse(t *testing.T, addresses map[string]string, script string) string {
 	}()
 	for line := range strings.Lines(script) {
 		line = strings.TrimSpace(line)
-		name, does, ok := strings.Cut(line, "> ")
+		name, command, ok := strings.Cut(line, "> ")
 		if !ok {
 			name, ok = strings.CutSuffix(line, "<")
 		}
 		if !ok || strings.Contains(name, " ") {
 			continue // a comment, or a row of the table
 		}
-		words := strings.Fields(does)
+		words := strings.Fields(command)
 		if all[name] == nil || len(words) > 0 && (words[0] == "connect" || words[0] == "will") {
 			if all[name] != nil {
 				all[name].Close()
 			}
-			all[name] = arrive(t, addresses, name)
-			all[name].seen = func(format string, args ...any) { fmt.Fprintf(&seen, name+": "+format+"\n", args...) }
+			all[name] = dialDevice(t, addresses, name)
+			all[name].logf = func(format string, args ...any) { fmt.Fprintf(&seen, name+": "+format+"\n", args...) }
 		}
 		switch d := all[name]; {
 		case d.stomp != nil:
-			d.speak(t, words)
+			d.doSTOMP(t, words)
 		case len(words) == 0:
 			d.await(0)
 		default:
@@ -95,10 +95,10 @@ func converse(t *testing.T, addresses map[string]string, script string) string {
 }
 
 // arrive connects where a client of that name belongs.
-func arrive(t *testing.T, addresses map[string]string, name string) *device {
+func dialDevice(t *testing.T, addresses map[string]string, name string) *device {
 	t.Helper()
 	if name[0] == 's' {
-		c, err := stomp.DialIdle(addresses["stomp"], most, "login", "device", "passcode", "secret")
+		c, err := stomp.DialIdle(addresses["stomp"], readTimeout, "login", "device", "passcode", "secret")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +139,7 @@ func (d *device) do(t *testing.T, words []string) {
 			case "lasting":
 				c.Clean = false
 			case "session":
-				d.asks = true
+				d.reportSession = true
 			default:
 				login = w
 			}
@@ -148,34 +148,34 @@ func (d *device) do(t *testing.T, words []string) {
 		if c.User, c.Password = name, []byte(password); name == "" {
 			c.HasUser, c.HasPass = false, false
 		}
-		d.say(c)
+		d.write(c)
 		d.await(wire.TypeConnack)
 	case "subscribe":
 		s := &wire.Subscribe{ID: 1}
 		for _, f := range rest[1:] {
 			s.Filters = append(s.Filters, wire.Filter{Topic: f, QoS: qos()})
 		}
-		d.say(s)
+		d.write(s)
 		d.await(wire.TypeSuback)
 	case "unsubscribe":
-		d.say(&wire.Unsubscribe{ID: 2, Filters: rest})
+		d.write(&wire.Unsubscribe{ID: 2, Filters: rest})
 		d.await(wire.TypeUnsuback)
 	case "publish", "retain":
 		p := &wire.Publish{QoS: qos(), Retain: verb == "retain", Topic: rest[1], Payload: []byte(strings.Join(rest[2:], " "))}
 		if p.QoS > 0 {
 			p.ID = 3
 		}
-		d.say(p)
+		d.write(p)
 		switch p.QoS {
 		case 1:
 			d.await(wire.TypePuback)
 		case 2:
 			d.await(wire.TypePubrec)
-			d.say(&wire.Ack{Kind: wire.TypePubrel, ID: 3})
+			d.write(&wire.Ack{Kind: wire.TypePubrel, ID: 3})
 			d.await(wire.TypePubcomp)
 		}
 	case "disconnect":
-		d.say(&wire.Disconnect{Kind: wire.TypeDisconnect})
+		d.write(&wire.Disconnect{Kind: wire.TypeDisconnect})
 		d.await(wire.TypeDisconnect)
 	case "break":
 		d.Close()
@@ -184,64 +184,64 @@ func (d *device) do(t *testing.T, words []string) {
 	}
 }
 
-func (d *device) say(p wire.Packet) { _, _ = d.Write(p.Append(nil, wire.V311)) } // what comes tells whether it has arrived
+func (d *device) write(p wire.Packet) { _, _ = d.Write(p.Append(nil, wire.V311)) } // what comes tells whether it has arrived
 
 // await notes what comes until a packet of one type, or any for 0. It acknowledges messages.
 func (d *device) await(want wire.Type) {
 	if want == 0 && len(d.early) > 0 {
 		p := d.early[0]
 		d.early = d.early[1:]
-		d.note(p)
+		d.record(p)
 		return
 	}
 	for {
-		_ = d.SetReadDeadline(time.Now().Add(most))
+		_ = d.SetReadDeadline(time.Now().Add(readTimeout))
 		p, err := d.r.Read()
 		var late net.Error
 		if errors.As(err, &late) && late.Timeout() {
-			d.seen("nothing comes")
+			d.logf("nothing comes")
 			return
 		} else if err != nil {
-			d.seen("closed")
+			d.logf("closed")
 			return
 		}
 		if want == wire.TypeSuback && p.Type() == wire.TypePublish {
 			d.early = append(d.early, p)
 			continue
 		}
-		d.note(p)
+		d.record(p)
 		if want == 0 || p.Type() == want {
 			return
 		}
 	}
 }
 
-func (d *device) note(p wire.Packet) {
+func (d *device) record(p wire.Packet) {
 	switch p := p.(type) {
 	case *wire.Connack:
-		d.seen("CONNACK %d", p.Code)
-		if d.asks {
-			d.seen("the session goes on: %v", p.Present)
+		d.logf("CONNACK %d", p.Code)
+		if d.reportSession {
+			d.logf("the session goes on: %v", p.Present)
 		}
 	case *wire.Suback:
-		d.seen("%s %d", p.Kind, p.Codes)
+		d.logf("%s %d", p.Kind, p.Codes)
 	case *wire.Publish:
-		d.seen("%s %q with QoS %d, retained: %v", p.Topic, p.Payload, p.QoS, p.Retain)
+		d.logf("%s %q with QoS %d, retained: %v", p.Topic, p.Payload, p.QoS, p.Retain)
 		switch p.QoS {
 		case 1:
-			d.say(&wire.Ack{Kind: wire.TypePuback, ID: p.ID})
+			d.write(&wire.Ack{Kind: wire.TypePuback, ID: p.ID})
 		case 2:
-			d.say(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
+			d.write(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
 			d.await(wire.TypePubrel)
-			d.say(&wire.Ack{Kind: wire.TypePubcomp, ID: p.ID})
+			d.write(&wire.Ack{Kind: wire.TypePubcomp, ID: p.ID})
 		}
 	default:
-		d.seen("%s", p.Type())
+		d.logf("%s", p.Type())
 	}
 }
 
 // speak is do and await for STOMP.
-func (d *device) speak(t *testing.T, words []string) {
+func (d *device) doSTOMP(t *testing.T, words []string) {
 	t.Helper()
 	var err error
 	switch {
@@ -258,8 +258,8 @@ func (d *device) speak(t *testing.T, words []string) {
 	}
 	f, err := d.stomp.Read()
 	if err != nil {
-		d.seen("%v", err)
+		d.logf("%v", err)
 		return
 	}
-	d.seen("%s %s %q", f.Command, f.Headers["destination"], f.Body)
+	d.logf("%s %s %q", f.Command, f.Headers["destination"], f.Body)
 }

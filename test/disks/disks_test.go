@@ -16,7 +16,7 @@ import (
 )
 
 // patience is how long one thing may take that has to come.
-const patience = 4 * time.Minute
+const waitTimeout = 4 * time.Minute
 
 // A bench is a cluster of the laboratory that works while it is hurt.
 type bench struct {
@@ -71,7 +71,7 @@ func (b *bench) check(err error) {
 // confirm waits until n more sends are confirmed.
 func (b *bench) confirm(n int) {
 	b.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	h := b.loads[0].History
 	_, before, _ := h.Counts()
@@ -89,7 +89,7 @@ func (b *bench) confirm(n int) {
 }
 
 // last lets a fault last for a random time up to d.
-func (b *bench) last(d time.Duration) {
+func (b *bench) randomWait(d time.Duration) {
 	select {
 	case <-time.After(time.Duration(b.rng.Int64N(int64(d)))):
 	case <-b.ctx.Done():
@@ -105,13 +105,13 @@ func (b *bench) status(n *proc.Node) (console.Status, error) {
 }
 
 // until asks again and again, since nothing tells of the state of a whole node.
-func (b *bench) until(what string, ask func() bool) {
+func (b *bench) until(condition string, done func() bool) {
 	b.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
-	for !ask() {
+	for !done() {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -120,13 +120,13 @@ func (b *bench) until(what string, ask func() bool) {
 				st, err := b.status(n)
 				all = append(all, fmt.Sprintf("%s: %s %v %s %v %v", n.Name, st.Role, st.Ready, st.Reason, st.Notes, err))
 			}
-			b.Fatalf("not within %v: %s\n%s", patience, what, strings.Join(all, "\n"))
+			b.Fatalf("not within %v: %s\n%s", waitTimeout, condition, strings.Join(all, "\n"))
 		}
 	}
 }
 
 // settled waits until a node is master or slave, or says that it has failed.
-func (b *bench) settled(n *proc.Node) (st console.Status) {
+func (b *bench) awaitReadyOrFailed(n *proc.Node) (st console.Status) {
 	b.Helper()
 	b.until(n.Name+" is ready or has failed", func() bool {
 		var err error
@@ -137,7 +137,7 @@ func (b *bench) settled(n *proc.Node) (st console.Status) {
 }
 
 // whole waits until every node is ready.
-func (b *bench) whole() {
+func (b *bench) awaitAllReady() {
 	b.Helper()
 	for _, n := range b.c.Nodes {
 		b.until(n.Name+" is ready", func() bool {
@@ -148,12 +148,12 @@ func (b *bench) whole() {
 }
 
 // judge ends the load and looks at what clients saw.
-func (b *bench) judge() {
+func (b *bench) checkHistory() {
 	b.Helper()
 	for _, r := range b.loads {
 		r.StopProducers()
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()
 	for _, r := range b.loads {
 		if err := r.Drain(ctx); err != nil {

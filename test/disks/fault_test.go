@@ -21,44 +21,44 @@ func TestFaultsOfTheMaster(t *testing.T) {
 		b.check(m.Disk(mode))
 		b.Logf("%s, the master, has a disk that is: %s", m.Name, mode)
 		if !strings.HasPrefix(mode, "slow") {
-			b.another(m)
+			b.awaitNewMaster(m)
 		}
 		b.confirm(100)
-		st := b.settled(m)
+		st := b.awaitReadyOrFailed(m)
 		b.check(m.Disk("ok"))
 		if strings.HasPrefix(mode, "eio") {
 			if st.Role != console.Failed || !strings.Contains(st.Reason, "input/output error") {
 				b.Errorf("%s is %s and says %q", m.Name, st.Role, st.Reason)
 			}
-			b.cut(m) // a person has another look
+			b.powerCut(m) // a person has another look
 		}
-		b.whole()
+		b.awaitAllReady()
 	}
-	b.judge()
+	b.checkHistory()
 }
 
 // TestStandstill has all disks stand still for longer than any node waits, as when
 // the storage behind them is moved: the cluster is back without a person.
 func TestStandstill(t *testing.T) {
 	b := newBench(t, 15*time.Minute, seed.Of(t))
-	b.whole() // a node that is not attached yet has nothing to write
+	b.awaitAllReady() // a node that is not attached yet has nothing to write
 	b.confirm(50)
 	for _, n := range b.c.Nodes {
 		b.check(n.Disk("hang"))
 	}
 	for _, n := range b.c.Nodes {
-		b.failed(n)
+		b.awaitFailed(n)
 	}
 	for _, n := range b.c.Nodes {
 		b.check(n.Disk("ok"))
 	}
-	b.whole()
+	b.awaitAllReady()
 	b.confirm(100)
-	b.judge()
+	b.checkHistory()
 }
 
 // another waits until a node that is not the old master serves.
-func (b *bench) another(old *proc.Node) {
+func (b *bench) awaitNewMaster(old *proc.Node) {
 	b.Helper()
 	b.until("another node is master", func() bool {
 		for _, n := range b.c.Others(old) {
@@ -70,7 +70,7 @@ func (b *bench) another(old *proc.Node) {
 	})
 }
 
-func (b *bench) failed(n *proc.Node) {
+func (b *bench) awaitFailed(n *proc.Node) {
 	b.Helper()
 	b.until(n.Name+" has failed", func() bool {
 		st, err := b.status(n)

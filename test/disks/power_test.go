@@ -13,7 +13,7 @@ import (
 var foundings = flag.Uint64("foundings", 1, "how many clusters lose their power while they are founded")
 
 // cut takes the power of nodes away at the same time, and gives it back.
-func (b *bench) cut(nodes ...*proc.Node) {
+func (b *bench) powerCut(nodes ...*proc.Node) {
 	b.Helper()
 	b.Logf("power cut:%s", names(nodes))
 	errs := make([]error, len(nodes))
@@ -26,7 +26,7 @@ func (b *bench) cut(nodes ...*proc.Node) {
 	for _, err := range errs {
 		b.check(err)
 	}
-	b.last(500 * time.Millisecond)
+	b.randomWait(500 * time.Millisecond)
 	b.c.Start(nodes...)
 }
 
@@ -35,17 +35,17 @@ func (b *bench) cut(nodes ...*proc.Node) {
 func TestPowerCut(t *testing.T) {
 	b := newBench(t, 15*time.Minute, seed.Of(t))
 	b.confirm(50)
-	b.cut(b.c.Nodes...)
+	b.powerCut(b.c.Nodes...)
 	b.confirm(200)
-	b.cut(b.c.Master(b.ctx))
+	b.powerCut(b.c.Master(b.ctx))
 	b.confirm(200)
 	for range 3 {
-		b.cut(b.c.Nodes...)
-		b.last(600 * time.Millisecond)
+		b.powerCut(b.c.Nodes...)
+		b.randomWait(600 * time.Millisecond)
 	}
 	b.confirm(200)
-	b.whole()
-	b.judge()
+	b.awaitAllReady()
+	b.checkHistory()
 }
 
 // TestPowerCutAtFounding loses the power of nodes that are just becoming a
@@ -55,14 +55,14 @@ func TestPowerCutAtFounding(t *testing.T) {
 	seed.Each(t, *foundings, func(t *testing.T, n uint64) {
 		b := newIdle(t, 15*time.Minute, n)
 		for range 1 + b.rng.IntN(3) {
-			b.last(time.Second)
-			b.cut(b.some(3)...)
+			b.randomWait(time.Second)
+			b.powerCut(b.randomNodes(3)...)
 		}
-		b.whole()
+		b.awaitAllReady()
 		b.load()
 		b.confirm(20)
-		b.cut(b.c.Nodes...)
+		b.powerCut(b.c.Nodes...)
 		b.confirm(20)
-		b.judge()
+		b.checkHistory()
 	})
 }

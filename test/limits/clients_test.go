@@ -43,18 +43,18 @@ type mqttClient struct {
 	in   *mqtt.Reader
 }
 
-func (n *node) mqtt(lasting bool) *mqttClient {
-	c, err := n.mqttAs(fmt.Sprint("client", len(n.conns)), lasting)
+func (n *node) mqtt(persistent bool) *mqttClient {
+	c, err := n.mqttAs(fmt.Sprint("client", len(n.conns)), persistent)
 	check(n.t, err)
 	return c
 }
 
-func (n *node) mqttAs(id string, lasting bool) (*mqttClient, error) {
+func (n *node) mqttAs(id string, persistent bool) (*mqttClient, error) {
 	conn := n.dial()
 	c := &mqttClient{conn, mqtt.NewReader(conn, 1<<20)}
 	c.in.SetVersion(mqtt.V5)
-	connect := &mqtt.Connect{Version: mqtt.V5, ClientID: id, Clean: !lasting}
-	if lasting {
+	connect := &mqtt.Connect{Version: mqtt.V5, ClientID: id, Clean: !persistent}
+	if persistent {
 		connect.Properties = (&mqtt.Properties{SessionExpiry: 3600}).Set(mqtt.SessionExpiry)
 	}
 	return c, c.ask(connect.Append(nil, mqtt.V5))

@@ -12,10 +12,10 @@ import (
 )
 
 // mostGrowth is how many times the processor time and the memory may grow for ten times the input.
-const mostGrowth = 15
+const maxGrowth = 15
 
 // leastMemory is the resolution of the memory figures: the Go heap grows in steps of this size.
-const leastMemory = 4 << 20
+const memoryResolution = 4 << 20
 
 // A job is a load for an input size, and its number of requests.
 type job func(size int) (load, int)
@@ -76,11 +76,11 @@ func TestGrowth(t *testing.T) {
 					t.SkipNow()
 				}
 			}
-			timeRatio, memoryRatio := float64(took[1])/float64(took[0]), float64(memory[1])/float64(max(memory[0], leastMemory))
+			timeRatio, memoryRatio := float64(took[1])/float64(took[0]), float64(memory[1])/float64(max(memory[0], memoryResolution))
 			t.Logf("| %s | %d | %d ms, %d ms | %.1f | %d MB, %d MB | %.1f |", c.name, c.size,
 				took[0].Milliseconds(), took[1].Milliseconds(), timeRatio, memory[0]>>20, memory[1]>>20, memoryRatio)
-			if timeRatio > mostGrowth || memoryRatio > mostGrowth {
-				t.Errorf("want at most %d times the processor time and the memory", mostGrowth)
+			if timeRatio > maxGrowth || memoryRatio > maxGrowth {
+				t.Errorf("want at most %d times the processor time and the memory", maxGrowth)
 			}
 		})
 	}

@@ -43,12 +43,12 @@ func stompFrames(perConnection int, command string, headers ...string) load {
 	}
 }
 
-func mqttSubscriptions(perConnection int, qos byte, lasting bool, filter string) load {
+func mqttSubscriptions(perConnection int, qos byte, persistent bool, filter string) load {
 	return func(n *node) step {
 		var c *mqttClient
 		return func(i int) error {
 			if i%perConnection == 0 {
-				c = n.mqtt(lasting)
+				c = n.mqtt(persistent)
 			}
 			return c.subscribe(qos, numbered(i, filter)...)
 		}

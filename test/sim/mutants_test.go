@@ -34,7 +34,7 @@ func TestMutants(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			row, err := hunt(t.Context(), bin, limit)
+			row, err := findViolation(t.Context(), bin, limit)
 			if err != nil {
 				t.Errorf("%s is not found: %v", m.Bug, err)
 			}
@@ -46,7 +46,7 @@ func TestMutants(t *testing.T) {
 }
 
 // hunt runs seeds until one shows that something is wrong.
-func hunt(ctx context.Context, bin string, limit time.Duration) (string, error) {
+func findViolation(ctx context.Context, bin string, limit time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	began := time.Now()
@@ -59,7 +59,7 @@ func hunt(ctx context.Context, bin string, limit time.Duration) (string, error) 
 		cpu, simulated = cpu+o.CPU, simulated+o.Simulated
 		if !o.OK() {
 			return fmt.Sprintf("%v | %d | %v | %v | %s", time.Since(began).Round(time.Second), seed,
-				cpu.Round(100*time.Millisecond), simulated.Round(time.Second), sign(o)), nil
+				cpu.Round(100*time.Millisecond), simulated.Round(time.Second), firstSymptom(o)), nil
 		}
 	}
 }
@@ -67,7 +67,7 @@ func hunt(ctx context.Context, bin string, limit time.Duration) (string, error) 
 var violation = regexp.MustCompile(`VIOLATION: (.*)`)
 
 // sign gives the first thing that was wrong, shortened.
-func sign(o *Outcome) string {
+func firstSymptom(o *Outcome) string {
 	text := ""
 	if m := violation.FindStringSubmatch(o.Lines); m != nil {
 		text = m[1]

@@ -103,12 +103,12 @@ func Run(ctx context.Context, bin string, seed uint64, how How) (*Outcome, error
 	if err := errors.Join(os.Remove(story.Name()), story.Truncate(world.StorySize), how.write(story, seed)); err != nil {
 		return nil, err
 	}
-	var said strings.Builder
+	var output strings.Builder
 	cmd := exec.CommandContext(ctx, bin)
 	cmd.Args = []string{"simulator"}
 	cmd.Env = environment
 	cmd.ExtraFiles = []*os.File{story}
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -130,14 +130,14 @@ func Run(ctx context.Context, bin string, seed uint64, how How) (*Outcome, error
 		o.CPU = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	}
 	if err != nil {
-		o.Died = fmt.Sprintf("the process died: %v\n%s", err, playback.ReplaceAllString(said.String(), ""))
+		o.Died = fmt.Sprintf("the process died: %v\n%s", err, playback.ReplaceAllString(output.String(), ""))
 	}
 	return o, nil
 }
 
 // watch asks a process in which nothing happens any more where it is, which ends it.
 func watch(p *os.Process, story *os.File, done <-chan struct{}) {
-	const patience = 2 * time.Minute
+	const stallTimeout = 2 * time.Minute
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	last, since := uint64(0), time.Now()
@@ -154,7 +154,7 @@ func watch(p *os.Process, story *os.File, done <-chan struct{}) {
 		if sum := binary.LittleEndian.Uint64(head[8*world.WordSum:]); sum != last {
 			last, since = sum, time.Now()
 		}
-		if time.Since(since) > patience {
+		if time.Since(since) > stallTimeout {
 			_ = p.Signal(syscall.SIGQUIT)
 			since = time.Now()
 		}

@@ -69,7 +69,7 @@ func TestSeeds(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("the story of seed %d:\n%s%s", first, o.Lines, o.Died)
-		judge(t, o)
+		checkOutcome(t, o)
 		return
 	default:
 		var err error
@@ -80,7 +80,7 @@ func TestSeeds(t *testing.T) {
 	run(t, bin, first, length)
 }
 
-func judge(t *testing.T, o *Outcome) {
+func checkOutcome(t *testing.T, o *Outcome) {
 	t.Helper()
 	if !o.OK() {
 		t.Errorf("%v\n%s\nrun it again with make sim SEED=%d", o, o.Last(60), o.Seed)
@@ -94,7 +94,7 @@ func run(t *testing.T, bin string, next uint64, length time.Duration) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	var seeds, confirmed uint64
-	var simulated, cpu, told time.Duration
+	var simulated, cpu, lastReport time.Duration
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			for time.Since(began) < length {
@@ -108,10 +108,10 @@ func run(t *testing.T, bin string, next uint64, length time.Duration) {
 					return
 				}
 				mu.Lock()
-				judge(t, o)
+				checkOutcome(t, o)
 				seeds, confirmed, simulated, cpu = seeds+1, confirmed+o.Confirmed, simulated+o.Simulated, cpu+o.CPU
-				if past := time.Since(began); past > told+time.Minute {
-					told = past
+				if past := time.Since(began); past > lastReport+time.Minute {
+					lastReport = past
 					t.Logf("%d seeds, %v simulated, %v to go", seeds, simulated.Round(time.Minute), max(0, length-past).Round(time.Second))
 				}
 				mu.Unlock()

@@ -30,7 +30,7 @@ const (
 )
 
 // notProduct are the parts of the tree that the product is not made of.
-var notProduct = []string{".", ":!internal/testkit", ":!test", ":!bench", ":!docs", ":!models", ":!scripts", ":!tools", ":!*.md", ":!Makefile", ":!*_test.go", ":!*/testdata/*", ":!.*"}
+var productPaths = []string{".", ":!internal/testkit", ":!test", ":!bench", ":!docs", ":!models", ":!scripts", ":!tools", ":!*.md", ":!Makefile", ":!*_test.go", ":!*/testdata/*", ":!.*"}
 
 // A record is a line of the ledger.
 type record struct {
@@ -62,7 +62,7 @@ func parseRecord(line string) (r record, err error) {
 }
 
 // enter adds the trials to the ledger.
-func enter(path, revision string, trials []trial.Options, states []trial.State) error {
+func appendToLedger(path, revision string, trials []trial.Options, states []trial.State) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
@@ -86,11 +86,11 @@ func revision(root string) (string, error) {
 		}
 		return strings.TrimSpace(string(out)), nil
 	}
-	rev, err := git(append([]string{"log", "-1", "--format=%h", "--"}, notProduct...)...)
+	rev, err := git(append([]string{"log", "-1", "--format=%h", "--"}, productPaths...)...)
 	if err != nil {
 		return "", err
 	}
-	changed, err := git(append([]string{"status", "--porcelain", "--"}, notProduct...)...)
+	changed, err := git(append([]string{"status", "--porcelain", "--"}, productPaths...)...)
 	if changed != "" {
 		rev += "+"
 	}

@@ -41,7 +41,7 @@ func main() {
 type plan struct {
 	trial.Options
 	clusters int
-	enter    bool
+	record   bool
 	tracked  bool
 	keep     bool
 }
@@ -65,7 +65,7 @@ func torture(ctx context.Context, args []string) int {
 	f.Int64Var(&p.Memory, "memory", 700<<20, "bytes that a node may have resident; 0: no limit")
 	f.IntVar(&p.Survey, "survey", 0, "instead of -for: so many rounds of each fault by itself, and a table of the longest gaps")
 	f.IntVar(&p.Crowd, "crowd", 0, "so many clients over a tenth as many queues instead of all kinds of traffic, and a fault each half minute")
-	f.BoolVar(&p.enter, "enter", false, "add a line for each cluster to "+localLedgerFile)
+	f.BoolVar(&p.record, "enter", false, "add a line for each cluster to "+localLedgerFile)
 	f.BoolVar(&p.tracked, "tracked", false, "with -enter: write to the tracked file "+ledgerFile+" instead")
 	_ = f.Parse(args) // it exits
 	switch {

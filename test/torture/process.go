@@ -22,16 +22,16 @@ import (
 // the screen alone, and takes its nodes with it when it dies.
 
 // ordered is the variable that holds the options of a trial's process.
-const ordered = "QUORATE_TRIAL"
+const trialVariable = "QUORATE_TRIAL"
 
 // trialProcess runs a trial if this process was started for one. States go to
 // file 3, a JSON document each.
 func trialProcess() bool {
-	order := os.Getenv(ordered)
-	if order == "" {
+	options := os.Getenv(trialVariable)
+	if options == "" {
 		return false
 	}
-	os.Unsetenv(ordered)
+	os.Unsetenv(trialVariable)
 	for _, binary := range []func() (string, error){proc.Binary, proc.LabBinary} { // keep what they name
 		_, _ = binary()
 	}
@@ -39,7 +39,7 @@ func trialProcess() bool {
 	os.Unsetenv("QUORATE_LAB_BINARY")
 	var o trial.Options
 	states := json.NewEncoder(os.NewFile(3, "states"))
-	err := json.Unmarshal([]byte(order), &o)
+	err := json.Unmarshal([]byte(options), &o)
 	if err == nil {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -63,12 +63,12 @@ func trialProcess() bool {
 
 // start starts the process of a trial and gives its states to tell, until the
 // process has ended. The end of ctx asks it to finish early, and to judge.
-func start(ctx context.Context, o trial.Options, tell func(trial.State)) error {
+func start(ctx context.Context, o trial.Options, report func(trial.State)) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	order, err := json.Marshal(o)
+	options, err := json.Marshal(o)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func start(ctx context.Context, o trial.Options, tell func(trial.State)) error {
 	}
 	defer r.Close()
 	cmd := exec.CommandContext(ctx, self)
-	cmd.Env = append(os.Environ(), ordered+"="+string(order))
+	cmd.Env = append(os.Environ(), trialVariable+"="+string(options))
 	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = events, events, []*os.File{w}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the parent, which passes it on
@@ -102,7 +102,7 @@ func start(ctx context.Context, o trial.Options, tell func(trial.State)) error {
 			break // io.EOF: the process has ended
 		}
 		last = s
-		tell(s)
+		report(s)
 	}
 	if err := cmd.Wait(); !last.Done {
 		return fmt.Errorf("the process of the trial died: %w: see %s", errors.Join(err, io.ErrUnexpectedEOF), events.Name())

@@ -42,7 +42,7 @@ func (p plan) run(ctx context.Context) int {
 	var wg sync.WaitGroup
 	for i, o := range trials {
 		wg.Go(func() {
-			err := start(ctx, o, func(s trial.State) { screen.tell(i, s) })
+			err := start(ctx, o, func(s trial.State) { screen.update(i, s) })
 			if err != nil {
 				screen.fail(i, err)
 			}
@@ -54,18 +54,18 @@ func (p plan) run(ctx context.Context) int {
 		printGaps(os.Stdout, trials, screen.states)
 	}
 	code := 0
-	if p.enter {
+	if p.record {
 		ledger := localLedgerFile
 		if p.tracked {
 			ledger = ledgerFile
 		}
-		if err := enter(filepath.Join(root, ledger), rev, trials, screen.states); err != nil {
+		if err := appendToLedger(filepath.Join(root, ledger), rev, trials, screen.states); err != nil {
 			fmt.Fprintln(os.Stderr, "ledger:", err)
 			code = 1
 		}
 	}
 	for i, o := range trials {
-		if !conclude(o, screen.states[i], p.keep) {
+		if !printResult(o, screen.states[i], p.keep) {
 			code = 1
 		}
 	}
@@ -108,8 +108,8 @@ func (p plan) build() (dir string, err error) {
 		if err != nil {
 			return dir, err
 		}
-		mine := filepath.Join(dir, filepath.Base(path))
-		if err := errors.Join(os.WriteFile(mine, data, 0o755), os.Setenv(variable, mine)); err != nil {
+		copyPath := filepath.Join(dir, filepath.Base(path))
+		if err := errors.Join(os.WriteFile(copyPath, data, 0o755), os.Setenv(variable, copyPath)); err != nil {
 			return dir, err
 		}
 	}
@@ -118,7 +118,7 @@ func (p plan) build() (dir string, err error) {
 
 // conclude prints what came out of a trial, and removes what it wrote if all was
 // well.
-func conclude(o trial.Options, s trial.State, keep bool) bool {
+func printResult(o trial.Options, s trial.State, keep bool) bool {
 	fmt.Printf("\n%s, %d nodes, seed %d: ", o.Driver, o.Nodes, o.Seed)
 	if s.Skipped != "" {
 		fmt.Println("not run: " + s.Skipped)
@@ -137,12 +137,12 @@ func conclude(o trial.Options, s trial.State, keep bool) bool {
 	}
 	fmt.Printf("%d VIOLATIONS:\n  %s\n", len(s.Violations), strings.Join(s.Violations, "\n  "))
 	fmt.Printf("Everything is kept in %s: events.log tells what was done when, n1.log and so on what the nodes said.\n", o.Dir)
-	fmt.Printf("The same choices again: %s\n", again(o))
+	fmt.Printf("The same choices again: %s\n", rerunCommand(o))
 	return false
 }
 
 // again gives the command that repeats a trial.
-func again(o trial.Options) string {
+func rerunCommand(o trial.Options) string {
 	c := fmt.Sprintf("go run ./test/torture -driver %s -nodes %d -seed %d -for %v -rate %v -openwire %.2f -amqp %.2f -mqtt=%v", o.Driver, o.Nodes, o.Seed, o.For, o.Rate, o.OpenWire, o.AMQP, o.MQTT)
 	if len(o.Faults) > 0 {
 		c += " -faults " + strings.Join(o.Faults, ",")

@@ -50,7 +50,7 @@ func newScreen(trials []trial.Options) *screen {
 
 func (s *screen) close() { close(s.end); s.drawn.Wait(); s.draw() }
 
-func (s *screen) tell(i int, st trial.State) {
+func (s *screen) update(i int, st trial.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.states[i] = st

@@ -27,11 +27,11 @@ func (a amqp) connect(t *testing.T) amqpClient {
 	t.Helper()
 	conn := dial(t, string(a))
 	c := amqpClient{t, conn, wire.NewReader(conn)}
-	c.say([]byte(wire.ProtocolSASL))
+	c.write([]byte(wire.ProtocolSASL))
 	c.protocol(wire.ProtocolSASL)
 	ask[*wire.Mechanisms](c, nil)
 	ask[*wire.Outcome](c, wire.AppendSASL(nil, &wire.Init{Mechanism: "ANONYMOUS"}))
-	c.say([]byte(wire.ProtocolAMQP))
+	c.write([]byte(wire.ProtocolAMQP))
 	c.protocol(wire.ProtocolAMQP)
 	c.r.SetLimit(1 << 20)
 	ask[*wire.Open](c, wire.AppendFrame(nil, 0, &wire.Open{ContainerID: fmt.Sprintf("%s-%p", t.Name(), conn), MaxFrameSize: wire.Some(uint32(1 << 20))}, nil))
@@ -39,7 +39,7 @@ func (a amqp) connect(t *testing.T) amqpClient {
 	return c
 }
 
-func (c amqpClient) say(b []byte) {
+func (c amqpClient) write(b []byte) {
 	c.t.Helper()
 	if _, err := c.conn.Write(b); err != nil {
 		c.t.Fatal(err)
@@ -56,7 +56,7 @@ func (c amqpClient) protocol(want string) {
 // ask sends frames and returns the next performative of type T.
 func ask[T wire.Composite](c amqpClient, frames []byte) T {
 	c.t.Helper()
-	c.say(frames)
+	c.write(frames)
 	p, _, err := next[T](c)
 	if err != nil {
 		c.t.Fatal(err)
@@ -98,7 +98,7 @@ func (a amqp) subscribe(t *testing.T, topic string) func(time.Duration) string {
 	c := a.connect(t)
 	ask[*wire.Attach](c, wire.AppendFrame(nil, 0, &wire.Attach{Name: "r", Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("topic://" + topic)},
 		Target: &wire.Target{}, SndSettleMode: wire.Some(wire.SendSettled)}, nil))
-	c.say(wire.AppendFrame(nil, 0, &wire.Flow{NextIncomingID: wire.Some(uint32(0)), IncomingWindow: 100, OutgoingWindow: 100,
+	c.write(wire.AppendFrame(nil, 0, &wire.Flow{NextIncomingID: wire.Some(uint32(0)), IncomingWindow: 100, OutgoingWindow: 100,
 		Handle: wire.Some(uint32(0)), DeliveryCount: wire.Some(uint32(0)), LinkCredit: wire.Some(uint32(10))}, nil))
 	return func(wait time.Duration) string {
 		_ = c.conn.SetReadDeadline(time.Now().Add(wait))

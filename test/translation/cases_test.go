@@ -43,7 +43,7 @@ func fromSTOMP() []sent {
 		{"STOMP", "text", f("grüße")},
 		{"STOMP", "bytes", f("\x00\x01\xff", "content-length", "3")},
 		{"STOMP", "headers", f("x", "correlation-id", "c-1", "type", "t-1", "reply-to", "/queue/answers", "priority", "7", "persistent", "true",
-			"JMSXGroupID", "g-1", "JMSXGroupSeq", "3", "expires", moments(soon()))},
+			"JMSXGroupID", "g-1", "JMSXGroupSeq", "3", "expires", millis(soon()))},
 		{"STOMP", "properties", f("x", "string", "s", "number", "5")},
 	}
 }

@@ -32,7 +32,7 @@ func recordClients(t *testing.T, broker string) {
 	programs["qpid-jms"] = []string{"java", "-cp", strings.TrimSpace(string(qpid)), "Once"}
 	for name, argv := range programs {
 		for _, verb := range []string{"send", "receive"} {
-			between(t, broker, filepath.Join(dir, name+"-"+verb), func(address string) {
+			recordProxy(t, broker, filepath.Join(dir, name+"-"+verb), func(address string) {
 				out, err := exec.CommandContext(t.Context(), argv[0], append(argv[1:], verb, address, "recorded", "1", name)...).CombinedOutput()
 				if err != nil {
 					t.Errorf("%s %s: %v\n%s", name, verb, err, out)
@@ -40,7 +40,7 @@ func recordClients(t *testing.T, broker string) {
 			})
 		}
 	}
-	between(t, broker, filepath.Join(dir, "go-amqp-send"), func(address string) {
+	recordProxy(t, broker, filepath.Join(dir, "go-amqp-send"), func(address string) {
 		conn, session := dialAMQP(t, address)
 		defer conn.Close()
 		sender := must(session.NewSender(t.Context(), "recorded", nil))
@@ -48,7 +48,7 @@ func recordClients(t *testing.T, broker string) {
 			t.Error(err)
 		}
 	})
-	between(t, broker, filepath.Join(dir, "go-amqp-receive"), func(address string) {
+	recordProxy(t, broker, filepath.Join(dir, "go-amqp-receive"), func(address string) {
 		conn, session := dialAMQP(t, address)
 		defer conn.Close()
 		receiver := must(session.NewReceiver(t.Context(), "recorded", nil))
@@ -66,7 +66,7 @@ func dialAMQP(t *testing.T, address string) (*amqpclient.Conn, *amqpclient.Sessi
 
 // between stands between a client and a broker, and writes what both say on their first connection to FILE.client and
 // FILE.broker.
-func between(t *testing.T, broker, file string, use func(address string)) {
+func recordProxy(t *testing.T, broker, file string, use func(address string)) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -80,14 +80,14 @@ func between(t *testing.T, broker, file string, use func(address string)) {
 		}
 		b := dial(t, broker)
 		pass := func(to, from net.Conn, who string) {
-			said, err := os.Create(file + "." + who)
+			recording, err := os.Create(file + "." + who)
 			if err != nil {
 				t.Error(err)
 				return
 			}
-			_, _ = io.Copy(io.MultiWriter(to, said), from)
+			_, _ = io.Copy(io.MultiWriter(to, recording), from)
 			to.Close()
-			if err := said.Close(); err != nil {
+			if err := recording.Close(); err != nil {
 				t.Error(err)
 			}
 		}

@@ -25,7 +25,7 @@ func TestDocumented(t *testing.T) {
 			for _, from := range senders(row[0]) {
 				for i, protocol := range head[1:] {
 					want := row[i+1]
-					if want != "" && !meant("+ "+protocol+" "+want) && !slices.ContainsFunc(shown[from][protocol], func(line string) bool { return documents(want, line) }) {
+					if want != "" && !expectedDifference("+ "+protocol+" "+want) && !slices.ContainsFunc(shown[from][protocol], func(line string) bool { return documents(want, line) }) {
 						t.Errorf("%s has no %q in the message %q", protocol, want, from)
 					}
 				}

@@ -31,7 +31,7 @@ func (a mqtt) connect(t *testing.T) mqttClient {
 	t.Helper()
 	conn := dial(t, string(a))
 	c := mqttClient{t, conn, bufio.NewReader(conn)}
-	c.say(0x10, "\x00\x04MQTT\x04\x02\x00\x00"+field(fmt.Sprintf("%p", conn)))
+	c.write(0x10, "\x00\x04MQTT\x04\x02\x00\x00"+field(fmt.Sprintf("%p", conn)))
 	c.want(0x20)
 	return c
 }
@@ -39,7 +39,7 @@ func (a mqtt) connect(t *testing.T) mqttClient {
 func field(s string) string { return string(binary.BigEndian.AppendUint16(nil, uint16(len(s)))) + s }
 
 // say writes a packet of fewer than 16384 bytes.
-func (c mqttClient) say(kind byte, body string) {
+func (c mqttClient) write(kind byte, body string) {
 	c.t.Helper()
 	b := append([]byte{kind, byte(len(body)) | 0x80, byte(len(body) >> 7)}, body...)
 	if _, err := c.conn.Write(b); err != nil {
@@ -71,19 +71,19 @@ func (a mqtt) send(t *testing.T, topic string, m any) {
 	t.Helper()
 	c, p := a.connect(t), m.(published)
 	if p.flags&2 == 0 { // nobody confirms it, so something else has to be, on the same connection
-		c.say(0x30|p.flags, field(topic)+p.payload)
-		c.say(0xc0, "")
+		c.write(0x30|p.flags, field(topic)+p.payload)
+		c.write(0xc0, "")
 		c.want(0xd0)
 		return
 	}
-	c.say(0x30|p.flags, field(topic)+"\x00\x01"+p.payload)
+	c.write(0x30|p.flags, field(topic)+"\x00\x01"+p.payload)
 	c.want(0x40)
 }
 
 func (a mqtt) subscribe(t *testing.T, topic string) func(time.Duration) string {
 	t.Helper()
 	c := a.connect(t)
-	c.say(0x82, "\x00\x01"+field(topic)+"\x01")
+	c.write(0x82, "\x00\x01"+field(topic)+"\x01")
 	c.want(0x90)
 	return func(wait time.Duration) string {
 		_ = c.conn.SetReadDeadline(time.Now().Add(wait))

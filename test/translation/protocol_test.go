@@ -43,9 +43,9 @@ const nothing = "  nothing\n"
 func show(v any) string {
 	switch v := v.(type) {
 	case string:
-		return strconv.Quote(plain(v))
+		return strconv.Quote(maskIDs(v))
 	case []byte:
-		return "bytes " + strconv.Quote(plain(string(v)))
+		return "bytes " + strconv.Quote(maskIDs(string(v)))
 	case nil:
 		return "null"
 	case body:
@@ -71,10 +71,10 @@ func join[T any](all []T, show func(T) string) string {
 var ids = regexp.MustCompile(`ID:[\w.-]+:[\w:.-]+`)
 
 // plain replaces what is another text each time.
-func plain(s string) string { return ids.ReplaceAllString(s, "ID:…") }
+func maskIDs(s string) string { return ids.ReplaceAllString(s, "ID:…") }
 
 // coarse is how exactly times are printed, so that a slow machine prints the same.
-const coarse = 20 * time.Minute
+const timeResolution = 20 * time.Minute
 
 // moment prints a time in milliseconds since 1970 by its distance from now.
 func moment(ms int64) string {
@@ -85,7 +85,7 @@ func moment(ms int64) string {
 }
 
 func distance(d time.Duration) string {
-	switch d = d.Round(coarse); {
+	switch d = d.Round(timeResolution); {
 	case d > 0:
 		return "+" + d.String()
 	case d < 0:

@@ -27,13 +27,13 @@ func (s stomp) connect(t *testing.T) stompClient {
 	t.Helper()
 	conn := dial(t, string(s))
 	c := stompClient{t, conn, frame.NewReader(conn)}
-	c.say("CONNECT\naccept-version:1.2\nhost:h\n\n\x00")
+	c.write("CONNECT\naccept-version:1.2\nhost:h\n\n\x00")
 	c.want("CONNECTED")
 	c.r.SetVersion(frame.V12)
 	return c
 }
 
-func (c stompClient) say(raw string) {
+func (c stompClient) write(raw string) {
 	c.t.Helper()
 	if _, err := c.conn.Write([]byte(raw)); err != nil {
 		c.t.Fatal(err)
@@ -55,7 +55,7 @@ func (s stomp) send(t *testing.T, topic string, m any) {
 	f.Command = "SEND"
 	f.Headers = append(slices.Clone(f.Headers), frame.Header{Name: "destination", Value: "/topic/" + topic}, frame.Header{Name: "receipt", Value: "r"})
 	c := s.connect(t)
-	c.say(string(f.Append(nil, frame.V12)))
+	c.write(string(f.Append(nil, frame.V12)))
 	c.want("RECEIPT")
 }
 
@@ -67,7 +67,7 @@ func (s stomp) subscribe(t *testing.T, topic string) func(time.Duration) string 
 func (s stomp) selecting(t *testing.T, topic, headers string) func(time.Duration) string {
 	t.Helper()
 	c := s.connect(t)
-	c.say("SUBSCRIBE\nid:1\nack:auto\nreceipt:r\n" + headers + "destination:/topic/" + topic + "\n\n\x00")
+	c.write("SUBSCRIBE\nid:1\nack:auto\nreceipt:r\n" + headers + "destination:/topic/" + topic + "\n\n\x00")
 	c.want("RECEIPT")
 	return func(wait time.Duration) string {
 		_ = c.conn.SetReadDeadline(time.Now().Add(wait))
@@ -134,4 +134,4 @@ func TestSelectors(t *testing.T) {
 }
 
 // moments writes a time as headers have it.
-func moments(at time.Time) string { return strconv.FormatInt(at.UnixMilli(), 10) }
+func millis(at time.Time) string { return strconv.FormatInt(at.UnixMilli(), 10) }

@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
-	amqproom "github.com/quorate/quorate/amqp"
+	amqpserver "github.com/quorate/quorate/amqp"
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
-	mqttroom "github.com/quorate/quorate/mqtt"
-	openwireroom "github.com/quorate/quorate/openwire"
-	stomproom "github.com/quorate/quorate/stomp"
+	mqttserver "github.com/quorate/quorate/mqtt"
+	openwireserver "github.com/quorate/quorate/openwire"
+	stompserver "github.com/quorate/quorate/stomp"
 )
 
 // recordings is where the answers of ActiveMQ are.
@@ -43,7 +43,7 @@ func TestRecorded(t *testing.T) {
 			maps.Copy(expected, own[name])
 			got := views(exchange(t, protocols, c, fmt.Sprintf("T%d", i), patience))
 			for protocol, lines := range got {
-				if diff := unlike(protocol, expected[protocol], lines); len(diff) > 0 {
+				if diff := diffLines(protocol, expected[protocol], lines); len(diff) > 0 {
 					t.Errorf("ActiveMQ - and this broker +:\n%s", strings.Join(diff, "\n"))
 				}
 			}
@@ -122,13 +122,17 @@ func serve(t *testing.T) []protocol {
 	n := solo.Start(t, broker.Config{})
 	return []protocol{
 		openwire(n.Serve(func(ctx context.Context, conn net.Conn) {
-			_ = openwireroom.Serve(ctx, conn, n.Broker, openwireroom.Options{})
+			_ = openwireserver.Serve(ctx, conn, n.Broker, openwireserver.Options{})
 		})),
 		stomp(n.Serve(func(ctx context.Context, conn net.Conn) {
-			_ = stomproom.Serve(ctx, conn, n.Broker, stomproom.Options{})
+			_ = stompserver.Serve(ctx, conn, n.Broker, stompserver.Options{})
 		})),
-		amqp(n.Serve(func(ctx context.Context, conn net.Conn) { _ = amqproom.Serve(ctx, conn, n.Broker, amqproom.Options{}) })),
-		mqtt(n.Serve(func(ctx context.Context, conn net.Conn) { _ = mqttroom.Serve(ctx, conn, n.Broker, mqttroom.Options{}) })),
+		amqp(n.Serve(func(ctx context.Context, conn net.Conn) {
+			_ = amqpserver.Serve(ctx, conn, n.Broker, amqpserver.Options{})
+		})),
+		mqtt(n.Serve(func(ctx context.Context, conn net.Conn) {
+			_ = mqttserver.Serve(ctx, conn, n.Broker, mqttserver.Options{})
+		})),
 	}
 }
 
@@ -163,7 +167,7 @@ func views(text string) map[string][]string {
 }
 
 // unlike returns the lines that only one of two lists has, unless that is meant.
-func unlike(protocol string, want, got []string) []string {
+func diffLines(protocol string, want, got []string) []string {
 	var diff []string
 	note := func(sign string, lines, others []string) {
 		for _, line := range lines {
@@ -171,7 +175,7 @@ func unlike(protocol string, want, got []string) []string {
 				continue
 			}
 			line = sign + " " + protocol + " " + line
-			if !meant(line) {
+			if !expectedDifference(line) {
 				diff = append(diff, line)
 			}
 		}
@@ -182,7 +186,7 @@ func unlike(protocol string, want, got []string) []string {
 }
 
 // meant reports whether a line is one of the differences, and notes that it is needed.
-func meant(line string) bool {
+func expectedDifference(line string) bool {
 	i := slices.IndexFunc(differences, func(d *difference) bool { return d.line.MatchString(line) })
 	if i >= 0 {
 		differences[i].used = true

@@ -11,33 +11,33 @@ import (
 )
 
 // giveUp is how long a client waits for an answer before it goes elsewhere.
-const giveUp = 15 * time.Second
+const requestTimeout = 15 * time.Second
 
 // A client works on queues of its own, one operation after the other, so it knows
 // exactly what has to be in them. An operation whose outcome it was not told is tried
 // again, as clients do, until the outcome is known: the second time it must have
 // happened wholly or not at all.
 type client struct {
-	w       *World
-	name    string
-	rng     *rand.Rand
-	at      *life  // the master it is connected to
-	reign   *reign // in which it connected
-	queues  []*box
-	sent    uint64 // sequence
-	rest    bool   // asked to
-	resting bool
+	w              *World
+	name           string
+	rng            *rand.Rand
+	master         *process    // the master it is connected to
+	tenure         *masterTerm // in which it connected
+	queues         []*modelQueue
+	sent           uint64 // sequence
+	pauseRequested bool   // asked to
+	paused         bool
 }
 
 // A box is a queue as its client expects it.
-type box struct {
+type modelQueue struct {
 	name string
 	id   store.QueueID
-	mail []letter
+	mail []modelMessage
 }
 
 // A letter is a message: what it is follows from its name and size.
-type letter struct {
+type modelMessage struct {
 	name string
 	size int
 }
@@ -45,7 +45,7 @@ type letter struct {
 func newClient(w *World, n int) *client {
 	c := &client{w: w, name: fmt.Sprintf("c%d", n), rng: rand.New(rand.NewPCG(w.seed, uint64(100+n)))}
 	for _, q := range []string{"in", "out", "dead"} {
-		c.queues = append(c.queues, &box{name: c.name + "." + q})
+		c.queues = append(c.queues, &modelQueue{name: c.name + "." + q})
 	}
 	return c
 }
@@ -54,24 +54,24 @@ func (c *client) run(ctx context.Context) {
 	c.create(ctx)
 	for ctx.Err() == nil {
 		sleep(c.rng, c.w.pause[0], c.w.pause[1])
-		if c.rest {
-			c.look(ctx)
+		if c.pauseRequested {
+			c.verifyQueues(ctx)
 			c.idle()
 		}
 		in, out, dead := c.queues[0], c.queues[1], c.queues[2]
 		switch k := c.rng.IntN(20); {
-		case k < 8 && len(in.mail) < c.w.letters:
+		case k < 8 && len(in.mail) < c.w.maxDepth:
 			c.send(ctx, in)
-		case k < 10 && len(in.mail) < c.w.letters && len(out.mail) < c.w.letters:
+		case k < 10 && len(in.mail) < c.w.maxDepth && len(out.mail) < c.w.maxDepth:
 			c.send(ctx, in, out)
 		case k < 14:
-			c.take(ctx, c.queues[c.rng.IntN(3)], nil)
+			c.consume(ctx, c.queues[c.rng.IntN(3)], nil)
 		case k < 16:
-			c.take(ctx, in, out)
+			c.consume(ctx, in, out)
 		case k < 18:
-			c.bury(ctx, in, dead)
+			c.deadLetter(ctx, in, dead)
 		case k < 19:
-			c.look(ctx)
+			c.verifyQueues(ctx)
 		default:
 			c.purge(ctx, dead)
 		}
@@ -80,24 +80,24 @@ func (c *client) run(ctx context.Context) {
 
 // idle does nothing while it is asked to.
 func (c *client) idle() {
-	c.resting = true
-	for c.rest {
+	c.paused = true
+	for c.pauseRequested {
 		time.Sleep(10 * ms)
 	}
-	c.resting = false
+	c.paused = false
 }
 
 // errAway says that there was no answer.
-var errAway = errors.New("no answer")
+var errNoResponse = errors.New("no answer")
 
 // connect finds a master.
 func (c *client) connect(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		if c.at != nil && !c.reign.over && !c.at.killed {
+		if c.master != nil && !c.tenure.over && !c.master.killed {
 			return true
 		}
-		if c.at = c.w.master(); c.at != nil {
-			c.reign = c.at.reign
+		if c.master = c.w.master(); c.master != nil {
+			c.tenure = c.master.tenure
 			return true
 		}
 		sleep(c.rng, 5*ms, 200*ms)
@@ -111,65 +111,65 @@ func (c *client) propose(b *store.Batch) (r store.Result, err error) {
 		r   store.Result
 		err error
 	}
-	l, g := c.at, c.reign
+	l, g := c.master, c.tenure
 	answers := make(chan answer, 1)
 	go func() {
 		l.h.w.Enter(l.slot)
 		sleep(c.rng, 0, 3*ms) // on its way; longer than that when the process is stopped
 		l.store.ProposeTo(replicated{l.node, g.term}, b, func(r store.Result, err error) { answers <- answer{r, err} })
 	}()
-	timer := time.NewTimer(giveUp)
+	timer := time.NewTimer(requestTimeout)
 	defer timer.Stop()
 	select {
 	case a := <-answers:
 		return a.r, a.err
 	case <-l.dead:
 	case <-timer.C:
-		c.w.story.tell(c.name, "gives %s up", l.h.name)
+		c.w.story.logf(c.name, "gives %s up", l.h.name)
 	}
-	c.at = nil
-	return r, errAway
+	c.master = nil
+	return r, errNoResponse
 }
 
 // insist proposes what build makes until its outcome is known. unsure says that it
 // may have happened in an earlier attempt.
-func (c *client) insist(ctx context.Context, build func(*store.Batch)) (r store.Result, unsure, ok bool) {
+func (c *client) proposeWithRetry(ctx context.Context, build func(*store.Batch)) (r store.Result, retried, ok bool) {
 	for c.connect(ctx) {
 		b := &store.Batch{}
 		build(b)
 		r, err := c.propose(b)
 		if err == nil {
-			c.w.judge.confirm(b.Len())
-			return r, unsure, true
+			c.w.checker.confirm(b.Len())
+			return r, retried, true
 		}
 		if !errors.Is(err, store.ErrRefused) {
-			unsure = true
-			c.w.story.tell(c.name, "does not know: %v", err)
+			retried = true
+			c.w.story.logf(c.name, "does not know: %v", err)
 		}
 		sleep(c.rng, 1*ms, 50*ms)
 	}
-	return r, unsure, false
+	return r, retried, false
 }
 
 // expect checks the outcomes of a batch: all as they should be the first time, or
 // all as they are when it had happened already.
-func (c *client) expect(what string, r store.Result, unsure bool, again ...store.Code) {
+func (c *client) expect(label string, r store.Result, retried bool, again ...store.Code) {
 	first, second := 0, 0
 	for i, o := range r.Ops {
 		if o.Code == store.Done {
 			first++
 		}
-		if unsure && i < len(again) && o.Code == again[i] {
+		if retried && i < len(again) && o.Code == again[i] {
 			second++
 		}
 	}
 	if n := len(again); len(r.Ops) != n || first != n && second != n {
-		c.w.judge.wrong("%s: %s: %+v, tried before: %v", c.name, what, r.Ops, unsure)
+		c.w.checker.violation("%s: %s: %+v, tried before: %v", c.name, label, r.Ops, retried)
 	}
 }
 
 func (c *client) create(ctx context.Context) {
-	r, _, ok := c.insist(ctx, func(b *store.Batch) {
+	r, _, ok := c.proposeWithRetry(ctx, func(b *store.Batch) {
 		for _, q := range c.queues {
 			b.CreateQueue(store.KindQueue, q.name, nil)
 		}

@@ -18,50 +18,50 @@ type disk struct {
 	host  uint64
 	rng   *rand.Rand
 
-	usual   time.Duration // a flush takes up to this
-	slow    time.Duration // this is added to each
-	failing bool          // EIO for everything that writes
-	full    bool          // ENOSPC for everything that takes room
-	free    chan struct{} // not nil: all hangs until it is closed
-	busy    int           // segments of the log that cannot be removed
-	reading time.Duration // a file of a snapshot takes so long
-	hurt    bool          // something has failed or hung since the process began
+	maxFlushTime time.Duration // a flush takes up to this
+	slow         time.Duration // this is added to each
+	failing      bool          // EIO for everything that writes
+	full         bool          // ENOSPC for everything that takes room
+	unblock      chan struct{} // not nil: all hangs until it is closed
+	busy         int           // segments of the log that cannot be removed
+	fileReadTime time.Duration // a file of a snapshot takes so long
+	faulted      bool          // something has failed or hung since the process began
 }
 
 func (d *disk) hang() {
-	if d.free == nil {
-		d.free = make(chan struct{})
+	if d.unblock == nil {
+		d.unblock = make(chan struct{})
 	}
 }
 
 // heal ends all faults. What the process made of them stays.
 func (d *disk) heal() {
-	if d.free != nil {
-		close(d.free)
-		d.free = nil
+	if d.unblock != nil {
+		close(d.unblock)
+		d.unblock = nil
 	}
 	d.slow, d.failing, d.full = 0, false, false
 }
 
 // write is asked before anything is changed; grows says that it takes room.
 func (d *disk) write(grows bool) error {
-	for d.free != nil {
-		d.hurt = true
-		<-d.free
+	for d.unblock != nil {
+		d.faulted = true
+		<-d.unblock
 	}
 	switch {
 	case d.failing:
-		d.hurt = true
+		d.faulted = true
 		return syscall.EIO
 	case d.full && grows:
-		d.hurt = true
+		d.faulted = true
 		return syscall.ENOSPC
 	}
 	return nil
 }
 
 func (d *disk) flush(f func() error) error {
-	if t := d.slow + time.Duration(d.rng.Int64N(int64(d.usual)+1)); t > 0 {
+	if t := d.slow + time.Duration(d.rng.Int64N(int64(d.maxFlushTime)+1)); t > 0 {
 		time.Sleep(t)
 	}
 	if err := d.write(false); err != nil {
@@ -91,7 +91,7 @@ func (d *disk) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.Open
 
 func (d *disk) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	if strings.Contains(name, "/staging/") {
-		time.Sleep(d.reading)
+		time.Sleep(d.fileReadTime)
 	}
 	return d.wrap(d.FS.Open(name, o...))
 }

@@ -19,12 +19,12 @@ import (
 
 // A host is a machine: a name in the network, a disk, and perhaps a process.
 type host struct {
-	w    *World
-	n    int
-	name string
-	mem  *vfs.MemFS
-	life *life     // nil: no process runs
-	low  wal.Index // what the store has said is durable in it
+	w            *World
+	n            int
+	name         string
+	mem          *vfs.MemFS
+	process      *process  // nil: no process runs
+	durableIndex wal.Index // what the store has said is durable in it
 }
 
 func newHost(w *World, n int) *host {
@@ -34,13 +34,13 @@ func newHost(w *World, n int) *host {
 func (h *host) address() string { return h.name + ":1" }
 
 // A life is one process of a host.
-type life struct {
+type process struct {
 	h       *host
 	slot    int // for Control
 	disk    *disk
 	store   *store.Store
 	node    *replica.Node
-	reign   *reign // while it serves
+	tenure  *masterTerm // while it serves
 	cancel  context.CancelFunc
 	dead    chan struct{} // closed when the process is gone
 	killed  bool
@@ -53,38 +53,38 @@ type life struct {
 // start starts a process, which opens what the disk holds, unless one runs.
 func (h *host) start() {
 	w := h.w
-	if h.life != nil {
+	if h.process != nil {
 		return
 	}
-	w.lives++
-	l := &life{
-		h: h, slot: w.lives % 4096, dead: make(chan struct{}), failed: make(chan error, 1),
-		disk: &disk{FS: h.mem, story: w.story, host: uint64(h.n), usual: w.flush, reading: w.reading, rng: rand.New(rand.NewPCG(w.rng.Uint64(), 2))},
+	w.processCount++
+	l := &process{
+		h: h, slot: w.processCount % 4096, dead: make(chan struct{}), failed: make(chan error, 1),
+		disk: &disk{FS: h.mem, story: w.story, host: uint64(h.n), maxFlushTime: w.flush, fileReadTime: w.fileReadTime, rng: rand.New(rand.NewPCG(w.rng.Uint64(), 2))},
 	}
-	h.life = l
+	h.process = l
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
-	w.story.tell(h.name, "starts")
+	w.story.logf(h.name, "starts")
 	go func() {
 		w.Enter(l.slot)
 		runtime.Gosched()
 		err := l.run(ctx)
 		if !l.killed {
-			w.story.tell(h.name, "has ended: %v", err)
+			w.story.logf(h.name, "has ended: %v", err)
 			l.killed = true
 			close(l.dead)
 			h.mem = h.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: w.rng})
-			if h.life == l {
-				h.life = nil
+			if h.process == l {
+				h.process = nil
 			}
 		}
 	}()
 }
 
-func (l *life) run(ctx context.Context) error {
+func (l *process) run(ctx context.Context) error {
 	if err := l.open(); err != nil {
-		if !l.disk.hurt && !l.killed && ctx.Err() == nil {
-			l.h.w.judge.wrong("%s does not open: %v", l.h.name, err)
+		if !l.disk.faulted && !l.killed && ctx.Err() == nil {
+			l.h.w.checker.violation("%s does not open: %v", l.h.name, err)
 		}
 		return err
 	}
@@ -100,17 +100,17 @@ func (l *life) run(ctx context.Context) error {
 	return errors.Join(end, l.store.Close())
 }
 
-func (l *life) open() (err error) {
+func (l *process) open() (err error) {
 	h, w := l.h, l.h.w
 	o := w.options
 	o.FS, o.Logger, o.Fatal = l.disk, w.story.logger(h.name), func(err error) { l.broken = err; l.failed <- err }
 	if l.store, err = store.Open("/data/store", o); err != nil {
 		return err
 	}
-	if at, _, _ := l.store.Applied(); at < h.low {
-		w.judge.wrong("%s: the store comes back at entry %d, %d was durable", h.name, at, h.low)
+	if at, _, _ := l.store.Applied(); at < h.durableIndex {
+		w.checker.violation("%s: the store comes back at entry %d, %d was durable", h.name, at, h.durableIndex)
 	}
-	m := &witness{Store: l.store, l: l, judge: w.judge}
+	m := &checkedStore{Store: l.store, l: l, checker: w.checker}
 	m.begin()
 	l.node, err = replica.Open(replica.Config{
 		Dir: "/data", FS: l.disk, Seat: h.address(), Replicas: w.nodes, Token: "secret",
@@ -127,13 +127,13 @@ func (l *life) open() (err error) {
 // kill ends the process as SIGKILL does. A power cut loses what was not flushed,
 // but for keep percent of it.
 func (h *host) kill(keep int) {
-	l := h.life
+	l := h.process
 	if l == nil {
 		return
 	}
-	h.w.story.tell(h.name, "is killed, %d%% of what was not flushed stays", keep)
+	h.w.story.logf(h.name, "is killed, %d%% of what was not flushed stays", keep)
 	l.killed = true
-	h.life = nil
+	h.process = nil
 	close(l.dead)
 	h.w.net.Kill(h.name)
 	h.mem = h.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: h.w.rng})
@@ -144,21 +144,21 @@ func (h *host) kill(keep int) {
 }
 
 // up reports whether a process runs and is not stopped.
-func (h *host) up() bool { return h.life != nil && !h.life.stopped && h.life.node != nil }
+func (h *host) up() bool { return h.process != nil && !h.process.stopped && h.process.node != nil }
 
 // stop stands a process still, unless it did so a moment ago: what clients wrote
 // before several short standstills is beyond what a master notices.
 func (h *host) stop() {
-	if l := h.life; l != nil && !l.stopped && time.Since(l.resumed) > 2*hasty {
-		h.w.story.tell(h.name, "is stopped")
+	if l := h.process; l != nil && !l.stopped && time.Since(l.resumed) > 2*streamTimeout {
+		h.w.story.logf(h.name, "is stopped")
 		l.stopped = true
 		h.w.Stop(l.slot)
 	}
 }
 
 func (h *host) resume() {
-	if l := h.life; l != nil && l.stopped {
-		h.w.story.tell(h.name, "goes on")
+	if l := h.process; l != nil && l.stopped {
+		h.w.story.logf(h.name, "goes on")
 		l.stopped, l.resumed = false, time.Now()
 		h.w.Continue(l.slot)
 	}
@@ -173,7 +173,7 @@ func (w *World) addresses() (all []string) {
 
 // do runs f in the process and waits for it, or for the end of the process, or of
 // patience. It reports whether f has returned.
-func (l *life) do(patience time.Duration, f func()) bool {
+func (l *process) do(timeout time.Duration, f func()) bool {
 	done := make(chan struct{})
 	go func() {
 		l.h.w.Enter(l.slot)
@@ -181,7 +181,7 @@ func (l *life) do(patience time.Duration, f func()) bool {
 		f()
 		close(done)
 	}()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-done:

@@ -49,6 +49,6 @@ type conn struct {
 }
 
 func (c conn) Write(b []byte) (int, error) {
-	c.n.story.event('n', c.n.host, uint64(len(b)), sumOf(b))
+	c.n.story.event('n', c.n.host, uint64(len(b)), checksum(b))
 	return c.Conn.Write(b)
 }

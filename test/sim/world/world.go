@@ -28,38 +28,38 @@ type Control struct {
 // A World is one cluster and its troubles.
 type World struct {
 	Control
-	climate
-	seed    uint64
-	rng     *rand.Rand
-	story   *Story
-	net     *memnet.Net
-	hosts   []*host
-	judge   *judge
-	clients []*client
-	lives   int // processes so far
-	wiped   *host
-	elected func(*life) // told who was elected; nil: nobody asked
+	profile
+	seed         uint64
+	rng          *rand.Rand
+	story        *Story
+	net          *memnet.Net
+	hosts        []*host
+	checker      *checker
+	clients      []*client
+	processCount int // processes so far
+	wiped        *host
+	onElected    func(*process) // told who was elected; nil: nobody asked
 }
 
 // Run runs the world of a story's seed to its end, or until something is wrong.
 func Run(c Control, story *Story) {
 	seed := story.Seed
 	rng := rand.New(rand.NewPCG(seed, 1))
-	w := &World{Control: c, seed: seed, rng: rng, story: story, climate: draw(rng), net: memnet.New(seed)}
-	w.judge = &judge{w: w, digests: make(map[uint64]string)}
-	story.tell("world", "seed %d: %s", seed, w.climate)
+	w := &World{Control: c, seed: seed, rng: rng, story: story, profile: randomProfile(rng), net: memnet.New(seed)}
+	w.checker = &checker{w: w, digests: make(map[uint64]string)}
+	story.logf("world", "seed %d: %s", seed, w.profile)
 	if story.rounds > 0 {
 		w.rounds = story.rounds
 	}
 	for i := range w.nodes {
 		w.hosts = append(w.hosts, newHost(w, i))
 	}
-	w.weather()
+	w.resetNetwork()
 	go w.collect()
 	for _, h := range w.hosts {
 		h.start()
 	}
-	w.calm("the first master")
+	w.recoverCluster("the first master")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	for i := range w.workers {
@@ -71,10 +71,10 @@ func Run(c Control, story *Story) {
 	w.clients = append(w.clients, s.client)
 	go s.run(ctx)
 	for round := range w.rounds {
-		w.storm(w.length)
-		w.calm("calm after a storm")
-		w.even()
-		story.tell("world", "round %d of %d is over: %d operations confirmed, entry %d", round+1, w.rounds, w.judge.confirmed, len(w.judge.chain))
+		w.injectFaults(w.length)
+		w.recoverCluster("calm after a storm")
+		w.compareNodes()
+		story.logf("world", "round %d of %d is over: %d operations confirmed, entry %d", round+1, w.rounds, w.checker.confirmed, len(w.checker.chain))
 	}
 }
 

@@ -25,25 +25,25 @@ type producer struct {
 // work sends from a timer, and reads meanwhile, so that a connection that breaks
 // is seen at once.
 func (p *producer) work(conn *wire.Conn, addr string) {
-	p.c.there.Add(1)
-	defer p.c.there.Add(-1)
+	p.c.connected.Add(1)
+	defer p.c.connected.Add(-1)
 	every := time.Duration(float64(p.c.o.Connections/2) / p.c.o.Rate * float64(time.Second))
 	var mu sync.Mutex
-	var flying history.Key // Seq 0: none
+	var inFlight history.Key // Seq 0: none
 	var t *time.Timer
-	over := false
+	closed := false
 	send := func() {
 		mu.Lock()
 		defer mu.Unlock()
 		switch _, _, sending := p.c.state(); {
-		case over:
-		case !sending || flying.Seq != 0:
+		case closed:
+		case !sending || inFlight.Seq != 0:
 			t.Reset(every / 10)
 		default:
 			p.seq++
-			flying = history.Key{Producer: p.name, Seq: p.seq}
-			p.c.history.Sent(flying)
-			_ = conn.Write("SEND", []byte(flying.String()+" "+filler), "destination", p.queue, "persistent", "true", "receipt", strconv.Itoa(p.seq))
+			inFlight = history.Key{Producer: p.name, Seq: p.seq}
+			p.c.history.Sent(inFlight)
+			_ = conn.Write("SEND", []byte(inFlight.String()+" "+filler), "destination", p.queue, "persistent", "true", "receipt", strconv.Itoa(p.seq))
 			t.Reset(every)
 		}
 	}
@@ -56,16 +56,16 @@ func (p *producer) work(conn *wire.Conn, addr string) {
 			break
 		}
 		mu.Lock()
-		p.c.history.ConfirmedBy(flying, addr)
-		flying.Seq = 0
+		p.c.history.ConfirmedBy(inFlight, addr)
+		inFlight.Seq = 0
 		mu.Unlock()
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	over = true
+	closed = true
 	t.Stop()
-	if flying.Seq != 0 {
-		p.c.history.Unknown(addr, flying)
+	if inFlight.Seq != 0 {
+		p.c.history.Unknown(addr, inFlight)
 	}
 }
 
@@ -86,13 +86,13 @@ func (s *consumer) work(conn *wire.Conn, addr string) {
 	if conn.Write("SUBSCRIBE", nil, "id", "1", "destination", s.queue, "ack", "client-individual", "receipt", "there", "activemq.prefetchSize", "5") != nil {
 		return
 	}
-	there := false
+	subscribed := false
 	defer func() {
-		if there {
-			s.c.there.Add(-1)
+		if subscribed {
+			s.c.connected.Add(-1)
 		}
 	}()
-	flying := map[string]*history.Delivery{}
+	inFlight := map[string]*history.Delivery{}
 	for {
 		f, err := conn.Read()
 		if err != nil {
@@ -103,17 +103,17 @@ func (s *consumer) work(conn *wire.Conn, addr string) {
 			d := h.Received(history.Delivery{Key: parseKey(f.Body), Queue: s.queue, ID: f.Headers["message-id"],
 				Conn: history.Conn{Name: conn.LocalAddr().String(), Addr: addr, Opened: opened}, Redelivered: f.Headers["redelivered"] == "true"})
 			h.Taking(d)
-			flying[id] = d
+			inFlight[id] = d
 			if conn.Write("ACK", nil, "id", id, "receipt", id) != nil {
 				return
 			}
 		case "RECEIPT":
 			if id = f.Headers["receipt-id"]; id == "there" {
-				there = true
-				s.c.there.Add(1)
-			} else if d := flying[id]; d != nil {
+				subscribed = true
+				s.c.connected.Add(1)
+			} else if d := inFlight[id]; d != nil {
 				h.Acked(d)
-				delete(flying, id)
+				delete(inFlight, id)
 			}
 		default:
 			return

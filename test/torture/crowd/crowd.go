@@ -27,19 +27,19 @@ type Options struct {
 }
 
 const (
-	logins  = 256              // that many connections are made at a time
-	patient = 10 * time.Second // how long a login may take while all others want one, too
+	maxLogins    = 256              // that many connections are made at a time
+	loginTimeout = 10 * time.Second // how long a login may take while all others want one, too
 )
 
 // A Crowd is under way until Stop.
 type Crowd struct {
-	o       Options
-	history *history.History
-	pulse   history.Pulse
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup
-	logins  chan struct{}
-	there   atomic.Int64 // clients that are logged in, and subscribed
+	o         Options
+	history   *history.History
+	pulse     history.Pulse
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup
+	logins    chan struct{}
+	connected atomic.Int64 // clients that are logged in, and subscribed
 
 	mu      sync.Mutex
 	master  string        // "" while it is looked for
@@ -49,24 +49,24 @@ type Crowd struct {
 
 // Start has everybody come.
 func Start(ctx context.Context, o Options) *Crowd {
-	c := &Crowd{o: o, logins: make(chan struct{}, logins), changed: make(chan struct{}), sending: true}
+	c := &Crowd{o: o, logins: make(chan struct{}, maxLogins), changed: make(chan struct{}), sending: true}
 	c.history = history.Under(history.Rules{Kind: "crowd", Pulse: &c.pulse})
 	ctx, c.cancel = context.WithCancel(ctx)
-	c.wg.Go(func() { c.look(ctx) })
+	c.wg.Go(func() { c.findMaster(ctx) })
 	for i := range o.Connections / 2 {
 		queue := "/queue/crowd." + strconv.Itoa(i%o.Queues)
-		c.wg.Go(func() { c.stay(ctx, &producer{c: c, name: "p" + strconv.Itoa(i), queue: queue}) })
-		c.wg.Go(func() { c.stay(ctx, &consumer{c: c, queue: queue}) })
+		c.wg.Go(func() { c.keepConnected(ctx, &producer{c: c, name: "p" + strconv.Itoa(i), queue: queue}) })
+		c.wg.Go(func() { c.keepConnected(ctx, &consumer{c: c, queue: queue}) })
 	}
 	return c
 }
 
 // look finds the master whenever nobody knows it.
-func (c *Crowd) look(ctx context.Context) {
+func (c *Crowd) findMaster(ctx context.Context) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; ctx.Err() == nil; i++ {
-		master, changed := c.known()
+		master, changed := c.currentMaster()
 		if master != "" {
 			select {
 			case <-changed:
@@ -83,7 +83,7 @@ func (c *Crowd) look(ctx context.Context) {
 	}
 }
 
-func (c *Crowd) known() (master string, changed <-chan struct{}) {
+func (c *Crowd) currentMaster() (master string, changed <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.master, c.changed
@@ -101,9 +101,9 @@ func (c *Crowd) set(f func()) {
 type client interface{ work(*wire.Conn, string) }
 
 // stay keeps a client connected.
-func (c *Crowd) stay(ctx context.Context, who client) {
+func (c *Crowd) keepConnected(ctx context.Context, cl client) {
 	for ctx.Err() == nil {
-		master, changed := c.known()
+		master, changed := c.currentMaster()
 		if master == "" {
 			select {
 			case <-changed:
@@ -112,16 +112,16 @@ func (c *Crowd) stay(ctx context.Context, who client) {
 			continue
 		}
 		c.logins <- struct{}{}
-		conn, err := wire.DialIdle(master, patient)
+		conn, err := wire.DialIdle(master, loginTimeout)
 		<-c.logins
 		if err != nil {
-			if now, _ := c.known(); now == master {
+			if now, _ := c.currentMaster(); now == master {
 				c.set(func() { c.master = "" })
 			}
 			continue
 		}
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
-		who.work(conn, master)
+		cl.work(conn, master)
 		stop()
 		conn.Close()
 	}
@@ -131,11 +131,11 @@ func (c *Crowd) stay(ctx context.Context, who client) {
 func (c *Crowd) Back(ctx context.Context) error {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for c.there.Load() < int64(c.o.Connections/2*2) {
+	for c.connected.Load() < int64(c.o.Connections/2*2) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%d of %d clients are back: %w", c.there.Load(), c.o.Connections, ctx.Err())
+			return fmt.Errorf("%d of %d clients are back: %w", c.connected.Load(), c.o.Connections, ctx.Err())
 		}
 	}
 	return nil
@@ -158,12 +158,12 @@ func (c *Crowd) Jumped(time.Duration) {}
 func (c *Crowd) Judge(ctx context.Context) []string {
 	c.set(func() { c.sending = false })
 	defer c.set(func() { c.sending = true })
-	var bad []string
+	var violations []string
 	if err := c.Back(ctx); err != nil {
-		bad = append(bad, err.Error())
+		violations = append(violations, err.Error())
 	}
 	c.settle(ctx)
-	return append(bad, c.history.Verdict(false)...) // several consumers share a queue
+	return append(violations, c.history.Verdict(false)...) // several consumers share a queue
 }
 
 // settle waits until nothing moves any more, and all that is owed has come.

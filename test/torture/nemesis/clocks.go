@@ -20,15 +20,15 @@ func clock(a *Act) {
 		by = -by
 	}
 	a.Say("the clock of %s jumps by %v", n.Name, by)
-	a.jumps(by)
+	a.recordJump(by)
 	a.check(n.Clock(by))
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("the clock of %s is right", n.Name)
-	a.jumps(by)
+	a.recordJump(by)
 	a.check(n.Clock(0))
 }
 
-func (w *World) jumps(by time.Duration) {
+func (w *World) recordJump(by time.Duration) {
 	w.Jumped(by)
 	w.mu.Lock()
 	defer w.mu.Unlock()

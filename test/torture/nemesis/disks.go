@@ -27,7 +27,7 @@ var disks = []Fault{
 // power cuts the power of nodes, one after the other within a moment, and gives
 // it back.
 func (a *Act) power(nodes ...*proc.Node) {
-	nodes = there(nodes)
+	nodes = nonNil(nodes)
 	a.Say("power cut of %s", list(nodes))
 	for _, n := range nodes {
 		a.check(n.PowerCut(a.Uint64()))
@@ -50,7 +50,7 @@ func (a *Act) disk(mode string) {
 	if err := n.Disk(mode); err != nil {
 		a.Say("%v", err) // it does not answer now: an earlier fault has made it hang
 	}
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("the disk of %s is well", n.Name)
 	err := n.Disk("ok")
 	if err != nil {
@@ -79,7 +79,7 @@ func disksFull(a *Act) {
 			a.Say("%v", err)
 		}
 	}
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("there is room again")
 	for _, n := range nodes {
 		if err := n.Disk("ok"); err != nil {
@@ -104,7 +104,7 @@ func (a *Act) failed(n *proc.Node) bool {
 // the newcomer is being fed.
 func wipe(a *Act) {
 	n := a.one()
-	if n == nil || !a.lose(n) {
+	if n == nil || !a.reserveDiskLoss(n) {
 		return
 	}
 	a.Say("kill -9 %s and delete its directory", n.Name)
@@ -122,7 +122,7 @@ func wipe(a *Act) {
 // and kills the master half of the time.
 func slowReturn(a *Act) {
 	n := a.slave()
-	if n == nil || !a.lose(n) {
+	if n == nil || !a.reserveDiskLoss(n) {
 		return
 	}
 	a.Say("kill -9 %s, delete its directory, and slow its disk down", n.Name)
@@ -153,39 +153,39 @@ func replaces(w *World) bool { return w.Replaces }
 
 // replace has a spare node take the seat of one that does not come back.
 func replace(a *Act) {
-	if !a.hold(&a.lists) {
+	if !a.acquire(&a.config) {
 		return
 	}
-	defer a.letGo(&a.lists)
-	gone, comes := a.one(), a.spare()
-	if gone == nil || !a.claim(comes) || !a.lose(gone) {
+	defer a.release(&a.config)
+	old, replacement := a.one(), a.spare()
+	if old == nil || !a.claim(replacement) || !a.reserveDiskLoss(old) {
 		return
 	}
-	a.Say("kill -9 %s for good; %s comes", gone.Name, comes.Name)
-	a.check(gone.Kill())
-	a.empty(gone)
-	a.empty(comes)
+	a.Say("kill -9 %s for good; %s comes", old.Name, replacement.Name)
+	a.check(old.Kill())
+	a.empty(old)
+	a.empty(replacement)
 	members := a.Members()
 	for i, n := range members {
-		if n == gone {
-			members[i] = comes
+		if n == old {
+			members[i] = replacement
 		}
 	}
 	a.Seat(members...)
 	a.Cluster.Configure(members...)
 	a.wait(time.Millisecond, 3*time.Second)
-	a.start(comes)
-	a.tellOthers(comes)
+	a.start(replacement)
+	a.restartOthers(replacement)
 }
 
 // tellOthers restarts the other members, one by one. Where there is no ZooKeeper nothing
 // tells them where a node lives but their list.
-func (a *Act) tellOthers(moved *proc.Node) {
+func (a *Act) restartOthers(moved *proc.Node) {
 	if a.Zk != nil {
 		return
 	}
 	for _, n := range a.Members() {
-		if n != moved && a.await(n) && a.seated(n) {
+		if n != moved && a.await(n) && a.isMember(n) {
 			a.restart(n, time.Millisecond)
 			a.wait(100*time.Millisecond, time.Second)
 		}

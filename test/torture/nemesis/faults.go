@@ -3,4 +3,4 @@ package nemesis
 import "slices"
 
 // All is every fault there is.
-var All = slices.Concat(processes, networks, disks, clocks, coordination)
+var All = slices.Concat(processes, networks, disks, clocks, zooKeeperFaults)

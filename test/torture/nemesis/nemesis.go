@@ -98,9 +98,9 @@ func (n *Nemesis) Round(ctx context.Context) []string {
 }
 
 // Survey does one fault, to the master where it can be, for the given time.
-func (n *Nemesis) Survey(ctx context.Context, f Fault, lasts time.Duration) {
+func (n *Nemesis) Survey(ctx context.Context, f Fault, duration time.Duration) {
 	n.round++
-	a := &Act{Context: ctx, World: n.World, Rand: rand.New(rand.NewPCG(n.Seed, n.round)), survey: lasts}
+	a := &Act{Context: ctx, World: n.World, Rand: rand.New(rand.NewPCG(n.Seed, n.round)), survey: duration}
 	var wg sync.WaitGroup
 	wg.Go(func() { a.do(f) })
 	wg.Wait()
@@ -110,7 +110,7 @@ func (n *Nemesis) Survey(ctx context.Context, f Fault, lasts time.Duration) {
 func (a *Act) do(f Fault) {
 	defer func() {
 		for _, n := range a.taken {
-			a.give(n)
+			a.releaseNode(n)
 		}
 	}()
 	f.Do(a)
@@ -118,7 +118,7 @@ func (a *Act) do(f Fault) {
 
 // lasts waits as long as the fault lasts: any length between shorter and longer
 // than every timeout is as likely as its double.
-func (a *Act) lasts() {
+func (a *Act) waitFaultDuration() {
 	if a.survey > 0 {
 		a.wait(a.survey, a.survey)
 		return
@@ -197,7 +197,7 @@ func (a *Act) shuffled() []*proc.Node {
 }
 
 func (a *Act) claim(n *proc.Node) bool {
-	if !a.take(n) {
+	if !a.acquireNode(n) {
 		return false
 	}
 	a.taken = append(a.taken, n)

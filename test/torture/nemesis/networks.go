@@ -9,24 +9,24 @@ import (
 )
 
 var networks = []Fault{
-	{Name: "isolate-master", Can: apart, Doc: "the master reaches nobody, and nobody it", Do: func(a *Act) { a.isolate(a.Master()) }},
-	{Name: "isolate-slave", Can: apart, Doc: "a slave reaches nobody, and nobody it", Do: func(a *Act) { a.isolate(a.other(a.Master())) }},
-	{Name: "halves", Can: apart, Doc: "the nodes fall apart into two groups; clients see both", Do: halves},
-	{Name: "islands", Can: apart, Doc: "no node sees another one; clients see all", Do: islands},
-	{Name: "middle", Can: apart, Doc: "all nodes see only the one in the middle", Do: middle},
-	{Name: "mute", Can: apart, Doc: "what one node sends to the others vanishes; it hears them", Do: func(a *Act) { a.oneWay(true) }},
-	{Name: "deaf", Can: apart, Doc: "what the others send to one node vanishes; they hear it", Do: func(a *Act) { a.oneWay(false) }},
-	{Name: "one-link", Can: apart, Doc: "the master and one slave do not see each other", Do: oneLink},
-	{Name: "no-clients", Can: apart, Doc: "the clients do not reach the master; the nodes see each other", Do: noClients},
-	{Name: "slow-link", Can: apart, Doc: "the line of a node has a delay that varies", Do: slowLink},
-	{Name: "lossy-link", Can: apart, Doc: "the line of a node loses packets", Do: lossyLink},
-	{Name: "narrow-link", Can: apart, Doc: "the line of a node carries little", Do: narrowLink},
-	{Name: "half-open", Can: apart, Doc: "a node is killed and its peers go on believing in their connections", Do: halfOpen},
-	{Name: "reset", Can: apart, Doc: "connections between nodes are reset, again and again", Do: reset},
+	{Name: "isolate-master", Can: hasSeparateHosts, Doc: "the master reaches nobody, and nobody it", Do: func(a *Act) { a.isolate(a.Master()) }},
+	{Name: "isolate-slave", Can: hasSeparateHosts, Doc: "a slave reaches nobody, and nobody it", Do: func(a *Act) { a.isolate(a.other(a.Master())) }},
+	{Name: "halves", Can: hasSeparateHosts, Doc: "the nodes fall apart into two groups; clients see both", Do: halves},
+	{Name: "islands", Can: hasSeparateHosts, Doc: "no node sees another one; clients see all", Do: islands},
+	{Name: "middle", Can: hasSeparateHosts, Doc: "all nodes see only the one in the middle", Do: middle},
+	{Name: "mute", Can: hasSeparateHosts, Doc: "what one node sends to the others vanishes; it hears them", Do: func(a *Act) { a.oneWay(true) }},
+	{Name: "deaf", Can: hasSeparateHosts, Doc: "what the others send to one node vanishes; they hear it", Do: func(a *Act) { a.oneWay(false) }},
+	{Name: "one-link", Can: hasSeparateHosts, Doc: "the master and one slave do not see each other", Do: oneLink},
+	{Name: "no-clients", Can: hasSeparateHosts, Doc: "the clients do not reach the master; the nodes see each other", Do: noClients},
+	{Name: "slow-link", Can: hasSeparateHosts, Doc: "the line of a node has a delay that varies", Do: slowLink},
+	{Name: "lossy-link", Can: hasSeparateHosts, Doc: "the line of a node loses packets", Do: lossyLink},
+	{Name: "narrow-link", Can: hasSeparateHosts, Doc: "the line of a node carries little", Do: narrowLink},
+	{Name: "half-open", Can: hasSeparateHosts, Doc: "a node is killed and its peers go on believing in their connections", Do: halfOpen},
+	{Name: "reset", Can: hasSeparateHosts, Doc: "connections between nodes are reset, again and again", Do: reset},
 }
 
 // apart tells whether the nodes live on hosts of their own.
-func apart(w *World) bool { return w.Net != nil }
+func hasSeparateHosts(w *World) bool { return w.Net != nil }
 
 // other gives a member that is not n, whoever has it.
 func (a *Act) other(n *proc.Node) *proc.Node {
@@ -38,7 +38,7 @@ func (a *Act) other(n *proc.Node) *proc.Node {
 }
 
 // someone gives the master half of the time, else any member.
-func (a *Act) someone() *proc.Node {
+func (a *Act) pickMember() *proc.Node {
 	if m := a.Master(); m != nil && (a.survey > 0 || a.IntN(2) == 0) {
 		return m
 	}
@@ -49,16 +49,16 @@ func (a *Act) someone() *proc.Node {
 func (a *Act) during(f *hosts.Fault, err error) {
 	a.check(err)
 	a.Say("%v", f)
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("healed: %v", f)
 	a.check(f.Heal())
 }
 
 // places gives the hosts of all members but some.
-func (a *Act) places(but ...*proc.Node) []int {
+func (a *Act) hostsExcept(excluded ...*proc.Node) []int {
 	var all []int
 	for _, n := range a.Members() {
-		if !slices.Contains(but, n) {
+		if !slices.Contains(excluded, n) {
 			all = append(all, a.host(n))
 		}
 	}
@@ -73,7 +73,7 @@ func (a *Act) isolate(n *proc.Node) {
 }
 
 func halves(a *Act) {
-	all := a.places()
+	all := a.hostsExcept()
 	a.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	cut := 1 + a.IntN(len(all)-1)
 	a.during(a.Net.Partition(all[:cut], all[cut:]))
@@ -81,19 +81,19 @@ func halves(a *Act) {
 
 func islands(a *Act) {
 	var groups [][]int
-	for _, i := range a.places() {
+	for _, i := range a.hostsExcept() {
 		groups = append(groups, []int{i})
 	}
 	a.during(a.Net.Partition(groups...))
 }
 
 func middle(a *Act) {
-	a.during(a.Net.Middle(a.host(a.someone()), a.places()...))
+	a.during(a.Net.Middle(a.host(a.pickMember()), a.hostsExcept()...))
 }
 
 func (a *Act) oneWay(mute bool) {
-	n := a.someone()
-	from, to := []int{a.host(n)}, a.places(n)
+	n := a.pickMember()
+	from, to := []int{a.host(n)}, a.hostsExcept(n)
 	if !mute {
 		from, to = to, from
 	}
@@ -101,25 +101,25 @@ func (a *Act) oneWay(mute bool) {
 }
 
 func oneLink(a *Act) {
-	n := a.someone()
+	n := a.pickMember()
 	a.during(a.Net.Partition([]int{a.host(n)}, []int{a.host(a.other(n))}))
 }
 
 func noClients(a *Act) {
-	a.during(a.Net.Partition([]int{a.host(a.someone())}, []int{hosts.Machine}))
+	a.during(a.Net.Partition([]int{a.host(a.pickMember())}, []int{hosts.Machine}))
 }
 
 func slowLink(a *Act) {
 	delay := a.between(time.Millisecond, 400*time.Millisecond)
-	a.during(a.Net.Degrade(a.host(a.someone()), hosts.Line{Delay: delay, Jitter: delay}))
+	a.during(a.Net.Degrade(a.host(a.pickMember()), hosts.Line{Delay: delay, Jitter: delay}))
 }
 
 func lossyLink(a *Act) {
-	a.during(a.Net.Degrade(a.host(a.someone()), hosts.Line{Loss: 0.01 + a.Float64()*a.Float64()*0.5}))
+	a.during(a.Net.Degrade(a.host(a.pickMember()), hosts.Line{Loss: 0.01 + a.Float64()*a.Float64()*0.5}))
 }
 
 func narrowLink(a *Act) {
-	a.during(a.Net.Degrade(a.host(a.someone()), hosts.Line{Rate: 10_000 << a.IntN(7)}))
+	a.during(a.Net.Degrade(a.host(a.pickMember()), hosts.Line{Rate: 10_000 << a.IntN(7)}))
 }
 
 // halfOpen kills a node whose farewells do not arrive.
@@ -132,14 +132,14 @@ func halfOpen(a *Act) {
 	a.check(err)
 	a.Say("%v", f)
 	a.crash(n)
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("healed: %v", f)
 	a.check(f.Heal())
 }
 
 func reset(a *Act) {
 	for range 1 + a.IntN(10) {
-		n := a.someone()
+		n := a.pickMember()
 		o := a.other(n)
 		a.Say("reset connections of %s and %s", n.Name, o.Name)
 		a.check(a.Net.Reset(a.host(n), a.host(o)))

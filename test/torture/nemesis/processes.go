@@ -25,7 +25,7 @@ var processes = []Fault{
 	{Name: "pause-majority", Doc: "so many processes stand still that no quorum is left", Do: func(a *Act) { a.pause(a.several(len(a.Members())/2 + 1)...) }},
 	{Name: "stop", Doc: "one node is stopped in order, and started soon", Do: stop},
 	{Name: "rolling", Doc: "every node is restarted in turn, as for an upgrade", Do: rolling},
-	{Name: "long-away", Doc: "a node is away for so long that the others' log does not reach back to it", Do: longAway},
+	{Name: "long-away", Doc: "a node is away for so long that the others' log does not reach back to it", Do: longOutage},
 	{Name: "move", Doc: "a node is restarted with another port, and all lists are changed", Do: move},
 	{Name: "crowd", Doc: "idle clients take every connection that the master gives", Do: crowd},
 	{Name: "flapping", Doc: "a node is killed again and again while it starts", Do: flapping},
@@ -34,7 +34,7 @@ var processes = []Fault{
 
 // crash kills nodes, and starts them again in any order after a while.
 func (a *Act) crash(nodes ...*proc.Node) {
-	nodes = there(nodes)
+	nodes = nonNil(nodes)
 	a.Say("kill -9 %s", list(nodes))
 	for _, n := range nodes {
 		a.check(n.Kill())
@@ -54,7 +54,7 @@ func (a *Act) start(n *proc.Node) {
 	a.check(n.Start())
 }
 
-func there(nodes []*proc.Node) []*proc.Node {
+func nonNil(nodes []*proc.Node) []*proc.Node {
 	var some []*proc.Node
 	for _, n := range nodes {
 		if n != nil {
@@ -66,12 +66,12 @@ func there(nodes []*proc.Node) []*proc.Node {
 
 // pause stops the processes as machines that hang, and wakes them in any order.
 func (a *Act) pause(nodes ...*proc.Node) {
-	nodes = there(nodes)
+	nodes = nonNil(nodes)
 	a.Say("SIGSTOP %s", list(nodes))
 	for _, n := range nodes {
 		a.check(n.Pause())
 	}
-	a.lasts()
+	a.waitFaultDuration()
 	for _, n := range nodes {
 		a.Say("SIGCONT %s", n.Name)
 		a.check(n.Resume())
@@ -92,7 +92,7 @@ func (a *Act) restart(n *proc.Node, within time.Duration) {
 	a.Say("stop %s", n.Name)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a), time.Minute)
 	defer cancel()
-	if err := n.Stop(ctx); err != nil && !tooEarly(err) {
+	if err := n.Stop(ctx); err != nil && !killedDuringStart(err) {
 		a.T.Errorf("%s does not end well: %v", n.Name, err)
 		a.check(n.Kill())
 	}
@@ -101,7 +101,7 @@ func (a *Act) restart(n *proc.Node, within time.Duration) {
 }
 
 // tooEarly tells of a process that was asked to end before it could listen.
-func tooEarly(err error) bool {
+func killedDuringStart(err error) bool {
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) {
 		return false
@@ -112,14 +112,14 @@ func tooEarly(err error) bool {
 
 func rolling(a *Act) {
 	for _, n := range a.shuffled() {
-		if a.claim(n) && a.seated(n) {
+		if a.claim(n) && a.isMember(n) {
 			a.restart(n, 500*time.Millisecond)
 			a.wait(100*time.Millisecond, 3*time.Second)
 		}
 	}
 }
 
-func longAway(a *Act) {
+func longOutage(a *Act) {
 	n := a.slave()
 	if n == nil {
 		return
@@ -137,10 +137,10 @@ func longAway(a *Act) {
 // move gives a node another port for its links, as an operator does who changes it in
 // every activemq.xml and restarts the nodes in turn.
 func move(a *Act) {
-	if !a.hold(&a.lists) {
+	if !a.acquire(&a.config) {
 		return
 	}
-	defer a.letGo(&a.lists)
+	defer a.release(&a.config)
 	n := a.one()
 	if n == nil {
 		return
@@ -154,7 +154,7 @@ func move(a *Act) {
 	n.Link = link
 	a.Cluster.Configure(a.Members()...)
 	a.restart(n, time.Second)
-	a.tellOthers(n)
+	a.restartOthers(n)
 }
 
 // Crowd is how many idle clients there are at most.
@@ -163,10 +163,10 @@ const Crowd = 2000
 // crowd connects until the master refuses, and lets go after a while.
 func crowd(a *Act) {
 	m := a.Master()
-	if m == nil || !a.hold(&a.crowd) {
+	if m == nil || !a.acquire(&a.crowd) {
 		return
 	}
-	defer a.letGo(&a.crowd)
+	defer a.release(&a.crowd)
 	var all []*wire.Conn
 	defer func() {
 		for _, c := range all {
@@ -181,7 +181,7 @@ func crowd(a *Act) {
 		all = append(all, c)
 	}
 	a.Say("%d idle clients at %s", len(all), m.Name)
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("the idle clients leave %s", m.Name)
 }
 

@@ -37,7 +37,7 @@ type World struct {
 	busy    map[*proc.Node]bool // in the hands of a fault
 	lost    []*proc.Node        // their disks are gone, their seats not taken yet
 	zk      bool                // ZooKeeper is in the hands of a fault
-	lists   bool                // the configuration is
+	config  bool                // the configuration is
 	crowd   bool                // there are idle clients already
 	ahead   time.Duration       // how far a clock was ahead, see Hurry
 }
@@ -69,10 +69,10 @@ func (w *World) spare() *proc.Node {
 
 // seated reports whether a node has a seat still: while somebody waited for it, another one may
 // have taken it.
-func (w *World) seated(n *proc.Node) bool { return slices.Contains(w.Members(), n) }
+func (w *World) isMember(n *proc.Node) bool { return slices.Contains(w.Members(), n) }
 
 // take puts a node into the hands of the caller, if nobody else has it.
-func (w *World) take(n *proc.Node) bool {
+func (w *World) acquireNode(n *proc.Node) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if n == nil || w.busy[n] {
@@ -85,31 +85,31 @@ func (w *World) take(n *proc.Node) bool {
 	return true
 }
 
-func (w *World) give(n *proc.Node) {
+func (w *World) releaseNode(n *proc.Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.busy, n)
 }
 
 // hold puts one of the things that one fault at a time may have into its hands: zk, lists, crowd.
-func (w *World) hold(what *bool) bool {
+func (w *World) acquire(inUse *bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if *what {
+	if *inUse {
 		return false
 	}
-	*what = true
+	*inUse = true
 	return true
 }
 
-func (w *World) letGo(what *bool) {
+func (w *World) release(inUse *bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	*what = false
+	*inUse = false
 }
 
 // lose asks for leave to destroy a node's disk: never may a majority be gone.
-func (w *World) lose(n *proc.Node) bool {
+func (w *World) reserveDiskLoss(n *proc.Node) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.lost) >= (len(w.members)-1)/2 {
@@ -143,7 +143,7 @@ func (w *World) Whole(ctx context.Context) error {
 	defer tick.Stop()
 	why := ""
 	for {
-		now := w.gaps(ctx)
+		now := w.incompleteReason(ctx)
 		if now == "" {
 			return nil
 		}
@@ -159,7 +159,7 @@ func (w *World) Whole(ctx context.Context) error {
 }
 
 // gaps says what a whole cluster lacks, "" if nothing.
-func (w *World) gaps(ctx context.Context) string {
+func (w *World) incompleteReason(ctx context.Context) string {
 	m := w.Master()
 	if m == nil {
 		return "no master"

@@ -15,12 +15,12 @@ import (
 func (r *trial) finish() {
 	r.phase("stops")
 	r.traffic.Stop()
-	whole, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), wholeAgain)
+	whole, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), recoveryTimeout)
 	defer cancel()
 	if err := r.world.Whole(whole); err != nil {
 		r.violation("at the end: %v", err)
 	}
-	ctx, end := context.WithTimeout(context.WithoutCancel(r.ctx), wholeAgain)
+	ctx, end := context.WithTimeout(context.WithoutCancel(r.ctx), recoveryTimeout)
 	defer end()
 	r.balances(ctx)
 	last := r.witness.Master()
@@ -59,5 +59,5 @@ func (r *trial) compare(ctx context.Context, dirs []string) {
 		r.violation("store verify --compare: %v\n%s", err, out)
 		return
 	}
-	r.say("%s", out)
+	r.logEvent("%s", out)
 }

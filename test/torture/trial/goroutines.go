@@ -12,17 +12,17 @@ import (
 )
 
 // mostGoroutines is how many a node may have while the traffic of a trial rests.
-const mostGoroutines = 500
+const maxGoroutines = 500
 
 // leaks counts the goroutines of every node while the traffic rests: what is left
 // of broken connections and ended reigns adds up over the hours.
-func (r *trial) leaks(ctx context.Context) {
+func (r *trial) checkGoroutines(ctx context.Context) {
 	for _, n := range r.world.Members() {
 		count, err := goroutines(ctx, n)
 		switch {
 		case err != nil:
-			r.say("goroutines of %s: %v", n.Name, err)
-		case count > mostGoroutines+4*r.Crowd:
+			r.logEvent("goroutines of %s: %v", n.Name, err)
+		case count > maxGoroutines+4*r.Crowd:
 			r.violation("%s has %d goroutines while nothing happens", n.Name, count)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // mostFiles is how many files a node may have open under the traffic of a trial.
-const mostFiles = 1000
+const maxFiles = 1000
 
 // memory looks after what the nodes' processes take.
 type memory struct {
@@ -52,7 +52,7 @@ func (r *trial) measure() {
 			r.violation("%s had %d MB of memory, more than %d", n.Name, peak>>20, r.Memory>>20)
 			r.Memory = 0 // told
 		}
-		if len(files) > mostFiles+nemesis.Crowd+r.Crowd {
+		if len(files) > maxFiles+nemesis.Crowd+r.Crowd {
 			r.violation("%s has %d files open", n.Name, len(files))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // report tells the state each second until the run ends, and once more then.
-func (r *trial) report(tell func(State)) (stop func()) {
+func (r *trial) report(send func(State)) (stop func()) {
 	end, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -18,9 +18,9 @@ func (r *trial) report(tell func(State)) (stop func()) {
 		for {
 			select {
 			case <-tick.C:
-				tell(r.current())
+				send(r.current())
 			case <-end:
-				tell(r.current())
+				send(r.current())
 				return
 			}
 		}
@@ -41,8 +41,8 @@ func (r *trial) current() State {
 		s.Confirmed = confirmed
 	}
 	s.Elapsed, s.Left = elapsed, r.For
-	if !r.harmed.IsZero() {
-		s.Left = r.left(time.Since(r.harmed))
+	if !r.faultsBegan.IsZero() {
+		s.Left = r.left(time.Since(r.faultsBegan))
 	}
 	s.Master, s.Term = "", r.witness.Term()
 	if m := r.witness.Master(); m != nil {
@@ -54,15 +54,15 @@ func (r *trial) current() State {
 }
 
 // left tells how long the torture goes on, which of a survey is an estimate.
-func (r *trial) left(gone time.Duration) time.Duration {
+func (r *trial) left(elapsed time.Duration) time.Duration {
 	if r.Survey == 0 {
-		return max(r.For-gone, 0)
+		return max(r.For-elapsed, 0)
 	}
 	done := 0
 	for _, n := range r.state.Faults {
 		done += n
 	}
-	return gone / time.Duration(max(done, 1)) * time.Duration(r.Survey*len(r.nemesis.Faults)-done)
+	return elapsed / time.Duration(max(done, 1)) * time.Duration(r.Survey*len(r.nemesis.Faults)-done)
 }
 
 // violation notes a broken promise. The run ends with the present round.
@@ -75,7 +75,7 @@ func (r *trial) violation(format string, args ...any) {
 }
 
 // say writes down what happens.
-func (r *trial) say(format string, args ...any) {
+func (r *trial) logEvent(format string, args ...any) {
 	r.Logf("%s %s", r.stamp(), fmt.Sprintf(format, args...))
 }
 
@@ -92,8 +92,8 @@ func (r *trial) phase(name string) {
 }
 
 // note books a round.
-func (r *trial) note(names []string, gap time.Duration) {
-	r.say("%s: longest gap %v", strings.Join(names, ", "), gap.Round(time.Millisecond))
+func (r *trial) recordRound(names []string, gap time.Duration) {
+	r.logEvent("%s: longest gap %v", strings.Join(names, ", "), gap.Round(time.Millisecond))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	faults := maps.Clone(r.state.Faults)

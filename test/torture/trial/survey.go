@@ -9,7 +9,7 @@ import (
 
 // surveyed is how long each fault of a survey lasts: longer than it takes a
 // cluster to see it and to elect another master.
-const surveyed = 5 * time.Second
+const surveyDuration = 5 * time.Second
 
 // survey does each fault by itself, so many times, with the cluster whole before
 // each, and books the longest time without a confirmed send.
@@ -20,7 +20,7 @@ func (r *trial) survey() {
 				return
 			}
 			r.phase(f.Name)
-			ctx, cancel := context.WithTimeout(r.ctx, wholeAgain)
+			ctx, cancel := context.WithTimeout(r.ctx, recoveryTimeout)
 			err := r.world.Whole(ctx)
 			cancel()
 			if err != nil && r.ctx.Err() == nil {
@@ -28,11 +28,11 @@ func (r *trial) survey() {
 				return
 			}
 			from := time.Now()
-			r.nemesis.Survey(r.ctx, f, surveyed)
-			gap := r.after(from, f.Name)
-			r.note([]string{f.Name}, gap)
+			r.nemesis.Survey(r.ctx, f, surveyDuration)
+			gap := r.awaitRecovery(from, f.Name)
+			r.recordRound([]string{f.Name}, gap)
 			r.mu.Lock()
-			r.state.Gaps = with(r.state.Gaps, f.Name, gap)
+			r.state.Gaps = appendTime(r.state.Gaps, f.Name, gap)
 			r.mu.Unlock()
 		}
 	}
@@ -40,7 +40,7 @@ func (r *trial) survey() {
 
 // with gives a copy of times by fault, with one more. The one before may be on its
 // way to the screen.
-func with(times map[string][]time.Duration, fault string, took time.Duration) map[string][]time.Duration {
+func appendTime(times map[string][]time.Duration, fault string, took time.Duration) map[string][]time.Duration {
 	all := maps.Clone(times)
 	if all == nil {
 		all = map[string][]time.Duration{}

@@ -20,15 +20,15 @@ type traffic interface {
 }
 
 // drive starts the clients.
-func (r *trial) drive(c *proc.Cluster) {
+func (r *trial) startClients(c *proc.Cluster) {
 	var t traffic
 	ctx := context.WithoutCancel(r.ctx) // who ends a run early still gets a judgement
 	if r.Crowd > 0 {
 		t = crowd.Start(ctx, crowd.Options{Addrs: c.Addrs(), Connections: r.Crowd, Queues: max(r.Crowd/10, 1), Rate: r.Rate})
 	} else {
-		speaks := load.OpenWire{Share: r.OpenWire}
+		openWire := load.OpenWire{Share: r.OpenWire}
 		if r.OpenWire > 0 {
-			speaks.Addrs = c.OpenWire()
+			openWire.Addrs = c.OpenWire()
 		}
 		amqp := load.OpenWire{Share: r.AMQP}
 		if r.AMQP > 0 {
@@ -38,7 +38,7 @@ func (r *trial) drive(c *proc.Cluster) {
 		if r.MQTT {
 			devices = c.MQTT()
 		}
-		t = load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), OpenWire: speaks, AMQP: amqp, MQTT: devices, Rate: r.Rate, Seed: r.Seed, Depths: c.Depths})
+		t = load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), OpenWire: openWire, AMQP: amqp, MQTT: devices, Rate: r.Rate, Seed: r.Seed, Depths: c.Depths})
 	}
 	r.Cleanup(t.Stop)
 	r.mu.Lock()
@@ -47,23 +47,23 @@ func (r *trial) drive(c *proc.Cluster) {
 }
 
 // allBack is how long thousands of clients may take to log in again.
-const allBack = 2 * time.Minute
+const reconnectTimeout = 2 * time.Minute
 
 // crowd does one fault each half minute, and books how long it takes until all
 // clients are back.
 func (r *trial) crowd() {
 	c := r.traffic.(*crowd.Crowd)
 	back := func(from time.Time) time.Duration {
-		ctx, cancel := context.WithTimeout(r.ctx, allBack)
+		ctx, cancel := context.WithTimeout(r.ctx, reconnectTimeout)
 		defer cancel()
 		if err := c.Back(ctx); err != nil && r.ctx.Err() == nil {
-			r.violation("after %v %v", allBack, err)
+			r.violation("after %v %v", reconnectTimeout, err)
 		}
 		return time.Since(from)
 	}
 	r.phase("comes")
-	r.say("all %d clients are there after %v", r.Crowd, back(time.Now()).Round(time.Millisecond))
-	for i := 0; r.goesOn(); i++ {
+	r.logEvent("all %d clients are there after %v", r.Crowd, back(time.Now()).Round(time.Millisecond))
+	for i := 0; r.shouldContinue(); i++ {
 		r.phase("works")
 		next := time.Now().Add(30 * time.Second)
 		f := r.nemesis.Faults[i%len(r.nemesis.Faults)]
@@ -74,17 +74,17 @@ func (r *trial) crowd() {
 		}
 		r.phase(f.Name)
 		from := time.Now()
-		r.nemesis.Survey(r.ctx, f, surveyed)
-		r.note([]string{f.Name}, r.after(from, f.Name))
+		r.nemesis.Survey(r.ctx, f, surveyDuration)
+		r.recordRound([]string{f.Name}, r.awaitRecovery(from, f.Name))
 		took := back(from)
-		r.say("all clients are back after %v", took.Round(time.Millisecond))
+		r.logEvent("all clients are back after %v", took.Round(time.Millisecond))
 		r.mu.Lock()
-		r.state.Back = with(r.state.Back, f.Name, took)
+		r.state.Back = appendTime(r.state.Back, f.Name, took)
 		r.mu.Unlock()
 		select {
 		case <-time.After(time.Until(next)):
 		case <-r.ctx.Done():
 		}
 	}
-	r.judge()
+	r.checkHistory()
 }

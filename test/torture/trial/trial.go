@@ -19,10 +19,10 @@ import (
 
 // What a cluster must manage, on a machine that is busy with other things.
 const (
-	serveAgain = time.Minute     // after the end of all faults, until sends are confirmed
-	wholeAgain = 2 * time.Minute // … until every seat is taken by a linked node
-	judgeEvery = 2 * time.Minute
-	judgeLimit = 3 * time.Minute
+	serviceTimeout  = time.Minute     // after the end of all faults, until sends are confirmed
+	recoveryTimeout = 2 * time.Minute // … until every seat is taken by a linked node
+	checkInterval   = 2 * time.Minute
+	checkTimeout    = 3 * time.Minute
 )
 
 // A trial is one run.
@@ -38,46 +38,46 @@ type trial struct {
 	begun   time.Time
 	rnd     *rand.Rand
 
-	mu     sync.Mutex
-	state  State
-	harmed time.Time // when the torture began
+	mu          sync.Mutex
+	state       State
+	faultsBegan time.Time // when the torture began
 }
 
 // Run is a whole run. It ends early at the first violation; all that was found
 // is reported as errors of t.
-func Run(ctx context.Context, t testing.TB, o Options, tell func(State)) {
+func Run(ctx context.Context, t testing.TB, o Options, send func(State)) {
 	r := &trial{TB: t, Options: o, ctx: ctx, begun: time.Now(), rnd: rand.New(rand.NewPCG(o.Seed, 1))}
 	r.state = State{Faults: map[string]int{}}
 	r.witness = newWitness(r.violation)
 	r.phase("starts")
-	stop := r.report(tell)
+	stop := r.report(send)
 	defer stop()
 	r.start()
 	r.mu.Lock()
-	r.harmed = time.Now()
+	r.faultsBegan = time.Now()
 	r.mu.Unlock()
 	if o.Survey > 0 {
 		r.survey()
-		r.judge()
+		r.checkHistory()
 	}
 	if o.Crowd > 0 {
 		r.crowd()
 	}
-	for o.Survey == 0 && r.goesOn() {
-		for judged := time.Now(); time.Since(judged) < judgeEvery && r.goesOn(); {
+	for o.Survey == 0 && r.shouldContinue() {
+		for judged := time.Now(); time.Since(judged) < checkInterval && r.shouldContinue(); {
 			r.round()
 		}
-		r.judge()
+		r.checkHistory()
 	}
 	r.finish()
 	r.phase("done")
 }
 
 // goesOn notes how long the torture lasts, and tells whether it is to go on.
-func (r *trial) goesOn() bool {
+func (r *trial) shouldContinue() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.state.Suffered = time.Since(r.harmed)
+	r.state.Suffered = time.Since(r.faultsBegan)
 	return r.state.Suffered < r.For && r.ctx.Err() == nil && !r.Failed()
 }
 
@@ -89,11 +89,11 @@ func (r *trial) start() {
 		places += 3
 	}
 	net := hosts.New(r, places)
-	r.world = &nemesis.World{T: r, Net: net, Master: r.witness.Master, Say: r.say, Excuse: r.witness.excuse,
+	r.world = &nemesis.World{T: r, Net: net, Master: r.witness.Master, Say: r.logEvent, Excuse: r.witness.excuse,
 		Jumped: func(by time.Duration) { r.traffic.Jumped(by) }}
 	// Where no other node may take a seat, a node that was moved has to be known by its new name.
 	r.world.Replaces = r.rnd.IntN(2) == 0 || slices.Contains(r.Faults, "replace")
-	setup := proc.Setup{Nodes: nodes, Replicas: r.Nodes, Lab: true, Hosts: r.crammed(net.Hosts[:nodes]),
+	setup := proc.Setup{Nodes: nodes, Replicas: r.Nodes, Lab: true, Hosts: r.limitOpenFiles(net.Hosts[:nodes]),
 		Extra: r.limits(), Elements: policies, OpenWire: r.OpenWire > 0, AMQP: r.AMQP > 0, MQTT: r.MQTT}
 	if r.world.Replaces {
 		setup.Extra += ` replaceAfter="3s"`
@@ -118,13 +118,13 @@ func (r *trial) start() {
 	r.nemesis = &nemesis.Nemesis{World: r.world, Seed: r.Seed, Faults: faults, Fury: r.rnd.IntN(3) == 0}
 	r.memory = watchMemory(r)
 	c.Start(r.world.Members()...)
-	r.drive(c)
-	r.serves()
+	r.startClients(c)
+	r.awaitService()
 }
 
 // crammed has half of the clusters run where a process may open few files, so that idle
 // clients can take them all.
-func (r *trial) crammed(hosts []proc.Host) []proc.Host {
+func (r *trial) limitOpenFiles(hosts []proc.Host) []proc.Host {
 	if r.Crowd > 0 || r.rnd.IntN(2) == 0 {
 		return hosts
 	}
@@ -146,7 +146,7 @@ func (r *trial) watch(n *proc.Node) {
 		fmt.Fprintln(f, line)
 		r.witness.line(n, line)
 	})
-	n.Fell = func(err error) { r.witness.fell(n, err) }
+	n.Fell = func(err error) { r.witness.exited(n, err) }
 }
 
 // round waits until the cluster serves, lets it work for a while and then does
@@ -161,7 +161,7 @@ func (r *trial) round() {
 	r.phase("suffers")
 	from := time.Now()
 	names := r.nemesis.Round(r.ctx)
-	r.note(names, r.after(from, names...))
+	r.recordRound(names, r.awaitRecovery(from, names...))
 }
 
 // rest gives how long the cluster may work between two rounds.
@@ -174,19 +174,19 @@ func (r *trial) rest() time.Duration {
 
 // after waits until the cluster serves and, if a disk was lost, until it is whole,
 // and gives the longest time without a confirmed send.
-func (r *trial) after(from time.Time, names ...string) time.Duration {
+func (r *trial) awaitRecovery(from time.Time, names ...string) time.Duration {
 	r.phase("recovers")
 	healed := time.Now()
-	r.serves()
+	r.awaitService()
 	took := time.Since(healed)
 	r.mu.Lock()
 	if took > r.state.Recovery {
 		r.state.Recovery, r.state.RecoveryBy = took, strings.Join(names, ", ")
 	}
 	r.mu.Unlock()
-	r.say("serves %v after the end of %s", took.Round(time.Millisecond), strings.Join(names, ", "))
+	r.logEvent("serves %v after the end of %s", took.Round(time.Millisecond), strings.Join(names, ", "))
 	gap := r.traffic.Gap(from, time.Now())
-	ctx, cancel := context.WithTimeout(r.ctx, wholeAgain)
+	ctx, cancel := context.WithTimeout(r.ctx, recoveryTimeout)
 	defer cancel()
 	if err := r.world.Settle(ctx); err != nil && r.ctx.Err() == nil {
 		r.violation("after %s: %v", strings.Join(names, ", "), err)
@@ -195,32 +195,32 @@ func (r *trial) after(from time.Time, names ...string) time.Duration {
 }
 
 // serves waits until sends are confirmed again.
-func (r *trial) serves() {
-	ctx, cancel := context.WithTimeout(r.ctx, serveAgain)
+func (r *trial) awaitService() {
+	ctx, cancel := context.WithTimeout(r.ctx, serviceTimeout)
 	defer cancel()
 	if err := r.traffic.Confirmed(ctx, 5); err != nil && r.ctx.Err() == nil {
-		r.violation("no service within %v after the last fault: %v", serveAgain, err)
+		r.violation("no service within %v after the last fault: %v", serviceTimeout, err)
 		r.FailNow()
 	}
 }
 
 // judge lets everything arrive and asks for what is wrong.
-func (r *trial) judge() {
+func (r *trial) checkHistory() {
 	r.phase("is judged")
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), judgeLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), checkTimeout)
 	defer cancel()
 	from := time.Now()
 	undo, err := r.world.Hurry()
 	if err != nil {
 		r.Fatalf("laboratory: %v", err)
 	}
-	for _, bad := range r.traffic.Judge(ctx) {
-		r.violation("%s", bad)
+	for _, text := range r.traffic.Judge(ctx) {
+		r.violation("%s", text)
 	}
 	r.balances(ctx)
-	r.leaks(ctx)
+	r.checkGoroutines(ctx)
 	if err := undo(); err != nil {
 		r.Fatalf("laboratory: %v", err)
 	}
-	r.say("judged in %v", time.Since(from).Round(time.Millisecond))
+	r.logEvent("judged in %v", time.Since(from).Round(time.Millisecond))
 }

@@ -14,7 +14,7 @@ import (
 // complains when two nodes serve in one term, and about lines that no node should
 // ever print.
 type witness struct {
-	complain func(format string, args ...any)
+	report func(format string, args ...any)
 
 	mu      sync.Mutex
 	serving map[uint64]*proc.Node // by term
@@ -24,8 +24,8 @@ type witness struct {
 	excused map[*proc.Node]time.Time // its disk was harmed: it may complain until then
 }
 
-func newWitness(complain func(string, ...any)) *witness {
-	return &witness{complain: complain, serving: map[uint64]*proc.Node{}, leading: map[uint64]*proc.Node{}, excused: map[*proc.Node]time.Time{}}
+func newWitness(report func(string, ...any)) *witness {
+	return &witness{report: report, serving: map[uint64]*proc.Node{}, leading: map[uint64]*proc.Node{}, excused: map[*proc.Node]time.Time{}}
 }
 
 var termOf = regexp.MustCompile(` term=(\d+)`)
@@ -35,15 +35,15 @@ func (w *witness) line(n *proc.Node, line string) {
 	defer w.mu.Unlock()
 	switch {
 	case strings.Contains(line, "| Clients are accepted "):
-		w.reigns(w.serving, n, line, "accept clients")
+		w.checkTerm(w.serving, n, line, "accept clients")
 		w.master = n
 		w.term = max(w.term, term(line))
 	case strings.Contains(line, "| Leads the log "):
-		w.reigns(w.leading, n, line, "lead")
+		w.checkTerm(w.leading, n, line, "lead")
 	case strings.Contains(line, "| Master stopped |") && w.master == n:
 		w.master = nil
 	case forbidden(line) && !(time.Now().Before(w.excused[n]) && aboutDisk(line)):
-		w.complain("%s says: %s", n.Name, line)
+		w.report("%s says: %s", n.Name, line)
 	}
 }
 
@@ -55,10 +55,10 @@ func term(line string) uint64 {
 	return t
 }
 
-func (w *witness) reigns(by map[uint64]*proc.Node, n *proc.Node, line, what string) {
+func (w *witness) checkTerm(by map[uint64]*proc.Node, n *proc.Node, line, action string) {
 	t := term(line)
 	if o := by[t]; o != nil && o != n {
-		w.complain("two masters: %s and %s both %s in term %d", o.Name, n.Name, what, t)
+		w.report("two masters: %s and %s both %s in term %d", o.Name, n.Name, action, t)
 	}
 	by[t] = n
 }
@@ -86,11 +86,11 @@ func (w *witness) excuse(n *proc.Node, until time.Time) {
 
 // fell tells of a process that ended by itself. One whose disk fails while it
 // starts may.
-func (w *witness) fell(n *proc.Node, err error) {
+func (w *witness) exited(n *proc.Node, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !time.Now().Before(w.excused[n]) {
-		w.complain("%s ended by itself: %v", n.Name, err)
+		w.report("%s ended by itself: %v", n.Name, err)
 	}
 }
 

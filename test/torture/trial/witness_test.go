@@ -11,27 +11,27 @@ import (
 
 // A witness that never complains proves nothing.
 func TestWitness(t *testing.T) {
-	var told []string
-	w := newWitness(func(format string, args ...any) { told = append(told, fmt.Sprintf(format, args...)) })
+	var reports []string
+	w := newWitness(func(format string, args ...any) { reports = append(reports, fmt.Sprintf(format, args...)) })
 	a, b := &proc.Node{Name: "n1"}, &proc.Node{Name: "n2"}
-	says := func(n *proc.Node, text, complaint string) {
+	logs := func(n *proc.Node, text, want string) {
 		t.Helper()
-		told = nil
+		reports = nil
 		w.line(n, "2026-12-17 06:21:00,683 | "+text+" | quorate | main")
-		if all := strings.Join(told, "; "); complaint == "" && all != "" || !strings.Contains(all, complaint) {
-			t.Errorf("%s says %q: %q, want %q", n.Name, text, all, complaint)
+		if all := strings.Join(reports, "; "); want == "" && all != "" || !strings.Contains(all, want) {
+			t.Errorf("%s says %q: %q, want %q", n.Name, text, all, want)
 		}
 	}
-	says(a, "INFO  | Leads the log term=3 id=1", "")
-	says(a, "INFO  | Clients are accepted after=2ms term=3", "")
-	says(a, "INFO  | Clients are accepted after=2ms term=3", "") // after a restart: it may
-	says(b, "INFO  | Clients are accepted after=2ms term=3", "two masters: n1 and n2")
-	says(b, "INFO  | Leads the log term=3 id=2", "two masters: n1 and n2")
-	says(b, "INFO  | Leads the log term=4 id=2", "")
-	says(a, "WARN  | Disk is slow", "")
-	says(a, "ERROR | The store failed", "n1 says")
+	logs(a, "INFO  | Leads the log term=3 id=1", "")
+	logs(a, "INFO  | Clients are accepted after=2ms term=3", "")
+	logs(a, "INFO  | Clients are accepted after=2ms term=3", "") // after a restart: it may
+	logs(b, "INFO  | Clients are accepted after=2ms term=3", "two masters: n1 and n2")
+	logs(b, "INFO  | Leads the log term=3 id=2", "two masters: n1 and n2")
+	logs(b, "INFO  | Leads the log term=4 id=2", "")
+	logs(a, "WARN  | Disk is slow", "")
+	logs(a, "ERROR | The store failed", "n1 says")
 	w.excuse(a, time.Now().Add(time.Hour))
-	says(a, "ERROR | The store failed", "")
-	says(a, "INFO  | panic: runtime error", "n1 says")
-	says(b, "ERROR | The store failed", "n2 says")
+	logs(a, "ERROR | The store failed", "")
+	logs(a, "INFO  | panic: runtime error", "n1 says")
+	logs(b, "ERROR | The store failed", "n2 says")
 }

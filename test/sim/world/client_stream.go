@@ -10,7 +10,7 @@ import (
 
 // hasty is how long a stream waits for its answers. It is longer than a master may
 // stand still without stepping down.
-const hasty = 1200 * ms
+const streamTimeout = 1200 * ms
 
 // A stream is a client that numbers nothing for the store, and has several
 // messages on their way at once. When one is not answered in time it takes a new
@@ -24,16 +24,16 @@ type stream struct {
 	queue      store.QueueID
 	connection int // number of the present one
 	message    int // number of the last one that was confirmed
-	confirmed  []mark
-	seen       mark // the last one that was read
+	confirmed  []streamID
+	seen       streamID // the last one that was read
 }
 
 // A mark is what a message of a stream says.
-type mark struct{ connection, message int }
+type streamID struct{ connection, message int }
 
-func (m mark) header() []byte { return fmt.Appendf(nil, "%d %d", m.connection, m.message) }
+func (m streamID) header() []byte { return fmt.Appendf(nil, "%d %d", m.connection, m.message) }
 
-func (m mark) before(o mark) bool {
+func (m streamID) before(o streamID) bool {
 	return m.connection < o.connection || m.connection == o.connection && m.message < o.message
 }
 
@@ -48,47 +48,47 @@ func (s *stream) run(ctx context.Context) {
 	s.queue = s.queues[0].id
 	for ctx.Err() == nil {
 		sleep(s.rng, s.w.pause[0], s.w.pause[1])
-		if s.rest {
+		if s.pauseRequested {
 			s.read(ctx)
 			s.idle()
 		}
-		if l := s.reach(); l != nil {
-			s.converse(ctx, l, l.reign)
+		if l := s.findMaster(); l != nil {
+			s.useConnection(ctx, l, l.tenure)
 		}
 	}
 }
 
 // reach finds a process that serves, or one that did before it was stopped.
-func (s *stream) reach() *life {
+func (s *stream) findMaster() *process {
 	if m := s.w.master(); m != nil {
 		return m
 	}
 	for _, h := range s.w.hosts {
-		if h.life != nil && h.life.stopped && h.life.reign != nil {
-			return h.life
+		if h.process != nil && h.process.stopped && h.process.tenure != nil {
+			return h.process
 		}
 	}
 	return nil
 }
 
 // converse sends over one connection until something is not answered.
-func (s *stream) converse(ctx context.Context, l *life, g *reign) {
-	if !l.do(hasty, func() {}) { // the login
+func (s *stream) useConnection(ctx context.Context, l *process, g *masterTerm) {
+	if !l.do(streamTimeout, func() {}) { // the login
 		return
 	}
 	s.connection++
-	for ctx.Err() == nil && !s.rest && len(s.confirmed) < 2000 && s.burst(l, g) {
+	for ctx.Err() == nil && !s.pauseRequested && len(s.confirmed) < 2000 && s.burst(l, g) {
 		sleep(s.rng, s.w.pause[0], s.w.pause[1])
 	}
 }
 
 // burst sends some messages and reports whether all were confirmed.
-func (s *stream) burst(l *life, g *reign) bool {
+func (s *stream) burst(l *process, g *masterTerm) bool {
 	n := 1 + s.rng.IntN(20)
 	answers := make(chan error, n)
-	marks := make([]mark, n)
+	marks := make([]streamID, n)
 	for i := range marks {
-		marks[i] = mark{s.connection, s.message + 1 + i}
+		marks[i] = streamID{s.connection, s.message + 1 + i}
 	}
 	go func() {
 		l.h.w.Enter(l.slot)
@@ -99,8 +99,8 @@ func (s *stream) burst(l *life, g *reign) bool {
 			l.store.ProposeTo(replicated{l.node, g.term}, &b, func(_ store.Result, err error) { answers <- err })
 		}
 	}()
-	patience := time.NewTimer(hasty)
-	defer patience.Stop()
+	timeout := time.NewTimer(streamTimeout)
+	defer timeout.Stop()
 	for _, m := range marks {
 		select {
 		case err := <-answers:
@@ -110,8 +110,8 @@ func (s *stream) burst(l *life, g *reign) bool {
 			s.message, s.confirmed = m.message, append(s.confirmed, m)
 		case <-l.dead:
 			return false
-		case <-patience.C:
-			s.w.story.tell(s.name, "gives connection %d to %s up", s.connection, l.h.name)
+		case <-timeout.C:
+			s.w.story.logf(s.name, "gives connection %d to %s up", s.connection, l.h.name)
 			return false
 		}
 	}
@@ -122,7 +122,7 @@ func (s *stream) burst(l *life, g *reign) bool {
 func (s *stream) read(ctx context.Context) {
 	for after := (store.Pos{}); ctx.Err() == nil; {
 		var got []store.Stored
-		s.client.read(ctx, func(st *store.Store) (_ []store.Pos, wrong string) {
+		s.client.read(ctx, func(st *store.Store) (_ []store.Pos, problem string) {
 			var err error
 			if got, err = st.Load(s.queue, after, 100, 1<<20); err != nil {
 				return nil, err.Error()
@@ -134,23 +134,23 @@ func (s *stream) read(ctx context.Context) {
 		}
 		after = got[len(got)-1].Pos
 		for i := range got {
-			s.judge(string(got[i].Header))
+			s.checkOrder(string(got[i].Header))
 		}
 	}
 	if len(s.confirmed) > 0 && ctx.Err() == nil {
-		s.w.judge.wrong("%s: message %v was confirmed, and is not there", s.name, s.confirmed[0])
+		s.w.checker.violation("%s: message %v was confirmed, and is not there", s.name, s.confirmed[0])
 	}
-	s.insist(ctx, func(b *store.Batch) { b.PurgeQueue(s.queue) })
+	s.proposeWithRetry(ctx, func(b *store.Batch) { b.PurgeQueue(s.queue) })
 }
 
 // judge looks at the next message.
-func (s *stream) judge(header string) {
-	var m mark
+func (s *stream) checkOrder(header string) {
+	var m streamID
 	if _, err := fmt.Sscan(header, &m.connection, &m.message); err != nil {
-		s.w.judge.wrong("%s: header %q: %v", s.name, header, err)
+		s.w.checker.violation("%s: header %q: %v", s.name, header, err)
 	}
 	if m.before(s.seen) {
-		s.w.judge.wrong("%s: message %v stands behind %v", s.name, m, s.seen)
+		s.w.checker.violation("%s: message %v stands behind %v", s.name, m, s.seen)
 	}
 	s.seen = m
 	if len(s.confirmed) > 0 && s.confirmed[0] == m {

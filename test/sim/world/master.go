@@ -11,13 +11,13 @@ import (
 
 // A reign is the time in which a process serves as master: what package node does
 // with a broker, without one.
-type reign struct {
+type masterTerm struct {
 	term uint64
 	over bool
 }
 
 // follow follows the role until ctx ends.
-func (l *life) follow(ctx context.Context) {
+func (l *process) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := l.node.Changed()
 		l.turn(ctx, l.node.Status())
@@ -31,27 +31,27 @@ func (l *life) follow(ctx context.Context) {
 	l.demote()
 }
 
-func (l *life) turn(ctx context.Context, st replica.Status) {
+func (l *process) turn(ctx context.Context, st replica.Status) {
 	leads := st.Role == replica.Leader && st.Failed == nil
-	if l.reign != nil && (!leads || st.Term != l.reign.term) {
+	if l.tenure != nil && (!leads || st.Term != l.tenure.term) {
 		l.demote()
 	}
-	if f := l.h.w.elected; f != nil && leads && l.reign == nil && !l.killed {
+	if f := l.h.w.onElected; f != nil && leads && l.tenure == nil && !l.killed {
 		f(l)
 	}
-	if leads && l.reign == nil && l.broken == nil {
+	if leads && l.tenure == nil && l.broken == nil {
 		if err := l.promote(ctx, st); err != nil {
-			l.h.w.story.tell(l.h.name, "is not promoted: %v", err)
+			l.h.w.story.logf(l.h.name, "is not promoted: %v", err)
 		}
 	}
 }
 
 // promote logs the reign record; with it applied, the process serves.
-func (l *life) promote(ctx context.Context, st replica.Status) error {
+func (l *process) promote(ctx context.Context, st replica.Status) error {
 	var b store.Batch
 	b.Reign(st.Term, uint64(st.ID), time.Now().UnixMilli())
 	applied := make(chan error, 1)
-	before := len(l.h.w.judge.chain)
+	before := len(l.h.w.checker.chain)
 	l.store.ProposeTo(replicated{l.node, st.Term}, &b, func(_ store.Result, err error) { applied <- err })
 	select {
 	case err := <-applied:
@@ -62,34 +62,34 @@ func (l *life) promote(ctx context.Context, st replica.Status) error {
 		return ctx.Err()
 	}
 	if !l.killed {
-		l.reign = &reign{term: st.Term}
-		l.h.w.judge.promoted(l, before)
+		l.tenure = &masterTerm{term: st.Term}
+		l.h.w.checker.checkNewMaster(l, before)
 	}
 	return nil
 }
 
-func (l *life) demote() {
-	if l.reign != nil {
-		l.reign.over, l.reign = true, nil
-		l.h.w.story.tell(l.h.name, "serves no more")
+func (l *process) demote() {
+	if l.tenure != nil {
+		l.tenure.over, l.tenure = true, nil
+		l.h.w.story.logf(l.h.name, "serves no more")
 	}
 }
 
-func (l *life) abdicate(ctx context.Context, err error) {
+func (l *process) abdicate(ctx context.Context, err error) {
 	l.node.SetUnfit(err.Error(), 30*time.Second)
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	if err := l.node.Resign(ctx); err != nil {
-		l.h.w.story.tell(l.h.name, "resigns: %v", err)
+		l.h.w.story.logf(l.h.name, "resigns: %v", err)
 	}
 	l.demote()
 }
 
 // master gives the process that serves and may, nil if there is none.
-func (w *World) master() *life {
+func (w *World) master() *process {
 	for _, h := range w.hosts {
-		if h.up() && h.life.reign != nil && h.life.node.Leased() {
-			return h.life
+		if h.up() && h.process.tenure != nil && h.process.node.Leased() {
+			return h.process
 		}
 	}
 	return nil

@@ -11,43 +11,43 @@ import (
 )
 
 // A witness is a store whose judge sees what is applied to it.
-type witness struct {
+type checkedStore struct {
 	*store.Store
-	l     *life
-	judge *judge
-	sum   uint64 // of the entries up to the last settled one
-	ready string // the checkpoint that Prepare has read
+	l       *process
+	checker *checker
+	sum     uint64 // of the entries up to the last settled one
+	ready   string // the checkpoint that Prepare has read
 }
 
 // begin takes up the sum where the store stands.
-func (m *witness) begin() {
+func (m *checkedStore) begin() {
 	at, _, _ := m.Applied()
-	m.sum = m.judge.sumAt(at)
+	m.sum = m.checker.sumAt(at)
 }
 
-func (m *witness) Apply(index wal.Index, term uint64, offset int, batch []byte) any {
-	m.sum = mixed(m.sum, uint64(index), term, uint64(offset), sumOf(batch))
+func (m *checkedStore) Apply(index wal.Index, term uint64, offset int, batch []byte) any {
+	m.sum = mixed(m.sum, uint64(index), term, uint64(offset), checksum(batch))
 	return m.Store.Apply(index, term, offset, batch)
 }
 
-func (m *witness) Settle(index wal.Index, term uint64, membership []byte) {
-	m.sum = mixed(m.sum, uint64(index), term, sumOf(membership))
+func (m *checkedStore) Settle(index wal.Index, term uint64, membership []byte) {
+	m.sum = mixed(m.sum, uint64(index), term, checksum(membership))
 	m.Store.Settle(index, term, membership)
 	if m.l.killed || m.Failed() != nil {
 		return
 	}
-	m.judge.settled(m.l.h, index, m.sum)
-	m.l.h.low = max(m.l.h.low, m.Low())
-	if d := m.l.h.w.digests; d > 0 && uint64(index)%d == 0 {
-		m.judge.digest(m.l)
+	m.checker.checkApplied(m.l.h, index, m.sum)
+	m.l.h.durableIndex = max(m.l.h.durableIndex, m.Low())
+	if d := m.l.h.w.digestInterval; d > 0 && uint64(index)%d == 0 {
+		m.checker.checkDigest(m.l)
 	}
 }
 
 // Prepare takes as long as the climate says: the stores here are small.
-func (m *witness) Prepare(ctx context.Context, dir string) error {
+func (m *checkedStore) Prepare(ctx context.Context, dir string) error {
 	m.ready = ""
 	select {
-	case <-time.After(m.l.h.w.install):
+	case <-time.After(m.l.h.w.installTime):
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -58,9 +58,9 @@ func (m *witness) Prepare(ctx context.Context, dir string) error {
 	return err
 }
 
-func (m *witness) Restore(dir string) error {
+func (m *checkedStore) Restore(dir string) error {
 	if m.ready != dir {
-		time.Sleep(m.l.h.w.install)
+		time.Sleep(m.l.h.w.installTime)
 	}
 	m.ready = ""
 	if err := m.Store.Restore(dir); err != nil {

@@ -94,13 +94,13 @@ func subscriptionsOfOneClient(w *wayBack) {
 // Consumers of AMQP and MQTT find their subscriptions at ActiveMQ, and can acknowledge the moved messages.
 func consumersOfEachProtocol(w *wayBack) {
 	w.receiveAMQP(w.quorate, "topic://all", 0)
-	converse(w.T, w.quorate, "d> connect device lasting\nd> subscribe 1 x/all\nd> disconnect\np> connect sender"+strings.Repeat("\np> publish 1 x/all text", 3))
+	playMQTT(w.T, w.quorate, "d> connect device lasting\nd> subscribe 1 x/all\nd> disconnect\np> connect sender"+strings.Repeat("\np> publish 1 x/all text", 3))
 	w.send(w.quorate, "/topic/all", 0, 3)
 	w.send(w.quorate, "/queue/all", 0, 3)
 	w.move(w.quorate, w.activemq, 0)
 	w.receiveAMQP(w.activemq, "topic://all", 3)
 	w.receiveAMQP(w.activemq, "queue://all", 3)
-	if seen := converse(w.T, w.activemq, "d> connect device lasting\nd<\nd<\nd<\nd> disconnect"); strings.Count(seen, "with QoS 1") != 3 {
+	if seen := playMQTT(w.T, w.activemq, "d> connect device lasting\nd<\nd<\nd<\nd> disconnect"); strings.Count(seen, "with QoS 1") != 3 {
 		w.Errorf("the MQTT client received:\n%s", seen)
 	}
 	p, err := migrate.Survey(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]}, CountSubscriptions: true,

@@ -8,17 +8,17 @@ import (
 )
 
 // coordination is harm to ZooKeeper and to the way to it.
-var coordination = []Fault{
-	{Name: "zk-crash", Can: meets, Doc: "kill -9 of a server of ZooKeeper", Do: func(a *Act) { a.crashZk(1) }},
-	{Name: "zk-gone", Can: meets, Doc: "kill -9 of all servers of ZooKeeper", Do: func(a *Act) { a.crashZk(a.Zk.Len()) }},
-	{Name: "zk-pause", Can: meets, Doc: "some or all servers of ZooKeeper stand still", Do: pauseZk},
-	{Name: "zk-cut-master", Can: meets, Doc: "the master does not reach ZooKeeper; the nodes see each other", Do: func(a *Act) { a.cutZk(a.Master()) }},
-	{Name: "zk-cut-slaves", Can: meets, Doc: "the slaves do not reach ZooKeeper; the nodes see each other", Do: func(a *Act) { a.cutZk(a.slaves()...) }},
-	{Name: "zk-expired", Can: meets, Doc: "the sessions of some nodes with ZooKeeper expire", Do: expire},
+var zooKeeperFaults = []Fault{
+	{Name: "zk-crash", Can: usesZooKeeper, Doc: "kill -9 of a server of ZooKeeper", Do: func(a *Act) { a.crashZk(1) }},
+	{Name: "zk-gone", Can: usesZooKeeper, Doc: "kill -9 of all servers of ZooKeeper", Do: func(a *Act) { a.crashZk(a.Zk.Len()) }},
+	{Name: "zk-pause", Can: usesZooKeeper, Doc: "some or all servers of ZooKeeper stand still", Do: pauseZk},
+	{Name: "zk-cut-master", Can: usesZooKeeper, Doc: "the master does not reach ZooKeeper; the nodes see each other", Do: func(a *Act) { a.cutZk(a.Master()) }},
+	{Name: "zk-cut-slaves", Can: usesZooKeeper, Doc: "the slaves do not reach ZooKeeper; the nodes see each other", Do: func(a *Act) { a.cutZk(a.slaves()...) }},
+	{Name: "zk-expired", Can: usesZooKeeper, Doc: "the sessions of some nodes with ZooKeeper expire", Do: expire},
 }
 
 // meets tells whether the nodes meet at a ZooKeeper.
-func meets(w *World) bool { return w.Zk != nil }
+func usesZooKeeper(w *World) bool { return w.Zk != nil }
 
 // ensemble gives the hosts of ZooKeeper's servers, which come after the nodes'.
 func (w *World) ensemble() []int {
@@ -35,16 +35,16 @@ func (a *Act) slaves() []*proc.Node {
 }
 
 func (a *Act) crashZk(count int) {
-	if !a.hold(&a.zk) {
+	if !a.acquire(&a.zk) {
 		return
 	}
-	defer a.letGo(&a.zk)
+	defer a.release(&a.zk)
 	some := a.Perm(a.Zk.Len())[:count]
 	a.Say("kill -9 %d servers of ZooKeeper", count)
 	for _, i := range some {
 		a.Zk.Kill(i)
 	}
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("start the servers of ZooKeeper")
 	for _, i := range some {
 		a.Zk.Start(i)
@@ -54,16 +54,16 @@ func (a *Act) crashZk(count int) {
 }
 
 func pauseZk(a *Act) {
-	if !a.hold(&a.zk) {
+	if !a.acquire(&a.zk) {
 		return
 	}
-	defer a.letGo(&a.zk)
+	defer a.release(&a.zk)
 	some := a.Perm(a.Zk.Len())[:1+a.IntN(a.Zk.Len())]
 	a.Say("SIGSTOP %d servers of ZooKeeper", len(some))
 	for _, i := range some {
 		a.Zk.Pause(i)
 	}
-	a.lasts()
+	a.waitFaultDuration()
 	a.Say("SIGCONT the servers of ZooKeeper")
 	for _, i := range some {
 		a.Zk.Resume(i)
@@ -74,7 +74,7 @@ func pauseZk(a *Act) {
 // cutZk separates nodes from ZooKeeper and from nobody else.
 func (a *Act) cutZk(nodes ...*proc.Node) {
 	var some []int
-	for _, n := range there(nodes) {
+	for _, n := range nonNil(nodes) {
 		some = append(some, a.host(n))
 	}
 	if len(some) > 0 {

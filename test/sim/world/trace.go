@@ -90,14 +90,14 @@ func (s *Story) mix(v uint64) {
 }
 
 // tell adds a line.
-func (s *Story) tell(who, format string, args ...any) {
-	s.line(who, fmt.Appendf(nil, format, args...))
+func (s *Story) logf(source, format string, args ...any) {
+	s.line(source, fmt.Appendf(nil, format, args...))
 }
 
-func (s *Story) line(who string, text []byte) {
+func (s *Story) line(source string, text []byte) {
 	now := s.now()
-	s.event('l', sumOf(text))
-	line := fmt.Appendf(nil, "%12.6f %-5s %s\n", now.Seconds(), who, text)
+	s.event('l', checksum(text))
+	line := fmt.Appendf(nil, "%12.6f %-5s %s\n", now.Seconds(), source, text)
 	if s.quiet || StoryHead+s.n+len(line) > len(s.b) {
 		return
 	}
@@ -109,29 +109,29 @@ func (s *Story) line(who string, text []byte) {
 func (s *Story) Close() { s.set(WordComplete, 1) }
 
 // sumOf tells bytes from others.
-func sumOf(b []byte) uint64 {
+func checksum(b []byte) uint64 {
 	return uint64(crc32.Checksum(b, castagnoli)) | uint64(len(b))<<32
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // logger gives a logger whose lines are part of the story.
-func (s *Story) logger(who string) *slog.Logger {
+func (s *Story) logger(source string) *slog.Logger {
 	drop := func(groups []string, a slog.Attr) slog.Attr {
 		if len(groups) == 0 && (a.Key == slog.TimeKey || a.Key == "component") {
 			return slog.Attr{}
 		}
 		return a
 	}
-	return slog.New(slog.NewTextHandler(teller{s, who}, &slog.HandlerOptions{ReplaceAttr: drop}))
+	return slog.New(slog.NewTextHandler(traceWriter{s, source}, &slog.HandlerOptions{ReplaceAttr: drop}))
 }
 
-type teller struct {
+type traceWriter struct {
 	s   *Story
 	who string
 }
 
-func (t teller) Write(b []byte) (int, error) {
+func (t traceWriter) Write(b []byte) (int, error) {
 	t.s.line(t.who, b[:len(b)-1])
 	return len(b), nil
 }

@@ -1,0 +1,83 @@
+package world
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
+)
+
+// A climate is what a seed is like: how big, how fast, how often there is trouble.
+type profile struct {
+	name           string
+	nodes          int
+	workers        int
+	rounds         int
+	length         time.Duration // of a storm
+	faultInterval  [2]time.Duration
+	faultDuration  [2]time.Duration // how long a fault stays
+	pause          [2]time.Duration // between a client's operations
+	maxDepth       int              // that a client lets gather in a queue
+	latency        [2]time.Duration
+	flush          time.Duration
+	digestInterval uint64        // all stores are compared at each multiple of it; 0: only in calm
+	installTime    time.Duration // how long a node takes to read a snapshot that it was sent
+	fileReadTime   time.Duration // and each file that it holds already
+	limits         replica.Limits
+	options        store.Options
+}
+
+func (c profile) String() string {
+	return fmt.Sprintf("%s, %d nodes, %d clients, %d rounds of %v, trouble every %v to %v for %v to %v, an operation every %v to %v, up to %d letters, travel %v to %v, flush %v, install %v, reading %v, digests %d, log %+v",
+		c.name, c.nodes, c.workers, c.rounds, c.length, c.faultInterval[0], c.faultInterval[1], c.faultDuration[0], c.faultDuration[1], c.pause[0], c.pause[1], c.maxDepth, c.latency[0], c.latency[1], c.flush, c.installTime, c.fileReadTime, c.digestInterval, c.limits)
+}
+
+const ms = time.Millisecond
+
+func randomProfile(r *rand.Rand) profile {
+	c := profile{nodes: 3, workers: 1 + r.IntN(4), flush: time.Duration(r.Int64N(int64(4 * ms)))}
+	if r.IntN(4) == 0 {
+		c.nodes = 5
+	}
+	switch r.IntN(6) {
+	case 0:
+		c.name, c.rounds, c.length = "quiet", 3, 20*time.Minute
+		c.faultInterval, c.faultDuration, c.pause = span(10*time.Second, 5*time.Minute), span(10*ms, 2*time.Minute), span(50*ms, 5*time.Second)
+	case 1, 2:
+		c.name, c.rounds, c.length = "changeable", 4, 2*time.Minute
+		c.faultInterval, c.faultDuration, c.pause = span(100*ms, 10*time.Second), span(10*ms, 20*time.Second), span(1*ms, 300*ms)
+	default:
+		c.name, c.rounds, c.length = "stormy", 5, 30*time.Second
+		c.faultInterval, c.faultDuration, c.pause = span(1*ms, 1500*ms), span(1*ms, 8*time.Second), span(0, 30*ms)
+	}
+	c.maxDepth = 5 << r.IntN(7)
+	c.latency = span(50*time.Microsecond, 2*ms)
+	if r.IntN(4) == 0 {
+		c.latency = span(2*ms, 30*ms)
+	}
+	if r.IntN(4) == 0 {
+		c.flush *= 15
+	}
+	if r.IntN(2) == 0 {
+		c.digestInterval = uint64(50 + r.IntN(400))
+	}
+	c.limits = replica.Limits{
+		SegmentBytes: 16 << (10 + r.IntN(4)), LogBytes: 64 << (10 + r.IntN(5)), CatchUpBytes: 16 << 20,
+	}
+	c.options = store.Options{
+		GenerationMemory: 16 << (10 + r.IntN(6)), GenerationLog: 16 << (10 + r.IntN(6)), GenerationEntries: int64(20 + r.IntN(2000)),
+		GenerationBodies: 4 << (10 + r.IntN(8)), MemTable: 256 << 10, Cache: 1 << 20, Table: 1 << (9 + r.IntN(12)),
+	}
+	if r.IntN(2) == 0 {
+		most := time.Minute
+		if c.name == "stormy" { // what its clients write meanwhile has to fit into the log
+			most = 10 * time.Second
+		}
+		c.installTime, c.fileReadTime = time.Duration(r.Int64N(int64(most))), time.Duration(r.Int64N(int64(most/2)))
+	}
+	return c
+}
+
+func span(least, most time.Duration) [2]time.Duration { return [2]time.Duration{least, most} }
