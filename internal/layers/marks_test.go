@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-// TestMarks finds marks such as [M8] that docs/rules.md does not define, and definitions
+// TestMarks finds marks such as [M8] that docs/dev/rules.md does not define, and definitions
 // that no file refers to.
 func TestMarks(t *testing.T) {
 	const root = "../.."
-	raw, err := os.ReadFile(filepath.Join(root, "docs", "rules.md"))
+	raw, err := os.ReadFile(filepath.Join(root, "docs", "dev", "rules.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,12 +28,12 @@ func TestMarks(t *testing.T) {
 	mark := regexp.MustCompile(`\[([MSC]\d+)\]`)
 	for _, name := range strings.Fields(string(files)) {
 		raw, err := os.ReadFile(filepath.Join(root, name))
-		if err != nil || name == "docs/rules.md" || name == "internal/layers/marks_test.go" {
+		if err != nil || name == "docs/dev/rules.md" || name == "internal/layers/marks_test.go" {
 			continue // deleted and not committed, or about marks in general
 		}
 		for _, m := range mark.FindAllStringSubmatch(string(raw), -1) {
 			if _, ok := defined[m[1]]; !ok {
-				t.Errorf("%s: docs/rules.md does not define [%s]", name, m[1])
+				t.Errorf("%s: docs/dev/rules.md does not define [%s]", name, m[1])
 				continue
 			}
 			defined[m[1]] = true
@@ -41,7 +41,7 @@ func TestMarks(t *testing.T) {
 	}
 	for m, used := range defined {
 		if !used {
-			t.Errorf("docs/rules.md defines [%s], and nothing refers to it", m)
+			t.Errorf("docs/dev/rules.md defines [%s], and nothing refers to it", m)
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 func classes(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("QUORATE_BESIDE") == "" {
-		t.Skip("make beside asks a real ActiveMQ")
+		t.Skip("make test-activemq asks a real ActiveMQ")
 	}
 	root, err := proc.Root()
 	if err != nil {
@@ -38,15 +38,16 @@ func java(ctx context.Context, classes string, args ...string) *exec.Cmd {
 	return exec.CommandContext(ctx, "java", append([]string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-cp", classes}, args...)...)
 }
 
-// brokers starts both with one configuration, and returns their addresses: ActiveMQ's
-// first.
+// brokers starts ActiveMQ and Quorate with the same configuration and returns their addresses in
+// that order.
 func brokers(t *testing.T) [2]string {
 	t.Helper()
 	both := pair(t, "broker.xml", "port")
 	return [2]string{both[0]["port"], both[1]["port"]}
 }
 
-// pair is brokers for a file with several ports, by the names that it has for them.
+// pair is like brokers for a file with several ports. It returns the addresses by the names of the
+// file's port variables.
 func pair(t *testing.T, file string, names ...string) (both [2]map[string]string) {
 	t.Helper()
 	path := classes(t)
@@ -76,7 +77,7 @@ func pair(t *testing.T, file string, names ...string) (both [2]map[string]string
 	}
 	run(t, theirs)
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "started\n" {
-		t.Fatalf("ActiveMQ says %q, %v", line, err)
+		t.Fatalf("ActiveMQ printed %q, %v", line, err)
 	}
 	ours := exec.CommandContext(t.Context(), bin, append([]string{"console", "--config", file}, defines(1)...)...)
 	log, err := ours.StdoutPipe()
@@ -115,5 +116,5 @@ func awaitPort(t *testing.T, address string) {
 		}
 		<-tick.C
 	}
-	t.Fatalf("nobody listens at %s", address)
+	t.Fatalf("no process is listening on %s", address)
 }

@@ -16,10 +16,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestFiles has both brokers read each file of testdata/files, and compares what holds
-// for the destinations that its comment "ask: queue://a topic://b" names: each value
-// that the file sets. A file that "differs: NAME" shows a row of the table in
-// docs/differences.md.
+// TestFiles loads each file of testdata/files in both brokers. It compares each value that the file
+// sets, for the destinations named in the file's comment "ask: queue://a topic://b". A file with
+// the comment "differs: NAME" demonstrates that row of docs/differences.md.
 func TestFiles(t *testing.T) {
 	path := classes(t)
 	each(t, "testdata/files/*.xml", func(t *testing.T, file, text string) {
@@ -33,7 +32,7 @@ func TestFiles(t *testing.T) {
 		}
 		ours, names := explained(t, file, asked)
 		if len(asked) > 0 && len(names) == 0 && ours != "refused\n" {
-			t.Error("nothing in the file concerns what is asked for")
+			t.Error("the file sets no value for the destinations in its ask comment")
 		}
 		compare(t, text, filterLines(string(theirs), names), ours)
 	})
@@ -59,8 +58,8 @@ func each(t *testing.T, pattern string, test func(t *testing.T, file, text strin
 
 var askComment = regexp.MustCompile(`<!-- ask: (.*?) -->`)
 
-// explained returns what Quorate makes of a file: a line "destination name value" for
-// each value that the file sets, and the beginnings of these lines.
+// explained returns Quorate's interpretation of a file: a line "destination name value" for each
+// value that the file sets. It also returns the prefixes of these lines, without the values.
 func explained(t *testing.T, file string, asked []string) (string, []string) {
 	t.Helper()
 	bin, err := proc.Binary()
@@ -83,7 +82,7 @@ func explained(t *testing.T, file string, asked []string) (string, []string) {
 			d, settings = "broker", x.Limits
 		}
 		for _, s := range settings {
-			if strings.HasSuffix(s.Name, "Strategy") || s.Name == "useTopicForQueueMessages" { // the words are ours
+			if strings.HasSuffix(s.Name, "Strategy") || s.Name == "useTopicForQueueMessages" { // Quorate has its own spelling for these values
 				continue
 			}
 			if name := d + " " + s.Name + " "; s.From != "" && !slices.Contains(names, name) {
@@ -96,7 +95,7 @@ func explained(t *testing.T, file string, asked []string) (string, []string) {
 	return strings.Join(lines, "\n") + "\n", names
 }
 
-// plain writes a size in bytes and a duration in milliseconds, as ActiveMQ has them.
+// normalize converts a size to bytes and a duration to milliseconds, which are ActiveMQ's units.
 func normalize(value string) string {
 	if _, err := strconv.Atoi(value); err == nil {
 		return value
@@ -110,7 +109,8 @@ func normalize(value string) string {
 	return value
 }
 
-// only returns the lines that begin with one of the names, or that the file was refused.
+// filterLines returns the lines that begin with one of the names, or "refused" if the file was
+// rejected.
 func filterLines(text string, names []string) string {
 	var lines []string
 	for line := range strings.Lines(text) {

@@ -16,19 +16,19 @@ import (
 	"time"
 )
 
-// TestFrames plays each script of testdata/frames to both brokers. A script has the
-// frames as they are sent, and says where one is awaited:
+// TestFrames plays each script of testdata/frames to both brokers. A script contains literal
+// frames, and lines that wait for a frame:
 //
-//	a> SEND             a connection, which begins with its first frame
+//	a> SEND             send on connection a, which opens with its first frame
 //	destination:/queue/q
 //	receipt:1
 //
 //	hello^@
-//	a<                  the next frame that comes
+//	a<                  wait for the next frame on connection a
 //
-// ${name} in a frame is that header of the last MESSAGE. What comes has to be the same,
-// but for names that each broker gives, and the words of errors. A script that begins with "differs: NAME" shows
-// a row of the table in docs/differences.md.
+// ${name} in a frame expands to that header of the last MESSAGE. Both brokers must send the same
+// frames, except for generated names and error texts. A script that begins with "differs: NAME"
+// demonstrates that row of docs/differences.md.
 func TestFrames(t *testing.T) {
 	addresses := brokers(t)
 	each(t, "testdata/frames/*.txt", func(t *testing.T, _, script string) {
@@ -36,7 +36,7 @@ func TestFrames(t *testing.T) {
 	})
 }
 
-// compare judges what both brokers made of one thing.
+// compare checks the results of both brokers for one script or file.
 func compare(t *testing.T, text, theirs, ours string) {
 	t.Helper()
 	row := differs.FindStringSubmatch(text)
@@ -44,7 +44,7 @@ func compare(t *testing.T, text, theirs, ours string) {
 	case row != nil && !inTable(t, row[1]):
 		t.Errorf("docs/differences.md has no row %q", row[1])
 	case row != nil && theirs == ours:
-		t.Errorf("it is the same as in ActiveMQ: the row %q may be out of date\n%s", row[1], ours)
+		t.Errorf("both brokers behave the same: the row %q may be out of date\n%s", row[1], ours)
 	case row == nil && theirs != ours:
 		t.Errorf("ActiveMQ:\n%s\nQuorate:\n%s", theirs, ours)
 	}
@@ -52,7 +52,7 @@ func compare(t *testing.T, text, theirs, ours string) {
 
 var differs = regexp.MustCompile(`(?m)^(?:\s*<!-- )?differs: (.*?)(?: -->)?$`)
 
-// inTable reports whether the page for people who migrate has a row of that name.
+// inTable reports whether docs/differences.md has a row with the given name.
 func inTable(t *testing.T, name string) bool {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/differences.md")
@@ -62,7 +62,7 @@ func inTable(t *testing.T, name string) bool {
 	return bytes.Contains(page, []byte("\n| "+name+" |"))
 }
 
-// A player sends the frames of a script to one broker, and notes what comes.
+// A player sends the frames of a script to one broker and records the responses.
 type player struct {
 	t           *testing.T
 	address     string
@@ -116,10 +116,10 @@ func (p *player) send(name, frame string) {
 	}
 }
 
-// own are headers that each broker fills in its own way.
+// brokerSpecific lists the headers whose values may differ between the brokers.
 var brokerSpecific = []string{"session", "server", "message-id", "ack", "timestamp", "expires", "message", "heart-beat", "content-length"}
 
-// temporary is the name of a temporary destination, behind which comes a number.
+// temporary matches the name of a temporary destination, which ends in a generated number.
 var temporary = regexp.MustCompile(`^(/remote-temp-\w+/).*`)
 
 func (p *player) receive(name string) {
@@ -131,7 +131,7 @@ func (p *player) receive(name string) {
 	var late net.Error
 	switch {
 	case errors.As(err, &late) && late.Timeout():
-		fmt.Fprintf(&p.seen, "%s: nothing comes\n", name)
+		fmt.Fprintf(&p.seen, "%s: no frame received\n", name)
 		return
 	case err != nil:
 		fmt.Fprintf(&p.seen, "%s is closed\n", name)
@@ -159,7 +159,7 @@ func (p *player) receive(name string) {
 	fmt.Fprintf(&p.seen, " %q\n", body)
 }
 
-// readFrame reads a frame, and leaves out line breaks before it.
+// readFrame reads a frame and skips line breaks before it.
 func readFrame(in *bufio.Reader) (command string, headers map[string]string, body string, err error) {
 	for command == "" {
 		if command, err = in.ReadString('\n'); err != nil {

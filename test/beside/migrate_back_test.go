@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A wayBack is a Quorate whose messages move to a real ActiveMQ. The maps hold their addresses by protocol.
+// A wayBack tests a migration from Quorate to a real ActiveMQ. The maps hold the brokers' addresses
+// by protocol.
 type wayBack struct {
 	*testing.T
 	ctx               context.Context
@@ -42,7 +43,7 @@ func topicFanOut(w *wayBack) {
 			w.expect(broker, "/queue/"+queue, "", 0, 0)
 			w.expect(broker, "/topic/"+topic, topic, 0, 0)
 		}
-		w.send(w.activemq, "/topic/"+topic, 0, 5) // these go there and back
+		w.send(w.activemq, "/topic/"+topic, 0, 5) // these messages are migrated in both directions
 		w.move(w.activemq, w.quorate, 0)
 		w.send(w.quorate, "/topic/"+topic, 5, 450)
 		w.move(w.quorate, w.activemq, 0)
@@ -178,7 +179,7 @@ func (w *wayBack) expect(broker map[string]string, destination, subscription str
 	}
 }
 
-// move migrates everything, and checks the number of places that stay.
+// move migrates everything and checks the number of queues and subscriptions that are left behind.
 func (w *wayBack) move(from, to map[string]string, left int) []migrate.Left {
 	w.Helper()
 	defer func(began time.Time) { w.Logf("the move took %v", time.Since(began)) }(time.Now())

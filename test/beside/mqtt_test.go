@@ -13,20 +13,21 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestDevices plays each script of testdata/mqtt to both brokers. A line of a script is what a client does, or that it awaits
-// the next packet:
+// TestDevices plays each script of testdata/mqtt to both brokers. Each line is a client's action,
+// or waits for the next packet:
 //
-//	a> connect ID [lasting] [NAME:PASSWORD] [session]      "session" tells whether that goes on
+//	a> connect ID [lasting] [NAME:PASSWORD] [session]      "session" records the Session Present flag
 //	a> subscribe QOS FILTER…
 //	a> unsubscribe FILTER…
 //	a> publish QOS TOPIC TEXT        with "retain" instead, the message is retained
 //	a> will ID TOPIC TEXT            connects with a will
 //	a> disconnect
-//	a> break                         goes without a farewell
+//	a> break                         closes the socket without DISCONNECT
 //	a<
 //
-// Each line awaits its answer. Clients whose names begin with v use the connector with virtual topics, and those with s speak
-// STOMP: they "send DESTINATION TEXT" and "subscribe DESTINATION".
+// "lasting" requests a persistent session. Each action waits for its response. Clients whose names
+// begin with v use the connector with virtual topics. Clients whose names begin with s use STOMP,
+// with the actions "send DESTINATION TEXT" and "subscribe DESTINATION".
 func TestDevices(t *testing.T) {
 	both := pair(t, "mqtt.xml", "mqtt", "virtual", "stomp")
 	each(t, "testdata/mqtt/*.txt", func(t *testing.T, _, script string) {
@@ -35,24 +36,25 @@ func TestDevices(t *testing.T) {
 }
 
 const (
-	readTimeout = 10 * time.Second // for what has to come, on a busy machine
+	readTimeout = 10 * time.Second // allows for a busy machine
 	user        = "device:secret"
 )
 
-// A device is a client that a script has, and what it saw.
+// A device is one client of a script.
 type device struct {
 	net.Conn
 	r             *wire.Reader
 	stomp         *stomp.Conn
 	logf          func(format string, args ...any)
-	reportSession bool // whether its session goes on
+	reportSession bool // record the Session Present flag
 
-	// early has the messages that came before a SUBACK. MQTT allows that [MQTT-3.8.4], and ActiveMQ does it
-	// now and then, so they count as if they had come after it.
+	// early holds the messages that arrived before a SUBACK. MQTT allows this order [MQTT-3.8.4]
+	// and ActiveMQ sometimes uses it, so the messages are recorded as if they had followed the
+	// SUBACK.
 	early []wire.Packet
 }
 
-// converse plays a script to one broker, and returns what came.
+// playMQTT plays a script to one broker and returns a transcript of the responses.
 func playMQTT(t *testing.T, addresses map[string]string, script string) string {
 	t.Helper()
 	var seen strings.Builder
@@ -69,7 +71,7 @@ func playMQTT(t *testing.T, addresses map[string]string, script string) string {
 			name, ok = strings.CutSuffix(line, "<")
 		}
 		if !ok || strings.Contains(name, " ") {
-			continue // a comment, or a row of the table
+			continue // a comment or a "differs:" line
 		}
 		words := strings.Fields(command)
 		if all[name] == nil || len(words) > 0 && (words[0] == "connect" || words[0] == "will") {
@@ -94,7 +96,7 @@ func playMQTT(t *testing.T, addresses map[string]string, script string) string {
 	return seen.String()
 }
 
-// arrive connects where a client of that name belongs.
+// dialDevice connects to the connector that the client's name selects.
 func dialDevice(t *testing.T, addresses map[string]string, name string) *device {
 	t.Helper()
 	if name[0] == 's' {
@@ -115,7 +117,7 @@ func dialDevice(t *testing.T, addresses map[string]string, name string) *device 
 	return &device{Conn: c, r: wire.NewReader(c, 1<<20)}
 }
 
-// do says a packet and awaits its answer.
+// do sends a packet and waits for the response.
 func (d *device) do(t *testing.T, words []string) {
 	t.Helper()
 	verb, rest := words[0], words[1:]
@@ -180,13 +182,14 @@ func (d *device) do(t *testing.T, words []string) {
 	case "break":
 		d.Close()
 	default:
-		t.Fatalf("a client cannot %q", verb)
+		t.Fatalf("unknown MQTT action %q", verb)
 	}
 }
 
-func (d *device) write(p wire.Packet) { _, _ = d.Write(p.Append(nil, wire.V311)) } // what comes tells whether it has arrived
+func (d *device) write(p wire.Packet) { _, _ = d.Write(p.Append(nil, wire.V311)) } // a failed write shows up as a missing response
 
-// await notes what comes until a packet of one type, or any for 0. It acknowledges messages.
+// await records packets until one of the given type arrives. Type 0 matches any packet. Received
+// messages are acknowledged.
 func (d *device) await(want wire.Type) {
 	if want == 0 && len(d.early) > 0 {
 		p := d.early[0]
@@ -199,7 +202,7 @@ func (d *device) await(want wire.Type) {
 		p, err := d.r.Read()
 		var late net.Error
 		if errors.As(err, &late) && late.Timeout() {
-			d.logf("nothing comes")
+			d.logf("no packet received")
 			return
 		} else if err != nil {
 			d.logf("closed")
@@ -221,7 +224,7 @@ func (d *device) record(p wire.Packet) {
 	case *wire.Connack:
 		d.logf("CONNACK %d", p.Code)
 		if d.reportSession {
-			d.logf("the session goes on: %v", p.Present)
+			d.logf("session present: %v", p.Present)
 		}
 	case *wire.Suback:
 		d.logf("%s %d", p.Kind, p.Codes)
@@ -240,7 +243,7 @@ func (d *device) record(p wire.Packet) {
 	}
 }
 
-// speak is do and await for STOMP.
+// doSTOMP runs one script line for a STOMP client.
 func (d *device) doSTOMP(t *testing.T, words []string) {
 	t.Helper()
 	var err error
@@ -251,7 +254,7 @@ func (d *device) doSTOMP(t *testing.T, words []string) {
 	case words[0] == "subscribe":
 		err = d.stomp.Write("SUBSCRIBE", nil, "id", words[1], "destination", words[1], "receipt", "1")
 	default:
-		t.Fatalf("a client of STOMP cannot %q", words[0])
+		t.Fatalf("unknown STOMP action %q", words[0])
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-// Package combinations runs generated scenarios against real brokers. See docs/combinations.md.
+// Package combinations runs generated scenarios against real brokers. See docs/dev/combinations.md.
 package combinations
 
 import (

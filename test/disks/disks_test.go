@@ -1,5 +1,5 @@
-// Package disks has whole clusters of real processes suffer what disks and clocks
-// do, under load, and judges what clients were told.
+// Package disks injects disk, clock and power faults into clusters of real processes under load,
+// and checks the history that the clients observed.
 package disks
 
 import (
@@ -15,10 +15,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// patience is how long one thing may take that has to come.
+// waitTimeout limits each wait for an expected event.
 const waitTimeout = 4 * time.Minute
 
-// A bench is a cluster of the laboratory that works while it is hurt.
+// A bench is a cluster of fault-injection builds together with its client load.
 type bench struct {
 	testing.TB
 	ctx   context.Context
@@ -35,8 +35,8 @@ func newBench(t testing.TB, limit time.Duration, seed uint64) *bench {
 	return b
 }
 
-// newIdle starts a cluster, and waits for nothing. With an odd seed it keeps so
-// little log that slaves live on snapshots.
+// newIdle starts a cluster without load and does not wait for a master. With an odd seed, the nodes
+// retain so little log that slaves often need snapshots.
 func newIdle(t testing.TB, limit time.Duration, seed uint64) *bench {
 	setup := proc.Setup{Nodes: 3, Lab: true}
 	if seed%2 != 0 {
@@ -83,12 +83,12 @@ func (b *bench) confirm(n int) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			b.Fatalf("nothing is confirmed any more: %v", ctx.Err())
+			b.Fatalf("sends are no longer confirmed: %v", ctx.Err())
 		}
 	}
 }
 
-// last lets a fault last for a random time up to d.
+// randomWait sleeps for a random time up to d.
 func (b *bench) randomWait(d time.Duration) {
 	select {
 	case <-time.After(time.Duration(b.rng.Int64N(int64(d)))):
@@ -97,14 +97,14 @@ func (b *bench) randomWait(d time.Duration) {
 	}
 }
 
-// status asks a node at its own socket.
+// status queries a node through its admin socket.
 func (b *bench) status(n *proc.Node) (console.Status, error) {
 	ctx, cancel := context.WithTimeout(b.ctx, 5*time.Second)
 	defer cancel()
 	return console.NewClient(n.Dir + "/quorate.sock").Status(ctx)
 }
 
-// until asks again and again, since nothing tells of the state of a whole node.
+// until polls a condition, because a node has no notification for changes of its state.
 func (b *bench) until(condition string, done func() bool) {
 	b.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -120,12 +120,12 @@ func (b *bench) until(condition string, done func() bool) {
 				st, err := b.status(n)
 				all = append(all, fmt.Sprintf("%s: %s %v %s %v %v", n.Name, st.Role, st.Ready, st.Reason, st.Notes, err))
 			}
-			b.Fatalf("not within %v: %s\n%s", waitTimeout, condition, strings.Join(all, "\n"))
+			b.Fatalf("timed out after %v waiting until %s\n%s", waitTimeout, condition, strings.Join(all, "\n"))
 		}
 	}
 }
 
-// settled waits until a node is master or slave, or says that it has failed.
+// awaitReadyOrFailed waits until a node is a ready master or slave, or reports that it has failed.
 func (b *bench) awaitReadyOrFailed(n *proc.Node) (st console.Status) {
 	b.Helper()
 	b.until(n.Name+" is ready or has failed", func() bool {
@@ -136,7 +136,7 @@ func (b *bench) awaitReadyOrFailed(n *proc.Node) (st console.Status) {
 	return st
 }
 
-// whole waits until every node is ready.
+// awaitAllReady waits until every node is ready.
 func (b *bench) awaitAllReady() {
 	b.Helper()
 	for _, n := range b.c.Nodes {
@@ -147,7 +147,7 @@ func (b *bench) awaitAllReady() {
 	}
 }
 
-// judge ends the load and looks at what clients saw.
+// checkHistory stops the load and checks the history that the clients observed.
 func (b *bench) checkHistory() {
 	b.Helper()
 	for _, r := range b.loads {

@@ -10,16 +10,16 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// TestFaultsOfTheMaster has the disk of the master fail in each way: another node
-// takes over, and the hurt one comes back by itself where the disk may be
-// trusted, or tells what is wrong.
+// TestFaultsOfTheMaster injects each kind of disk fault into the master. Another node must take
+// over, unless the disk is only slow. The old master must recover by itself if its disk can still
+// be trusted, and must report the error otherwise.
 func TestFaultsOfTheMaster(t *testing.T) {
 	b := newBench(t, 15*time.Minute, seed.Of(t))
 	b.confirm(50)
 	for _, mode := range []string{"slow:50ms", "hang", "full", "eio", "eio-sync"} {
 		m := b.c.Master(b.ctx)
 		b.check(m.Disk(mode))
-		b.Logf("%s, the master, has a disk that is: %s", m.Name, mode)
+		b.Logf("disk of the master %s: %s", m.Name, mode)
 		if !strings.HasPrefix(mode, "slow") {
 			b.awaitNewMaster(m)
 		}
@@ -28,17 +28,17 @@ func TestFaultsOfTheMaster(t *testing.T) {
 		b.check(m.Disk("ok"))
 		if strings.HasPrefix(mode, "eio") {
 			if st.Role != console.Failed || !strings.Contains(st.Reason, "input/output error") {
-				b.Errorf("%s is %s and says %q", m.Name, st.Role, st.Reason)
+				b.Errorf("%s has the role %s and the reason %q", m.Name, st.Role, st.Reason)
 			}
-			b.powerCut(m) // a person has another look
+			b.powerCut(m) // an operator restarts the machine
 		}
 		b.awaitAllReady()
 	}
 	b.checkHistory()
 }
 
-// TestStandstill has all disks stand still for longer than any node waits, as when
-// the storage behind them is moved: the cluster is back without a person.
+// TestStandstill makes all disks hang for longer than the nodes' timeout, as during a migration of
+// shared storage. The cluster must recover without an operator.
 func TestStandstill(t *testing.T) {
 	b := newBench(t, 15*time.Minute, seed.Of(t))
 	b.awaitAllReady() // a node that is not attached yet has nothing to write
@@ -57,7 +57,7 @@ func TestStandstill(t *testing.T) {
 	b.checkHistory()
 }
 
-// another waits until a node that is not the old master serves.
+// awaitNewMaster waits until a node other than old serves clients.
 func (b *bench) awaitNewMaster(old *proc.Node) {
 	b.Helper()
 	b.until("another node is master", func() bool {

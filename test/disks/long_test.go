@@ -11,10 +11,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// TestLong does harm to disks, clocks and power at random for as long as
-// QUORATE_DISKS says, and judges all of it at the end of each cluster, after five
-// minutes at most. QUORATE_SEED repeats the choices of the first one, not its
-// timing.
+// TestLong injects random disk, clock and power faults for the duration in QUORATE_DISKS. Each
+// cluster runs for at most five minutes, and then its history is checked. QUORATE_SEED repeats the
+// random choices of the first cluster, but not its timing.
 func TestLong(t *testing.T) {
 	total, err := time.ParseDuration(os.Getenv("QUORATE_DISKS"))
 	if err != nil {
@@ -36,27 +35,27 @@ func TestLong(t *testing.T) {
 	}
 }
 
-// some gives one to three nodes, the master among them as often as not.
+// randomNodes returns between one and most nodes, chosen at random.
 func (b *bench) randomNodes(most int) []*proc.Node {
 	nodes := append([]*proc.Node(nil), b.c.Nodes...)
 	b.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	return nodes[:1+b.rng.IntN(most)]
 }
 
-// harm does one thing to the cluster, and leaves it such that it can serve.
+// injectFault injects one random fault and leaves the cluster able to serve.
 func (b *bench) injectFault() {
 	switch b.rng.IntN(8) {
 	case 0:
 		b.powerCut(b.c.Master(b.ctx))
 	case 1:
 		b.powerCut(b.randomNodes(3)...)
-	case 2: // again before the node has got far
+	case 2: // repeated power cuts during startup
 		nodes := b.randomNodes(3)
 		for range 1 + b.rng.IntN(4) {
 			b.powerCut(nodes...)
 			b.randomWait(time.Second)
 		}
-	case 3: // while the disk is slow a power cut finds more that is not flushed
+	case 3: // a slow disk has more unflushed data to lose in a power cut
 		n := b.randomNodes(1)[0]
 		b.check(n.Disk("slow:50ms"))
 		b.randomWait(3 * time.Second)
@@ -71,7 +70,8 @@ func (b *bench) injectFault() {
 	}
 }
 
-// disk has the disks of one node fail for a while, or of all for a short one.
+// injectDiskFault makes the disk of one node fail for a while, or the disks of all nodes hang
+// briefly.
 func (b *bench) injectDiskFault() {
 	modes := []string{"eio", "eio-sync", "full", "hang", "slow:200ms"}
 	mode := modes[b.rng.IntN(len(modes))]
@@ -96,11 +96,11 @@ func (b *bench) injectDiskFault() {
 	b.restartFailed()
 }
 
-// heal starts again what has failed, as a person would, or could not start.
+// restartFailed restarts the nodes that have failed or could not start, as an operator would.
 func (b *bench) restartFailed() {
 	for _, n := range b.c.Nodes {
 		if !n.Running() {
-			b.Logf("%s did not start on its disk: %s", n.Name, n.Log.Tail(1))
+			b.Logf("%s could not start: %s", n.Name, n.Log.Tail(1))
 			b.c.Start(n)
 		}
 		if st := b.awaitReadyOrFailed(n); st.Role == console.Failed {

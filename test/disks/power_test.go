@@ -10,9 +10,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-var foundings = flag.Uint64("foundings", 1, "how many clusters lose their power while they are founded")
+var foundings = flag.Uint64("foundings", 1, "number of clusters that lose power during bootstrap")
 
-// cut takes the power of nodes away at the same time, and gives it back.
+// powerCut cuts the power of the nodes at the same time and then restarts them.
 func (b *bench) powerCut(nodes ...*proc.Node) {
 	b.Helper()
 	b.Logf("power cut:%s", names(nodes))
@@ -30,8 +30,8 @@ func (b *bench) powerCut(nodes ...*proc.Node) {
 	b.c.Start(nodes...)
 }
 
-// TestPowerCut loses the power of the master, of all nodes, and of those that
-// have hardly begun to recover: all that was confirmed is there.
+// TestPowerCut cuts the power of the master, of all nodes, and of nodes that have just begun to
+// recover. No confirmed message may be lost.
 func TestPowerCut(t *testing.T) {
 	b := newBench(t, 15*time.Minute, seed.Of(t))
 	b.confirm(50)
@@ -48,9 +48,8 @@ func TestPowerCut(t *testing.T) {
 	b.checkHistory()
 }
 
-// TestPowerCutAtFounding loses the power of nodes that are just becoming a
-// cluster, whose first records may be there on some and not on others: they become
-// one all the same, without a person.
+// TestPowerCutAtFounding cuts the power during bootstrap, when only some nodes may have written
+// their first records. The nodes must still form one cluster without an operator.
 func TestPowerCutAtFounding(t *testing.T) {
 	seed.Each(t, *foundings, func(t *testing.T, n uint64) {
 		b := newIdle(t, 15*time.Minute, n)

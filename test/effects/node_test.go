@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// A running node is one of a scenario that has started.
+// A running is a started node of a scenario.
 type running struct {
 	cfg     *config.Config
 	admin   *console.Client

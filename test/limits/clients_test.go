@@ -28,7 +28,7 @@ func (n *node) stomp(headers ...string) *stompClient {
 	return c
 }
 
-// ask sends a frame and waits for the answer.
+// ask sends a frame and waits for the response.
 func (c *stompClient) ask(command string, headers ...string) error {
 	_, sent := fmt.Fprintf(c.conn, "%s\nreceipt:r\n%s\n\n\x00", command, strings.Join(headers, "\n"))
 	answer, err := c.in.ReadString(0) // an ERROR may arrive before the whole frame is written
@@ -91,7 +91,7 @@ func (c *mqttClient) subscribe(qos byte, filters ...string) error {
 	return c.ask(p.Append(nil, mqtt.V5))
 }
 
-// publication returns a PUBLISH with so many user properties.
+// publication returns a PUBLISH with the given number of user properties.
 func publication(topic string, properties int) []byte {
 	p := &mqtt.Publish{QoS: 1, ID: 1, Topic: topic, Properties: (&mqtt.Properties{}).Set(mqtt.User)}
 	for i := range properties {

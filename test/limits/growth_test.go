@@ -11,10 +11,11 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// mostGrowth is how many times the processor time and the memory may grow for ten times the input.
+// maxGrowth is the factor by which processor time and memory may grow for ten times the input.
 const maxGrowth = 15
 
-// leastMemory is the resolution of the memory figures: the Go heap grows in steps of this size.
+// memoryResolution is the resolution of the memory figures: the Go heap grows in steps of this
+// size.
 const memoryResolution = 4 << 20
 
 // A job is a load for an input size, and its number of requests.

@@ -30,7 +30,7 @@ func numbered(i int, texts ...string) (all []string) {
 	return all
 }
 
-// stompFrames sends a frame again and again, with a new connection after so many frames.
+// stompFrames sends a frame repeatedly and opens a new connection after perConnection frames.
 func stompFrames(perConnection int, command string, headers ...string) load {
 	return func(n *node) step {
 		var c *stompClient
@@ -62,7 +62,8 @@ func mqttTopics(topic string) load {
 	}
 }
 
-// mqttTopicBatches is mqttTopics with one write for so many requests. Only the last request of a batch has an answer.
+// mqttTopicBatches is like mqttTopics with one write for size requests. Only the last request of a
+// batch gets a response.
 func mqttTopicBatches(size int, topic string) load {
 	return func(n *node) step {
 		c := n.mqtt(false)
@@ -99,7 +100,8 @@ func mqttSessions(id string) load {
 	}
 }
 
-// mqttOfflineSubscriptions subscribes with QoS 0, and leaves a stored session behind after so many subscriptions.
+// mqttOfflineSubscriptions subscribes with QoS 0 and leaves a stored session behind after
+// perSession subscriptions.
 func mqttOfflineSubscriptions(perSession int, filter string) load {
 	return func(n *node) step {
 		var c *mqttClient
@@ -159,7 +161,8 @@ func temporaryQueue(p *peer.Peer, i int64) openwire.Command {
 	return &openwire.DestinationInfo{ConnectionID: p.ID(), Destination: &openwire.Destination{Kind: openwire.TypeTempQueue, Name: fmt.Sprint(p.ID().Value, ":", i)}}
 }
 
-// amqpSenders attaches senders without an address, with a new session and a new connection after so many.
+// amqpSenders attaches senders without an address. It opens a new session after perSession senders
+// and a new connection after perConnection senders.
 func amqpSenders(perSession, perConnection int) load {
 	return func(n *node) step {
 		var conn *amqp.Conn
@@ -192,7 +195,7 @@ func both(first, second load) load {
 	}
 }
 
-// after makes so many requests of one load before the measurement of another.
+// after makes count requests of the first load before the second load is measured.
 func after(count int, first, second load) load {
 	return func(n *node) step {
 		prepare := first(n)

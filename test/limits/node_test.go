@@ -37,7 +37,7 @@ type node struct {
 func start(t *testing.T) *node {
 	binary := os.Getenv("QUORATE_LIMITS")
 	if binary == "" {
-		t.Skip("run by `make limits`")
+		t.Skip("run by `make test-limits`")
 	}
 	dir := t.TempDir()
 	n := &node{t: t, address: freeAddress(t), web: freeAddress(t), log: filepath.Join(dir, "log")}
@@ -97,7 +97,7 @@ func (n *node) until(what string, done func() bool) {
 		select {
 		case <-tick:
 		case <-ctx.Done():
-			n.t.Fatalf("timeout until %s", what)
+			n.t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }

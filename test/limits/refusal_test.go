@@ -129,7 +129,8 @@ func TestAllLimitsTogether(t *testing.T) {
 	}
 }
 
-// TestFlood repeats requests that the node does not end the connection for. Memory and log must stay small.
+// TestFlood repeats requests after which the node keeps the connection open. Memory and log must
+// stay small.
 func TestFlood(t *testing.T) {
 	padding := list(6, "padding#:"+strings.Repeat("x", 10_000), "\n")
 	for _, c := range []struct {

@@ -8,7 +8,8 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/dashboard"
 )
 
-// TestDashboard holds the dashboard to the schema of Grafana's own library, which allows no field that it does not know.
+// TestDashboard validates the dashboard against the schema of Grafana's library, which rejects
+// unknown fields.
 func TestDashboard(t *testing.T) {
 	data, err := os.ReadFile("../../deploy/monitoring/grafana.json")
 	if err != nil {
@@ -16,13 +17,13 @@ func TestDashboard(t *testing.T) {
 	}
 	plugins.RegisterDefaultPlugins()
 	var d dashboard.Dashboard
-	if err := d.UnmarshalJSONStrict(data); err.Error() != "" { // without a problem it returns an empty list of them
+	if err := d.UnmarshalJSONStrict(data); err.Error() != "" { // on success the error is an empty list, not nil
 		t.Fatal(err)
 	}
 	if err := d.Validate(); err != nil {
 		t.Error(err)
 	}
 	if len(d.Panels) < 20 {
-		t.Errorf("the dashboard has %d panels only", len(d.Panels))
+		t.Errorf("the dashboard has only %d panels", len(d.Panels))
 	}
 }

@@ -1,4 +1,5 @@
-// Package monitors has tools of others look at a node and at the dashboard. It is a module of its own, since they are large.
+// Package monitors tests a node and the dashboard with third-party monitoring tools. It is a
+// separate module because these dependencies are large.
 package monitors
 
 import (
@@ -53,13 +54,13 @@ func start(t *testing.T) string {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatal("the node takes no message")
+			t.Fatal("the node did not accept a message")
 		}
 	}
 	return url
 }
 
-// sent reports whether the node has taken a message.
+// sent sends a message and reports whether the node accepted it.
 func sent(ctx context.Context, url string) bool {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/api/message/orders?type=queue", strings.NewReader("hello"))
 	if err != nil {
@@ -74,9 +75,9 @@ func sent(ctx context.Context, url string) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// An accumulator keeps what a plug-in gathers.
+// An accumulator stores the metrics that a plug-in gathers.
 type accumulator struct {
-	telegraf.Accumulator // what the plug-ins do not call
+	telegraf.Accumulator // nil: the plug-ins do not call the other methods
 
 	mu     sync.Mutex
 	got    []string // metric, tags and fields as JSON
@@ -99,7 +100,7 @@ func (a *accumulator) AddError(err error) {
 	a.errors = append(a.errors, err)
 }
 
-// check wants some of what was gathered: a measurement, and parts of it.
+// check requires, for each list in want, a gathered metric that contains all strings of the list.
 func (a *accumulator) check(t *testing.T, want ...[]string) {
 	t.Helper()
 	for _, err := range a.errors {
@@ -109,7 +110,7 @@ func (a *accumulator) check(t *testing.T, want ...[]string) {
 		if !slices.ContainsFunc(a.got, func(line string) bool {
 			return !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(line, p) })
 		}) {
-			t.Errorf("nothing has %q in\n%s", parts, strings.Join(a.got, "\n"))
+			t.Errorf("no metric contains %q:\n%s", parts, strings.Join(a.got, "\n"))
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestArbitraryPayloads(t *testing.T) {
 			p.subscribe(t)
 		}
 		grouped := stompPort.compete(t)
-		failover := g.IntN(2) == 0 // the next master has only what the store has
+		failover := g.IntN(2) == 0 // the next master has only the stored data
 		all := sendSamples(t, g, protocols, failover)
 		checkGroup(t, all, grouped)
 		if failover {
@@ -101,7 +101,8 @@ func TestArbitraryPayloads(t *testing.T) {
 	})
 }
 
-// sendSamples sends each sample in envelopes that keep it from the consumers, and then in envelopes that do not.
+// sendSamples sends each sample first in envelopes that must not be delivered, and then in
+// envelopes that must be.
 func sendSamples(t *testing.T, g *generator, protocols []protocol, persistent bool) map[string]sent {
 	all := map[string]sent{}
 	for _, p := range protocols {

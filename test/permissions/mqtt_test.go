@@ -97,7 +97,8 @@ func byWill(f *fixture, o operation) func() {
 	}
 }
 
-// byExpiry has ann shorten the life of the session, which then expires on the next master.
+// byExpiry has ann shorten the expiry interval of the session, which then expires on the next
+// master.
 func byExpiry(f *fixture, _ operation) func() {
 	d := f.connectMQTT("ann", wire.Connect{ClientID: clientID}, 60)
 	if d != nil {

@@ -14,10 +14,10 @@ import (
 	"testing"
 )
 
-// TestPrivilegesAreListed: docs/privileges.md lists exactly the functions that act without a user's permissions.
+// TestPrivilegesAreListed: docs/dev/privileges.md lists exactly the functions that act without a user's permissions.
 func TestPrivilegesAreListed(t *testing.T) {
 	const root = "../.."
-	page, err := os.ReadFile(root + "/docs/privileges.md")
+	page, err := os.ReadFile(root + "/docs/dev/privileges.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,12 +48,12 @@ func TestPrivilegesAreListed(t *testing.T) {
 	}
 	for name := range found {
 		if !listed[name] {
-			t.Errorf("%s() uses the broker's privileges: use the user's connection, or justify it in docs/privileges.md", name)
+			t.Errorf("%s() uses the broker's privileges: use the user's connection, or justify it in docs/dev/privileges.md", name)
 		}
 	}
 	for name := range listed {
 		if !found[name] {
-			t.Errorf("docs/privileges.md lists %s(), which does not use the broker's privileges", name)
+			t.Errorf("docs/dev/privileges.md lists %s(), which does not use the broker's privileges", name)
 		}
 	}
 }

@@ -82,7 +82,8 @@ func TestStoredSectionsAreNotForged(t *testing.T) {
 	}
 }
 
-// TestNothingFollowsDisconnect: a STOMP login ends with DISCONNECT, also while the receipt waits for the log.
+// TestNothingFollowsDisconnect: a STOMP login ends with DISCONNECT, even while the receipt waits
+// for the log.
 func TestNothingFollowsDisconnect(t *testing.T) {
 	f := newFixture(t, allGroups)
 	c := f.dial("stomp")

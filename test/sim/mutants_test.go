@@ -13,12 +13,12 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// Each planted bug is found. QUORATE_MUTANTS is how long one is looked for; MUTANT
-// names a single one. The seeds are the same each time.
+// TestMutants checks that the simulation finds each planted bug. QUORATE_MUTANTS is the time limit
+// for each mutant, and MUTANT selects a single one. Every run uses the same seeds.
 func TestMutants(t *testing.T) {
 	limit, err := time.ParseDuration(os.Getenv("QUORATE_MUTANTS"))
 	if err != nil {
-		t.Skip("make mutants")
+		t.Skip("make test-mutants runs this test")
 	}
 	root, err := proc.Root()
 	if err != nil {
@@ -36,16 +36,16 @@ func TestMutants(t *testing.T) {
 			}
 			row, err := findViolation(t.Context(), bin, limit)
 			if err != nil {
-				t.Errorf("%s is not found: %v", m.Bug, err)
+				t.Errorf("the planted bug was not found: %s: %v", m.Bug, err)
 			}
 			fmt.Fprintf(&table, "| `%s` | %s | %s |\n", m.Name, m.Bug, row)
 			t.Log(row)
 		})
 	}
-	t.Logf("\n| mutant | planted bug | found | seeds | CPU | simulated | first sign |\n| --- | --- | --- | --- | --- | --- | --- |\n%s", &table)
+	t.Logf("\n| mutant | planted bug | found | seeds | CPU | simulated | first symptom |\n| --- | --- | --- | --- | --- | --- | --- |\n%s", &table)
 }
 
-// hunt runs seeds until one shows that something is wrong.
+// findViolation runs seeds until one fails, and returns the cells of a result row.
 func findViolation(ctx context.Context, bin string, limit time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -66,7 +66,7 @@ func findViolation(ctx context.Context, bin string, limit time.Duration) (string
 
 var violation = regexp.MustCompile(`VIOLATION: (.*)`)
 
-// sign gives the first thing that was wrong, shortened.
+// firstSymptom returns the start of the first violation or crash message.
 func firstSymptom(o *Outcome) string {
 	text := ""
 	if m := violation.FindStringSubmatch(o.Lines); m != nil {

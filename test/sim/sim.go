@@ -1,6 +1,6 @@
-// Package sim runs simulated clusters, each a seed and a process of its own, and
-// reads what they tell. The cluster itself is in package world, the program in
-// simulator; README.md tells how both become deterministic.
+// Package sim runs simulated clusters, one process for each seed, and reads their traces. Package
+// world implements the cluster, and the directory simulator holds the program. README.md explains
+// how a run is made deterministic.
 package sim
 
 import (
@@ -21,8 +21,8 @@ import (
 	"github.com/quorate/quorate/test/sim/world"
 )
 
-// Build builds the simulator with the product's sources as they are, or with
-// patches to them, and gives its path. What is built lies in .cache/sim/NAME.
+// Build builds the simulator from the product's sources, with optional patches, and returns the
+// path of the binary. The output goes to .cache/sim/NAME.
 func Build(root, name string, patches ...overlay.Patch) (string, error) {
 	dir := filepath.Join(root, ".cache", "sim", name)
 	if err := os.RemoveAll(dir); err != nil {
@@ -36,7 +36,8 @@ func Build(root, name string, patches ...overlay.Patch) (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(dir, "simulator")
-	// Neither the place nor the commit may be in it: the same sources have to run the same way.
+	// The binary must not contain the directory or the commit, so that the same sources always run
+	// the same way.
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-tags", overlay.SimulationTags, "-o", bin}, flags...)
 	cmd := exec.Command("go", append(args, "./test/sim/simulator")...)
 	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
@@ -46,36 +47,36 @@ func Build(root, name string, patches ...overlay.Patch) (string, error) {
 	return bin, nil
 }
 
-// An Outcome is what became of a seed.
+// An Outcome is the result of running one seed.
 type Outcome struct {
 	Seed       uint64
-	Sum        uint64        // over every event; the same whenever the seed is run with these sources
+	Sum        uint64        // checksum of all events; depends only on the seed and the sources
 	Simulated  time.Duration // virtual time
 	CPU        time.Duration
 	Violations uint64
-	Confirmed  uint64 // operations of clients
-	Lines      string // the story, without its oldest lines if it was cut
-	Died       string // what the process said when it did not end by itself
+	Confirmed  uint64 // number of confirmed client operations
+	Lines      string // the text of the trace
+	Died       string // the output of the process if it crashed or was killed
 }
 
-// OK reports whether nothing was wrong.
+// OK reports whether the run ended without a violation or a crash.
 func (o *Outcome) OK() bool { return o.Violations == 0 && o.Died == "" }
 
 func (o *Outcome) String() string {
 	return fmt.Sprintf("seed %d: %v simulated in %v, %d operations confirmed, sum %016x", o.Seed, o.Simulated.Round(time.Second), o.CPU.Round(10*time.Millisecond), o.Confirmed, o.Sum)
 }
 
-// Last gives the last n lines of the story, and of what the process said.
+// Last returns the last n lines of the trace, followed by the first n lines of the crash output.
 func (o *Outcome) Last(n int) string {
 	lines := strings.SplitAfter(o.Lines, "\n")
 	died := strings.SplitAfter(o.Died, "\n")
 	return strings.Join(lines[max(0, len(lines)-n):], "") + strings.Join(died[:min(len(died), n)], "")
 }
 
-// How a seed is run, other than as it says.
+// How holds options that override the defaults of a seed.
 type How struct {
-	Rounds uint32 // storms, 0: as many as the seed has
-	Silent bool   // keep no lines
+	Rounds uint32 // number of fault rounds; 0 lets the seed decide
+	Silent bool   // do not store the lines of the trace
 }
 
 func (h How) write(f *os.File, seed uint64) error {
@@ -86,14 +87,14 @@ func (h How) write(f *os.File, seed uint64) error {
 	return err
 }
 
-// environment keeps the runtime from looking at the machine: one processor, no
-// garbage collection of its own.
+// environment makes the runtime independent of the machine: one processor and no automatic garbage
+// collection.
 var environment = []string{
 	"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1,containermaxprocs=0,updatemaxprocs=0", "GOTRACEBACK=all",
 }
 
-// Run runs one seed. An error is one of running it; what is wrong with the cluster
-// is in the outcome.
+// Run runs one seed. An error means that the simulator could not be run. Violations and crashes are
+// reported in the outcome.
 func Run(ctx context.Context, bin string, seed uint64, how How) (*Outcome, error) {
 	story, err := os.CreateTemp("", "story-")
 	if err != nil {
@@ -135,7 +136,8 @@ func Run(ctx context.Context, bin string, seed uint64, how How) (*Outcome, error
 	return o, nil
 }
 
-// watch asks a process in which nothing happens any more where it is, which ends it.
+// watch sends SIGQUIT to a simulator that makes no progress. The process then prints its stacks and
+// exits.
 func watch(p *os.Process, story *os.File, done <-chan struct{}) {
 	const stallTimeout = 2 * time.Minute
 	tick := time.NewTicker(time.Second)
@@ -161,7 +163,8 @@ func watch(p *os.Process, story *os.File, done <-chan struct{}) {
 	}
 }
 
-// playback is what a program with Go's tag faketime puts before each piece of output.
+// playback matches the header that a program built with Go's faketime tag writes before each piece
+// of output.
 var playback = regexp.MustCompile(`(?s)\x00\x00PB.{12}`)
 
 func read(f *os.File) (*Outcome, error) {

@@ -34,8 +34,8 @@ func build(t *testing.T) string {
 	return bin
 }
 
-// A seed gives the same run, to the last byte on every wire, in another process
-// and whether or not its lines are kept.
+// TestReplay checks that a seed produces the same run in another process, down to every byte on
+// every connection, whether or not the trace lines are stored.
 func TestReplay(t *testing.T) {
 	bin := build(t)
 	for _, seed := range []uint64{1, 2} {
@@ -56,8 +56,8 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// Clusters of one seed after the other, for QUORATE_SIM (40s). If that is "story",
-// the first one alone, with all that happens.
+// TestSeeds runs consecutive seeds for the duration in QUORATE_SIM (default 25s). If the variable
+// is "story", it runs only the first seed and logs the whole trace.
 func TestSeeds(t *testing.T) {
 	bin, first := build(t), seed.Of(t)
 	length := 25 * time.Second
@@ -68,7 +68,7 @@ func TestSeeds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("the story of seed %d:\n%s%s", first, o.Lines, o.Died)
+		t.Logf("trace of seed %d:\n%s%s", first, o.Lines, o.Died)
 		checkOutcome(t, o)
 		return
 	default:
@@ -83,12 +83,12 @@ func TestSeeds(t *testing.T) {
 func checkOutcome(t *testing.T, o *Outcome) {
 	t.Helper()
 	if !o.OK() {
-		t.Errorf("%v\n%s\nrun it again with make sim SEED=%d", o, o.Last(60), o.Seed)
+		t.Errorf("%v\n%s\nrun it again with make test-sim SEED=%d", o, o.Last(60), o.Seed)
 	}
 }
 
-// run runs one seed after the other on all processors. None begins when the time
-// is over; those under way come to their end, however busy the machine is.
+// run runs consecutive seeds on all processors. No seed starts after the time limit, but running
+// seeds always finish, however busy the machine is.
 func run(t *testing.T, bin string, next uint64, length time.Duration) {
 	began := time.Now()
 	var mu sync.Mutex
@@ -121,6 +121,6 @@ func run(t *testing.T, bin string, next uint64, length time.Duration) {
 	wg.Wait()
 	t.Logf("%d seeds, %v simulated in %v of CPU, %d operations confirmed", seeds, simulated.Round(time.Second), cpu.Round(time.Second), confirmed)
 	if seeds == 0 {
-		t.Error("no seed came to its end")
+		t.Error("no seed finished")
 	}
 }

@@ -17,19 +17,18 @@ import (
 	"github.com/quorate/quorate/test/torture/trial"
 )
 
-// The ledger is a file with a line for each cluster that was tortured, in columns
-// parted by tabs:
+// The ledger has one line for each tested cluster, with tab-separated columns:
 //
 //	when  revision  driver  nodes  seed  seconds  confirmed  faults  violations
 //
-// The revision is that of the last commit that changed the product. "+" behind it
-// says that something was not committed.
+// The revision is the last commit that changed the product. A trailing "+" marks uncommitted
+// changes.
 const (
 	ledgerFile      = "test/torture/ledger.tsv"       // tracked by Git
 	localLedgerFile = "test/torture/ledger.local.tsv" // ignored by Git
 )
 
-// notProduct are the parts of the tree that the product is not made of.
+// productPaths is the Git pathspec of the product's sources.
 var productPaths = []string{".", ":!internal/testkit", ":!test", ":!bench", ":!docs", ":!models", ":!scripts", ":!tools", ":!*.md", ":!Makefile", ":!*_test.go", ":!*/testdata/*", ":!.*"}
 
 // A record is a line of the ledger.
@@ -61,7 +60,7 @@ func parseRecord(line string) (r record, err error) {
 	return r, err
 }
 
-// enter adds the trials to the ledger.
+// appendToLedger adds the trials to the ledger.
 func appendToLedger(path, revision string, trials []trial.Options, states []trial.State) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -77,7 +76,7 @@ func appendToLedger(path, revision string, trials []trial.Options, states []tria
 	return errors.Join(err, f.Close())
 }
 
-// revision names the product that stands in the tree.
+// revision returns the revision of the product in the work tree.
 func revision(root string) (string, error) {
 	git := func(args ...string) (string, error) {
 		out, err := exec.Command("git", append([]string{"-C", root}, args...)...).Output()
@@ -126,8 +125,8 @@ func summary(out io.Writer) error {
 	return w.Flush()
 }
 
-// sum adds up the lines of a ledger by revision and driver; nodes is the number of
-// runs.
+// sum adds up the lines of a ledger by revision and driver. In the result, the field nodes holds
+// the number of runs.
 func sum(ledger string) ([]record, error) {
 	var sums []record
 	for i, line := range strings.Split(strings.TrimSpace(ledger), "\n") {

@@ -15,7 +15,7 @@ func TestLedger(t *testing.T) {
 	} {
 		back, err := parseRecord(r.String())
 		if err != nil || back != r {
-			t.Errorf("record %d comes back as %v, %v", i, back, err)
+			t.Errorf("record %d is parsed as %v, %v", i, back, err)
 		}
 		text += r.String() + "\n"
 	}
@@ -24,12 +24,12 @@ func TestLedger(t *testing.T) {
 		t.Fatalf("sums: %v, %v", sums, err)
 	}
 	if s := sums[0]; s.revision != "bbbbbbb+" || s.nodes != 1 {
-		t.Errorf("the latest comes first: %v", s)
+		t.Errorf("want the latest revision first, got %v", s)
 	}
 	if s := sums[1]; s.nodes != 2 || s.took != 90*time.Minute || s.confirmed != 15 || s.faults != 3 || s.violations != 1 {
-		t.Errorf("both runs of the first revision: %v", s)
+		t.Errorf("want the sum of both runs of the first revision, got %v", s)
 	}
 	if _, err := sum("nonsense\n"); err == nil {
-		t.Error("nonsense is read")
+		t.Error("a malformed line was accepted")
 	}
 }

@@ -1,9 +1,9 @@
-// Command torture runs clusters of real processes on hosts of their own, drives
-// all kinds of traffic through them, and does harm to them until a time is up or
-// something was lost. docs/torture.md tells how to read it.
+// Command torture runs clusters of real processes on separate virtual hosts and sends mixed traffic
+// through them. It injects faults until the time is up or a guarantee is violated.
+// docs/dev/torture.md explains the output.
 //
 //	go run ./test/torture -for 10m -driver both -nodes 3 -clusters 2
-//	go run ./test/torture ledger   (sums up what was run so far)
+//	go run ./test/torture ledger   (summarizes earlier runs)
 package main
 
 import (
@@ -37,7 +37,7 @@ func main() {
 	os.Exit(torture(ctx, os.Args[1:]))
 }
 
-// plan is what the flags say.
+// A plan holds the command-line options.
 type plan struct {
 	trial.Options
 	clusters int
@@ -50,24 +50,24 @@ func torture(ctx context.Context, args []string) int {
 	var p plan
 	var faults string
 	f := flag.NewFlagSet("torture", flag.ExitOnError)
-	f.StringVar(&p.Driver, "driver", "both", "how a master is elected: peers, zookeeper, or both, a cluster each")
-	f.IntVar(&p.Nodes, "nodes", 3, "nodes of a cluster")
-	f.DurationVar(&p.For, "for", 10*time.Minute, "how long to do harm; some minutes of judging may follow")
-	f.Uint64Var(&p.Seed, "seed", 0, "repeats the choices of a run, not its timing; 0: a new one")
-	f.Float64Var(&p.Rate, "rate", 200, "messages a second, in each cluster")
-	f.Float64Var(&p.OpenWire, "openwire", 1./3, "what part of the clients' connections speaks OpenWire, 0 to 1")
-	f.Float64Var(&p.AMQP, "amqp", 1./3, "what part of them speaks AMQP; the others speak STOMP")
-	f.BoolVar(&p.MQTT, "mqtt", true, "have devices publish and subscribe over MQTT, too")
-	f.StringVar(&faults, "faults", "", "names of faults, separated by commas; all when empty; -faults list prints them")
-	f.IntVar(&p.clusters, "clusters", 1, "clusters at the same time, of each driver; each has a seed of its own")
-	f.StringVar(&p.Dir, "dir", os.TempDir(), "where a directory for each cluster is made; it stays if something is wrong")
-	f.BoolVar(&p.keep, "keep", false, "keep the directories of clusters that had nothing wrong, too")
-	f.Int64Var(&p.Memory, "memory", 700<<20, "bytes that a node may have resident; 0: no limit")
-	f.IntVar(&p.Survey, "survey", 0, "instead of -for: so many rounds of each fault by itself, and a table of the longest gaps")
-	f.IntVar(&p.Crowd, "crowd", 0, "so many clients over a tenth as many queues instead of all kinds of traffic, and a fault each half minute")
+	f.StringVar(&p.Driver, "driver", "both", "election driver: peers, zookeeper, or both (one cluster for each)")
+	f.IntVar(&p.Nodes, "nodes", 3, "number of nodes in a cluster")
+	f.DurationVar(&p.For, "for", 10*time.Minute, "how long to inject faults; the final checks may take a few more minutes")
+	f.Uint64Var(&p.Seed, "seed", 0, "seed that repeats the random choices of a run, but not its timing; 0 picks a new seed")
+	f.Float64Var(&p.Rate, "rate", 200, "messages per second in each cluster")
+	f.Float64Var(&p.OpenWire, "openwire", 1./3, "fraction of client connections that use OpenWire, 0 to 1")
+	f.Float64Var(&p.AMQP, "amqp", 1./3, "fraction of client connections that use AMQP; the rest use STOMP")
+	f.BoolVar(&p.MQTT, "mqtt", true, "also run MQTT publishers and subscribers")
+	f.StringVar(&faults, "faults", "", "comma-separated fault names (default all); -faults list prints them")
+	f.IntVar(&p.clusters, "clusters", 1, "number of concurrent clusters for each driver, each with its own seed")
+	f.StringVar(&p.Dir, "dir", os.TempDir(), "parent of the cluster directories; a directory is kept after a violation")
+	f.BoolVar(&p.keep, "keep", false, "also keep the directories of clusters without violations")
+	f.Int64Var(&p.Memory, "memory", 700<<20, "limit of a node's resident memory in bytes; 0 means no limit")
+	f.IntVar(&p.Survey, "survey", 0, "instead of -for: inject each fault alone this many times and print the longest interruptions")
+	f.IntVar(&p.Crowd, "crowd", 0, "instead of mixed traffic: run this many clients on a tenth as many queues, with a fault every 30 seconds")
 	f.BoolVar(&p.record, "enter", false, "add a line for each cluster to "+localLedgerFile)
 	f.BoolVar(&p.tracked, "tracked", false, "with -enter: write to the tracked file "+ledgerFile+" instead")
-	_ = f.Parse(args) // it exits
+	_ = f.Parse(args) // Parse exits on an error
 	switch {
 	case faults == "list":
 		for _, f := range nemesis.All {
@@ -81,7 +81,7 @@ func torture(ctx context.Context, args []string) int {
 		p.Faults = []string{"crash-master", "pause-master", "transfer", "power", "stop", "crash-slave", "crash-majority"}
 	}
 	if p.OpenWire < 0 || p.AMQP < 0 || p.OpenWire+p.AMQP > 1 {
-		fmt.Fprintf(os.Stderr, "-openwire %v -amqp %v: want 0 to 1, also for their sum\n", p.OpenWire, p.AMQP)
+		fmt.Fprintf(os.Stderr, "-openwire %v -amqp %v: each value and their sum must be between 0 and 1\n", p.OpenWire, p.AMQP)
 		return 2
 	}
 	if p.Seed == 0 {

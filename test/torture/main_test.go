@@ -16,13 +16,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestTorture is a short run over faults that need little time, so that the
-// harness itself is known to work. What it finds is kept in /tmp.
+// TestTorture checks the harness itself with a short run of quick faults. After a violation, the
+// files are kept in the temporary directory.
 func TestTorture(t *testing.T) {
-	hosts.New(t, 0) // skips the test where there can be none
+	hosts.New(t, 0) // skips the test if virtual hosts are unavailable
 	p := plan{clusters: 1, Options: trial.Options{Driver: "peers", Nodes: 3, Seed: 1, For: 15 * time.Second, Rate: 150, Dir: os.TempDir(), OpenWire: 0.3, AMQP: 0.3,
 		Faults: []string{"crash-master", "crash-majority", "power", "isolate-master", "one-link", "transfer", "wipe", "disk-sync"}}}
 	if p.run(t.Context()) != 0 {
-		t.Error("see above")
+		t.Error("the torture run failed: see the output above")
 	}
 }

@@ -18,24 +18,24 @@ import (
 	"github.com/quorate/quorate/test/torture/trial"
 )
 
-// Each cluster has a process of its own, started from the same binary: it leaves
-// the screen alone, and takes its nodes with it when it dies.
+// Each cluster is driven by a child process of the same binary. The child does not write to the
+// terminal, and its nodes end when it dies.
 
-// ordered is the variable that holds the options of a trial's process.
+// trialVariable is the environment variable that passes the options to a trial's process.
 const trialVariable = "QUORATE_TRIAL"
 
-// trialProcess runs a trial if this process was started for one. States go to
-// file 3, a JSON document each.
+// trialProcess runs a trial if this process was started for one. It writes each state as a JSON
+// document to file descriptor 3.
 func trialProcess() bool {
 	options := os.Getenv(trialVariable)
 	if options == "" {
 		return false
 	}
 	os.Unsetenv(trialVariable)
-	for _, binary := range []func() (string, error){proc.Binary, proc.LabBinary} { // keep what they name
+	for _, binary := range []func() (string, error){proc.Binary, proc.LabBinary} { // cache the paths before the variables are unset
 		_, _ = binary()
 	}
-	os.Unsetenv("QUORATE_BINARY") // a node would wonder at it
+	os.Unsetenv("QUORATE_BINARY") // a node would report it as an unknown variable
 	os.Unsetenv("QUORATE_LAB_BINARY")
 	var o trial.Options
 	states := json.NewEncoder(os.NewFile(3, "states"))
@@ -61,8 +61,8 @@ func trialProcess() bool {
 	return true
 }
 
-// start starts the process of a trial and gives its states to tell, until the
-// process has ended. The end of ctx asks it to finish early, and to judge.
+// start runs the process of a trial and passes its states to report until the process ends. When
+// ctx ends, the trial stops early and runs its final checks.
 func start(ctx context.Context, o trial.Options, report func(trial.State)) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -89,7 +89,7 @@ func start(ctx context.Context, o trial.Options, report func(trial.State)) error
 	cmd.Env = append(os.Environ(), trialVariable+"="+string(options))
 	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = events, events, []*os.File{w}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the parent, which passes it on
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // only the parent gets Ctrl-C, and forwards it
 	err = cmd.Start()
 	w.Close()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/quorate/quorate/test/torture/trial"
 )
 
-// run runs all clusters of the plan beside each other and gives the exit code.
+// run runs all clusters of the plan concurrently and returns the exit status.
 func (p plan) run(ctx context.Context) int {
 	trials, err := p.trials()
 	if err != nil {
@@ -72,7 +72,7 @@ func (p plan) run(ctx context.Context) int {
 	return code
 }
 
-// trials gives the options of each cluster.
+// trials returns the options of each cluster.
 func (p plan) trials() ([]trial.Options, error) {
 	drivers := []string{p.Driver}
 	if p.Driver == "both" {
@@ -82,7 +82,7 @@ func (p plan) trials() ([]trial.Options, error) {
 	for range p.clusters {
 		for _, d := range drivers {
 			if d != "peers" && d != "zookeeper" {
-				return nil, fmt.Errorf("driver %q is not known, peers, zookeeper and both are", d)
+				return nil, fmt.Errorf("unknown driver %q: use peers, zookeeper or both", d)
 			}
 			o := p.Options
 			o.Driver, o.Seed = d, p.Seed+uint64(len(all))
@@ -93,8 +93,8 @@ func (p plan) trials() ([]trial.Options, error) {
 	return all, nil
 }
 
-// build builds the product and the one of the laboratory, and hands copies to the
-// trials: a build during the run changes nothing. The caller removes them.
+// build builds the normal binary and the fault-injection binary. The trials use copies, so a build
+// during the run does not affect them. The caller removes the returned directory.
 func (p plan) build() (dir string, err error) {
 	if dir, err = os.MkdirTemp(p.Dir, "torture-bin-"); err != nil {
 		return "", err
@@ -116,18 +116,18 @@ func (p plan) build() (dir string, err error) {
 	return dir, nil
 }
 
-// conclude prints what came out of a trial, and removes what it wrote if all was
-// well.
+// printResult prints the result of a trial and reports whether it passed. The files of a passed
+// trial are removed unless keep is set.
 func printResult(o trial.Options, s trial.State, keep bool) bool {
 	fmt.Printf("\n%s, %d nodes, seed %d: ", o.Driver, o.Nodes, o.Seed)
 	if s.Skipped != "" {
 		fmt.Println("not run: " + s.Skipped)
 		return true
 	}
-	fmt.Printf("%d sends confirmed, %d faults in %v, longest gap %v (%s), serves at most %v after the last fault (%s), at most %d MB a node\n",
+	fmt.Printf("%d sends confirmed, %d faults in %v, longest gap %v (%s), longest recovery %v (%s), at most %d MB per node\n",
 		s.Confirmed, count(s.Faults), s.Elapsed.Round(1e9), s.Gap.Round(1e6), s.GapBy, s.Recovery.Round(1e6), s.RecoveryBy, s.Memory>>20)
 	for _, f := range slices.Sorted(maps.Keys(s.Back)) {
-		fmt.Printf("  all clients back after %s: %v\n", f, s.Back[f])
+		fmt.Printf("  all clients reconnected after %s: %v\n", f, s.Back[f])
 	}
 	if len(s.Violations) == 0 {
 		if !keep {
@@ -136,12 +136,12 @@ func printResult(o trial.Options, s trial.State, keep bool) bool {
 		return true
 	}
 	fmt.Printf("%d VIOLATIONS:\n  %s\n", len(s.Violations), strings.Join(s.Violations, "\n  "))
-	fmt.Printf("Everything is kept in %s: events.log tells what was done when, n1.log and so on what the nodes said.\n", o.Dir)
-	fmt.Printf("The same choices again: %s\n", rerunCommand(o))
+	fmt.Printf("All files are kept in %s: events.log lists the faults, and n1.log, n2.log, ... are the nodes' logs.\n", o.Dir)
+	fmt.Printf("To repeat the same random choices: %s\n", rerunCommand(o))
 	return false
 }
 
-// again gives the command that repeats a trial.
+// rerunCommand returns the command that repeats a trial.
 func rerunCommand(o trial.Options) string {
 	c := fmt.Sprintf("go run ./test/torture -driver %s -nodes %d -seed %d -for %v -rate %v -openwire %.2f -amqp %.2f -mqtt=%v", o.Driver, o.Nodes, o.Seed, o.For, o.Rate, o.OpenWire, o.AMQP, o.MQTT)
 	if len(o.Faults) > 0 {

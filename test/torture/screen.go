@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/test/torture/trial"
 )
 
-// A screen shows a line for each cluster: drawn anew each second on a terminal,
-// printed every ten seconds elsewhere.
+// A screen shows one status line for each cluster. A terminal is redrawn every second. Other
+// outputs get new lines every ten seconds.
 type screen struct {
 	trials   []trial.Options
 	terminal bool
@@ -19,7 +19,7 @@ type screen struct {
 
 	mu     sync.Mutex
 	states []trial.State
-	lines  int // drawn
+	lines  int // number of lines last drawn
 }
 
 func newScreen(trials []trial.Options) *screen {
@@ -31,7 +31,7 @@ func newScreen(trials []trial.Options) *screen {
 		every = time.Second
 	}
 	for _, o := range trials {
-		fmt.Printf("%s, %d nodes, seed %d, for %v; what happens is written to %s/events.log\n", o.Driver, o.Nodes, o.Seed, o.For, o.Dir)
+		fmt.Printf("%s, %d nodes, seed %d, for %v; events are written to %s/events.log\n", o.Driver, o.Nodes, o.Seed, o.For, o.Dir)
 	}
 	s.drawn.Go(func() {
 		tick := time.NewTicker(every)
@@ -82,7 +82,7 @@ func line(o trial.Options, s trial.State) string {
 	if master == "" {
 		master = "no master"
 	}
-	l := fmt.Sprintf("%-9s %v left %v | %-9s | %s, term %d | %d confirmed, %.0f/s | %d faults | longest gap %.1f s | %d MB",
+	l := fmt.Sprintf("%-9s %v left %v | %-10s | %s, term %d | %d confirmed, %.0f/s | %d faults | longest gap %.1f s | %d MB",
 		o.Driver, s.Elapsed.Round(time.Second), s.Left.Round(time.Second), s.Phase, master, s.Term,
 		s.Confirmed, s.Rate, count(s.Faults), s.Gap.Seconds(), s.Memory>>20)
 	if len(s.Violations) > 0 {

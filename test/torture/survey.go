@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/test/torture/trial"
 )
 
-// printGaps writes a table in Markdown: for each fault the longest time without a
-// confirmed send, median and worst of the rounds, a pair of columns a cluster.
+// printGaps writes a Markdown table of the longest time without a confirmed send, by fault. Each
+// cluster has two columns: the median and the maximum over all rounds.
 func printGaps(out io.Writer, trials []trial.Options, states []trial.State) {
 	head, rule := "| fault | what happens |", "| --- | --- |"
 	for _, o := range trials {
@@ -36,7 +36,7 @@ func printGaps(out io.Writer, trials []trial.Options, states []trial.State) {
 	}
 }
 
-// seconds prints a gap; what is shorter than 20 ms is none.
+// seconds formats a gap. A gap below 20 ms is shown as "none".
 func seconds(d time.Duration) string {
 	if d < 20*time.Millisecond {
 		return "none"

@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-var recording = flag.Bool("record", false, "record what a real ActiveMQ and real clients do")
+var recording = flag.Bool("record", false, "record the behaviour of a real ActiveMQ and real clients")
 
-// startActiveMQ starts a real one that speaks all protocols.
+// startActiveMQ starts a real ActiveMQ with connectors for all protocols.
 func startActiveMQ(t *testing.T) []protocol {
 	t.Helper()
 	root, err := proc.Root()
@@ -26,7 +26,7 @@ func startActiveMQ(t *testing.T) []protocol {
 	}
 	classes, err := exec.Command(filepath.Join(root, "scripts", "beside.sh")).Output()
 	if err != nil {
-		t.Fatalf("ActiveMQ cannot be fetched: %v", err)
+		t.Fatalf("cannot download ActiveMQ: %v", err)
 	}
 	ports, err := proc.Ports(4)
 	if err != nil {
@@ -50,7 +50,7 @@ func startActiveMQ(t *testing.T) []protocol {
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // the context of the test has ended
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "started\n" {
-		t.Fatalf("ActiveMQ says %q, %v", line, err)
+		t.Fatalf("ActiveMQ printed %q, %v", line, err)
 	}
 	return []protocol{openwire(at[0]), stomp(at[1]), amqp(at[2]), mqtt(at[3])}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 )
 
-// amqp is the address of a broker's port for AMQP. It sends a *wire.Message.
+// amqp is the address of a broker's AMQP port. Its send method takes a *wire.Message.
 type amqp string
 
 func (amqp) name() string { return "AMQP" }
@@ -49,7 +49,7 @@ func (c amqpClient) write(b []byte) {
 func (c amqpClient) protocol(want string) {
 	c.t.Helper()
 	if got, err := c.r.Protocol(); err != nil || got != want {
-		c.t.Fatalf("%q, %v, %q was expected", got, err, want)
+		c.t.Fatalf("got %q, %v, want %q", got, err, want)
 	}
 }
 
@@ -64,7 +64,7 @@ func ask[T wire.Composite](c amqpClient, frames []byte) T {
 	return p
 }
 
-// next returns the next performative of type T. Flows are passed over.
+// next returns the next performative of type T. It skips flow frames.
 func next[T wire.Composite](c amqpClient) (p T, payload []byte, err error) {
 	for {
 		f, err := c.r.Read()
@@ -114,7 +114,7 @@ func (a amqp) subscribe(t *testing.T, topic string) func(time.Duration) string {
 	}
 }
 
-// printAMQP prints the fields of a message that are there.
+// printAMQP formats the fields that are set in a message.
 func printAMQP(m *wire.Message) string {
 	var x text
 	if h := m.Header; h != nil {

@@ -8,17 +8,17 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// A sent is a message in the form that its protocol sends. The name says what it shows; where the same
-// name occurs in several protocols, it is the same message.
+// A sent is a test message in the form of its sending protocol. Cases with the same name in several
+// protocols are the same message.
 type sent struct {
 	from, name string
 	message    any
 }
 
-// soon is when messages expire.
+// soon returns the expiration time of the test messages.
 func soon() time.Time { return time.Now().Add(time.Hour) }
 
-// cases returns every message that is sent.
+// cases returns all test messages.
 func cases() []sent {
 	all := append(fromSTOMP(), fromOpenWire()...)
 	all = append(all, fromAMQP()...)

@@ -16,8 +16,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// recordClients has real clients of AMQP send a message to a real ActiveMQ and take it again, and keeps the bytes
-// of both sides for the tests of amqp/wire.
+// recordClients has real AMQP clients send and receive a message through a real ActiveMQ. It saves
+// the bytes of both directions for the tests of amqp/wire.
 func recordClients(t *testing.T, broker string) {
 	root, err := proc.Root()
 	if err != nil {
@@ -64,8 +64,8 @@ func dialAMQP(t *testing.T, address string) (*amqpclient.Conn, *amqpclient.Sessi
 	return conn, must(conn.NewSession(t.Context(), nil))
 }
 
-// between stands between a client and a broker, and writes what both say on their first connection to FILE.client and
-// FILE.broker.
+// recordProxy forwards the first connection of a client to a broker. It writes the bytes that each
+// side sends to FILE.client and FILE.broker.
 func recordProxy(t *testing.T, broker, file string, use func(address string)) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

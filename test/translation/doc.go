@@ -1,3 +1,4 @@
-// Package translation sends messages in one protocol and looks at them in all others. What a real ActiveMQ
-// hands out is recorded in testdata ("make translation"), and TestRecorded expects the same of this broker.
+// Package translation sends messages in one protocol and receives them in all protocols. testdata
+// holds the messages that a real ActiveMQ delivers ("make record-translation" records them), and
+// TestRecorded expects the same from Quorate.
 package translation

@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 )
 
-// TestDocumented compares each cell of docs/protocols.md with what was recorded, and TestRecorded expects of this broker.
+// TestDocumented compares each table cell of docs/protocols.md with the recordings that
+// TestRecorded enforces.
 func TestDocumented(t *testing.T) {
 	shown := sections(t, recordings)
 	for name, own := range sections(t, "testdata/own.txt") {
@@ -41,7 +42,7 @@ func TestDocumented(t *testing.T) {
 		"Types": func(t *testing.T, _, row []string) {
 			lines := shown["AMQP properties"]["OpenWire"]
 			if !slices.ContainsFunc(lines, func(line string) bool { return documents("property "+row[0]+": "+row[1], line) }) {
-				t.Errorf("a property of type %s is no %s", row[0], row[1])
+				t.Errorf("a property of type %s does not become %s", row[0], row[1])
 			}
 		},
 		"Parts": func(t *testing.T, _, row []string) {
@@ -74,11 +75,11 @@ func TestDocumented(t *testing.T) {
 		}
 	}
 	if len(checks) > 0 {
-		t.Errorf("the page lacks tables: %v", len(checks))
+		t.Errorf("%v tables are missing from the page", len(checks))
 	}
 }
 
-// bodyOf returns what a recording shows of a body, without quotes.
+// bodyOf returns the body in a recording, without quotes.
 func bodyOf(lines []string) string {
 	for _, line := range lines {
 		name, value, _ := strings.Cut(line, ": ")
@@ -89,7 +90,7 @@ func bodyOf(lines []string) string {
 	return "no message"
 }
 
-// senders returns the messages that show a field.
+// senders returns the names of the test messages that contain a field.
 func senders(field string) []string {
 	switch field {
 	case "quality of service":
@@ -106,8 +107,8 @@ var java = strings.NewReplacer("int8 ", "byte ", "int16 ", "short ", "int32 ", "
 
 var typed = regexp.MustCompile(`: (u?int\d+|bool|Symbol) `)
 
-// documents reports whether a cell says what a line of a recording does: all of it, with or without the type, the name
-// alone, or the beginning before an ellipsis.
+// documents reports whether a table cell matches a line of a recording. The cell may hold the whole
+// line with or without the type, only the name, or a prefix followed by an ellipsis.
 func documents(cell, line string) bool {
 	line = strings.ReplaceAll(line, `"`, "")
 	for _, l := range []string{line, typed.ReplaceAllString(line, ": "), java.Replace(line)} {
@@ -120,7 +121,7 @@ func documents(cell, line string) bool {
 	return false
 }
 
-// tables returns the tables of a page by the title above each, their cells without markup.
+// tables returns the tables of a page by heading, with the markup removed from the cells.
 func tables(t *testing.T, file string) map[string][][]string {
 	t.Helper()
 	text, err := os.ReadFile(file)

@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// mqtt is the address of a broker's port for MQTT 3.1.1. It sends a published.
+// mqtt is the address of a broker's MQTT 3.1.1 port. Its send method takes a published.
 type mqtt string
 
 func (mqtt) name() string { return "MQTT" }
 
-// A published message. Flags are those of the packet: 1 retained, 2 quality of service 1.
+// A published is an MQTT message. flags are the packet's flags: 1 for retain, 2 for QoS 1.
 type published struct {
 	flags   byte
 	payload string
@@ -38,7 +38,7 @@ func (a mqtt) connect(t *testing.T) mqttClient {
 
 func field(s string) string { return string(binary.BigEndian.AppendUint16(nil, uint16(len(s)))) + s }
 
-// say writes a packet of fewer than 16384 bytes.
+// write writes a packet of fewer than 16384 bytes.
 func (c mqttClient) write(kind byte, body string) {
 	c.t.Helper()
 	b := append([]byte{kind, byte(len(body)) | 0x80, byte(len(body) >> 7)}, body...)
@@ -63,14 +63,14 @@ func (c mqttClient) read() (kind byte, body []byte, err error) {
 func (c mqttClient) want(kind byte) {
 	c.t.Helper()
 	if got, body, err := c.read(); err != nil || got != kind {
-		c.t.Fatalf("packet %#x %q, %v, %#x was expected", got, body, err, kind)
+		c.t.Fatalf("got packet %#x %q, %v, want %#x", got, body, err, kind)
 	}
 }
 
 func (a mqtt) send(t *testing.T, topic string, m any) {
 	t.Helper()
 	c, p := a.connect(t), m.(published)
-	if p.flags&2 == 0 { // nobody confirms it, so something else has to be, on the same connection
+	if p.flags&2 == 0 { // QoS 0 has no confirmation, so wait for a ping on the same connection
 		c.write(0x30|p.flags, field(topic)+p.payload)
 		c.write(0xc0, "")
 		c.want(0xd0)

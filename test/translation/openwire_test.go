@@ -11,12 +11,12 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// openwire is the address of a broker's port for OpenWire. It sends a jms.
+// openwire is the address of a broker's OpenWire port. Its send method takes a jms.
 type openwire string
 
 func (openwire) name() string { return "OpenWire" }
 
-// A jms is a message of a JMS client: its own fields win over those of the Message.
+// A jms is a message of a JMS client. Its properties replace those of the embedded Message.
 type jms struct {
 	wire.Message
 	properties []wire.Property
@@ -58,7 +58,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// messages returns what a subscriber of a topic gets.
+// messages subscribes to a topic and returns the received messages.
 func (o openwire) messages(t *testing.T, topic string) <-chan *wire.Message {
 	t.Helper()
 	got := make(chan *wire.Message, 1)
@@ -159,8 +159,9 @@ func jmsBody(m *wire.Message) any {
 	return b
 }
 
-// A Java client takes two messages with the same producer and number for one. AMQP clients may choose the same
-// identifier again.
+// TestSameIdentifier checks that two AMQP messages with the same message-id get different OpenWire
+// sequence numbers. A Java client discards a message whose producer and sequence number it has
+// seen.
 func TestSameIdentifier(t *testing.T) {
 	protocols := serve(t)
 	got := protocols[0].(openwire).messages(t, "T")
@@ -172,13 +173,13 @@ func TestSameIdentifier(t *testing.T) {
 		case m := <-got:
 			id = m.MessageID
 		case <-time.After(patience):
-			t.Fatal("no message came")
+			t.Fatal("no message was received")
 		}
 		if id.String() != "ID:m" {
 			t.Errorf("JMSMessageID is %s", id)
 		}
 		if before != nil && *before.ProducerID == *id.ProducerID && before.ProducerSequenceID == id.ProducerSequenceID {
-			t.Errorf("%+v came twice", id)
+			t.Errorf("%+v was received twice", id)
 		}
 		before = id
 	}

@@ -12,31 +12,31 @@ import (
 	openwirewire "github.com/quorate/quorate/openwire/wire"
 )
 
-// A protocol is how clients of one kind send a message and see one.
+// A protocol sends and receives messages as a client of one protocol.
 type protocol interface {
 	name() string
-	// subscribe returns what prints the next message of a topic, once the broker has confirmed that
-	// the subscription is there. Where none comes within the time it prints nothing.
+	// subscribe returns when the broker has confirmed the subscription. The returned function
+	// formats the next message, or returns the constant nothing after the timeout.
 	subscribe(t *testing.T, topic string) func(time.Duration) string
 	// send returns when the broker has confirmed the message.
 	send(t *testing.T, topic string, m any)
 }
 
-// A body is the kind of a message and what it holds.
+// A body is the kind and the content of a message.
 type body struct {
 	kind  string
 	value any
 }
 
-// patience is how long a broker may need for anything.
+// patience limits each wait for a broker.
 const patience = 2 * time.Minute
 
-// A text collects the lines by which a message is printed.
+// A text collects the lines of a formatted message.
 type text struct{ strings.Builder }
 
 func (x *text) line(name string, value any) { fmt.Fprintf(x, "  %s: %s\n", name, show(value)) }
 
-// nothing is what is printed of a message that a client never gets.
+// nothing is the formatted form of a message that a client does not receive.
 const nothing = "  nothing\n"
 
 // show prints a value with its type.
@@ -70,13 +70,14 @@ func join[T any](all []T, show func(T) string) string {
 
 var ids = regexp.MustCompile(`ID:[\w.-]+:[\w:.-]+`)
 
-// plain replaces what is another text each time.
+// maskIDs replaces generated ids, which differ in each run.
 func maskIDs(s string) string { return ids.ReplaceAllString(s, "ID:…") }
 
-// coarse is how exactly times are printed, so that a slow machine prints the same.
+// timeResolution is the precision of formatted times. It is coarse, so that a slow machine produces
+// the same text.
 const timeResolution = 20 * time.Minute
 
-// moment prints a time in milliseconds since 1970 by its distance from now.
+// moment formats a Unix time in milliseconds relative to now.
 func moment(ms int64) string {
 	if ms == 0 {
 		return "0"

@@ -12,7 +12,8 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
-// stomp is the address of a broker's port for STOMP. It sends a frame.Frame without a destination.
+// stomp is the address of a broker's STOMP port. Its send method takes a frame.Frame without a
+// destination.
 type stomp string
 
 func (stomp) name() string { return "STOMP" }
@@ -44,7 +45,7 @@ func (c stompClient) want(command string) *frame.Frame {
 	c.t.Helper()
 	f, err := c.r.Read()
 	if err != nil || f.Command != command {
-		c.t.Fatalf("%+v, %v, %s was expected", f, err, command)
+		c.t.Fatalf("got %+v, %v, want %s", f, err, command)
 	}
 	return f
 }
@@ -133,5 +134,5 @@ func TestSelectors(t *testing.T) {
 	}
 }
 
-// moments writes a time as headers have it.
+// millis formats a time as Unix milliseconds, as STOMP headers do.
 func millis(at time.Time) string { return strconv.FormatInt(at.UnixMilli(), 10) }

@@ -21,11 +21,11 @@ import (
 	stompserver "github.com/quorate/quorate/stomp"
 )
 
-// recordings is where the answers of ActiveMQ are.
+// recordings is the file with the messages that ActiveMQ delivered.
 const recordings = "testdata/activemq.txt"
 
-// TestRecorded sends each message to this broker. What clients of all protocols see has to be what they
-// see of ActiveMQ, but for testdata/own.txt and the lines of differences.
+// TestRecorded sends each test message to Quorate. Clients of all protocols must receive the same
+// as from ActiveMQ, except for the entries of testdata/own.txt and of differences.
 func TestRecorded(t *testing.T) {
 	if *recording {
 		record(t)
@@ -64,15 +64,15 @@ type difference struct {
 }
 
 var differences = []*difference{
-	{line: regexp.MustCompile(`^- (OpenWire JMSXUserID|STOMP JMSXUserID|AMQP user-id): `), why: "a client cannot say who it is"},
+	{line: regexp.MustCompile(`^- (OpenWire JMSXUserID|STOMP JMSXUserID|AMQP user-id): `), why: "a client cannot choose its user id"},
 	{line: regexp.MustCompile(`^\+ STOMP JMSXGroup(ID|Seq): `), why: "STOMP clients see the group of a message"},
-	{line: regexp.MustCompile(`^\+ AMQP annotation x-opt-jms-msg-type: `), why: "Qpid JMS cannot tell maps, streams and messages without a body by their sections"},
-	{line: regexp.MustCompile(`^- STOMP redelivered: "true"`), why: "the broker counts deliveries itself, whatever a producer says"},
-	{line: regexp.MustCompile(`^- STOMP null: "null"`), why: "a null is no text"},
+	{line: regexp.MustCompile(`^\+ AMQP annotation x-opt-jms-msg-type: `), why: "Qpid JMS cannot distinguish maps, streams and messages without a body by their sections"},
+	{line: regexp.MustCompile(`^- STOMP redelivered: "true"`), why: "the broker counts deliveries itself and ignores the producer's count"},
+	{line: regexp.MustCompile(`^- STOMP null: "null"`), why: "a null value is not a string"},
 }
 
-// unchanged returns what an AMQP client sees of a message that another one sent: all of it, but for the header, which
-// is as the recording has it.
+// unchanged returns the expected view of an AMQP message for an AMQP consumer: the sent message,
+// with the header from the recording.
 func unchanged(m *wire.Message, recorded []string) []string {
 	sent := *m
 	sent.Header, sent.DeliveryAnnotations = nil, nil
@@ -85,7 +85,7 @@ func unchanged(m *wire.Message, recorded []string) []string {
 	return lines
 }
 
-// record asks a real broker.
+// record writes the recordings with a real ActiveMQ.
 func record(t *testing.T) {
 	protocols := startActiveMQ(t)
 	recordClients(t, string(protocols[2].(amqp)))
@@ -98,7 +98,8 @@ func record(t *testing.T) {
 	}
 }
 
-// exchange sends a message to a topic, and returns what its subscribers see.
+// exchange sends a message to a topic and returns the formatted message for the subscriber of each
+// protocol.
 func exchange(t *testing.T, protocols []protocol, c sent, topic string, wait time.Duration) string {
 	t.Helper()
 	next := make([]func(time.Duration) string, len(protocols))
@@ -117,7 +118,7 @@ func exchange(t *testing.T, protocols []protocol, c sent, topic string, wait tim
 	return all.String()
 }
 
-// serve starts a broker that speaks all protocols.
+// serve starts a broker with connectors for all protocols.
 func serve(t *testing.T) []protocol {
 	n := solo.Start(t, broker.Config{})
 	return []protocol{
@@ -151,7 +152,7 @@ func sections(t *testing.T, file string) map[string]map[string][]string {
 	return all
 }
 
-// views takes what exchange returns apart.
+// views splits the result of exchange into lines by protocol.
 func views(text string) map[string][]string {
 	all := make(map[string][]string)
 	protocol := ""
@@ -166,7 +167,8 @@ func views(text string) map[string][]string {
 	return all
 }
 
-// unlike returns the lines that only one of two lists has, unless that is meant.
+// diffLines returns the lines that occur in only one of two lists, except for the expected
+// differences.
 func diffLines(protocol string, want, got []string) []string {
 	var diff []string
 	note := func(sign string, lines, others []string) {
@@ -185,7 +187,8 @@ func diffLines(protocol string, want, got []string) []string {
 	return diff
 }
 
-// meant reports whether a line is one of the differences, and notes that it is needed.
+// expectedDifference reports whether a line matches an entry of differences, and marks the entry as
+// used.
 func expectedDifference(line string) bool {
 	i := slices.IndexFunc(differences, func(d *difference) bool { return d.line.MatchString(line) })
 	if i >= 0 {

@@ -1,7 +1,6 @@
-// The simulator runs one seed and ends. It is built by package sim, which gives it
-// the seed in the story's file, open as file 3, and reads the story there. Processes
-// of all seeds begin the same to the last byte of memory, for where something lies
-// has a say in the order of maps.
+// Command simulator runs one seed and exits. Package sim builds it and passes the trace file as
+// descriptor 3. The seed is in that file, not in an argument, so that all processes start with an
+// identical memory layout. Addresses influence the iteration order of maps.
 package main
 
 import (
@@ -26,6 +25,6 @@ func main() {
 		link.SetClock(func() time.Duration { return time.Duration(time.Now().UnixNano()) })
 		world.Run(control, story)
 		story.Close()
-		os.Exit(0) // what hangs in a broken disk never ends
+		os.Exit(0) // goroutines that are blocked on a hung disk never return
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/test/sim/world"
 )
 
-// What internal/testkit/overlay adds to Go's runtime.
+// internal/testkit/overlay adds these functions to Go's runtime.
 
 //go:linkname run runtime.simRun
 func run(seed uint64, f func())

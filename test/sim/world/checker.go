@@ -7,15 +7,15 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A judge knows what all nodes have to agree on.
+// A checker verifies the invariants that span all nodes.
 type checker struct {
 	w         *World
-	chain     []uint64 // sum of all that was applied up to each entry, 1 first, as the first node had it
+	chain     []uint64 // running checksum up to each entry, from entry 1, as first applied by any node
 	digests   map[uint64]string
-	confirmed uint64 // operations of clients
+	confirmed uint64 // number of confirmed client operations
 }
 
-// wrong tells of a violation, which ends the run.
+// violation logs a violated invariant and ends the run.
 func (j *checker) violation(format string, args ...any) {
 	for _, h := range j.w.hosts {
 		if h.up() {
@@ -24,7 +24,7 @@ func (j *checker) violation(format string, args ...any) {
 				st.Role, st.Term, st.LastIndex, st.Commit, st.Applied, st.Leader, st.Peers)
 		}
 	}
-	j.w.story.logf("judge", "VIOLATION: "+format, args...)
+	j.w.story.logf("check", "VIOLATION: "+format, args...)
 	j.w.story.set(WordViolations, 1)
 	j.w.story.Close()
 	os.Exit(0)
@@ -42,24 +42,24 @@ func (j *checker) sumAt(i wal.Index) uint64 {
 	return j.chain[i-1]
 }
 
-// settled compares what a node has applied with what others have.
+// checkApplied compares the checksum of a node's applied entries with that of the other nodes.
 func (j *checker) checkApplied(h *host, i wal.Index, sum uint64) {
 	j.w.story.event('a', uint64(h.n), uint64(i), sum)
 	switch {
 	case int(i) == len(j.chain)+1:
 		j.chain = append(j.chain, sum)
 	case int(i) > len(j.chain):
-		for int(i) > len(j.chain)+1 { // a log begins behind its founding
+		for int(i) > len(j.chain)+1 { // a log begins after the bootstrap entries
 			j.chain = append(j.chain, 0)
 		}
 		j.chain = append(j.chain, sum)
 	case j.chain[i-1] != sum:
-		j.violation("%s has applied something else than others up to entry %d", h.name, i)
+		j.violation("%s has applied different entries than other nodes up to entry %d", h.name, i)
 	}
 	j.checkLeases()
 }
 
-// leases looks for two masters.
+// checkLeases checks that at most one node holds the lease.
 func (j *checker) checkLeases() {
 	first := ""
 	for _, h := range j.w.hosts {
@@ -73,21 +73,21 @@ func (j *checker) checkLeases() {
 	}
 }
 
-// promoted looks at a new master: its reign record stands behind everything that was
-// applied anywhere before it was proposed.
+// checkNewMaster checks that a new master's term record follows every entry that any node had
+// applied before the record was proposed.
 func (j *checker) checkNewMaster(l *process, before int) {
 	at, _, _ := l.store.Applied()
 	j.w.story.logf(l.h.name, "serves in term %d, at entry %d", l.tenure.term, at)
 	if int(at) <= before {
-		j.violation("%s serves at entry %d, entry %d was applied before its reign", l.h.name, at, before)
+		j.violation("%s serves at entry %d, but entry %d was applied before its term", l.h.name, at, before)
 	}
 }
 
-// digest compares the whole state of a store with that of others at the same entry.
+// checkDigest compares the whole state of a store with that of other nodes at the same entry.
 func (j *checker) checkDigest(l *process) {
 	at, sum, err := l.store.Digest()
 	if err != nil {
-		if !l.killed && !l.disk.faulted && l.broken == nil {
+		if !l.killed && !l.disk.faulted && l.storeErr == nil {
 			j.violation("%s has no digest: %v", l.h.name, err)
 		}
 		return

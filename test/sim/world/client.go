@@ -10,33 +10,32 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// giveUp is how long a client waits for an answer before it goes elsewhere.
+// requestTimeout is how long a client waits for a response before it reconnects.
 const requestTimeout = 15 * time.Second
 
-// A client works on queues of its own, one operation after the other, so it knows
-// exactly what has to be in them. An operation whose outcome it was not told is tried
-// again, as clients do, until the outcome is known: the second time it must have
-// happened wholly or not at all.
+// A client runs one operation at a time on its own queues, so their exact contents are known. If
+// the outcome of an operation is unknown, the client retries until it gets a result. The retry must
+// show that the earlier attempt took effect completely or not at all.
 type client struct {
 	w              *World
 	name           string
 	rng            *rand.Rand
-	master         *process    // the master it is connected to
-	tenure         *masterTerm // in which it connected
+	master         *process    // the process that the client is connected to
+	tenure         *masterTerm // the master's term at the time of the connection
 	queues         []*modelQueue
-	sent           uint64 // sequence
-	pauseRequested bool   // asked to
+	sent           uint64 // last sequence number
+	pauseRequested bool   // set by compareNodes
 	paused         bool
 }
 
-// A box is a queue as its client expects it.
+// A modelQueue holds the expected contents of a queue.
 type modelQueue struct {
-	name string
-	id   store.QueueID
-	mail []modelMessage
+	name     string
+	id       store.QueueID
+	messages []modelMessage
 }
 
-// A letter is a message: what it is follows from its name and size.
+// A modelMessage is an expected message. Its header and body are derived from its name and size.
 type modelMessage struct {
 	name string
 	size int
@@ -60,9 +59,9 @@ func (c *client) run(ctx context.Context) {
 		}
 		in, out, dead := c.queues[0], c.queues[1], c.queues[2]
 		switch k := c.rng.IntN(20); {
-		case k < 8 && len(in.mail) < c.w.maxDepth:
+		case k < 8 && len(in.messages) < c.w.maxDepth:
 			c.send(ctx, in)
-		case k < 10 && len(in.mail) < c.w.maxDepth && len(out.mail) < c.w.maxDepth:
+		case k < 10 && len(in.messages) < c.w.maxDepth && len(out.messages) < c.w.maxDepth:
 			c.send(ctx, in, out)
 		case k < 14:
 			c.consume(ctx, c.queues[c.rng.IntN(3)], nil)
@@ -78,7 +77,7 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// idle does nothing while it is asked to.
+// idle blocks while a pause is requested.
 func (c *client) idle() {
 	c.paused = true
 	for c.pauseRequested {
@@ -87,13 +86,13 @@ func (c *client) idle() {
 	c.paused = false
 }
 
-// errAway says that there was no answer.
-var errNoResponse = errors.New("no answer")
+// errNoResponse means that a request timed out or that the master's process died.
+var errNoResponse = errors.New("no response")
 
 // connect finds a master.
 func (c *client) connect(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		if c.master != nil && !c.tenure.over && !c.master.killed {
+		if c.master != nil && !c.tenure.ended && !c.master.killed {
 			return true
 		}
 		if c.master = c.w.master(); c.master != nil {
@@ -105,7 +104,7 @@ func (c *client) connect(ctx context.Context) bool {
 	return false
 }
 
-// propose sends a batch over the present connection.
+// propose sends a batch over the current connection.
 func (c *client) propose(b *store.Batch) (r store.Result, err error) {
 	type answer struct {
 		r   store.Result
@@ -115,7 +114,7 @@ func (c *client) propose(b *store.Batch) (r store.Result, err error) {
 	answers := make(chan answer, 1)
 	go func() {
 		l.h.w.Enter(l.slot)
-		sleep(c.rng, 0, 3*ms) // on its way; longer than that when the process is stopped
+		sleep(c.rng, 0, 3*ms) // network delay; longer if the process is paused
 		l.store.ProposeTo(replicated{l.node, g.term}, b, func(r store.Result, err error) { answers <- answer{r, err} })
 	}()
 	timer := time.NewTimer(requestTimeout)
@@ -125,14 +124,14 @@ func (c *client) propose(b *store.Batch) (r store.Result, err error) {
 		return a.r, a.err
 	case <-l.dead:
 	case <-timer.C:
-		c.w.story.logf(c.name, "gives %s up", l.h.name)
+		c.w.story.logf(c.name, "disconnects from %s after a timeout", l.h.name)
 	}
 	c.master = nil
 	return r, errNoResponse
 }
 
-// insist proposes what build makes until its outcome is known. unsure says that it
-// may have happened in an earlier attempt.
+// proposeWithRetry proposes the batch that build fills until the outcome is known. retried reports
+// that an earlier attempt may have taken effect.
 func (c *client) proposeWithRetry(ctx context.Context, build func(*store.Batch)) (r store.Result, retried, ok bool) {
 	for c.connect(ctx) {
 		b := &store.Batch{}
@@ -144,15 +143,15 @@ func (c *client) proposeWithRetry(ctx context.Context, build func(*store.Batch))
 		}
 		if !errors.Is(err, store.ErrRefused) {
 			retried = true
-			c.w.story.logf(c.name, "does not know: %v", err)
+			c.w.story.logf(c.name, "outcome unknown: %v", err)
 		}
 		sleep(c.rng, 1*ms, 50*ms)
 	}
 	return r, retried, false
 }
 
-// expect checks the outcomes of a batch: all as they should be the first time, or
-// all as they are when it had happened already.
+// expect checks the results of a batch. Either all operations succeeded, or, after a retry, all
+// returned the codes in again because an earlier attempt took effect.
 func (c *client) expect(label string, r store.Result, retried bool, again ...store.Code) {
 	first, second := 0, 0
 	for i, o := range r.Ops {
@@ -164,7 +163,7 @@ func (c *client) expect(label string, r store.Result, retried bool, again ...sto
 		}
 	}
 	if n := len(again); len(r.Ops) != n || first != n && second != n {
-		c.w.checker.violation("%s: %s: %+v, tried before: %v", c.name, label, r.Ops, retried)
+		c.w.checker.violation("%s: %s: %+v, retried: %v", c.name, label, r.Ops, retried)
 	}
 }
 

@@ -22,7 +22,7 @@ func (l modelMessage) body() []byte {
 	return b
 }
 
-// write makes some letters, most of them short.
+// newMessages creates a few messages, most of them short.
 func (c *client) newMessages() (all []modelMessage, first uint64) {
 	first = c.sent + 1
 	for range 1 + c.rng.IntN(3)*c.rng.IntN(2) {
@@ -46,7 +46,7 @@ func (c *client) enqueue(b *store.Batch, messages []modelMessage, first uint64, 
 	}
 }
 
-// send sends letters to one queue or to several.
+// send sends messages to one or more queues.
 func (c *client) send(ctx context.Context, to ...*modelQueue) {
 	messages, first := c.newMessages()
 	r, retried, ok := c.proposeWithRetry(ctx, func(b *store.Batch) { c.enqueue(b, messages, first, to...) })
@@ -55,12 +55,12 @@ func (c *client) send(ctx context.Context, to ...*modelQueue) {
 	}
 	c.expect("send", r, retried, slices.Repeat([]store.Code{store.Duplicate}, len(messages))...)
 	for _, q := range to {
-		q.mail = append(q.mail, messages...)
+		q.messages = append(q.messages, messages...)
 	}
 }
 
-// take removes the first letters of a queue and, with another queue, sends others
-// there in the same step.
+// consume removes the first messages of a queue. If to is not nil, the same batch sends new
+// messages to that queue.
 func (c *client) consume(ctx context.Context, from, to *modelQueue) {
 	front := c.front(ctx, from, 1+c.rng.IntN(5))
 	if len(front) == 0 {
@@ -85,19 +85,19 @@ func (c *client) consume(ctx context.Context, from, to *modelQueue) {
 		return
 	}
 	c.expect("take", r, retried, codes...)
-	from.mail = slices.Delete(from.mail, 0, len(front))
+	from.messages = slices.Delete(from.messages, 0, len(front))
 	if to != nil {
-		to.mail = append(to.mail, messages...)
+		to.messages = append(to.messages, messages...)
 	}
 }
 
-// bury moves the first letter of a queue to another one, with a new header.
+// deadLetter moves the first message of a queue to another queue, with a new header.
 func (c *client) deadLetter(ctx context.Context, from, to *modelQueue) {
 	front := c.front(ctx, from, 1)
 	if len(front) == 0 {
 		return
 	}
-	l := from.mail[0]
+	l := from.messages[0]
 	l.name = "dead " + l.name
 	r, retried, ok := c.proposeWithRetry(ctx, func(b *store.Batch) {
 		b.Move(from.id, front[0], to.id, 0, l.header())
@@ -106,7 +106,7 @@ func (c *client) deadLetter(ctx context.Context, from, to *modelQueue) {
 		return
 	}
 	c.expect("bury", r, retried, store.NoMessage)
-	from.mail, to.mail = slices.Delete(from.mail, 0, 1), append(to.mail, l)
+	from.messages, to.messages = slices.Delete(from.messages, 0, 1), append(to.messages, l)
 }
 
 func (c *client) purge(ctx context.Context, q *modelQueue) {
@@ -115,12 +115,12 @@ func (c *client) purge(ctx context.Context, q *modelQueue) {
 		return
 	}
 	c.expect("purge", r, retried, store.Done)
-	q.mail = nil
+	q.messages = nil
 }
 
-// front reads the first letters of a queue and gives their places.
+// front reads the first messages of a queue and returns their positions.
 func (c *client) front(ctx context.Context, q *modelQueue, n int) []store.Pos {
-	n = min(n, len(q.mail))
+	n = min(n, len(q.messages))
 	if n == 0 || q.id == 0 {
 		return nil
 	}
@@ -136,13 +136,13 @@ func (c *client) front(ctx context.Context, q *modelQueue, n int) []store.Pos {
 			places = append(places, got[i].Pos)
 		}
 		if len(got) == 0 {
-			return nil, fmt.Sprintf("%s is empty, %d letters are expected", q.name, len(q.mail))
+			return nil, fmt.Sprintf("%s is empty, want %d messages", q.name, len(q.messages))
 		}
 		return places, ""
 	})
 }
 
-// look reads all queues.
+// verifyQueues compares all queues of the client with their expected contents.
 func (c *client) verifyQueues(ctx context.Context) {
 	c.read(ctx, func(s *store.Store) ([]store.Pos, string) {
 		for _, q := range c.queues {
@@ -172,20 +172,20 @@ func (c *client) verifyQueue(s *store.Store, q *modelQueue) string {
 		}
 		after = got[len(got)-1].Pos
 	}
-	if i != len(q.mail) {
-		return fmt.Sprintf("%s has %d letters, %d are expected; the first that is missing is %v", q.name, i, len(q.mail), q.mail[i])
+	if i != len(q.messages) {
+		return fmt.Sprintf("%s has %d messages, want %d; the first missing message is %v", q.name, i, len(q.messages), q.messages[i])
 	}
 	return ""
 }
 
-// compare says what is wrong with the i-th letter of a queue.
+// compare describes how message i of a queue differs from the expected message, or returns "".
 func (c *client) compare(s *store.Store, q *modelQueue, m *store.Stored, i int) string {
-	if i >= len(q.mail) {
-		return fmt.Sprintf("%s has more than %d letters: %s", q.name, len(q.mail), m.Header)
+	if i >= len(q.messages) {
+		return fmt.Sprintf("%s has more than %d messages: %s", q.name, len(q.messages), m.Header)
 	}
-	want := q.mail[i]
+	want := q.messages[i]
 	if string(m.Header) != string(want.header()) {
-		return fmt.Sprintf("%s has %q in place %d, %q is expected", q.name, m.Header, i, want.header())
+		return fmt.Sprintf("%s has %q at position %d, want %q", q.name, m.Header, i, want.header())
 	}
 	body, err := s.Body(q.id, m)
 	if err != nil {
@@ -196,13 +196,13 @@ func (c *client) compare(s *store.Store, q *modelQueue, m *store.Stored, i int) 
 		original.name = original.name[5:]
 	}
 	if checksum(body) != checksum(original.body()) {
-		return fmt.Sprintf("%s: the body of %q is another one", q.name, m.Header)
+		return fmt.Sprintf("%s: the body of %q is wrong", q.name, m.Header)
 	}
 	return ""
 }
 
-// read reads from a master and gives the places that f gives. What f finds wrong
-// counts only if that is still the master afterwards, and its disk is well.
+// read runs f on the master's store and returns the positions from f. A problem that f reports is a
+// violation only if the process is still master afterwards and its disk has had no fault.
 func (c *client) read(ctx context.Context, f func(*store.Store) ([]store.Pos, string)) []store.Pos {
 	for c.connect(ctx) {
 		l, g := c.master, c.tenure
@@ -212,12 +212,12 @@ func (c *client) read(ctx context.Context, f func(*store.Store) ([]store.Pos, st
 			c.master = nil
 			continue
 		}
-		if g.over || !l.node.Leased() {
+		if g.ended || !l.node.Leased() {
 			sleep(c.rng, 1*ms, 50*ms)
 			continue
 		}
 		if problem != "" {
-			if l.disk.faulted || l.broken != nil {
+			if l.disk.faulted || l.storeErr != nil {
 				sleep(c.rng, 10*ms, time.Second)
 				continue
 			}

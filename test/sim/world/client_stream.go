@@ -8,27 +8,26 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// hasty is how long a stream waits for its answers. It is longer than a master may
-// stand still without stepping down.
+// streamTimeout is how long a stream waits for confirmations. It exceeds the longest pause that a
+// master survives without stepping down.
 const streamTimeout = 1200 * ms
 
-// A stream is a client that numbers nothing for the store, and has several
-// messages on their way at once. When one is not answered in time it takes a new
-// connection, as far as the kernel of a process that stands still gives it one, and
-// sends again what was not confirmed.
+// A stream is a client that has several messages in flight and does not use duplicate detection. If
+// a confirmation times out, the stream reconnects and resends the unconfirmed messages. It may also
+// pick a paused process, whose kernel still accepts connections.
 //
-// A second copy is no harm. What the old connection still held must not enter the
-// queue behind what came over the new one.
+// Duplicates are allowed. But a message from the old connection must not enter the queue after a
+// message from the new one.
 type stream struct {
 	*client
 	queue      store.QueueID
-	connection int // number of the present one
-	message    int // number of the last one that was confirmed
+	connection int // number of the current connection
+	message    int // number of the last confirmed message
 	confirmed  []streamID
-	seen       streamID // the last one that was read
+	seen       streamID // the last message read from the queue
 }
 
-// A mark is what a message of a stream says.
+// A streamID identifies a message of a stream. It is stored in the message's header.
 type streamID struct{ connection, message int }
 
 func (m streamID) header() []byte { return fmt.Appendf(nil, "%d %d", m.connection, m.message) }
@@ -58,7 +57,7 @@ func (s *stream) run(ctx context.Context) {
 	}
 }
 
-// reach finds a process that serves, or one that did before it was stopped.
+// findMaster returns the current master, or a paused process that was master before the pause.
 func (s *stream) findMaster() *process {
 	if m := s.w.master(); m != nil {
 		return m
@@ -71,7 +70,7 @@ func (s *stream) findMaster() *process {
 	return nil
 }
 
-// converse sends over one connection until something is not answered.
+// useConnection sends over one connection until a message is not confirmed.
 func (s *stream) useConnection(ctx context.Context, l *process, g *masterTerm) {
 	if !l.do(streamTimeout, func() {}) { // the login
 		return
@@ -93,7 +92,7 @@ func (s *stream) burst(l *process, g *masterTerm) bool {
 	go func() {
 		l.h.w.Enter(l.slot)
 		for _, m := range marks {
-			sleep(s.rng, 0, ms) // one frame is read after the other
+			sleep(s.rng, 0, ms) // the server reads one frame at a time
 			var b store.Batch
 			b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: s.queue}}, Header: m.header()})
 			l.store.ProposeTo(replicated{l.node, g.term}, &b, func(_ store.Result, err error) { answers <- err })
@@ -111,14 +110,14 @@ func (s *stream) burst(l *process, g *masterTerm) bool {
 		case <-l.dead:
 			return false
 		case <-timeout.C:
-			s.w.story.logf(s.name, "gives connection %d to %s up", s.connection, l.h.name)
+			s.w.story.logf(s.name, "abandons connection %d to %s", s.connection, l.h.name)
 			return false
 		}
 	}
 	return true
 }
 
-// read reads the queue, judges what is in it, and empties it.
+// read reads the queue, checks its contents and purges it.
 func (s *stream) read(ctx context.Context) {
 	for after := (store.Pos{}); ctx.Err() == nil; {
 		var got []store.Stored
@@ -138,19 +137,19 @@ func (s *stream) read(ctx context.Context) {
 		}
 	}
 	if len(s.confirmed) > 0 && ctx.Err() == nil {
-		s.w.checker.violation("%s: message %v was confirmed, and is not there", s.name, s.confirmed[0])
+		s.w.checker.violation("%s: confirmed message %v is missing", s.name, s.confirmed[0])
 	}
 	s.proposeWithRetry(ctx, func(b *store.Batch) { b.PurgeQueue(s.queue) })
 }
 
-// judge looks at the next message.
+// checkOrder checks the next message of the queue.
 func (s *stream) checkOrder(header string) {
 	var m streamID
 	if _, err := fmt.Sscan(header, &m.connection, &m.message); err != nil {
 		s.w.checker.violation("%s: header %q: %v", s.name, header, err)
 	}
 	if m.before(s.seen) {
-		s.w.checker.violation("%s: message %v stands behind %v", s.name, m, s.seen)
+		s.w.checker.violation("%s: message %v is queued after %v", s.name, m, s.seen)
 	}
 	s.seen = m
 	if len(s.confirmed) > 0 && s.confirmed[0] == m {

@@ -10,22 +10,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A disk is what one process sees of its host's disk: files in memory that know
-// what was flushed. Flushes take time; faults are switched on and off.
+// A disk is one process's view of its host's disk: an in-memory file system that tracks flushed
+// data. Flushes take virtual time, and faults can be switched on and off.
 type disk struct {
 	vfs.FS
 	story *Story
 	host  uint64
 	rng   *rand.Rand
 
-	maxFlushTime time.Duration // a flush takes up to this
-	slow         time.Duration // this is added to each
-	failing      bool          // EIO for everything that writes
-	full         bool          // ENOSPC for everything that takes room
-	unblock      chan struct{} // not nil: all hangs until it is closed
-	busy         int           // segments of the log that cannot be removed
-	fileReadTime time.Duration // a file of a snapshot takes so long
-	faulted      bool          // something has failed or hung since the process began
+	maxFlushTime time.Duration // upper bound of a normal flush
+	slow         time.Duration // added to each flush
+	failing      bool          // all writes return EIO
+	full         bool          // writes that need space return ENOSPC
+	unblock      chan struct{} // if not nil, all writes block until it is closed
+	busy         int           // number of log segment removals that will fail
+	fileReadTime time.Duration // time to open a file of a snapshot
+	faulted      bool          // an operation has failed or hung since the process started
 }
 
 func (d *disk) hang() {
@@ -34,7 +34,7 @@ func (d *disk) hang() {
 	}
 }
 
-// heal ends all faults. What the process made of them stays.
+// heal ends all faults. It does not undo their effects on the process.
 func (d *disk) heal() {
 	if d.unblock != nil {
 		close(d.unblock)
@@ -43,7 +43,8 @@ func (d *disk) heal() {
 	d.slow, d.failing, d.full = 0, false, false
 }
 
-// write is asked before anything is changed; grows says that it takes room.
+// write applies the current faults before a modification. grows means that the modification needs
+// space.
 func (d *disk) write(grows bool) error {
 	for d.unblock != nil {
 		d.faulted = true
@@ -145,7 +146,7 @@ func (d *disk) MkdirAll(dir string, perm os.FileMode) error {
 
 func (d *disk) Unwrap() vfs.FS { return d.FS }
 
-// A file of a disk.
+// A file is an open file of a disk, subject to the disk's faults.
 type file struct {
 	vfs.File
 	d *disk
@@ -175,7 +176,7 @@ func (f file) Preallocate(off, n int64) error {
 func (f file) Sync() error     { return f.d.flush(f.File.Sync) }
 func (f file) SyncData() error { return f.d.flush(f.File.SyncData) }
 
-// sizeOf adds up what lies in a directory.
+// sizeOf returns the total size of the files below a directory.
 func sizeOf(fs vfs.FS, dir string) (size int64) {
 	names, _ := fs.List(dir)
 	for _, name := range names {

@@ -7,9 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// storm makes trouble for a time. Each fault ends by itself.
+// injectFaults injects random faults for the given time. Each fault ends by itself.
 func (w *World) injectFaults(length time.Duration) {
-	w.story.logf("world", "a storm of %v begins", length)
+	w.story.logf("world", "a fault round of %v begins", length)
 	end := time.Now().Add(length)
 	for time.Now().Before(end) {
 		sleep(w.rng, w.faultInterval[0], w.faultInterval[1])
@@ -26,7 +26,7 @@ func (w *World) other(h *host) *host {
 	return w.hosts[(h.n+1+w.rng.IntN(w.nodes-1))%w.nodes]
 }
 
-// trouble does one thing to a host, or between two.
+// injectFault injects one random fault into host h, or between h and o.
 func (w *World) injectFault(h, o *host) {
 	r := w.rng
 	switch r.IntN(22) {
@@ -37,23 +37,23 @@ func (w *World) injectFault(h, o *host) {
 		h.kill(100)
 		w.afterFault(h.start)
 	case 3, 4:
-		w.story.logf("world", "%s and %s are cut from each other", h.name, o.name)
+		w.story.logf("world", "%s and %s are partitioned", h.name, o.name)
 		w.net.Cut(h.name, o.name, true)
 		w.afterFault(func() { w.net.Cut(h.name, o.name, false) })
 	case 5, 6:
-		w.story.logf("world", "nothing gets from %s to %s", h.name, o.name)
+		w.story.logf("world", "traffic from %s to %s is blocked", h.name, o.name)
 		w.net.Hold(h.name, o.name, true)
 		w.afterFault(func() { w.net.Hold(h.name, o.name, false) })
 	case 7:
-		w.story.logf("world", "%s is alone", h.name)
+		w.story.logf("world", "%s is isolated", h.name)
 		w.isolate(h, true)
 		w.afterFault(func() { w.isolate(h, false) })
 	case 8:
-		w.story.logf("world", "the links between %s and %s break", h.name, o.name)
+		w.story.logf("world", "the connections between %s and %s are reset", h.name, o.name)
 		w.net.Reset(h.name, o.name)
 	case 9:
 		most := time.Duration(r.Int64N(int64(time.Second)))
-		w.story.logf("world", "up to %v from %s to %s and back", most, h.name, o.name)
+		w.story.logf("world", "latency of up to %v between %s and %s", most, h.name, o.name)
 		w.net.Delay(h.name, o.name, most/4, most)
 		w.afterFault(func() { w.net.Delay(h.name, o.name, w.latency[0], w.latency[1]) })
 	case 10, 11, 12, 13:
@@ -62,7 +62,7 @@ func (w *World) injectFault(h, o *host) {
 		h.stop()
 		w.afterFault(h.resume)
 	case 16:
-		w.story.logf("world", "all machines stand still")
+		w.story.logf("world", "all hosts are paused")
 		for _, h := range w.hosts {
 			h.stop()
 		}
@@ -75,7 +75,7 @@ func (w *World) injectFault(h, o *host) {
 	case 19:
 		w.wipe(h)
 	case 20:
-		w.story.logf("world", "the power fails everywhere")
+		w.story.logf("world", "all hosts lose power")
 		for _, h := range w.hosts {
 			h.kill(r.IntN(101))
 			w.afterFault(h.start)
@@ -85,22 +85,22 @@ func (w *World) injectFault(h, o *host) {
 	}
 }
 
-// askTwice has a term's votes asked for by two candidates. The master is alone until
-// the others have elected a new one. In that moment those who voted lose power,
-// come back at once, and now see only the old master.
+// provokeDoubleVote lets two candidates request votes in one term. The master is isolated until the
+// other nodes elect a new one. At that moment the voters lose power, restart immediately and can
+// reach only the old master.
 func (w *World) provokeDoubleVote() {
 	old := w.master()
 	if old == nil || w.onElected != nil {
 		return
 	}
-	w.story.logf("world", "%s is alone until there is another", old.h.name)
+	w.story.logf("world", "%s is isolated until another master is elected", old.h.name)
 	w.isolate(old.h, true)
 	w.onElected = func(l *process) {
 		if l.h == old.h {
 			return
 		}
 		w.onElected = nil
-		w.story.logf("world", "%s is elected, and its voters lose power and see %s", l.h.name, old.h.name)
+		w.story.logf("world", "%s is elected; its voters lose power and can then reach only %s", l.h.name, old.h.name)
 		w.isolate(old.h, false)
 		w.isolate(l.h, true)
 		for _, h := range w.hosts {
@@ -116,7 +116,7 @@ func (w *World) provokeDoubleVote() {
 	})
 }
 
-// later does something when a fault is over.
+// afterFault calls f after a random fault duration.
 func (w *World) afterFault(f func()) {
 	time.AfterFunc(w.faultDuration[0]+time.Duration(w.rng.Int64N(int64(w.faultDuration[1]-w.faultDuration[0]))), f)
 }
@@ -129,7 +129,7 @@ func (w *World) isolate(h *host, on bool) {
 	}
 }
 
-// sicken gives a host's disk a fault.
+// injectDiskFault injects a random fault into a host's disk.
 func (w *World) injectDiskFault(h *host) {
 	l := h.process
 	if l == nil {
@@ -139,10 +139,10 @@ func (w *World) injectDiskFault(h *host) {
 	switch w.rng.IntN(5) {
 	case 4:
 		d.busy = 1 + w.rng.IntN(3)
-		w.story.logf(h.name, "%d parts of the log cannot be removed", d.busy)
+		w.story.logf(h.name, "%d log segments cannot be removed", d.busy)
 		return
 	case 0:
-		w.story.logf(h.name, "the disk gives errors")
+		w.story.logf(h.name, "the disk returns I/O errors")
 		d.failing = true
 	case 1:
 		w.story.logf(h.name, "the disk is full")
@@ -152,33 +152,33 @@ func (w *World) injectDiskFault(h *host) {
 		d.hang()
 	case 3:
 		d.slow = time.Duration(w.rng.Int64N(int64(time.Second)))
-		w.story.logf(h.name, "each flush takes %v more", d.slow)
+		w.story.logf(h.name, "each flush takes %v longer", d.slow)
 	}
 	w.afterFault(func() {
 		if !l.killed {
-			w.story.logf(h.name, "the disk is well again")
+			w.story.logf(h.name, "the disk fault ends")
 			d.heal()
 		}
 	})
 }
 
-// handOver asks a master to resign.
+// transferLeadership asks a master to resign.
 func (w *World) transferLeadership(h *host) {
 	l := h.process
 	if l == nil || l.node == nil || l.tenure == nil {
 		return
 	}
-	w.story.logf(h.name, "is asked to hand the mastership over")
+	w.story.logf(h.name, "is asked to transfer leadership")
 	go l.do(20*time.Second, func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		err := l.node.Resign(ctx)
-		w.story.logf(h.name, "handed over: %v", err)
+		w.story.logf(h.name, "leadership transfer ended: %v", err)
 	})
 }
 
-// wipe takes everything from a host, or its log. Only one at a time may lose its
-// disk: the next one when the last is a member again.
+// wipe deletes all data of a host, or only its log. Only one host at a time may lose data, so wipe
+// does nothing until the previous host is a voter again.
 func (w *World) wipe(h *host) {
 	if w.wiped != nil && !w.isVoter(w.wiped) {
 		return
@@ -195,7 +195,7 @@ func (w *World) wipe(h *host) {
 	w.afterFault(h.start)
 }
 
-// seated reports whether a host is a voter under its present identity.
+// isVoter reports whether a host is a voter under its current identity.
 func (w *World) isVoter(h *host) bool {
 	m := w.master()
 	if m == nil || !h.up() {
@@ -206,7 +206,7 @@ func (w *World) isVoter(h *host) bool {
 	return s != nil && s.ID == id
 }
 
-// weather sets what the network is like without faults.
+// resetNetwork removes all partitions and restores the normal latency.
 func (w *World) resetNetwork() {
 	for _, a := range w.hosts {
 		for _, b := range w.hosts {

@@ -17,14 +17,14 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A host is a machine: a name in the network, a disk, and perhaps a process.
+// A host is a simulated machine with a network name, a disk and at most one process.
 type host struct {
 	w            *World
 	n            int
 	name         string
 	mem          *vfs.MemFS
-	process      *process  // nil: no process runs
-	durableIndex wal.Index // what the store has said is durable in it
+	process      *process  // nil if no process is running
+	durableIndex wal.Index // highest index that the store has reported as durable
 }
 
 func newHost(w *World, n int) *host {
@@ -33,24 +33,24 @@ func newHost(w *World, n int) *host {
 
 func (h *host) address() string { return h.name + ":1" }
 
-// A life is one process of a host.
+// A process is one run of a node on a host.
 type process struct {
-	h       *host
-	slot    int // for Control
-	disk    *disk
-	store   *store.Store
-	node    *replica.Node
-	tenure  *masterTerm // while it serves
-	cancel  context.CancelFunc
-	dead    chan struct{} // closed when the process is gone
-	killed  bool
-	stopped bool // by a signal, until it is continued
-	resumed time.Time
-	broken  error
-	failed  chan error // the store's end
+	h        *host
+	slot     int // identifies the process in calls of Control
+	disk     *disk
+	store    *store.Store
+	node     *replica.Node
+	tenure   *masterTerm // nil unless the process serves as master
+	cancel   context.CancelFunc
+	dead     chan struct{} // closed when the process has ended
+	killed   bool
+	stopped  bool // paused, as by SIGSTOP
+	resumed  time.Time
+	storeErr error
+	failed   chan error // receives the store's fatal error
 }
 
-// start starts a process, which opens what the disk holds, unless one runs.
+// start starts a process on the host's disk, unless one is running.
 func (h *host) start() {
 	w := h.w
 	if h.process != nil {
@@ -84,7 +84,7 @@ func (h *host) start() {
 func (l *process) run(ctx context.Context) error {
 	if err := l.open(); err != nil {
 		if !l.disk.faulted && !l.killed && ctx.Err() == nil {
-			l.h.w.checker.violation("%s does not open: %v", l.h.name, err)
+			l.h.w.checker.violation("%s cannot open its data: %v", l.h.name, err)
 		}
 		return err
 	}
@@ -95,7 +95,7 @@ func (l *process) run(ctx context.Context) error {
 	var end error
 	wg.Go(func() { end = l.node.Run(ctx); l.cancel() })
 	wg.Go(func() { _ = driver.Run(ctx) })
-	l.follow(ctx)
+	l.watchRole(ctx)
 	wg.Wait()
 	return errors.Join(end, l.store.Close())
 }
@@ -103,12 +103,12 @@ func (l *process) run(ctx context.Context) error {
 func (l *process) open() (err error) {
 	h, w := l.h, l.h.w
 	o := w.options
-	o.FS, o.Logger, o.Fatal = l.disk, w.story.logger(h.name), func(err error) { l.broken = err; l.failed <- err }
+	o.FS, o.Logger, o.Fatal = l.disk, w.story.logger(h.name), func(err error) { l.storeErr = err; l.failed <- err }
 	if l.store, err = store.Open("/data/store", o); err != nil {
 		return err
 	}
 	if at, _, _ := l.store.Applied(); at < h.durableIndex {
-		w.checker.violation("%s: the store comes back at entry %d, %d was durable", h.name, at, h.durableIndex)
+		w.checker.violation("%s: the store reopened at entry %d, but entry %d was durable", h.name, at, h.durableIndex)
 	}
 	m := &checkedStore{Store: l.store, l: l, checker: w.checker}
 	m.begin()
@@ -124,14 +124,14 @@ func (l *process) open() (err error) {
 	return nil
 }
 
-// kill ends the process as SIGKILL does. A power cut loses what was not flushed,
-// but for keep percent of it.
+// kill ends the process as SIGKILL does. keep is the percentage of unflushed data that survives; a
+// value below 100 simulates a power cut.
 func (h *host) kill(keep int) {
 	l := h.process
 	if l == nil {
 		return
 	}
-	h.w.story.logf(h.name, "is killed, %d%% of what was not flushed stays", keep)
+	h.w.story.logf(h.name, "is killed, %d%% of unflushed data survives", keep)
 	l.killed = true
 	h.process = nil
 	close(l.dead)
@@ -139,18 +139,18 @@ func (h *host) kill(keep int) {
 	h.mem = h.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: h.w.rng})
 	h.w.Continue(l.slot)
 	l.disk.heal()
-	l.disk.failing = true // a ghost writes no more
+	l.disk.failing = true // the remaining goroutines must not write
 	l.cancel()
 }
 
-// up reports whether a process runs and is not stopped.
+// up reports whether a process is running and not paused.
 func (h *host) up() bool { return h.process != nil && !h.process.stopped && h.process.node != nil }
 
-// stop stands a process still, unless it did so a moment ago: what clients wrote
-// before several short standstills is beyond what a master notices.
+// stop pauses the process, unless it was resumed very recently. A master cannot detect that
+// requests have become stale over several short pauses.
 func (h *host) stop() {
 	if l := h.process; l != nil && !l.stopped && time.Since(l.resumed) > 2*streamTimeout {
-		h.w.story.logf(h.name, "is stopped")
+		h.w.story.logf(h.name, "is paused")
 		l.stopped = true
 		h.w.Stop(l.slot)
 	}
@@ -158,7 +158,7 @@ func (h *host) stop() {
 
 func (h *host) resume() {
 	if l := h.process; l != nil && l.stopped {
-		h.w.story.logf(h.name, "goes on")
+		h.w.story.logf(h.name, "is resumed")
 		l.stopped, l.resumed = false, time.Now()
 		h.w.Continue(l.slot)
 	}
@@ -171,8 +171,8 @@ func (w *World) addresses() (all []string) {
 	return all
 }
 
-// do runs f in the process and waits for it, or for the end of the process, or of
-// patience. It reports whether f has returned.
+// do runs f in the process and waits until f returns, the process ends or the timeout expires. It
+// reports whether f returned in a live process.
 func (l *process) do(timeout time.Duration, f func()) bool {
 	done := make(chan struct{})
 	go func() {

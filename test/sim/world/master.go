@@ -9,29 +9,29 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A reign is the time in which a process serves as master: what package node does
-// with a broker, without one.
+// A masterTerm is the period in which a process serves as master. This file imitates the role
+// changes of package node, without a broker.
 type masterTerm struct {
-	term uint64
-	over bool
+	term  uint64
+	ended bool
 }
 
-// follow follows the role until ctx ends.
-func (l *process) follow(ctx context.Context) {
+// watchRole reacts to role changes until ctx ends.
+func (l *process) watchRole(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := l.node.Changed()
-		l.turn(ctx, l.node.Status())
+		l.updateRole(ctx, l.node.Status())
 		select {
 		case <-changed:
 		case err := <-l.failed:
-			l.abdicate(ctx, err)
+			l.resign(ctx, err)
 		case <-ctx.Done():
 		}
 	}
 	l.demote()
 }
 
-func (l *process) turn(ctx context.Context, st replica.Status) {
+func (l *process) updateRole(ctx context.Context, st replica.Status) {
 	leads := st.Role == replica.Leader && st.Failed == nil
 	if l.tenure != nil && (!leads || st.Term != l.tenure.term) {
 		l.demote()
@@ -39,14 +39,14 @@ func (l *process) turn(ctx context.Context, st replica.Status) {
 	if f := l.h.w.onElected; f != nil && leads && l.tenure == nil && !l.killed {
 		f(l)
 	}
-	if leads && l.tenure == nil && l.broken == nil {
+	if leads && l.tenure == nil && l.storeErr == nil {
 		if err := l.promote(ctx, st); err != nil {
 			l.h.w.story.logf(l.h.name, "is not promoted: %v", err)
 		}
 	}
 }
 
-// promote logs the reign record; with it applied, the process serves.
+// promote appends the term record. The process serves as master once the record is applied.
 func (l *process) promote(ctx context.Context, st replica.Status) error {
 	var b store.Batch
 	b.Reign(st.Term, uint64(st.ID), time.Now().UnixMilli())
@@ -56,7 +56,7 @@ func (l *process) promote(ctx context.Context, st replica.Status) error {
 	select {
 	case err := <-applied:
 		if err != nil {
-			return fmt.Errorf("reign record: %w", err)
+			return fmt.Errorf("term record: %w", err)
 		}
 	case <-ctx.Done():
 		return ctx.Err()
@@ -70,12 +70,12 @@ func (l *process) promote(ctx context.Context, st replica.Status) error {
 
 func (l *process) demote() {
 	if l.tenure != nil {
-		l.tenure.over, l.tenure = true, nil
-		l.h.w.story.logf(l.h.name, "serves no more")
+		l.tenure.ended, l.tenure = true, nil
+		l.h.w.story.logf(l.h.name, "is no longer master")
 	}
 }
 
-func (l *process) abdicate(ctx context.Context, err error) {
+func (l *process) resign(ctx context.Context, err error) {
 	l.node.SetUnfit(err.Error(), 30*time.Second)
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -85,7 +85,7 @@ func (l *process) abdicate(ctx context.Context, err error) {
 	l.demote()
 }
 
-// master gives the process that serves and may, nil if there is none.
+// master returns the process that serves as master and holds the lease, or nil.
 func (w *World) master() *process {
 	for _, h := range w.hosts {
 		if h.up() && h.process.tenure != nil && h.process.node.Leased() {

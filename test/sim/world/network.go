@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/memnet"
 )
 
-// A network is a host's, and what it sends is part of the story's sum.
+// A network is a host's network interface. Every write is added to the checksum of the trace.
 type network struct {
 	memnet.Host
 	story *Story

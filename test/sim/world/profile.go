@@ -9,28 +9,28 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A climate is what a seed is like: how big, how fast, how often there is trouble.
+// A profile holds the parameters that a seed selects: cluster size, latencies and fault frequency.
 type profile struct {
 	name           string
 	nodes          int
 	workers        int
 	rounds         int
-	length         time.Duration // of a storm
+	length         time.Duration // duration of a fault round
 	faultInterval  [2]time.Duration
-	faultDuration  [2]time.Duration // how long a fault stays
+	faultDuration  [2]time.Duration // minimum and maximum
 	pause          [2]time.Duration // between a client's operations
-	maxDepth       int              // that a client lets gather in a queue
+	maxDepth       int              // number of messages that a client lets accumulate in a queue
 	latency        [2]time.Duration
 	flush          time.Duration
-	digestInterval uint64        // all stores are compared at each multiple of it; 0: only in calm
-	installTime    time.Duration // how long a node takes to read a snapshot that it was sent
-	fileReadTime   time.Duration // and each file that it holds already
+	digestInterval uint64        // stores are compared at each multiple of this index; 0: only between rounds
+	installTime    time.Duration // time to read a received snapshot
+	fileReadTime   time.Duration // time to read each snapshot file that the node already has
 	limits         replica.Limits
 	options        store.Options
 }
 
 func (c profile) String() string {
-	return fmt.Sprintf("%s, %d nodes, %d clients, %d rounds of %v, trouble every %v to %v for %v to %v, an operation every %v to %v, up to %d letters, travel %v to %v, flush %v, install %v, reading %v, digests %d, log %+v",
+	return fmt.Sprintf("%s, %d nodes, %d clients, %d rounds of %v, a fault every %v to %v for %v to %v, an operation every %v to %v, up to %d messages, latency %v to %v, flush %v, install %v, file read %v, digests %d, log %+v",
 		c.name, c.nodes, c.workers, c.rounds, c.length, c.faultInterval[0], c.faultInterval[1], c.faultDuration[0], c.faultDuration[1], c.pause[0], c.pause[1], c.maxDepth, c.latency[0], c.latency[1], c.flush, c.installTime, c.fileReadTime, c.digestInterval, c.limits)
 }
 
@@ -72,7 +72,7 @@ func randomProfile(r *rand.Rand) profile {
 	}
 	if r.IntN(2) == 0 {
 		most := time.Minute
-		if c.name == "stormy" { // what its clients write meanwhile has to fit into the log
+		if c.name == "stormy" { // the writes during an installation must fit into the log
 			most = 10 * time.Second
 		}
 		c.installTime, c.fileReadTime = time.Duration(r.Int64N(int64(most))), time.Duration(r.Int64N(int64(most/2)))

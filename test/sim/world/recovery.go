@@ -5,17 +5,18 @@ import (
 	"time"
 )
 
-// patience is how long a healthy cluster may take to have a master and to bring
-// everybody up to date.
+// recoveryTimeout is how long a cluster without faults may take to elect a master and bring all
+// nodes up to date.
 const recoveryTimeout = 2 * time.Minute
 
-// leaderless is how long it may be without one, whatever its nodes are busy with.
+// maxLeaderless is how long a cluster without faults may have no master, however busy its nodes
+// are.
 const maxLeaderless = 30 * time.Second
 
-// calm ends all trouble and waits until a master serves and every node is well.
-// Processes whose disk has failed are started again, as an operator would.
+// recoverCluster ends all faults and waits until a master serves and every node is healthy. It
+// restarts processes whose disk has failed, as an operator would.
 func (w *World) recoverCluster(label string) {
-	w.story.logf("world", "calm")
+	w.story.logf("world", "all faults end")
 	w.resetNetwork()
 	for _, h := range w.hosts {
 		h.resume()
@@ -24,13 +25,13 @@ func (w *World) recoverCluster(label string) {
 		}
 	}
 	began, served := time.Now(), time.Now()
-	if w.master() == nil { // a majority may have to take in the founder's snapshot first
+	if w.master() == nil { // a majority may first have to install the snapshot of the bootstrapping node
 		served = served.Add(2*w.installTime + 20*w.fileReadTime)
 	}
 	for !w.healthy() {
-		// A node that loses its disk once more while it is caught up begins again.
+		// A node that loses its disk again while it is catching up has to start over.
 		if limit := recoveryTimeout + 2*w.installTime + 20*w.fileReadTime; time.Since(began) > limit {
-			w.checker.violation("%s: not well after %v", label, limit)
+			w.checker.violation("%s: the cluster is not healthy after %v", label, limit)
 		}
 		if w.master() != nil {
 			served = time.Now()
@@ -42,18 +43,18 @@ func (w *World) recoverCluster(label string) {
 			h.restartIfFailed()
 		}
 	}
-	w.story.logf("world", "all is well after %v", time.Since(began))
+	w.story.logf("world", "the cluster is healthy after %v", time.Since(began))
 }
 
-// tend does what an operator does: it starts what does not run, and starts again
-// what has failed.
+// restartIfFailed acts as an operator: it starts the process if none is running, and restarts a
+// process that has failed.
 func (h *host) restartIfFailed() {
 	h.resume()
 	l := h.process
 	if l != nil && l.node != nil {
-		if err := cmp.Or(l.node.Status().Failed, l.broken); err != nil {
+		if err := cmp.Or(l.node.Status().Failed, l.storeErr); err != nil {
 			if !l.disk.faulted {
-				h.w.checker.violation("%s has failed, and nothing was wrong with its disk: %v", h.name, err)
+				h.w.checker.violation("%s has failed without a disk fault: %v", h.name, err)
 			}
 			h.kill(100)
 		}
@@ -63,8 +64,8 @@ func (h *host) restartIfFailed() {
 	}
 }
 
-// well reports whether a master serves, and every seat is held by a node that runs,
-// follows it and has caught up.
+// healthy reports whether a master serves and every host runs a voter that follows this master and
+// has caught up.
 func (w *World) healthy() bool {
 	m := w.master()
 	if m == nil {
@@ -81,7 +82,7 @@ func (w *World) healthy() bool {
 	return true
 }
 
-// even lets the clients rest and compares all nodes at the same entry.
+// compareNodes pauses the clients and compares the state of all nodes at the same log entry.
 func (w *World) compareNodes() {
 	for _, c := range w.clients {
 		c.pauseRequested = true
@@ -94,20 +95,20 @@ func (w *World) compareNodes() {
 	began := time.Now()
 	for !w.converged() {
 		if time.Since(began) > recoveryTimeout {
-			w.checker.violation("the nodes do not get to the same entry in %v", recoveryTimeout)
+			w.checker.violation("the nodes did not reach the same entry within %v", recoveryTimeout)
 		}
 		time.Sleep(50 * ms)
 	}
 	for _, h := range w.hosts {
 		l := h.process
 		if !l.do(recoveryTimeout, func() { w.checker.checkDigest(l) }) {
-			w.checker.violation("%s gives no digest in %v of calm", h.name, recoveryTimeout)
+			w.checker.violation("%s returned no digest within %v without faults", h.name, recoveryTimeout)
 		}
 		w.checker.checkDiskUsage(h)
 	}
 }
 
-// level reports whether the clients rest and all nodes have applied the same.
+// converged reports whether all clients are paused and all nodes have applied the same entries.
 func (w *World) converged() bool {
 	for _, c := range w.clients {
 		if !c.paused {
@@ -130,16 +131,16 @@ func (w *World) converged() bool {
 	return true
 }
 
-// bounded looks at what a node takes.
+// checkDiskUsage checks that a node's log and store are within their size limits.
 func (j *checker) checkDiskUsage(h *host) {
 	u := h.process.store.Usage()
 	log, all := sizeOf(h.mem, "/data/log"), sizeOf(h.mem, "/data")
 	j.w.story.logf(h.name, "log %d KB, disk %d KB, overlay %d KB, %d messages of %d KB, %d generations, %d stalls",
 		log>>10, all>>10, u.Overlay>>10, u.Messages, u.Bytes>>10, u.Generations, u.Stalls)
 	if most := j.w.limits.LogBytes + j.w.limits.CatchUpBytes + 8<<20; log > most {
-		j.violation("the log of %s has %d bytes, at most %d are expected", h.name, log, most)
+		j.violation("the log of %s has %d bytes, want at most %d", h.name, log, most)
 	}
 	if most := 64<<20 + 10*int64(u.Bytes); all-log > most {
-		j.violation("the disk of %s has %d bytes beside the log, at most %d are expected", h.name, all-log, most)
+		j.violation("the disk of %s has %d bytes besides the log, want at most %d", h.name, all-log, most)
 	}
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A witness is a store whose judge sees what is applied to it.
+// A checkedStore is a store that reports every applied entry to the checker.
 type checkedStore struct {
 	*store.Store
 	l       *process
 	checker *checker
-	sum     uint64 // of the entries up to the last settled one
+	sum     uint64 // checksum of the entries up to the last settled one
 	ready   string // the checkpoint that Prepare has read
 }
 
-// begin takes up the sum where the store stands.
+// begin resumes the checksum at the store's applied index.
 func (m *checkedStore) begin() {
 	at, _, _ := m.Applied()
 	m.sum = m.checker.sumAt(at)
@@ -43,7 +43,8 @@ func (m *checkedStore) Settle(index wal.Index, term uint64, membership []byte) {
 	}
 }
 
-// Prepare takes as long as the climate says: the stores here are small.
+// Prepare adds the profile's installation time, because the simulated stores are too small to be
+// slow.
 func (m *checkedStore) Prepare(ctx context.Context, dir string) error {
 	m.ready = ""
 	select {
@@ -78,13 +79,13 @@ func mixed(sum uint64, numbers ...uint64) uint64 {
 	return sum
 }
 
-// replicated is the replicated log as the store knows it, as node joins the two.
+// replicated adapts a replica.Node to the store's log interface, as package node does.
 type replicated struct {
 	*replica.Node
-	term uint64 // of the only reign that it proposes in, 0: any
+	term uint64 // proposals are accepted only in this term; 0: in any term
 }
 
-// Propose hands a batch to the log.
+// Propose submits a batch to the log.
 func (r replicated) Propose(batch []byte, done func(result any, err error)) {
 	r.ProposeIn(r.term, batch, func(result any, err error) {
 		switch {

@@ -11,23 +11,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// StorySize is the length of a story's file, most of which stays a hole.
+// StorySize is the size of the trace file, which is sparse.
 const StorySize = 1 << 30
 
-// A Story is what a run tells: lines, and a running sum over every event. It is a
-// file that is mapped into memory, so that telling needs no system call, and what
-// was told is there when the process dies. It begins with
+// A Story is the trace of a run: lines of text and a running checksum of all events. The trace is a
+// memory-mapped file, so writing needs no system call and the contents survive a crash of the
+// process. The header is
 //
-//	uint64 bytes of text, uint64 sum, uint64 virtual time in ns, uint64 violations,
+//	uint64 bytes of text, uint64 checksum, uint64 virtual time in ns, uint64 violations,
 //	uint64 confirmed operations, uint64 1 when the run is complete,
-//	uint64 seed, uint32 rounds, uint32 1 to keep no lines
+//	uint64 seed, uint32 rounds, uint32 1 to store no lines
 //
-// all little-endian; the last three are written by who starts the run. The text
-// follows.
+// in little-endian order. The parent process writes the last three fields. The text follows the
+// header.
 type Story struct {
 	Seed   uint64
 	rounds int
-	quiet  bool // lines count, and are not kept
+	quiet  bool // lines are added to the checksum but not stored
 
 	b     []byte
 	n     int
@@ -35,10 +35,10 @@ type Story struct {
 	began time.Time
 }
 
-// StoryHead is how many bytes stand before the text.
+// StoryHead is the size of the trace header in bytes.
 const StoryHead = 64
 
-// The numbers of the head.
+// Indexes of the 64-bit words in the trace header.
 const (
 	WordText = iota
 	WordSum
@@ -50,11 +50,11 @@ const (
 	WordRounds
 )
 
-// OpenStory maps a file that is at least StorySize long.
+// OpenStory maps a trace file, which must have at least StorySize bytes.
 func OpenStory(f *os.File) (*Story, error) {
 	b, err := unix.Mmap(int(f.Fd()), 0, StorySize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
-		return nil, fmt.Errorf("map the story: %w", err)
+		return nil, fmt.Errorf("map the trace file: %w", err)
 	}
 	how := binary.LittleEndian.Uint64(b[8*WordRounds:])
 	return &Story{
@@ -72,7 +72,7 @@ func (s *Story) now() time.Duration {
 	return time.Since(s.began)
 }
 
-// event adds something that happened to the sum.
+// event adds an event to the checksum.
 func (s *Story) event(kind byte, numbers ...uint64) {
 	now := s.now()
 	s.mix(uint64(kind))
@@ -89,7 +89,7 @@ func (s *Story) mix(v uint64) {
 	s.sum ^= s.sum >> 29
 }
 
-// tell adds a line.
+// logf adds a line to the trace.
 func (s *Story) logf(source, format string, args ...any) {
 	s.line(source, fmt.Appendf(nil, format, args...))
 }
@@ -105,17 +105,17 @@ func (s *Story) line(source string, text []byte) {
 	s.set(WordText, uint64(s.n))
 }
 
-// Close says that the run is complete.
+// Close marks the run as complete.
 func (s *Story) Close() { s.set(WordComplete, 1) }
 
-// sumOf tells bytes from others.
+// checksum returns the CRC of b combined with its length.
 func checksum(b []byte) uint64 {
 	return uint64(crc32.Checksum(b, castagnoli)) | uint64(len(b))<<32
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// logger gives a logger whose lines are part of the story.
+// logger returns a logger that writes to the trace.
 func (s *Story) logger(source string) *slog.Logger {
 	drop := func(groups []string, a slog.Attr) slog.Attr {
 		if len(groups) == 0 && (a.Key == slog.TimeKey || a.Key == "component") {

@@ -1,10 +1,8 @@
-// Package world simulates clusters: the product's own replicated log, store and
-// election on hosts whose network, disks and time are in memory. A run follows
-// from its seed alone when the program was built with the runtime of
-// internal/testkit/overlay.
+// Package world simulates a cluster. It runs the product's replicated log, store and election on
+// hosts with an in-memory network, in-memory disks and virtual time. A run depends only on its seed
+// if the program is built with the runtime patches of internal/testkit/overlay.
 //
-// Nothing here is locked: one goroutine runs at a time, and gives way only where it
-// waits.
+// The package uses no locks: one goroutine runs at a time and yields only when it blocks.
 package world
 
 import (
@@ -16,16 +14,16 @@ import (
 	"github.com/quorate/quorate/internal/testkit/memnet"
 )
 
-// Control is what the runtime of a simulation can do beyond Go's own.
+// Control holds the functions that the simulation adds to Go's runtime.
 type Control struct {
-	Wait     func()         // until everybody else is idle
-	Enter    func(host int) // makes the calling goroutine a member of a host
-	Stop     func(host int) // stops the goroutines of a host
+	Wait     func()         // blocks until all other goroutines are idle
+	Enter    func(host int) // assigns the calling goroutine to a host
+	Stop     func(host int) // pauses the goroutines of a host
 	Continue func(host int)
-	Heap     func() uint64 // bytes taken
+	Heap     func() uint64 // returns the heap size in bytes
 }
 
-// A World is one cluster and its troubles.
+// A World is one simulated cluster with its clients and faults.
 type World struct {
 	Control
 	profile
@@ -36,12 +34,12 @@ type World struct {
 	hosts        []*host
 	checker      *checker
 	clients      []*client
-	processCount int // processes so far
+	processCount int // number of processes started so far
 	wiped        *host
-	onElected    func(*process) // told who was elected; nil: nobody asked
+	onElected    func(*process) // if not nil, called when a node is elected
 }
 
-// Run runs the world of a story's seed to its end, or until something is wrong.
+// Run simulates the seed of the trace until the last round ends or an invariant is violated.
 func Run(c Control, story *Story) {
 	seed := story.Seed
 	rng := rand.New(rand.NewPCG(seed, 1))
@@ -59,7 +57,7 @@ func Run(c Control, story *Story) {
 	for _, h := range w.hosts {
 		h.start()
 	}
-	w.recoverCluster("the first master")
+	w.recoverCluster("bootstrap of the cluster")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	for i := range w.workers {
@@ -72,14 +70,14 @@ func Run(c Control, story *Story) {
 	go s.run(ctx)
 	for round := range w.rounds {
 		w.injectFaults(w.length)
-		w.recoverCluster("calm after a storm")
+		w.recoverCluster("recovery after a fault round")
 		w.compareNodes()
 		story.logf("world", "round %d of %d is over: %d operations confirmed, entry %d", round+1, w.rounds, w.checker.confirmed, len(w.checker.chain))
 	}
 }
 
-// collect collects garbage while everybody is idle, so that when it happens follows
-// from the seed too.
+// collect runs the garbage collector only while all goroutines are idle, so that its timing also
+// depends only on the seed.
 func (w *World) collect() {
 	const enough = 192 << 20
 	limit := uint64(enough)
@@ -94,7 +92,7 @@ func (w *World) collect() {
 	}
 }
 
-// sleep waits for a time between two.
+// sleep sleeps for a random time between least and most.
 func sleep(r *rand.Rand, least, most time.Duration) {
 	time.Sleep(least + time.Duration(r.Int64N(int64(most-least)+1)))
 }

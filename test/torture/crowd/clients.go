@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// filler makes a body of 500 bytes out of a name.
+// filler pads a message body to about 500 bytes.
 var filler = strings.Repeat(".", 500)
 
-// A producer sends a message now and then, and the next one after the receipt.
+// A producer sends at intervals and has at most one message in flight.
 type producer struct {
 	c     *Crowd
 	name  string
@@ -22,14 +22,14 @@ type producer struct {
 	seq   int
 }
 
-// work sends from a timer, and reads meanwhile, so that a connection that breaks
-// is seen at once.
+// work sends from a timer and reads continuously, so that it detects a broken connection
+// immediately.
 func (p *producer) work(conn *wire.Conn, addr string) {
 	p.c.connected.Add(1)
 	defer p.c.connected.Add(-1)
 	every := time.Duration(float64(p.c.o.Connections/2) / p.c.o.Rate * float64(time.Second))
 	var mu sync.Mutex
-	var inFlight history.Key // Seq 0: none
+	var inFlight history.Key // Seq is 0 if no message is in flight
 	var t *time.Timer
 	closed := false
 	send := func() {
@@ -75,7 +75,7 @@ func (c *Crowd) state() (master string, changed <-chan struct{}, sending bool) {
 	return c.master, c.changed, c.sending
 }
 
-// A consumer acknowledges what comes.
+// A consumer acknowledges every message that it receives.
 type consumer struct {
 	c     *Crowd
 	queue string

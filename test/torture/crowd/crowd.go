@@ -1,7 +1,7 @@
-// Package crowd is thousands of clients that each do little: half of them send a
-// message now and then, the others wait for messages. It is cheap for the machine
-// that it shares with the cluster: who the master is finds one goroutine for all,
-// and a connection costs one goroutine and some kilobytes.
+// Package crowd runs thousands of mostly idle clients. Half of them send a message at intervals,
+// and the others consume. The package shares the machine with the cluster, so it uses few
+// resources: one goroutine finds the master for all clients, and a connection costs one goroutine
+// and a few kilobytes.
 package crowd
 
 import (
@@ -18,20 +18,20 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// Options of a crowd.
+// Options configures a Crowd.
 type Options struct {
 	Addrs       []string // STOMP addresses of all nodes
-	Connections int      // half of them producers; each queue has as many of both
+	Connections int      // half are producers; each queue has equally many producers and consumers
 	Queues      int
-	Rate        float64 // messages a second of all together
+	Rate        float64 // total messages per second
 }
 
 const (
-	maxLogins    = 256              // that many connections are made at a time
-	loginTimeout = 10 * time.Second // how long a login may take while all others want one, too
+	maxLogins    = 256              // number of concurrent connection attempts
+	loginTimeout = 10 * time.Second // allows for all clients logging in at once
 )
 
-// A Crowd is under way until Stop.
+// A Crowd is a set of clients that run until Stop is called.
 type Crowd struct {
 	o         Options
 	history   *history.History
@@ -39,15 +39,15 @@ type Crowd struct {
 	cancel    context.CancelFunc
 	wg        sync.WaitGroup
 	logins    chan struct{}
-	connected atomic.Int64 // clients that are logged in, and subscribed
+	connected atomic.Int64 // number of clients that are logged in and, if consumers, subscribed
 
 	mu      sync.Mutex
-	master  string        // "" while it is looked for
+	master  string        // empty while the master is unknown
 	changed chan struct{} // closed when master or sending changes
 	sending bool
 }
 
-// Start has everybody come.
+// Start starts all clients.
 func Start(ctx context.Context, o Options) *Crowd {
 	c := &Crowd{o: o, logins: make(chan struct{}, maxLogins), changed: make(chan struct{}), sending: true}
 	c.history = history.Under(history.Rules{Kind: "crowd", Pulse: &c.pulse})
@@ -61,7 +61,7 @@ func Start(ctx context.Context, o Options) *Crowd {
 	return c
 }
 
-// look finds the master whenever nobody knows it.
+// findMaster probes the nodes whenever the master is unknown.
 func (c *Crowd) findMaster(ctx context.Context) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -97,10 +97,10 @@ func (c *Crowd) set(f func()) {
 	c.changed = make(chan struct{})
 }
 
-// A client does its work on one connection until that breaks.
+// A client works on one connection until the connection breaks.
 type client interface{ work(*wire.Conn, string) }
 
-// stay keeps a client connected.
+// keepConnected reconnects a client until ctx ends.
 func (c *Crowd) keepConnected(ctx context.Context, cl client) {
 	for ctx.Err() == nil {
 		master, changed := c.currentMaster()
@@ -135,7 +135,7 @@ func (c *Crowd) Back(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("%d of %d clients are back: %w", c.connected.Load(), c.o.Connections, ctx.Err())
+			return fmt.Errorf("only %d of %d clients have reconnected: %w", c.connected.Load(), c.o.Connections, ctx.Err())
 		}
 	}
 	return nil
@@ -144,17 +144,17 @@ func (c *Crowd) Back(ctx context.Context) error {
 // Confirmed waits for n more confirmed sends.
 func (c *Crowd) Confirmed(ctx context.Context, n int) error { return c.pulse.Wait(ctx, n) }
 
-// Gap gives the longest time without a confirmed send within [from, to].
+// Gap returns the longest time without a confirmed send within [from, to].
 func (c *Crowd) Gap(from, to time.Time) time.Duration { return c.pulse.Gap(from, to) }
 
-// Counts gives what was sent, confirmed and received.
+// Counts returns the numbers of sent, confirmed and received messages.
 func (c *Crowd) Counts() (sent, confirmed, received int) { return c.history.Counts() }
 
-// Jumped is for traffic with times in it; this has none.
+// Jumped does nothing, because this traffic does not depend on the nodes' clocks.
 func (c *Crowd) Jumped(time.Duration) {}
 
-// Judge stops the senders, waits until all that was confirmed has come, and gives
-// what is wrong.
+// Judge pauses the producers, waits until all confirmed messages have been received, and returns
+// the violations.
 func (c *Crowd) Judge(ctx context.Context) []string {
 	c.set(func() { c.sending = false })
 	defer c.set(func() { c.sending = true })
@@ -166,7 +166,7 @@ func (c *Crowd) Judge(ctx context.Context) []string {
 	return append(violations, c.history.Verdict(false)...) // several consumers share a queue
 }
 
-// settle waits until nothing moves any more, and all that is owed has come.
+// settle waits until the history stops changing and all confirmed messages have been received.
 func (c *Crowd) settle(ctx context.Context) {
 	for {
 		changed, quiet := c.history.Changed(), time.After(2*time.Second)
@@ -182,10 +182,10 @@ func (c *Crowd) settle(ctx context.Context) {
 	}
 }
 
-// Stop sends everybody away.
+// Stop disconnects all clients and waits for them.
 func (c *Crowd) Stop() { c.cancel(); c.wg.Wait() }
 
-// parseKey reads the name that a body begins with.
+// parseKey parses the message key at the start of a body.
 func parseKey(body []byte) history.Key {
 	word, _, _ := strings.Cut(string(body), " ")
 	name, seq, _ := strings.Cut(word, ":")

@@ -9,7 +9,7 @@ var clocks = []Fault{
 	{Name: "clock", Doc: "the clock of a node jumps by seconds to days, and back", Do: clock},
 }
 
-// clock sets a node's clock forth or back.
+// clock sets a node's clock forward or back for a while.
 func clock(a *Act) {
 	n := a.one()
 	if n == nil {
@@ -23,7 +23,7 @@ func clock(a *Act) {
 	a.recordJump(by)
 	a.check(n.Clock(by))
 	a.waitFaultDuration()
-	a.Say("the clock of %s is right", n.Name)
+	a.Say("the clock of %s is restored", n.Name)
 	a.recordJump(by)
 	a.check(n.Clock(0))
 }
@@ -35,15 +35,14 @@ func (w *World) recordJump(by time.Duration) {
 	w.ahead = max(w.ahead, by)
 }
 
-// Hurry sets all clocks ahead, farther than any of them ever was.
-// What a master with such a clock was given for later comes due then. undo sets
-// them right.
+// Hurry advances all clocks beyond the largest offset that any of them has had. Messages that were
+// scheduled on a master with a fast clock then become due. undo restores the clocks.
 func (w *World) Hurry() (undo func() error, err error) {
 	w.mu.Lock()
 	by := w.ahead
 	if by > 0 {
 		by += time.Minute
-		w.ahead = by // the clients go on before the clocks are set right
+		w.ahead = by // the clients resume before the clocks are restored
 	}
 	w.mu.Unlock()
 	if by == 0 {

@@ -11,21 +11,20 @@ import (
 )
 
 var disks = []Fault{
-	{Name: "power", Doc: "a power cut of one node: what it had not flushed is gone", Do: func(a *Act) { a.power(a.one()) }},
-	{Name: "power-all", Doc: "a power cut of all nodes", Do: func(a *Act) { a.power(a.several(len(a.Members()))...) }},
+	{Name: "power", Doc: "one node loses power and its unflushed data", Do: func(a *Act) { a.power(a.one()) }},
+	{Name: "power-all", Doc: "all nodes lose power", Do: func(a *Act) { a.power(a.several(len(a.Members()))...) }},
 	{Name: "disk-full", Doc: "the disk of a node is full", Do: func(a *Act) { a.disk("full") }},
-	{Name: "disks-full", Doc: "the disks of all nodes are full, and have room again; nobody restarts a node", Do: disksFull},
+	{Name: "disks-full", Doc: "the disks of all nodes are full for a while; no node is restarted", Do: disksFull},
 	{Name: "disk-eio", Doc: "reads and writes of a node fail", Do: func(a *Act) { a.disk("eio") }},
-	{Name: "disk-sync", Doc: "a node's writes work and cannot be flushed", Do: func(a *Act) { a.disk("eio-sync") }},
-	{Name: "disk-hangs", Doc: "the disk of a node does not answer", Do: func(a *Act) { a.disk("hang") }},
+	{Name: "disk-sync", Doc: "a node's writes succeed, but its flushes fail", Do: func(a *Act) { a.disk("eio-sync") }},
+	{Name: "disk-hangs", Doc: "the disk of a node hangs", Do: func(a *Act) { a.disk("hang") }},
 	{Name: "disk-slow", Doc: "the disk of a node is slow", Do: func(a *Act) { a.disk("slow") }},
-	{Name: "wipe", Doc: "a node loses its directory and comes back with an empty one", Do: wipe},
-	{Name: "slow-return", Doc: "a node comes back with an empty directory and a slow disk, and the master dies meanwhile", Do: slowReturn},
-	{Name: "replace", Can: replaces, Doc: "a node goes for good, and one on another host takes its seat", Do: replace},
+	{Name: "wipe", Doc: "a node restarts with an empty directory", Do: wipe},
+	{Name: "slow-return", Doc: "a node restarts with an empty directory and a slow disk; the master may crash meanwhile", Do: slowReturn},
+	{Name: "replace", Can: replaces, Doc: "a node is permanently lost, and a node on another host replaces it", Do: replace},
 }
 
-// power cuts the power of nodes, one after the other within a moment, and gives
-// it back.
+// power cuts the power of the nodes in quick succession and then restarts them.
 func (a *Act) power(nodes ...*proc.Node) {
 	nodes = nonNil(nodes)
 	a.Say("power cut of %s", list(nodes))
@@ -38,8 +37,8 @@ func (a *Act) power(nodes ...*proc.Node) {
 	}
 }
 
-// disk lets a node's disk have a fault for a while. A node that gave itself up
-// is started again, as a person would.
+// disk injects a disk fault into one node for a while. If the node has failed afterwards, disk
+// restarts it, as an operator would.
 func (a *Act) disk(mode string) {
 	n := a.one()
 	if n == nil {
@@ -48,13 +47,13 @@ func (a *Act) disk(mode string) {
 	a.Excuse(n, time.Now().Add(time.Hour))
 	a.Say("the disk of %s: %s", n.Name, mode)
 	if err := n.Disk(mode); err != nil {
-		a.Say("%v", err) // it does not answer now: an earlier fault has made it hang
+		a.Say("%v", err) // the node does not respond because an earlier fault made it hang
 	}
 	a.waitFaultDuration()
-	a.Say("the disk of %s is well", n.Name)
+	a.Say("the disk fault of %s ends", n.Name)
 	err := n.Disk("ok")
 	if err != nil {
-		a.Say("%v", err) // it was just starting, could not, and is about to end
+		a.Say("%v", err) // the node failed to start and is about to exit
 	}
 	a.wait(10*time.Millisecond, time.Second)
 	switch {
@@ -68,8 +67,8 @@ func (a *Act) disk(mode string) {
 	a.Excuse(n, time.Now().Add(5*time.Second))
 }
 
-// disksFull fills the disks of all nodes, as a backlog does or another program. The nodes
-// have to come back by themselves.
+// disksFull fills the disks of all nodes, as a backlog or another program would. The nodes must
+// recover without a restart.
 func disksFull(a *Act) {
 	nodes := a.several(len(a.Members()))
 	a.Say("the disks of %s are full", list(nodes))
@@ -80,19 +79,19 @@ func disksFull(a *Act) {
 		}
 	}
 	a.waitFaultDuration()
-	a.Say("there is room again")
+	a.Say("the disks have free space again")
 	for _, n := range nodes {
 		if err := n.Disk("ok"); err != nil {
 			a.Say("%v", err)
 		}
-		if !n.Running() { // it was about to start, and may end then
+		if !n.Running() { // a node that was starting may exit on a full disk
 			a.start(n)
 		}
 		a.Excuse(n, time.Now().Add(10*time.Second))
 	}
 }
 
-// failed reports whether a node takes no part until it is restarted.
+// failed reports whether a node is out of service until it is restarted.
 func (a *Act) failed(n *proc.Node) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a), 5*time.Second)
 	defer cancel()
@@ -100,8 +99,8 @@ func (a *Act) failed(n *proc.Node) bool {
 	return err != nil || st.Role == console.Failed
 }
 
-// wipe deletes a node's directory, and half of the time kills another node while
-// the newcomer is being fed.
+// wipe deletes a node's directory. In half of the cases it kills another node while the empty node
+// is catching up.
 func wipe(a *Act) {
 	n := a.one()
 	if n == nil || !a.reserveDiskLoss(n) {
@@ -118,8 +117,8 @@ func wipe(a *Act) {
 	}
 }
 
-// slowReturn feeds a node whose disk takes its time, so that the log goes on meanwhile,
-// and kills the master half of the time.
+// slowReturn restarts a node with an empty directory and a slow disk, so that the log grows while
+// the node catches up. In half of the cases it also kills the master.
 func slowReturn(a *Act) {
 	n := a.slave()
 	if n == nil || !a.reserveDiskLoss(n) {
@@ -137,7 +136,7 @@ func slowReturn(a *Act) {
 		a.crash(a.master())
 	}
 	a.wait(time.Second, 30*time.Second)
-	a.Say("the disk of %s is as fast as before", n.Name)
+	a.Say("the disk of %s has its normal speed again", n.Name)
 	if err := n.Disk("ok"); err != nil {
 		a.Say("%v", err)
 	}
@@ -148,10 +147,10 @@ func (a *Act) empty(n *proc.Node) {
 	a.check(os.MkdirAll(n.Dir, 0o755))
 }
 
-// replaces tells whether a node on another host may take a seat.
+// replaces reports whether a node on another host may replace a member.
 func replaces(w *World) bool { return w.Replaces }
 
-// replace has a spare node take the seat of one that does not come back.
+// replace removes a member permanently and starts a spare node in its place.
 func replace(a *Act) {
 	if !a.acquire(&a.config) {
 		return
@@ -161,7 +160,7 @@ func replace(a *Act) {
 	if old == nil || !a.claim(replacement) || !a.reserveDiskLoss(old) {
 		return
 	}
-	a.Say("kill -9 %s for good; %s comes", old.Name, replacement.Name)
+	a.Say("kill -9 %s permanently; %s replaces it", old.Name, replacement.Name)
 	a.check(old.Kill())
 	a.empty(old)
 	a.empty(replacement)
@@ -178,8 +177,8 @@ func replace(a *Act) {
 	a.restartOthers(replacement)
 }
 
-// tellOthers restarts the other members, one by one. Where there is no ZooKeeper nothing
-// tells them where a node lives but their list.
+// restartOthers restarts the other members one at a time. Without ZooKeeper, they learn a node's
+// new address only from their configured list of peers.
 func (a *Act) restartOthers(moved *proc.Node) {
 	if a.Zk != nil {
 		return

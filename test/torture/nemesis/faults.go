@@ -2,5 +2,5 @@ package nemesis
 
 import "slices"
 
-// All is every fault there is.
+// All lists every fault.
 var All = slices.Concat(processes, networks, disks, clocks, zooKeeperFaults)

@@ -13,34 +13,34 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A Fault is one kind of harm.
+// A Fault is one kind of failure that can be injected.
 type Fault struct {
 	Name string
-	Doc  string            // one line for people
-	Can  func(*World) bool // whether this world has what it takes; nil: always
-	Do   func(*Act)        // begins it, waits, ends it; at its return nothing is left of it
+	Doc  string            // one-line description
+	Can  func(*World) bool // reports whether the fault is possible in a world; nil means always
+	Do   func(*Act)        // injects the fault, waits, and undoes it before returning
 }
 
-// An Act is one fault under way. Its context ends with the run.
+// An Act is one injection of a fault. Its context ends with the run.
 type Act struct {
 	context.Context
 	*World
 	*rand.Rand
-	survey time.Duration // how long the fault lasts, and then it is done to the master; 0: at random
+	survey time.Duration // if not 0, the fault lasts this long and targets the master; otherwise both are random
 	taken  []*proc.Node
 }
 
-// A Nemesis chooses what happens.
+// A Nemesis chooses and injects faults.
 type Nemesis struct {
 	World  *World
 	Seed   uint64
 	Faults []Fault
-	Fury   bool // up to six faults at a time instead of three, and more often several
+	Fury   bool // allow six concurrent faults instead of three, and overlap them more often
 	round  uint64
 }
 
-// Select gives the faults of these names, or all that the world can have when
-// there are none.
+// Select returns the named faults that are possible in w. Without names it returns all possible
+// faults.
 func Select(w *World, names []string) ([]Fault, error) {
 	var some []Fault
 	for _, f := range All {
@@ -50,7 +50,7 @@ func Select(w *World, names []string) ([]Fault, error) {
 	}
 	for _, n := range names {
 		if !slices.ContainsFunc(All, func(f Fault) bool { return f.Name == n }) {
-			return nil, fmt.Errorf("no fault is called %q, there are %s", n, strings.Join(Names(), ", "))
+			return nil, fmt.Errorf("unknown fault %q: the faults are %s", n, strings.Join(Names(), ", "))
 		}
 	}
 	if len(some) == 0 {
@@ -59,7 +59,7 @@ func Select(w *World, names []string) ([]Fault, error) {
 	return some, nil
 }
 
-// Names gives the names of all faults.
+// Names returns the names of all faults.
 func Names() []string {
 	var names []string
 	for _, f := range All {
@@ -68,8 +68,7 @@ func Names() []string {
 	return names
 }
 
-// Round does some faults, together or overlapping, and returns when the last of
-// them is over. It gives their names.
+// Round injects one or more overlapping faults and returns their names when the last one has ended.
 func (n *Nemesis) Round(ctx context.Context) []string {
 	n.round++
 	rnd := rand.New(rand.NewPCG(n.Seed, n.round))
@@ -97,7 +96,7 @@ func (n *Nemesis) Round(ctx context.Context) []string {
 	return names
 }
 
-// Survey does one fault, to the master where it can be, for the given time.
+// Survey injects one fault for the given duration. The fault targets the master if possible.
 func (n *Nemesis) Survey(ctx context.Context, f Fault, duration time.Duration) {
 	n.round++
 	a := &Act{Context: ctx, World: n.World, Rand: rand.New(rand.NewPCG(n.Seed, n.round)), survey: duration}
@@ -106,7 +105,8 @@ func (n *Nemesis) Survey(ctx context.Context, f Fault, duration time.Duration) {
 	wg.Wait()
 }
 
-// do runs in a goroutine of its own, which a mistake of the laboratory ends.
+// do runs a fault. It needs its own goroutine, because a harness error ends the goroutine with
+// Fatalf.
 func (a *Act) do(f Fault) {
 	defer func() {
 		for _, n := range a.taken {
@@ -116,8 +116,8 @@ func (a *Act) do(f Fault) {
 	f.Do(a)
 }
 
-// lasts waits as long as the fault lasts: any length between shorter and longer
-// than every timeout is as likely as its double.
+// waitFaultDuration waits for the duration of a fault. The duration is log-uniform, from below to
+// above all timeouts of the product.
 func (a *Act) waitFaultDuration() {
 	if a.survey > 0 {
 		a.wait(a.survey, a.survey)
@@ -126,9 +126,8 @@ func (a *Act) waitFaultDuration() {
 	a.wait(50*time.Millisecond, 12*time.Second)
 }
 
-// wait waits for a random time, short ones as often as long ones, or until the
-// run ends. No state is awaited. A survey waits as short as it can: it measures the
-// cluster, not how long somebody takes to start a node.
+// wait sleeps for a log-uniform random time, or until the run ends. A survey always uses the
+// minimum, so that it measures the cluster and not the delay before a restart.
 func (a *Act) wait(from, to time.Duration) {
 	if a.survey > 0 {
 		to = from
@@ -139,7 +138,7 @@ func (a *Act) wait(from, to time.Duration) {
 	}
 }
 
-// between gives a random duration, short ones as likely as long ones.
+// between returns a log-uniform random duration.
 func (a *Act) between(from, to time.Duration) time.Duration {
 	from = max(from, time.Millisecond)
 	return time.Duration(float64(from) * math.Pow(float64(to)/float64(from), a.Float64()))
@@ -147,11 +146,11 @@ func (a *Act) between(from, to time.Duration) time.Duration {
 
 func (a *Act) check(err error) {
 	if err != nil {
-		a.T.Fatalf("laboratory: %v", err)
+		a.T.Fatalf("test harness: %v", err)
 	}
 }
 
-// master gives the master, or any member that no other fault has.
+// master claims the master. If the master is unavailable, it claims any free member.
 func (a *Act) master() *proc.Node {
 	if m := a.Master(); a.claim(m) {
 		return m
@@ -159,7 +158,7 @@ func (a *Act) master() *proc.Node {
 	return a.any()
 }
 
-// one gives the master as often as any other member, if no other fault has it.
+// one claims the master in half of the cases, and any free member otherwise.
 func (a *Act) one() *proc.Node {
 	if a.survey > 0 || a.IntN(2) == 0 {
 		return a.master()
@@ -167,8 +166,7 @@ func (a *Act) one() *proc.Node {
 	return a.any()
 }
 
-// slave gives a member that is not the master and that no other fault has, nil
-// if there is none.
+// slave claims a slave that no other fault is using. It returns nil if there is none.
 func (a *Act) slave() *proc.Node {
 	m := a.Master()
 	for _, n := range a.shuffled() {
@@ -179,7 +177,7 @@ func (a *Act) slave() *proc.Node {
 	return nil
 }
 
-// any gives a member that no other fault has, nil if there is none.
+// any claims a member that no other fault is using. It returns nil if there is none.
 func (a *Act) any() *proc.Node {
 	for _, n := range a.shuffled() {
 		if a.claim(n) {
@@ -189,7 +187,7 @@ func (a *Act) any() *proc.Node {
 	return nil
 }
 
-// shuffled gives the members in any order.
+// shuffled returns the members in random order.
 func (a *Act) shuffled() []*proc.Node {
 	all := a.Members()
 	a.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -204,7 +202,7 @@ func (a *Act) claim(n *proc.Node) bool {
 	return true
 }
 
-// await waits until no other fault has a node, and takes it.
+// await waits until no other fault is using a node, and claims it.
 func (a *Act) await(n *proc.Node) bool {
 	for !a.claim(n) {
 		if a.Err() != nil {
@@ -215,7 +213,7 @@ func (a *Act) await(n *proc.Node) bool {
 	return true
 }
 
-// several gives up to count members that no other fault has.
+// several claims up to count members that no other fault is using.
 func (a *Act) several(count int) []*proc.Node {
 	var ns []*proc.Node
 	for len(ns) < count {

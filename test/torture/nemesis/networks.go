@@ -9,26 +9,26 @@ import (
 )
 
 var networks = []Fault{
-	{Name: "isolate-master", Can: hasSeparateHosts, Doc: "the master reaches nobody, and nobody it", Do: func(a *Act) { a.isolate(a.Master()) }},
-	{Name: "isolate-slave", Can: hasSeparateHosts, Doc: "a slave reaches nobody, and nobody it", Do: func(a *Act) { a.isolate(a.other(a.Master())) }},
-	{Name: "halves", Can: hasSeparateHosts, Doc: "the nodes fall apart into two groups; clients see both", Do: halves},
-	{Name: "islands", Can: hasSeparateHosts, Doc: "no node sees another one; clients see all", Do: islands},
-	{Name: "middle", Can: hasSeparateHosts, Doc: "all nodes see only the one in the middle", Do: middle},
-	{Name: "mute", Can: hasSeparateHosts, Doc: "what one node sends to the others vanishes; it hears them", Do: func(a *Act) { a.oneWay(true) }},
-	{Name: "deaf", Can: hasSeparateHosts, Doc: "what the others send to one node vanishes; they hear it", Do: func(a *Act) { a.oneWay(false) }},
-	{Name: "one-link", Can: hasSeparateHosts, Doc: "the master and one slave do not see each other", Do: oneLink},
-	{Name: "no-clients", Can: hasSeparateHosts, Doc: "the clients do not reach the master; the nodes see each other", Do: noClients},
-	{Name: "slow-link", Can: hasSeparateHosts, Doc: "the line of a node has a delay that varies", Do: slowLink},
-	{Name: "lossy-link", Can: hasSeparateHosts, Doc: "the line of a node loses packets", Do: lossyLink},
-	{Name: "narrow-link", Can: hasSeparateHosts, Doc: "the line of a node carries little", Do: narrowLink},
-	{Name: "half-open", Can: hasSeparateHosts, Doc: "a node is killed and its peers go on believing in their connections", Do: halfOpen},
-	{Name: "reset", Can: hasSeparateHosts, Doc: "connections between nodes are reset, again and again", Do: reset},
+	{Name: "isolate-master", Can: hasSeparateHosts, Doc: "the master is isolated from all other hosts", Do: func(a *Act) { a.isolate(a.Master()) }},
+	{Name: "isolate-slave", Can: hasSeparateHosts, Doc: "a slave is isolated from all other hosts", Do: func(a *Act) { a.isolate(a.other(a.Master())) }},
+	{Name: "halves", Can: hasSeparateHosts, Doc: "the nodes are partitioned into two groups; clients reach both", Do: halves},
+	{Name: "islands", Can: hasSeparateHosts, Doc: "every node is partitioned from the others; clients reach all", Do: islands},
+	{Name: "middle", Can: hasSeparateHosts, Doc: "all nodes reach only one central node", Do: middle},
+	{Name: "mute", Can: hasSeparateHosts, Doc: "packets from one node to the others are dropped", Do: func(a *Act) { a.oneWay(true) }},
+	{Name: "deaf", Can: hasSeparateHosts, Doc: "packets from the other nodes to one node are dropped", Do: func(a *Act) { a.oneWay(false) }},
+	{Name: "one-link", Can: hasSeparateHosts, Doc: "the master and one slave cannot reach each other", Do: oneLink},
+	{Name: "no-clients", Can: hasSeparateHosts, Doc: "clients cannot reach the master; the nodes stay connected", Do: noClients},
+	{Name: "slow-link", Can: hasSeparateHosts, Doc: "a node's network link has a varying delay", Do: slowLink},
+	{Name: "lossy-link", Can: hasSeparateHosts, Doc: "a node's network link loses packets", Do: lossyLink},
+	{Name: "narrow-link", Can: hasSeparateHosts, Doc: "a node's network link has little bandwidth", Do: narrowLink},
+	{Name: "half-open", Can: hasSeparateHosts, Doc: "a node is killed, and its peers are left with half-open connections", Do: halfOpen},
+	{Name: "reset", Can: hasSeparateHosts, Doc: "connections between nodes are reset repeatedly", Do: reset},
 }
 
-// apart tells whether the nodes live on hosts of their own.
+// hasSeparateHosts reports whether each node runs on its own virtual host.
 func hasSeparateHosts(w *World) bool { return w.Net != nil }
 
-// other gives a member that is not n, whoever has it.
+// other returns a member other than n, without claiming it.
 func (a *Act) other(n *proc.Node) *proc.Node {
 	all := a.shuffled()
 	if all[0] == n {
@@ -37,7 +37,8 @@ func (a *Act) other(n *proc.Node) *proc.Node {
 	return all[0]
 }
 
-// someone gives the master half of the time, else any member.
+// pickMember returns the master in half of the cases and a random member otherwise, without
+// claiming it.
 func (a *Act) pickMember() *proc.Node {
 	if m := a.Master(); m != nil && (a.survey > 0 || a.IntN(2) == 0) {
 		return m
@@ -45,7 +46,7 @@ func (a *Act) pickMember() *proc.Node {
 	return a.shuffled()[0]
 }
 
-// during lets a fault of the network last and heals it.
+// during keeps a network fault for the fault duration and then heals it.
 func (a *Act) during(f *hosts.Fault, err error) {
 	a.check(err)
 	a.Say("%v", f)
@@ -54,7 +55,7 @@ func (a *Act) during(f *hosts.Fault, err error) {
 	a.check(f.Heal())
 }
 
-// places gives the hosts of all members but some.
+// hostsExcept returns the host indexes of all members except the given ones.
 func (a *Act) hostsExcept(excluded ...*proc.Node) []int {
 	var all []int
 	for _, n := range a.Members() {
@@ -122,7 +123,7 @@ func narrowLink(a *Act) {
 	a.during(a.Net.Degrade(a.host(a.pickMember()), hosts.Line{Rate: 10_000 << a.IntN(7)}))
 }
 
-// halfOpen kills a node whose farewells do not arrive.
+// halfOpen kills a node and drops the packets that would close its connections.
 func halfOpen(a *Act) {
 	n := a.one()
 	if n == nil {

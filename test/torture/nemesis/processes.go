@@ -18,21 +18,21 @@ import (
 var processes = []Fault{
 	{Name: "crash-master", Doc: "kill -9 of the master", Do: func(a *Act) { a.crash(a.master()) }},
 	{Name: "crash-slave", Doc: "kill -9 of a slave", Do: func(a *Act) { a.crash(a.slave()) }},
-	{Name: "crash-majority", Doc: "kill -9 of so many nodes that no quorum is left", Do: func(a *Act) { a.crash(a.several(len(a.Members())/2 + 1)...) }},
+	{Name: "crash-majority", Doc: "kill -9 of a majority of the nodes", Do: func(a *Act) { a.crash(a.several(len(a.Members())/2 + 1)...) }},
 	{Name: "crash-all", Doc: "kill -9 of every node", Do: func(a *Act) { a.crash(a.several(len(a.Members()))...) }},
-	{Name: "pause-master", Doc: "the master's process stands still", Do: func(a *Act) { a.pause(a.master()) }},
-	{Name: "pause-slave", Doc: "a slave's process stands still", Do: func(a *Act) { a.pause(a.slave()) }},
-	{Name: "pause-majority", Doc: "so many processes stand still that no quorum is left", Do: func(a *Act) { a.pause(a.several(len(a.Members())/2 + 1)...) }},
-	{Name: "stop", Doc: "one node is stopped in order, and started soon", Do: stop},
+	{Name: "pause-master", Doc: "the master's process is paused", Do: func(a *Act) { a.pause(a.master()) }},
+	{Name: "pause-slave", Doc: "a slave's process is paused", Do: func(a *Act) { a.pause(a.slave()) }},
+	{Name: "pause-majority", Doc: "a majority of the processes is paused", Do: func(a *Act) { a.pause(a.several(len(a.Members())/2 + 1)...) }},
+	{Name: "stop", Doc: "one node is stopped gracefully and soon restarted", Do: stop},
 	{Name: "rolling", Doc: "every node is restarted in turn, as for an upgrade", Do: rolling},
-	{Name: "long-away", Doc: "a node is away for so long that the others' log does not reach back to it", Do: longOutage},
-	{Name: "move", Doc: "a node is restarted with another port, and all lists are changed", Do: move},
-	{Name: "crowd", Doc: "idle clients take every connection that the master gives", Do: crowd},
-	{Name: "flapping", Doc: "a node is killed again and again while it starts", Do: flapping},
-	{Name: "transfer", Doc: "the mastership is handed over on purpose", Do: transfer},
+	{Name: "long-away", Doc: "a node is down for so long that it needs a snapshot", Do: longOutage},
+	{Name: "move", Doc: "a node restarts with another port, and all peer lists are updated", Do: move},
+	{Name: "crowd", Doc: "idle clients use up the master's connections", Do: crowd},
+	{Name: "flapping", Doc: "a node is killed repeatedly during startup", Do: flapping},
+	{Name: "transfer", Doc: "an operator transfers leadership", Do: transfer},
 }
 
-// crash kills nodes, and starts them again in any order after a while.
+// crash kills nodes and restarts them later in random order.
 func (a *Act) crash(nodes ...*proc.Node) {
 	nodes = nonNil(nodes)
 	a.Say("kill -9 %s", list(nodes))
@@ -64,7 +64,7 @@ func nonNil(nodes []*proc.Node) []*proc.Node {
 	return some
 }
 
-// pause stops the processes as machines that hang, and wakes them in any order.
+// pause suspends the processes, as if their machines hung, and resumes them later.
 func (a *Act) pause(nodes ...*proc.Node) {
 	nodes = nonNil(nodes)
 	a.Say("SIGSTOP %s", list(nodes))
@@ -87,20 +87,21 @@ func stop(a *Act) {
 	}
 }
 
-// restart stops a node in order and starts it within a time.
+// restart stops a node gracefully and starts it again within the given time.
 func (a *Act) restart(n *proc.Node, within time.Duration) {
 	a.Say("stop %s", n.Name)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a), time.Minute)
 	defer cancel()
 	if err := n.Stop(ctx); err != nil && !killedDuringStart(err) {
-		a.T.Errorf("%s does not end well: %v", n.Name, err)
+		a.T.Errorf("%s did not stop cleanly: %v", n.Name, err)
 		a.check(n.Kill())
 	}
 	a.wait(time.Millisecond, within)
 	a.start(n)
 }
 
-// tooEarly tells of a process that was asked to end before it could listen.
+// killedDuringStart reports whether SIGTERM ended a process before it had installed its signal
+// handler.
 func killedDuringStart(err error) bool {
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) {
@@ -128,14 +129,14 @@ func longOutage(a *Act) {
 	a.check(n.Kill())
 	a.wait(20*time.Second, 90*time.Second)
 	a.start(n)
-	if a.IntN(2) == 0 { // while it is fed
+	if a.IntN(2) == 0 { // while the node is catching up
 		a.wait(time.Millisecond, 5*time.Second)
 		a.crash(a.master())
 	}
 }
 
-// move gives a node another port for its links, as an operator does who changes it in
-// every activemq.xml and restarts the nodes in turn.
+// move gives a node another replication port, as an operator would by changing every activemq.xml
+// and restarting the nodes in turn.
 func move(a *Act) {
 	if !a.acquire(&a.config) {
 		return
@@ -157,10 +158,10 @@ func move(a *Act) {
 	a.restartOthers(n)
 }
 
-// Crowd is how many idle clients there are at most.
+// Crowd is the maximum number of idle clients that the fault "crowd" connects.
 const Crowd = 2000
 
-// crowd connects until the master refuses, and lets go after a while.
+// crowd opens connections until the master refuses one, and closes them after a while.
 func crowd(a *Act) {
 	m := a.Master()
 	if m == nil || !a.acquire(&a.crowd) {
@@ -206,5 +207,5 @@ func transfer(a *Act) {
 	ctx, cancel := context.WithTimeout(a, 10*time.Second)
 	defer cancel()
 	_, err := console.NewClient(filepath.Join(m.Dir, "quorate.sock")).Transfer(ctx, "")
-	a.Say("transfer from %s: %v", m.Name, err) // a slave that is away takes nothing
+	a.Say("transfer from %s: %v", m.Name, err) // the transfer fails if no slave is available
 }

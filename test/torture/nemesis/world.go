@@ -1,7 +1,7 @@
-// Package nemesis does harm to a cluster: crashes, hanging processes, broken
-// networks, bad disks, wrong clocks, lost directories, a ZooKeeper that is gone.
-// Every fault is one small function that begins, lasts and ends by itself; several
-// may be under way at a time. All choices come from a seed.
+// Package nemesis injects faults into a cluster: crashes, paused processes, network partitions,
+// disk errors, clock jumps, lost directories and ZooKeeper outages. Each fault is a function that
+// injects the fault, waits and undoes it. Several faults may be active at once. All random choices
+// derive from a seed.
 package nemesis
 
 import (
@@ -19,44 +19,44 @@ import (
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
 )
 
-// A World is what the faults are done to.
+// A World is the cluster and environment into which faults are injected.
 type World struct {
 	T       testing.TB
 	Cluster *proc.Cluster
 	Net     *hosts.Net
-	Zk      *zookeeper.Ensemble                 // nil where the nodes elect among themselves
-	Master  func() *proc.Node                   // who accepted clients last, nil if nobody did
-	Say     func(format string, args ...any)    // writes down what is done
-	Excuse  func(n *proc.Node, until time.Time) // the node may complain about its disk until then
-	Jumped  func(by time.Duration)              // the clock of a node is about to be set forth or back
+	Zk      *zookeeper.Ensemble                 // nil with the peers driver
+	Master  func() *proc.Node                   // returns the node that last accepted clients, or nil
+	Say     func(format string, args ...any)    // logs an event
+	Excuse  func(n *proc.Node, until time.Time) // allows the node to log disk errors until the given time
+	Jumped  func(by time.Duration)              // called before a node's clock is changed
 
-	Replaces bool // a node on another host may take a seat that was left
+	Replaces bool // a node on another host may replace a lost member
 
 	mu      sync.Mutex
-	members []*proc.Node        // those with a seat; the others of the cluster are spare
-	busy    map[*proc.Node]bool // in the hands of a fault
-	lost    []*proc.Node        // their disks are gone, their seats not taken yet
-	zk      bool                // ZooKeeper is in the hands of a fault
-	config  bool                // the configuration is
-	crowd   bool                // there are idle clients already
-	ahead   time.Duration       // how far a clock was ahead, see Hurry
+	members []*proc.Node        // the other nodes of Cluster are spare nodes
+	busy    map[*proc.Node]bool // nodes that a fault is using
+	lost    []*proc.Node        // nodes that lost their disk and are not yet voters again
+	zk      bool                // a fault is using ZooKeeper
+	config  bool                // a fault is changing the configuration
+	crowd   bool                // a fault has connected idle clients
+	ahead   time.Duration       // largest forward offset of any clock; see Hurry
 }
 
-// Members gives the nodes that have, or are to have, a seat.
+// Members returns the nodes that are members or are about to become members.
 func (w *World) Members() []*proc.Node {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.members)
 }
 
-// Seat says who the members are.
+// Seat sets the list of members.
 func (w *World) Seat(members ...*proc.Node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.members = slices.Clone(members)
 }
 
-// spare gives a node without a seat, nil if there is none.
+// spare returns a node that is not a member, or nil.
 func (w *World) spare() *proc.Node {
 	members := w.Members()
 	for _, n := range w.Cluster.Nodes {
@@ -67,11 +67,11 @@ func (w *World) spare() *proc.Node {
 	return nil
 }
 
-// seated reports whether a node has a seat still: while somebody waited for it, another one may
-// have taken it.
+// isMember reports whether a node is still a member. The node may have been replaced while the
+// caller waited for it.
 func (w *World) isMember(n *proc.Node) bool { return slices.Contains(w.Members(), n) }
 
-// take puts a node into the hands of the caller, if nobody else has it.
+// acquireNode reserves a node for the caller. It returns false if another fault is using the node.
 func (w *World) acquireNode(n *proc.Node) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -91,7 +91,8 @@ func (w *World) releaseNode(n *proc.Node) {
 	delete(w.busy, n)
 }
 
-// hold puts one of the things that one fault at a time may have into its hands: zk, lists, crowd.
+// acquire sets one of the flags w.zk, w.config and w.crowd. It returns false if another fault has
+// set the flag.
 func (w *World) acquire(inUse *bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +109,8 @@ func (w *World) release(inUse *bool) {
 	*inUse = false
 }
 
-// lose asks for leave to destroy a node's disk: never may a majority be gone.
+// reserveDiskLoss reports whether a node's disk may be destroyed, and records the loss. A majority
+// of the disks must always survive.
 func (w *World) reserveDiskLoss(n *proc.Node) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -119,8 +121,8 @@ func (w *World) reserveDiskLoss(n *proc.Node) bool {
 	return true
 }
 
-// Settle waits, when all faults are over, until every node whose disk was lost
-// has a seat again. Without that the next loss might be one too many.
+// Settle waits until every node that lost its disk is a voter again. Call it after all faults have
+// ended. Otherwise the next disk loss could destroy the majority.
 func (w *World) Settle(ctx context.Context) error {
 	w.mu.Lock()
 	lost := slices.Clone(w.lost)
@@ -137,7 +139,7 @@ func (w *World) Settle(ctx context.Context) error {
 	return nil
 }
 
-// Whole waits until the master sees every seat taken by a linked voter.
+// Whole waits until the master reports that every member is a connected voter.
 func (w *World) Whole(ctx context.Context) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -147,18 +149,18 @@ func (w *World) Whole(ctx context.Context) error {
 		if now == "" {
 			return nil
 		}
-		if ctx.Err() == nil { // else it says no more than that
+		if ctx.Err() == nil { // otherwise the reason is only the context's error
 			why = now
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("the cluster is not whole again: %s", why)
+			return fmt.Errorf("the cluster has not regained all its voters: %s", why)
 		}
 	}
 }
 
-// gaps says what a whole cluster lacks, "" if nothing.
+// incompleteReason describes why the cluster lacks a connected voter, or returns "".
 func (w *World) incompleteReason(ctx context.Context) string {
 	m := w.Master()
 	if m == nil {
@@ -175,11 +177,11 @@ func (w *World) incompleteReason(ctx context.Context) string {
 	}
 	for _, s := range st.Members {
 		if s.Vacant || s.Learning || !s.Up {
-			return fmt.Sprintf("seat %s: vacant %v, learning %v, up %v", s.Seat, s.Vacant, s.Learning, s.Up)
+			return fmt.Sprintf("member %s: vacant %v, learning %v, up %v", s.Seat, s.Vacant, s.Learning, s.Up)
 		}
 	}
 	return ""
 }
 
-// host gives the place of a node in the net.
+// host returns the index of a node's host in the network.
 func (w *World) host(n *proc.Node) int { return slices.Index(w.Cluster.Nodes, n) }

@@ -7,20 +7,20 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// coordination is harm to ZooKeeper and to the way to it.
+// zooKeeperFaults affect ZooKeeper and the connections to it.
 var zooKeeperFaults = []Fault{
-	{Name: "zk-crash", Can: usesZooKeeper, Doc: "kill -9 of a server of ZooKeeper", Do: func(a *Act) { a.crashZk(1) }},
-	{Name: "zk-gone", Can: usesZooKeeper, Doc: "kill -9 of all servers of ZooKeeper", Do: func(a *Act) { a.crashZk(a.Zk.Len()) }},
-	{Name: "zk-pause", Can: usesZooKeeper, Doc: "some or all servers of ZooKeeper stand still", Do: pauseZk},
-	{Name: "zk-cut-master", Can: usesZooKeeper, Doc: "the master does not reach ZooKeeper; the nodes see each other", Do: func(a *Act) { a.cutZk(a.Master()) }},
-	{Name: "zk-cut-slaves", Can: usesZooKeeper, Doc: "the slaves do not reach ZooKeeper; the nodes see each other", Do: func(a *Act) { a.cutZk(a.slaves()...) }},
-	{Name: "zk-expired", Can: usesZooKeeper, Doc: "the sessions of some nodes with ZooKeeper expire", Do: expire},
+	{Name: "zk-crash", Can: usesZooKeeper, Doc: "kill -9 of one ZooKeeper server", Do: func(a *Act) { a.crashZk(1) }},
+	{Name: "zk-gone", Can: usesZooKeeper, Doc: "kill -9 of all ZooKeeper servers", Do: func(a *Act) { a.crashZk(a.Zk.Len()) }},
+	{Name: "zk-pause", Can: usesZooKeeper, Doc: "some or all ZooKeeper servers are paused", Do: pauseZk},
+	{Name: "zk-cut-master", Can: usesZooKeeper, Doc: "the master cannot reach ZooKeeper; the nodes stay connected", Do: func(a *Act) { a.cutZk(a.Master()) }},
+	{Name: "zk-cut-slaves", Can: usesZooKeeper, Doc: "the slaves cannot reach ZooKeeper; the nodes stay connected", Do: func(a *Act) { a.cutZk(a.slaves()...) }},
+	{Name: "zk-expired", Can: usesZooKeeper, Doc: "the ZooKeeper sessions of some nodes expire", Do: expire},
 }
 
-// meets tells whether the nodes meet at a ZooKeeper.
+// usesZooKeeper reports whether the cluster uses the ZooKeeper driver.
 func usesZooKeeper(w *World) bool { return w.Zk != nil }
 
-// ensemble gives the hosts of ZooKeeper's servers, which come after the nodes'.
+// ensemble returns the host indexes of the ZooKeeper servers, which follow those of the nodes.
 func (w *World) ensemble() []int {
 	var all []int
 	for i := range w.Zk.Len() {
@@ -40,12 +40,12 @@ func (a *Act) crashZk(count int) {
 	}
 	defer a.release(&a.zk)
 	some := a.Perm(a.Zk.Len())[:count]
-	a.Say("kill -9 %d servers of ZooKeeper", count)
+	a.Say("kill -9 %d ZooKeeper servers", count)
 	for _, i := range some {
 		a.Zk.Kill(i)
 	}
 	a.waitFaultDuration()
-	a.Say("start the servers of ZooKeeper")
+	a.Say("start the ZooKeeper servers")
 	for _, i := range some {
 		a.Zk.Start(i)
 		a.wait(time.Millisecond, time.Second)
@@ -59,19 +59,19 @@ func pauseZk(a *Act) {
 	}
 	defer a.release(&a.zk)
 	some := a.Perm(a.Zk.Len())[:1+a.IntN(a.Zk.Len())]
-	a.Say("SIGSTOP %d servers of ZooKeeper", len(some))
+	a.Say("SIGSTOP %d ZooKeeper servers", len(some))
 	for _, i := range some {
 		a.Zk.Pause(i)
 	}
 	a.waitFaultDuration()
-	a.Say("SIGCONT the servers of ZooKeeper")
+	a.Say("SIGCONT the ZooKeeper servers")
 	for _, i := range some {
 		a.Zk.Resume(i)
 	}
 	a.Zk.Await()
 }
 
-// cutZk separates nodes from ZooKeeper and from nobody else.
+// cutZk partitions nodes from ZooKeeper only.
 func (a *Act) cutZk(nodes ...*proc.Node) {
 	var some []int
 	for _, n := range nonNil(nodes) {
@@ -85,7 +85,7 @@ func (a *Act) cutZk(nodes ...*proc.Node) {
 func expire(a *Act) {
 	for _, n := range a.shuffled()[:1+a.IntN(len(a.Members()))] {
 		ended, err := a.Zk.Expire(a.Net.Hosts[a.host(n)].IP)
-		a.Say("%d sessions of %s expire: %v", ended, n.Name, err) // ZooKeeper may be gone at the moment
+		a.Say("%d sessions of %s expire: %v", ended, n.Name, err) // ZooKeeper may be down
 		a.wait(time.Millisecond, time.Second)
 	}
 }

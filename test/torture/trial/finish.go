@@ -11,9 +11,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// finish ends the traffic and the nodes and compares what they keep.
+// finish stops the traffic and the nodes, and compares the stores.
 func (r *trial) finish() {
-	r.phase("stops")
+	r.phase("stopping")
 	r.traffic.Stop()
 	whole, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), recoveryTimeout)
 	defer cancel()
@@ -25,13 +25,13 @@ func (r *trial) finish() {
 	r.balances(ctx)
 	last := r.witness.Master()
 	nodes := slices.DeleteFunc(r.world.Members(), func(n *proc.Node) bool { return n == last })
-	if last != nil { // it ends last, so that nobody else begins to lead
+	if last != nil { // stop the master last, so that no other node becomes leader
 		nodes = append(nodes, last)
 	}
 	var dirs []string
 	for _, n := range nodes {
 		if err := n.Stop(ctx); err != nil {
-			r.violation("%s does not stop well: %v", n.Name, err)
+			r.violation("%s did not stop cleanly: %v", n.Name, err)
 		}
 		dirs = append(dirs, filepath.Join(n.Dir, "leveldb"))
 	}
@@ -45,8 +45,7 @@ func (r *trial) balances(ctx context.Context) {
 	}
 }
 
-// compare reads every record of the stopped nodes' stores, and compares what they
-// hold.
+// compare verifies every record in the stores of the stopped nodes and compares their contents.
 func (r *trial) compare(ctx context.Context, dirs []string) {
 	bin, err := proc.Binary()
 	if err != nil {

@@ -11,11 +11,11 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// mostGoroutines is how many a node may have while the traffic of a trial rests.
+// maxGoroutines is the limit of goroutines in a node while the traffic is paused.
 const maxGoroutines = 500
 
-// leaks counts the goroutines of every node while the traffic rests: what is left
-// of broken connections and ended reigns adds up over the hours.
+// checkGoroutines counts the goroutines of every node while the traffic is paused. Leaks from
+// broken connections and earlier terms as master accumulate over hours.
 func (r *trial) checkGoroutines(ctx context.Context) {
 	for _, n := range r.world.Members() {
 		count, err := goroutines(ctx, n)
@@ -23,7 +23,7 @@ func (r *trial) checkGoroutines(ctx context.Context) {
 		case err != nil:
 			r.logEvent("goroutines of %s: %v", n.Name, err)
 		case count > maxGoroutines+4*r.Crowd:
-			r.violation("%s has %d goroutines while nothing happens", n.Name, count)
+			r.violation("%s has %d goroutines while idle", n.Name, count)
 		}
 	}
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/quorate/quorate/test/torture/nemesis"
 )
 
-// mostFiles is how many files a node may have open under the traffic of a trial.
+// maxFiles is the limit of open files in a node under the traffic of a trial.
 const maxFiles = 1000
 
-// memory looks after what the nodes' processes take.
+// memory monitors the resource usage of the nodes' processes.
 type memory struct {
 	stop, done chan struct{}
 }
 
-// watchMemory looks each second, until the run ends.
+// watchMemory measures the nodes every second until the run ends.
 func watchMemory(r *trial) *memory {
 	m := &memory{stop: make(chan struct{}), done: make(chan struct{})}
 	go func() {
@@ -36,13 +36,13 @@ func watchMemory(r *trial) *memory {
 	return m
 }
 
-// measure books the most memory that a node ever had, and complains where it is
-// too much.
+// measure records the peak memory of the nodes. It reports a violation if a node uses too much
+// memory or too many files.
 func (r *trial) measure() {
 	for _, n := range r.world.Cluster.Nodes {
 		peak, err := n.PeakRSS()
 		if err != nil {
-			continue // it does not run
+			continue // the node is not running
 		}
 		files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.Pid()))
 		r.mu.Lock()
@@ -50,7 +50,7 @@ func (r *trial) measure() {
 		r.mu.Unlock()
 		if r.Memory > 0 && peak > r.Memory {
 			r.violation("%s had %d MB of memory, more than %d", n.Name, peak>>20, r.Memory>>20)
-			r.Memory = 0 // told
+			r.Memory = 0 // report only once
 		}
 		if len(files) > maxFiles+nemesis.Crowd+r.Crowd {
 			r.violation("%s has %d files open", n.Name, len(files))

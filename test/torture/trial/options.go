@@ -1,6 +1,5 @@
-// Package trial is one cluster under torture: it starts the nodes on hosts of
-// their own, drives all kinds of traffic, lets the nemesis do its harm round by
-// round, and judges.
+// Package trial runs the torture test on one cluster. It starts the nodes on separate virtual
+// hosts, sends mixed traffic, injects faults in rounds and checks the results.
 package trial
 
 import (
@@ -9,30 +8,30 @@ import (
 	"time"
 )
 
-// Options say what to do. They travel to the process of the trial as JSON.
+// Options configures a trial. It is passed to the trial's process as JSON.
 type Options struct {
 	Driver string // peers or zookeeper
 	Nodes  int    // 3 or 5
 	Seed   uint64
 	For    time.Duration
-	Rate   float64  // messages a second
+	Rate   float64  // messages per second
 	Faults []string // by name; empty: all
 
-	OpenWire float64 // what part of the clients' connections speaks OpenWire, 0 to 1
-	AMQP     float64 // and what part AMQP; the others speak STOMP
-	MQTT     bool    // there are devices, too, which speak MQTT
+	OpenWire float64 // fraction of client connections that use OpenWire, 0 to 1
+	AMQP     float64 // fraction that uses AMQP; the rest use STOMP
+	MQTT     bool    // also run MQTT clients
 
-	Dir    string // for everything that the run writes; it must not exist
-	Memory int64  // bytes that a node may have resident; 0: no limit
-	Survey int    // so many rounds of each fault, one at a time, instead of For
-	Crowd  int    // so many clients instead of all kinds of traffic, and one fault each half minute
+	Dir    string // directory for all files of the run; it must not exist
+	Memory int64  // limit of a node's resident memory in bytes; 0: no limit
+	Survey int    // if not 0, inject each fault alone this many times and ignore For
+	Crowd  int    // if not 0, run this many clients instead of mixed traffic, with a fault every 30 seconds
 }
 
-// LogOf gives the file that a node's log is written to.
+// LogOf returns the path of a node's log file.
 func (o Options) LogOf(node string) string { return filepath.Join(o.Dir, node+".log") }
 
-// limits gives attributes of the store. Half of the seeds keep so little that
-// slaves are fed by snapshots all the time; the others run with the defaults.
+// limits returns XML attributes for the store. Half of the seeds retain so little log that slaves
+// often need snapshots. The others use the defaults.
 func (o Options) limits() string {
 	if rand.New(rand.NewPCG(o.Seed, 0)).IntN(2) == 0 {
 		return `logSize="1 mb" logLimit="16 mb" generationSize="2 mb"`
@@ -40,31 +39,32 @@ func (o Options) limits() string {
 	return ""
 }
 
-// policies has what expired be found soon, so that a judge need not wait for it.
+// policies makes the broker find expired messages quickly, so that the checks need not wait for
+// them.
 const policies = `<destinationPolicy><policyMap><policyEntries>
       <policyEntry queue=">" expireMessagesPeriod="1000"/>
     </policyEntries></policyMap></destinationPolicy>`
 
-// A State is what a person who waits wants to know.
+// A State is a progress report of a trial.
 type State struct {
 	Phase      string
 	Elapsed    time.Duration
-	Left       time.Duration // of the torture; judging follows
-	Suffered   time.Duration // from the first fault to the end of the last, judging in between included
+	Left       time.Duration // remaining time of fault injection; the final checks follow
+	Suffered   time.Duration // time from the first fault to the end of the last, including intermediate checks
 	Master     string
 	Term       uint64
 	Confirmed  int
-	Rate       float64 // confirmed a second, since the last state
+	Rate       float64 // confirmations per second since the previous state
 	Faults     map[string]int
-	Now        []string // faults under way
+	Now        []string // active faults
 	Gap        time.Duration
 	GapBy      string                     // the faults of the round with the longest gap
 	Recovery   time.Duration              // the longest time from the end of all faults to the next confirmed sends
-	RecoveryBy string                     // … after these
+	RecoveryBy string                     // the faults that preceded the longest recovery
 	Gaps       map[string][]time.Duration // with Survey: the longest gap of each round, by fault
-	Memory     int64                      // most resident memory of a node
-	Back       map[string][]time.Duration // with Crowd: the time until all clients are back, by fault
+	Memory     int64                      // peak resident memory of any node
+	Back       map[string][]time.Duration // with Crowd: the time until all clients have reconnected, by fault
 	Violations []string
 	Done       bool
-	Skipped    string // why nothing was done
+	Skipped    string // the reason why the trial was skipped
 }

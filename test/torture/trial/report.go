@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// report tells the state each second until the run ends, and once more then.
+// report sends the state every second, and a final state when stop is called.
 func (r *trial) report(send func(State)) (stop func()) {
 	end, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -53,7 +53,7 @@ func (r *trial) current() State {
 	return now
 }
 
-// left tells how long the torture goes on, which of a survey is an estimate.
+// left returns the remaining time of fault injection. For a survey it is an estimate.
 func (r *trial) left(elapsed time.Duration) time.Duration {
 	if r.Survey == 0 {
 		return max(r.For-elapsed, 0)
@@ -65,7 +65,7 @@ func (r *trial) left(elapsed time.Duration) time.Duration {
 	return elapsed / time.Duration(max(done, 1)) * time.Duration(r.Survey*len(r.nemesis.Faults)-done)
 }
 
-// violation notes a broken promise. The run ends with the present round.
+// violation records a violated guarantee. The run ends after the current round.
 func (r *trial) violation(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	r.mu.Lock()
@@ -74,24 +74,24 @@ func (r *trial) violation(format string, args ...any) {
 	r.Errorf("%s VIOLATION %s", r.stamp(), text)
 }
 
-// say writes down what happens.
+// logEvent writes a line to the event log.
 func (r *trial) logEvent(format string, args ...any) {
 	r.Logf("%s %s", r.stamp(), fmt.Sprintf(format, args...))
 }
 
-// stamp gives the time as the nodes' logs have it, and that since the start.
+// stamp returns the time in the format of the nodes' logs, and the time since the start.
 func (r *trial) stamp() string {
 	return fmt.Sprintf("%s %6.1f s |", time.Now().Format("15:04:05,000"), time.Since(r.begun).Seconds())
 }
 
-// phase tells what the cluster does now.
+// phase sets the phase that the status line shows.
 func (r *trial) phase(name string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Phase = name
 }
 
-// note books a round.
+// recordRound adds a round to the statistics.
 func (r *trial) recordRound(names []string, gap time.Duration) {
 	r.logEvent("%s: longest gap %v", strings.Join(names, ", "), gap.Round(time.Millisecond))
 	r.mu.Lock()

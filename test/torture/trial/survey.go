@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// surveyed is how long each fault of a survey lasts: longer than it takes a
-// cluster to see it and to elect another master.
+// surveyDuration is the duration of each fault in a survey. It is long enough for a cluster to
+// detect the fault and elect another master.
 const surveyDuration = 5 * time.Second
 
-// survey does each fault by itself, so many times, with the cluster whole before
-// each, and books the longest time without a confirmed send.
+// survey injects each fault alone, Survey times, and records the longest time without a confirmed
+// send. Before each fault it waits until all voters are connected.
 func (r *trial) survey() {
 	for range r.Survey {
 		for _, f := range r.nemesis.Faults {
@@ -38,8 +38,8 @@ func (r *trial) survey() {
 	}
 }
 
-// with gives a copy of times by fault, with one more. The one before may be on its
-// way to the screen.
+// appendTime returns a copy of times with one more entry for a fault. The original may still be in
+// use by a report.
 func appendTime(times map[string][]time.Duration, fault string, took time.Duration) map[string][]time.Duration {
 	all := maps.Clone(times)
 	if all == nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/test/torture/crowd"
 )
 
-// Traffic is what the clients do, and their histories.
+// traffic is a set of clients and their histories.
 type traffic interface {
 	Confirmed(ctx context.Context, n int) error
 	Gap(from, to time.Time) time.Duration
@@ -19,10 +19,10 @@ type traffic interface {
 	Stop()
 }
 
-// drive starts the clients.
+// startClients starts the clients.
 func (r *trial) startClients(c *proc.Cluster) {
 	var t traffic
-	ctx := context.WithoutCancel(r.ctx) // who ends a run early still gets a judgement
+	ctx := context.WithoutCancel(r.ctx) // a run that is interrupted still gets its final checks
 	if r.Crowd > 0 {
 		t = crowd.Start(ctx, crowd.Options{Addrs: c.Addrs(), Connections: r.Crowd, Queues: max(r.Crowd/10, 1), Rate: r.Rate})
 	} else {
@@ -46,11 +46,10 @@ func (r *trial) startClients(c *proc.Cluster) {
 	r.traffic = t
 }
 
-// allBack is how long thousands of clients may take to log in again.
+// reconnectTimeout is how long thousands of clients may take to reconnect.
 const reconnectTimeout = 2 * time.Minute
 
-// crowd does one fault each half minute, and books how long it takes until all
-// clients are back.
+// crowd injects a fault every 30 seconds and records how long all clients take to reconnect.
 func (r *trial) crowd() {
 	c := r.traffic.(*crowd.Crowd)
 	back := func(from time.Time) time.Duration {
@@ -61,10 +60,10 @@ func (r *trial) crowd() {
 		}
 		return time.Since(from)
 	}
-	r.phase("comes")
-	r.logEvent("all %d clients are there after %v", r.Crowd, back(time.Now()).Round(time.Millisecond))
+	r.phase("connecting")
+	r.logEvent("all %d clients are connected after %v", r.Crowd, back(time.Now()).Round(time.Millisecond))
 	for i := 0; r.shouldContinue(); i++ {
-		r.phase("works")
+		r.phase("running")
 		next := time.Now().Add(30 * time.Second)
 		f := r.nemesis.Faults[i%len(r.nemesis.Faults)]
 		select {
@@ -77,7 +76,7 @@ func (r *trial) crowd() {
 		r.nemesis.Survey(r.ctx, f, surveyDuration)
 		r.recordRound([]string{f.Name}, r.awaitRecovery(from, f.Name))
 		took := back(from)
-		r.logEvent("all clients are back after %v", took.Round(time.Millisecond))
+		r.logEvent("all clients have reconnected after %v", took.Round(time.Millisecond))
 		r.mu.Lock()
 		r.state.Back = appendTime(r.state.Back, f.Name, took)
 		r.mu.Unlock()

@@ -17,10 +17,10 @@ import (
 	"github.com/quorate/quorate/test/torture/nemesis"
 )
 
-// What a cluster must manage, on a machine that is busy with other things.
+// Time limits and intervals. The limits allow for a busy machine.
 const (
-	serviceTimeout  = time.Minute     // after the end of all faults, until sends are confirmed
-	recoveryTimeout = 2 * time.Minute // … until every seat is taken by a linked node
+	serviceTimeout  = time.Minute     // from the end of all faults until sends are confirmed
+	recoveryTimeout = 2 * time.Minute // from the end of all faults until all voters are connected
 	checkInterval   = 2 * time.Minute
 	checkTimeout    = 3 * time.Minute
 )
@@ -40,16 +40,16 @@ type trial struct {
 
 	mu          sync.Mutex
 	state       State
-	faultsBegan time.Time // when the torture began
+	faultsBegan time.Time // start of fault injection
 }
 
-// Run is a whole run. It ends early at the first violation; all that was found
-// is reported as errors of t.
+// Run runs a trial. It ends early after the first violation, and reports all violations as errors
+// of t.
 func Run(ctx context.Context, t testing.TB, o Options, send func(State)) {
 	r := &trial{TB: t, Options: o, ctx: ctx, begun: time.Now(), rnd: rand.New(rand.NewPCG(o.Seed, 1))}
 	r.state = State{Faults: map[string]int{}}
 	r.witness = newWitness(r.violation)
-	r.phase("starts")
+	r.phase("starting")
 	stop := r.report(send)
 	defer stop()
 	r.start()
@@ -73,7 +73,7 @@ func Run(ctx context.Context, t testing.TB, o Options, send func(State)) {
 	r.phase("done")
 }
 
-// goesOn notes how long the torture lasts, and tells whether it is to go on.
+// shouldContinue updates the elapsed time and reports whether to inject more faults.
 func (r *trial) shouldContinue() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,9 +81,9 @@ func (r *trial) shouldContinue() bool {
 	return r.state.Suffered < r.For && r.ctx.Err() == nil && !r.Failed()
 }
 
-// start brings a cluster to life on hosts of its own.
+// start starts a cluster on separate virtual hosts.
 func (r *trial) start() {
-	nodes := r.Nodes + 1 // one is spare
+	nodes := r.Nodes + 1 // one spare node
 	places := nodes
 	if r.Driver == "zookeeper" {
 		places += 3
@@ -91,7 +91,7 @@ func (r *trial) start() {
 	net := hosts.New(r, places)
 	r.world = &nemesis.World{T: r, Net: net, Master: r.witness.Master, Say: r.logEvent, Excuse: r.witness.excuse,
 		Jumped: func(by time.Duration) { r.traffic.Jumped(by) }}
-	// Where no other node may take a seat, a node that was moved has to be known by its new name.
+	// Without automatic replacement, the cluster must recognize a moved node at its new address.
 	r.world.Replaces = r.rnd.IntN(2) == 0 || slices.Contains(r.Faults, "replace")
 	setup := proc.Setup{Nodes: nodes, Replicas: r.Nodes, Lab: true, Hosts: r.limitOpenFiles(net.Hosts[:nodes]),
 		Extra: r.limits(), Elements: policies, OpenWire: r.OpenWire > 0, AMQP: r.AMQP > 0, MQTT: r.MQTT}
@@ -112,7 +112,7 @@ func (r *trial) start() {
 	if err != nil {
 		r.Fatal(err)
 	}
-	if len(r.Faults) == 0 && r.rnd.IntN(2) == 0 { // with clocks that jump nobody can say what came too early
+	if len(r.Faults) == 0 && r.rnd.IntN(2) == 0 { // early delivery cannot be detected if clocks jump
 		faults = slices.DeleteFunc(faults, func(f nemesis.Fault) bool { return f.Name == "clock" })
 	}
 	r.nemesis = &nemesis.Nemesis{World: r.world, Seed: r.Seed, Faults: faults, Fury: r.rnd.IntN(3) == 0}
@@ -122,8 +122,8 @@ func (r *trial) start() {
 	r.awaitService()
 }
 
-// crammed has half of the clusters run where a process may open few files, so that idle
-// clients can take them all.
+// limitOpenFiles gives half of the clusters a low limit of open files, so that idle clients can
+// exhaust it.
 func (r *trial) limitOpenFiles(hosts []proc.Host) []proc.Host {
 	if r.Crowd > 0 || r.rnd.IntN(2) == 0 {
 		return hosts
@@ -135,7 +135,7 @@ func (r *trial) limitOpenFiles(hosts []proc.Host) []proc.Host {
 	return few
 }
 
-// watch hears what a node logs, and when it falls.
+// watch passes a node's log lines and unexpected exits to the witness.
 func (r *trial) watch(n *proc.Node) {
 	f, err := os.OpenFile(r.LogOf(n.Name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -149,22 +149,21 @@ func (r *trial) watch(n *proc.Node) {
 	n.Fell = func(err error) { r.witness.exited(n, err) }
 }
 
-// round waits until the cluster serves, lets it work for a while and then does
-// some harm to it.
+// round lets the cluster work for a while, injects faults and waits for recovery.
 func (r *trial) round() {
-	r.phase("works")
+	r.phase("running")
 	select {
 	case <-time.After(r.rest()):
 	case <-r.ctx.Done():
 		return
 	}
-	r.phase("suffers")
+	r.phase("faults")
 	from := time.Now()
 	names := r.nemesis.Round(r.ctx)
 	r.recordRound(names, r.awaitRecovery(from, names...))
 }
 
-// rest gives how long the cluster may work between two rounds.
+// rest returns the time without faults between two rounds.
 func (r *trial) rest() time.Duration {
 	if r.nemesis.Fury {
 		return time.Duration(r.rnd.Int64N(int64(300 * time.Millisecond)))
@@ -172,10 +171,10 @@ func (r *trial) rest() time.Duration {
 	return time.Duration(r.rnd.Int64N(int64(3 * time.Second)))
 }
 
-// after waits until the cluster serves and, if a disk was lost, until it is whole,
-// and gives the longest time without a confirmed send.
+// awaitRecovery waits until the cluster serves and, if a disk was lost, until all voters are
+// connected. It returns the longest time without a confirmed send.
 func (r *trial) awaitRecovery(from time.Time, names ...string) time.Duration {
-	r.phase("recovers")
+	r.phase("recovering")
 	healed := time.Now()
 	r.awaitService()
 	took := time.Since(healed)
@@ -184,7 +183,7 @@ func (r *trial) awaitRecovery(from time.Time, names ...string) time.Duration {
 		r.state.Recovery, r.state.RecoveryBy = took, strings.Join(names, ", ")
 	}
 	r.mu.Unlock()
-	r.logEvent("serves %v after the end of %s", took.Round(time.Millisecond), strings.Join(names, ", "))
+	r.logEvent("service resumed %v after the end of %s", took.Round(time.Millisecond), strings.Join(names, ", "))
 	gap := r.traffic.Gap(from, time.Now())
 	ctx, cancel := context.WithTimeout(r.ctx, recoveryTimeout)
 	defer cancel()
@@ -194,7 +193,7 @@ func (r *trial) awaitRecovery(from time.Time, names ...string) time.Duration {
 	return gap
 }
 
-// serves waits until sends are confirmed again.
+// awaitService waits until sends are confirmed again.
 func (r *trial) awaitService() {
 	ctx, cancel := context.WithTimeout(r.ctx, serviceTimeout)
 	defer cancel()
@@ -204,15 +203,15 @@ func (r *trial) awaitService() {
 	}
 }
 
-// judge lets everything arrive and asks for what is wrong.
+// checkHistory waits for all pending messages and reports the violations in the clients' histories.
 func (r *trial) checkHistory() {
-	r.phase("is judged")
+	r.phase("checking")
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), checkTimeout)
 	defer cancel()
 	from := time.Now()
 	undo, err := r.world.Hurry()
 	if err != nil {
-		r.Fatalf("laboratory: %v", err)
+		r.Fatalf("test harness: %v", err)
 	}
 	for _, text := range r.traffic.Judge(ctx) {
 		r.violation("%s", text)
@@ -220,7 +219,7 @@ func (r *trial) checkHistory() {
 	r.balances(ctx)
 	r.checkGoroutines(ctx)
 	if err := undo(); err != nil {
-		r.Fatalf("laboratory: %v", err)
+		r.Fatalf("test harness: %v", err)
 	}
-	r.logEvent("judged in %v", time.Since(from).Round(time.Millisecond))
+	r.logEvent("checked in %v", time.Since(from).Round(time.Millisecond))
 }

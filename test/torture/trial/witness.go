@@ -10,9 +10,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A witness reads every line that the nodes log. It knows who the master is, and
-// complains when two nodes serve in one term, and about lines that no node should
-// ever print.
+// A witness reads every log line of the nodes and tracks the current master. It reports two masters
+// in one term, and lines that no node should print.
 type witness struct {
 	report func(format string, args ...any)
 
@@ -21,7 +20,7 @@ type witness struct {
 	leading map[uint64]*proc.Node
 	master  *proc.Node
 	term    uint64
-	excused map[*proc.Node]time.Time // its disk was harmed: it may complain until then
+	excused map[*proc.Node]time.Time // the node has a disk fault and may log errors until this time
 }
 
 func newWitness(report func(string, ...any)) *witness {
@@ -43,7 +42,7 @@ func (w *witness) line(n *proc.Node, line string) {
 	case strings.Contains(line, "| Master stopped |") && w.master == n:
 		w.master = nil
 	case forbidden(line) && !(time.Now().Before(w.excused[n]) && aboutDisk(line)):
-		w.report("%s says: %s", n.Name, line)
+		w.report("%s logged: %s", n.Name, line)
 	}
 }
 
@@ -63,7 +62,7 @@ func (w *witness) checkTerm(by map[uint64]*proc.Node, n *proc.Node, line, action
 	by[t] = n
 }
 
-// forbidden lines are those of a program that is broken.
+// forbidden reports whether a log line indicates a bug.
 func forbidden(line string) bool {
 	for _, text := range []string{"| ERROR |", "panic", "fatal error: ", "DATA RACE", "corrupt"} {
 		if strings.Contains(line, text) {
@@ -73,7 +72,7 @@ func forbidden(line string) bool {
 	return false
 }
 
-// aboutDisk tells whether a complaint may come from a disk that fails.
+// aboutDisk reports whether a disk fault can explain a forbidden line.
 func aboutDisk(line string) bool {
 	return !strings.Contains(line, "panic") && !strings.Contains(line, "fatal error: ") && !strings.Contains(line, "DATA RACE")
 }
@@ -84,17 +83,17 @@ func (w *witness) excuse(n *proc.Node, until time.Time) {
 	w.excused[n] = until
 }
 
-// fell tells of a process that ended by itself. One whose disk fails while it
-// starts may.
+// exited reports a process that ended by itself. This is allowed during a disk fault, because the
+// node may fail to start.
 func (w *witness) exited(n *proc.Node, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !time.Now().Before(w.excused[n]) {
-		w.report("%s ended by itself: %v", n.Name, err)
+		w.report("%s exited unexpectedly: %v", n.Name, err)
 	}
 }
 
-// Master gives who accepted clients last and has not stopped, nil if nobody.
+// Master returns the node that last accepted clients, or nil if that node has stopped.
 func (w *witness) Master() *proc.Node {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// A witness that never complains proves nothing.
+// TestWitness checks that the witness detects each kind of violation.
 func TestWitness(t *testing.T) {
 	var reports []string
 	w := newWitness(func(format string, args ...any) { reports = append(reports, fmt.Sprintf(format, args...)) })
@@ -19,19 +19,19 @@ func TestWitness(t *testing.T) {
 		reports = nil
 		w.line(n, "2026-12-17 06:21:00,683 | "+text+" | quorate | main")
 		if all := strings.Join(reports, "; "); want == "" && all != "" || !strings.Contains(all, want) {
-			t.Errorf("%s says %q: %q, want %q", n.Name, text, all, want)
+			t.Errorf("%s logs %q: got %q, want %q", n.Name, text, all, want)
 		}
 	}
 	logs(a, "INFO  | Leads the log term=3 id=1", "")
 	logs(a, "INFO  | Clients are accepted after=2ms term=3", "")
-	logs(a, "INFO  | Clients are accepted after=2ms term=3", "") // after a restart: it may
+	logs(a, "INFO  | Clients are accepted after=2ms term=3", "") // allowed after a restart
 	logs(b, "INFO  | Clients are accepted after=2ms term=3", "two masters: n1 and n2")
 	logs(b, "INFO  | Leads the log term=3 id=2", "two masters: n1 and n2")
 	logs(b, "INFO  | Leads the log term=4 id=2", "")
 	logs(a, "WARN  | Disk is slow", "")
-	logs(a, "ERROR | The store failed", "n1 says")
+	logs(a, "ERROR | The store failed", "n1 logged")
 	w.excuse(a, time.Now().Add(time.Hour))
 	logs(a, "ERROR | The store failed", "")
-	logs(a, "INFO  | panic: runtime error", "n1 says")
-	logs(b, "ERROR | The store failed", "n2 says")
+	logs(a, "INFO  | panic: runtime error", "n1 logged")
+	logs(b, "ERROR | The store failed", "n2 logged")
 }
