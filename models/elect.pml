@@ -1,22 +1,29 @@
-/* Who stands when: there is a master again whenever a majority is alive and linked, and ZooKeeper deposes nobody.
+/* Election: a connected majority always gets a master, and ZooKeeper never deposes a master.
  *
- *                    link breaks, or the leader says that it leads no more
- *     follows ─────────────────────────────────────────────────────▶ leaderless ──gate, votes──▶ leads
- *        ▲                 (ZooKeeper's word is not among the reasons)     │                        │
- *        └────────────────────── hears of a leader ◀───────────────────────┘ ◀── majority of links ─┘
+ *                    connection breaks, or the leader reports its resignation
+ *     follower ────────────────────────────────────────────────────▶ leaderless ──gate, votes──▶ leader
+ *        ▲                 (ZooKeeper never causes this transition)        │                        │
+ *        └───────────────────── learns of a leader ◀───────────────────────┘ ◀──── quorum lost ─────┘
  *
- * A step is a function of the code. Forget: cluster.judge, then loop.forget, and loop.heardReport. Stand:
- * cluster.barred with zookeeper Driver.Gate, then raft's vote; the order in which nodes stand is any, for rank is a
- * preference. Cut, Kill: links break and loop.quorumLost. Member: zookeeper Driver.attend and the ensemble's expiry of
- * a session, late or not. Away: Driver.silent after the session's timeout, and Driver.fewForLong.
+ * Each step corresponds to code:
  *
- * It begins with a master, 0, whom all follow. Positions are fixed, as all that happens lies between two entries; terms are the order in which leaders come (boss
- * is the latest). Left out: half-open links (they break after a second of silence), the hint of a vanished member (it
- * only shortens that second), unfit nodes, the leniency after ZooKeeper's return (it only opens gates); all these can
- * only bring a master sooner. Time is that every step that can be taken is taken at last.
+ *     Forget     cluster.checkLeader, then loop.forget; also loop.handleLeaderReport
+ *     Stand      cluster.ineligible with zookeeper Driver.Gate, then raft's vote. Nodes campaign in any order,
+ *                because rank is only a preference.
+ *     Cut, Kill  connections break, then loop.quorumLost
+ *     Member     zookeeper Driver.register, and the expiry of a session, which may be late
+ *     Away       Driver.unresponsive after the session timeout, and Driver.tooFewExpired
  *
- * What must hold: while no link breaks and nobody dies, the first master stays, whatever ZooKeeper does; and when all
- * is calm, a majority that is linked has a master. Any other end is reported as an invalid end state.
+ * Initially node 0 is master and all nodes follow it. Log positions are fixed, because everything happens between two
+ * entries. Terms are represented by the order of the leaders; boss is the latest. Time is modelled as fairness: every
+ * enabled step is eventually taken.
+ *
+ * Not modelled: half-open connections (they break after a second of silence), the hint that a member has vanished (it
+ * only shortens that second), ineligible nodes, and the grace period after ZooKeeper returns (it only opens gates).
+ * These can only make an election happen sooner.
+ *
+ * Properties: while no connection breaks and no node dies, the first master remains, whatever ZooKeeper does. After
+ * the faults end, a connected majority has a master. Any other outcome is reported as an invalid end state.
  */
 #define N    3
 #ifndef FAULTS
@@ -24,19 +31,19 @@
 #endif
 #define NONE 3
 
-bool dead[N], broken[3];       /* link of p and q: p + q - 1 */
-byte lead[N] = 0;              /* whom a node follows, itself when it leads */
-byte boss = 0;                 /* who was elected last */
-bool stale[N];                 /* has not heard of that election */
-/* whose log is longer than that of one that is not: the master's, and BEHIND is none, one or both of the others */
+bool dead[N], broken[3];       /* index of the connection between p and q: p + q - 1 */
+byte lead[N] = 0;              /* a node's leader; a leader has its own number */
+byte boss = 0;                 /* the latest leader */
+bool stale[N];                 /* has not learned of the latest election */
+/* BEHIND is the number of followers (0 to 2) whose log is shorter than the master's */
 #ifndef BEHIND
 #define BEHIND 1
 #endif
 #define ahead(p) ((p) < N - BEHIND)
-bool cut[N], member[N] = true, away[N];                /* cut off from ZooKeeper; a member there; it was away,
-                                                   or the members too few, for a timeout */
+bool cut[N], member[N] = true, away[N];                /* cut off from ZooKeeper; registered there; ZooKeeper was unreachable,
+                                                   or had too few members, for a whole timeout */
 bool calm;
-byte faults;                   /* links that broke or were mended, nodes that died */
+byte faults;                   /* connections broken or restored, and nodes that died */
 
 #define me        _pid
 #define o1        ((me + 1) % N)
@@ -67,7 +74,7 @@ byte faults;                   /* links that broke or were mended, nodes that di
 #endif
 
 inline win() {
-	assert(faults);                              /* the first master was well */
+	assert(faults);                              /* no election without a fault */
 	printf("%d is elected\n", me);
 	stale[o1] = true; stale[o2] = true; stale[me] = false;
 	boss = me; lead[me] = me;
@@ -75,7 +82,7 @@ inline win() {
 	if :: linked(me, o2) && lead[o2] == NONE -> lead[o2] = me; stale[o2] = false :: else fi
 }
 
-/* quorumLost makes leader p step down when no other voter is left to it. */
+/* quorumLost makes leader p step down when it can reach no other voter. */
 inline quorumLost(p) {
 	if :: lead[p] == p && !linked(p, (p + 1) % N) && !linked(p, (p + 2) % N) -> lead[p] = NONE :: else fi
 }

@@ -1,29 +1,40 @@
-/* Founding: three places, each with a directory that can be lost, found a cluster once.
+/* Bootstrap: three nodes, each with a directory that can be lost, bootstrap exactly one cluster.
  *
  *     empty ──Look──▶ plan ──Claim──▶ record, or own disk ──Take──▶ member ──▶ formed (2 of 3)
  *       ▲                                                             │
  *       └──────────── Wipe: another identity ◀───┬────────────────────┤
  *     orphan ◀──── Rot: another identity, the state is kept ◀─────────┘
  *
- * A step is a function of the code. Show and Hide: what others see of a node (zookeeper Driver.attend; replica
- * handler.Up, Down and reports). Look: seat.Found with what the driver hands to it. Claim: zookeeper
- * Driver.claim, or replica Node.FoundAll. Take: loop.found. Drag: the snapshot that a leader sends to who stands
- * in its table. Admit: seat.Decide, learner and swap in one. Renew: zookeeper Driver.begin of a member,
- * and of an empty node that saw the record. ZooKeeper's record decides by default; with -DPEERS a list does.
+ * Each step corresponds to code:
  *
- * A node that is down, cut off or slow takes no step: any of them may be that at any time. A crash is seen in
- * what it makes a node forget. What others see is as old as it likes. Left out are limits only, so that the
- * model does more than the code: patience, who came first, doubles, replicas that differ; and with ZooKeeper the
- * third of three founders, who can but lose the same race again. FOUNDING and IDENTITY are one step, for the
- * second decides and finishFounding goes on. LOSSES bounds Wipe and Rot together. -DFORGETFUL lets ZooKeeper lose
- * its data, while no disk is lost: both together are more than anybody promises.
+ *     Show, Hide  the other nodes' view of a node: zookeeper Driver.register; replica handler.Up, Down and reports
+ *     Look        seat.Found with the driver's input
+ *     Claim       zookeeper Driver.claim, or replica Node.FoundAll
+ *     Take        loop.bootstrap
+ *     Drag        the snapshot that a leader sends to a node in its membership table
+ *     Admit       seat.Decide, with adding the learner and promoting it as one step
+ *     Renew       zookeeper Driver.createRecord on a member, or on an empty node that has seen the record
  *
- * -DDELETED lets a person delete the record at the worst moment: when a member may be down, and the disks of others
- * are lost. Whoever saw the record remembers it, on the same disk as its identity; nobody can help a place that never
- * did, so the record is deleted when every place has, and no disk is lost afterwards.
+ * By default, ZooKeeper's record decides. With -DPEERS, the list of peers decides.
  *
- * What must hold: the assertions, and the ends: when all is calm and at most one disk was lost, after every seat
- * was taken, everybody is a member of one cluster. Any other end is reported as an invalid end state.
+ * A node that is down, partitioned or slow takes no step, and any node may be in that state at any time. A crash is
+ * modelled by the state that the node loses. A node's view of the others may be arbitrarily stale.
+ *
+ * Only restrictions are omitted, so the model allows more than the code: timeouts, the order of arrival, duplicate
+ * nodes, and differing values of replicas. With ZooKeeper, the third node never bootstraps, because it could only lose
+ * the same race again. Writing FOUNDING and IDENTITY is one step, because the second file decides and resumeBootstrap
+ * completes the work.
+ *
+ * LOSSES bounds the total of Wipe and Rot. -DFORGETFUL lets ZooKeeper lose its data, but only if no disk is lost;
+ * surviving both is not guaranteed.
+ *
+ * -DDELETED lets an operator delete the record at the worst moment: a member may be down, and the other disks may be
+ * lost. A node that has seen the record remembers it on the same disk as its identity. A node that has never seen it
+ * cannot be protected, so the record is deleted only after every node has seen it, and no disk is lost afterwards.
+ *
+ * Properties: the assertions, and the end states. After the faults end, all nodes are members of one cluster, provided
+ * that at most one disk was lost, and only after all three had joined. Any other outcome is reported as an invalid end
+ * state.
  */
 #ifndef LOSSES
 #define LOSSES 1
@@ -39,18 +50,18 @@
 byte id[N] = { 1, 2, 3 };      /* IDENTITY of the directory */
 byte home[N];                  /* the cluster that it is a member of, 0: none */
 byte rest[N];                  /* the cluster whose state an orphan keeps */
-byte shown[N], shownId[N];     /* as others see it, and with which identity if it has no cluster */
+byte shown[N], shownId[N];     /* the state that others see, and the identity if the node has no cluster */
 bool planned[N];               /* Look has found a table that is not claimed yet: */
-byte plan[9];                  /* by founder and place, the identity in it, 0: vacant */
-byte seat[9];                  /* by cluster and place, the holder; row 0 is not used */
-bool known[CLUSTERS + 1];      /* somebody held the table on his disk: others may be sent it */
-bool formed[CLUSTERS + 1];     /* a majority was there: it may have confirmed something */
-byte lost[CLUSTERS + 1];       /* disks of its members, whose seats nobody has taken over yet */
+byte plan[9];                  /* by bootstrapping node and position, the identity, 0: vacant */
+byte seat[9];                  /* by cluster and position, the member's identity; row 0 is not used */
+bool known[CLUSTERS + 1];      /* a node has stored the table, so it may be sent to others */
+bool formed[CLUSTERS + 1];     /* a majority has joined, so the cluster may have confirmed entries */
+byte lost[CLUSTERS + 1];       /* members that lost their disk and are not replaced yet */
 byte record, clusters, losses, ids = N;
 byte saw[N];                   /* with DELETED: the cluster whose record the directory remembers */
 bool deleted;
-bool forgot, calm, whole;      /* whole: every seat was taken before the first loss */
-byte k;                        /* of loops, 0 between steps */
+bool forgot, calm, whole;      /* whole: all nodes had joined before the first loss */
+byte k;                        /* loop counter, 0 between steps */
 
 #define me            _pid
 #define other(n)      ((me + (n)) % N)
@@ -63,7 +74,7 @@ byte k;                        /* of loops, 0 between steps */
 #define sees(p)       (shown[p] == EMPTY || shown[p] == ORPHAN && orphanIsEmpty)
 
 #ifdef DELETED
-#define still(p)      may(p)   /* Claim looks again whether the node is empty */
+#define still(p)      may(p)   /* Claim checks again that the node is empty */
 #else
 #define still(p)      true
 #endif
@@ -96,10 +107,10 @@ byte k;                        /* of loops, 0 between steps */
 #endif
 #endif
 
-/* join makes place p a member of c. There are never two clusters that may have confirmed something, unless one
+/* join makes node p a member of c. There are never two clusters that may have confirmed something, unless one
  * has lost a majority of its disks. */
 inline join(p, c) {
-	assert(!rest[p] || rest[p] == c || !formed[rest[p]]); /* an orphan's state is replaced by its own cluster's only */
+	assert(!rest[p] || rest[p] == c || !formed[rest[p]]); /* only the orphan's own cluster may replace its state */
 	home[p] = c; rest[p] = 0; known[c] = true;
 	if
 	:: disks(c) > 1 && !formed[c] ->
@@ -121,7 +132,7 @@ inline forget() {
 	k = 0; planned[me] = false
 }
 
-/* lose gives the directory of me another identity. */
+/* lose gives this node's directory a new identity. */
 inline lose() {
 	if :: losses == 0 -> whole = one :: else fi;
 	losses++; lost[home[me]]++; lost[0] = 0;
@@ -163,7 +174,7 @@ active [N] proctype node() {
 		:: true -> found(); record = clusters; printf("%d writes the record of cluster %d\n", me, clusters)
 #else
 		:: !record -> found(); record = clusters; printf("%d writes the record of cluster %d\n", me, clusters);
-			/* an empty node founds nothing where there may be a cluster, while ZooKeeper keeps what it was given */
+			/* unless ZooKeeper loses data, an empty node never bootstraps where a cluster may exist */
 			for (k : 1 .. CLUSTERS) { assert(k == clusters || !formed[k] || forgot) }
 			k = 0
 		:: else -> forget()
@@ -180,7 +191,7 @@ active [N] proctype node() {
 		printf("a person deletes the record\n"); deleted = true; record = 0 }
 #endif
 #endif
-	/* Take and Drag: a leader does not ask whether a voter of his is empty */
+	/* Take and Drag: a leader does not check whether a voter is empty */
 	:: d_step { !home[me] && known[1] && cell(seat, 1, me) == id[me] -> printf("%d is sent cluster 1\n", me); join(me, 1) }
 	:: d_step { !home[me] && known[2] && cell(seat, 2, me) == id[me] -> printf("%d is sent cluster 2\n", me); join(me, 2) }
 	/* Admit */
@@ -192,7 +203,7 @@ active [N] proctype node() {
 		cell(seat, 2, me) = id[me]; join(me, 2) }
 	:: d_step { me == 0 && !calm -> printf("no more faults\n"); calm = true }
 	:: calm && one -> break
-	:: calm && forgot && (disks(1) > 1 || disks(2) > 1) -> break   /* who is left over, a person has to look at */
+	:: calm && forgot && (disks(1) > 1 || disks(2) > 1) -> break   /* an operator must handle the remaining node */
 	:: calm && (losses > 1 || losses == 1 && !whole) -> break
 	od
 }
@@ -202,7 +213,7 @@ active proctype ensemble() {
 	if
 	:: d_step { !calm && losses == 0 -> printf("ZooKeeper loses its data\n"); forgot = true; record = 0;
 		for (k : 0 .. N - 1) { shown[k] = NOBODY; shownId[k] = 0; planned[k] = false }
-		for (k : 0 .. N * N - 1) { plan[k] = 0 }           /* who was about to write lost his session */
+		for (k : 0 .. N * N - 1) { plan[k] = 0 }           /* a node that was about to write has lost its session */
 		k = 0 }
 	:: calm
 	fi

@@ -1,29 +1,34 @@
-/* Growth: nodes that ran alone are configured as a cluster of three. One history goes on, the others stay away.
+/* Growth: standalone nodes are reconfigured as a cluster of three. One history continues; the others never join it.
  *
- *     alone ──Begin: both others are seen empty──▶ serves alone ──Take, Take──▶ three copies, three seats
+ *     alone ──Begin: both others are seen empty──▶ serves alone ──Take, Take──▶ three copies, three voters
  *       │                                                            ▲
- *       └──Wipe: a person chooses another one's messages──▶ empty ───┘
+ *       └──Wipe: an operator keeps another node's store───▶ empty ───┘
  *
- * A step is a function of the code. Show and Hide: what others see of a node (replica handler.Up, Down). Begin:
- * seat.Decide of the only holder, which adds its first learner; with ZooKeeper the driver has claimed the record
- * before (zookeeper Driver.begin). Take: the snapshot that a learner installs. Found and Join: seat.Found and
- * loop.found, which found.pml has in full. Wipe: what the log tells a person to do, once each of them has said why
- * it does not serve. ZooKeeper's record decides by default; with -DPEERS a list does.
+ * Each step corresponds to code:
  *
- * A node takes no step while it is down, and what others see of it is as old as it likes. Any of the three begins with
- * a store of its own or without one. Left out: lost disks, which found.pml and seats.pml have, and the joint change
- * that gives the learners their seats, which is raft's.
+ *     Show, Hide   the other nodes' view of a node: replica handler.Up and Down
+ *     Begin        seat.Decide on the only member, which adds its first learner. With ZooKeeper, the driver has
+ *                  already claimed the record (zookeeper Driver.createRecord).
+ *     Take         a learner installs a snapshot
+ *     Found, Join  seat.Found and loop.bootstrap; found.pml models them in full
+ *     Wipe         the action that the log asks of an operator, after each node has logged why it does not serve
  *
- * What must hold: never two histories that are served; and when nothing can be done any more, there is one cluster.
+ * By default, ZooKeeper's record decides. With -DPEERS, the list of peers decides.
+ *
+ * A node takes no step while it is down, and the others' view of it may be arbitrarily stale. Each node starts with or
+ * without its own store. Not modelled: lost disks (see found.pml and seats.pml), and raft's joint change that makes the
+ * learners voters.
+ *
+ * Properties: two histories are never served. When no step is possible any more, there is one cluster.
  */
 #define N 3
-#define NEW 4                  /* the cluster that empty nodes found */
+#define NEW 4                  /* the cluster that empty nodes bootstrap */
 
 byte home[N];                  /* the cluster that the store belongs to, 0: empty */
-bool there[N];                 /* others see the node, … */
-byte shown[N];                 /* … and this of its store */
+bool there[N];                 /* the node is visible to the others */
+byte shown[N];                 /* the value of home that the others see */
 bool serves[NEW + 1];          /* by cluster */
-byte record;                   /* of ZooKeeper */
+byte record;                   /* the cluster in the ZooKeeper record */
 
 #define me        _pid
 #define other(n)  ((me + (n)) % N)

@@ -1,24 +1,31 @@
-/* The lease: a master delivers and confirms only while nobody else can have been elected.
+/* Lease: a master delivers and confirms only while no other node can have been elected.
  *
- *     leader ──probe, with its own time──▶ follower: promises not to forget it for L
+ *     leader ──probe, with its own time──▶ follower: promises not to forget the leader for L
  *       ▲                                     │
- *       └── answer, the same time ◀───────────┘      leased until time sent + L, by a majority with itself
+ *       └── answer, the same time ◀───────────┘      leased until time sent + L, by a majority including the leader
  *
- * Time is a clock that all nodes see go on alike, a tick being half of L (250 ms); a message takes as long as it
- * likes. That is the assumption of the lease: over half a second no clock goes faster than another by more than
- * what a message takes. A step is a function of the code. Probe, Answer, Count: loop.probe, loop.probed,
- * lease.answered. Forget: loop.forget unless promised; when, is the election's matter, so at any time here. Resigned:
- * loop.heardReport. Stand: loop.stand; raft, given PreVote and CheckQuorum, has who follows a leader ignore requests,
- * and a follower's clock does not run (M3), so that this ends by forgetting alone. Break: handler.Down on both sides
- * (lease.lost, loop.linkDown, loop.quorumLost). Hand: lease.suspend, then the slave stands, and is voted for in spite
- * of all promises. Step down: loop.stepDown.
+ * All clocks advance together, and a tick is half of L (250 ms). A message may take any time. This is the assumption of
+ * the lease: over half a second, no clock gains more on another clock than the transit time of a message.
  *
- * A node that stands still takes no step, while its clock goes on. Left out: logs (serve.pml), a restart is that all
- * links of a node break. Two ends of a link see it broken in one step; that they may not is the known limit in
- * replica/DESIGN.md, and -DHALF_OPEN shows it.
+ * Each step corresponds to code:
  *
- * What must hold: while a node is leased, nobody was elected in a later term, its successor at a hand-over neither,
- * for it gave up its lease first.
+ *     Probe, Answer, Count  loop.probe, loop.handleProbe, lease.answered
+ *     Forget                loop.forget, unless a promise is pending. The election decides when, so the model allows
+ *                           it at any time.
+ *     Resigned              loop.handleLeaderReport
+ *     Stand                 loop.campaign. With PreVote and CheckQuorum, a follower that has a leader ignores vote
+ *                           requests. A follower's raft clock does not run (M3), so only Forget ends this state.
+ *     Break                 handler.Down on both sides (lease.lost, loop.linkDown, loop.quorumLost)
+ *     Hand                  leadership transfer: lease.suspend, then the slave campaigns and gets votes despite all
+ *                           promises
+ *     Step down             loop.stepDown
+ *
+ * A paused node takes no step, but its clock advances. Logs are not modelled (see serve.pml). A restart is modelled as
+ * the loss of all connections of a node. Both ends detect a broken connection in the same step. In reality they may
+ * not: replica/DESIGN.md describes this limit, and -DHALF_OPEN demonstrates it.
+ *
+ * Property: while a node holds the lease, no node has been elected in a later term. This includes the successor in a
+ * leadership transfer, because the leader first gives up its lease.
  */
 #ifndef TERMS
 #define TERMS 2
@@ -33,16 +40,16 @@
 #define LONG 0
 #endif
 
-byte term[N], lead[N] = NONE;  /* whom a node follows, itself when it leads */
-bool suspended[N], told[N];    /* lease given up for a hand-over; asked to stand at once */
-byte promise[N];               /* ticks for which it will not forget whom it follows */
-bool broken[3];                /* link of p and q: p + q - 1 */
-byte way[9], age[9];           /* by leader and follower: 1 a probe, 2 its answer is on its way, and for how long */
+byte term[N], lead[N] = NONE;  /* a node's leader; a leader has its own number */
+bool suspended[N], told[N];    /* lease given up for a leadership transfer; asked to campaign immediately */
+byte promise[N];               /* ticks for which a follower will not forget its leader */
+bool broken[3];                /* index of the connection between p and q: p + q - 1 */
+byte way[9], age[9];           /* by leader and follower: 1 a probe, 2 its answer is in flight; age counts the ticks */
 byte left[9];                  /* by leader and follower: ticks left of the lease */
-bool still[N];                 /* stopped, where that matters */
+bool still[N];                 /* paused; used with CLOCK_STOPS */
 bool bad;
-byte crowned;                  /* the latest term in which somebody was elected */
-byte k;                        /* of loops, 0 between steps */
+byte crowned;                  /* the latest term with an elected leader */
+byte k;                        /* loop counter, 0 between steps */
 
 #define me        _pid
 #define o1        ((me + 1) % N)
@@ -56,10 +63,10 @@ byte k;                        /* of loops, 0 between steps */
 
 inline one() {
 	bad = !safe(0) || !safe(1) || !safe(2);
-	assert(!bad)                           /* somebody is leased, and another was elected in a later term */
+	assert(!bad)                           /* fails if a node holds the lease and another was elected in a later term */
 }
 
-/* clean takes what node p holds as a leader. */
+/* clean resets the leader state of node p. */
 inline clean(p) {
 	suspended[p] = false;
 	for (k : p * N .. p * N + N - 1) { way[k] = 0; age[k] = 0; left[k] = 0 }
@@ -68,7 +75,7 @@ inline clean(p) {
 
 inline retire(p) { if :: leads(p) -> clean(p) :: else fi; lead[p] = NONE; promise[p] = 0; told[p] = false }
 
-/* win makes me the leader with the vote of q. */
+/* win makes this node the leader with the vote of q. */
 inline win(q) {
 	printf("%d is elected by %d\n", me, q);
 	k = (term[me] > term[q] -> term[me] : term[q]) + 1;
@@ -96,7 +103,7 @@ inline messages(q) {
 	:: d_step { !still[me] && way[c(me, q)] -> way[c(me, q)] = 0; age[c(me, q)] = 0 }      /* lost, or too late */
 	:: d_step { !still[me] && lead[me] == q && !leads(q) && link(me, q) -> printf("%d hears that %d leads no more\n", me, q); retire(me) }     /* Resigned */
 	:: d_step { !still[me] && !leads(me) && lead[me] == NONE && link(me, q) && lead[q] == NONE && newest < TERMS -> win(q) }
-	:: d_step { !still[me] && told[me] && link(me, q) && term[q] <= term[me] && newest < TERMS -> win(q) }         /* Hand: nobody's promise counts */
+	:: d_step { !still[me] && told[me] && link(me, q) && term[q] <= term[me] && newest < TERMS -> win(q) }         /* Hand: promises are ignored */
 	:: d_step { !still[me] && leads(me) && link(me, q) && lead[q] == me && !suspended[me] -> printf("%d hands over to %d\n", me, q); told[q] = true
 #ifndef HAND_OVER_LEASED
 		; suspended[me] = true
@@ -106,7 +113,7 @@ inline messages(q) {
 	fi
 }
 
-/* breaks is a broken link, or one that is whole again. */
+/* breaks breaks a connection, or restores a broken one. */
 inline breaks(p, q) {
 	d_step {
 		printf("the link of %d and %d breaks, or is whole again\n", p, q);
@@ -118,7 +125,7 @@ inline breaks(p, q) {
 	}
 }
 
-/* severed is what p does when its link to q is broken. */
+/* severed is the reaction of p to a broken connection to q. */
 inline severed(p, q) {
 	way[c(p, q)] = 0; age[c(p, q)] = 0;
 #ifndef HALF_OPEN

@@ -1,29 +1,35 @@
-/* Recovery: a person makes a new cluster out of one store, and the others turn out not to be lost.
+/* Recovery: an operator creates a new cluster from one store, and the other nodes turn out not to be lost.
  *
- *     former ──Recover: its node is stopped──▶ chosen ──Begin: no former member is there──▶ serves
- *       └──Heed: the successor is there──▶ given up ──Empty: a person──▶ empty ──Feed──▶ member of the new cluster
+ *     former ──Recover: its node is stopped──▶ chosen ──Begin: no former member is up──▶ serves
+ *       └──Heed: the successor is up──▶ fenced ──Empty: an operator──▶ empty ──Feed──▶ member of the new cluster
  *
- * A step is a function of the code. Recover: replica.Refound. Begin: loop.serveAlone. Heed: loop.heed, which is durable.
- * Elect: two former members find each other, unless they see the successor (loop.barredBySuccessor). The person may be
- * wrong: the former cluster may live, and serve, when the store is taken.
+ * Each step corresponds to code:
  *
- * Nodes that are up see each other. Left out: broken links. Who cannot see the successor cannot heed it, so a person
- * has to make sure that the others are lost. Likewise the successor is up when former members come back: that is a
- * limit, and SUCCESSOR_AWAY shows what lies beyond it. With ZooKeeper the record tells instead.
+ *     Recover  replica.Refound
+ *     Begin    loop.serveAlone
+ *     Heed     loop.checkSuccessor, whose result is durable
+ *     Elect    two former members elect a leader, unless they see the successor (loop.fenced)
  *
- * What must hold: never two histories in one cluster, never two that are served, and none that was given up is served
- * after the new one has been.
+ * The operator may be mistaken: the former cluster may still be serving when the store is chosen.
+ *
+ * Nodes that are up can reach each other; broken connections are not modelled. A node that cannot reach the successor
+ * is not fenced, so the operator must make sure that the other nodes are lost. The model also assumes that the
+ * successor is up when former members return. SUCCESSOR_AWAY shows what happens beyond this limit. With ZooKeeper, the
+ * record fences the former members instead.
+ *
+ * Properties: one cluster never has two histories, and two histories are never served at once. The abandoned history
+ * is never served after the new one has been.
  */
 #define N      3
 #define FORMER 1
 #define NEW    2
 
-byte home[N] = FORMER;         /* the cluster that the store says it belongs to, 0: empty */
-byte history[N] = FORMER;      /* whose entries it has */
+byte home[N] = FORMER;         /* the cluster that is recorded in the store, 0: empty */
+byte history[N] = FORMER;      /* the cluster whose entries the store has */
 bool up[N];
 bool givenup[N];               /* durable */
-bool recovered;                /* a person has decided, once */
-byte kept;                     /* … for this node */
+bool recovered;                /* an operator has started the only recovery */
+byte kept;                     /* the node that the operator chose */
 bool old_serves, new_serves;
 bool begun;                    /* the new cluster has served: durable */
 

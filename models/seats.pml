@@ -1,23 +1,29 @@
-/* Seats: who votes after a disk is lost, a holder stays away, or a surplus node comes. Nothing committed is lost.
+/* Membership: no committed entry is lost when a disk is lost, a voter stays down, or a spare node joins.
  *
- *     place    0      1      2 ─ away ─ long away        3 (surplus, empty)
- *     seat    [0]    [1]    [2] ◀── JOINS: learner, caught up, joint change, leave ──┘
- *              ▲ RETURNS: the same for a wiped place under its new identity, 4
+ *     node     0      1      2 ─ down ─ down for long    3 (spare, empty)
+ *     voter   [0]    [1]    [2] ◀── JOINS: learner, caught up, joint change, leave ──┘
+ *              ▲ RETURNS: the same for a wiped node under its new identity, 4
  *
- * A log holds four entries: data, a joint change {new holder, old holder}, and the leaving of it. A step is a
- * function of the code. Stand: raft's election with its log check, in one step, the voters that the candidate's
- * table names being any subset. Send: an append and its answer; to a learner too. Change: loop.decide with
- * seat.Decide (a holder that is gone, the newcomer caught up) and loop.reconfigure; one at a time. Leave: raft's
- * automatic leaving. Commit: raft's rule with both halves, loop.configure at once. Wipe: an empty directory,
- * replica openIdentity or Node.reborn.
+ * A log holds four entries. An entry is data, a joint change {new voter, old voter}, or the end of a joint change.
+ * Each step corresponds to code:
  *
- * A node that is down or cut off takes no step, and answers may be counted after their sender lost its disk.
- * Left out: messages on their way (an append is sent whole; what comes late is as if it came earlier or not at
- * all), crashes that keep the disk (what raft needs is flushed first: a restart is a pause), the learner's own
- * entry (a learner has no vote, so it is only a copy), names. Term and log are bounded, disks lost: one.
+ *     Stand   raft's election with its log check, in one step. Any subset of the voters in the candidate's membership
+ *             table may vote.
+ *     Send    an append and its response, also to a learner
+ *     Change  loop.decide with seat.Decide (a voter is lost and the new node has caught up), then loop.reconfigure;
+ *             one change at a time
+ *     Leave   raft leaves the joint configuration automatically
+ *     Commit  raft's rule with both halves of a joint configuration, immediately followed by loop.configure
+ *     Wipe    an empty directory: replica openIdentity or Node.resetIdentity
  *
- * What must hold: a new master has every committed entry; no two commit different ones; every table has three
- * seats, of which the two that stay suffice; a holder that is only restarting keeps its seat.
+ * A node that is down or partitioned takes no step. A response may be counted after its sender has lost its disk.
+ *
+ * Not modelled: messages in flight (an append is sent whole, and a late message is equivalent to an earlier or a lost
+ * one), crashes that keep the disk (raft's state is flushed first, so a restart is a pause), the entry that adds a
+ * learner (a learner has no vote, so it is only a copy), and names. Terms and log are bounded, and one disk may be lost.
+ *
+ * Properties: a new master has every committed entry. No two nodes commit different entries. Every membership table has
+ * three voters, and the two that stay form a quorum. A voter that is only restarting is not replaced.
  */
 #ifndef TERMS
 #define TERMS 2
@@ -29,20 +35,20 @@
 
 #define DATA    1
 #define LEAVE   2
-#define JOINS   3              /* the surplus node, for seat 2 */
-#define RETURNS 4              /* who was wiped, for its own seat */
+#define JOINS   3              /* the spare node replaces voter 2 */
+#define RETURNS 4              /* the wiped node replaces its former identity */
 #define NONE    9
 
 byte who[PLACES] = { 0, 1, 2, 3 };
-byte log[16];                  /* by place: term * 8 + kind */
-byte size[PLACES], term[PLACES], done[PLACES];   /* done: committed and applied, as far as it knows */
+byte log[16];                  /* by node: term * 8 + kind */
+byte size[PLACES], term[PLACES], done[PLACES];   /* done: committed and applied, in the node's own view */
 bool leads[PLACES];
 byte held[PLACES];             /* of a leader: identities that hold its whole log, as bits */
 byte in[PLACES] = 7, out[PLACES];               /* its table: identities as bits, both halves */
-byte truth[LENGTH], told;      /* what was ever committed */
-byte wiped = NONE;             /* the place that lost its disk */
-byte away;                     /* holder of seat 2: 1: gone, 2: for longer than a surplus node waits */
-byte k, n, t, grants;          /* of one step, 0 between steps */
+byte truth[LENGTH], told;      /* all committed entries, and their number */
+byte wiped = NONE;             /* the node that lost its disk */
+byte away;                     /* voter 2: 1: down, 2: down for longer than the replacement timeout */
+byte k, n, t, grants;          /* temporaries, 0 between steps */
 
 #define me        _pid
 #define at(p, i)  log[(p) * LENGTH + (i)]
@@ -54,7 +60,7 @@ byte k, n, t, grants;          /* of one step, 0 between steps */
 #define newer(p, q) (term[p] > term[q] -> term[p] : term[q])
 #define newest    (newer(0, 1) > newer(2, 3) -> newer(0, 1) : newer(2, 3))
 #define kind(e)   ((e) % 8)
-/* what is in flight counts as one entry, and the first of a term commits those before it */
+/* uncommitted proposals count as one entry, and the first entry of a term commits the earlier ones */
 #define room      (leads[me] && here(me) && size[me] < LENGTH && (done[me] == size[me] || last(me) < term[me]))
 #define conf(p, i) (kind(at(p, i)) > DATA)
 /* a change is in the log and not applied */
@@ -66,8 +72,8 @@ byte k, n, t, grants;          /* of one step, 0 between steps */
 #else
 #define current(p, q) (last(p) > last(q) || last(p) == last(q) && size[p] >= size[q])
 #endif
-/* Who is away just takes no step, and may have been so for long. Only the rule about a surplus node's patience needs
- * to know: -DRESTARTS. */
+/* A node that is down takes no step, for any length of time. Only the rule about the replacement timeout depends
+ * on the duration: see -DRESTARTS. */
 #ifdef RESTARTS
 #define here(p)   (p != 2 || !away)
 #ifdef SURPLUS_TAKES_SEAT_AT_ONCE
@@ -80,7 +86,7 @@ byte k, n, t, grants;          /* of one step, 0 between steps */
 #define longGone  true
 #endif
 
-/* grant lets place q vote for me, if it comes to that. */
+/* grant optionally lets node q vote for this node. */
 inline grant(q) {
 	if
 	:: q != me && here(q) && has(in[me] | out[me], who[q]) && current(me, q) -> if :: grants = grants | bit(q) :: skip fi
@@ -88,7 +94,7 @@ inline grant(q) {
 	fi
 }
 
-/* tables makes the table follow what place p has applied. */
+/* tables derives the membership table from the entries that node p has applied. */
 inline tables(p) {
 	in[p] = 7; out[p] = 0;
 	for (k : 0 .. done[p] - 1) {
@@ -112,7 +118,7 @@ inline tables(p) {
 
 inline append(e) { at(me, size[me]) = term[me] * 8 + e; size[me]++; held[me] = 0 }
 
-/* send makes q hold what me has. */
+/* send copies this node's log to q. */
 inline send(q) {
 	d_step { leads[me] && here(me) && q != me && here(q) && term[q] <= term[me] && (has(in[me] | out[me], who[q]) || done[me] == size[me]) &&
 		(term[q] < term[me] || size[q] != size[me] || done[q] < done[me] || !has(held[me], who[q])) ->

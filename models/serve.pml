@@ -1,19 +1,25 @@
-/* Serving: what is confirmed is kept by every later master, and is in its state before its first port opens.
+/* Serving: every later master has all confirmed entries, and applies them before it opens a port.
  *
- *     stand ──▶ leads ──▶ reign record in the log ──▶ applied ──▶ ports open ──▶ clients' entries ──▶ confirmed
+ *     campaign ──▶ leader ──▶ term record in the log ──▶ applied ──▶ ports open ──▶ clients' entries ──▶ confirmed
  *
- * A step is a function of the code. Stand: loop.stand and raft's votes; a term and its vote are flushed before they
- * leave. Record: node.record. Open: node.begin, after the record is applied [M8]. Client: a proposal of who serves in
- * that reign (ProposeIn) [M11]. Send: an append arrives. Flush: writer.flush, and only then the answer. Commit: raft's
- * rule; applier.apply, then the confirmation, of what the own disk has. Crash: the power fails, and what was not flushed
- * is gone. Deliver: dispatch under a lease, that is, while nobody was elected in a later term (lease.pml).
+ * Each step corresponds to code:
  *
- * Left out: a change of voters (seats.pml), when to stand (elect.pml; here anybody at any time), messages on their way
- * (a log is sent whole; what comes late is as if it came earlier or not at all), raft's empty entry before the record.
- * What is in flight counts as one entry. Terms and log are bounded.
+ *     Stand    loop.campaign and raft's votes. A term and its vote are flushed before they are sent.
+ *     Record   node Node.commitTermRecord
+ *     Open     node Node.startMaster, after the term record is applied [M8]
+ *     Client   a proposal by the master of that term (ProposeIn) [M11]
+ *     Send     an append arrives
+ *     Flush    writer.flush, and only then the response
+ *     Commit   raft's rule, then applier.apply and the confirmation, for entries on the leader's own disk
+ *     Crash    a power cut, which loses all unflushed entries
+ *     Deliver  dispatch under a lease, that is, while no node has been elected in a later term (lease.pml)
  *
- * What must hold: one node confirms in a term; what it confirms, everybody who is elected later has; who delivers has
- * applied all that was ever confirmed, or a message would be delivered whose acknowledgement was confirmed.
+ * Not modelled: membership changes (seats.pml), the timing of elections (elect.pml; here any node may campaign at any
+ * time), messages in flight (a log is sent whole, and a late message is equivalent to an earlier or a lost one), and
+ * raft's empty entry before the term record. All uncommitted proposals count as one entry. Terms and log are bounded.
+ *
+ * Properties: only one node confirms in a term. Every later leader has all confirmed entries. A node that delivers has
+ * applied all confirmed entries; otherwise it could deliver a message whose acknowledgement was confirmed.
  */
 #ifndef TERMS
 #define TERMS 3
@@ -30,10 +36,10 @@ byte term[N];
 bool leads[N];
 byte held[N];                  /* of a leader: nodes whose disks have its whole log, as bits */
 byte open[N];                  /* the term in which the ports were opened, 0: they are not */
-byte truth[LENGTH], told;      /* what was ever confirmed */
-byte master[TERMS + 1];        /* who led in a term, + 1 */
+byte truth[LENGTH], told;      /* all confirmed entries, and their number */
+byte master[TERMS + 1];        /* the leader of each term, plus 1 */
 byte crowned;                  /* the latest of these terms */
-byte k, n, t, grants;          /* of one step, 0 between steps */
+byte k, n, t, grants;          /* temporaries, 0 between steps */
 
 #define me        _pid
 #define o1        ((me + 1) % N)
@@ -97,7 +103,7 @@ inline send(q) {
 	}
 }
 
-/* tell lets the leader in q know what the disk of me holds. */
+/* tell reports this node's flushed log to q, if q is its leader. */
 inline tell(q) {
 	if :: leads[q] && term[q] == term[me] && size[q] == size[me] -> held[q] = held[q] | (1 << me) :: else fi
 }

@@ -21,7 +21,7 @@ import (
 func classes(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("QUORATE_BESIDE") == "" {
-		t.Skip("make test-activemq asks a real ActiveMQ")
+		t.Skip("make test-activemq runs this test against a real ActiveMQ")
 	}
 	root, err := proc.Root()
 	if err != nil {

@@ -99,7 +99,7 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 		switch callee[strings.LastIndex(callee, ".")+1:] {
 		case "Post":
 			return len(n.Args) == 2
-		case "self", "newConn", "postAll":
+		case "internalConn", "newConn", "postAll":
 			return pkg == "broker"
 		case "route", "routeTo":
 			return pkg == "broker" && len(n.Args) > 0 && types.ExprString(n.Args[len(n.Args)-1]) == "nil"

@@ -45,7 +45,7 @@ func TestDocumented(t *testing.T) {
 				t.Errorf("a property of type %s does not become %s", row[0], row[1])
 			}
 		},
-		"Parts": func(t *testing.T, _, row []string) {
+		"AMQP sections and annotations": func(t *testing.T, _, row []string) {
 			for from, views := range shown {
 				if strings.HasPrefix(from, "AMQP ") && slices.ContainsFunc(views["OpenWire"], func(line string) bool { return strings.HasPrefix(line, "property "+row[1]) }) {
 					return
@@ -53,7 +53,7 @@ func TestDocumented(t *testing.T) {
 			}
 			t.Errorf("no message has %s", row[1])
 		},
-		"Later": func(t *testing.T, _, row []string) {
+		"Scheduling annotations": func(t *testing.T, _, row []string) {
 			var v any = time.Now().Add(time.Hour).UnixMilli()
 			if strings.HasSuffix(row[0], "cron") {
 				v = "* * * * *"

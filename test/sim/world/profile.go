@@ -46,10 +46,10 @@ func randomProfile(r *rand.Rand) profile {
 		c.name, c.rounds, c.length = "quiet", 3, 20*time.Minute
 		c.faultInterval, c.faultDuration, c.pause = span(10*time.Second, 5*time.Minute), span(10*ms, 2*time.Minute), span(50*ms, 5*time.Second)
 	case 1, 2:
-		c.name, c.rounds, c.length = "changeable", 4, 2*time.Minute
+		c.name, c.rounds, c.length = "moderate", 4, 2*time.Minute
 		c.faultInterval, c.faultDuration, c.pause = span(100*ms, 10*time.Second), span(10*ms, 20*time.Second), span(1*ms, 300*ms)
 	default:
-		c.name, c.rounds, c.length = "stormy", 5, 30*time.Second
+		c.name, c.rounds, c.length = "intense", 5, 30*time.Second
 		c.faultInterval, c.faultDuration, c.pause = span(1*ms, 1500*ms), span(1*ms, 8*time.Second), span(0, 30*ms)
 	}
 	c.maxDepth = 5 << r.IntN(7)
@@ -72,7 +72,7 @@ func randomProfile(r *rand.Rand) profile {
 	}
 	if r.IntN(2) == 0 {
 		most := time.Minute
-		if c.name == "stormy" { // the writes during an installation must fit into the log
+		if c.name == "intense" { // the writes during an installation must fit into the log
 			most = 10 * time.Second
 		}
 		c.installTime, c.fileReadTime = time.Duration(r.Int64N(int64(most))), time.Duration(r.Int64N(int64(most/2)))

@@ -35,6 +35,7 @@ func (r *trial) finish() {
 		}
 		dirs = append(dirs, filepath.Join(n.Dir, "leveldb"))
 	}
+	r.witness.checkLeaderSeen()
 	r.compare(ctx, dirs)
 }
 

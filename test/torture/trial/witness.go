@@ -27,6 +27,12 @@ func newWitness(report func(string, ...any)) *witness {
 	return &witness{report: report, serving: map[uint64]*proc.Node{}, leading: map[uint64]*proc.Node{}, excused: map[*proc.Node]time.Time{}}
 }
 
+// A node logs one of these messages when it becomes raft leader.
+const (
+	leaderLine         = "Became raft leader"
+	releasedLeaderLine = "Leads the log" // released binaries
+)
+
 var termOf = regexp.MustCompile(` term=(\d+)`)
 
 func (w *witness) line(n *proc.Node, line string) {
@@ -37,12 +43,22 @@ func (w *witness) line(n *proc.Node, line string) {
 		w.checkTerm(w.serving, n, line, "accept clients")
 		w.master = n
 		w.term = max(w.term, term(line))
-	case strings.Contains(line, "| Leads the log "):
+	case strings.Contains(line, "| "+leaderLine+" "), strings.Contains(line, "| "+releasedLeaderLine+" "):
 		w.checkTerm(w.leading, n, line, "lead")
 	case strings.Contains(line, "| Master stopped |") && w.master == n:
 		w.master = nil
 	case forbidden(line) && !(time.Now().Before(w.excused[n]) && aboutDisk(line)):
 		w.report("%s logged: %s", n.Name, line)
+	}
+}
+
+// checkLeaderSeen reports a run in which no node logged that it became leader. The message has then
+// changed, and the witness cannot detect two leaders in one term.
+func (w *witness) checkLeaderSeen() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.leading) == 0 {
+		w.report("no node logged %q or %q: update the witness to the product's log message", leaderLine, releasedLeaderLine)
 	}
 }
 

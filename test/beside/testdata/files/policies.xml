@@ -1,7 +1,7 @@
 <beans xmlns="http://www.springframework.org/schema/beans" xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
   xsi:schemaLocation="http://www.springframework.org/schema/beans http://www.springframework.org/schema/beans/spring-beans.xsd
   http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
-  <!-- The most specific entry holds, alone. -->
+  <!-- Only the most specific entry applies. -->
   <!-- ask: queue://a queue://a.b queue://a.b.c queue://x topic://a topic://x queue://c queue://d -->
   <broker xmlns="http://activemq.apache.org/schema/core" useJmx="false">
     <destinationPolicy><policyMap><policyEntries>
