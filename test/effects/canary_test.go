@@ -227,7 +227,7 @@ func (n *canaryNode) readRoutes(t *testing.T, r *run, check func(source, text, w
 	if err := n.admin.Ask(r.ctx, http.MethodGet, "/api/v1/openapi.json", nil, &document); err != nil || len(document.Paths) < 20 {
 		t.Fatalf("%s: the API has %d paths: %v", n.name, len(document.Paths), err)
 	}
-	// The values are what the node "main" must show.
+	// Each value is a text that the node "main" must return.
 	paths := map[string]string{"/metrics": "quorate_", "/api/jolokia/read/*:*": "networkBridge=", "/api/jolokia/list": "BrokerName", "/api/jolokia/version": "", "/status": "", "/health": "",
 		"/": "", "/readyz": "", "/leaderz": "", "/admin/xml/queues.jsp": "kept", "/api/v1/queues/kept": "200 OK"}
 	parameter := regexp.MustCompile(`\{\w+\}`)

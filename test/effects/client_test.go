@@ -24,7 +24,7 @@ type conversation interface {
 type client struct {
 	conversation
 	socket *socket
-	seen   transcript // what the broker sent besides messages
+	seen   transcript // everything from the broker except messages
 }
 
 // dialers log in over a protocol.

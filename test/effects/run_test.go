@@ -94,7 +94,7 @@ func (r *run) expand(text string) string {
 	})
 }
 
-// runs counts the runs that use $millis, a duration that tells their ZooKeeper sessions apart.
+// runs counts the runs that use $millis, a duration that distinguishes their ZooKeeper sessions.
 var runs atomic.Int32
 
 func (r *run) resolve(name string) (string, error) {

@@ -29,7 +29,7 @@ type element struct {
 	children         []*element
 }
 
-// abbreviations stand for the start of an element path.
+// abbreviations are short names for the start of an element path.
 var abbreviations = map[string]string{
 	"broker":      "",
 	"policy":      "destinationPolicy/policyMap/defaultEntry/policyEntry",

@@ -90,14 +90,14 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func (n *node) until(what string, done func() bool) {
+func (n *node) until(label string, done func() bool) {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 2*time.Minute)
 	defer cancel()
 	for tick := time.Tick(200 * time.Millisecond); !done(); {
 		select {
 		case <-tick:
 		case <-ctx.Done():
-			n.t.Fatalf("timed out waiting until %s", what)
+			n.t.Fatalf("timed out waiting until %s", label)
 		}
 	}
 }

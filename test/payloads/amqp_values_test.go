@@ -39,7 +39,7 @@ func (g *generator) amqpValue(depth int) []byte {
 	return append([]byte{code}, g.amqpBare(code, depth)...)
 }
 
-// amqpBare encodes what follows a constructor.
+// amqpBare encodes a value without its constructor.
 func (g *generator) amqpBare(code byte, depth int) []byte {
 	wide := code&0x10 != 0
 	length := func(n int) []byte {

@@ -184,7 +184,7 @@ func checkGroup(t *testing.T, all map[string]sent, next func() arrival) {
 }
 
 // same returns an error that shows where two values begin to differ.
-func same(what, got, want string) error {
+func same(label, got, want string) error {
 	if got == want {
 		return nil
 	}
@@ -192,7 +192,7 @@ func same(what, got, want string) error {
 	for at < len(got) && at < len(want) && got[at] == want[at] {
 		at++
 	}
-	return fmt.Errorf("%s has %d bytes instead of %d, and from byte %d %.30q instead of %.30q", what, len(got), len(want), at, got[at:], want[at:])
+	return fmt.Errorf("%s has %d bytes instead of %d, and from byte %d %.30q instead of %.30q", label, len(got), len(want), at, got[at:], want[at:])
 }
 
 func dial(t *testing.T, address string) net.Conn {

@@ -102,7 +102,7 @@ func (f *fixture) context() context.Context {
 }
 
 // await polls a condition for which the broker has no signal.
-func (f *fixture) await(what string, holds func() bool) {
+func (f *fixture) await(label string, holds func() bool) {
 	f.t.Helper()
 	tick, ctx := time.NewTicker(time.Millisecond), f.context()
 	defer tick.Stop()
@@ -110,7 +110,7 @@ func (f *fixture) await(what string, holds func() bool) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			f.t.Fatalf("waiting for %s: %v", what, ctx.Err())
+			f.t.Fatalf("waiting for %s: %v", label, ctx.Err())
 		}
 	}
 }

@@ -124,10 +124,10 @@ func list[T any](s *scene, args ...string) (rows []T) {
 	return rows
 }
 
-func (s *scene) equal(what string, got, want any) {
+func (s *scene) equal(label string, got, want any) {
 	s.Helper()
 	if !reflect.DeepEqual(got, want) {
-		s.Fatalf("%s:\n got %.300s\nwant %.300s", what, fmt.Sprint(got), fmt.Sprint(want))
+		s.Fatalf("%s:\n got %.300s\nwant %.300s", label, fmt.Sprint(got), fmt.Sprint(want))
 	}
 }
 

@@ -84,7 +84,7 @@ func (c *client) consume(ctx context.Context, from, to *modelQueue) {
 	if !ok {
 		return
 	}
-	c.expect("take", r, retried, codes...)
+	c.expect("consume", r, retried, codes...)
 	from.messages = slices.Delete(from.messages, 0, len(front))
 	if to != nil {
 		to.messages = append(to.messages, messages...)
@@ -105,7 +105,7 @@ func (c *client) deadLetter(ctx context.Context, from, to *modelQueue) {
 	if !ok {
 		return
 	}
-	c.expect("bury", r, retried, store.NoMessage)
+	c.expect("dead-letter", r, retried, store.NoMessage)
 	from.messages, to.messages = slices.Delete(from.messages, 0, 1), append(to.messages, l)
 }
 
