@@ -21,7 +21,7 @@ waits() { # until systemd knows that the node serves
 
 dpkg -i quorate_*.deb
 ! systemctl is-active quorate # nobody asked for it yet
-systemd-analyze verify /usr/lib/systemd/system/quorate.service
+systemd-analyze verify --man=no /usr/lib/systemd/system/quorate.service
 systemctl enable --now quorate
 waits
 quorate status --ready
