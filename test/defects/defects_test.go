@@ -1,6 +1,6 @@
 // Package defects checks that Quorate has none of the thirty known defects of ActiveMQ's replicated
 // LevelDB store. Each defect has one scenario, named after the behaviour of the old store.
-// docs/defects.md describes the defects for operators.
+// docs/dev/defects.md describes the defects for operators.
 //
 // Most scenarios share a cluster of three real processes and a real ZooKeeper. The cluster is
 // restored to health before each scenario. The comment on a scenario states which bug would make it
@@ -65,13 +65,13 @@ func TestDefects(t *testing.T) {
 	}
 }
 
-// TestDocument checks that docs/defects.md has a table row for each scenario.
+// TestDocument checks that docs/dev/defects.md has a table row for each scenario.
 func TestDocument(t *testing.T) {
 	root, err := proc.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile(filepath.Join(root, "docs", "defects.md"))
+	text, err := os.ReadFile(filepath.Join(root, "docs", "dev", "defects.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestDocument(t *testing.T) {
 		row, cell := fmt.Sprintf("\n| %d |", i+1), fmt.Sprintf("| `%s` |", s.name)
 		_, line, _ := strings.Cut(string(text), row)
 		if line, _, _ = strings.Cut(line, "\n"); !strings.HasSuffix(line, cell) {
-			t.Errorf("docs/defects.md: the line of defect %d does not end with %s", i+1, cell)
+			t.Errorf("docs/dev/defects.md: the line of defect %d does not end with %s", i+1, cell)
 		}
 	}
 }
