@@ -154,7 +154,7 @@ func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error)
 		return nil, err
 	}
 	if d.url == "" {
-		if d.url, err = failoverURL(answers); err != nil {
+		if d.url, err = drillURL(answers); err != nil {
 			return nil, err
 		}
 	}

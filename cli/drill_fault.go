@@ -73,12 +73,31 @@ func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error)
 	return err == nil && st.Master != "", err
 }
 
-// failoverURL builds a failover URL for the whole cluster from the statuses of the local nodes. It
-// assumes that the remote members use the same client port as the local nodes.
-func failoverURL(answers []console.Status) (string, error) {
+// drillURL builds the failover URL of the drill's client. The client uses STOMP, or OpenWire if no
+// connector accepts STOMP.
+func drillURL(answers []console.Status) (string, error) {
+	if len(connectorsFor(bestInformed(answers), "stomp")) > 0 {
+		return failoverURL(answers, "stomp")
+	}
+	return failoverURL(answers, "tcp")
+}
+
+// connectorsFor returns the connectors of a node that accept the protocol of a URL scheme. Nodes of
+// release 0.1 report no protocols and accept only STOMP.
+func connectorsFor(st console.Status, scheme string) []console.Connector {
+	return slices.DeleteFunc(slices.Clone(st.Connectors), func(c console.Connector) bool {
+		return !slices.Contains(c.Speaks, scheme) && (len(c.Speaks) > 0 || scheme != "stomp")
+	})
+}
+
+// failoverURL builds a failover URL for the whole cluster from the statuses of the local nodes. The
+// scheme is "stomp", or "tcp" for OpenWire. The remote members are assumed to use the same client
+// port as the local nodes.
+func failoverURL(answers []console.Status, scheme string) (string, error) {
+	tlsScheme := map[string]string{"stomp": "stomp+ssl", "tcp": "ssl"}[scheme]
 	var hosts []string
 	add := func(host, port string) {
-		if a := "stomp://" + net.JoinHostPort(host, port); !slices.Contains(hosts, a) {
+		if a := scheme + "://" + net.JoinHostPort(host, port); !slices.Contains(hosts, a) {
 			hosts = append(hosts, a)
 		}
 	}
@@ -86,9 +105,10 @@ func failoverURL(answers []console.Status) (string, error) {
 	port := ""
 	for _, st := range answers {
 		asked[st.Node] = true
-		for _, c := range st.Connectors[:min(1, len(st.Connectors))] {
+		connectors := connectorsFor(st, scheme)
+		for _, c := range connectors[:min(1, len(connectors))] {
 			if c.TLS {
-				return "", fmt.Errorf("%s requires TLS for clients: specify --broker-url 'failover:(stomp+ssl://…,stomp+ssl://…)?nested.socket.trustStore=FILE'", st.Node)
+				return "", fmt.Errorf("%s requires TLS for clients: specify --broker-url 'failover:(%[2]s://…,%[2]s://…)?nested.socket.trustStore=FILE'", st.Node, tlsScheme)
 			}
 			host, p, err := net.SplitHostPort(c.Address)
 			if err != nil {
@@ -108,7 +128,7 @@ func failoverURL(answers []console.Status) (string, error) {
 		}
 	}
 	if len(hosts) < max(1, len(members)) {
-		return "", errors.New("cannot determine the client addresses of all nodes: specify --broker-url 'failover:(stomp://…,stomp://…)'")
+		return "", fmt.Errorf("cannot determine the client addresses of all nodes: specify --broker-url 'failover:(%[1]s://…,%[1]s://…)'", scheme)
 	}
 	return "failover:(" + strings.Join(hosts, ",") + ")", nil
 }

@@ -102,9 +102,21 @@ func TestDrillRefuses(t *testing.T) {
 			}
 		})
 	}
-	url, err := failoverURL([]console.Status{node})
-	if want := "failover:(stomp://127.0.0.1:61613,stomp://h2:61613,stomp://h3:61613)"; err != nil || url != want {
-		t.Errorf("got %s, %v", url, err)
+	const overSTOMP = "failover:(stomp://127.0.0.1:61613,stomp://h2:61613,stomp://h3:61613)"
+	amqp := console.Connector{Address: ":5672", Speaks: []string{"amqp"}}
+	openWire := console.Connector{Address: ":61616", Speaks: []string{"tcp"}}
+	for _, c := range []struct {
+		connectors []console.Connector
+		want       string
+	}{
+		{[]console.Connector{{Address: ":61613"}}, overSTOMP},
+		{[]console.Connector{amqp, openWire, {Address: ":61613", Speaks: []string{"stomp"}}}, overSTOMP},
+		{[]console.Connector{amqp, openWire}, "failover:(tcp://127.0.0.1:61616,tcp://h2:61616,tcp://h3:61616)"},
+	} {
+		node.Connectors = c.connectors
+		if url, err := drillURL([]console.Status{node}); err != nil || url != c.want {
+			t.Errorf("connectors %v: got %s, %v", c.connectors, url, err)
+		}
 	}
 }
 

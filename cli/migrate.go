@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/migrate"
 )
 
@@ -172,11 +171,7 @@ func (m *migration) localClusterURL(ctx context.Context) (string, error) {
 	if len(answers) == 0 {
 		return "", err
 	}
-	for i := range answers {
-		answers[i].Connectors = slices.DeleteFunc(answers[i].Connectors, func(c console.Connector) bool { return !slices.Contains(c.Speaks, "tcp") })
-	}
-	url, err := failoverURL(answers)
-	return strings.ReplaceAll(url, "stomp://", "tcp://"), err
+	return failoverURL(answers, "tcp")
 }
 
 // matches reports whether --queue and --exclude select a destination.
