@@ -279,7 +279,7 @@ func (b *Broker) ResetStatistics(d message.Destination) {
 	}
 }
 
-// Holding returns the prepared XA branches that lock messages of a queue or send to it.
+// Holding returns the prepared XA branches that lock messages of a queue.
 func (b *Broker) Holding(name string) (all []store.Branch, err error) {
 	r, box, err := b.lookupQueue("list transactions", name)
 	if err != nil {

@@ -155,6 +155,9 @@ func entryText(h console.ExplainedEntry, none string) string {
 func printSettings(out io.Writer, heading string, keys []console.ExplainedSetting, all bool) (rest int, err error) {
 	var set, unset [][]string
 	for _, k := range keys {
+		if k.Name == "a sender to what is full" { // the released name in the JSON output
+			k.Name = "send when a limit is hit"
+		}
 		if k.From != "" || k.Value != k.Default {
 			set = append(set, []string{k.Name, quoteEmpty(k.Value), quoteEmpty(k.Default), k.From})
 		} else {
