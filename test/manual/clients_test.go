@@ -78,6 +78,9 @@ func TestExamplesSurviveFailover(t *testing.T) {
 	t.Parallel()
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
 	commands := exampleCommands(t, c)
+	for _, n := range c.Nodes {
+		n.Args = append(n.Args, "--console=off")
+	}
 	c.Start()
 	ctx := testContext(t)
 	for _, n := range c.Others(c.Master(ctx)) {

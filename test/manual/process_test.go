@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -76,17 +77,23 @@ func start(t *testing.T, cmd *exec.Cmd) *process {
 	pipe := must(cmd.StdoutPipe())
 	cmd.Stderr = cmd.Stdout
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	started := make(chan error)
 	go func() {
+		// The kernel sends Pdeathsig when the starting thread exits, and hosts.Net.On ends
+		// threads. The lock reserves this thread for the lifetime of the program.
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
 		defer close(p.ended)
+		started <- cmd.Start()
 		for lines := bufio.NewScanner(pipe); lines.Scan(); {
 			p.mu.Lock()
 			fmt.Fprintln(&p.out, lines.Text())
 			p.mu.Unlock()
 		}
 	}()
+	if err := <-started; err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(func() { _ = p.wait() }) // the error reports the kill
 	return p
 }
@@ -109,7 +116,7 @@ func (p *process) expect(ctx context.Context, t *testing.T, want string) {
 		select {
 		case <-p.ended:
 			if err := containsLines(p.output(), want); err != nil {
-				t.Fatalf("%v has exited: %v", p.cmd, err)
+				t.Fatalf("%v has exited (%v): %v", p.cmd, p.wait(), err)
 			}
 			return nil
 		default:

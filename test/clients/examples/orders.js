@@ -9,7 +9,7 @@ const stompit = require('stompit');
 const destination = `/queue/${process.argv[3]}`;
 const nodes = process.argv[2].split(',').map((address) => {
   const [host, port] = address.split(':');
-  return { host, port: Number(port), timeout: 5000, connectHeaders: { host, 'heart-beat': '2000,2000' } };
+  return { host, port: Number(port), connectHeaders: { 'heart-beat': '2000,2000' }, heartbeatDelayMargin: 1000 };
 });
 const failover = new stompit.ConnectFailover(nodes, { maxReconnectDelay: 1000 });
 
