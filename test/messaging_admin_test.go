@@ -2,6 +2,7 @@ package test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -119,7 +120,7 @@ func droppedGroup(s *fixture) func(*fixture) {
 		g := newGroupReader(s)
 		send(from)
 		g.take(1, subs...)
-		if out := s.admin("queue", "groups", "admin.groups"); !strings.Contains(out, "g") {
+		if out := s.admin("queue", "groups", "admin.groups"); !slices.Contains(strings.Fields(out), "g") {
 			s.Errorf("the group is not listed:\n%s", out)
 		}
 		s.admin("queue", "drop-group", "admin.groups", "g")
