@@ -158,11 +158,7 @@ func (s *Store) swap(next *index, st state) (old *index) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old = s.mu.ix
-	s.mu.state, s.mu.ix, s.mu.low = st, next, st.applied
-	s.mu.active, s.mu.closing = newGeneration(1, &st.sentIDs), nil
-	s.mu.epoch++
-	s.logCache.clear()
-	s.runs.clear()
+	s.setIndexLocked(next, st)
 	close(s.retired)
 	close(s.replaced)
 	s.retired, s.replaced = make(chan struct{}), make(chan struct{})

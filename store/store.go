@@ -144,15 +144,20 @@ func (s *Store) openCurrent() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.setIndexLocked(ix, st)
+	return nil
+}
+
+// setIndexLocked makes ix the current index and st the state. It discards the overlay and
+// everything that was derived from the previous index.
+func (s *Store) setIndexLocked(ix *index, st state) {
 	s.mu.state, s.mu.ix, s.mu.low = st, ix, st.applied
 	s.mu.active, s.mu.closing = newGeneration(1, &st.sentIDs), nil
 	s.mu.epoch++
 	s.mu.overcount = 0
-	s.sizes.reset()
 	s.totals.Store(nil)
 	s.logCache.clear()
 	s.runs.clear()
-	return nil
 }
 
 // SetLog sets the store's log. It must be called before Propose and before the first Apply.

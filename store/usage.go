@@ -109,7 +109,8 @@ func (s *Store) totalsLocked() *queueTotals {
 // A sizeEstimator converts message bytes to bytes in the index's files. The two differ because
 // tables are compressed, and because a shared body is stored once although every queue counts it.
 type sizeEstimator struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // locked before Store.mu
+	ix     *index     // the index that tables describes
 	tables tableSizes
 	at     time.Time // when the table sizes were last read
 }
@@ -117,19 +118,15 @@ type sizeEstimator struct {
 // tableSizesMaxAge is how long the table sizes are cached.
 const tableSizesMaxAge = 5 * time.Second
 
-// reset clears the cached sizes for a new index.
-func (p *sizeEstimator) reset() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.tables, p.at = tableSizes{}, time.Time{}
-}
-
 // estimate returns the file bytes needed for messages whose sizes add up to counted. overcount is
 // the part of counted that repeats shared bodies. logged is the size of the log entries that are
 // not yet in the index.
 func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.ix != ix {
+		p.ix, p.tables = ix, tableSizes{}
+	}
 	if !p.tables.known || time.Since(p.at) > tableSizesMaxAge {
 		first := !p.tables.known
 		p.tables, p.at = ix.tableSizes(), time.Now()
@@ -139,7 +136,9 @@ func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged
 			// Bytes that the tables cannot account for must be overcount from before the index was
 			// opened.
 			s.mu.Lock()
-			s.mu.overcount += more
+			if s.mu.ix == ix { // the index may have been replaced meanwhile
+				s.mu.overcount += more
+			}
 			s.mu.Unlock()
 			overcount += more
 		default:

@@ -139,6 +139,35 @@ func TestUsedOfSharedBodies(t *testing.T) {
 	}
 }
 
+// The shared bodies and the compression ratio of a replaced index do not affect the restored store.
+func TestUsedAfterRestore(t *testing.T) {
+	const n, size = 20, 100 << 10
+	fs := vfs.NewMem()
+	s, first := benchStore(t, fs, "store", Options{})
+	b := &Batch{}
+	b.CreateQueue(KindQueue, "second", nil)
+	second := propose(t, s, b)[0].Queue
+	for range n {
+		b := &Batch{}
+		b.Enqueue(Enqueue{Targets: []Target{{first, 0}, {second, 0}}, Body: make([]byte, size)})
+		propose(t, s, b)
+	}
+	settle(t, s)
+	s.Usage() // caches the table sizes
+
+	other, q := benchStore(t, fs, "other", Options{})
+	fillRandom(t, other, n, size, q)
+	if _, _, _, err := other.Checkpoint("checkpoint"); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Restore("checkpoint"); err != nil {
+		t.Fatal(err)
+	}
+	if u := s.Usage(); u.Messages != n || u.Used < n*size*9/10 {
+		t.Errorf("%d messages use %d bytes, want %d messages and about %d bytes", u.Messages, u.Used, n, n*size)
+	}
+}
+
 // Compressible messages count toward the store limit with their compressed size.
 func TestUsedIsCompressed(t *testing.T) {
 	s, q := benchStore(t, vfs.NewMem(), "store", Options{})
@@ -149,7 +178,7 @@ func TestUsedIsCompressed(t *testing.T) {
 		propose(t, s, b)
 	}
 	settle(t, s)
-	s.sizes.reset()
+	s.sizes.ix = nil // discard the cached table sizes
 	if u := s.Usage(); u.Used > 10<<20 {
 		t.Errorf("%d bytes are used of %d on the disk", u.Used, u.Disk)
 	}
