@@ -210,8 +210,8 @@ type swapCheck struct {
 }
 
 // resume acts like a node that starts after a crash, and then like an operator who repeats the recovery.
-// The store must be complete after any crash. The result of resume must be correct unless the crash
-// reordered directory entries.
+// The store must be complete after any crash. resume may return an error only if the crash reordered
+// directory entries, and must never report a swap that did not happen.
 func (s *swapCheck) resume(c crash) {
 	name, disk, before := c.name, c.disk, c.disk.mem.String()
 	requireComplete := func(when string) (isNew bool) {
@@ -240,9 +240,54 @@ func (s *swapCheck) resume(c crash) {
 	switch {
 	case requireComplete("resume left"):
 		s.endedNew++
-	case done && !c.reordered:
+	case done:
 		s.Fatalf("%s: resume reported a complete swap, but left the old store\n%s", name, before)
 	default:
 		s.endedOld++
+	}
+}
+
+// failingFS fails one call of Sync.
+type failingFS struct {
+	*memFS
+	remaining int // calls of Sync up to and including the one that fails
+}
+
+var errFlush = errors.New("flush failed")
+
+func (f *failingFS) Sync(name string) error {
+	if f.remaining--; f.remaining == 0 {
+		return errFlush
+	}
+	return f.memFS.Sync(name)
+}
+
+// TestSwapStopsAtFailedFlush fails each flush in turn. Every later step relies on that flush, so swap
+// must not write anything more.
+func TestSwapStopsAtFailedFlush(t *testing.T) {
+	for _, method := range []string{byExchange, byRenames, inMountPoint} {
+		for n := 1; ; n++ {
+			mem := newMemFS(vfs.NewMem(), method)
+			for _, name := range []string{"log/1.wal", "store/MANIFEST"} {
+				path := filepath.Join(testStore, name)
+				check(t, mem.MkdirAll(filepath.Dir(path), 0o750), mem.WriteFile(path, []byte(name)))
+			}
+			_, err := copyStore(mem, testStore)
+			check(t, err)
+			disk, lateWrites := &failingFS{mem, n}, 0
+			mem.step = func() {
+				if disk.remaining <= 0 {
+					lateWrites++
+				}
+			}
+			_, err = swap(disk, testStore)
+			if disk.remaining > 0 { // swap has fewer than n flushes
+				check(t, err)
+				break
+			}
+			if !errors.Is(err, errFlush) || lateWrites > 0 {
+				t.Errorf("%s: after flush %d failed, swap wrote %d more times and returned %v", method, n, lateWrites, err)
+			}
+		}
 	}
 }

@@ -96,7 +96,18 @@ func swap(disk FS, dir string) (old string, err error) {
 			return "", err
 		}
 	}
-	if err := errors.Join(CopyOwner(disk, dir, fresh), syncTree(disk, fresh), setPhase(disk, fresh, phaseReady)); err != nil {
+	if err := CopyOwner(disk, dir, fresh); err != nil {
+		return "", err
+	}
+	if err := syncTree(disk, fresh); err != nil {
+		return "", err
+	}
+	// The copy's own directory entry must be durable too. In a mount point, resume takes a marker
+	// without a copy for a completed swap.
+	if err := disk.Sync(filepath.Dir(fresh)); err != nil {
+		return "", err
+	}
+	if err := setPhase(disk, fresh, phaseReady); err != nil {
 		return "", err
 	}
 	if mounted {
@@ -132,7 +143,10 @@ func swapInMountPoint(disk FS, dir string) (old string, err error) {
 			return name == filepath.Base(fresh) || name == "lost+found" || strings.HasPrefix(name, storedir.State+oldSuffix)
 		})
 		if err == nil {
-			err = errors.Join(disk.Sync(former), setPhase(disk, dir, phaseEntering))
+			err = disk.Sync(former)
+		}
+		if err == nil {
+			err = setPhase(disk, dir, phaseEntering)
 		}
 		if err != nil {
 			return "", err
@@ -145,7 +159,13 @@ func swapInMountPoint(disk FS, dir string) (old string, err error) {
 	if err := disk.Rename(former, old); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	return old, errors.Join(disk.Sync(dir), disk.RemoveAll(fresh), finish(disk, dir))
+	if err := disk.Sync(dir); err != nil {
+		return "", err
+	}
+	if err := disk.RemoveAll(fresh); err != nil {
+		return "", err
+	}
+	return old, finish(disk, dir)
 }
 
 // moveAll moves the entries of a directory to another directory, except the marker and the entries
@@ -174,7 +194,13 @@ func renameOld(disk FS, dir string) (string, error) {
 
 // finish makes the renames durable, and then removes the marker so that a node can open the new store.
 func finish(disk FS, dir string) error {
-	return errors.Join(disk.Sync(filepath.Dir(dir)), disk.Remove(filepath.Join(dir, replica.Unfinished)), disk.Sync(dir))
+	if err := disk.Sync(filepath.Dir(newDir(disk, dir))); err != nil {
+		return err
+	}
+	if err := disk.Remove(filepath.Join(dir, replica.Unfinished)); err != nil {
+		return err
+	}
+	return disk.Sync(dir)
 }
 
 // resume completes an interrupted swap and returns true. If the swap had not started, resume removes
@@ -227,7 +253,10 @@ func setPhase(disk FS, dir, phase string) error {
 	if err := disk.WriteFile(name, []byte(phase)); err != nil {
 		return err
 	}
-	return errors.Join(disk.Sync(name), disk.Sync(dir))
+	if err := disk.Sync(name); err != nil {
+		return err
+	}
+	return disk.Sync(dir)
 }
 
 // phaseOf returns the content of the marker of dir, or "" if there is no marker. A marker that is
