@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // knownFile caches the last known replication addresses of the other nodes, one per line. It lets a
@@ -28,10 +30,13 @@ func (n *Node) loadPeers() []string {
 	return strings.Fields(string(n.readHintFile(knownFile)))
 }
 
-func (n *Node) saveBootstrapRecord(record []byte) error { return n.writeHintFile(recordFile, record) }
+// saveBootstrapRecord writes recordFile durably. The driver calls it only when the record changes.
+func (n *Node) saveBootstrapRecord(record []byte) error {
+	return atomicfile.Replace(n.env.FS, n.cfg.Store.Dir, recordFile, record, "node")
+}
 
 // writeHintFile replaces a file in the store directory. Unlike atomicfile.Replace it does not
-// flush, so a power failure can lose the file. A node can start without these files.
+// flush, so a power failure can lose the file. A node can start without such a file.
 func (n *Node) writeHintFile(name string, data []byte) error {
 	path := filepath.Join(n.cfg.Store.Dir, name)
 	f, err := n.env.FS.Create(path+".tmp", vfs.DiskWriteCategory("node"))
@@ -45,7 +50,7 @@ func (n *Node) writeHintFile(name string, data []byte) error {
 	return n.env.FS.Rename(path+".tmp", path)
 }
 
-// readHintFile returns the contents of a file that writeHintFile wrote, or nil if it cannot be
+// readHintFile returns the contents of a file in the store directory, or nil if it cannot be
 // read.
 func (n *Node) readHintFile(name string) []byte {
 	path := filepath.Join(n.cfg.Store.Dir, name)
