@@ -156,7 +156,7 @@ type principal struct {
 }
 
 func (r *mapReader) permissions() *Permissions {
-	p := &Permissions{Temp: r.temp}
+	p := &Permissions{Temp: r.temp, fromLDAP: true}
 	for _, e := range r.found {
 		p.Entries = append(p.Entries, *e)
 	}

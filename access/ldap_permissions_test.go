@@ -136,3 +136,14 @@ func TestDirectoryMapIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// A successful query ends the pending state, even if it finds no entries.
+func TestEmptyDirectoryIsNotPending(t *testing.T) {
+	g := &Guard{Directory: &DirectoryMap{}, Permissions: &Permissions{Temp: &Entry{}}}
+	if !g.Pending() {
+		t.Error("the permissions are not pending before the first query")
+	}
+	if g.Permissions = new(mapReader).permissions(); g.Pending() {
+		t.Error("the permissions are pending after a query without entries")
+	}
+}

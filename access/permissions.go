@@ -92,6 +92,8 @@ type Permissions struct {
 	Default *Entry // applies to every queue and topic, in addition to Entries
 	Temp    *Entry // for temporary destinations; nil allows all users
 
+	fromLDAP bool // the result of a successful LDAP query, which may have no entries
+
 	cache struct {
 		sync.RWMutex
 		of    map[Destination][]*Entry

@@ -170,5 +170,5 @@ func (g *Guard) RecordOfName(user string) string {
 
 // Pending reports whether the permissions come from an LDAP server that has not answered yet.
 func (g *Guard) Pending() bool {
-	return g.Directory != nil && g.Permissions != nil && len(g.Permissions.Entries) == 0
+	return g.Directory != nil && g.Permissions != nil && !g.Permissions.fromLDAP && len(g.Permissions.Entries) == 0
 }
