@@ -393,6 +393,10 @@ func TestSkippedMessagesAreCounted(t *testing.T) {
 			return d.Durable != nil && isBridgeSubscription(d.Durable.Name) && d.Balance.Count(broker.ReasonSkipped) == 3
 		})
 	})
+	near.await("three forwarded messages", func() bool { return near.network.Bridges()[0].Forwarded == 3 })
+	if n := near.network.Bridges()[0].Fetched; n != 0 {
+		t.Errorf("%d skipped messages are counted as fetched", n)
+	}
 }
 
 // A failover of either broker takes the same path as a reconnect.

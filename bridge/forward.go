@@ -173,7 +173,10 @@ func (f *flow) settled(p *transfer, err error) {
 	switch {
 	case err == nil:
 		f.consume(p)
-		if f.mu.forwarded++; d.delay != 0 {
+		if !p.skipped {
+			f.mu.forwarded++
+		}
+		if d.delay != 0 {
 			d.delay, f.mu.problem = 0, ""
 		}
 	case isPermanent(p.dest, err):
