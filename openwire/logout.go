@@ -3,7 +3,6 @@ package openwire
 import (
 	"crypto/sha256"
 	"fmt"
-	"time"
 
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -59,6 +58,9 @@ func (c *connection) handledAfterLogout(d wire.Data) bool {
 
 // resetLogin waits until the previous login has ended, and discards its state. It reports false if the
 // socket was closed meanwhile.
+//
+// seenMessages, aliases, byPriority and rolledBack are kept. They describe the client's duplicate
+// detection and message order, which belong to the client's connection object and outlast a login.
 func (c *connection) resetLogin() bool {
 	if c.IsEnding() { // the RemoveInfo may have been ignored
 		return false
@@ -79,7 +81,7 @@ func (c *connection) resetLogin() bool {
 	c.bc, c.loggedOut, c.user = nil, nil, ""
 	c.queues = sessionQueues{}
 	c.queues.init()
-	c.xaReplay.until, c.xaReplay.inTransactions = time.Time{}, false
+	c.xaReplay.reset()
 	c.newest.Store(0)
 	clear(c.mu.producers)
 	return true

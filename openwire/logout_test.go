@@ -1,8 +1,10 @@
 package openwire
 
 import (
+	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
@@ -114,5 +116,24 @@ func TestPipelinedLogins(t *testing.T) {
 	}
 	if e := p.mustFail(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
 		t.Errorf("a message of the last user: %+v", e)
+	}
+}
+
+// TestSecondLoginHasNoReplayedBranches: a branch that one login has replayed must not make the broker
+// ignore the acknowledgements of the next login. See confirmsOutsideBranch.
+func TestSecondLoginHasNoReplayedBranches(t *testing.T) {
+	near, far := net.Pipe()
+	defer near.Close()
+	defer far.Close()
+	c := newConnection(near, nil, Options{})
+	c.xaReplay.until = time.Now().Add(time.Hour)
+	c.xaReplay.note(&wire.TransactionInfo{TransactionID: &wire.XATransactionID{GlobalTransactionID: "g"}, Step: wire.Begin})
+	if !c.xaReplay.hasReplayed() {
+		t.Fatal("the first login has no replayed branch")
+	}
+	c.loggedOut = make(chan struct{})
+	close(c.loggedOut)
+	if !c.resetLogin() || c.xaReplay.hasReplayed() {
+		t.Error("resetLogin failed, or kept the replayed branch")
 	}
 }

@@ -29,6 +29,14 @@ type xaReplay struct {
 	failedPrepare wire.XATransactionID              // the last branch whose prepare failed
 }
 
+// reset discards the state of the previous login. Only the reading goroutine calls it.
+func (s *xaReplay) reset() {
+	s.until, s.inTransactions = time.Time{}, false
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.replayed, s.failedPrepare = nil, wire.XATransactionID{}
+}
+
 // note inspects a command. The reading goroutine calls it for every command.
 func (s *xaReplay) note(d wire.Data) {
 	if s.until.IsZero() {
