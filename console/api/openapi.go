@@ -67,6 +67,12 @@ func (r *route) parameters() []any {
 	return all
 }
 
+// schemaNames renames the types whose Go name is also the name of a type in package console.
+var schemaNames = map[reflect.Type]string{
+	reflect.TypeFor[Destination](): "QueueOrTopic",
+	reflect.TypeFor[Site]():        "SiteRelation",
+}
+
 // schemas collects the schemas of the types that the API uses.
 type schemas struct{ all dict }
 
@@ -103,8 +109,8 @@ func (d *schemas) object(t reflect.Type) any {
 	if _, of, generic := strings.Cut(name, "["); generic { // List[T] becomes TList
 		name = strings.TrimSuffix(of[strings.LastIndexByte(of, '.')+1:], "]") + "List"
 	}
-	if t == reflect.TypeFor[Destination]() { // console.Destination has the same name and other fields
-		name = "QueueOrTopic"
+	if other, renamed := schemaNames[t]; renamed {
+		name = other
 	}
 	ref := dict{"$ref": "#/components/schemas/" + name}
 	if d.all[name] != nil {

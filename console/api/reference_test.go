@@ -35,12 +35,6 @@ var referenceSections = []struct {
 	{"Backups and standby sites", []string{"copies", "log", "site"}},
 }
 
-// referenceNames renames the types whose Go name is also the name of a type in package console.
-var referenceNames = map[reflect.Type]string{
-	reflect.TypeFor[Destination](): "QueueOrTopic",
-	reflect.TypeFor[Site]():        "SiteRelation",
-}
-
 // TestReferenceIsCurrent compares docs/http-api.md with the route table.
 func TestReferenceIsCurrent(t *testing.T) {
 	template, err := os.ReadFile("testdata/http-api.md")
@@ -140,7 +134,7 @@ func (ref *reference) structName(t reflect.Type) string {
 		return "paged list of " + ref.typeName(items.Type.Elem())
 	}
 	name := t.Name()
-	if other, renamed := referenceNames[t]; renamed {
+	if other, renamed := schemaNames[t]; renamed {
 		name = other
 	}
 	switch seen := ref.types[name]; seen {
@@ -149,7 +143,7 @@ func (ref *reference) structName(t reflect.Type) string {
 		ref.fieldRows(t) // records the types of the fields
 	case t:
 	default:
-		ref.t.Fatalf("%v and %v have the same name: add one of them to referenceNames", seen, t)
+		ref.t.Fatalf("%v and %v have the same name: add one of them to schemaNames", seen, t)
 	}
 	return fmt.Sprintf("[%s](#%s)", name, strings.ToLower(name))
 }
