@@ -34,7 +34,7 @@ export function messages(path, query) {
     el("div", { class: "bar" },
       input("Selector, e.g. color = 'red'", selector, (v) => (selector = v)), input("Body contains", text, (v) => (text = v)),
       meant, button("Move …", () => bulk("move", "Move"), { role: "operator" }), button("Copy …", () => bulk("copy", "Copy"), { role: "operator" }), back,
-      button("Remove …", () => bulk("remove", "Remove", "(move to the bin)"), { role: "operator", danger: true })),
+      button("Remove …", () => bulk("remove", "Remove"), { role: "operator", danger: true })),
     t.root, el("p", { class: "pages" }, turn.before, " ", turn.after));
   const look = () => root.dispatchEvent(new Event("now"));
   let gone = false; // the last message that was ticked is not shown any more: that must not come to mean all others …
@@ -58,6 +58,7 @@ export function messages(path, query) {
       const chosen = t.ticked.size ? { places: [...t.ticked] } : await matching(say);
       const n = chosen.places?.length ?? chosen.count;
       if (!n) throw new Error("No messages match.");
+      if (what === "remove") how = (await get(["overview"])).bin.limit > 0 ? "(move to the bin)" : "permanently (the bin is disabled)";
       const there = what === "move" || what === "copy";
       const said = await ask(`${label} ${count(n)} ${n === 1 ? "message" : "messages"} ${how}`, {
         fields: there ? [{ name: "kind", label: "Destination type", options: ["queue", "topic"] }, { name: "name", label: "Destination name", required: true }] : [],

@@ -1,5 +1,5 @@
 import { button, el, to } from "../dom.js";
-import { post, remove } from "../api.js";
+import { get, post, remove } from "../api.js";
 import { count } from "../format.js";
 import { ask } from "../dialog.js";
 import { act } from "../act.js";
@@ -18,7 +18,9 @@ export default function subscribers(path, query) {
   let latest = []; // a button is as old as its row
   const drop = async (old) => {
     const s = latest.find((x) => x.client === old.client && x.name === old.name) ?? old;
-    const text = `The subscription and its ${count(s.messages)} pending message(s) are moved to the bin.`;
+    const { bin } = await get(["overview"]);
+    const outcome = bin.limit > 0 ? "If the bin has room for them, you can restore them for a limited time." : "The bin is disabled, so they cannot be restored.";
+    const text = `This deletes the subscription and its ${count(s.messages)} pending message(s). ${outcome}`;
     if (await ask(`Delete the subscription ${s.name} of client ${s.client}?`, { text, action: "Delete", danger: true })) {
       await act(view.root, () => remove(["subscriptions"], { client: s.client, name: s.name }));
     }
