@@ -139,6 +139,8 @@ func (d *Driver) logProgress(t *seat.Table, why string, f *seat.Founding) {
 	}
 	text := "This node has no cluster yet: " + why
 	switch {
+	case t != nil && len(missing) > 0:
+		text = fmt.Sprintf("%d of %d nodes are connected: bootstrapping the cluster without %s", len(d.cfg.Peers)-len(missing), len(d.cfg.Peers), strings.Join(missing, ", "))
 	case t != nil:
 		text = fmt.Sprintf("All %d nodes are connected: bootstrapping the cluster", len(d.cfg.Peers))
 	case len(missing) > 0 && f.Self.Empty && !slices.ContainsFunc(f.Others, func(p seat.Participant) bool { return p.Founded }):

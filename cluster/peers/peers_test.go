@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/link"
+	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -291,5 +292,15 @@ func TestAllNodesUnfit(t *testing.T) {
 	}
 	for _, m := range all {
 		m.waitFor("a leader although all nodes are unfit", func(st replica.Status) bool { return st.Leader != 0 && st.Term > term })
+	}
+}
+
+// After Init, a majority bootstraps the cluster, and the log names the missing nodes.
+func TestBootstrapLogNamesMissingNodes(t *testing.T) {
+	var log logBuffer
+	d := New(Config{Peers: []string{"a", "b", "c"}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	d.logProgress(&seat.Table{}, "", &seat.Founding{Self: seat.Participant{Seat: "a"}, Others: []seat.Participant{{Seat: "b"}}})
+	if want := "2 of 3 nodes are connected: bootstrapping the cluster without c"; !strings.Contains(log.String(), want) {
+		t.Errorf("the log is %q, want %q", log.String(), want)
 	}
 }
