@@ -193,8 +193,8 @@ func (d *Driver) logMembers(st *replica.Status, r *roster) {
 		d.log.Error("An ActiveMQ broker with the same brokerName is registered in ZooKeeper: this node will not start an election or bootstrap a cluster until that broker stops",
 			"path", d.cfg.Path, "broker", d.cfg.BrokerName, "member", "0"+strings.Join(r.activeMQ, ",0"))
 	}
-	if n > d.cfg.Replicas {
-		logline.TooMany.Log(d.log, d.cfg.Replicas, n)
+	if n > replicas {
+		logline.TooMany.Log(d.log, replicas, n)
 	}
 	voters, missing := registeredVoters(st, r)
 	switch enough := voters >= cluster.Quorum(replicas); {
