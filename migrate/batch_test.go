@@ -52,3 +52,23 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 		}
 	}
 }
+
+// The messages of a refused batch have not moved. When the batch is repeated, a message that once came
+// over a bridge from the new broker must not count as returned.
+func TestRepeatedBatchWithBridgedMessages(t *testing.T) {
+	t.Parallel()
+	const n = 12
+	cfg := broker.Config{Name: "new"}
+	cfg.Limits.MessageSize, cfg.Limits.Transaction = 256<<10, 1<<20
+	from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
+	path := to.client("").brokerPath()
+	for range n {
+		m := text(queue("q"), strings.Repeat(" ", 200<<10))
+		m.BrokerPath = path
+		from.send(m)
+	}
+	left := move(t, Options{From: from.Broker, To: to.Broker}).Left
+	if moved := len(to.drain("q")); moved != n || len(left) > 0 {
+		t.Errorf("%d of %d messages moved, Plan.Left = %v", moved, n, left)
+	}
+}

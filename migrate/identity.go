@@ -19,16 +19,16 @@ func messageKey(d *wire.MessageDispatch) string { return d.Message.MessageID.Unt
 // maxHistory limits the number of entries in a history.
 const maxHistory = 1 << 20
 
-// A history holds the identities of the messages that this run has moved from queues. It keeps at
+// A history holds the identities of the messages that this run has sent from queues. It keeps at
 // least the latest maxHistory/2.
 type history struct {
 	seed         maphash.Seed
-	newer, older map[uint64]struct{}
+	newer, older map[uint64]bool // true if the new broker has stored the message
 }
 
 func (h *history) key(queue *wire.Destination, m *wire.Message) uint64 {
 	if h.newer == nil {
-		h.seed, h.newer = maphash.MakeSeed(), map[uint64]struct{}{}
+		h.seed, h.newer = maphash.MakeSeed(), map[uint64]bool{}
 	}
 	return maphash.String(h.seed, queue.Name+" "+m.MessageID.Untagged().Identity())
 }
@@ -40,14 +40,27 @@ func (h *history) has(queue *wire.Destination, m *wire.Message) bool {
 	return newer || older
 }
 
-// add records a message, and reports whether its identity was moved from the queue before.
+// add records a message, and reports whether its identity was sent from the queue before.
 func (h *history) add(queue *wire.Destination, m *wire.Message) (repeated bool) {
 	repeated = h.has(queue, m)
 	if len(h.newer) >= maxHistory/2 {
-		h.older, h.newer = h.newer, map[uint64]struct{}{}
+		h.older, h.newer = h.newer, map[uint64]bool{}
 	}
-	h.newer[h.key(queue, m)] = struct{}{}
+	h.newer[h.key(queue, m)] = h.moved(queue, m)
 	return repeated
+}
+
+// markMoved records that the new broker has stored a message that was added.
+func (h *history) markMoved(queue *wire.Destination, m *wire.Message) {
+	k := h.key(queue, m)
+	h.newer[k] = true
+}
+
+// moved reports whether the new broker has stored a message. It returns false for a message of a
+// refused batch.
+func (h *history) moved(queue *wire.Destination, m *wire.Message) bool {
+	k := h.key(queue, m)
+	return h.newer[k] || h.older[k]
 }
 
 // setMessageID sets the identifier that the message has at the new broker.

@@ -59,6 +59,6 @@ func matches(pattern, name []string) bool {
 // if a bridge started after the advisories were last read.
 func (m *mover) returned(queue *wire.Destination, b *batch) bool {
 	return slices.ContainsFunc(b.messages, func(d *wire.MessageDispatch) bool {
-		return pathContains(d.Message.BrokerPath, m.to) && m.history.has(queue, d.Message)
+		return pathContains(d.Message.BrokerPath, m.to) && m.history.moved(queue, d.Message)
 	})
 }

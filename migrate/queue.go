@@ -81,6 +81,9 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 		return err
 	}
 	m.confirmed += len(b.messages)
+	for _, d := range b.messages {
+		m.history.markMoved(w.queue, d.Message)
+	}
 	if err := m.afterStep("sent"); err != nil {
 		return err
 	}
