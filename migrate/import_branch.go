@@ -67,22 +67,35 @@ func (im *importer) branchKeys(b *content.Branch) (keys []content.Key, err error
 
 // prepareOnce prepares a branch and reports true, unless an interrupted import has already prepared it. A ledger
 // record that precedes the prepare distinguishes that case from another branch with the same XA id.
+// The records of one XA id are numbered, because only the latest attempt can have prepared the existing branch.
 func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key content.Key, place string) (bool, error) {
 	begun := content.NewKey("branch begun", string(key[:]))
+	attempts := 0
+	for im.ledger.has(attemptKey(&b.ID, attempts+1, "")) {
+		attempts++
+	}
 	_, existing, err := im.to.listPrepared(ctx)
 	if err != nil {
 		return false, err
 	}
 	if slices.ContainsFunc(existing, func(x *wire.XATransactionID) bool { return *x == b.ID }) {
-		if im.ledger.has(begun) {
+		// A ledger from an earlier version has no numbered attempts.
+		if attempts == 0 && im.ledger.has(begun) || im.ledger.has(attemptKey(&b.ID, attempts, string(key[:]))) {
 			return false, nil
 		}
 		return false, &peer.Refused{Message: "the broker has another prepared branch with this XA id: commit or roll back that branch, and run this again"}
 	}
-	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, []content.Key{begun}); err != nil {
+	keys := []content.Key{begun, attemptKey(&b.ID, attempts+1, ""), attemptKey(&b.ID, attempts+1, string(key[:]))}
+	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, keys); err != nil {
 		return false, err
 	}
 	return true, im.prepareBranch(ctx, b)
+}
+
+// attemptKey returns the ledger key of the nth attempt to prepare an XA id. Each attempt is recorded twice: with an
+// empty owner, and with the first key of its branch as the owner.
+func attemptKey(id *wire.XATransactionID, n int, owner string) content.Key {
+	return content.NewKey("branch attempt", fmt.Sprint(id.FormatID), id.GlobalTransactionID, id.BranchQualifier, fmt.Sprint(n), owner)
 }
 
 // A branchReplay holds the state of an XA branch that is being replayed.

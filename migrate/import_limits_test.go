@@ -148,6 +148,35 @@ func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
 	}
 }
 
+// An import that has begun a branch must not mistake another store's branch with the same XA id for its own.
+func TestInterruptedImportOfBranchesWithEqualIDs(t *testing.T) {
+	t.Parallel()
+	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
+	id := wire.XATransactionID{FormatID: 1, GlobalTransactionID: "g", BranchQualifier: "b"}
+	sending := func(number int64) migrate.ImportOptions {
+		sends := []content.Operation{{Target: content.Target{Queue: "orders"}, Message: content.Ref{Position: number}}}
+		return migrate.ImportOptions{To: to, Stores: []*content.Store{{Reader: numberedStore{ordersQueue}, Branches: []*content.Branch{{ID: id, Sends: sends}}}}}
+	}
+	manager := oldstore.Connect(t, to.URL, "")
+	defer manager.Close()
+	interrupted := errors.New("interrupted")
+	if _, err := migrate.Import(t.Context(), sending(1).Interrupted(func(string) error { return interrupted })); !errors.Is(err, interrupted) {
+		t.Fatal(err)
+	}
+	// The rollback leaves the same state as an interruption just before the prepare.
+	manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &id, Step: wire.Rollback})
+	mustImport(t, sending(2))
+	if results, err := migrate.Import(t.Context(), sending(1)); err != nil || !strings.Contains(results[0].Problem, "another prepared branch") {
+		t.Fatalf("while the second branch is prepared: %v, %+v", err, results)
+	}
+	manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &id, Step: wire.CommitTwoPhase})
+	mustImport(t, sending(1))
+	manager.Must(&wire.TransactionInfo{ConnectionID: manager.ID(), TransactionID: &id, Step: wire.CommitTwoPhase})
+	if got := drain(t, to.URL, "", wire.ConsumerInfo{Destination: &ordersQueue}); got != "2 1" {
+		t.Errorf("the queue has %q", got)
+	}
+}
+
 func TestImportOfBranchesWithEqualIDs(t *testing.T) {
 	t.Parallel()
 	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}
