@@ -251,6 +251,9 @@ func (s *Subscription) Unsubscribe(ctx context.Context) error {
 // [frame.DrillQueues]. If the queue is not empty or has other consumers, Delete returns a
 // [*ServerError], and the client may lose its connection. After [ErrUnknown] the queue may or may
 // not exist.
+//
+// If the client is disconnected or the subscription has already ended, Delete returns [ErrLost] and
+// does not delete the queue. The subscription ends in every case, so a retry needs a new one.
 func (s *Subscription) Delete(ctx context.Context) error { return s.unsubscribe(ctx, true) }
 
 func (s *Subscription) unsubscribe(ctx context.Context, deletes bool) error {
