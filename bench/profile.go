@@ -17,8 +17,8 @@ import (
 var profiles string
 
 // profile starts CPU profiles of Quorate's nodes if -profiles is set. The files are named
-// master-WORK.pprof and slave-WORK.pprof. Profiling lasts for the workload's send time, and end
-// waits for it to finish.
+// master-WORK.pprof and slaveN-WORK.pprof, where N is the node's number. Profiling lasts for the
+// workload's send time, and end waits for it to finish.
 func profile(s system, work string, l load) (end func()) {
 	q := nodes(s)
 	if q == nil || profiles == "" {
@@ -51,7 +51,7 @@ func nodes(s system) *quorate {
 }
 
 func (q *quorate) profile(i int, work string, l load) error {
-	role := "slave"
+	role := fmt.Sprintf("slave%d", i)
 	if c, err := dialStomp(q.stomp[i], ""); err == nil {
 		c.Close()
 		role = "master"
