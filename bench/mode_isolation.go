@@ -182,11 +182,7 @@ func blockedProducer(s system, o options, _ string, bad bool) (func(), error) {
 			_ = p.Send(full, nil)
 		}
 	})
-	if err := waitBlocked(full); err != nil {
-		return nil, err
-	}
-	waitIdle(s.Pids()) // wait until the accepted messages are on disk, so that only the blocking is measured
-	return func() {
+	stop := func() {
 		mu.Lock()
 		ended = true
 		for _, p := range slices.Backward(open) {
@@ -194,7 +190,13 @@ func blockedProducer(s system, o options, _ string, bad bool) (func(), error) {
 		}
 		mu.Unlock()
 		wg.Wait()
-	}, nil
+	}
+	if err := waitBlocked(full); err != nil {
+		stop()
+		return nil, err
+	}
+	waitIdle(s.Pids()) // wait until the accepted messages are on disk, so that only the blocking is measured
+	return stop, nil
 }
 
 // waitBlocked waits until the producers of a quota stop making progress.
