@@ -53,7 +53,11 @@ func row(l limits.Limit) (string, error) {
 	figure, err := defaultOf(l)
 	link := ""
 	if l.Key != "" {
-		link = fmt.Sprintf("[`%s`](configuration.md#%s)", l.Key, strings.ToLower(strings.ReplaceAll(l.Key, ".", "")))
+		target := "configuration.md"
+		if strings.Contains(config.Reference(), "### `"+l.Key+"`") { // other keys are rows of a table
+			target += "#" + strings.ToLower(strings.ReplaceAll(l.Key, ".", ""))
+		}
+		link = fmt.Sprintf("[`%s`](%s)", l.Key, target)
 	}
 	return strings.Join([]string{l.Resource, figure, l.Scope, link, l.Beyond}, " | "), err
 }
