@@ -32,7 +32,8 @@ func startCommand() *cobra.Command {
 		Use:   "start [xbean:file:FILE]",
 		Short: "Start a node in the background",
 		Long: `Starts a node in the background and waits until it is ready. A master is ready when it serves
-clients, and a slave is ready when it follows a master. The log is in the data directory.
+clients, and a slave is ready when it has caught up with the master.
+The log is in the data directory.
 
 A node that is still waiting for other nodes keeps running, and the exit status is 0. The exit
 status is 1 if the node exits. It is also 1 if the node has a problem that needs an operator,
@@ -79,7 +80,7 @@ func statusCommand() *cobra.Command {
 		Short: "Show whether a node is running, and its role",
 		Long: `Shows whether a node is running. The exit status is 0 if it is running, and 1 otherwise.
 With --ready, the exit status is 0 only for a master that serves clients or a slave that
-follows a master.`,
+has caught up with the master.`,
 	}
 	s := settingsOf(c)
 	asJSON := c.Flags().Bool("json", false, "print the node's full status as JSON")

@@ -54,7 +54,7 @@ var connectorKeys = []Key{
 		Doc: "Size of the socket's send buffer and receive buffer. With 0, the operating system adjusts the buffers to the traffic."},
 	{Name: "connector.defaultHeartBeat", XML: []string{pathOption + "transport.defaultHeartBeat"},
 		Type: "two numbers", Default: "0,0", Since: version01, set: setHeartBeat,
-		Doc: "Heart-beat for STOMP 1.0 clients, which cannot negotiate one. The two numbers are the interval that the broker expects and the interval at which it sends, in milliseconds."},
+		Doc: "Heart-beat for STOMP clients that send no `heart-beat` header, such as STOMP 1.0 clients. The two numbers are the interval that the broker expects and the interval at which it sends, in milliseconds."},
 	{Name: "connector.hbGracePeriodMultiplier", XML: []string{pathOption + "transport.hbGracePeriodMultiplier"},
 		Type: "factor", Default: "1.5", Since: version01, set: factor(func(t *target) *float64 { return &t.conn.HeartBeatGrace }, 1, 100),
 		Doc: "A STOMP client is disconnected after it has been silent for its heart-beat interval times this factor."},

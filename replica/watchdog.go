@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// ErrStalled is the failure of a node whose disk hangs. The node stays failed even if the disk
-// recovers.
+// ErrStalled is the failure of a node whose disk hangs. The Node stays failed even if the disk
+// recovers: the caller has to open a new one.
 var ErrStalled = errors.New("the disk is not responding")
 
 // watch is the watchdog goroutine, which times the writer's current append. It takes no lock that
