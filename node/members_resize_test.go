@@ -46,37 +46,34 @@ func TestReplaceAfter(t *testing.T) {
 // cannot find. After the recovery that the error recommends, it starts with its own data.
 func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 	nodes, clients := runPeers(t, 3, World{})
-	awaitRole(t, clients, console.Slave)
-	for _, n := range nodes {
-		n.Stop()
-		<-n.Done()
-		cfg, report := readFlags(t, map[string]string{"data": filepath.Dir(n.cfg.Store.Dir), "stomp": "127.0.0.1:0"})
-		alone, err := New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := alone.Run(t.Context()); !errors.Is(err, errNoPeers) {
-			t.Errorf("Run returned %v, want errNoPeers", err)
-		}
-		identity, err := seat.LoadIdentity(vfs.Default, cfg.Store.Dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Remove(filepath.Join(cfg.Store.Dir, "IDENTITY")); err != nil {
-			t.Fatal(err)
-		}
-		if err := replica.Refound(vfs.Default, cfg.Store.Dir, identity.Cluster); err != nil {
-			t.Fatal(err)
-		}
-		if alone, err = New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test"); err != nil {
-			t.Fatal(err)
-		}
-		go func() { _ = alone.Run(context.Background()) }()
-		awaitRole(t, map[string]*console.Client{"alone": console.NewClient(cfg.AdminSocket)}, console.Master)
-		alone.Stop()
-		<-alone.Done()
-		return
+	n := nodes[awaitRole(t, clients, console.Slave)] // the third node may not have joined yet
+	n.Stop()
+	<-n.Done()
+	cfg, report := readFlags(t, map[string]string{"data": filepath.Dir(n.cfg.Store.Dir), "stomp": "127.0.0.1:0"})
+	alone, err := New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test")
+	if err != nil {
+		t.Fatal(err)
 	}
+	if err := alone.Run(t.Context()); !errors.Is(err, errNoPeers) {
+		t.Errorf("Run returned %v, want errNoPeers", err)
+	}
+	identity, err := seat.LoadIdentity(vfs.Default, cfg.Store.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Remove(filepath.Join(cfg.Store.Dir, "IDENTITY")); err != nil {
+		t.Fatal(err)
+	}
+	if err := replica.Refound(vfs.Default, cfg.Store.Dir, identity.Cluster); err != nil {
+		t.Fatal(err)
+	}
+	if alone, err = New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test"); err != nil {
+		t.Fatal(err)
+	}
+	go func() { _ = alone.Run(context.Background()) }()
+	awaitRole(t, map[string]*console.Client{"alone": console.NewClient(cfg.AdminSocket)}, console.Master)
+	alone.Stop()
+	<-alone.Done()
 }
 
 // Nodes that started empty after a loss may have elected a master. The advice must not conclude
