@@ -72,9 +72,10 @@ func TestImageLogins(t *testing.T) {
 		must(net.Dial("tcp", c.ports[port])).Close()
 	}
 	c.expect(0, "master", execForm(instruction("HEALTHCHECK"))[1:]...)
-	send := []string{"producer", "--broker-url", "tcp://" + c.ports["61616"], "--destination", "/queue/a", "--count", "1"}
+	send := []string{"producer", "--broker-url", retryingURL(c.ports["61616"]), "--destination", "/queue/a", "--count", "1"}
 	c.expect(1, "invalid", send...)
 	c.expect(0, "", append(send, "--user", "app", "--password", password)...)
+	awaitPort(t, c.ports["8161"]) // the console opens independently of the connectors
 	if own, stock := c.consoleStatus("ops", "web"+password), c.consoleStatus("admin", "admin"); own != 200 || stock != 401 {
 		t.Errorf("console: status %d for the given login and %d for admin, want 200 and 401", own, stock)
 	}

@@ -28,7 +28,7 @@ func TestPackagedService(t *testing.T) {
 	}
 
 	kill := service.serve(argv[1:]...)
-	shell.expect(0, "", "producer", "--broker-url", "tcp://"+address, "--destination", "/queue/kept", "--count", "3")
+	shell.expect(0, "", "producer", "--broker-url", retryingURL(address), "--destination", "/queue/kept", "--count", "3")
 	shell.expect(0, "is running", "status")
 	shell.expect(0, "is running", "status", "--config", file)
 	shell.expect(1, "not running", "status", "--data", root+"/other")
@@ -42,7 +42,7 @@ func TestPackagedService(t *testing.T) {
 	shell.expect(2, "depends on the working directory", "restore", root+"/backup", "--config", root+"/copy.xml")
 	shell.expect(0, data+"/kahadb", "restore", root+"/backup", "--config", file)
 	service.serve(argv[1:]...)
-	shell.expect(0, "", "consumer", "--broker-url", "tcp://"+address, "--destination", "/queue/kept", "--count", "3")
+	shell.expect(0, "", "consumer", "--broker-url", retryingURL(address), "--destination", "/queue/kept", "--count", "3")
 	if left := must(os.ReadDir(shell.dir)); len(left) > 0 {
 		t.Errorf("the commands wrote to the working directory: %v", left)
 	}

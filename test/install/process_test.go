@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,6 +41,27 @@ func write(t *testing.T, path, text string, mode os.FileMode) {
 }
 
 func freeAddress() string { return fmt.Sprint("127.0.0.1:", must(proc.Ports(1))[0]) }
+
+// retryingURL returns a broker URL with which a client retries a login that takes longer than its
+// limit of one second. A refused login still fails at once.
+func retryingURL(address string) string { return "failover:(tcp://" + address + ")" }
+
+// awaitPort waits until an address accepts connections.
+func awaitPort(t *testing.T, address string) {
+	t.Helper()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(timeout); ; <-tick.C {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			conn.Close()
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
 
 // A program is the product with a fixed environment and working directory.
 type program struct {

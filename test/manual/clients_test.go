@@ -90,6 +90,9 @@ func TestExamplesSurviveFailover(t *testing.T) {
 	inputs, programs := map[string]io.WriteCloser{}, map[string]*process{}
 	for language, argv := range commands {
 		cmd := exec.CommandContext(ctx, argv[0], append(argv[1:], "orders."+language)...)
+		// Unbuffered, Python's print writes the text and the newline separately, so the lines of two
+		// threads can merge.
+		cmd.Env = append(os.Environ(), "PYTHONUNBUFFERED=")
 		inputs[language] = must(cmd.StdinPipe())
 		programs[language] = start(t, cmd)
 	}

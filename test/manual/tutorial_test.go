@@ -134,10 +134,11 @@ func checkConsole(ctx context.Context, t *testing.T, network *hosts.Net) {
 	browser := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 	request := must(http.NewRequestWithContext(ctx, http.MethodGet, m[1], nil))
 	request.SetBasicAuth(m[2], m[3])
-	response, err := browser.Do(request)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var response *http.Response
+	eventually(ctx, t, func() (err error) { // the restarted node may open its console after it has rejoined
+		response, err = browser.Do(request)
+		return err
+	})
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
 		t.Errorf("GET %s: %s", m[1], response.Status)
