@@ -65,8 +65,8 @@ type Options struct {
 	// Unsettled is the number of unsettled deliveries in a session at which delivery pauses until
 	// the client settles some. The default is 250,000.
 	Unsettled int
-	// UnsettledBytes is how many bytes of non-persistent messages a connection may have unsettled before
-	// delivery pauses; 64 MiB if zero.
+	// UnsettledBytes is the total size of a connection's unsettled non-persistent messages at which
+	// delivery pauses. The default is 64 MiB.
 	UnsettledBytes int
 	// Transformer selects how messages are stored: "jms" (the default), "native" or "raw".
 	Transformer string

@@ -7,9 +7,10 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 )
 
-// A Detach, End or Close from the broker never overtakes earlier work. The Detach follows the outcomes
-// of its link, the End follows the links of its session, and the Close follows all of them. Work with an
-// unknown outcome never completes: the broker ends the connection without an answer.
+// The broker sends a Detach, End or Close only after the earlier work has completed. A Detach waits
+// for the outcomes of its link's messages, an End waits until the links of its session have ended,
+// and a Close waits for the work of all links. If an outcome is unknown, that work never completes,
+// and the broker closes the connection without a reply.
 
 // A barrier calls a function when all work added to the barrier has completed.
 type barrier struct {
@@ -17,7 +18,8 @@ type barrier struct {
 	onDone  func()
 }
 
-// newBarrier returns a barrier with one piece of work, which its owner completes after adding the others.
+// newBarrier returns a barrier that already has one piece of work, so that onDone is not called too
+// early. The caller adds the other work and then calls done once.
 func newBarrier(onDone func()) *barrier {
 	b := &barrier{onDone: onDone}
 	b.add()
@@ -81,7 +83,7 @@ func (p *producer) completed(sequence uint64) {
 			f.pending--
 		}
 		if f.pending == 0 {
-			p.s.c.spawn(f.barrier.done) // the caller may be a goroutine of the broker
+			p.s.c.spawn(f.barrier.done) // on a new goroutine, because the caller may be a goroutine of the broker
 		}
 		return f.pending == 0
 	})

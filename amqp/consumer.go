@@ -54,7 +54,7 @@ type consumer struct {
 	outstanding     int                       // messages of the latest request that have not arrived
 	openEnded       bool                      // the latest request has no timeout
 	extraCredit     bool                      // the client has credit beyond the latest request
-	demandScheduled bool                      // demand is about to run, after too many or all requested messages arrived
+	demandScheduled bool                      // a call of demand is pending, because the deliveries exceed the credit or all requested messages have arrived
 	paused          bool                      // the consumer is in connection.mu.paused
 	stalled         bool                      // the consumer is in session.stalled
 	oversizeLogged  bool                      // a message above max-message-size has been logged
@@ -303,8 +303,9 @@ func (k *consumer) sendFlow() {
 func (k *consumer) localHandle() uint32      { return k.handle }
 func (k *consumer) brokerConn() *broker.Conn { return k.conn }
 
-// detach ends the subscription at once, so that its unsettled messages return to their queue. A transaction
-// keeps the messages that have an outcome in it.
+// detach ends the subscription at once, so that its unsettled messages return to their queue. A
+// message that has an outcome in an open transaction stays reserved until the transaction is
+// discharged.
 func (k *consumer) detach(closed bool, done func()) {
 	c := k.s.c
 	answer := func() {
@@ -352,8 +353,8 @@ func (k *consumer) detach(closed bool, done func()) {
 	}
 }
 
-// forgetAll removes the deliveries of the link from its session. Those in a transaction are removed
-// only if staged is true. mu is held.
+// forgetAll removes the link's unsettled deliveries from its session. Deliveries that have an
+// outcome in a transaction are removed only if staged is true. mu is held.
 func (k *consumer) forgetAll(staged bool) {
 	if k.used.count > 0 || staged && len(k.txs) > 0 {
 		for _, u := range k.s.unsettled {

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// A client that always gives credit and never settles would receive a whole queue. Every unsettled
-// delivery costs memory, and a non-persistent one also keeps its body there. Two limits bound that
-// memory: Options.Unsettled and Options.UnsettledBytes.
+// Without a limit, a client that always grants credit and never settles would receive a whole
+// queue. Every unsettled delivery costs memory, and a non-persistent message also keeps its body in
+// memory. Two limits bound that memory: Options.Unsettled and Options.UnsettledBytes.
 //
 // Each link has a small reserve beyond both limits, so a link that does not settle never stops the
-// other links. A delivery with an outcome in an open transaction counts for neither limit, because the
-// client may need more messages before it commits.
+// other links. A delivery with an outcome in an open transaction counts toward neither limit,
+// because the client may need more messages before it commits.
 
 const (
 	maxBatch     = 10_000 // messages that a consumer may receive before the limits are checked again

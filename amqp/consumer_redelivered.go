@@ -7,11 +7,13 @@ import (
 
 // AMQP has no redelivered flag, so a possible redelivery is signalled by a non-zero delivery-count.
 // After a failover, every message in a queue has a count of at least 1, and Qpid JMS with
-// maxRedeliveries=0 refuses them all. A message that is flagged only because of a failover is
-// therefore redelivered without the flag if the client refuses it.
+// maxRedeliveries=0 refuses them all. If the client refuses a message whose count is non-zero only
+// because of a failover, the broker therefore delivers the message again with a count of 0
+// ("without the flag").
 
-// maxUnflagged limits how many messages per consumer can await redelivery without the flag.
-// Messages beyond the limit are flagged and refused once more.
+// maxUnflagged limits how many refused messages a consumer remembers in order to redeliver them
+// without the redelivered flag. At the limit, the consumer forgets these messages, so they are
+// delivered with the flag and refused once more.
 const maxUnflagged = 10_000
 
 // A messageRef identifies a message by its queue and its sequence number in that queue.

@@ -17,7 +17,7 @@ type unsettled struct {
 	bytes    int        // see broker.Delivery.Retained
 	separate bool       // must not be settled as part of a range; see consumer.finishReturn
 	flagged  messageRef // set if the message is flagged as redelivered only because of a failover
-	refused  bool       // refused because of that flag; the next delivery omits the flag
+	refused  bool       // the client refused the delivery because of a redelivered flag from a failover; the next delivery omits the flag
 
 	tx          *transaction // the open transaction that holds the outcome, or nil
 	txID        string       // the last transaction that held the outcome
@@ -167,8 +167,9 @@ func (k *consumer) settle(first, last uint64, result broker.Outcome, tx *broker.
 	return true
 }
 
-// stopPresettling makes the writer withdraw the presettled delivery that it is encoding. It must be
-// called before the subscription is ended by any path other than consumer.end.
+// stopPresettling makes the writer withdraw any presettled delivery that it is encoding, because
+// the message returns to its queue when the subscription ends. Code that ends the subscription
+// without calling consumer.end must call stopPresettling first.
 func (k *consumer) stopPresettling() {
 	k.subMu.Lock()
 	defer k.subMu.Unlock()

@@ -76,8 +76,8 @@ func (k *consumer) subscriptionSpec(a *wire.Attach) (broker.Spec, *wire.Source, 
 }
 
 // resume looks up a durable subscription by link name, for an Attach without a source. Qpid JMS
-// sends such an Attach to unsubscribe. The link to a shared subscription is therefore refused while
-// the subscription has consumers.
+// sends such an Attach in order to unsubscribe. Because a subscription that is in use must not be
+// deleted, the Attach is refused for a shared subscription that has consumers.
 func (k *consumer) resume(a *wire.Attach, spec broker.Spec) (broker.Spec, *wire.Source, error) {
 	global := slices.Contains(a.DesiredCapabilities, globalLink)
 	d := k.findDurable(global)

@@ -4,7 +4,8 @@ import "math"
 
 // A consumer that waits for its session window must not block other sessions. It therefore requests
 // no more messages from the broker than the window has frames. Deliveries that still have to wait
-// are suspended, which removes them from the connection's budget.
+// are suspended (broker.Delivery.Suspend), so that they count against their own subscription
+// instead of the limit that all consumers of the connection share.
 
 // windowSize returns the size of the client's incoming window, in frames. mu is held.
 func (s *session) windowSize() int { return int(min(s.window, math.MaxInt32)) }

@@ -194,10 +194,11 @@ func (p *producer) detach(_ bool, done func()) {
 	ended.done()
 }
 
-// replenish grants new credit when the client has used most of its credit. The amount is the number
-// of messages of the recent size that fit in duplex.Waiting, so the connection can still be read if
-// they all block. No credit is granted while a message is blocked by flow control. Credit is never
-// revoked, because go-amqp would interpret a negative credit as four billion. mu is held.
+// replenish grants new credit when the client has used most of its credit. The credit is the number
+// of messages of the link's recent message size that fit in duplex.Waiting bytes. The broker can
+// therefore buffer all these messages and keep reading the connection if flow control blocks them.
+// No credit is granted while a message is blocked. Credit is never revoked, because go-amqp would
+// interpret a negative credit as four billion. mu is held.
 func (p *producer) replenish() {
 	credit := int32(max(1, min(p.s.c.opt.Credit, duplex.Waiting/max(p.recentSize, 1))))
 	if p.blocked || p.closed || p.attaching || int32(p.limit-p.finished) > credit*3/10 {

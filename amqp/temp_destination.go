@@ -31,8 +31,9 @@ func (c *connection) dropTemp(d message.Destination) {
 	c.deleteDropped()
 }
 
-// deleteDropped deletes the temporary destinations whose links have ended. A destination that still has
-// a consumer stays on the list, and every consumer that ends calls deleteDropped again.
+// deleteDropped deletes the temporary destinations whose links have ended. A destination that still
+// has a consumer stays in tempsToDelete. Its deletion is retried because every consumer calls
+// deleteDropped when it ends.
 func (c *connection) deleteDropped() {
 	c.mu.Lock()
 	all := slices.Clone(c.mu.tempsToDelete)

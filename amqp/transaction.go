@@ -22,7 +22,8 @@ type transaction struct {
 	bytes       int          // memory retained by the staged deliveries
 }
 
-// errIncomplete fails a transaction that lacks a message, or a part of one.
+// errIncomplete is the error for a transaction in which a message was dropped or only partly
+// received.
 var errIncomplete = newError(wire.TransactionRollback, "a message in the transaction was not received completely")
 
 // transactionOf returns the open transaction that a state names, or nil. mu is held.
@@ -119,7 +120,7 @@ func (s *session) attachCoordinator(a *wire.Attach) {
 
 // handleRequest handles a Declare or Discharge message.
 func (l coordinator) handleRequest(in *incoming) {
-	in.tx.finishWork(l.s.c) // a control message is never part of a transaction, or a discharge would wait for itself
+	in.tx.finishWork(l.s.c) // a Declare or Discharge must not count as pending work of a transaction, or a discharge would wait for itself
 	m, err := wire.DecodeMessage(in.payload)
 	if err != nil {
 		l.settle(in, err)
@@ -197,7 +198,7 @@ func (l coordinator) discharge(in *incoming, d *wire.Discharge) {
 			end := func() { t.complete(c, err == nil, func() { l.settle(in, rolledBack(err)) }) }
 			if err == nil {
 				end()
-			} else if !mustNotReply(err) { // this goroutine may be inside consumer.settle, which a rollback calls again
+			} else if !mustNotReply(err) { // use a new goroutine: this one may be inside consumer.settle, which complete calls again after a rollback
 				c.mu.Lock()
 				defer c.mu.Unlock()
 				c.spawn(end)

@@ -47,7 +47,7 @@ func (t *transaction) stage(u *unsettled, state *wire.TransactionalState) {
 type retirement struct {
 	tx       *transaction // nil if the transaction is not open
 	staged   []*unsettled // their outcomes were added to tx
-	failed   []*unsettled // settled after tx was rolled back
+	failed   []*unsettled // the client settled them after the transaction was rolled back
 	excess   []*unsettled // they would exceed the byte limit of tx
 	conflict bool         // a delivery already has an outcome in another transaction
 	unknown  bool         // the disposition needs a transaction that is not open

@@ -95,8 +95,8 @@ func (w *writer) sendNext() bool {
 			MessageFormat: wire.Some[uint32](0), Settled: wire.Some(k.presettled),
 		}}
 	}
-	// Update the request to the broker before this delivery is released from the connection's
-	// budget.
+	// Update the consumer's request for messages before this delivery stops counting against the
+	// connection's delivery budget.
 	limited := k != nil && (k.browser || k.outstanding > 0 && k.overBytes())
 	c.mu.Unlock()
 	if limited {
@@ -167,7 +167,7 @@ func (w *writer) encodeFrames(s *session, p *outgoingMessage) {
 func (w *writer) withdraw(s *session, p *outgoingMessage, unseen bool) {
 	w.c.mu.Lock()
 	if unseen {
-		s.nextDelivery-- // see skip
+		s.nextDelivery-- // reuse the delivery id, because Proton requires consecutive ids
 	}
 	s.schedule()
 	w.c.mu.Unlock()

@@ -75,8 +75,8 @@ type Near struct {
 	Dial    func() net.Conn  // opens an in-process connection to the broker
 	Durable func() []Durable // lists the broker's durable subscriptions
 	Logger  *slog.Logger
-	// Connectors has the names of all connectors that will be passed to Connect. Subscriptions that were created under
-	// another name are drained and deleted.
+	// Connectors holds the names of all connectors that will be passed to Connect. Durable
+	// subscriptions that were created by a connector with any other name are drained and deleted.
 	Connectors []string
 
 	registry *registry

@@ -10,7 +10,7 @@ import (
 
 // claims ensures that only one bridge serves each consumer. Otherwise the consumer would receive
 // each topic message once per bridge. The first flow that learns of a consumer serves it. When that
-// flow ends, the next claimant takes over.
+// flow ends, the next flow that has learned of the consumer takes over.
 type claims struct {
 	mu   sync.Mutex
 	held map[claim][]claimant // the first claimant serves the consumer
@@ -84,9 +84,9 @@ func claimOf(info *wire.ConsumerInfo, dest message.Destination, from, to string)
 	return k
 }
 
-// serves reports whether this flow, and not another, serves a consumer of d. A flow that has a
-// backlog for durable subscribers always continues to serve them, because duplicates are detected.
-// mu is held.
+// serves reports whether this flow, and not another, serves a consumer of d. A flow that already
+// has a durable subscription for d always serves the durable subscribers of d, so that its backlog
+// is forwarded. If another flow serves them too, the duplicate messages are detected. mu is held.
 func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 	if once := f.terms.OnceQueues; !once && !d.Kind.IsTopic() || !f.terms.OnceTopics && d.Kind.IsTopic() {
 		return true

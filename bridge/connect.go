@@ -148,7 +148,7 @@ const inbound = "_inbound"
 func (f *flow) clientIDs(far string) (local, remote string) {
 	localPrefix, remotePrefix := f.terms.Name+"_"+far+inbound+"_", f.terms.Name+"_"+f.near.Name
 	switch {
-	case f.fromClient != "" && f.inward: // the flow drains a leftover
+	case f.fromClient != "" && f.inward: // the flow drains the subscriptions of an unused client ID; see leftover
 		return f.fromClient + "_drain_" + far, f.fromClient
 	case f.fromClient != "":
 		return f.fromClient, f.fromClient + "_drain"
@@ -197,8 +197,9 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 }
 
 // durableListRequest holds the network properties that make the remote broker list its durable
-// subscriptions. ActiveMQ 5.19 and later omits the subscriptions of a bridge with the same name,
-// and those of all bridges if consumerTTL is 1.
+// subscriptions. The name "?" and consumerTTL=2 keep the list complete: ActiveMQ 5.19 and later
+// omits the subscriptions of a bridge that has the name given here, and those of all bridges if
+// consumerTTL is 1.
 const durableListRequest = "name=?\nconsumerTTL=2\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://>]\n"
 
 // open connects a flow to the remote broker.

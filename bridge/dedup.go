@@ -18,15 +18,16 @@ type dedup struct {
 	flows     []*flow // flows in this direction, oldest first
 	inFlight  map[dedupKey]*transfer
 	recent    map[dedupKey]struct{} // recently confirmed messages
-	order     []dedupKey            // keys of recent, in a ring buffer that grows to keep entries
+	order     []dedupKey            // the keys of recent, in a ring buffer that grows to at most keep elements
 	keep      int
 	next      int
 
-	returning delayLine // messages that return to an ActiveMQ broker
+	returning delayLine // delays the messages that return to an ActiveMQ broker that they have already passed
 }
 
-// minDedupHistory is the minimum number of confirmed messages that a dedup remembers. The prefetch
-// does not limit how far one subscription can lag behind another.
+// minDedupHistory is the minimum number of confirmed messages that a dedup remembers. A history of
+// the size of the prefetch would be too short, because one subscription can lag behind another by
+// more than the prefetch.
 const minDedupHistory = 16384
 
 type dedupKey struct {

@@ -8,9 +8,10 @@ import (
 )
 
 const (
-	// returnDelay is how long a message waits before it returns to an ActiveMQ. That broker discards
-	// the message as a duplicate until it has processed the confirmation of the first hop, and the
-	// confirmation may travel on another connection.
+	// returnDelay is how long a message waits before it is sent back to the ActiveMQ broker that it
+	// came from. That broker would discard the returning message as a duplicate if it had not yet
+	// processed the confirmation of the outward hop. The confirmation may travel on another
+	// connection, so it can be overtaken.
 	returnDelay = 500 * time.Millisecond
 
 	maxDelayedBytes = 16 << 20

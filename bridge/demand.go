@@ -73,8 +73,9 @@ func (t *table) reachable(path []*wire.BrokerID) bool {
 	return within(path, t.terms.ConsumerTTL) && len(path) < maxHops && !contains(path, t.from)
 }
 
-// maxHops breaks subscription loops in a network without a consumerTTL, where merged paths do not
-// name every broker.
+// maxHops limits the length of a broker path. It breaks subscription loops in a network without a
+// consumerTTL. The check for the source broker in the path can miss such a loop, because a merged
+// path does not name every broker (see mergePaths).
 const maxHops = 64
 
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
@@ -83,8 +84,9 @@ func contains(path []*wire.BrokerID, id string) bool {
 	return slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && b.Value == id })
 }
 
-// static adds the entry of staticallyIncludedDestinations with the given index. A topic is added as
-// a permanent consumer, so that it shares a durable subscription to the same topic.
+// static adds a demand for d, the entry of staticallyIncludedDestinations with the given index. A
+// topic is added as a consumer that never closes, so that it can join the demand of a durable
+// subscription to the same topic.
 func (t *table) static(index int, d message.Destination) {
 	dest := protocolDestination(d)
 	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: staticID, Value: int64(index)}, Destination: &dest, NetworkSubscription: true}
@@ -97,15 +99,15 @@ func (t *table) static(index int, d message.Destination) {
 	}
 }
 
-// add adds a consumer or durable subscriber of the target broker, from an advisory or from the
-// broker's list.
+// add adds a consumer or durable subscriber of the target broker. info comes from an advisory or
+// from that broker's list of durable subscriptions.
 func (t *table) add(info *wire.ConsumerInfo) {
 	if info.Browser || info.ConsumerID == nil || info.Destination == nil || isDurable(info) && !t.record(info) || !t.reachable(info.BrokerPath) {
 		return
 	}
 	for dest := range t.destinations(info) {
 		if t.terms.DynamicOnly && isListed(info) && !t.stores(dest) {
-			continue // an offline subscriber keeps a subscription, but does not create one
+			continue // with dynamicOnly, an offline subscriber keeps an existing subscription but does not create one
 		}
 		if t.serves(info, destination(&dest)) {
 			t.assign(info, dest)
@@ -209,8 +211,8 @@ func (t *table) insert(info wire.ConsumerInfo) *demand {
 	return d
 }
 
-// hasWildcardChar reports whether name contains "*" or ">". Unlike wildcard.IsPattern, it
-// also reports a character that is only part of an element.
+// hasWildcardChar reports whether name contains "*" or ">". Unlike wildcard.IsPattern, it also
+// returns true if the character is only part of a name element, as in "a.b*".
 func hasWildcardChar(name string) bool { return strings.ContainsAny(name, "*>") }
 
 // durablePrefix starts the name of every durable subscription that a bridge creates. The name of

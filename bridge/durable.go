@@ -18,15 +18,15 @@ type durableState struct {
 
 	// Computed by review.
 	stale   bool             // review must run before the fields below are used
-	needed  bool             // false: the subscription is drained and deleted
+	needed  bool             // if false, the subscription is drained and deleted
 	covers  bool             // the subscription makes those of narrower topics unnecessary
 	dormant bool             // dynamicOnly: the subscription is not read until a subscriber connects
 	path    []*wire.BrokerID // the brokers beyond the target that lead to the consumers
 
 	// The steps of a deletion. See durable_delete.go.
-	awaiting   bool      // forceDurable: consumers have some time to reconnect
+	awaiting   bool      // forceDurable: the backlog is not read yet, to give consumers time to reconnect
 	scheduled  bool      // the timer for the next probe is running
-	probing    bool      // a probe was sent
+	probing    bool      // a probe, which checks whether the subscription is empty, was sent
 	replaced   bool      // consumers no longer join the demand
 	successors []*demand // the demands that took over its consumers
 	drained    bool      // the subscription was empty after its successors had subscribed
@@ -93,7 +93,7 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 		present[subscriberOf(info)] = true
 		if isBridgeSubscription(s.SubscriptionName) && len(s.BrokerPath) == 0 {
 			if strings.Contains(s.ClientID, "_"+source+inbound) {
-				continue // it forwards to the source broker
+				continue // the subscription belongs to a bridge that forwards back to the source broker
 			}
 			info.BrokerPath = []*wire.BrokerID{unknownBroker}
 		}
@@ -107,7 +107,9 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 	t.markComplete()
 }
 
-// joinTopics returns one entry for each subscriber. A list has one entry for each topic of a subscriber.
+// joinTopics merges the entries of a broker's subscription list, which has one entry for each topic
+// of a subscriber. The result has one entry for each subscriber, with a comma-separated list of
+// topics.
 func joinTopics(all []*wire.ConsumerInfo) (joined []*wire.ConsumerInfo) {
 	seen := map[subscriber]*wire.ConsumerInfo{}
 	for _, s := range all {
@@ -130,8 +132,9 @@ func (t *table) markComplete() {
 	}
 }
 
-// record stores the latest description of a durable subscriber. It returns false for a list entry
-// if an advisory has already described the subscriber.
+// record stores the latest description of a durable subscriber. If info comes from the broker's
+// subscription list and an advisory has already described the subscriber, record keeps the
+// advisory's description and returns false.
 func (t *table) record(info *wire.ConsumerInfo) bool {
 	s := subscriberOf(info)
 	old := t.subscribers[s]
@@ -215,7 +218,7 @@ func (t *table) invalidateNarrower(wide *demand) {
 	}
 }
 
-// evict moves the consumers of a durable subscription that is not needed to other demands.
+// evict moves the consumers of d, whose durable subscription is no longer needed, to other demands.
 func (t *table) evict(d *demand) {
 	all := slices.Collect(d.allMembers())
 	clear(d.members)

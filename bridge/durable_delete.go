@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	// probeInterval is the time before and between the checks whether an unneeded durable subscription is empty. A subscriber that
-	// is deleted and created again within this time keeps the bridge's subscription.
+	// probeInterval is the delay before each check of whether an unneeded durable subscription is
+	// empty. If a subscriber is deleted and created again before the first check, the bridge keeps
+	// its subscription.
 	probeInterval = time.Second
 	// consumerWait is how long the backlog of a forceDurable topic waits for a consumer after a reconnect. After a restart
 	// of the target broker, the bridge is often connected before the consumers are.
@@ -42,7 +43,8 @@ func (f *flow) stepDurable(d *demand) {
 	}
 }
 
-// later changes a demand after a delay, unless the connection has ended by then.
+// later calls change after a delay and then updates the subscription of d. It does nothing if the
+// connection to the source has ended by then.
 func (f *flow) later(delay time.Duration, d *demand, change func()) {
 	time.AfterFunc(delay, func() {
 		f.mu.Lock()
@@ -76,8 +78,10 @@ func (f *flow) scheduleProbe(d *demand) {
 	})
 }
 
-// probe asks the source broker whether a subscription is empty. The answer to a pull is a dispatch without a message if no message is pending.
-// ActiveMQ answers a pull only while the prefetch is 0. mu is held.
+// probe asks the source broker whether a subscription is empty by sending a MessagePull. If no
+// message is pending, the broker answers with a dispatch that has no message. ActiveMQ answers a
+// pull only while the prefetch is 0, so probe sets the prefetch to 0 and restores it afterwards. mu
+// is held.
 func (f *flow) probe(d *demand) {
 	d.probing = true
 	id, dest := f.consumer(d), d.info.Destination
@@ -90,9 +94,9 @@ func (f *flow) probe(d *demand) {
 	}
 }
 
-// onEmpty handles the response that a subscription has no pending message. If the subscription
-// still serves consumers, they move to other subscriptions, and a later probe must find it empty
-// again.
+// onEmpty handles the source broker's answer to a probe that found no pending message. If the
+// subscription still serves consumers, they move to other subscriptions, and the subscription is
+// deleted only after a later probe has found it empty again.
 func (f *flow) onEmpty(id *wire.ConsumerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -142,7 +146,9 @@ func (f *flow) handleSource(c wire.Data) {
 
 var errExcluded = errors.New("the network connector excludes the topic")
 
-// excludes reports whether a message is from the backlog of a topic that the connector now excludes, and would be forwarded otherwise.
+// excludes reports whether a message must be dead-lettered because it is in the backlog of a topic
+// that the connector now excludes. It returns false for a message that mayForward would skip
+// anyway.
 func (f *flow) excludes(in *wire.MessageDispatch) bool {
 	if len(f.terms.Excluded) == 0 || in.Destination == nil || in.Message.MessageID == nil {
 		return false

@@ -92,7 +92,9 @@ func (r *registry) release(l leftover) {
 	delete(r.draining, l)
 }
 
-// leftovers returns the client ids of the subscriptions that connectors of this broker have between the two brokers of an outward flow.
+// leftovers returns the client IDs under which connectors of this broker have durable subscriptions
+// for the remote broker, whether the subscriptions are stored here or there. The IDs may still be
+// in use; see registry.owner. f must be an outward flow.
 func (f *flow) leftovers() []leftover {
 	far, found := f.remote.Broker().BrokerName, map[leftover]bool{}
 	for _, d := range f.near.Durable() {

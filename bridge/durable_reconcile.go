@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// reconcile computes the subscriptions of a flow from the configuration and from the durable subscriptions that the two
-// brokers store. It runs at every connect and whenever a broker sends its list. The flow remembers nothing from
-// earlier connections. mu is held.
+// reconcile computes the subscriptions of a flow from the configuration and from the durable
+// subscriptions that the two brokers store. It needs no state from earlier connections. It runs at
+// every connect and whenever a broker sends its list of durable subscriptions. mu is held.
 func (f *flow) reconcile() {
 	source, target := f.near.subscriptions(), f.mu.remoteDurables
 	targetKnown := f.mu.haveList
@@ -72,8 +72,10 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	}
 }
 
-// refresh reads the target's durable subscriptions again when the flow has subscribed to its advisories. A subscription that was
-// created or deleted between the login and that moment is in neither the first list nor an advisory. ActiveMQ sends only one list.
+// refresh reads the target's durable subscriptions again after the flow has subscribed to the
+// target's advisories. Otherwise the flow would miss a subscription that was created or deleted
+// between the login and that moment, because neither the first list nor an advisory shows the
+// change. A remote ActiveMQ broker is not asked again, because it sends the list only once.
 func (f *flow) refresh() {
 	if f.inward {
 		f.mu.Lock()

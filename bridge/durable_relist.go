@@ -10,18 +10,20 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// ActiveMQ's advisory for a STOMP, MQTT or AMQP subscriber has no client ID, and its advisory for a
-// bridge may have the ID of another client. The advisory for the deletion has the real client ID,
-// so the two do not match. The bridge then reads the list of subscriptions again. This needs a new
-// connection, because ActiveMQ sends the list only at login.
+// ActiveMQ's advisory for a new STOMP, MQTT or AMQP subscriber has no client ID, and its advisory
+// for a bridge's subscription may have the ID of another client. The advisory for the deletion of
+// the subscription has the real client ID, so the two advisories do not match. To find out which
+// subscriber was deleted, the bridge reads the list of durable subscriptions again. This needs a
+// new connection, because ActiveMQ sends the list only at login.
 
 // ambiguous reports whether a durable subscriber from an advisory may have another client id at the target broker.
 func (t *table) ambiguous(s subscriber) bool {
 	return t.foreign && (s.client == "" || isBridgeSubscription(s.name))
 }
 
-// markUnverified records the ambiguous subscribers to which the deletion of a subscription with
-// this name may refer. mu is held.
+// markUnverified handles the deletion of a durable subscription with the given name. It marks each
+// subscriber with that name and an ambiguous client ID as possibly deleted, and wakes
+// verifySubscribers. mu is held.
 func (f *flow) markUnverified(name string) {
 	t := &f.mu.demands
 	if !t.foreign || !f.mu.haveList {
@@ -115,6 +117,6 @@ func (b *Bridge) readList(ctx context.Context, address string) (*wire.BrokerSubs
 	case <-p.Over():
 		return nil, p.Err()
 	case <-ctx.Done():
-		return nil, errors.New("the broker has not sent the list")
+		return nil, errors.New("the remote broker did not send its list of durable subscriptions in time")
 	}
 }

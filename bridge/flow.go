@@ -135,7 +135,7 @@ func (f *flow) handleTarget(c wire.Data) {
 	}
 	<-f.joined
 	f.acknowledge(f.to, d.ConsumerID, d.Destination, d.Message.MessageID, wire.AckStandard, nil)
-	switch data := d.Message.DataStructure.(type) { // release claims first, because another flow may be passing this consumer on
+	switch data := d.Message.DataStructure.(type) { // release the claims before updating the demands, because another flow may be handing this consumer over to f
 	case *wire.ConsumerInfo:
 		if dest := d.Message.Destination; dest != nil && strings.HasPrefix(dest.Name, virtualConsumers) {
 			data.SubscriptionName, data.BlankSubscription = "", false // the name belongs to a subscription to another topic

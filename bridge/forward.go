@@ -111,9 +111,10 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 	return &transfer{f: f, demand: d, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID}, d.overlaps
 }
 
-// mayForward reports whether a message may be sent to the target. The source filters the messages
-// of non-durable subscriptions. Durable subscriptions have no filter, because they would retain the
-// filtered messages, so they are checked here.
+// mayForward reports whether a message may be sent to the target. For a non-durable subscription,
+// the source broker has already filtered the messages by their broker path. A durable subscription
+// has no such filter, because it would retain the filtered messages, so mayForward checks the path
+// itself.
 func (f *flow) mayForward(d *demand, in *wire.MessageDispatch) bool {
 	path := in.Message.BrokerPath
 	return !isBridgeAdvisory(in.Destination) && (!d.durable() || within(path, f.terms.MessageTTL) && !contains(path, f.toID.Value))
@@ -182,7 +183,7 @@ func (f *flow) settled(p *transfer, err error) {
 	case isPermanent(p.dest, err):
 		f.reportProblemLocked("message " + p.id.String() + " is dead-lettered: " + err.Error())
 		f.acknowledge(f.from, p.consumer, p.dest, p.id, wire.AckPoison, err)
-	case isTopic(*p.dest) && !d.durable(): // a pause would also lose the following messages
+	case isTopic(*p.dest) && !d.durable(): // skip the message, because a pause closes the subscription and would lose the following messages too
 		f.reportProblemLocked(destination(p.dest).String() + ": " + err.Error())
 		p.skipped = true
 		f.consume(p)
@@ -197,7 +198,8 @@ func (f *flow) settled(p *transfer, err error) {
 	}
 }
 
-// consume removes a message from the source broker. Quorate counts a skipped message separately.
+// consume acknowledges a message, which removes it from the source broker. If the source is
+// Quorate, a skipped message is acknowledged as unmatched, so that it is counted separately.
 // ActiveMQ has no such acknowledgement for a single message.
 func (f *flow) consume(p *transfer) {
 	ackType := wire.AckIndividual

@@ -7,7 +7,8 @@ import (
 )
 
 // A message keeps its identity throughout a network of brokers, so that every broker can detect a
-// resend or a second route. This file implements the exceptions, which openwire/DESIGN.md explains.
+// copy that was resent or that arrived by a second route. This file implements the exceptions,
+// which openwire/DESIGN.md explains.
 
 // stompSession is the session ID that ActiveMQ assigns to STOMP consumers. MQTT subscribers and the
 // connection consumers of application servers use it too.

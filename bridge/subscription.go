@@ -29,7 +29,7 @@ type subscription struct {
 	skippedDeliveries bool // messages arrived while draining and must return to the source
 	paused            bool // waiting for a retry after a failure
 	consumed          bool // the subscribe request named at least one consumer
-	overlaps          bool // another subscription has delivered the same messages, and its copies can outlive it
+	overlaps          bool // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
 	delay             time.Duration
 }
 
@@ -73,7 +73,8 @@ func (f *flow) step(d *demand) {
 	}
 }
 
-// stepOpen closes a subscription that is not wanted or is outdated, when its messages in flight are confirmed. mu is held.
+// stepOpen closes a subscription that is unwanted or outdated. The subscription first drains until
+// its messages in flight are confirmed. mu is held.
 func (f *flow) stepOpen(d *demand, wanted bool) {
 	switch d.phase {
 	case open:

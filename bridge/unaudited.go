@@ -14,12 +14,13 @@ import (
 )
 
 // An unaudited is a second connection to an ActiveMQ broker, on which the bridge acts as an
-// ordinary client.
+// ordinary client to bypass ActiveMQ's duplicate check.
 //
 // With auditNetworkProducers, ActiveMQ discards a message from a network connection unless its
-// sequence number is the highest that it has stored for the producer. This would drop messages that
-// return to the broker, and message copies, which share one producer for all queues. The connection
-// is opened for the first such message.
+// sequence number is the highest that ActiveMQ has stored for the producer. That check would drop
+// messages that return to the broker. It would also drop message copies, because the copies in all
+// queues share one producer. Both kinds of message use this connection, which is opened for the
+// first of them.
 type unaudited struct {
 	dial func() (*peer.Peer, error)
 
@@ -48,7 +49,8 @@ func (b *Bridge) dialUnaudited(address string, far peer.Options) func() (*peer.P
 	}
 }
 
-// open returns the connection. If it breaks, main is broken too, so that the bridge reconnects.
+// open returns the unaudited connection, and dials it on the first call. If that connection breaks,
+// the network connection main is closed too, so that the bridge reconnects.
 func (u *unaudited) open(main *peer.Peer) (*peer.Peer, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -58,7 +60,7 @@ func (u *unaudited) open(main *peer.Peer) (*peer.Peer, error) {
 	if u.peer == nil {
 		p, err := u.dial()
 		if err != nil {
-			return nil, fmt.Errorf("open a second connection for copies and returning messages: %w", err)
+			return nil, fmt.Errorf("open a second connection to ActiveMQ for message copies and for messages that return to it: %w", err)
 		}
 		u.peer = p
 		u.watcher.Go(func() {
@@ -81,8 +83,9 @@ func (u *unaudited) close() {
 	u.watcher.Wait()
 }
 
-// outOfSequence reports whether an ActiveMQ broker may have stored the sequence number of a
-// message, or a higher one.
+// outOfSequence reports whether an ActiveMQ target may already have stored the sequence number of a
+// message, or a higher one, for the same producer. Such a message must use the unaudited
+// connection.
 func (f *flow) outOfSequence(m *wire.Message) bool {
 	id := m.MessageID
 	return f.returns(m) || id.TextView != "" &&

@@ -85,8 +85,8 @@ type Options struct {
 	// OpenWire has one timeout for both directions: three times the second interval, unless the URL
 	// sets wireFormat.maxInactivityDuration.
 	HeartBeat [2]time.Duration
-	// Window is the maximum number of unconfirmed sends. The default is 1,000, and larger values
-	// than 2,000 are reduced to 2,000.
+	// Window is the maximum number of unconfirmed sends. The default is 1,000. Values above 2,000
+	// are reduced to 2,000.
 	Window int
 	// DialTimeout limits the time to connect to one address, and then the time to log in. The
 	// default is 1 s. Host name resolution has a separate limit, tcp.LookupTime.

@@ -82,8 +82,9 @@ func (s deadlineReader) Read(p []byte) (int, error) {
 // errorGracePeriod is how long the reader waits for an ERROR frame after a write has failed.
 const errorGracePeriod = time.Second
 
-// stopWriting records a write error, but lets the reader continue briefly. A broker that refuses a
-// frame before it has read all of it sends an error and then closes the connection.
+// stopWriting records a write error, but lets the reader continue briefly to learn the cause. A
+// broker that refuses a frame before it has read all of it sends an error and then closes the
+// connection, which makes the write fail.
 func (l *connection) stopWriting(err error) {
 	l.writeErr.Store(&err)
 	_ = l.netConn.SetReadDeadline(time.Now().Add(errorGracePeriod))
@@ -104,8 +105,9 @@ func (l *connection) fail(err error) {
 	})
 }
 
-// write queues a packet. The send window and the prefetch of the subscriptions limit the queue. An
-// error means that the packet cannot be encoded for this broker.
+// write queues a packet. The queue needs no limit of its own, because the send window and the
+// prefetch of the subscriptions bound its size. An error means that the packet cannot be encoded
+// for this broker.
 func (l *connection) write(p packet) error {
 	l.mu.Lock()
 	var err error

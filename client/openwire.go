@@ -127,8 +127,9 @@ func (p *openwire) subscribe(s *Subscription) (packet, error) {
 	return info, nil
 }
 
-// unsubscribe reports the last message that the application has received. Later prefetched messages
-// return to their queue without the redelivered flag.
+// unsubscribe returns the packet that ends a subscription. The packet names the last message that
+// the application has received, so that later prefetched messages return to their queue without the
+// redelivered flag.
 func (p *openwire) unsubscribe(s *Subscription, deletes bool, r receipt) packet {
 	remove := &wire.RemoveInfo{Head: head(r), ObjectID: p.consumer(s), LastDeliveredSequenceID: s.lastSeen()}
 	if !deletes {
@@ -164,8 +165,9 @@ type stream struct {
 	settled   atomic.Int32 // number of the last cumulatively acknowledged delivery
 }
 
-// settle acknowledges one message, or all messages up to it if the subscription is cumulative. The
-// message count excludes deliveries that an earlier acknowledgement covered, even in a transaction.
+// settle returns the packet that acknowledges one message, or all messages up to it if the
+// subscription is cumulative. The packet's message count excludes deliveries that an earlier
+// acknowledgement covered, even if that acknowledgement was part of a transaction.
 func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
 	h := d.handle.(*ackHandle)
 	a := &wire.MessageAck{Head: head(r), Destination: h.from, ConsumerID: h.stream.consumer, AckType: wire.AckIndividual,
@@ -183,8 +185,8 @@ func (p *openwire) settle(d *Delivery, refused bool, tx *Tx, r receipt) packet {
 	return a
 }
 
-// disconnect reports the last message that the application has received. One sequence ID covers all
-// subscriptions.
+// disconnect returns the packet that ends the connection. The packet names the last message that
+// the application has received, with one sequence ID for all subscriptions.
 func (p *openwire) disconnect(subs []*Subscription, r receipt) packet {
 	last := int64(wire.NothingDelivered)
 	for _, s := range subs {

@@ -14,7 +14,7 @@ type probe struct {
 	needed  bool  // the last connection ended with an ERROR frame without a receipt ID
 	current *send // the only message in flight; nil if no probe is running
 	last    *send // the probe ends after this message
-	suspect *send // the value of current at the previous such error
+	suspect *send // the message that was in flight alone at the previous ERROR frame without a receipt ID
 }
 
 // resend writes the unconfirmed messages to a new connection. It removes and returns the messages
@@ -23,7 +23,7 @@ func (c *Client) resend(l *connection) (refused []*send) {
 	p := &c.mu.probe
 	if p.needed && c.mu.first != nil {
 		p.current, p.last = c.mu.first, c.mu.last
-		_ = l.write(p.current.packet) // only STOMP probes, and its write cannot fail
+		_ = l.write(p.current.packet) // probes run only with STOMP, for which write cannot fail
 		return nil
 	}
 	p.current = nil

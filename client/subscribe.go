@@ -30,7 +30,7 @@ type Subscription struct {
 	c      *Client
 	number int
 	spec   Spec
-	// packet starts the subscription on each connection, and requests receipt.
+	// packet starts the subscription on each connection. The broker confirms it with receipt.
 	packet  packet
 	receipt receipt
 

@@ -10,7 +10,7 @@ import (
 const Waiting = 1 << 20
 
 const (
-	takeOverDelay   = 20 * time.Millisecond // a request blocks for one to two times this long before another goroutine reads
+	takeOverDelay   = 20 * time.Millisecond // another goroutine takes over reading when a request has blocked for one to two times this duration
 	sharedLimit     = 128 << 20             // bytes that all connections together may queue beyond Waiting
 	overhead        = 512                   // bytes charged for each request in addition to its message
 	recheckInterval = time.Second           // interval between checks for free space under sharedLimit
@@ -70,12 +70,13 @@ func (t *Turns) init(work *sync.WaitGroup, read func()) {
 // Line of that request and stop.
 func (t *Turns) Reader() int64 { return t.reader.Load() }
 
-// Busy reports whether l has a blocked request. Later requests for l must be queued with Leave.
+// Busy reports whether l has a blocked request. If so, later requests for l must be queued with
+// [Turns.Leave].
 func (t *Turns) Busy(l *Line) bool { return l.busy.Load() }
 
-// Leave queues a request in a busy Line, and blocks while the queue limits are reached. It returns
-// false if the Line is no longer busy, and the caller must then handle the request itself. If the
-// connection has closed, the request is dropped.
+// Leave appends a request to the queue of a busy Line, and blocks while the queue limits are
+// reached. It returns false if the Line is no longer busy, and the caller must then handle the
+// request itself. If the connection has closed, the request is dropped.
 func (t *Turns) Leave(l *Line, size int, handle func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -57,8 +57,9 @@ type Speaker[T any] interface {
 	HangUp()
 }
 
-// A Filler is a Speaker that also produces output outside the queue. Fill is called after the
-// queued items are encoded, and appends to Conn.Buf. If output remains, Fill calls Conn.Wake.
+// A Filler is a Speaker that also produces output that does not go through Conn.Queue. Fill is
+// called after the queued items are encoded, and appends to Conn.Buf. If more output remains, Fill
+// calls Conn.Wake so that it is called again.
 type Filler interface{ Fill() }
 
 // Options configure the writing side of a connection.
@@ -144,8 +145,8 @@ func (c *Conn[T]) IsEnding() bool {
 	return c.Ending
 }
 
-// Blame reports a client error that closes the connection to the operator. The server that accepted
-// the connection limits the rate of these log lines.
+// Blame reports to the operator that a client error is closing the connection. The server that
+// accepted the connection limits the rate of these log lines.
 func (c *Conn[T]) Blame(err error) {
 	if f, ok := c.conn.(interface{ Fault(error) }); ok {
 		f.Fault(err)
@@ -173,7 +174,7 @@ func (c *Conn[T]) End(cause error) {
 	c.once.Do(func() {
 		c.Because(cause)
 		c.Turns.Close()
-		c.Work.Go(c.speaker.HangUp) // a blocked request may be waiting for resources that this client holds
+		c.Work.Go(c.speaker.HangUp) // hang up now, because a blocked request may be waiting for resources that this client holds
 		close(c.Over)
 		c.conn.Close()
 		c.stopWriting()
@@ -191,9 +192,10 @@ func (c *Conn[T]) stopWriting() {
 	c.Room.Broadcast()
 }
 
-// Outlive finishes the blocked and queued requests of a client that has disconnected. A program
-// that does not wait for responses may exit as soon as it has written its last request. If any
-// request is blocked, Outlive stops writing and calls notifyBroker to report the disconnect.
+// Outlive waits until the blocked and queued requests of a disconnected client have been handled.
+// These requests must not be dropped, because a program that does not wait for responses may exit
+// as soon as it has written its last request. If any request is blocked, Outlive first stops
+// writing and calls notifyBroker to report the disconnect.
 func (c *Conn[T]) Outlive(notifyBroker func()) {
 	if c.Turns.Blocked() {
 		c.stopWriting()
@@ -220,9 +222,10 @@ func (c *Conn[T]) drain(notifyBroker func()) {
 	c.Turns.Idle()
 }
 
-// Answer waits until all pending responses are written, for at most finalWriteTimeout. A client
-// that has half-closed the connection is still reading, for example a script that writes all its
-// requests at once. notifyBroker is the same as for Outlive.
+// Answer waits until all pending responses are written, for at most finalWriteTimeout. It is for a
+// client that has half-closed the connection and is still reading, such as a script that writes all
+// its requests at once. If responses are pending, Answer first calls notifyBroker to report the
+// disconnect.
 func (c *Conn[T]) Answer(notifyBroker func()) {
 	pending, timedOut := func() bool { return !c.Broken && (c.writer.running || c.Owed > 0 && !c.Ending) }, false
 	c.lock.Lock()
@@ -246,7 +249,8 @@ func (c *Conn[T]) Answer(notifyBroker func()) {
 }
 
 // Discard reads and discards input, so that the client receives the final item instead of a
-// connection reset. It stops at a deadline, or after more bytes than could have been in flight.
+// connection reset. It stops at a deadline, or after 1 MiB, which is more than could have been in
+// flight.
 func (c *Conn[T]) Discard() {
 	const maxDiscard = 1 << 20
 	c.lock.Lock()

@@ -66,8 +66,9 @@ func (c *Conn[T]) AddLast(it T) {
 	c.Room.Broadcast()
 }
 
-// Dismiss is like AddLast, for a node that has permanently lost its lease. The final item does not
-// wait for the lease, and output that needs the lease is dropped.
+// Dismiss is like AddLast, for a node that has permanently lost its lease to deliver and confirm
+// messages. The final item is written without waiting for the lease, and output that needs the
+// lease is dropped.
 func (c *Conn[T]) Dismiss(it T) {
 	c.dismissed = true
 	c.AddLast(it)
@@ -180,8 +181,9 @@ func (c *Conn[T]) writeBatch(batch []T, beatDue, last bool) error {
 	return c.Flush()
 }
 
-// writeLast writes the final item and gives the client time to read it. Closing a socket that has
-// unread input sends a reset, which could discard the item.
+// writeLast writes the final item and gives the client time to read it. It does not close the
+// socket at once, because closing a socket that has unread input sends a reset, which could discard
+// the item.
 func (c *Conn[T]) writeLast(it *T) error {
 	if err := c.Flush(); err != nil {
 		return err

@@ -46,7 +46,7 @@ func (c *connection) connect(p *wire.Connect) error {
 		}
 		c.clientID = c.id
 	}
-	if strings.HasPrefix(c.clientID, sharePrefix) { // the notes of shared subscriptions are stored under such names
+	if strings.HasPrefix(c.clientID, sharePrefix) { // reserved, because shared subscriptions store their notes under such names
 		return c.refuse(protocolErrorf(badClientID, "a client identifier must not begin with %s", sharePrefix))
 	}
 	if p.Will != nil {
@@ -71,7 +71,7 @@ func (c *connection) connect(p *wire.Connect) error {
 	c.mu.Unlock()
 	release, err := c.admitSession()
 	if err != nil {
-		c.detachOnce.Do(func() {}) // the end of this connection must not change the session
+		c.detachOnce.Do(func() {}) // disable detachSession, so that the end of this refused connection does not change the session
 		bc.Close()
 		if isFailover(err) {
 			return err
@@ -144,7 +144,9 @@ func (c *connection) resume(p *wire.Connect) error {
 	}
 	notes = c.storeLifetime(notes)
 	if c.cleanStart && len(old) > 0 {
-		// The deletion has several steps. If it is interrupted, the next connection finds an expired session.
+		// The deletion takes several steps, so first mark the session as expired. If the deletion
+		// is interrupted, the next connection then finds an expired session instead of a partial
+		// one.
 		ended := c.disconnectNote(0)
 		if err := c.logNote(ended); err != nil {
 			return err
@@ -198,7 +200,7 @@ func (c *connection) resume(p *wire.Connect) error {
 			return err
 		}
 	}
-	if !stored { // a subscription that the user may not delete keeps its owner
+	if !stored { // keep the owner note if a subscription remains because the user may not delete it
 		return c.storeOwner(owners, refused)
 	}
 	return nil
@@ -220,8 +222,8 @@ func (c *connection) connackProperties(p *wire.Connect) *wire.Properties {
 }
 
 // checkExpiry forces a clean start if the session has expired, and returns the remaining session
-// notes. If the session continues, its disconnect notes are deleted. Otherwise they stay until the
-// rest of the session is deleted.
+// notes. If the session continues, the notes that record its earlier disconnections are deleted.
+// After a clean start, those notes stay until the rest of the session is deleted.
 func (c *connection) checkExpiry(notes []string) []string {
 	end, expiryNotes := expiryOf(notes)
 	if c.cleanStart = c.cleanStart || c.opt.Now().UnixMilli() >= end; c.cleanStart || len(expiryNotes) == 0 {
@@ -251,9 +253,9 @@ func (c *connection) deleteOrExpireSession() {
 	}
 }
 
-// startExpiry stores the time at which the client disconnected. The note is stored even for an
-// empty session, because a client that finds no session discards its unacknowledged messages
-// [MQTT-3.2.2-5].
+// startExpiry stores a session note with the time at which the client disconnected and the expiry
+// interval. The note is stored even for an empty session, because a client that finds no session
+// discards its unacknowledged messages [MQTT-3.2.2-5].
 func (c *connection) startExpiry(seconds uint32) {
 	c.wait(func(done func(error)) error {
 		note := c.disconnectNote(seconds)
@@ -341,7 +343,7 @@ func (c *connection) applyDisconnect(p *wire.Disconnect) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p.Properties.Has(wire.SessionExpiry) && c.expiry > 0 { // raising an interval of 0 is a protocol error [MQTT-3.14.2.2.2]
+	if p.Properties.Has(wire.SessionExpiry) && c.expiry > 0 { // an interval of 0 stays 0, because raising it is a protocol error [MQTT-3.14.2.2.2]
 		c.expiry = p.Properties.SessionExpiry
 	}
 }

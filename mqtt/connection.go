@@ -148,7 +148,7 @@ func (c *connection) route(p wire.Packet) bool {
 		c.fail(protocolErrorf(badSequence, "unexpected %s after CONNECT", p.Type()))
 		return false
 	}
-	return c.WaitForRoom(maxAnswers) || !c.ended() // after a failed write, a DISCONNECT may still be unread
+	return c.WaitForRoom(maxAnswers) || !c.ended() // keep reading after a failed write, because a DISCONNECT may still be unread
 }
 
 // readFailed ends the connection after a read error. If the client has closed the connection, the
@@ -184,8 +184,8 @@ func (c *connection) readFailed(err error) {
 	}
 }
 
-// answerHalfClosed acknowledges the messages of a client that has closed its half of the connection,
-// because it may still read.
+// answerHalfClosed sends the pending acknowledgements for the messages of a client that has
+// half-closed the connection, because the client may still be reading.
 func (c *connection) answerHalfClosed() {
 	c.OutliveHalf(c.notifyClosed)
 	if !c.confirms.Load() {
@@ -196,8 +196,9 @@ func (c *connection) answerHalfClosed() {
 	c.Answer(c.notifyClosed)
 }
 
-// notifyClosed reports to the broker that the client has closed the connection. A persistent
-// session is exempt: the client's next connection takes over and resends the unconfirmed messages.
+// notifyClosed reports to the broker that the client has closed the connection. For a persistent
+// session it does nothing, because the client's next connection takes over and resends the
+// unconfirmed messages. Options.Refuse forbids that takeover, so it removes the exception.
 func (c *connection) notifyClosed() {
 	if !c.persistent || c.opt.Refuse {
 		c.bc.Leave()
@@ -227,7 +228,7 @@ func (c *connection) Close(err error) {
 		c.endOnFailover(err)
 		return
 	}
-	c.Turns.Close() // the client may already have reconnected and reused its packet identifiers
+	c.Turns.Close() // handle no more requests, because the client may already have reconnected and reused its packet identifiers
 	c.fail(err)
 }
 

@@ -6,19 +6,20 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// A message may wait for the client's Receive Maximum, for its packet identifier, or for retained
-// messages. It must not block other subscriptions meanwhile. So the delivery is suspended: it counts
-// for its own subscription instead of the connection.
+// A message may have to wait because the client's Receive Maximum is reached, because its packet
+// identifier is in use, or because retained messages must be sent first. A waiting message must not
+// block other subscriptions. Its delivery is therefore suspended, so that it counts against its own
+// subscription instead of the delivery budget of the whole connection.
 
 // yieldAfter is how long a message of a shared subscription waits for this client before it is
-// returned for other members.
+// returned to the subscription, so that another member can receive it.
 const yieldAfter = 500 * time.Millisecond
 
 // A flow is the flow control state of a subscription. It is guarded by connection.mu.
 type flow struct {
 	source  *broker.Subscription // nil until the subscription has started
 	yielded bool                 // a shared subscription has returned messages and is paused until the next acknowledgement
-	stalled []*outbound          // in order; the packet identifier of the first message is still in use
+	stalled []*outbound          // waiting messages in delivery order; the first needs a packet identifier that is still in use
 }
 
 // suspend removes a waiting message from the connection's budget. connection.mu is held.
@@ -44,7 +45,8 @@ func (c *connection) setPrefetch(s *subscription) {
 	s.source.SetPrefetch(n)
 }
 
-// yieldLater starts the timer for waiting messages of shared subscriptions. mu is held.
+// yieldLater starts the timer after which waiting messages of shared subscriptions are returned for
+// other members. mu is held.
 func (c *connection) yieldLater() {
 	if w := &c.mu.window; w.timer == nil {
 		w.timer = time.AfterFunc(yieldAfter, c.yield)
@@ -69,7 +71,8 @@ func (c *connection) yield() {
 	}
 }
 
-// advance resumes delivery after an exchange has left the window. mu is held.
+// advance resumes delivery after a message has left the window of unacknowledged messages. mu is
+// held.
 func (c *connection) advance() {
 	w := &c.mu.window
 	for _, s := range w.yielded {

@@ -34,7 +34,8 @@ import (
 // Broker is the part of the broker that a connection uses.
 type Broker interface {
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-	// Post is not called. A will is published with the permissions of its user, by broker.Conn.SendDeferred.
+	// Post is unused by this package. Wills are published with broker.Conn.SendDeferred, which
+	// applies the permissions of their user.
 	Post(context.Context, *message.Message) (string, error)
 }
 

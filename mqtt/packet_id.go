@@ -7,15 +7,17 @@ import (
 )
 
 // Packet identifiers up to maxSequentialID are assigned sequentially. Higher identifiers are for
-// QoS 2 messages of stored subscriptions. The client detects duplicates by identifier, so the next
-// master must assign the same identifier to such a message. Each of these subscriptions owns a
-// range, which is stored with the session, and the message's sequence number selects the identifier
-// within the range. Two messages with the same identifier therefore belong to one subscription, and
-// every master sends them in the same order.
+// QoS 2 messages of stored subscriptions. The client detects duplicates by identifier, so after a
+// failover the next master must assign the same identifier to such a message.
+//
+// Each of these subscriptions therefore owns a range of identifiers, which is stored with the
+// session. The message's sequence number selects the identifier within the range. Two messages with
+// the same identifier thus belong to one subscription, and every master sends them in the same
+// order.
 const (
 	maxSequentialID = 1<<15 - 1
 	rangeSize       = 1 << 8
-	rangeCount      = 1 << 7 // further subscriptions use sequential identifiers
+	rangeCount      = 1 << 7 // number of ranges; once all are taken, further subscriptions use sequential identifiers
 )
 
 // A position is the queue and sequence number of a stored message, and the packet identifier

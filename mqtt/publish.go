@@ -19,8 +19,9 @@ const qosProperty = "ActiveMQ.MQTT.QoS"
 // retainProperty makes the broker retain a message for later subscribers.
 const retainProperty = "ActiveMQ.Retain"
 
-// retainedIDMarker is part of the ID of a message that was published with RETAIN. The broker
-// removes retainProperty, but the Retain As Published option of MQTT 5 still needs the flag.
+// retainedIDMarker is part of the ID of a message that was published with RETAIN. The ID records
+// the flag because the broker removes retainProperty from the message, and the Retain As Published
+// option of MQTT 5 still needs the flag.
 const retainedIDMarker = ":-1:2:"
 
 // publish passes a message to the broker. Flow control may block the call.
@@ -98,7 +99,7 @@ func (c *connection) send(p *wire.Publish, done func(error)) error {
 	note := receivedNoteFor(p)
 	old := c.received[p.ID]
 	if c.takeRefusal(p.ID) && old == note {
-		old = "" // the identifier is free again [MQTT-4.3.3-9]
+		old = "" // the previous message with this identifier was refused, so this is a new message [MQTT-4.3.3-9]
 	}
 	if old == note && !c.persistent {
 		return c.answerInOrder(done, nil)

@@ -1,10 +1,12 @@
 package mqtt
 
-// Retained messages are not stored in any queue of the client. A persistent session therefore has a
-// note while a subscription's retained messages are pending. If the client disconnects before it
-// has acknowledged them, its next connection receives them again.
+// Retained messages are not stored in any queue of the client, so the broker cannot redeliver them.
+// A persistent session therefore stores a note while the retained messages of a subscription are
+// pending. If the client disconnects before it has acknowledged them, its next connection finds the
+// note and receives them again.
 
-// pendingRetainedNote is the prefix of that note: "owed FILTER".
+// pendingRetainedNote is the prefix of the session note for a subscription whose retained messages
+// are pending: "owed FILTER".
 const pendingRetainedNote = "owed "
 
 // pendingRetained tracks the retained messages of a subscription. It is guarded by connection.mu.

@@ -10,11 +10,12 @@ import (
 )
 
 // Many clients subscribe again only if CONNACK reports that no session is present. A resumed
-// session must therefore have all its subscriptions. Every subscription is stored in a note,
-// because a QoS 0 subscription has no durable subscription in the broker, and an operator may
-// delete the durable subscription of any other.
+// session must therefore have all its subscriptions, so every subscription is recorded in a session
+// note. The broker's durable subscriptions are not a sufficient record: a QoS 0 subscription has
+// none, and an operator may delete the durable subscription of a QoS 1 or 2 subscription.
 
-// subscriptionNote is the prefix of that note: "about QOS FIRSTID ID NOLOCAL ASPUBLISHED FILTER".
+// subscriptionNote is the prefix of the session note that records a subscription: "about QOS
+// FIRSTID ID NOLOCAL ASPUBLISHED FILTER".
 const subscriptionNote = broker.SubscriptionNote
 
 // note returns the session note of a subscription, or "" if it needs none. For a shared

@@ -107,7 +107,7 @@ func (s *sweeper) sweep(ctx context.Context) {
 // expiryTime returns when the session of an offline client expires, in Unix milliseconds.
 func (s *sweeper) expiryTime(since int64, notes []string) int64 {
 	end, from := expiryOf(notes)
-	if len(from) == 0 { // the master failed while the client was connected
+	if len(from) == 0 { // no disconnection time is stored, because the master failed while the client was connected
 		if n := findLifetimeNote(notes); n != "" {
 			var seconds int64
 			if _, err := fmt.Sscanf(n, lifetimeNote+"%d", &seconds); err == nil {
@@ -152,8 +152,8 @@ func emptySessionNotes(notes []string) []string {
 // that abandoned sessions cannot use up limits.SessionBytes.
 func noteWeight(client string, notes []string) int { return len(notes) * (1 + len(client)/256) }
 
-// evict enforces the limit on the notes that kind selects. It deletes notes of the clients that
-// have been offline longest.
+// evict enforces maxOfflineNotes for the session notes that the function kind selects. Above the
+// limit, it deletes these notes for the clients that have been offline longest.
 func (s *sweeper) evict(ctx context.Context, all map[string][]string, kind func(notes []string) []string, warning string) {
 	n, clients := 0, []string(nil)
 	for client := range s.offlineSince {

@@ -21,8 +21,9 @@ func (c *connection) admitSession() (release func(), err error) {
 	return c.bc.ReserveSubscriptions(func() int { return c.uncountedSubscriptions(notes) })
 }
 
-// uncountedSubscriptions returns how many subscriptions the session will resume that do not count for its
-// user while the client is offline. Those are all but its own durable subscriptions.
+// uncountedSubscriptions returns how many of the subscriptions that the session will resume do not
+// yet count toward the user's subscription limit. While the client is offline, only the session's
+// own durable subscriptions count.
 func (c *connection) uncountedSubscriptions(notes []string) (n int) {
 	if end, _ := expiryOf(notes); c.cleanStart || c.opt.Now().UnixMilli() >= end {
 		return 0

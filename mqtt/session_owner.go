@@ -7,13 +7,15 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A stored session belongs to the user who last connected to it. Another user may connect with its
-// client id only with the permission to read all its topics, and then becomes the owner.
+// A stored session belongs to the user who last connected to it. Another user may connect with the
+// session's client id only if that user may read all topics of the session. That user then becomes
+// the owner.
 
 // mayUseSession returns an error if the user may not resume, replace or change the client's stored
-// session. A session that an earlier version stored has no owner, so every user is another user.
+// session. A session that an earlier version stored has no owner, so every user needs the
+// permission to read its topics.
 func (c *connection) mayUseSession() error {
-	if c.bc.OwnsSession(nil) { // the broker has no logins
+	if c.bc.OwnsSession(nil) { // authentication is disabled, so sessions have no owners
 		return nil
 	}
 	notes, err := c.bc.Notes(c.clientID)
@@ -28,7 +30,8 @@ func (c *connection) mayUseSession() error {
 	return nil
 }
 
-// sessionSources returns the destinations that another user must be able to read.
+// sessionSources returns the destinations that a user must be allowed to read in order to take over
+// another user's session.
 func (c *connection) sessionSources(notes []string) (all []target) {
 	stored := map[string]bool{}
 	// The session may have been created through a connector with the other subscription strategy.
@@ -44,14 +47,16 @@ func (c *connection) sessionSources(notes []string) (all []target) {
 		all = append(all, target{from: topic})
 	}
 	if len(all) == 0 && len(exchangeNotes(notes)) > 0 && slices.ContainsFunc(notes, broker.IsOwnerNote) {
-		// The topics of unfinished QoS 2 exchanges are not stored.
+		// The topics of unfinished QoS 2 exchanges are not stored, so require the permission for
+		// all topics.
 		all = append(all, target{from: message.Destination{Kind: message.Topic, Name: ">"}})
 	}
 	return all
 }
 
-// storeOwner stores the user as the owner of the session, and removes the notes of earlier owners.
-// If the session is not stored, it only removes those notes.
+// storeOwner records the user as the owner of the session, and removes earlier, the notes of
+// earlier owners. If stored is false, the session does not outlive the connection, and storeOwner
+// only removes those notes.
 func (c *connection) storeOwner(earlier []string, stored bool) error {
 	own := ""
 	if stored {

@@ -16,7 +16,7 @@ import (
 // A subscription is a client's subscription to one topic filter.
 type subscription struct {
 	filter string
-	qos    byte // the initial QoS, which is part of the target's name
+	qos    byte // the initial QoS, which is part of the name of the durable subscription or queue
 	target
 	noLocal         bool        // the No Local option: omit the client's own messages
 	noLocalInverted bool        // noLocal differs from the value with which the durable subscription was created
@@ -31,7 +31,7 @@ type subscription struct {
 	id          uint32 // Subscription Identifier; 0 if there is none
 	asPublished bool   // the Retain As Published option
 
-	omitsOwn   bool        // apply No Local here; for stored subscriptions the broker applies it
+	omitsOwn   bool        // this package applies No Local; for a stored subscription the broker applies it instead
 	highestSeq uint64      // highest sequence number of a delivered stored message
 	former     []formerQoS // see subscription_qos.go
 	flow
@@ -66,7 +66,8 @@ func (c *connection) sessionSubscriptions() []*subscription {
 	return c.storedSubscriptions(c.strategy.virtual)
 }
 
-// storedSubscriptions returns the client's durable subscriptions, and its queues of virtual topics if queues is set.
+// storedSubscriptions returns the client's durable subscriptions. If queues is set, it also returns
+// the subscriptions that are backed by virtual topic queues.
 func (c *connection) storedSubscriptions(queues bool) (all []*subscription) {
 	for _, d := range c.bc.OwnDurables() {
 		if filter, qos, ok := parseDurableName(d.Name); ok {
@@ -294,7 +295,8 @@ func (c *connection) subscribeFilter(f wire.Filter, p *wire.Properties) error {
 	return c.beginNew(s)
 }
 
-// beginNew is begin for a subscription that the client has just requested.
+// beginNew is like begin, for a subscription that the client has just requested. If the
+// subscription is refused, beginNew deletes its session notes.
 func (c *connection) beginNew(s *subscription) error {
 	err := c.begin(s)
 	if err != nil && !isFailover(err) {

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// A message that was sent and not acknowledged is sent again with the same QoS, even if the client
-// has subscribed with another QoS since [MQTT-4.4.0-1]. The broker does not record which messages were
-// sent, so all messages that were in the prefetch at the time of the change keep the former QoS.
+// An unacknowledged message must be resent with its original QoS, even if the client has since
+// subscribed with another QoS [MQTT-4.4.0-1]. The broker does not record which messages were sent.
+// All messages that were prefetched when the QoS changed therefore keep the former QoS.
 
 // formerNote is the prefix of the note of a formerQoS: "former QUEUE LAST QOS FILTER".
 const formerNote = "former "
@@ -47,8 +47,8 @@ func (s *subscription) maxQoS(queue, seq uint64) byte {
 	return qos
 }
 
-// changeQoS sets the QoS of a subscription's future messages. It also deletes the former values that
-// no pending message has any more.
+// changeQoS sets the QoS of a subscription's future messages. It also deletes the former QoS values
+// that no longer apply to any pending message.
 func (c *connection) changeQoS(s *subscription, qos byte) error {
 	if !c.persistent || s.live() || s.group != "" || qos == s.currentQoS && len(s.former) == 0 {
 		return nil

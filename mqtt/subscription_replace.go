@@ -7,9 +7,9 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// A subscription with QoS 0 is not stored. If a persistent session raises its QoS, a stored
-// subscription replaces it. The new subscription begins before the old one ends, so that the flow of
-// messages is not interrupted [MQTT-3.8.4-4].
+// A subscription with QoS 0 stores no messages. If a persistent session raises the QoS of such a
+// subscription, a stored subscription replaces it. The new subscription begins before the old one
+// ends, so that the flow of messages is not interrupted [MQTT-3.8.4-4].
 
 // An overlap holds the IDs of the messages that the old subscription delivered while the new
 // subscription started.
@@ -25,7 +25,7 @@ func (c *connection) replace(old, s *subscription) error {
 	old.overlap = s.overlap
 	c.mu.Unlock()
 	err := c.beginNew(s)
-	if broker.KindOf(err) == broker.KindResourceLimit { // the connection may not have both subscriptions
+	if broker.KindOf(err) == broker.KindResourceLimit { // a limit may not allow both subscriptions at once, so end old first and retry
 		if err := c.deleteSubscription(old); err != nil {
 			return err
 		}
@@ -45,7 +45,8 @@ func (c *connection) replace(old, s *subscription) error {
 		c.mu.Unlock()
 		return err
 	}
-	// Messages that were routed before s existed are published while the log is written.
+	// Wait for a log write, so that the messages that were routed before s existed reach the old
+	// subscription.
 	if err := c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, []string{old.storedNote}, done) }); err != nil {
 		return err
 	}
@@ -79,8 +80,9 @@ func (c *connection) deliverBacklog(s *subscription) {
 	}
 }
 
-// overlaps records a message of an old subscription, and skips the same message of its replacement.
-// It reports whether the message is skipped. mu is held.
+// overlaps removes duplicates while a subscription is being replaced. It records each message of
+// the old subscription, and skips a message of the new subscription if the old one has delivered
+// it. It reports whether p is skipped. mu is held.
 func (c *connection) overlaps(p *outbound) bool {
 	o, id := p.sub.overlap, p.message.ID
 	if p.sub == o.old {
@@ -97,7 +99,8 @@ func (c *connection) overlaps(p *outbound) bool {
 	return true
 }
 
-// restore restarts a subscription after a limit has refused its replacement.
+// restore restarts the subscription old, which was ended for a replacement that then exceeded a
+// resource limit.
 func (c *connection) restore(old *subscription) error {
 	s := c.newSubscription(old.filter, old.qos)
 	s.noLocal, s.resumed = old.noLocal, true

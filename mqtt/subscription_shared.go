@@ -23,8 +23,9 @@ const (
 	memberNote       = "share "  // prefix of the client's note
 )
 
-// transientMembersNote marks a shared subscription that has members without a persistent session.
-// It is not a valid client ID.
+// transientMembersNote is the note that marks a shared subscription as having members without a
+// persistent session. The subscription's other notes are the client IDs of its members, so this
+// value is not a valid client ID.
 const transientMembersNote = "\x00"
 
 // sharedGracePeriod is how long a shared subscription without persistent members is kept, so that
@@ -106,7 +107,7 @@ func (c *connection) memberNotes(s *subscription) map[string]string {
 
 // joinShared adds the client to a shared subscription, and creates the subscription if necessary.
 func (c *connection) joinShared(s *subscription) error {
-	if err := c.bc.MayRead(s.from, true); err != nil { // the notes decide when the subscription is deleted
+	if err := c.bc.MayRead(s.from, true); err != nil { // check before storing the member notes, which determine when the subscription is deleted
 		return err
 	}
 	if c.persistent && !s.member {

@@ -76,9 +76,11 @@ func queuePrefix(client string) string {
 	return consumerPrefix + strings.ReplaceAll(brokerName(client), ".", "\u2024") + ":"
 }
 
-// splitSuffix ends the filter of a durable subscription that an earlier version or ActiveMQ created for
-// a filter with a comma. Such a subscription reads the topics on both sides of the comma. It continues
-// beside the correct subscription, and ends with it. No filter of a client has this character.
+// splitSuffix is appended to the filter of a durable subscription that an earlier version or
+// ActiveMQ created for a filter with a comma. Those brokers split the filter at the comma, so the
+// subscription reads two different topics. It keeps running alongside the correct subscription for
+// the whole filter, and both end together. The suffix keeps the two apart, because a client's
+// filter cannot contain this character.
 const splitSuffix = "\x00"
 
 // parseDurableName returns the filter and QoS in the name of a durable subscription. ok is false if

@@ -3,15 +3,16 @@ package mqtt
 import "time"
 
 // A client may send its last packets, close the connection and connect again before the server has
-// read those packets. It does not repeat a PUBLISH with QoS 0 or a DISCONNECT, so the new connection
-// waits for the previous one.
+// read those packets. The client does not resend a PUBLISH with QoS 0 or a DISCONNECT, so the new
+// connection waits until the previous connection has read them.
 const (
 	drainTick  = 10 * time.Millisecond
 	quietTicks = 10  // ticks without input after which the previous connection counts as drained
 	drainTicks = 200 // ticks after which the previous connection is replaced even if it is busy
 )
 
-// input is the source of the packet reader. It shows other goroutines whether the reader waits for the client.
+// input is the io.Reader from which packets are read. It updates connection.reads, so that Drain
+// can see whether the reader is waiting for the client.
 type input struct{ c *connection }
 
 func (in input) Read(p []byte) (int, error) {
@@ -20,8 +21,9 @@ func (in input) Read(p []byte) (int, error) {
 	return in.c.Read(p)
 }
 
-// Drain implements [broker.Drainer]. It counts ticks instead of measuring time, because the reader
-// cannot work either while the process is not scheduled.
+// Drain implements [broker.Drainer]. It waits until this connection has read the packets that the
+// client sent before it reconnected. Drain counts ticks instead of measuring time, so that a pause
+// of the whole process, during which the reader cannot work, does not use up the wait.
 func (c *connection) Drain(stop <-chan struct{}) (ended bool) {
 	tick := time.NewTicker(drainTick)
 	defer tick.Stop()

@@ -8,8 +8,9 @@ import (
 // "/" with ".". It is its own inverse.
 var separatorSwapper = strings.NewReplacer("/", ".", ".", "/", "+", "*", "*", "+", "#", ">", ">", "#")
 
-// A comma separates destinations in the broker, and is an ordinary character in MQTT. So the broker
-// has the small comma U+FE50 in its place, and U+FDD0, which no MQTT topic has, for a real small comma.
+// A comma separates destinations in the broker, but is an ordinary character in MQTT. In broker
+// names, a comma is therefore replaced by the small comma U+FE50. A small comma in the MQTT name is
+// in turn replaced by U+FDD0, which no MQTT topic can contain.
 const smallComma, escapedSmallComma = "\uFE50", "\uFDD0"
 
 var (
@@ -50,8 +51,8 @@ func topicName(name string) string {
 // dollar is the prefix of topic names that a leading wildcard does not match [MQTT-4.7.2-1].
 const dollar = "$"
 
-// hidden reports whether a topic must be withheld from a filter because only the topic begins with
-// $.
+// hidden reports whether a topic must be withheld from a filter because the topic begins with $ and
+// the filter does not.
 func hidden(filter, topic string) bool {
 	return strings.HasPrefix(topic, dollar) && !strings.HasPrefix(filter, dollar)
 }

@@ -18,8 +18,8 @@ const (
 )
 
 // A will is a message that is published when its client disconnects abnormally. It is published at
-// most once, and before the client's next connection gets its CONNACK. Many clients report their
-// online status in a retained message, so the order matters.
+// most once, and before the client's next connection gets its CONNACK. The order matters because
+// many clients report their online status in a retained message, which a late will would overwrite.
 type will struct {
 	delay time.Duration // the Will Delay Interval of MQTT 5
 	from  *broker.Conn  // the current permissions of this connection's user apply

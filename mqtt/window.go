@@ -108,9 +108,10 @@ func pop(list *[]*outbound) *outbound {
 	return p
 }
 
-// start passes a message that has its identifier to the writer. A message with QoS 2 must not expire
-// once it is sent [MQTT-4.3.3-7]: the client would keep the identifier, and drop the next message
-// with it as a duplicate. mu is held.
+// start passes a message that has its packet identifier to the writer. A QoS 2 message must not
+// expire once it is sent [MQTT-4.3.3-7], so start pins it, which exempts it from expiry. If it
+// expired, the client would keep the identifier and drop the next message with that identifier as a
+// duplicate. mu is held.
 func (c *connection) start(p *outbound) {
 	if p.qos == 2 && p.pos.queue != 0 && p.message.Expiration != 0 && !c.expired(p) {
 		outcome := make(chan error, 1)
@@ -170,7 +171,7 @@ func (c *connection) Deliver(d *broker.Delivery) {
 	}
 	switch {
 	case c.Broken || s.closed.Load() || s.replaced:
-		d.Written() // the message is never written; this frees its budget
+		d.Written() // the message will never be written; release it from the connection's delivery budget
 	case s.starting:
 		p.suspend()
 		s.deferred = append(s.deferred, p)
@@ -197,7 +198,7 @@ func (c *connection) dispatch(p *outbound) {
 	switch {
 	case p.qos == 0:
 		c.add(item{outbound: p})
-	case !w.full() && len(s.stalled) == 0 && w.assignID(p): // no message waits while the window is not full
+	case !w.full() && len(s.stalled) == 0 && w.assignID(p): // p overtakes nothing, because no message waits while the window has space
 		c.start(p)
 	case s.group != "":
 		p.suspend()
@@ -241,7 +242,7 @@ func (c *connection) handleAck(a *wire.Ack) {
 	case a.Kind == wire.TypePubrec && !a.Code.Failed(): // a failure code ends the exchange [MQTT-4.3.3-4]
 		p.released = true
 		if c.persistent && p.pos == (position{}) {
-			p.pos.id = p.id // store the identifier: the client blocks it until some master sends the PUBREL
+			p.pos.id = p.id // store the identifier, because the client keeps it reserved until this or a later master sends the PUBREL
 		}
 		c.mu.Unlock()
 		c.sendRelease(p)
@@ -288,9 +289,9 @@ func (c *connection) finishExchange(p *outbound) {
 	})
 }
 
-// markOvertaken finds the released messages that p proves to have left their queue. Either p is a
-// later message of the same queue, or p belongs to another queue that now uses the range of
-// identifiers. mu is held.
+// markOvertaken calls markDequeued for each released QoS 2 message that must have left its queue,
+// given that p is being delivered. That is the case if p is a later message of the same queue, or
+// if p belongs to another queue that now uses the range of identifiers. mu is held.
 func (c *connection) markOvertaken(p *outbound) {
 	if c.mu.window.maybeQueued == 0 || p.pos.queue == 0 {
 		return
@@ -302,8 +303,8 @@ func (c *connection) markOvertaken(p *outbound) {
 	}
 }
 
-// markRemoved finds the messages that earlier connections released and that are no longer in the
-// subscription's queue.
+// markRemoved calls markDequeued for each QoS 2 message that an earlier connection released and
+// that is no longer in the subscription's queue.
 func (c *connection) markRemoved(s *subscription) error {
 	var released []*outbound
 	c.mu.Lock()
@@ -356,7 +357,7 @@ func (c *connection) repeatReleases(notes []string) {
 		}
 		if old := w.inFlight[p.id]; old == nil {
 			c.add(item{ack: wire.TypePubrel, id: p.id})
-		} else { // an earlier version has reused the identifier
+		} else { // two notes share the identifier, because an earlier version of the broker reused it
 			obsolete = append(obsolete, old.note())
 		}
 		w.addInFlight(p)

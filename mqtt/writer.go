@@ -24,7 +24,7 @@ type item struct {
 	ack      wire.Type
 	id       uint16 // packet identifier of ack
 	code     wire.Code
-	packet   wire.Packet // nil in a last item that closes the connection without a packet
+	packet   wire.Packet // nil in a final item that closes the connection without a packet
 	answer   bool        // may be written only while this node holds the lease
 }
 
@@ -41,8 +41,8 @@ func (c *connection) push(it item) {
 	c.add(it)
 }
 
-// add is like push, but the caller holds connection.mu. The broker limits the queued messages, and
-// maxAnswers limits all other packets.
+// add is like push, but the caller holds connection.mu. It counts only packets other than messages
+// toward maxAnswers, because the broker limits the queued messages.
 func (c *connection) add(it item) {
 	if it.outbound == nil {
 		c.Owed++
@@ -103,7 +103,7 @@ func (w *writer) appendPacket(p wire.Packet) error {
 	return fmt.Errorf("%w: a %s exceeds the client's Maximum Packet Size of %d bytes", wire.ErrTooLarge, p.Type(), c.maxPacketSize)
 }
 
-// awaitPin waits until the log has recorded that a message does not expire.
+// awaitPin waits until the log has recorded that a message is pinned, which exempts it from expiry.
 func (w *writer) awaitPin(p *outbound) (pinned bool, err error) {
 	c := w.c
 	if len(p.pinning) == 0 {

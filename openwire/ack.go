@@ -82,7 +82,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 		tx.Fail(invalid("consumer %v acknowledged %d messages, but not all of them are assigned to it", a.ConsumerID, a.MessageCount))
 		set = ackSet{}
 	}
-	if n := len(set.list) - 1; n >= 0 { // the last call carries the response
+	if n := len(set.list) - 1; n >= 0 { // settle the last delivery separately below, so that its callback sends the response
 		k.settleList(set.list[:n], outcome, tx)
 		set.first, set.last = set.list[n].ID, set.list[n].ID
 	}
@@ -95,9 +95,10 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 	return true
 }
 
-// delivery converts a broker sequence to the broker's delivery ID. It returns 0 if the sequence
-// comes from an earlier connection. Such a sequence can also be too high for this connection, if
-// the clock of the previous node was ahead.
+// delivery converts a broker sequence number from the client to the broker's delivery ID. It
+// returns 0 if the number comes from an earlier connection. Such a number is normally below this
+// connection's base, but it can also be above the newest delivery if the clock of the previous node
+// was ahead.
 func (c *connection) delivery(sequence int64) uint64 {
 	d := uint64(max(sequence-c.base, 0))
 	if d > c.newest.Load() {

@@ -61,7 +61,7 @@ func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.U
 		case precedes(u, r.first):
 			if r.isAmbiguous(u) {
 				certain = append(certain, u)
-			} else { // ActiveMQ 5.15 does not report the first redelivery
+			} else { // u may be awaiting a redelivery, because ActiveMQ 5.15 clients do not report the first one
 				u.Retrying = true
 				possible = append(possible, u)
 			}
@@ -74,8 +74,9 @@ func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.U
 	return certain, possible
 }
 
-// fitsPriorityOrder reports whether the count also matches a client that has taken from its buffer
-// all messages with a higher priority than the last message.
+// fitsPriorityOrder reports whether r.count also matches a client that sorts by priority. Such a
+// client has passed to the application every buffered message whose priority is higher than that of
+// r.last.
 func (r *ackRange) fitsPriorityOrder(certain, possible []broker.Unacked) bool {
 	n := len(certain)
 	for _, u := range possible {
@@ -120,9 +121,10 @@ func (r *ackRange) resolve(held []broker.Unacked, byPriority bool) resolution {
 	return res
 }
 
-// choose adds to res.covered the candidates that are part of every valid choice of n candidates. A
-// choice that omits a delivery also omits all deliveries that it precedes, unless the client is
-// redelivering one of the two.
+// choose handles a range that covers n of the candidates. It adds to res.covered the candidates
+// that are part of every possible selection of n, and adds the others to res.ambiguous. A selection
+// is possible only if it respects precedes: if it omits a delivery, it also omits every delivery
+// that must come later, unless the client is redelivering one of the two.
 func (res *resolution) choose(candidates []broker.Unacked, n int) {
 	if n <= 0 {
 		return

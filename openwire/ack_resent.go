@@ -12,8 +12,9 @@ import (
 
 // A resentIndex finds the new deliveries of messages that the client already received on an earlier
 // connection. A consumer whose transaction was open during a failover receives its messages again,
-// and confirms each with a "delivered" or an individual acknowledgement. It keeps the old copies,
-// and refers to those in all later acknowledgements.
+// and confirms each with a "delivered" or an individual acknowledgement. The client keeps the old
+// copies, however, and all its later acknowledgements refer to them. The index maps each old copy
+// to its new delivery.
 type resentIndex struct {
 	all   map[messageKey][]resentCopy // a wildcard consumer may hold copies from several queues
 	size  int
@@ -62,7 +63,8 @@ func (k *consumer) delivery(id *wire.MessageID, in *wire.Destination) uint64 {
 	return 0
 }
 
-// noteResent records the delivery of an acknowledgement that may confirm a resent message.
+// noteResent adds the acknowledged delivery to the resentIndex if the acknowledgement may be the
+// client's confirmation of a message that was resent after a failover.
 func (k *consumer) noteResent(a *wire.MessageAck) {
 	id, r := a.LastMessageID, &k.acks.resent
 	if !k.c.reconnected || id.ProducerID == nil || a.MessageCount > 1 {
@@ -117,9 +119,9 @@ func (r *redeliveries) written(d *broker.Delivery, sent *wire.MessageDispatch) {
 	r.add(keyOf(sent.Message.MessageID), resentCopy{d.ID, fromDestination(sent.Destination)}, d.Sub)
 }
 
-// adoptRedeliveries marks a redelivery as confirmed if the acknowledgement names its old copy. It
-// ignores a range of more than two messages, because such a range does not name all of them. The
-// caller holds k.calls.
+// adoptRedeliveries adds a redelivery to the index of resent messages if the acknowledgement names
+// its old copy, as though the client had confirmed the redelivery. It ignores a range of more than
+// two messages, because a range names only its first and last message. The caller holds k.calls.
 func (k *consumer) adoptRedeliveries(a *wire.MessageAck) {
 	if !k.c.reconnected || a.MessageCount > 2 {
 		return
@@ -147,10 +149,11 @@ func (k *consumer) resolveAcrossConnections(a *wire.MessageAck, first, last uint
 	held, count := k.unacked(0, math.MaxUint64, tx), int(a.MessageCount)
 	latest, _ := find(held, last)
 	continues := !k.isOldCopy(a.LastMessageID)
-	// Outside a transaction the count includes an unknown number of old messages, so it cannot show the order.
+	// Outside a transaction, the count includes an unknown number of old messages, so it cannot
+	// show whether the client sorts by priority.
 	byPriority := k.c.byPriority.Load() || tx == nil && a.AckType == wire.AckStandard && k.acks.mixed()
 	if byPriority && continues {
-		k.sub.Settle(0, last, broker.Outcome{Result: broker.Received}, nil, nil) // deliveries outside the result must not stall the consumer
+		k.sub.Settle(0, last, broker.Outcome{Result: broker.Received}, nil, nil) // restore the prefetch credit, so that deliveries omitted from the result do not stall the consumer
 	}
 	isEnd := func(u broker.Unacked) bool { return u.ID == first || u.ID == last }
 	isNew := func(u broker.Unacked) bool {

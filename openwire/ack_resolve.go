@@ -77,7 +77,7 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 	if a.AckType == wire.AckIndividual || a.AckType == wire.AckUnmatched || a.FirstMessageID == nil && a.MessageCount == 1 && a.AckType != wire.AckStandard {
 		return ackSet{first: last, last: last}
 	}
-	if a.FirstMessageID == nil { // the protocol defines this as "from the oldest"
+	if a.FirstMessageID == nil { // by the protocol, a range without a first message starts at the oldest delivery
 		return ackSet{last: last}
 	}
 	first, count := k.delivery(a.FirstMessageID, nil), int(a.MessageCount)
@@ -107,7 +107,8 @@ func (k *consumer) resolve(a *wire.MessageAck, result broker.Result, tx *broker.
 	return k.resolveRange(first, last, count, result, tx)
 }
 
-// detectPriorityOrder checks whether an acknowledged delivery has overtaken one of a lower priority.
+// detectPriorityOrder records that the client sorts by priority if the acknowledged delivery id has
+// overtaken an earlier delivery of a lower priority.
 func (k *consumer) detectPriorityOrder(id uint64) {
 	if k.c.byPriority.Load() || k.pooled() {
 		return
@@ -171,7 +172,8 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 		}
 		return set
 	}
-	// Only a range that consumes messages must be checked for a second matching order.
+	// If the range fits the delivery order, assume that order. Only a range that consumes messages
+	// must also be checked against the priority order.
 	if inOrder, fits := r.inDeliveryOrder(held); fits && result != broker.Consumed && !k.c.byPriority.Load() {
 		return ackSet{list: inOrder}
 	}
@@ -257,10 +259,11 @@ func (k *consumer) withdraw(a *wire.MessageAck) {
 	k.sub.Withdraw(last)
 }
 
-// returnOutOfOrder prepares to close a consumer. last is the delivery that the application received
-// most recently. The broker assumes that the application saw exactly the deliveries up to last. The
-// deliveries for which that assumption may be wrong go back to their queue, flagged as redelivered
-// but not counted as failed. The caller holds k.calls.
+// returnOutOfOrder prepares to close a consumer whose application may have received messages out of
+// delivery order. last is the delivery that the application received most recently. On close, the
+// broker assumes that the application saw exactly the deliveries up to last. returnOutOfOrder
+// returns the deliveries for which that assumption may be wrong to their queue, flagged as
+// redelivered but not counted as failed. The caller holds k.calls.
 func (k *consumer) returnOutOfOrder(last uint64) {
 	b := &k.acks
 	if k.browser || !b.mixed() && b.missing == 0 && len(b.inTx) == 0 {

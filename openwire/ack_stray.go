@@ -10,16 +10,19 @@ import (
 
 // strayAcks guards against a race in a Java client that uses individual acknowledgements. After a
 // reconnect, the client rolls back the transaction that holds the old copy of a message. Meanwhile
-// its dispatch thread confirms the resent copy. That acknowledgement lands in the next transaction,
-// and the client may drop both copies. The commit would then consume a message that the application
-// has not processed.
+// its dispatch thread confirms the resent copy. That stray acknowledgement lands in the next
+// transaction, and the client may drop both copies. The commit would then consume a message that
+// the application has not processed.
 //
-// A stray acknowledgement looks like any other, but it is the first from a restored consumer and it
-// names a redelivered message. If it follows a rollback, or if its transaction acknowledges further
-// messages, the commit fails. The client then redelivers, in order, the messages that it really
-// holds. Messages that it skips go back to their queue. Messages that it neither reports as rolled
-// back nor acknowledges within strayWait also go back, because the client may have dropped all of
-// them.
+// The broker cannot identify a stray acknowledgement with certainty. It suspects the first
+// acknowledgement from a consumer that was restored after a reconnect, if that acknowledgement
+// names a redelivered message. The broker makes the commit fail if the suspect acknowledgement
+// follows a rollback, or if its transaction acknowledges further messages.
+//
+// After the failed commit, the client redelivers, in order, the messages that it really holds.
+// Messages that it skips go back to their queue. A message also goes back if the client neither
+// reports it as rolled back nor acknowledges it within strayWait, because the client may have
+// dropped all the messages.
 type strayAcks struct {
 	possible bool // the consumer is restored and has not acknowledged a delivery of this connection
 
@@ -30,7 +33,9 @@ type strayAcks struct {
 	idle  bool        // the previous sweep found tx ended, and the client has named no suspect since
 }
 
-// strayWait is longer than the default redelivery delay, as ActiveMQ 5.15 does not report a first rollback.
+// strayWait is how long the client has to acknowledge a suspect delivery again after its
+// transaction has ended. It is longer than the client's default redelivery delay, because ActiveMQ
+// 5.15 clients do not report a first rollback.
 const strayWait = 3 * time.Second
 
 type suspect struct {
@@ -44,7 +49,7 @@ func (k *consumer) checkStray(id *wire.MessageID, delivery uint64, tx *broker.Tx
 	s := &k.acks.stray
 	switch {
 	case delivery == 0 || id.ProducerID == nil:
-	case s.possible && k.isOldCopy(id): // a confirmation names the new copy
+	case s.possible && k.isOldCopy(id): // not stray, because the confirmation of a resent message names the new copy
 	case s.possible:
 		if s.possible = false; !k.sub.Fresh(delivery) {
 			s.tx, s.suspects = tx, []suspect{{delivery, keyOf(id)}}
@@ -96,8 +101,8 @@ func (k *consumer) sweepSuspects() {
 }
 
 // returnSuspects sends suspects back to their queue, except those that the client has reported as
-// rolled back and therefore still holds. The returned messages need an alias, or the client would
-// confirm them again.
+// rolled back and therefore still holds. The returned messages are redelivered under an alias, a
+// new identity. Otherwise the client would treat them as resent copies and only confirm them again.
 func (k *consumer) returnSuspects(list []suspect) {
 	for _, x := range list {
 		if held := k.unacked(x.delivery, x.delivery, nil); len(held) == 0 || held[0].Retrying {

@@ -9,13 +9,14 @@ import (
 )
 
 // An ActiveMQ broker with a networkConnector connects as a client and identifies itself with a
-// BrokerInfo. It subscribes to consumer advisories and forwards the messages of its own queue for
-// each consumer. It always forwards the messages of staticallyIncludedDestinations. It keeps a
-// message until the response arrives, and resends it after a lost connection.
+// BrokerInfo. It subscribes to this broker's consumer advisories, and forwards the messages of a
+// queue while that queue has a consumer here. It always forwards the messages of
+// staticallyIncludedDestinations. It keeps a message until the response arrives, and resends the
+// message after a lost connection.
 //
-// Commands that only a broker sends to a client are not supported in the opposite direction. A
-// duplex bridge from ActiveMQ therefore forwards messages to this broker but receives none. The
-// bridges of package bridge connect in the same way, and both send and receive messages.
+// This package does not accept the commands that normally only a broker sends to a client. A duplex
+// bridge from ActiveMQ therefore forwards messages to this broker but receives none. The bridges of
+// package bridge connect in the same way as ActiveMQ's, but they both send and receive messages.
 
 // handleBrokerInfo records the identity of a remote broker. A BrokerInfo from an ordinary client
 // has no effect. After the login, a BrokerInfo only requests the list of durable subscriptions

@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/properties"
 )
 
-// A remote broker may request the list of durable subscriptions (syncDurableSubs) to the topics in
-// its dynamicallyIncludedDestinations. The list is sent after the login. ActiveMQ deletes each of
-// its own durable subscriptions that has no subscriber in the list, including the backlog, so the
-// list must be complete.
+// With syncDurableSubs, a remote broker requests the list of this broker's durable subscriptions to
+// the topics in its dynamicallyIncludedDestinations. The list is sent after the login. It must be
+// complete, because ActiveMQ deletes each durable subscription of its bridge that has no subscriber
+// in the list, together with the backlog.
 
 // A durablesRequest holds the topics and options of a request for the list of durable
 // subscriptions.
@@ -57,10 +57,11 @@ func matchingTopics(patterns []string, topics string) []string {
 	})
 }
 
-// withCounts adds the message counts that quorate migrate needs to verify that no messages remain.
-// ActiveMQ has no such option. MaximumPendingMessageLimit is set to the number of pending messages
-// plus one, so 0 means unknown. An entry without a destination means that the user's permissions
-// hide a subscription or a prepared transaction.
+// withCounts adds to the list of durable subscriptions the message counts that quorate migrate
+// needs to verify that no messages remain. This is an extension that ActiveMQ does not have. Each
+// entry's MaximumPendingMessageLimit is set to the number of pending messages plus one, so 0 means
+// unknown. An extra entry without a destination means that the user's permissions hide a
+// subscription or a prepared transaction.
 func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
 	pending, hidden := c.bc.Backlogs()
 	for _, s := range list {

@@ -114,10 +114,10 @@ func (c *connection) waitForWriter() bool {
 	return c.WaitForRoom(maxPendingResponses)
 }
 
-// Close closes the connection on behalf of the broker. It does not block. No error is sent, because
-// a client that loses its connection moves on to the next master. The exception is an expired
-// token: a failover client would retry with it forever, and the application would never see the
-// error.
+// Close closes the connection on behalf of the broker. It does not block. Normally no error is
+// sent, because a client that loses its connection moves on to the next master. An expired token is
+// the exception: without the error, a failover client would reconnect with that token forever, and
+// the application would never learn the cause.
 func (c *connection) Close(err error) {
 	if errors.Is(err, broker.ErrTokenExpired) {
 		c.answer(request{}, fatal(err))

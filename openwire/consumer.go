@@ -71,7 +71,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 func (c *connection) addConsumer(k *consumer) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.mu.consumers[k.id] != nil || c.Broken { // see duplex.Conn.Outlive
+	if c.mu.consumers[k.id] != nil || c.Broken { // Broken: the client has disconnected, and only its queued commands are being finished; see duplex.Conn.Outlive
 		return false
 	}
 	c.mu.consumers[k.id] = k
@@ -211,8 +211,8 @@ func (c *connection) lastSeenDelivery(last int64) int64 {
 	return d
 }
 
-// decline leaves a message that this client cannot receive to other consumers. A pull is repeated,
-// because the client would otherwise wait forever.
+// decline leaves a message for other consumers because this client cannot receive it. If the
+// consumer pulls, its last pull is repeated, because the client would otherwise wait forever.
 func (k *consumer) decline(d *broker.Delivery, reason error) {
 	k.calls.Lock()
 	defer k.calls.Unlock()

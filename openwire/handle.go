@@ -56,7 +56,7 @@ func (c *connection) dispatch(l *sessionQueue, r request, d wire.Data) {
 	case *wire.ConnectionInfo:
 		c.answer(r, c.connect(d))
 	case *wire.SessionInfo:
-		c.answer(r, nil) // producers and consumers name their session
+		c.answer(r, nil) // sessions need no registration, because the IDs of producers and consumers name their session
 	case *wire.ConsumerInfo:
 		c.answer(r, c.subscribe(l, d))
 	case *wire.ConsumerControl:

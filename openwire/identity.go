@@ -17,7 +17,9 @@ const textViewVersion = 10
 func (c *connection) identityOf(w *wire.Message) string {
 	id := w.MessageID
 	if c.bridge != "" && w.OriginalDestination != nil && w.Destination.Kind == wire.TypeQueue {
-		// The copies of a fan-out differ only in their queue. This broker may route several of them to one queue.
+		// The copies of a fan-out differ only in their queue, and this broker may route several of
+		// them to one queue. Add the queue name to the identity, so that they are not taken for
+		// duplicates.
 		id = id.Tagged(w.Destination.Name)
 	}
 	if id.TextView == "" || textOnly(id) {
@@ -32,10 +34,12 @@ func textOnly(id *wire.MessageID) bool {
 	return id.ProducerSequenceID == 0 && id.ProducerID.ConnectionID == id.TextView
 }
 
-// unnumberedKey returns the key that the store uses to detect a resend of a bridged message without
-// a sequence number. It returns "" for an ID that an AMQP sender chose: earlier releases stored
-// such an ID without the identity, and the sender may reuse it. The prefix separates these keys
-// from duplicate-id headers.
+// unnumberedKey returns the key that the store uses to detect a resend of a bridged message that
+// has no sequence number. The key starts with a zero byte, which keeps it distinct from the values
+// of duplicate-id headers.
+//
+// unnumberedKey returns "" for a message ID that an AMQP sender chose. The sender may reuse such an
+// ID, and earlier releases stored it without a separate identity, so it cannot identify a resend.
 func unnumberedKey(id *wire.MessageID) string {
 	if strings.HasPrefix(id.Untagged().ProducerID.ConnectionID, "ID:AMQP_") {
 		return ""
@@ -71,9 +75,11 @@ func (o *outgoing) setID(m *message.Message, brokerSequence int64) {
 	o.id.ProducerID = o.producer
 }
 
-// separateFanOut gives a fan-out copy an identity of its own if the consumer reads several destinations.
-// A Java client keeps one duplicate window for all topics of a consumer, and one list of delivered messages
-// for all of its queues. Bridges need the common identity to recognise overlapping subscriptions.
+// separateFanOut gives a fan-out copy an identity of its own if the consumer reads several
+// destinations. Otherwise a Java client would take the copies for duplicates, because it keeps one
+// duplicate window for all topics of a consumer, and one list of delivered messages for all queues
+// of a consumer. Quorate's bridges receive the common identity, because they need it to recognise
+// copies from overlapping subscriptions.
 func (o *outgoing) separateFanOut(k *consumer, d *broker.Delivery) {
 	if o.quorateClient || o.noTextView || d.Original().IsZero() || !strings.ContainsAny(k.from.Name, "*>,") {
 		return

@@ -34,8 +34,8 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 		c.xaReplay.until = time.Now().Add(replayWindow)
 	}
 	// Clients remember the highest broker sequence that they have received, even across
-	// connections. With a base in nanoseconds, the sequences of two connections do not overlap if
-	// one node's clock is slightly behind.
+	// connections. The base is the login time in nanoseconds, so that the sequences of two
+	// connections do not overlap even if one node's clock is slightly behind.
 	c.base = c.opt.Now().UnixNano()
 	bc, err := c.broker.Connect(broker.ConnInfo{
 		ID: c.id.Value, Protocol: "openwire+" + strconv.Itoa(int(c.agreed.Version)), ClientID: c.clientID, User: user, Password: info.Password, TLS: sslcontext.StateOf(c.conn),

@@ -23,8 +23,9 @@ func (c *connection) repeatLogin(info *wire.ConnectionInfo) error {
 	return nil
 }
 
-// handledAfterLogout is called by the reading goroutine for each command. It reports true if the login
-// has ended and the command needs no further handling.
+// handledAfterLogout answers the commands that arrive between a logout and the next login. The
+// reading goroutine calls it for each command. It returns true if the command needs no further
+// handling.
 func (c *connection) handledAfterLogout(d wire.Data) bool {
 	if c.loggedOut == nil {
 		if r, ok := d.(*wire.RemoveInfo); ok && c.bc != nil {

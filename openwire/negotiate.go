@@ -47,7 +47,7 @@ func (c *connection) negotiate(info *wire.WireFormatInfo) error {
 	c.out.outgoing.noTextView = c.agreed.Version < textViewVersion
 	c.reader.Use(c.agreed)
 	if n, ok := c.conn.(interface{ Negotiated() }); ok {
-		n.Negotiated() // the Java client logs in only when the application first uses the connection
+		n.Negotiated() // end the login deadline, because the Java client logs in only when the application first uses the connection
 	}
 	c.Push(item{use: &c.agreed}) // applies from the next command
 	c.send(&wire.BrokerInfo{BrokerID: &wire.BrokerID{Value: c.opt.BrokerID}, BrokerName: c.opt.BrokerName, BrokerURL: cmp.Or(c.opt.URL, "tcp://"+c.conn.LocalAddr().String())})

@@ -80,12 +80,13 @@ func toBlank(b message.Blank) (remote wire.Blank) {
 	return remote
 }
 
-// setProperties encodes the properties of the message, and adds redeliveryDelay where it is needed.
+// setProperties encodes the properties of the message, and adds the property redeliveryDelay where
+// it is needed.
 //
-// A Java client rejects a message whose redelivery count exceeds its own policy, unless that
-// property shows that the broker's policy caused the redelivery. The property is also added to
-// messages that are flagged as redelivered only because of a failover. Otherwise a client with
-// maximumRedeliveries=0 would reject the whole queue.
+// A Java client rejects a message whose redelivery count exceeds the client's redelivery policy,
+// unless redeliveryDelay shows that the broker's policy caused the redelivery. The property is also
+// added to messages that are flagged as redelivered only because of a failover. Otherwise a client
+// with maximumRedeliveries=0 would reject the whole queue.
 func (o *outgoing) setProperties(m *message.Message, d *broker.Delivery) {
 	delay := d.RedeliveryDelay()
 	markDelayed := delay > 0 || d.Inherited && !o.quorateClient

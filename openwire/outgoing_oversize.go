@@ -25,7 +25,8 @@ func omitLongFields(m *wire.Message, tight bool) (omitted bool) {
 	return omitted
 }
 
-// encodable removes the properties that cannot be encoded, because they have or contain a name that is too long.
+// encodable removes the properties that cannot be encoded because their name, or a name in a nested
+// map, is too long.
 func encodable(all []wire.Property) []wire.Property {
 	var scratch []byte
 	return slices.DeleteFunc(all, func(p wire.Property) bool {

@@ -45,7 +45,8 @@ func (l *wireCache) setPayload(m *message.Message, w *wire.Message) error {
 }
 
 // producerTransaction returns the transaction in which the application sent w. Bridges and
-// migrations pass it in OriginalTransactionID. The transactions of a migration itself are ignored.
+// migrations pass that transaction in OriginalTransactionID. The transaction that a migration uses
+// to transfer the message is ignored.
 func (l *wireCache) producerTransaction(w *wire.Message) message.Transaction {
 	id := w.TransactionID
 	if l.quorateClient || id == nil && w.BrokerPath != nil {
@@ -97,7 +98,8 @@ func (o *outgoing) setWire(x *message.Wire) {
 	w.OriginalTransactionID = o.transactionID // clients show it as JMSXProducerTXID
 }
 
-// verbatim returns the original bytes of the properties that need them.
+// verbatim returns the original encoding of those properties of m that re-encoding would not
+// reproduce exactly.
 func verbatim(m *message.Message) string {
 	if m.Wire == nil {
 		return ""

@@ -23,16 +23,17 @@ const pullWait = 100 * time.Millisecond
 // A policyPrefetch holds the state of a consumer whose default prefetch was replaced by a
 // destination policy.
 //
-// The Java client computes its acknowledgement batches from its own prefetch, regardless of any
-// ConsumerControl. With a lower limit, the client would wait for messages while the broker waits
-// for an acknowledgement. The broker therefore sends it a prefetch of 0, which makes receive send a
-// MessagePull whenever the buffer is empty. The broker enforces the policy's limit, and answers a
-// pull at that limit with one more message.
+// The Java client computes the size of its acknowledgement batches from its own prefetch,
+// regardless of any ConsumerControl. If the broker simply applied a lower limit, the client would
+// wait for messages to complete a batch while the broker waits for an acknowledgement. The broker
+// therefore sends the client a prefetch of 0, which makes the client's receive method send a
+// MessagePull whenever its buffer is empty. The broker enforces the policy's limit itself, and
+// answers a pull at that limit with one more message.
 //
-// A pull can cross a delivery, and the consumer then holds one message too many. That would defeat
-// a limit of 1, so such a queue consumer receives messages only by pulling, for as long as it keeps
-// pulling. For the same reason, delivery to every queue consumer starts with its first pull, or
-// after pullWait.
+// A pull and a pushed delivery can pass each other on the network, and the consumer then holds one
+// message too many. That would defeat a limit of 1. A queue consumer with a limit of 1 therefore
+// receives messages only by pulling, for as long as it keeps pulling. For the same reason, delivery
+// to every queue consumer starts only with its first pull, or after pullWait.
 //
 // consumer.calls guards the fields.
 type policyPrefetch struct {
@@ -71,8 +72,8 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 	if p.pullOnly = false; !replaced {
 		return n
 	}
-	// A connection consumer has session ID -1. It never pulls, and it would replay a prefetch of 0
-	// after a failover.
+	// A JMS connection consumer, which has session ID -1, must not be sent a prefetch of 0. It
+	// never pulls, and after a failover it would subscribe again with that prefetch.
 	canPull := k.c.out.outgoing.java && k.id.SessionID != -1
 	p.limit, p.pulls = p.policy, canPull && p.policy < n
 	if !canPull || k.browser {
@@ -134,8 +135,9 @@ func (k *consumer) pullAtLimit(wait time.Duration) error {
 	})
 }
 
-// awaitPull restores the prefetch limit unless the consumer pulls within pullWait. A message
-// listener never pulls. The caller holds k.calls.
+// awaitPull ends pull-only delivery and restores the prefetch limit unless the consumer pulls
+// within pullWait. Without this timeout, a consumer with a message listener would receive nothing,
+// because it never pulls. The caller holds k.calls.
 func (k *consumer) awaitPull() {
 	p := &k.prefetch
 	if !p.pullOnly {

@@ -13,17 +13,19 @@ const (
 )
 
 // A batchProbe detects message listeners that acknowledge only full batches. The client computes
-// the batch size from its own prefetch, so a lower limit from a policy would stall it forever. A
-// listener never pulls, and looks like a slow consumer. The broker therefore provokes an
-// acknowledgement, and restores the client's prefetch if the acknowledgement covers a batch. The
-// probe depends on the consumer:
+// the batch size from its own prefetch, so a lower limit from a policy would stall such a listener
+// forever. The broker cannot distinguish a stalled listener from a slow consumer, because a
+// listener never pulls. It therefore provokes an acknowledgement, and restores the client's own
+// prefetch if the acknowledgement covers a batch. The broker sends one of these, depending on the
+// consumer:
 //
 //	optimizeAcknowledge    one more message, which triggers the acknowledgement because its timeout has passed
 //	DUPS_OK, durable       enough messages to complete the batch
 //	DUPS_OK, non-durable   a ConsumerControl, which makes the client send its pending acknowledgement
 //
-// A ConsumerControl also makes an AUTO_ACKNOWLEDGE listener acknowledge the message that it is
-// still processing, so it is not used for stored messages. DUPS_OK does not batch on queues.
+// A ConsumerControl is not used for stored messages, because it also makes an AUTO_ACKNOWLEDGE
+// listener acknowledge the message that it is still processing. DUPS_OK queue consumers need no
+// probe, because they do not batch.
 //
 // consumer.calls guards all fields except armed.
 type batchProbe struct {
@@ -37,8 +39,8 @@ type batchProbe struct {
 	flushed   bool // a ConsumerControl was sent
 }
 
-// watchBatches starts or stops the checks after a consumer has requested a prefetch. The caller
-// holds k.calls.
+// watchBatches enables or disables the periodic checks for a stalled listener (see batchProbe)
+// after a consumer has requested a prefetch. The caller holds k.calls.
 func (k *consumer) watchBatches(requested int) {
 	b, p := &k.batches, &k.prefetch
 	b.requested, b.checks = requested, 0
@@ -80,7 +82,7 @@ func (k *consumer) probe() {
 		if b.checks == probeAfter {
 			more = b.requested/2 - p.limit
 		}
-	case b.checks == probeAfter && p.limit == 1: // a single message does not show batching
+	case b.checks == probeAfter && p.limit == 1: // send a second message, because the acknowledgement of a single message cannot show batching
 		more = 1
 	default:
 		b.flushed = true
@@ -104,7 +106,7 @@ func (k *consumer) noteBatch(a *wire.MessageAck) {
 		_ = k.sub.Flow(0, -1, func() {}) // withdraws the unused credit
 	}
 	b.checks, b.extra = 0, false
-	b.active = b.optimized // such a client also acknowledges single messages when they are far apart
+	b.active = b.optimized // keep watching an optimizeAcknowledge client, because it also acknowledges single messages when they are far apart
 	if n := int(a.MessageCount); n > p.limit || n > 1 && b.flushed {
 		b.active, p.limit, p.pullOnly = false, b.requested, false
 		k.sub.SetPrefetch(p.limit)

@@ -141,7 +141,7 @@ func (c *connection) producerOf(w *wire.Message) broker.Producer {
 	p.Name, p.Sequence = dedupKey(id)
 	if id.ProducerID.ConnectionID == c.id.Value && c.bridge == "" {
 		p.New = !c.reconnected
-	} else { // a forwarded message may arrive once for each of several queues
+	} else { // include the destination, because a forwarded message may arrive once for each of several queues
 		p.Name += " " + fromDestination(w.Destination).String() + returned
 	}
 	if len(p.Name) > maxProducerName {

@@ -10,18 +10,19 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A Java client remembers the messages that it has received, and rejects a message that is
-// redelivered after a failover as a duplicate. It does not report whether the application finished
-// processing the message. Perhaps only the acknowledgement was lost, or perhaps another consumer is
-// still working on the message. ActiveMQ dead-letters such a message. Quorate keeps it assigned to
-// the client until one of these events:
+// A Java client remembers the messages that it has received. If a message is redelivered after a
+// failover, the client rejects it as a duplicate, without reporting whether the application
+// finished processing the first delivery. Perhaps only the acknowledgement was lost, or perhaps
+// another consumer is still working on the message. ActiveMQ dead-letters such a message. Quorate
+// keeps it assigned to the client until one of these events:
 //
-//   - The client acknowledges the copy from the earlier connection. The message is consumed. The
-//     acknowledgement may also arrive before the rejection.
-//   - Every consumer of the message's queue on this connection has made progress: it has
-//     acknowledged a message that was delivered on this connection. Individual acknowledgements do
-//     not count, because they say nothing about other messages. The message is dead-lettered,
-//     because the application may have failed to process it.
+//   - The client acknowledges the copy from the earlier connection. The message is then consumed.
+//     The acknowledgement may also arrive before the rejection.
+//   - Every consumer of the message's queue on this connection has made progress, which means that
+//     it has acknowledged a message that was delivered on this connection. No consumer can then
+//     still be working on the rejected message. The message is dead-lettered, because the
+//     application may have failed to process it. Individual acknowledgements do not count as
+//     progress, because they say nothing about other messages.
 //
 // If neither happens, the message is redelivered with the redelivered flag after the connection
 // closes. The message is also dead-lettered, as in ActiveMQ, in these cases:
@@ -139,8 +140,8 @@ func (k *consumer) fresh(delivery uint64) bool {
 	return k.sub != nil && k.sub.Fresh(delivery)
 }
 
-// decideLocked returns the outcome for a rejected duplicate. known is false while a consumer that
-// may hold the message has not made progress.
+// decideLocked returns the outcome for a rejected duplicate. known is false while any consumer that
+// may still be processing the first delivery has not acknowledged a message of this connection.
 func (h *seenMessages) decideLocked(r *rejectedDuplicate, all []*consumer) (outcome broker.Outcome, known bool) {
 	outcome = broker.Outcome{Result: broker.Poisoned, Cause: "the client rejected the message as a duplicate, and may have failed to process the first delivery"}
 	for d := range h.unfinished {

@@ -8,11 +8,13 @@ import (
 )
 
 // aliases holds the messages that the client has rejected as duplicates and that will be
-// redelivered under a new identity. Their JMSMessageID does not change.
+// redelivered under a new identity, so that the client accepts them. Their JMSMessageID does not
+// change.
 //
 // Aliases are for consumers that acknowledge individually in transactions. Such a consumer never
-// shows that it has finished with earlier messages, so a rejected message would stay assigned to it
-// forever. The second delivery is safe, because only one commit can consume the message.
+// shows that it has finished with earlier messages, so a rejected message would otherwise stay
+// assigned to it forever. The second delivery is safe, because only one commit can consume the
+// message.
 type aliases struct {
 	count atomic.Int32 // len(keys)
 

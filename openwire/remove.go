@@ -45,8 +45,9 @@ func (c *connection) consumersOf(id *wire.SessionID) []*consumer {
 }
 
 // logout ends the login and releases its client ID, consumers, transactions and temporary
-// destinations. The response is sent after the consumers' last acknowledgements and any messages
-// queued behind a blocked send are complete. The client then closes the socket or logs in again.
+// destinations. The response waits until the consumers' last acknowledgements are complete and all
+// messages queued behind a blocked send have been handled. The client then closes the socket or
+// logs in again.
 func (c *connection) logout(r request, last int64) {
 	all := c.consumersOf(nil)
 	bc, loggedOut, settled := c.bc, c.loggedOut, make(chan struct{})

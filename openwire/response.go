@@ -25,7 +25,8 @@ func (c *connection) expect(d wire.Command) request {
 }
 
 // answer completes a request with its outcome. If the request needs no response, an error is sent
-// as a ConnectionError. Callers defer errors within a transaction to the commit instead.
+// as a ConnectionError. For an error within a transaction, callers make the commit fail instead of
+// passing the error to answer.
 func (c *connection) answer(r request, err error) {
 	if err == nil {
 		if r.response {

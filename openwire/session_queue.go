@@ -42,9 +42,9 @@ func (s *sessionQueues) checkLimit() error {
 	return nil
 }
 
-// queueFor returns the queue for a command. A transaction uses the queue of the first session that
-// worked in it. A commit does not name a session, and it must not overtake the work of any session
-// in the transaction.
+// queueFor returns the request queue for a command. All commands of a transaction use the queue of
+// the first session that worked in it. This is necessary because a commit does not name a session,
+// yet must not overtake the work of any session in the transaction.
 func (s *sessionQueues) queueFor(d wire.Data) *sessionQueue {
 	switch d := d.(type) {
 	case *wire.Message:
@@ -128,7 +128,8 @@ func txKey(tx wire.TransactionID) any {
 	return nil
 }
 
-// maxEndedBranches is the number of ended or prepared XA branches that keep their queue.
+// maxEndedBranches is the number of ended or prepared XA branches for which a connection remembers
+// the sessionQueue.
 const maxEndedBranches = 64
 
 // step removes the queue assignment of a transaction that is ending.

@@ -28,7 +28,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	}
 	switch info.Step {
 	case wire.Begin:
-		c.answer(r, nil) // the session of the transaction is not known yet
+		c.answer(r, nil) // the transaction begins with its first command, because its session is not known yet
 		return
 	case wire.CommitOnePhase, wire.Rollback:
 	default:

@@ -70,7 +70,7 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 	if errors.Is(err, wire.ErrTooBig) {
 		if !w.declined {
 			w.declined = true
-			c.opt.Logger.Warn("An OpenWire client skips messages that are too large for it", "remote", c.remote, "message", d.Message.ID, "error", err)
+			c.opt.Logger.Warn("Skipping messages that are too large for an OpenWire client: they stay pending for other consumers", "remote", c.remote, "message", d.Message.ID, "error", err)
 		}
 		d.Written()
 		it.consumer.decline(d, err)

@@ -61,9 +61,9 @@ func xid(id *wire.XATransactionID) store.Xid {
 	return store.Xid{Format: id.FormatID, Global: id.GlobalTransactionID, Branch: id.BranchQualifier}
 }
 
-// errIgnored means that a command in an XA branch has no effect. Either the client is replaying the
-// command after a failover and the branch is already prepared or complete, or the branch is
-// rollback-only.
+// errIgnored means that a command in an XA branch has no effect. There are two cases: the client is
+// replaying the command after a failover although the branch is already prepared or complete, or
+// the branch is rollback-only.
 var errIgnored = errors.New("the XA branch already contains the command or is rollback-only")
 
 // branch returns the transaction of a branch that is still open.
@@ -86,10 +86,11 @@ func (c *connection) beginBranch(l *sessionQueue, id *wire.XATransactionID) erro
 	return err
 }
 
-// confirmsOutsideBranch reports whether an acknowledgement only confirms a resent message. A Java
-// client with individual acknowledgements confirms such a message under the ID of its open branch.
-// If the application has ended the branch in the meantime, the ID is missing. The branch is then
-// rolled back, so the acknowledgement must not consume the message.
+// confirmsOutsideBranch reports whether an acknowledgement without a transaction ID only confirms a
+// message that was resent after a failover. A Java client with individual acknowledgements normally
+// confirms such a message under the ID of its open XA branch. If the application has ended the
+// branch in the meantime, the ID is missing, and the confirmation looks like an ordinary
+// acknowledgement. It must not consume the message, because the branch will be rolled back.
 func (c *connection) confirmsOutsideBranch(a *wire.MessageAck) bool {
 	if !c.reconnected || a.AckType != wire.AckIndividual || a.TransactionID != nil || a.LastMessageID == nil || !c.xaReplay.hasReplayed() {
 		return false

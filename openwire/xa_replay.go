@@ -13,12 +13,13 @@ const replayWindow = 5 * time.Second
 // xaReplay detects XA branches that a client began on an earlier connection. The client replays the
 // messages of its unprepared branches, but not their acknowledgements. Other connections in the
 // same branch replay their part at some other time. The broker cannot determine whether such a
-// branch is complete, so the branch is rollback-only.
+// branch is complete, so it marks the branch as rollback-only.
 //
 // A command has no flag that marks it as replayed, but the client replays in a fixed order:
 // sessions with their producers and consumers, then open transactions, then unanswered requests.
-// New work follows. A command from a later phase shows that the replay of branches is over. A new
-// branch that begins before such a command is mistaken for a replay and rolled back unnecessarily.
+// New work follows. Any command that belongs after the open transactions therefore shows that the
+// replay of branches is over. A new branch that begins before such a command is mistaken for a
+// replay and rolled back unnecessarily.
 type xaReplay struct {
 	// Only the reading goroutine uses these fields.
 	until          time.Time // end of the replay window; zero once the replay is over

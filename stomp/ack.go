@@ -130,8 +130,9 @@ func (sub *subscription) indexOf(id uint64) (int, bool) {
 	return slices.BinarySearchFunc(sub.unacked, id, func(u unacked, id uint64) int { return cmp.Compare(u.d.ID, id) })
 }
 
-// byMessageID returns the oldest delivery with a message id, and prefers those that no transaction has
-// acknowledged. Several messages may have one id, and the client may not have read the later ones.
+// byMessageID returns the oldest delivery with the given message id, and prefers deliveries that no
+// transaction has acknowledged. Several messages may have the same id. The oldest is chosen because
+// the client may not have read the later ones yet.
 func (sub *subscription) byMessageID(id string) *broker.Delivery {
 	for sub.staged < len(sub.unacked) && sub.unacked[sub.staged].tx != nil {
 		sub.staged++

@@ -18,7 +18,7 @@ func (s *session) Deliver(d *broker.Delivery) {
 	}
 	sub := d.Sub.Value().(*subscription)
 	if sub.closed.Load() {
-		d.Written() // the message is never written; this frees its budget
+		d.Written() // the message will never be written; release it from the connection's delivery budget
 		return
 	}
 	if sub.mode != ackAuto && !d.End {

@@ -66,8 +66,8 @@ func (s *session) dispatch(f *frame.Frame, expedited bool) error {
 }
 
 // disconnect handles DISCONNECT. It ends the subscriptions, so that the client gets no more
-// messages, and queues the final receipt. The receipt must follow all earlier requests, so
-// disconnect rolls back an empty transaction, which completes in request order.
+// messages, and queues the final receipt. The receipt must follow all earlier requests. To wait for
+// them, disconnect rolls back an empty transaction, which the broker completes in request order.
 func (s *session) disconnect(f *frame.Frame) error {
 	s.loggedOut.Store(true)
 	for _, sub := range s.subscriptions() {

@@ -12,8 +12,8 @@ import (
 )
 
 // transformMap converts a map message to XML or JSON text in the layout that ActiveMQ uses, if the
-// subscription has a transformation header. A statistics reply is XML without that header. All
-// other messages are returned unchanged.
+// subscription has a transformation header. A statistics reply is converted to XML even without
+// that header. All other messages are returned unchanged.
 func transformMap(m *message.Message, transformation string) *message.Message {
 	if m.Format != message.Map || m.Encoding != message.OpenWire {
 		return m
@@ -42,7 +42,8 @@ func transformMap(m *message.Message, transformation string) *message.Message {
 	return text
 }
 
-// An element is a value in the tree that both layouts describe. Its name is its Java type.
+// An element is a node of the tree from which both the XML and the JSON text are generated. Its
+// name is the Java type of its value.
 type element struct {
 	name     string
 	text     string

@@ -24,9 +24,10 @@ func (r *reply) id() string {
 	return r.receipt
 }
 
-// receiptFor registers a pending receipt for f. It returns nil if the client requested none. An
-// expedited receipt is sent as soon as it is ready, because a receipt does not imply that earlier
-// frames were processed [STOMP 1.2 RECEIPT].
+// receiptFor registers a pending receipt for f. It returns nil if the client requested none.
+// expedited is true for a frame that has overtaken a blocked frame. Its receipt is sent as soon as
+// it is ready, which is allowed because a receipt does not imply that earlier frames were processed
+// [STOMP 1.2 RECEIPT].
 func (s *session) receiptFor(f *frame.Frame, expedited bool) *reply {
 	receipt, ok := f.Get("receipt")
 	if !ok {

@@ -26,7 +26,7 @@ func (s *session) send(f *frame.Frame) error {
 	r := s.receiptFor(f, false)
 	s.Turns.Blocking(&s.requests, func() { err = s.bc.SendFrom(p, m, t.brokerTx(), s.doneFunc(r)) })
 	if err != nil {
-		if !m.Destination.Kind.IsTemp() { // a failed send to a temporary destination is harmless, because its consumer has left
+		if !m.Destination.Kind.IsTemp() { // a failed send to a temporary destination does not fail the transaction, because the consumer has left
 			t.fail(err)
 		}
 		s.refuse(r, err)

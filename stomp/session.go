@@ -90,8 +90,8 @@ func (s *session) read() {
 	}
 }
 
-// route handles a frame, or queues it after a blocked SEND or COMMIT. Acknowledgements overtake,
-// because they may free the space that the blocked frame needs [S4].
+// route handles a frame, or queues it behind a blocked SEND or COMMIT. Acknowledgements overtake
+// the blocked frame, because they may free the space that it needs [S4].
 func (s *session) route(f *frame.Frame) {
 	if s.Turns.Closed() {
 		return

@@ -31,11 +31,11 @@ type subscription struct {
 	mode           ackMode
 	destination    message.Destination
 	durable        string // name of the durable subscription, if any
-	transformation string // the header of that name, which selects the text form of map messages
+	transformation string // the transformation header of SUBSCRIBE, which selects the text form of map messages
 	source         *broker.Subscription
 	calls          sync.Mutex  // serializes Ack, Settle and Close, which the broker does not allow concurrently
 	unacked        []unacked   // in the order of delivery; guarded by session.mu
-	staged         int         // length of a prefix of unacked that is known to be in transactions; guarded by session.mu
+	staged         int         // number of leading entries of unacked that are known to be acknowledged in open transactions; guarded by session.mu
 	closed         atomic.Bool // no more messages are written
 }
 

@@ -113,8 +113,8 @@ func (sub *subscription) close(done func(error)) {
 	sub.source.Close(done)
 }
 
-// removeDurable removes a durable subscription. If this connection has it in
-// use, that ends first.
+// removeDurable deletes a durable subscription. If this connection is consuming from it, the
+// consumer is ended first.
 func (s *session) removeDurable(f *frame.Frame, name string) error {
 	r := s.receiptFor(f, false)
 	for _, sub := range s.subscriptions() {

@@ -30,7 +30,8 @@ type Conn struct {
 	client atomic.Pointer[net.TCPAddr] // address from the PROXY header; nil if the peer is the client
 }
 
-// errRejected is returned by I/O on a connection that was evicted to admit another one.
+// errRejected is returned by I/O on a connection that was evicted to make room for a new
+// connection.
 var errRejected = errors.New("connection rejected: the connection limit is reached")
 
 // Read reads from the peer.

@@ -10,9 +10,9 @@ import (
 
 // TCP keepalive detects a dead peer, for example after a power failure, only while no data is in
 // flight. With unacknowledged data, the kernel retransmits for about 15 minutes. During that time
-// the dead client would hold its messages, and any queue of which it is the exclusive consumer.
-// TCP_USER_TIMEOUT would solve this, but it also disconnects live clients that stop reading for a
-// while.
+// the dead client would hold its messages, and block any queue of which it is the exclusive
+// consumer. TCP_USER_TIMEOUT would solve this, but it also disconnects live clients that stop
+// reading for a while. The server therefore checks for dead peers itself.
 
 // closeDeadPeers periodically closes the connections of dead peers until the server is closed.
 func (s *Server) closeDeadPeers() {

@@ -14,9 +14,10 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// A load balancer that speaks the PROXY protocol starts each connection with a header that names the
-// client. The header comes before TLS. It is read on the connection's own goroutine, while the
-// connection is half-open, so a slow header has the deadline and the limits of a slow login.
+// A load balancer that uses the PROXY protocol starts each connection with a header that names the
+// client. The header comes before TLS. It is read on the connection's own goroutine while the
+// connection is half-open, so the login deadline and the limit on half-open connections also apply
+// to a slow header.
 //
 //	version 1: "PROXY TCP4 source destination port port\r\n"
 //	version 2: signature (12 bytes), command (1), family (1), length (2), addresses and options (length)

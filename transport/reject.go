@@ -29,10 +29,10 @@ type Room struct {
 	rejecting  int
 }
 
-// NewRoom returns a shared limit of limit connections, where 0 means unlimited. A client over the
-// limit is rejected with the message full. The servers stop accepting while maxRejecting rejections
-// are in progress. The process therefore needs maxRejecting file descriptors, plus one per server,
-// in addition to limit.
+// NewRoom returns a Room that admits at most limit connections, where 0 means unlimited. A client
+// over the limit is rejected, and full is the reason sent to it. The servers stop accepting while
+// maxRejecting rejections are in progress. The process therefore needs maxRejecting file
+// descriptors, plus one per server, in addition to limit.
 func NewRoom(limit, maxRejecting int, full string) *Room {
 	r := &Room{limit: limit, maxRejecting: max(maxRejecting, 1), fullMessage: full, servers: make(map[*Server]struct{})}
 	r.rejectDone = sync.NewCond(&r.mu)

@@ -38,7 +38,7 @@ type Config struct {
 	MaxConnections int           // maximum concurrent connections; 0 is unlimited
 	MaxHalfOpen    int           // maximum half-open connections; default 1,000
 	LoginTimeout   time.Duration // time allowed until a connection is established; default 30 s
-	KeepAlive      time.Duration // silence before a peer is probed, or dropped if it leaves packets unacknowledged; default 30 s, negative disables
+	KeepAlive      time.Duration // idle time before a keepalive probe, and time after which a peer that acknowledges no packets is dropped; default 30 s, negative disables
 	ReceiveBuffer  int           // SO_RCVBUF in bytes; 0 keeps the system default
 	SendBuffer     int           // SO_SNDBUF in bytes; 0 keeps the system default
 	Delay          bool          // leave Nagle's algorithm on

@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Stored headers are kept in memory and have a size limit. A second copy of the body is therefore
-// stored in the header only if it is small, and the sections around the body only if they fit.
+// Stored message headers are kept in memory and have a size limit. The header therefore holds a
+// second copy of the body, in its AMQP encoding, only if the message is small. It holds the AMQP
+// sections before and after the body only if they fit.
 const (
 	maxDuplicated  = 16 << 10
 	maxSurrounding = 64 << 10
@@ -20,8 +21,9 @@ const (
 	maxPrefixOverhead = 32
 )
 
-// keepNative records the sender's encoding in Native. It returns false if the sender's bytes cannot
-// be restored that way, or if Native would be too large.
+// keepNative records the sender's AMQP encoding in the message's Native field. It returns false if
+// the sender's bytes cannot be rebuilt from Native and the JMS body, or if Native would be too
+// large.
 func (i incoming) keepNative(payload []byte) bool {
 	n, body := i.splitSections(payload)
 	switch all := len(n.Before) + len(body) + len(n.After); {

@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// postpone stores the sender's bytes as the body, because they do not fit in the header alongside a
-// JMS body. The fields and properties stay mapped. jms.Convert builds the JMS body when a reader
-// needs it.
+// postpone stores the whole AMQP payload as the message body. It is used if the body cannot be the
+// JMS body, because the sender's encoding would then not fit in the stored header. The JMS fields
+// and properties stay mapped. jms.Convert builds the JMS body when a reader needs it.
 func (i incoming) postpone(payload []byte) {
 	i.m.Format, i.m.Encoding, i.m.Body = message.Bytes, message.Canonical, payload
 	i.add(propNative, true)

@@ -40,8 +40,9 @@ func (t Transformer) Message(payload []byte, format uint32, now time.Time) *mess
 }
 
 // MessageFor is like Message, for a cluster that may have nodes of an earlier version. Such nodes
-// cannot build the JMS form on delivery. If the message would need that and older returns true, the
-// JMS form is stored instead.
+// cannot build a JMS body from stored AMQP sections on delivery. If the message would need that
+// conversion and older reports that the cluster has such nodes, the message is stored with its JMS
+// body instead.
 func (t Transformer) MessageFor(payload []byte, format uint32, now time.Time, older func() bool) *message.Message {
 	m := t.transform(payload, now, older)
 	if format != 0 {

@@ -16,9 +16,10 @@ func SetUser(payload []byte, user string) []byte {
 	return payload
 }
 
-// WithUser returns the sections of a message with the given user-id, and without an application property
-// JMSXUserID. An empty user removes the user-id. A payload that cannot be decoded is an error, because
-// the consumer's decoder might find another user-id in it.
+// WithUser returns the sections of a message with the user-id set to user and the application
+// property JMSXUserID removed. An empty user removes the user-id. WithUser returns an error if it
+// cannot decode the payload, because a consumer's decoder might still find a forged user-id in that
+// payload.
 func WithUser(payload []byte, user string) ([]byte, error) {
 	w, err := wire.DecodeAnyText(payload)
 	if err != nil {

@@ -130,7 +130,7 @@ func (d *decoder) coded(code byte) any {
 	if d.values--; d.values < 0 {
 		d.fail("too many values in one message")
 	}
-	if d.problem != "" { // after an error code is 0, which would recurse endlessly as a described value
+	if d.problem != "" { // after an error, code is 0 (a described value), which would recurse endlessly
 		return nil
 	}
 	switch code >> 4 {

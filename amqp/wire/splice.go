@@ -5,11 +5,14 @@ import (
 	"slices"
 )
 
-// Splice returns a copy of the message b in which edit has changed the section t. All other sections
-// keep their bytes. t is TypeProperties or TypeApplicationProperties, and the section is added if it is missing.
+// Splice returns a copy of the encoded message b in which the function edit has changed the section
+// of type t. All other sections keep their bytes. t is TypeProperties or TypeApplicationProperties,
+// and the section is added if it is missing.
 //
-// edit receives the encoded fields of the list, or the encoded keys and values of the map. sections must
-// describe b up to the end of t, so a caller that edits both sections begins with the later one.
+// edit receives the encoded fields of the list, or the encoded keys and values of the map. sections
+// gives the positions of the sections in b, and must be accurate up to the end of section t. An
+// edit shifts the sections that follow, so a caller that edits both sections must edit the later
+// one first.
 func Splice(b []byte, sections []Section, t Type, edit func(elements [][]byte) [][]byte) []byte {
 	begin, end := 0, 0
 	for _, s := range sections {

@@ -23,7 +23,8 @@ func (d *decoder) fail(format string, args ...any) {
 	}
 }
 
-// more reports whether another element follows a list of n. It fails if the list would exceed its limit.
+// more reports whether a list that already has n elements has another one. It records an error if
+// that element would exceed limit.
 func (d *decoder) more(n, limit int, elements string) bool {
 	if d.err == nil && len(d.b) > 0 && n >= limit {
 		d.err, d.b = fmt.Errorf("%w: more than %d %s", ErrTooLarge, limit, elements), nil

@@ -56,7 +56,8 @@ func InflatePrefix(kind Type, content []byte, n int) ([]byte, error) {
 func inflate(kind Type, content []byte, limit int, prefix bool) ([]byte, error) {
 	want := -1
 	if kind == TypeBytesMessage {
-		// ActiveMQ compresses its whole buffer. A length prefix gives the size of the actual body.
+		// ActiveMQ compresses its whole buffer, which may be longer than the body. A length prefix
+		// gives the size of the actual body.
 		if len(content) < 4 {
 			return nil, malformed("compressed bytes message has no length prefix")
 		}

@@ -48,7 +48,7 @@ func (c *coder) cacheStore(slot uint16, d Data) {
 		return
 	}
 	if grow := int(slot) + 1 - len(c.readCache); grow > 0 {
-		if c.charge(grow / 16); c.err != nil { // a normal peer fills the slots in sequence
+		if c.charge(grow / 16); c.err != nil { // charge for skipped slots, because a normal peer fills the slots in sequence
 			return
 		}
 		c.readCache = append(c.readCache, make([]Data, grow)...)
@@ -83,9 +83,9 @@ type cacheable interface {
 	equal(Data) bool
 }
 
-// A writeCache tracks the structures that the peer has cached for this side. The table is much
-// smaller than the peer allows, because a connection repeats only a few structures. A structure
-// occupies one of probeSlots consecutive slots, starting at its hash.
+// A writeCache tracks the structures that the peer has cached for this side. It uses far fewer
+// slots than the peer allows, because a connection repeats only a few structures. A structure
+// occupies one of probeSlots consecutive slots, starting at the slot that its hash selects.
 type writeCache struct {
 	slots     []cacheable
 	evictions uint32

@@ -33,8 +33,8 @@ func (e *Encoder) Append(b []byte, d Data) ([]byte, error) {
 	if since := kinds[t].since; !c.since(since) {
 		return b, fmt.Errorf("%w: %v requires version %d, but the peer uses version %d", ErrVersion, t, since, c.Version)
 	}
-	// The size and the booleans precede the fields, but are known only at the end. Most commands
-	// need the same prefix length as the previous command.
+	// The size and the booleans precede the fields, but are known only at the end. Reserve as many
+	// bytes as the previous command needed, which is usually right.
 	c.out = slices.Grow(b, e.prefixLen)[:start+e.prefixLen]
 	c.bits, c.bit, c.depth = c.bits[:0], 0, 0
 	d.fields(c)
@@ -43,7 +43,7 @@ func (e *Encoder) Append(b []byte, d Data) ([]byte, error) {
 	out, err := c.out, c.err
 	c.out, c.err = nil, nil
 	if err != nil {
-		c.writeCache = writeCache{} // the peer never receives the structures of this command
+		c.writeCache = writeCache{} // reset the cache, because the peer will never receive the structures of this command
 		return b, fmt.Errorf("write %v: %w", t, err)
 	}
 	return out, nil

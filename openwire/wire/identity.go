@@ -39,9 +39,10 @@ func (x *MessageID) cutTag() (tag string, producer ProducerID) {
 	return "", producer
 }
 
-// Tagged returns a new identity for a message that enters a broker by a route, with the same
-// JMSMessageID. The result depends only on x and route, so a resend gets the same identity. Its length
-// does not grow when it is tagged again.
+// Tagged returns a message ID with a new identity and the same JMSMessageID. It is for a copy of
+// the message that must not be taken for a duplicate; route is any string that distinguishes the
+// copy. The result depends only on x and route, so a resend gets the same identity. Tagging an ID
+// again replaces the tag, so the ID does not grow.
 func (x *MessageID) Tagged(route string) *MessageID {
 	tag, producer := x.cutTag()
 	h := fnv.New64a()
@@ -68,16 +69,18 @@ func (x *MessageID) Untagged() *MessageID {
 	return id
 }
 
-// IsCopy reports whether the JMSMessageID is the identity of another message. It is false for a
-// message id that an AMQP sender chose, unless that id has the form of an identity.
+// IsCopy reports whether x belongs to a copy of another message: its JMSMessageID has the form of
+// an identity, but differs from the identity of x. A message id that an AMQP sender chose does not
+// count, unless it happens to have that form.
 func (x *MessageID) IsCopy() bool {
 	_, _, ok := ParseMessageID(x.TextView)
 	return ok && x.TextView != x.Identity()
 }
 
-// ShowIdentity makes the identity of the message its JMSMessageID, and keeps the former JMSMessageID
-// in the property OriginalIDProperty. ActiveMQ finds the message of a STOMP acknowledgement by parsing
-// the JMSMessageID, so its STOMP clients cannot acknowledge a message with a TextView.
+// ShowIdentity replaces the JMSMessageID of the message with its identity, and keeps the former
+// JMSMessageID in the property OriginalIDProperty. This is needed for ActiveMQ's STOMP clients.
+// They cannot acknowledge a message with a TextView, because ActiveMQ finds the message of a STOMP
+// acknowledgement by parsing the JMSMessageID.
 func (x *Message) ShowIdentity() error {
 	id := *x.MessageID
 	if id.TextView == "" {

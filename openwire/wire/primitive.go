@@ -40,7 +40,8 @@ const (
 const bigString = 0x7fff / 4
 
 // maxSharedString is the maximum size of an encoded map whose decoded strings share one allocation,
-// instead of needing two per property. Each of those strings keeps the whole map in memory.
+// instead of needing two allocations per property. The size is limited because each of those
+// strings keeps the whole map in memory.
 const maxSharedString = 1 << 10
 
 // DecodeMap decodes the properties of a message, or the body of a map message. It returns nil for a

@@ -40,7 +40,7 @@ func (x *ProducerInfo) fields(c *coder) {
 	}
 }
 
-// ProducerAck returns the size of a message to the producer's window.
+// ProducerAck reopens a producer's window by the size of a message that the broker has processed.
 type ProducerAck struct {
 	Head
 	ProducerID *ProducerID

@@ -169,8 +169,9 @@ func (r *Reader) addHeader(line []byte, escaped bool) {
 	r.spans = append(r.spans, s)
 }
 
-// sharedHead is the size up to which the headers of a frame are parts of one string. A header that outlives its
-// frame, such as the name of a new queue, keeps that whole string in memory.
+// sharedHead is the total header size up to which all headers of a frame share the memory of one
+// string. The size is limited because a header that outlives its frame, such as the name of a new
+// queue, keeps that whole string in memory.
 const sharedHead = 512
 
 // setHeaders adds the parsed headers to f, and omits repeated headers.

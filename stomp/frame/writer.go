@@ -14,8 +14,8 @@ func (v Version) AppendHeader(b []byte, name, value string) []byte {
 	return append(b, '\n')
 }
 
-// AppendValue appends a value, or a part of one, escaped, to a header line that
-// the caller begins and ends itself.
+// AppendValue appends an escaped header value, or part of one. The caller appends the header name
+// and the line end itself.
 func (v Version) AppendValue(b []byte, value string) []byte {
 	return appendEscaped(b, value, v, false)
 }
