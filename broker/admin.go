@@ -25,8 +25,8 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 	return queueOpError("purge", box, out, err)
 }
 
-// queueOpError returns the error of an operation on a queue. It also returns an error if the queue
-// was deleted first, or is locked by a prepared transaction.
+// queueOpError returns the error of an operation on a queue: err itself, or an error if the store's
+// outcome shows that the queue was already deleted or is locked by a prepared transaction.
 func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
 	if err == nil && out.Code == store.NoQueue {
 		return errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
@@ -37,7 +37,8 @@ func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
 	return err
 }
 
-// purge empties the machine and the spill. Called by the shard.
+// purge discards the pending messages in the mailbox's queue.Machine and in its spill. The
+// mailbox's shard calls it.
 func (b *mailbox) purge(x *exit) {
 	defer b.gate.open()
 	b.shard.releaseHeld(b)

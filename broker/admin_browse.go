@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	maxPageBytes = 4 << 20                // approximate size limit of a Page; the message that exceeds it is the last
+	maxPageBytes = 4 << 20                // approximate size limit of a Page; the Page ends with the message that exceeds the limit
 	maxPageTime  = 200 * time.Millisecond // time limit for the search for one Page
 )
 

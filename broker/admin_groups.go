@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-// groupKey returns the name under which a queue knows a message group. A queue keeps this name after it has
-// released the message from memory, so the name has at most limits.GroupName bytes.
+// groupKey returns the key under which a queue tracks a message group. The key stays in memory even
+// when the message does not, so an id longer than limits.GroupName bytes is shortened with a hash.
 func groupKey(id string) string {
 	if len(id) <= limits.GroupName {
 		return id
@@ -24,7 +24,7 @@ func groupKey(id string) string {
 type GroupStats struct {
 	Name        string
 	Owner       *Subscription // nil if the group has no owner
-	Outstanding int           // messages that the owner holds, or has acknowledged without settlement yet
+	Outstanding int           // messages that the owner holds, including those whose acknowledgement is not logged yet
 	Waiting     int           // messages in memory that wait for the owner's credit or for a new owner
 }
 

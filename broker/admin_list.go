@@ -34,8 +34,9 @@ func (f *Found) Stats() DestinationStats {
 	return f.q.status(f.inFlight[&f.q.stats])
 }
 
-// Counted is like Stats, but omits the values that need the store: Pending and Bytes of persistent
-// messages, Paused and DeadLetters. It is much cheaper for sums over 100,000 queues.
+// Counted is like Stats, but omits the values that must be read from the store: Pending and Bytes
+// of persistent messages, Paused and DeadLetters. Counted is therefore much cheaper than Stats for
+// a sum over 100,000 queues.
 func (f *Found) Counted() DestinationStats {
 	if f.t != nil {
 		return f.Stats()

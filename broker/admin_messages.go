@@ -144,7 +144,7 @@ type bulkOp struct {
 	reason    Reason
 	actor     *traceLabel
 	left      int                         // number of messages that may still be taken
-	mark      queue.Place                 // later messages are excluded
+	mark      queue.Place                 // messages that arrived after this place are excluded
 	to        forwarder                   // nil: the messages are removed
 	bin       store.QueueID               // bin entry for removed messages; 0: they are destroyed
 	memory    bool                        // select only non-persistent messages
@@ -221,7 +221,7 @@ func (z *bulkOp) interrupt() Change {
 	}
 }
 
-// step requests the next messages from the machine.
+// step asks the queue's machine for the next batch of selected messages.
 func (z *bulkOp) step() {
 	if z.cancelled || z.box.deleted.Load() {
 		z.finish()
@@ -230,7 +230,7 @@ func (z *bulkOp) step() {
 	z.box.open().Seize(&z.Seizure, min(z.left, bulkStepSize))
 }
 
-// taken receives the messages of one step.
+// taken removes or moves the messages that the machine has taken out of the queue in one step.
 func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
 	z.change.Busy += busy
 	z.left -= len(list)

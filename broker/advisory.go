@@ -18,7 +18,7 @@ var advisoryKinds = [...]string{message.Queue: "Queue", message.Topic: "Topic", 
 // temporary destination with the kind Queue or Topic. For others, it uses TempQueue or TempTopic.
 var advisoryTopics = [...]struct {
 	prefix string
-	of     bool // the destination's kind and name follow the prefix
+	of     bool // the topic name continues with the kind and name of the event's destination
 	apart  bool // temporary destinations use TempQueue and TempTopic
 }{
 	ConnectionStarted: {"Connection", false, false}, ConnectionStopped: {"Connection", false, false},

@@ -10,14 +10,14 @@ import (
 )
 
 // maxAdvisories limits the events that are queued for publication as advisories. Further events are
-// dropped, and their number is logged. Essential events are never dropped: Java clients send only
-// to temporary destinations that were advised, and bridges forward only to consumers that were
-// advised.
+// dropped, and their number is logged. Events for temporary destinations and consumers are never
+// dropped, because Java clients send only to temporary destinations that an advisory has announced,
+// and bridges forward only to announced consumers.
 const maxAdvisories = 10000
 
 // An advisor publishes events as ActiveMQ's advisory messages, on its own goroutine. Any goroutine
-// may enqueue an event, with any lock held. An event whose subject has no subscribers costs one
-// atomic load.
+// may enqueue an event, with any lock held. If no subscription matches the event's subject (see
+// advisorySubjects), enqueuing costs one atomic load.
 type advisor struct {
 	r        *master
 	off      bool
@@ -90,7 +90,7 @@ func (a *advisor) handle(e *Event) {
 		}
 	}
 	if isAdvisory(e.Destination) || e.Kind.ofProducer() && e.Destination.IsZero() {
-		return // ActiveMQ does not advise anonymous producers either
+		return // like ActiveMQ, publish no advisory for an anonymous producer
 	}
 	to := advisoryTopic(e)
 	t, watchers := a.subscribers(to)
@@ -107,7 +107,7 @@ func (a *advisor) handle(e *Event) {
 }
 
 // publishRestricted publishes an event that contains a message. Subscribers who may not read the
-// message's destination receive only its id, destination and timestamp.
+// message's destination receive only the id, destination and timestamp of the message.
 func (a *advisor) publishRestricted(e *Event, to message.Destination, all []*source) {
 	var trusted, others []*source
 	for _, l := range all {
@@ -178,10 +178,11 @@ func (a *advisor) replay(s *Subscription) {
 	a.emitExisting(s.advised, emit)
 }
 
-// newReplayDone returns the channel on which Subscribe waits for the replay, or nil if it need not
-// wait. A subscriber to destination advisories must have received the existing destinations when
-// Subscribe returns. A Java client sends only to temporary destinations that were advised, and
-// applications query its list of queues right after connecting.
+// newReplayDone returns the channel on which Subscribe waits until the advisories of existing
+// objects are replayed, or nil if Subscribe need not wait. A subscriber to destination advisories
+// must have received the existing destinations when Subscribe returns, for two reasons. A Java
+// client sends only to temporary destinations that an advisory has announced, and applications
+// query the client's list of queues right after connecting.
 func (a *advisor) newReplayDone(s *Subscription) chan struct{} {
 	if !slices.ContainsFunc(advisorySubjects[:4], s.advised.has) {
 		return nil
@@ -201,13 +202,15 @@ func (a *advisor) signalReplayDone(s *Subscription) {
 	}
 	inbox := &box.shard.inbox
 	inbox.post(event{kind: evFunc, box: box, call: func() {
-		// The shard dispatches between two rounds of events.
+		// The shard dispatches between two rounds of events, so this second event runs after the
+		// dispatch.
 		inbox.post(event{kind: evFunc, box: box, call: func() { close(s.replayDone) }})
 	}})
 }
 
-// emitExisting emits an event for each existing object of the given subjects. It skips other
-// subjects, because all clients subscribe at about the same time after a failover.
+// emitExisting emits an event for each existing object of the given advisory subjects. Objects of
+// other subjects are not visited. This keeps the cost low after a failover, when all clients
+// subscribe at about the same time.
 func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 	reg := &a.r.registry
 	if of.has("TempQueue") || of.has("TempTopic") {

@@ -35,8 +35,8 @@ type Line interface {
 	// AddProducer and RemoveProducer are for protocols that announce their producers.
 	AddProducer(id string, to message.Destination)
 	RemoveProducer(id string)
-	// Ready reports whether a send would block. SendFrom sends a message. Its Producer enables
-	// duplicate detection across a failover.
+	// Ready reports whether a send would block. SendFrom sends a message. The Producer argument of
+	// SendFrom enables duplicate detection across a failover.
 	Ready(bytes int, persistent bool) <-chan struct{}
 	SendFrom(Producer, *message.Message, *Tx, func(done error)) error
 	Subscribe(Spec) (*Subscription, error)
@@ -54,8 +54,8 @@ type Consumer interface {
 	// SetPrefetch and Flow control the consumer's credit.
 	SetPrefetch(int)
 	Flow(n int, wait time.Duration, empty func()) error
-	// Close returns the outstanding deliveries as Returned. CloseAfter uses the client's report of
-	// its last processed delivery.
+	// Close ends the subscription and requeues its outstanding deliveries with the result Returned.
+	// CloseAfter is for clients that report the last delivery that they processed.
 	Close(done func(error))
 	CloseAfter(last int64, done func(error))
 }

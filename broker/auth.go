@@ -75,7 +75,7 @@ func (b *Broker) authenticate(r *master, info *ConnInfo) (*principal, error) {
 		return &principal{guard: guard, user: id}, nil
 	}
 	select {
-	case <-info.Gone: // possibly before the password was checked
+	case <-info.Gone: // the client may have disconnected before its password was checked
 		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the client has disconnected"}
 	default:
 	}
@@ -173,8 +173,10 @@ func (c *Conn) maySendAll(d message.Destination) error {
 	return c.mayRoute(d)
 }
 
-// maySendOrRequest is maySendAll for the destination of a client's own message, which may be a statistics
-// request. A request creates nothing and may have wildcards. The router checks any other message.
+// maySendOrRequest is like maySendAll, for a message that a client sends directly and that may
+// therefore be a statistics request. A statistics request creates no destination and may have
+// wildcards, so it needs only the write permission. Any other message is also checked along its
+// route.
 func (c *Conn) maySendOrRequest(d message.Destination) error {
 	if c.r.answersStatistics(d) {
 		return c.mayAll(access.Write, d)
@@ -235,7 +237,8 @@ func (c *Conn) MaySend(d message.Destination) error {
 	return c.maySendOrRequest(c.r.dotted(d))
 }
 
-// MayCreate is MaySend for a client that creates a destination before it uses it.
+// MayCreate returns the permission error that creating d would get. It is for clients that create a
+// destination before they use it.
 func (c *Conn) MayCreate(d message.Destination) error { return c.mayCreateAll(c.r.dotted(d)) }
 
 // mayCreate checks that the user may create a destination, unless the destination exists. Advisory

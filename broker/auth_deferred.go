@@ -45,7 +45,7 @@ func (c *Conn) SendDeferred(ctx context.Context, m *message.Message) error {
 		return &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
 	user := c.r.onBehalfOf(c.userRecord())
-	user.info.ClientID = c.info.ClientID // for the client's own subscriptions with No Local
+	user.info.ClientID = c.info.ClientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
 	return user.await(ctx, func(done func(error)) error { return user.Send(m, nil, done) })
 }

@@ -24,8 +24,9 @@ func (c *Conn) mayRoute(d message.Destination) error {
 }
 
 // stripForgedOrigin returns m without its original destination if the sender may not write to that
-// destination. Otherwise the sender could forge a dead letter, which an operator's retry would send
-// there. Path separators are converted first, because a retry uses the name as it is.
+// destination. Otherwise the sender could forge a dead letter, and an operator's retry would
+// deliver it to the forbidden destination. Path separators in the name are converted to dots before
+// the check, because a retry does not convert them.
 func (c *Conn) stripForgedOrigin(m *message.Message) *message.Message {
 	if m.Original.IsZero() || !c.authEnabled() {
 		return m

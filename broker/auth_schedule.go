@@ -8,9 +8,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// propOwner names the user who scheduled a message. Consumers do not see it. A job has the property
-// twice: first with the user's name, which is empty for a guest, and then with the user's record.
-// An earlier version reads the first value, and removes both before a delivery.
+// propOwner is the property that names the user who scheduled a message. Consumers do not see it. A
+// scheduled message has the property twice: first with the user's name, which is empty for a guest,
+// and then with the user's record (access.Identity.Record). This form is compatible with earlier
+// versions of the broker, which read the first value and remove both values before a delivery.
 const propOwner = "quorate-scheduled-by"
 
 // withOwner returns a message for scheduling whose propOwner identifies the connection's user. A
@@ -47,7 +48,8 @@ func jobOwner(m *message.Message) (name, record string) {
 	return name, record
 }
 
-// withoutRecord returns the message of a job as operators see it: with its owner's name only.
+// withoutRecord returns a scheduled message as operators see it: propOwner has the owner's name,
+// but not the owner's user record.
 func withoutRecord(m *message.Message) *message.Message {
 	if name, _ := jobOwner(m); name != "" {
 		return m.With(propOwner, name)
@@ -123,7 +125,7 @@ func (c *Conn) mayRemove(j *store.Job) error {
 	return c.mayManage(access.Delete, m)
 }
 
-// mayRemoveJob is mayRemove for a job id. A job that does not exist is allowed.
+// mayRemoveJob is like mayRemove, but takes a job id. It returns nil if the job does not exist.
 func (c *Conn) mayRemoveJob(n store.JobID) error {
 	if !c.authEnabled() {
 		return nil

@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// ownerPrefix starts the note that names the owner of a client id whose session outlives its
-// connection (MQTT). As a note of the client id, it is replicated, and an earlier version ignores it.
+// ownerPrefix starts the note that names the user who owns a persistent (MQTT) session. The owner
+// is stored as a note of the session's client id, because notes are replicated and earlier versions
+// of the broker ignore this one.
 const ownerPrefix = "owner "
 
 // IsOwnerNote reports whether a note names the owner of a session.
@@ -65,8 +66,9 @@ func (r *master) ownerNotes(client string) (all []string, err error) {
 	return all, nil
 }
 
-// ownerPrincipal returns the current permissions of the owner of a session. A session without an
-// owner was stored by an earlier version or without logins, and the result is nil.
+// ownerPrincipal returns the current permissions of the owner of a persistent session. It returns
+// nil if the session has no owner, which is the case if an earlier version or a broker without
+// logins stored the session.
 func (r *master) ownerPrincipal(client string) (*principal, error) {
 	notes, err := r.ownerNotes(client)
 	if len(notes) == 0 {
@@ -78,8 +80,9 @@ func (r *master) ownerPrincipal(client string) (*principal, error) {
 	return r.principalFor(strings.TrimPrefix(slices.Min(notes), ownerPrefix)), nil
 }
 
-// mayUseClientID refuses the client id of another user's session, on every protocol, unless the user
-// may read all its durable subscriptions. The refusal does not name their topics.
+// mayUseClientID returns an error if the connection's client id belongs to another user's
+// persistent session, unless the connecting user may read all durable subscriptions of that
+// session. The check applies to every protocol. The error does not name the subscribed topics.
 func (c *Conn) mayUseClientID() error {
 	if !c.authEnabled() || c.info.ClientID == "" || c.info.AsOwner {
 		return nil
@@ -96,8 +99,9 @@ func (c *Conn) mayUseClientID() error {
 	return nil
 }
 
-// mayAddDurable refuses a new durable subscription in another user's session, whose client would
-// receive its messages. A user who may read all topics may add one.
+// mayAddDurable refuses a new durable subscription in another user's persistent session, because
+// the owner of the session would receive the subscription's messages. A user who may read all
+// topics is not refused.
 func (c *Conn) mayAddDurable(client string) error {
 	if !c.authEnabled() {
 		return nil
@@ -106,7 +110,7 @@ func (c *Conn) mayAddDurable(client string) error {
 	if len(notes) == 0 || c.OwnsSession(notes) {
 		return err
 	}
-	if notes, err = c.Notes(client); err != nil || c.OwnsSession(notes) { // Notes waits for a change of owner
+	if notes, err = c.Notes(client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress
 		return err
 	}
 	if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: ">"}); err != nil {
@@ -125,5 +129,5 @@ func (c *Conn) RefuseSession(cause error) error {
 	return activeMQError(KindSecurity, "User %s is not authorized to use the session of client id: %s", c.info.User, clip(c.info.ClientID))
 }
 
-// clip shortens a text that a client has chosen.
+// clip truncates client-supplied text for use in a log line or an error.
 func clip(s string) string { return strings.ToValidUTF8(s[:min(len(s), 2*maxLoggedName)], "") }

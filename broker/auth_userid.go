@@ -9,8 +9,9 @@ import (
 // propUserID is the name under which JMS clients read Message.UserID.
 const propUserID = "JMSXUserID"
 
-// claimsUser reports whether a property can make a consumer see another sender. A list without a name
-// is how the store keeps the sections of an AMQP message, which contain a user-id.
+// claimsUser reports whether a sender could use the property to pose as another user. Besides
+// JMSXUserID, that is true of an unnamed property with a list value: it holds the sections of an
+// AMQP message, which contain a user-id.
 func claimsUser(p message.Property) bool {
 	if p.Name == "" {
 		_, list := p.Value.([]any)
@@ -19,9 +20,9 @@ func claimsUser(p message.Property) bool {
 	return p.Name == propUserID
 }
 
-// withUserID returns a message that names only the connection's user as its sender. Messages of all
-// protocols pass through it. An internal connection keeps the name that the broker has set. The
-// message is copied only if it changes.
+// withUserID returns m with the connection's user as its sender, and without properties that could
+// name another sender. Messages of all protocols pass through withUserID. On an internal
+// connection, the sender that the broker has set is kept. The message is copied only if it changes.
 func (c *Conn) withUserID(m *message.Message) *message.Message {
 	user := m.UserID
 	if c.info.Protocol != internalProtocol {

@@ -59,8 +59,9 @@ type destinationUse struct {
 	dest  message.Destination
 }
 
-// destinations returns all destinations of a branch. The store does not know those that are only in memory:
-// topics without durable subscriptions, and temporary destinations.
+// destinations returns all destinations that an XA branch uses. The store's record of the branch is
+// not enough, because it omits destinations that exist only in memory: topics without durable
+// subscriptions, and temporary destinations.
 func (g *txWork) destinations() map[destinationUse]struct{} {
 	all := map[destinationUse]struct{}{}
 	for i := range g.sends {

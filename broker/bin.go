@@ -77,14 +77,14 @@ func (r *master) discard(q *store.QueueInfo) Discard {
 }
 
 // usesBin reports whether discarded messages go to the bin. The bin is unavailable while the
-// cluster may have a node of an earlier version. Cancellation of the request is ignored, because
-// the deletion that follows is proposed in any case and would then bypass the bin.
+// cluster may have a node of an earlier version. usesBin ignores the cancellation of ctx: the
+// caller proposes its deletion in any case, so a false result would destroy the messages.
 func (r *master) usesBin(ctx context.Context, op string) bool {
 	return r.cfg.Bin.Keep > 0 && r.raiseFormatVersion(r.ctx, op) == nil
 }
 
-// maxVolatileInBin limits the non-persistent messages that a purge keeps, because each one must be
-// logged.
+// maxVolatileInBin limits the non-persistent messages that a purge moves to the bin, because each
+// of them must first be written to the log.
 const maxVolatileInBin = 10_000
 
 // moveVolatileToBin moves the non-persistent messages of a mailbox to the bin.

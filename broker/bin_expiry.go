@@ -8,9 +8,9 @@ import (
 
 const (
 	binPeriod       = time.Second // shortest time between two scans of the bin
-	binScanFactor   = 50          // the pause is at least this multiple of the last scan's duration, because the bin may have many entries
+	binScanFactor   = 50          // the pause between scans is at least this multiple of the last scan's duration, because the bin may have many entries
 	binMinFreeSpace = 64 << 20    // the bin is emptied when the disks have fewer free bytes for clients
-	maxBinEntries   = 100_000     // every node keeps the entries in memory, like queues, and a script may delete this many queues
+	maxBinEntries   = 100_000     // limit on bin entries, which every node keeps in memory; a script that deletes queues can create this many
 )
 
 // binExpiryLoop deletes bin entries that have expired or whose space is needed, until the node
@@ -57,8 +57,9 @@ func (r *master) binLimit() int64 {
 	return r.cfg.Limits.Store / 10
 }
 
-// expiredBinEntries selects the entries to delete. all is sorted oldest first. An entry that alone
-// exceeds the size limit is always deleted, and displaces no other entry.
+// expiredBinEntries selects the bin entries to delete from all, which is sorted oldest first. An
+// entry that by itself exceeds the size limit of the bin is always deleted, and does not cause the
+// deletion of other entries.
 func (r *master) expiredBinEntries(all []store.QueueInfo) (ids []store.QueueID) {
 	limit := r.binLimit()
 	sum, early := int64(0), uint64(0)

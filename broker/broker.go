@@ -66,14 +66,14 @@ type Config struct {
 	GCPeriod     time.Duration // time between two scans for inactive destinations; 0: no scans
 	GCSweep      int           // limit for the destinations that one scan deletes; 0: no limit
 	IdleDurables time.Duration // a durable subscription is deleted after it has been offline for this long; 0: never
-	TempGrace    time.Duration // how long after Start a send waits for an unknown temporary destination; 0 if clients do not recreate theirs
+	TempGrace    time.Duration // how long after Start a send waits for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
 	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
 	Stamp        Stamp
 	Force        Persistence
 
 	// OlderPayloads returns an error if a node may be unable to deliver compressed bodies and blob
-	// messages. raised is true once the log records that all nodes could. A nil function means that
-	// all nodes run this version.
+	// messages. raised is true once the log records that all nodes supported them. A nil function
+	// means that all nodes run this version.
 	OlderPayloads func(raised bool) error
 }
 

@@ -48,15 +48,15 @@ type connection struct {
 	ended     atomic.Bool   // Outlet.Close or Conn.Close was called
 	done      chan struct{} // closed when all resources of the connection are released
 	lastID    atomic.Uint64 // ID of the last delivery
-	room      *queue.Room   // budget for the deliveries that the Outlet has not written; nil if it writes at once
-	opened    atomic.Uint64 // counts how often space became available in room
+	room      *queue.Room   // byte budget for the deliveries that the Outlet has not written yet; nil if the Outlet writes at once
+	opened    atomic.Uint64 // counts how often space became available in the byte budget
 	stats     counters
 	label     *traceLabel
 
 	unackedBytes atomic.Int64 // see countUnacked
 
 	charge  charge
-	advised atomic.Bool // the connection has used its one free advisory consumer
+	advised atomic.Bool // the connection has already opened the one advisory consumer that is exempt from the limits
 
 	producerSet producerSet
 	lastSub     atomic.Uint64 // number of the last subscription
@@ -106,8 +106,9 @@ func (c *Conn) usable(op string) error {
 }
 
 // Close ends the connection from the protocol's side. It rolls back open transactions, returns
-// unacknowledged messages to their queues, and deletes temporary destinations. Lost connections add
-// at most one failed delivery to a message, however many there are.
+// unacknowledged messages to their queues, and deletes temporary destinations. The delivery count
+// of a returned message is raised to at least 1, but repeated connection losses do not raise it
+// further.
 //
 // Close does not block and may be called more than once. Requests in flight still complete.
 func (c *Conn) Close() {
@@ -146,7 +147,7 @@ func (c *Conn) Leave() {
 		disown(c, &c.mu.subs, s)
 		s.end(queue.Lost)
 	}
-	c.ReleaseClientID() // only after its durable subscriptions are free
+	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
 }
 
 // ReleaseClientID lets another connection use the client id. The caller has closed its subscriptions.

@@ -66,7 +66,8 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors i
 	if spec.Resumed {
 		return rs.takeReserved(c, want), nil
 	}
-	// Each Java client subscribes to advisories, and cannot connect without that consumer.
+	// The first advisory consumer of a connection is exempt from the limits, because each Java
+	// client subscribes to advisories and cannot connect if that is refused.
 	advisories := !slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind != message.Topic || !isAdvisory(d) })
 	if advisories && want.weight == 1 && c.advised.CompareAndSwap(false, true) {
 		return charge{}, nil
@@ -74,7 +75,8 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors i
 	c.mu.Lock()
 	n := len(c.mu.subs)
 	c.mu.Unlock()
-	// A bridge has one consumer for each destination that it forwards.
+	// Bridges are exempt from the limit, because a bridge has one consumer for each destination
+	// that it forwards.
 	if maximum := max(rs.quotas.ConnectionConsumers, c.info.MaxConsumers+1); n >= maximum && c.info.Via == "" {
 		return charge{}, errorf(KindResourceLimit, op, "the connection has %d consumers, the default limit is %d (maximumConsumersAllowedPerConnection)", n, maximum)
 	}
@@ -95,7 +97,8 @@ func (c *Conn) hasDurable(name string) bool {
 	return reg.subs[subscriber{c.info.ClientID, name}] != nil
 }
 
-// countMatch adds n to the wildcard matches if the source is one of several queues.
+// countMatch adds n to the broker's count of wildcard matches, if the source is a queue of a
+// subscription with several destinations.
 func (l *source) countMatch(n int64) {
 	if l.sub.pool != nil && !l.box.isTopicSubscriber() {
 		l.sub.conn.r.registry.resources.matches.Add(n * limits.TopicsPerMatch)

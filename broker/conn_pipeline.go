@@ -8,9 +8,9 @@ import (
 )
 
 // A pipeline completes the requests of one connection in order, whether or not they are logged. A
-// request that logs nothing waits for the earlier requests, so that its effect follows theirs [S2].
-// An effect does not wait for the callbacks of earlier requests, which another goroutine may be
-// running.
+// request that logs nothing waits for the earlier requests, so that it takes effect after them
+// [S2]. It waits only for their effects, not for their done callbacks, which another goroutine may
+// still be running.
 type pipeline struct {
 	effects sync.Mutex // held while the effects of requests are applied
 
@@ -30,7 +30,7 @@ type op struct {
 	c          *Conn
 	name       string
 	bytes      int64       // in-flight bytes that are released when the op is applied
-	shardBytes int64       // in-flight bytes that the shards release, or the pipeline if the op fails
+	shardBytes int64       // in-flight bytes that the shards release after handling the message; the pipeline releases them if the op fails
 	ready      bool        // the outcome is known
 	err        error       // the outcome
 	local      func()      // the effect of an unlogged request, or an additional effect of a logged one

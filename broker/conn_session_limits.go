@@ -11,7 +11,8 @@ import (
 // Such a subscription takes memory while its client is offline, even if it stores no messages.
 const SubscriptionNote = "about "
 
-// The memory of the index of notes, without the names, in bytes.
+// The memory that each note and each owner of notes takes in the index of notes, in bytes,
+// excluding the name.
 const (
 	noteOverhead  = 100
 	ownerOverhead = 320
@@ -37,9 +38,9 @@ func (rs *resources) checkSessionBytes(op string) error {
 	return nil
 }
 
-// checkExchange returns an error if a session with the given number of notes must not begin another
-// QoS 2 exchange. A session of ordinary size can publish even if other sessions have used up the
-// limit.
+// checkExchange returns an error if a persistent session with the given number of notes must not
+// begin another QoS 2 exchange. A session with fewer than limits.SessionRecords notes can always
+// publish, even if other sessions have used up the memory limit for sessions.
 func (rs *resources) checkExchange(notes int) error {
 	if notes < limits.SessionRecords {
 		return nil
@@ -55,7 +56,8 @@ func (c *Conn) MayStoreSession() error {
 	return cmp.Or(rs.checkSessionBytes(op), rs.checkMemory(op, ownerOverhead+noteOverhead))
 }
 
-// MayStoreSubscription returns an error if stored sessions must not get another SubscriptionNote.
+// MayStoreSubscription returns an error if the persistent sessions together have reached the limit
+// on subscriptions, so that no further SubscriptionNote may be added.
 func (c *Conn) MayStoreSubscription() error {
 	rs := &c.r.registry.resources
 	if maximum := rs.quotas.Durables; rs.subscriptionNotes.Load() >= int64(maximum) {
@@ -64,12 +66,13 @@ func (c *Conn) MayStoreSubscription() error {
 	return nil
 }
 
-// ReserveSubscriptions counts the consumers that a stored session is about to resume (Spec.Resumed) for
-// the user. count returns their number, without the consumers of unshared durable subscriptions. It is
-// called only if users have a limit. The caller calls release after the last of these consumers.
+// ReserveSubscriptions charges the user in advance for the consumers that a persistent session is
+// about to resume (Spec.Resumed). count returns the number of these consumers, excluding those of
+// unshared durable subscriptions. count is called only if a limit per user is configured. The
+// caller calls release after it has subscribed the last of these consumers.
 //
-// The error refuses the whole session, which stays stored. A user without consumers is never refused:
-// after a limit was lowered, the messages of the session could otherwise never be received.
+// An error refuses the whole session, which stays stored. A user who has no consumers yet is never
+// refused. Otherwise, lowering the limit could make the session's messages unreachable forever.
 func (c *Conn) ReserveSubscriptions(count func() int) (release func(), err error) {
 	user := c.account(resConsumer)
 	if user == "" {

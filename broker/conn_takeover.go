@@ -8,7 +8,8 @@ type Drainer interface {
 	Drain(stop <-chan struct{}) (ended bool)
 }
 
-// drainPrevious lets the connection that has the client id finish before c replaces it or is refused.
+// drainPrevious lets an existing connection with c's client id finish its pending requests. It is
+// called before c either replaces that connection or is refused.
 func (c *Conn) drainPrevious() {
 	r := c.r
 	if c.info.ClientID == "" || c.info.Gone == nil { // no client waits for an internal connection

@@ -38,8 +38,9 @@ func (s *Subscription) creator() creator {
 	return by
 }
 
-// createScheduled creates the destinations of a scheduled message, or refuses the message at a limit.
-// The limits do not apply when the message is due, so the destinations must count from now on.
+// createScheduled creates the destinations of a message when the message is scheduled, and refuses
+// the message if that exceeds a limit. The limits must be enforced now, because they do not apply
+// later, when the message is due.
 func (c *Conn) createScheduled(ctx context.Context, to message.Destination) error {
 	if !c.creator().limited {
 		return nil
@@ -97,7 +98,8 @@ func durableCharge(user string, sub *store.Subscription, sel *selector.Selector)
 	return chargeFor(resDurable, user, limits.DurableBytes, len(sub.Client)+len(sub.Name)+len(sub.Topic), sel.Size())
 }
 
-// recordCreator stores the user of a queue or a durable subscription for later masters.
+// recordCreator stores the name of the user who created a queue or a durable subscription, so that
+// later masters can count it toward that user's limit.
 func (r *master) recordCreator(id store.QueueID, user string) {
 	if user != "" {
 		r.retained.state.set(id, creatorKey, url.QueryEscape(user))

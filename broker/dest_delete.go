@@ -11,8 +11,8 @@ import (
 // normally takes one log flush.
 const deletionTimeout = time.Second
 
-// deleteQueue deletes the queue of an exit. A sender to the queue waits for the outcome, and then
-// creates the queue again.
+// deleteQueue deletes the queue x.box. A concurrent sender to the queue waits for the outcome of
+// the deletion, and then creates the queue again.
 func (r *master) deleteQueue(ctx context.Context, op string, x *exit) (store.Outcome, error) {
 	box, ended := x.box, make(chan struct{})
 	if !box.deletion.CompareAndSwap(nil, &ended) {

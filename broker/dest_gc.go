@@ -78,11 +78,13 @@ func (r *master) inactive(b *mailbox) bool {
 // unused reports whether a queue has neither consumers nor messages in memory.
 func (b *mailbox) unused() bool { return b.stats.consumers.Load() == 0 && b.stats.volatile.Load() <= 0 }
 
-// collectQueue deletes an inactive queue. A later lookup waits for the deletion and creates the
-// queue again. An earlier lookup has recorded a use, which prevents the deletion.
+// collectQueue deletes an inactive queue. A lookup of the queue during the deletion waits, and then
+// creates the queue again. A lookup just before the deletion counts as a use, and therefore
+// prevents the deletion.
 //
-// Messages in flight are not lost. A proposed message keeps the queue, because the store deletes
-// only an empty queue. A non-persistent message is resent to the new queue.
+// Messages in flight are not lost. A persistent message that is already proposed prevents the
+// deletion, because the store deletes only an empty queue. A non-persistent message is resent to
+// the new queue.
 func (r *master) collectQueue(b *mailbox) {
 	reg := &r.registry
 	name := b.dest.Name
@@ -206,8 +208,8 @@ func (r *master) currentTopic(t *topic) *topic {
 	return t
 }
 
-// collectable reports whether the topic is deleted when it is inactive. Advisory topics always are,
-// because each destination can add several of them.
+// collectable reports whether the topic may be deleted when it is inactive. Advisory topics may
+// always be deleted, because each destination can add several of them.
 func (t *topic) collectable() bool { return t.policy.GCInactive || isAdvisory(t.dest) }
 
 // collectTopic deletes an inactive topic that has no subscriptions.
@@ -277,8 +279,9 @@ func (s *outgoing) use(r *master) bool {
 }
 
 // refreshRoute routes a message again if one of its destinations was deleted while the message was
-// blocked by flow control or waited for its commit. A commit is refused if the outcome of a
-// deletion is still unknown, because the log would commit the other messages without this one.
+// blocked by flow control or waited for its commit. If the outcome of a deletion is still unknown,
+// refreshRoute refuses a commit, because the log could otherwise commit the rest of the transaction
+// without this message.
 func (c *Conn) refreshRoute(op string, s *outgoing) error {
 	for range 10 {
 		if !s.awaitDeletions(c.ctx) && op == "commit" {

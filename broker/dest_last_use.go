@@ -30,14 +30,14 @@ func (l *lastUse) use(now int64) bool {
 // ended reports whether the destination has been collected.
 func (l *lastUse) ended() bool { return l.used.Load() == collected }
 
-// idle reports whether the last use was at or before then.
+// idle reports whether the last use was no later than the given time.
 func (l *lastUse) idle(then int64) bool {
 	last := l.used.Load()
 	return last != collected && last <= then
 }
 
-// end marks the destination as collected if its last use was at or before then, and reports whether
-// it did.
+// end marks the destination as collected if its last use was no later than the given time, and
+// reports whether it did.
 func (l *lastUse) end(then int64) bool {
 	last := l.used.Load()
 	return last != collected && last <= then && l.used.CompareAndSwap(last, collected)

@@ -48,7 +48,7 @@ type registry struct {
 	routesWeight     int    // total weight of the cached routes
 
 	listing       atomic.Pointer[listing] // cached result of the last listing
-	topicsCreated atomic.Uint64           // counts the topics created, which do not change generation
+	topicsCreated atomic.Uint64           // counts the topics created, because creating a topic does not increment generation
 }
 
 // A subscriber identifies a durable subscription.
@@ -243,7 +243,7 @@ func (r *master) queue(ctx context.Context, op string, d message.Destination) (*
 	return r.queueFor(ctx, op, d, creator{})
 }
 
-// queueFor is queue for a client, whose limits apply to a new queue.
+// queueFor is like queue. If the queue must be created, the limits of its creator apply.
 func (r *master) queueFor(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	reg := &r.registry
 	for {
@@ -276,8 +276,9 @@ func (r *master) queueFor(ctx context.Context, op string, d message.Destination,
 	}
 }
 
-// createQueueDetached finishes the creation even if the client disconnects. The log creates the
-// queue in any case, so the queue must be listed and counted.
+// createQueueDetached creates a queue on a separate goroutine, so that the creation finishes even
+// if the client disconnects. Once proposed, the queue is created in the store in any case, so the
+// registry must list and count it.
 func (r *master) createQueueDetached(ctx context.Context, op string, d message.Destination, by creator) (*mailbox, error) {
 	var box *mailbox
 	done := make(chan error, 1)
@@ -395,9 +396,9 @@ func (d *registry) dropQueue(b *mailbox) {
 	d.generation.Add(1)
 }
 
-// proposeAndWait proposes a batch of one operation and waits for its outcome. The callback then, if
-// not nil, is called in log order, before later entries take effect. It is called even if ctx has
-// ended.
+// proposeAndWait proposes a batch of one operation and waits for its outcome. If the argument then
+// is not nil, it is called with the outcome in log order, before later entries take effect. It is
+// called even if ctx has ended.
 func (r *master) proposeAndWait(ctx context.Context, op string, b *store.Batch, then func(store.Outcome, error)) (store.Outcome, error) {
 	type answer struct {
 		out store.Outcome

@@ -49,8 +49,9 @@ func (r *master) dottedMessage(m *message.Message) *message.Message {
 	return &c
 }
 
-// stores reports whether a queue or a durable subscription exists under exactly this name. Such a
-// name was created without the plug-in. It is not converted, so that its messages stay reachable.
+// stores reports whether a queue or a durable subscription exists under exactly this name. A stored
+// name with path separators dates from a time without the path separator plug-in. dotted does not
+// convert such a name, so that its messages stay reachable.
 func (d *registry) stores(to message.Destination) bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()

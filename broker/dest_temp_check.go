@@ -12,8 +12,8 @@ func (c *Conn) CheckTemp(d message.Destination) error {
 	if !d.Kind.IsTemp() || d.Composite() {
 		return nil
 	}
-	// A name that the broker generated is never created again. Names from OpenWire clients have
-	// further colons.
+	// Do not wait for a name that the broker generated, because such a name is never created again.
+	// OpenWire clients generate similar names, but theirs contain further colons.
 	if rest, ours := strings.CutPrefix(d.Name, "ID:"+c.r.cfg.Name+"-"); !ours || strings.Contains(rest, ":") {
 		c.r.awaitTemp(c.ctx, d)
 	}

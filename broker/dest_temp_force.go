@@ -2,7 +2,8 @@ package broker
 
 import "github.com/quorate/quorate/message"
 
-// ForceDeleteTemp is DeleteTemp that also deletes a destination with consumers. They get no more messages.
+// ForceDeleteTemp is like DeleteTemp, but also deletes a destination that has consumers. The
+// consumers receive no more messages.
 func (c *Conn) ForceDeleteTemp(d message.Destination) error {
 	c.mu.Lock()
 	_, owned := c.mu.temps[d]

@@ -37,7 +37,8 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	}
 	s.loader.inbox.post(request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, key: box.offloaded, retry: true, then: func(p *page) {
 		if len(p.entries) == 0 {
-			// A stored message was counted when it left the store. An offloaded one is lost.
+			// The message no longer exists. If it was persistent, it was counted when it left the
+			// store. If it was non-persistent and offloaded to disk, it is lost.
 			s.settleMoved(&exit{box: box, entry: e, reason: ReasonSpillLost})
 			return
 		}
@@ -72,7 +73,8 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 	})
 }
 
-// deadLetterReasons has the exit reasons for each cause, with and without a dead letter.
+// deadLetterReasons maps each cause to two exit reasons: one if the message is dead-lettered, and
+// one if it is discarded.
 var deadLetterReasons = [...]struct{ moved, discarded Reason }{
 	queue.Expired:   {ReasonExpired, ReasonExpiredDiscarded},
 	queue.Exhausted: {ReasonRedeliveryLimit, ReasonFailedDiscarded},
@@ -80,8 +82,9 @@ var deadLetterReasons = [...]struct{ moved, discarded Reason }{
 	queue.Overflow:  {ReasonQueueFull, ReasonQueueFullDiscarded},
 }
 
-// nonPersistent reports whether the dead letter policy treats a message as non-persistent. A temporary
-// queue stores no message, so the sender's delivery mode decides there.
+// nonPersistent reports whether the dead letter policy treats a message as non-persistent. In a
+// temporary queue, where all messages are only in memory, the delivery mode that the sender chose
+// decides.
 func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
 	return e.Volatile && (b.dest.Kind != message.TempQueue || !m.Persistent)
 }
@@ -94,9 +97,10 @@ func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
 }
 
 // deadLettersTo returns the dead letter destination for a message of the mailbox, or the zero
-// Destination if there is none. A dead letter that fails again goes to the shared queue, unless it
-// is already there. A chain of individual queues would never end. A dead letter that expires has no
-// destination.
+// Destination if there is none. A dead letter that fails again can go only to the shared dead
+// letter queue, because each individual dead letter queue would otherwise create the next, without
+// end. A dead letter that is already in the shared queue, or that expires in a dead letter queue,
+// has no destination.
 func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.Cause) message.Destination {
 	p := &b.policy.DeadLetter
 	if cause == queue.Expired {
@@ -126,7 +130,7 @@ func (r *master) unroutableLetter(m *message.Message, cause error) *message.Mess
 	}
 	from.dest = m.Destination
 	p := from.policy.DeadLetter
-	p.TopicForQueues, p.TopicForTopics = false, false // a queue keeps the message without a subscriber
+	p.TopicForQueues, p.TopicForTopics = false, false // always use a queue, because a topic without a subscriber would drop the message
 	letter := deadLetter(m, from, p.destination(from, m), cause.Error(), r.now())
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
@@ -225,8 +229,9 @@ func hasAffixes(name, prefix, suffix string) bool {
 		strings.HasPrefix(name, prefix) && strings.HasSuffix(name, suffix)
 }
 
-// minimalDeadLetter shortens a dead letter whose header is too long. Of the added properties it
-// keeps only an empty cause, which marks the message as a dead letter.
+// minimalDeadLetter shortens a dead letter whose header is too long. It removes the properties that
+// the broker added, except for propCause, which stays with an empty value to mark the message as a
+// dead letter.
 func minimalDeadLetter(letter *message.Message) *message.Message {
 	c := *letter
 	c.Identity = ""

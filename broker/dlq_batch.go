@@ -50,7 +50,7 @@ type dlqMove struct {
 	at, last int // indexes of the move's first and last operation in the batch
 }
 
-// exit returns the exit of the message from its mailbox.
+// exit returns the exit that removes the message from its source mailbox.
 func (b *dlqMove) exit() *exit {
 	return &exit{box: b.box, reason: b.reason, entry: b.entry, msg: b.msg, actor: b.actor, cause: b.cause, bin: b.bin, header: b.header}
 }
@@ -127,7 +127,7 @@ func (s *shard) binDeadLetter(b dlqMove) {
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {
 			if err != nil {
-				b.box.held.rejecter = nil // no consumer's close ends the hold early
+				b.box.held.rejecter = nil // hold the message for the full holdTime, even if its last rejecter has closed
 				s.hold(b.box, b.entry)
 				return
 			}
@@ -164,8 +164,8 @@ func (b *dlqMove) stored() []*mailbox {
 }
 
 // log adds the move to a batch, and reports whether the message leaves its mailbox. moved is the
-// size of the body if the nodes must read it into memory. A large body is not copied and does not
-// count.
+// size of the body if the nodes must read the body into memory to apply the move. It is 0 for a
+// body larger than store.PartSize, because the store does not copy such a body.
 func (b *dlqMove) log(batch *store.Batch) (moved int, leaves bool) {
 	x := b.exit()
 	if x.body = b.msg.Body; b.letter != nil {
@@ -274,8 +274,9 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 	}})
 }
 
-// binOrphan puts a message into the bin that has left its mailbox for several targets, all of which
-// were deleted first. The deletion would have put it there if it had arrived in time.
+// binOrphan puts a message into the bin after a move to several targets removed it from its
+// mailbox, but found all targets deleted. If the message had arrived before those deletions, they
+// would have put it into the bin too.
 func (s *shard) binOrphan(b dlqMove) {
 	b.count()
 	b.publishToTopics()

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// holdTime is how long a rejected dead letter is not delivered. Without the pause, a consumer
-	// that always rejects the message would receive it again in a tight loop.
+	// holdTime is how long a rejected dead letter is withheld from consumers. Without the pause, a
+	// consumer that always rejects the message would receive it again in a tight loop.
 	holdTime = 30 * time.Second
 	// maxHeld is the number of held messages above which a queue reads no further pages.
 	maxHeld = 20_000
@@ -27,7 +27,7 @@ type heldMessages struct {
 // hold keeps a message in its queue although the machine has marked it for dead-lettering.
 func (s *shard) hold(box *mailbox, e *queue.Entry) {
 	if !e.Volatile {
-		e.Value = nil // the store has it
+		e.Value = nil // the message can be read again from the store
 	}
 	e.Redelivered, e.Inherited = true, false
 	h := &box.held

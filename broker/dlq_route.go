@@ -42,10 +42,10 @@ func (b *dlqMove) forward() {
 	g := &b.to
 	rt := g.route
 	if g.route = nil; rt == nil || isDeadLetter(b.msg) && (b.reason == ReasonExpired || b.reason == ReasonQueueFull) {
-		return // no consumer is involved, so each round would multiply the copies
+		return // a dead letter that expired or overflowed again is not forwarded: such a cycle needs no consumer, and each round would multiply the copies
 	}
 	if isDeadLetter(b.msg) && slices.ContainsFunc(rt.targets, func(l target) bool { return l.box == b.box }) {
-		return // the other targets have their copies already
+		return // the route leads back to the source mailbox, so the other targets already received their copies
 	}
 	var boxes []*mailbox
 	for _, l := range rt.targets {

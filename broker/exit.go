@@ -8,9 +8,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// An exit is the departure of messages from a queue or a subscription. It has two steps:
+// An exit describes the removal of messages from a queue or a subscription. It is carried out by
+// two methods:
 //
-//  1. log adds the removal to a batch. No other code may do so; TestOneExit checks that.
+//  1. log adds the removal to a batch. No other code may add a removal; TestOneExit checks that.
 //  2. count updates the balance, the trace and the server log after the messages have left.
 //
 // A non-persistent message needs no removal from the store. The shard counts it in shard.settle.
@@ -18,11 +19,12 @@ type exit struct {
 	box    *mailbox
 	reason Reason
 	entry  *queue.Entry     // nil: all messages of the mailbox
-	msg    *message.Message // of entry; nil if it is not in memory
+	msg    *message.Message // the message of entry; nil if it is not in memory
 	actor  *traceLabel      // the consumer or operator that caused the exit; may be nil
 	cause  string           // for the trace; may be empty
 
-	// The message is kept in targets or in the bin. header and body are its new contents.
+	// These fields are set if the message moves to other queues or to the bin. header and body are
+	// its contents there.
 	targets []store.Target
 	bin     store.QueueID
 	header  []byte
@@ -34,9 +36,9 @@ type exit struct {
 	onlyEmpty bool   // the store refuses the deletion if a message is pending
 }
 
-// log adds the exit to a batch. The last operation that it adds removes the stored
-// messages. A reason that promises to keep the message removes nothing without a target.
-// log reports whether the message leaves.
+// log adds the operations of the exit to a batch, and reports whether the message leaves its
+// mailbox. The last operation that it adds removes the stored messages. If the reason requires a
+// move but there is no target, log adds nothing, so that the message is not lost.
 func (x *exit) log(b *store.Batch) bool {
 	box, e := x.box, x.entry
 	switch {
@@ -97,11 +99,12 @@ func (x *exit) applied(out *store.Outcome) {
 	}
 }
 
-// removed reports whether an operation took one message from its queue. A message that
-// was purged first has left already, even if the operation found it in the bin.
+// removed reports whether an operation took one message from its queue. It reports false if the
+// operation found the message in the bin, because an earlier purge had already taken it from the
+// queue.
 func removed(out *store.Outcome) bool { return out.Code == store.Done && out.Bin == 0 }
 
-// count records that n messages have left: stored ones, or non-persistent ones.
+// count records that n messages have left the mailbox. stored is false for non-persistent messages.
 func (x *exit) count(n uint64, stored bool) {
 	if n == 0 {
 		return
@@ -140,9 +143,9 @@ func (r *master) exitAll(ctx context.Context, op string, box *mailbox, reason Re
 	return x
 }
 
-// exitAll prepares the exit of all messages of a mailbox that a client deletes. An empty
-// mailbox does not use the bin, because the first use of the bin ends the option to
-// downgrade. The store then answers NotEmpty if a message arrives first, and the caller retries.
+// exitAll prepares the exit of all messages of a mailbox that a client deletes. An empty mailbox is
+// deleted without the bin, because the first use of the bin rules out a downgrade. If a message
+// arrives before such a deletion is applied, the store answers NotEmpty and the caller retries.
 func (c *Conn) exitAll(op string, box *mailbox, reason Reason) *exit {
 	x := &exit{box: box, reason: reason, onlyEmpty: true}
 	if reason.fate() != fateBin || box.pending() > 0 {

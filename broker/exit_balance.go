@@ -13,11 +13,13 @@ import (
 //
 //	Enqueued = Pending + the sum of all exits
 //
-// Pending is read from the store and the queue, and is not derived from the counters. The
-// values are not read at one instant, so the equation is exact only while no message moves.
+// An exit is a message that has left the destination for any Reason. Pending is read from the store
+// and the queue, and is not derived from the counters. The values are not read at one instant, so
+// the equation is exact only while no message moves.
 //
-// The balance of a topic is the sum of the subscriptions to that topic alone, one message for
-// each copy. A subscription with a wildcard or several topics is part of no topic's balance.
+// The balance of a topic is the sum of the balances of the subscriptions that name only this topic,
+// so each subscription's copy of a message counts separately. A subscription with a wildcard or
+// several topics is part of no topic's balance.
 type Balance struct {
 	Enqueued  uint64 // includes Recovered
 	Recovered uint64 // messages that were pending when this node became master
@@ -25,7 +27,7 @@ type Balance struct {
 	counts    [reasonLimit]uint64
 }
 
-// Count returns the number of messages with a reason.
+// Count returns the number of messages that were counted under reason r.
 func (b Balance) Count(r Reason) uint64 {
 	if r >= reasonLimit {
 		return 0
@@ -36,8 +38,8 @@ func (b Balance) Count(r Reason) uint64 {
 // Exits returns the exit reasons that have occurred, with their numbers of messages.
 func (b Balance) Exits() iter.Seq2[Reason, uint64] { return b.occurred(true) }
 
-// NotEnqueued returns the numbers of messages that were confirmed and not enqueued, by
-// the reasons that have occurred.
+// NotEnqueued returns the reasons for which confirmed messages were not enqueued, with their
+// numbers of messages. Reasons that have not occurred are omitted.
 func (b Balance) NotEnqueued() iter.Seq2[Reason, uint64] { return b.occurred(false) }
 
 func (b Balance) occurred(exits bool) iter.Seq2[Reason, uint64] {
@@ -188,8 +190,9 @@ func (r *master) ledgerOf(d message.Destination) *ledger {
 // auditPeriod is the time between two checks of all balances.
 const auditPeriod = 30 * time.Second
 
-// A balanceAudit logs an error for a queue or subscription whose balance is wrong. A balance
-// is wrong if two consecutive checks find a difference and exactly the same counts.
+// A balanceAudit logs an error for a queue or subscription whose balance is wrong. Messages in
+// motion can cause a temporary difference, so a balance is wrong only if two consecutive checks
+// find a difference and exactly the same counts.
 type balanceAudit struct {
 	r        *master
 	suspects map[*mailbox]suspect

@@ -14,9 +14,9 @@ import (
 // period. The other destinations share one line for each reason.
 const maxExitLogKeys = 100
 
-// An exitLog writes rate-limited log lines about messages that left, or were not enqueued,
-// without a user's request. The first message of a destination and reason is logged at once.
-// Further messages are added up until the next flush.
+// An exitLog writes rate-limited log lines about messages that left their destination, or were not
+// enqueued, although no user asked for that. The first message for each destination and reason is
+// logged at once. Further messages are counted, and the next flush logs their number.
 type exitLog struct {
 	logger *slog.Logger
 
@@ -51,7 +51,8 @@ func (l *exitLog) note(key exitLogKey, n uint64, example *message.Message) {
 	}
 }
 
-// flush logs the sums. A key stays rate-limited until a period passes without a message.
+// flush logs the accumulated message counts. A key stays rate-limited until a whole period between
+// two flushes passes without a message.
 func (l *exitLog) flush() {
 	sums := map[exitLogKey]uint64{}
 	l.mu.Lock()

@@ -45,18 +45,18 @@ type diskUsage struct {
 	used atomic.Int64
 	left atomic.Int64 // bytes until the configured limit is reached
 	disk atomic.Int64 // free bytes on the disk; senders decrement it between refreshes
-	full atomic.Bool  // the files exceed the limit although the messages do not
+	full atomic.Bool  // the files on disk exceed the limit, although the pending messages in them do not
 	node atomic.Value // name of the node that disk refers to, as a string
 }
 
-// refuses reports whether a message of size bytes must wait. The last message may exceed the
-// configured limit, but not the free disk space.
+// refuses reports whether a message of size bytes must wait for disk space. The message that
+// reaches the configured limit is still accepted, but a message never exceeds the free disk space.
 func (s *diskUsage) refuses(size int64) bool {
 	return s.left.Load() <= 0 || s.full.Load() || s.disk.Load() < max(size, 1)
 }
 
-// take counts a message that is about to be stored. The message is in both the log and the index
-// for a while, so it counts twice until the next refresh.
+// take subtracts a message that is about to be stored from the free disk space. The message is in
+// both the log and the index for a while, so its size counts twice until the next refresh.
 func (u *usage) take(size int64) {
 	size *= 2
 	u.store.disk.Add(-size)
@@ -78,8 +78,8 @@ type inflowMark struct {
 // freeSpaceAge is the maximum age of the free space that another node has reported.
 const freeSpaceAge = 400 * time.Millisecond
 
-// recent returns the bytes stored within freeSpaceAge, or since the previous call if that is longer
-// ago.
+// recent returns the bytes stored within the last freeSpaceAge, or since the previous call if that
+// call was earlier.
 func (f *inflow) recent() int64 {
 	now := inflowMark{time.Now(), f.sum.Load()}
 	f.marks = append(f.marks, now)
@@ -235,7 +235,7 @@ var warnings = [...]int64{70, 85, 95}
 // only after the usage has dropped well below it.
 func (u *usage) warn(l *limit) {
 	if l.used == 0 {
-		return // messages did not cause the disk to fill
+		return // no messages are stored, so any lack of disk space has another cause
 	}
 	now := percent(l.used, l.max)
 	last := u.warned[l.name]

@@ -6,10 +6,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// raiseFormatVersion records in the log that all nodes read the newest format. This is required
-// once before the first operation that earlier versions cannot read. It rules out a downgrade, so
-// it is deferred until such an operation is needed. The error names a node that may be unable to
-// read the format.
+// raiseFormatVersion records in the log that all nodes read the newest format. The record is
+// required once, before the first operation that earlier versions cannot read. Because the record
+// rules out a downgrade, it is written only when such an operation is needed. If a node may be
+// unable to read the format, raiseFormatVersion returns an error that names the node.
 func (r *master) raiseFormatVersion(ctx context.Context, op string) error {
 	if r.cfg.Store.Level() >= store.BatchVersion {
 		return nil

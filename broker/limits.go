@@ -14,7 +14,7 @@ type Limits struct {
 	Store       int64         // bytes of the persistent store on disk; default unlimited
 	Temp        int64         // bytes of spilled non-persistent messages on disk; default unlimited
 	SendTimeout time.Duration // how long Store and Temp may block a sender before the send fails; default 10 s; negative: fail at once
-	Transaction int64         // bytes of one transaction; default 128 MiB. All open transactions together may have four times as much, but at most 128 MiB or this limit if it is higher
+	Transaction int64         // bytes of one transaction; default 128 MiB. All open transactions together are limited to four times this value, capped at the larger of 128 MiB and this value
 	MessageSize int           // bytes of one message's body; default 100 MiB
 
 	InflatedSize int // bytes of a compressed body after inflation; default 100 MiB

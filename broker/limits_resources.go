@@ -23,8 +23,8 @@ const (
 // A charge is the amount that one object counts toward the limits. The zero value counts nothing.
 type charge struct {
 	user   string // limits.UserKey; empty: no user's limit applies
-	weight int32  // toward the limit of the broker
-	bytes  int32  // toward limits.Quotas.ObjectBytes
+	weight int32  // counts toward the broker's limit for this kind of resource
+	bytes  int32  // counts toward limits.Quotas.ObjectBytes
 	kind   resource
 
 	mayUseReserve bool // see limits.ReserveDivisor
@@ -65,8 +65,8 @@ type resources struct {
 	quotas limits.Quotas
 	limit  [resourceKinds]resourceLimit
 
-	// matches counts the destinations of subscriptions that have several: 1 for a topic, and
-	// limits.TopicsPerMatch for a queue.
+	// matches counts the destinations to which subscriptions with wildcards or commas are attached.
+	// A topic counts as 1, and a queue as limits.TopicsPerMatch.
 	matches atomic.Int64
 
 	subscriptionNotes atomic.Int64 // see SubscriptionNote
@@ -215,7 +215,8 @@ func addCount(counts map[string]int, user string, n int) {
 	}
 }
 
-// checkMatches returns an error if subscriptions with several destinations must not get more of them.
+// checkMatches returns an error if subscriptions with wildcards or commas have together reached the
+// limit on matching destinations.
 func (rs *resources) checkMatches(op string) error {
 	if maximum := rs.quotas.WildcardMatches; rs.matches.Load() >= int64(maximum)*limits.TopicsPerMatch {
 		return errorf(KindResourceLimit, op, "consumers with wildcards or commas have reached the limit of %d matching destinations (usage.maxWildcardMatches)", maximum)

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	expiryPeriod = 30 * time.Second      // time between two scans of a shard for idle machines and unscanned mailboxes
+	expiryPeriod = 30 * time.Second      // time between a shard's checks for idle machines and for mailboxes that have had no expiry scan
 	usagePeriod  = time.Second           // time between two measurements of the disk usage
-	scarcePeriod = 50 * time.Millisecond // the same, while space is scarce or a sender is blocked
+	scarcePeriod = 50 * time.Millisecond // replaces usagePeriod while space is scarce or a sender is blocked
 )
 
 // A master is the state of a Broker during one term as master, from Start to Stop.
@@ -31,7 +31,7 @@ type master struct {
 	usage       usage
 	advisor     advisor
 	scheduler   scheduler
-	stamped     bool // stamp may change messages
+	stamped     bool // the configuration makes master.stamp change messages
 	composites  []composite
 	jobReaders  chan struct{} // see jobPage
 	openTxBytes atomic.Int64  // bytes of all open transactions

@@ -16,7 +16,7 @@ type Policy struct {
 	QueueBrowserPrefetch    int           `attr:"queueBrowserPrefetch"`
 	AllExclusive            bool          `attr:"allConsumersExclusiveByDefault"`
 	ConsumersBeforeDispatch int           `attr:"consumersBeforeDispatchStarts"` // dispatch starts when this many consumers are attached
-	TimeBeforeDispatch      time.Duration `attr:"timeBeforeDispatchStarts"`      // or this long after the first consumer; 0: no timeout
+	TimeBeforeDispatch      time.Duration `attr:"timeBeforeDispatchStarts"`      // dispatch starts at the latest this long after the first consumer attaches; 0: no timeout
 	UseConsumerPriority     bool          `attr:"useConsumerPriority"`
 
 	// Consumers at other brokers of a network.
@@ -41,7 +41,7 @@ type Policy struct {
 
 	// Memory of the master.
 	WindowMessages int `attr:"windowMessages"` // messages of a queue that are cached for dispatch
-	WindowBytes    int `attr:"windowBytes"`    // bytes of these messages
+	WindowBytes    int `attr:"windowBytes"`    // size limit for the messages of a queue that are cached for dispatch
 	PendingBytes   int `attr:"memoryLimit"`    // bytes of non-persistent messages that a queue or subscription keeps in memory before it spills; 0: only Limits.Memory applies
 
 	// Limits on all pending messages of a queue. 0 means no limit.

@@ -175,12 +175,12 @@ func (rt *route) temporary() bool {
 		slices.ContainsFunc(rt.topics, func(t topicTarget) bool { return t.topic.owner != nil })
 }
 
-// maxRoutes limits the total weight of the cached routes. A client can combine a few queues into
-// any number of comma-separated names.
+// maxRoutes limits the total weight of the cached routes. The limit is needed because a client can
+// combine a few queues into any number of comma-separated names, each with its own route.
 const maxRoutes = 50000
 
-// weight returns the size of a route in the cache. Each target counts as one, and so do 64 bytes of
-// the name.
+// weight returns the size of a route in the cache: one for the route, one for each target, and one
+// for each 64 bytes of the destination name.
 func (rt *route) weight(to message.Destination) int {
 	return 1 + len(rt.targets) + len(rt.topics) + len(to.Name)/64
 }

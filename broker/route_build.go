@@ -27,8 +27,9 @@ type router struct {
 	revisits   int                          // number of repeated visits
 }
 
-// maxRevisits limits how often the router visits destinations again with other conditions.
-// Composite destinations that forward to each other have a very large number of paths.
+// maxRevisits limits how often the router visits destinations again with other conditions. The
+// limit is needed because composite destinations that forward to each other can form a very large
+// number of paths.
 const maxRevisits = 1000
 
 // to adds the targets of d for the messages that satisfy c.
@@ -45,8 +46,8 @@ func (b *router) to(ctx context.Context, op string, d message.Destination, c con
 	return nil
 }
 
-// one adds the targets of a single destination. If a destination forwards to itself, directly or in
-// a cycle, it keeps the messages.
+// one adds the targets of a single destination. A destination that forwards to itself, directly or
+// in a cycle, receives the messages itself instead of forwarding them again.
 func (b *router) one(ctx context.Context, op string, d message.Destination, c condition) error {
 	if err := checkName(op, d); err != nil {
 		return err
@@ -54,7 +55,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if wildcard.IsPattern(d.Name) {
 		return errorf(KindInvalidDestination, op, "%s: cannot send to a wildcard; name one destination or a list of destinations", d)
 	}
-	if !b.checkOnly && b.r.managesJobs(d) { // a bridge would forward it as a request of the bridge's own user
+	if !b.checkOnly && b.r.managesJobs(d) { // a bridge could forward such a message, which would then be a scheduler request with the permissions of the bridge's user
 		return errorf(KindInvalidDestination, op, "%s accepts only direct requests, not messages to a list of names, replies or forwarded messages", d)
 	}
 	back := slices.Contains(b.path, d)

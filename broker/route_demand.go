@@ -9,9 +9,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// TopicDemand returns what another broker needs to decide which topics it forwards over this connection: the durable
-// subscriptions, and the connected consumers of topics that are not durable, with their Spec.ID filled in. It
-// includes the durable subscriptions that the connection may read, and the subscribers that mayWatch allows.
+// TopicDemand returns the subscriptions from which another broker decides which topics it forwards
+// over this connection. durables are the durable subscriptions, and consumers are the connected
+// non-durable consumers of topics, with Spec.ID filled in. A subscription is included if mayWatch
+// allows its topic. A durable subscription is also included if the connection may read its topic.
 func (c *Conn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
 	reg := &c.r.registry
 	reg.mu.RLock()
@@ -33,7 +34,8 @@ func (c *Conn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
 	return durables, consumers
 }
 
-// mayWatch reports whether the connection may use a topic, and may also read the advisories about its consumers.
+// mayWatch reports whether the connection may read or write a topic, and may also read the
+// advisories about the topic's consumers.
 func (c *Conn) mayWatch(d message.Destination) bool {
 	list, err := d.Split()
 	if err != nil || c.mayAll(access.Read, d) != nil && c.mayAll(access.Write, d) != nil {

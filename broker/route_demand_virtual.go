@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// This file implements ActiveMQ's useVirtualDestSubs. A consumer of a target of a virtual destination is advised as a
-// consumer of the virtual destination itself, so that bridges forward the messages that are sent to it at other brokers.
+// This file implements ActiveMQ's useVirtualDestSubs. When a target of a virtual destination has a
+// consumer, an advisory announces that consumer as a consumer of the virtual destination itself.
+// Bridges then forward the messages that are sent to the virtual destination at other brokers.
 
 // virtualSubject is the element after the advisory prefix in the topics of these advisories.
 const virtualSubject = "VirtualDestination"
@@ -66,8 +67,9 @@ func (r *master) virtualEvents(e *Event) (events []Event) {
 	return events
 }
 
-// virtualSources returns the virtual destinations that forward to a destination, which may be a list or have wildcards.
-// As in ActiveMQ, each has its configured name: a virtual topic is the pattern of all its topics.
+// virtualSources returns the virtual destinations that forward to the given destination, which may
+// be a list or have wildcards. As in ActiveMQ, the results have their configured names, so a
+// virtual topic appears as its pattern, such as "VirtualTopic.>".
 func (r *master) virtualSources(of message.Destination) (sources []message.Destination) {
 	targets, err := of.Split()
 	if err != nil {
@@ -103,8 +105,9 @@ func (r *master) virtualSources(of message.Destination) (sources []message.Desti
 	return sources
 }
 
-// recreated reports whether an event removes the demand of a deleted queue that exists again. The events of the deletion
-// and of the creation come from different goroutines, so they can arrive in either order.
+// recreated reports whether e would withdraw the demand of a deleted queue although the queue has
+// since been created again. The events of the deletion and of the creation come from different
+// goroutines, so they can arrive in either order.
 func (r *master) recreated(e *Event) bool {
 	if e.Kind != ConsumerRemoved || e.virtual.queue == "" {
 		return false
@@ -132,8 +135,8 @@ func (r *master) virtualConsumers() (events []Event) {
 	return events
 }
 
-// VirtualTopicDemand returns the consumers that TopicDemand leaves out: those that are advised for virtual topics and
-// composite topics. Each has only an ID, a Destination and a Via.
+// VirtualTopicDemand returns the consumers that TopicDemand omits: those that advisories announce
+// for virtual topics and composite topics. Each Spec has only an ID, a Destination and a Via.
 func (c *Conn) VirtualTopicDemand() (consumers []Spec) {
 	for _, e := range c.r.virtualConsumers() {
 		if e.Destination.Kind == message.Topic && c.mayWatch(e.Destination) {

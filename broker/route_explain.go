@@ -7,10 +7,11 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A Way is a route from or to a destination that results from a virtual destination.
+// A Way describes one route by which the configuration of virtual destinations forwards or copies
+// messages from or to a destination.
 type Way struct {
 	Verb  string // one of "copied to", "forwarded to", "gets copies from", "gets what is sent to" and "keeps"
-	Other string // the other destination or pattern; with "keeps", "nothing" or "what no filter takes"
+	Other string // the other destination or pattern; if Verb is "keeps", either "nothing" or "what no filter takes"
 	When  string // the condition for the messages; empty: all
 	From  string // location in the configuration; empty for the default
 }

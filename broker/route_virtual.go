@@ -18,9 +18,11 @@ type Virtual struct {
 	// PathSeparators are characters that become dots in the destination names of clients.
 	PathSeparators string
 
-	// ConsumerDemand advises other brokers of a virtual destination while one of its targets has a consumer.
+	// ConsumerDemand makes advisories announce a consumer of a virtual destination to other brokers
+	// while one of its targets has a consumer.
 	ConsumerDemand bool
-	// QueueDemand, together with ConsumerDemand, also does so while one of its target queues exists.
+	// QueueDemand also announces such a consumer while a target queue of the virtual destination
+	// merely exists. It requires ConsumerDemand.
 	QueueDemand bool
 }
 

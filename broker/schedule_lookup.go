@@ -9,7 +9,8 @@ import (
 )
 
 // jobToRemove returns the job that a REMOVE request names, or 0 if there is none. The name is a job
-// id or the JMSMessageID of the scheduled message. ActiveMQ 5.15 uses the second as its job id.
+// id or the JMSMessageID of the scheduled message, because ActiveMQ 5.15 uses the JMSMessageID as
+// the job id.
 func (c *Conn) jobToRemove(name string) (store.JobID, error) {
 	if n, ok := parseJobName(name); ok {
 		return n, c.mayRemoveJob(n)
@@ -20,11 +21,12 @@ func (c *Conn) jobToRemove(name string) (store.JobID, error) {
 	return c.r.jobOfMessage("remove job", name, func(m *message.Message) error { return c.mayManage(access.Delete, m) })
 }
 
-// jobOfMessage returns the job whose message has a JMSMessageID, or 0 if there is none. It reads the
-// headers of all jobs, because an index would cost memory for each job.
+// jobOfMessage returns the job whose message has the JMSMessageID id, or 0 if there is none. It
+// reads the headers of all jobs, because an index would cost memory for each job.
 //
 // Jobs for which permitted returns an error are skipped; that error is returned if no other job
-// matches. An application can give several messages one id. Such an id is refused.
+// matches. An application can give several messages the same id. If several permitted jobs match,
+// jobOfMessage returns an error.
 func (r *master) jobOfMessage(op, id string, permitted func(*message.Message) error) (store.JobID, error) {
 	if id == "" {
 		return 0, nil

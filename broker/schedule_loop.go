@@ -18,9 +18,10 @@ const (
 	jobWait         = 30 * time.Second // longest sleep before the scheduler checks the wall clock again
 )
 
-// The scheduler delivers scheduled messages when they are due. One goroutine reads the jobs from
-// the store in the order of their due times, and holds only one page in memory. Firing a job is
-// conditional on its due time, so each occurrence happens once, even if it is proposed twice.
+// The scheduler delivers scheduled messages (jobs) when they are due. One goroutine reads the jobs
+// from the store in the order of their due times, and holds only one page in memory. The store
+// fires a job only if the job still has the due time that the scheduler read. Each delivery
+// therefore happens once, even if it is proposed twice.
 type scheduler struct {
 	r    *master
 	c    *Conn // the internal connection that sends the messages
@@ -66,8 +67,9 @@ func (s *scheduler) run() {
 	}
 }
 
-// sleep returns how long to sleep before until. It returns 0 if an earlier job was added in the
-// meantime and another delivery may be in flight.
+// sleep returns how long the scheduler should sleep if its next round is due at until. It returns 0
+// if a job that is due earlier was added in the meantime and fewer than maxJobsInFlight deliveries
+// are in flight.
 func (s *scheduler) sleep(until int64) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,8 +124,8 @@ func (s *scheduler) complete(p store.JobPos) {
 	delete(s.inFlight, p)
 }
 
-// from returns the position after which the next page starts, and reports whether more deliveries
-// may be in flight.
+// from returns the position after which the next page of jobs starts. It reports false if
+// maxJobsInFlight deliveries are in flight, so that no more may start.
 func (s *scheduler) from() (store.JobPos, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -86,8 +86,8 @@ func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
 	return err
 }
 
-// awaitRequests waits until the earlier requests of the connection have taken effect, so that a
-// message that it has just scheduled exists as a job.
+// awaitRequests waits until the earlier requests of the connection have taken effect. For example,
+// a message that the connection has just scheduled then exists as a job.
 func (c *Conn) awaitRequests() error {
 	done := make(chan error, 1)
 	c.submit(&op{name: "wait for earlier requests", done: func(err error) { done <- err }})
@@ -196,8 +196,9 @@ func (c *Conn) browseJobs(from, to int64, ask *message.Message) error {
 	})
 }
 
-// Additional properties of a BROWSE reply, which are set if the request has propDue. ActiveMQ's
-// properties have only the time of the send and the requested schedule, not the next delivery.
+// Additional properties of a BROWSE reply, which are set if the request has propDue. They are
+// needed because ActiveMQ's properties give only the time of the send and the requested schedule,
+// not the time of the next delivery.
 const (
 	propDue  = "QuorateDue"  // the next delivery, in milliseconds since 1970
 	propLeft = "QuorateLeft" // number of deliveries after the next one
@@ -235,7 +236,8 @@ func (c *Conn) sendReply(m *message.Message) error {
 	if err := c.r.route(c.ctx, "browse jobs", &s, c.r.scheduler.c); err != nil {
 		return err
 	}
-	// A reply does not wait for space, because the connection holds one of the few job readers.
+	// A reply fails instead of waiting for space, because waiting would occupy one of the few
+	// jobReaders slots.
 	if l := c.r.usage.full(s.logged(), s.size); l != nil {
 		return errorf(KindResourceLimit, "browse jobs", "%v", l)
 	}

@@ -14,7 +14,7 @@ type outgoing struct {
 	producer   Producer
 	boxes      []*mailbox     // the target mailboxes
 	topics     []topicTarget  // topics whose non-durable subscribers receive the message
-	stored     int            // the message is logged for boxes[:stored]
+	stored     int            // boxes[:stored] receive the message through the log, and the other boxes only in memory
 	size       int64          // bytes that count as in flight
 	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
 	bare       bool           // msg has no body; the body is in the log
@@ -44,8 +44,9 @@ type Producer struct {
 	ID string
 
 	// Forwarded marks a message from another broker, whose Name or ID includes its destination.
-	// It may arrive over several bridges with different logins, so users who may remove the destination's
-	// messages share its key. All other producers are separate for each user.
+	// Normally each user has separate duplicate detection. A forwarded message may arrive over
+	// several bridges with different logins, so its duplicate detection is shared among all users
+	// who may remove messages from the destination.
 	Forwarded bool
 }
 
@@ -86,10 +87,10 @@ func (c *Conn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)
 	return c.sendTo(outgoing{msg: m, producer: p}, tx, done)
 }
 
-// SendTo is like Send, but delivers only to the queue or durable subscription of one of the
-// connection's consumers. Composite destinations, mirrors, other subscriptions, scheduling and
-// timestamp correction do not apply. It imports a message that another broker has already routed.
-// failed is the number of failed deliveries at that broker.
+// SendTo is like Send, but delivers only to the queue or durable subscription of the given
+// consumer, which must belong to this connection. SendTo is for importing a message that another
+// broker has already routed, so composite destinations, mirrors, other subscriptions, scheduling
+// and timestamp correction do not apply. failed is the number of failed deliveries at that broker.
 func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
 	box := to.storedMailbox()
 	switch {
@@ -128,7 +129,7 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 		return err
 	}
 	if max := c.r.cfg.Limits.MessageSize; len(m.Body) > max {
-		return errorf(KindResourceLimit, "send", "a body of %d bytes, the limit for one message is %d", len(m.Body), max)
+		return errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and the limit for one message is %d", len(m.Body), max)
 	}
 	if err := c.maySend(m.Destination); err != nil {
 		return err

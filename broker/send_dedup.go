@@ -10,16 +10,16 @@ import (
 //	ID:host-port-time-factory : connection : session : producer : message
 //
 // For duplicate detection, the broker remembers ProducerWindow sequence numbers for each of a
-// limited number of names. The producer id would be a poor name. A JmsTemplate creates a producer
-// for each message and, without a pool, also a session and a connection. However, such a program
-// increments only one of the four numbers, and the numbers after that one stay small. The name is
-// therefore the part of the id before the incremented number. The sequence number combines the
-// incremented number with the small ones.
+// limited number of producer names. Using the JMS producer id as the name would exhaust the names,
+// because a JmsTemplate creates a producer for each message and, without a pool, also a session and
+// a connection. However, such a program increments only one of the four numbers, and the numbers
+// after that one stay small. The name is therefore the part of the id before the incremented
+// number. The sequence number combines the incremented number with the small numbers after it.
 
 // idParts describes the four numbers, from the last to the first.
 var idParts = [...]struct {
-	few  int64 // a smaller value counts as small, so the preceding number may be the incremented one
-	last int64 // number of values that are remembered; their names are reused in rotation
+	few  int64 // a value below few counts as small, which means that the preceding number may be the incremented one
+	last int64 // how many recent values of this number are remembered; after that, producer names are reused in rotation
 }{
 	{few: 8, last: 1 << 14},
 	{few: 4, last: 1 << 21},

@@ -10,10 +10,12 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Clients choose their producer names and duplicate ids. The store gets a digest of each one and of
-// its user, so that no user can make the broker drop the message of another.
+// Clients choose their own producer names and duplicate ids. The store therefore gets a digest that
+// combines each name or id with the sending user. Otherwise one user could make the broker drop
+// another user's message as a duplicate.
 
-// sentKeys is the part of a Store that finds the keys of earlier versions, which have no user.
+// sentKeys is the part of a Store that looks up the duplicate detection keys that earlier versions
+// stored. Those keys do not include a user.
 type sentKeys interface {
 	HasSequence(producer string, sequence uint64) (known, seen bool)
 	HasSentID(id string) bool
@@ -27,8 +29,9 @@ type producerKey struct {
 	earlier      bool // the store may also have the name without a user
 }
 
-// separateByUser replaces the name and the id of a producer with those of the connection's user.
-// A message that was stored without a user keeps its key, so that it is found after an upgrade.
+// separateByUser replaces p.Name and p.ID with digests that include the connection's user. If an
+// earlier version has already stored the message under the plain key, the key is not replaced, so
+// that the duplicate is still detected after an upgrade.
 func (c *Conn) separateByUser(p *Producer, to message.Destination) {
 	sender := c.principal.Load()
 	if sender == nil || p.Name == "" && p.ID == "" || p.Forwarded && c.mayDiscard(to) {
@@ -53,8 +56,9 @@ func (c *Conn) separateByUser(p *Producer, to message.Destination) {
 	}
 }
 
-// mayDiscard reports whether the user could remove the messages of a destination anyway. Any client can
-// claim to be a bridge, so only such users share the keys of forwarded messages.
+// mayDiscard reports whether the user has a permission to remove the messages of a destination.
+// Only such users share the duplicate detection keys of forwarded messages: any client can claim to
+// be a bridge, and a shared key lets it suppress the messages of other users.
 func (c *Conn) mayDiscard(d message.Destination) bool {
 	now, last := permit{c.principal.Load(), d}, &c.pipe.discardPermit
 	if last.permit != now {

@@ -9,9 +9,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// identities generates the identities of copies. They have the form of an ActiveMQ message id, with one
-// producer for each term as master. Java clients and other brokers can therefore track them in the same
-// bounded windows as the messages of any producer.
+// identities generates the identities of messages that the broker enqueues again; see asCopy. An
+// identity has the form of an ActiveMQ message id, with one producer id for each term as master.
+// Java clients and other brokers can therefore detect duplicates of these messages with the same
+// bounded memory as for any other producer.
 type identities struct {
 	once sync.Once
 	name string
@@ -24,8 +25,9 @@ func (ids *identities) next(r *master) string {
 	return strconv.FormatUint(ids.last.Add(1), 10)
 }
 
-// repeatID returns the id of a repeat of a scheduled message. Each repeat has a producer of its own,
-// because ActiveMQ's auditNetworkProducers requires the messages of one producer to arrive in order.
+// repeatID returns a new message id for one delivery of a repeating scheduled message. Each such id
+// has its own producer part, because ActiveMQ's auditNetworkProducers requires the messages of one
+// producer to arrive in order.
 func (r *master) repeatID() string {
 	n := r.identities.next(r)
 	return "ID:" + r.identities.name + ":" + n + ":1:1:1"

@@ -38,8 +38,9 @@ func (c *Conn) HasOlderNodes() bool {
 	return older != nil && older(true) != nil
 }
 
-// raisePayloadLevel records in the log that all nodes read store.PayloadVersion. If a node may be
-// unable to, it records nothing and returns the reason as older.
+// raisePayloadLevel records in the log that all nodes can read store.PayloadVersion. If a node may
+// be unable to read that version, raisePayloadLevel records nothing and returns the reason as
+// older.
 func (r *master) raisePayloadLevel(ctx context.Context) (older, err error) {
 	raised := r.cfg.Store.Level() >= store.PayloadVersion
 	if r.cfg.OlderPayloads != nil {

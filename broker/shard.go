@@ -220,8 +220,8 @@ func (s *shard) consumed(box *mailbox, e *queue.Entry) {
 	}
 }
 
-// settle removes a message that has exited from its machine. A non-persistent message is counted
-// here. A stored message was counted when the log applied its removal.
+// settle removes a message that has left its mailbox from the mailbox's machine. A non-persistent
+// message is counted here. A stored message was already counted when the log applied its removal.
 func (s *shard) settle(x *exit) {
 	box, e := x.box, x.entry
 	if e.State() == queue.Gone {
@@ -391,14 +391,14 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	case advise.Consumed: // the advisory needs the message
 		d.kilobytes = uint32(e.Size >> 10)
 	case !e.Volatile:
-		e.Value = nil // the store has the message
+		e.Value = nil // the message can be read again from the store
 	case box.machine.ShouldOffload(e):
 		s.offload(box, e, m)
 	}
 	s.r.trace.delivered(d, m) // before the push, which may lead to an acknowledgement at once
 	if !sub.push(d) {
 		d.Written()
-		return // the pending removal of the consumer requeues e
+		return // the consumer has closed, and its pending removal from the machine requeues e
 	}
 	if advise.Dispatched {
 		s.r.observe(Event{Kind: MessageDispatched, Destination: d.Destination, Conn: sub.conn, Consumer: sub, Message: m})

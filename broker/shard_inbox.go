@@ -3,8 +3,8 @@ package broker
 import "sync"
 
 // An inbox passes values from many goroutines to one, in order. It has no size limit and never
-// blocks a sender. Each sender has a limit of its own: the bytes in flight, the prefetch, or one
-// page per mailbox.
+// blocks a sender. It stays bounded because each sender has a limit of its own: the bytes in
+// flight, the prefetch, or one page per mailbox.
 type inbox[T any] struct {
 	mu    sync.Mutex
 	items []T

@@ -263,7 +263,7 @@ func (s *shard) loaded(box *mailbox, p *page) {
 	if p.err != nil && s.r.ctx.Err() == nil {
 		s.r.cfg.Logger.Error("Cannot read pending messages", "destination", box.dest.String(), "err", p.err)
 	}
-	if p.lost > 0 && p.key == box.spill { // otherwise a purge or deletion has counted them
+	if p.lost > 0 && p.key == box.spill { // if the spill list has changed, a purge or deletion has already counted the lost messages
 		(&exit{box: box, reason: ReasonSpillLost}).countVolatile(p.lost)
 	}
 	switch {

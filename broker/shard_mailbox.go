@@ -60,12 +60,12 @@ type mailbox struct {
 	expiry          int64    // time of the next expiry scan
 	pulls           []pullWaiter
 	held            heldMessages
-	remoteOnlySince int64     // since when only other brokers consume, see replay; 0 while there is a local consumer
+	remoteOnlySince int64     // the time since which the only consumers are other brokers, see replay; 0 while there is a local consumer
 	pendingMoves    int       // messages whose move out of the mailbox has not completed
 	deferred        []request // page reads that wait until pendingMoves has dropped
 
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
-	omitsClient    atomic.Pointer[string] // the same, for a queue
+	omitsClient    atomic.Pointer[string] // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
 }
 
 func (b *mailbox) limits() queue.Limits {

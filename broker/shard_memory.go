@@ -30,7 +30,8 @@ func (s *shard) checkMemory() {
 	}
 }
 
-// maxOpensPerScan limits the unscanned mailboxes that one scan opens.
+// maxOpensPerScan limits how many mailboxes of shard.unscanned get a machine in one call of
+// shard.scan.
 const maxOpensPerScan = 1000
 
 // listUnscanned collects the mailboxes that may have messages from earlier masters. Their expired
@@ -50,7 +51,8 @@ func (s *shard) listUnscanned() {
 	})
 }
 
-// scan releases idle machines, and opens some of the unscanned mailboxes.
+// scan releases idle machines. It also creates machines for some of the mailboxes in s.unscanned,
+// so that their expired messages are found.
 func (s *shard) scan() {
 	for box := range s.boxes {
 		if box.machine.Idle() && !box.dirty && len(box.browsers) == 0 && len(box.pulls) == 0 {

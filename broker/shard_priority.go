@@ -21,12 +21,13 @@ func (b *mailbox) lane(m *message.Message) uint8 {
 // unknownLane marks a base lane that has not been read from the store yet.
 const unknownLane = -1
 
-// baseLane returns the lane for all new messages of a mailbox without priorities. It is constant
-// during a term as master. The lane is 0, unless messages are pending from a time when the mailbox
-// had priorities. Then it is the last non-empty lane, so that new messages do not overtake them.
+// baseLane returns the lane for all new messages of a mailbox without priorities. The lane is
+// constant during a term as master. It is 0, unless messages are pending from a time when the
+// mailbox had priorities. Then it is the last non-empty lane, so that new messages do not overtake
+// the pending ones.
 //
-// The first call may read from the store. Goroutines that may block therefore call baseLane before
-// a shard does.
+// The first call may read from the store, and a shard must not wait for the disk. Goroutines that
+// may block therefore call baseLane before a shard does.
 func (b *mailbox) baseLane() uint8 {
 	if n := b.base.Load(); n != unknownLane {
 		return uint8(n)

@@ -73,8 +73,8 @@ func spillPlace(p queue.Place) store.SpillPlace {
 }
 
 // spilled reads a page of a mailbox's spilled messages, including those that are not written yet.
-// Messages that are read for the machine are removed from the spill, because they would not survive
-// a restart there either.
+// Messages that are read for the machine are removed from the spill at once. Keeping them there
+// would not make them safer, because the spill does not survive a restart.
 func (l *loader) spilled(p *page) error {
 	p.end = p.key == 0
 	for !p.full() && !p.end {

@@ -74,7 +74,8 @@ func (l *loader) entries(p *page) error {
 	return nil
 }
 
-// dropOffloaded drops the offloaded messages of a mailbox that has ended.
+// dropOffloaded deletes the disk copies of the delivered messages of a mailbox that has been
+// removed.
 func (s *shard) dropOffloaded(box *mailbox) {
 	if box.offloaded != 0 {
 		s.loader.inbox.post(request{box: box, key: box.offloaded, drop: true})

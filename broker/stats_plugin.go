@@ -89,7 +89,9 @@ func (c *Conn) replyWithStatistics(request *message.Message, fields []message.Pr
 	return c.Send(reply, nil, nil)
 }
 
-// replyForDestinations sends one reply for each destination of the request's kind that the rest of its name matches.
+// replyForDestinations sends one reply for each matching destination. The pattern is the part of
+// the request's destination name after destinationStatistics, and matches only destinations of the
+// same kind.
 func (c *Conn) replyForDestinations(request *message.Message) error {
 	query := strings.TrimPrefix(strings.TrimPrefix(request.Destination.Name, destinationStatistics), ".")
 	_, endOfList := request.Property(propEndOfList)
@@ -131,7 +133,9 @@ func (c *Conn) replyForDestinations(request *message.Message) error {
 	return nil
 }
 
-// matchingDestinations looks up a single name directly, because programs poll it and a broker may have 100,000 queues.
+// matchingDestinations returns the statistics of the destinations that match any of the patterns. A
+// single name without wildcards is looked up directly, because monitoring programs poll such names
+// and a broker may have 100,000 queues.
 func (r *master) matchingDestinations(patterns []message.Destination) (all []DestinationStats) {
 	if len(patterns) == 1 && !wildcard.IsPattern(patterns[0].Name) {
 		if s, ok := r.broker.Destination(patterns[0]); ok {

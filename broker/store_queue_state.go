@@ -31,8 +31,9 @@ type queueState struct {
 	stopped  bool
 }
 
-// stateOwner cannot collide with an owner that an MQTT client chooses, whose strings contain no NUL
-// [MQTT 3.1.1 §1.5.3]. Because of the prefix, earlier versions never expire it as an abandoned session.
+// stateOwner is the owner name of the notes that hold queue state. It contains a NUL, so it cannot
+// collide with the client id of an MQTT client [MQTT 3.1.1 §1.5.3]. It starts with sharedPrefix,
+// so earlier versions never expire its notes as an abandoned session.
 const stateOwner = sharedPrefix + "\x00queue"
 
 // The size of one batch of records.
@@ -76,7 +77,7 @@ func (q *queueState) load(m *message.Message, pos store.Pos) bool {
 	}
 	rec := parseStateRecord(m.ID)
 	if rec == nil {
-		return true // a later version may have written it
+		return true // keep the unrecognized note, because a later version may have written it
 	}
 	_, exists := q.r.cfg.Store.Queue(rec.queue)
 	q.mu.Lock()
@@ -182,8 +183,8 @@ func (q *queueState) signal() {
 	}
 }
 
-// whenLogged calls done after a majority has flushed all earlier changes. The error is the store's.
-// done must not block.
+// whenLogged calls done after a majority has flushed all earlier changes, or with the store's error
+// if that fails. done must not block.
 func (q *queueState) whenLogged(done func(error)) {
 	q.mu.Lock()
 	stopped := q.stopped
@@ -290,7 +291,8 @@ func (q *queueState) writeBatch() (int, error) {
 	return len(writes), nil
 }
 
-// fill adds the oldest changes to a batch. A new note and the removal of its predecessor are atomic.
+// fill adds the oldest changes to a batch. A new note and the removal of the note that it replaces
+// go into the same batch, so the replacement is atomic.
 func (q *queueState) fill(batch *store.Batch, queueID store.QueueID) (writes []stateWrite, obsolete int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -38,7 +38,7 @@ type Spec struct {
 	MaxWaiting  int    // topics: lowers the policy's pending message limit for this subscriber; 0: use the policy's
 	ID          string // consumer id, unique in the cluster; generated if empty
 	Via         string // the brokers between the consumer and this broker, such as "[east, west]"; included in advisories
-	Resumed     bool   // part of a stored session, which the default, broker and user limits do not refuse
+	Resumed     bool   // the subscription is part of a resumed persistent session, so the default, broker and user limits do not refuse it
 	Value       any    // the caller's data; available through Delivery.Sub, even before Subscribe returns
 }
 
@@ -364,7 +364,7 @@ func (s *Subscription) join(d message.Destination) error {
 func (s *Subscription) watch(d message.Destination) {
 	reg := &s.conn.r.registry
 	reg.mu.Lock()
-	reg.watchers.remove(s) // its key may change
+	reg.watchers.remove(s) // the key of s in the index may change with the new pattern
 	s.pattern = append(s.pattern, d)
 	reg.watchers.add(s)
 	if d.Kind.IsTopic() {
@@ -459,7 +459,8 @@ func (s *Subscription) joinLocked(t *topic) {
 	t.join(s.live)
 }
 
-// hasJoined reports whether the subscription receives from a topic. It searches the shorter list.
+// hasJoined reports whether the subscription receives from a topic. It searches the subscription's
+// topics or the topic's subscribers, whichever list is shorter.
 func (s *Subscription) hasJoined(t *topic) bool {
 	a := t.subscribers.Load()
 	switch {
@@ -479,7 +480,7 @@ func (s *Subscription) setTopics(topics []*topic) {
 	if s.topics = topics; len(topics) == 1 {
 		s.live.topic.Store(topics[0])
 	} else if s.live != nil {
-		s.live.topic.Store(nil) // with several topics, deliveries count toward none of them
+		s.live.topic.Store(nil) // with several topics, deliveries are not counted in the statistics of any topic
 	}
 }
 
@@ -507,10 +508,11 @@ const (
 	DeliveriesUnknown = -2 // the client has not reported its progress
 )
 
-// CloseAfter is Close for a client that reports the last delivery that the application has seen.
-// Deliveries with IDs up to last are requeued with the redelivered flag, and the others as if they
-// had never been delivered. If delivery last is itself outstanding, the seen deliveries also count
-// as failed. last may be NothingDelivered or DeliveriesUnknown.
+// CloseAfter is like Close, for a client that reports last, the ID of the last delivery that the
+// application has seen. Deliveries with IDs up to last are requeued with the redelivered flag, and
+// the others as if they had never been delivered. If the delivery with ID last is itself
+// unacknowledged, the seen deliveries also count as failed. last may be NothingDelivered or
+// DeliveriesUnknown.
 func (s *Subscription) CloseAfter(last int64, done func(error)) {
 	disown(s.conn, &s.conn.mu.subs, s)
 	if last == DeliveriesUnknown {
@@ -524,8 +526,8 @@ func (s *Subscription) CloseAfter(last int64, done func(error)) {
 // end removes the consumer. why determines how its outstanding messages are requeued.
 func (s *Subscription) end(why queue.Reason) { s.endAfter(0, why) }
 
-// endAfter is like end, but requeues the deliveries with IDs up to seen as queue.Seen, or as
-// queue.Tried if delivery seen is still unsettled.
+// endAfter is like end, but requeues the deliveries with IDs up to seen as queue.Seen. If the
+// delivery whose ID is seen is still unsettled, they are requeued as queue.Tried instead.
 func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 	counts := s.destinationCounters()
 	s.mu.Lock()
@@ -557,9 +559,9 @@ func (s *Subscription) endAfter(seen uint64, why queue.Reason) {
 	}
 }
 
-// giveBack requeues the deliveries with IDs up to seen. They count as failed if delivery seen is an
-// unsettled delivery of this subscription. Otherwise the client's last delivery was settled or
-// belonged to another consumer. mu is held.
+// giveBack requeues the deliveries with IDs up to seen. They count as failed if seen is the ID of
+// an unsettled delivery of this subscription. They do not count as failed if that delivery was
+// settled or belonged to another consumer. mu is held.
 func (s *Subscription) giveBack(seen uint64) {
 	var marked, failed ackSet
 	list := s.between(0, seen)

@@ -14,15 +14,16 @@ const (
 	browsePage      = 100     // messages per page
 	browseBytes     = 1 << 20 // bytes per page
 	browseScanLimit = 2000    // messages that are scanned for one page with a selector
-	countPage       = 1000    // messages per page for a count or a filter, which keeps few of them
+	countPage       = 1000    // messages per page for a count or a filtered browse; larger than browsePage because few of the messages are kept
 )
 
-// A browser iterates once over a list of queues, each in queue order. It returns the pending
-// messages, including delivered ones, that had arrived when it started on that queue.
+// A browser iterates once over a list of queues, each in queue order. For each queue it returns the
+// messages that had arrived when the browser reached that queue and are still pending, including
+// those delivered to consumers.
 //
-// The browser seeks by key for each page and holds no messages between pages. It reads a page from
-// the store, then from the spill, and merges both with the messages that are only in memory. Only
-// the shard of the current queue uses the browser.
+// The browser looks up its position again for each page, and holds no messages between pages. It
+// reads a page from the store, then from the spill, and merges both with the messages that are only
+// in memory. Only the shard of the current queue uses the browser.
 type browser struct {
 	sub     *Subscription
 	at      atomic.Pointer[mailbox]
@@ -180,7 +181,7 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 		}
 		if b.credit <= 0 || b.query != nil && b.query.full() {
 			b.endIfFull()
-			return // acknowledgements restart the browser
+			return // the browser continues when acknowledgements return credit
 		}
 		again := e.Place == b.cursor // the message was read back from the spill in the meantime
 		b.cursor = e.Place

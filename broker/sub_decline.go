@@ -16,7 +16,7 @@ const maxDeclined = 10_000
 // loader both use it.
 type declined struct {
 	mu       sync.Mutex
-	places   map[queue.Place]struct{} // nil after maxDeclined messages: smallest then decides alone
+	places   map[queue.Place]struct{} // nil after maxDeclined messages; any message at least as large as smallest then counts as declined
 	smallest int                      // Message.Size of the smallest declined message
 }
 
@@ -42,12 +42,12 @@ func (x *declined) has(e *queue.Entry) bool {
 	return found
 }
 
-// Decline settles a delivery that is too large for its client. The message returns unmarked to its
-// queue or durable subscription, where other consumers can take it. This consumer is not offered the
-// message again. A non-durable topic subscription has no other consumer, so its copy is counted as
-// ReasonSkipped with the given cause.
+// Decline settles a delivery that is too large for its client. The message returns to its queue or
+// durable subscription without being marked as redelivered, and other consumers can take it. This
+// consumer is not offered the message again. A non-durable topic subscription has no other
+// consumer, so its copy is dropped and counted as ReasonSkipped with the given cause.
 //
-// Decline counts as a call of Settle. The Outlet still calls Written.
+// Decline counts as a call of Settle. The Outlet must still call Written.
 func (s *Subscription) Decline(d *Delivery, cause string) {
 	l := d.source
 	if l == nil || l.box.isTopicSubscriber() {
@@ -66,7 +66,8 @@ func (l *source) decline(e *queue.Entry) {
 	if l.declined == nil {
 		x, selects := &declined{places: map[queue.Place]struct{}{}, smallest: math.MaxInt}, l.consumer.Match
 		l.declined = x
-		// Consumers with the same selector text share their position in the queue, so the text must be unique.
+		// Consumers with the same selector text share a view of the queue. This consumer now
+		// selects different messages than the others, so it needs a unique text.
 		text := fmt.Sprintf("\x00%d %d", l.sub.conn.id, l.sub.number)
 		l.box.machine.Reselect(l.consumer, text, func(e *queue.Entry) bool { return !x.has(e) && (selects == nil || selects(e)) })
 	}

@@ -106,8 +106,9 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 	}
 }
 
-// admitDurable checks and counts a new durable subscription, unless held has its charge already.
-// old is the charge of the subscription that it replaces, or the zero charge.
+// admitDurable checks the permissions and limits for a new durable subscription, and stores its
+// charge in held. It does nothing if held already has a charge. old is the charge of the
+// subscription that the new one replaces, or the zero charge.
 func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge) (err error) {
 	if held.weight > 0 {
 		return nil
@@ -178,9 +179,9 @@ func subscriberOf(name string) subscriber {
 	return subscriber{strings.NewReplacer("%3A", ":", "%25", "%").Replace(client), sub}
 }
 
-// dropDurable deletes a durable subscription that has no consumer. prepare is called when
-// no consumer can attach any more. If the exit is only for an empty subscription and a message
-// arrives first, the subscription stays and the error is nil.
+// dropDurable deletes a durable subscription that has no consumer. It first blocks new consumers,
+// and then calls prepare for the exit of the pending messages. If that exit has onlyEmpty set and a
+// message arrives before the deletion, the subscription stays and the error is nil.
 func (r *master) dropDurable(ctx context.Context, op string, box *mailbox, prepare func() *exit) error {
 	if !box.beginDelete() {
 		return inUse(box.durable)

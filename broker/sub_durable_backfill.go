@@ -12,28 +12,31 @@ import (
 )
 
 const (
-	backfillMessages = 500     // limit for one batch, and for the pages of all cursors together
-	backfillBytes    = 1 << 20 // the same limit, in bytes
+	backfillMessages = 500     // maximum messages in one batch, and in the pages of all cursors together
+	backfillBytes    = 1 << 20 // maximum bytes in one batch, and in the pages of all cursors together
 	backfillDigests  = 1 << 20 // copied messages that one backfill remembers
 )
 
 // A backfill copies into a new retroactive durable subscription the persistent messages that other
-// durable subscriptions of its topics have not acknowledged. ActiveMQ's store keeps one list for each
-// topic, so such a subscription starts with them there.
+// durable subscriptions of its topics have not acknowledged. This matches ActiveMQ, whose store
+// keeps one message list for each topic, so that a new retroactive subscription starts with those
+// messages.
 //
-// The backlogs are merged by log index, which is the order of publication. Routes leave the subscription
-// out until the copy has ended, so that no new message overtakes an old one.
+// The backlogs are merged by log index, which is the order of publication. New messages are not
+// routed to the subscription until the backfill has ended, so that no new message overtakes an old
+// one.
 type backfill struct {
 	box     *mailbox
 	cursors cursors
-	left    uint64 // messages that may still be read; it ends the copy if producers are faster
+	left    uint64 // number of messages that may still be read; ends the backfill if producers add messages faster than it copies them
 
-	// copied has a digest of the header of each copy. An earlier backfill has stored the same message
-	// under another log index. It is nil if there is only one cursor.
+	// copied holds a digest of the header of each copied message. The log index alone cannot detect
+	// duplicates, because an earlier backfill may have stored the same message under another index.
+	// copied is nil if there is only one cursor.
 	copied map[[16]byte]struct{}
 
 	batch  store.Batch
-	copies []*message.Message // of batch
+	copies []*message.Message // the messages in batch
 	bytes  int
 }
 
@@ -198,7 +201,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	}
 	if st.BodySize > 0 {
 		if m.Body, err = r.cfg.Store.Body(from.id, st); err != nil {
-			return ignoreMissing(err) // it was acknowledged meanwhile
+			return ignoreMissing(err) // a missing message was acknowledged in the meantime
 		}
 	}
 	size := len(st.Header) + len(m.Body)
@@ -219,8 +222,8 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 }
 
 // nearlyFull reports whether storing the additional bytes would leave less than a tenth of the
-// capacity. A backfill stops at that point. Otherwise a user who may only read could block all
-// producers with a few subscriptions.
+// capacity. A backfill stops at that point. Otherwise a user who has only the read permission could
+// fill the store, and so block all producers, by creating a few retroactive subscriptions.
 func (s *diskUsage) nearlyFull(bytes int64) bool {
 	return s.full.Load() || min(s.left.Load(), s.disk.Load())-bytes <= (s.used.Load()+bytes)/9
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Backlogs returns the number of pending messages of each durable subscription that the connection may read, by
-// client id and name. hidden reports whether its permissions hide a subscription or a prepared transaction.
+// Backlogs returns the number of pending messages of each durable subscription that the connection
+// may read, by client id and name. hidden reports whether a durable subscription or a prepared
+// transaction exists that the connection's user is not permitted to see.
 func (c *Conn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
 	reg := &c.r.registry
 	reg.mu.RLock()

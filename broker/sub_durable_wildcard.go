@@ -10,9 +10,11 @@ import (
 // bridgePrefix begins the name of a durable subscription that a network bridge owns.
 const bridgePrefix = "NC-DS_"
 
-// subscribedTopic returns the topic through which a message reached a durable subscription to several topics.
-// The store keeps only the destination that the producer named, which may be a list, a composite destination or
-// a mirrored queue. A bridge gets the list of all such topics, because it forwards one message for all of them.
+// subscribedTopic returns the topic through which a message reached a durable subscription to
+// several topics. The topic must be derived, because the store keeps only the destination that the
+// producer named, which may be a list, a composite destination or a mirrored queue. If the message
+// arrived through several topics, the subscription of a bridge gets a list of all of them, because
+// the bridge forwards a single message for all these topics.
 func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 	r, sent := b.shard.r, m.Destination
 	if sent.Kind == message.Topic && !sent.Composite() && !r.forwards(sent) {

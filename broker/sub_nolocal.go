@@ -2,9 +2,9 @@ package broker
 
 import "github.com/quorate/quorate/message"
 
-// SetNoLocal changes whether a durable subscription, or a queue of a virtual topic, gets the messages of
-// the consumer's own client, and keeps its pending messages. The change is not stored: the caller repeats
-// it whenever it subscribes.
+// SetNoLocal sets whether a durable subscription, or a queue of a virtual topic, omits the messages
+// that the consumer's own client sends. The pending messages are kept. The setting is not stored,
+// so the caller must repeat the call whenever it subscribes.
 func (s *Subscription) SetNoLocal(on bool) {
 	box := s.storedMailbox()
 	if box == nil {

@@ -8,9 +8,10 @@ import (
 
 // pinPrefix starts the key of a pin record.
 //
-// A pinned message does not expire, because its consumer has to finish an exchange that has begun.
-// The pin is a record of the queueState with the key "p<lane>/<seq>". The record exists until the
-// message leaves its queue. A master of an earlier version ignores it.
+// A pinned message does not expire, because its consumer must finish a protocol exchange that has
+// already begun for the message. The pin is a record of the queueState with the key
+// "p<lane>/<seq>". The record exists until the message leaves its queue. A master of an earlier
+// version ignores the record.
 const pinPrefix = "p"
 
 func pinKey(p queue.Place) string { return pinPrefix + strings.TrimPrefix(delayKey(p), delayPrefix) }

@@ -15,10 +15,10 @@ func (d *Delivery) VolatileNumber() (queue, number uint64) {
 	return uint64(d.source.box.id), d.entry.Sub
 }
 
-// Prefetched returns the range of numbers (see Delivery.Number) of the oldest stored messages of the
-// subscription, as many as its prefetch. An earlier consumer may have received these messages. first
-// and last are 0 if no message is stored. Prefetched reads from the store, and fails
-// unless the subscription is attached to one queue or durable subscription.
+// Prefetched returns the range of sequence numbers (see Delivery.Number) of the subscription's n
+// oldest stored messages, where n is its prefetch. An earlier consumer may have received these
+// messages. first and last are 0 if no message is stored. Prefetched reads from the store, and
+// fails unless the subscription is attached to one queue or durable subscription.
 func (s *Subscription) Prefetched() (queue, first, last uint64, err error) {
 	box := s.storedMailbox()
 	if box == nil {

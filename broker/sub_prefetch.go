@@ -36,11 +36,11 @@ func (s *Subscription) SetPrefetch(n int) {
 }
 
 // Pull requests one message for a subscription without a prefetch. Either one delivery follows, or
-// empty is called on a goroutine of the broker, which it must not block.
+// empty is called. empty runs on a goroutine of the broker and must not block.
 //
-// With a positive wait, empty is called after that time. With 0, it is called as soon as neither
-// memory nor the store is found to have a message. With a negative wait, it is never called. While
-// a Pull is pending, another Pull fails with KindInUse.
+// If wait is positive, empty is called when no message has arrived within that time. If wait is 0,
+// empty is called as soon as the broker finds no message in memory or in the store. If wait is
+// negative, empty is never called. While a Pull is pending, another Pull fails with KindInUse.
 func (s *Subscription) Pull(wait time.Duration, empty func()) error {
 	return s.requestCredit("pull", 1, wait, empty, false)
 }

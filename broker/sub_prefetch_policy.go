@@ -1,8 +1,9 @@
 package broker
 
-// PolicyPrefetch returns the prefetch limit that the destination policy sets for a subscription. It is
-// for protocols whose clients always send a number. The result may be 0: the consumer pulls each message.
-// The first destination of a composite one decides.
+// PolicyPrefetch returns the prefetch limit that the destination policy sets for a subscription. It
+// is for protocols whose clients always send a prefetch, and so cannot ask for the default. A
+// result of 0 means that the consumer pulls each message. For a list of destinations, the policy of
+// the first one applies.
 func (c *Conn) PolicyPrefetch(spec *Spec) int {
 	d := c.r.dotted(spec.Destination)
 	if all, err := d.Split(); err == nil { // Subscribe reports the error

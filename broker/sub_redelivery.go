@@ -30,8 +30,9 @@ func parsePair(s string, firstBits int) (a, b uint64, ok bool) {
 	return a, b, errA == nil && errB == nil
 }
 
-// recordDelays stores the delays among the current effects. The delivery counts enter the log first:
-// a client's confirmation waits only for the record, and restoreDelay skips a message without a count.
+// recordDelays stores the redelivery delays that the machine's current effects request. It logs the
+// delivery counts first, because the client's confirmation waits only for the delay record, and
+// restoreDelay ignores the record of a message that has no count.
 func (s *shard) recordDelays(box *mailbox) {
 	s.flushCounts()
 	for i := range s.effects {
@@ -59,7 +60,8 @@ func (b *mailbox) restoreDelay(e *queue.Entry) {
 		return
 	}
 	e.Attempts = uint32(attempts)
-	// The clock of the previous master may have been ahead, or the policy may have changed.
+	// Cap the remaining delay, because the clock of the previous master may have been ahead, or the
+	// policy may have changed.
 	now := r.now()
 	if until := min(int64(due), now+b.policy.redeliveryDelay(e.Attempts)); until > now {
 		e.DelayUntil(until)
@@ -75,8 +77,8 @@ func (p *Policy) redeliveryDelay(n uint32) int64 {
 	return l.Delay(n)
 }
 
-// pruneDelays deletes the records of messages that left their queue without this master: a master of
-// an earlier version does not maintain the records.
+// pruneDelays deletes the delay and pin records of messages that are no longer in their queue. Such
+// records remain after a master of an earlier version, which does not maintain them.
 func (r *master) pruneDelays() {
 	if !r.retained.state.awaitLoaded() {
 		return

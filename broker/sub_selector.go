@@ -42,8 +42,9 @@ func selectsEntry(sel *selector.Selector, e *queue.Entry) bool {
 	})
 }
 
-// maxSelected is the length in bytes of the longest string that selectors see. Pattern matching
-// takes time proportional to the length, on a goroutine that serves many queues.
+// maxSelected is the length in bytes of the longest string that selectors can read. The limit is
+// needed because pattern matching takes time proportional to the length, and runs on a goroutine
+// that serves many queues.
 const maxSelected = 64 << 10
 
 // identifier returns the value of a selector identifier for m [JMS 1.1 §3.8.1.1]. It returns nil

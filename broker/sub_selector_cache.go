@@ -30,7 +30,8 @@ const (
 	selectorGrace = time.Minute
 )
 
-// A selector is a record of the queueState with the key "s<text>" and one of two values.
+// A selector is stored as a record of the queueState. The key is "s<text>", and the value is
+// selectorCached or selectorActive.
 const (
 	selectorPrefix = "s"
 	selectorCached = "cached" // the selector outlives its consumers
@@ -60,7 +61,7 @@ type knownSelector struct {
 	selector  *selector.Selector
 	consumers int
 	cached    bool
-	inherited bool // the selector is in its selectorGrace
+	inherited bool // the selector belonged to a consumer of the previous master, and applies until selectorGrace ends
 }
 
 func (c *selectorCache) init(r *master) {
@@ -174,14 +175,15 @@ func (c *selectorCache) consumerAdded(l *source) {
 		return
 	}
 	q := c.ofLocked(l.box.id)
-	// A consumer of many queues does not replace the selector of a queue's own consumer.
+	// With SingleSelector, the new selector replaces the cached ones, unless it belongs to a
+	// wildcard consumer of many queues.
 	if cache && cfg.SingleSelector && sel != nil && !c.r.watches(l.sub.spec.Destination) {
 		for other, k := range q.byText {
 			k.cached = k.cached && other == ""
 		}
 	}
 	if q.byText[text] == nil && (len(q.byText) >= maxQueueSelectors || c.bytes+sel.Size() > maxSelectorBytes) {
-		text, sel = "", nil // dropping a selector would lose messages
+		text, sel = "", nil // the cache is full: match every message instead, because ignoring the selector would lose messages
 		if k := q.byText[""]; cache && (k == nil || !k.cached) {
 			c.r.cfg.Logger.Warn("The selector cache is full: the queue now receives every message of its virtual topic",
 				"queue", l.box.name, "selectors", len(q.byText), "limit", maxQueueSelectors, "bytes", c.bytes, "limitBytes", maxSelectorBytes)
@@ -218,7 +220,7 @@ func (c *selectorCache) consumerRemoved(l *source) {
 	case c.r.stopping.Load():
 		k.inherited = true
 	case c.r.cfg.SelectorCache.SingleSelector && l.sub.selector == nil:
-		for _, other := range q.byText { // as in ActiveMQ, the real selector is the one that remains
+		for _, other := range q.byText { // as in ActiveMQ, drop the match-all selector if a real selector is cached
 			k.cached = k.cached && (other == k || !other.cached)
 		}
 	}
@@ -237,7 +239,8 @@ func (c *selectorCache) queueDeleted(queue store.QueueID) {
 	}
 }
 
-// openRecorded is open, but it returns only after the consumer's selector is in the log.
+// openRecorded is like open. If the consumer's queue belongs to a selector-aware virtual topic, it
+// returns only after the consumer's selector is in the log.
 func (s *Subscription) openRecorded(all []message.Destination) error {
 	r := s.conn.r
 	if !slices.ContainsFunc(r.cfg.Virtual.Topics, func(v VirtualTopic) bool { return v.SelectorAware }) {

@@ -16,14 +16,14 @@ const (
 	Consumed Result = iota // remove the messages permanently
 	Received               // the client will settle the deliveries later; their prefetch credit is returned now
 	Retrying               // processing failed and the client retries by itself; counts as a failed delivery
-	Kept                   // like Received, but only a Settle of the single delivery settles it, not a range
+	Kept                   // like Received, but a later Settle of a range skips the delivery; only a Settle of that delivery alone settles it
 	Unread                 // the application never saw the messages; requeue them without the redelivered flag or a count
 	Returned               // the application may have seen the messages; requeue them with the redelivered flag
 	Failed                 // requeue with one more failed delivery, or dead-letter beyond the redelivery limit
 	Rejected               // dead-letter at once, or treat as Failed if the policy has a redelivery delay
 	Poisoned               // dead-letter at once, because the client has exhausted its retries
 	Expired                // the client found the messages expired; dead-letter them
-	Tried                  // requeue with one more failed delivery; the client applies the limit, not the broker
+	Tried                  // requeue with one more failed delivery; the client, not the broker, applies the redelivery limit
 )
 
 // open reports whether the deliveries stay outstanding.
@@ -174,10 +174,10 @@ func (s *Subscription) between(first, last uint64) []*Delivery {
 	return list[:sort.Search(len(list), func(i int) bool { return list[i].ID > last })]
 }
 
-// take collects the deliveries of a range in a. It notifies the shards under the same lock, so that
-// the outcome reaches them before the end of the subscription does. It returns the number of
-// settled deliveries, including those that tx already holds. It returns an error if d is not nil
-// and cannot be settled.
+// take collects the deliveries with IDs from first to last in a, and notifies their shards. Both
+// happen under the subscription's lock, so that the shards get the outcome before they get the end
+// of the subscription. take returns the number of settled deliveries, including those that tx
+// already holds. It returns an error if d is not nil and cannot be settled.
 func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) (n int, err *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

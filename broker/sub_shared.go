@@ -48,8 +48,9 @@ func isNonDurableShared(s *store.Subscription) bool {
 	return s != nil && strings.HasPrefix(s.Client, nonDurableSharedPrefix)
 }
 
-// acquire admits a consumer to a durable subscription. It reports false if the subscription has a
-// consumer and either consumer is unshared, or if the subscription is being deleted.
+// acquire admits a consumer to a durable subscription. It reports false if the subscription is
+// being deleted. It also reports false if the subscription already has a consumer, unless both that
+// consumer and the new one share the subscription.
 func (b *mailbox) acquire(shares bool) bool {
 	b.shared.Lock()
 	defer b.shared.Unlock()

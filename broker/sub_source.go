@@ -53,7 +53,7 @@ func (s *Subscription) attach(l *source) bool {
 	if s.pool == nil {
 		l.consumer.Credit = s.window
 	}
-	s.sources = append(s.sources, l) // readers keep their shorter slice
+	s.sources = append(s.sources, l) // appending is safe, because concurrent readers do not look beyond the length of their slice
 	l.box.addConsumer(l)
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
 		l.box.open().Add(l.consumer)
@@ -115,8 +115,8 @@ func (l *source) detach(why queue.Reason) {
 			box.shard.releaseHeld(box)
 		}
 	}})
-	// The next consumer's attach event follows this event, so that consumer can be admitted at
-	// once.
+	// The shard handles the event above before the next consumer's attach event, so the
+	// subscription can be released to that consumer at once.
 	if box.release() && !l.sub.conn.r.stopping.Load() {
 		l.sub.conn.r.deleteShared(box)
 	}

@@ -7,12 +7,13 @@ const (
 	maxSuspendedTogether = 128 << 20
 )
 
-// Suspend reports that the delivery waits for the flow control of its own consumer, such as link credit,
-// a session window or a Receive Maximum. The delivery then counts against its subscription instead of
-// its connection, so the other consumers of the connection continue.
+// Suspend reports that the Outlet cannot write the delivery yet because of its consumer's own flow
+// control, such as link credit, a session window or a Receive Maximum. The delivery then counts
+// against the byte budget of its subscription instead of that of its connection, so dispatch to the
+// connection's other consumers continues.
 //
-// Suspend does not block and may be called repeatedly, but not concurrently with Written. The Outlet
-// still calls Written.
+// Suspend does not block and may be called repeatedly, but not concurrently with Written. The
+// Outlet must still call Written.
 func (d *Delivery) Suspend() {
 	if d.size > 0 && !d.suspended {
 		d.suspended = d.Sub.room.Suspend(d.size, maxSuspendedTogether)

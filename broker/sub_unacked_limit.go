@@ -1,17 +1,20 @@
 package broker
 
-// An unacknowledged delivery takes memory even without its message. The prefetch does not bound their
-// number: an OpenWire client regains credit by reporting messages as delivered, and any client can ask
-// for a huge prefetch. So the deliveries of a connection have a budget in bytes.
+// An unacknowledged delivery takes memory even if its message is not in memory. The prefetch does
+// not bound the number of such deliveries: an OpenWire client regains credit by reporting messages
+// as delivered, and any client can ask for a huge prefetch. The unacknowledged deliveries of a
+// connection therefore have a budget in bytes.
 const (
-	// freeUnacked is the part of a consumer's unacknowledged deliveries that the budget ignores. It
-	// covers the largest default prefetch, so that a consumer which acknowledges in batches never pauses.
+	// freeUnacked is how many bytes of each consumer's unacknowledged deliveries do not count
+	// toward the budget. It covers the largest default prefetch, so that dispatch to a consumer
+	// that acknowledges in batches never pauses.
 	freeUnacked = 32768 * ackBytes
-	// maxUnacked is the budget of a connection, unless transactionLimit is higher.
+	// maxUnacked is the budget in bytes for a connection's unacknowledged deliveries. If
+	// transactionLimit is higher, that limit is the budget.
 	maxUnacked = 128 << 20
 )
 
-// cost returns the bytes that an unacknowledged delivery counts for.
+// cost returns the bytes that an unacknowledged delivery counts toward its connection's budget.
 func (d *Delivery) cost() int64 { return ackBytes + int64(d.kilobytes)<<10 }
 
 // countUnacked adds bytes, which may be negative, to the unacknowledged deliveries of a subscription.
@@ -34,7 +37,8 @@ func (s *Subscription) countUnacked(bytes int64) {
 
 func (r *master) unackedLimit() int64 { return max(maxUnacked, r.cfg.Limits.Transaction) }
 
-// resumeConsumers ends the pause of each subscription that the budget no longer stops.
+// resumeConsumers resumes dispatch to each paused subscription that is within the budget for
+// unacknowledged deliveries again.
 func (c *Conn) resumeConsumers() {
 	for _, s := range c.subscriptions() {
 		s.mu.Lock()
@@ -49,10 +53,11 @@ func (c *Conn) resumeConsumers() {
 	}
 }
 
-// warnIfPaused logs that the budget has stopped a consumer.
+// warnIfPaused logs a warning if dispatch to the subscription is paused by the budget for
+// unacknowledged deliveries.
 func (s *Subscription) warnIfPaused() {
 	if r := s.conn.r; s.room.Paused() && r.usage.shouldLog("unacknowledged") {
-		r.cfg.Logger.Warn("Dispatch to a consumer pauses until it acknowledges messages; transactionLimit raises the limit",
+		r.cfg.Logger.Warn("Dispatch to a consumer pauses until it acknowledges messages: the unacknowledged deliveries of its connection have reached their memory limit; increase transactionLimit to allow more",
 			"destination", s.spec.Destination.String(), "remote", s.conn.info.Remote, "unacknowledged", s.Outstanding(), "limit", r.unackedLimit())
 	}
 }

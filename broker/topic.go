@@ -104,14 +104,16 @@ func (l *source) unfiltered() int {
 	return 0
 }
 
-// A publication collects from several shards whether any subscription selected a message.
+// A publication collects the reports of several shards about one published message, to find out
+// whether any subscription selected it.
 type publication struct {
 	topic    *topic
 	shards   atomic.Int32 // number of shards that have not reported
 	selected atomic.Bool
 }
 
-// report is called once by each shard. p may be nil.
+// report records whether a subscription on one shard selected the message. Each shard calls it
+// once. p may be nil.
 func (p *publication) report(selected bool, m *message.Message, from *Conn) {
 	if p == nil {
 		return
@@ -198,7 +200,7 @@ func (r *master) declareTopic(op string, d message.Destination) error {
 	return err
 }
 
-// topicFor is topic for a client, whose limits apply to a new topic.
+// topicFor is like topic. If the topic must be created, the limits of its creator apply.
 func (r *master) topicFor(op string, d message.Destination, by creator) (*topic, error) {
 	reg := &r.registry
 	reg.mu.RLock()

@@ -8,13 +8,15 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Clients that use a new topic name for each request would fill the memory. The broker therefore removes
-// the least recently used topics that hold nothing but statistics. The next message creates the topic again.
+// Clients that use a new topic name for each request would fill the memory with topics. The broker
+// therefore removes the least recently used topics that hold nothing but statistics. The next
+// message to a removed topic creates it again.
 
 const (
 	// idleTopicAge is how long a topic must have been unused before it is removed to stay below a limit.
 	idleTopicAge = time.Minute
-	// idleTopicScan is the shortest time between two searches for such topics.
+	// idleTopicScan is the shortest time between two searches for topics that have been unused for
+	// idleTopicAge.
 	idleTopicScan = time.Second
 )
 
@@ -41,9 +43,10 @@ func (t *topic) unused() bool {
 	return true
 }
 
-// limitUnusedTopics is called before a topic is created. Whenever the new topics reach half of the
-// limit, it evicts unused topics until half of the limit remains. The registry's write lock is
-// held.
+// limitUnusedTopics enforces the limit on unused topics, and is called before a topic is created.
+// Each time the topics created since the last eviction add up to half of the limit, it evicts
+// unused topics until those that remain take at most half of the limit. The registry's write lock
+// is held.
 func (r *master) limitUnusedTopics(next message.Destination) {
 	e, half := &r.registry.eviction, r.registry.resources.quotas.UnusedTopics/2
 	if e.added >= half {
@@ -68,8 +71,9 @@ func (r *master) evictIdleTopics() bool {
 	return r.evictTopics(0, now-idleTopicAge.Milliseconds())
 }
 
-// evictTopics removes unused topics whose last use was at or before a time, except for the most recent
-// ones up to the weight keep. It reports whether it removed any.
+// evictTopics removes the unused topics whose last use was no later than the given time. It spares
+// the most recently used of them, up to a total weight of keep. It reports whether it removed any
+// topic.
 func (r *master) evictTopics(keep int, before int64) (removed bool) {
 	type candidate struct {
 		*topic
@@ -87,7 +91,7 @@ func (r *master) evictTopics(keep int, before int64) (removed bool) {
 		if keep -= topicWeight(t.dest); keep >= 0 || !t.lastUse.end(t.used) {
 			continue
 		}
-		for _, l := range t.listeners() { // they stay in the topic's subscribers, for a message that is being published
+		for _, l := range t.listeners() { // the sources stay in the topic's subscriber list, so that they still receive a message that is being published
 			subs[l.sub] = struct{}{}
 		}
 		r.removeTopicLocked(t.topic)

@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// retainedStoreName is the stored name of the durable subscription that holds the retained message
-// of each topic, and the notes of protocols. No client can open this subscription, and no topic
-// feeds it. The master tracks the latest message for each topic or note, and removes the others. A
-// master of an earlier version ignores the subscription.
+// retainedStoreName is the name of the internal durable subscription that stores the retained
+// message of each topic, and the notes (session state) of protocols. No client can open this
+// subscription, and no topic feeds it. The master tracks the latest message for each topic or note,
+// and removes the older ones. A master of an earlier version ignores the subscription.
 const retainedStoreName = "shelf"
 
 var retainedSubscription = store.Subscription{Name: retainedStoreName, Topic: "ActiveMQ.Shelf"}
@@ -243,9 +243,10 @@ func (ret *retainedStore) drop(e *retainedEntry, obsolete []store.Pos) []store.P
 	return obsolete
 }
 
-// dropIfCleared removes a topic whose retained message was cleared. The clearing message is kept
-// while the store has an older message that was sent to this topic and to others. Otherwise the
-// next master would take the older message for the latest.
+// dropIfCleared removes a topic from the index if its retained message was cleared by a message
+// without a body. That empty message must stay stored while the store has an older message that was
+// sent to this topic and is still retained for other topics. Otherwise the next master would take
+// the older message for this topic's retained message.
 func (ret *retainedStore) dropIfCleared(name string, obsolete []store.Pos) []store.Pos {
 	e := ret.topics[name]
 	if e == nil || !e.cleared || !ret.complete || ret.older[name] > 0 {
@@ -336,8 +337,8 @@ func (ret *retainedStore) mayRetain(op, topic string) error {
 // A Retained is the retained message of a topic. It is read-only.
 type Retained struct {
 	*message.Message
-	// Recent means that the message arrived after the call of Conn.Retained. Every non-durable
-	// subscription that existed at the call receives it as a normal message too.
+	// Recent means that the message arrived after Conn.Retained was called. Every non-durable
+	// subscription that existed at the time of that call also receives it as a normal message.
 	Recent bool
 }
 

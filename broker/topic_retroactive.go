@@ -19,10 +19,11 @@ const (
 )
 
 // A retroactiveBuffer keeps the latest messages of a topic for retroactive subscriptions. It counts
-// as memory of the master, and never exceeds the policy's PendingBytes.
+// toward the master's memory usage, and never exceeds the policy's PendingBytes.
 //
-// Publishing and joining hold its lock while they post to the shards. Each message is therefore
-// either replayed or published to a joining subscription, and the replayed messages come first.
+// topic.publish and topic.join hold the buffer's lock while they post to the shards. A joining
+// subscription therefore receives each message once, either replayed or published, and receives the
+// replayed messages first.
 type retroactiveBuffer struct {
 	count  int
 	bytes  int

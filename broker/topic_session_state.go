@@ -11,9 +11,10 @@ import (
 // A note is a record of session state: a name that a protocol stores in the log for an owner, such
 // as a client's session. Notes survive a failover.
 
-// SendOnce is Send with duplicate detection by note. It stores the note and the message in one log
-// entry. While the note exists, a repeated message is confirmed and otherwise ignored. If the
-// message has no stored target, the note is kept only in memory.
+// SendOnce is like Send, but uses the note identified by owner and name to detect duplicates. It
+// stores the note and the message in one log entry. While the note exists, a repeated message is
+// confirmed and otherwise ignored. If the message has no stored target, the note is kept only in
+// memory.
 func (c *Conn) SendOnce(owner, name string, m *message.Message, done func(error)) error {
 	ret := &c.r.retained
 	if _, err := ret.mailbox(c.ctx, "send"); err != nil {
@@ -62,8 +63,8 @@ func (ret *retainedStore) claim(c *Conn, owner, name string) (exists bool, err e
 	}
 }
 
-// claimed ends a claim. If made is true and the log has not stored the note, the note is added in
-// memory.
+// claimed ends the claim on a note that claim has granted. made is true if the send succeeded. If
+// the log has not stored the note in that case, claimed adds the note in memory.
 func (ret *retainedStore) claimed(owner, name string, made bool) {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
@@ -75,7 +76,8 @@ func (ret *retainedStore) claimed(owner, name string, made bool) {
 	delete(ret.claims, key)
 }
 
-// notesFor returns the notes of an owner, to which the caller adds name. It counts the owner and the name if they are new. mu is held.
+// notesFor returns the notes of an owner, to which the caller then adds name. If the owner or the
+// name is new, notesFor counts its memory toward the session limit. mu is held.
 func (ret *retainedStore) notesFor(owner, name string) map[string]*retainedEntry {
 	own, rs := ret.notes[owner], &ret.r.registry.resources
 	if own == nil {

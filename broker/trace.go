@@ -16,9 +16,9 @@ const defaultTraceBytes = 8 << 20
 // traceChunkRecords is the number of records that are allocated and discarded together.
 const traceChunkRecords = 1024
 
-// A traceLog is the bounded history of message events on the master. It is on the path of
-// every message, so a record is 32 bytes without pointers: the garbage collector does not scan it.
-// A record has a hash of the message id, and refers to names by their index in its chunk.
+// A traceLog is the bounded history of message events on the master. Every message adds records, so
+// a record is only 32 bytes, and has no pointers for the garbage collector to scan. A record has a
+// hash of the message id, and refers to names by their index in its chunk.
 type traceLog struct {
 	r     *master
 	limit int // bytes; 0: tracing is off
@@ -143,7 +143,8 @@ func (t *traceLog) add(rec traceRecord, m *message.Message, place, actor *traceL
 }
 
 // current returns a chunk with space for one more record. It discards the oldest chunks when the
-// history exceeds its limit. Long labels close a chunk early. mu is held.
+// history exceeds its limit. It also starts a new chunk before the last one is full, if long labels
+// have made that chunk too large. mu is held.
 func (t *traceLog) current() *traceChunk {
 	const recordBytes = traceChunkRecords * int(unsafe.Sizeof(traceRecord{}))
 	if n := len(t.chunks); n > 0 && len(t.chunks[n-1].records) < traceChunkRecords && t.chunks[n-1].bytes < 4*recordBytes {

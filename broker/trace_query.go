@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	maxTraceEvents = 1000            // limit for one Trace, because a topic may have many subscribers
-	maxTraceCopies = 1000            // limit for one Trace
+	maxTraceEvents = 1000            // maximum events in one Trace, because a topic may have many subscribers
+	maxTraceCopies = 1000            // maximum stored copies in one Trace
 	traceSearch    = 5 * time.Second // time limit for the search of the store
 )
 
@@ -43,7 +43,7 @@ const (
 	TraceEnqueued    TraceKind = "enqueued"     // a copy entered a queue or durable subscription; Client is its producer, if any
 	TraceNotEnqueued TraceKind = "not_enqueued" // the message was confirmed and not enqueued, for Reason
 	TraceDelivered   TraceKind = "delivered"    // the message was delivered to Client
-	TraceRedelivered TraceKind = "redelivered"  // the same, with the redelivered flag
+	TraceRedelivered TraceKind = "redelivered"  // the message was delivered to Client with the redelivered flag
 	TraceLeft        TraceKind = "left"         // a copy left for Reason; Client is the consumer or operator, if known
 )
 
@@ -104,16 +104,17 @@ func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 		return t, &Error{Kind: KindInternal, Op: op, Err: err}
 	}
 	t.Copies = search.found
-	// The history knows a message only by its JMSMessageID, not by the id that the broker assigned.
+	// The history is indexed by JMSMessageID. If the caller gave the id that the broker assigned,
+	// look up the events again with the JMSMessageID of a stored copy.
 	if len(t.Events) == 0 && len(t.Copies) > 0 {
 		t.Events, t.Omitted, t.Since = r.trace.events([]string{t.Copies[0].Message.JMSMessageID()})
 	}
 	return t, nil
 }
 
-// idSpellings returns the JMSMessageIDs that a user may mean by id, and search strings of which
-// each such id contains at least one. Clients show the same id with and without prefixes [AMQP JMS
-// Mapping 3.2.1.1].
+// idSpellings returns the JMSMessageIDs that a user may mean by id, because clients show the same
+// id with and without prefixes [AMQP JMS Mapping 3.2.1.1]. It also returns texts for a quick search
+// of encoded headers: each of the ids contains at least one of the texts.
 func idSpellings(id string) (ids []string, texts [][]byte) {
 	bare, unprefixed := strings.CutPrefix(id, "ID:AMQP_NO_PREFIX:") // Qpid JMS
 	if !unprefixed {
@@ -223,12 +224,13 @@ func (f *traceFilter) close(place *traceLabel, left func(seq uint64) bool) bool 
 type copySearch struct {
 	store Store
 	ids   []string
-	texts [][]byte // one occurs in the encoded header of each copy, so that other headers need no decoding
+	texts [][]byte // the encoded header of each copy contains one of these, so that other headers need no decoding
 	found []StoredCopy
 }
 
-// run reports whether it searched the whole store. It begins with the smallest queues, so
-// that one large backlog does not use up the time of all others.
+// run searches the store, and reports whether it searched all of it. It begins with the smallest
+// queues, so that one large backlog does not use up the time limit before the other queues are
+// searched.
 func (s *copySearch) run(ctx context.Context) (complete bool, err error) {
 	queues := append(s.store.Queues(), s.store.InBin()...)
 	slices.SortStableFunc(queues, func(a, b store.QueueInfo) int { return int(int64(a.Depth) - int64(b.Depth)) })

@@ -65,7 +65,8 @@ const (
 	// maxOpenTxFactor limits the open transactions of all connections to this multiple of
 	// Limits.Transaction.
 	maxOpenTxFactor = 4
-	// maxOpenTxBytes also limits their sum, unless Limits.Transaction is higher.
+	// maxOpenTxBytes is a second limit on the total size of all open transactions. If
+	// Limits.Transaction is higher, that value applies instead.
 	maxOpenTxBytes = 128 << 20
 	// ackBytes is the charge for one acknowledgement in an open transaction.
 	ackBytes = 512
@@ -173,10 +174,10 @@ func (a *ackSet) undo(why queue.Reason) {
 	s.release(a, !s.spec.Redelivers)
 }
 
-// Commit commits the transaction. It may block like Send. done is called in request order. After an
-// error other than ErrUnknown, the transaction was rolled back. The exception is an error that
-// names a message whose queue was deleted during the commit: the rest of the transaction is then
-// committed.
+// Commit commits the transaction. It may block like Send. done is called in request order. An error
+// other than ErrUnknown means that the transaction was rolled back, with one exception: if a
+// message's queue was deleted during the commit, the error names that message and the rest of the
+// transaction is committed.
 func (t *Tx) Commit(done func(error)) {
 	c := t.c
 	g, ok := t.take()
@@ -351,8 +352,9 @@ func (t *Tx) Rollback(done func(error)) {
 	t.c.submit(&op{name: "rollback", done: done})
 }
 
-// abandon rolls back a transaction whose connection has closed. An XA branch becomes rollback-only,
-// so that other connections that continue it get an error at its end. Their own acknowledgements
+// abandon rolls back a transaction whose connection has closed. If the transaction is an XA branch,
+// the branch becomes rollback-only, so that other connections that continue it get an error when
+// they try to prepare or commit it. The acknowledgements that those connections made in the branch
 // are reverted as in a rollback.
 func (t *Tx) abandon() {
 	g, ok := t.take()

@@ -7,8 +7,9 @@ import (
 )
 
 // orphanAcks tracks stored messages that an open transaction has acknowledged and whose consumer
-// has closed. Their queue and its machine can then be deleted. BringBack has no other record that
-// the commit will consume these messages.
+// has closed. Without a consumer, their queue can be deleted, which moves them to the bin and
+// discards the queue's machine. BringBack must not restore such messages, and orphanAcks is then
+// the only record that the commit will consume them.
 type orphanAcks struct {
 	sync.Mutex
 	all map[store.QueueID]map[store.Pos]struct{}

@@ -131,9 +131,9 @@ const maxOpenBranches = 10_000
 // Any connection can send and settle in the transaction. If the connection that began the branch
 // closes before the prepare, the branch becomes rollback-only; see ErrTorn.
 //
-// again means that the client is repeating a request that got no response. A committed branch with
-// the same Xid is then taken to be the client's branch, and is not begun again. The error reports
-// the state of the branch.
+// again means that the client is repeating a request that got no response. If a committed branch
+// has the same Xid, Branch then assumes that it is the client's own branch. Instead of beginning
+// the branch again, it returns an error that reports the branch as committed.
 func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	const op = "begin"
 	if err := c.usable(op); err != nil {
@@ -285,7 +285,7 @@ func preparedError(op string, x store.Xid, res store.Result, err error) error {
 func (g *txWork) unloadPrepared() {
 	for i := range g.sends {
 		s := &g.sends[i]
-		s.size = 0 // the bytes were already released to the admission
+		s.size = 0 // the in-flight bytes of the message were already released
 		if s.logged() {
 			s.unload()
 		}

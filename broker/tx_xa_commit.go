@@ -95,8 +95,9 @@ func (b *Broker) Branches() ([]store.Branch, error) {
 }
 
 // EndBranch commits or rolls back a prepared XA branch on an operator's request (a heuristic
-// decision). The transaction manager gets the outcome at its next request for the branch. It may
-// have decided differently for its other resources.
+// decision). The transaction manager gets the outcome at its next request for the branch. The
+// outcome may conflict with the transaction manager's own decision for the other resources of the
+// global transaction.
 func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error {
 	op := "roll back transaction"
 	if commit {
@@ -182,7 +183,8 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 		}
 	}
 	if prepared == nil {
-		// The index of retained messages must not find a message both by loading and by its arrival.
+		// Wait until the index of retained messages is loaded. Otherwise a committed message could
+		// enter the index twice: once by loading and once by its arrival.
 		<-r.retained.loaded
 	}
 	var batch store.Batch

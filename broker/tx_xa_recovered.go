@@ -10,8 +10,9 @@ import (
 // store's record of it.
 
 // commitRecovered updates the master's state after the commit of a recovered branch. It rebuilds
-// each send from the store and passes it to publish, like any other committed send. The queues,
-// the scheduler, the index of retained messages and the statistics therefore need no second path.
+// each send from the store and passes it to publish, like any other committed send. The queues, the
+// scheduler, the index of retained messages and the statistics therefore need no special code for
+// recovered branches.
 func (r *master) commitRecovered(touches []store.Touch, outs []store.Outcome) {
 	for i := range touches {
 		t, out := &touches[i], outs[i]
@@ -25,7 +26,8 @@ func (r *master) commitRecovered(touches []store.Touch, outs []store.Outcome) {
 				r.logFailure(err, "Cannot read a message of a committed XA transaction")
 				continue
 			}
-			// An error means that all its durable subscriptions were deleted in the meantime.
+			// The error is ignored: it means that all durable subscriptions that the message was
+			// sent to have been deleted in the meantime.
 			_ = r.scheduler.c.publish(&s, &out)
 		}
 	}
@@ -65,7 +67,8 @@ func (r *master) targetOf(id store.QueueID) *mailbox {
 }
 
 // consumedByRecovered counts a message that a recovered branch has removed, and wakes the producers
-// that wait for space in its queue. The queue's machine never loaded the message: it was locked.
+// that wait for space in its queue. The queue's machine needs no update, because it never loaded
+// the message while the branch had it locked.
 func (r *master) consumedByRecovered(t *store.Touch, out *store.Outcome) {
 	if box := r.boxOf(t.Queue); box != nil {
 		e := &queue.Entry{Place: queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}}

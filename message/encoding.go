@@ -113,14 +113,14 @@ func (m *Message) AppendHeader(b []byte) []byte {
 	return b
 }
 
-// appendProperties appends the message's properties, plus an unnamed property that holds Native and
-// the extension.
+// appendProperties appends the message's properties. If necessary, it adds an unnamed property that
+// holds Native and the header extension (see extensionMark).
 func (m *Message) appendProperties(b []byte, extension uint64, extended bool) []byte {
 	if m.Native == nil && m.Identity == "" && !extended {
 		return appendProperties(b, m.Properties)
 	}
 	b = binary.AppendUvarint(b, uint64(len(m.Properties)+1))
-	first := m.hasUnnamed() // takeNative reads the first property without a name
+	first := m.hasUnnamed() // takeNative reads the first unnamed property, so Native must precede any unnamed property of the sender
 	if first {
 		b = m.appendNative(b, extension, extended)
 	}

@@ -24,10 +24,12 @@ func (m *Message) WithIdentity(identity string) *Message {
 // storedNative returns the Native to store in the header, or nil.
 //
 // A message with an Identity is stored like an AMQP message whose sender chose the message id: the
-// ID field holds the identity, and Native.ID holds the JMSMessageID. Releases without Identity
-// therefore handle both correctly. Such a header is marked by storing the bitwise complement of
-// Native.Properties. Those releases only compare that number, and re-encode the AMQP sections if it
-// differs.
+// header's ID field holds the identity, and Native.ID holds the JMSMessageID. Earlier releases,
+// which have no Identity field, therefore still use the right value for each purpose.
+//
+// To mark such a header, storedNative stores the bitwise complement of Native.Properties. This is
+// harmless for earlier releases: they only compare that number with the current number of
+// properties, and re-encode the AMQP sections if the two differ.
 func (m *Message) storedNative() *Native {
 	if m.Identity == "" {
 		return m.Native

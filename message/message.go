@@ -196,7 +196,7 @@ type Native struct {
 	Form          Form
 	Before, After []byte
 	Expiration    int64 // the expiration on arrival, to detect a change by the broker
-	Properties    int   // the number of properties on arrival, for the same purpose
+	Properties    int   // the number of properties on arrival, to detect a change by the broker
 }
 
 // Form specifies how the AMQP sections are rebuilt from Native.Before, Native.After and the body.

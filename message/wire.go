@@ -36,8 +36,9 @@ type Transaction struct {
 	Branch string // XA: the branch qualifier
 }
 
-// Essential reports whether the body is useless without w. Earlier releases refuse to decode the header
-// of such a message. w may be nil.
+// Essential reports whether the message's body cannot be interpreted without w, as for a compressed
+// body or a blob message. Earlier releases refuse to decode the header of such a message. w may be
+// nil.
 func (w *Wire) Essential() bool { return w != nil && (w.Compressed || w.Blob) }
 
 // OfBody returns the part of w that describes Body, or nil. w may be nil.

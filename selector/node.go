@@ -38,8 +38,8 @@ const (
 )
 
 // A node is one operation of a compiled selector. All nodes have the same concrete type, so
-// evaluation uses only static calls. Escape analysis can then keep the argument of Match off the
-// heap.
+// evaluation uses only static calls. That lets the compiler's escape analysis keep the get function
+// passed to Match off the heap.
 type node struct {
 	op      op
 	convert bool    // convert strings to numbers or booleans where needed

@@ -49,8 +49,9 @@ func wordKind(word string) tokenKind {
 	if len(word) > len("BETWEEN") {
 		return nameToken
 	}
-	// Two non-ASCII letters have ASCII upper-case forms. The length check excludes them, because
-	// those forms have fewer bytes.
+	// Two non-ASCII letters have ASCII upper-case forms, so a non-ASCII word could turn into a
+	// keyword. The length check prevents that, because the upper-case form of such a word has fewer
+	// bytes.
 	if upper := strings.ToUpper(word); keywords[upper] && len(upper) == len(word) {
 		return tokenKind(upper)
 	}

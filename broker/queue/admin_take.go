@@ -4,7 +4,7 @@ package queue
 // so pausing, message groups and exclusive consumers have no effect on it. Delivered messages stay
 // with their consumers.
 type Seizure struct {
-	Match  func(*Entry) bool // needs Value but not the body; also called from other goroutines
+	Match  func(*Entry) bool // receives entries with a Value, but possibly without a body; also called from other goroutines
 	Text   []byte            // as in Query
 	Header bool              // the bodies are not needed
 	Memory bool              // take only volatile messages
@@ -17,7 +17,7 @@ type Seizure struct {
 	Taken func(list []*Entry, busy int, next bool)
 
 	begun  bool  // the volatile messages in memory have been examined
-	passed Place // last of those that was taken; it may have been released since
+	passed Place // place of the last volatile message taken from memory; that message may have been released since
 	source Source
 	at     Place
 }
@@ -107,7 +107,7 @@ func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
 // hold marks e as Held, so that no consumer receives it.
 func (m *Machine) hold(e *Entry) {
 	group := e.state == Delayed && e.Group != ""
-	e.deferred = e.heapIndex > 0 // Release continues the delay
+	e.deferred = e.heapIndex > 0 // if the entry has a redelivery delay, Release resumes the delay
 	m.set(e, Held)
 	e.consumer = nil
 	if group {
@@ -115,7 +115,7 @@ func (m *Machine) hold(e *Entry) {
 	}
 }
 
-// Release returns an entry to the queue that a seizure took and the caller did not move.
+// Release returns e to the queue after a seizure has taken it and the caller has not moved it.
 func (m *Machine) Release(e *Entry) {
 	if e.state != Held || e.consumer != nil {
 		return

@@ -13,16 +13,16 @@ const (
 // String returns the name of the source in lower case.
 func (s Source) String() string { return [...]string{"stored", "spilled", "offloaded"}[s] }
 
-// A backlog tracks how much of one source has been loaded. The machine's backlog covers all
-// messages, and a view's backlog covers the messages that the view selects.
+// A backlog tracks how much of one source has been loaded into the window. The machine's backlog
+// tracks all messages, and a view's backlog tracks only the messages that the view selects.
 //
-// Invariant: every such message that is pending in the source at or before frontier is in the
-// window. If complete is set, all such messages are in the window.
+// Invariant: every tracked message that is pending in the source at or before frontier is in the
+// window. If complete is set, all tracked messages are in the window.
 type backlog struct {
 	frontier Place
 	complete bool
 	loading  bool
-	missed   Place // first message left in the source during the current load, or zero
+	missed   Place // first message that was excluded from the window during the current load, or zero
 }
 
 func (b *backlog) covers(p Place) bool { return b.complete || !b.frontier.Less(p) }
@@ -50,10 +50,11 @@ func (b *backlog) absorb(o *backlog) {
 	}
 }
 
-// loaded records that the range (after, last] was read. end indicates that the source had no more
-// messages. Messages that were excluded during the read may be missing from the page. If the window
-// was shrunk during the read, the page does not join the frontier. The frontier then stays, and the
-// page is requested again.
+// loaded records that the range (after, last] was read, and advances the frontier. end indicates
+// that the source had no more messages. The frontier stops before any message that was excluded
+// during the read, because the page may lack that message. If the window was shrunk during the
+// read, a gap separates the frontier from the page. The frontier then does not move, and the page
+// is requested again.
 func (b *backlog) loaded(after, last Place, end bool) {
 	b.loading = false
 	if b.complete || b.frontier.Less(after) {

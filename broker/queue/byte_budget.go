@@ -27,8 +27,9 @@ type Room struct {
 // Machine.Wake for the consumers and must not block.
 func NewRoom(limit int64, wake func()) *Room { return &Room{limit: limit, wake: wake} }
 
-// Part returns the byte budget of one receiver among those that share the budget r. Fill and Empty of the part
-// count in r. The part is full when r is full, or when it has suspended limit bytes.
+// Part returns the byte budget of one receiver among those that share the budget r. The part's Fill
+// and Empty methods change the usage of r. The part is full when r is full, or when Suspend has
+// moved limit bytes to the part.
 func (r *Room) Part(limit int64, wake func()) *Room {
 	return &Room{limit: limit, wake: wake, shared: r}
 }

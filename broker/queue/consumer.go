@@ -22,14 +22,14 @@ type Consumer struct {
 
 	machine    *Machine
 	view       *view
-	served     uint64 // value of consumers.clock at the last delivery
+	served     uint64 // value of consumers.clock at the last delivery to this consumer
 	owns       int    // number of message groups owned
 	parked     groupHeap
 	flowCredit int // the part of Credit that is not returned when a delivery is settled
 	removed    bool
 
-	arrival    uint64 // orders the consumers of the machine
-	membership uint64 // orders the members of its view
+	arrival    uint64 // position in the order in which consumers joined the machine
+	membership uint64 // position in the order in which consumers joined this consumer's view
 
 	lent     atomic.Int64  // pool credit reserved for this consumer
 	waitElem *list.Element // element of Pool.waiters, or nil; guarded by the pool
@@ -185,7 +185,7 @@ func (m *Machine) Dry(c *Consumer) bool {
 		return false
 	}
 	if m.stalled && !v.wantsMore && !v.noCredit && !m.loading(v) {
-		return true // the search does not continue while the limit on parked messages is reached
+		return true // too many messages are parked, so the search for a deliverable message has stopped
 	}
 	for s := range m.source {
 		if !m.source[s].complete && !v.seen[s].complete {

@@ -35,8 +35,8 @@ func (m *Machine) returnCredit(e *Entry) bool {
 	return true
 }
 
-// take consumes one credit of c. ok reports whether c had a credit, and owed whether the credit is
-// returned when the delivery is settled.
+// take consumes one credit of c. ok reports whether c had a credit. owed reports whether c gets the
+// credit back when the delivery is settled.
 func (m *Machine) take(c *Consumer) (ok, owed bool) {
 	if c.Pool != nil {
 		return c.Pool.take(c)
@@ -54,8 +54,9 @@ func (m *Machine) take(c *Consumer) (ok, owed bool) {
 	return true, true
 }
 
-// Flow allows c to receive n deliveries in addition to its prefetch. This credit is not returned on
-// settlement. It replaces any credit left from an earlier Flow.
+// Flow allows c to receive n deliveries in addition to its prefetch. Unlike the prefetch, this
+// credit is not returned when a delivery is settled. The n credits replace any that are left from
+// an earlier Flow.
 func (m *Machine) Flow(c *Consumer, n int) {
 	switch {
 	case c.removed:
@@ -68,7 +69,7 @@ func (m *Machine) Flow(c *Consumer, n int) {
 	}
 }
 
-// Flowing returns the number of deliveries that remain from Flow.
+// Flowing returns the number of unused credits from the last call of Flow.
 func (m *Machine) Flowing(c *Consumer) int {
 	switch {
 	case c.removed:

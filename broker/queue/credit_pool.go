@@ -42,7 +42,7 @@ func (p *Pool) Flow(n int) {
 	p.lend()
 }
 
-// Flowing returns the number of deliveries that remain from Flow.
+// Flowing returns the number of unused credits from the last call of Flow.
 func (p *Pool) Flowing() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -43,12 +43,13 @@ func (m *Machine) deliverReady(now int64) {
 	}
 }
 
-// waitForCredit registers consumers as waiters of their empty pools if messages may be available
-// for them. It reports whether credit has arrived in the meantime. If not, it passes unused loans
-// on to the next waiters.
+// waitForCredit adds each consumer whose pool is empty to the pool's waiters, if messages may be
+// available for that consumer. It reports whether credit has arrived in the meantime. If not, it
+// returns the unused credit that the pools have lent, so that the next waiters get it.
 //
-// A consumer that returns a loan waits again only after the next Dispatch, which follows an event
-// on this machine. Consumers that find no message therefore do not wake each other in a loop.
+// A consumer that returns lent credit rejoins the waiters only in a later Dispatch, and a Dispatch
+// needs a new event on this machine. Consumers that find no message therefore do not wake each
+// other in a loop.
 func (m *Machine) waitForCredit() (more bool) {
 	for _, v := range m.pooledViews() {
 		if v.pooled == 0 {
@@ -180,7 +181,7 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 			if stuck.groups[e.Group] {
 				continue // e cannot be delivered now, so do not reload it
 			}
-			if v.match != nil && stuck.at < 0 && !m.reloading { // a stuck view restarts at an earlier entry and needs those messages
+			if v.match != nil && stuck.at < 0 && !m.reloading { // if entries are stuck, the next search restarts at an earlier entry and needs the messages that dropPassed would drop
 				m.dropPassed(i)
 			}
 			m.setCursor(v, i)

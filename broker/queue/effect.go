@@ -18,7 +18,7 @@ type Limits struct {
 	StrictOrder         bool    // a delayed message blocks all others, and each consumer's prefetch is filled before the next is served
 
 	ConsumersBeforeDispatch int   // dispatch starts when this many consumers are present
-	TimeBeforeDispatch      int64 // or this many milliseconds after the first consumer arrived; 0 means no timeout
+	TimeBeforeDispatch      int64 // dispatch starts at the latest this many milliseconds after the first consumer arrived; 0 means no timeout
 
 	// The following fields apply to a topic subscription, which is a queue of volatile messages
 	// with one consumer.
@@ -56,7 +56,7 @@ type Eviction uint8
 const (
 	EvictOldest Eviction = iota
 	EvictLowest          // the oldest message of the lowest Rank
-	EvictUnique          // all but the newest message of each Key; if there are none, the oldest message
+	EvictUnique          // every message that has a newer message with the same Key; if there is no such message, the oldest message
 )
 
 // An Action is the kind of an Effect.
@@ -92,7 +92,8 @@ func (c Cause) String() string {
 	return [...]string{"", "expired", "exhausted", "rejected", "overflow"}[c]
 }
 
-// An Effect is an action that the caller must perform. Effects must be performed in order.
+// An Effect is an action that a Machine asks its caller to perform. Effects must be performed in
+// order.
 type Effect struct {
 	Action   Action
 	Cause    Cause

@@ -28,8 +28,9 @@ import (
 
 // A Place is the position of a message in a queue. Messages are ordered by Lane (0 is served
 // first), then Seq, then Sub. A stored message has the Seq assigned by the store and Sub 0. A
-// volatile message has the Seq of the last stored message that arrived before it and a counter in
-// Sub, so it follows the earlier messages of its producer.
+// volatile (non-persistent) message has the Seq of the last stored message that arrived before it,
+// and a counter in Sub. It therefore stays behind the persistent messages that its producer sent
+// earlier.
 type Place struct {
 	Lane uint8
 	Seq  uint64
@@ -107,7 +108,7 @@ type Entry struct {
 	Place
 	Volatile    bool // non-persistent, so the message is not in the store
 	Redelivered bool // may have been delivered before
-	Inherited   bool // only an earlier master can have delivered it; no delivery has been returned or has failed since
+	Inherited   bool // marked as redelivered only because an earlier master may have delivered it; no delivery has been returned or has failed since
 	Bare        bool // Value lacks the body; see Query.Header
 	Pinned      bool // Expires was cleared; for the caller's use
 	// FirstInGroup reports that this delivery is the first of its group to this consumer
@@ -121,7 +122,7 @@ type Entry struct {
 	purged         bool // the queue was purged while a consumer held the message
 	tried          bool // Delivered: the consumer has failed once, and that failure is not counted yet
 	holdsCredit    bool // Delivered: the delivery holds one credit until it is settled
-	creditReturned bool // Held: the acknowledgement returned that credit
+	creditReturned bool // Held: the acknowledgement returned the delivery's credit to the consumer
 
 	offloaded bool // volatile, and has a copy in the source Offloaded
 

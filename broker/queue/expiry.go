@@ -8,13 +8,13 @@ const sweepSteps = 50
 // never is a time later than any real time.
 const never = math.MaxInt64
 
-// A sweep searches one source for expired messages outside the window. After a complete pass it is
-// idle until the earliest expiration among the messages that it saw or that were left in the source
-// since.
+// A sweep searches one source for expired messages outside the window. After a complete pass, the
+// sweep is idle until the earliest known expiration. The known expirations are those that the pass
+// saw, and those of messages that have been left in the source since the pass.
 type sweep struct {
 	next    int64 // no message outside the window expires before this time
 	at      Place // position at which the pass continues
-	first   int64 // value of next after the current pass
+	first   int64 // the value that next takes when the current pass ends
 	steps   int   // queries remaining until the next Expire
 	found   int   // expired messages found since the last Expire
 	running bool
@@ -37,8 +37,8 @@ func (w *sweep) track(e *Entry) {
 	}
 }
 
-// purge restarts the pass after the source was emptied. It keeps the times, because messages may
-// have been added since.
+// purge restarts the pass after the source was emptied. It keeps the recorded expiration times,
+// because new messages may have been added to the source in the meantime.
 func (w *sweep) purge() { w.at, w.running = Place{}, false }
 
 // Expire dead-letters the expired messages in the window and starts a sweep for expired messages

@@ -42,8 +42,9 @@ func (m *Machine) groupOf(e *Entry) *group {
 	return g
 }
 
-// stuck records the entries that one search could not park. They stay Ready, the search continues
-// after them, and the next search starts with the first of them.
+// stuck records the entries that one search for a deliverable message could neither deliver nor
+// park. The entries stay Ready. The current search skips them, and the next search starts with the
+// first of them.
 type stuck struct {
 	at     int // window index of the first such entry, or -1
 	groups map[string]bool
@@ -172,14 +173,15 @@ func (m *Machine) sortedGroups() []*group {
 	return all
 }
 
-// settleGroup updates a group after one of its deliveries or delays has ended. Once none is
-// outstanding, entries that need a new owner become Ready again. A group without an owner is then
-// forgotten immediately, and a group with nothing parked becomes idle and may be evicted.
+// settleGroup updates a group after one of its deliveries or redelivery delays has ended. It does
+// nothing while the group has another delivery or delay outstanding. Otherwise the entries that
+// need a new owner become Ready again, and a group without an owner is removed immediately. A group
+// that has an owner and no parked entries becomes idle and may be evicted.
 func (m *Machine) settleGroup(g *group) {
 	if g.out > 0 || g.delayed > 0 {
 		return
 	}
-	m.resume() // an entry of the group may be stuck
+	m.resume() // an entry of the group may be waiting because it could not be parked
 	if o := m.cs.owner(); g.owner != nil && o != nil && g.owner != o {
 		m.disown(g) // an exclusive consumer receives all groups
 		return
@@ -375,7 +377,8 @@ func (m *Machine) parkedBeyondReach(v *view) bool {
 	return false
 }
 
-// reloadParked requests the dropped messages of the entries that are parked for c.
+// reloadParked requests the messages of the entries that are parked for c and whose Value was
+// dropped from memory.
 func (m *Machine) reloadParked(c *Consumer) {
 	if m.reloading {
 		return

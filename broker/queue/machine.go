@@ -63,9 +63,9 @@ func New(l Limits, tail uint64, stored bool) *Machine {
 	return m
 }
 
-// Take returns the effects produced since the last call, in order. The machine collects the next
-// effects in buf. If buf is the previous result, the effects are valid only until the next method
-// call.
+// Take returns the effects produced since the last call, in order. The machine reuses buf to
+// collect the next effects. If buf is the result of the previous Take, that result is therefore
+// valid only until the next call of a method of the machine.
 func (m *Machine) Take(buf []Effect) []Effect {
 	out := m.out
 	m.out = buf[:0]
@@ -76,7 +76,7 @@ func (m *Machine) Take(buf []Effect) []Effect {
 // keeps e in the window. If e is Bare, the machine loads the full message before delivering it.
 func (m *Machine) Arrive(e *Entry) bool {
 	kept := m.arrive(e)
-	if kept && e.Bare { // the selectors have already been evaluated
+	if kept && e.Bare { // the selectors have been evaluated on the header, so drop it; the full message is loaded before delivery
 		m.uncount(e)
 		e.Value, e.Bare = nil, false
 	}
@@ -139,9 +139,9 @@ func (m *Machine) ArriveVolatile(e *Entry) {
 	m.emit(Effect{Action: Spill, Entry: e})
 }
 
-// Restore reports a stored message at p that never arrived or that the machine may have skipped.
-// This happens if the message was locked, or was committed by a transaction of an earlier master.
-// The machine reads the store again from p.
+// Restore notifies the machine of a stored message at p for which Arrive was never called, or which
+// a read may have skipped. This happens if a prepared transaction had locked the message, or if a
+// transaction of an earlier master sent it. The machine then reads the store again from p.
 func (m *Machine) Restore(p Place) {
 	m.tail = max(m.tail, p.Seq)
 	if _, known := m.window.find(p); known {
@@ -162,8 +162,9 @@ func (m *Machine) fits(e *Entry) bool {
 	return m.caches() && (m.ready == 0 || m.ready < m.limits.Messages && m.bytes+e.Size <= m.limits.Bytes)
 }
 
-// caches reports whether arriving messages may enter the window. An empty window accepts a message of
-// any size, so many queues without consumers could otherwise hold an unlimited amount of memory.
+// caches reports whether arriving messages may enter the window. With Limits.OnDemand, a queue
+// without consumers caches nothing. A size limit would not be enough: an empty window accepts a
+// message of any size, so many such queues could together hold an unlimited amount of memory.
 func (m *Machine) caches() bool { return !m.limits.OnDemand || len(m.cs.all) > 0 || m.trimming() }
 
 func (m *Machine) insert(e *Entry) {
@@ -267,8 +268,9 @@ func (m *Machine) resume() {
 }
 
 // evict drops Ready stored entries from the end of the window until the window is within its
-// limits. A redelivered or parked entry stays and loses only its Value, because the store does not
-// record that a message was delivered [M9].
+// limits. A redelivered or parked entry stays in the window and loses only its Value. The store
+// does not record that a message was delivered [M9], so reading the entry again would lose its
+// redelivered flag.
 func (m *Machine) evict() {
 	m.overLimit = false
 	for i := len(m.window.list) - 1; i >= m.window.head; i-- {
@@ -400,6 +402,7 @@ func (m *Machine) Tail() uint64 { return m.tail }
 // Mark returns a marker for the messages that have arrived so far, in any lane. See Place.Since.
 func (m *Machine) Mark() Place { return Place{Seq: m.tail, Sub: m.sub} }
 
-// Since reports whether the message at p arrived after mark was taken. It also compares Sub,
-// because a volatile message shares its Seq with the preceding stored message.
+// Since reports whether the message at p arrived after the call of Machine.Mark that returned mark.
+// It compares Sub as well as Seq, because a volatile message shares its Seq with the preceding
+// stored message.
 func (p Place) Since(mark Place) bool { return p.Seq > mark.Seq || p.Sub > mark.Sub }

@@ -1,18 +1,20 @@
 package queue
 
-// A volatile message stays in the window until it is acknowledged, because it may be returned. Consumers
-// that acknowledge late would make memory grow, so the caller offloads such messages: it writes them
-// to the source Offloaded. Their entries then behave like those of stored messages. They have no Value,
-// and a Query with Entries reads it again. The copy on disk stays until the machine emits Erase.
+// A volatile message stays in the window until it is acknowledged, because its consumer may return
+// it. Consumers that acknowledge late would make memory grow, so the caller offloads delivered
+// messages: it writes them to disk, in the source Offloaded. An offloaded entry then behaves like
+// the entry of a stored message: it has no Value, and a Query with Entries reads the message again.
+// The copy on disk stays until the machine emits Erase.
 
-// ShouldOffload reports whether the message of e, which is being delivered, is to leave memory.
-// Waiting messages take up to Limits.Pending bytes, and delivered ones may take as much again.
+// ShouldOffload reports whether the message of e, which is being delivered, should be moved from
+// memory to disk. Waiting messages may take up to Limits.Pending bytes, and delivered messages the
+// same amount again, so offloading starts above twice that limit.
 func (m *Machine) ShouldOffload(e *Entry) bool {
 	return e.Volatile && (e.offloaded || (m.pending-e.Size)/2 > m.limits.Pending)
 }
 
-// Offload drops the message of e. It reports whether the caller has to write the message: a
-// redelivered one may be on disk already.
+// Offload drops the message of e from memory. It reports whether the caller must write the message
+// to disk, which is unnecessary if an earlier delivery has already offloaded it.
 func (m *Machine) Offload(e *Entry) (write bool) {
 	m.uncount(e)
 	e.Value = nil
@@ -31,8 +33,9 @@ func (m *Machine) erase(e *Entry) {
 	m.emit(Effect{Action: Erase, Entry: e})
 }
 
-// dropPassed drops the returned messages before list[i] that were read again and not selected, until
-// the window is within its limits. A selector would otherwise bring all of them into memory.
+// dropPassed frees the memory of requeued messages before window index i that were reloaded to
+// evaluate a selector and did not match. It stops when the window is within its limits. Without
+// dropPassed, a selector would bring all requeued messages into memory.
 func (m *Machine) dropPassed(i int) {
 	for i--; i >= m.window.head; i-- {
 		volatile, stored := m.pending > m.limits.Pending, m.bytes+m.islandBytes > m.limits.Bytes

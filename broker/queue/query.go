@@ -4,7 +4,7 @@ import "slices"
 
 const (
 	maxPage   = 500  // maximum messages in one Query
-	minPage   = 64   // requested even if the window is full, because a consumer needs them next
+	minPage   = 64   // messages to request even if the window is full, when a consumer is waiting for them
 	scanLimit = 2000 // messages that one scan for a selector examines
 	maxScans  = 4    // concurrent scans per machine; further scans wait
 )
@@ -154,8 +154,9 @@ func (m *Machine) scanned(v *view) {
 	}
 }
 
-// startQueuedScans activates waiting views for the free scan slots. A slot can be free because the
-// view that was offered it did not need it. startQueuedScans reports whether it activated any view.
+// startQueuedScans activates views that are waiting to scan, while fewer than maxScans scans are
+// running. A scan slot can stay free although views are waiting, if the view that was activated for
+// it turned out not to need a scan. startQueuedScans reports whether it activated any view.
 func (m *Machine) startQueuedScans() (more bool) {
 	for free := maxScans - m.scanning; free > 0 && len(m.scans) > 0; {
 		v := m.scans[0]

@@ -29,8 +29,8 @@ func (m *Machine) Return(e *Entry, c *Consumer, failed bool) { m.GiveBack(e, c, 
 
 // GiveBack returns e to its position in the queue because c released it, rolled back its
 // acknowledgement or disconnected. Only the reason Failed causes a redelivery delay or, above
-// MaxRedeliveries, dead-lettering. A lost connection is no evidence against the messages that it
-// held. GiveBack does nothing if c does not hold e.
+// MaxRedeliveries, dead-lettering. In particular, Lost causes neither, because a lost connection
+// does not show that its messages failed. GiveBack does nothing if c does not hold e.
 func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	if !e.heldBy(c) {
 		return
@@ -64,7 +64,8 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	if reason == Tried || reason == Failed {
 		e.Count++
 		if reason == Failed && m.limits.RedeliveryDelay > 0 {
-			// The queue counts its own attempts. As in ActiveMQ, the client's count restarts from that number.
+			// The queue counts its own redelivery attempts. As in ActiveMQ, the delivery count is
+			// reset to that number, which discards the client's local retries.
 			e.Attempts++
 			e.Count = e.Attempts
 		}
@@ -85,9 +86,9 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	m.set(e, Ready)
 }
 
-// Resume undoes Ack: e stays with c, which must acknowledge it again. If e is returned instead, one
-// failed delivery is counted. If c has left in the meantime, e returns to the queue with the reason
-// Tried.
+// Resume undoes Ack: e stays with c, which must acknowledge it again. If c later returns e instead,
+// the rollback counts as one failed delivery. If c has already left, e returns to the queue with
+// the reason Tried.
 func (m *Machine) Resume(e *Entry, c *Consumer) {
 	switch {
 	case e.state != Held || e.consumer != c:
@@ -126,8 +127,9 @@ func (m *Machine) Reject(e *Entry, c *Consumer) {
 	m.deadLetter(e, Rejected)
 }
 
-// Lapse records that c found e expired. The machine expires e even if the client's clock is fast,
-// because the client has dropped the message. A message without an expiration returns to the queue.
+// Lapse records that the client of c found e expired. The machine expires e even if the client's
+// clock is ahead and e is not due to expire yet, because the client has dropped the message. A
+// message without an expiration returns to the queue instead.
 func (m *Machine) Lapse(e *Entry, c *Consumer) {
 	switch {
 	case !e.heldBy(c):

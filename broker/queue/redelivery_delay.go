@@ -8,8 +8,8 @@ type delays struct {
 	heap  dueHeap
 }
 
-// drop removes e, whose delay has ended, from the heap. If e stayed there, its time would block the
-// entries below it. An entry in fresh is skipped by releaseDue instead.
+// drop removes e, which is no longer Delayed, from the heap. If e stayed there, its stale due time
+// could hold up the other entries. An entry in fresh needs no removal, because releaseDue skips it.
 func (d *delays) drop(e *Entry) {
 	if e.heapIndex > 0 {
 		heap.Remove(&d.heap, e.heapIndex-1)
@@ -73,8 +73,8 @@ func (m *Machine) startDelay(e *Entry, d int64) {
 	}
 }
 
-// DelayUntil marks an entry that was read from the store as delayed until a time, in
-// milliseconds since 1970. The caller uses it before the machine gets the entry.
+// DelayUntil marks an entry that was read from the store as delayed until due, in milliseconds
+// since 1970. It must be called before the entry is passed to the machine.
 func (e *Entry) DelayUntil(due int64) { e.when, e.deferred = due, true }
 
 // continueDelay delays a ready entry whose delay began earlier.

@@ -27,7 +27,7 @@ func removeSorted[T any](list []*T, x *T, order func(a, b *T) int) ([]*T, int) {
 	if i >= len(list)/2 {
 		return slices.Delete(list, i, i+1), i
 	}
-	copy(list[1:], list[:i]) // the shorter side moves
+	copy(list[1:], list[:i]) // shift the elements before i, because there are fewer of them than after i
 	list[0] = nil
 	return list[1:], i
 }

@@ -8,10 +8,10 @@ import (
 // endOfQueue is a place after every message.
 var endOfQueue = Place{Lane: math.MaxUint8, Seq: math.MaxUint64, Sub: math.MaxUint64}
 
-// A view is the progress through the queue that consumers with the same selector share. It has a
+// A view tracks how far the consumers that share a selector have searched the queue. It has a
 // cursor in the window, and its own backlog for each source beyond the window. A message that the
-// view selects there enters the window as an island. An island is delivered only to views that have
-// examined the sources up to its place.
+// view's selector matches beyond the window enters the window as an island. An island is delivered
+// only to views that have examined the sources up to the island's place.
 //
 // The view without a selector has no islands. It uses the machine's backlogs, and it is the only
 // view that advances them.
@@ -19,7 +19,7 @@ type view struct {
 	number   uint64 // orders the views of the machine
 	selector string
 	match    func(*Entry) bool // nil matches all messages
-	seen     [2]backlog        // coverage in addition to the machine's backlogs
+	seen     [2]backlog        // the ranges that this view has scanned beyond the machine's backlogs
 
 	cursor    Place // no Ready entry before this place matches the view
 	index     int   // window index of the cursor, valid if gen equals window.gen
@@ -346,8 +346,9 @@ func (m *Machine) islandFits(e *Entry) bool {
 	return m.islands < m.limits.Messages && m.islandBytes+e.Size <= m.limits.Bytes
 }
 
-// leaveInSource records that the message at p stays in source s. The views first copy the coverage
-// of the machine's backlog, so that they do not lose it.
+// leaveInSource records that the message at p stays in source s, which may move the machine's
+// frontier back. The views with selectors first copy the range that the machine's backlog covers,
+// so that they need not scan that range again.
 func (m *Machine) leaveInSource(s Source, p Place) {
 	b := &m.source[s]
 	if b.covers(p) {

@@ -15,7 +15,8 @@ func (m *Machine) pooledViews() []*view {
 	return m.views[m.idleViews:]
 }
 
-// allInWindow reports whether a view whose cursor has passed the window has nothing to deliver.
+// allInWindow reports whether every deliverable message is a Ready entry in the window. If so, a
+// view whose cursor has reached the end of the window has nothing to deliver.
 func (m *Machine) allInWindow() bool {
 	return m.source[Stored].complete && m.source[Spilled].complete && m.parked == 0 && !m.stalled && !m.reloading
 }

@@ -58,10 +58,12 @@ func ParseCron(entry string) (*Cron, error) {
 	return c, nil
 }
 
-// maxStep is the largest step. A step above the range of its field keeps only 0.
+// maxStep is the largest step in a cron field. A step above the range of its field matches only the
+// value 0.
 const maxStep = 100000
 
-// wrap replaces the value end by 0.
+// wrap replaces the value end in a bit set with 0, so that minute 60 means minute 0 and hour 24
+// means hour 0.
 func wrap(set uint64, end int) uint64 { return set&^(1<<end) | set>>end&1 }
 
 // parseField parses one field into a bit set.

@@ -72,7 +72,7 @@ func readCount(d *varint.Reader) int {
 
 func readCron(d *varint.Reader) string {
 	n := d.Varint()
-	if n > MaxCron { // Take rejects a negative length, which converts to a huge one
+	if n > MaxCron { // a negative length needs no check: it converts to a huge uint64, which Take rejects
 		d.Bad = true
 	}
 	return string(d.Take(uint64(n)))
