@@ -56,9 +56,9 @@ func (c *Copy) checkLog(disk vfs.FS) error {
 	return nil
 }
 
-// Digest returns the digest of the store's contents at log entry at, the same value that "store
-// verify --compare" prints for a node. It creates and removes the directory tmp, which should be on
-// the same disk as the backup.
+// Digest returns the digest of the store's contents as of the log entry with index at. "store
+// verify --compare" prints the same value for a node. Digest creates and removes the directory tmp,
+// which should be on the same disk as the backup.
 func (c *Copy) Digest(ctx context.Context, disk vfs.FS, tmp string, at wal.Index) (sum [sha256.Size]byte, err error) {
 	if err := disk.RemoveAll(tmp); err != nil { // left by a run that was killed
 		return sum, err
@@ -75,8 +75,8 @@ func (c *Copy) Digest(ctx context.Context, disk vfs.FS, tmp string, at wal.Index
 	return DigestAt(disk, disk.PathJoin(tmp, storedir.State), l, at)
 }
 
-// DigestAt applies the log l up to entry at to the index of a stopped node and returns the store's
-// digest. It modifies the index.
+// DigestAt opens the store of a stopped node in the directory index, applies the log l up to the
+// entry with index at, and returns the store's digest. It modifies the store.
 func DigestAt(disk vfs.FS, index string, l *wal.Log, at wal.Index) (sum [sha256.Size]byte, err error) {
 	s, err := store.Open(index, store.Options{FS: disk})
 	if err != nil {

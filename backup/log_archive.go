@@ -79,7 +79,7 @@ func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) er
 // close closes the current part and writes its times file.
 func (t *archiver) close() error {
 	c := t.copy
-	if err := t.log.Close(); err != nil || len(c.times) == c.earlierMarks { // times for missing entries would make the backup look damaged
+	if err := t.log.Close(); err != nil || len(c.times) == c.earlierMarks { // after a failed close, the times could name missing entries and make the backup look damaged
 		return err
 	}
 	text, err := json.Marshal(c.times[c.earlierMarks:])
@@ -172,7 +172,7 @@ func (r *Repository) closeGap(ctx context.Context, src Source, c *Copy, next *Sh
 			}
 		}
 		if err == nil && t.log.LastIndex() == next.Position {
-			c.addMark(Mark{next.Position, next.Time}) // the log may have been idle for a long time
+			c.addMark(Mark{next.Position, next.Time}) // the last recorded commit time may be old if the log was idle
 		}
 		return err
 	})
@@ -188,7 +188,7 @@ func (r *Repository) closeGap(ctx context.Context, src Source, c *Copy, next *Sh
 // enough.
 func (r *Repository) Grow(ctx context.Context, src Source, c *Copy, upTo wal.Index, o Options) (gap bool, err error) {
 	if _, err := r.fs.Stat(r.fs.PathJoin(c.dir, manifestFile)); err != nil {
-		return false, err // the backup was removed, and a log alone would look like a damaged backup
+		return false, err // the backup was removed; writing only a log there would look like a damaged backup
 	}
 	err = r.extend(c, src, o, func(t *archiver) error { return t.pullAll(ctx, upTo) })
 	if errors.Is(err, ErrCut) {
@@ -237,7 +237,7 @@ func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err erro
 	at := t.log.LastIndex()
 	if at >= part.Last {
 		m := Mark{at, part.Time}
-		if part.Stale { // other nodes may have had later entries at that time
+		if part.Stale { // the node may lag, so part.Time does not prove that this entry was the last committed one
 			m.Time = t.copy.End().Time
 		}
 		t.copy.addMark(m)

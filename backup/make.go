@@ -52,7 +52,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	if err != nil {
 		return made, err
 	}
-	if len(all) > 0 { // catch up first, because the node keeps an unread checkpoint for only a minute
+	if len(all) > 0 { // extend the previous backup's log before Begin, because an unread checkpoint expires in a minute
 		_, _ = r.Grow(ctx, src, all[len(all)-1], 0, o) // closeGap reports any error
 	}
 	s, err := src.Begin(ctx)
@@ -81,7 +81,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 		m.previous = all[len(all)-1]
 	}
 	if err := m.run(ctx, all); err != nil {
-		if o.Shared { // the backup may have failed for lack of space, which the node's clients need
+		if o.Shared { // free the shared disk for the node's clients: the backup may have filled it
 			err = errors.Join(err, r.fs.RemoveAll(c.dir))
 		}
 		return made, err
@@ -200,8 +200,9 @@ func (m *maker) files(ctx context.Context, state string) error {
 	return err
 }
 
-// growPrevious keeps archiving the log for the previous backup. The new backup may take hours, and
-// the previous one would be restored if the site were lost in that time.
+// growPrevious keeps archiving the log for the previous backup while the new backup is created.
+// That may take hours, and if the site is lost in the meantime, only the previous backup can be
+// restored.
 func (m *maker) growPrevious(ctx context.Context, over <-chan struct{}) {
 	if m.previous == nil {
 		return
@@ -266,8 +267,8 @@ func (m *maker) copyFile(ctx context.Context, f *File, path string, p *rateLimit
 	return fmt.Sprintf("%x", sum.Sum(nil)), errors.Join(err, to.Close())
 }
 
-// A syncingFile syncs a file incrementally while it is written. One large sync would delay the log
-// of a node on the same disk.
+// A syncingFile syncs a file incrementally while it is written, because one large sync would delay
+// the log writes of a node that uses the same disk.
 type syncingFile struct {
 	vfs.File
 	size, written int64
@@ -336,8 +337,8 @@ func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
 	return existing, nil
 }
 
-// clear removes the files of earlier attempts that this backup cannot reuse. They may be filling
-// the disk.
+// clear removes the files of earlier attempts that this backup cannot reuse, because those files
+// may be filling the disk.
 func (m *maker) clear(existing existingFiles) error {
 	disk, used := m.r.fs, map[string]bool{}
 	for _, f := range m.copy.Files {

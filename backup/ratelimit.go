@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// A rateLimiter limits the rate of reads. It does not catch up after a delay: the delay means that
-// the node or the disk was busy, and a burst would add to the load.
+// A rateLimiter limits the rate of reads. After a slow period it does not read faster to catch up,
+// because the node or the disk was busy and a burst would add to the load.
 type rateLimiter struct {
 	rate int64     // bytes per second; 0 means no limit
 	next time.Time // earliest time of the next read

@@ -52,9 +52,9 @@ type Copy struct {
 	Manifest
 	Name         string
 	dir          string
-	part         int    // number of the last part of the archived log, from 0
-	times        []Mark // commit times of all parts, or of the last parts only
-	earlierMarks int    // number of times that belong to parts before the last
+	part         int    // number of the last part of the archived log, counted from 0
+	times        []Mark // commit times of the archived entries; loadTimes may load only those of the last parts
+	earlierMarks int    // number of elements of times that belong to parts before the last
 }
 
 // Open opens a backup directory, creating it if necessary, and locks it until Close.
@@ -215,8 +215,8 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	return nil
 }
 
-// addMark records a time at which an entry was the last committed entry. Only the first and the
-// last such time of an entry are kept.
+// addMark records a time at which an entry was the last committed entry. If an entry has several
+// such times, only the earliest and the latest are kept.
 func (c *Copy) addMark(m Mark) {
 	if n := len(c.times); n-c.earlierMarks > 1 && c.times[n-1].Position == m.Position && c.times[n-2].Position == m.Position {
 		c.times = c.times[:n-1]
@@ -284,9 +284,11 @@ func (r *Repository) remove(name string) error {
 }
 
 // Prune removes the oldest backups until keep are left, and returns the names of the removed
-// backups. It keeps the last backup of a cluster if no later backup is of that cluster or of a
-// descendant. The cluster's disks may have been lost, and the later backups may be of a new, empty
-// cluster.
+// backups.
+//
+// Prune does not remove the last backup of a cluster unless a later backup comes from a descendant
+// of that cluster. The cluster may have lost its disks, in which case the later backups come from a
+// new, empty cluster and lack its messages.
 func (r *Repository) Prune(keep int) (removed []string, err error) {
 	all, err := r.readable()
 	if err != nil {

@@ -30,8 +30,8 @@ type Until struct {
 	Time     time.Time
 }
 
-// Find returns the backup that reaches u with the least log replay, and the last entry that was
-// committed at that point.
+// Find returns the backup that reaches the target u with the least log replay, and the last log
+// entry that was committed at that target.
 func Find(all []*Copy, u Until) (*Copy, wal.Index, error) {
 	if len(all) == 0 {
 		return nil, 0, errors.New("there is no backup")
@@ -70,7 +70,7 @@ func gapError(all []*Copy, c *Copy, target string) error {
 	return errors.New(text)
 }
 
-// at returns the last entry that is known to have been committed at a time.
+// at returns the last log entry that is known to have been committed by time t.
 func (c *Copy) at(t time.Time) wal.Index {
 	last := c.Position
 	for _, m := range c.times {

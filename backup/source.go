@@ -19,9 +19,9 @@ type Source interface {
 	// Read opens a file of a checkpoint. The file has the size listed in the Shot.
 	Read(ctx context.Context, checkpointID, file string) (io.ReadCloser, error)
 	End(ctx context.Context, checkpointID string) error
-	// Log returns committed entries, starting at from. The node retains later entries for the named
-	// reader, within the size limit of its log. Log returns ErrCut if the entries have been
-	// truncated. If the node has not reached from yet, Part.Last shows how far it is.
+	// Log returns committed entries, starting at index from. The node retains later entries for the
+	// named reader, within the size limit of its log. Log returns ErrCut if the entries have been
+	// truncated. If the node's log ends before index from, Part.Last is the index at which it ends.
 	Log(ctx context.Context, from wal.Index, reader string) (Part, error)
 }
 
@@ -53,7 +53,7 @@ type Part struct {
 	Cluster string // as in Shot
 	Stale   bool   // the node is not receiving commits, so the cluster may be beyond Last
 	Entries []wal.Entry
-	Before  uint64    // term of the entry before Entries; undefined if that entry is above Last
+	Before  uint64    // term of the entry that precedes Entries; undefined if that entry's index is above Last
 	Last    wal.Index // last entry that the node knows to be committed
 	Time    time.Time // time at which Last was read
 	Marks   []Mark    // times at which some of the entries had been committed

@@ -21,7 +21,7 @@ import (
 
 const (
 	checkpointIdle = time.Minute  // how long an unread checkpoint is kept
-	maxCheckpoints = 4            // each one may pin tables that the store has deleted
+	maxCheckpoints = 4            // limited because each checkpoint may pin tables that the store has deleted
 	maxMarks       = 24 * 60 * 60 // one per second for a day
 	noReader       = wal.Index(math.MaxUint64)
 )
@@ -116,8 +116,8 @@ func (k *Keeper) tick() {
 }
 
 // dropOnLowSpace removes all checkpoints at the moment when the disk becomes nearly full.
-// Checkpoints pin tables that the store has deleted, and clients have priority. A checkpoint that
-// is requested while the disk is already full is kept.
+// Checkpoints pin the space of tables that the store has deleted, and clients need that space more
+// than backups do. A checkpoint that is requested while the disk is already nearly full is kept.
 func (k *Keeper) dropOnLowSpace() {
 	wasLow := k.lowSpace
 	k.lowSpace = k.cfg.Short != nil && k.cfg.Short()
@@ -246,8 +246,8 @@ func list(fs vfs.FS, dir, node string) ([]File, error) {
 		}
 		f := File{Name: name, Size: info.Size()}
 		if store.Lasts(name) {
-			// The modification time distinguishes the files of a store that was restored from a
-			// backup.
+			// Include the modification time, because a store that was restored from a backup may
+			// have a different file with the same name and size.
 			sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d %d", node, name, info.Size(), info.ModTime().UnixNano()))
 			f.Origin = fmt.Sprintf("%x", sum[:16])
 		}

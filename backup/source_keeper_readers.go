@@ -22,8 +22,8 @@ type reader struct {
 	At  time.Time `json:"at"`
 }
 
-// loadReaders loads the readers that were known before the restart. Otherwise they would find a gap
-// in the log and need a full checkpoint again.
+// loadReaders loads the log readers that were known before the restart, so that the log is still
+// retained for them. Otherwise they would find a gap in the log and need a full checkpoint again.
 func (k *Keeper) loadReaders() {
 	fs := k.cfg.FS
 	text, err := readMetaFile(fs, fs.PathDir(k.cfg.Dir), readersFile)
@@ -46,8 +46,8 @@ func (k *Keeper) loadReaders() {
 	k.saved = all
 }
 
-// storeReaders saves the list of readers. A change of the set is saved immediately, and progress at
-// most once per saveReadersInterval.
+// storeReaders saves the list of log readers. It saves immediately if a reader was added or
+// removed. If only the readers' positions changed, it saves at most once per saveReadersInterval.
 func (k *Keeper) storeReaders(now time.Time) {
 	k.mu.Lock()
 	same := func(a, b reader) bool { return a == b || now.Sub(k.savedAt) < saveReadersInterval }

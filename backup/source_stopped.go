@@ -59,7 +59,7 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 		return nil, err
 	}
 	s.state.SetLog(Offline{s.log})
-	if index, _, _ := s.state.Applied(); index == 0 { // no generation has been flushed, so all data is in the log
+	if index, _, _ := s.state.Applied(); index == 0 { // the index is still empty, so all data is in the log
 		index, term, membership, err := replica.Founding(disk, dir)
 		if err != nil {
 			return nil, err
@@ -136,7 +136,7 @@ type Lost struct {
 	Messages []store.Newer // pending messages, by queue
 }
 
-// After returns the data that the store has after log entry at.
+// After returns the data that this store has beyond the log entry with index at.
 func (s *Stopped) After(ctx context.Context, at wal.Index) (l Lost, err error) {
 	last := s.log.LastIndex()
 	if last <= at {

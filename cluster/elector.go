@@ -14,11 +14,11 @@ const (
 	// leaderTimeout is how long a leader may be silent before its followers consider it lost [S19].
 	// The leader sends a heartbeat every 100 ms.
 	leaderTimeout = time.Second
-	// hintedTimeout replaces leaderTimeout if the driver has also seen the leader disappear. It
-	// equals two heartbeats [M1].
+	// hintedTimeout replaces leaderTimeout if the election driver has also seen the leader
+	// disappear, for example from ZooKeeper. It equals two heartbeat intervals [M1].
 	hintedTimeout = 200 * time.Millisecond
 	// releaseWait is how long the highest-ranked node waits for the other voters to drop the old
-	// leader. Until they do, they neither vote nor report their final log positions.
+	// leader. Until a voter has done so, it neither votes nor reports its final log position.
 	releaseWait = 30 * time.Millisecond
 	// heartbeatWait is how long a node waits for a heartbeat when there is evidence of a new
 	// leader.
@@ -28,16 +28,17 @@ const (
 	// jitterMax bounds the random delay that separates two nodes that compute the same rank.
 	jitterMax = 20 * time.Millisecond
 	// firstRetryMin and firstRetryMax bound the random delay before an unanswered first campaign is
-	// repeated. A voter may have ignored it because it still followed another leader.
+	// repeated. The delay is short because a voter may have ignored the campaign only because the
+	// voter still followed another leader.
 	firstRetryMin, firstRetryMax = 100 * time.Millisecond, 150 * time.Millisecond
 	// retryMin and retryMax bound the random delay between later campaigns.
 	retryMin, retryMax = 300 * time.Millisecond, 900 * time.Millisecond
 	// After attemptsBeforeBackoff campaigns, the retry delay doubles with each campaign, up to
-	// maxBackoff times the initial delay. Disks may be slow, and a new campaign discards the votes
-	// that are still in flight.
+	// maxBackoff times the initial delay. A slow disk needs that time to store a vote, and a new
+	// campaign would discard the votes that are still in flight.
 	attemptsBeforeBackoff, maxBackoff = 4, 8
-	// pollInterval is how often a node that cannot campaign yet checks its peers again. No event
-	// signals that a peer has fallen silent.
+	// pollInterval is how often a node that cannot campaign yet checks its peers again. The node
+	// has to poll because no event signals that a peer has fallen silent.
 	pollInterval = 200 * time.Millisecond
 	// unfitDelay is how long an unfit node (one that should not become master) leaves the election
 	// to other nodes.
@@ -51,18 +52,18 @@ type Elector struct {
 	Weight int
 	Random func(n int64) int64 // uniform in [0, n)
 
-	leaderless            bool          // there is no leader, and this node may campaign
+	leaderless            bool          // the cluster has no leader, and this node is eligible to campaign
 	since                 time.Duration // start of the leaderless period
-	jitter                time.Duration // random delay for this period
-	attempts              int           // campaigns in this period
+	jitter                time.Duration // random delay for this leaderless period
+	attempts              int           // number of campaigns in this leaderless period
 	term                  uint64        // term at the last campaign
 	released              int           // lowest number of leaderless voters since the last campaign
-	firstRetry, nextRetry time.Duration // time of the next campaign if the first is unanswered, and otherwise
-	lastLeader            replica.ID    // leader before this period; may be this node
+	firstRetry, nextRetry time.Duration // time of the next campaign: firstRetry after an unanswered first campaign, otherwise nextRetry
+	lastLeader            replica.ID    // leader before this leaderless period; may be this node
 	voting                bool          // a vote of this node is being written to disk
-	voteStart             time.Duration // start of that write
+	voteStart             time.Duration // when the write of the vote started
 	voteDeadline          time.Duration // no campaign before this time, so that the vote's recipient can win
-	superseded            bool          // the last leader is reachable, so a later term must have displaced it
+	superseded            bool          // the last leader is still reachable, so it must have lost leadership to a later term
 
 	yielding   bool          // the node is unfit and leaderless, but could otherwise campaign
 	yieldStart time.Duration // time at which yielding became true
@@ -73,7 +74,7 @@ type Input struct {
 	Now    time.Duration   // monotonic time
 	Status *replica.Status // not retained
 	Shut   string          // reason why the driver forbids an election; empty if it allows one
-	Few    bool            // with Shut: the reason is that too few members are present
+	Few    bool            // the reason in Shut is that too few members are present
 	Gone   bool            // the driver saw the leader disappear; only a hint [M1]
 	// Sequence returns a node's position in the join order, or 0 if it has none. It breaks ties
 	// between nodes of equal log position and weight. If Sequence is nil, the node ID breaks ties.
@@ -86,7 +87,7 @@ type Decision struct {
 	Stand  bool          // start an election
 	Next   time.Duration // call Decide again after this delay; 0 means only when the input changes
 	Why    string        // reason why a leaderless node cannot campaign; otherwise empty
-	Few    bool          // with Why: the reason is that too few nodes are present
+	Few    bool          // the reason in Why is that too few nodes are present
 	Waits  bool          // the node is waiting only for other voters to report their log positions
 	Reason string        // with Forget: why the leader is considered lost
 }
@@ -128,7 +129,7 @@ func (e *Elector) Decide(in Input) Decision {
 		e.lastLeader = 0
 	}
 	e.beginLeaderless(in.Now)
-	if !lost { // a lost leader must be dropped first, which its lease may delay
+	if !lost { // the node cannot campaign until it has dropped a lost leader, and the leader's lease may delay that
 		e.decideCampaign(in, &d)
 	}
 	return d
@@ -150,7 +151,7 @@ func checkLeader(st *replica.Status, gone bool) (left time.Duration, reason stri
 		limit = hintedTimeout
 	}
 	switch {
-	case i < 0 || !st.Peers[i].Up || st.Peers[i].Heard > time.Hour: // a connection that just broke reports that nothing was ever received
+	case i < 0 || !st.Peers[i].Up || st.Peers[i].Heard > time.Hour: // for a connection that has just broken, Heard is the maximum duration
 		return 0, "the replication connection is down"
 	case st.Peers[i].Heard >= limit:
 		return 0, fmt.Sprintf("no heartbeat for %v", st.Peers[i].Heard.Round(time.Millisecond))
@@ -179,10 +180,10 @@ func ineligible(in Input) (reason string, few bool) {
 	return in.Shut, in.Few
 }
 
-// yield returns the reason why an unfit node does not campaign. It returns "" once the cluster has
-// had no master for unfitDelay, because all nodes may be unfit, or the only fit node may lack
-// entries that this node has. A node whose disk hangs keeps yielding, because it could neither win
-// nor serve.
+// yield returns the reason why an unfit node does not campaign. Once the cluster has had no master
+// for unfitDelay, yield returns "" and the node campaigns anyway, because all nodes may be unfit,
+// or the only fit node may lack entries that this node has. A node whose disk hangs never
+// campaigns, because it could neither win nor serve.
 func (e *Elector) yield(in Input) string {
 	if !e.yielding {
 		e.yielding, e.yieldStart = true, in.Now
@@ -243,10 +244,11 @@ func (e *Elector) decideCampaign(in Input, d *Decision) {
 	}
 }
 
-// trackVote measures how long this node takes to write a vote to disk, whether for itself or for
-// another node. The node does not campaign during the write, nor for the same duration afterwards,
-// because other disks may be slower. A campaign would start a new term and invalidate all votes in
-// flight. An unfit node that is still yielding does not track votes.
+// trackVote measures how long this node takes to write a vote to disk, whether the vote is for
+// itself or for another node. The node does not campaign during the write, because a campaign would
+// start a new term and invalidate all votes in flight. After the write, it waits for the same
+// duration again, because the disks of other voters may be slower. An unfit node that is still
+// leaving the election to others does not track votes.
 func (e *Elector) trackVote(st *replica.Status, now time.Duration) {
 	switch {
 	case st.Voting && !e.voting:
@@ -272,8 +274,8 @@ func (e *Elector) randomBetween(lo, hi time.Duration) time.Duration {
 }
 
 // rank counts the nodes that should campaign before this one [M2]. Nodes are ordered by log
-// position, then by weight, then by join order. An unfit peer counts only if this node is unfit
-// too.
+// position, then by weight, then by join order. A peer that is unfit to become master counts only
+// if this node is unfit too.
 func (e *Elector) rank(in Input) int {
 	st, rank := in.Status, 0
 	for i := range st.Peers {

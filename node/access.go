@@ -98,8 +98,9 @@ func (w *accessWatch) poll() {
 	}
 }
 
-// checkComplete returns an error if cfg lacks logins or files that the running configuration has.
-// Without a property file, the default values of its properties would become valid passwords.
+// checkComplete returns an error if cfg lacks logins or files that the running configuration has. A
+// missing file is an error because, without a property file, the default values of its properties
+// would become valid passwords.
 func (w *accessWatch) checkComplete(cfg *config.Config) error {
 	if cfg.Access == nil && w.n.guard.Load() != nil || cfg.Console.Users == nil && w.n.realm.Load() != nil {
 		return errors.New("authentication was removed from the configuration, which requires a restart")

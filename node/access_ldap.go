@@ -120,7 +120,7 @@ func (a *ldapPoller) carryOver(g, old *access.Guard) (*access.Guard, error) {
 }
 
 // awaitPermissions waits until the first LDAP query has finished, for at most ldapStartupTimeout.
-// Otherwise the first clients would be denied operations that they are permitted.
+// Without the wait, the first clients would be denied operations for which they have permission.
 func (n *Node) awaitPermissions(ctx context.Context) {
 	if g := n.guard.Load(); g == nil || g.Directory == nil {
 		return

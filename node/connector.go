@@ -185,10 +185,10 @@ func (n *Node) expireSessions(ctx context.Context, b *broker.Broker) (stop func(
 	}
 }
 
-// websocketOptions returns the WebSocket subprotocols and the allowed origins. By default, all
-// origins are allowed only if a login requires a secret that the page must know. Otherwise any page
-// could use the broker on behalf of its visitor, because a browser presents its client certificate
-// automatically.
+// websocketOptions returns the WebSocket subprotocols and the allowed origins. If no origins are
+// configured, all origins are allowed only if logging in requires a secret, such as a password,
+// that a web page must supply. Without such a secret, any page could use the broker on behalf of
+// its visitor, because a browser presents its client certificate automatically.
 func (n *Node) websocketOptions(cfg config.Connector) websocket.Options {
 	o := websocket.Options{Protocols: []string{"v12.stomp", "v11.stomp", "v10.stomp", "stomp", "mqtt", "mqttv3.1", "mqtt*", "amqp"}, Origins: cfg.Origins}
 	if guard := n.guard.Load(); len(o.Origins) == 0 && guard != nil && guard.NeedsPassword(cfg.TLS != nil) {

@@ -19,12 +19,14 @@ const (
 	// portCheckInterval is the interval at which a node that is not master checks its client ports.
 	portCheckInterval = 2 * time.Second
 	// portGracePeriod is how long a port may be unavailable before the node becomes ineligible for
-	// election. The port may belong to a previous process that is still exiting.
+	// election. The delay is needed because the port may belong to a previous process that is still
+	// exiting.
 	portGracePeriod = 10 * time.Second
 )
 
-// A portWatch checks whether a node that is not master could open its connectors. A slave does not
-// listen on them, so it would otherwise appear healthy until it is elected.
+// A portWatch checks whether a node that is not master could open its client ports. A slave does
+// not listen on those ports, so without the check a port conflict would go unnoticed until the
+// slave is elected.
 type portWatch struct {
 	n           *Node
 	lastProblem string    // result of the last check
@@ -85,8 +87,9 @@ func (n *Node) checkPorts() string {
 	return ""
 }
 
-// isLocalMaster reports whether p, which holds a port, is the current master running on the same
-// machine. Its ports become free as soon as it stops.
+// isLocalMaster reports whether the process p, which holds a client port, is the current master
+// running on the same machine. That is not a conflict, because a master closes its ports as soon as
+// it stops being master.
 func (n *Node) isLocalMaster(p transport.Process) bool {
 	if n.replica == nil || !slices.Contains([]string{"quorate", "activemq"}, p.Name) {
 		return false

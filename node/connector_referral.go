@@ -46,9 +46,9 @@ func (r *master) servingURLs() string {
 	return string(text)
 }
 
-// clientAddress returns the address at which clients reach a connector of this node, or "" if it is
-// uncertain. This is the bound address. With updateClusterClients, the host name replaces a
-// wildcard address.
+// clientAddress returns the address at which clients reach a connector of this node, or "" if that
+// address is uncertain. Normally the result is the bound address. If the connector is bound to a
+// wildcard address and updateClusterClients is set, the host name replaces the wildcard.
 func clientAddress(cfg config.Connector, bound, link, hostname string) string {
 	host, port, err := net.SplitHostPort(bound)
 	ip := net.ParseIP(host)
@@ -124,13 +124,13 @@ func (r *master) awaitSuccessorURLs() string {
 	}
 }
 
-// successorURLs returns the published URLs of the master of a term after term. The result known is
-// false if waiting may still produce an answer.
+// successorURLs returns the client URLs published by the master of a later term than the given one.
+// known is false if no such master has published its URLs yet but one still may.
 func successorURLs(st replica.Status, term uint64) (where string, known bool) {
 	for _, p := range st.Peers {
 		if p.Up && p.Role == replica.Leader && p.Term > term && (p.Serving != "" || p.Reads == 0) {
 			return p.Serving, true
 		}
 	}
-	return "", quorumLost(st) || st.Role == replica.Leader && st.Term > term // if this node is its own successor, it cannot accept clients until the old ones are disconnected
+	return "", quorumLost(st) || st.Role == replica.Leader && st.Term > term // if this node was re-elected, waiting is useless: it opens its ports only after the old clients are disconnected
 }

@@ -71,8 +71,9 @@ func (n *Node) configuredAddresses(cfg config.Connector) []string {
 	return n.cfg.OpenWire.SecureAddresses
 }
 
-// isPrimaryConnector reports whether configured addresses without a scheme refer to this connector.
-// They refer to a connector without TLS if one exists.
+// isPrimaryConnector reports whether the configured addresses that have no scheme refer to this
+// connector. Such addresses refer to an OpenWire connector without TLS if there is one, and
+// otherwise to a connector with TLS.
 func (n *Node) isPrimaryConnector(cfg config.Connector) bool {
 	return cfg.TLS == nil || !slices.ContainsFunc(n.cfg.Transports, func(t config.Connector) bool { return t.TLS == nil && slices.Contains(t.Speaks, "tcp") })
 }

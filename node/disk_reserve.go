@@ -26,8 +26,9 @@ const reserveFile = "BALLAST"
 // attempt.
 const reserveRetryPolls = 600
 
-// reserveFileSize returns the size of the reserve file: the log segments that a start may write,
-// plus one memtable generation.
+// reserveFileSize returns the size of the reserve file: the two log segments that a node may write
+// during startup, plus one generation of the store's in-memory changes. The size is at most a
+// sixteenth of total, the size of the disk.
 func reserveFileSize(s *config.Store, total int64) int64 {
 	return min(2*s.SegmentSize+s.GenerationSize, total/16)
 }

@@ -16,10 +16,10 @@ var errDiskShortage = fmt.Errorf("this node's disk has no space for messages, wh
 // shortageGracePeriod is how long a disk shortage must last before the node withdraws.
 const shortageGracePeriod = time.Second
 
-// A shortage detects that this node's disk is full while a quorum of other nodes has space, because
-// the disk is smaller or another program has filled it. The cluster then continues without this
-// node. A master transfers leadership. A slave leaves before its disk is completely full, so that
-// it can restart when space is freed or the backlog is consumed.
+// A shortage detects that this node's disk is full while a quorum of other nodes has space. That
+// happens if this node's disk is smaller, or if another program has filled it. The cluster then
+// continues without this node. A master transfers leadership. A slave leaves the cluster before its
+// disk is completely full, so that it can restart when space is freed or the backlog is consumed.
 type shortage struct {
 	n     *Node
 	since time.Time // start of the shortage; zero if there is none
@@ -51,8 +51,8 @@ func (s *shortage) check() {
 	}
 }
 
-// quorumHasSpace reports whether enough other nodes for a quorum each have more than ample bytes
-// available.
+// quorumHasSpace reports whether the other nodes that have more than ample bytes available are
+// enough to form a quorum.
 func quorumHasSpace(st replica.Status, ample int64) bool {
 	if st.Table == nil {
 		return false
@@ -66,9 +66,9 @@ func quorumHasSpace(st replica.Status, ample int64) bool {
 	return count > st.Table.Replicas/2
 }
 
-// canRejoin reports whether a node that left because of a disk shortage can rejoin with the given
-// free space. It can if the reserved space is free again, or if the master's backlog fits in
-// addition to the node's own data.
+// canRejoin reports whether a node that left the cluster because of a disk shortage can rejoin with
+// the given number of free bytes. The node can rejoin if its reserved space is free again, or if
+// the master's pending messages fit on the disk in addition to the node's own data.
 func (n *Node) canRejoin(free int64) bool {
 	st := n.replica.Status()
 	if !errors.Is(st.Failed, errDiskShortage) || free >= n.reservedSpace(n.space.total.Load()) {

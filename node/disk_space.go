@@ -17,9 +17,9 @@ import (
 )
 
 // A node reserves part of its disk for the log, for data that is not yet flushed to the index, and
-// for compactions. Without compactions, consuming messages frees no space. Clients may fill the
-// rest of the disk. Each node polls its own disk and reports the available space to the others. The
-// master blocks producers when a disk runs out of space.
+// for compactions. Compactions need the space because consumed messages are freed only by a
+// compaction. Clients may fill the rest of the disk. Each node polls its own disk and reports the
+// available space to the others. The master blocks producers when a disk runs out of space.
 
 // diskPollInterval is the interval between polls of the free space. A fast producer adds a few tens
 // of megabytes in this time. The store usage is read once every usagePolls polls.
@@ -102,8 +102,9 @@ func (n *Node) checkStoreExists() {
 	}
 }
 
-// logHeadroom returns the number of free bytes reserved for the log and the index: the remaining
-// growth of the log, plus two unflushed memtable generations.
+// logHeadroom returns the number of free bytes reserved for the log and the index: the amount by
+// which the log may still grow, plus two generations of the store's in-memory changes that are not
+// yet flushed.
 func (n *Node) logHeadroom() int64 {
 	s := &n.cfg.Store
 	spared := max(s.LogLimit-n.space.log.Load(), 0) + s.SegmentSize + 2*s.GenerationSize
@@ -150,10 +151,10 @@ func peerDisks(st replica.Status) (all []nodeDisk) {
 	return all
 }
 
-// limitingDisk returns the disk that limits producers. Normally this is the disk with the least
-// available space, so that no node has to leave the cluster. If this node and enough others for a
-// quorum each have more than ample bytes available, the remaining disks are ignored: they are
-// smaller, or another program has filled them.
+// limitingDisk returns the disk whose available space limits producers. Normally this is the disk
+// with the least available space, so that no node has to leave the cluster. There is one exception.
+// If a quorum that includes this node has more than ample bytes available on each disk, the
+// remaining disks are ignored, because they must be smaller or filled by another program.
 func limitingDisk(own nodeDisk, others []nodeDisk, quorum int, ample int64) nodeDisk {
 	bySpace := func(a, b nodeDisk) int { return cmp.Compare(b.available, a.available) }
 	slices.SortFunc(others, bySpace)

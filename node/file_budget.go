@@ -24,8 +24,9 @@ const (
 )
 
 // A fileBudget divides the file descriptors of the process among their uses. The stores, the log
-// and replication have priority over clients. A node that cannot open its next log segment fails,
-// and its clients would then exhaust the next master in the same way.
+// and replication have priority over clients. Otherwise clients could use up the descriptors, the
+// node would fail when it opens its next log segment, and the same clients would then make the next
+// master fail too.
 type fileBudget struct {
 	limit   int // descriptor limit of the process
 	index   int // open tables of the store

@@ -11,8 +11,8 @@ import (
 )
 
 // checkPeerVersions returns an error unless all members can read the latest format version. Until
-// they can, the log must not contain entries in that format: an older member would stop at such an
-// entry, and again after every restart.
+// they can, the log must not contain entries in that format: a member that runs an earlier release
+// would stop at such an entry, and would stop there again after every restart.
 func checkPeerVersions(st replica.Status) error { return checkPeersRead(st, store.BatchVersion, false) }
 
 // checkPeersRead returns an error if a member may be unable to read the given format version. If

@@ -99,7 +99,7 @@ func (n *Node) setNetworks(ns *networks) {
 
 // The minimum sizes of the history that the store keeps for duplicate detection.
 const (
-	minTrackedProducers  = 100_000 // each with store.ProducerWindow sequence numbers
+	minTrackedProducers  = 100_000 // duplicate detection remembers store.ProducerWindow sequence numbers for each producer
 	minTrackedMessageIDs = 60_000  // for producers that send no sequence numbers
 )
 
@@ -149,7 +149,7 @@ func (r *master) stop(cause error) {
 	r.startDemotion()
 	var closed sync.WaitGroup
 	closed.Go(r.networks.abort)
-	for _, c := range r.connectors { // concurrently, because a login may be waiting for an LDAP server and a bridge for a remote broker
+	for _, c := range r.connectors { // close concurrently, because closing may block: logins can wait for an LDAP server, and bridges for a remote broker
 		closed.Go(func() {
 			r.referMQTTClients(c)
 			c.close()

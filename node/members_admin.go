@@ -50,9 +50,9 @@ func (n *Node) handleMembers(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(d)
 }
 
-// replaceMember vacates the membership of a node whose store is lost. If there is a master, the
-// next node that joins replaces the member. Without a master, a cluster of two continues with the
-// surviving store, which holds all confirmed messages.
+// replaceMember requests the replacement of the named member, whose store is lost. If there is a
+// master, the next node that joins replaces the member. Without a master, a cluster of two
+// continues with the surviving store, which holds all confirmed messages.
 func (n *Node) replaceMember(name string) (string, error) {
 	st := n.replica.Status()
 	if st.Table == nil {

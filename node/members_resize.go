@@ -143,7 +143,7 @@ func (n *Node) memberNotes(st *replica.Status) []string {
 		notes = append(notes, fmt.Sprintf("no replication connection to %s: %s", addr, st.NoLinks[addr]))
 	}
 	notes = append(notes, n.unencryptedPeerNotes(st)...)
-	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // otherwise this node is the one that must be reset
+	if !st.Alone && !st.Succeeded && !errors.Is(st.Failed, replica.ErrSucceeded) { // in the excluded cases, it is this node's store that must be moved away
 		for _, s := range st.Strangers {
 			notes = append(notes, fmt.Sprintf("%s at %s has the store of another cluster and is ignored: move its store directory away, and it receives a snapshot from the master", s.Seat, s.Address))
 		}

@@ -61,7 +61,8 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 }
 
 // tempGrace is the time that OpenWire clients have after a failover to recreate their temporary
-// destinations. Other clients may already be sending replies to those destinations.
+// destinations. The grace period is needed because other clients may already be sending replies to
+// those destinations.
 const tempGrace = 10 * time.Second
 
 // logMessagingConfig logs one line for each messaging feature that is configured.

@@ -77,7 +77,7 @@ func (f *roleLoop) reconcile(ctx context.Context, st replica.Status) {
 	if err := f.n.failure(); err == nil {
 		f.promote(ctx, st, noMasterSince)
 	} else if len(st.Peers) > 0 {
-		f.stepDown(ctx, err) // a node with a failed store can still win, for example if the others lack entries
+		f.stepDown(ctx, err) // a node with a failed store can still win an election, for example if the others lack entries
 	}
 }
 
@@ -174,7 +174,7 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, max(n.cfg.StopTimeout, time.Second))
 	defer cancel()
 	if f.master != nil {
-		f.master.networks.stop() // first, while messages in flight can still be acknowledged
+		f.master.networks.stop() // stop the bridges first, while their messages in flight can still be acknowledged
 	}
 	st := n.replica.Status()
 	if st.Role == replica.Leader && len(st.Peers) > 0 {

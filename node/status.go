@@ -226,7 +226,7 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 	defer cancel()
 	err := n.transferTo(ctx, &st, to)
 	for errors.Is(err, replica.ErrCatchingUp) && wait(ctx, 100*time.Millisecond) {
-		err = n.transferTo(ctx, &st, to) // a node that has just joined catches up quickly
+		err = n.transferTo(ctx, &st, to) // retry, because a node that has just joined catches up quickly
 	}
 	if err != nil {
 		return err

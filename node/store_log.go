@@ -23,8 +23,8 @@ func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
 // Entry reads a committed entry.
 func (r storeLog) Entry(i wal.Index) ([]byte, error) { return r.Node.Entry(i) }
 
-// A termStore is the store as seen by the services of one term as master. A goroutine that outlives
-// the term cannot write in a later term.
+// A termStore is the store as seen by the services of one term as master. It refuses proposals once
+// that term has ended, so a goroutine that outlives the term cannot write in a later term.
 type termStore struct {
 	*store.Store
 	log storeLog

@@ -103,7 +103,7 @@ func (n *Node) handleBootstrap(peer ID, table []byte) {
 	n.inbox.call(func(l *loop) {
 		l.bootstrap(table, func(err error) {
 			if errors.Is(err, errJoining) {
-				return // the peer resends the record, and this node will be a member by then
+				return // the peer will resend the record, and by then the snapshot will have made this node a member
 			}
 			if err != nil {
 				n.log.Warn("Rejected a bootstrap record", "peer", idText(peer), "error", err)
@@ -147,8 +147,8 @@ func (l *loop) bootstrap(table []byte, done func(error)) {
 }
 
 // writeBootstrap makes the bootstrap durable. It runs on the writer goroutine. It writes the
-// record, marked as pending, then the identity, which is the commit point, and then the log.
-// resumeBootstrap continues after a crash.
+// bootstrap record, marked as pending, then the node's identity, and then the log. Writing the
+// identity commits the bootstrap. resumeBootstrap continues after a crash.
 func (n *Node) writeBootstrap(t *seat.Table, table []byte) error {
 	if err := n.writeMeta(fileBootstrap, append([]byte{bootstrapPending}, table...)); err != nil {
 		return err
@@ -249,9 +249,10 @@ func bootstrapMembership(t *seat.Table) (*pb.ConfState, []byte) {
 	return conf, encodeMembership(conf, t)
 }
 
-// resendBootstrap sends the bootstrap record to initial members that lack it, because the original
-// sender may have stopped halfway. This is safe: such a peer's identity was durable before it was
-// put into the record, and the peer has acknowledged nothing under that identity.
+// resendBootstrap sends the bootstrap record to initial members that lack it, because the node that
+// bootstrapped the cluster may have stopped before it reached all of them. A late bootstrap is
+// safe: the member's identity was durable before it was put into the record, and the member has
+// acknowledged no entries under that identity.
 func (l *loop) resendBootstrap() {
 	if l.record == nil || l.table == nil || l.table.Version != l.recordVersion() {
 		return

@@ -10,12 +10,14 @@ import (
 // otherwise idle slave.
 const commitNotifyDelay = 5 * time.Millisecond
 
-// commitNotifier delays messages that carry only a new commit index. Raft sends such a message to
-// every slave after each commit. Under load, the next entries follow within a fraction of a
-// millisecond and also carry the commit index. The extra message, its write on the slave and its
-// response would keep three nodes busy just when the next request arrives. So the message is held
-// briefly, and dropped if entries are sent first. This delays only the slave's applier, and raft
-// tolerates late or lost messages.
+// commitNotifier delays raft messages that carry only a new commit index. Raft sends such a message
+// to every slave after each commit. Under load the message is redundant, because the next entries
+// follow within a fraction of a millisecond and also carry the commit index. Sending it, writing it
+// on the slaves and answering it would keep three nodes busy just when the next client request
+// arrives.
+//
+// The notifier therefore holds the message briefly, and drops it if entries are sent first. The
+// only effect is that a slave applies entries later, and raft tolerates late or lost messages.
 type commitNotifier struct {
 	held     map[ID]*pb.Message // the latest held message for each slave
 	notified map[ID]uint64      // the highest commit index sent or held for each slave

@@ -15,12 +15,13 @@ import (
 // every member has.
 //
 // Entries are kept for a member that is down as long as the log stays within LogBytes. Beyond that,
-// the member will need a snapshot. A connected member that is catching up gets at least
-// CatchUpBytes. It needs the entries that follow its snapshot. Without them it would need another
-// snapshot, and under load it would never catch up.
+// the member will need a snapshot. For a connected member that is catching up, at least
+// CatchUpBytes of log are kept, because the member needs the entries that follow its snapshot.
+// Without those entries it would need another snapshot, and under load it would never catch up.
 //
-// compact never drops entries that the Machine needs or that raft does not yet count as applied.
-// Raft scans the latter for configuration changes when the node starts an election.
+// compact never drops entries that the Machine needs. It also keeps the entries that raft does not
+// yet count as applied, because raft scans them for configuration changes when the node starts an
+// election.
 func (l *loop) compact() {
 	if l.table == nil || l.rn == nil {
 		return
@@ -40,8 +41,8 @@ func (l *loop) compact() {
 // logBytes returns how many bytes of log are kept for members that are down.
 func (l *loop) logBytes() int64 { return l.capToDisk(l.n.cfg.Limits.LogBytes) }
 
-// capToDisk reduces a log size limit by the amount of space that the disk is short of. The result
-// is at least one segment.
+// capToDisk reduces a log size limit if the disk is short of space, by the number of missing bytes.
+// The result is at least one segment.
 func (l *loop) capToDisk(bytes int64) int64 {
 	return max(bytes+min(l.n.disk.Load().Room, 0), l.n.cfg.Limits.SegmentBytes)
 }
@@ -60,9 +61,10 @@ func (n *Node) dropFront(upTo wal.Index) error {
 // noIndex is the retention index when no member or reader needs the log.
 const noIndex = wal.Index(math.MaxUint64)
 
-// retention returns the index that every member has reached, and the index that the members which
-// are catching up have reached. A slave uses the leader's values, because it may become the next
-// leader. A node without a leader keeps the whole log.
+// retention returns two log indexes: the index that every member has reached, and the index that
+// all members that are catching up have reached. A slave uses the leader's values, because the
+// slave may become the next leader. On a node without a leader, both indexes are 0, so the whole
+// log is kept.
 func (l *loop) retention() (all, catchingUp wal.Index) {
 	switch {
 	case l.leaderTerm != nil:
@@ -94,7 +96,7 @@ type catchUpState struct {
 	snapshots     map[ID]int       // snapshots that the member has received since it was last near the end
 	inherited     wal.Index        // the previous leader's retention index for members that are catching up
 	size          int64            // size of the latest snapshot
-	free          int64            // disk space that the log could use when that snapshot was made
+	free          int64            // disk space that was available to the log when the latest snapshot was made
 }
 
 // begin resets the state for a new term as leader.
@@ -103,8 +105,8 @@ func (p *catchUpState) begin() {
 	p.size, p.free = 0, 0
 }
 
-// catchUpBytes returns how many bytes of log are kept for members that are catching up. Keeping as
-// much as the snapshot's size is worthwhile, because the alternative is to send the snapshot again.
+// catchUpBytes returns how many bytes of log are kept for members that are catching up. It is worth
+// keeping a log as large as the snapshot, because the alternative is to send the snapshot again.
 // The amount doubles with each further snapshot that a member needs.
 func (l *loop) catchUpBytes() int64 {
 	p, least, tries := &l.catchUp, l.n.cfg.Limits.CatchUpBytes, 1
@@ -114,7 +116,8 @@ func (l *loop) catchUpBytes() int64 {
 	return l.capToDisk(max(least, min(p.free, max(least, p.size)<<min(tries-1, 10))))
 }
 
-// slowest returns the lowest index from which a member is catching up or is about to.
+// slowest returns the lowest log index among the members that are catching up or are about to start
+// catching up.
 func (p *catchUpState) slowest(l *loop) wal.Index {
 	low, first := noIndex, l.n.wal.FirstIndex()
 	near := max(l.n.wal.Tail(l.n.cfg.Limits.LogBytes/2), l.n.wal.LastIndex()-min(maxPromotionLag, l.n.wal.LastIndex())+1) - 1

@@ -72,7 +72,7 @@ type Preparer interface {
 type Limits struct {
 	SegmentBytes  int64         // size of a log segment; 64 MiB
 	LogBytes      int64         // log kept for slaves that are down; 256 MiB
-	CatchUpBytes  int64         // log kept while a snapshot is being sent; 1 GiB
+	CatchUpBytes  int64         // log kept while a slave receives a snapshot and catches up; 1 GiB
 	InFlightBytes int64         // bytes proposed but not yet applied; 32 MiB
 	AppendSlow    time.Duration // a leader resigns if an append is not durable after this time; 2 s
 	AppendDead    time.Duration // the node fails if an append is not durable after this time; 10 s

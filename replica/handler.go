@@ -50,10 +50,10 @@ func (h *handler) Admit(p link.Hello) error {
 			return fmt.Errorf("an operator recovered a new cluster from one store, but a node of the former cluster is still running (the nodes are at %s and %s): only one of the two clusters can serve", n.address, p.Address)
 		}
 		if seat.Succeeds(self.Cluster, p.Cluster) {
-			return fmt.Errorf("peer at %s has a store from the cluster that this node's cluster replaced in a recovery: move the store directory of %s away, and restart that node", p.Address, p.Seat)
+			return fmt.Errorf("peer at %s has a store from the former cluster, which a recovery has replaced: move the store directory of %s away, and restart the node that used that directory", p.Address, p.Seat)
 		}
 		if seat.Succeeds(p.Cluster, self.Cluster) {
-			return fmt.Errorf("peer at %s belongs to the cluster that replaced the cluster of %s in a recovery: move the store directory of %s away, and restart that node", p.Address, n.cfg.Seat, n.cfg.Seat)
+			return fmt.Errorf("peer at %s belongs to a recovered cluster, which has replaced the cluster of node %s: move the store directory of %s away, and restart the node that used that directory", p.Address, n.cfg.Seat, n.cfg.Seat)
 		}
 		return fmt.Errorf("peer at %s belongs to cluster %x, but this node belongs to cluster %x: their stores cannot be merged, so only one can be kept", p.Address, p.Cluster, self.Cluster)
 	}
@@ -178,8 +178,9 @@ func (h *handler) Stream(p link.Hello, kind string, conn net.Conn) {
 	n.receiveSnapshot(p, conn)
 }
 
-// incarnations remembers the latest incarnation of each peer. This detects a copied directory even
-// if the original is not connected [S8]: the copy does not descend from the latest incarnation.
+// incarnations remembers the latest incarnation of each peer. An incarnation is a number that
+// identifies one start of a node. A node that runs on a copied store directory does not descend
+// from the latest incarnation, so the copy is detected even if the original is not connected [S8].
 type incarnations struct {
 	n *Node
 }
@@ -194,8 +195,9 @@ func (m *incarnations) check(p link.Hello) error {
 	return nil
 }
 
-// descends reports whether p is the incarnation seen or a later start of the same directory. If the
-// peer has restarted more often than its hello lists, only the order can be checked.
+// descends reports whether the peer p is the incarnation that was last seen, or a later start from
+// the same store directory. A hello lists only the latest incarnations. If the peer has restarted
+// more often than that, descends can check only that seen is older than all listed incarnations.
 func descends(p link.Hello, seen uint64) bool {
 	oldest := p.Before[0]
 	return seen == 0 || p.Incarnation == seen || slices.Contains(p.Before[:], seen) || oldest != 0 && seen < oldest

@@ -6,9 +6,9 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A lagTracker measures a slave's replication lag in time. It samples the last index of both logs.
-// It sets a mark at the end of the leader's log, and sets the next mark when the slave has reached
-// the previous one.
+// A lagTracker measures a slave's replication lag as a duration. It remembers the leader's last
+// index as a mark, together with the time. When the slave reaches the mark, the slave is known to
+// be up to date as of that time, and the tracker sets a new mark.
 type lagTracker struct {
 	mark     wal.Index
 	markedAt time.Duration // when mark was the leader's last index

@@ -13,15 +13,16 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// leaseDuration is half the silence after which a follower forgets its leader [M8]. A leader may
-// deliver and confirm messages while a majority has answered a probe sent less than leaseDuration
-// ago.
+// leaseDuration is the length of the leader lease. A leader may deliver and confirm messages while
+// a majority has answered a probe that was sent less than leaseDuration ago. The value is half the
+// time after which a follower forgets a silent leader [M8].
 const leaseDuration = 500 * time.Millisecond
 
-// lease is the leader's right to serve clients. A probe carries its send time, and the response
-// echoes it. A follower answers only its current leader, in the current term. It then does not
-// forget that leader for leaseDuration, unless the connection breaks (see loop.promise). Leased
-// reads only the field until.
+// lease is the leader's right to serve clients. The leader renews the lease with probes. A probe
+// carries its send time, and the follower's response echoes that time. A follower answers only its
+// current leader, in the current term. By answering, the follower promises not to forget that
+// leader for leaseDuration, unless the connection breaks (see loop.promise). Node.Leased reads only
+// the field named until.
 type lease struct {
 	until atomic.Int64 // link.Now() at which the lease expires; 0 if there is no lease
 
@@ -92,8 +93,8 @@ func (s *lease) answered(peer ID, term uint64, sent time.Duration) {
 	s.compute()
 }
 
-// lost discards a peer's responses. If the remaining peers are not a majority, the lease ends
-// immediately.
+// lost discards the probe responses of a peer whose connection has broken. If the remaining
+// responses do not form a majority, the lease ends immediately.
 func (s *lease) lost(peer ID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

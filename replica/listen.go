@@ -68,8 +68,8 @@ func (n *Node) keepPort(bound net.Addr) error {
 	return n.writeMeta(filePort, []byte(port))
 }
 
-// advertised returns the address that peers should dial. It takes any part that want omits from the
-// bound address.
+// advertised returns the address that peers should dial. want is the configured address. If want
+// lacks a host or a port, that part comes from the bound address.
 func advertised(want string, bound net.Addr) (string, error) {
 	host, port, err := net.SplitHostPort(bound.String())
 	if err != nil {

@@ -43,12 +43,12 @@ type loop struct {
 	refused        map[uint64]string // by node, the last logged reason for not adding it
 	resizeReason   string            // last logged reason why the voter count differs from the configuration
 	hold           string            // the election driver's reason for not letting the cluster grow
-	held           bool              // only hold prevents the cluster from growing
+	held           bool              // the reason in hold is the only obstacle to growing the cluster
 	released       []string          // seats that an operator released in this term
 	chosen         bool              // an operator chose this node's store for a recovery
-	served         bool              // the chosen node has served since the recovery
-	yielded        bool              // the chosen node saw another recovered node serve; see yield
-	forced         bool              // an operator chose this node although it had yielded
+	served         bool              // this node was chosen for a recovery and has served clients since
+	yielded        bool              // this node was chosen, but saw another recovered node serve; see yield
+	forced         bool              // an operator chose this node again after it had yielded
 	former         [16]byte          // the cluster that the recovered store came from
 	settled        bool              // the node has had a leader for settledAfter; see recover_fence.go
 	leaderSince    time.Duration     // link.Now() since when the node has had a leader
@@ -64,7 +64,7 @@ type loop struct {
 		until  time.Duration
 	}
 	transfer      *leaderTransfer
-	replies       []func() // sent after the status is published, because callers read it next
+	replies       []func() // results for callers; delivered after the status is published, because callers read the status next
 	checkpoints   checkpoints
 	slaves        slaves
 	notifier      commitNotifier
@@ -100,8 +100,9 @@ func newLoop(n *Node, s startState) (*loop, error) {
 }
 
 // join creates the RawNode from the log and the Machine. The node starts as a follower without a
-// leader. The stored commit index is clamped: it may be stale, because it is not flushed on its
-// own, or beyond the end of a truncated log [M4].
+// leader. join clamps the stored commit index, which can be wrong in either direction [M4]. It may
+// be too low, because a change of only the commit index is not flushed. It may also be beyond the
+// end of a truncated log.
 func (l *loop) join(applied wal.Index) error {
 	hs := l.n.wal.State()
 	commit := max(min(hs.Commit, l.n.wal.LastIndex()), applied, l.n.wal.FirstIndex()-1)
@@ -200,10 +201,11 @@ func (l *loop) turn(tick bool) {
 }
 
 // checkPause makes the leader step down if the loop has not run for maxPause, for example because
-// the process was stopped or the machine was suspended. Raft's CheckQuorum counts ticks, not time,
-// and does not notice. By then clients have timed out and resent the requests that are still unread
-// in their old connections. Those stale requests must not enter the log after the new ones.
-// checkPause returns false if it stepped down.
+// the process was stopped or the machine was suspended. Raft's CheckQuorum would not notice the
+// pause, because it counts ticks, not time. After such a pause, clients have timed out and resent
+// their requests, while the original requests are still unread in the old connections. Those stale
+// requests must not enter the log after the resent ones. checkPause returns false if the leader
+// stepped down.
 func (l *loop) checkPause() bool {
 	if l.leaderTerm == nil || link.Now()-l.lastTurn < maxPause || len(l.voters()) < 2 {
 		return true
@@ -233,8 +235,9 @@ func (l *loop) step(m *pb.Message) {
 	}
 }
 
-// checkRolledBack returns an error if a heartbeat's commit index is beyond the end of the log. A
-// heartbeat only covers entries that this node has acknowledged, so the node has lost them.
+// checkRolledBack returns an error if a heartbeat's commit index is beyond the end of this node's
+// log. The commit index in a heartbeat covers only entries that this node has acknowledged, so the
+// node must have lost acknowledged entries.
 func (l *loop) checkRolledBack(m *pb.Message) error {
 	if last := l.n.wal.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > uint64(last) {
 		return fmt.Errorf("the log ends at entry %d, but this node has acknowledged entry %d: its store directory was restored from a copy; empty the directory, and the node will resynchronize",
@@ -375,9 +378,10 @@ func (l *loop) endLeadership() {
 	l.endTransfer()
 }
 
-// stepDown makes the leader a follower without a leader in the next term. A node may enter a new
-// term at any time as long as it has not voted in that term. Raft does so for any message with a
-// higher term, so stepDown sends one to this node.
+// stepDown makes the leader a follower without a leader in the next term. This is safe, because a
+// node may enter a new term at any time as long as it has not voted in that term. Raft enters a new
+// term when it receives any message with a higher term, so stepDown passes such a message to this
+// node.
 func (l *loop) stepDown() {
 	if l.rn == nil || l.leaderTerm == nil {
 		return

@@ -122,8 +122,8 @@ func nextTable(t *seat.Table) *seat.Table {
 }
 
 // joining returns the voter that a joint configuration adds, or 0 if there is none. Until the
-// change completes, commits also need a majority of the old voters, which include the member being
-// replaced.
+// change completes, a commit also needs a majority of the old voters, and the member that is being
+// replaced is one of those.
 func joining(conf *pb.ConfState) ID {
 	before := conf.GetVotersOutgoing()
 	for _, id := range conf.GetVoters() {

@@ -63,8 +63,8 @@ func (l *loop) decide() {
 	l.reconfigure(t, changes...)
 }
 
-// Order releases the seat of a member that is down, so that the next spare node replaces the
-// member. The release lasts until the member reconnects or this node loses leadership.
+// Order marks the named member, which is down, for replacement by the next spare node. The mark
+// lasts until the member reconnects or this node loses leadership.
 func (n *Node) Order(seat string) error {
 	return n.do(func(l *loop) error {
 		if l.leaderTerm == nil {

@@ -8,8 +8,9 @@ import (
 )
 
 // A spare node replaces a member after the member has been down for a configured time. A node that
-// has just started has never seen that member, so once a second every node sends its peers the
-// downtime of each member. Without this exchange, a rolling restart would reset the downtime.
+// has just started has never seen that member and cannot measure its downtime. Every node therefore
+// sends its peers the downtime of each member once a second. Without this exchange, a rolling
+// restart would reset the downtime.
 
 // maxDowntime is longer than any value that an operator would configure.
 const maxDowntime = 100 * 365 * 24 * time.Hour

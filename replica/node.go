@@ -64,7 +64,7 @@ type Node struct {
 		incoming      incoming
 		bootstrapAcks map[ID]chan struct{}
 		refusals      refusals
-		downSince     map[ID]time.Duration // link.Now() since when peers report nodes as down that this node never saw
+		downSince     map[ID]time.Duration // for nodes that this node never saw: the link.Now() at which they went down, as reported by peers
 		addrs         []string             // peer addresses from the election driver
 		learnedAddrs  []string             // member addresses learned from hellos and missing from addrs
 	}
@@ -189,9 +189,9 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// closeAfterWriter waits for the writer and closes the log. It waits only briefly if the node has
-// failed: the writer may hang in the disk, the process must be able to exit, and nothing depends on
-// those writes.
+// closeAfterWriter waits for the writer goroutine and closes the log. If the node has failed, it
+// waits only briefly, because the writer may be blocked on a hanging disk and the process must be
+// able to exit. Nothing depends on the writes of a failed node.
 func (n *Node) closeAfterWriter(writer <-chan struct{}) {
 	timeout := time.NewTimer(n.cfg.Limits.AppendDead)
 	defer timeout.Stop()

@@ -166,8 +166,9 @@ func (n *Node) openLog() (*wal.Log, error) {
 	return wal.Open(n.path(storedir.Log), wal.Options{FS: n.fs, SegmentSize: l.SegmentBytes, Recycle: l.LogBytes >= 4*l.SegmentBytes})
 }
 
-// resetIdentity moves the log aside and creates a new identity. The identity is written last. After
-// a crash before that point, the old identity finds its log missing, and the reset runs again.
+// resetIdentity moves the log aside and creates a new identity. The identity is written last. If
+// the node crashes before that, it restarts under the old identity, finds its log missing, and runs
+// the reset again.
 func (n *Node) resetIdentity() (startState, error) {
 	if n.wal != nil {
 		if err := n.wal.Close(); err != nil {
@@ -216,8 +217,8 @@ func (n *Node) moveAside(name string) error {
 func LostLog(fs vfs.FS, dir string) string {
 	all := listMovedAside(fs, dir, storedir.Log)
 	for _, path := range slices.Backward(all) {
-		// Skip empty logs. A node that crashed before it saved its new identity also moves an empty
-		// log aside. An unrelated directory may have such a name, too.
+		// Skip empty logs. A node that crashed before it saved its new identity moves an empty log
+		// aside at its next start. An unrelated directory may also happen to have such a name.
 		if r, err := wal.Verify(fs, path); r.Entries > 0 || err != nil {
 			return path
 		}

@@ -102,8 +102,8 @@ func (n *Node) sendConfig(to ID) {
 	}
 }
 
-// checkPeerList compares a peer's list of nodes with this node's list. If the names differ,
-// connected nodes do not recognize each other as members.
+// checkPeerList warns if a peer's list of nodes differs from this node's list. With different names
+// in the lists, connected nodes do not recognize each other as members.
 func (l *loop) checkPeerList(id ID, list string) {
 	own := l.n.cfg.Names
 	if len(own) == 0 || sameNames(own, strings.Split(list, ",")) {
@@ -113,8 +113,9 @@ func (l *loop) checkPeerList(id ID, list string) {
 	l.warnOnce(fmt.Sprintf("Node %s has a different list of peers: it has %s, and this node has %s. Use the same list on all nodes", seat, list, strings.Join(own, ",")))
 }
 
-// checkBrokerName compares a peer's broker name with this node's. Clients see the master's name,
-// and in ZooKeeper a different name means a different cluster.
+// checkBrokerName warns if a peer's broker name differs from this node's. The names must match
+// because clients see the name of whichever node is master, and in ZooKeeper a different name means
+// a different cluster.
 func (l *loop) checkBrokerName(id ID, name string) {
 	if own := l.n.cfg.Broker; own != "" && own != name {
 		l.warnOnce(fmt.Sprintf("Node %s has brokerName %q, but this node has %q. Use the same name on all nodes", l.n.seatOf(id), name, own))

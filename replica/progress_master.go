@@ -8,7 +8,8 @@ import (
 )
 
 // slaves writes ActiveMQ's log lines about the leader's slaves: when a slave connects, when it has
-// reached the index that the log had at that time, and when it disconnects.
+// caught up, and when it disconnects. A slave has caught up when it reaches the index that the
+// leader's log had when the slave connected.
 type slaves struct {
 	seen map[ID]*slaveProgress
 }

@@ -8,9 +8,11 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// attachment tracks a slave's progress toward the end of the master's log, as it was when the slave
-// found the master, and logs the progress in ActiveMQ's format. If the slave can catch up from the
-// log, no files are transferred. The missing range is then logged as "requested", and its bytes and
+// attachment tracks how a slave catches up with the master, and logs the progress in ActiveMQ's
+// format. The target is the end of the master's log at the time when the slave found the master.
+//
+// ActiveMQ's lines describe file downloads, but a slave that catches up from the log transfers no
+// files. In that case the missing range of entries is logged as "requested", and its bytes and
 // segments are estimated from the mean size of the master's entries [S12].
 type attachment struct {
 	master   ID
@@ -20,7 +22,7 @@ type attachment struct {
 	known    bool      // the master has sent a report
 	attached bool
 	end      wal.Index     // the master's last index, from its latest report
-	near     bool          // this node has been at most one report behind
+	near     bool          // this node has reached the last index of the master's previous report
 	loggedAt time.Duration // when progress was last logged
 }
 

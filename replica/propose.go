@@ -28,9 +28,9 @@ type inflightEntry struct {
 	since     time.Duration // link.Now() when the entry was built
 }
 
-// A leaderTerm holds the proposals of one term in which this node leads. Proposals complete in the
-// order of their arrival. They are applied in log order. When the term ends, those in the log get
-// ErrUnknown and the rest get ErrRefused.
+// A leaderTerm holds the proposals of one term in which this node leads. Proposals are applied in
+// log order and complete in the order of their arrival. When the term ends, the proposals that are
+// in the log but not yet applied get ErrUnknown, and the rest get ErrRefused.
 type leaderTerm struct {
 	term  uint64
 	nonce uint64
@@ -48,8 +48,9 @@ type leaderTerm struct {
 	broken bool // raft dropped a proposal: append nothing more in this term
 }
 
-// proposals tracks the proposals of all leader terms. The applier goroutine calls the done
-// functions, except for a refusal that has no earlier proposal to wait for.
+// proposals tracks the proposals of all leader terms. The applier goroutine calls their done
+// functions. The exception is a proposal that is refused while no earlier proposal is open: the
+// proposing goroutine calls its done function directly.
 type proposals struct {
 	node    *Node
 	mu      sync.Mutex
@@ -76,7 +77,8 @@ func (n *Node) Propose(batch []byte, done func(result any, err error)) {
 // matches any term.
 //
 // A node can be re-elected before its callers notice that the previous term has ended. Without the
-// term, their later proposals would enter the log although earlier ones were refused [M11].
+// term check, a caller's later proposals would enter the log although its earlier proposals were
+// refused [M11].
 func (n *Node) ProposeIn(term uint64, batch []byte, done func(result any, err error)) {
 	if len(batch) > maxBatch {
 		done(nil, ErrTooLarge)

@@ -11,12 +11,12 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// After an operator has recovered a new cluster from one store, the other stores may come back. Two
-// of them could elect a master and serve the abandoned data next to the new cluster. So a node that
-// has just started fences itself when it sees a successor of its cluster. It neither starts
-// elections nor votes, and after fenceAfter it leaves raft permanently. Nodes that have had a
-// leader for a long time ignore successors: their cluster was never lost, and the recovery was a
-// mistake.
+// After an operator has recovered a new cluster from one store, the nodes with the other stores may
+// come back. Two of them could elect a master and serve the abandoned data next to the new cluster,
+// which is called the successor. A node that has just started therefore fences itself when it sees
+// a successor of its cluster: it neither starts elections nor votes, and after fenceAfter it leaves
+// raft permanently. Nodes that have had a leader for a long time ignore successors, because their
+// cluster was never lost and the recovery must have been a mistake.
 //
 // A recovered node that has not served yet sends a hello with both Empty and a cluster ID. It does
 // not count as a successor until it serves.
@@ -24,8 +24,9 @@ import (
 const (
 	// fenceAfter is how long a node must see a successor before it leaves raft permanently.
 	fenceAfter = 10 * time.Second
-	// settledAfter is how long a node must have had a leader before it ignores successors. By then
-	// it has dialed every address.
+	// settledAfter is how long a node must have had a leader before it ignores successor clusters.
+	// By then the node has dialed every address, so it would have seen a successor that already
+	// existed.
 	settledAfter = 30 * time.Second
 )
 

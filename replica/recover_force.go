@@ -85,8 +85,8 @@ func Finished(fs vfs.FS, dir string) error {
 var ErrNoSurvivor = errors.New("this node cannot continue without the other nodes")
 
 // GoOn turns this node's store into a new single-voter cluster at the next start, like Refound. It
-// does so only if the store must contain every confirmed message. That is true in a cluster of two,
-// where every confirmation needs both disks.
+// does so only if the store is certain to contain every confirmed message. That is the case in a
+// cluster of two, where every confirmation needs both disks.
 func (n *Node) GoOn() error {
 	st := n.Status()
 	switch {
@@ -164,9 +164,9 @@ func (l *loop) commitRecovery() {
 const formerClusterWait = 3 * time.Second
 
 // yield records that another node was recovered from the same former cluster and already serves,
-// for example after a restore on two nodes. The other node has confirmed messages that this node
-// lacks, so this node must not take over when the other restarts. It waits for Choose, even after
-// its own restart.
+// for example because a backup was restored on two nodes. The other node has confirmed messages
+// that this node lacks, so this node must not take over when the other node restarts. This node
+// therefore does not serve until Choose is called, even after its own restart.
 func (l *loop) yield() {
 	if !l.chosen || l.served || l.yielded || l.forced || !l.n.seesSuccessorOf(l.former) {
 		return

@@ -38,7 +38,7 @@ type Loss struct {
 type Survivor struct {
 	Identity seat.Identity // has no cluster if the node moved a damaged log aside
 	Loss     *Loss         // nil if unknown
-	GivenUp  bool          // the node has seen a cluster that was recovered from its own
+	GivenUp  bool          // the node has seen a successor: a cluster that was recovered from the node's own cluster
 	Chosen   bool          // an operator recovered a new cluster from this store, and it has not served yet
 }
 

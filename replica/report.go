@@ -51,7 +51,7 @@ func (r *report) encode() []byte {
 	for _, s := range [...]string{r.Seat, r.Address, r.Unfit} {
 		b = appendText(b, s)
 	}
-	// Released versions stop decoding here.
+	// Earlier releases stop decoding here and ignore the remaining fields.
 	for _, v := range [...]uint64{uint64(r.Coming), uint64(max(r.Disk.Room, -1)) + 1, uint64(r.Disk.Used), r.Reads} {
 		b = binary.AppendUvarint(b, v)
 	}
@@ -136,8 +136,8 @@ func (n *Node) handleReport(id ID, r report) {
 }
 
 // handleLeaderReport processes a report from this node's leader. If the leader reports that it has
-// stepped down, the follower forgets it at once instead of waiting for a timeout. A node never
-// leads twice in one term.
+// stepped down, the follower forgets the leader at once instead of waiting for a timeout. This is
+// safe because a node never leads twice in one term.
 func (l *loop) handleLeaderReport(id ID, r report) {
 	if id != l.leader || l.rn == nil || l.leaderTerm != nil {
 		return

@@ -52,8 +52,9 @@ func (s *checkpoints) init(n *Node) { s.n = n }
 // and otherwise requests a new one.
 //
 // The checkpoint must not predate the last configuration change, because a learner ignores a
-// snapshot that does not list it [M7]. The log must also continue after the checkpoint, with enough
-// retention left for the entries that arrive during the transfer.
+// snapshot whose membership does not include the learner [M7]. The log must also still contain the
+// entries after the checkpoint, and its retention limit must leave room for the entries that arrive
+// during the transfer.
 func (l *loop) snapshot() (*pb.Snapshot, error) {
 	c := l.checkpoints.current
 	if c == nil || c.index < l.confIndex || c.index+1 < l.n.wal.FirstIndex() || c.index+1 < l.n.wal.Tail(l.catchUpBytes()/2) {
@@ -80,8 +81,8 @@ func (s *checkpoints) make() {
 	}})
 }
 
-// checkpoint creates a checkpoint in dir. On failure it removes dir, because its files would pin
-// the space of tables that the Machine has deleted, and a retry follows soon.
+// checkpoint creates a checkpoint in dir. On failure it removes dir, because the files there would
+// pin the space of tables that the Machine has deleted. The checkpoint is retried soon.
 func (n *Node) checkpoint(dir string) (c *checkpoint, err error) {
 	if err := n.failure(); err != nil {
 		return nil, err

@@ -64,7 +64,8 @@ func (s *fingerprintCache) keep(files []snapshotFile) {
 	}
 }
 
-// clear empties the cache. The files on disk may differ from the bytes that were written.
+// clear empties the cache. It is used when the files on disk may no longer match their cached
+// fingerprints.
 func (s *fingerprintCache) clear() { s.keep(nil) }
 
 // fingerprint returns the fingerprint of the file at path. name is the file's name within the

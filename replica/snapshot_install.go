@@ -32,9 +32,11 @@ func (l *loop) offer() {
 }
 
 // install switches the state and the log to a received snapshot. It runs on the writer goroutine
-// and delays votes, so receiveSnapshot has already done the slow work. install writes the marker
-// file, waits until earlier committed entries are applied, switches the Machine, and then resets
-// the log. finishInstall continues after a crash between the last two steps.
+// and so delays this node's votes. For that reason receiveSnapshot does the slow work beforehand.
+//
+// install writes the marker file, waits until earlier committed entries are applied, switches the
+// Machine, and then resets the log. finishInstall continues after a crash between the last two
+// steps.
 func (n *Node) install(s *pb.Snapshot) error {
 	index, term := wal.Index(s.GetMetadata().GetIndex()), s.GetMetadata().GetTerm()
 	mark := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(index)), term)
@@ -128,7 +130,7 @@ func (n *Node) followState(index wal.Index, term uint64, membership []byte) erro
 		return nil
 	}
 	if r, err := n.readRecovery(); err != nil || r != nil && r.next == ident.Cluster {
-		return err // the state gets its new membership later; see recover_force.go
+		return err // after a forced recovery, the state gets its new membership later; see recover_force.go
 	}
 	if ident.Cluster != [16]byte{} {
 		return fmt.Errorf("the snapshot is from cluster %x, but this node belongs to cluster %x", table.Cluster, ident.Cluster)

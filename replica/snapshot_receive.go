@@ -65,12 +65,13 @@ func (n *Node) abortReceive(err error) {
 	n.releaseStaging(err)
 }
 
-// keepAlivePadding lists nameless files that the slave claims to have and that match no file of the
-// sender. It gives sendSlowly enough bytes to keep the connection alive for a long time.
+// keepAlivePadding is filler for the slave's replies. It is encoded as a list of nameless files,
+// which match no file of the sender and so have no effect. The filler gives sendSlowly enough bytes
+// to keep the connection alive for a long time.
 var keepAlivePadding = bytes.Repeat(appendText(appendText(nil, ""), string(make([]byte, sha256.Size))), 200)
 
-// refuse rejects a snapshot. It delays the reply, and so the sender's next attempt, until the
-// channel is closed or retryAfter has passed.
+// refuse rejects a snapshot. It delays the reply until the channel named until is closed or
+// retryAfter has passed, which also delays the sender's next attempt.
 func (n *Node) refuse(s stream, reason string, until <-chan struct{}) {
 	b := appendText(nil, reason)
 	err := s.sendSlowly(len(b), func(put func([]byte)) error {
@@ -177,7 +178,7 @@ func (d *download) begin() error {
 	n.mu.Lock()
 	n.mu.incoming.staged, n.mu.incoming.fetching = true, true
 	n.mu.Unlock()
-	n.inbox.call(func(l *loop) { l.attach.near = false }) // otherwise the master would not send a snapshot
+	n.inbox.call(func(l *loop) { l.attach.near = false }) // a node that needs a snapshot is not near the end of the master's log
 	if err := fs.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}

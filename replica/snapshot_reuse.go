@@ -12,7 +12,7 @@ import (
 // and use no extra space.
 
 // A tailHash is a hash of the end of a file, where a table has its index. Two files with the same
-// size and tailHash are probably identical. Their fingerprints decide.
+// size and tailHash are probably identical. A comparison of their fingerprints confirms the match.
 type tailHash [8]byte
 
 const (

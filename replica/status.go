@@ -48,11 +48,11 @@ type Status struct {
 	Unfit     string // why the node is not eligible for election; empty if it is
 	Stuck     bool   // the current disk write has taken longer than Limits.AppendSlow
 	Voting    bool   // this node's vote, for itself or another node, is being flushed
-	Joining   ID     // voter added by an unfinished joint change; no other disk may be lost until it completes
+	Joining   ID     // voter that an unfinished joint change adds; the cluster tolerates no further disk loss until then
 	Founded   bool   // the node belongs to a cluster
 	Empty     bool   // the node has no store: it may bootstrap, or wait to be added
 	Remains   bool   // the node belongs to no cluster but has orphaned data
-	Alone     bool   // the node is the only voter of a larger cluster and must not serve yet
+	Alone     bool   // the node is the only voter, is configured for more replicas, and must not serve yet
 	Chosen    bool   // with Alone: an operator chose this node for a recovery, and it is looking for former members
 	Succeeded bool   // a recovery replaced this node's cluster, so it must not start an election
 	Held      bool   // with Alone: only Hold prevents the cluster from growing
@@ -77,7 +77,7 @@ type PeerStatus struct {
 	LastIndex wal.Index
 	Match     wal.Index     // leader only: highest index known to be replicated to the peer
 	Behind    bool          // leader only: the peer has not come near the end of the log since it connected
-	Late      time.Duration // leader only: time since the peer last had the whole log; 0 if it has
+	Late      time.Duration // leader only: time since the peer last had the whole log; 0 if it has the whole log now
 	Weight    int
 	Unfit     bool
 	WhyUnfit  string

@@ -15,8 +15,8 @@ import (
 const maxRead = 1 << 20
 
 // readError is the panic value for a failed log read. Raft would panic on any storage error anyway,
-// and this type distinguishes the case from a broken invariant. The loop recovers the panic and
-// fails the node.
+// and this type lets the loop distinguish a disk error from a broken invariant. The loop recovers
+// the panic and fails the node.
 type readError struct{ err error }
 
 // storage implements raft.Storage on the log. Only the loop uses it.

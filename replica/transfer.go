@@ -24,10 +24,10 @@ var ErrNobody = errors.New("no other node can take over")
 // ErrCatchingUp wraps ErrNobody. The target node is receiving a snapshot.
 var ErrCatchingUp = fmt.Errorf("%w: the target node is still catching up; wait until its lag is 0", ErrNobody)
 
-// A leaderTransfer is a planned change of leader. The leader stops appending and waits until it has
-// applied its whole log and the target has stored it. It then makes the target start an election at
-// once. New proposals wait meanwhile. They are refused when the term ends, or proceed if the
-// transfer fails before MsgTimeoutNow was sent.
+// A leaderTransfer is a planned change of leader. The leader stops appending, and waits until it
+// has applied its whole log and the target has stored that log. The leader then makes the target
+// start an election at once. New proposals wait during the transfer. They are refused when the term
+// ends, or are appended if the transfer fails before MsgTimeoutNow was sent.
 type leaderTransfer struct {
 	to       ID
 	deadline time.Duration

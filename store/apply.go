@@ -181,7 +181,7 @@ func (s *Store) applyPurge(at wal.Index, o *op) Outcome {
 	out := Outcome{Queue: q.id, Index: at, Messages: q.depth}
 	q.purged = q.next - 1
 	q.depth, q.bytes = 0, 0
-	q.locks = nil // the prepared branches will find nothing to remove
+	q.locks = nil // the messages that prepared XA branches had locked are gone
 	return out
 }
 
@@ -197,8 +197,8 @@ func (s *Store) applyPause(at wal.Index, o *op) Outcome {
 	return Outcome{Queue: q.id, Index: at}
 }
 
-// emptyDelta discards the generation's messages of a purged or deleted queue. Older messages are
-// deleted from the index when the generation is written.
+// emptyDelta discards the messages that the active generation added to a purged or deleted queue.
+// The queue's older messages are deleted from the index when the generation is written.
 func (s *Store) emptyDelta(d *delta) {
 	g := s.mu.active
 	for i := range d.lanes {
@@ -226,7 +226,7 @@ func queueRef(q QueueID, p Pos) ref {
 type bodySource struct {
 	id     bodyID
 	data   []byte // inline bytes, must not be retained; nil for a shared body
-	shared bool   // the body is already in the shared range
+	shared bool   // the body is already stored as a shared body
 	upload *op    // the upload to end once the body is referenced
 }
 
@@ -321,8 +321,8 @@ func (s *Store) evictProducers() {
 	s.mu.producers.evict(func(name string) { s.mu.active.evicted[name] = struct{}{} })
 }
 
-// newEntry builds the entry for the target queues. If there are several targets, it also creates
-// the shared body.
+// newEntry builds the entry that each target queue receives. If there are several targets, it also
+// stores the body as a shared body.
 func (s *Store) newEntry(at wal.Index, o *op, src *bodySource, live int) entry {
 	g := s.mu.active
 	e := entry{index: at, body: src.id, size: uint32(o.size), hlen: uint32(len(o.header))}

@@ -65,7 +65,8 @@ func (r *reader) how(lowest How) How {
 	return h
 }
 
-// describeBin formats the fields that only version 3 of a queue record has.
+// describeBin formats the bin-related fields of a queue record, which exist only in version 3 of
+// the record.
 func (q *queueRecord) describeBin() string {
 	text := ""
 	if q.home != 0 {
@@ -161,8 +162,8 @@ func (st *state) enqueueTarget(id QueueID) *queue {
 }
 
 // queueHolding returns the queue that now holds the message at position p of queue id. After a
-// purge this is a queue in the bin: a consumer may still acknowledge the message, which then must
-// not be restored.
+// purge, that is a queue in the bin. The lookup is needed because a consumer may still acknowledge
+// a purged message, and the message must then leave the bin so that it is not restored.
 func (st *state) queueHolding(id QueueID, p Pos) *queue {
 	q := st.queues[id]
 	if q != nil && p.Seq > q.purged {
@@ -266,9 +267,9 @@ func (s *Store) createBinQueue(from *queue, o *op) QueueID {
 	return q.id
 }
 
-// purgeToBin moves a queue's messages to the bin under a new ID, which it returns. The emptied
-// queue gets the key range of the new ID as its home. It keeps its own ID, and its sequence numbers
-// continue.
+// purgeToBin moves a queue's messages to the bin under a new ID, which it returns. The messages
+// keep their keys in the index, so the emptied queue needs a new key range (its home) and takes the
+// range of the new ID. The emptied queue keeps its own ID, and its sequence numbers continue.
 func (s *Store) purgeToBin(old *queue, o *op) QueueID {
 	s.mu.lastQueue++
 	id := s.mu.lastQueue

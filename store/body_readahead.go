@@ -22,8 +22,9 @@ type bodyRuns struct {
 	runs []bodyRun // least recently used first
 }
 
-// A bodyRun holds consecutive bodies of one lane, starting at from. A run without bodies records
-// the position of a single read, so that a sequential next read can be detected.
+// A bodyRun holds consecutive bodies of one lane, starting at sequence number from. A run without
+// bodies only records the position of a single read, so that the cache can detect whether the next
+// read is sequential.
 type bodyRun struct {
 	ix     *index
 	queue  QueueID
@@ -32,8 +33,8 @@ type bodyRun struct {
 	bodies [][]byte // nil if there is no body or it was already returned
 }
 
-// take returns the body at p if it is cached. Otherwise follows reports whether p is shortly after
-// a recent read.
+// take returns the body at p if it is cached. If it is not, the result named follows reports
+// whether p comes shortly after a recent read, which indicates sequential access.
 func (r *bodyRuns) take(ix *index, q QueueID, p Pos) (body []byte, follows bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,8 +52,8 @@ func (r *bodyRuns) take(ix *index, q QueueID, p Pos) (body []byte, follows bool)
 	return nil, false
 }
 
-// put adds a run to the cache. The run replaces the run that it continues or, if the cache is full,
-// the oldest run.
+// put adds a run to the cache. If the new run continues a cached run, it replaces that run.
+// Otherwise, if the cache is full, it replaces the oldest run.
 func (r *bodyRuns) put(run bodyRun) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -47,8 +47,8 @@ func (s *Store) Checkpoint(dir string) (applied wal.Index, term uint64, membersh
 // index.
 var errReplaced = errors.New("the state was replaced by a snapshot from the master")
 
-// atState closes the active generation. It calls f on the writer goroutine when the index durably
-// holds exactly the state that Apply had reached.
+// atState closes the active generation. It then calls f on the writer goroutine, at the point when
+// the index durably holds exactly the state that Apply had reached at the time of the call.
 func (s *Store) atState(f func(*index, metaRecord) error) (metaRecord, error) {
 	type result struct {
 		meta metaRecord

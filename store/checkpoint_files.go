@@ -116,7 +116,7 @@ func Membership(fs vfs.FS, dir string) ([]byte, error) {
 func Lasts(name string) bool { return isTable(name) }
 
 // Place returns the directory to which the files of a checkpoint must be copied to create a new
-// store in dir. Settled completes the store.
+// store in dir. After copying the files, call Settled to complete the store.
 func Place(fs vfs.FS, dir string) string { return fs.PathJoin(dir, firstIndex) }
 
 // Settled durably installs the files that were copied to Place as the store in dir.
@@ -139,7 +139,7 @@ type Newer struct {
 }
 
 // NewerThan counts, for each queue of the checkpoint in dir, the pending messages that were
-// enqueued after the log entry than.
+// enqueued after the log entry with the given index.
 func NewerThan(ctx context.Context, fs vfs.FS, dir string, than wal.Index) (all []Newer, err error) {
 	ix, po := newIndex(fs, dir, Options{FS: noLockFS{fs}}.withDefaults(), func(error) {})
 	po.ReadOnly = true

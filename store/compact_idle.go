@@ -14,10 +14,10 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// minGarbage is the amount of garbage that is always tolerated. Pebble frees the space of consumed
-// messages during its compactions, which stop once the levels are small enough. The store compacts
-// the remaining garbage in steps, down to minGarbage or an eighth of the pending data. Going
-// further would cost more in writes than it frees.
+// minGarbage is the amount of garbage (disk space that consumed messages still occupy) that is
+// always tolerated. Pebble frees that space during its compactions, but stops compacting once its
+// levels are small enough. The store compacts the remaining garbage in steps, down to minGarbage or
+// an eighth of the pending data. Compacting further would cost more in writes than it frees.
 const minGarbage = 16 << 20
 
 // An idleCompactor reclaims disk space while the writer is idle.
@@ -29,8 +29,9 @@ type idleCompactor struct {
 	seen    wal.Index   // last applied entry at the last poll
 }
 
-// A busy store tolerates garbage of busyGarbage plus a quarter of the pending data, until no entry
-// has been applied for a second. This is less than the amount at which the broker blocks producers.
+// busyGarbage limits the garbage in a busy store, which tolerates busyGarbage plus a quarter of the
+// pending data. A store counts as busy until no entry has been applied for a second. The limit is
+// below the amount at which the broker blocks producers.
 const busyGarbage = 64 << 20
 
 // compactInterval is how often the writer checks for disk space to reclaim.
@@ -83,7 +84,7 @@ func (t *idleCompactor) poll(ctx context.Context) {
 	idle := t.quiet.Load() && s.mu.active.freed >= minGarbage/4 && s.mu.closing == nil
 	t.seen = s.mu.applied
 	s.mu.RUnlock()
-	if idle && s.applying.TryLock() { // the holder of the lock may be waiting for the writer
+	if idle && s.applying.TryLock() { // do not block on the lock: its holder may be waiting for this goroutine, the writer
 		s.mu.RLock()
 		free := s.mu.closing == nil && !s.inEntry
 		s.mu.RUnlock()
@@ -97,7 +98,8 @@ func (t *idleCompactor) poll(ctx context.Context) {
 }
 
 // maxGarbage is the most space that consumed messages may occupy on a large disk before a
-// generation is closed to delete them. Writing the deletions slows a drain by a third.
+// generation is closed to delete them. The limit is high because writing the deletions slows the
+// consumption of a backlog by a third.
 const maxGarbage = 512 << 20
 
 // garbageLimit returns the space that consumed messages may occupy on this disk.
@@ -125,10 +127,13 @@ func (ix *index) compactStep(ctx context.Context) (bool, error) {
 	return true, ix.db.Compact(ctx, lo, hi, false)
 }
 
-// nextCompactionRange returns the key range of a table above the lowest level that contains
-// deletions, or nil if there is none. Such a table overlaps a bounded part of the next level, so a
-// step needs little free space. A newly flushed table may span all keys. For that table the range
-// is a single key, which is enough to move the table down one level, where it is split.
+// nextCompactionRange returns the key range of a table that contains deletions and is above the
+// lowest level, or nil if there is no such table. The table overlaps only a bounded part of the
+// next level, so compacting it needs little free space.
+//
+// A newly flushed table is an exception, because it may span all keys. For such a table the
+// returned range is a single key. That is enough to move the table down one level, where it is
+// split.
 func (ix *index) nextCompactionRange() (lo, hi []byte, err error) {
 	levels, err := await(ix, func() ([][]pebble.SSTableInfo, error) { return ix.db.SSTables() })
 	if err != nil {

@@ -8,8 +8,9 @@ import (
 )
 
 // compactionScheduler implements [pebble.CompactionScheduler]. Like Pebble's own scheduler, it runs
-// as many concurrent compactions as the database allows, but it runs none until allow is called. A
-// compaction that started during a failing Open would outlive the database and panic.
+// as many concurrent compactions as the database allows. Unlike that scheduler, it runs none until
+// allow is called, because a compaction that started during a failing Open would outlive the
+// database and panic.
 type compactionScheduler struct {
 	db pebble.DBForCompaction
 	mu struct {

@@ -8,8 +8,9 @@ import (
 )
 
 // A compaction writes its new tables before it removes the old ones, and Pebble does not limit the
-// space that this takes. To keep compactions from taking the last free space from the log, their
-// files report a full disk when only the reserved space is left. All files of a spill do the same.
+// space that this takes. To keep compactions from using the last free space, which the log needs, a
+// write to a compaction's file fails with ENOSPC when only the reserved space is left. The same
+// applies to all files of a Spill.
 
 // compactionCategory is Pebble's write category for the output of compactions.
 const compactionCategory vfs.DiskWriteCategory = "pebble-compaction"
@@ -33,7 +34,7 @@ func (f *indexFS) limitSpace(file vfs.File, name string, c vfs.DiskWriteCategory
 	}
 	lowest := uint64(f.reserved())
 	if u, err := f.GetDiskUsage(name); err == nil && !f.reserveAlways {
-		lowest = min(lowest, u.AvailBytes/2) // a compaction frees space when it completes
+		lowest = min(lowest, u.AvailBytes/2) // a compaction may use part of the reserve, because it frees space when it completes
 	}
 	return &spaceLimitedFile{File: file, fs: f, name: name, minFree: lowest, unchecked: spaceCheckBytes}
 }

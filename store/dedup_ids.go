@@ -61,14 +61,15 @@ func (s *Store) admitID(id []byte) {
 	s.mu.active.memory += sentIDMemory + int64(len(id))
 }
 
-// sealedIDs holds the IDs that a generation added and that were not evicted before it closed.
+// sealedIDs holds the message IDs that a generation added, except those that were evicted before
+// the generation closed.
 type sealedIDs struct {
 	idCounters
 	from  uint64 // number of order[0]
 	order []string
 }
 
-// seal returns a copy of the remembered IDs numbered from or higher.
+// seal returns a copy of the remembered message IDs whose number is at least from.
 func (s *sentIDs) seal(from uint64) sealedIDs {
 	from = max(from, s.first)
 	return sealedIDs{s.idCounters, from, append([]string(nil), s.order[from-s.first:]...)}

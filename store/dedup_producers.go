@@ -28,8 +28,8 @@ type window struct {
 	generation   uint64 // number of the last generation that changed the window
 }
 
-// seen reports whether seq was accepted before. It returns false for a number below the window,
-// because a duplicate is better than a lost message.
+// seen reports whether sequence number seq was accepted before. It returns false for a number that
+// is too old for the window, because delivering a duplicate is better than losing a message.
 func (w *window) seen(seq uint64) bool {
 	if seq > w.last {
 		return false
@@ -79,7 +79,7 @@ func (w *window) shift(n uint64) {
 	w.trim()
 }
 
-// trim drops the words at the end that are zero.
+// trim drops the trailing zero words of the bitmap.
 func (w *window) trim() {
 	n := len(w.bitmap)
 	for n > 0 && w.bitmap[n-1] == 0 {
@@ -88,13 +88,13 @@ func (w *window) trim() {
 	w.bitmap = w.bitmap[:n]
 }
 
-// sealed returns a copy that Apply does not change.
+// sealed returns a copy of the window that later calls of Apply do not change.
 func (w *window) sealed() window {
 	return window{name: w.name, last: w.last, use: w.use, bitmap: slices.Clone(w.bitmap)}
 }
 
-// append encodes the window: varints last and use, then the bitmap as the
-// number of its words and these words.
+// append encodes the window: the record version, the fields last and use as varints, the number of
+// words in the bitmap, and the words.
 func (w *window) append(b []byte) []byte {
 	b = append(b, recordVersion)
 	b = binary.AppendUvarint(b, w.last)

@@ -17,8 +17,8 @@ type entryCache struct {
 	order  []blockKey // in the order read, oldest first
 }
 
-// Blocks are aligned, so that consumers at different positions of a lane do not read the same
-// entries repeatedly.
+// Blocks start at multiples of blockEntries, so that consumers at different positions of a lane do
+// not read the same entries repeatedly.
 const (
 	blockEntries = 128
 	blockBytes   = 128 << 10 // a block has fewer entries if their headers are long

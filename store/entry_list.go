@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// An entry is a message in the overlay.
+// An entry is a message in the overlay, the in-memory changes that are not yet in the index.
 type entry struct {
 	seq   Seq
 	index wal.Index // log entry that added the message to the queue
@@ -23,7 +23,7 @@ type entryState uint8
 
 const (
 	entryRemoved entryState = 1 << iota // removed within this generation
-	entryShared                         // the body is in the shared range
+	entryShared                         // the body is stored as a shared body
 	entryMemory                         // data includes the body
 )
 

@@ -166,8 +166,9 @@ func (d *delta) consumed() bool {
 	return slices.ContainsFunc(d.lanes, func(l laneDelta) bool { return l.removed.n > 0 })
 }
 
-// empty deletes all messages of an emptied queue from the index. upTo is the last sequence number
-// that a tombstone must cover.
+// empty deletes from the index all messages of a queue that the generation has emptied. If the
+// entries may refer to shared bodies, empty writes a tombstone for them, which covers the sequence
+// numbers up to upTo.
 func (f *flush) empty(d *delta, rec *sealedQueue, upTo Seq) {
 	hasKeys := d.first > 1
 	if rec.shared && hasKeys {
@@ -178,8 +179,9 @@ func (f *flush) empty(d *delta, rec *sealedQueue, upTo Seq) {
 	f.bodies.add(d.queue.home, hasKeys)
 }
 
-// writeTombstone marks the entries up to upTo for later cleanup. They may refer to shared bodies,
-// so they must be read before they are deleted.
+// writeTombstone marks a queue's entries up to sequence number upTo for later cleanup. The entries
+// cannot be deleted as a range, because they may refer to shared bodies and must be read to release
+// those references.
 func (f *flush) writeTombstone(id QueueID, upTo Seq) {
 	f.v = binary.AppendUvarint(append(f.v[:0], recordVersion), uint64(upTo))
 	f.set(appendTombstoneKey(nil, id), f.v)
@@ -211,8 +213,9 @@ func (f *flush) purge(d *delta, rec *sealedQueue) {
 // shortRun is the longest run of consumed messages that is deleted one by one.
 const shortRun = 8
 
-// removed deletes the consumed messages of a lane. Everything before the new head is deleted as one
-// range. After the head, long runs are deleted as ranges and short runs key by key.
+// removed deletes the consumed messages of a lane from the index. All messages before the lane's
+// new head (its first live message) are deleted as one range. After the head, long runs of consumed
+// messages are deleted as ranges, and short runs key by key.
 func (f *flush) removed(id QueueID, l *laneDelta, first Seq, rec *sealedQueue) error {
 	old := rec.purged + 1
 	if int(l.lane) < len(rec.heads) {

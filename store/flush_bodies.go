@@ -6,7 +6,8 @@ import (
 )
 
 // findLiveShared determines which of the shared bodies that the generation touched are still
-// referenced at its end. It also updates the overcount by the change in their number of references.
+// referenced at the end of the generation. It also adjusts the overcount (see Store.mu.overcount)
+// for the bodies whose number of references has changed.
 func (f *flush) findLiveShared() error {
 	for id, b := range f.sl.gen.shared {
 		refs := make(map[ref]struct{})
@@ -70,7 +71,7 @@ func (f *flush) sharedRefs() {
 }
 
 // writeBodies writes the bodies of the messages that are still pending at the end of the
-// generation. They are written ahead of the rest of the generation.
+// generation. The bodies reach the index before the generation's other changes.
 func (f *flush) writeBodies() error {
 	if err := f.writeBodyTables(); err != nil {
 		return err

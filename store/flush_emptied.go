@@ -15,7 +15,7 @@ type emptiedQueues struct {
 
 type emptiedQueue struct {
 	id      QueueID
-	hasKeys bool // if false, the queue has no keys and only connects its neighbors' ranges
+	hasKeys bool // if false, the queue has nothing to delete and is listed only so that its neighbors' ranges can merge
 }
 
 func (e *emptiedQueues) add(id QueueID, hasKeys bool) {

@@ -4,8 +4,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A generation is the net effect of a run of log entries. Apply modifies the active generation. A
-// closing generation is immutable and is being written to the index.
+// A generation holds, in memory, the net effect of a run of consecutive log entries. Apply modifies
+// the active generation. A closing generation is immutable and is being written to the index.
 type generation struct {
 	number         uint64
 	deltas         []*delta
@@ -103,8 +103,9 @@ func (d *delta) find(p Pos) *entry {
 	return nil
 }
 
-// A sharedBody holds a generation's changes to a body in the shared range. A body is stored there
-// if several queues refer to it, or if it was uploaded or staged.
+// A sharedBody holds a generation's changes to a shared body. A shared body has its own keys in the
+// index, independent of any queue. A body is shared if several queues refer to it, or if it was
+// uploaded or staged.
 type sharedBody struct {
 	isNew  bool             // the first chunk was added in this generation
 	chunks map[uint32]chunk // chunks added in this generation

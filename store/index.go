@@ -81,8 +81,9 @@ func (ix *index) open(dir string, po *pebble.Options) error {
 
 var errIndexFailed = errors.New("the index has failed")
 
-// unlessAborted runs f and waits until f returns or Pebble calls Fatalf. Fatalf blocks forever, and
-// its goroutine may be the one running f or may hold a lock that f needs.
+// unlessAborted runs f and waits until f returns or Pebble calls Fatalf. After Fatalf, f may never
+// return: Fatalf blocks forever, and the blocked goroutine may be the one that runs f or may hold a
+// lock that f needs.
 func (ix *index) unlessAborted(f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
@@ -111,7 +112,8 @@ func indexOptions(fs vfs.FS, o Options, l *pebbleLogger) *pebble.Options {
 		EventListener:               l.events(o.tableDeleted),
 	}
 	po.FlushSplitBytes = 8 << 20
-	// A table ingested as a flushable would be relied on before it is durable.
+	// Disable ingestion as a flushable, because the store would then rely on an ingested table
+	// before the table is durable.
 	po.Experimental.DisableIngestAsFlushable = func() bool { return true }
 	po.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	return po
@@ -288,9 +290,9 @@ func (l *pebbleLogger) abort(err error) {
 
 func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 	ev := &pebble.EventListener{
-		// Pebble retries a failed flush in a tight loop, so indexFS blocks the flush when it next
-		// creates a file. This callback must return, because Pebble holds a lock here and existing
-		// data must stay readable.
+		// Pebble retries a failed flush in a tight loop. This callback cannot stop the loop by
+		// blocking, because Pebble holds a lock here and existing data must stay readable. Instead,
+		// indexFS blocks the flush when the flush next creates a file.
 		BackgroundError: func(err error) {
 			if !l.mayRetry(err) {
 				l.abort(fmt.Errorf("index: %w", err))

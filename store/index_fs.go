@@ -76,8 +76,8 @@ func (f *indexFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	return file, nil
 }
 
-// GetDiskUsage returns the free space, or ErrUnsupported if it cannot be determined. That is the
-// only error after which Pebble continues with the last known value.
+// GetDiskUsage returns the free space, or ErrUnsupported if the free space cannot be determined.
+// ErrUnsupported is the only error after which Pebble continues with the last known value.
 func (f *indexFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	if u, known := durable.Room(f.FS, path); known {
 		return u, nil

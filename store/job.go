@@ -40,7 +40,7 @@ type Job struct {
 	Header   []byte    // from Schedule; read-only
 	BodySize int
 
-	body bodyID // in the shared range, if BodySize is not 0
+	body bodyID // ID of the job's shared body, if BodySize is not 0
 }
 
 func (j *Job) bytes() uint64 { return uint64(len(j.Spec) + len(j.Header) + j.BodySize) }
@@ -75,8 +75,8 @@ func (c *jobChanges) find(id JobID) (j *Job, known bool) {
 	return nil, false
 }
 
-// put replaces the job before with next. before is nil for a new job, and next is nil for a job
-// that ends. put returns the change in memory use.
+// put replaces the old version of a job (before) with its new version (next). before is nil for a
+// new job, and next is nil for a job that ends. put returns the change in memory use.
 func (c *jobChanges) put(id JobID, before, next *Job) (memory int64) {
 	d := c.byID[id]
 	if d == nil {

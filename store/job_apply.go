@@ -27,8 +27,8 @@ func (s *Store) overlayJob(id JobID) (j *Job, known bool) {
 	return j, known
 }
 
-// putJob replaces the job before with next and updates the totals. Either may be nil. Store.mu must
-// be held.
+// putJob replaces the old version of a job (before) with its new version (next) and updates the
+// totals. Either version may be nil. Store.mu must be held.
 func (s *Store) putJob(id JobID, before, next *Job) {
 	g := s.mu.active
 	g.memory += g.jobs.put(id, before, next)
@@ -59,7 +59,7 @@ func (s *Store) applySchedule(at wal.Index, offset int, o *op) Outcome {
 	return out
 }
 
-// schedule makes a new job.
+// schedule creates a job for a scheduled message.
 func (s *Store) schedule(at wal.Index, o *op, src bodySource) Outcome {
 	if !s.admit(o) {
 		return Outcome{Code: Duplicate, Index: at}
@@ -120,9 +120,9 @@ func (s *Store) endJob(j *Job) {
 	}
 }
 
-// prefetchJob reads the job that o names from the index, unless the overlay has it. If o has a due
-// time, the lookup is by position, which keeps jobs that are due together close in the index.
-// Otherwise the lookup is by ID.
+// prefetchJob reads the job that o names from the index, unless the overlay has the job. If o has a
+// due time, the lookup is by position, because jobs that are due together are adjacent in that key
+// range. Otherwise the lookup is by ID.
 func (s *Store) prefetchJob(o *op) error {
 	s.mu.RLock()
 	_, known := s.overlayJob(o.job)

@@ -34,8 +34,9 @@ func (f *flush) jobs() error {
 	return f.err
 }
 
-// deleteOldPositions deletes the former positions of jobs, using one range for adjacent jobs. Jobs
-// are removed at the front, and the search for the next job must not step over each deleted key.
+// deleteOldPositions deletes the former positions of jobs, using one range deletion for adjacent
+// jobs. Jobs are removed from the front of the key range, so with individual deletions the search
+// for the next due job would have to step over each deleted key.
 func (f *flush) deleteOldPositions(removed []JobPos) error {
 	if len(removed) == 0 {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Jobs returns up to n jobs that follow the position after, in order. It stops with the job that
+// Jobs returns, in order, up to n jobs that follow the given position. It stops with the job that
 // brings the total size of headers and specs to maxBytes. A job that is fired or changed
 // concurrently may be missing or appear in its old state.
 func (s *Store) Jobs(after JobPos, n, maxBytes int) ([]Job, error) {
@@ -53,8 +53,8 @@ func (l *jobLoader) take(j *Job) bool {
 	return !l.full()
 }
 
-// pass reads the jobs that follow after. It returns false if a generation was flushed during the
-// pass, which makes the overlay and the index inconsistent with each other.
+// pass reads the jobs that follow the given position. It returns false if a generation was flushed
+// during the pass, because the jobs read from the overlay then no longer match the index.
 func (l *jobLoader) pass(after JobPos) (done bool, err error) {
 	ix, err := l.overlay(after)
 	if err != nil {
@@ -72,8 +72,8 @@ func (l *jobLoader) pass(after JobPos) (done bool, err error) {
 	return true, nil
 }
 
-// overlay collects the overlay's jobs that follow after. The caller must call users.Done on the
-// returned index.
+// overlay collects the overlay's jobs that follow the given position. The caller must call
+// users.Done on the returned index.
 func (l *jobLoader) overlay(after JobPos) (*index, error) {
 	s := l.s
 	s.mu.RLock()
@@ -102,7 +102,7 @@ func (l *jobLoader) overlay(after JobPos) (*index, error) {
 	return s.mu.ix, nil
 }
 
-// indexed merges the index's jobs that follow after with l.recent.
+// indexed reads the index's jobs that follow the given position and merges them with l.recent.
 func (l *jobLoader) indexed(ix *index, after JobPos) (ok bool, err error) {
 	after.ID++
 	it, err := ix.db.NewIter(&pebble.IterOptions{LowerBound: appendJobPosKey(nil, after), UpperBound: []byte{keyJobPos + 1}})

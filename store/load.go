@@ -25,8 +25,8 @@ type Stored struct {
 	known  bool // shared and id are set
 }
 
-// Load returns up to n pending messages that follow the position after, in order. It stops with the
-// message that brings the total header size to maxBytes. Messages that are added or removed
+// Load returns, in order, up to n pending messages that follow the given position. It stops with
+// the message that brings the total header size to maxBytes. Messages that are added or removed
 // concurrently may or may not be included. For a queue that does not exist, Load returns no
 // messages.
 func (s *Store) Load(q QueueID, after Pos, n int, maxBytes int) ([]Stored, error) {
@@ -71,8 +71,9 @@ func (l *loader) take(m Stored) bool {
 	return !l.full()
 }
 
-// pass reads the messages that follow after. It returns false if a generation was flushed during
-// the pass, which makes the overlay and the index inconsistent with each other.
+// pass reads the messages that follow the given position. It returns false if a generation was
+// flushed during the pass, because the messages read from the overlay then no longer match the
+// index.
 func (l *loader) pass(after Pos) (done bool, err error) {
 	ix, lo, err := l.overlay(after)
 	if err != nil {
@@ -92,9 +93,9 @@ func (l *loader) pass(after Pos) (done bool, err error) {
 	return true, nil
 }
 
-// overlay collects the overlay's messages that follow after, and returns the position at which to
-// start in the index. ix is nil if the index has no messages of the queue. Otherwise the caller
-// must call ix.users.Done.
+// overlay collects the overlay's messages that follow the given position, and returns the position
+// at which to start reading the index. ix is nil if the index has no messages of the queue.
+// Otherwise the caller must call ix.users.Done.
 func (l *loader) overlay(after Pos) (ix *index, lo Pos, err error) {
 	s := l.s
 	s.mu.RLock()
@@ -193,8 +194,9 @@ func (l *loader) indexed(ix *index, lo Pos) (ok bool, err error) {
 	return true, it.Error()
 }
 
-// before moves the overlay's messages that precede p to the result. They are always in lower lanes,
-// because within a lane the index has the older messages.
+// before moves the overlay's messages that precede the indexed message at p to the result. Such
+// messages are always in a lower lane than p, because within one lane the indexed messages come
+// first.
 func (l *loader) before(p Pos) bool {
 	for len(l.recent) > 0 && l.recent[0].Less(p) {
 		m := l.recent[0]

@@ -116,9 +116,9 @@ func (s *Store) prefetchStage(id opaqueID) error {
 	return nil
 }
 
-// prefetchOne reads the message that o names if it may be in the index. For a move it also reads
-// the body, unless the active generation can address it. A body written by an older generation may
-// be deleted together with the source message.
+// prefetchOne reads the message that o names if the message may be in the index. For a move it also
+// reads the body into memory, unless the active generation can address the body. A body that an
+// older generation stored may be deleted together with the source message.
 func (s *Store) prefetchOne(o *op) error {
 	s.mu.RLock()
 	q := s.mu.queueHolding(o.queue, o.pos)

@@ -104,8 +104,8 @@ const (
 	MaxSpec = 4 << 10
 	// MaxSentID is the maximum size in bytes of a message ID for duplicate detection.
 	MaxSentID = 1 << 10
-	// JobRoom is the number of bytes by which the header of a fired message can always exceed the
-	// header of its job.
+	// JobRoom is the number of header bytes that a scheduled message must leave unused, so that its
+	// header can grow by that much when the job fires.
 	JobRoom = 1 << 10
 
 	stageSize = 256 << 10 // a larger batch is staged in pieces of about this size
@@ -125,7 +125,7 @@ type op struct {
 	ntargets int
 	sequence uint64
 	header   []byte
-	body     []byte // enqueue or schedule inline, part, stage: nested operations
+	body     []byte // enqueue, schedule: the inline body; part: the bytes; stage: the nested operations
 	at       int    // offset of body[0] in the batch
 	upload   bool   // enqueue, schedule: the body is the upload named by id
 	id       opaqueID

@@ -29,7 +29,7 @@ type Options struct {
 	// OpenTables is the number of idle index files that stay open. The default is 490. The index
 	// also keeps open about 20 other files and the files that are being read.
 	OpenTables int
-	Table      int64 // body bytes of one queue in a generation from which they are ingested as separate tables; default 1 MiB
+	Table      int64 // a queue's bodies in one generation are ingested as separate tables if they total at least this many bytes; default 1 MiB
 
 	MaxBody           int64 // bytes of a body, enforced with ErrTooLarge; default 100 MiB
 	MaxTransaction    int64 // bytes of a batch including bodies, enforced with ErrTooLarge; default 256 MiB

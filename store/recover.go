@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// recover reads the state from the index, except for the contents of queues. It also deletes bodies
-// that a crash left ahead of that state.
+// recover reads the state from the index, except for the contents of queues. It also deletes the
+// bodies of a generation whose write was interrupted by a crash.
 func (ix *index) recover() (state, error) {
 	st, err := readState(ix.db)
 	if err != nil {
@@ -22,7 +22,8 @@ func (ix *index) recover() (state, error) {
 	return st, nil
 }
 
-// readState reads everything whose size does not depend on the backlog.
+// readState reads the state from the index, except for the data that grows with the backlog, such
+// as messages and jobs.
 func readState(r pebble.Reader) (state, error) {
 	st := newState()
 	if err := readMeta(r, &st); err != nil {
@@ -163,9 +164,9 @@ func readUploads(r pebble.Reader, st *state) error {
 	})
 }
 
-// dropBodiesAhead deletes the bodies of a generation that was not written completely. Replaying the
-// log may end generations at other points, so some of these bodies would never be rewritten or
-// deleted.
+// dropBodiesAhead deletes the bodies of a generation that was not written completely. When the log
+// is replayed, generations may end at different entries, so some of these bodies would otherwise
+// never be rewritten or deleted.
 func (ix *index) dropBodiesAhead(st *state) error {
 	v, err := ix.get([]byte{keyAhead})
 	if errors.Is(err, pebble.ErrNotFound) {

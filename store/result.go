@@ -88,8 +88,8 @@ type Outcome struct {
 	Job     JobID       // schedule, fire, unschedule: the job
 	Index   wal.Index   // log entry of the operation
 
-	// Messages is the number of messages that a purge or a deletion took from the queue,
-	// with or without the bin.
+	// Messages is the number of messages that a purge or a deletion removed from the queue, whether
+	// or not they were moved to the bin.
 	Messages uint64
 }
 

@@ -7,8 +7,9 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// sealed is a closed generation together with a copy of the small state at its last log entry. It
-// contains everything that the writer needs, so Apply can continue concurrently.
+// sealed is a closed generation together with a copy of the state other than messages, such as
+// queue counters and producer windows, as of the generation's last log entry. It contains
+// everything that the writer needs, so Apply can continue concurrently.
 type sealed struct {
 	gen       *generation
 	meta      metaRecord
@@ -77,10 +78,11 @@ func (s *Store) fullLocked() bool {
 		g.entries >= s.o.GenerationEntries || g.freed >= max(s.o.GenerationFreed, s.garbageLimit.Load())
 }
 
-// closeGeneration waits until the previous generation is written and passes the active generation
-// to the writer. If after is not nil, the writer calls it when the index is at exactly that state.
-// Store.applying must be held, so no entries are applied in the meantime. closeGeneration returns
-// false if the store has failed or is closed.
+// closeGeneration waits until the previous generation is written, and then passes the active
+// generation to the writer. If the function after is not nil, the writer calls it when the index
+// holds exactly the state at the end of that generation. Store.applying must be held, so that no
+// entries are applied in the meantime. closeGeneration returns false if the store has failed or is
+// closed.
 func (s *Store) closeGeneration(after func(*index, metaRecord)) bool {
 	if !s.awaitWriter() {
 		return false

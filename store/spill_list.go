@@ -21,7 +21,7 @@ func (s *Spill) use(key uint64) (*index, spillList, error) {
 	return ix, *l, err
 }
 
-// Load returns up to n messages of a list that follow the position after, in order. Their headers
+// Load returns, in order, up to n messages of a list that follow the given position. Their headers
 // and bodies total at most maxBytes, except that the first message is always returned. The messages
 // stay in the list, and the caller owns the slices. For a list that was lost, Load returns a
 // SpillLostError once.
@@ -59,7 +59,7 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 		return err
 	})
 	if err != nil && !errors.Is(err, errStopScan) {
-		s.fail(err) // the error would recur and block all later messages
+		s.fail(err) // discard the spill, because the error would recur and block all later messages
 		return nil, fmt.Errorf("spill: %w", err)
 	}
 	return out, nil

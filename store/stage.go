@@ -8,7 +8,7 @@ import (
 )
 
 // A stage is a staged transaction: its operations are in the log but await the commit. The bodies
-// of its messages are in the shared range, referenced by the transaction.
+// of its messages are stored as shared bodies, to which the transaction holds references.
 type stage struct {
 	id       opaqueID
 	pieces   uint64

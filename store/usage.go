@@ -118,9 +118,9 @@ type sizeEstimator struct {
 // tableSizesMaxAge is how long the table sizes are cached.
 const tableSizesMaxAge = 5 * time.Second
 
-// estimate returns the file bytes needed for messages whose sizes add up to counted. overcount is
-// the part of counted that repeats shared bodies. logged is the size of the log entries that are
-// not yet in the index.
+// estimate returns the file bytes needed for messages whose sizes add up to the argument counted.
+// overcount is the part of that sum that results from counting shared bodies more than once. logged
+// is the size of the log entries that are not yet in the index.
 func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged int64) int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -133,8 +133,9 @@ func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged
 		switch more := counted - overcount - p.tables.raw - logged; {
 		case more <= 0 || !first:
 		case p.tables.known:
-			// Bytes that the tables cannot account for must be overcount from before the index was
-			// opened.
+			// If the messages total more bytes than the tables and the log hold, the excess must
+			// come from shared bodies that were stored before the index was opened and are counted
+			// more than once.
 			s.mu.Lock()
 			if s.mu.ix == ix { // the index may have been replaced meanwhile
 				s.mu.overcount += more

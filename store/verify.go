@@ -219,8 +219,8 @@ func (v *verifier) sharedSize(id bodyID, size uint64) error {
 	return err
 }
 
-// uploadSize checks the size of an upload. Parts beyond the recorded count were written ahead and
-// are ignored.
+// uploadSize checks the size of an upload. It ignores parts beyond the recorded count, because they
+// belong to a generation that was not written completely.
 func (v *verifier) uploadSize(u uploadState) error {
 	var n uint64
 	err := v.scan(appendChunkKey(nil, u.body, 0), appendChunkKey(nil, u.body, u.parts),

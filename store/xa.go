@@ -238,8 +238,9 @@ func (q *queue) locked(p Pos) bool {
 	return ok
 }
 
-// neededByBranch reports whether a prepared branch prevents the deletion of q. A durable
-// subscription can always be deleted, because its subscriber has unsubscribed from its messages.
+// neededByBranch reports whether a prepared XA branch prevents the deletion of q. A durable
+// subscription can always be deleted, because a subscriber that unsubscribes no longer needs its
+// messages.
 func (q *queue) neededByBranch() bool {
 	return q.kind == KindQueue && (q.preparedSends > 0 || len(q.locks) > 0)
 }

@@ -74,7 +74,8 @@ func decodeHeader(name string, b []byte) (header, error) {
 	}
 	sum := binary.LittleEndian.Uint32(b[12:])
 	if v := binary.LittleEndian.Uint32(b[8:]); v != version {
-		// Do not mistake a corrupted version field for a newer format.
+		// Check whether the version field is merely corrupt, so that it is not mistaken for a newer
+		// format.
 		patched := append([]byte(nil), b[:headerLen]...)
 		binary.LittleEndian.PutUint32(patched[8:], version)
 		if headerChecksum(patched) == sum {

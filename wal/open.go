@@ -61,7 +61,8 @@ func (l *Log) restore() error {
 		return err
 	}
 	// Remove dropped segments last. Until this point, the record that drops them may have been only
-	// in the page cache, while a removal can reach the disk at any time.
+	// in the page cache. A removal can reach the disk at any time, so a power failure could have
+	// kept the removal and lost the record.
 	if err := l.remove(dropped); err != nil {
 		return err
 	}
@@ -94,8 +95,9 @@ func (l *Log) createFirstSegment() error {
 }
 
 // resume reopens a cleanly closed segment for appending. It rewrites the clean-close mark, because
-// the mark's sync may have failed. The page cache would then hold a clean page that is missing on
-// disk, and after a power failure all later appends would look like a torn tail.
+// the sync of that mark may have failed. The page cache would then hold the mark in a page that is
+// not marked dirty but is missing on disk. After a power failure, all later appends would look like
+// a torn tail.
 func (l *Log) resume(img *image) error {
 	s := img.segments[len(img.segments)-1]
 	f, err := l.fs.OpenReadWrite(l.path(s.name), vfs.WriteCategoryUnspecified)
@@ -116,8 +118,8 @@ func (l *Log) resume(img *image) error {
 }
 
 // repair replaces the newest segment with a copy of its valid part. Syncing the existing file is
-// not enough: after a failed sync in an earlier process, the page cache may hold clean pages that
-// are missing on disk.
+// not enough: after a failed sync in an earlier process, the page cache may hold pages that are not
+// marked dirty but are missing on disk.
 func (l *Log) repair(img *image) error {
 	s := img.segments[len(img.segments)-1]
 	old, err := l.fs.Open(l.path(s.name), vfs.SequentialReadsOption)

@@ -48,9 +48,9 @@ func (l *Log) tempFile(seq uint64) (path string, size int64) {
 	return l.path(spareName), size
 }
 
-// dropPageCache evicts a file from the page cache before it is overwritten. The kernel caches pages
-// in the units in which they were written. A small write dirties a whole unit and is accounted with
-// the unit's full size.
+// dropPageCache evicts a recycled file from the page cache before it is overwritten. The kernel
+// caches pages in the units in which they were written. If the old units stayed cached, a small
+// write would dirty a whole unit and be accounted with the unit's full size.
 func dropPageCache(f vfs.File) {
 	if fd := f.Fd(); fd != vfs.InvalidFd {
 		platform.DropCache(fd)

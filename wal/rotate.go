@@ -22,7 +22,7 @@ func (l *Log) rotate(first Index, prevTerm uint64, st State) error {
 	return l.replace(kept, first, prevTerm, st)
 }
 
-// replace keeps the oldest kept segments, drops the others, and appends a new segment.
+// replace keeps the given number of oldest segments, drops the others, and appends a new segment.
 func (l *Log) replace(kept int, first Index, prevTerm uint64, st State) error {
 	h := header{seq: l.w.active.seg.seq + 1, salt: l.w.spare.salt(), first: first, prevTerm: prevTerm, state: st}
 	h.oldestSeq = h.seq
@@ -105,12 +105,12 @@ func (l *Log) dropFront(n int) error {
 	return nil
 }
 
-// Reset empties the log after a snapshot has replaced its contents. after and term identify the
-// last entry of the snapshot. The commit index becomes after. If term is higher than the current
-// term, Reset adopts it and clears the vote.
+// Reset empties the log after a snapshot has replaced its contents. The arguments are the index and
+// the term of the last entry of the snapshot. That index becomes the commit index. If term is
+// higher than the current term, Reset adopts it and clears the vote.
 //
-// The change is atomic and is durable on return. If after is below the commit index, Reset returns
-// ErrInvalid and changes nothing.
+// The change is atomic and is durable on return. If the index is below the commit index, Reset
+// returns ErrInvalid and changes nothing.
 func (l *Log) Reset(after Index, term uint64) error {
 	l.w.Lock()
 	defer l.w.Unlock()

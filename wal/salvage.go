@@ -9,10 +9,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Salvage copies the readable entries of the corrupt log in dir to a new log in the directory to.
-// The new log starts after the entry identified by after and term, which the caller already has.
-// Copying stops at the first missing entry. Salvage returns the index of the last entry and does
-// not modify the corrupt log.
+// Salvage copies the readable entries of the corrupt log in dir to a new log in the directory named
+// by to. The arguments after and term are the index and the term of the last entry that the caller
+// already has, and the new log starts with the next entry. Copying stops at the first missing
+// entry. Salvage returns the index of the last entry and does not modify the corrupt log.
 func Salvage(fs vfs.FS, dir, to string, after Index, term uint64) (last Index, err error) {
 	l, err := Open(to, Options{FS: fs})
 	if err != nil {
@@ -75,7 +75,8 @@ func readableSegments(fs vfs.FS, dir string) ([]salvageSegment, error) {
 }
 
 // salvage appends to l the entries of the segment that continue l. After an invalid record it
-// searches for the next valid one, because the lost entries may not be needed.
+// searches for the next valid one, because the unreadable entries may precede the point at which l
+// continues.
 func (s salvageSegment) salvage(fs vfs.FS, dir string, l *Log) error {
 	f, err := fs.Open(fs.PathJoin(dir, s.name), vfs.SequentialReadsOption)
 	if err != nil {

@@ -64,8 +64,9 @@ type scanResult struct {
 	reason  string
 }
 
-// scan reads records up to limit or up to the first invalid record, and sets s.end to the offset at
-// which it stopped. Entries from until on are superseded and are not counted.
+// scan reads records up to the offset limit or up to the first invalid record, and sets s.end to
+// the offset at which it stopped. Entries whose index is at or above the argument until are
+// superseded and are not counted.
 func (s *segment) scan(f vfs.File, limit int64, until Index) (scanResult, error) {
 	c := scanResult{last: s.first - 1, state: s.state}
 	sc := newScanner(f, s.salt, headerLen, limit, nil)

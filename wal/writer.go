@@ -79,12 +79,13 @@ func roundUp(n, to int64) int64 { return (n + to - 1) / to * to }
 
 var zeroBlock [blockSize]byte
 
-// fillAhead extends the file with zeros after the pending write, if that write would grow the file.
-// Syncing bytes inside a file is cheaper than syncing bytes that extend it.
+// fillAhead extends the file with zeros beyond the pending write, if that write would grow the
+// file. Later writes then fall inside the file, and syncing such writes is cheaper than syncing
+// writes that extend the file.
 //
-// The zeros cost as much as data, so they pay off only if many syncs share them. fillAhead
-// therefore does nothing before a large write. It writes one page per call, because the kernel
-// caches and dirties the data of one call as a unit.
+// Writing the zeros costs as much as writing data, so it pays off only if many later syncs benefit.
+// fillAhead therefore does nothing before a large write. It writes one page per call, because the
+// kernel caches and dirties the data of one call as a unit.
 func (w *writer) fillAhead(o Options) error {
 	writeEnd := w.next()
 	if writeEnd <= w.size || int64(len(w.buf)) > o.FillAhead/minWritesPerFill {

@@ -48,7 +48,7 @@ type Config struct {
 	Leaders []Leader
 	Store   store.Options
 	Log     wal.Options
-	Reader  string // name under which the leaders retain their log for this node
+	Reader  string // name under which the primary site's nodes retain their logs for this follower
 	Now     func() time.Time
 	Logger  *slog.Logger
 }
@@ -113,7 +113,8 @@ func Open(cfg Config) (*Follower, error) {
 }
 
 // installPending installs a completely transferred checkpoint if the node was killed while
-// replacing its store. The primary site may have been lost since then.
+// replacing its store. Fetching the checkpoint again may be impossible, because the primary site
+// may have been lost since then.
 func (f *Follower) installPending() error {
 	all, _ := backup.Copies(f.cfg.FS, f.path(arrivingDir)) // an incomplete checkpoint is fetched again
 	if len(all) == 0 {
@@ -246,8 +247,9 @@ func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
 	return f.recordProgress(l, &part), nil
 }
 
-// next reads the entries that follow the local log. If l has truncated them, next tries the other
-// leaders, because only the node that was read last retains its log for this follower.
+// next reads the entries that follow the local log. If node l has truncated those entries, next
+// tries the other nodes of the primary site. One of them may still have the entries, because a node
+// retains its log for this follower only if the follower has been reading from it.
 func (f *Follower) next(ctx context.Context, l *Leader) (backup.Part, error) {
 	part, err := f.read(ctx, l)
 	for i := 0; i < len(f.cfg.Leaders) && errors.Is(err, backup.ErrCut); i++ {
@@ -274,7 +276,7 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 	own := hex.EncodeToString(cluster[:])
 	part, err := l.Log(ctx, at+1, f.cfg.Reader)
 	cut := err
-	if errors.Is(cut, backup.ErrCut) { // the error does not identify the cluster, but an empty part does
+	if errors.Is(cut, backup.ErrCut) { // ErrCut does not name the node's cluster, so request an empty part, which does
 		part, err = l.Log(ctx, unreachableIndex, "")
 	}
 	if err != nil {
@@ -284,9 +286,9 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 		err = part.Follows(own, at, term)
 	}
 	if part.Stale && (err != nil || len(part.Entries) == 0) {
-		err = errStale // even for a different cluster, because that cluster may be abandoned
+		err = errStale // even if the node belongs to a different cluster, because that cluster may be abandoned
 	} else if err != nil && !backup.CameOutOf(part.Cluster, own) {
-		err = fmt.Errorf("%w, and this node may have the only copy of the original cluster. To follow the new cluster, stop this node and empty %s", errOther, f.cfg.Dir)
+		err = fmt.Errorf("%w, and this node may have the only copy of the original cluster's data. To follow the new cluster, stop this node, save a copy of %s if you need that data, and then empty that directory", errOther, f.cfg.Dir)
 	}
 	return part, err
 }

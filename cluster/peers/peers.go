@@ -51,8 +51,9 @@ type Driver struct {
 	init       atomic.Bool
 }
 
-// Init makes this node bootstrap the cluster as soon as a majority is connected. By requesting it,
-// the operator asserts that the missing nodes have no needed data.
+// Init makes this node bootstrap the cluster as soon as a majority is connected, without waiting
+// for all nodes. An operator who requests this asserts that the missing nodes hold no data that is
+// still needed.
 func (d *Driver) Init() { d.init.Store(true) }
 
 // New returns a Driver.

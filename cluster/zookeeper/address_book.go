@@ -10,9 +10,9 @@ import (
 // An addressBook holds the replication addresses of the other nodes. An address is kept when its
 // node leaves ZooKeeper, because the node may still be running.
 //
-// The last two addresses of each node are kept. A copy of a node's directory may claim the same ID
-// from another host, and must not break the connections to the original. When the book exceeds its
-// limit, the oldest address is dropped.
+// The last two addresses of each node are kept, because a copy of a node's directory may claim the
+// same ID from another host, and its address must not displace the original's. When the book
+// exceeds its limit, the oldest address is dropped.
 type addressBook struct {
 	limit   int
 	entries []addressEntry // oldest first

@@ -50,7 +50,8 @@ type bootstrapState struct {
 }
 
 // reconcileRecord ensures that the cluster is bootstrapped exactly once, by the node that writes
-// the cluster record first. An empty node that is listed in the record adopts it.
+// the cluster record first. An empty node that is listed in the record initializes itself from the
+// record's member table.
 func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 	if st.Alone && st.Chosen {
 		d.holdForFormerMembers(st)
@@ -129,7 +130,7 @@ func (d *Driver) saveRecord(t *tree) {
 func (d *Driver) createRecord(t *tree, st *replica.Status) error {
 	const missing = "The cluster record was missing in ZooKeeper and has been restored"
 	if st.Alone && !st.Held {
-		return nil // other nodes may have run standalone too; only the one that grows into the cluster writes the record
+		return nil // several nodes may have run standalone; only the node whose store the cluster keeps writes the record
 	}
 	if st.Founded {
 		if st.Table == nil {

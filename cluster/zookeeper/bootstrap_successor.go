@@ -16,9 +16,9 @@ import (
 // The recovered node finds the record of the former cluster in ZooKeeper and replaces it once the
 // node serves. Members of the former cluster that return later do not start elections.
 
-// holdForFormerMembers keeps a recovered node on hold while members of the former cluster are
-// registered in ZooKeeper. The replica may have no connection to them and so cannot detect them
-// itself.
+// holdForFormerMembers keeps a recovered node from serving while members of the former cluster are
+// registered in ZooKeeper. The replica cannot always detect those members itself, because it may
+// have no connection to them.
 func (d *Driver) holdForFormerMembers(st *replica.Status) {
 	d.mu.Lock()
 	var present []string
@@ -35,9 +35,12 @@ func (d *Driver) holdForFormerMembers(st *replica.Status) {
 	d.cfg.Replica.Hold(fmt.Sprintf("nodes with stores of the former cluster are still registered in ZooKeeper: %s", strings.Join(present, ", ")))
 }
 
-// recordIsAbandoned reports whether this node may replace the record of an unrelated cluster. That
-// requires that this node leads a cluster that an operator created from a store, that empty nodes
-// bootstrapped the recorded cluster, and that none of those nodes is still registered.
+// recordIsAbandoned reports whether this node may replace the cluster record of an unrelated
+// cluster. All of these conditions must hold:
+//
+//   - This node leads a cluster that an operator created from an existing store.
+//   - The recorded cluster was bootstrapped by empty nodes.
+//   - No node of the recorded cluster is still registered.
 func (d *Driver) recordIsAbandoned(record *seat.Table, st *replica.Status) bool {
 	own := st.Table.Cluster
 	if st.Role != replica.Leader || !seat.Chosen(own) || record.Cluster == own || seat.Related(record.Cluster, own) {

@@ -256,7 +256,7 @@ func (d *Driver) syncOnce(t *tree) error {
 	if err := t.refresh(); err != nil {
 		return err
 	}
-	if d.contact.age() >= tick/2 { // the library's own pings may be less frequent
+	if d.contact.age() >= tick/2 { // send a request to check the contact, because the library's own pings may be too infrequent
 		if _, _, err := t.s.conn.Exists(t.path); err != nil {
 			return fmt.Errorf("check that ZooKeeper responds: %w", err)
 		}
@@ -264,7 +264,7 @@ func (d *Driver) syncOnce(t *tree) error {
 	st := d.cfg.Replica.Status()
 	r := newRoster(t.members(), d.cfg.BrokerName)
 	err := d.register(t, &st, &r)
-	d.setRoster(&st, newRoster(t.members(), d.cfg.BrokerName)) // even if this node has read-only access
+	d.setRoster(&st, newRoster(t.members(), d.cfg.BrokerName)) // update the roster even if registration failed, as it does with read-only access
 	if err != nil {
 		return err
 	}
@@ -274,8 +274,9 @@ func (d *Driver) syncOnce(t *tree) error {
 	return d.reconcileRecord(t, &st)
 }
 
-// restrictPath limits write access to the holders of the password if the path was created without
-// one. It checks once per session, and does not change a path that other clusters share.
+// restrictPath limits write access to the ZooKeeper path to clients that have the password, if the
+// path was created without a password. It checks once per session, and does not change a path that
+// other clusters share.
 func (d *Driver) restrictPath(t *tree) error {
 	if t.aclChecked {
 		return nil

@@ -105,8 +105,8 @@ func (p *errorLog) report(log *slog.Logger, err error) bool {
 	return true
 }
 
-// rejoin delays repeated registrations. Two nodes with the same ID each delete the other's member
-// as stale, and would otherwise do so in a tight loop.
+// rejoin delays repeated registrations in ZooKeeper. If two running nodes have the same ID, each
+// deletes the other's member znode as stale. Without the delay they would do so in a tight loop.
 type rejoin struct {
 	at    time.Duration // link.Now() before which this node does not register
 	pause time.Duration

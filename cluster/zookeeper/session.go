@@ -46,8 +46,8 @@ type ensemble struct {
 }
 
 // A session is one ZooKeeper session, which may span several connections. The client library would
-// silently open a new session after an expiry. This type ends at the expiry instead, so that the
-// driver reads everything and registers again.
+// silently open a new session after an expiry. A session value ends at the expiry instead, so that
+// the driver rereads all znodes and registers again.
 type session struct {
 	conn  *zk.Conn
 	ended <-chan zk.Event // closed when the library's goroutines have exited
@@ -96,8 +96,9 @@ func (e *ensemble) connect(ctx context.Context, timeout time.Duration) (*session
 	return s, nil
 }
 
-// await waits until the session is established. After timeout it fails as soon as every server has
-// been tried. It allows up to tcp.LookupTime more for that, because name resolution can be slow.
+// await waits until the session is established. Once timeout has passed, await fails as soon as
+// every server has been tried. Because name resolution can be slow, trying the servers may take up
+// to tcp.LookupTime beyond timeout.
 func (s *session) await(ctx context.Context, servers int, timeout time.Duration) error {
 	limit, last := time.NewTimer(timeout), time.NewTimer(timeout+tcp.LookupTime)
 	defer limit.Stop()

@@ -15,9 +15,10 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// handshakeTime limits the TLS handshake with a server. A JVM that has just started needs several
-// seconds. The limit must also leave time for the remaining servers in one attempt if the first
-// servers of five or seven hang.
+// handshakeTime limits the TLS handshake with a ZooKeeper server. It must be long enough for a JVM
+// that has just started, which needs several seconds. It must also be short enough that one
+// connection attempt still reaches the remaining servers if the first servers in an ensemble of
+// five or seven hang.
 const handshakeTime = 6 * time.Second
 
 // startTLS performs the TLS handshake on a connection to a server.

@@ -12,8 +12,9 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// hintLifetime is how long the disappearance of a member counts as a hint. A master that has
-// permanently lost ZooKeeper must not stay subject to the shorter leader timeout.
+// hintLifetime is how long a master's disappearance from ZooKeeper counts as a hint that the master
+// has failed. The hint shortens the leader timeout. It expires because a healthy master may have
+// lost ZooKeeper permanently.
 const hintLifetime = 10 * time.Second
 
 // Gate implements cluster.View. A node without a master may start an election only while a quorum
@@ -49,7 +50,7 @@ func (d *Driver) Gate() cluster.Gate {
 }
 
 // tooFewExpired reports whether too few members have been registered for so long that the cause is
-// probably ZooKeeper and not the nodes. The caller holds d.mu.
+// probably a problem with ZooKeeper rather than failed nodes. The caller holds d.mu.
 func (d *Driver) tooFewExpired() bool {
 	return d.mu.tooFewSince != 0 && link.Now()-d.mu.tooFewSince > d.gateTimeout()
 }
@@ -97,8 +98,8 @@ func registeredVoters(st *replica.Status, r *roster) (n int, missing []string) {
 	return n, missing
 }
 
-// Gone implements cluster.View. It reports whether ZooKeeper is responding and the node's member
-// disappeared recently, during the current session.
+// Gone implements cluster.View. It reports whether ZooKeeper is responding and the leader's member
+// znode disappeared recently, during the current session.
 func (d *Driver) Gone(leader replica.ID) bool {
 	unresponsive, now := d.unresponsive(), link.Now()
 	d.mu.Lock()

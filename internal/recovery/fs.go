@@ -62,8 +62,9 @@ func (osFS) CopyFile(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// CopyOwner gives the directory tree to the owner of the directory model. It changes nothing
-// unless the process runs as root, and nothing in a file system without owners.
+// CopyOwner changes the owner of every file in the directory tree to the owner of the directory
+// model. It changes nothing unless the process runs as root, and nothing in a file system without
+// owners.
 func CopyOwner(disk FS, model, tree string) error {
 	info, err := disk.Stat(model)
 	if err != nil || os.Geteuid() != 0 {

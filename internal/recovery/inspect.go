@@ -56,8 +56,9 @@ func (s *Store) recoveredFrom(all []*Store) bool {
 	})
 }
 
-// openLog opens the copy of the store's log in dir. If the log is damaged, openLog first replaces the copy
-// with the readable entries that follow the entry after, which the index already contains.
+// openLog opens the copy of the store's log in dir. If the log is damaged, openLog first replaces
+// the copy with the entries that are still readable. The arguments after and term identify the last
+// entry that the store's index already contains, and only later entries are salvaged.
 func (s *Store) openLog(disk FS, dir string, after wal.Index, term uint64) (*wal.Log, error) {
 	if s.damagedLog != "" {
 		if err := disk.RemoveAll(dir); err != nil {

@@ -42,8 +42,9 @@ func Resume(disk FS, dirs []string) (completed string, err error) {
 	return "", nil
 }
 
-// checkUnused returns an error if the store is locked. Another recovery may be waiting for confirmation,
-// and its copy must not be mistaken for a leftover.
+// checkUnused returns an error if the store is locked. The lock may belong to another recovery that
+// is waiting for the operator's confirmation, and the copy made by that recovery must not be
+// removed as a leftover.
 func checkUnused(disk FS, dir string) error {
 	if !exists(disk, filepath.Join(dir, storedir.Log)) {
 		return nil // an interrupted swap has moved the store

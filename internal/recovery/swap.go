@@ -102,8 +102,8 @@ func swap(disk FS, dir string) (old string, err error) {
 	if err := syncTree(disk, fresh); err != nil {
 		return "", err
 	}
-	// The copy's own directory entry must be durable too. In a mount point, resume takes a marker
-	// without a copy for a completed swap.
+	// The directory entry of the copy must be durable too. If dir is a mount point and resume finds
+	// the marker but no copy, it assumes that the swap is complete.
 	if err := disk.Sync(filepath.Dir(fresh)); err != nil {
 		return "", err
 	}
@@ -228,7 +228,7 @@ func resume(disk FS, dir string) (done bool, err error) {
 		return true, finish(disk, dir)
 	case phaseOf(disk, fresh) != "":
 		return false, disk.RemoveAll(fresh)
-	case exists(disk, fresh) && disk.Remove(fresh) != nil: // an empty directory is a copy that has no marker yet
+	case exists(disk, fresh) && disk.Remove(fresh) != nil: // Remove succeeds for an empty directory, which is a copy whose marker was not written yet
 		return false, fmt.Errorf("%s already exists and is not part of a recovery: move it away", fresh)
 	}
 	return false, nil

@@ -158,7 +158,7 @@ func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.C
 	hello, c, err = m.connect(ctx, d.addr, "", m.cfg.TLS != nil)
 	if !errors.Is(err, errClosedOnTLS) {
 		d.silentCloses = 0
-	} else if d.silentCloses++; d.silentCloses > 1 { // an exiting process also closes the connection, but only once
+	} else if d.silentCloses++; d.silentCloses > 1 { // one close proves nothing, because a process that is exiting also closes the connection
 		err = errTLS{err}
 	}
 	if !m.cfg.TLSOptional || !errors.As(err, new(errTLS)) && !errors.As(err, new(refusal)) {
@@ -172,8 +172,8 @@ func (m *Mesh) connectPeer(ctx context.Context, d *dialer) (hello Hello, c net.C
 	return hello, c, tlsErr, err
 }
 
-// connect dials and performs the handshake. A name lookup can be slow if a name server is down, so
-// the handshake timeout starts after the dial.
+// connect dials addr and performs the handshake. The handshake timeout starts only after the dial,
+// because the name lookup can be slow if a name server is down.
 func (m *Mesh) connect(ctx context.Context, addr, kind string, secure bool) (Hello, net.Conn, error) {
 	if len(kind) > maxKind {
 		return Hello{}, nil, fmt.Errorf("stream kind has %d bytes, the limit is %d", len(kind), maxKind)

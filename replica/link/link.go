@@ -19,8 +19,9 @@ import (
 // ID identifies a node. It is created with the node's directory and is never zero.
 type ID uint64
 
-// Starts lists the latest incarnations of a node, oldest first, padded with leading zeros. It
-// distinguishes a restarted directory from a copy of it.
+// Starts lists the latest incarnations of a node, oldest first, padded with leading zeros. Peers
+// use the list to distinguish a node that has restarted from a node that runs on a copy of its
+// directory.
 type Starts [32]uint64
 
 // A Hello is the description that a node sends at the start of a connection. It is authenticated
@@ -92,10 +93,10 @@ type Config struct {
 
 	KeepAlive     time.Duration    // keep-alive interval on an idle connection; 100 ms
 	Silence       time.Duration    // a connection is closed after this time without data; 3 s
-	HandshakeTime time.Duration    // 5 s
+	HandshakeTime time.Duration    // timeout for a handshake; 5 s
 	QueueBytes    [classes]int     // send queue limit per peer and class; 1, 64 and 16 MiB
 	HalfOpen      int              // maximum number of concurrent incoming handshakes; 64
-	MaxPayload    int              // bytes; 16 MiB
+	MaxPayload    int              // maximum size of a payload in bytes; 16 MiB
 	Retry         [2]time.Duration // initial and maximum delay between dial attempts; 50 ms, 1 s
 }
 

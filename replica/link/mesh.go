@@ -170,8 +170,9 @@ const (
 	maxFailureReasons = 32          // number of distinct reasons that are tracked
 )
 
-// logFailure logs a failed handshake: a new reason at once, a repeated reason once a minute. A node
-// that dials itself is not logged, because its own address may be listed under another name.
+// logFailure logs a failed incoming handshake. A new reason is logged at once, and a repeated
+// reason once a minute. A connection from this node to itself is not logged, because the list of
+// peers may contain this node's address under another name.
 func (m *Mesh) logFailure(c net.Conn, err error) {
 	if errors.Is(err, errSelf) {
 		return
@@ -191,9 +192,9 @@ func (m *Mesh) logFailure(c net.Conn, err error) {
 	m.mu.failures[text] = failureLog{at: now}
 }
 
-// receive reads from an accepted connection until it breaks. The connection is attached only after
-// its first frame, because a peer that is already connected to this node closes it without sending
-// one.
+// receive reads from an accepted connection until it breaks. The connection is attached to its peer
+// only after the first frame has arrived. A peer that already has a connection to this node closes
+// the duplicate without sending a frame, so a duplicate never replaces the working connection.
 func (m *Mesh) receive(ctx context.Context, hello Hello, c net.Conn) {
 	p := m.peer(hello.ID)
 	in := newInbound(m, hello, c)

@@ -220,9 +220,10 @@ func (in *inbound) first() error {
 	return err
 }
 
-// read passes payloads to the handler until the connection breaks. A peer sends no payload before
-// it has this node's first frame, which is written after the outbound connection is attached. So
-// the link is up when a payload arrives, or has only just gone down.
+// read passes payloads to the handler until the connection breaks. When a payload arrives, the link
+// is up or has only just gone down. This holds because a peer sends no payload before it has
+// received this node's first frame, and this node writes that frame only after it has attached its
+// outbound connection.
 func (in *inbound) read(p *peer) error {
 	for {
 		class, payload, err := in.next()
@@ -291,7 +292,8 @@ func (o *outbound) close() {
 	})
 }
 
-// chunk is the size of one write, and so bounds the data that an urgent frame waits for.
+// chunk is the size of one write in bytes. It bounds the amount of data that an urgent frame has to
+// wait for.
 const chunk = 128 << 10
 
 // write sends a keep-alive frame and then the queued payloads. While the queue is empty, it sends a

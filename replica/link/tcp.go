@@ -39,9 +39,9 @@ func control(_, _ string, c syscall.RawConn) error {
 	return platform.SetSendBuffer(c, sendBuffer)
 }
 
-// setUserTimeout sets the TCP user timeout on a link connection. Streams have none, because it
-// would also disconnect a live peer that stops reading while it flushes a large file to a slow
-// disk. Users of a stream set their own deadlines.
+// setUserTimeout sets the TCP user timeout on a link connection. Streams, such as snapshot
+// transfers, have no user timeout, because the timeout would also disconnect a live peer that stops
+// reading while it flushes a large file to a slow disk. Users of a stream set their own deadlines.
 func setUserTimeout(c net.Conn) error {
 	s, ok := c.(syscall.Conn)
 	if !ok {

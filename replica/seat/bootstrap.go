@@ -25,7 +25,7 @@ type Founding struct {
 	Replicas int
 	Self     Participant
 	Others   []Participant // the other running nodes; only the latest entry for each ID
-	All      bool          // all listed nodes must be up, because no external record could reveal an older cluster
+	All      bool          // all listed nodes must be up, because there is no external record that could reveal an older cluster
 	Names    []string      // with All: the names of all members
 	Init     bool          // with All: an operator requested a bootstrap on this node with only a quorum
 	Record   bool          // an external cluster record already exists

@@ -18,7 +18,7 @@ type View struct {
 	Hold     string                        // why a single-voter cluster must not start to grow; empty if it may
 	Chosen   bool                          // an operator chose the only voter's store as the cluster's data
 	Gone     func(id uint64) time.Duration // how long a node has been disconnected; 0 if it is connected
-	Ordered  []string                      // seats that an operator released: any node may replace their disconnected members
+	Ordered  []string                      // names of disconnected members that an operator has allowed any node to replace
 	Surplus  time.Duration                 // downtime after which a spare node replaces a member; ≤ 0 means never
 	Changing bool                          // a membership change is in progress
 }

@@ -70,9 +70,9 @@ func grow(t *Table, v View, newcomers []uint64) Action {
 	return Action{Kind: Wait, Why: reason}
 }
 
-// checkFirstGrowth returns a Wait action if a single-voter cluster cannot start to grow yet. The
-// other nodes may have their own data, and only one store can be kept, so all of them must be up
-// and empty. Adding the first learner makes that choice durable.
+// checkFirstGrowth returns a Wait action if a single-voter cluster cannot start to grow yet. All
+// other nodes must be up and empty, because they may have their own data and only one store can be
+// kept. Adding the first learner records in the log that this node's store is the one to keep.
 func checkFirstGrowth(v View, next []Peer, missing int) Action {
 	switch {
 	case len(next) >= missing && v.Hold == "":
@@ -170,8 +170,8 @@ func (v *View) holder(id uint64) (Peer, bool) {
 }
 
 // rename updates the seats of members that report a new name or address, for example after a
-// configuration change. The name matters because a replacement node finds its seat by name. A name
-// that another seat keeps is not assigned twice.
+// configuration change. The name matters because a replacement node finds its seat by name. A seat
+// is not renamed if another seat would then have the same name.
 func rename(t *Table, v View) Action {
 	seats, keeps := slices.Clone(t.Seats), map[string]int{}
 	for i := range seats {
