@@ -41,7 +41,7 @@ func (g *Guard) Renewed(ctx context.Context) (*Guard, []string, error) {
 
 // A Login authenticates users. It is safe for concurrent use.
 type Login interface {
-	// Login returns the identity for valid credentials, or nil. It takes the same time for an
+	// Login returns the identity for valid credentials, or nil. A login takes the same time for an
 	// unknown user as for a wrong password.
 	Login(*Attempt) *Identity
 
@@ -49,8 +49,9 @@ type Login interface {
 	// password. It returns nil if no such user can log in.
 	Find(user string) *Identity
 
-	// Again revalidates an identity from the previous configuration without checking the password.
-	// It returns the current identity, or nil if a new login is required.
+	// Again revalidates an identity that was authenticated under the previous configuration,
+	// without checking the password. It returns the user's current identity, or nil if a new login
+	// is required.
 	Again(*Identity) *Identity
 
 	// open reports whether a login without a password is possible.
@@ -65,7 +66,7 @@ type Attempt struct {
 	User, Password string
 	TLS            *tls.ConnectionState // with verified certificates; nil if the connection has no TLS
 	Remote         string               // client address; empty if unknown
-	Suspect        bool                 // logins from this address have failed recently, so hashing is throttled
+	Suspect        bool                 // logins from this address have failed recently, so password hashing is throttled
 	Gone           <-chan struct{}      // closed when the client stops waiting; may be nil
 
 	certificate *x509.Certificate // for certificate modules
@@ -78,8 +79,8 @@ type Identity struct {
 	User   string
 	Groups []string
 
-	// Principal is the name that the login module assigned, regardless of the name that the client
-	// gave. All guests have the same principal. It is empty for an anonymous user.
+	// Principal is the user name that the login module assigned, regardless of the name that the
+	// client gave. All guests have the same principal. Principal is empty for an anonymous user.
 	Principal string
 
 	// Named is false for a user of a simpleAuthenticationPlugin who is in no group. As in ActiveMQ,
@@ -94,11 +95,11 @@ type loginMethod struct {
 	anonymous bool     // the client gave neither a name nor a password
 	certified bool     // authenticated by a client certificate
 	chain     Modules  // nil for a simpleAuthenticationPlugin
-	answers   []answer // from the modules of chain that were consulted
+	answers   []answer // the answers of the modules in chain that were consulted
 }
 
-// Proven reports whether the user proved the name with a credential. It is false for anonymous
-// users and for guests, who may give any name.
+// Proven reports whether the user was authenticated with a credential, such as a password, a token
+// or a certificate. It is false for anonymous users and for guests, who may give any name.
 func (id *Identity) Proven() bool {
 	if id.method.chain == nil {
 		return !id.method.anonymous
@@ -111,7 +112,8 @@ func (id *Identity) Proven() bool {
 	return false
 }
 
-// Is reports whether both identities are the same user and both are proven.
+// Is reports whether both identities have the same user name and both were authenticated with a
+// credential.
 func (id *Identity) Is(o *Identity) bool { return id.User == o.User && id.Proven() && o.Proven() }
 
 // A Refusal is an authentication or authorization error. Text is the message for the client, in
@@ -150,8 +152,8 @@ func (g *Guard) Check(id *Identity, right Right, d Destination) error {
 	return refusal(g.Permissions.Ask(id, right, d), id, right, d)
 }
 
-// CheckAll is like Check, for a wildcard name whose matching destinations are not checked
-// individually.
+// CheckAll is like Check, but for a wildcard name: it requires the permission on every destination
+// that the name can match. It is for operations that do not check each matching destination.
 func (g *Guard) CheckAll(id *Identity, right Right, d Destination) error {
 	if g.Permissions == nil {
 		return nil

@@ -41,8 +41,9 @@ func (c Certified) Login(a *Attempt) *Identity {
 	return id
 }
 
-// Idle returns the names of the modules that can never authenticate a user. These are the password
-// modules if certificates is true, and the certificate modules otherwise.
+// Idle returns the names of the modules that can never authenticate a user, because they receive
+// the wrong kind of credential. These are the password modules if certificates is true, and the
+// certificate modules otherwise.
 func (m Modules) Idle(certificates bool) (names []string) {
 	for _, module := range m {
 		_, takesOne := module.Check.(*Certificates)
@@ -165,7 +166,7 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 	remark := func(p properties.Property, text string, args ...any) {
 		remarks = append(remarks, Remark{usersFile, p.Line, fmt.Sprintf(text, args...)})
 	}
-	last := map[string]int{} // last line of each user
+	last := map[string]int{} // for each user, the last line that defines the user
 	all := properties.Parse(users)
 	for _, p := range all {
 		last[p.Name] = p.Line
@@ -208,7 +209,8 @@ func NewCertificates(usersFile string, users []byte, groupsFile string, groups [
 	return c, append(remarks, more...), nil
 }
 
-// missingSpace matches a comma between two components of a subject that is not followed by a space.
+// missingSpace matches a comma that separates two components of a certificate subject and has no
+// space after it.
 var missingSpace = regexp.MustCompile(`,[A-Za-z][A-Za-z0-9.]*=`)
 
 // trimSlashes returns text without its enclosing slashes, and whether it had them.

@@ -75,8 +75,9 @@ func valueOf(v asn1.RawValue) string {
 	return "#" + hex.EncodeToString(v.FullBytes)
 }
 
-// quote quotes a value that contains special characters of a distinguished name, or spaces that
-// would otherwise be lost. A value that is already quoted gets no further quotes.
+// quote puts an attribute value in quotes if it contains special characters of a distinguished
+// name, or spaces that would otherwise be lost. A value that is already quoted gets no further
+// quotes.
 func quote(text []rune) string {
 	var b strings.Builder
 	last := len(text) - 1

@@ -13,7 +13,8 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// The bcrypt cost is the base-2 logarithm of the work. A hash of cost 10 takes about 50 ms.
+// The limits and the default of the bcrypt cost. The cost is the base-2 logarithm of the work; a
+// hash of cost 10 takes about 50 ms.
 const (
 	LeastCost    = 10
 	StandardCost = 10
@@ -56,15 +57,17 @@ func Hash(password string, cost int) (string, error) {
 	return string(h), err
 }
 
-// Hashing uses at most half of the CPUs, which leaves the rest for messaging. Logins from addresses
-// with recent failures have a separate slot, so they do not delay other logins.
+// These semaphores limit concurrent password hashing. Hashing uses at most half of the CPUs, which
+// leaves the rest for messaging. Logins from addresses with recent failures use a separate slot, so
+// they do not delay other logins.
 var (
 	hashSlots        = newFairSemaphore(max(1, runtime.GOMAXPROCS(0)/2))
 	suspectHashSlots = newFairSemaphore(1)
 )
 
-// cooldown returns how long a slot stays unused after a hash that ran for took. This limits
-// password guessing to a tenth of one CPU, however many attempts are waiting.
+// cooldown returns how long a hashing slot stays unused after a hash that took the given time. Only
+// attempts from addresses with recent failures have a cooldown. It limits password guessing to a
+// tenth of one CPU, however many attempts are waiting.
 func cooldown(a *Attempt, took time.Duration) time.Duration {
 	const longest = time.Second
 	if !a.Suspect {
@@ -73,8 +76,9 @@ func cooldown(a *Attempt, took time.Duration) time.Duration {
 	return min(9*took, longest)
 }
 
-// matchesHash reports whether the password of an attempt matches a bcrypt hash. A match is cached
-// together with the hash, so the cache entry stops applying when the user's hash changes.
+// matchesHash reports whether the password of an attempt matches a bcrypt hash. A successful match
+// is cached. The cache key includes the hash, so the entry stops applying when the user's hash
+// changes.
 func matchesHash(hash string, a *Attempt) bool {
 	d := digestOf(hash + "\x00" + a.Password)
 	if verifiedLogins.has(d) {
@@ -108,7 +112,7 @@ var verifiedLogins loginCache
 type loginCache struct {
 	mu    sync.Mutex
 	until map[digest]time.Time
-	sweep int // size at which expired entries are deleted
+	sweep int // map size at which expired entries are next deleted
 }
 
 func (m *loginCache) has(d digest) bool {
@@ -135,9 +139,10 @@ func (m *loginCache) add(d digest) {
 	m.until[d] = now.Add(loginCacheTTL)
 }
 
-// A decoy is a random bcrypt hash. A wrong password is compared with it if the user has no hash, so
-// that timing reveals neither which users exist nor which have a hash. The decoy is empty if no
-// user has a hash.
+// A decoy is a random bcrypt hash that equalizes the time of failed logins. If a user is unknown or
+// has a plain-text password, a wrong password is also compared with the decoy. Timing therefore
+// reveals neither which users exist nor which users have a hash. The decoy is empty if no user has
+// a hash.
 type decoy string
 
 // matchCost raises the cost of the decoy to the cost of the hash in s, if that is higher.
@@ -147,8 +152,9 @@ func (d *decoy) matchCost(s secret) {
 	}
 }
 
-// verify reports whether the password of an attempt matches s. After a mismatch with a plain
-// password, it also computes the decoy hash.
+// verify reports whether the password of an attempt matches s. If s is a plain-text password and
+// does not match, verify also compares with the decoy hash, so that every failure takes the same
+// time.
 func (d decoy) verify(s secret, a *Attempt) bool {
 	if s.matches(a) {
 		return true

@@ -11,7 +11,8 @@ import (
 	"strings"
 )
 
-// jettyDigests are the unsalted hashes of a jetty-realm.properties, by their prefix.
+// jettyDigests maps the prefixes of unsalted password hashes in jetty-realm.properties to their
+// hash functions.
 var jettyDigests = map[string]func() hash.Hash{
 	"MD5:": md5.New, "MD:MD5:": md5.New, "MD:SHA-1:": sha1.New, "MD:SHA-256:": sha256.New, "MD:SHA-512:": sha512.New,
 }
@@ -45,7 +46,8 @@ func (u *Users) AddJettyHash(name, credential, groups string) error {
 	return nil
 }
 
-// hashAs applies the scheme of a secret to a password. The scheme of crypt ends with the salt.
+// hashAs hashes a password with a Jetty hash scheme, or returns it unchanged if there is no scheme.
+// For crypt, scheme is "CRYPT:" followed by the salt.
 func hashAs(scheme, password string) string {
 	if salt, ok := strings.CutPrefix(scheme, cryptPrefix); ok {
 		return unixCrypt(password, salt)
@@ -58,8 +60,8 @@ func hashAs(scheme, password string) string {
 	return password
 }
 
-// HasPassword reports whether a user in the guard's own files has the given password. It does not
-// query an LDAP server, so it causes no failed login there.
+// HasPassword reports whether a user who is defined in a local file has the given password. It does
+// not query an LDAP server, so it causes no failed login there.
 func (g *Guard) HasPassword(user, password string) bool {
 	if g == nil || g.Login == nil {
 		return false

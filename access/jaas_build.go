@@ -28,8 +28,8 @@ const (
 	ldapEncrypted = classes + "EncryptableLDAPLoginModule"
 )
 
-// ignoredOptions are accepted but have no effect. For example, files are always reloaded when they
-// change.
+// ignoredOptions are login module options that are accepted but have no effect. For example, reload
+// has no effect because files are always reloaded when they change.
 var ignoredOptions = []string{"debug", "reload", "decrypt"}
 
 // Reading provides the file access, property expansion, decryption and TLS settings that
@@ -46,8 +46,8 @@ type Reading struct {
 	Trust func(*tls.Config) error
 }
 
-// Build creates the modules of a realm. An unsupported module or option is an error, because a
-// chain without it would accept different users than ActiveMQ does.
+// Build creates the login modules of a realm. An unsupported module or option is an error, because
+// skipping it would accept different users than ActiveMQ does.
 func (r *Realm) Build(from Reading) (Modules, []Remark, error) {
 	var all Modules
 	var remarks []Remark
@@ -147,7 +147,8 @@ type filePair struct {
 	open  func(string) (string, error) // decrypts a value
 }
 
-// readFilePair reads the files that the options users and groups name.
+// readFilePair reads a users file and a groups file. The arguments users and groups are the module
+// options that hold the file names.
 func (c *Configured) readFilePair(from Reading, users, groups string) (f filePair, err error) {
 	if err := c.checkOptions(users, groups, "baseDir", "algorithm"); err != nil {
 		return f, err
@@ -161,7 +162,7 @@ func (c *Configured) readFilePair(from Reading, users, groups string) (f filePai
 		if !ok {
 			return f, fmt.Errorf("the module has no %s", option)
 		}
-		f.names[i] = filepath.Join(dir, name) // as in Java, even if the name starts with /
+		f.names[i] = filepath.Join(dir, name) // as in Java, the name is first taken as relative to dir, even if it starts with /
 		if f.data[i], err = from.Read(f.names[i]); errors.Is(err, fs.ErrNotExist) && filepath.IsAbs(name) {
 			f.names[i] = name
 			f.data[i], err = from.Read(name)

@@ -87,8 +87,8 @@ func (m Modules) Again(id *Identity) *Identity {
 	return m.recheck(id)
 }
 
-// recheck consults only the modules that accepted the user. Another module may have a different
-// user with the same name and another password.
+// recheck revalidates id with only the modules that accepted the user at login. The other modules
+// are skipped, because they may have a different user with the same name and another password.
 func (m Modules) recheck(id *Identity) *Identity {
 	if !slices.EqualFunc(m, id.method.chain, func(a, b Module) bool { return a.Flag == b.Flag && a.Check.name() == b.Check.name() }) {
 		return nil

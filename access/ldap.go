@@ -14,8 +14,9 @@ import (
 // ldapLoginTimeout limits the total time of all LDAP requests for one login.
 const ldapLoginTimeout = 4 * time.Second
 
-// MostAsking is the maximum number of concurrent LDAP logins. Each uses its own connection. After a
-// failover all clients log in at once, which must not exhaust the node's file descriptors.
+// MostAsking is the maximum number of concurrent LDAP logins. Each login uses its own connection.
+// The limit keeps the node from running out of file descriptors after a failover, when all clients
+// log in at once.
 const MostAsking = 64
 
 var ldapSlots = newFairSemaphore(MostAsking)
@@ -93,7 +94,8 @@ func (d *Directory) validate(expands bool) error {
 	return nil
 }
 
-// recheck keeps the previous groups, because an LDAP outage must not close connections.
+// recheck keeps the user's previous groups and does not query the LDAP server, because an LDAP
+// outage must not close client connections.
 func (d *Directory) recheck(_ string, before answer) answer { return before }
 
 func (d *Directory) check(a *Attempt) answer {

@@ -16,7 +16,7 @@ const (
 	mapTimeout      = 30 * time.Second // for all requests of one Read
 	mapPageSize     = 500              // entries per response, because many servers limit the size
 	maxEntries      = 100_000          // maximum number of entries per search
-	mapPollInterval = 10 * time.Second // used where ActiveMQ relies on change notifications from the server
+	mapPollInterval = 10 * time.Second // polling interval, used where ActiveMQ relies on change notifications from the server
 )
 
 // DirectorySettings holds the attributes of a cachedLDAPAuthorizationMap. The fields have the names
@@ -33,18 +33,18 @@ type DirectorySettings struct {
 	LegacyGroupMapping                                                       bool
 	GroupObjectClass, UserObjectClass, GroupNameAttribute, UserNameAttribute string
 
-	RefreshInterval time.Duration // negative: poll often, in place of change notifications
+	RefreshInterval time.Duration // a negative value polls every mapPollInterval, in place of ActiveMQ's change notifications
 	RefreshDisabled bool          // read the permissions only once
 }
 
 // A DirectoryMap reads permissions from an LDAP server. The search base for queues or topics has
-// one entry for each destination or pattern. Below it is one entry for each permission, whose
-// members have that permission:
+// one entry for each destination or pattern. Below each destination entry is one entry for each
+// permission, whose members have that permission:
 //
 //	cn=read,cn=orders.$,ou=Queue,ou=Destination,ou=ActiveMQ,dc=example,dc=com
 //
-// "$" represents ">", which is a special character in LDAP names. The permission entries for
-// temporary destinations are directly below their search base.
+// "$" stands for the wildcard ">", which is a special character in LDAP names. The permission
+// entries for temporary destinations are directly below their search base.
 type DirectoryMap struct {
 	server
 	settings DirectorySettings
@@ -132,7 +132,7 @@ func (m *DirectoryMap) Read(ctx context.Context) (*Permissions, []string, error)
 			}
 		}
 	}
-	if !r.baseFound { // an error causes a retry; the server may not be populated yet
+	if !r.baseFound { // the server may not be populated yet, so return an error, which causes a retry
 		return nil, nil, fmt.Errorf("LDAP server %s: none of the search bases %q, %q and %q exists", m.name(), m.bases[0].dn, m.bases[1].dn, m.bases[2].dn)
 	}
 	return r.permissions(), r.skipped, nil
@@ -166,8 +166,9 @@ func (r *mapReader) permissions() *Permissions {
 	return p
 }
 
-// search reads the holders of one permission for all destinations below a base. As in ActiveMQ, a
-// missing base has no entries. For temporary destinations, this allows all users.
+// search reads which groups and users have one permission, for all destinations below a search
+// base. As in ActiveMQ, a search base that does not exist counts as empty. An empty base for
+// temporary destinations allows all users.
 func (r *mapReader) search(b mapBase, right Right) error {
 	s := &r.settings
 	filter := [...]string{Read: s.ReadPermissionGroupSearchFilter, Write: s.WritePermissionGroupSearchFilter, Create: s.AdminPermissionGroupSearchFilter}[right]

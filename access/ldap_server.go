@@ -60,7 +60,7 @@ func (s *server) connect(ctx context.Context) (*ldap.Conn, error) {
 	var errs []error
 	latest := int(s.latest.Load())
 	for i := range s.urls {
-		share := time.Until(end) / time.Duration(len(s.urls)-i) // so that a dead address leaves time for the others
+		share := time.Until(end) / time.Duration(len(s.urls)-i) // divide the remaining time, so that a dead address leaves time for the others
 		at := (latest + i) % len(s.urls)
 		c, err := s.connectTo(ctx, s.urls[at], share)
 		if err == nil {

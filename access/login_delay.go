@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// The response to a failed login is delayed, measured from the request. The delay grows after
-// several recent failures from the same address. It exceeds the time needed to check a login, so
-// the timing does not reveal why the login failed.
+// The response to a failed login is delayed. The delay is measured from the arrival of the request,
+// and grows after several recent failures from the same address. The delay exceeds the time needed
+// to check a login, so the timing does not reveal why the login failed.
 const (
 	freeFailures = 5 // failures before the delay starts to grow
 	minDelay     = 250 * time.Millisecond
@@ -18,8 +18,8 @@ const (
 	maxSources   = 10_000      // maximum number of tracked addresses
 )
 
-// Failures counts failed logins by client address. The zero value is ready to use. A correct
-// password is never delayed, because an address may be a proxy for many clients.
+// Failures counts failed logins by client address. The zero value is ready to use. A login with a
+// correct password is never delayed, because one address may be a proxy for many clients.
 type Failures struct {
 	mu      sync.Mutex
 	sources map[netip.Prefix]failureCount
@@ -76,8 +76,9 @@ func (f *Failures) evict(now time.Time) {
 	}
 }
 
-// sourceOf returns the source by which a client is throttled: its IPv4 address, or its IPv6 /64
-// network, which typically belongs to one customer. All unparsable addresses share one source.
+// sourceOf returns the address range by which a client's logins are throttled: its IPv4 address, or
+// its IPv6 /64 network, which typically belongs to one customer. All unparsable addresses share one
+// range.
 func sourceOf(remote string) netip.Prefix {
 	const customer = 64
 	address, err := netip.ParseAddrPort(remote)

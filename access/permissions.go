@@ -92,7 +92,7 @@ type Permissions struct {
 	Default *Entry // applies to every queue and topic, in addition to Entries
 	Temp    *Entry // for temporary destinations; nil allows all users
 
-	fromLDAP bool // the result of a successful LDAP query, which may have no entries
+	fromLDAP bool // the permissions come from a successful LDAP query, even if it found no entries
 
 	cache struct {
 		sync.RWMutex
@@ -101,17 +101,19 @@ type Permissions struct {
 	}
 }
 
-// cacheOverhead is the size of an entry of the cache without its name and its list, in bytes.
+// cacheOverhead is the size in bytes of one entry of the permission cache, excluding its
+// destination name and its list of matching entries.
 const cacheOverhead = 100
 
 // An Answer is the result of a permission check.
 type Answer struct {
 	Allowed bool
-	By      string // location of the entry that allows it, or the comma-separated locations of the matching entries that do not
+	By      string // configuration line of the entry that grants the permission; if denied, the comma-separated lines of all matching entries
 }
 
 // Ask checks whether id has a permission on a destination. A wildcard subscription needs an entry
-// that applies to the wildcard name, and also the permission on each matching destination.
+// that applies to the wildcard name itself. The caller must also check the permission on each
+// matching destination.
 func (p *Permissions) Ask(id *Identity, right Right, d Destination) Answer {
 	if d.temporary() && p.Temp == nil {
 		return Answer{Allowed: true}

@@ -6,17 +6,17 @@ import (
 	"strings"
 )
 
-// A record is the stored form of an Identity. It contains no credential and no file name,
-// because it is replicated to nodes whose files may be in other directories.
+// A record is the stored form of an Identity. It contains no credential and no file name, because
+// it is replicated to other nodes, whose configuration files may be in other directories.
 type record struct {
 	User      string `json:"user"`
-	Guest     bool   `json:"guest,omitempty"`     // the user did not prove the name
+	Guest     bool   `json:"guest,omitempty"`     // the user was not authenticated with a credential
 	Certified bool   `json:"certified,omitempty"` // the user logged in with a certificate
 
-	// Modules has one letter for each login module, see classOf. The letter is in upper case
-	// if the module accepted the login. It is empty for a simpleAuthenticationPlugin.
+	// Modules has one letter for each login module; see classOf. The letter is in upper case if the
+	// module accepted the login. Modules is empty for a simpleAuthenticationPlugin.
 	Modules string   `json:"modules,omitempty"`
-	Groups  []string `json:"groups,omitempty"` // as reported by external modules at the login
+	Groups  []string `json:"groups,omitempty"` // the groups that LDAP and token modules reported at login
 }
 
 // The classes of login modules.
@@ -36,8 +36,8 @@ func classOf(c Checker) string {
 	return externalModule
 }
 
-// Record returns a text that can be stored with work that runs after the login has ended.
-// [Guard.Resume] turns it into an Identity again.
+// Record encodes the identity as text, which can be stored with work that runs after the user has
+// disconnected. [Guard.Resume] converts the text back to an Identity.
 func (id *Identity) Record() string {
 	r := record{User: id.User, Guest: !id.Proven(), Certified: id.method.certified}
 	for i, m := range id.method.chain {
@@ -72,16 +72,17 @@ func parseRecord(text string) (r record) {
 // RecordedUser returns the user name in the result of [Identity.Record].
 func RecordedUser(text string) string { return parseRecord(text).User }
 
-// Matches reports whether a record was made for the same user. A guest never matches a user
-// who proved the same name.
+// Matches reports whether text, a result of [Identity.Record], refers to the same user as id. A
+// guest never matches an authenticated user of the same name.
 func (id *Identity) Matches(text string) bool {
 	r := parseRecord(text)
 	return r.User == strings.ToValidUTF8(id.User, "\uFFFD") && r.Guest != id.Proven()
 }
 
-// Resume returns the current identity of the user for whom a record was made, or nil if that
-// user can no longer log in. Groups in files are the current groups. Groups from LDAP or a
-// token are those of the recorded login, so Resume never waits for the network.
+// Resume returns the current identity of the user in text, a result of [Identity.Record]. It
+// returns nil if that user can no longer log in. Groups that are defined in files are looked up
+// again. Groups from LDAP or a token are taken from the record, so Resume never waits for the
+// network.
 func (g *Guard) Resume(text string) *Identity {
 	r := parseRecord(text)
 	switch l := g.Login.(type) {
@@ -105,8 +106,8 @@ func (g *Guard) Resume(text string) *Identity {
 	return nil
 }
 
-// accepted reports whether a module of a class accepted the recorded login.
-// A simpleAuthenticationPlugin counts as a list, or as a guest module for an anonymous user.
+// accepted reports whether a login module of the given class accepted the recorded login. A
+// simpleAuthenticationPlugin counts as listModule, or as anyoneModule for an anonymous user.
 func (r record) accepted(class string) bool {
 	if r.Modules == "" {
 		return class == listModule && !r.Guest || class == anyoneModule && r.Guest
@@ -114,8 +115,9 @@ func (r record) accepted(class string) bool {
 	return strings.Contains(r.Modules, strings.ToUpper(class))
 }
 
-// resume consults only the modules that accepted the login, because another module may know
-// a different user of the same name. If the chain has changed, modules are matched by class.
+// resume returns the current identity for a record. It consults only the modules that accepted the
+// recorded login, because another module may have a different user of the same name. If the chain
+// of modules has changed since the login, modules are matched by class instead of by position.
 func (m Modules) resume(r record) *Identity {
 	classes := ""
 	for _, module := range m {
@@ -151,8 +153,9 @@ func (g *Guard) WithoutPermissions() *Guard {
 	return &Guard{Login: g.Login, Permissions: &Permissions{Temp: &Entry{}}}
 }
 
-// RecordOfName returns a record for work that an earlier version stored with only its user's name.
-// It returns "" if the user's groups may have come from LDAP or a token, and are therefore unknown.
+// RecordOfName returns an identity record, as [Identity.Record] does, for stored work in which an
+// earlier version saved only the user name. It returns "" if the user's groups may have come from
+// LDAP or a token, because those groups are then unknown.
 func (g *Guard) RecordOfName(user string) string {
 	var chain Modules
 	r := record{User: user}

@@ -6,8 +6,9 @@ import (
 	"crypto/sha256"
 )
 
-// key is a random HMAC key for this process. Passwords are kept only as HMACs, so a memory dump
-// does not contain passwords that have not been used since they were loaded.
+// key is a random HMAC key for this process. Plain-text passwords from the configuration are kept
+// only as HMACs, so a memory dump does not contain passwords that have not been used since they
+// were loaded.
 var key = func() []byte {
 	b := make([]byte, sha256.Size)
 	rand.Read(b) // crashes the process if the system has no random source

@@ -19,9 +19,9 @@ type tokens struct {
 	verifier       oauth.Verifier
 	userClaims     []string            // the first claim that is present holds the user name
 	groupClaims    []string            // each of these claims adds groups
-	mapping        map[string][]string // groups that replace a value of a group claim
+	mapping        map[string][]string // maps a value of a group claim to the groups that replace it
 	spaceSeparated bool                // groups in a string are separated by spaces instead of commas
-	keepOpen       bool                // connections outlive their token
+	keepOpen       bool                // connections stay open after their token has expired
 	settings       string              // hash of the options; a change requires a new login
 }
 
@@ -97,8 +97,9 @@ func (t *tokens) values(claim string, value any) (names []string) {
 // find never finds a user, because users are known only from their tokens.
 func (t *tokens) find(string) answer { return answer{} }
 
-// recheck keeps the groups of the token. It ignores the expiry, which the holder of the identity
-// enforces, because work that a user requested before the expiry may run after it.
+// recheck keeps the groups from the token, unless the module's options have changed. It does not
+// check the token's expiry, because work that a user requested before the expiry may run after it.
+// The code that holds the identity enforces the expiry; see Identity.Expiry.
 func (t *tokens) recheck(_ string, before answer) answer {
 	if before.token.settings != t.settings {
 		return answer{}
@@ -108,8 +109,8 @@ func (t *tokens) recheck(_ string, before answer) answer {
 
 func (t *tokens) name() string { return "tokens" }
 
-// Expiry returns when the token of a login expires, and whether its connection ends then. The time
-// is zero for a login without a token.
+// Expiry returns when the token of a login expires, and whether the connection must be closed at
+// that time. The time is zero for a login without a token.
 func (id *Identity) Expiry() (at time.Time, closes bool) {
 	for i, ans := range id.method.answers {
 		if t, ok := id.method.chain[i].Check.(*tokens); ok && !ans.token.expires.IsZero() {
@@ -145,8 +146,9 @@ func (g *Guard) tokenModules() (all []*tokens) {
 	return all
 }
 
-// WithoutToken returns a user name as a client gave it, or a placeholder if the client put a token
-// there. User names appear in logs, errors and connection lists.
+// WithoutToken returns the user name that a client gave, or a placeholder if the client sent a
+// token as its user name. This keeps tokens out of logs, errors and connection lists, where user
+// names appear.
 func WithoutToken(user string) string {
 	if oauth.IsToken(user) {
 		return "(token)"

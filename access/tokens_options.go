@@ -19,7 +19,8 @@ import (
 	"github.com/quorate/quorate/internal/oauth"
 )
 
-// The class names of the token module: two from ActiveMQ Classic's OAuth 2 module, and that of Artemis.
+// The class names that select the token module: two for ActiveMQ Classic's OAuth 2 module, and one
+// for the OIDC module of ActiveMQ Artemis.
 const (
 	tokenModule     = "org.apache.activemq.oauth2.OAuth2LoginModule"
 	tokenModuleJAAS = classes + "OAuth2LoginModule"
@@ -90,7 +91,7 @@ func (o *tokenOptions) boolean(name string, standard bool) bool {
 	return text == "true" || text == "" && standard
 }
 
-// duration reads a whole number of units.
+// duration reads an option whose value is a whole number of the given unit.
 func (o *tokenOptions) duration(name string, unit, standard, least, most time.Duration) time.Duration {
 	text := o.text(name)
 	if text == "" {
@@ -173,7 +174,7 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 func (o *tokenOptions) tls() *tls.Config {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	switch version := o.text("tlsVersion"); version {
-	case "", "TLS", "TLSv1.2", "TLSv1.3": // in Java, each of them allows TLS 1.2
+	case "", "TLS", "TLSv1.2", "TLSv1.3": // in Java, each of these values allows TLS 1.2
 	default:
 		o.fail("tlsVersion=%.40q: must be TLSv1.2 or TLSv1.3", version)
 	}

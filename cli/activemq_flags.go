@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// ActiveMQ also has the commands producer and consumer. Their options are accepted here too, so
-// that existing scripts keep working.
+// ActiveMQ also has producer and consumer commands. Quorate's commands of the same names accept
+// their options, so that existing scripts keep working.
 
 // flagAliases maps ActiveMQ's option names to the equivalent flags.
 var flagAliases = map[string]string{
@@ -71,7 +71,8 @@ func (h *activeMQFlags) apply(t *traffic) error {
 func (h *activeMQFlags) pause() time.Duration { return time.Duration(h.sleep) * time.Millisecond }
 
 // acceptBoolArg allows the named boolean flag to be followed by true or false, as in --persistent
-// false. The flag parser treats that word as a positional argument.
+// false. The flag parser treats that word as a positional argument, so the returned argument check
+// applies it to the flag.
 func acceptBoolArg(name string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) == 1 && c.Flags().Changed(name) && slices.Contains([]string{"true", "false"}, args[0]) {

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// Under the name activemq, this program replaces ActiveMQ's start script. It has the same tasks,
-// options and exit statuses.
+// When this program is run under the name activemq, it replaces ActiveMQ's start script. It then
+// has the same tasks, options and exit statuses as that script.
 
 // unsupportedTasks maps the ActiveMQ tasks that are not implemented to their alternatives.
 var unsupportedTasks = map[string]string{

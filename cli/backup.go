@@ -115,14 +115,14 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 	if err != nil {
 		return err
 	}
-	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // backup check reports damaged backups
+	if all, _ := backup.Copies(vfs.Default, to); len(brokersOf(all)) > 1 { // the error is ignored, because "backup check" reports damaged backups
 		fmt.Fprintf(c.ErrOrStderr(), "quorate: %s contains backups of the brokers %s: give each broker its own directory, because --keep and --log do not distinguish them\n", to, printable(strings.Join(brokersOf(all), " and ")))
 	}
 	return o.reportAndPrune(c.OutOrStdout(), r, &made)
 }
 
-// openBackup opens a backup directory, and waits up to a minute if another command is using it. A
-// nightly backup and a run with --log may start in the same minute.
+// openBackup opens a backup directory. It waits up to a minute if another command is using the
+// directory, because a nightly backup and a run with --log may start in the same minute.
 func openBackup(ctx context.Context, note io.Writer, dir string) (*backup.Repository, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -212,8 +212,9 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 	return &backup.Remote{Client: responders[i].HTTP(), URL: "http://node"}, func() error { return nil }, nil
 }
 
-// bestSource returns the index of the node to back up. It prefers nodes that are ready. Among those
-// it prefers the node named before, which retains its log for the next run, and then a slave.
+// bestSource returns the index of the node to back up. It prefers nodes that are ready. Among
+// those, its first choice is before, the node that the previous backup used, because that node has
+// retained its log for this run. Its second choice is a slave.
 func bestSource(answers []console.Status, before string) int {
 	rank := func(s console.Status) int {
 		switch {
@@ -235,7 +236,8 @@ func bestSource(answers []console.Status, before string) int {
 	return best
 }
 
-// readerName returns the name under which a node retains its log for the next backup to dir.
+// readerName returns the name that identifies the backup directory dir to a node. Under this name,
+// the node retains the log entries that the next backup to dir needs.
 func readerName(dir string) string {
 	host, _ := os.Hostname()
 	if abs, err := filepath.Abs(dir); err == nil {
@@ -304,5 +306,6 @@ at the same entry.`,
 	return c
 }
 
-// lowerPriority is a variable because the tests that run a command in their own process must keep their priority.
+// lowerPriority lowers the priority of this process. It is a variable so that tests, which run
+// commands inside the test process, can disable it.
 var lowerPriority = daemon.LowerPriority

@@ -44,7 +44,7 @@ func copiesOf(all []*backup.Copy, broker string) ([]*backup.Copy, error) {
 func outsideStore(path, storeDir string) error {
 	home, err := os.Stat(storeDir)
 	if err != nil {
-		return nil // the node runs elsewhere, as in a container
+		return nil // the store is not visible from here, for example because the node runs in a container
 	}
 	dir, err := filepath.Abs(path)
 	if err != nil {
@@ -74,8 +74,8 @@ func backupProgress(out io.Writer, now func() time.Time) func(done, all int64) {
 	}
 }
 
-// describeContents summarizes the messages of a stopped store at a log entry. It replays the log on
-// a clone.
+// describeContents returns the message counts of a stopped node's store as of the log entry at. It
+// replays the log on a clone of the store.
 func describeContents(dir string, at wal.Index) string {
 	u, err := recovery.UsageAt(recovery.Disk, dir, at)
 	if err != nil {

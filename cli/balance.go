@@ -78,8 +78,8 @@ func reasonRows(prefix string, counts map[string]uint64) (rows [][]string) {
 	return rows
 }
 
-// unusualCounts returns the counts of all reasons except "acknowledged" for a row of a
-// list, such as "purged=3 rejected=1".
+// unusualCounts formats the counts of all message outcomes except "acknowledged" for a table row,
+// such as "purged=3 rejected=1".
 func unusualCounts(b *console.Balance) string {
 	if b == nil {
 		return ""
@@ -95,8 +95,8 @@ func unusualCounts(b *console.Balance) string {
 	return joined(" ", parts...)
 }
 
-// printWithCounts prints a table whose rows end with unusualCounts. It leaves that column
-// out if it is empty.
+// printWithCounts prints a table whose last column holds the result of unusualCounts. It omits that
+// column if it is empty in every row.
 func printWithCounts(out io.Writer, headings []string, rows [][]string) error {
 	last := len(headings)
 	if slices.ContainsFunc(rows, func(row []string) bool { return row[last] != "" }) {

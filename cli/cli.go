@@ -75,7 +75,7 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 		fmt.Fprintf(stderr, "%v\nquorate: a node cannot start with this configuration\n", err)
 		return 1
 	}
-	for i, line := range strings.Split(err.Error(), "\n") { // the text may contain names that a client chose
+	for i, line := range strings.Split(err.Error(), "\n") { // escape each line, because the text may contain names that a client chose
 		if i == 0 {
 			line = "quorate: " + line
 		}

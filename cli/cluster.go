@@ -154,7 +154,7 @@ every log entry.`,
 	return c
 }
 
-// printCluster prints the cluster as the node that bestInformed chooses sees it.
+// printCluster prints the state of the cluster, using the status that bestInformed selects.
 func printCluster(out io.Writer, answers []console.Status) error {
 	st := bestInformed(answers)
 	paint := paintFor(out)
@@ -237,8 +237,8 @@ func bestInformed(answers []console.Status) console.Status {
 	})
 }
 
-// neverSeen is a threshold in milliseconds. A member with a longer SilentFor has never been in
-// contact.
+// neverSeen is a threshold in milliseconds for console.Member.SilentFor. A greater value means that
+// the member has never been in contact.
 const neverSeen = int64(10000 * time.Hour / time.Millisecond)
 
 func memberRow(m console.Member, st console.Status) []string {
@@ -328,8 +328,9 @@ func transfer(ctx context.Context, out io.Writer, clients []*console.Client, to 
 	return nil
 }
 
-// nextMaster polls the old master until it reports a new master. A node of an earlier version
-// responds to the transfer request before it knows the new master.
+// nextMaster polls the old master until it reports a new master, and returns the new master's name.
+// Polling is needed because a node of an earlier version responds to the transfer request before a
+// new master is known.
 func nextMaster(ctx context.Context, c *console.Client, st console.Status, old string) (string, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

@@ -84,7 +84,7 @@ func (r *recoverRun) directories(s *sockets, args []string) ([]string, error) {
 		if abs, err = findStore(abs); err != nil {
 			return nil, err
 		}
-		if path, err := filepath.EvalSymlinks(abs); err == nil { // the new store must be created on the same disk
+		if path, err := filepath.EvalSymlinks(abs); err == nil { // resolve symbolic links, because the new store must be created on the same disk as the old store
 			abs = path
 		}
 		if !slices.Contains(dirs, abs) {
@@ -134,8 +134,9 @@ other nodes away, if they still exist, and start those nodes.
 	return nil
 }
 
-// printRunningNode prints the cluster as the node that uses the store in dir sees it. Other nodes
-// may have more recent stores. It returns an error if the cluster has a master.
+// printRunningNode prints the cluster status of the running node that uses the store in dir,
+// because other nodes may have more recent stores. It returns an error instead if the cluster has a
+// master.
 func (r *recoverRun) printRunningNode(dir string) error {
 	ctx, cancel := context.WithTimeout(r.ctx, 5*time.Second)
 	defer cancel()
@@ -160,7 +161,8 @@ func interruptible(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 }
 
-// explainLock returns err. If err is about a locked store, it first asks that store's node about its cluster.
+// explainLock returns err. If err reports that a running node has locked a store, explainLock first
+// prints that node's cluster status.
 func (r *recoverRun) explainLock(err error) error {
 	var locked *recovery.LockError
 	if !errors.As(err, &locked) {

@@ -181,10 +181,10 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 		fallthrough
 	case clientAcknowledge:
 		if acks.batch = r.batch; r.prefetch > 0 {
-			acks.batch = min(r.batch, r.prefetch) // the broker delivers no more until these are acknowledged
+			acks.batch = min(r.batch, r.prefetch) // the broker delivers no more than the prefetch until the batch is acknowledged
 		}
 	}
-	defer acks.wait() // a receipt or the end of the connection resolves each acknowledgement
+	defer acks.wait() // wait always returns, because a receipt or the end of the connection resolves each acknowledgement
 	for taken := 0; share == 0 || taken < share; {
 		if pacer.Wait(ctx) != nil {
 			return nil
@@ -216,10 +216,10 @@ func (r *consumer) loop(ctx context.Context, c *client.Client, sub *client.Subsc
 	return r.settle(ctx, c, sub, acks)
 }
 
-// settle resolves the acknowledgements whose connection broke, after the last message has been
-// received. The broker redelivers unacknowledged messages as soon as the client reconnects, and
-// settle acknowledges them again. After one second without a delivery, the remaining
-// acknowledgements count as confirmed.
+// settle runs after the last message has been received, and resolves the acknowledgements that were
+// in flight when a connection broke. If such an acknowledgement was lost, the broker redelivers the
+// message as soon as the client reconnects, and settle acknowledges it again. After one second
+// without a delivery, the remaining acknowledgements count as confirmed.
 func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Subscription, acks *ackTracker) error {
 	for acks.wait() > 0 {
 		d, err := r.next(ctx, sub, time.Second)
@@ -227,7 +227,7 @@ func (r *consumer) settle(ctx context.Context, c *client.Client, sub *client.Sub
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, context.DeadlineExceeded) && c.Stats().Address == "":
-			continue // disconnected, so the silence proves nothing
+			continue // the client is disconnected, so the absence of a redelivery proves nothing
 		case errors.Is(err, context.DeadlineExceeded):
 			acks.assumeConfirmed()
 			return nil

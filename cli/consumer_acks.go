@@ -50,7 +50,7 @@ func (b *ackTracker) flush() {
 // ackInTransaction acknowledges all messages in one transaction. If one of them was delivered on an
 // earlier connection, none is acknowledged.
 func (b *ackTracker) ackInTransaction(all []*client.Delivery) {
-	ctx := context.Background() // the calls return when the connection closes
+	ctx := context.Background() // no timeout is needed, because the calls return when the connection closes
 	tx, err := b.client.Begin(ctx)
 	for _, d := range all {
 		if err == nil {
@@ -89,8 +89,8 @@ func (b *ackTracker) outcomeHandler(d *client.Delivery) func(error) {
 }
 
 // isRepeat reports whether d is a redelivery of a message that is in the current batch, or whose
-// acknowledgement has an unknown outcome. The redelivery proves that the acknowledgement was lost,
-// so isRepeat stops tracking it.
+// acknowledgement has an unknown outcome. The redelivery proves that the broker did not receive
+// that acknowledgement, so isRepeat stops tracking it.
 func (b *ackTracker) isRepeat(d *client.Delivery) bool {
 	id := d.Header("message-id")
 	if d.Redelivered() {

@@ -164,8 +164,9 @@ func checkPortsFree(address func(n int) string) error {
 	return errors.Join(errs...)
 }
 
-// supervise runs one node until ctx ends, and restarts it whenever it exits. The goroutine stays on
-// one OS thread, because the kernel terminates the child when the thread that started it exits.
+// supervise runs one node until ctx ends, and restarts the node whenever it exits. The goroutine
+// stays on one OS thread, because the kernel terminates the node's process when the thread that
+// started the process exits.
 func (d *demo) supervise(ctx context.Context, n *demoNode) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()

@@ -13,7 +13,7 @@ var kindPrefix = regexp.MustCompile(`(?i)^/?(queue|topic|temp-queue|temp-topic)(
 // there is no prefix.
 func splitName(text string) (kind, name string) {
 	name = strings.TrimSpace(text)
-	if len(name) > 1 && (name[0] == '"' || name[0] == '\'') && name[len(name)-1] == name[0] { // quotes that no shell has removed
+	if len(name) > 1 && (name[0] == '"' || name[0] == '\'') && name[len(name)-1] == name[0] { // remove surrounding quotes that no shell has removed
 		name = strings.TrimSpace(name[1 : len(name)-1])
 	}
 	if m := kindPrefix.FindStringSubmatch(name); m != nil {
@@ -30,7 +30,7 @@ func nameOf(want, text string) (string, error) {
 		return "", usagef("%q is a %s: expected the name of a %s", text, kind, want)
 	case name == "":
 		return "", usagef("%q does not contain a destination name", text)
-	case strings.TrimSpace(text) != text: // trimming could select a different destination
+	case strings.TrimSpace(text) != text: // refuse instead of trimming, because the trimmed name could be a different destination
 		return "", usagef("%q has leading or trailing spaces", text)
 	}
 	return name, nil

@@ -131,8 +131,8 @@ func (d *drillRun) run(c *cobra.Command) error {
 	return err
 }
 
-// measure runs the drill. It returns a score if traffic has started. If it returns both a score and
-// an error, the queue could not be deleted.
+// measure runs the drill. It returns a score if the test traffic was started. If it returns both a
+// score and an error, the drill's queue could not be deleted.
 func (d *drillRun) measure(ctx context.Context, id string) (*drill.Score, error) {
 	clients, err := d.clients()
 	if err != nil {
@@ -229,7 +229,7 @@ func (d *drillRun) report(ctx context.Context, c *drill.Canary) {
 }
 
 // masterAfter sets s.MasterAfter to the master that a local node reports. If no node responds, the
-// field keeps the producer's last address.
+// field keeps its value, which is the address that the drill's producer last used.
 func (d *drillRun) masterAfter(nodes []*console.Client, s *drill.Score) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()

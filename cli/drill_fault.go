@@ -61,8 +61,9 @@ func checkRedundancy(st console.Status, f *drill.Fault) error {
 	return nil
 }
 
-// clusterComplete reports whether the cluster has a master and all its members are healthy, according to
-// the best informed of nodes. The error, if any, explains a negative result.
+// clusterComplete reports whether the cluster has a master and all its members are healthy. It
+// queries nodes and uses the status that bestInformed selects. The error, if any, explains a
+// negative result.
 func clusterComplete(ctx context.Context, nodes []*console.Client) (bool, error) {
 	answers, _, err := queryStatus(ctx, nodes)
 	if len(answers) == 0 {

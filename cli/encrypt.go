@@ -41,8 +41,8 @@ surrounding ENC(…) is optional.
 	})
 }
 
-// cipherCommand completes c as a command that applies do to its input, and prints the result after
-// the label says.
+// cipherCommand completes c as a command that applies do to its input. It prints the result with
+// says as a prefix.
 func cipherCommand(c *cobra.Command, says string, do func(*jasypt.Cipher, string) (string, error)) *cobra.Command {
 	c.Args = cobra.NoArgs
 	password := c.Flags().String("password", "", "encryption password; prefer the variable "+config.EncryptionVariable+", because other users can see command arguments")

@@ -18,8 +18,8 @@ import (
 	"github.com/quorate/quorate/migrate"
 )
 
-// A storeImport sends the contents of ActiveMQ's files to a broker. It names the target and reports progress as a
-// migration does.
+// A storeImport holds the flags and the state of one run of the import command. It embeds a
+// migration to share its code for the target broker and for progress output.
 type storeImport struct {
 	*migration
 	logDirectory             string
@@ -52,10 +52,10 @@ is 0 only if the stores are intact and the broker has confirmed every message.
 	f.StringVar(&im.to.user, "to-user", "", "user name at the broker")
 	f.StringVar(&im.to.password, "to-password", "", "password at the broker")
 	f.StringVar(&im.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token for the broker")
-	f.StringVar(&im.logDirectory, "log-directory", "", "the logDirectory of a LevelDB store, if it had one")
+	f.StringVar(&im.logDirectory, "log-directory", "", "directory of the log files of a LevelDB store, if ActiveMQ was configured with logDirectory")
 	f.BoolVar(&im.dryRun, "dry-run", false, "only list the contents; no broker is needed")
 	f.BoolVar(&im.salvage, "salvage", false, "import the readable messages of a damaged store")
-	f.BoolVar(&im.merge, "merge", false, "import a replica or a backup although a newer one was imported before")
+	f.BoolVar(&im.merge, "merge", false, "import a replica or a backup even if a newer copy of the store was imported before")
 	f.BoolVar(&im.doubtful, "doubtful", false, "also import the messages that LevelDB has skipped for subscriptions with a selector")
 	f.BoolVar(&im.asJSON, "json", false, "print the result as JSON, and progress to standard error")
 	f.BoolVarP(&im.from.quiet, "quiet", "q", false, "print no progress")
@@ -135,7 +135,7 @@ func (im *storeImport) read(ctx context.Context, dirs []string) (source *amqstor
 func (im *storeImport) send(ctx context.Context, source *amqstore.Source, r *importReport) (err error) {
 	if im.to.url == "" {
 		if im.to.url, err = im.localClusterURL(ctx); err != nil {
-			reason, _, _ := strings.Cut(err.Error(), ": specify --broker-url") // import has --to instead of this flag
+			reason, _, _ := strings.Cut(err.Error(), ": specify --broker-url") // remove the hint, because import has --to instead of --broker-url
 			return fmt.Errorf("the import needs a running broker: start the node of this machine, or pass --to with an OpenWire URL (%s)", reason)
 		}
 	}

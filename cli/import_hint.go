@@ -8,12 +8,12 @@ import (
 	"github.com/quorate/quorate/internal/amqstore"
 )
 
-// withImportHint adds a pointer to quorate import to an error about a directory that holds a store of ActiveMQ.
+// withImportHint adds a suggestion to use quorate import to err, if dir holds an ActiveMQ store.
 func withImportHint(err error, dir string) error {
 	if err == nil {
 		return nil
 	}
-	if found, _ := amqstore.Find(dir); len(found) > 0 { // err already covers an unreadable directory
+	if found, _ := amqstore.Find(dir); len(found) > 0 { // the error of Find is ignored, because err already reports an unreadable directory
 		return fmt.Errorf("%w\n%s holds a store of ActiveMQ, which only quorate import reads: %s", err, dir, amqstore.Command(dir, "--dry-run"))
 	}
 	return err

@@ -25,7 +25,7 @@ type importReport struct {
 	Before   int                 `json:"before"`
 	Outdated int                 `json:"outdated"`
 	Seconds  float64             `json:"seconds"`
-	Complete bool                `json:"complete"` // after a dry run: the stores are intact
+	Complete bool                `json:"complete"` // for a dry run, this means that the stores are intact
 	Error    string              `json:"error,omitempty"`
 
 	began    time.Time
@@ -71,7 +71,7 @@ func newImportReport(source *amqstore.Source, began time.Time) *importReport {
 	return r
 }
 
-// printSource prints the findings about the files.
+// printSource prints the replicas and stores that were found, with their warnings and damage.
 func (r *importReport) printSource(out io.Writer) error {
 	var text strings.Builder
 	paint := paintFor(out)
@@ -93,7 +93,8 @@ func (r *importReport) printSource(out io.Writer) error {
 	return err
 }
 
-// list fills in the places for a dry run.
+// list fills r.Places with the queues, subscriptions, XA branches and scheduled messages of the
+// stores, for a dry run.
 func (r *importReport) list(source *amqstore.Source) {
 	for _, s := range source.Stores {
 		for _, b := range s.Branches {
@@ -108,7 +109,8 @@ func (r *importReport) list(source *amqstore.Source) {
 	}
 }
 
-// conclude adds up the places. An import is complete only if each message of the stores is accounted for.
+// conclude adds up the counts in r.Places and sets r.Complete. An import is complete only if every
+// message in the stores is accounted for.
 func (r *importReport) conclude(dryRun bool) {
 	incomplete := 0
 	for _, p := range r.Places {

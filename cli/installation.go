@@ -19,12 +19,13 @@ import (
 // to a path that does not exist.
 var defaultsDir string
 
-// An installation describes the configuration that was found in the way of ActiveMQ's start script.
+// An installation describes the configuration that was found by searching the same locations as
+// ActiveMQ's start script.
 type installation struct {
 	settings string // the settings file that changed environment variables, or ""
 	unread   string // an activemq.xml that exists but is not used, and the reason
 
-	implied *service // the packaged service, if the command uses it without naming it
+	implied *service // the service of the .deb or .rpm package, if the command selects it by default
 }
 
 // applyInstallation completes src with the settings of the installation that contains this program.
@@ -58,7 +59,7 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 	}
 	full := bare
 	full.File, full.Environ = h.Config, h.Environ
-	if !inImage(src) && !hasStore(&full) && hasStore(&bare) { // earlier versions read a file only if it was named
+	if !inImage(src) && !hasStore(&full) && hasStore(&bare) { // keep a store from an earlier version, which read a file only if it was named
 		in.unread = h.Config + ": the node continues with its existing store, which was created without a configuration file. To read this file, use --config"
 		*src = bare
 		return in, nil
@@ -67,9 +68,9 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 	return in, switchUser(h.Environ)
 }
 
-// completeNamed completes sources that name a configuration file. The installation's settings apply
-// if the file is the installation's own, or if the program is called activemq. In the latter case
-// the file is also searched for in the conf directory.
+// completeNamed completes src if it names a configuration file. The installation's settings apply
+// if the file is the installation's own activemq.xml, or if this program is run as activemq. When
+// run as activemq, the program also looks for the file in the conf directory.
 func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	if asActiveMQ() && h.Config != "" && !exists(config.FilePath(src.File)) {
 		if file := filepath.Join(filepath.Dir(h.Config), config.FilePath(src.File)); exists(file) {
@@ -85,7 +86,7 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 	}
 	full := *src
 	full.Environ, full.Options = h.Environ, h.Options
-	if before := *src; !hasStore(&full) && hasStore(&before) { // earlier versions ignored the installation's settings
+	if before := *src; !hasStore(&full) && hasStore(&before) { // keep a store from an earlier version, which ignored the installation's settings
 		src.Options = h.Options
 		return nil
 	}

@@ -23,14 +23,16 @@ const (
 	serviceData        = "/var/lib/quorate"
 )
 
-// A service is the node that the packages install. Its unit sets the data directory and
-// the environment outside activemq.xml, so a command must add both to find the same node.
+// A service is the systemd service that the .deb and .rpm packages install. Its unit file sets the
+// data directory and the environment outside activemq.xml, so a command must apply both to find the
+// service's node.
 type service struct {
 	root string // empty, unless the package is unpacked below another directory
 }
 
-// findService returns the installed service if path is the packaged file own, possibly below
-// another root. Otherwise it returns nil.
+// findService returns the installed service if path is the packaged file named by own, such as
+// serviceConfig. The package may be unpacked below a directory other than /. Otherwise findService
+// returns nil.
 func findService(path, own string) *service {
 	abs, err := filepath.Abs(path)
 	root, ok := strings.CutSuffix(abs, own)
@@ -66,14 +68,14 @@ func (in *installation) useService(src *config.Sources) error {
 			return fmt.Errorf("read the configuration of the service: %w; run the command as root or as the user quorate, or name another node with --config or --data", err)
 		}
 	}
-	if implied || hasStore(&full) || !hasStore(src) { // otherwise a custom unit has its store elsewhere
+	if implied || hasStore(&full) || !hasStore(src) { // otherwise a custom unit file has put the store elsewhere, and src already finds it
 		*src = full
 	}
 	return nil
 }
 
-// checkOwner returns an error if the current user is not the service's user. The service could not
-// open files that another user has created.
+// checkOwner returns an error if the current user is not the service's user, because the service
+// could not open files that another user has created.
 func (s *service) checkOwner() error {
 	info, err := os.Stat(s.root + serviceData)
 	if err != nil {
@@ -119,8 +121,8 @@ func variable(environ []string, name string) string {
 	return ""
 }
 
-// inImage reports whether the program runs in the container image, whose activemq.xml is always read.
-// Only the image sets this variable, as ActiveMQ's image does.
+// inImage reports whether the program runs in Quorate's container image, where activemq.xml is
+// always read. Only the image sets ACTIVEMQ_INSTALL_PATH, as ActiveMQ's image does.
 func inImage(src *config.Sources) bool { return variable(src.Environ, "ACTIVEMQ_INSTALL_PATH") != "" }
 
 // checkStorePlace returns an error if the store's location depends on the working directory rather
@@ -131,7 +133,8 @@ func checkStorePlace(cfg *config.Config) error {
 		rel, err := filepath.Rel(dir, path)
 		return err == nil && filepath.IsLocal(rel)
 	}
-	// The working directory belongs to the node if the configuration file is in it, or in its conf directory.
+	// The working directory counts as the node's own directory if the configuration file is in it
+	// or in its conf subdirectory.
 	own := filepath.Dir(cfg.File) == here || below(filepath.Join(here, "conf"), cfg.File)
 	if err != nil || cfg.File == "" || !cfg.StoreIsRelative() || own || !below(here, cfg.Store.Dir) {
 		return err

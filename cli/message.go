@@ -52,8 +52,8 @@ func messageListCommand() *cobra.Command {
 	return c
 }
 
-// messages fetches the messages of a queue, page by page. It stops after most messages, unless most
-// is 0.
+// messages fetches the messages of a queue, page by page. The argument most limits their number; 0
+// means no limit.
 func (s *sockets) messages(c *cobra.Command, queue string, query url.Values, most int) ([]api.Message, error) {
 	const page = 1000
 	all := []api.Message{}
@@ -143,9 +143,9 @@ func messageSendCommand() *cobra.Command {
 	return c
 }
 
-// messageOperation returns a command that applies the operation do to one message, to the messages
-// that match a selector, or to all messages. The operation does not affect messages that arrive
-// while it runs.
+// messageOperation returns the command for the operation named by do, such as "move". The command
+// applies to one message, to the messages that match a selector, or to all messages. It does not
+// affect messages that arrive while it runs.
 func messageOperation(do, short string) *cobra.Command {
 	hasDestination := do == "move" || do == "copy"
 	c := &cobra.Command{Use: do + " QUEUE", Short: short, Args: cobra.ExactArgs(1), Long: short + ".\n\nSelect the messages with --id, --selector or --all. Messages that are in flight to consumers\nare skipped. The exit status is 1 if a selected message is skipped, or if no message has the ID."}

@@ -22,7 +22,8 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// consoleName is the command that every node process runs, including a node that start has started.
+// consoleName is the name of the subcommand that every node process runs, including a background
+// node that "quorate start" has launched.
 const consoleName = "console"
 
 func consoleCommand(world node.World) *cobra.Command {

@@ -262,8 +262,9 @@ type notReadyError struct{ status console.Status }
 func (e *notReadyError) Error() string { return "the node is not ready yet: " + e.status.Reason }
 
 // startResult converts the error of start to the result of the command. In a systemd service, a
-// node that is not ready counts as started unless ready is set. systemd would kill the node if the
-// command failed, although ZooKeeper may become available a minute later.
+// node that is not ready yet counts as started, unless ready (--ready) is set. Otherwise systemd
+// would kill the node, although the node may only be waiting for a ZooKeeper that becomes available
+// a minute later.
 func startResult(err error, ready bool) error {
 	var notReady *notReadyError
 	if !errors.As(err, &notReady) {

@@ -118,8 +118,8 @@ func printDestinations(out io.Writer, list []console.Destination) error {
 
 func count(n uint64) string { return strconv.FormatUint(n, 10) }
 
-// queueOperation returns a command that applies the operation do to a whole queue. After success it
-// prints the word done.
+// queueOperation returns the command for an operation on a whole queue. do is the name of the
+// operation, such as "purge". done is the word that is printed after success, such as "purged".
 func queueOperation(do, done, short, long string) *cobra.Command {
 	c := &cobra.Command{Use: do + " NAME", Short: short, Long: strings.TrimSpace(short + ". " + long), Args: cobra.ExactArgs(1)}
 	s := socketsOf(c)

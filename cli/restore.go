@@ -54,7 +54,8 @@ that still has its old store cannot join.
 		if dir == "" {
 			if s.file == "" && os.Getenv(config.FileVariable) == "" && (len(s.data) > 0 || os.Getenv("QUORATE_DATA") != "") {
 				// The location of the store depends on whether the node is started with a file or
-				// with flags. The node would silently ignore a store in the wrong location.
+				// with flags. Do not guess, because the node would silently ignore a store in the
+				// wrong location.
 				return usageError{errors.New("the data directory does not determine the location of the store: specify the node's --config, or --store DIR (DATA/store for a node without a configuration file)")}
 			}
 			cfg, err := s.configuration()
@@ -69,7 +70,7 @@ that still has its old store cannot join.
 				*broker = cmp.Or(*broker, cfg.BrokerName)
 			}
 		}
-		ownerModel := dir // belongs to the user that the node runs as
+		ownerModel := dir // the restored files get the owner of this directory, which is the user that the node runs as
 		if !exists(dir) {
 			ownerModel = filepath.Dir(filepath.Clean(dir))
 		}
@@ -128,9 +129,9 @@ func restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir
 	return restore(c.Context(), c.OutOrStdout(), from, at, dir)
 }
 
-// earlierUnrelatedCopy returns the latest backup before from whose cluster is not an ancestor of
-// from's cluster, or nil. A cluster may have started empty after a data loss and have been backed
-// up since.
+// earlierUnrelatedCopy returns the latest backup that is older than from and belongs to a cluster
+// from which from's cluster does not descend. It returns nil if there is none. Such a backup exists
+// if a cluster was started empty after a data loss and was then backed up to the same directory.
 func earlierUnrelatedCopy(all []*backup.Copy, from *backup.Copy) *backup.Copy {
 	for _, c := range slices.Backward(all[:slices.Index(all, from)]) {
 		if !backup.CameOutOf(from.Cluster, c.Cluster) {

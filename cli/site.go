@@ -61,9 +61,9 @@ func printSite(out io.Writer, s *console.Site) error {
 // siteConfirmTimeout is how long confirmedSite waits for the next response of the primary site.
 const siteConfirmTimeout = 2 * time.Second
 
-// confirmedSite returns a status of a standby node that the primary site has confirmed after the
-// call began. Without such a confirmation, "0 entries behind" would only describe the past, so the
-// lag is marked as unknown.
+// confirmedSite returns the status of a standby node once the primary site has confirmed it after
+// the call began. If no confirmation arrives in time, confirmedSite marks the lag as unknown,
+// because "0 entries behind" would then only describe the past.
 func confirmedSite(ctx context.Context, node *console.Client, st console.Status) console.Status {
 	ctx, cancel := context.WithTimeout(ctx, siteConfirmTimeout)
 	defer cancel()

@@ -133,8 +133,9 @@ func storeDumpCommand() *cobra.Command {
 	return c
 }
 
-// compareStores prints the digests of several stores, and returns an error if they differ. A store that
-// lacks the compared entry is merely behind. That is not a fault, but it leaves the result unknown.
+// compareStores prints the digests of several stores at a common log entry, and returns an error if
+// they differ. A store that lacks that entry is only behind. This is not a fault, but it makes the
+// result unknown (exitUnknown).
 func compareStores(out io.Writer, dirs []string) error {
 	c, err := recovery.Compare(recovery.Disk, dirs)
 	sums, compared := map[[sha256.Size]byte]bool{}, 0

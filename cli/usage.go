@@ -11,7 +11,8 @@ import (
 // usagef returns an error for an invalid command line. The exit status is 2.
 func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
-// checkUsage makes every failed check of arguments and flag combinations a usageError, in c and all commands below it.
+// checkUsage wraps the argument and flag checks of c and of all its subcommands, so that each
+// failed check returns a usageError.
 func checkUsage(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		checkUsage(sub)

@@ -319,8 +319,8 @@ func (l *loader) resolveAccess() {
 	}
 }
 
-// checkCertificateLogins warns about connectors on which the login requires a client certificate
-// although the connector does not request one.
+// checkCertificateLogins warns about each connector that requests no client certificate although
+// the login plugin requires one.
 func (l *loader) checkCertificateLogins() {
 	_, certified := l.target.access.login.(access.Certified)
 	_, dual := l.target.access.login.(access.Dual)

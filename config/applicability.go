@@ -21,7 +21,8 @@ var protocolKeys = []struct {
 	{"ws://", []string{"ws"}, "allowedOrigins"},
 }
 
-// withoutEffect returns why a key that was just set has no effect, or "" if it has one.
+// withoutEffect returns the reason why the key that was just set has no effect, or "" if the key
+// has an effect.
 func (t *target) withoutEffect(k *Key) string {
 	if name, ok := strings.CutPrefix(k.Name, "connector."); ok && t.conn != nil {
 		for _, p := range protocolKeys {
@@ -36,8 +37,9 @@ func (t *target) withoutEffect(k *Key) string {
 	return ""
 }
 
-// ignoreExcludedProtocols corrects the findings of an auto:// connector about keys of protocols that its
-// auto.protocols excludes. That option may follow those keys, so this runs after all options are known.
+// ignoreExcludedProtocols changes findings of an auto:// connector to Ignored if their key applies
+// only to protocols that auto.protocols excludes. It runs after all options have been read, because
+// auto.protocols may come last in the URI.
 func ignoreExcludedProtocols(c *Connector, findings []Finding) {
 	if c.Scheme != "auto" {
 		return

@@ -28,11 +28,12 @@ var notRead = []struct{ pattern, reason string }{
 	{"jetty*.xml", "the configuration does not import or list it"},
 }
 
-// markRead records files for [Report.ConfFiles].
+// markRead records that files were read, for [Report.ConfFiles].
 func (l *loader) markRead(paths ...string) { l.report.read = append(l.report.read, paths...) }
 
-// noteConfDirectory records the directory and the files that were read. A file with another name than
-// activemq.xml outside a directory named conf has no configuration directory.
+// noteConfDirectory records the configuration directory and the files that were read, for
+// [Report.ConfFiles]. A directory is recorded only if ACTIVEMQ_CONF is set, the directory is named
+// conf, or the configuration file is named activemq.xml.
 func (l *loader) noteConfDirectory() {
 	if l.props == nil || l.src.document != nil {
 		return
@@ -61,7 +62,7 @@ func (r *Report) ConfFiles() (files []ConfFile) {
 		}
 	}
 	data, _ := os.Stat(r.data) // nil before the first start
-	// The function handles every error itself.
+	// The callback handles every error itself, so WalkDir returns none.
 	_ = fs.WalkDir(os.DirFS(r.conf), ".", func(name string, entry fs.DirEntry, err error) error {
 		info, statErr := os.Stat(filepath.Join(r.conf, name))
 		hidden := name != "." && strings.HasPrefix(filepath.Base(name), ".")

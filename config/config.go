@@ -98,7 +98,7 @@ type Store struct {
 	Sync []string // the configured sync modes; the effective mode is always quorum_disk, see Guarantee
 
 	SegmentSize    int64 // bytes per log segment file
-	LogLimit       int64 // bytes of log retained after the entries are in the index
+	LogLimit       int64 // bytes of log that are kept after their entries have been written to the index
 	CacheSize      int64 // bytes of the index's block cache
 	GenerationSize int64 // bytes of recent operations held in memory before they are flushed to the index
 }
@@ -188,7 +188,7 @@ func (c *Connector) URLScheme() string {
 
 // OpenWire holds the node addresses that are advertised to OpenWire clients.
 type OpenWire struct {
-	Addresses  []string // host:port of all nodes; empty: see Connector.UpdateClients
+	Addresses  []string // host:port of all nodes; if empty, see Connector.UpdateClients
 	ConnectURL string   // host:port of this node; empty means the address that the client connected to
 
 	SecureAddresses []string // host:port of all nodes for TLS connectors; if nil, the main connector uses Addresses
@@ -204,7 +204,7 @@ type Usage struct {
 	BinLimit          int64         // disk space for the bin; 0 means a tenth of Store
 	TraceLimit        int64         // memory for the message trace; 0: no trace
 	FailIfNoSpace     bool          // reject a send immediately when the store is full
-	FailIfNoSpaceWait time.Duration // otherwise, reject a blocked send after this time
+	FailIfNoSpaceWait time.Duration // if FailIfNoSpace is false, reject a blocked send after this time
 }
 
 // Log configures the node's log.

@@ -90,8 +90,8 @@ func (l *loader) connector(e *element, path string) {
 // spacedOption matches a separator of URI options with the spaces and line breaks around it.
 var spacedOption = regexp.MustCompile(`\s*([?&=])\s*`)
 
-// impliedURI returns the URI of a connector that is only named after its protocol, as in the files
-// of Amazon MQ. It returns "" for any other connector.
+// impliedURI returns a default URI for a connector that has no uri attribute and is named after a
+// protocol, as in the files of Amazon MQ. It returns "" for any other connector.
 func (l *loader) impliedURI(e *element) string {
 	for scheme, p := range protocols {
 		if p.name == e.attr("name") && misnamedAttributeHint(e, "uri", "url", "address") == "" {
@@ -144,7 +144,7 @@ func (l *loader) connectorOptions(c *Connector, e *element, line int, query, pat
 		case last.Verdict != Refused:
 		case last.Reason == errNoTLS.Error():
 			last.Verdict = Ignored
-		case !slices.ContainsFunc(slices.Concat(connectorSSLKeys, connectorProxyKeys), func(k Key) bool { return k.Name == last.key }): // these keys control access
+		case !slices.ContainsFunc(slices.Concat(connectorSSLKeys, connectorProxyKeys), func(k Key) bool { return k.Name == last.key }): // an invalid TLS or PROXY option stays refused, because those options control access
 			last.Verdict, last.Reason = Ignored, last.Reason+". The default applies, as in ActiveMQ"
 		}
 	}
@@ -163,9 +163,10 @@ func (l *loader) unknownOption(f *Finding, c *Connector, name, path string) {
 	l.report.add(*f)
 }
 
-// optionOf returns the name of an option in the tables. On an auto connector, an option may name a
-// protocol, as in wireFormat.stomp.maxFrameSize. The OpenWire options ("default") are accepted. For
-// other protocols, optionOf returns "".
+// optionOf returns the name under which a connector option appears in the tables of keys and rules.
+// On an auto connector, an option may be specific to one protocol, as in
+// wireFormat.stomp.maxFrameSize. For OpenWire ("default"), optionOf removes the protocol from the
+// name. For other protocols it returns "", because their options are not supported.
 func optionOf(scheme, name string) string {
 	if scheme != "auto" {
 		return name

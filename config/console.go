@@ -20,7 +20,7 @@ type Console struct {
 	Users *access.Guard // the users from jetty.xml, whose groups are roles; nil if there are none
 	Asked bool          // the ports were configured explicitly; otherwise a port in use is not an error
 
-	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil: there are none
+	Policy *webaccess.Policy // access restrictions from jetty.xml and jolokia-access.xml; nil if there are none
 
 	Proxies []netip.Prefix // load balancers that send a PROXY header
 }
@@ -79,7 +79,7 @@ func (l *loader) console() {
 		c.Ports = nil
 	case to.bind != "":
 		p := ConsolePort{Bind: to.bind}
-		for i, from := range c.Ports { // the first port, or the TLS port if plain HTTP is refused
+		for i, from := range c.Ports { // use the TLS settings of the first port, or of the TLS port if plain HTTP is refused
 			if i == 0 || p.TLS == nil && c.Policy.RequireTLS {
 				p.TLS, p.Terms = from.TLS, from.Terms
 			}
@@ -94,7 +94,8 @@ func (l *loader) console() {
 	}
 }
 
-// consoleUsers finds the users of the console. A jetty-realm.properties has them as "name: password, role, role".
+// consoleUsers loads the users of the console from a JAAS entry or from jetty-realm.properties.
+// Each line of that file has the form "name: password, role, role".
 func (l *loader) consoleUsers(j *jetty) error {
 	if j.login != "" {
 		if chain := l.realm(j.by, j.login, false); chain != nil {

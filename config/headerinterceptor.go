@@ -21,14 +21,15 @@ type HeaderInterceptor struct {
 	Stamps          []Stamp // one for each element with forceExpiration, in order
 }
 
-// headerInterceptor holds the attributes as they were written.
+// headerInterceptor holds the attributes of one headerMessageInterceptorStrategy, as written in the
+// file.
 type headerInterceptor struct {
 	forceMode, nonPersistent bool
 	stamp                    Stamp
 }
 
-// headerInterceptor reads a headerMessageInterceptorStrategy and appends it to those of the current policy.
-// The last one with forceDeliveryMode decides the delivery mode.
+// headerInterceptor reads a headerMessageInterceptorStrategy and adds it to the interceptors of the
+// current policy. If several of them set forceDeliveryMode, the last one decides the delivery mode.
 func (l *loader) headerInterceptor(e *element, path string) {
 	t := &l.target
 	t.interceptor = headerInterceptor{}
@@ -41,7 +42,8 @@ func (l *loader) headerInterceptor(e *element, path string) {
 	}
 }
 
-// interceptorChain reads a chainMessageInterceptorStrategy. Its strategies are in a list or directly inside it.
+// interceptorChain reads a chainMessageInterceptorStrategy. The chain's strategies may be wrapped
+// in a list element or be its direct children.
 func (l *loader) interceptorChain(e *element, path string) {
 	for _, a := range e.attrs {
 		l.attribute(e, a, path)
@@ -57,7 +59,8 @@ func (l *loader) interceptorChain(e *element, path string) {
 	}
 }
 
-// setInterceptor stores the interceptor of a policy. A later entry for the same pattern replaces it.
+// setInterceptor stores the header interceptor of a policy. It replaces the interceptor of an
+// earlier policyEntry with the same pattern.
 func (m *Messaging) setInterceptor(p *Policy, h HeaderInterceptor) {
 	key := Destination{Kind: p.Kind, Name: p.Pattern}
 	if !h.ForcePersistent && len(h.Stamps) == 0 {
@@ -70,7 +73,8 @@ func (m *Messaging) setInterceptor(p *Policy, h HeaderInterceptor) {
 	m.interceptors[key] = h
 }
 
-// HeaderInterceptor returns the changes that one of the policies makes to incoming messages.
+// HeaderInterceptor returns the changes that the policy p makes to the headers of incoming
+// messages.
 func (m *Messaging) HeaderInterceptor(p *Policy) HeaderInterceptor {
 	return m.interceptors[Destination{Kind: p.Kind, Name: p.Pattern}]
 }
@@ -87,7 +91,7 @@ var headerInterceptorKeys = []Key{
 	onInterceptor("expirationCeiling", "duration", "0", duration(func(t *target) *time.Duration { return &t.interceptor.stamp.MaxTTL }, 0, maxPolicyDuration),
 		"The maximum time to live, with `forceExpiration`. 0: no limit."),
 	onInterceptor("futureOnly", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.stamp.FutureOnly }),
-		"Whether `forceExpiration` only applies if the message then expires later."),
+		"Whether `forceExpiration` changes a message only if the change makes the message expire later."),
 	onInterceptor("processNetworkMessages", "true or false", "false", boolean(func(t *target) *bool { return &t.interceptor.stamp.Network }),
 		"Whether `forceExpiration` also applies to messages from other brokers."),
 }

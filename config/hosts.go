@@ -175,7 +175,7 @@ func hostName(host string) (string, error) {
 	if last := labels[len(labels)-1]; len(labels) > 1 && len(last) > 3 && strings.Trim(host, "0123456789.") != "" && strings.Trim(last, "0123456789") == "" {
 		return "", fmt.Errorf("the host name ends in .%s: write the port after a colon", last)
 	}
-	if strings.Trim(host, "0123456789.") == "" { // resolvers do not treat this as a name
+	if strings.Trim(host, "0123456789.") == "" { // resolvers do not treat digits and dots as a host name
 		if len(labels) == 1 {
 			return "", errors.New("it has a port and no host: expected host:port")
 		}

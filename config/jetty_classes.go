@@ -7,14 +7,14 @@ import (
 	"strings"
 )
 
-// A jettyClass says how the objects of some Java classes are treated.
+// A jettyClass defines how the loader treats Jetty and Spring objects of certain Java classes.
 type jettyClass struct {
 	names   string // simple class names, separated by spaces
 	verdict Verdict
 	reason  string
 
-	// harmless lists the properties and methods that cannot restrict access; "*" means all. Any
-	// other property or method is refused unless interpret has used it.
+	// harmless lists the properties and methods that cannot restrict access to the console; "*"
+	// means all. Any other property or method is refused, unless jetty.interpret has applied it.
 	harmless string
 }
 
@@ -60,14 +60,15 @@ var jettyClasses = []jettyClass{
 		Ignored, "the built-in web server does not have this feature", "*"},
 }
 
-// protectingClass matches the names of unknown classes that may restrict access.
+// protectingClass matches the names of unknown Java classes that may restrict access to the
+// console.
 var protectingClass = regexp.MustCompile(`(?i)security|access|auth|login|constraint|ssl|tls|filter|handler|rule|customizer|connect|realm|override|postprocessor`)
 
 const notSupported = "not supported, and it may restrict access to the console"
 
 func classOf(o *jettyObject) *jettyClass {
 	if !strings.HasPrefix(o.class, "org.eclipse.jetty.") && !strings.HasPrefix(o.class, "org.springframework.") && !strings.HasPrefix(o.class, "org.apache.activemq.") {
-		return nil // a subclass with the same simple name may do anything
+		return nil // a class from another package may behave differently, even if it has the same simple name
 	}
 	for i := range jettyClasses {
 		if slices.Contains(strings.Fields(jettyClasses[i].names), o.simpleClass()) {
@@ -77,7 +78,8 @@ func classOf(o *jettyObject) *jettyClass {
 	return nil
 }
 
-// interpret reads the console's files, once, and reports every object in them.
+// interpret derives the console's settings from the Jetty configuration files, and reports every
+// object in them. Only the first call has an effect.
 func (j *jetty) interpret() {
 	if j.interpreted {
 		return
@@ -105,7 +107,7 @@ func (j *jetty) reportObjects() {
 			inServer[o] = true
 		}
 	}
-	unused := map[*jettyObject]bool{} // the parts of other web applications
+	unused := map[*jettyObject]bool{} // objects that belong to web applications that Quorate does not run
 	for _, o := range j.ofClass("WebAppContext", "ServletContextHandler", "ContextHandler") {
 		for _, part := range j.reachable(o, maxDepth)[1:] {
 			unused[part] = unused[part] || o.ignored != ""

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// A jettyObject is a Java object that the console's files create. Spring's <bean> (ActiveMQ up to 6.2)
-// and Jetty's <New> (from 6.3) both become one, so that one table interprets both formats.
+// A jettyObject is a Java object that the Jetty configuration files define. It represents both
+// Spring's <bean> (ActiveMQ up to 6.2) and Jetty's <New> (from 6.3), so that one table,
+// jettyClasses, can interpret both formats.
 type jettyObject struct {
 	class, id string
 	factory   string // the static method or field that returns the object; empty: a constructor
@@ -29,7 +30,7 @@ type jettyCall struct {
 	line   int
 	args   []jettyValue // lists are flattened
 	inList bool         // the values were written as a list, so a comma does not separate them
-	used   bool         // the class table has interpreted the call
+	used   bool         // the call has been interpreted
 }
 
 // A jettyValue is a text, an object, or a reference to an object.
@@ -39,7 +40,8 @@ type jettyValue struct {
 	err       error // why the value is unknown; reported only if the value is needed
 }
 
-// A jetty collects the objects of the console's files, and the settings that result from them.
+// A jetty collects the objects in the Jetty configuration files, and the console settings that
+// result from them.
 type jetty struct {
 	l       *loader
 	by      *element // the first <import>
@@ -53,8 +55,8 @@ type jetty struct {
 
 	ports       []ConsolePort
 	noPorts     bool   // the files disable HTTP and HTTPS
-	realm       string // path of the users
-	login       string // entry of login.config, which replaces the realm from ActiveMQ 6.0 on
+	realm       string // path of the users file
+	login       string // name of the login.config entry, which replaces the users file from ActiveMQ 6.0 on
 	interpreted bool
 
 	jolokiaLocation string // the policyLocation of web.xml
@@ -100,7 +102,8 @@ func (o *jettyObject) take(names ...string) (calls []*jettyCall) {
 	return calls
 }
 
-// texts returns the values of a call as texts. It refuses a value that is not known.
+// texts returns the arguments of a call as strings. It refuses an argument whose text cannot be
+// determined, such as an object or an expression.
 func (j *jetty) texts(o *jettyObject, c *jettyCall) (texts []string) {
 	for _, v := range c.args {
 		switch {
@@ -232,7 +235,8 @@ func (j *jetty) refuse(o *jettyObject, reason string) {
 	j.l.report.add(Finding{Line: o.line, What: o.String(), Verdict: Refused, Reason: j.l.redactDecrypted(reason)})
 }
 
-// refuseCall leaves the values out of the report, since they may be passwords.
+// refuseCall adds a refusal for a property or method call. It omits the call's values from the
+// report, because they may be passwords.
 func (j *jetty) refuseCall(o *jettyObject, c *jettyCall, reason string) {
 	o.failed, c.used = true, true
 	j.l.report.add(Finding{Line: c.line, What: o.String() + " " + clip(c.name), Verdict: Refused, Reason: j.l.redactDecrypted(reason)})

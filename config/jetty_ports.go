@@ -18,7 +18,8 @@ import (
 const tlsHarmless = "provider protocol keyStoreType keyStoreProvider trustStoreType trustStoreProvider certAlias useCipherSuitesOrder sslSessionCacheSize sslSessionTimeout " +
 	"sessionCachingEnabled renegotiationAllowed renegotiationLimit secureRandomAlgorithm keyManagerFactoryAlgorithm trustManagerFactoryAlgorithm"
 
-// connectors makes a port of each connector. Without connectors, WebConsolePort has the address.
+// connectors adds a console port for each Jetty connector. If there is no connector, it takes the
+// address from the WebConsolePort bean.
 func (j *jetty) connectors() {
 	connectors := j.ofClass("ServerConnector", "SelectChannelConnector", "SocketConnector", "SslSelectChannelConnector", "SslSocketConnector")
 	if len(connectors) == 0 {
@@ -157,16 +158,17 @@ func (j *jetty) selectNames(o *jettyObject, kind string, all []string) (names []
 	included, excluded := matcher(include), matcher(j.list(o, "exclude"+kind, "addExclude"+kind))
 	names = slices.DeleteFunc(slices.Clone(all), func(name string) bool { return excluded(name) || len(include) > 0 && !included(name) })
 	if len(names) == 0 {
-		j.refuse(o, fmt.Sprintf("include%s and exclude%[1]s leave none of %s", kind, strings.Join(all, ", ")))
+		j.refuse(o, fmt.Sprintf("include%s and exclude%[1]s together disable all of the supported values: %s", kind, strings.Join(all, ", ")))
 	}
 	return names, len(names) < len(all)
 }
 
 var errObfuscated = errors.New("the password after OBF: is incomplete")
 
-// unobfuscate decodes a password that begins with "OBF:", and returns any other text unchanged.
-// Each group of four base-36 digits holds the sum and the difference of a byte and its mirror byte.
-// A group after "U" holds the byte alone.
+// unobfuscate decodes a Jetty password that begins with "OBF:", and returns any other text
+// unchanged. Each group of four base-36 digits encodes one byte, as its sum with and its difference
+// from the byte at the mirrored position of the password. A group that follows "U" encodes the byte
+// by itself.
 func unobfuscate(password string) (string, error) {
 	text, ok := strings.CutPrefix(password, "OBF:")
 	if !ok {

@@ -13,8 +13,9 @@ import (
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
-// restrictions fills the console's policy. A restriction applies even if the files do not attach it
-// to the server. The exception is an address list that the server's handlers do not include.
+// restrictions fills in the console's access policy. A restriction applies even if the Jetty files
+// do not attach it to the server. The exception is an IP address list, which applies only if it is
+// among the server's handlers.
 func (j *jetty) restrictions() {
 	p := j.l.consolePolicy()
 	attached := j.attachedHandlers()
@@ -82,7 +83,8 @@ func (j *jetty) loginService() {
 	}
 }
 
-// securityHandlers reads the constraints. Without a security handler all mappings apply.
+// securityHandlers reads the security constraints into p. If the files define no security handler,
+// every ConstraintMapping applies.
 func (j *jetty) securityHandlers(p *webaccess.Policy) {
 	for _, o := range j.ofClass("Constraint", "ConstraintMapping") {
 		o.ignored = "no security handler uses it, so its roles and authenticate have no effect"
@@ -161,7 +163,8 @@ func (j *jetty) constraint(o *jettyObject, paths []webaccess.PathSpec) webaccess
 		if role := j.argument(o, 1); role != "" && c.Roles == nil {
 			c.Roles = []string{role}
 		}
-		// Jetty's default is false. Only an explicit value turns the login off here.
+		// Jetty's default for authenticate is false, but Quorate disables the login only for an
+		// explicit false.
 		c.Authenticate = j.text(o, "authenticate") == "" || j.flag(o, "authenticate")
 		if c.Roles == nil && j.text(o, "authenticate") == "" {
 			c.Roles = []string{"**"}
@@ -196,7 +199,7 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 		entries := j.list(o, names...)
 		for _, entry := range entries {
 			addresses, path, _ := strings.Cut(entry, "|")
-			if i := strings.IndexByte(entry, '/'); old && path == "" && i >= 0 { // the form without "|"
+			if i := strings.IndexByte(entry, '/'); old && path == "" && i >= 0 { // an entry without "|", in which the path starts at the first slash
 				addresses, path = entry[:i], entry[i:]
 			}
 			if old && strings.HasPrefix(path, "/*.") {
@@ -220,7 +223,8 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 	return list
 }
 
-// webApplications disables the routes whose web application the files leave out.
+// webApplications disables the console routes below /admin or /api if the Jetty files define web
+// applications but omit that one.
 func (j *jetty) webApplications(p *webaccess.Policy, attached func(*jettyObject) bool) {
 	contexts := j.ofClass("WebAppContext", "ServletContextHandler", "ContextHandler")
 	missing := []string{"/admin", "/api"}

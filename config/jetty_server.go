@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// serverBean reads the layout of ActiveMQ 6.3: jetty-spring.properties lists files in Jetty's own XML
-// format, and has the values of their <Property> elements.
+// serverBean reads the Jetty configuration of ActiveMQ 6.3. In that layout, jetty-spring.properties
+// lists files in Jetty's own XML format, and also holds the values for their <Property> elements.
 func (j *jetty) serverBean(o *jettyObject) {
 	builtin := j.l.props.builtin
 	conf := cmp.Or(j.text(o, "jettyConfDirectory"), builtin["activemq.conf"])
@@ -56,7 +56,8 @@ func (j *jetty) serverBean(o *jettyObject) {
 	}
 }
 
-// The connectors for a jetty-spring.properties that enables a protocol and lists no files for it.
+// The default connectors, which apply if jetty-spring.properties enables HTTP or HTTPS but lists no
+// XML files for it.
 const (
 	standardHTTP = `<New class="org.eclipse.jetty.server.ServerConnector">
 		<Set name="host" property="jetty.http.host"/><Set name="port"><Property name="jetty.http.port" default="8080"/></Set></New>`
@@ -112,7 +113,8 @@ func (j *jetty) xmlFiles(bean *jettyObject, dir, list string) {
 	}
 }
 
-// readXML reads a further file, so that findings can name its lines.
+// readXML reads and parses an additional XML file. It registers the file in the report, so that
+// findings can refer to its lines.
 func (l *loader) readXML(path string) (*element, error) {
 	data, err := readFile(path)
 	if err != nil {
@@ -169,7 +171,7 @@ func (j *jetty) xmlArguments(call *element) (values []jettyValue) {
 		values = append(values, jettyValue{text: text})
 	}
 	for _, c := range call.children {
-		if c.name != "Arg" { // a call on the result
+		if c.name != "Arg" { // a chained call on the result is not supported
 			j.refuseElement(c)
 			continue
 		}
@@ -178,7 +180,8 @@ func (j *jetty) xmlArguments(call *element) (values []jettyValue) {
 	return values
 }
 
-// xmlValues returns the content of <Set>, <Arg> or <Item>. Text beside an element follows its value.
+// xmlValues returns the values inside <Set>, <Arg> or <Item>. If the element has both child
+// elements and text, the text is appended to the last value.
 func (j *jetty) xmlValues(e *element) (values []jettyValue) {
 	for _, c := range e.children {
 		switch c.name {
@@ -235,8 +238,9 @@ func (j *jetty) xmlProperty(e *element) jettyValue {
 	return jettyValue{text: e.attr("default")}
 }
 
-// xmlStatic evaluates the two helper functions of the stock files. Any other static method or field
-// becomes an object for the class table.
+// xmlStatic evaluates a static <Call> or <Get>. It implements csvSplit and resolvePath, which
+// ActiveMQ's default files use. Any other static method or field becomes a jettyObject, which
+// jettyClasses then accepts or refuses.
 func (j *jetty) xmlStatic(e *element) (values []jettyValue) {
 	args := j.xmlArguments(e)
 	known := !slices.ContainsFunc(args, func(v jettyValue) bool { return v.err != nil || v.object != nil || v.ref != "" })

@@ -37,7 +37,8 @@ func each(e *element, name string, f func(*element)) {
 	}
 }
 
-// addJettyFile keeps an imported file until the placeholders are known.
+// addJettyFile saves an imported Jetty file, and the files that it imports. They are interpreted
+// later, when the values of placeholders are known.
 func (l *loader) addJettyFile(by, root *element, dir string) {
 	if l.jetty == nil {
 		l.jetty = &jetty{l: l, by: by, byID: map[string]*jettyObject{}, aliases: map[string]string{}}
@@ -53,13 +54,14 @@ func (l *loader) addJettyFile(by, root *element, dir string) {
 	})
 }
 
-// importsJetty reports whether an <import> brought one of the console's files.
+// importsJetty reports whether the <import> e has imported a Jetty configuration file.
 func (l *loader) importsJetty(e *element) bool {
 	return l.jetty != nil && slices.ContainsFunc(l.jetty.files, func(f jettyFile) bool { return f.by == e })
 }
 
-// isBrokenJettyFile reports whether an <import> names a console file that exists and cannot be read.
-// Without that file the console would run without its restrictions.
+// isBrokenJettyFile reports whether an <import> names a Jetty configuration file that exists but
+// cannot be read. Such an import is refused, because the console would otherwise run without the
+// file's access restrictions.
 func isBrokenJettyFile(e *element, err error) bool {
 	_, unreadable := errors.AsType[*fs.PathError](err)
 	return err != nil && namesJetty(e) && !errors.Is(err, errNoFiles) && (!unreadable || !errors.Is(err, fs.ErrNotExist))
@@ -160,8 +162,9 @@ func (j *jetty) springText(text string) jettyValue {
 // systemProperty matches the expression by which a connector refers to the values of WebConsolePort.
 var systemProperty = regexp.MustCompile(`^#\{\s*systemProperties\[\s*['"]([^'"]+)['"]\s*\]\s*\}$`)
 
-// resolveSystemProperties replaces #{systemProperties['name']}. WebConsolePort provides jetty.host and
-// jetty.port unless the command line does.
+// resolveSystemProperties replaces #{systemProperties['name']} with the property's value.
+// jetty.host and jetty.port default to the values of the WebConsolePort bean if the command line
+// does not set them.
 func (j *jetty) resolveSystemProperties() {
 	defaults := map[string]string{}
 	for _, o := range j.ofClass("WebConsolePort") {
@@ -184,7 +187,7 @@ func (j *jetty) resolveSystemProperties() {
 	}
 }
 
-// applyInvocations turns each MethodInvokingFactoryBean into a call of its target.
+// applyInvocations converts each MethodInvokingFactoryBean to a method call on its target object.
 func (j *jetty) applyInvocations() {
 	for _, o := range j.ofClass("MethodInvokingFactoryBean", "MethodInvokingBean") {
 		var args []jettyValue

@@ -95,7 +95,8 @@ func (l *loader) childrenNamed(e *element, names ...string) (children []*element
 
 func trimmedText(e *element) string { return strings.TrimSpace(string(e.text)) }
 
-// jolokiaWords appends the entries of a section to a list. The result is not nil.
+// jolokiaWords appends the entries of a section to list. The result is not nil, even for an empty
+// section.
 func (l *loader) jolokiaWords(list []string, section *element, entry string, allowed ...string) []string {
 	list = append([]string{}, list...)
 	for _, e := range l.childrenNamed(section, entry) {

@@ -26,8 +26,8 @@ type Key struct {
 	set setter
 }
 
-// A setter parses a value and stores it in the target. A non-empty note makes the verdict Mapped
-// and becomes its reason.
+// A setter parses a value and stores it in the target. If it returns a non-empty note, the setting
+// is reported as Mapped, with the note as the reason.
 type setter func(t *target, text string) (note string, err error)
 
 // target is what setters write to: the configuration, and the connector, policy or other repeatable
@@ -37,7 +37,7 @@ type target struct {
 	conn        *Connector
 	policy      *Policy
 	interceptor headerInterceptor
-	chain       HeaderInterceptor // the interceptors of policy that have been read
+	chain       HeaderInterceptor // the header interceptors read so far for the current policy
 	redelivery  *Redelivery
 	topic       *VirtualTopic
 	composite   *Composite
@@ -189,8 +189,8 @@ func size(field func(*target) *int64, lo, hi int64) setter {
 	}
 }
 
-// unlimited is a size setter that accepts 0 for no limit, as ActiveMQ does. The effective limit is
-// computed after all sources are read.
+// unlimited returns a size setter that also accepts 0 for no limit, as ActiveMQ does. whole
+// describes the limit that applies in that case, which is computed after all sources are read.
 func unlimited(field func(*target) *int64, lo, hi int64, whole string) setter {
 	limited := size(field, lo, hi)
 	return func(t *target, s string) (string, error) {

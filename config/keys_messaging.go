@@ -58,7 +58,7 @@ var messagingKeys = []Key{
 		Doc: "Whether the topics `VirtualTopic.>` are virtual topics. This applies only without `<destinationInterceptors>`."},
 	{Name: "messaging.useVirtualDestSubs", XML: []string{pathBroker + "@useVirtualDestSubs"},
 		Type: "true or false", Default: "false", Since: version03, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Virtual.ConsumerDemand }),
-		Doc: "Whether a consumer of a virtual topic's queue, or of a composite destination's target, creates demand for that virtual destination. Network connectors with `useVirtualDestSubs` then forward it to this broker. It needs `advisorySupport`."},
+		Doc: "Whether a consumer of a virtual topic's queue, or of a composite destination's target, creates demand for that virtual destination. Network connectors with `useVirtualDestSubs` then forward the messages of the virtual destination to this broker. This setting requires `advisorySupport`."},
 	{Name: "messaging.useVirtualDestSubsOnCreation", XML: []string{pathBroker + "@useVirtualDestSubsOnCreation"},
 		Type: "true or false", Default: "false", Since: version03, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Virtual.QueueDemand }),
 		Doc: "Whether a target queue of a virtual destination creates demand even without a consumer. It needs `useVirtualDestSubs`."},
@@ -93,7 +93,7 @@ var messagingKeys = []Key{
 		Doc: "Maximum time to live of a message. 0 means no limit."},
 	{Name: "messaging.futureOnly", XML: []string{pathStamp + "@futureOnly"},
 		Type: "true or false", Default: "false", Since: version01, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.FutureOnly }),
-		Doc: "Whether timestamps are corrected only if the message then expires later."},
+		Doc: "Whether a message's timestamp is corrected only if the correction makes the message expire later."},
 	{Name: "messaging.processNetworkMessages", XML: []string{pathStamp + "@processNetworkMessages"},
 		Type: "true or false", Default: "false", Since: version03, set: boolean(func(t *target) *bool { return &t.cfg.Messaging.Stamp.Network }),
 		Doc: "Whether the timestamps of messages from other brokers are also corrected."},
@@ -150,8 +150,9 @@ func destinationName(s string, kind Kind) (string, error) {
 // maxName is the maximum length of names and patterns, in bytes.
 const maxName = 1024
 
-// setDropLine returns a setter that records the line of an attribute set to false, which means that
-// messages are dropped instead of dead-lettered.
+// setDropLine returns a setter for a boolean attribute whose value false makes the broker drop
+// messages instead of dead-lettering them. The setter stores the attribute's line number for false,
+// and 0 for true.
 func setDropLine(field func(*Messaging) *int) setter {
 	return func(t *target, s string) (string, error) {
 		keep, err := parseBool(s)
@@ -165,7 +166,8 @@ func setDropLine(field func(*Messaging) *int) setter {
 	}
 }
 
-// setForce sets persistenceFlag. The element name alone selects ActiveMQ's default.
+// setForce sets persistenceFlag. If s is the name of the plugin's element, ActiveMQ's default of
+// false applies.
 func setForce(t *target, s string) (string, error) {
 	force := false
 	if s != "forcePersistencyModeBrokerPlugin" {
@@ -178,7 +180,8 @@ func setForce(t *target, s string) (string, error) {
 	return "", nil
 }
 
-// setPathSeparator sets pathSeparator. The element name alone selects ActiveMQ's default.
+// setPathSeparator sets pathSeparator. If s is the name of the plugin's element, ActiveMQ's default
+// of "/" applies.
 func setPathSeparator(t *target, s string) (string, error) {
 	if s == "destinationPathSeparatorPlugin" {
 		s = "/"

@@ -26,7 +26,7 @@ const (
 	pathSlowAck       = pathSlow + "/abortSlowAckConsumerStrategy"
 )
 
-// Names of elements that are values.
+// Names of XML elements that select a strategy. The element name is the value of the key.
 const (
 	evictOldest    = "oldestMessageEvictionStrategy"
 	evictUnique    = "uniquePropertyMessageEvictionStrategy"
@@ -88,7 +88,7 @@ var policyKeys = []Key{
 	policyNumber("consumersBeforeDispatchStarts", "0", 0, math.MaxInt32, func(p *Policy) *int { return &p.ConsumersBeforeDispatch },
 		"Number of consumers that a queue waits for before it starts to dispatch."),
 	policyDuration("timeBeforeDispatchStarts", "0", func(p *Policy) *time.Duration { return &p.TimeBeforeDispatch },
-		"Time after the first consumer at which a queue starts to dispatch, even if `consumersBeforeDispatchStarts` is not reached. If `consumersBeforeDispatchStarts` is set, 0 means one second."),
+		"Maximum time that a queue waits for `consumersBeforeDispatchStarts` consumers before it starts to dispatch, counted from the arrival of the first consumer. If `consumersBeforeDispatchStarts` is set, 0 means one second."),
 	policyFlag("useConsumerPriority", "true", func(p *Policy) *bool { return &p.UseConsumerPriority },
 		"Whether consumers with a higher priority are preferred. Other consumers receive messages only while those are busy."),
 
@@ -129,10 +129,10 @@ var policyKeys = []Key{
 	policyText("topicPrefix", "ActiveMQ.DLQ.Topic.", func(p *Policy) *string { return &p.DeadLetter.TopicPrefix },
 		"Prefix added to a topic's name to form the name of the dead letter queue for its durable subscriptions."),
 	policyText("topicSuffix", "", func(p *Policy) *string { return &p.DeadLetter.TopicSuffix },
-		"Suffix added to a topic's name to form the name of that dead letter queue."),
+		"Suffix added to a topic's name to form the name of the dead letter queue for its durable subscriptions."),
 	onPolicy(Key{Name: "useTopicForQueueMessages", XML: []string{pathIndividual + "@useQueueForQueueMessages"},
 		Type: "true or false", Default: "true", set: inverted(func(p *Policy) *bool { return &p.DeadLetter.TopicForQueues }),
-		Doc: "Whether the dead-lettered messages of a queue go to a queue. Otherwise they go to a topic, and only its current subscribers receive them. The type and default describe the attribute, which is the inverse of the key's name."}),
+		Doc: "Whether the dead-lettered messages of a queue go to a queue. Otherwise they go to a topic, and only its current subscribers receive them. This description and the default refer to the XML attribute `useQueueForQueueMessages`, whose meaning is the opposite of the key's name."}),
 	onPolicy(Key{Name: "useTopicForTopicMessages", XML: []string{pathIndividual + "@useQueueForTopicMessages"},
 		Type: "true or false", Default: "true", set: inverted(func(p *Policy) *bool { return &p.DeadLetter.TopicForTopics }),
 		Doc: "Like `useQueueForQueueMessages`, for the durable subscriptions of a topic."}),
@@ -215,9 +215,9 @@ var policyKeys = []Key{
 	policyFlag("abortConnection", "false", func(p *Policy) *bool { return &p.Slow.AbortConnection },
 		"Whether the whole connection of a slow consumer is closed.", pathSlowDispatch, pathSlowAck),
 	policyFlag("ignoreIdleConsumers", "true", func(p *Policy) *bool { return &p.Slow.IgnoreIdle },
-		"Whether consumers without unacknowledged messages are exempt.", pathSlowAck),
+		"Whether consumers that have no unacknowledged messages are exempt from the check for slow consumers.", pathSlowAck),
 	policyFlag("ignoreNetworkConsumers", "true", func(p *Policy) *bool { return &p.Slow.IgnoreNetworking },
-		"Whether the consumers of network bridges are exempt.", pathSlowDispatch, pathSlowAck),
+		"Whether the consumers of network bridges are exempt from the check for slow consumers.", pathSlowDispatch, pathSlowAck),
 
 	policyFlag("gcInactiveDestinations", "false", func(p *Policy) *bool { return &p.GCInactive },
 		"Whether a destination is deleted after it has had no messages, producers or consumers for `inactiveTimeoutBeforeGC`. It needs `messaging.schedulePeriodForDestinationPurge`."),

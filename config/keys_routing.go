@@ -38,7 +38,7 @@ var routingKeys = []Key{
 		Doc: "Whether messages from other brokers in the network are not copied to the local queues. The other broker copies them to its own queues."},
 	{Name: "virtualTopic.setOriginalDestination", XML: []string{pathVirtualTopic + "@setOriginalDestination"}, Type: "true or false", Default: "true", Since: version01,
 		set: setOriginalDestination,
-		Doc: "Copies always name the queue as their destination and the topic as their original destination, even with `false`."},
+		Doc: "This attribute has no effect. The copies of a message always name the queue as their destination and the topic as their original destination, even with `false`."},
 
 	{Name: "composite.name", XML: []string{pathCompositeQueue + "@name", pathCompositeTopic + "@name"}, Type: "pattern", Without: "required", Since: version01,
 		set: pattern(func(t *target) *string { return &t.composite.Name }),

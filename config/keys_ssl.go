@@ -34,7 +34,7 @@ var sslKeys = []Key{
 		Doc: "Certificate revocation lists (CRLs), as PEM or DER. Each CA in the `trustStore` then needs a CRL that has not expired. Otherwise its clients are refused."},
 	{Name: "ssl.keyStoreType", XML: []string{pathSSL + "@keyStoreType", pathSSL + "@trustStoreType"},
 		Type: "JKS, PKCS12 or PEM", Without: "detected from the file", Since: version02, set: setStoreType,
-		Doc: "This attribute is not needed and may be wrong, because the type is detected from the content of the file."},
+		Doc: "Type of the key store or trust store. The value has no effect, because the type is detected from the content of the file."},
 	{Name: "ssl.protocol", XML: []string{pathSSL + "@protocol"},
 		Type: "TLS", Default: "TLS", Since: version02, set: setSSLProtocol,
 		Doc: "As in Java, this attribute does not restrict the TLS versions. See `connector.enabledProtocols`."},

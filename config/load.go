@@ -23,8 +23,9 @@ type Sources struct {
 	document []byte // replaces the content of File in tests
 }
 
-// Load reads a configuration. The report is filled for every file that is well-formed XML. If lines
-// are refused, the error is a *RefusedError that lists them. The Config is nil if the error is not.
+// Load reads a configuration. It returns a complete report for every file that is well-formed XML.
+// If lines are refused, the error is a *RefusedError that lists them. The Config is nil whenever
+// the error is not nil.
 func Load(src Sources) (*Config, *Report, error) {
 	l := newLoader(src)
 	if err := l.read(); err != nil {
@@ -182,8 +183,9 @@ func (l *loader) conf() string {
 	return abs
 }
 
-// installationDir returns the installation directory that contains conf. Earlier versions used conf
-// itself when started from inside it, so an existing store in conf/data stays in use.
+// installationDir returns the installation directory, which is normally the parent of conf. It
+// returns conf itself if only conf/data holds a store, because earlier versions put their data
+// there when they were started from inside conf.
 func installationDir(conf string) string {
 	base := filepath.Dir(conf)
 	if hasStores(filepath.Join(conf, "data")) && !hasStores(filepath.Join(base, "data")) {
@@ -208,8 +210,9 @@ func (l *loader) dataDirectory() string {
 	return cmp.Or(t.cfg.DataDir, l.defaultData())
 }
 
-// defaultData returns the data directory next to conf, as in ActiveMQ's start script. Earlier
-// versions used the working directory, so an existing store there stays in use.
+// defaultData returns the default data directory, which is next to conf, as in ActiveMQ's start
+// script. If only data in the working directory holds a store, defaultData returns that directory,
+// because earlier versions used it.
 func (l *loader) defaultData() string {
 	const here = "data"
 	base, _ := l.env("ACTIVEMQ_BASE")

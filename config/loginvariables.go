@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/access"
 )
 
-// loginVariables names a user and a password in the environment, as ActiveMQ's container image does.
-// The values are literal. They pass through no placeholder and no XML, so every character is allowed.
+// loginVariables holds the names of two environment variables that define a user and a password, as
+// in ActiveMQ's container image. The values are used literally, without placeholder expansion or
+// XML parsing, so they may contain any character.
 type loginVariables struct{ user, password string }
 
 var (
@@ -20,7 +21,8 @@ var (
 	jmxLogin        = loginVariables{"ACTIVEMQ_JMX_USER", "ACTIVEMQ_JMX_PASSWORD"}
 )
 
-// environmentLogins applies the login variables. Each one that is set gets a finding, unless the file uses it.
+// environmentLogins applies the login variables of the environment. Each variable that is set gets
+// a finding, unless the configuration file refers to it as a placeholder.
 func (l *loader) environmentLogins() {
 	if name, password, ok := l.login(connectionLogin); ok {
 		l.connectionUser(name, password)
@@ -40,7 +42,8 @@ func (l *loader) environmentLogins() {
 	l.unknownLoginVariables()
 }
 
-// login returns a complete login, and refuses an incomplete one. An empty variable counts as not set.
+// login returns the user name and the password from a pair of variables. If only one of them is
+// set, it adds a refusal and returns false. An empty variable counts as not set.
 func (l *loader) login(v loginVariables) (name, password string, ok bool) {
 	name, password = l.variables[v.user], l.variables[v.password]
 	refuse := func(subject, reason string) { l.report.add(Finding{What: subject, Verdict: Refused, Reason: reason}) }
@@ -95,7 +98,8 @@ func (l *loader) webUser(v loginVariables, name, password string) {
 	l.target.cfg.Console.Users = &access.Guard{Login: users}
 }
 
-// unknownLoginVariables warns of misspelled login variables, and of those of other ActiveMQ images.
+// unknownLoginVariables warns about misspelt login variables, and about the login variables of
+// other ActiveMQ container images.
 func (l *loader) unknownLoginVariables() {
 	known := []string{"ACTIVEMQ_USER", "ACTIVEMQ_ENCRYPTION_PASSWORD"}
 	for _, v := range []loginVariables{connectionLogin, webLogin, webAdminLogin, jmxLogin} {

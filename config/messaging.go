@@ -33,7 +33,7 @@ type Messaging struct {
 
 	PurgePeriod  time.Duration // between scans for inactive destinations; 0 disables them
 	PurgeSweep   int           // destinations deleted per scan; 0 means no limit
-	IdleDurables time.Duration // until a durable subscription without a consumer is deleted; 0: never
+	IdleDurables time.Duration // how long a durable subscription may have no consumer before it is deleted; 0 means no limit
 
 	Stamp Stamp
 	Force string // forced delivery mode: persistent, nonPersistent, or empty to let producers choose

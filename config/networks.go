@@ -26,7 +26,7 @@ type Network struct {
 	ConsumerTTL  int  // brokers that a subscription may pass through; -1 means no limit
 	Prefetch     int  // messages in flight per queue or topic
 	Conduit      bool // one subscription for all remote consumers of a destination
-	ConduitQueue bool // like Conduit, for queue consumers that represent further brokers
+	ConduitQueue bool // like Conduit, for queue consumers that are bridges to further brokers
 	DynamicOnly  bool // forward for a durable subscription only once its consumer is connected
 	StaticOnly   bool // forward only Static, regardless of Included and of consumers
 	Temporary    bool // bridge temporary destinations
@@ -56,10 +56,11 @@ type Network struct {
 
 	exponential bool
 	into        *[]Destination // the destination list that is being read
-	ignored     []Finding      // options without an effect that are not reported yet
+	ignored     []Finding      // findings for ignored options, not yet added to the report
 }
 
-// ignore notes an option of a destination or an address that has no effect. The value is left out, because it may be a secret.
+// ignore records that an option of a destination or an address has no effect. The finding omits the
+// option's value, because the value may be a secret.
 func (n *Network) ignore(line int, of, name, reason string) {
 	n.ignored = append(n.ignored, Finding{Line: line, What: of + " option " + clip(name), Verdict: Ignored, Reason: reason})
 }
@@ -151,7 +152,7 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 	}
 	if c.scheme == "static" || c.scheme == "simple" {
 		l.networkOptions(&f, c.query, path)
-	} else { // add has read the options of the addresses
+	} else { // Network.add has already read the address options
 		l.networkOptions(&f, withoutAddressOptions(c.scheme, c.query), path)
 	}
 	return len(n.Brokers) > 0
@@ -195,8 +196,9 @@ func (n *Network) addBrokers(c *composite) (note string, err error) {
 	return "the same as static:(" + c.scheme + ":…)", n.add(c, false)
 }
 
-// add adds one broker, or a master/slave group written as failover:(…). nested is false if the
-// options of c are also the connector's options, which networkOptions reports.
+// add adds one remote broker, or a master/slave group written as failover:(…). nested is true if
+// c is inside a static:(…) list. Otherwise the options of c are also the connector's options, and
+// networkOptions reports them instead of add.
 func (n *Network) add(c *composite, nested bool) error {
 	b := NetworkBroker{URL: redactURIs(c.text, mayBeSecret), Inactivity: 30 * time.Second}
 	parts := []string{c.text}
@@ -286,7 +288,8 @@ func (n *Network) ignoreOptions(scheme, query string) {
 	}
 }
 
-// isAddressOption reports whether add reads an option of a URI with this scheme.
+// isAddressOption reports whether Network.add applies the named option in a URI with the given
+// scheme.
 func isAddressOption(scheme, name string) bool {
 	if scheme == "failover" && name == "randomize" {
 		return true
@@ -297,7 +300,7 @@ func isAddressOption(scheme, name string) bool {
 	return slices.Contains(addressOptions, name)
 }
 
-// withoutAddressOptions returns the options of a query that are not those of an address.
+// withoutAddressOptions returns query without the address options that Network.add applies.
 func withoutAddressOptions(scheme, query string) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(query, "&"), func(option string) bool {
 		name, _, _ := strings.Cut(option, "=")

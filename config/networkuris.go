@@ -9,8 +9,9 @@ import (
 // networkURIs is the attribute and the element of <broker> that list the URIs of network connectors.
 const networkURIs = "networkConnectorURIs"
 
-// uriConnectors adds a network connector with default settings for each URI in networkConnectorURIs. It runs after
-// <networkConnectors>, so that those keep their names: their durable subscriptions depend on the names.
+// uriConnectors adds a network connector with default settings for each URI in
+// networkConnectorURIs. It runs after <networkConnectors> has been read, so that the connectors in
+// that element keep their names. Their durable subscriptions depend on those names.
 func (l *loader) uriConnectors(broker *element) {
 	for _, a := range broker.attrs {
 		if a.name != networkURIs {
@@ -37,7 +38,7 @@ func (l *loader) uriConnectors(broker *element) {
 
 func (l *loader) addURIConnectors(line int, lists ...string) {
 	for _, list := range lists {
-		if expanded, err := l.expand(list); err == nil { // network reports the error
+		if expanded, err := l.expand(list); err == nil { // if expansion fails, loader.network reports the error
 			list = expanded
 		}
 		for _, uri := range splitURIs(list) {

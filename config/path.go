@@ -9,9 +9,10 @@ import (
 	"strings"
 )
 
-// path returns a setter for a file or directory name. Notations of other systems are converted or
-// refused. Earlier versions used the text literally, so a path that exists under the literal name
-// is still used: it may hold a store.
+// path returns a setter for a file or directory name. The setter converts or refuses other
+// notations, such as file: URLs and Windows paths. If a file with the unconverted name exists, the
+// setter uses that name instead, because earlier versions did not convert names and the path may
+// hold a store.
 func path(field func(*target) *string) setter {
 	return func(t *target, s string) (string, error) {
 		name, err := cleanPath(s)

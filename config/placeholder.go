@@ -24,7 +24,7 @@ type placeholders struct {
 	define  map[string]string
 	files   map[string]string
 	local   map[string]string // written inside the configurer
-	system  map[string]string // Java system properties, which rank with the environment
+	system  map[string]string // Java system properties, which have the same precedence as the environment
 	environ func(string) (string, bool)
 	builtin map[string]string
 
@@ -132,7 +132,7 @@ func (p *placeholders) expandAt(text string, depth int) (string, error) {
 
 // one resolves the text between the braces of one placeholder.
 func (p *placeholders) one(body string, depth int) (string, error) {
-	if p.replaced++; p.replaced > maxReplaced { // empty values would never reach the size limit
+	if p.replaced++; p.replaced > maxReplaced { // the count needs its own limit, because empty values would never reach the size limit
 		return "", fmt.Errorf("the value has more than %d nested placeholders", maxReplaced)
 	}
 	name, def, hasDefault := strings.Cut(body, ":")

@@ -77,8 +77,8 @@ func (l *loader) wrappedRecovery(e *element, _ string) {
 	l.childrenOf(e, pathRecovery)
 }
 
-// limitBackOff gives maximumRedeliveryDelay the meaning that it has in ActiveMQ: it limits only the
-// back-off, and never below redeliveryDelay.
+// limitBackOff adjusts MaxDelay to match ActiveMQ. In ActiveMQ, maximumRedeliveryDelay limits only
+// the exponential back-off, and never lowers a delay below redeliveryDelay.
 func (r *Redelivery) limitBackOff() {
 	switch {
 	case r.MaxDelay == 0 || r.MaxDelay >= r.Next:

@@ -32,7 +32,7 @@ type Finding struct {
 	Reason  string
 
 	key    string // name of the key that it set
-	cause  bool   // may be the cause of other refusals
+	cause  bool   // this finding may be the cause of other refusals
 	option bool   // a JVM option that has no effect
 }
 

@@ -245,7 +245,8 @@ func (l *loader) connectors() {
 		cfg.Transports[len(cfg.Transports)-1].Optional = true
 	}
 	l.resolveTLS()
-	// Quorate's own commands use STOMP and pick the first connector.
+	// STOMP connectors come first, because Quorate's own commands use STOMP and pick the first
+	// connector.
 	slices.SortStableFunc(cfg.Transports, func(a, b Connector) int { return cmp.Or(a.rank()-b.rank(), slices.Compare(a.Speaks, b.Speaks)) })
 	if l.props != nil && len(cfg.Transports) == 0 && !l.target.stomp.off && len(l.report.Refused()) == 0 {
 		l.report.add(Finding{What: "no connector", Warning: true,

@@ -18,7 +18,7 @@ func lossRules(elements, attributes map[string]rule) {
 	}
 	elements[pathPolicyMap+"/entries"] = readAs(pathPolicyMap + "/policyEntries")
 	elements[pathRedeliveryMap+"/entries"] = readAs(pathRedeliveryMap + "/redeliveryPolicyEntries")
-	elements[pathBroker+"/"+networkURIs] = rule{verdict: Honoured, leaf: true} // see uriConnectors
+	elements[pathBroker+"/"+networkURIs] = rule{verdict: Honoured, leaf: true} // uriConnectors reads the content
 	attributes[pathBroker+"@"+networkURIs] = rule{verdict: Honoured}
 	elements["broker/jmsBridgeConnectors"] = rule{silent: true, enter: (*loader).jmsBridges}
 	elements[pathChain] = honoured((*loader).interceptorChain)
@@ -57,8 +57,9 @@ func (l *loader) forwardBean(e *element, path string) {
 	l.known(&element{name: kind, line: e.line, attrs: []attribute{{name: "physicalName", value: name, line: arg.line}}}, strings.TrimSuffix(path, "bean")+kind)
 }
 
-// jmsBridges gives the verdict on <jmsBridgeConnectors>. Without a queue bridge, messages stay in
-// their queue. Without a topic bridge, the topic has no subscriber, and its messages are lost.
+// jmsBridges gives the verdict on <jmsBridgeConnectors>, which Quorate does not support. A queue
+// bridge is ignored, because its messages then stay in their queue. A topic bridge is refused,
+// because the topic would have no subscriber and its messages would be lost.
 func (l *loader) jmsBridges(e *element, _ string) {
 	if why := misplacedSecurity(e); why != "" {
 		l.finding(e, Refused, why)
@@ -91,8 +92,9 @@ func (l *loader) bridgesTopics(e *element, seen map[*element]bool) bool {
 // routingName matches the names of elements that define a route or load a Java bean.
 var routingName = regexp.MustCompile(`(?i)intercept|virtual|composite|forward|mirror|destination|queue|topic|^(bean|ref)$`)
 
-// mayRoute reports whether an unknown element may decide where messages go. That is the case inside
-// <destinationInterceptors> if it resembles a known element or a key, or if it contains a route or a Java bean.
+// mayRoute reports whether an unknown element may decide where messages go. This is the case if the
+// element is inside <destinationInterceptors>, and it either resembles a known element or key, or
+// contains a route or a Java bean.
 func mayRoute(e *element, parent string) bool {
 	if parent != pathInterceptors && !strings.HasPrefix(parent, pathInterceptors+"/") {
 		return false

@@ -95,7 +95,7 @@ func messagingElements() map[string]rule {
 	}
 	for _, k := range keys {
 		for _, p := range k.XML {
-			if _, ok := elements[p]; !ok && !strings.Contains(p, "@") { // an element that is a value
+			if _, ok := elements[p]; !ok && !strings.Contains(p, "@") { // the element's name is the value of a key
 				elements[p] = group()
 			}
 		}

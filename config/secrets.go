@@ -8,7 +8,7 @@ import (
 // This file removes secrets from text that the program prints. Report.add applies it to every
 // finding, so that a new finding cannot print a secret by mistake.
 
-// hidden replaces a secret.
+// hidden is the text that is printed in place of a secret.
 const hidden = "…"
 
 var (
@@ -26,8 +26,9 @@ var (
 	assignment         = regexp.MustCompile(`([\w.\-]+)(\s*=\s*)("(?:[^"\\]|\\.)*"|\\"(?:[^"\\]|\\[^"])*(\\")?)`)
 )
 
-// mayBeSecret reports whether to hide the value of a URI option. An option that the broker does not
-// know may be a secret under a name that secretName does not match.
+// mayBeSecret reports whether the value of a URI option must be hidden. It also returns true for an
+// unknown option whose value is not a number, size or boolean, because secretName cannot match
+// every name of a secret.
 func mayBeSecret(name, value string) bool {
 	return secretName.MatchString(name) || !plainValue.MatchString(value) && !knownOption(name)
 }
@@ -42,7 +43,8 @@ func knownOption(name string) bool {
 	return false
 }
 
-// redactURIs hides the passwords before the host, and the values of the options that hide selects.
+// redactURIs hides the user name and password in each URI in text. It also hides the value of each
+// URI option for which hide returns true.
 func redactURIs(text string, hide func(name, value string) bool) string {
 	text = userInfo.ReplaceAllString(text, "://"+hidden+"@$1")
 	var b strings.Builder
@@ -95,7 +97,8 @@ func redactAssignments(text string) string {
 // redact removes the secrets from a finding.
 func (f *Finding) redact() {
 	f.What = redactURIs(redactAssignments(f.What), mayBeSecret)
-	// A reason may quote the URI, but it may also show an example.
+	// A reason may quote the URI from the file, but it may also show an example URI, which must
+	// stay readable. Only options that are secret by name or hidden in What are therefore hidden.
 	f.Reason = redactURIs(f.Reason, func(name, _ string) bool {
 		return secretName.MatchString(name) || strings.Contains(f.What, name+"="+hidden)
 	})
@@ -106,7 +109,7 @@ func (f *Finding) redact() {
 
 // masked hides the value of name=value if the name is that of a secret.
 func masked(word string) string {
-	for i := range len(word) { // the options of a Java agent follow its own "="
+	for i := range len(word) { // check every "=", because a Java agent's own options follow the first one
 		if word[i] == '=' && secretName.MatchString(word[:i]) {
 			return word[:i+1] + hidden
 		}

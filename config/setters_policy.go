@@ -86,7 +86,8 @@ func setSlowConsumerStrategy(t *target, element string) (string, error) {
 	return "", nil
 }
 
-// setPendingRate sets the prefetch multiplier. The element name alone selects ActiveMQ's default.
+// setPendingRate sets the prefetch multiplier. If s is the name of the strategy's element,
+// ActiveMQ's default of 0.5 applies.
 func setPendingRate(t *target, s string) (string, error) {
 	if s == "prefetchRatePendingMessageLimitStrategy" {
 		s = "0.5"

@@ -23,9 +23,9 @@ type expression struct {
 	undefined string // the last name that had no value
 }
 
-// expand replaces ${…} and then #{…} in the result, as Spring does. An unsupported expression
-// is left unchanged, because a password may look like one. checkValue refuses it in any other
-// value.
+// expand replaces ${…} in text, and then #{…} in the result, as Spring does. An unsupported
+// expression is left unchanged, because a password may look like an expression. checkValue later
+// refuses such an expression in values other than secrets.
 func (l *loader) expand(text string) (string, error) {
 	text, err := l.props.expand(text)
 	if err != nil {

@@ -116,7 +116,7 @@ func readFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, maxFileSize+1))
 }
 
-// parse parses a document and adds before to all its line numbers.
+// parse parses an XML document. It adds the offset before to all line numbers; see fileLineStride.
 func (l *loader) parse(data []byte, before int) (*element, error) {
 	root, err := parseTree(data)
 	if err != nil {
@@ -221,8 +221,8 @@ func (r *Report) line(n int) string {
 	return text
 }
 
-// At formats a line number as "activemq.xml:12". The line numbers of imported files follow those of
-// the main file.
+// At formats a line number as "activemq.xml:12". For a line of an imported file, it uses that
+// file's name; see fileLineStride.
 func (r *Report) At(line int) string {
 	file := filepath.Base(r.File)
 	if n := line / fileLineStride; n > 0 && n <= len(r.imported) {

@@ -9,8 +9,8 @@ import (
 // clusterAttributes are the attributes of <replicatedLevelDB> that only a cluster has.
 var clusterAttributes = strings.Fields("replicas zkAddress zkPath zkPassword zkSessionTimeout zkSessionTmeout zkSecure peers securityToken follow")
 
-// clusterInSingleStore returns the reason to refuse a store that is not replicated but describes a
-// cluster, or "". Every machine with such a file would start as a master of its own.
+// clusterInSingleStore returns the reason to refuse an unreplicated store that has cluster
+// settings, or "". With such a file, every machine would start as an independent master.
 func clusterInSingleStore(store *element) string {
 	subject := clusterPart(store)
 	if subject == "" {

@@ -6,7 +6,8 @@ import (
 )
 
 // Addresses and destination names may have options after a question mark. Transport connectors and
-// network connectors read theirs. In all other values the options have no effect, and are reported here.
+// network connectors apply their own options. In all other values the options have no effect, and
+// the functions in this file report them as ignored.
 
 // destinationKeys are the keys, other than those of the type "pattern", whose value is a destination name.
 var destinationKeys = []string{"messaging.destinations", "policy.deadLetterQueue", "forward.physicalName", "forward.filtered"}

@@ -67,9 +67,9 @@ var validParents = sync.OnceValue(func() map[string][]string {
 	return m
 })
 
-// normalizeCase changes the names below an element to the letter case of the tables, and reports
-// each change. XML is case-sensitive, but no two known names differ only in case, and ignoring an
-// attribute could reverse the meaning of its element.
+// normalizeCase corrects the letter case of the attribute and element names below e, and reports
+// each change. XML is case-sensitive, but correcting the case is safe, because no two known names
+// differ only in case. Ignoring such an attribute instead could reverse the meaning of its element.
 func (l *loader) normalizeCase(e *element, path string) {
 	known := vocabulary()[path]
 	if known == nil {

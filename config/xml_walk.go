@@ -90,7 +90,7 @@ func (l *loader) known(e *element, path string) {
 		l.finding(e, Refused, clusterInSingleStore(e))
 		return
 	}
-	if byXML[path] != nil { // an element that is a value
+	if byXML[path] != nil { // the element's name is the value of a key
 		l.value(&Finding{Line: e.line, What: "<" + e.name + ">"}, path, e.name, func() {})
 	} else if !r.silent {
 		l.finding(e, r.verdict, r.reason)
@@ -165,7 +165,8 @@ func (l *loader) attribute(e *element, a attribute, path string) {
 	})
 }
 
-// meansSecret reports whether an unknown attribute may be the misspelt name of a secret.
+// meansSecret reports whether an unknown attribute may be a misspelling of an attribute that holds
+// a secret.
 func meansSecret(path, name string) bool {
 	k := byXML[path+"@"+nearest(name, knownUnder(path, "@"))]
 	return k != nil && k.Secret || path == pathUser

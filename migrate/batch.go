@@ -37,8 +37,8 @@ func (b *batch) full() bool {
 	return len(b.messages) >= maxPrefetch/2 || b.bytes >= cmp.Or(b.limit, batchBytes)
 }
 
-// nextBatch returns the next messages of a consumer that has acknowledged all earlier ones. An
-// empty batch means that the broker has no message for the consumer.
+// nextBatch returns the next batch of messages for the consumer, which must have acknowledged all
+// earlier messages. An empty batch means that the broker has no message for the consumer.
 func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 	b := &batch{limit: r.batchLimit}
 	for {
@@ -60,16 +60,17 @@ func (r *consumer) nextBatch(ctx context.Context) (*batch, error) {
 			}
 			b.add(d)
 		}
-		// The messages that arrive before the response to this command belong to the batch.
+		// setPrefetch waits for the broker's response. The messages that arrive before that
+		// response are added to the batch.
 		if err := r.setPrefetch(ctx, max(r.info.PrefetchSize, initialPrefetch)); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// retrySmaller calls move, and calls it again with smaller batches while the new broker refuses a
-// batch for its transactionLimit. The size shrinks quickly, because each refused batch of a queue
-// may count as a redelivery.
+// retrySmaller calls move. If the new broker refuses a batch because it exceeds transactionLimit,
+// retrySmaller lowers the batch size and calls move again. The size shrinks quickly, because each
+// refusal may count as a redelivery of the batch's queue messages.
 func (m *mover) retrySmaller(move func() error) error {
 	for {
 		err := move()
@@ -97,12 +98,13 @@ type writer struct {
 	target *consumer         // at a Quorate broker: a consumer of the queue or subscription that receives the messages
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
 
-	published          map[string][]string // the topics of each published message that a subscription may deliver again
-	otherSubscriptions []filter            // the new broker's subscriptions of the topics that are not part of the move
+	published          map[string][]string // by message key, the topics to which a message was already published; only for messages that a subscription may deliver again
+	otherSubscriptions []filter            // the new broker's subscriptions that are on the same topics but are not part of the move
 	recheckedID        string              // the key of the message that last failed checkRecipients
-	copies             []string            // the queues into which the new broker copies the batch
+	copies             []string            // the queues into which the new broker's virtual destinations copy the batch
 
-	// setMessageID uses these fields to decide which identities the new broker may already have.
+	// setMessageID uses the following fields to decide whether the new broker's duplicate detection
+	// may already have the id of a message.
 	history    *history // nil for topics
 	subscribed bool     // the new broker already had durable subscriptions of the topics
 	unmarked   bool     // see Plan.unmarked
@@ -129,8 +131,8 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 // errTooLong is returned for a message that exceeds the frame size limit of the new broker.
 var errTooLong = errors.New("exceeds the frame size limit of the new broker (wireFormat.maxFrameSize of its connector)")
 
-// write sends messages and their record in one transaction. After a *peer.Refused error nothing was
-// stored. After any other error the outcome is unknown.
+// write sends a batch of messages, and the record r that proves their arrival, in one transaction.
+// After a *peer.Refused error nothing was stored. After any other error the outcome is unknown.
 func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *record) error {
 	conn := w.conn
 	last, err := r.message()

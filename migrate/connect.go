@@ -34,8 +34,8 @@ func (b *Broker) parseURL() (client.Target, error) {
 // waiting.
 type waitReporterKey struct{}
 
-// withWaitReporter returns a context in which reportWait passes its text to Say. The same text is
-// repeated at most once in 30 seconds.
+// withWaitReporter returns a context that makes reportWait pass its text to Options.Say. An
+// unchanged text is reported at most once in 30 seconds.
 func (o *Options) withWaitReporter(ctx context.Context) context.Context {
 	var last string
 	var at time.Time
@@ -84,9 +84,9 @@ func (b *Broker) connect(ctx context.Context, o peer.Options) (*connection, erro
 	}
 }
 
-// connectAs logs in with a client id, which only one connection can use at a time. It waits up to
-// clientIDTimeout, because the id of a killed command stays in use until the broker detects the
-// dead connection.
+// connectAs logs in with a client id, which only one connection can use at a time. If the id is in
+// use, connectAs retries for up to clientIDTimeout, because the id of a killed migration stays in
+// use until the broker detects the dead connection.
 func (b *Broker) connectAs(ctx context.Context, client string) (*connection, error) {
 	for began := time.Now(); ; {
 		conn, err := b.connect(ctx, peer.Options{Login: wire.ConnectionInfo{ClientID: client}})

@@ -17,7 +17,7 @@ type connection struct {
 	producer   *wire.ProducerID
 	sent       int64 // the sequence number of the producer's last message
 	lastNumber int64 // the last number given to a consumer, a transaction or a temporary queue
-	closed     bool  // disconnect has closed it, so it does not count as lost
+	closed     bool  // disconnect has closed the connection, so the connection does not count as lost
 
 	mu struct {
 		sync.Mutex

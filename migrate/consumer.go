@@ -80,9 +80,10 @@ func (r *consumer) setPrefetch(ctx context.Context, n int32) error {
 	return r.conn.Ask(ctx, &wire.ConsumerControl{Destination: r.info.Destination, ConsumerID: r.info.ConsumerID, Prefetch: n})
 }
 
-// pullOne returns the next message, or nil if the broker has none for the consumer. A consumer with
-// a prefetch must have acknowledged all its messages, because pullOne reopens it. A broker reliably
-// answers a pull with "no message" only for a consumer that never had a prefetch.
+// pullOne returns the next message, or nil if the broker has none for the consumer. If the consumer
+// has a prefetch, pullOne first reopens it without one, because a broker reliably answers a pull
+// with "no message" only for a consumer that never had a prefetch. Such a consumer must therefore
+// have acknowledged all its messages.
 func (r *consumer) pullOne(ctx context.Context) (*wire.MessageDispatch, error) {
 	prefetch := r.info.PrefetchSize
 	if prefetch != 0 {

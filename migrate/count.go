@@ -12,8 +12,9 @@ import (
 // maxCounted is the number of messages at which counting stops.
 const maxCounted = 10_000
 
-// countQueue counts the messages of a queue by browsing it. ActiveMQ shows a browser at most
-// maxBrowsePageSize messages, which is 400 unless the queue's policy sets it.
+// countQueue counts the messages of a queue by browsing it. At ActiveMQ the count may be only a
+// lower bound, because a browser receives at most maxBrowsePageSize messages, which is 400 unless
+// the queue's policy sets it.
 func (conn *connection) countQueue(ctx context.Context, q *Queue) (err error) {
 	const page = 400
 	q.Messages, err = conn.countSelected(ctx, &wire.Destination{Kind: wire.TypeQueue, Name: q.Name}, "")
@@ -47,8 +48,10 @@ func (conn *connection) countSelected(ctx context.Context, queue *wire.Destinati
 	}
 }
 
-// countSubscription counts the pending messages of a subscription that is not in use. A subscription
-// cannot be browsed, so it receives the messages and acknowledges none. A refusal leaves it uncounted.
+// countSubscription counts the pending messages of a durable subscription that is not in use. A
+// subscription cannot be browsed, so countSubscription receives the messages without acknowledging
+// them. If the broker refuses the connection or the consumer, s.Counted stays false and no error is
+// returned.
 func (o *Options) countSubscription(ctx context.Context, s *Subscription) (err error) {
 	defer func() {
 		if _, refused := errors.AsType[*peer.Refused](err); refused {

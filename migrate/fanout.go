@@ -28,12 +28,14 @@ import (
 // receive it.
 var errCopies = errors.New("the new broker would deliver extra messages")
 
-// copiesPlace is the place of a record that lists copies. The first line of the record is a
-// selector for the copies, and each further line names a queue.
+// copiesPlace is the value of record.place in a record that lists unwanted copies of a batch. The
+// first line of such a record is a selector for the copies, and each further line names a queue
+// that holds them.
 const copiesPlace = "copies"
 
-// maxBacklog is the largest number of messages that may precede the copies in a queue if a selector
-// is to find them. ActiveMQ's default maxPageSize is 200.
+// maxBacklog is the maximum number of messages that may precede the unwanted copies in a queue.
+// ActiveMQ applies a selector only to the first maxPageSize messages, 200 by default, so it would
+// not find copies behind a long backlog.
 const maxBacklog = 100
 
 // checkFanOut finds the queues into which the new broker will copy a batch, and stores their names
@@ -47,7 +49,7 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	if err != nil {
 		return err
 	}
-	copies := map[wire.Destination]wire.Destination{} // from the destination of a copy to the original destination
+	copies := map[wire.Destination]wire.Destination{} // maps the destination of each copy to the original destination
 	for origin, r := range routes {
 		if r.dropped && !m.opt.AllowCopies {
 			return &peer.Refused{Message: fmt.Sprintf("the new broker only forwards the messages of %s and keeps none: remove that forwardOnly composite destination from its configuration, and run this again", destinationURI(&origin))}
@@ -77,8 +79,9 @@ func (m *mover) checkFanOut(ctx context.Context, w *writer, all []*wire.MessageD
 	return nil
 }
 
-// copyObstacle returns the reason why copies in a destination of the new broker would reach an
-// application, followed by the remedy. It returns "" if no application would receive them.
+// copyObstacle checks whether unwanted copies in the destination d of the new broker would reach an
+// application. If so, it returns the reason and the remedy as part of an error message. Otherwise
+// it returns "".
 func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Destination) (string, error) {
 	if state.hasConsumers(d) {
 		return "which has consumers there; stop them", nil
@@ -88,7 +91,7 @@ func (m *mover) copyObstacle(ctx context.Context, state *brokerState, d wire.Des
 		if err := m.to.countQueue(ctx, &q); err != nil || q.Messages <= maxBacklog {
 			return "", err
 		}
-		return fmt.Sprintf("where the copies cannot be removed because more than %d messages precede them; let its consumers empty it, stop them", maxBacklog), nil
+		return fmt.Sprintf("where the copies cannot be removed because more than %d messages precede them; let the consumers of that queue empty it, then stop them", maxBacklog), nil
 	}
 	all, err := m.targetSubscriptions(ctx)
 	if i := slices.IndexFunc(all, func(s Subscription) bool { return wildcard.Overlap(s.Topic, d.Name) }); i >= 0 {
@@ -121,8 +124,9 @@ func (w *writer) copiesRecord(tx *wire.LocalTransactionID, from string) *record 
 	return &record{name: newBatchName(), from: from, place: copiesPlace, ids: selector + "\n" + strings.Join(w.copies, "\n")}
 }
 
-// removeCopies removes the copies that a record lists, and then the record. The record may be nil.
-// Every error ends the run, because later messages would hide the copies from the selector.
+// removeCopies removes the unwanted copies that r lists from the new broker, and then deletes r. It
+// does nothing if r is nil. Every error ends the migration run, because the selector might no
+// longer find the copies once more messages are in their queues.
 func (m *mover) removeCopies(ctx context.Context, r *record) error {
 	if r == nil {
 		return nil
@@ -139,9 +143,9 @@ func (m *mover) removeCopies(ctx context.Context, r *record) error {
 // removeSelected consumes the selected messages of a queue until a browser finds no more of them.
 func (conn *connection) removeSelected(ctx context.Context, queue *wire.Destination, selector string) error {
 	for last := time.Now(); time.Since(last) < responseTimeout; {
-		// ActiveMQ removes the ids that a network subscription consumes from its duplicate
-		// detection. The queue's own messages, which have the same ids, can therefore be moved
-		// afterwards.
+		// The consumer is a network subscription, because ActiveMQ removes the ids that a network
+		// subscription consumes from its duplicate detection. The queue's own messages, which have
+		// the same ids as the copies, can then be moved afterwards.
 		r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: queue, Selector: selector, DispatchAsync: true, NetworkSubscription: true})
 		if err != nil {
 			return err

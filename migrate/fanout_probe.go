@@ -19,12 +19,13 @@ const (
 	expiredAdvisories = "ActiveMQ.Advisory.Expired."
 	probeProperty     = "QuorateMigrationProbe"
 
-	maxValues = 32     // the number of values that are probed for each property, because a selector may decide the route
-	maxNames  = 256    // the number of properties that are probed
-	maxRoutes = 10_000 // the number of cached routes
+	maxValues = 32     // maximum number of values probed per property; values matter because a selector may decide the route
+	maxNames  = 256    // maximum number of properties that are probed
+	maxRoutes = 10_000 // maximum number of cached routes
 )
 
-// A route is the result of the probes of one destination.
+// A route describes where the new broker delivers the messages for one destination, as determined
+// by probe messages.
 type route struct {
 	copies  map[wire.Destination]bool // the other destinations that a probe reached
 	dropped bool                      // a probe did not reach the destination itself
@@ -56,11 +57,12 @@ func (r *route) addValues(m *wire.Message, properties []wire.Property) (novel bo
 type prober struct {
 	enabled    bool // the new broker is ActiveMQ and publishes advisories for probes
 	routes     map[wire.Destination]*route
-	id         *wire.MessageID // all probes share this id, so a DLQ for non-persistent messages keeps at most one
-	advisories *consumer       // nil between series of probes
+	id         *wire.MessageID // all probes share this id, so that a DLQ that accepts non-persistent messages keeps at most one probe
+	advisories *consumer       // consumer of expiry advisories; nil while no probes are being sent
 }
 
-// calibrate determines whether the new broker needs probes and publishes advisories for them.
+// calibrate enables probing if the new broker is ActiveMQ and publishes an expiry advisory for a
+// probe message.
 func (m *mover) calibrate(ctx context.Context) error {
 	if m.to.isQuorate() {
 		return nil
@@ -85,7 +87,7 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samp
 		r = &route{copies: map[wire.Destination]bool{}, probed: map[string]map[string]bool{}}
 		p.routes[to] = r
 	}
-	properties, _, _ := wire.DecodeProperties(sample.Properties) // no selector can read damaged properties either
+	properties, _, _ := wire.DecodeProperties(sample.Properties) // the error is ignored, because a selector cannot read damaged properties either
 	if !r.addValues(sample, properties) {
 		return r, nil
 	}
@@ -107,7 +109,7 @@ func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, samp
 // send sends a probe and returns the destinations that it reached.
 func (p *prober) send(ctx context.Context, w *writer, m *wire.Message, properties []wire.Property) (reached []wire.Destination, err error) {
 	conn := w.conn
-	if p.advisories == nil { // without DispatchAsync, the advisories arrive before the response
+	if p.advisories == nil { // without DispatchAsync, the advisories arrive before the response to the probe
 		all := &wire.Destination{Kind: wire.TypeTopic, Name: expiredAdvisories + ">"}
 		if p.advisories, err = conn.subscribe(ctx, &wire.ConsumerInfo{Destination: all, PrefetchSize: 1 << 30}); err != nil {
 			return nil, err
@@ -168,8 +170,9 @@ func (m *mover) routesOf(ctx context.Context, w *writer, all []*wire.MessageDisp
 	return routes, nil
 }
 
-// inMoveOrder sorts the queues so that each precedes the queues to which the new broker copies its
-// messages. Those queues are then still empty, so the copies can be removed.
+// inMoveOrder sorts the queues so that a queue moves before the queues into which the new broker
+// copies its messages. Those target queues are then still empty at the new broker, so the unwanted
+// copies can be removed from them.
 func (m *mover) inMoveOrder(ctx context.Context, all []Queue) ([]*Queue, error) {
 	var queues []*Queue
 	copies := map[*Queue]int{}

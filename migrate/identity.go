@@ -11,16 +11,16 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// messageKey returns the key of a message in records and in the merge of subscriptions. The key is
-// the identity and not the JMSMessageID, because an AMQP sender may give several messages the same
-// JMSMessageID.
+// messageKey returns the key that identifies a message in batch records and in the merge of
+// subscriptions. The key is the broker's internal identity of the message and not the JMSMessageID,
+// because an AMQP sender may give several messages the same JMSMessageID.
 func messageKey(d *wire.MessageDispatch) string { return d.Message.MessageID.Untagged().Identity() }
 
 // maxHistory limits the number of entries in a history.
 const maxHistory = 1 << 20
 
-// A history holds the identities of the messages that this run has sent from queues. It keeps at
-// least the latest maxHistory/2.
+// A history holds the identities of the queue messages that this migration run has sent. It keeps
+// at least the latest maxHistory/2 identities.
 type history struct {
 	seed         maphash.Seed
 	newer, older map[uint64]bool // true if the new broker has stored the message
@@ -50,7 +50,7 @@ func (h *history) add(queue *wire.Destination, m *wire.Message) (repeated bool) 
 	return repeated
 }
 
-// markMoved records that the new broker has stored a message that was added.
+// markMoved records that the new broker has stored a message that was earlier passed to add.
 func (h *history) markMoved(queue *wire.Destination, m *wire.Message) {
 	k := h.key(queue, m)
 	h.newer[k] = true
@@ -94,16 +94,16 @@ func (w *writer) renewIdentity(m *wire.Message) {
 	w.conn.assignID(m).MessageID.TextView = shown
 }
 
-// mayBeDuplicate reports whether ActiveMQ's duplicate detection may have the identity of a message.
-// A queue drops the identity of a message that a bridge or this command has consumed. A topic keeps
-// it.
+// mayBeDuplicate reports whether ActiveMQ's duplicate detection may still have the identity of a
+// message, and would therefore discard it. The duplicate detection of a queue forgets a message
+// that a bridge or a migration has consumed. The duplicate detection of a topic does not.
 func (w *writer) mayBeDuplicate(m *wire.Message) bool {
 	bridged, tagged := pathContains(m.BrokerPath, w.conn), m.MessageID.Untagged() != m.MessageID
 	if len(w.copies) > 0 && (bridged || tagged || w.unmarked) { // the queues that receive copies had the message and may still have its identity
 		return true
 	}
 	if w.queue != nil {
-		return w.unmarked && !tagged || bridged && m.OriginalDestination != nil // it left ActiveMQ as a copy for another destination
+		return w.unmarked && !tagged || bridged && m.OriginalDestination != nil // the message left ActiveMQ as a copy for another destination
 	}
 	return w.subscribed && (bridged || w.unmarked || tagged)
 }
@@ -114,12 +114,13 @@ func pathContains(path []*wire.BrokerID, conn *connection) bool {
 	return id != nil && slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && *b == *id })
 }
 
-// taggedQueue is an empty marker queue at a Quorate broker. Its presence means that all messages
-// ever moved to that broker have a tagged identity. A broker that has the queue Records without
-// this queue was the target of an earlier release.
+// taggedQueue is an empty queue that serves as a marker at a Quorate broker. If it exists, every
+// message ever moved to that broker has a tagged identity (see wire.MessageID.Tagged). If a broker
+// has the queue Records but no taggedQueue, an earlier release of this package has moved messages
+// to it.
 var taggedQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Records + ".Tagged"}
 
-// markTagged creates taggedQueue before the first move to a Quorate.
+// markTagged creates taggedQueue before the first migration to a Quorate broker.
 func (conn *connection) markTagged(ctx context.Context) error {
 	if !conn.isQuorate() {
 		return nil
@@ -139,8 +140,9 @@ func (conn *connection) markTagged(ctx context.Context) error {
 // generate such ids.
 var generatedJobID = regexp.MustCompile(`^ID:job-|-\d+:\d+$`)
 
-// scheduledID returns the identifier of a scheduled message at the new broker. It is the job id if that is
-// the message's own id, as at an ActiveMQ up to 5.16. Otherwise it is the id of the message in the queue Waiting.
+// scheduledID returns the message id of a scheduled message at the new broker. If the job id is the
+// message's original id, as in ActiveMQ up to 5.16, scheduledID returns the job id. Otherwise it
+// returns the id that the message has in the staging queue [Waiting].
 func scheduledID(job string, waiting *wire.MessageID) *wire.MessageID {
 	id := &wire.MessageID{ProducerID: waiting.ProducerID, ProducerSequenceID: waiting.ProducerSequenceID}
 	if !strings.HasPrefix(job, "ID:") {
@@ -150,7 +152,7 @@ func scheduledID(job string, waiting *wire.MessageID) *wire.MessageID {
 		return &wire.MessageID{ProducerID: &producer, ProducerSequenceID: sequence}
 	}
 	if !generatedJobID.MatchString(job) {
-		id.TextView = job // an AMQP sender chose it
+		id.TextView = job // an AMQP sender chose this id
 	}
 	return id
 }

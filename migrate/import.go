@@ -20,9 +20,9 @@ type ImportOptions struct {
 	// Merge allows the import of a replica or a backup that is older than a previously imported
 	// copy.
 	Merge bool
-	// Progress, if set, is called after each batch with the number of messages in the batch. It is
-	// called with 0 when a place begins, and with a negative number when a reconnect restarts the
-	// count.
+	// Progress, if set, is called after each batch with the number of messages in the batch. place
+	// names the queue, subscription or XA branch, as in [Imported]. The number is 0 when the import
+	// of a place begins, and negative when a reconnect restarts the count.
 	Progress func(place string, messages int)
 	// Say, if set, receives warnings.
 	Say func(string)
@@ -34,10 +34,10 @@ type ImportOptions struct {
 // branch or the scheduled messages.
 type Imported struct {
 	Place    string `json:"place"`
-	Messages int    `json:"messages"` // in the store
-	Imported int    `json:"imported"` // the broker confirmed them in this run
-	Before   int    `json:"before"`   // the broker has a record of an earlier import
-	Outdated int    `json:"outdated"` // a newer replica, which was imported before, did not have them
+	Messages int    `json:"messages"` // number of messages in the store
+	Imported int    `json:"imported"` // messages that the broker confirmed in this run
+	Before   int    `json:"before"`   // messages that the broker had already received from an earlier import
+	Outdated int    `json:"outdated"` // messages skipped because a newer, already imported replica did not have them
 	Problem  string `json:"problem,omitempty"`
 }
 
@@ -51,7 +51,8 @@ func (i *Imported) Complete() bool {
 // time.
 const importClientID = "quorate-import"
 
-// An importer is one attempt of an import. It uses the connections of a mover that has no old broker.
+// An importer holds the state of one import attempt. It embeds a mover to manage its connections;
+// that mover has no connection to an old broker.
 type importer struct {
 	mover
 	options    *ImportOptions
@@ -59,17 +60,18 @@ type importer struct {
 	clients    map[string]*connection // open connections by client id
 	inUse      map[string]bool        // client ids of connected applications
 	store      *content.Store         // the store that is being imported
-	superseded bool                   // a newer replica of store was imported
+	superseded bool                   // a newer replica of the current store was already imported
 	results    []*Imported
 }
 
 // Import sends the contents of ActiveMQ stores to a Quorate broker. Each batch is one transaction,
 // which also adds the keys of its messages to the queue [Ledger]. A message whose key is in that
-// queue is never sent again, so another call continues after an error.
+// queue is never sent again. After an error, calling Import again therefore continues the import
+// without duplicates.
 func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
 	common := &Options{From: o.To, To: o.To, Say: o.Say, interrupt: o.interrupt}
 	ctx = common.withWaitReporter(ctx)
-	earlier := map[string]int{} // imported before a reconnect, by place
+	earlier := map[string]int{} // number of messages imported before a reconnect, by Imported.Place
 	for {
 		im := &importer{mover: mover{opt: common}, options: &o, clients: map[string]*connection{}, inUse: map[string]bool{}}
 		err := im.importAll(ctx)
@@ -119,8 +121,8 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	return checkOrigin(ctx, im.to)
 }
 
-// importStore imports one store. If the broker refuses one place, the other places are still
-// imported.
+// importStore imports the current store. If the broker refuses one queue, subscription or XA
+// branch, the others are still imported.
 func (im *importer) importStore(ctx context.Context) error {
 	if err := im.compareReplicas(); err != nil {
 		return err
@@ -132,7 +134,8 @@ func (im *importer) importStore(ctx context.Context) error {
 		return err
 	}
 	first := len(im.results)
-	// Branches come first, so the messages that they have acknowledged are at the head of their backlogs.
+	// XA branches are imported first, so that the messages that they have acknowledged are at the
+	// head of their queues and subscriptions.
 	for _, b := range im.store.Branches {
 		if err := im.importPlace(b.String(), len(b.Sends)+len(b.Acks), func(r *Imported) error { return im.importBranch(ctx, b, r) }); err != nil {
 			return err
@@ -154,8 +157,9 @@ func (im *importer) importStore(ctx context.Context) error {
 	return im.recordReplica(ctx, true)
 }
 
-// importPlace calls run to import one place, and stores a refusal in Imported.Problem. It returns
-// the errors that end the import.
+// importPlace calls run to import one place: a queue, a subscription, an XA branch or the scheduled
+// messages. It stores a refusal by the broker in Imported.Problem, and returns only errors that
+// must end the whole import.
 func (im *importer) importPlace(name string, messages int, run func(*Imported) error) error {
 	r := &Imported{Place: name, Messages: messages}
 	im.results = append(im.results, r)
@@ -185,7 +189,7 @@ func (im *importer) importPlace(name string, messages int, run func(*Imported) e
 func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, error) {
 	if t.Queue != "" {
 		if strings.ContainsAny(t.Queue, "*>,") {
-			return nil, &peer.Refused{Message: "the name contains a wildcard or a comma, which a queue name must not"}
+			return nil, &peer.Refused{Message: "the queue name contains a wildcard or a comma, which is not allowed"}
 		}
 		w := &writer{conn: im.to, queue: &wire.Destination{Kind: wire.TypeQueue, Name: t.Queue}}
 		if err := im.to.Ask(ctx, &wire.DestinationInfo{ConnectionID: im.to.ID(), Destination: w.queue}); err != nil {
@@ -211,8 +215,8 @@ func (im *importer) openTarget(ctx context.Context, t content.Target) (*writer, 
 	return &writer{conn: conn, target: target}, err
 }
 
-// listDefinitions loads the broker's durable subscriptions. Opening a subscription with a different
-// definition would empty it.
+// listDefinitions loads the definitions of the broker's durable subscriptions into im.defined. They
+// are needed because opening a subscription with a different definition would discard its messages.
 func (im *importer) listDefinitions(ctx context.Context) error {
 	all, err := im.targetSubscriptions(ctx)
 	if err != nil {
@@ -225,9 +229,9 @@ func (im *importer) listDefinitions(ctx context.Context) error {
 	return nil
 }
 
-// client returns a connection with the client id of a subscription. It waits only briefly for the
-// id to become free. This import already holds importClientID, so the broker has detected the end
-// of any earlier import.
+// client returns a connection with the client id of a subscription. If the id is in use, client
+// retries only briefly. A long wait for a dead connection is unnecessary: this import holds
+// importClientID, so the broker has already detected the end of any earlier import.
 func (im *importer) client(ctx context.Context, id string) (*connection, error) {
 	const attempts = 10
 	for i := 1; im.clients[id] == nil; i++ {

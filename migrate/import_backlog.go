@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A batchSender collects the messages of one place into batches, and skips those that are in the
-// ledger.
+// A batchSender collects the messages of one queue, one subscription or the scheduler into batches.
+// It skips the messages that the ledger lists as already imported.
 type batchSender struct {
 	im     *importer
 	result *Imported
@@ -28,7 +28,8 @@ type batchSender struct {
 	independent bool
 }
 
-// add queues a message unless it was imported before.
+// add appends a message to the batch, unless the message was imported before. It sends the batch
+// when the batch is full.
 func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message) error {
 	key, repeated := s.im.ledger.distinct(key)
 	switch {
@@ -37,7 +38,7 @@ func (s *batchSender) add(ctx context.Context, key content.Key, m *wire.Message)
 	case s.im.superseded:
 		s.result.Outdated++
 	default:
-		if repeated { // a Java client would discard the second message with one identity
+		if repeated { // a Java client would discard a second message with the same identity
 			(&writer{conn: s.im.to}).renewIdentity(m)
 		}
 		s.keys = append(s.keys, key)
@@ -67,9 +68,10 @@ func (s *batchSender) flush(ctx context.Context) (err error) {
 	return s.im.afterStep("imported")
 }
 
-// send writes messages and their keys. If the broker refuses independent messages, or refuses the
-// batch for its size, send halves the batch until it has isolated the refused messages. keys may
-// begin with one additional key, that of the target.
+// send writes messages and their ledger keys to the broker. If the broker refuses the batch for its
+// size, or refuses a batch of independent messages, send splits the batch in halves until it has
+// isolated the refused messages. keys has one key per message, optionally preceded by the key of
+// the target queue or subscription.
 func (s *batchSender) send(ctx context.Context, all []*wire.MessageDispatch, keys []content.Key) error {
 	err := s.im.ledger.write(ctx, s.writer, s.result.Place, all, keys)
 	refusal, refused := errors.AsType[*peer.Refused](err)
@@ -111,16 +113,17 @@ func storeFull(err error) bool {
 	return refused && strings.Contains(r.Message, storeFullText)
 }
 
-// refuse reports an independent message that cannot be imported. Only the first such message is
-// named.
+// refuse records in s.result that an independent message cannot be imported. Only the first such
+// message is named.
 func (s *batchSender) refuse(m *wire.Message, err error) {
 	if s.result.Problem == "" {
 		s.result.Problem = fmt.Sprintf("the first refused message is %s to %s: %v", m.MessageID, destinationURI(m.Destination), err)
 	}
 }
 
-// importBacklog creates a queue or a subscription and imports its messages. The target has its own
-// key in the ledger, so another run does not create it again after an operator has deleted it.
+// importBacklog creates a queue or a subscription and imports its messages. The queue or
+// subscription has its own key in the ledger, so that a later import does not create it again after
+// an operator has deleted it.
 func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Imported) (err error) {
 	ofMigration := b.Queue == Records || b.Queue == Waiting
 	switch empty := len(b.Messages) == 0; {
@@ -154,8 +157,8 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 	return s.flush(ctx)
 }
 
-// retainProperty is removed from imported messages. It would make an old pending message the
-// retained message of its topic.
+// retainProperty is removed from imported messages, because it would make an old pending message
+// the retained message of its topic.
 const retainProperty = "ActiveMQ.Retain"
 
 // read returns a stored message in the form in which it is sent.
@@ -178,7 +181,7 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	var now time.Time
 	for _, stored := range im.store.Jobs {
 		if len(s.keys) == 0 {
-			now = time.Now() // the same time for the whole batch preserves its order
+			now = time.Now() // using one time for the whole batch preserves the order of its jobs
 		}
 		m, err := im.store.Read(stored.Message)
 		if err != nil {
@@ -196,9 +199,10 @@ func (im *importer) importJobs(ctx context.Context, r *Imported) error {
 	return s.flush(ctx)
 }
 
-// checkScheduler returns a refusal if the broker would deliver scheduled messages immediately. Only
-// a broker with a scheduler refuses an invalid delay. Unlike connection.checkScheduler, this test
-// needs no advisories and no further permission.
+// checkScheduler returns a refusal if the broker has no scheduler and would deliver scheduled
+// messages immediately. It sends a message with an invalid delay, which only a broker with a
+// scheduler refuses. Unlike connection.checkScheduler, this test needs no advisories and no
+// additional permission.
 func (im *importer) checkScheduler(ctx context.Context) error {
 	properties, err := wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: "invalid"}})
 	if err != nil {
@@ -217,8 +221,8 @@ func (im *importer) checkScheduler(ctx context.Context) error {
 	return errors.Join(err, im.to.step(ctx, tx, wire.Rollback))
 }
 
-// reschedule returns the message that schedules the remaining deliveries of a job. An overdue job is delivered at
-// once and keeps its repetitions, as it would be if ActiveMQ started.
+// reschedule returns the message that schedules the remaining deliveries of a job. An overdue job
+// is delivered immediately and keeps all its repetitions, as it would after a restart of ActiveMQ.
 func reschedule(m *wire.Message, stored content.Job, now time.Time) (*wire.Message, error) {
 	j, err := readJob(m)
 	if err != nil {

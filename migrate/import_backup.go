@@ -9,13 +9,13 @@ import (
 	"github.com/quorate/quorate/internal/amqstore/content"
 )
 
-// An importedJournals records the import of a KahaDB, an mKahaDB or a scheduler's store.
+// An importedJournals is the ledger record of an imported KahaDB, mKahaDB or scheduler store.
 type importedJournals struct {
 	Dir      string             `json:"directory"`
 	Journals []*content.Lineage `json:"journals"`
 }
 
-// olderThan reports whether one of the journals is a shorter copy of a journal of the other store.
+// olderThan reports whether any journal of own is a shorter copy of a journal of other.
 func (own importedJournals) olderThan(other importedJournals) bool {
 	return slices.ContainsFunc(own.Journals, func(a *content.Lineage) bool {
 		return slices.ContainsFunc(other.Journals, func(b *content.Lineage) bool {
@@ -24,8 +24,10 @@ func (own importedJournals) olderThan(other importedJournals) bool {
 	})
 }
 
-// checkBackup refuses an older copy of a store that was imported before or is part of this import, and records
-// any other store. An older copy has messages that were consumed later, and the ledger has no keys for them.
+// checkBackup refuses the current store if it is an older copy of a store that was imported before
+// or is part of this import. An older copy contains messages that were consumed later, and the
+// ledger has no keys that would keep them from being imported. If the store is accepted,
+// checkBackup records its journals in the ledger.
 func (im *importer) checkBackup(ctx context.Context) error {
 	own := importedJournals{im.store.Dir, im.store.Journals}
 	if len(own.Journals) == 0 {

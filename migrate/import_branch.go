@@ -15,8 +15,8 @@ import (
 )
 
 // importBranch replays a prepared XA branch under its original id and prepares it, so that its
-// transaction manager finds it. The keys are recorded afterwards, because a rollback would remove a
-// record inside the branch.
+// transaction manager finds it. The branch's keys are written to the ledger afterwards and outside
+// the branch, because a rollback of the branch would otherwise remove them.
 func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Imported) error {
 	if b.ID.FormatID == xaFormatID {
 		return im.importInterruptedBatch(ctx, b, r)
@@ -27,7 +27,7 @@ func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Impo
 	}
 	count := &r.Before
 	switch {
-	case slices.ContainsFunc(keys, im.ledger.has): // a damaged copy of the store may have only some of the messages
+	case slices.ContainsFunc(keys, im.ledger.has): // one key is enough, because a damaged copy of the store may have only some of the messages
 	case im.superseded:
 		count = &r.Outdated
 	default:
@@ -47,8 +47,9 @@ func (im *importer) importBranch(ctx context.Context, b *content.Branch, r *Impo
 	return nil
 }
 
-// branchKeys returns at least one key for a branch. The keys depend on its messages, because branches in
-// different stores can have the same XA id.
+// branchKeys returns the ledger keys of an XA branch; there is always at least one. The keys are
+// computed from the branch's messages as well as its id, because branches in different stores can
+// have the same XA id.
 func (im *importer) branchKeys(b *content.Branch) (keys []content.Key, err error) {
 	id := content.NewKey("branch", fmt.Sprint(b.ID.FormatID), b.ID.GlobalTransactionID, b.ID.BranchQualifier)
 	for _, op := range slices.Concat(b.Acks, b.Sends) {
@@ -65,9 +66,11 @@ func (im *importer) branchKeys(b *content.Branch) (keys []content.Key, err error
 	return keys, nil
 }
 
-// prepareOnce prepares a branch and reports true, unless an interrupted import has already prepared it. A ledger
-// record that precedes the prepare distinguishes that case from another branch with the same XA id.
-// The records of one XA id are numbered, because only the latest attempt can have prepared the existing branch.
+// prepareOnce prepares an XA branch and returns true. It returns false if an interrupted import has
+// already prepared the branch. To distinguish that case from an unrelated branch with the same XA
+// id, prepareOnce writes an attempt record to the ledger before it prepares the branch. The
+// attempts for one XA id are numbered, because only the latest attempt can have prepared the branch
+// that exists at the broker.
 func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key content.Key, place string) (bool, error) {
 	begun := content.NewKey("branch begun", string(key[:]))
 	attempts := 0
@@ -92,8 +95,9 @@ func (im *importer) prepareOnce(ctx context.Context, b *content.Branch, key cont
 	return true, im.prepareBranch(ctx, b)
 }
 
-// attemptKey returns the ledger key of the nth attempt to prepare an XA id. Each attempt is recorded twice: with an
-// empty owner, and with the first key of its branch as the owner.
+// attemptKey returns the ledger key of the nth attempt to prepare a branch with the given XA id.
+// Each attempt is recorded under two keys: one with an empty owner, which counts the attempts, and
+// one whose owner is the first key of the branch, which identifies the branch.
 func attemptKey(id *wire.XATransactionID, n int, owner string) content.Key {
 	return content.NewKey("branch attempt", fmt.Sprint(id.FormatID), id.GlobalTransactionID, id.BranchQualifier, fmt.Sprint(n), owner)
 }
@@ -152,7 +156,8 @@ func (w *branchReplay) replay(ctx context.Context, b *content.Branch) error {
 	return nil
 }
 
-// writer opens a target. Its connection joins the branch.
+// writer returns the writer for a queue or subscription, and opens it if necessary. The writer's
+// connection joins the XA branch.
 func (w *branchReplay) writer(ctx context.Context, t content.Target) (*writer, error) {
 	if to := w.writers[t]; to != nil {
 		return to, nil
@@ -187,8 +192,9 @@ func (w *branchReplay) send(ctx context.Context, op content.Operation) error {
 	return to.conn.Ask(ctx, m)
 }
 
-// acknowledge imports the messages that the branch has acknowledged in a target, receives them, and acknowledges them
-// in the branch. It handles one message at a time, which bounds the memory.
+// acknowledge recreates the branch's acknowledgements in one queue or subscription. It imports each
+// acknowledged message, receives it from the broker, and acknowledges it in the XA branch. It
+// handles one message at a time, to limit memory use.
 func (w *branchReplay) acknowledge(ctx context.Context, t content.Target, refs []content.Ref) error {
 	to, err := w.writer(ctx, t)
 	if err != nil {
@@ -226,8 +232,8 @@ func (w *branchReplay) acknowledge(ctx context.Context, t content.Target, refs [
 	return nil
 }
 
-// consumerOf opens a consumer that selects the given messages of a queue. It has the highest
-// priority, so it receives them before any application does.
+// consumerOf opens a consumer that selects the given messages of a queue. The consumer has the
+// highest priority, so it receives the messages before any application does.
 func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []content.Ref) (*consumer, error) {
 	var ids []string
 	for _, ref := range refs {
@@ -250,8 +256,9 @@ func (w *branchReplay) consumerOf(ctx context.Context, to *writer, refs []conten
 	return r, err
 }
 
-// maxBranchSelector limits the selector of consumerOf, in bytes. The messages of a larger branch
-// are found by reading the queue from its head.
+// maxBranchSelector is the maximum length in bytes of the selector that consumerOf builds. If a
+// branch needs a longer selector, its messages are found by reading the queue from its head
+// instead.
 const maxBranchSelector = 8 << 10
 
 // receive waits for the message with the given JMSMessageID. Other messages return to the broker

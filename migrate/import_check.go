@@ -8,9 +8,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// errImported is the refusal for messages that the new broker has already received from the old
-// broker's files. Such messages are not discarded, because the operator may have purged the copies
-// of a trial import.
+// errImported refuses the migration of messages that quorate import has already copied from the old
+// broker's files to the new broker. The migration does not simply discard such messages, because
+// the operator may have purged the copies after a trial import.
 var errImported = &peer.Refused{Message: "quorate import has already copied messages from here to the new broker. " +
 	"Stop the old broker and import its files again, which adds only the new messages. " +
 	"To move all messages a second time, delete the queue " + Ledger + " at the new broker"}

@@ -30,7 +30,9 @@ func (im *importer) importInterruptedBatch(ctx context.Context, b *content.Branc
 	return im.importBacklog(ctx, backlog, r)
 }
 
-// adoptRecord replaces the record of a batch that has arrived with the keys of its messages in the ledger.
+// adoptRecord checks whether the new broker has a migration record for the batch in b, which means
+// that the batch has arrived. If so, it writes the keys of the batch's messages to the ledger and
+// deletes the record.
 func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place string) (err error) {
 	all, err := openRecords(ctx, im.to)
 	if err != nil {

@@ -12,28 +12,29 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// Ledger is the queue in which a broker keeps the keys of all imported messages. Unlike [Records] it is not
-// emptied, because the old files still have the messages after applications have consumed them.
+// Ledger is the queue in which a broker keeps the keys of all imported messages. Unlike [Records],
+// it is never emptied, because ActiveMQ's files still contain the messages after applications have
+// consumed them, and could be imported again.
 const Ledger = Records + ".Imported"
 
 var ledgerQueue = &wire.Destination{Kind: wire.TypeQueue, Name: Ledger}
 
-// The places of the records that list no keys.
+// The values of record.place in the ledger records that list no message keys.
 const (
 	runPlace      = "run"
-	originPlace   = "origin" // precedes all records except those of runs, so its absence shows that records were removed
+	originPlace   = "origin" // written before all other records except run records, so its absence shows that records were removed
 	replicaPlace  = "replica"
 	journalsPlace = "journals"
 )
 
-// A ledger is the contents of the queue Ledger.
+// A ledger holds the contents of the queue [Ledger] in memory.
 type ledger struct {
-	// keys maps a key to the number of the last place in which this run saw it, shifted left by
-	// one. The lowest bit is set if the broker has the key. One map serves both purposes to save
-	// memory.
+	// keys holds two facts for each key, in one map to save memory. The lowest bit is set if the
+	// broker's ledger has the key. The other bits are the number of the last place (queue,
+	// subscription or XA branch) in which this run saw the key.
 	keys      map[content.Key]uint32
 	place     uint32
-	hasOrigin bool // the record of originPlace was read
+	hasOrigin bool // the origin record has been read
 	replicas  []importedReplica
 	journals  []importedJournals
 }
@@ -45,8 +46,9 @@ type importedReplica struct {
 	Complete bool             `json:"complete"`
 }
 
-// readLedger sends a record to the queue Ledger and browses the queue up to that record. Reaching
-// the record proves that the list is complete and includes the last transaction of a killed import.
+// readLedger reads the queue [Ledger]. It first sends a marker record, and then browses the queue
+// up to that marker. Reaching the marker proves that all records were read, including those from
+// the last transaction of a killed import.
 func readLedger(ctx context.Context, conn *connection) (*ledger, error) {
 	last := &record{name: newBatchName(), place: runPlace, queue: ledgerQueue}
 	g := &ledger{keys: map[content.Key]uint32{}}
@@ -63,7 +65,8 @@ func readLedger(ctx context.Context, conn *connection) (*ledger, error) {
 	return g, nil
 }
 
-// checkOrigin returns an error if the ledger has lost its origin record, which a consumer or a purge removes first.
+// checkOrigin returns an error if the ledger has lost its origin record. That record is older than
+// all keys, so a consumer or a purge removes it before any key.
 func checkOrigin(ctx context.Context, conn *connection) error {
 	n, err := conn.countSelected(ctx, ledgerQueue, "place = '"+originPlace+"'")
 	if err == nil && n == 0 {
@@ -139,7 +142,9 @@ func (g *ledger) has(key content.Key) bool { return g.keys[key]&1 == 1 }
 
 func (g *ledger) beginPlace() { g.place++ }
 
-// distinct returns a key that no earlier message of the current place has. A queue can hold one message twice.
+// distinct returns key, or a key derived from it if an earlier message of the current queue or
+// subscription had the same key. A derived key is needed because a queue can hold the same message
+// twice.
 func (g *ledger) distinct(key content.Key) (_ content.Key, repeated bool) {
 	for g.keys[key]>>1 == g.place {
 		key, repeated = content.NewKey("again", string(key[:])), true
@@ -148,7 +153,7 @@ func (g *ledger) distinct(key content.Key) (_ content.Key, repeated bool) {
 	return key, repeated
 }
 
-// write sends messages and records keys in one transaction.
+// write sends messages to the broker and adds keys to the ledger, in one transaction.
 func (g *ledger) write(ctx context.Context, w *writer, place string, all []*wire.MessageDispatch, keys []content.Key) error {
 	var text []byte
 	for _, key := range keys {
@@ -163,8 +168,10 @@ func (g *ledger) write(ctx context.Context, w *writer, place string, all []*wire
 	return nil
 }
 
-// compareReplicas decides whether the current store is outdated. An older replica still has messages that were
-// consumed later, and the ledger has no keys for them.
+// compareReplicas checks whether the current store is older than a replica that was already
+// imported. If so, it sets im.superseded or returns an error. An older replica still contains
+// messages that were consumed later, and the ledger has no keys that would keep them from being
+// imported.
 func (im *importer) compareReplicas() error {
 	im.superseded = false
 	own := im.store.Lineage
@@ -185,8 +192,7 @@ func (im *importer) compareReplicas() error {
 				"If this is the replica of the last master, pass --merge to add them", im.store.Dir, before.Dir)
 		case relation == content.Same && before.Complete:
 			im.superseded = true
-			im.opt.warn("%s is older than the replica %s, which was imported before, so nothing is imported from it. "+
-				"If that replica was the wrong one, --merge adds the messages that it did not have", im.store.Dir, before.Dir)
+			im.opt.warn("%s is older than the replica %s, which was imported before, so nothing is imported from it. If the wrong replica was imported, pass --merge to add the messages that only the older replica has", im.store.Dir, before.Dir)
 			return nil
 		case relation == content.Same:
 			refusal = fmt.Errorf("%s is older than the replica %s, whose import is incomplete: finish that import, "+

@@ -56,7 +56,7 @@ type mover struct {
 	conns      []*connection // all connections that were opened
 	from, to   *connection
 	records    *records
-	imported   *ledger                     // nil if the new broker has none
+	imported   *ledger                     // the import ledger of the new broker; nil if that broker has none
 	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
 	listedJobs map[string]bool             // the ids in the old broker's latest list of jobs
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
@@ -144,8 +144,9 @@ func Run(ctx context.Context, o Options) (*Plan, error) {
 	}
 }
 
-// cleanUp commits or rolls back the last batch after the command was cancelled, so that its
-// messages are available at one of the brokers. If cleanUp fails, the next run ends the batch.
+// cleanUp commits or rolls back the last batch after the command was cancelled, so that the batch's
+// messages are available at one of the brokers. If cleanUp fails, the next run commits or rolls
+// back the batch.
 func (o *Options) cleanUp(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), responseTimeout)
 	defer cancel()
@@ -188,8 +189,8 @@ func (m *mover) run(ctx context.Context) error {
 	}
 	m.circular = map[string]bool{}
 	for {
-		// Recover before every pass, because a prepare of a killed run may have reached the broker
-		// late.
+		// Recover the branches before every pass, because the prepare command of a killed run may
+		// have reached the broker late.
 		if err := m.recoverBranches(ctx); err != nil {
 			return err
 		}
@@ -197,7 +198,7 @@ func (m *mover) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		dueSoon := m.dueSoon // these jobs may have been delivered to a queue that the plan does not list
+		dueSoon := m.dueSoon // the old broker may since have delivered these scheduled messages to a queue that the plan does not list
 		m.plan, m.moved = plan, 0
 		switch err := m.pass(ctx); {
 		case err != nil:
@@ -236,8 +237,9 @@ func (m *mover) reportRemaining(ctx context.Context) error {
 	return m.reportUndelivered(ctx)
 }
 
-// reportBridgeBacklog adds a bridge's durable subscription to Plan.Left if it has pending messages
-// for another broker. A connected bridge forwards those messages itself.
+// reportBridgeBacklog adds the durable subscription of a disconnected bridge to Plan.Left if it has
+// pending messages for another broker. A connected bridge is skipped, because it forwards those
+// messages itself.
 func (m *mover) reportBridgeBacklog(ctx context.Context, s *Subscription) error {
 	if s.InUse {
 		return nil

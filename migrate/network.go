@@ -12,10 +12,11 @@ import (
 var errForwarded = errors.New("a network connector forwards this queue from the new broker to the old one, so moved messages would return: " +
 	"move the queue's consumers to the new broker, remove the queue from staticallyIncludedDestinations, or remove the connector, and run this again")
 
-// sourceConsumer describes the consumer that takes the messages of a queue from the old broker. It
-// is a network subscription of the new broker, for two reasons. A bridge from the new broker does
-// not count it as demand, and so does not forward the moved messages back. ActiveMQ also removes
-// the consumed messages from its duplicate detection, so they can be moved back later.
+// sourceConsumer returns the definition of the consumer that takes the messages of a queue from the
+// old broker. The consumer poses as a network subscription of the new broker, for two reasons.
+// First, a bridge from the new broker does not count such a consumer as demand, and so does not
+// forward the moved messages back. Second, ActiveMQ removes the messages of such a consumer from
+// its duplicate detection, so they can be moved back later.
 func (m *mover) sourceConsumer(queue *wire.Destination) *wire.ConsumerInfo {
 	return &wire.ConsumerInfo{Destination: queue, DispatchAsync: true, NetworkSubscription: true, BrokerPath: m.to.brokerPath()}
 }
@@ -33,7 +34,7 @@ func (conn *connection) brokerPath() []*wire.BrokerID {
 func (m *mover) forwardedBack(state *brokerState, queue string) bool {
 	return slices.ContainsFunc(state.bridges, func(c *wire.ConsumerInfo) bool {
 		path := c.BrokerPath
-		if f, ok := c.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok { // a static subscription of ActiveMQ has no path
+		if f, ok := c.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok { // a static bridge subscription of ActiveMQ has no broker path, so use the broker id in its filter
 			path = append(slices.Clone(path), f.NetworkBrokerID)
 		}
 		return pathContains(path, m.from) && slices.ContainsFunc(strings.Split(c.Destination.Name, ","), func(pattern string) bool {

@@ -12,8 +12,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// queueTimeSlice limits how long one queue is moved in a pass. A queue whose producers are as fast
-// as this command never becomes empty, and would block the other queues.
+// queueTimeSlice limits the time that one pass spends on one queue. Without the limit, a queue
+// whose producers are as fast as the migration would never become empty and would block the other
+// queues.
 const queueTimeSlice = 20 * time.Second
 
 // moveQueue moves the deliverable messages of a queue in batches, until the queue is empty or its
@@ -100,9 +101,10 @@ func (m *mover) moveBatch(ctx context.Context, r *consumer, w *writer, b *batch)
 	return m.records.deleteNew(ctx, arrived.name)
 }
 
-// openTarget makes a Quorate broker add the writer's messages only to the writer's queue, because
-// the old broker has already made any copies. The messages name a browser of the queue as their
-// target consumer. A browser removes no messages.
+// openTarget makes a Quorate broker add the writer's messages only to the writer's queue, without
+// applying virtual destinations, because the old broker has already made those copies. To do so,
+// openTarget opens a browser on the queue, which the messages then name as their target consumer.
+// The browser removes no messages.
 func (w *writer) openTarget(ctx context.Context) (err error) {
 	if w.target == nil && w.conn.isQuorate() {
 		w.target, err = w.conn.subscribe(ctx, &wire.ConsumerInfo{Destination: w.queue, PrefetchSize: 1, Browser: true})

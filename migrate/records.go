@@ -31,8 +31,8 @@ type record struct {
 	copies   *record           // lists the copies that the new broker made of the batch; nil if it made none
 }
 
-// message encodes the record. The message has no timestamp, because a timeStampingBrokerPlugin
-// would compute an expiration from it.
+// message encodes the record as a message. The message has no timestamp, because a
+// timeStampingBrokerPlugin would compute an expiration from a timestamp.
 func (r *record) message() (*wire.Message, error) {
 	properties, err := wire.AppendMap(nil, []wire.Property{{Name: "from", Value: r.from}, {Name: "place", Value: r.place}, {Name: "messages", Value: int32(r.messages)}})
 	return &wire.Message{Kind: wire.TypeTextMessage, Destination: cmp.Or(r.queue, recordQueue), Persistent: true, Priority: 4,
@@ -74,8 +74,8 @@ func readRecord(m *wire.Message) (*record, error) {
 	return r, nil
 }
 
-// records holds the records of the new broker. The command must be the only consumer of their
-// queue.
+// records holds the batch records that were read from the queue [Records] at the new broker. The
+// migration must be the only consumer of that queue.
 type records struct {
 	*consumer
 	byName map[string]*record
@@ -91,9 +91,9 @@ func openRecords(ctx context.Context, conn *connection) (*records, error) {
 	return rs, rs.refresh(ctx)
 }
 
-// refresh reads all records. The last transaction of a killed run may not have reached the broker's
-// disk yet. So refresh sends a marker record and reads up to it, because the broker stores messages
-// in order.
+// refresh reads all records, including those from the last transaction of a killed run, which may
+// not have reached the broker's disk yet. It sends a marker record and reads up to that marker.
+// This finds all earlier records, because the broker stores messages in order.
 func (rs *records) refresh(ctx context.Context) error {
 	last := &record{name: newBatchName(), from: rs.conn.String()}
 	m, err := last.message()
@@ -120,7 +120,7 @@ func (rs *records) pull(ctx context.Context) (more bool, err error) {
 	return true, err
 }
 
-// filter returns the records whose place is wanted.
+// filter returns the records for whose place the function wanted returns true.
 func (rs *records) filter(wanted func(place string) bool) (selected []*record) {
 	for _, r := range rs.byName {
 		if wanted(r.place) {
@@ -130,8 +130,9 @@ func (rs *records) filter(wanted func(place string) bool) (selected []*record) {
 	return selected
 }
 
-// ids returns the keys of the messages that have arrived although the old broker may still have
-// them, and the records that list those keys. It considers only the wanted places.
+// ids returns the keys of the messages that have arrived at the new broker although the old broker
+// may still have them. It also returns the records that list those keys. It considers only the
+// records for whose place the function wanted returns true.
 func (rs *records) ids(wanted func(place string) bool) (arrived map[string]*record, selected []*record) {
 	arrived, selected = map[string]*record{}, rs.filter(wanted)
 	for _, r := range selected {
@@ -159,8 +160,9 @@ func (rs *records) deleteNew(ctx context.Context, name string) error {
 	return rs.delete(ctx, rs.byName[name])
 }
 
-// deleteFinished deletes those of the given records that name the old broker or were matched at it.
-// The others may belong to an interrupted migration from another broker.
+// deleteFinished deletes each selected record that names the old broker as its source, or whose
+// batch was found at the old broker. It keeps the other records, because they may belong to an
+// interrupted migration from another broker.
 func (rs *records) deleteFinished(ctx context.Context, from *connection, selected []*record) error {
 	return rs.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched && r.from != from.String() })...)
 }

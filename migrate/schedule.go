@@ -26,8 +26,8 @@ import (
 // they are moved.
 const Waiting = Records + ".Scheduled"
 
-// dueMargin is the time before its delivery from which a scheduled message is left to the old
-// broker.
+// dueMargin is the minimum time until delivery for a scheduled message to be moved. A message that
+// is due sooner is left to the old broker.
 var dueMargin = 5 * time.Second
 
 var (
@@ -63,9 +63,10 @@ func (m *mover) moveSchedule(ctx context.Context) error {
 	return errors.Join(err, r.close(ctx))
 }
 
-// checkScheduler returns an error if the broker delivers scheduled messages immediately. Without
-// schedulerSupport, ActiveMQ treats a scheduler request as an ordinary message and creates its
-// topic.
+// checkScheduler returns an error if the broker has no scheduler and would deliver scheduled
+// messages immediately. It sends a scheduler request and checks whether the request's topic exists
+// afterwards: without schedulerSupport, ActiveMQ treats the request as an ordinary message and
+// creates that topic.
 func (conn *connection) checkScheduler(ctx context.Context) error {
 	if err := conn.sendSchedulerRequest(ctx, nil, wire.Property{Name: propAction, Value: ""}); err != nil {
 		return err
@@ -77,16 +78,17 @@ func (conn *connection) checkScheduler(ctx context.Context) error {
 	return err
 }
 
-// nextJobs returns the next batch of scheduled messages that are not due soon. The latest jobs move
-// first. If ActiveMQ removes a job before later ones, it may throw a NullPointerException, lose the
-// jobs that are due at the same time, and fail to start afterwards.
+// nextJobs returns the next batch of scheduled messages that are not due soon. The jobs that are
+// due last move first, to avoid a fault in ActiveMQ: if a job is removed while later jobs exist,
+// ActiveMQ may throw a NullPointerException, lose the jobs that are due at the same time, and fail
+// to start afterwards.
 func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 	return m.chooseJobs(func(f func(*job)) error { return m.from.eachJob(ctx, f) })
 }
 
 // chooseJobs selects the next batch from the jobs that list yields. Up to ActiveMQ 5.16 several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
-// by that id removes an arbitrary one, so such jobs move together or not at all.
+// by that id removes an arbitrary one of those jobs, so they move together or not at all.
 func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error) {
 	m.dueSoon, m.listedJobs = 0, map[string]bool{}
 	shared, excluded, due := false, map[string]bool{}, map[string]bool{}
@@ -181,9 +183,10 @@ func (conn *connection) sendSchedulerRequest(ctx context.Context, reply *wire.De
 	return conn.Ask(ctx, conn.assignID(&wire.Message{Kind: wire.TypeMessage, Destination: schedulerTopic, ReplyTo: reply, Priority: 4, Timestamp: time.Now().UnixMilli(), Properties: properties}))
 }
 
-// stageJobs copies scheduled messages into the staging queue, the latest first. The broker does not
-// schedule a message that has a job id. The copies have no expiration and no timestamp, so they do
-// not expire; see record.message.
+// stageJobs copies scheduled messages into the staging queue, starting with the message that is due
+// last. The copies stay in that queue, because a broker does not schedule a message that already
+// has a job id. The copies have no expiration and no timestamp, so they do not expire; see
+// record.message.
 func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	m.lastBatch = len(jobs)
 	if err := m.checkImportedJobs(jobs); err != nil {
@@ -303,10 +306,10 @@ func (m *mover) scheduleBatch(ctx context.Context, r *consumer, b *batch, jobs [
 	return m.to.step(ctx, tx, wire.CommitOnePhase)
 }
 
-// scheduleEach is scheduleBatch for ActiveMQ, and sends each job without a transaction. ActiveMQ
-// schedules a transacted message after the commit, and loses it if it is killed in between. A job
-// that an interrupted run has scheduled is recognized by its id, which up to 5.16 is the message
-// id.
+// scheduleEach replaces scheduleBatch if the new broker is ActiveMQ. It sends each job without a
+// transaction, because ActiveMQ schedules a transacted message only after the commit, and loses the
+// message if the broker is killed in between. A job that an interrupted run has already scheduled
+// is recognized by its job id, which up to ActiveMQ 5.16 is the message id.
 func (m *mover) scheduleEach(ctx context.Context, r *consumer, b *batch, jobs []*job) error {
 	scheduled := map[string]bool{}
 	if err := m.to.eachJob(ctx, func(j *job) { scheduled[j.id] = true }); err != nil {

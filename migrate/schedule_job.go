@@ -27,7 +27,7 @@ const (
 	propFrom       = "QuorateFrom"       // in the staging queue: the old broker
 )
 
-// A job is a scheduled message from a broker's list or from the staging queue.
+// A job is a scheduled message, as listed by a broker's scheduler or read from the staging queue.
 type job struct {
 	id                    string
 	from                  string // the old broker, for a job in the staging queue
@@ -87,8 +87,8 @@ func parseNumber(v any) (int64, error) {
 	return max(min(n, maxMillis), -maxMillis), err
 }
 
-// next returns the time of the next delivery of a job without a cron entry, and the number of
-// deliveries after it. A time in the past means that the job is overdue.
+// next returns the time of the next delivery of a job that has no cron expression, and the number
+// of deliveries that follow. A time in the past means that the job is overdue.
 func (j *job) next(now time.Time) (at, left int64) {
 	if at, left = j.due, j.remaining; at == 0 {
 		at, left = j.estimateDue(now), j.repeat
@@ -106,9 +106,9 @@ func (j *job) next(now time.Time) (at, left int64) {
 	return at, left
 }
 
-// estimateDue returns the time of the first delivery at ActiveMQ, which does not report it. The
-// delay counts from the message's timestamp. Without a timestamp it counts from now, so that the
-// message is never delivered early.
+// estimateDue estimates the time of a job's first delivery, which ActiveMQ does not report. The
+// job's delay counts from the message's timestamp. If there is no timestamp, the delay counts from
+// now, so that the message is never delivered early.
 func (j *job) estimateDue(now time.Time) int64 {
 	first := j.delay
 	if first <= 0 {
@@ -120,9 +120,9 @@ func (j *job) estimateDue(now time.Time) int64 {
 // maxOverdue is how long the command waits for the old broker to deliver an overdue job.
 const maxOverdue = time.Minute
 
-// isDue reports whether the next delivery is so close that it is left to the old broker. For a
-// repeating job the margin is at most half the period, because the job would otherwise always be
-// due.
+// isDue reports whether the job's next delivery is within dueMargin, in which case the job is left
+// to the old broker. For a repeating job the margin is at most half the period, because the job
+// would otherwise always count as due and never move.
 func (j *job) isDue(now time.Time) bool {
 	if j.cron != "" {
 		return false
@@ -136,16 +136,16 @@ func (j *job) isDue(now time.Time) bool {
 	return wait < margin && wait > -maxOverdue.Milliseconds()
 }
 
-// message returns the message that schedules the job at the new broker. ActiveMQ's list has neither
-// the JMSType nor the delivery mode of a scheduled message. The result is persistent, because
-// ActiveMQ keeps all scheduled messages on disk.
+// message returns the message that schedules the job at the new broker. ActiveMQ's scheduler
+// reports neither the JMSType nor the delivery mode of a scheduled message. The result therefore
+// has no JMSType. It is persistent, because ActiveMQ keeps all scheduled messages on disk.
 func (j *job) message(now time.Time) (*wire.Message, error) {
 	m := *j.listed
 	m.Destination, m.OriginalDestination = m.OriginalDestination, nil
 	m.JMSType, m.Persistent, m.Expiration = "", true, j.expiration
 	m.TargetConsumerID, m.BrokerPath, m.Cluster, m.RedeliveryCounter = nil, nil, nil, 0
 	m.Arrival, m.BrokerInTime, m.BrokerOutTime = 0, 0, 0
-	m.TransactionID, m.OriginalTransactionID = nil, nil // ActiveMQ lists the transaction in which the message was sent
+	m.TransactionID, m.OriginalTransactionID = nil, nil // ActiveMQ's scheduler reports the transaction in which the message was originally sent
 	delay, left := j.delay, j.repeat
 	if j.cron == "" {
 		var at int64

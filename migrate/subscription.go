@@ -11,17 +11,17 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// open starts a consumer of the subscription with its complete definition. A broker empties a
-// subscription whose topic, selector or noLocal flag changes.
+// open starts a consumer of the durable subscription. It passes the complete definition, because a
+// broker discards the messages of a subscription whose topic, selector or noLocal flag changes.
 func (s *Subscription) open(ctx context.Context, conn *connection) (*consumer, error) {
 	return conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s.Topic}, SubscriptionName: s.Name,
 		BlankSubscription: s.Name == "", Selector: s.Selector, NoLocal: s.NoLocal, DispatchAsync: true})
 }
 
 // moveSubscription moves the pending messages of a durable subscription, and creates the
-// subscription at the new broker if necessary. The subscription has no other consumer during the
-// move. A record of the message ids is therefore enough to determine after an interruption which
-// messages have arrived.
+// subscription at the new broker if necessary. It needs no XA branch, because the subscription has
+// no other consumer during the move. After an interruption, a record of the message ids is enough
+// to determine which messages have arrived.
 func (m *mover) moveSubscription(ctx context.Context, s *Subscription) error {
 	from, to, err := m.connectBoth(ctx, s)
 	if err != nil {
@@ -138,8 +138,9 @@ func (m *mover) connectBoth(ctx context.Context, s *Subscription) (from, to *con
 func (s *Subscription) place() string { return "topic://" + s.Topic + " for " + s.String() }
 
 // drain moves the messages of a subscription in batches. An interrupted run may have sent messages
-// without acknowledging them. The old broker delivers those first, and drain skips them because the
-// records of that run list them. The records are deleted when the subscription is empty.
+// to the new broker without acknowledging them at the old broker. The old broker delivers those
+// messages first, and drain does not send them again, because the records of that run list them.
+// The records are deleted when the subscription is empty.
 func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writer) error {
 	arrived, left := m.records.ids(func(place string) bool { return place == s.place() })
 	for {
@@ -163,8 +164,8 @@ func (m *mover) drain(ctx context.Context, s *Subscription, r *consumer, w *writ
 	}
 }
 
-// copyBatch sends the fresh messages of a batch to the new broker, and acknowledges the whole batch
-// at the old broker.
+// copyBatch sends fresh, the messages of b that have not arrived yet, to the new broker. It then
+// acknowledges the whole batch at the old broker.
 func (m *mover) copyBatch(ctx context.Context, s *Subscription, r *consumer, w *writer, b *batch, fresh []*wire.MessageDispatch) error {
 	if err := m.checkImported(content.Target{Client: s.Client, Name: s.Name}, fresh); err != nil {
 		return err

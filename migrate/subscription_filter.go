@@ -65,7 +65,7 @@ func selectorValue(m *wire.Message, name string) any {
 		}
 		return nil
 	}
-	properties, _, _ := wire.DecodeProperties(m.Properties) // damaged properties are unset
+	properties, _, _ := wire.DecodeProperties(m.Properties) // the error is ignored, so damaged properties count as unset
 	if i := slices.IndexFunc(properties, func(p wire.Property) bool { return p.Name == name }); i >= 0 {
 		return properties[i].Value
 	}
@@ -82,13 +82,13 @@ func (s *stream) lacks(d *wire.MessageDispatch) bool {
 	return !slices.ContainsFunc(s.pending[s.taken:], func(own *wire.MessageDispatch) bool { return messageKey(own) == key })
 }
 
-// checkRecipients returns errCopies if publishing the message would deliver it to a durable
-// subscription for which it is not pending. leading lists the streams whose next message it is.
+// checkRecipients returns errCopies if publishing d would deliver it to a durable subscription for
+// which it is not pending. leading lists the streams whose next message is d. bystanders are the
+// new broker's subscriptions that are not part of the move.
 func (g *merger) checkRecipients(d *wire.MessageDispatch, leading []*stream, bystanders []filter) error {
 	for _, s := range g.streams {
 		if s.exists && !slices.Contains(leading, s) && s.lacks(d) {
-			return fmt.Errorf("%w: the subscription %s would get message %s, which it does not have pending; "+
-				"let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.sub, d.Message.MessageID)
+			return fmt.Errorf("%w: the subscription %s would get message %s, which is not pending for that subscription; let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.sub, d.Message.MessageID)
 		}
 	}
 	for _, f := range bystanders {
@@ -100,9 +100,9 @@ func (g *merger) checkRecipients(d *wire.MessageDispatch, leading []*stream, bys
 	return nil
 }
 
-// premature reports whether publishing the message would create a subscription at the new broker
-// too early. That subscription would then receive the next message of another stream, which is not
-// pending for it.
+// premature reports whether publishing d now would create a subscription at the new broker too
+// early. That subscription would then also receive the next message of another stream, although
+// that message is not pending for the subscription.
 func (g *merger) premature(d *wire.MessageDispatch) bool {
 	for _, s := range g.streams {
 		if s.exists || s.head() == nil || messageKey(s.head()) != messageKey(d) {

@@ -13,12 +13,14 @@ import (
 )
 
 // ActiveMQ cannot accept a message for a single durable subscription: every existing subscription
-// of the topic receives it. The subscriptions of a topic therefore move to ActiveMQ together,
-// message by message in their common order. Each subscription is created there just before its
-// first pending message. From then on it needs the same messages as the others, except those that
-// its selector rejects at both brokers.
+// of the topic receives the message. The subscriptions of a topic therefore move to ActiveMQ
+// together, message by message, in the order in which the messages were published. Each
+// subscription is created at ActiveMQ just before its first pending message is published. From then
+// on, the subscription needs the same messages as the other subscriptions, except those that its
+// selector rejects at both brokers.
 
-// A stream is a durable subscription that moves together with others.
+// A stream is a durable subscription that moves to ActiveMQ together with the other subscriptions
+// of its topic.
 type stream struct {
 	sub     *Subscription
 	filter  filter
@@ -38,8 +40,9 @@ func (s *stream) head() *wire.MessageDispatch {
 	return s.pending[s.taken]
 }
 
-// moveTogether moves subscriptions that may have messages in common. If one of them cannot move,
-// none does, because it would receive the messages of the others at the new broker.
+// moveTogether moves subscriptions that may have messages in common. If one subscription cannot
+// move, none is moved, because that subscription would receive the messages of the others at the
+// new broker.
 func (m *mover) moveTogether(ctx context.Context, all []*Subscription) error {
 	clients := map[string][2]*connection{} // a client id has one connection at each broker
 	var streams []*stream
@@ -68,8 +71,8 @@ func (m *mover) moveTogether(ctx context.Context, all []*Subscription) error {
 	return m.recordGroupRefusal(all, all[0], err)
 }
 
-// recordGroupRefusal adds a set of subscriptions to Plan.Left because one of them, cause, was
-// refused. It returns errors that end the run.
+// recordGroupRefusal adds all subscriptions of a set to Plan.Left if err is a refusal of the
+// subscription cause. It returns only errors that must end the run.
 func (m *mover) recordGroupRefusal(all []*Subscription, cause *Subscription, err error) error {
 	if fatal := m.recordRefusal(cause.place(), err); fatal != nil || err == nil {
 		return fatal
@@ -137,11 +140,12 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	return w, nil
 }
 
-// groupPrefix is the prefix of the place in the records of subscriptions that move together.
+// groupPrefix is the prefix of record.place for subscriptions that move together.
 const groupPrefix = "topics"
 
-// groupPlace returns the place in the records of a set of subscriptions. It contains the set's
-// first topic, which no other set has.
+// groupPlace returns the value of record.place for a set of subscriptions that move together. The
+// value contains the alphabetically first topic of the set, and is unique because no two sets share
+// a topic.
 func groupPlace(all []*Subscription) string {
 	return groupPrefix + " " + slices.MinFunc(all, func(a, b *Subscription) int { return cmp.Compare(a.Topic, b.Topic) }).Topic
 }
@@ -163,7 +167,8 @@ func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[s
 }
 
 // removeIfEmpty removes the subscription at the new broker unless it has pending messages. existing
-// is its definition there. The subscription is created again before its first message.
+// is the subscription's definition at that broker. A removed subscription is created again just
+// before its first message is published.
 func (s *stream) removeIfEmpty(ctx context.Context, existing *Subscription) error {
 	r, err := existing.open(ctx, s.to)
 	if err != nil {
@@ -212,10 +217,11 @@ func (m *mover) fill(ctx context.Context, streams []*stream) (more bool, err err
 	return more, nil
 }
 
-// A merger finds the common order of streams.
+// A merger merges the messages of several streams into one order that is consistent with each
+// stream.
 type merger struct {
 	streams    []*stream
-	laterCount map[string]int // for each message, the number of streams in which it is not the next message
+	laterCount map[string]int // by message key, the number of streams that have the message behind their next message
 }
 
 func newMerger(streams []*stream) *merger {
@@ -228,9 +234,9 @@ func newMerger(streams []*stream) *merger {
 	return g
 }
 
-// next returns the first message in the common order, and the streams whose next message it is. No
+// next returns the message to publish next, and the streams that have it as their next message. No
 // stream has that message at a later position, unless priorities have ordered the streams
-// differently. Among several such messages, next chooses the oldest.
+// differently. If several messages qualify, next chooses the oldest.
 func (g *merger) next() (first *wire.MessageDispatch, leading []*stream) {
 	var heads []*wire.MessageDispatch
 	for _, s := range g.streams {
@@ -253,8 +259,8 @@ func (g *merger) next() (first *wire.MessageDispatch, leading []*stream) {
 	return first, leading
 }
 
-// advance moves the given streams past their next message, and reports whether one of them needs to
-// be filled.
+// advance moves the given streams past their next message, and reports whether any of them has run
+// out of buffered messages.
 func (g *merger) advance(leading []*stream) (exhausted bool) {
 	for _, s := range leading {
 		if s.taken++; s.taken == len(s.pending) {
@@ -266,8 +272,8 @@ func (g *merger) advance(leading []*stream) (exhausted bool) {
 	return exhausted
 }
 
-// merge moves one batch. The batch ends when a stream needs to be filled or a subscription must be
-// created.
+// merge moves one batch of the streams' messages. The batch ends when a stream runs out of buffered
+// messages or a subscription must be created.
 func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place string, arrived map[string]*record) error {
 	b, g := &batch{}, newMerger(streams)
 	var lines strings.Builder
@@ -363,10 +369,10 @@ func (w *writer) resume(arrived map[string]*record) {
 	}
 }
 
-// unpublished addresses a message to the topics on which the streams received it, except those to
-// which it was already published. It returns nil if no topic is left. The copies of a message that
-// was sent to several topics share one identity. repeated means that a stream has the message again
-// at a later position.
+// unpublished returns a copy of d that is addressed to the topics on which the leading streams
+// received it, except the topics to which d was already published. It returns nil if no topic is
+// left. The topics are tracked because the copies of a message that was sent to several topics
+// share one identity. repeated means that a stream has the message again at a later position.
 func (w *writer) unpublished(d *wire.MessageDispatch, leading []*stream, repeated bool) *wire.MessageDispatch {
 	all := w.published[messageKey(d)]
 	before := len(all)

@@ -25,9 +25,9 @@ type Plan struct {
 
 	bridges []Subscription // subscriptions through which other brokers receive messages for their durable subscribers
 
-	// unmarked means that an earlier release may have moved messages to this broker. That release
-	// did not tag them, and the duplicate detection of the ActiveMQ that they came from may still
-	// have their identities.
+	// unmarked means that an earlier Quorate release may have moved messages to this broker. That
+	// release did not tag the identities of moved messages. Any message may therefore have come
+	// from an ActiveMQ whose duplicate detection still has its identity.
 	unmarked bool
 }
 
@@ -38,7 +38,7 @@ type Queue struct {
 	More      bool   `json:"more"`      // Messages is a lower bound, because browsing stopped at a limit
 	Consumers int    `json:"consumers"` // the number of application consumers
 
-	refused bool // Plan.Left already names it
+	refused bool // Plan.Left already lists the queue
 }
 
 // A Subscription describes a durable subscription.
@@ -87,7 +87,9 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 	}
 	for _, s := range all {
 		if s.isBridge() {
-			// ActiveMQ's advisory of a bridge's consumer names the subscriber's client id, not the bridge's.
+			// ActiveMQ's advisory for a bridge's consumer has the client id of the remote
+			// subscriber and not that of the bridge, so look for a connection with the bridge's
+			// client id.
 			s.InUse = s.InUse || slices.Contains(slices.Collect(maps.Values(seen.clients)), s.Client)
 			p.bridges = append(p.bridges, s)
 		} else {
@@ -153,9 +155,10 @@ type brokerState struct {
 // responseTimeout limits the wait for advisories, records and other expected messages.
 const responseTimeout = 20 * time.Second
 
-// readAdvisories reads the advisories of destinations and consumers. A broker first replays its
-// current state in order, so the advisory of a temporary queue that is created afterwards marks the
-// end.
+// readAdvisories returns the broker's destinations and consumers, as reported by its advisories. A
+// broker first sends a new subscriber the advisories for its current state, in order.
+// readAdvisories creates a temporary queue after subscribing, so the advisory for that queue marks
+// the end of the state.
 func (conn *connection) readAdvisories(ctx context.Context) (*brokerState, error) {
 	const topics = "ActiveMQ.Advisory.Connection,ActiveMQ.Advisory.Queue,ActiveMQ.Advisory.Topic,ActiveMQ.Advisory.TempQueue,ActiveMQ.Advisory.Consumer.>"
 	all := &brokerState{destinations: map[wire.Destination]bool{}, consumers: map[wire.Destination]int{}, durables: map[[2]string]bool{}, clients: map[string]string{}}
@@ -202,7 +205,7 @@ func (a *brokerState) apply(m *wire.Message) (added wire.Destination) {
 		}
 	case *wire.ConsumerInfo:
 		if d.ConsumerID != nil && strings.HasPrefix(d.ConsumerID.ConnectionID, connectionIDPrefix) {
-			break // a consumer of a run that was just killed
+			break // ignore the consumer of a migration run that was just killed
 		}
 		if d.Destination != nil {
 			a.consumers[*d.Destination]++
@@ -238,7 +241,7 @@ func (o *Options) listDurables(ctx context.Context, seen *brokerState) ([]Subscr
 		}
 		s := Subscription{Client: c.ClientID, Name: c.SubscriptionName, Topic: c.Destination.Name, Selector: c.Selector, NoLocal: c.NoLocal,
 			InUse: seen.durables[[2]string{c.ClientID, c.SubscriptionName}]}
-		if conn.isQuorate() && c.MaximumPendingMessageLimit > 0 { // the answer to pendingCounts
+		if conn.isQuorate() && c.MaximumPendingMessageLimit > 0 { // in response to pendingCounts, Quorate puts the count plus one in this field
 			s.Messages, s.Counted = int(c.MaximumPendingMessageLimit-1), true
 		}
 		all = append(all, s)

@@ -24,7 +24,8 @@ func Command(args ...string) string {
 // directory. It returns the directory that contains a store, and the command that imports the
 // stores into the node. Both results are empty if there is no store.
 func Leftover(store, data string) (dir, command string) {
-	// An unreadable directory is reported when the node opens its own store.
+	// The errors are ignored, because the node reports an unreadable directory when it opens its
+	// own store.
 	if names, _, _ := list(store); Recognize(names) != None {
 		return store, Command(slices.Concat([]string{store}, Schedulers(data), []string{"--data", data})...)
 	}

@@ -41,7 +41,7 @@ func Recognize(names []string) Format {
 		return Scheduler
 	case has(kahadb.TransactionDirectory):
 		return MultiKahaDB
-	case has("tmpDB.data"): // non-persistent messages, which ActiveMQ deletes when it starts
+	case has("tmpDB.data"): // the store for non-persistent messages, which ActiveMQ deletes at startup
 		return None
 	case has(kahadb.IndexFile) || slices.ContainsFunc(names, isJournal):
 		return KahaDB
@@ -54,8 +54,8 @@ func isJournal(name string) bool {
 	return ok
 }
 
-// searchDepth is the depth of the search for stores. It reaches data/BROKER/scheduler from the
-// directory of an installation.
+// searchDepth is the number of directory levels that are searched for stores. It is enough to reach
+// data/BROKER/scheduler from an ActiveMQ installation directory.
 const searchDepth = 3
 
 // Find returns the stores in a directory and below it.
@@ -90,7 +90,8 @@ func (s *search) find(dir string, depth int) (all []Location, err error) {
 		if err != nil {
 			return nil, err
 		}
-		// The KahaDB directories below a store are the parts of an mKahaDB, or archived journal files.
+		// A KahaDB directory inside an mKahaDB, or in data-archive, is not a separate store. It is
+		// a part of the mKahaDB or holds archived journal files.
 		all = append(all, slices.DeleteFunc(below, func(l Location) bool { return l.Format == KahaDB && (format == MultiKahaDB || name == "data-archive") })...)
 	}
 	return all, nil
@@ -163,7 +164,7 @@ func partsOf(dir string) (parts []string, err error) {
 
 // Schedulers returns the scheduler stores in a data directory: ActiveMQ keeps one in BROKERNAME/scheduler.
 func Schedulers(data string) (dirs []string) {
-	_, subdirectories, _ := list(data) // an unreadable directory has no store that could be imported
+	_, subdirectories, _ := list(data) // the error is ignored, because nothing could be imported from an unreadable directory
 	for _, sub := range subdirectories {
 		dir := filepath.Join(sub, "scheduler")
 		if _, err := os.Stat(filepath.Join(dir, kahadb.SchedulerIndexFile)); err == nil {

@@ -8,7 +8,8 @@ import (
 	"os"
 )
 
-// locked reports whether another process holds a lock on a file. On Windows a locked range cannot be read.
+// locked reports whether another process holds a lock on a file. It tries to read the file, because
+// Windows refuses reads from a locked range.
 func locked(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

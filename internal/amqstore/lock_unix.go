@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// locked reports whether another process holds a lock on a file. Java uses the locks of fcntl.
+// locked reports whether another process holds a lock on a file. It checks for fcntl locks, which
+// are the kind that Java uses.
 func locked(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

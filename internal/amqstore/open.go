@@ -39,8 +39,9 @@ func (s *Source) warn(format string, args ...any) {
 	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
 }
 
-// Open reads the stores in the given directories and verifies their messages. Of several replicas
-// it keeps the newest. Damage is not an error; each store lists its own.
+// Open reads the stores in the given directories and verifies their messages. If several stores are
+// replicas of one cluster, Open keeps only the newest. Damaged files do not cause an error; they
+// are listed in the Damage field of their store.
 func Open(ctx context.Context, dirs []string, o Options) (*Source, error) {
 	s := &Source{}
 	if err := s.open(ctx, dirs, o); err != nil {
@@ -64,7 +65,7 @@ func (s *Source) open(ctx context.Context, dirs []string, o Options) error {
 	if n := len(slices.DeleteFunc(slices.Clone(all), func(l Location) bool { return l.Format != LevelDB })); o.LogDirectory != "" && n != 1 {
 		return fmt.Errorf("--log-directory needs exactly one LevelDB store, and %d were found", n)
 	}
-	var unreadable []error // errors of replicas
+	var unreadable []error // errors from reading replicas
 	for i, group := range found {
 		first := len(s.Stores)
 		for _, l := range group {
@@ -128,7 +129,8 @@ func read(ctx context.Context, l Location, o Options) (s *content.Store, err err
 	if err != nil {
 		return nil, err
 	}
-	// The name is compared exactly, because a node's own lock file is LOCK. A replica locks only its index.
+	// The name "lock" is compared case-sensitively, because a Quorate node's own lock file is named
+	// LOCK. An ActiveMQ replica locks only its index, so that lock is checked too.
 	if slices.Contains(names, "lock") && locked(filepath.Join(l.Dir, "lock")) || locked(filepath.Join(l.Dir, "dirty.index", "LOCK")) {
 		return nil, fmt.Errorf("%s %w", l.Dir, errRunning)
 	}
@@ -161,9 +163,9 @@ func isReplica(dir string) bool {
 	return err == nil
 }
 
-// checkUnambiguous returns an error for a directory in which unrelated stores have messages. A
-// broker uses one store. The others are backups or left over from an earlier configuration, and
-// their messages may have been consumed.
+// checkUnambiguous returns an error if several unrelated stores in dir have messages. A broker uses
+// only one store, so the other stores are backups or leftovers of an earlier configuration, and
+// their messages may already have been consumed.
 func checkUnambiguous(dir string, stores []*content.Store) error {
 	var filled []string
 	replicas := 0

@@ -20,7 +20,7 @@ type Replica struct {
 	State    string `json:"state"`
 }
 
-// chooseReplicas replaces the replicas of each cluster with the newest.
+// chooseReplicas keeps only the newest replica of each cluster in s.Stores.
 func (s *Source) chooseReplicas(ctx context.Context) error {
 	var clusters [][]*content.Store
 	for _, store := range s.Stores {
@@ -52,9 +52,10 @@ func (s *Source) chooseReplicas(ctx context.Context) error {
 // A comparison holds the position at which each pair of replicas diverges, or -1.
 type comparison map[[2]*content.Store]int64
 
-// confirmed reports whether a replica may be chosen. Log positions have no election term, so the
-// log of a former master can be longer and still wrong. Where two replicas diverge, a third replica
-// must have the same record as s.
+// confirmed reports whether the replica s may be chosen for the import. For each replica that
+// diverges from s, a third replica must have the same record as s at the point of divergence.
+// Length alone does not decide, because ActiveMQ's log has no election terms, so the log of a
+// former master can be longer and still wrong.
 func (c comparison) confirmed(s *content.Store, all []*content.Store) bool {
 	for _, rival := range all {
 		at := c[[2]*content.Store{s, rival}]
@@ -88,7 +89,8 @@ func (s *Source) choose(ctx context.Context, all []*content.Store) error {
 	if len(all) > 2 && !slices.ContainsFunc(all, func(store *content.Store) bool {
 		return store != chosen && store.Lineage.End >= chosen.Lineage.Logs[0].Start
 	}) {
-		// A quorum has every write, so the log of a second replica would overlap this log.
+		// Every write reaches a quorum, so in a real cluster the log of at least one other replica
+		// would overlap the chosen log.
 		return fmt.Errorf("%s has the highest log position, but its log begins at %d, after the end of every other replica. "+
 			"It may be left over from an earlier cluster, or belong to another one. Import only the replica of the last master, which ActiveMQ's logs name", chosen.Dir, chosen.Lineage.Logs[0].Start)
 	}
@@ -161,7 +163,7 @@ func onlyIn(a, b *content.Store) string {
 func eachMessage(s *content.Store, f func(key content.Key, t content.Target, id string)) {
 	for _, b := range s.Backlogs {
 		for _, ref := range b.Messages {
-			if m, err := s.Read(ref); err == nil { // Verify has read it
+			if m, err := s.Read(ref); err == nil { // Store.Verify has already read the message successfully
 				f(content.KeyOf(b.Target, m), b.Target, m.MessageID.String())
 			}
 		}

@@ -1,5 +1,6 @@
-// Package content describes the contents of an ActiveMQ store, in any format, and has the decoders
-// that the formats share. A Store holds the positions of messages. Bodies are read one at a time.
+// Package content describes the contents of an ActiveMQ store, in any format, and provides the
+// decoders that the formats share. A Store holds only the file positions of messages. The messages
+// themselves are read from the files one at a time.
 package content
 
 import (
@@ -19,13 +20,14 @@ type Store struct {
 	Jobs     []Job
 	Branches []*Branch
 
-	// Damage lists the unreadable ranges that hold, or may hold, pending messages or acknowledgements.
+	// Damage lists the unreadable file ranges that hold, or may hold, pending messages or
+	// acknowledgements.
 	Damage []Damage
 	// Warnings lists findings that do not make the import incomplete.
 	Warnings []string
 	// Lineage identifies the log of a LevelDB store. It is nil for other formats.
 	Lineage *Lineage
-	// Journals identifies the journals of the other formats.
+	// Journals identifies each journal of a KahaDB, mKahaDB or scheduler store.
 	Journals []*Lineage
 
 	Reader
@@ -61,8 +63,8 @@ func (t Target) String() string {
 	return fmt.Sprintf("topic://%s for %s of %s", t.Topic, t.Name, t.Client)
 }
 
-// A Backlog holds the pending messages of a target in their order. It leaves out the messages that a
-// prepared branch has acknowledged.
+// A Backlog holds the pending messages of one queue or durable subscription, in order. It omits the
+// messages that a prepared XA branch has acknowledged.
 type Backlog struct {
 	Target
 	Messages []Ref
@@ -76,7 +78,7 @@ type Backlog struct {
 type Job struct {
 	ID, Cron            string
 	Next, Delay, Period int64
-	Repeat              int32 // deliveries after the next one; -1 is forever
+	Repeat              int32 // number of deliveries after the next delivery; -1 repeats forever
 	Message             Ref
 }
 
@@ -90,7 +92,8 @@ func (b *Branch) String() string {
 	return fmt.Sprintf("XA branch %d:%x:%x", b.ID.FormatID, b.ID.GlobalTransactionID, b.ID.BranchQualifier)
 }
 
-// An Operation is a message that a branch sends to a target, or acknowledges there.
+// An Operation is one send or one acknowledgement of an XA branch: a message and its queue or
+// durable subscription.
 type Operation struct {
 	Target
 	Message Ref
@@ -113,8 +116,9 @@ func (s *Store) Messages() int {
 	return n
 }
 
-// Normalize sorts the backlogs and joins those of the same target. ActiveMQ stores a wildcard
-// subscription once for each topic, so its messages are interleaved by their positions.
+// Normalize sorts the backlogs and the branches, and merges backlogs that have the same target.
+// Such backlogs exist because ActiveMQ stores a wildcard subscription once for each topic. Their
+// messages are interleaved in the order of their file positions.
 func (s *Store) Normalize() {
 	byTarget := map[Target][]*Backlog{}
 	for _, b := range s.Backlogs {

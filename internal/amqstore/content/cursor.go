@@ -2,8 +2,8 @@ package content
 
 import "encoding/binary"
 
-// A Cursor reads big-endian numbers and byte strings. After the first read beyond the end, Short is set and
-// all reads return zero.
+// A Cursor reads big-endian numbers and byte strings from Rest. A read beyond the end of Rest sets
+// Short, and all later reads return zero.
 type Cursor struct {
 	Rest  []byte
 	Short bool

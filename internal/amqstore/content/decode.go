@@ -14,9 +14,10 @@ import (
 // ActiveMQ come first: 11 from 5.12 on, and 6 before.
 var versions = []int32{11, 6, 12, 10, 9, 2, 1}
 
-// Command decodes a stored OpenWire command: a four-byte length and the loose encoding without a cache.
-// LevelDB does not record the version, and a KahaDB may mix versions after an upgrade. So Command takes the
-// version that consumes the frame exactly. The result refers to b.
+// Command decodes a stored OpenWire command, which is a four-byte length followed by the loose
+// encoding without a marshalling cache. The OpenWire version is unknown, because LevelDB does not
+// record it and a KahaDB store may mix versions after an upgrade. Command therefore tries each
+// version and uses the first that consumes the frame exactly. The result shares memory with b.
 func Command[T wire.Data](b []byte) (T, error) {
 	var none T
 	if len(b) < 5 || int64(binary.BigEndian.Uint32(b)) != int64(len(b)-4) {
@@ -64,7 +65,8 @@ type Field struct {
 // Text returns a byte string as text.
 func (f *Field) Text() string { return string(f.Bytes) }
 
-// Parse replaces the fields with those of a protobuf message. They refer to b.
+// Parse replaces the fields with those of the protobuf message b. The byte strings in the fields
+// share memory with b.
 func (f *Fields) Parse(b []byte) error {
 	*f = Fields{}
 	for len(b) > 0 {

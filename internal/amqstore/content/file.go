@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// A File is a read-only file with a buffer for reads that move forward.
+// A File is a read-only file with a read-ahead buffer, which speeds up sequential reads.
 type File struct {
 	Path string
 	Size int64
@@ -19,7 +19,7 @@ type File struct {
 	err    error
 }
 
-// readAhead is the size of the buffer for a scan, in bytes.
+// readAhead is the maximum number of bytes that a File reads ahead during a sequential scan.
 const readAhead = 256 << 10
 
 // Open opens a file for reading. All files of a store are opened here or with os.ReadFile.
@@ -41,11 +41,11 @@ func Open(path string) (*File, error) {
 // Close closes the file. Nothing was written, so there is no error to report.
 func (f *File) Close() { _ = f.f.Close() }
 
-// Err returns the first error of the operating system.
+// Err returns the first I/O error that a read of the file has encountered.
 func (f *File) Err() error { return f.err }
 
-// At returns n bytes, which are valid until the next call. It returns nil if the range is not within
-// the file, or if the read fails.
+// At returns the n bytes at offset. The slice is valid until the next read of f. At returns nil if
+// the range is not within the file, or if the read fails.
 func (f *File) At(offset, n int64) []byte {
 	if offset < 0 || n < 0 || offset > f.Size || n > f.Size-offset {
 		return nil
@@ -75,8 +75,8 @@ func (f *File) fail(err error) {
 	}
 }
 
-// Copy writes a range to a hash without holding the range in memory. It reports whether the range
-// was readable.
+// Copy writes the n bytes at offset to a hash, without holding all of them in memory at once. It
+// reports whether the range was readable.
 func (f *File) Copy(to io.Writer, offset, n int64) bool {
 	if n < 0 || n > f.Size-offset {
 		return false
@@ -92,7 +92,7 @@ func (f *File) Copy(to io.Writer, offset, n int64) bool {
 	return true
 }
 
-// Index returns the offset of the first occurrence of pattern from an offset on, or -1.
+// Index returns the offset of the first occurrence of pattern at or after offset, or -1.
 func (f *File) Index(offset int64, pattern []byte) int64 {
 	for n := int64(len(pattern)); f.Size-offset >= n; {
 		b := f.At(offset, min(f.Size-offset, 4096))
@@ -107,8 +107,9 @@ func (f *File) Index(offset int64, pattern []byte) int64 {
 	return -1
 }
 
-// DataEnd returns the offset after the last byte that is not zero, or from if all bytes from there on
-// are zero. ActiveMQ preallocates its files.
+// DataEnd returns the offset after the last nonzero byte of the file. It returns from if all bytes
+// at and after from are zero. The data can end before the file does, because ActiveMQ preallocates
+// its files with zeros.
 func (f *File) DataEnd(from int64) int64 {
 	end := from
 	for at := from; at < f.Size; at += readAhead {
@@ -120,7 +121,7 @@ func (f *File) DataEnd(from int64) int64 {
 	return end
 }
 
-// Files keeps a bounded number of files open.
+// Files is a cache of open files with a bounded size.
 type Files struct{ open map[string]*File }
 
 const maxOpenFiles = 32

@@ -8,8 +8,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A Key identifies an imported item in every copy of a store. Brokers keep keys, so their derivation must
-// not change.
+// A Key identifies an imported item, such as a message. An item has the same key in every replica
+// and backup of a store. Brokers store the keys of imported items, so the way in which keys are
+// computed must not change.
 type Key [16]byte
 
 // NewKey returns the key of a list of strings.
@@ -22,9 +23,9 @@ func NewKey(parts ...string) Key {
 	return Key(sum[:])
 }
 
-// KeyOf returns the key of a message in a target. A message that a client resent after a failover
-// has the same key. A message that quorate migrate has moved back to ActiveMQ has another producer,
-// and therefore another key.
+// KeyOf returns the import key of a message in a queue or durable subscription. A message that a
+// client resent after a failover has the same key as the original. A message that quorate migrate
+// has moved back to ActiveMQ has a different producer, and therefore a different key.
 func KeyOf(t Target, m *wire.Message) Key {
 	producer := ""
 	if m.ProducerID != nil {

@@ -2,23 +2,24 @@ package content
 
 import "slices"
 
-// A Lineage identifies the log of a store by its contents. No file names the broker, but replicas
-// and backups have identical log files.
+// A Lineage is a fingerprint of a store's log, computed from the log's contents. No store file
+// contains the broker's name, so replicas and backups of one store can be recognized only by their
+// identical log files.
 type Lineage struct {
-	End  int64 `json:"end"` // position after the last complete unit
+	End  int64 `json:"end"` // log position after the last complete write
 	Logs []Log `json:"logs"`
-	// Tail lists the last message records of the log, without a gap.
+	// Tail lists the last consecutive message records of the log.
 	Tail []Mark `json:"tail,omitempty"`
 }
 
 // A Mark is the position and the checksum of a message record.
 type Mark [2]int64
 
-// maxTail limits the length of Lineage.Tail. A former master diverges only by the writes that it
-// could not replicate, so a divergence is near the end of its log.
+// maxTail limits the length of Lineage.Tail. A short tail is enough to detect divergence, because
+// the log of a former master differs only in its last writes, which the master could not replicate.
 const maxTail = 2048
 
-// LastMarks returns the marks that Lineage.Tail keeps.
+// LastMarks returns the last maxTail elements of all, which are the marks that Lineage.Tail keeps.
 func LastMarks(all []Mark) []Mark { return all[max(len(all)-maxTail, 0):] }
 
 // Diverges reports whether this log has a message at a position where the tail of a longer log has
@@ -46,7 +47,8 @@ const (
 	Different
 )
 
-// Relation compares two logs.
+// Relation reports whether two logs come from the same cluster. It compares the first message of
+// each log file.
 func (l *Lineage) Relation(other *Lineage) Relation {
 	r := Unknown
 	for _, a := range l.Logs {

@@ -9,9 +9,10 @@ import (
 	"github.com/quorate/quorate/selector"
 )
 
-// Verify reads every message once. It moves unreadable messages to Damage, and removes the messages that
-// a subscription's selector does not match: ActiveMQ applies selectors when it delivers. With doubtful,
-// the doubtful messages become part of their backlogs.
+// Verify reads every message once. It removes unreadable messages and records them in s.Damage. It
+// also removes the messages that a subscription's selector does not match, because ActiveMQ applies
+// selectors only at delivery. If doubtful is true, the messages in Backlog.Doubtful are added to
+// Backlog.Messages.
 func (s *Store) Verify(ctx context.Context, doubtful bool) error {
 	v := verifier{ctx: ctx, store: s, selectors: map[string]*selector.Selector{}}
 	for _, b := range s.Backlogs {
@@ -52,7 +53,7 @@ func (v *verifier) shouldKeep(selector string, r Ref) bool {
 
 func (v *verifier) resolveDoubtful(b *Backlog, include bool) {
 	matching := slices.DeleteFunc(b.Doubtful, func(r Ref) bool {
-		m, err := v.store.Read(r) // the message is not pending, so ActiveMQ may have deleted its log
+		m, err := v.store.Read(r) // an error is not damage: the message is not pending, so ActiveMQ may have deleted its log file
 		return err != nil || !v.matches(b.Selector, m)
 	})
 	switch b.Doubtful = nil; {
@@ -64,8 +65,8 @@ func (v *verifier) resolveDoubtful(b *Backlog, include bool) {
 	}
 }
 
-// matches applies a selector. A selector that does not parse matches every message here, and the
-// target broker refuses its subscription.
+// matches reports whether a message matches the selector text. A selector that cannot be parsed
+// matches every message here; the target broker later refuses the subscription with that selector.
 func (v *verifier) matches(text string, m *wire.Message) bool {
 	if text == "" {
 		return true

@@ -17,10 +17,10 @@ func (s *state) load(p *pages) error {
 	if err != nil {
 		return err
 	}
-	c.Int(4) // open or closed
+	c.Int(4) // skip the store's state (open or closed)
 	root := c.Int(8)
 	s.checkpoint, s.firstOpen = readOptionalLocation(c), readOptionalLocation(c)
-	readOptionalLocation(c) // the producer audit
+	readOptionalLocation(c) // skip the location of the producer audit
 	version := c.Int(4)
 	if version < oldestVersion || version > newestVersion {
 		return fmt.Errorf("the index has version %d, but only versions %d to %d are supported", version, oldestVersion, newestVersion)
@@ -33,27 +33,27 @@ func (s *state) load(p *pages) error {
 	})
 }
 
-// load reads the trees of one destination.
+// load reads the B-trees of one destination from the index.
 func (d *destination) load(p *pages, c *content.Cursor, version int64, s *state) error {
 	orders := []int64{c.Int(8)}
-	c.Take(16) // the roots of the location and id trees, which duplicate the order trees
+	c.Take(16) // skip the roots of the location and id trees, which list the same messages as the order trees
 	subscriptions, pending, locations := int64(-1), int64(-1), int64(-1)
 	if c.Bool() {
 		subscriptions = c.Int(8)
-		c.Take(8) // the last acknowledgements
+		c.Take(8) // skip the root of the tree of last acknowledgements
 		if pending = c.Int(8); version >= 5 {
 			locations = c.Int(8)
 		}
 	}
-	orders = append(orders, c.Int(8), c.Int(8)) // low and high priority
+	orders = append(orders, c.Int(8), c.Int(8)) // roots of the order trees for low and high priority
 	if version >= 7 {
-		c.Take(8) // statistics
+		c.Take(8) // skip the statistics
 	}
 	for _, root := range orders {
 		err := walkTree(p, root, readLong, func(seq int64, c *content.Cursor) error {
 			d.messages[s.hash(c.Take(c.Int(2)&0xffff))] = entry{seq, readLocation(c)}
 			if d.next = max(d.next, seq+1); version >= 6 {
-				c.Take(4) // the size
+				c.Take(4) // skip the message size
 			}
 			return nil
 		})
@@ -92,7 +92,8 @@ func (d *destination) loadSubscriptions(p *pages, subscriptions, pending, locati
 			if isRange {
 				last = c.Int(8)
 			}
-			// Old versions also list the sequence of the next message.
+			// Only sequence numbers of stored messages count as pending, because old ActiveMQ
+			// versions also list the sequence number that the next message will get.
 			for i, _ := slices.BinarySearch(stored, first); sub != nil && i < len(stored) && stored[i] <= last; i++ {
 				sub.pending[stored[i]] = struct{}{}
 			}

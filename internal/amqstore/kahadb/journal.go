@@ -44,35 +44,36 @@ var (
 	endMarker   = []byte("-qMa4")
 )
 
-// A location is a file number in the upper half and an offset in the lower half.
+// A location is a position in a journal: the file number in the upper 32 bits and the byte offset
+// in the lower 32 bits.
 type location int64
 
 func locate(file, offset int64) location { return location(file<<32 | offset&0xffffffff) }
 func (l location) file() int64           { return int64(l >> 32) }
 func (l location) offset() int64         { return int64(uint32(l)) }
 
-// A journal is the files db-N.log of one directory.
+// A journal is the set of db-N.log files in one directory.
 type journal struct {
 	dir      string
 	numbers  []int64
 	files    *content.Files
-	segments []segment // the valid parts, in the order of the replay
+	segments []segment // the valid ranges of the files, in replay order
 	bad      []badRange
 	blank    map[int64]bool // files without data
 	paths    map[int64]string
 }
 
-// A segment is a series of valid batches.
+// A segment is a range of a journal file that consists of consecutive valid batches.
 type segment struct {
 	file, from, to int64
-	source         int64 // the file from which a compaction copied the records, or 0
+	source         int64 // number of the file from which a compaction copied the records, or 0
 }
 
 // A badRange is a range of a journal file without a valid batch.
 type badRange struct {
 	content.Damage
 	end  location
-	torn bool // it looks like a write that a crash interrupted
+	torn bool // the range looks like a write that a crash interrupted
 }
 
 // JournalNumber returns the N of a file name db-N.log.
@@ -83,7 +84,7 @@ func JournalNumber(name string) (int64, bool) {
 	return int64(n), prefixed && suffixed && err == nil
 }
 
-// openJournal verifies the checksums of all batches.
+// openJournal opens the journal in dir and verifies the checksums of all its batches.
 func openJournal(ctx context.Context, dir string, files *content.Files) (*journal, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -104,7 +105,9 @@ func openJournal(ctx context.Context, dir string, files *content.Files) (*journa
 			return nil, err
 		}
 	}
-	// An old acknowledgement must not remove a message that was sent again later.
+	// Acknowledgements that a compaction copied are replayed at the position of their source file,
+	// or dropped if that file still exists. Otherwise an old acknowledgement could remove a message
+	// that was sent again later.
 	j.segments = slices.DeleteFunc(j.segments, func(s segment) bool { return s.source != 0 && j.has(s.source) })
 	slices.SortStableFunc(j.segments, func(a, b segment) int { return cmp.Compare(cmp.Or(a.source, a.file), cmp.Or(b.source, b.file)) })
 	return j, nil
@@ -122,8 +125,9 @@ func (j *journal) path(file int64) string {
 	return j.paths[file]
 }
 
-// batchAt returns the end offset in the header of the batch at an offset, or 0 if there is no
-// header. It also reports whether the checksum is correct.
+// batchAt returns the offset at which the batch that starts at offset at ends, according to the
+// batch header. It returns 0 if there is no header. It also reports whether the batch's checksum is
+// correct.
 func batchAt(f *content.File, at int64) (end int64, valid bool) {
 	h := f.At(at, batchHeaderSize)
 	if !bytes.HasPrefix(h, batchPrefix) {
@@ -141,7 +145,7 @@ func batchAt(f *content.File, at int64) (end int64, valid bool) {
 	return end, f.Copy(sum, at+batchHeaderSize, size) && uint64(sum.Sum32()) == checksum
 }
 
-// framed reports whether records fill a range exactly.
+// framed reports whether the lengths of the records that start at offset at add up exactly to end.
 func framed(f *content.File, at, end int64) bool {
 	for at < end {
 		c := content.Cursor{Rest: f.At(at, recordHeaderSize)}
@@ -154,7 +158,7 @@ func framed(f *content.File, at, end int64) bool {
 	return at == end
 }
 
-// verify divides a file into segments and bad ranges.
+// verify divides journal file n into valid segments and bad ranges.
 func (j *journal) verify(ctx context.Context, n int64) error {
 	f, err := j.files.Get(j.path(n))
 	if err != nil {
@@ -175,8 +179,9 @@ func (j *journal) verify(ctx context.Context, n int64) error {
 	return cmp.Or(ctx.Err(), f.Err())
 }
 
-// addSegment separates the acknowledgements that a compaction copied to the beginning of a file. After a
-// restart ActiveMQ may append other records to that file, beginning with a trace.
+// addSegment adds s to the journal. If the file begins with acknowledgements that a compaction
+// copied, they become a separate segment. The split is needed because ActiveMQ may append ordinary
+// records to such a file after a restart, starting with a trace record.
 func (j *journal) addSegment(f *content.File, s segment) {
 	copied := segment{file: s.file, from: s.from, to: s.from}
 	var fields content.Fields
@@ -261,7 +266,8 @@ func records(f *content.File, s segment) func(func(record) bool) {
 	}
 }
 
-// replay calls apply for the records from a location on. It returns the records that apply rejects.
+// replay calls apply for each record at or after the location from. It returns the file ranges of
+// the records for which apply returned an error.
 func (j *journal) replay(ctx context.Context, from location, apply func(record) error) (malformed []content.Damage, err error) {
 	for _, s := range j.segments {
 		if cmp.Or(s.source, s.file) < from.file() {
@@ -286,8 +292,10 @@ func (j *journal) replay(ctx context.Context, from location, apply func(record) 
 	return malformed, nil
 }
 
-// report adds the bad ranges and the missing files to a store. Ranges after from hold records that
-// the replay needs, and count as damage. The index includes the records up to checkpoint.
+// report adds the journal's bad ranges and missing files to the damage and the warnings of s. A bad
+// range after the location from counts as damage, because the replay needs its records. checkpoint
+// is the location up to which the index includes the records. clean means that ActiveMQ stopped
+// normally.
 func (j *journal) report(s *content.Store, from, checkpoint location, clean bool) {
 	for i, b := range j.bad {
 		last := i == len(j.bad)-1 && !slices.ContainsFunc(j.segments, func(s segment) bool { return s.source == 0 && s.to > s.from && locate(s.file, s.from) >= b.end })
@@ -297,13 +305,13 @@ func (j *journal) report(s *content.Store, from, checkpoint location, clean bool
 		case b.end > from:
 			s.Damage = append(s.Damage, b.Damage)
 		default:
-			s.Warn("%v. The index covers this range, so it matters only if it holds pending messages", &b.Damage)
+			s.Warn("%v. The index already includes the records in this range, so the damage matters only if the range holds pending messages", &b.Damage)
 		}
 	}
 	if checkpoint == 0 {
 		return
 	}
-	// ActiveMQ deletes no file from the checkpoint on.
+	// ActiveMQ never deletes the checkpoint's file or a later file, so their absence is damage.
 	if n, at := checkpoint.file(), checkpoint.offset(); !j.has(n) {
 		s.Damage = append(s.Damage, content.Damage{File: j.path(n), Reason: "the file is missing"})
 	} else if !j.valid(checkpoint) && j.damaged(checkpoint) == nil {
@@ -315,12 +323,12 @@ func (j *journal) report(s *content.Store, from, checkpoint location, clean bool
 		case j.numbers[i] > before+1:
 			s.Damage = append(s.Damage, content.Damage{File: j.path(before + 1), Reason: "the file is missing"})
 		case j.blank[before] && !j.blank[j.numbers[i]]:
-			s.Damage = append(s.Damage, content.Damage{File: j.path(before), Reason: "the file is empty, and the next one is not"})
+			s.Damage = append(s.Damage, content.Damage{File: j.path(before), Reason: "the file is empty, although the next journal file has data"})
 		}
 	}
 }
 
-// complete reports whether ActiveMQ has deleted no file.
+// complete reports whether the journal still has all its files, from db-1.log on.
 func (j *journal) complete() bool {
 	return j.numbers[0] == 1 && j.numbers[len(j.numbers)-1] == int64(len(j.numbers))
 }

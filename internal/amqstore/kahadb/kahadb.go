@@ -29,10 +29,10 @@ import (
 const (
 	IndexFile            = "db.data"
 	SchedulerIndexFile   = "scheduleDB.data"
-	TransactionDirectory = "txStore" // of an mKahaDB
+	TransactionDirectory = "txStore" // subdirectory of an mKahaDB
 )
 
-// localFormat marks the XA ids that mKahaDB gives to local transactions.
+// localFormat is the format id of the XA ids that mKahaDB assigns to local transactions.
 const localFormat = 61616
 
 // An opener builds a Store from one or more journals.
@@ -40,7 +40,7 @@ type opener struct {
 	*content.Store
 	reader    reader
 	branches  map[wire.XATransactionID]*content.Branch
-	committed map[wire.XATransactionID]bool // the decisions of an mKahaDB; nil for a KahaDB
+	committed map[wire.XATransactionID]bool // the transactions that an mKahaDB has decided to commit; nil for a KahaDB
 }
 
 func open(format, dir string, fill func(*opener) error) (*content.Store, error) {
@@ -60,7 +60,7 @@ func Open(ctx context.Context, dir string) (*content.Store, error) {
 	return open("KahaDB", dir, func(o *opener) error { return o.add(ctx, dir) })
 }
 
-// OpenMulti reads an mKahaDB whose KahaDB directories are parts.
+// OpenMulti reads the mKahaDB in dir. parts lists the KahaDB directories that it consists of.
 func OpenMulti(ctx context.Context, dir string, parts []string) (*content.Store, error) {
 	return open("mKahaDB", dir, func(o *opener) error {
 		if err := o.readDecisions(ctx, filepath.Join(dir, TransactionDirectory)); err != nil {
@@ -75,7 +75,8 @@ func OpenMulti(ctx context.Context, dir string, parts []string) (*content.Store,
 	})
 }
 
-// readDecisions reads the journal in which mKahaDB records that a transaction over several stores commits.
+// readDecisions fills o.committed from the transaction journal of an mKahaDB. That journal records
+// the decision to commit each transaction that spans several KahaDB stores.
 func (o *opener) readDecisions(ctx context.Context, dir string) error {
 	o.committed = map[wire.XATransactionID]bool{}
 	j, err := openJournal(ctx, dir, &o.reader.files)
@@ -98,7 +99,8 @@ func (o *opener) readDecisions(ctx context.Context, dir string) error {
 	return err
 }
 
-// loadIndex calls load with an index, and reports whether that succeeded and whether ActiveMQ stopped normally.
+// loadIndex opens the named index file and passes it to load. It reports whether the index was
+// loaded, and whether ActiveMQ had stopped normally.
 func (o *opener) loadIndex(j *journal, file string, load func(*pages) error) (loaded, clean bool, err error) {
 	path := filepath.Join(j.dir, file)
 	p, err := openPages(path[:len(path)-len(".data")])
@@ -114,7 +116,7 @@ func (o *opener) loadIndex(j *journal, file string, load func(*pages) error) (lo
 	case len(j.segments) == 0:
 		return false, false, fmt.Errorf("%s is not an ActiveMQ store, or is severely damaged: %s has no valid batch, and the index %s is unreadable: %w", j.dir, filepath.Base(j.path(j.numbers[0])), file, err)
 	case j.complete():
-		o.Warn("the index %s is unreadable, so only the journal is used. It has all messages, but it does not list the queues that never had one: %v", path, err)
+		o.Warn("the index %s is unreadable, so only the journal is used. The journal has all messages, but it does not list the queues that never had a message: %v", path, err)
 	default:
 		o.Damage = append(o.Damage, content.Damage{File: path, Reason: fmt.Sprintf(
 			"the index is unreadable (%v). The journal alone may bring back consumed messages and omit committed ones", err)})
@@ -155,7 +157,7 @@ func (o *opener) collectBranches(s *state, part int32, indexed bool) {
 		switch {
 		case !tx.prepared || tx.xid == nil:
 			open++
-		case s.applied(tx): // before 5.15.7 ActiveMQ could delete the commit record
+		case s.applied(tx): // already committed; before 5.15.7, ActiveMQ could delete the commit record
 		case o.committed == nil || tx.xid.FormatID != localFormat:
 			o.addBranch(s, tx, part)
 		case o.committed[*tx.xid]:
@@ -169,7 +171,8 @@ func (o *opener) collectBranches(s *state, part int32, indexed bool) {
 	}
 }
 
-// applied reports whether a message of a transaction is in its destination.
+// applied reports whether any message that tx sent is already in its destination, which proves that
+// tx was committed.
 func (s *state) applied(tx *transaction) bool {
 	return slices.ContainsFunc(tx.operations, func(op operation) bool {
 		d := s.destinations[op.destination]
@@ -207,7 +210,8 @@ func (o *opener) addBranch(s *state, tx *transaction, part int32) {
 	}
 }
 
-// targets returns the queue, or the subscriptions of the topic.
+// targets returns the targets that receive a message sent to d: the queue itself, or the durable
+// subscriptions of the topic.
 func (d *destination) targets() (all []content.Target) {
 	if d.kind == kindQueue {
 		return []content.Target{{Queue: d.name.name}}

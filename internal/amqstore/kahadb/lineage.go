@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/internal/amqstore/content"
 )
 
-// lineage identifies a journal by the first message of each file. Compacted acknowledgements are left out,
-// because their files have no fixed place in the journal.
+// lineage returns the fingerprint of the journal, which consists of the first message of each file.
+// It omits compacted acknowledgements, because their files have no fixed position in the journal.
 func (j *journal) lineage() (*content.Lineage, error) {
 	l := &content.Lineage{}
 	for _, s := range j.segments {

@@ -18,13 +18,14 @@ const (
 	pageHeaderSize = 21
 )
 
-// pages is an index file, with the last batch of writes from its redo file.
+// pages reads the pages of an index file. The last batch of page writes in the redo file takes
+// precedence over the index file.
 type pages struct {
 	data, redo *content.File
 	size       int64           // the page size in bytes
 	clean      bool            // ActiveMQ stopped normally
 	redone     map[int64]int64 // offsets in the redo file, by page number
-	seen       map[int64]bool  // each page has one owner, so a second visit is a cycle
+	seen       map[int64]bool  // pages already read; each page has one owner, so a second visit indicates a cycle
 }
 
 // openPages opens base.data and base.redo.
@@ -34,7 +35,7 @@ func openPages(base string) (*pages, error) {
 		return nil, err
 	}
 	p := &pages{data: f, seen: map[int64]bool{}}
-	// The header has two copies of the properties. The second is written last.
+	// The file header has two copies of the index properties. ActiveMQ writes the second copy last.
 	for _, at := range []int64{fileHeaderSize / 2, 0} {
 		if text := string(f.At(at, fileHeaderSize/2)); p.size == 0 && strings.Contains(text, "PageFile") {
 			p.size, _ = strconv.ParseInt(property(text, "pageSize"), 10, 24) // checked below
@@ -59,8 +60,9 @@ func property(text, name string) string {
 	return strings.TrimSpace(value)
 }
 
-// loadRedo finds the pages of the last batch. ActiveMQ writes a batch to the redo file first, so a
-// wrong checksum means that the index file has none of the batch.
+// loadRedo locates the pages of the last write batch in the redo file. A batch with a wrong
+// checksum is ignored: ActiveMQ writes each batch to the redo file first, so no part of that batch
+// has reached the index file.
 func (p *pages) loadRedo(path string) (err error) {
 	if p.redo, err = content.Open(path); errors.Is(err, fs.ErrNotExist) {
 		return nil // enableIndexRecoveryFile is off
@@ -90,7 +92,8 @@ func (p *pages) close() {
 	}
 }
 
-// read returns the value that begins on a page and may continue on others.
+// read returns a cursor for the value that starts on the given page. The value may continue on
+// further pages.
 func (p *pages) read(page int64) (*content.Cursor, error) {
 	const continued, last = 1, 2
 	var value []byte
@@ -118,8 +121,8 @@ func (p *pages) read(page int64) (*content.Cursor, error) {
 	}
 }
 
-// checkFullyRead returns an error unless decoding has consumed exactly the whole page. The index
-// has no checksums.
+// checkFullyRead returns an error unless decoding has consumed exactly the whole page. This check
+// detects corruption, for which the index has no checksums.
 func checkFullyRead(c *content.Cursor, page int64) error {
 	if c.Short || len(c.Rest) > 0 {
 		return fmt.Errorf("page %d is malformed", page)
@@ -127,7 +130,8 @@ func checkFullyRead(c *content.Cursor, page int64) error {
 	return nil
 }
 
-// walkTree visits the leaves of a B-tree in order. value reads the value of a key.
+// walkTree visits the entries of a B-tree in order. The function key decodes a key, and the
+// function value decodes the value of that key.
 func walkTree[K any](p *pages, root int64, key func(*content.Cursor) K, value func(K, *content.Cursor) error) error {
 	for stack := []int64{root}; len(stack) > 0; {
 		page := stack[len(stack)-1]
@@ -152,7 +156,7 @@ func walkTree[K any](p *pages, root int64, key func(*content.Cursor) K, value fu
 					return err
 				}
 			}
-			c.Take(8) // the next leaf
+			c.Take(8) // skip the pointer to the next leaf
 		}
 		if err := checkFullyRead(c, page); err != nil {
 			return err

@@ -9,16 +9,18 @@ import (
 	"github.com/quorate/quorate/internal/amqstore/content"
 )
 
-// schedulerToken begins page 0 of a scheduler's index from ActiveMQ 5.11 on.
+// schedulerToken is the magic number at the start of page 0 of a scheduler index, in ActiveMQ 5.11
+// and later.
 const schedulerToken = "\x57\xed\x64\x2b\x1e\xe3\x47\xb3\xbe\x6d\xb7\x29\x7d\x50\x04\x09"
 
-var errOldScheduler = errors.New("the scheduler store has the format of ActiveMQ 5.10 or earlier: start and stop a later ActiveMQ on a copy, which converts it")
+var errOldScheduler = errors.New("the scheduler store has the format of ActiveMQ 5.10 or earlier: to convert it, start and stop a later ActiveMQ version on a copy of the store")
 
 // A schedule is the scheduler's index with its journal applied.
 type schedule struct {
 	checkpoint location
-	// jobs holds the jobs by id. Up to ActiveMQ 5.16 the job id is the message id, so the
-	// redeliveries of all copies of a virtual topic's message have the same id.
+	// jobs holds the jobs by id. Several jobs can share an id: up to ActiveMQ 5.16 the job id is
+	// the message id, which is the same for the redeliveries of all copies of a virtual topic's
+	// message.
 	jobs map[string][]content.Job
 }
 
@@ -62,22 +64,22 @@ func (s *schedule) load(p *pages) error {
 	if string(c.Take(16)) != schedulerToken {
 		return errOldScheduler
 	}
-	c.Int(4) // the version
+	c.Int(4) // skip the version
 	s.checkpoint = readOptionalLocation(c)
 	return walkTree(p, c.Int(8), readText, func(_ string, c *content.Cursor) error {
-		readText(c) // the scheduler's name again
+		readText(c) // skip the scheduler's name, which repeats the key
 		return walkTree(p, c.Int(8), readLong, s.loadJobs)
 	})
 }
 
 // loadJobs reads the jobs that are due at one time.
 func (s *schedule) loadJobs(due int64, c *content.Cursor) error {
-	const sizeAndType = 5 // of a location
+	const sizeAndType = 5 // bytes of the size and type fields that follow a location
 	for n := c.Int(4); n > 0 && !c.Short; n-- {
 		j := content.Job{ID: readText(c), Repeat: int32(c.Int(4)), Next: due}
-		c.Take(8) // the start
+		c.Take(8) // skip the start time
 		j.Delay = c.Int(8)
-		c.Take(8) // the next time
+		c.Take(8) // skip the time of the next delivery
 		j.Period, j.Cron, j.Message = c.Int(8), readText(c), ref(readLocation(c), 0)
 		if c.Take(sizeAndType); readOptionalLocation(c) != 0 {
 			c.Take(sizeAndType)
@@ -87,18 +89,20 @@ func (s *schedule) loadJobs(due int64, c *content.Cursor) error {
 	return nil
 }
 
-// add adds a job unless its record was applied before. Like ActiveMQ, it ignores a second job with the same id and time.
+// add adds a job, unless the job's journal record was already applied. Like ActiveMQ, it also
+// ignores a second job with the same id and due time.
 func (s *schedule) add(j content.Job) {
 	if !slices.ContainsFunc(s.jobs[j.ID], func(other content.Job) bool { return other.Message == j.Message || other.Next == j.Next }) {
 		s.jobs[j.ID] = append(s.jobs[j.ID], j)
 	}
 }
 
-// anyTime is the time in a record that removes a job by its id alone.
+// anyTime is the due time in a journal record that removes a job by its id alone.
 const anyTime = -1
 
-// find returns the index of the job that a record with a due time refers to, or -1. The job's own time can be
-// earlier, because ActiveMQ deletes old records of reschedules. For anyTime it is the first job that is due.
+// find returns the index in s.jobs[id] of the job that the journal record at location at refers to,
+// or -1. due is the due time in that record. The job may have an earlier due time, because ActiveMQ
+// deletes old reschedule records. If due is anyTime, find selects the job that is due first.
 func (s *schedule) find(id string, due int64, at location) int {
 	same := s.jobs[id]
 	slices.SortFunc(same, func(a, b content.Job) int { return cmp.Compare(a.Next, b.Next) })

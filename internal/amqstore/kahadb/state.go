@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// The kinds of destinations. Higher ones are temporary.
+// The kinds of destinations. Higher values denote temporary destinations.
 const kindQueue, kindTopic = 0, 1
 
 type name struct {
@@ -20,7 +20,8 @@ type name struct {
 	name string
 }
 
-// A messageID is a hash of the id, which keeps the memory per message small.
+// A messageID is a hash of a message id. Storing the hash instead of the id keeps the memory per
+// message small.
 type messageID [2]uint64
 
 type entry struct {
@@ -56,8 +57,9 @@ type transaction struct {
 	prepared   bool
 }
 
-// A state is the index with the journal applied. After a crash the index may already have some of the
-// records after its checkpoint, so applying a record twice must give the same result.
+// A state is the contents of the index, with the journal applied. After a crash, the index may
+// already include some records after its checkpoint, so applying a record twice must have the same
+// result as applying it once.
 type state struct {
 	checkpoint   location // the index includes all records up to this location
 	firstOpen    location // the first record of a transaction that was open at the checkpoint
@@ -74,7 +76,7 @@ func (s *state) hash(id []byte) messageID {
 	return messageID{maphash.Bytes(s.seeds[0], id), maphash.Bytes(s.seeds[1], id)}
 }
 
-// start returns the first record that the replay needs.
+// start returns the location of the first record that the replay needs.
 func (s *state) start() location {
 	if s.firstOpen != 0 {
 		return min(s.firstOpen, s.checkpoint)
@@ -108,8 +110,8 @@ func parseXid(info []byte) *wire.XATransactionID {
 	return &wire.XATransactionID{FormatID: int32(f[1].Int), BranchQualifier: f[2].Text(), GlobalTransactionID: f[3].Text()}
 }
 
-// apply applies a record. A record that the index already includes affects only the state of its
-// transaction.
+// apply applies a journal record to the state. A record that the index already includes changes no
+// destination, and only updates the state of its transaction.
 func (s *state) apply(r record) error {
 	if r.command == 0 || r.command > cmdSubscription && r.command != cmdUpdate {
 		return nil
@@ -196,7 +198,8 @@ func (s *state) applyOutcome(r record, id string, indexed bool) {
 	}
 }
 
-// execute applies an operation that takes effect at a location.
+// execute applies op to its destination. now is the journal location at which op takes effect; for
+// a transaction, this is the location of the commit.
 func (s *state) execute(op operation, now location) {
 	if op.command == cmdRemove {
 		if d := s.destinations[op.destination]; d != nil {
@@ -240,7 +243,8 @@ func (d *destination) remove(op operation) {
 	delete(d.messages, op.id)
 }
 
-// subscribe adds a subscription, or returns the existing one with its backlog.
+// subscribe adds the durable subscription with the given key and returns it. If the subscription
+// exists, subscribe updates its definition and keeps its pending messages.
 func (d *destination) subscribe(key string, encoded []byte) (*subscription, error) {
 	info, err := content.Command[*wire.SubscriptionInfo](encoded)
 	if err != nil {
@@ -258,7 +262,8 @@ func (d *destination) subscribe(key string, encoded []byte) (*subscription, erro
 	return sub, nil
 }
 
-// applySubscription applies a subscription record. Checkpoints repeat these records.
+// applySubscription applies a subscription record. The subscription may already exist, because
+// ActiveMQ repeats these records at checkpoints.
 func (d *destination) applySubscription(key string, encoded []byte, retroactive bool, at location) error {
 	repeated := d.subscriptions[key] != nil
 	sub, err := d.subscribe(key, encoded)

@@ -24,7 +24,7 @@ type collector struct {
 	names         map[int64]string // names of queues and topics, by collection key
 	parts         map[int64]int32  // the Ref.Part of each topic, by collection key
 	subscriptions map[int64]*subscription
-	held          map[[2]int64]bool // subscription and sequence that a branch has acknowledged
+	held          map[[2]int64]bool // pairs of subscription key and message sequence number that a prepared XA branch has acknowledged
 }
 
 func (o *opener) collect() {
@@ -55,8 +55,8 @@ func (c *collector) damaged(format string, args ...any) {
 	c.Damage = append(c.Damage, content.Damage{File: c.Dir, Reason: fmt.Sprintf(format, args...)})
 }
 
-// identify finds the names of the collections. If two have the same name, ActiveMQ uses the later
-// one.
+// identify determines the names of the queues, topics and subscriptions in the index. If two
+// collections have the same name, identify uses the later collection, as ActiveMQ does.
 func (c *collector) identify(keys []int64) {
 	seen := map[string]bool{}
 	for _, key := range slices.Backward(keys) {
@@ -85,7 +85,7 @@ func (c *collector) identify(keys []int64) {
 		}
 		id := fmt.Sprintf("%d %q %q", f[1].Int, f[2].Bytes, f[3].Bytes)
 		if c.parts[f[1].Int] == 0 || seen[id] {
-			continue // its topic was deleted, or it was replaced
+			continue // the subscription's topic was deleted, or a later subscription has replaced it
 		}
 		seen[id] = true
 		topic := strings.ReplaceAll(cmp.Or(f[6].Text(), c.names[f[1].Int]), "topic://", "")
@@ -101,7 +101,8 @@ func ordered(entries map[int64]content.Ref) []content.Ref {
 	return all
 }
 
-// backlog returns the entries of the topic after the subscription's last acknowledgement.
+// backlog returns the pending messages of a subscription, which are the entries of its topic after
+// the subscription's last acknowledgement.
 func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 	b := &content.Backlog{Target: s.Target}
 	entries := c.state.collections[s.topic].entries
@@ -120,7 +121,8 @@ func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 	return b
 }
 
-// orphans recovers the entries of a collection whose record is lost. Each message names its queue.
+// orphans recovers the queue messages of a collection whose defining record is lost. It takes the
+// queue's name from the destination in each message.
 func (c *collector) orphans(key int64, coll *collection) {
 	c.damaged("the name of the destination with the key %d is lost. Only its queue messages can be recovered", key)
 	queues := map[string]*content.Backlog{}
@@ -154,7 +156,8 @@ func (c *collector) branch(key int64, coll *collection) {
 	c.Branches = append(c.Branches, b)
 }
 
-// send adds a message to a branch, once for each subscription if it goes to a topic.
+// send adds a sent message to the XA branch b. A topic message is added once for each durable
+// subscription of the topic.
 func (c *collector) send(b *content.Branch, ref content.Ref) {
 	m, err := c.Read(ref)
 	if err != nil {
@@ -172,10 +175,11 @@ func (c *collector) send(b *content.Branch, ref content.Ref) {
 	}
 }
 
-// acknowledge moves a pending message into a branch.
+// acknowledge adds an acknowledgement to the XA branch b, and removes the acknowledged message from
+// the pending messages. meta identifies the message.
 func (c *collector) acknowledge(b *content.Branch, meta []byte) {
 	in := content.Cursor{Rest: meta}
-	in.Take(12) // position and length of the message
+	in.Take(12) // skip the position and length of the message
 	key, seq, subKey := in.Int(8), in.Int(8), in.Int(8)
 	if in.Short {
 		c.damaged("%s has acknowledged a message that the index does not identify. The message stays pending", b)

@@ -23,7 +23,8 @@ import (
 // deletion. The arguments are valid only during the call.
 type visitor func(key, value []byte) error
 
-// readIndex visits the tables from the deepest level up, and then the write-ahead logs.
+// readIndex passes all writes of the index in dir to visit, oldest first. It reads the sorted
+// tables from the deepest level upwards, and then the write-ahead logs.
 func readIndex(dir string, visit visitor) error {
 	current, err := os.ReadFile(filepath.Join(dir, "CURRENT"))
 	if err != nil {
@@ -65,7 +66,8 @@ func readIndex(dir string, visit visitor) error {
 	return nil
 }
 
-// numbered returns the sorted numbers of the files that are named by a number and a suffix.
+// numbered returns the numbers of the files in dir whose names consist of a number in the given
+// base and the suffix. The result is sorted.
 func numbered(dir, suffix string, base int) ([]int64, error) {
 	entries, err := os.ReadDir(dir)
 	var all []int64
@@ -88,7 +90,7 @@ type manifest struct {
 	firstLog, previousLog int64
 }
 
-// edit applies a version edit.
+// edit applies one record of the manifest file, which LevelDB calls a version edit.
 func (m *manifest) edit(b []byte) error {
 	c := content.Cursor{Rest: b}
 	for len(c.Rest) > 0 {
@@ -150,7 +152,7 @@ func readJournal(path string, each func([]byte) error) error {
 		}
 		h := f.At(at, head)
 		if (h == nil || h[6] == 0) && f.DataEnd(at) == at {
-			break // the Java engine preallocates the file
+			break // only zeros follow, because the Java implementation of LevelDB preallocates the file
 		}
 		var b []byte
 		if h != nil {
@@ -176,7 +178,7 @@ func readJournal(path string, each func([]byte) error) error {
 // readBatch visits the writes of one record of a write-ahead log.
 func readBatch(b []byte, visit visitor) error {
 	c := content.Cursor{Rest: b}
-	c.Take(12) // sequence and count
+	c.Take(12) // skip the sequence number and the count
 	for len(c.Rest) > 0 {
 		put, key := c.Bool(), c.Bytes()
 		var value []byte

@@ -1,12 +1,14 @@
 // Package leveldb reads the LevelDB and replicated LevelDB stores of ActiveMQ 5.9 to 5.16.
 //
-// The log is a series of files that are named by the position of their first byte, %016x.log. A record is
+// The log is a series of files, each named after the log position of its first byte (%016x.log). A
+// record has this layout, with sizes in bytes:
 //
 //	'*'   kind (1)   CRC-32 of the data (4)   length (4)   data
 //
-// Records form units, and only a complete unit counts. ActiveMQ deletes the log files that have no pending
-// message, so the log alone is not enough. The directory %016x.index holds the state up to that position.
-// Open loads the newest of these snapshots and applies the log from there.
+// Records are grouped into atomic units, and an incomplete unit is discarded. ActiveMQ deletes the
+// log files that have no pending message, so the log alone is not enough to recover a store. A
+// directory named %016x.index holds a snapshot of the index at the log position in its name. Open
+// loads the newest snapshot and replays the log from that position.
 package leveldb
 
 import (
@@ -69,11 +71,11 @@ type opener struct {
 	*content.Store
 	reader   reader
 	state    *state
-	snapshot int64 // the position up to which the state is loaded
+	snapshot int64 // log position of the loaded index snapshot; 0 if none was loaded
 }
 
-// loadSnapshot loads the newest snapshot. If it is unreadable, the replay begins at position 0 and reports
-// any gap in the log.
+// loadSnapshot loads the newest index snapshot. If the snapshot is unreadable, the replay starts at
+// log position 0 instead, and reports any gap in the log as damage.
 func (o *opener) loadSnapshot(dir string) error {
 	all, err := numbered(dir, ".index", 16)
 	if err != nil || len(all) == 0 {
@@ -94,7 +96,7 @@ func (o *opener) loadSnapshot(dir string) error {
 	default:
 		o.snapshot = position
 	}
-	o.Lineage.End = position // the log must reach it in any case
+	o.Lineage.End = position // the log must extend to this position even if the snapshot is unreadable
 	return nil
 }
 
@@ -119,7 +121,7 @@ func (o *opener) replay(ctx context.Context) error {
 				o.Damage = append(o.Damage, d)
 			} else {
 				clear(o.state.staleRemovals)
-				o.Warn("%v. The index covers this range, so it matters only if it holds pending messages", &d)
+				o.Warn("%v. The index already includes the records in this range, so the damage matters only if the range holds pending messages", &d)
 			}
 		}
 		if start != end || len(s.damage) > 0 {
@@ -141,7 +143,8 @@ func (o *opener) replay(ctx context.Context) error {
 	return nil
 }
 
-// gap reports log positions that the replay needs and no file has.
+// gap records as damage that no log file contains the positions from from to to, although the
+// replay needs them.
 func (o *opener) gap(from, to int64) {
 	if from >= to {
 		return
@@ -171,7 +174,7 @@ type reader struct {
 	dir    string
 	logs   []int64
 	files  content.Files
-	topics []string // by Ref.Part, from 1. Several destinations can share one message record.
+	topics []string // topic names, indexed by Ref.Part-1; needed because several destinations can share one message record
 
 	lastStart int64
 	lastPath  string

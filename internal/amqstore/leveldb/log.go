@@ -21,10 +21,10 @@ const (
 
 const headerSize = 10
 
-// maxEntrySize bounds the records that are not messages, in bytes.
+// maxEntrySize is the maximum size in bytes of a log record that is not a message.
 const maxEntrySize = 1 << 20
 
-// A header begins a record.
+// A header is the fixed-size start of a log record.
 type header struct {
 	kind     byte
 	checksum uint32
@@ -66,7 +66,7 @@ type scan struct {
 	content.Log
 	damage []content.Damage
 	tail   int64          // the length of an incomplete write after the last complete unit
-	marks  []content.Mark // the last messages of complete units after the last damage
+	marks  []content.Mark // the last messages that are in complete units and follow the last damaged range
 }
 
 // scanLog calls apply for each unit of a log file, with the position of the unit's end. After a
@@ -93,7 +93,7 @@ func scanLog(ctx context.Context, f *content.File, start int64, apply func(end i
 			c := content.Cursor{Rest: f.At(at+headerSize, h.length)}
 			if began := c.Int(8); began != s.End && len(s.damage) == 0 {
 				s.damage = append(s.damage, content.Damage{File: f.Path, From: s.End - start, To: at + headerSize + h.length,
-					Reason: "the unit records another start position, so the file is renamed or overwritten"})
+					Reason: "the log records in this range belong to a different log position, so the file was renamed or overwritten"})
 			}
 			s.End = start + at + headerSize + h.length
 			apply(s.End, unit)
@@ -127,7 +127,8 @@ func (s *scan) skip(f *content.File, at int64) int64 {
 	case (ok || f.Size-at < headerSize) && claimed > f.Size:
 		s.damage = append(s.damage, content.Damage{File: f.Path, From: at, To: claimed, Reason: "the file is truncated within a record"})
 	case end-at < headerSize || ok && h.kind == kindMessage && end+32 < claimed:
-		// A write stopped in preallocated space. An intact message ends with fewer zeros.
+		// An interrupted write left the rest of the record as preallocated zeros. An intact message
+		// would end with fewer zeros.
 		s.tail += end - at
 	default:
 		s.damage = append(s.damage, content.Damage{File: f.Path, From: at, To: end, Reason: "no valid log record"})

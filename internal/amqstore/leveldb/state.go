@@ -17,27 +17,29 @@ const (
 	typeSubscription = 4
 )
 
-// A collection is a queue, a topic, a prepared branch or a subscription.
+// A collection is a container of entries in ActiveMQ's index: a queue, a topic, a prepared XA
+// branch or a durable subscription.
 type collection struct {
 	kind    int64
 	meta    []byte
 	removed bool
 	entries map[int64]content.Ref // messages by sequence
-	acks    map[int64][]byte      // acknowledgements of a branch by sequence; nil if the index has lost one
+	acks    map[int64][]byte      // acknowledgements of an XA branch, by sequence number; a value is nil if the index has lost its details
 
 	acked        int64   // the last acknowledged sequence of a subscription
-	acknowledged []int64 // all values of acked in the logs, for a subscription with a selector
+	acknowledged []int64 // every value of acked that occurs in the log; only for a subscription with a selector
 	selects      bool
 }
 
 // A state is the index with the log applied.
 type state struct {
 	collections map[int64]*collection
-	lastLog     int64 // the newest log when the snapshot was taken
-	sealed      bool  // the index has the mark that ActiveMQ writes last before a snapshot
+	lastLog     int64 // start position of the newest log file at the time of the snapshot
+	sealed      bool  // the index has the clean marker, which is ActiveMQ's last write before a snapshot
 
-	// staleRemovals has the collections whose last record before the snapshot removes them. ActiveMQ's replay
-	// misreads removals, so the snapshot of a slave can still have these collections.
+	// staleRemovals holds the keys of the collections whose last log record before the snapshot is
+	// a removal. A slave's snapshot can still contain these collections, because ActiveMQ's replay
+	// misreads removals.
 	staleRemovals map[int64]bool
 
 	fields content.Fields
@@ -56,9 +58,9 @@ func (s *state) collection(key int64) *collection {
 	return c
 }
 
-// load applies one write of the index.
+// load applies one key-value write from the index snapshot to the state.
 func (s *state) load(key, value []byte) error {
-	if string(key) == ":logs" && len(value) >= 8 { // a serialized list of positions
+	if string(key) == ":logs" && len(value) >= 8 { // the value is a serialized list of the start positions of the log files
 		s.lastLog = int64(binary.BigEndian.Uint64(value[len(value)-8:]))
 	}
 	if string(key) == ":dirty" {
@@ -110,7 +112,7 @@ func (c *collection) put(key []byte, f *content.Fields, update bool) {
 	switch meta := (content.Cursor{Rest: f[6].Bytes}); {
 	case f[4].Int == 0: // an acknowledgement, which has no message data
 		c.acks[seq] = bytes.Clone(f[6].Bytes)
-	case update && known: // the log does not have the redelivery count
+	case update && known: // the log does not record the redelivery count, so each update counts as one redelivery
 		ref.Redeliveries++
 		c.entries[seq] = ref
 	case !update:
@@ -122,7 +124,8 @@ func (c *collection) put(key []byte, f *content.Fields, update bool) {
 	}
 }
 
-// apply applies a log record. A record before the snapshot only corrects the faults of ActiveMQ's replay.
+// apply applies a log record to the state. A record that precedes the snapshot is used only to
+// correct the errors that ActiveMQ's replay has left in the snapshot.
 func (s *state) apply(r record, beforeSnapshot bool) error {
 	if r.kind == kindRemoveCollection {
 		key, n := binary.Uvarint(r.data)
@@ -150,12 +153,13 @@ func (s *state) apply(r record, beforeSnapshot bool) error {
 	c := s.collection(f[1].Int)
 	switch r.kind {
 	case kindAddCollection:
-		s.drop(f[1].Int) // keys are reused after a restart
+		s.drop(f[1].Int) // discard old entries, because ActiveMQ reuses collection keys after a restart
 		c.define(f)
 	case kindRemoveEntry:
 		c.remove(f[2].Bytes)
 	default:
-		// A broker that has missed the removal in its replay continues to use the collection.
+		// A new entry cancels the removal, because a broker whose replay missed the removal
+		// continues to use the collection.
 		c.removed = c.removed && (r.kind != kindAddEntry || c.kind == typeBranch)
 		c.put(f[2].Bytes, f, r.kind == kindUpdateEntry)
 		c.noteAck(f)
@@ -169,8 +173,9 @@ func (c *collection) noteAck(f *content.Fields) {
 	}
 }
 
-// correct handles a record that the snapshot already reflects. A replayed index lacks the details of the
-// acknowledgements in prepared branches.
+// correct handles a log record that the snapshot already includes. It restores the details of
+// acknowledgements in prepared XA branches, which are missing from an index that ActiveMQ built by
+// replay.
 func (s *state) correct(kind byte, f *content.Fields) {
 	delete(s.staleRemovals, f[1].Int)
 	c := s.collections[f[1].Int]
@@ -191,7 +196,8 @@ func (s *state) drop(key int64) {
 	*c = collection{kind: c.kind, meta: c.meta, removed: true, entries: map[int64]content.Ref{}, acks: map[int64][]byte{}}
 }
 
-// dropStale applies the removals that the snapshot may have missed.
+// dropStale removes the collections in s.staleRemovals, which the snapshot may wrongly still
+// contain.
 func (s *state) dropStale() {
 	for key := range s.staleRemovals {
 		s.drop(key)

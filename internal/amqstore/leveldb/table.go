@@ -33,7 +33,7 @@ func readTable(dir string, number int64, visit visitor) error {
 		return errors.New("the file is truncated or is not a table")
 	}
 	c := content.Cursor{Rest: footer}
-	c.Varint() // offset and size of the meta index
+	c.Varint() // skip the offset and size of the meta index
 	c.Varint()
 	var previous []byte
 	return readBlock(f, c.Rest, func(_, handle []byte) error {
@@ -53,7 +53,7 @@ func readTable(dir string, number int64, visit visitor) error {
 	})
 }
 
-// readBlock visits the entries of the block that a handle names.
+// readBlock visits the entries of one table block. handle holds the block's offset and size.
 func readBlock(f *content.File, handle []byte, visit visitor) error {
 	c := content.Cursor{Rest: handle}
 	offset, size := c.Varint(), c.Varint()
@@ -71,8 +71,8 @@ func readBlock(f *content.File, handle []byte, visit visitor) error {
 	return readEntries(b, visit)
 }
 
-// uncompress decodes a Snappy block. It rejects a claimed length above 32 times the input, which
-// Snappy cannot produce.
+// uncompress decodes a Snappy block. It rejects a block whose declared uncompressed length exceeds
+// 32 times its size, because Snappy cannot compress that much.
 func uncompress(b []byte) ([]byte, error) {
 	if n, err := snappy.DecodedLen(b); err != nil || n/32 > len(b) {
 		return nil, snappy.ErrCorrupt
@@ -80,7 +80,8 @@ func uncompress(b []byte) ([]byte, error) {
 	return snappy.Decode(nil, b)
 }
 
-// readEntries decodes a block, whose keys share prefixes.
+// readEntries visits the entries of an uncompressed table block. Each key is stored without the
+// prefix that it shares with the previous key.
 func readEntries(b []byte, visit visitor) error {
 	if len(b) < 4 {
 		return errors.New("a block is truncated")
