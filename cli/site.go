@@ -272,7 +272,13 @@ func moveStoreAside(dir string, now time.Time) (string, error) {
 		}
 	}
 	to := filepath.Join(dir, "former-"+now.UTC().Format("20060102T150405Z"))
-	return to, errors.Join(platform.Sync(leavingDir), os.Rename(leavingDir, to), platform.Sync(dir))
+	if err := platform.Sync(leavingDir); err != nil {
+		return to, err
+	}
+	if err := os.Rename(leavingDir, to); err != nil {
+		return to, err
+	}
+	return to, platform.Sync(dir)
 }
 
 func isFormer(name string) bool { return len(name) > 7 && name[:7] == "former-" }
