@@ -81,7 +81,7 @@ func TestRemarks(t *testing.T) {
 		`u the trailing space is part of the password of user "ann"`,
 		`u user "bob" is defined twice: the last line takes effect`,
 		`g group "x" is defined again on line 3, which overrides this line`,
-		`g user "bob" is not in group "admins": the adjacent space is part of the name, as in ActiveMQ`,
+		`g user "bob" is not in group "admins": a space next to the user name counts as part of that name, as in ActiveMQ`,
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)

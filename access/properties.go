@@ -58,7 +58,7 @@ func groupsIn(file string, data []byte, known func(user string) bool) (map[strin
 	for group, p := range last {
 		for user := range strings.SplitSeq(p.Value, ",") {
 			if meant := strings.TrimSpace(user); meant != user && known(meant) {
-				remarks = append(remarks, Remark{file, p.Line, fmt.Sprintf("user %q is not in group %q: the adjacent space is part of the name, as in ActiveMQ", meant, group)})
+				remarks = append(remarks, Remark{file, p.Line, fmt.Sprintf("user %q is not in group %q: a space next to the user name counts as part of that name, as in ActiveMQ", meant, group)})
 			}
 			if user != "" && !slices.Contains(groupsOf[user], group) {
 				groupsOf[user] = append(groupsOf[user], group)

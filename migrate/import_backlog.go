@@ -223,6 +223,7 @@ func (im *importer) checkScheduler(ctx context.Context) error {
 
 // reschedule returns the message that schedules the remaining deliveries of a job. An overdue job
 // is delivered immediately and keeps all its repetitions, as it would after a restart of ActiveMQ.
+// An overdue cron job is the exception: it waits for the next time that matches its entry.
 func reschedule(m *wire.Message, stored content.Job, now time.Time) (*wire.Message, error) {
 	j, err := readJob(m)
 	if err != nil {

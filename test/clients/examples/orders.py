@@ -51,7 +51,7 @@ def receive(nodes: Nodes, destination: str) -> None:
             session.conn.subscribe(destination, id="1", ack="client-individual")
             while True:
                 message = session.next_frame()
-                print(f"received {message.body}", flush=True)
+                print(f"received {message.body}\n", end="", flush=True)  # one write, because two threads print
                 session.conn.ack(message.headers["ack"])
         except CONNECTION_ERRORS as error:
             back_off(error)
@@ -72,7 +72,7 @@ def send(nodes: Nodes, destination: str) -> None:
             except CONNECTION_ERRORS as error:
                 session = None
                 back_off(error)
-        print(f"sent {body}", flush=True)
+        print(f"sent {body}\n", end="", flush=True)
 
 
 if __name__ == "__main__":
