@@ -149,7 +149,8 @@ func TestKilledRestore(t *testing.T) {
 	}
 }
 
-// Digest ignores the temporary store of a killed command, which may be at a later entry.
+// Digest ignores a temporary store that a killed command left behind, because that store may
+// already be past the requested log entry.
 func TestDigestAfterKill(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(20)
@@ -275,8 +276,7 @@ func (m *flakySource) Read(ctx context.Context, checkpointID, file string) (io.R
 	return m.Source.Read(ctx, checkpointID, file)
 }
 
-// Interrupted attempts never leave an incomplete backup in the list, and their files are not
-// transferred again.
+// An interrupted backup is never listed, and the next attempt does not transfer its files again.
 func TestInterruptedBackup(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -552,8 +552,8 @@ func TestPrune(t *testing.T) {
 	}
 }
 
-// After all disks were lost, nightly backups continue with a new, empty cluster. They replace each
-// other but never the last backup of the lost cluster.
+// After a cluster has lost all its disks, nightly backups continue with a new, empty cluster. Prune
+// removes older backups of the new cluster, but never the last backup of the lost cluster.
 func TestPruneAfterLoss(t *testing.T) {
 	fs := vfs.NewMem()
 	r := open(t, fs)

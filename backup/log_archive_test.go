@@ -14,7 +14,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A hookedSource calls first before it returns the first file.
+// A hookedSource calls the function in its field first once, before the first Read.
 type hookedSource struct {
 	Source
 	first func()
@@ -28,8 +28,8 @@ func (l *hookedSource) Read(ctx context.Context, checkpointID, file string) (io.
 	return l.Source.Read(ctx, checkpointID, file)
 }
 
-// While a new backup is in progress, a restore would use the previous one, so its log keeps being
-// archived.
+// While a new backup is in progress, a restore would use the previous backup. New log entries are
+// therefore still archived in the previous backup.
 func TestArchiveLogDuringBackup(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -53,8 +53,8 @@ func TestArchiveLogDuringBackup(t *testing.T) {
 	}
 }
 
-// The archived log is split into bounded parts, so the cost of a run stays constant. Every point in
-// time remains restorable.
+// The archived log is split into parts of limited size, so that the cost of archiving new entries
+// does not grow with the log. Every point in time remains restorable.
 func TestLogInParts(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -123,9 +123,9 @@ func (q *countingSource) Log(ctx context.Context, from wal.Index, reader string)
 	return p, err
 }
 
-// Make catches up on the previous backup's log before it creates the checkpoint. Catching up may
-// take more than the minute for which a node keeps an unread checkpoint, and then no backup could
-// succeed.
+// Make archives the outstanding log entries in the previous backup before it creates the
+// checkpoint. A node keeps an unread checkpoint for one minute only, and archiving may take longer.
+// In the opposite order, no backup could then succeed.
 func TestLogBeforeCheckpoint(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	r := open(t, vfs.NewMem())
@@ -153,8 +153,8 @@ func TestGrowRemoved(t *testing.T) {
 	copies(t, fs, 0)
 }
 
-// A restored cluster reuses the log indexes of the original cluster. Its entries must not be
-// archived in a backup of the original.
+// A restored cluster reuses the log indexes of the original cluster. The entries of the restored
+// cluster must not be archived in a backup of the original cluster.
 func TestLogOfRestored(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	fs := vfs.NewMem()
@@ -187,8 +187,8 @@ type recordingLog struct {
 
 func (k *recordingLog) KeepLog(above wal.Index) { k.above = above }
 
-// After a restart, a node retains its log for earlier readers until they have been inactive for a
-// day.
+// After a restart, a node still retains the log entries that its earlier log readers need, until a
+// reader has been inactive for a day.
 func TestReadersAfterRestart(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(100)

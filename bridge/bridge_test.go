@@ -70,7 +70,8 @@ func TestTopicsOnce(t *testing.T) {
 	one := far.consume(there, client.Spec{Destination: "/topic/prices.eu"})
 	near.awaitConsumers("topic://prices.eu", 1)
 	all := far.consume(there, client.Spec{Destination: "/topic/prices.>"})
-	// A subscription that opens while messages arrive could overtake the other subscription.
+	// Wait for the wildcard subscription before sending. If it opened while messages were arriving,
+	// it could overtake the bridge's other subscription.
 	near.await("a subscription to the pattern", func() bool {
 		return slices.ContainsFunc(near.Broker.Consumers(), func(c broker.ConsumerStats) bool { return c.Spec.Destination.String() == "topic://prices.>" })
 	})
@@ -104,7 +105,8 @@ func TestDurableSubscriber(t *testing.T) {
 	far.receive(sub, "away", "broken", "another master")
 }
 
-// The bridge's durable subscription is deleted with the last subscriber that it serves.
+// The bridge's durable subscription is deleted when the last remote durable subscriber that it
+// serves is deleted.
 func TestDurableSubscriberLeaves(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
@@ -138,9 +140,9 @@ func TestDurableSubscriberLeavesUnseen(t *testing.T) {
 	far.await("the end of the durable subscription", func() bool { return len(far.durables()) == 0 })
 }
 
-// With two connectors, the one that has a backlog for a durable subscriber delivers it, even if the
-// other learns of the subscriber first. The order is not checked, because it depends on which
-// in-flight messages the old master had stored.
+// Of two connectors, the connector that holds a backlog for a durable subscriber delivers that
+// backlog, even if the other connector sees the subscriber first. The message order is not checked,
+// because it depends on which in-flight messages the old master had stored.
 func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.InitialDelay, t.MaxDelay = 300*time.Millisecond, 300*time.Millisecond })
@@ -203,8 +205,8 @@ func TestRefusedTopicMessage(t *testing.T) {
 	far.receive(sub, "short")
 }
 
-// A message that the target refuses does not count as a failed delivery. A Java client would
-// dead-letter it after several failures.
+// A message that the target broker refuses does not count as a failed delivery. Otherwise a Java
+// client would dead-letter the message after several refusals.
 func TestRefused(t *testing.T) {
 	near, far := start(t, "near"), startSmall(t, "far", 0, 5)
 	near.connect(far, func(t *Terms) { t.Static = []message.Destination{queue("q")} })
@@ -326,8 +328,8 @@ func TestTooLong(t *testing.T) {
 	}
 }
 
-// A target that confirms nothing receives at most the prefetch. The remaining messages stay at the
-// source.
+// If the target broker confirms no messages, the bridge sends it no more than the prefetch limit.
+// The remaining messages stay at the source broker.
 func TestSilentBroker(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.Prefetch = 10; t.Static = []message.Destination{queue("q")} })

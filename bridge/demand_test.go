@@ -113,7 +113,9 @@ func TestDemand(t *testing.T) {
 	}
 }
 
-// A subscriber that ActiveMQ announced without a client id is removed only if a new list lacks its name and topic.
+// ActiveMQ can announce a durable subscriber without a client id. The demand table removes such a
+// subscriber only if a new list of durable subscribers has no entry with the same subscription name
+// and topic.
 func TestPruneAnonymousSubscribers(t *testing.T) {
 	s := newScenario(nil)
 	s.table.foreign = true
@@ -156,7 +158,9 @@ func TestMigrationQueuesAreNotForwarded(t *testing.T) {
 	}
 }
 
-// A subscriber can change its topics between the list at the login and the list that follows the subscription to advisories.
+// A bridge receives the list of durable subscribers twice: at login, and after it subscribes to
+// advisories. A subscriber can change its topics in between, so the later list replaces the earlier
+// list.
 func TestLaterListReplacesEarlierList(t *testing.T) {
 	s := newScenario(nil)
 	list := func(topics ...string) {

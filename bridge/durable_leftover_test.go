@@ -2,7 +2,8 @@ package bridge
 
 import "testing"
 
-// The client id for the broker dc_east ends like the one for east. The bridge to east must not drain its subscriptions.
+// The client id of a bridge to the broker dc_east has the same suffix as that of a bridge to the
+// broker east. The bridge to east must not drain the durable subscriptions that belong to dc_east.
 func TestBrokerNameEndsWithAnother(t *testing.T) {
 	terms := &Terms{Name: "NC"}
 	east, other := &Bridge{terms: terms}, &Bridge{terms: terms}

@@ -74,7 +74,8 @@ func (s *testBroker) awaitBridgeTopics(topics ...string) {
 	})
 }
 
-// subscribe opens a subscription and disconnects. The client id of a durable one is also its name, unless info has a name.
+// subscribe opens a subscription with the client id id and disconnects. A durable subscription is
+// also named id, unless info has a name.
 func (s *testBroker) subscribe(id, topic string, info wire.ConsumerInfo) {
 	s.t.Helper()
 	var p *peer.Peer
@@ -136,7 +137,8 @@ func TestBacklogWithOptions(t *testing.T) {
 	})
 }
 
-// Earlier versions copied noLocal into the subscription of the bridge.
+// A bridge subscription that an earlier version created may have noLocal set. Its backlog is still
+// forwarded.
 func TestBacklogOfEarlierVersion(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		id := "NC_target_inbound_source"
@@ -207,7 +209,9 @@ func TestRingLeavesNothing(t *testing.T) {
 	}
 }
 
-// A wide subscription replaces a narrow one, and the narrow one returns when the wide subscriber leaves. No message is lost or duplicated.
+// When a wildcard subscriber appears, the bridge replaces its subscription to one topic with a
+// wildcard subscription. When that subscriber leaves, the bridge subscribes to the single topic
+// again. No message is lost or duplicated.
 func TestWideAndNarrow(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
@@ -226,7 +230,8 @@ func TestWideAndNarrow(t *testing.T) {
 	})
 }
 
-// A subscription without a subscriber is drained before it is deleted, even while messages keep arriving.
+// When a bridge's durable subscription has no remote subscriber left, the bridge forwards its
+// backlog before deleting it, even while messages keep arriving.
 func TestDrainBeforeDelete(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		small := func(t *Terms) { t.Prefetch = 2 }
@@ -250,7 +255,8 @@ func TestDrainBeforeDelete(t *testing.T) {
 	})
 }
 
-// When a subscriber changes its topic, the bridge's subscription follows.
+// When a durable subscriber changes its topic, the bridge's subscription changes to the new topic
+// too.
 func TestSubscriberChangesTopic(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
@@ -266,7 +272,8 @@ type discard struct{}
 func (discard) Deliver(*broker.Delivery) {}
 func (discard) Close(error)              {}
 
-// A shared subscription has the same identity in advisories and in the list, so its deletion is noticed.
+// A shared subscription has the same identity in advisories and in the list of durable subscribers,
+// so the bridge detects its deletion.
 func TestSharedSubscription(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		l.up()
@@ -306,7 +313,8 @@ func TestSameSubscriberAtTwoBrokers(t *testing.T) {
 	}
 }
 
-// With dynamicOnly a subscription waits for its subscriber, and is deleted if the subscriber no longer exists.
+// With dynamicOnly, the bridge resumes a durable subscription only when the remote subscriber is
+// active. The subscription is deleted if the subscriber no longer exists.
 func TestDynamicOnly(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		dynamic := func(t *Terms) { t.DynamicOnly = true }
@@ -324,7 +332,9 @@ func TestDynamicOnly(t *testing.T) {
 	})
 }
 
-// With forceDurable a plain consumer gets the messages of an outage. The subscription ends with the consumer, unless the topic is static.
+// With forceDurable, a non-durable consumer receives the messages that were published while the
+// bridge was down. The bridge's durable subscription is deleted when the consumer closes, unless
+// the topic is statically included.
 func TestForceDurable(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		forced := func(t *Terms) {
@@ -377,7 +387,8 @@ func TestChangedConfiguration(t *testing.T) {
 	}
 }
 
-// A message that a durable subscription does not send back to its origin is counted as skipped.
+// A bridge's durable subscription does not send a message back to the broker that the message came
+// from. Such a message is counted as skipped.
 func TestSkippedMessagesAreCounted(t *testing.T) {
 	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
@@ -399,7 +410,8 @@ func TestSkippedMessagesAreCounted(t *testing.T) {
 	}
 }
 
-// A failover of either broker takes the same path as a reconnect.
+// The backlog of a durable subscriber survives a failover of either broker, as it survives a
+// reconnect.
 func TestBacklogThroughFailovers(t *testing.T) {
 	forEachDirection(t, func(t *testing.T, l link) {
 		l.target.subscribe("ann", "t", wire.ConsumerInfo{NoLocal: true})

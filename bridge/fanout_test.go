@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A wildcard subscription forwards a message to the topics that it reached, and not to the destination that the producer named.
+// A bridge's wildcard subscription forwards each copy of a message to the topic that the copy was
+// routed to, not to the destination that the producer named.
 func TestFanOutToWildcardSubscription(t *testing.T) {
 	t.Parallel()
 	to := func(name, selector string) broker.Forward {

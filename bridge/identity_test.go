@@ -94,7 +94,8 @@ func (s *testBroker) asActiveMQ() {
 	})
 }
 
-// ActiveMQ's STOMP clients can acknowledge only a message whose JMSMessageID is its identity.
+// A STOMP client of ActiveMQ can acknowledge a message only if its JMSMessageID equals the id by
+// which ActiveMQ identifies the message internally.
 func TestIDsAtActiveMQ(t *testing.T) {
 	near, far := startWithReplay(t, "near", 0), start(t, "far")
 	far.asActiveMQ()

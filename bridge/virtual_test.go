@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// virtualDemand forwards the virtual destinations, and not the queues of their consumers.
+// virtualDemand configures a connector to forward messages for virtual destinations, and to exclude
+// the queues that their consumers read.
 func virtualDemand(t *Terms) {
 	t.VirtualDemand, t.Excluded = true, []message.Destination{queue("Consumer.>"), queue("target")}
 }
@@ -26,7 +27,8 @@ func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
 	near, far := start(t, "near"), startVirtual(t, false)
 	here, there := near.client(), far.client()
 	near.send(here, "/topic/VirtualTopic.T", "without demand")
-	// The first consumer is replayed to the new bridge. Its selector must not limit what its queue receives.
+	// This consumer exists before the bridge connects. Its selector must not limit the messages
+	// that the bridge forwards to its queue.
 	early := far.consume(there, client.Spec{Destination: "/queue/Consumer.A.VirtualTopic.T", Selector: "color = 'red'"})
 	near.connect(far, virtualDemand, func(t *Terms) { t.Conduit = false })
 	near.awaitConsumers("topic://VirtualTopic.T", 1)

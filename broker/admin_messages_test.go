@@ -155,8 +155,8 @@ func TestMoveMessages(t *testing.T) {
 	r.wantBodies("c", "2")
 }
 
-// An operation with UpTo ignores later messages, whether or not they are persistent. Copy does not
-// copy its own copies.
+// An operation with UpTo ignores the messages that arrived after that position, whether or not they
+// are persistent. Copy does not copy its own copies.
 func TestOperationsLeaveLaterMessages(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")
@@ -181,8 +181,8 @@ func TestOperationsLeaveLaterMessages(t *testing.T) {
 	}
 }
 
-// A move examines each message once and ends, even if none of many non-persistent messages has a
-// target.
+// Move examines each message once and then returns, even if the queue holds many non-persistent
+// messages and the target topic has no subscription for any of them.
 func TestMoveEndsIfNothingCanMove(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connect("")

@@ -289,7 +289,8 @@ func TestWatchingAdvisoriesLeavesNoTopics(t *testing.T) {
 	}
 }
 
-// A subscription counts only for the advisory subjects that its name can match.
+// A subscription counts as a watcher only of the advisory subjects that its topic name or pattern
+// can match.
 func TestSubjectsOfAdvisories(t *testing.T) {
 	for name, want := range map[string]string{
 		"ActiveMQ.Advisory.TempQueue": "TempQueue", "ActiveMQ.Advisory.Consumer.Queue.>": "Consumer", "ActiveMQ.Advisory.Consumer.*.a": "Consumer",
@@ -309,8 +310,8 @@ func TestSubjectsOfAdvisories(t *testing.T) {
 	}
 }
 
-// Advisories for temporary destinations are never dropped, because Java clients send only to
-// advised ones.
+// Advisories for temporary destinations are never dropped, because a Java client sends to a
+// temporary destination only after it has received the advisory.
 func TestTemporaryDestinationsAreNeverMissed(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -336,8 +337,8 @@ func TestTemporaryDestinationsAreNeverMissed(t *testing.T) {
 	}
 }
 
-// Existing destinations are advised before Subscribe returns, because applications query them right
-// after connecting.
+// The advisories for existing destinations are delivered before Subscribe returns, because
+// applications list the destinations right after connecting.
 func TestDestinationsAreKnownAtOnce(t *testing.T) {
 	r := newRig(t, nil)
 	r.connect("").sends(queueNamed("orders"), 1, 1)
@@ -348,7 +349,8 @@ func TestDestinationsAreKnownAtOnce(t *testing.T) {
 	}
 }
 
-// Consumer advisories are never dropped, because a bridge forwards only to advised consumers.
+// Consumer advisories are never dropped, because a bridge forwards messages only for the consumers
+// that advisories have announced.
 func TestConsumersAreNeverMissed(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")
@@ -386,8 +388,9 @@ func TestManyClientsWatchTemporaryDestinations(t *testing.T) {
 	}
 }
 
-// A subscription whose connection closes before announce is not counted. Otherwise the broker would
-// keep generating advisories without a subscriber.
+// If a connection closes before announce is called for its advisory subscription, the subscription
+// is not counted as a watcher. Otherwise the broker would keep generating advisories without a
+// subscriber.
 func TestAnnounceAfterClose(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// TestJobOfEarlierVersion: a job that has only the name of its user is checked by that name. A job without a name is delivered.
+// A scheduled message that an earlier version stored has at most the name of its sender. The broker
+// checks the permissions of that user name, and delivers a message without a name unchecked.
 func TestJobOfEarlierVersion(t *testing.T) {
 	for owner, to := range map[string]string{"w": "t.q", "": "t.q", "r": "ActiveMQ.DLQ", "removed": "ActiveMQ.DLQ"} {
 		r := newRig(t, withPermissions)
@@ -36,8 +37,8 @@ func TestJobOfEarlierVersion(t *testing.T) {
 	}
 }
 
-// TestJobWaitsForDirectory: a job is neither delivered nor refused until the permissions are loaded
-// from the LDAP server.
+// A scheduled message is neither delivered nor refused until the permissions are loaded from the
+// LDAP server.
 func TestJobWaitsForDirectory(t *testing.T) {
 	var guard atomic.Pointer[access.Guard]
 	var asked atomic.Int64
@@ -61,7 +62,8 @@ func TestJobWaitsForDirectory(t *testing.T) {
 	r.untilDepth("t.q", func(n uint64) bool { return n == 1 })
 }
 
-// TestScheduledTopicAfterFailover: a user who may not create topics loses no message because the next master lacks the topic.
+// After a failover, the topic of a scheduled message may not exist on the new master. The message
+// is still delivered, even if its sender may not create topics.
 func TestScheduledTopicAfterFailover(t *testing.T) {
 	r := newRig(t, withPermissions)
 	news := topicNamed("t.news")

@@ -35,8 +35,8 @@ func (o *client) manage(action string, props ...message.Property) error {
 		Properties: append(props, message.Property{Name: propAction, Value: action})}, nil)
 }
 
-// A user may browse and remove the user's own scheduled messages. Those of other users need the
-// read permission to browse, and the admin permission to remove.
+// Users may browse and remove their own scheduled messages. Browsing the scheduled messages of
+// other users requires the read permission, and removing them requires the admin permission.
 func TestJobsOfOtherUsers(t *testing.T) {
 	r := newRig(t, withPermissions)
 	root, writer, reader, admin := r.login("root"), r.login("w"), r.login("rw"), r.login("wa")
@@ -137,8 +137,8 @@ func TestMirrorIsCreatedByTheBroker(t *testing.T) {
 	}
 }
 
-// A branch can be ended by the user who began it, on any connection, or by a user with the
-// permissions for all its operations. Other users cannot list it, even after a failover.
+// An XA branch can be ended by the user who began it, on any connection, or by a user with the
+// permissions for all its operations. Other users cannot list the branch, even after a failover.
 func TestBranchesOfOtherUsers(t *testing.T) {
 	for _, failover := range []bool{false, true} {
 		r := newRig(t, withPermissions)

@@ -31,7 +31,7 @@ func TestTemporaryDestinationsTakeNoBrokerRequests(t *testing.T) {
 			request.ReplyTo = queueNamed("replies")
 			want := KindSecurity
 			if kind.IsTemp() {
-				want = KindInvalidDestination // it does not exist
+				want = KindInvalidDestination // the destination does not exist
 			}
 			if err := o.trySend(request, nil); KindOf(err) != want {
 				t.Errorf("a request to %s: got %v, want %v", request.Destination, err, want)
@@ -50,7 +50,8 @@ func TestStatisticsNeedOnlyTheWritePermission(t *testing.T) {
 		}
 		wantFields(t, o.askStatistics(t, queueNamed(name), 1)[0], 19, map[string]any{"destinationName": "queue://replies"})
 	}
-	// A message without a reply destination would create the queue.
+	// A message without a reply destination is not a statistics request. Sending it would create
+	// the queue, which this user may not do.
 	wantSecurity(t, o.trySend(persistent(queueNamed(brokerStatistics), "x"), nil))
 	wantSecurity(t, o.trySend(persistent(queueNamed(brokerStatistics), "x").With(propDelay, int64(60_000)), nil))
 }

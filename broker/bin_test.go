@@ -85,7 +85,8 @@ func TestBringBackPurged(t *testing.T) {
 	}
 }
 
-// A new master restores a deleted queue, including its non-persistent messages and its pause.
+// After a failover, the new master can restore a deleted queue from the bin, including its
+// non-persistent messages and its paused state.
 func TestBringBackDeleted(t *testing.T) {
 	r := newRig(t, withBin)
 	c := r.connect("")
@@ -135,7 +136,7 @@ func TestBringBackRemoved(t *testing.T) {
 	r.restoreAll(Change{Done: 1})
 }
 
-// A removal right after its bin entry was deleted creates a new entry.
+// If a queue's bin entry has just been deleted, the next removal of a message creates a new entry.
 func TestRemovedAfterForgotten(t *testing.T) {
 	r := newRig(t, withBin)
 	r.connect("").sends(queueNamed("q"), 1, 2)
@@ -210,8 +211,8 @@ func TestPreparedAndPurged(t *testing.T) {
 	}
 }
 
-// A queue is deleted while an open transaction has acknowledged a message of a closed consumer.
-// That message is restored only after a rollback.
+// A queue is deleted after an open transaction has acknowledged one of its messages and the
+// consumer has closed. The bin restores that message only if the transaction rolls back.
 func TestBringBackAcknowledgedInTransaction(t *testing.T) {
 	for _, purged := range []bool{false, true} {
 		for _, commit := range []bool{false, true} {

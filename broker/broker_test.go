@@ -95,7 +95,7 @@ func TestRedeliveryKeepsOrderAndCounts(t *testing.T) {
 	if !again.Redelivered || again.Count != 1 {
 		t.Fatalf("redelivered %v, count %d", again.Redelivered, again.Count)
 	}
-	b.c.Close() // a lost connection raises the count to 1, and never further
+	b.c.Close() // a lost connection raises the delivery count to 1, and never further
 	c := r.connect("")
 	c.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 1})
 	for i, want := range []uint32{1, 1, 1} {
@@ -631,10 +631,10 @@ func TestDeleteUnused(t *testing.T) {
 	remove := func(done func(error)) { a.c.DeleteUnused("q", done) }
 	wantKind(t, wait(t, remove), KindInvalidDestination)
 	a.sends(d, 1, 1)
-	wantKind(t, wait(t, remove), KindInUse) // a message
+	wantKind(t, wait(t, remove), KindInUse) // the queue has a message
 	s := a.subscribe(Spec{Destination: d})
 	ack(t, a.expect("1")[0], false)
-	wantKind(t, wait(t, remove), KindInUse) // a consumer
+	wantKind(t, wait(t, remove), KindInUse) // the queue has a consumer
 	if err := wait(t, s.Close); err != nil {
 		t.Fatal(err)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestQuota reaches the consumer and producer limits of a connection. Advisory consumers count but
-// are not refused. Closing a consumer or producer frees its slot.
+// TestQuota reaches the consumer and producer limits of a connection. Advisory consumers count
+// toward the limit but are never refused. Closing a consumer or producer frees its slot.
 func TestQuota(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.connectAs(ConnInfo{MaxConsumers: 2, MaxProducers: 1}).c

@@ -71,7 +71,8 @@ func TestTransactionStaysAdmittedUntilItsShardHasIt(t *testing.T) {
 }
 
 // A non-persistent message keeps its position between two persistent messages, even if another
-// goroutine is running callbacks of the connection when the first one is applied [S2].
+// goroutine is running the connection's callbacks when the first persistent message is applied
+// [S2].
 func TestOrderAcrossKindsWhileAnotherCompletes(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")

@@ -93,7 +93,7 @@ func TestSessionsShareTheirConnection(t *testing.T) {
 	for range 200 {
 		await(t, a.got)
 	}
-	// The first unknown outcome ends all sessions.
+	// The first request whose outcome is unknown closes the connection with all its sessions.
 	r.log.failWith(store.ErrUnknown)
 	a.c.Session().Send(persistent(queueNamed("q0"), "x"), nil, nil)
 	await(t, a.closed)

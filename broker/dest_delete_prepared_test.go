@@ -13,7 +13,9 @@ func TestClientCannotDeleteEmptyQueueOfPreparedBranch(t *testing.T) {
 	r.wantBodies("q", "1")
 }
 
-// The first use of the bin waits for the log. A client that disconnects meanwhile must not lose its backlog.
+// Replacing a durable subscription moves its backlog to the bin, and the first use of the bin waits
+// for a log entry to be applied. A client that disconnects during that wait must not lose its
+// backlog.
 func TestInterruptedReplacementKeepsTheBacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, topic := newRig(t, withBin), topicNamed("t")

@@ -93,8 +93,8 @@ func TestASweepIsBounded(t *testing.T) {
 	}
 }
 
-// A proposed message prevents the deletion of its inactive queue. A wildcard consumer that attaches
-// in the meantime receives the message.
+// A message that is proposed to the log but not yet applied prevents the deletion of its inactive
+// queue. A wildcard consumer that attaches in the meantime receives the message.
 func TestMessageInFlightKeepsItsQueue(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, nil))
@@ -104,7 +104,7 @@ func TestMessageInFlightKeepsItsQueue(t *testing.T) {
 	c.advance(time.Minute)
 	resume := r.log.pause()
 	box := r.queueBox("q")
-	// Simulate a sender whose recorded use is older than the timeout.
+	// Simulate a sender that last marked the queue as used longer ago than the inactivity timeout.
 	var b store.Batch
 	m := persistent(queueNamed("q"), "2")
 	b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id}}, Header: m.AppendHeader(nil), Body: m.Body})
@@ -115,7 +115,7 @@ func TestMessageInFlightKeepsItsQueue(t *testing.T) {
 	w := r.connect("")
 	w.subscribe(Spec{Destination: queueNamed(">")})
 	res := make(chan error, 1)
-	go func() { res <- a.trySend(persistent(queueNamed("q"), "3"), nil) }() // waits for the outcome
+	go func() { res <- a.trySend(persistent(queueNamed("q"), "3"), nil) }() // waits until the deletion succeeds or fails
 	resume()
 	await(t, swept)
 	if err := await(t, res); err != nil {
@@ -168,7 +168,8 @@ func TestUseWhileAQueueIsDeleted(t *testing.T) {
 	}
 }
 
-// No message is lost while senders, consumers and the collector run concurrently.
+// No message is lost while senders, consumers and the deletion of inactive destinations run
+// concurrently.
 func TestCollectionUnderLoad(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, nil))
@@ -245,8 +246,8 @@ func TestIdleDurableSubscriptionsAreDeleted(t *testing.T) {
 	}
 }
 
-// A consumer that attaches just before its queue is closed receives the message that prevents the
-// deletion.
+// A consumer attaches just before its inactive queue is closed for deletion. A message in flight
+// then prevents the deletion, and the consumer receives that message.
 func TestConsumerOfAQueueThatIsKept(t *testing.T) {
 	var c clock
 	r := newRig(t, withGC(&c, nil))

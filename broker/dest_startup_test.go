@@ -46,6 +46,6 @@ func TestMaxDestinations(t *testing.T) {
 	wantKind(t, a.trySend(persistent(queueNamed("few.4"), "1"), nil), KindResourceLimit)
 	// The limit does not apply to the dead letter queue.
 	r.reject(Spec{Destination: queueNamed("few.1")}, "")
-	r.until("the dead letter queue exists", func() bool { return strings.Contains(r.names(), "ActiveMQ.DLQ") }) // a consumer could not create it
+	r.until("the dead letter queue exists", func() bool { return strings.Contains(r.names(), "ActiveMQ.DLQ") }) // the limit would prevent a consumer from creating it
 	r.take(queueNamed("ActiveMQ.DLQ"))
 }

@@ -25,7 +25,8 @@ func TestDeadLetterWithALongHeader(t *testing.T) {
 	}
 }
 
-// A message whose header is too long for a dead letter stays in its queue, and its move ends.
+// If the dead letter properties would make a message's header too long, the message stays in its
+// queue, and its move to the dead letter queue does not remain pending.
 func TestDeadLetterThatCannotBeMoved(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -100,8 +101,9 @@ func (s *batchStore) Propose(b *store.Batch, done func(store.Result, error)) {
 	s.Store.Propose(b, done)
 }
 
-// Each node holds the bodies of a batch of moves in memory, so a batch has few large messages. This
-// applies inside and beyond the master's window, and also to a retry.
+// Every node holds the bodies of a batch of moves in memory, so a batch may contain only a few
+// large messages. The limit applies whether or not the messages are in the master's in-memory
+// window, and also when dead letters are retried.
 func TestLargeDeadLettersGoInSmallBatches(t *testing.T) {
 	const n, size = 60, 200_000
 	for name, window := range map[string]int{"in the window": n, "beyond the window": 2} {

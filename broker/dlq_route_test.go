@@ -132,7 +132,8 @@ func TestDeadLetterUsesTheBinAfterItsEntryWasDeleted(t *testing.T) {
 	}
 }
 
-// A rejected copy is not forwarded again: the other readers have their copies already.
+// When a consumer rejects its copy of a forwarded dead letter, the copy is not forwarded again,
+// because the other consumers already have their own copies.
 func TestRejectedDeadLettersDoNotMultiply(t *testing.T) {
 	one, other := "Consumer.A.VirtualTopic.DLQ.>", "Consumer.B.VirtualTopic.DLQ.>"
 	for name, c := range map[string]struct {
@@ -198,7 +199,8 @@ func TestMessageWhoseTargetsAreAllDeletedUsesTheBin(t *testing.T) {
 	}
 }
 
-// A deletingStore logs a deletion right before the next batch of two operations.
+// A deletingStore proposes the batch in deletion right before the next batch that has exactly two
+// operations.
 type deletingStore struct {
 	Store
 	deletion atomic.Pointer[store.Batch]

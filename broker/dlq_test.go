@@ -225,7 +225,8 @@ func TestDeletedDeadLetterQueue(t *testing.T) {
 	r.reject(Spec{Destination: queueNamed("q"), Prefetch: 1}, "")
 	s := a.subscribe(Spec{Destination: queueNamed("q"), Prefetch: 1})
 	d := a.expect("2")[0]
-	// The deletion enters the log first, but is applied after the move was proposed.
+	// The deletion of the dead letter queue enters the log first, but is applied only after the
+	// move to that queue has been proposed.
 	box := r.queueBox("ActiveMQ.DLQ")
 	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n >= 1 })
 	resume := r.log.pause()

@@ -21,7 +21,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestOneExit fails if code outside exit.go adds an operation to a batch that removes messages.
+// TestOneExit fails if code outside exit.go adds a message-removing operation to a store batch.
 func TestOneExit(t *testing.T) {
 	removing := []string{"Remove", "Move", "Shift", "PurgeQueue", "DeleteQueue", "DeleteIdle", "Bin"}
 	allowed := map[string]string{
@@ -81,7 +81,7 @@ func isNotABatch(receiver ast.Expr) bool {
 	return false
 }
 
-// TestReasonsAreDocumented compares the table of the manual with the code.
+// TestReasonsAreDocumented checks that docs/guarantees.md has a table row for every Reason.
 func TestReasonsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/guarantees.md")
 	if err != nil {
@@ -330,7 +330,8 @@ func TestDeadLetterTopicWithoutSubscriberUsesTheBin(t *testing.T) {
 	a.expect("1")
 }
 
-// While the bin is not available, a dead letter without a subscriber stays in its queue.
+// While the bin is not available, a message whose dead letter topic has no subscriber stays in its
+// original queue.
 func TestDeadLetterTopicWaitsForTheBin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var available atomic.Bool
@@ -409,7 +410,8 @@ func TestExitLogIsBoundedOverDestinations(t *testing.T) {
 	}
 }
 
-// A removal that bypasses the exit shows in the balance and in the log.
+// A removal that bypasses exit.go is not counted, so the audit reports a difference in the queue's
+// message balance and logs it.
 func TestAuditFindsAnUncountedRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var lines logLines

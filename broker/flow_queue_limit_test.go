@@ -141,7 +141,7 @@ func TestAFullDiskNamesItsHolders(t *testing.T) {
 	}
 }
 
-// Freed space is detected even if senders retry continuously.
+// The broker detects freed store space even if senders retry continuously.
 func TestRetryingSendersSeeFreedSpace(t *testing.T) {
 	var used atomic.Int64
 	r := newRig(t, func(c *Config) {
@@ -170,7 +170,8 @@ type usedStore struct {
 
 func (s usedStore) Usage() store.Usage { return store.Usage{Used: s.used.Load()} }
 
-// A warning is logged once at each threshold, before the limit blocks senders.
+// As the store fills up, a warning is logged once at each usage threshold, before the limit blocks
+// senders.
 func TestDisksThatFillUp(t *testing.T) {
 	var log logBuffer
 	var used atomic.Int64

@@ -286,7 +286,7 @@ func (r *rig) until(desc string, cond func() bool) {
 	}
 }
 
-// untilDepth waits until enough accepts the depth of a queue.
+// untilDepth waits until the function enough returns true for the depth of a queue.
 func (r *rig) untilDepth(name string, enough func(n uint64) bool) {
 	r.t.Helper()
 	r.until(name+" has the expected depth", func() bool {

@@ -20,7 +20,8 @@ func TestRefusedReplacementKeepsDurableSubscription(t *testing.T) {
 	a.subscribe(spec)
 	a.expect("1", "2")
 
-	// The subscription is in use. The rig checks that the refusal releases the new charge.
+	// The subscription is in use, so the change is refused. At the end of the test, the rig checks
+	// that the refused request holds no quota.
 	spec.Selector = "changed"
 	if err := a.trySubscribe(spec); KindOf(err) != KindInUse {
 		t.Errorf("got %v, want %v", err, KindInUse)

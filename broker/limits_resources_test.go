@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// limitedRig starts a broker with quotas and a manual clock. At the end it checks that every object
-// was released: the counts must equal those of the objects that still exist.
+// limitedRig starts a broker with quotas and a manual clock. At the end of the test it checks for
+// leaks: the quota counters must match the objects that still exist.
 func limitedRig(t *testing.T, q limits.Quotas) (*rig, *clock) {
 	c := &clock{}
 	r := newRig(t, func(cfg *Config) { cfg.Limits.Quotas, cfg.Now = &q, c.now })
@@ -253,7 +253,8 @@ func TestUnusedTopicsAreEvicted(t *testing.T) {
 	named.expect("1")
 }
 
-// A wildcard subscriber gets each message once and in order while its topics are evicted all the time.
+// A wildcard subscriber receives each message once and in order while unused topics are continually
+// evicted.
 func TestEvictionLosesNoMessage(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Limits.Quotas = &limits.Quotas{UnusedTopics: 8} })
 	all := r.connect("all")

@@ -11,8 +11,8 @@ import (
 )
 
 // BenchmarkManyDestinations measures single operations with many queues and many durable
-// subscriptions to one topic. QUORATE_QUEUES sets both numbers, and the default is 100,000. For
-// repeated operations it reports the time of one.
+// subscriptions to one topic. QUORATE_QUEUES sets both numbers, and the default is 100,000. For a
+// repeated operation it reports the time per operation.
 func BenchmarkManyDestinations(b *testing.B) {
 	n := 100_000
 	if given := os.Getenv("QUORATE_QUEUES"); given != "" {
@@ -64,7 +64,7 @@ func BenchmarkManyDestinations(b *testing.B) {
 	}
 }
 
-// createMany logs n creations in batches of 1,000.
+// createMany calls create n times, and proposes the operations in batches of 1,000.
 func (r *rig) createMany(n int, create func(*store.Batch, int)) {
 	r.t.Helper()
 	for i := 0; i < n; {

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-// After an upgrade, or after broker.memory was lowered, the stored objects alone may exceed the memory limit.
+// After an upgrade, or after broker.memory was lowered, the stored queues alone may exceed the
+// memory limit. Clients can still use these queues.
 func TestStoredQueuesAreUsableAtTheMemoryLimit(t *testing.T) {
 	const queues = 20
 	quotas := &limits.Quotas{}
@@ -32,7 +33,8 @@ func TestStoredQueuesAreUsableAtTheMemoryLimit(t *testing.T) {
 	a.subscribe(Spec{Destination: q})
 }
 
-// The log creates a queue even if its client has disconnected in the meantime.
+// Once proposed to the log, a queue is created even if its client disconnects. The queue therefore
+// counts toward the user's quota.
 func TestQueueOfADisconnectedClientIsCounted(t *testing.T) {
 	const maximum = 3
 	r, _ := limitedRig(t, limits.Quotas{UserDestinations: limits.PerUser{Default: maximum}})

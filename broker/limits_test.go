@@ -120,8 +120,8 @@ func TestLeavingATopicLeavesOtherShardsAlone(t *testing.T) {
 	}
 }
 
-// A large transaction releases its bodies at the commit. Waiting consumers still receive the
-// complete messages.
+// A large transaction drops its message bodies from memory at the commit. Waiting consumers still
+// receive the complete messages.
 func TestLargeTransaction(t *testing.T) {
 	r := newRig(t, nil)
 	a, b := r.connect(""), r.connect("")

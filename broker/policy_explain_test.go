@@ -16,7 +16,8 @@ func changedPolicy(change func(p *Policy)) Policy {
 	return p
 }
 
-// Exactly one entry applies to a destination. Redelivery and Drop then override parts of it.
+// Exactly one policy entry applies to a destination. Policies.Redelivery and Policies.Drop then
+// override parts of that entry.
 func TestPoliciesFor(t *testing.T) {
 	prefetch := func(n int) Policy { return changedPolicy(func(p *Policy) { p.QueuePrefetch = n }) }
 	ps := Policies{

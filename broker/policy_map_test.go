@@ -46,7 +46,8 @@ func TestMatchingEntry(t *testing.T) {
 	}
 }
 
-// TestEntriesThatAreEqual covers the cases in which ActiveMQ's choice is not deterministic.
+// TestEntriesThatAreEqual covers the patterns between which ActiveMQ's choice of a policy entry is
+// not deterministic.
 func TestEntriesThatAreEqual(t *testing.T) {
 	for _, c := range []struct{ patterns, name, holds string }{
 		{"a.* a.>", "a.b", "a.*"}, {"a.> a.*", "a.b", "a.*"}, {"*.* a.>", "a.b", "a.>"}, {"*.> a.>", "a.b", "a.>"},

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/access"
 )
 
-// A user who may only publish sees the subscribers of a topic only if the user may read their
-// advisories.
+// A user who may only publish to a topic needs the read permission for its advisories to see its
+// subscribers.
 func TestTopicDemandNeedsPermission(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)

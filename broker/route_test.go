@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The route cache stays bounded, however many different lists of a few queues a client names.
+// The route cache stays bounded, even if a client sends to very many different comma-separated
+// lists of the same few queues.
 func TestRoutesAreBounded(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -45,8 +46,8 @@ func clique(n int, selector string) (all []Composite) {
 	return all
 }
 
-// Composite destinations that forward to each other have very many paths. The router visits each
-// destination once.
+// When composite destinations forward to each other, the number of forwarding paths is very large.
+// The router still visits each destination only once.
 func TestCompositesThatForwardToEachOther(t *testing.T) {
 	const n = 12
 	r := newRig(t, func(c *Config) { c.Virtual.Composites = clique(n, "") })
@@ -59,7 +60,9 @@ func TestCompositesThatForwardToEachOther(t *testing.T) {
 	}
 }
 
-// With filters, each path has its own condition, so the router refuses the send at maxRevisits.
+// When composite destinations forward to each other through filters, each path has its own
+// condition and must be visited separately. The router refuses the send when it reaches
+// maxRevisits.
 func TestFiltersThatForwardToEachOther(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Virtual.Composites = clique(12, "x = 1") })
 	a := r.connect("")

@@ -85,8 +85,8 @@ func TestNoScheduler(t *testing.T) {
 	})
 }
 
-// Many pages of jobs with the same due time are delivered once each, in send order. A job that is
-// added in the meantime is delivered too.
+// Scheduled messages with the same due time are delivered once each, in send order, even if they
+// fill many pages. A message that is scheduled in the meantime is delivered too.
 func TestManyDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)

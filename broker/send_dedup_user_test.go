@@ -23,7 +23,8 @@ func sendFrom(t *testing.T, o *client, p Producer, tx *Tx) {
 	}
 }
 
-// TestDuplicatesOfEachUser: only a user's own messages make a message a duplicate, also in a transaction and after a failover.
+// Duplicate detection compares a message only with earlier messages of the same user. This also
+// holds in a transaction and after a failover.
 func TestDuplicatesOfEachUser(t *testing.T) {
 	for name, p := range duplicateKeys {
 		r := newRig(t, withPermissions)
@@ -44,7 +45,8 @@ func TestDuplicatesOfEachUser(t *testing.T) {
 	}
 }
 
-// TestDuplicateOfEarlierVersion: a message that an earlier version stored without its user is still recognised.
+// An earlier version stored messages without their user. A resend of such a message is still
+// detected as a duplicate.
 func TestDuplicateOfEarlierVersion(t *testing.T) {
 	for name, p := range duplicateKeys {
 		r := newRig(t, withPermissions)
@@ -62,7 +64,8 @@ func TestDuplicateOfEarlierVersion(t *testing.T) {
 	}
 }
 
-// A user who may only write cannot pose as a bridge and make a real bridge's message a duplicate.
+// A user with only the write permission cannot pose as a bridge and thereby cause a real bridge's
+// message to be dropped as a duplicate.
 func TestForwardedKeysAreSharedByPrivilegedUsersOnly(t *testing.T) {
 	for name, p := range duplicateKeys {
 		p.Forwarded = true

@@ -144,7 +144,9 @@ func TestLostOffloadedMessagesAreCounted(t *testing.T) {
 	}
 }
 
-// Messages that are kept for advisories use up the connection's budget quickly.
+// With consumed advisories enabled, the broker keeps delivered messages in memory until they are
+// acknowledged. They soon use up the connection's byte budget, and deliveries to the consumer
+// pause.
 func TestUnacknowledgedDeliveriesPauseTheirConsumer(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		c.Limits.Memory = 1 << 30
@@ -189,8 +191,8 @@ func TestDequeueCountIncludesEveryExit(t *testing.T) {
 	}
 }
 
-// A selector has to read each returned message. The messages that it does not match must leave
-// memory again.
+// To evaluate a selector, the broker must load each message that was offloaded to disk and then
+// returned to its queue. The messages that do not match must be dropped from memory again.
 func TestSelectorPassesOverOffloadedMessages(t *testing.T) {
 	const count = 600
 	r, _ := spillRig(t, offloadPending, nil)
@@ -218,7 +220,8 @@ func TestSelectorPassesOverOffloadedMessages(t *testing.T) {
 	wantBodies(t, receiveAll(r, "q", count-1), bodies[:count-1])
 }
 
-// The returned messages of a group whose consumer is busy stay on disk while another consumer searches the queue.
+// Offloaded messages that return to their queue stay on disk if the consumer of their group is
+// busy, even while the queue is searched for another consumer.
 func TestBusyGroupKeepsOffloadedMessagesOnDisk(t *testing.T) {
 	const count = 600
 	r, _ := spillRig(t, offloadPending, nil)

@@ -25,7 +25,8 @@ func (s *fillableSpill) Append(key uint64, p store.SpillPlace, header, body []by
 	return s.Spill.Append(key, p, header, body)
 }
 
-// spillRig returns a broker whose mailboxes keep pending bytes in memory, and its spill.
+// spillRig returns a broker and its spill. Each mailbox keeps at most pending bytes of
+// non-persistent messages in memory.
 func spillRig(t *testing.T, pending int, change func(*Config)) (*rig, *fillableSpill) {
 	t.Helper()
 	disk, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
@@ -194,7 +195,8 @@ func TestSpillIsClearedAtFailover(t *testing.T) {
 	}
 }
 
-// Each copy that may be spilled counts as in flight, so the spill exceeds its limit only slightly.
+// Each copy of a non-persistent message counts toward the in-flight limit, so the spill exceeds its
+// own limit only slightly.
 func TestCopiesAreAdmitted(t *testing.T) {
 	const queues, limit = 50, 100_000
 	r, spill := spillRig(t, 1000, func(c *Config) {

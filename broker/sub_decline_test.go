@@ -8,7 +8,9 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// Beyond maxDeclined messages the size decides, also for an entry whose body is not loaded.
+// Once a consumer has declined more than maxDeclined messages, further messages are declined by
+// size instead of being recorded individually. This also works for an entry whose body is not
+// loaded.
 func TestDeclinedMessagesAreBounded(t *testing.T) {
 	x := &declined{places: map[queue.Place]struct{}{}, smallest: math.MaxInt}
 	entry := func(seq uint64, body, missing int) *queue.Entry {

@@ -40,7 +40,7 @@ func TestRetroactiveDurableStartsWithOtherBacklogs(t *testing.T) {
 					r.failover()
 				}
 				again := r.connect("c")
-				again.subscribe(c.spec) // it exists, so nothing is copied again
+				again.subscribe(c.spec) // the subscription exists, so no message is copied again
 				again.expect(c.want...)
 				again.expect("live")
 				again.nothing(r)
@@ -64,7 +64,8 @@ func TestBackfillOfSeveralBatches(t *testing.T) {
 	c.nothing(r)
 }
 
-// The copies of an earlier backfill have other log indexes than their originals.
+// A second backfill delivers each message once, although the copies from the first backfill have
+// different log indexes than their originals.
 func TestBackfillAfterAnotherBackfill(t *testing.T) {
 	r := newRig(t, nil)
 	c, topic := r.connect("c"), topicNamed("t")

@@ -2,7 +2,8 @@ package broker
 
 import "testing"
 
-// A user who may not read a subscription sees only that a subscription is hidden.
+// A user who may not read a durable subscription does not see its backlog. Backlogs reports only
+// that a subscription is hidden.
 func TestBacklogsNeedPermission(t *testing.T) {
 	r := newRig(t, withPermissions)
 	if _, err := r.login("root").c.Subscribe(Spec{Destination: topicNamed("t.t"), DurableName: "s"}); err != nil {

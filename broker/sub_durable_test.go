@@ -38,9 +38,9 @@ func TestRemoveDurableThenDisconnect(t *testing.T) {
 	})
 }
 
-// A message that is logged right after a purge is delivered, even if the purge's context was
-// canceled. If the purge reached the machine out of log order, the machine would drop a message
-// that the store still has.
+// A message that enters the log right after a purge is delivered, even if the purge's context was
+// canceled. If the purge reached the queue's state machine out of log order, the state machine
+// would drop a message that the store still has.
 func TestCancelledPurge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, nil)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Each Pull delivers one message, or calls empty if there is none.
+// Each Pull delivers one message, or calls the empty callback if no message is available.
 func TestPull(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
@@ -101,7 +101,8 @@ func TestSetPrefetch(t *testing.T) {
 	}
 }
 
-// A pull from several queues delivers the requested messages, or calls empty if no queue has more.
+// A pull from several queues delivers the requested messages, or calls the empty callback if no
+// queue has more.
 func TestPullFromSeveralQueues(t *testing.T) {
 	for _, name := range []string{"a,b,c", "*", ">"} {
 		t.Run(name, func(t *testing.T) {

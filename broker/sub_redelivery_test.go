@@ -29,7 +29,7 @@ func rejectDelivery(t *testing.T, d *Delivery) {
 	}
 }
 
-// consumeAfterFailover changes the master and subscribes again.
+// consumeAfterFailover triggers a failover and subscribes at the new master.
 func (r *rig) consumeAfterFailover(spec Spec) *client {
 	r.failover()
 	c := r.connect("c")

@@ -18,7 +18,8 @@ func settle(t *testing.T, s *Subscription, first, last *Delivery, how Outcome, t
 	}
 }
 
-// A range settles only the outstanding deliveries within it.
+// Settling a range of delivery IDs affects only the deliveries in the range that are still
+// outstanding.
 func TestSettleRanges(t *testing.T) {
 	r := newRig(t, nil)
 	q := queueNamed("q")
@@ -94,8 +95,8 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-// Received returns credit before the delivery is settled. Retrying raises the delivery count while
-// the client keeps the message.
+// The result Received returns credit without settling the delivery. The result Retrying raises the
+// delivery count while the client keeps the message.
 func TestReceivedAndRetrying(t *testing.T) {
 	r := newRig(t, nil)
 	q := queueNamed("q")

@@ -183,7 +183,7 @@ func TestKeptIsNotSlow(t *testing.T) {
 		t.Errorf("the consumer is aborted: %v", <-a.closed)
 	}
 	first := all[0]
-	first.Sub.Settle(0, all[1].ID, Outcome{}, nil, nil) // a range does not settle them
+	first.Sub.Settle(0, all[1].ID, Outcome{}, nil, nil) // settling a range skips deliveries with the result Kept
 	if err := wait(t, func(done func(error)) { first.Sub.Settle(first.ID, first.ID, Outcome{}, nil, done) }); err != nil {
 		t.Fatal(err)
 	}

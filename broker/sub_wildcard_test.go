@@ -147,8 +147,9 @@ func TestWildcardTakesFromEachQueueInTurn(t *testing.T) {
 	}
 }
 
-// A subscription becomes the exclusive consumer of a queue while another queue uses its credit. It
-// receives the pending message when the credit returns.
+// A wildcard subscription becomes the exclusive consumer of one queue while a delivery from another
+// queue holds its only credit. The subscription receives the pending message when that credit is
+// returned.
 func TestWildcardTakesOverAnExclusiveQueue(t *testing.T) {
 	r := newRig(t, nil)
 	a, first, next := r.connect(""), r.connect(""), r.connect("")

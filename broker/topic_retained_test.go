@@ -47,8 +47,8 @@ func (r *rig) wantRetained(want map[string]string) {
 	}
 }
 
-// Recent marks the retained messages that arrived after the call of Retained, which an existing
-// subscription also receives.
+// Recent marks the retained messages that arrived after Retained was called. An existing
+// subscription also receives these messages as ordinary deliveries.
 func TestRecentlyRetained(t *testing.T) {
 	r := newRig(t, nil)
 	o := r.connect("")

@@ -205,7 +205,8 @@ func TestManyOpenBranches(t *testing.T) {
 	}
 }
 
-// The transaction manager gets the operator's decision as an error until it forgets the branch.
+// After an operator has ended an XA branch, the broker reports the operator's decision to the
+// transaction manager as an error, until the transaction manager forgets the branch.
 func TestBranchEndedByOperator(t *testing.T) {
 	for _, commits := range []bool{true, false} {
 		r := newRig(t, nil)
@@ -272,8 +273,8 @@ func TestBranchKeepsItsQueues(t *testing.T) {
 	}
 }
 
-// While a node runs an earlier version, a prepare rolls the branch back, and the error names the
-// node.
+// While a node runs an earlier version, preparing an XA branch fails and rolls the branch back. The
+// error names that node.
 func TestBranchWithOlderNodes(t *testing.T) {
 	older := errors.New("node b runs an earlier version")
 	r := newRig(t, func(c *Config) { c.Older = func() error { return older } })

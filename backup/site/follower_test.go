@@ -288,8 +288,9 @@ func TestFollowRebootstrapped(t *testing.T) {
 	}
 }
 
-// The follower switches away from a node that is cut off from its master. It does not fetch a
-// checkpoint while another node still has the truncated entries.
+// The standby site switches away from a primary node that is cut off from its master. If one
+// primary node has truncated its log, the standby does not fetch a checkpoint as long as another
+// node still has the missing entries.
 func TestOtherLeaders(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()
@@ -364,7 +365,8 @@ func TestKilledBetweenStores(t *testing.T) {
 	}
 }
 
-// A partial checkpoint is removed when another node's log makes it unnecessary.
+// A partly transferred checkpoint is removed when the standby site can catch up from the log of
+// another node instead.
 func TestPartialCheckpointRemoved(t *testing.T) {
 	h := lone.Start(t, vfs.NewMem())
 	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()

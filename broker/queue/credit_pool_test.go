@@ -88,7 +88,7 @@ func (w *poolRig) ack(i int) {
 	w.mark(m)
 }
 
-// A credit that is returned to a consumer of many queues wakes only one of them.
+// When a consumer of many queues regains one credit, only one of the queues is woken.
 func TestCreditWakesOneMachine(t *testing.T) {
 	const n = 1000
 	w := newPoolRig(t, n)
@@ -137,7 +137,8 @@ func TestPoolIsFair(t *testing.T) {
 	}
 }
 
-// Credit that another machine returns during a Dispatch is not missed.
+// A machine that is in Dispatch does not miss credit that another machine returns to their shared
+// pool at that moment.
 func TestCreditComesMeanwhile(t *testing.T) {
 	w := newPoolRig(t, 1)
 	m, p := w.machines[0], w.pool(0, nil)

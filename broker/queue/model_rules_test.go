@@ -60,8 +60,8 @@ func (w *model) credit(e *Entry, d *modelConsumer) (owed bool) {
 	return true
 }
 
-// inOrder checks that d could not have received an earlier message than n, and that n's group is in
-// order and not with another consumer.
+// inOrder checks the delivery of n to consumer d. No earlier message may be available to d, and n's
+// message group must be in order and not held by another consumer.
 func (w *model) inOrder(n *modelMessage, d *modelConsumer) {
 	for _, u := range w.visible {
 		if !u.at.Less(n.at) {
@@ -93,8 +93,8 @@ func (w *model) delayed(u *modelMessage) bool {
 	return known && w.m.window.list[i].state == Delayed
 }
 
-// couldHave reports whether the rules of message groups allow d to receive u. They do not while an
-// earlier message of the group is waiting for another consumer.
+// couldHave reports whether the rules of message groups allow d to receive u. The result is false
+// while an earlier message of u's group is waiting for another consumer.
 func (w *model) couldHave(d *modelConsumer, u *modelMessage) bool {
 	if u.group == "" {
 		return true
@@ -103,8 +103,8 @@ func (w *model) couldHave(d *modelConsumer, u *modelMessage) bool {
 	return g != nil && g.owner == d.c && g.delayed == 0 && isAhead(&Entry{Place: u.at}, g.others)
 }
 
-// quiesce processes all pending events, and then checks that no consumer with credit lacks a
-// message that it could receive.
+// quiesce processes all pending events, and then checks that no consumer with credit is left
+// waiting for a message that it could receive.
 func (w *model) quiesce() {
 	for {
 		for len(w.log)+len(w.posted)+len(w.inbox)+len(w.loader) > 0 {

@@ -340,7 +340,7 @@ func (w *model) volatile(n *modelMessage) func() {
 	}
 }
 
-// perform performs the machine's effects.
+// perform carries out the effects that the machine has requested.
 func (w *model) perform() {
 	for _, f := range w.m.Take(nil) {
 		switch f.Action {
@@ -422,7 +422,7 @@ func (w *model) consume(h delivery, how string) {
 	})
 }
 
-// read answers a query completely or partly, or fails it.
+// read simulates the loader: it returns a complete or partial page for q, or reports a failure.
 func (w *model) read(q *Query) {
 	if w.rnd.IntN(10) == 0 {
 		w.inbox = append(w.inbox, func() { w.m.LoadFailed(q) })
