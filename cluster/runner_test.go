@@ -201,7 +201,8 @@ func TestRunTooFew(t *testing.T) {
 	})
 }
 
-// TestRunWaitsForPositions checks the wait for a voter that still follows the old master.
+// TestRunWaitsForPositions checks that a node delays its campaign while another voter still follows
+// the old master.
 func TestRunWaitsForPositions(t *testing.T) {
 	runElection(t, func(t *testing.T, s *fakeReplica) {
 		s.set(func() { s.st.Peers[0].Up = false })

@@ -353,7 +353,7 @@ func TestConvergence(t *testing.T) {
 }
 
 // TestSlowDisks runs elections in which writing a vote takes up to two seconds. One round of voting
-// must suffice, so no node may invalidate it by starting another campaign.
+// must suffice, so no node may start another campaign while that round is in progress.
 func TestSlowDisks(t *testing.T) {
 	seed.Each(t, 100, func(t *testing.T, n uint64) {
 		rng := rand.New(rand.NewPCG(n, 0))

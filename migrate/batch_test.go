@@ -53,8 +53,9 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 	}
 }
 
-// The messages of a refused batch have not moved. When the batch is repeated, a message that once came
-// over a bridge from the new broker must not count as returned.
+// If the new broker refuses a batch, its messages have not moved. When the batch is repeated, a
+// message that originally came over a bridge from the new broker must not be mistaken for a moved
+// message that has returned.
 func TestRepeatedBatchWithBridgedMessages(t *testing.T) {
 	t.Parallel()
 	const n = 12

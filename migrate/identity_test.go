@@ -36,8 +36,8 @@ func (s *testBroker) ids(name string) (all []*wire.MessageID) {
 	return all
 }
 
-// Two messages with the same identity, which is how an earlier release stored copies, get different
-// identities at the new broker.
+// An earlier release stored copies of a message under the same identity. Two such messages get
+// different identities at the new broker.
 func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
 	from, to, o := startBrokers(t)
 	conn := from.client("")
@@ -56,7 +56,8 @@ func TestMovedMessagesHaveTheirOwnIdentity(t *testing.T) {
 	}
 }
 
-// ActiveMQ's STOMP clients can acknowledge only a message without a TextView.
+// ActiveMQ's STOMP clients can acknowledge a message only if its MessageID has no TextView, so a
+// migration back to ActiveMQ must not set that field.
 func TestIDsInReverseMove(t *testing.T) {
 	for _, earlierRelease := range []bool{false, true} {
 		old, cluster, o := startBrokers(t)
@@ -108,7 +109,8 @@ func TestSubscriptionsWithRepeatedChosenID(t *testing.T) {
 	}
 }
 
-// A queue that a bridge forwards to the old broker is refused. A bridge to a third broker does not matter.
+// A queue is not moved if a bridge at the new broker would forward its messages back to the old
+// broker. A bridge to a third broker does not prevent the move.
 func TestBridgeBackToTheOldBroker(t *testing.T) {
 	from, to, o := startBrokers(t)
 	for name, broker := range map[string]string{"back.>": "old", "on.>": "third"} {
@@ -127,7 +129,8 @@ func TestBridgeBackToTheOldBroker(t *testing.T) {
 	}
 }
 
-// A message that returns during the run ends the move of its queue, and is counted once.
+// If a moved message comes back to the old broker during the migration, the move of its queue
+// stops. The message is counted once.
 func TestMessageReturnsDuringTheRun(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.fill(queue("q"), 1)

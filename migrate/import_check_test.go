@@ -20,7 +20,8 @@ func (s storedCopies) Read(r content.Ref) (*wire.Message, error) {
 	return &m, nil
 }
 
-// ActiveMQ starts again on files that were imported.
+// ActiveMQ is started again on a store that was already imported. A migration must refuse to move
+// the imported messages a second time.
 func TestMigrationRefusesImportedMessages(t *testing.T) {
 	t.Parallel()
 	from, to, o := startBrokers(t)

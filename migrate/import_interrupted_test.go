@@ -21,8 +21,8 @@ func (s listStore) Read(r content.Ref) (*wire.Message, error) {
 	return &m, nil
 }
 
-// ActiveMQ crashes during a migration and does not start again. Its files have the prepared branch
-// of the last batch.
+// ActiveMQ crashes during a migration and does not start again, so its store is imported instead.
+// That store still contains the prepared XA branch of the migration's last batch.
 func TestImportAfterAnInterruptedMigration(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{"prepared", "sent"} {

@@ -105,7 +105,8 @@ func TestImportNoticesRecordsRemovedDuringTheRun(t *testing.T) {
 	}
 }
 
-// A bridge that forwards all queues is a consumer of ">".
+// A consumer of ">", such as a bridge that forwards all queues, must not receive the records in the
+// import's ledger queue.
 func TestWildcardConsumersSkipTheLedger(t *testing.T) {
 	t.Parallel()
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1, 1)}
@@ -148,7 +149,8 @@ func TestImportRefusesToOverflowADropOldestQueue(t *testing.T) {
 	}
 }
 
-// An import that has begun a branch must not mistake another store's branch with the same XA id for its own.
+// An import that was interrupted while recreating an XA branch must not mistake another store's
+// branch with the same XA id for its own.
 func TestInterruptedImportOfBranchesWithEqualIDs(t *testing.T) {
 	t.Parallel()
 	to := migrate.Broker{URL: oldstore.Target(t, broker.Config{})}

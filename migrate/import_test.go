@@ -111,7 +111,8 @@ func TestImportKeepsTheTimesOfJobs(t *testing.T) {
 			got = append(got, fmt.Sprint(p["AMQ_SCHEDULED_REPEAT"], p["AMQ_SCHEDULED_CRON"]))
 		}
 		c.Close()
-		// The job with three repetitions was delivered once, so two follow the next delivery.
+		// The job with three repetitions was already delivered once, so two repetitions remain
+		// after its next delivery.
 		if slices.Sort(got); !slices.Equal(got, []string{"2 <nil>", "<nil> <nil>", "<nil> <nil>", "<nil>7 3 1 1 *"}) {
 			t.Errorf("%s: repetitions and cron entries %q", name, got)
 		}

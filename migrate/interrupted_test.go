@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// The records of an interrupted subscription are kept while other subscriptions move, even if one
-// name is a prefix of the other.
+// The progress records of a subscription whose move was interrupted are kept while other
+// subscriptions move, even if the name of one subscription is a prefix of another's.
 func TestInterruptedSubscriptionAmongOthers(t *testing.T) {
 	for name, asActiveMQ := range map[string]bool{"one by one": false, "together": true} {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +73,8 @@ func TestReverseMoveAfterInterruption(t *testing.T) {
 	}
 }
 
-// Priorities may give two subscriptions their messages in different orders.
+// Because of message priorities, two subscriptions may deliver the same messages in different
+// orders. The merger must handle this.
 func TestMergeOfDifferentOrders(t *testing.T) {
 	dispatch := func(n int64) *wire.MessageDispatch {
 		return &wire.MessageDispatch{Message: &wire.Message{Timestamp: n, MessageID: &wire.MessageID{ProducerID: &wire.ProducerID{}, ProducerSequenceID: n}}}
@@ -88,7 +89,8 @@ func TestMergeOfDifferentOrders(t *testing.T) {
 	}
 }
 
-// The old broker may deliver a scheduled message while others are still moving.
+// The old broker may deliver a scheduled message while other scheduled messages are still being
+// moved.
 func TestJobBecomesDueDuringMove(t *testing.T) {
 	from, to, o := startBrokers(t)
 	defer func(d time.Duration) { dueMargin = d }(dueMargin)
@@ -123,7 +125,8 @@ func (s *testBroker) sendScheduled(n int) {
 	s.send(all...)
 }
 
-// ActiveMQ can corrupt its scheduler if the earliest job is removed before the others.
+// The job with the latest due time moves first, because ActiveMQ can corrupt its scheduler if the
+// earliest job is removed before the others.
 func TestLatestJobMovesFirst(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.sendScheduled(3)
@@ -148,7 +151,8 @@ func TestNoScheduler(t *testing.T) {
 	}
 }
 
-// A migration refuses to continue the staged jobs of another broker.
+// A migration refuses to continue if the staging queue holds scheduled messages from a different
+// old broker.
 func TestStagedJobsOfAnotherBroker(t *testing.T) {
 	from, to, o := startBrokers(t)
 	from.sendScheduled(1)
@@ -178,8 +182,8 @@ func TestCancelReleasesBatch(t *testing.T) {
 	}
 }
 
-// Records and staged jobs do not expire at a broker that overwrites timestamps and sets a short
-// time to live.
+// A migration's progress records and staged jobs do not expire, even if the new broker overwrites
+// timestamps and sets a short time to live.
 func TestStampingBroker(t *testing.T) {
 	from := start(t, broker.Config{Name: "old"})
 	to := start(t, broker.Config{Name: "new", Stamp: broker.Stamp{On: true, ZeroTTL: time.Millisecond}})

@@ -203,7 +203,8 @@ func TestSubscriptionInUse(t *testing.T) {
 	}
 }
 
-// Pending messages for another broker of a network are reported.
+// A bridge's durable subscription holds messages for another broker of the network. The migration
+// does not move these messages, and reports them in Plan.Left.
 func TestSubscriptionOfBridge(t *testing.T) {
 	from, to, o := startBrokers(t)
 	take := func() {

@@ -37,7 +37,8 @@ func TestJobTimes(t *testing.T) {
 	}
 }
 
-// Any job that a broker lists results in a valid message or an error.
+// For any properties of a scheduled message, readJob returns an error or a job that converts to a
+// valid message.
 func FuzzJob(f *testing.F) {
 	properties, err := wire.AppendMap(nil, []wire.Property{{Name: propDelay, Value: int64(1)}, {Name: propPeriod, Value: "2"}, {Name: propRepeat, Value: int32(3)}, {Name: propCron, Value: "* * * * *"}})
 	if err != nil {

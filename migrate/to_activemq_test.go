@@ -91,7 +91,8 @@ func TestNoSubscriptionGetsExtraMessages(t *testing.T) {
 	}
 }
 
-// Opening a subscription with another topic would discard its messages at the new broker.
+// If the new broker has a subscription of the same name on another topic, the subscription is not
+// moved. Opening it with the old topic would discard its messages at the new broker.
 func TestRedefinedSubscriptionKeepsItsMessages(t *testing.T) {
 	for _, asActiveMQ := range []bool{false, true} {
 		from, to, o := startBrokers(t)
@@ -163,7 +164,8 @@ func TestSubscriptionWithEmptyName(t *testing.T) {
 	}
 }
 
-// A message in a redelivery delay is not delivered to the command, and is reported as not moved.
+// The migration cannot receive a message that is waiting for its redelivery delay, and reports that
+// message as not moved.
 func TestDelayedMessageOfSubscriptionStays(t *testing.T) {
 	policy := broker.DefaultPolicy()
 	policy.RedeliveryDelay = time.Hour

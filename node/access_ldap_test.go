@@ -69,7 +69,7 @@ func TestLDAPPermissions(t *testing.T) {
 }
 
 // When the configuration switches from file permissions back to LDAP, the file permissions must not
-// be reused as cached LDAP permissions, even if the server is down.
+// be reused as cached LDAP permissions, even if the LDAP server is down.
 func TestFilePermissionsAreNotCachedAsLDAP(t *testing.T) {
 	away, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

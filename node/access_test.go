@@ -101,7 +101,8 @@ func TestLoginFilesReload(t *testing.T) {
 	}
 }
 
-// A change may refer to a file that is created, or made readable, only later.
+// A changed login.config may refer to a file that does not exist or is not readable yet. The change
+// is applied once that file can be read.
 func TestLoginFileCreatedLater(t *testing.T) {
 	w := watch(t, loginFiles)
 	w.write("login.config", strings.Replace(loginFiles["login.config"], "users.properties", "people.properties", 1))

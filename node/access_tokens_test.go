@@ -57,7 +57,7 @@ type tokenNode struct {
 	t      *testing.T
 	dir    string
 	issuer *issuer.Issuer
-	addrs  map[string]string // addresses by connector, and "console"
+	addrs  map[string]string // addresses by connector name; the key "console" has the console's address
 	tls    *tls.Config
 }
 
@@ -99,7 +99,7 @@ func (n *tokenNode) file(name string) string {
 	return string(data)
 }
 
-// token returns a token of ann with roles.
+// token returns a token for the user ann with the given roles.
 func (n *tokenNode) token(expires time.Time, padding int, roles ...string) string {
 	return n.issuer.Token("ann", issuer.Claims{"exp": expires.Unix(), "realm_access": issuer.Claims{"roles": roles}, "padding": strings.Repeat("x", padding)})
 }
@@ -168,7 +168,8 @@ func (n *tokenNode) connections() []broker.ConnStats {
 	return b.Connections()
 }
 
-// receive subscribes as bob, and returns a function that waits for a message of ann.
+// receive subscribes as the user bob, and returns a function that waits for a message from the user
+// ann.
 func (n *tokenNode) receive(destination string) func() {
 	bob, err := n.dial("stomp://"+n.addrs["auto"], "bob", "b")
 	if err != nil {
@@ -185,8 +186,9 @@ func (n *tokenNode) receive(destination string) func() {
 	}
 }
 
-// A 16 KiB token authenticates its user on every protocol. The node fetches the keys before the
-// first login, so logins work while the issuer is down. No token is logged or shown.
+// A 16 KiB token authenticates its user on every protocol. The node fetches the issuer's signing
+// keys before the first login, so logins work while the issuer is down. No token appears in a log
+// or a response.
 func TestTokensOnEveryProtocol(t *testing.T) {
 	n := startTokenNode(t, "")
 	n.await("the stored keys", func() bool {
@@ -292,7 +294,7 @@ func TestTokenExpiry(t *testing.T) {
 	}
 }
 
-// TestTokenOfABridge: a network connector logs in at the other broker with a token of 16 KiB.
+// A network connector logs in at the remote broker with a token of 16 KiB.
 func TestTokenOfABridge(t *testing.T) {
 	far := startTokenNode(t, "")
 	near := runXML(t, fmt.Sprintf(`<broker brokerName="near" dataDirectory="%s">

@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/sslcontext"
 )
 
-// Pages from other origins may connect only if the login requires a secret that the page must know.
+// Web pages from other origins may connect only if a login requires a secret, such as a password,
+// that the page itself must supply.
 func TestDefaultOrigins(t *testing.T) {
 	guests := access.Modules{{Flag: access.Sufficient, Check: access.Guest{}}}
 	plain, secure := config.Connector{}, config.Connector{TLS: &sslcontext.Terms{Want: true}}

@@ -74,7 +74,7 @@ func behindHAProxy(n *tokenNode, send string) {
 	})
 }
 
-// TestHAProxy: behind HAProxy, every transport and the console see the address of the client.
+// Behind HAProxy, every transport and the console see the address of the client.
 func TestHAProxy(t *testing.T) {
 	if _, err := os.Stat(haproxy); err != nil {
 		t.Skipf("%v (make deps installs it)", err)
@@ -106,7 +106,8 @@ func TestHAProxy(t *testing.T) {
 	}
 }
 
-// TestInvalidProxyNetworks: a mistake in the list stops the start, because the default would cut off the load balancer.
+// An invalid proxyProtocolFrom list prevents startup, because falling back to the default would
+// lock out the load balancer.
 func TestInvalidProxyNetworks(t *testing.T) {
 	for _, value := range []string{"true", "", "10.0.0.0/33", "10.0.0.1,balancer"} {
 		file := ca.File(t, t.TempDir(), "activemq.xml", []byte(`<broker><transportConnectors><transportConnector uri="tcp://127.0.0.1:0?proxyProtocolFrom=`+value+`"/></transportConnectors></broker>`))

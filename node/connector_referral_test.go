@@ -109,8 +109,8 @@ func TestClientAddress(t *testing.T) {
 	}
 }
 
-// A demoted master waits until its successor publishes its URLs, unless the node is its own
-// successor.
+// A demoted master waits until the next master publishes its URLs, unless the same node becomes
+// master again.
 func TestNextMaster(t *testing.T) {
 	const term = 4
 	leader := replica.PeerStatus{Up: true, Role: replica.Leader, Term: term + 1, Reads: 1}

@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// When a full disk recovers, the node requests a restart, unless it is being stopped at that
-// moment.
+// When a full disk has free space again, the node requests a restart, unless the node is being
+// stopped at that moment.
 func TestAgain(t *testing.T) {
 	for name, stopped := range map[string]bool{"running": false, "stopped": true} {
 		t.Run(name, func(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// A cluster of three or five is full when its smallest disk is full, unless a quorum has ample
-// space (here, more than 100 bytes).
+// A cluster of three or five nodes counts as full when the disk with the least free space is full,
+// unless a quorum of nodes has ample space (here, more than 100 bytes).
 func TestLimitingDisk(t *testing.T) {
 	const unknown = math.MaxInt64
 	for _, c := range []struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/access"
 )
 
-// Clients get no descriptors that the node itself may need.
+// The file descriptor budget for clients excludes the descriptors that the node itself may need.
 func TestFileBudget(t *testing.T) {
 	for _, c := range []struct{ limit, held, peers, clients int }{
 		{limit: 64, held: 6, peers: 2, clients: minClients},

@@ -28,7 +28,8 @@ func readFlags(t *testing.T, flags map[string]string) (*config.Config, *config.R
 	return cfg, report
 }
 
-// A replaceAfter of "never" must not select package replica's default of ten minutes.
+// A replaceAfter setting that disables replacement (empty or zero) must not select package
+// replica's default of ten minutes.
 func TestReplaceAfter(t *testing.T) {
 	for value, want := range map[string]time.Duration{"": -1, "0": -1, "0s": -1, "10m": 10 * time.Minute} {
 		flags := map[string]string{"data": t.TempDir()}
@@ -76,8 +77,8 @@ func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 	<-alone.Done()
 }
 
-// Nodes that started empty after a loss may have elected a master. The advice must not conclude
-// that nothing was lost.
+// After a data loss, nodes that started empty may have elected a master. In that case the advice
+// from whyChosen must not claim that nothing was lost.
 func TestWhyChosen(t *testing.T) {
 	for kin, want := range map[bool]string{true: "nothing was lost", false: "does not have its messages"} {
 		if got := whyChosen(&replica.Status{Strangers: []replica.Stranger{{Seat: "b", Kin: kin}}}); !strings.Contains(got, want) {

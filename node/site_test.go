@@ -72,8 +72,9 @@ func TestPrimaryCheckWithSilentNode(t *testing.T) {
 	}
 }
 
-// A primary site that responds with an error may still have a master, so a changed password must
-// not allow a second master. An unreachable site does not prevent the promotion.
+// A primary site that responds with an error may still have a master, so the standby site refuses
+// the promotion. Otherwise a changed password could lead to two masters. An unreachable primary
+// site does not prevent the promotion.
 func TestPrimaryCheckWithUnknownState(t *testing.T) {
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	defer refusing.Close()

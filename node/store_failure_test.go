@@ -45,7 +45,7 @@ func TestStoreIsDeleted(t *testing.T) {
 	defer tick.Stop()
 	for limit := time.After(3 * time.Minute); ; {
 		st, err := old.Status(t.Context())
-		// The index may be the first to notice a missing file.
+		// The store's index may be the first to detect a missing file, and then the reason differs.
 		if err == nil && st.Role == console.Failed && (strings.Contains(st.Reason, "deleted") || strings.Contains(st.Reason, "no such file")) {
 			break
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
-// A stop aborts a promotion whose term record cannot be committed, for example because the slaves'
-// disks hang. Otherwise the process would have to be killed.
+// Stopping a node aborts its promotion to master if the term record cannot be committed, for
+// example because the slaves' disks hang. Otherwise the process would have to be killed.
 func TestStopDuringPromotion(t *testing.T) {
 	var hangs sync.RWMutex // while locked for writing, every flush hangs
 	disk := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {

@@ -33,7 +33,8 @@ func TestBootstrapIsCompleted(t *testing.T) {
 }
 
 // [M6] Nodes that bootstrap different clusters at the same time disconnect from each other.
-// Otherwise they would serve until the next restart and never again.
+// Otherwise they would work together only until the next restart, and could never serve clients
+// after it.
 func TestConflictingBootstraps(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, h := range c.hosts {

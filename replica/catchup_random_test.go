@@ -12,9 +12,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// One or more slaves are down under load until the logs no longer cover them. Faults then interrupt
-// their catch-up: connections, slaves and masters fail at random, and disks are slow or nearly
-// full. Soon after the faults end, all nodes must be up to date.
+// One or more slaves stay down under load until the other nodes have truncated the log entries that
+// these slaves need. Faults then interrupt their catch-up: connections, slaves and masters fail at
+// random, and disks are slow or nearly full. Soon after the faults end, all nodes must be up to
+// date.
 func TestRandomCatchUp(t *testing.T) {
 	search(t, 1, 2, randomCatchUp)
 }
@@ -22,7 +23,7 @@ func TestRandomCatchUp(t *testing.T) {
 func randomCatchUp(t *testing.T, seed uint64, absences int) {
 	c := newCluster(t, seed, 3+2*int(seed%2))
 	defer c.closeAll()
-	released := c.rng.IntN(2 * len(c.hosts)) // index of the host that acts like a released version; may be out of range
+	released := c.rng.IntN(2 * len(c.hosts)) // index of the host that loads snapshots like the first releases; out of range if there is none
 	delay := time.Duration(c.rng.Int64N(int64(20 * time.Second)))
 	begun := new(atomic.Int32)
 	for i, h := range c.hosts {

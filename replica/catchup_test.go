@@ -100,10 +100,11 @@ func (h *host) caughtUp() bool {
 	return st.Role == Follower && st.Leader != 0 && st.Behind == ""
 }
 
-// A slave that is slow to load a snapshot needs the entries written meanwhile, which exceed the
-// retention for members that are down. Without them it would need snapshot after snapshot under
-// load. One snapshot must be enough, whether the slave was wiped or down for too long, and whether
-// it prepares snapshots or runs a released version.
+// A slave that is slow to load a snapshot also needs the log entries that are written during the
+// load. The master must keep these entries, although they exceed the log retention for members that
+// are down. Otherwise the slave would need one snapshot after another under load. One snapshot must
+// be enough, whether the slave was wiped or down for too long, and whether it loads the snapshot in
+// Prepare or, like the first releases, in Restore.
 func TestLogWaitsForInstallation(t *testing.T) {
 	for _, released := range []bool{false, true} {
 		for _, wiped := range []bool{false, true} {
@@ -123,8 +124,9 @@ func TestLogWaitsForInstallation(t *testing.T) {
 	}
 }
 
-// If the catch-up retention is too small for the entries written meanwhile, the master increases it
-// with each snapshot, as far as its disk allows.
+// If the master's log retention for catch-up is too small for the entries that are written while a
+// slave loads a snapshot, the master increases the retention with each snapshot, as far as its disk
+// allows.
 func TestLogWaitsLonger(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, time.Minute)
@@ -140,8 +142,8 @@ func TestLogWaitsLonger(t *testing.T) {
 }
 
 // A slave votes while it loads a snapshot, so the two remaining nodes elect a new master at once
-// when the master dies. The snapshot is still installed, because the new master has its contents
-// and the entries after it.
+// when the master dies. The slave still installs the snapshot, because the new master has both the
+// snapshot's contents and the log entries that follow.
 func TestMasterDiesDuringInstallation(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, time.Minute)
@@ -191,8 +193,8 @@ func (d slowReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return f, err
 }
 
-// The slave reads the files of an interrupted transfer before it replies. The master must wait
-// however long that takes, or it would time out and retry forever.
+// Before a slave answers the offer of a snapshot, it reads the files left by an interrupted
+// transfer. The master must wait however long that takes, or it would time out and retry forever.
 func TestSlowReadOfStagedFiles(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		l, s := newLaggingSlave(c, false, 0)
@@ -254,15 +256,15 @@ func TestSharedFiles(t *testing.T) {
 	})
 }
 
-// A slave that could not receive a snapshot may catch up from a master with a longer log. The
-// earlier error then does not matter.
+// A slave that failed to receive a snapshot may catch up from the log of a master that has retained
+// more entries. The slave then counts as caught up despite the earlier error.
 func TestCaughtUpWithoutSnapshot(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		s := others(c, l)[0]
 		s.node.claimStaging()
 		s.node.abortReceive(errNoSpace)
 		_ = s.node.do(func(l *loop) error { l.attach.near = false; return nil })
-		_ = s.node.do(func(*loop) error { return nil }) // wait until the previous turn is published
+		_ = s.node.do(func(*loop) error { return nil }) // wait until the loop has published the status of its previous iteration
 		if s.caughtUp() {
 			t.Error("a slave that needs a snapshot counts as up to date")
 		}

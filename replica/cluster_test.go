@@ -199,8 +199,8 @@ func (h *host) open() error {
 	if prev != nil {
 		h.disk.slow.Store(prev.slow.Load())
 	}
-	// The toy bypasses the slow disk wrapper. It holds its lock during a flush, and virtual time
-	// does not advance while a goroutine waits for a lock.
+	// The toy Machine bypasses the slow disk wrapper, because it holds its lock during a flush, and
+	// virtual time does not advance while a goroutine waits for a lock.
 	m, err := openToy(h.mem, "/store", h.name, h.checker())
 	if err != nil {
 		return err
@@ -249,7 +249,8 @@ func (h *host) start() {
 }
 
 // drive is a minimal election driver. A node without a reachable leader starts an election after a
-// random delay. It checks twice, because there is a brief gap between two leaders.
+// random delay. The driver checks twice that the leader is missing, because a change of leader
+// leaves a brief gap without one.
 func drive(ctx context.Context, n *Node, rng *rand.Rand) {
 	for alone := false; ; {
 		timeout := 100*time.Millisecond + time.Duration(rng.Int64N(int64(300*time.Millisecond)))

@@ -25,8 +25,9 @@ func (m *blockingMachine) Settle(i wal.Index, term uint64, members []byte) {
 	}
 }
 
-// Raft may still need entries that the Machine has flushed. It counts a group of entries as applied
-// only after the last one, and it scans the unapplied entries when the node starts an election.
+// Compaction must keep the entries that raft has not yet counted as applied, even if the Machine
+// has flushed them. Raft counts a group of entries as applied only after the group's last entry,
+// and it scans the unapplied entries when the node starts an election.
 func TestCampaignWhileApplying(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newCluster(t, seed.Of(t), 3)

@@ -11,8 +11,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// [S8] A copy of a running node's directory is rejected. Otherwise it would vote under the
-// original's ID.
+// [S8] Peers reject a node that was started from a copy of a running node's directory. Otherwise
+// the copy would vote under the original's ID.
 func TestCloneIsRefused(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		original := others(c, l)[0]
@@ -41,9 +41,10 @@ func TestCloneIsRefused(t *testing.T) {
 	})
 }
 
-// [S8] A copy that is started at least as often as the original is rejected even while the original
-// is down. Otherwise the leader would assume that the copy has entries that only the original
-// acknowledged. The test fails if incarnations are compared only by order.
+// [S8] Peers reject a copy of a node's directory even if the original is down and the copy has been
+// started at least as often as the original. Otherwise the leader would assume that the copy has
+// entries that only the original acknowledged. The test fails if peers check only that the
+// incarnation number has increased.
 func TestCopyIsRefusedWithoutTheOriginal(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		original := others(c, l)[0]
@@ -93,9 +94,10 @@ func TestPortIsKept(t *testing.T) {
 	}
 }
 
-// [S8] A copy of a running node's directory has an incarnation that the peers accept. The leader's
-// heartbeat reveals the rollback, because it covers entries that the node had acknowledged. Without
-// the check, raft would panic at every start.
+// [S8] A node is restarted from a copy of its directory that was made while it was running, so the
+// peers accept its incarnation number. The node detects the rollback from the leader's heartbeat,
+// which refers to entries that the node had acknowledged and no longer has. Without this check,
+// raft would panic at every start.
 func TestRestoredDirectoryFails(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		slave := others(c, l)[0]

@@ -9,8 +9,9 @@ import (
 	"github.com/quorate/quorate/replica/link"
 )
 
-// [M8] An isolated leader stops serving before another node can start. Without the limit on a
-// probe's age, it would keep the lease until the next CheckQuorum, up to two seconds.
+// [M8] An isolated leader stops serving before another node can start serving. If old lease probes
+// did not expire, the leader would keep its lease until raft's next CheckQuorum, for up to two
+// seconds.
 func TestLeaseEndsInSilence(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		for _, h := range others(c, old) {
@@ -27,8 +28,9 @@ func TestLeaseEndsInSilence(t *testing.T) {
 	})
 }
 
-// [M8] Losing the connections to a majority ends the lease immediately, and leadership in the
-// loop's next turn. Without lease.lost and quorumLost, both would last another half second.
+// [M8] When a leader loses its connections to a majority, its lease ends immediately, and it steps
+// down in the next iteration of the loop. Without lease.lost and quorumLost, the lease and the
+// leadership would last another half second.
 func TestLeaseEndsWithLinks(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		rest := others(c, old)
@@ -46,9 +48,9 @@ func TestLeaseEndsWithLinks(t *testing.T) {
 	})
 }
 
-// [M8] A follower that has answered a probe does not forget its leader during the lease, even on
-// request. Without loop.promised, the followers would elect a new leader while the old one holds
-// the lease.
+// [M8] A follower that has answered a lease probe stays with its leader until the lease expires,
+// even if it is asked to start an election. Without loop.promised, the followers would elect a new
+// leader while the old leader still holds the lease.
 func TestPromiseKept(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, old *host) {
 		for range 20 {

@@ -28,8 +28,8 @@ func (h *host) restart() {
 	h.start()
 }
 
-// A seat is renamed with its member. If the member later loses its disk, it returns to that seat
-// without waiting for a replacement timeout.
+// When a member's name changes, its seat in the membership table is renamed too. If the member
+// later loses its disk, it returns to that seat without waiting for a replacement timeout.
 func TestWipedAfterRenaming(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.configured(3, sameName, c.hosts...)
@@ -98,7 +98,8 @@ func TestResize(t *testing.T) {
 	})
 }
 
-// A node that gets no seat receives the reason. So does a node that returns after it was replaced.
+// A node that is not admitted as a member receives the reason. So does a node that returns after it
+// was replaced.
 func TestRefusedNodesGetReason(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A member has been down for a long time when the other nodes are restarted one by one. The nodes
-// exchange the downtime, so a spare node does not have to wait for the full period again.
+// One member has been down for a long time, and the other nodes are restarted one by one. The nodes
+// report that member's downtime to each other, so a spare node can replace the member without
+// waiting for the full replacement timeout again.
 func TestDowntimeSurvivesRestarts(t *testing.T) {
 	inCluster(t, 4, func(t *testing.T, c *cluster) {
 		c.seats = 3

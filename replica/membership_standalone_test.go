@@ -37,9 +37,9 @@ func seatsOf(h *host) int {
 	return 0
 }
 
-// A standalone node becomes the first of three and keeps its confirmed data. It does not serve
-// until the other nodes are up. They have all the data once they are voters, which the test checks
-// by wiping the first node's disk right afterwards.
+// A standalone node becomes the first member of a cluster of three and keeps its confirmed data. It
+// does not serve until the other nodes are up. The other nodes have all the data once they are
+// voters. The test checks this by wiping the first node's disk right afterwards.
 func TestGrowFromOne(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		first := c.hosts[0]
@@ -52,7 +52,7 @@ func TestGrowFromOne(t *testing.T) {
 		}
 		c.hosts[2].start()
 		c.eventually("the first node serves", func() bool { return !first.node.Status().Alone && first.node.Leased() })
-		if seatsOf(first) == 1 { // this batch is confirmed on one disk only, as the table shows
+		if seatsOf(first) == 1 { // the table still has one member, so this batch is confirmed on one disk only
 			if _, err := first.put(c.batch()); err != nil {
 				t.Error(err)
 			}
@@ -68,8 +68,8 @@ func TestGrowFromOne(t *testing.T) {
 	})
 }
 
-// Growth resumes after a crash at any point. The first node serves at once, because the choice of
-// its store is already durable.
+// Growth from one node to three resumes after a crash at any point. After the restart the first
+// node serves at once, because the decision to build the cluster on its store is already durable.
 func TestGrowFromOneAfterCrashes(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		first := c.hosts[0]

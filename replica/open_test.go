@@ -59,8 +59,8 @@ func TestLogIsDamaged(t *testing.T) {
 	})
 }
 
-// Orphaned data may be the only copy. A cluster that empty nodes have bootstrapped since must not
-// overwrite it.
+// A node that has lost its log may still hold the only copy of the data in its state. A new cluster
+// that empty nodes have bootstrapped in the meantime must not overwrite that state.
 func TestOrphanedStateIsNotReplaced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 60 {
@@ -100,8 +100,9 @@ func TestOrphanedStateIsNotReplaced(t *testing.T) {
 	})
 }
 
-// A node that crashes while it takes a new identity finds an empty log at its next start and moves
-// that aside too. LostLog must return the earlier log, which may be the only copy of the data.
+// A node moves its log aside when it takes a new identity. If it crashes during that step, it finds
+// an empty log at its next start and moves the empty log aside too. LostLog must return the first
+// log, which may be the only copy of the data.
 func TestLostLogHasEntries(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		if _, err := l.put(c.batch()); err != nil {
@@ -144,8 +145,9 @@ func damage(t *testing.T, h *host) {
 	}
 }
 
-// [M4] After a restart the commit index may be behind the state, because it is never flushed on its
-// own. Without clamping, raft would panic at the start.
+// [M4] After a restart the stored commit index may be behind the Machine's state, because a change
+// of the commit index alone is never flushed. Unless the node raises the commit index to match,
+// raft panics during startup.
 func TestCommitIsClamped(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for l.toy.Low() != l.node.Status().LastIndex {

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// [M11] A caller from one term cannot propose in the next, even if the node is re-elected before
-// the caller notices. Without the term check, "b" would enter the log although the outcome of the
-// earlier "a" is unknown.
+// [M11] A proposal for one term is refused in a later term, even if the node is re-elected before
+// the caller notices the change. Without the term check, "b" would enter the log although the
+// outcome of the earlier "a" is unknown.
 func TestTermsDoNotMix(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()
@@ -107,8 +107,8 @@ func TestOutcomes(t *testing.T) {
 	})
 }
 
-// [M11] Proposals that arrive after a term has ended are refused only after the earlier ones have
-// ended with ErrUnknown.
+// [M11] A proposal that arrives after a term has ended is refused, but not before the earlier
+// proposals have completed with ErrUnknown.
 func TestRefusalWaitsItsTurn(t *testing.T) {
 	n := &Node{}
 	n.cfg.Limits = n.cfg.Limits.withDefaults()

@@ -88,7 +88,7 @@ func TestFormerMembersAreFenced(t *testing.T) {
 		c.forceRecover(kept)
 		kept.start()
 		c.eventually("the recovered node serves alone", kept.serves)
-		separate := newChecker() // they may elect a leader before they see the successor
+		separate := newChecker() // the former members may elect a leader before they see the new cluster
 		for _, h := range former {
 			h.ownChecker = separate
 			h.start()
@@ -204,8 +204,9 @@ func TestLaterRecoveryWins(t *testing.T) {
 	})
 }
 
-// A second node is restored by mistake while the first serves. It does not take over when the first
-// is down, even after its own restart, until an operator chooses it.
+// A second node is restored by mistake while the first restored node serves. Until an operator
+// chooses the second node, it does not take over, even if the first node is down and the second
+// node restarts.
 func TestSecondRestoreYields(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
@@ -264,8 +265,8 @@ func TestRefoundWhileInstalling(t *testing.T) {
 	})
 }
 
-// One of two disks is lost. The other has all confirmed data and continues alone at an operator's
-// request.
+// In a cluster of two, one node loses its disk. The other node has all confirmed data and continues
+// alone at an operator's request.
 func TestGoOn(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		c.bootstrap()

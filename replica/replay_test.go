@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-// A store that was copied from a running node can have a state beyond the end of its log. The state
-// wins, and the log continues after it.
+// A store that was copied from a running node can have a state that is ahead of the end of its log.
+// The state takes precedence, and the log continues at the next index after the state.
 func TestAlign(t *testing.T) {
 	log, err := wal.Open("/log", wal.Options{FS: memdisk.New()})
 	if err != nil {

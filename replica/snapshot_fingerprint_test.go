@@ -8,9 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A file that ends with its own CRC-32C, such as a checkpoint's META, has the same CRC whatever its
-// content. If fingerprints were CRCs, a slave would keep a stale META from an interrupted transfer
-// next to a newer index, and fail at every start.
+// A file that ends with its own CRC-32C, such as a checkpoint's META, has the same overall CRC
+// whatever its content. If file fingerprints were CRCs, a slave would keep a stale META from an
+// interrupted snapshot transfer together with newer index files, and fail at every start.
 func TestFilesThatEndInTheirChecksum(t *testing.T) {
 	n := &Node{fs: vfs.NewMem()}
 	seen := map[fingerprint]string{}

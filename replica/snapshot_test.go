@@ -7,9 +7,10 @@ import (
 	"github.com/quorate/quorate/internal/storedir"
 )
 
-// [M6, M7] A new identity takes over a seat. It becomes a learner, receives a snapshot that
-// includes that change, and is promoted by one joint change. The learner would ignore an older
-// snapshot forever.
+// [M6, M7] A node with a new identity replaces a member. The node is added as a learner, receives a
+// snapshot that includes this membership change, and becomes a voter through one joint
+// configuration change. The snapshot must include the change, because the learner would never
+// accept an older snapshot.
 func TestReplaceByNewIdentity(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 100 {

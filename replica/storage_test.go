@@ -2,8 +2,8 @@ package replica
 
 import "testing"
 
-// [M10] The log read for a lagging slave is limited per turn. Without the budget, one response
-// would make raft read the whole in-flight window.
+// [M10] The leader reads a limited amount of log for a lagging slave in each iteration of its loop.
+// Without that limit, one response from the slave would make raft read the whole in-flight window.
 func TestReadingIsBounded(t *testing.T) {
 	withLeader(t, func(t *testing.T, _ *cluster, l *host) {
 		for range 4 {

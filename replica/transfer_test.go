@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// [M3] A leadership transfer loses nothing. Entries in the log are applied first, and waiting
-// proposals are refused. Without the drain, some would end with ErrUnknown.
+// [M3] A leadership transfer loses nothing. The leader first applies the entries that are already
+// in its log, and refuses the proposals that are still waiting. Without this step, some proposals
+// would end with ErrUnknown.
 func TestTransfer(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, _ *host) {
 		for range 5 {

@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// The writer counts votes that are not flushed yet and signals Changed when they are, so that the
-// election can wait for them. A rejected vote does not count.
+// The writer counts the votes that are not flushed yet, and signals Changed once they are flushed,
+// so that the election driver can wait for them. A rejected vote does not count.
 func TestUnflushedVote(t *testing.T) {
 	n := &Node{}
 	n.mu.changed = make(chan struct{})

@@ -66,7 +66,7 @@ func TestDrainNeedsNoTraffic(t *testing.T) {
 	}
 }
 
-// settle flushes the overlay to the index.
+// settle flushes the store's in-memory changes (the overlay) to the on-disk index.
 func settle(t testing.TB, s *Store) {
 	t.Helper()
 	if _, err := s.atState(func(*index, metaRecord) error { return nil }); err != nil {
@@ -138,7 +138,7 @@ func TestSlowIndex(t *testing.T) {
 		defer close(done)
 		fill(t, s, q, 500, 300)
 	}()
-	for s.Usage().Stalls == 0 { // the active generation fills up while the writer is blocked
+	for s.Usage().Stalls == 0 { // the active memtable generation fills up while the index writer is blocked
 		select {
 		case <-done:
 			t.Fatal("Apply never stalled")

@@ -52,7 +52,7 @@ func TestBodyRuns(t *testing.T) {
 }
 
 // TestEntryCache removes distant and adjacent messages of a backlog, each of them twice, while
-// generations are flushed to the index.
+// memtable generations are flushed to the index.
 func TestEntryCache(t *testing.T) {
 	t.Parallel()
 	s, _, q := newRig(t, vfs.NewMem(), Options{GenerationEntries: 700})
@@ -125,8 +125,9 @@ func TestBodyRunsRestored(t *testing.T) {
 	read(3, 'b')
 }
 
-// TestEntryCacheLongHeaders checks that looking up one message does not read megabytes of neighboring
-// headers, and that entries beyond the truncated block are still found.
+// TestEntryCacheLongHeaders checks that looking up one message does not read megabytes of
+// neighboring headers. The cached block of entries is cut short instead, and the entries after the
+// cut must still be found.
 func TestEntryCacheLongHeaders(t *testing.T) {
 	s, _, q := newRig(t, vfs.NewMem(), Options{})
 	const n = 150

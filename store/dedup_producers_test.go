@@ -13,8 +13,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// windowRecord encodes a window in the format of the first release, from a plain set of accepted
-// sequence numbers.
+// windowRecord encodes a producer's duplicate detection window in the format of the first release,
+// from a plain set of accepted sequence numbers.
 func windowRecord(last, use uint64, seen map[uint64]bool) []byte {
 	var words [32]uint64
 	n := 0
@@ -32,9 +32,9 @@ func windowRecord(last, use uint64, seen map[uint64]bool) []byte {
 	return b
 }
 
-// TestWindow marks sequence numbers that increase, repeat, arrive late and jump. The window must
-// cover exactly the last 2,048 numbers, its encoding must match the first release, and a sealed
-// copy must not change.
+// TestWindow feeds a producer's duplicate detection window with sequence numbers that increase,
+// repeat, arrive late and jump. The window must cover exactly the last 2,048 numbers, its encoding
+// must match the first release, and a sealed copy must not change.
 func TestWindow(t *testing.T) {
 	t.Parallel()
 	seed.Each(t, 5, func(t *testing.T, n uint64) {
@@ -103,7 +103,7 @@ func others(from, to int) (names []string) {
 	return names
 }
 
-// sendOthers sends a new message from each of the producers numbered from to to-1.
+// sendOthers sends a new message from each producer whose number is in the range [from, to).
 func sendOthers(t testing.TB, s *Store, q QueueID, from, to int) {
 	t.Helper()
 	for ; from < to; from += 1000 {

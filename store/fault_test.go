@@ -50,9 +50,9 @@ func modelOf(t *testing.T, l *memLog) *model {
 	return m
 }
 
-// TestFailingDisk injects a fault into one disk operation per run of a workload with generations, a
-// checkpoint and a restore. After the fault and a power failure, the store must open, and replaying
-// the log must produce the correct state.
+// TestFailingDisk runs a workload repeatedly, and fails a different disk operation in each run. The
+// workload flushes memtable generations, creates a checkpoint and restores it. After the fault and
+// a power failure, the store must open, and replaying the log must produce the correct state.
 func TestFailingDisk(t *testing.T) {
 	t.Parallel()
 	from := seed.Of(t)

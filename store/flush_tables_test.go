@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// removeFS calls before ahead of each file removal.
+// removeFS calls the function in its field before just ahead of each file removal.
 type removeFS struct {
 	vfs.FS
 	before func(name string)
@@ -21,9 +21,10 @@ func (f removeFS) Remove(name string) error {
 	return f.FS.Remove(name)
 }
 
-// TestCrashAfterTables simulates a power failure after the tables of a generation have been
-// ingested and before the rest is written. Open must delete these bodies. On replay, some of the
-// messages are enqueued and removed within one generation, so their bodies would otherwise leak.
+// TestCrashAfterTables simulates a power failure in the middle of flushing a memtable generation:
+// the tables with its message bodies have been ingested, but its other records are not written yet.
+// Open must delete these bodies. Otherwise some would leak, because the replay enqueues and removes
+// their messages within one generation.
 func TestCrashAfterTables(t *testing.T) {
 	for _, kept := range []int{0, 100} {
 		t.Run(fmt.Sprintf("unsynced=%d", kept), func(t *testing.T) { crashAfterTables(t, kept) })

@@ -142,7 +142,7 @@ func (l *memLog) open(t *testing.T, fs vfs.FS, dir string, o Options) *Store {
 	return s
 }
 
-// smallOptions returns random limits that make generations close frequently.
+// smallOptions returns random limits that make the store flush memtable generations frequently.
 func smallOptions(r *rand.Rand) Options {
 	return Options{
 		GenerationMemory:  int64(500 + r.IntN(20_000)),
@@ -212,7 +212,7 @@ func (g *generator) producer() (string, uint64) {
 	if g.r.IntN(3) > 0 {
 		return "", 0
 	}
-	far := 1 + 30*(g.n%2) // beyond the window
+	far := 1 + 30*(g.n%2) // sometimes beyond the duplicate detection window
 	return fmt.Sprintf("p%d", g.r.IntN(8)), uint64(1 + far*g.r.IntN(g.n+10))
 }
 

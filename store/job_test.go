@@ -85,7 +85,7 @@ func TestFireSharesTheBody(t *testing.T) {
 	if out := propose(t, s, b); out[0].Code != NoJob {
 		t.Fatal(out)
 	}
-	for chunks() > 0 { // the writer cleans up the purged queue's tombstone between generations
+	for chunks() > 0 { // the writer deletes the purged queue's data in the background, between flushes of memtable generations
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 // BenchmarkManyQueues applies one operation to each of many queues in the index, as a script or the
-// collector of inactive queues would. QUORATE_QUEUES sets the number of queues (default 100,000).
-// The longest proposal, including the traffic that follows, shows how long confirmations would
-// stall.
+// deletion of inactive queues would. QUORATE_QUEUES sets the number of queues (default 100,000).
+// The duration of the slowest proposal, measured during these operations and the traffic that
+// follows them, shows how long confirmations would stall.
 func BenchmarkManyQueues(b *testing.B) {
 	n := 100_000
 	if given := os.Getenv("QUORATE_QUEUES"); given != "" {

@@ -185,8 +185,8 @@ func TestUnknownOperation(t *testing.T) {
 	}
 }
 
-// TestShortLivedMessagesSkipIndex checks that messages enqueued and removed within one generation leave
-// nothing in the index.
+// TestShortLivedMessagesSkipIndex checks that messages enqueued and removed within one memtable
+// generation leave nothing in the index.
 func TestShortLivedMessagesSkipIndex(t *testing.T) {
 	s, log, q := newRig(t, vfs.NewMem(), Options{})
 	for i := range 100 {

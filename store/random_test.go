@@ -98,7 +98,7 @@ func (x *randomRun) check() {
 	}
 }
 
-// restart closes the store and reopens it with different generation limits.
+// restart closes the store and reopens it with different limits for memtable generations.
 func (x *randomRun) restart(fs *memdisk.FS) {
 	x.t.Helper()
 	if err := x.log.store.Close(); err != nil {
@@ -151,8 +151,8 @@ func (x *randomRun) checkpoint() {
 	x.log.store, x.log.refuse = original, refuse
 }
 
-// compare replays the whole log into a store with different generation limits and compares the
-// digests.
+// compare replays the whole log into a store with different limits for memtable generations, and
+// compares the digests.
 func (x *randomRun) compare() {
 	x.t.Helper()
 	want := digest(x.t, x.log.store)

@@ -137,8 +137,9 @@ func TestDamagedCheckpoint(t *testing.T) {
 	}
 }
 
-// A checkpoint that starts while a snapshot replaces the state contains the snapshot's state. It
-// must not wait for the discarded generation, which is never written.
+// If a checkpoint is started while Restore replaces the state with a snapshot, the checkpoint
+// contains the snapshot's state. The checkpoint must not wait for the memtable generation that
+// Restore discards, because that generation is never written.
 func TestCheckpointBesideRestore(t *testing.T) {
 	fs, s, q := checkpointed(t, 50)
 	b := &Batch{}

@@ -41,7 +41,7 @@ func spillUntil(t *testing.T, s *Spill, key uint64) (n uint64, err error) {
 	return n - 1, err
 }
 
-// count reads a whole list.
+// count returns the number of messages in the spill's list for key, by reading all of them.
 func (s *Spill) count(key uint64) (n uint64, err error) {
 	for after := (SpillPlace{}); ; n++ {
 		got, err := s.Load(key, after, 1, 1)

@@ -86,7 +86,8 @@ func places(all []Spilled) []SpillPlace {
 	return list
 }
 
-// TestSpillRandom compares lists with sorted slices.
+// TestSpillRandom applies random operations to a spill, and compares its message lists with sorted
+// slices.
 func TestSpillRandom(t *testing.T) {
 	t.Parallel()
 	seed.Each(t, uint64(large(1, 20)), func(t *testing.T, n uint64) {
@@ -253,7 +254,7 @@ func spillFiles(t *testing.T, fs vfs.FS) (bytes int64) {
 	return bytes
 }
 
-// reclaim tolerates an index that was discarded before it ran.
+// reclaim works even if the spill's index was discarded before the call.
 func TestReclaimWithoutIndex(t *testing.T) {
 	s := openTestSpill(t, SpillOptions{})
 	if err := s.Append(1, SpillPlace{Seq: 1}, []byte("h"), []byte("b")); err != nil {

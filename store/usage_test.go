@@ -233,7 +233,7 @@ func (d statfsDisk) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{AvailBytes: d.total, TotalBytes: d.total}, nil
 }
 
-// On a small disk, both a new and a reopened index use small tables.
+// On a small disk, both a new and a reopened index use small Pebble table files.
 func TestIndexFitsItsDisk(t *testing.T) {
 	for total, want := range map[uint64]uint64{200 << 20: 512 << 10, 100 << 30: tableSize} {
 		fs := statfsDisk{vfs.NewMem(), total}

@@ -140,7 +140,7 @@ func BenchmarkOpen(b *testing.B) {
 					must(b, l.Close())
 				} else {
 					es[0].Index = l.LastIndex() + 1
-					must(b, l.Append(nil, es[:1])) // and skip the clean-close mark
+					must(b, l.Append(nil, es[:1])) // also close without writing the clean-close mark
 					must(b, l.Sync())
 					must(b, l.w.active.close())
 					must(b, l.w.dirFD.Close())

@@ -78,7 +78,8 @@ func (m *model) check(l *Log) (logVersion, error) {
 		if p.last() != last || first <= p.base || first > p.last()+1 || !equal(got, p.entries[first-p.base-1:]) {
 			continue
 		}
-		// A redundant reset leaves the same entries but changes the preceding term.
+		// A Reset can leave the same entries as an earlier version of the log, but with a different
+		// term for the entry before the log.
 		term, err := l.Term(first - 1)
 		if err == nil && term == p.term(first-1) {
 			return p, nil
@@ -257,8 +258,8 @@ func (c *chaos) kill() error {
 	return nil
 }
 
-// examine kills a copy of the process. It checks the log that the next process finds, and the log
-// that remains if the power fails during that process's Open.
+// examine simulates killing the process, on a copy of the disk. It checks the log that the next
+// process finds, and the log that remains if the power fails during that process's Open.
 func (c *chaos) examine() {
 	c.suspended = true
 	defer func() { c.suspended = false }()

@@ -120,7 +120,7 @@ func TestMissingSegment(t *testing.T) {
 	}
 	for name := range files {
 		if name == newest {
-			continue // without it the files form a valid older log, so the loss is undetectable
+			continue // without this segment the files form a valid older log, so its loss is undetectable
 		}
 		b := files[name]
 		delete(files, name)
@@ -173,7 +173,8 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// TestForgedMark appends an entry whose data imitates a mark.
+// TestForgedMark appends an entry whose data imitates a mark record, which declares how much of the
+// log is durable.
 func TestForgedMark(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	l := open(t, fs, Options{})

@@ -243,8 +243,8 @@ func TestFailover(t *testing.T) {
 		m.start()
 	}
 	var took []time.Duration
-	// A busy machine slows down some failovers. Waiting for the one-second leader timeout would
-	// slow down all of them.
+	// A busy machine slows down only some failovers, so the test checks the fastest. If the nodes
+	// waited for the one-second leader timeout, every failover would take longer than a second.
 	for len(took) < 5 || slices.Min(took) > time.Second && len(took) < 50 {
 		old := waitForLeader(all...)
 		rest := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == old })
@@ -272,8 +272,9 @@ func TestAlone(t *testing.T) {
 	m.waitFor("leadership", func(st replica.Status) bool { return st.Role == replica.Leader })
 }
 
-// TestAllNodesUnfit marks all three nodes as unfit, as happens after a shared disk hangs. One of
-// them must still become master soon, because in production a node stays unfit for half a minute.
+// TestAllNodesUnfit marks all three nodes as unfit to be master, as happens after a shared disk
+// hangs. One node must still become master soon. Waiting for the mark to expire would take half a
+// minute in production.
 func TestAllNodesUnfit(t *testing.T) {
 	all := members(t, 3)
 	for _, m := range all {

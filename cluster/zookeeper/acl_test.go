@@ -52,7 +52,8 @@ func sharedPathStaysOpen(t *testing.T, e testEnsemble) {
 	}
 }
 
-// anotherClustersRecord checks a node of one cluster that finds the record of another cluster.
+// anotherClustersRecord checks a node that finds the cluster record of a different cluster in
+// ZooKeeper.
 func anotherClustersRecord(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)

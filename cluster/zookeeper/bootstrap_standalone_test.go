@@ -8,7 +8,7 @@ import (
 )
 
 // nodesThatRanAlone starts two nodes that each have the store of a single-node cluster. The node
-// that finds all others empty writes the record, and the second node stays on hold.
+// that sees only empty peers writes the cluster record to ZooKeeper, and the second node must wait.
 func nodesThatRanAlone(t *testing.T, e testEnsemble) {
 	alone := func(id replica.ID) *testNode {
 		return start(t, e, id, func(c *Config) {

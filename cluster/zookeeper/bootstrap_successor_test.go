@@ -18,9 +18,9 @@ func singleNodeStatus(c [16]byte, id replica.ID) func(*replica.Status) {
 	}
 }
 
-// succession starts a recovered node that finds the record of the former cluster. The node waits
-// while a former member is registered. Once it serves, it replaces the record, and former members
-// cannot start elections.
+// succession starts a recovered node that finds the former cluster's record in ZooKeeper. The node
+// waits while a former member is registered. Once the node serves clients, it replaces the record,
+// and former members cannot start elections.
 func succession(t *testing.T, e testEnsemble) {
 	former := seat.NewCluster()
 	next := seat.Successor(former, time.Now())
@@ -36,8 +36,9 @@ func succession(t *testing.T, e testEnsemble) {
 	await(t, "the former member's gate is shut", waitTimeout, func() bool { return old.Gate().Shut != "" })
 }
 
-// abandonedRecord starts a recovered node that finds the record of a cluster that empty nodes
-// bootstrapped after the loss. The node replaces the record only after all those nodes have left.
+// abandonedRecord covers a data loss after which empty nodes bootstrapped a new cluster. A
+// recovered node finds that cluster's record in ZooKeeper, and replaces the record only after all
+// members of that cluster have left.
 func abandonedRecord(t *testing.T, e testEnsemble) {
 	next := seat.Successor(seat.NewCluster(), time.Now())
 	fresh := start(t, e, 1, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(seat.NewCluster(), 1)) })

@@ -246,7 +246,7 @@ const (
 	beforeExpiry = 12 * time.Second // shorter than a session timeout of 15 s
 )
 
-// await polls until ok returns true. It is for effects in another process.
+// await polls until ok returns true. Tests use it to wait for effects in another process.
 func await(t *testing.T, condition string, limit time.Duration, ok func() bool) time.Duration {
 	t.Helper()
 	began, tick := time.Now(), time.NewTicker(10*time.Millisecond)

@@ -57,8 +57,8 @@ func threeSeats() *seat.Table {
 	}}
 }
 
-// A master may send a snapshot to an initial member before that member has read the record. This is
-// not an error.
+// A master may send a snapshot to an initial member before that member has read the cluster record
+// from ZooKeeper. This is not an error.
 func snapshotBeforeRecord(t *testing.T, e testEnsemble) {
 	start(t, e, 1, nil)
 	start(t, e, 2, nil)
@@ -119,7 +119,8 @@ func gateAndMembers(t *testing.T, e testEnsemble) {
 		}
 		return n == 1
 	})
-	// A clean stop removes the member immediately, which shuts the third node's gate.
+	// A clean stop removes a node from ZooKeeper immediately. With too few members left, the third
+	// node's election gate shuts.
 	g[0].stop()
 	g[1].stop()
 	await(t, "one member is left", beforeExpiry, func() bool { return len(g[2].Members()) == 1 })
@@ -152,8 +153,8 @@ func ensembleDown(t *testing.T, e testEnsemble) {
 	took := await(t, "a node connected to a quorum starts an election", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
 	t.Logf("election started %v after the ensemble stopped", took)
 	e.StartAll()
-	// The gate does not have to shut again. The other nodes get a grace period, and too few members
-	// shut the gate only temporarily.
+	// The test does not require the election gate to shut again, because the other nodes get a
+	// grace period and a lack of members shuts the gate only temporarily.
 	back := link.Now()
 	await(t, "a member again", waitTimeout, func() bool {
 		g[0].mu.Lock()
@@ -163,8 +164,9 @@ func ensembleDown(t *testing.T, e testEnsemble) {
 	})
 }
 
-// A registered node with the longest log is connected to a node that has lost ZooKeeper. Only the
-// registered node can win, so its gate must not stay shut.
+// The node with the longest log is registered in ZooKeeper, and has a replication connection to a
+// node that has lost its ZooKeeper session. Only the registered node can win an election, so its
+// election gate must not stay shut.
 func linkedButNoMember(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, nil)
 	g[1].stop()
@@ -330,8 +332,9 @@ func startWithoutZooKeeper(t *testing.T, e testEnsemble) {
 	}
 }
 
-// recordIsWrittenAgain checks that any node of a cluster restores a missing record. That includes a
-// slave without a master, which may be the only remaining node with the messages.
+// recordIsWrittenAgain checks that any node of a cluster restores a missing cluster record in
+// ZooKeeper. Even a slave without a master does so, because it may be the only remaining node with
+// the messages.
 func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, func(c *Config) {
 		c.Replica.(*fakeReplica).set(func(st *replica.Status) {
@@ -355,8 +358,9 @@ func recordIsWrittenAgain(t *testing.T, e testEnsemble) {
 	}
 }
 
-// deletedRecordComesBack deletes the record while the node with all the messages is down. The other
-// nodes are empty because their disks are not mounted. They must not bootstrap a second cluster.
+// deletedRecordComesBack deletes the cluster record from ZooKeeper while the node with all the
+// messages is down. The other nodes are empty because their disks are not mounted. They must not
+// bootstrap a second cluster.
 func deletedRecordComesBack(t *testing.T, e testEnsemble) {
 	c := observer(t, e)
 	createOpenPath(t, e, c)

@@ -11,8 +11,9 @@ import (
 	"github.com/quorate/quorate/tcp"
 )
 
-// TestHangingServers checks that three servers that accept connections but never respond leave time
-// for a fourth. Every attempt starts again with the first server.
+// TestHangingServers checks that the connect timeout leaves time to reach a fourth ZooKeeper server
+// after three servers have accepted the connection and never responded. A retry would not help,
+// because every attempt starts with the first server.
 func TestHangingServers(t *testing.T) {
 	if all := connectTimeout + tcp.LookupTime; 3*handshakeTime >= all {
 		t.Errorf("three handshakes take %v of %v", 3*handshakeTime, all)

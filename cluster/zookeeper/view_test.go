@@ -9,8 +9,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// After a resize, the membership table determines how many members are too many, and not the
-// configuration.
+// After a resize, the warning about too many members uses the cluster size in the membership table,
+// not the configured size.
 func TestTooManyMembersAfterResize(t *testing.T) {
 	for _, c := range []struct {
 		configured, actual int

@@ -246,7 +246,8 @@ func TestOtherVersion(t *testing.T) {
 	}
 }
 
-// A proof is valid in only one direction, so a peer that echoes this node's proof is rejected.
+// The handshake's proof of the shared token is valid in only one direction, so a peer that echoes
+// this node's proof is rejected.
 func TestReflection(t *testing.T) {
 	a := start(t, 1, "secret")
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -87,8 +87,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// Peers may have seen any earlier start of a node with a version 1 file, and must still recognize
-// the node.
+// A version 1 identity file does not list the node's earlier incarnations. Peers may have seen any
+// of them, and must still recognize the node.
 func TestIdentityOfVersion1(t *testing.T) {
 	b := append([]byte(identityMagic), 1)
 	b = append(b, make([]byte, 16)...)
