@@ -98,8 +98,8 @@ func TestFramingErrors(t *testing.T) {
 	}
 }
 
-// The test's frame reader fails on an oversized frame, and on a description that is truncated in
-// the middle of a character.
+// An error must fit the client's maximum frame size. The test's frame reader fails on an oversized
+// frame, and on an error description that is truncated in the middle of a character.
 func TestErrorFitsTheClientsFrame(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	for i, size := range []uint32{wire.MinMaxFrameSize, wire.MinMaxFrameSize + 1, 1 << 20} {
@@ -163,7 +163,7 @@ func TestFramesForDetachedLinkAreIgnored(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
 	p.write(&wire.Attach{Name: "refused", Role: wire.RoleSender})
-	for handle := range uint32(2) { // 1 was never attached
+	for handle := range uint32(2) { // handle 1 was never attached
 		p.send(handle, text("ignored"), 512, nil)
 		p.credit(handle, 0, 1, false)
 	}
@@ -310,7 +310,9 @@ func TestControlLink(t *testing.T) {
 	}
 }
 
-// The outcome of the posted message precedes that of the commit, although the client does not wait for it.
+// A transaction may include a message that is sent on another session. The broker reports the
+// outcome of that message before the outcome of the commit, even if the client commits without
+// waiting.
 func TestTransactionSpansSessions(t *testing.T) {
 	n, p, tx, _ := inTransaction(t)
 	p.writeOn(1, &wire.Begin{IncomingWindow: 100})

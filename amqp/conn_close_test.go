@@ -43,7 +43,8 @@ func endWhileLogPaused(t *testing.T, n *solo.Node, p *peer, frames []wire.Compos
 	}
 }
 
-// Each answer follows the outcomes of the earlier work, and the answers keep the order of the requests.
+// The reply to a Detach, End or Close follows the outcomes of all earlier requests, and the replies
+// keep the order of their requests.
 func TestCloseRepliesFollowEarlierOutcomes(t *testing.T) {
 	for work, start := range map[string]func(p *peer, id uint32) (role bool, last uint32){
 		"send": func(p *peer, _ uint32) (bool, uint32) {
@@ -194,7 +195,7 @@ func TestSettlementWithoutOutcome(t *testing.T) {
 			id := p.expect("x")
 			p.write(&wire.Disposition{Role: wire.RoleReceiver, First: id, State: &wire.Received{}}) // not an outcome
 			p.settle(id, id, nil)
-			p.settle(id, id, accepted) // too late
+			p.settle(id, id, accepted) // too late to change the outcome
 			p.write(&wire.Close{})
 			want[*wire.Close](p)
 			wantMessages(t, n, "q", c.left)

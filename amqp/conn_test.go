@@ -189,8 +189,8 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-// TestDischargeWithTransactionalState checks that a discharge completes even if its own delivery state
-// names the transaction.
+// TestDischargeWithTransactionalState checks that a discharge (a commit or rollback) completes even
+// if the delivery state of the discharge message names the same transaction.
 func TestDischargeWithTransactionalState(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
@@ -374,7 +374,8 @@ func TestCommitBeforeDisconnect(t *testing.T) {
 }
 
 // TestConsumerDetachBeforeAttachReply detaches a link before its queue has been created. The Attach
-// reply must come first, because clients close the connection on a Detach for an unknown link.
+// reply must precede the Detach reply, because clients close the connection on a Detach for an
+// unknown link.
 func TestConsumerDetachBeforeAttachReply(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")

@@ -17,8 +17,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestLateMessage checks that a message delivered while the client revokes its credit goes to
-// another consumer.
+// TestLateMessage checks that a message goes to another consumer if the broker dispatches it to a
+// link whose client has just revoked the credit.
 func TestLateMessage(t *testing.T) {
 	n := solo.Start(t, broker.Config{})
 	all := make(chan *connection, 2)
@@ -35,7 +35,7 @@ func TestLateMessage(t *testing.T) {
 	p := open(t, address, "without credit")
 	p.write(&wire.Attach{Name: "q", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}})
 	want[*wire.Attach](p)
-	p.produce(0, "q") // the reply shows that the consumer's request for zero messages has been made
+	p.produce(0, "q") // after the reply, the consumer has requested zero messages from the broker
 	c := <-all
 	c.mu.Lock()
 	sub := c.mu.sessions[0].links[1].(*consumer).sub
@@ -136,7 +136,8 @@ func trickle(t *testing.T, n *solo.Node, all, ahead int) <-chan int {
 }
 
 // TestOrderWithSmallCredit checks message order for a consumer that renews its credit after each
-// message, as Proton does. Deliveries that arrive after a renewal must not be treated as excess.
+// message, as Proton does. Deliveries that arrive after a renewal must not be treated as exceeding
+// the credit.
 func TestOrderWithSmallCredit(t *testing.T) {
 	const window, all = 10, 3000
 	n, address := serve(t, broker.Config{}, withoutSASL)
@@ -187,8 +188,8 @@ func TestOrderWithDrains(t *testing.T) {
 	}
 }
 
-// TestUnsettled checks that delivery to a client that never settles stops at the limit, and that
-// another consumer receives the remaining messages.
+// TestUnsettled checks that delivery to a client that never settles stops at Options.Unsettled, and
+// that another consumer receives the remaining messages.
 func TestUnsettled(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Unsettled: 4})
 	p := open(t, address, "hoarder")

@@ -84,7 +84,8 @@ func TestBrowserWithoutCreditStopsNoOtherLink(t *testing.T) {
 	}
 }
 
-// A session whose window closes in the middle of a message stops no other session, and later gets all its messages in order.
+// A session whose incoming window closes in the middle of a message does not block other sessions.
+// The session later receives all its messages in order.
 func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 	const messages, window = 12, 10
 	for name, source := range map[string]wire.Source{
@@ -140,7 +141,7 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 	}
 }
 
-// A link without a window takes no message from its queue.
+// A link takes no message from its queue while the incoming window of its session is closed.
 func TestClosedWindowLeavesMessagesToOthers(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
@@ -224,7 +225,8 @@ func TestUnsettledLinkStopsNoOtherLink(t *testing.T) {
 	}
 }
 
-// Only non-persistent messages stay in memory while they are unsettled, so only they count.
+// Only non-persistent messages stay in memory while they are unsettled, so only they count toward
+// the limit on unsettled bytes.
 func TestUnsettledBytes(t *testing.T) {
 	const messages = 20
 	large := strings.Repeat("x", 256<<10)
@@ -249,7 +251,8 @@ func TestUnsettledBytes(t *testing.T) {
 	}
 }
 
-// A transaction may consume more than the limits allow, even if the client settles nothing before the commit.
+// A transaction may consume more messages than the limits on unsettled deliveries allow, even if
+// the client settles nothing before the commit.
 func TestUnsettledLimitsDoNotStopTransaction(t *testing.T) {
 	const messages = 12
 	body := strings.Repeat("x", 10_000)

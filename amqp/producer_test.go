@@ -28,7 +28,8 @@ func TestSenderCreatesItsQueue(t *testing.T) {
 	wantMessages(t, n, "q", 0) // fails if the queue does not exist
 }
 
-// A sender that waits for its queue stops no other link, and its Detach follows its Attach.
+// A sending link that waits for the creation of its queue does not block other links. The broker
+// replies to the link's Attach before it replies to the Detach.
 func TestSenderDetachBeforeAttachReply(t *testing.T) {
 	n, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")

@@ -11,7 +11,7 @@ import (
 func TestLinksToTheCoordinatorAreLimited(t *testing.T) {
 	_, address := serve(t, broker.Config{}, withoutSASL)
 	p := open(t, address, "a")
-	p.produce(1000, "q") // other links do not count
+	p.produce(1000, "q") // links other than control links do not count toward the limit
 	for handle := range uint32(limits.AMQPCoordinators) {
 		p.declare(handle)
 	}

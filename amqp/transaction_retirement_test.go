@@ -62,7 +62,8 @@ func inTransaction(t *testing.T) (n *solo.Node, p *peer, tx []byte, id uint32) {
 	return n, p, tx, p.expect("work")
 }
 
-// The client gives the outcome in one frame and settles in another, at any moment around the discharge.
+// The client sends the outcome of a delivery in one frame and settles the delivery in a second
+// frame. The test varies the position of the second frame relative to the commit or rollback.
 func TestSettlementInSecondFrame(t *testing.T) {
 	for _, end := range []string{"commit", "rollback"} {
 		for _, when := range []string{"before", "crossing", "after"} {
@@ -142,7 +143,8 @@ func TestOutcomeInTwoTransactions(t *testing.T) {
 }
 
 // When a link ends during an open transaction, messages without an outcome in the transaction
-// return to the queue immediately. The discharge determines the outcome of the others.
+// return to the queue immediately. The commit or rollback determines the outcome of the other
+// messages.
 func TestDetachWithinTransaction(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome     wire.State
@@ -209,7 +211,7 @@ func TestCommitAfterSubscriptionHasEnded(t *testing.T) {
 	}
 }
 
-// A transaction that lacks a part of a message is rolled back.
+// A transaction is rolled back if one of its messages was transferred only in part.
 func TestIncompleteMessageFailsTransaction(t *testing.T) {
 	part := func(p *peer, tx []byte) {
 		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{Handle: 1, DeliveryID: wire.Some(p.id), DeliveryTag: []byte{1}, More: true, State: &wire.TransactionalState{TxnID: tx}}, []byte{0}))

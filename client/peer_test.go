@@ -107,8 +107,8 @@ func (o *tally) wait(n int) string {
 	return strings.Join(o.seen, " ")
 }
 
-// A broker sends no heart-beats during the initial delay, so the delay must be well below the
-// inactivity timeout.
+// An OpenWire broker sends no heart-beats during the initial delay that the client offers, so that
+// delay must be well below the inactivity timeout.
 func TestInitialDelay(t *testing.T) {
 	o := Options{}.withDefaults()
 	if offer := newOpenwire(&o, &Target{}).offer(); offer.MaxInactivityDurationInitialDelay > offer.MaxInactivityDuration/3 {

@@ -23,7 +23,7 @@ func TestMessageThatTheBrokerCannotRead(t *testing.T) {
 	// On the first connection, the ERROR frame replaces the receipt for "a".
 	w.expect(frame.Send)
 	w.reply(tooBig)
-	for range 2 { // the probe needs two errors to identify the message
+	for range 2 { // the client needs two errors to identify the refused message
 		w = p.accept()
 		f := w.expect(frame.Send)
 		for f.Value("destination") == "/queue/a" {
@@ -45,8 +45,8 @@ func TestMessageThatTheBrokerCannotRead(t *testing.T) {
 	end(t, c, w)
 }
 
-// TestBrokerThatStopsRefusesNothing checks that no message fails because a stopping broker sends an
-// ERROR frame without a receipt ID.
+// TestBrokerThatStopsRefusesNothing checks that the client does not fail any message when a
+// stopping broker sends an ERROR frame without a receipt ID.
 func TestBrokerThatStopsRefusesNothing(t *testing.T) {
 	p := listen(t)
 	c, w := dial(t, p, Options{})

@@ -56,7 +56,7 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 		if synctest.Wait(); left < sharedLimit/Waiting/2 || left > sharedLimit/Waiting {
 			t.Errorf("%d MB were queued behind a blocked request", left)
 		}
-		wait(small, Waiting/2) // blocks forever if another connection has taken this connection's own allowance
+		wait(small, Waiting/2) // blocks forever if another connection has used this connection's reserved space
 		large.End(nil)
 		small.End(nil)
 		close(large.unblock)
@@ -67,9 +67,9 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 	})
 }
 
-// TestSharedLimitIsReleased checks that a connection gets the shared queue space that another
-// connection frees by closing, even while its own request is still blocked. The input that unblocks
-// that request may still be unread.
+// TestSharedLimitIsReleased checks that a connection can use the shared queue space that another
+// connection frees by closing, even while a request of the first connection is blocked. The
+// connection needs the space because it may not yet have read the input that unblocks the request.
 func TestSharedLimitIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		large, small := newTextConn(t), newTextConn(t)
@@ -115,8 +115,8 @@ func TestAfterTheEnd(t *testing.T) {
 	})
 }
 
-// TestHeldCallbackRace completes a request at the moment when its Line is marked as blocked. The
-// Held call that finishes last must see the final state.
+// TestHeldCallbackRace completes a request at the moment when its Line is marked as blocked. Both
+// events call the Held callback, and the call that finishes last must see the final state.
 func TestHeldCallbackRace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var turns Turns

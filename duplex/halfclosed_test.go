@@ -22,7 +22,7 @@ func TestHalfClosedWhileBlocked(t *testing.T) {
 				server, client := connect()
 				done := make(chan struct{})
 				go func() {
-					_ = p.serve(t.Context(), server, n.Broker) // the answers are the result
+					_ = p.serve(t.Context(), server, n.Broker) // the test checks only the responses
 					close(done)
 				}()
 				var got counter
@@ -38,7 +38,7 @@ func TestHalfClosedWhileBlocked(t *testing.T) {
 				large := strings.Repeat("x", 3000)
 				before := write(p.send(large), p.send(large), p.send("x"))
 				client.CloseWrite()
-				time.Sleep(8 * time.Second) // longer than the wait for answers that are not blocked
+				time.Sleep(8 * time.Second) // longer than the broker waits for requests that are not blocked
 				n.Hold(false, false)
 				<-done
 				synctest.Wait()
@@ -59,7 +59,7 @@ func TestHalfClosedMQTT(t *testing.T) {
 				p := protocols(t)[3]
 				n := solo.Start(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}})
 				server, client := connect()
-				go func() { _ = p.serve(t.Context(), server, n.Broker) }() // the answers are the result
+				go func() { _ = p.serve(t.Context(), server, n.Broker) }() // the test checks only the responses
 				got := make(chan []byte)
 				go func() {
 					all, _ := io.ReadAll(client) // until the server closes the connection

@@ -89,7 +89,8 @@ func openwireMessage(t *testing.T) func(string) []byte {
 	}
 }
 
-// mqttLogin also subscribes, so that the broker must store the messages.
+// mqttLogin returns a CONNECT and a SUBSCRIBE packet. The subscription makes the broker store the
+// messages that the client publishes.
 func mqttLogin() []byte {
 	b := (&mqttwire.Connect{Version: mqttwire.V311, ClientID: "c"}).Append(nil, mqttwire.V311)
 	return (&mqttwire.Subscribe{ID: 1, Filters: []mqttwire.Filter{{Topic: "q", QoS: 1}}}).Append(b, mqttwire.V311)

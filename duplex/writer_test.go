@@ -33,8 +33,8 @@ func TestQueuesOfAllLengths(t *testing.T) {
 	})
 }
 
-// TestLastItem checks that the client receives the final item and nothing after it, and that the
-// broker is notified first.
+// TestLastItem checks that the client receives the item passed to PushLast and nothing after it,
+// and that the broker is notified before the item is written.
 func TestLastItem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)
@@ -78,7 +78,8 @@ func TestLease(t *testing.T) {
 	})
 }
 
-// TestClientThatDoesNotRead checks that reading pauses until the client has read its responses.
+// TestClientThatDoesNotRead checks that the server stops reading requests until the client has read
+// its pending responses.
 func TestClientThatDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTextConn(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// deadLetters is an Outlet that passes on the bodies of messages.
+// deadLetters is an Outlet that sends the body of each delivered message to the channel.
 type deadLetters chan string
 
 func (c deadLetters) Deliver(d *broker.Delivery) { c <- string(d.Message.Body) }

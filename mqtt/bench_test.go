@@ -11,7 +11,8 @@ import (
 )
 
 // BenchmarkPublish runs 16 clients that publish 1 KiB messages with QoS 1, each with up to 100
-// unconfirmed messages. The log is in memory. The clients use a small share of the time.
+// unconfirmed messages. The log is in memory. The measured time includes the clients, whose share
+// is small.
 func BenchmarkPublish(b *testing.B) {
 	const clients, window = 16, 100
 	_, address := serve(b, broker.Config{}, Options{})

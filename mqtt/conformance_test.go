@@ -24,7 +24,7 @@ var statements = map[wire.Version]string{
 		4.9.0-3 4.12.0-7 4.12.1-2 4.13.1-1 4.13.2-1 6.0.0-4`,
 }
 
-// statementNumbers returns all numbers of a specification in order.
+// statementNumbers returns the numbers of all normative statements of an MQTT version, in order.
 func statementNumbers(v wire.Version) (all []string) {
 	for last := range strings.FieldsSeq(statements[v]) {
 		section, _, _ := strings.Cut(last, "-")
@@ -35,7 +35,8 @@ func statementNumbers(v wire.Version) (all []string) {
 	return slices.DeleteFunc(all, func(n string) bool { return n == "2.2.1-1" }) // MQTT 5 skips this number
 }
 
-// testNames returns the tests that a table may name. A scenario or a violation must run with the version.
+// testNames returns the tests that the conformance table of version v may name. A scenario or a
+// violation is included only if it runs with that version.
 func testNames(t *testing.T, v wire.Version) map[string]bool {
 	names := map[string]bool{}
 	for prefix, dir := range map[string]string{"": ".", "wire.": "wire", "websocket.": "../websocket"} {
@@ -59,7 +60,8 @@ func testNames(t *testing.T, v wire.Version) map[string]bool {
 	return names
 }
 
-// TestConformanceTables: the tables list every statement once, and name only tests that exist. The manual explains each deviation.
+// TestConformanceTables checks that the conformance tables list every normative statement once and
+// name only existing tests, and that the manual explains each deviation.
 func TestConformanceTables(t *testing.T) {
 	line := regexp.MustCompile(`^(\S+) +\| [^|]+ \| (client|test:(?: [\w.]*Test\S+)+|(?:n/a|deviation): .+)$`)
 	testName := regexp.MustCompile(`(\w+\.)?Test\w+(/[\w-]+)?`)
@@ -100,7 +102,8 @@ func TestConformanceTables(t *testing.T) {
 	}
 }
 
-// TestReasonCodes: every error has a failure code that MQTT 5 defines for the packet.
+// TestReasonCodes checks that every error maps to a failure code that MQTT 5 allows in the packet
+// that reports it.
 func TestReasonCodes(t *testing.T) {
 	all := []error{wire.ErrMalformed, wire.ErrTooLarge, os.ErrClosed}
 	for f := range codes.fault {

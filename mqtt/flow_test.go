@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestFullWindowBlocksNoOtherSubscription: megabytes wait for the Receive Maximum, and QoS 0 passes them.
+// TestFullWindowBlocksNoOtherSubscription checks that a QoS 0 message is delivered while megabytes
+// of QoS 1 messages wait because the client's Receive Maximum is reached.
 func TestFullWindowBlocksNoOtherSubscription(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V5, Options{})
@@ -25,7 +26,9 @@ func TestFullWindowBlocksNoOtherSubscription(t *testing.T) {
 	}
 }
 
-// TestBusyMemberKeepsNoSharedMessages: a member with a full window leaves all messages to the others, and continues later.
+// TestBusyMemberKeepsNoSharedMessages checks that a member of a shared subscription leaves all
+// messages to the other members while its Receive Maximum is reached, and receives messages again
+// afterwards.
 func TestBusyMemberKeepsNoSharedMessages(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V5, Options{})
@@ -44,7 +47,9 @@ func TestBusyMemberKeepsNoSharedMessages(t *testing.T) {
 	busy.receive("t", "later")
 }
 
-// TestLargeSharedMessageWaitsForAnotherMember covers stored and non-persistent messages.
+// TestLargeSharedMessageWaitsForAnotherMember checks that a message that is too large for one
+// member of a shared subscription goes to another member. It covers persistent and non-persistent
+// messages.
 func TestLargeSharedMessageWaitsForAnotherMember(t *testing.T) {
 	t.Parallel()
 	for qos := range byte(2) {

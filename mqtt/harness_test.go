@@ -115,7 +115,7 @@ func (p *peer) wantEnd() {
 	}
 }
 
-// subscribe subscribes and returns the codes.
+// subscribe subscribes to the filters and returns the reason codes of the SUBACK.
 func (p *peer) subscribe(qos byte, filters ...string) []wire.Code {
 	p.t.Helper()
 	s := &wire.Subscribe{ID: 1}

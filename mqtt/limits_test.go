@@ -80,7 +80,7 @@ func TestStoredSessionsAreLimitedInBytes(t *testing.T) {
 	}
 }
 
-// connackCode connects with a stored session of MQTT 5.
+// connackCode connects with a persistent MQTT 5 session and returns the reason code of the CONNACK.
 func connackCode(t *testing.T, address, client string) wire.Code {
 	t.Helper()
 	c := &wire.Connect{ClientID: client}
@@ -90,7 +90,8 @@ func connackCode(t *testing.T, address, client string) wire.Code {
 	return want[*wire.Connack](p).Code
 }
 
-// Subscriptions with QoS 0 do not count for a user while their session is offline.
+// Subscriptions with QoS 0 do not count toward a user's quota while their session is offline. They
+// count again when the session is resumed.
 func TestResumedSessionsCountForTheirUser(t *testing.T) {
 	address := serveLimited(t, limits.Quotas{UserSubscriptions: limits.PerUser{Default: 3}})
 	leave := func(p *peer) {

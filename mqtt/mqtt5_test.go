@@ -299,8 +299,8 @@ func TestSharedRefused(t *testing.T) {
 	}
 }
 
-// TestUnsubscribeFreesWindow checks that the messages of an ended subscription do not occupy the
-// window.
+// TestUnsubscribeFreesWindow checks that the unacknowledged messages of an ended subscription do
+// not count toward the client's Receive Maximum.
 func TestUnsubscribeFreesWindow(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub", mqtt5(0), func(c *wire.Connect) {

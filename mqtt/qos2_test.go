@@ -132,9 +132,9 @@ func TestUnhandledPacketsAreDropped(t *testing.T) {
 	sub.sync()
 }
 
-// TestReleasedMessageStillQueued covers a connection that ended after the PUBREC note was committed
-// but before the message left its queue. The message must not be redelivered, even if only a later
-// connection reaches it in the queue.
+// TestReleasedMessageStillQueued covers a connection that ended after the broker had recorded a
+// PUBREC in the log, but before the message was removed from its queue. The message must not be
+// redelivered, even if delivery reaches its position in the queue only on a later connection.
 func TestReleasedMessageStillQueued(t *testing.T) {
 	for _, connections := range []int{1, 2} {
 		n, address := serve(t, broker.Config{}, Options{Prefetch: 1})

@@ -6,8 +6,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// TestIdentifierWaitsForTheLog checks that a QoS 2 identifier is reused only after the note of its
-// exchange is deleted. Other subscriptions continue meanwhile.
+// TestIdentifierWaitsForTheLog checks that a QoS 2 packet identifier is reused only after the
+// stored record of its exchange (a broker note) is deleted. Other subscriptions continue meanwhile.
 func TestIdentifierWaitsForTheLog(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V311, Options{Prefetch: 2 * rangeSize})
@@ -35,7 +35,8 @@ func TestIdentifierWaitsForTheLog(t *testing.T) {
 	s.equal("identifier", sub.receive("t", "256").ID, first)
 }
 
-// TestRedeliveryKeepsItsQoS: a SUBSCRIBE with another QoS does not change messages that were sent.
+// TestRedeliveryKeepsItsQoS checks that a message is redelivered with the QoS of its first
+// delivery, even if a later SUBSCRIBE has changed the QoS of the subscription.
 func TestRedeliveryKeepsItsQoS(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ before, after byte }{{1, 0}, {2, 0}, {2, 1}, {1, 2}} {
@@ -58,7 +59,8 @@ func TestRedeliveryKeepsItsQoS(t *testing.T) {
 	}
 }
 
-// TestRefusedReplacement: a subscription continues if the client may not have it with a higher QoS.
+// TestRefusedReplacement checks that an existing subscription continues if the broker refuses a
+// SUBSCRIBE that would raise its QoS.
 func TestRefusedReplacement(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V311, Options{})

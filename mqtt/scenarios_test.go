@@ -142,7 +142,7 @@ type scenario struct {
 	run  func(*fixture)
 }
 
-// scenarios check the statements of the specifications; see conformance_test.go.
+// scenarios check the normative statements of the MQTT specifications; see conformance_test.go.
 var scenarios = map[string]scenario{
 	"encoding": {0, func(s *fixture) {
 		p := dial(s.T, s.address, s.v)
@@ -259,7 +259,7 @@ var scenarios = map[string]scenario{
 			id := fmt.Sprint("c", qos)
 			s.client(id, withWill(wire.Publish{Topic: id, QoS: byte(qos), Retain: retain, Payload: []byte("gone")})).Close()
 			s.equal("QoS", sub.receive(id, "gone").QoS, qos)
-			s.client(id) // does not publish it again
+			s.client(id) // a reconnect does not publish the will again
 		}
 		later := s.subscriber("later", 0, "#")
 		later.receive("c1", "gone")
@@ -427,7 +427,7 @@ var scenarios = map[string]scenario{
 		s.equal("RETAIN for an existing subscription", live.receive("b", "x").Retain, false)
 		live.receive("b", "")
 		sub := s.client("sub")
-		for range 2 { // a repeated SUBSCRIBE gets them again
+		for range 2 { // a repeated SUBSCRIBE receives the retained messages again
 			sub.subscribe(2, "+")
 			a, c := sub.receive("a", "new"), sub.receive("c", "x")
 			s.equal("RETAIN and QoS", []any{a.Retain, a.QoS, c.Retain, c.QoS}, []any{true, 0, true, 1})
@@ -453,7 +453,7 @@ var scenarios = map[string]scenario{
 			s.equal("RETAIN", sub.receive("u", "x").Retain, flag)
 		}
 	}},
-	"resubscribe": {0, func(s *fixture) { // while messages flow, with every change of the QoS
+	"resubscribe": {0, func(s *fixture) { // changes the QoS repeatedly while messages flow
 		for id, change := range map[string]func(*wire.Connect){"clean": func(*wire.Connect) {}, "persistent": persistent} {
 			sub, pub, next := s.subscriber(id, 0, id, change), s.client(""), 0
 			for round, qos := range []byte{1, 0, 2, 1} {

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// sweepAfter runs one sweep now and another after advancing the clock by d.
+// sweepAfter runs one sweep for expired sessions now, and another after advancing the clock by d.
 func sweepAfter(t *testing.T, b Keeper, o Options, d time.Duration) {
 	t.Helper()
 	now := time.Now()
@@ -55,7 +55,7 @@ func TestSessionsOfTheLastMaster(t *testing.T) {
 		n, address := serve(t, broker.Config{}, Options{})
 		startExchange(t, address, c.client, c.change)
 		n.Failover()
-		login(t, address, "other", keepSession) // the login waits until the notes are loaded
+		login(t, address, "other", keepSession) // the login waits until the stored sessions are loaded
 		sweepAfter(t, n.Broker, Options{Abandoned: c.abandoned}, c.after)
 		if left := len(n.Broker.Noted("")[c.client]) > 0 && durables(n, c.client) > 0; left != c.present {
 			t.Errorf("%+v: session exists = %v", c, left)
@@ -63,8 +63,8 @@ func TestSessionsOfTheLastMaster(t *testing.T) {
 	}
 }
 
-// TestUnfinishedExchanges checks that the limit evicts the exchanges of the clients that have been
-// offline longest, and nothing else.
+// TestUnfinishedExchanges checks the limit on unfinished QoS 2 exchanges. Only the exchanges of the
+// clients that have been offline longest are evicted.
 func TestUnfinishedExchanges(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	for i := range 10 {
@@ -140,7 +140,7 @@ func TestShortenedSession(t *testing.T) {
 		t.Fatal("the session ended too early")
 	}
 	n.Failover()
-	login(t, address, "other", keepSession) // the login waits until the notes are loaded
+	login(t, address, "other", keepSession) // the login waits until the stored sessions are loaded
 	sweepAfter(t, n.Broker, Options{}, time.Hour)
 	if durables(n, "device") != 0 {
 		t.Error("the session outlived its connection")

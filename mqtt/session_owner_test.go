@@ -13,7 +13,8 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// A guardedNode has logins. The group "sales" has all permissions below "sales", and "all" has every permission.
+// A guardedNode is a node that authenticates its clients. The group "sales" has all permissions for
+// the topics below "sales", and the group "all" has every permission.
 type guardedNode struct {
 	*solo.Node
 	t       *testing.T
@@ -29,7 +30,8 @@ func serveGuarded(t *testing.T, o Options) *guardedNode {
 	return g
 }
 
-// guardWith returns a guard in which ann has the given groups. Without groups she does not exist.
+// guardWith returns a guard in which the user ann has the given groups. If groupsOfAnn is empty,
+// the user does not exist.
 func guardWith(groupsOfAnn string) *access.Guard {
 	users := access.NewUsers()
 	for user, groups := range map[string]string{"ann": groupsOfAnn, "bob": "sales", "eve": "none", "root": "all"} {
@@ -57,7 +59,7 @@ func asUser(user string) func(*wire.Connect) {
 
 func cleanStart(c *wire.Connect) { c.Clean = true }
 
-// visit connects as "till", subscribes, and disconnects.
+// visit connects with the client ID "till", subscribes, and disconnects.
 func (g *guardedNode) visit(user string, expiry uint32, qos byte, filters ...string) *wire.Connack {
 	g.t.Helper()
 	p, ack := login(g.t, g.address, "till", mqtt5(expiry), asUser(user))
@@ -69,7 +71,8 @@ func (g *guardedNode) visit(user string, expiry uint32, qos byte, filters ...str
 	return ack
 }
 
-// refuses checks that a user cannot connect as "till" in any way.
+// refuses checks that a user cannot connect with the client ID "till", regardless of the MQTT
+// version and the session options.
 func (g *guardedNode) refuses(user string) {
 	g.t.Helper()
 	for i, ways := range [][]func(*wire.Connect){{cleanStart}, {keepSession}, {mqtt5(0)}, {mqtt5(1)}, {mqtt5(1), cleanStart}} {
@@ -86,20 +89,21 @@ func (g *guardedNode) refuses(user string) {
 	}
 }
 
-// failover returns when the new master has loaded the sessions.
+// failover causes a failover and waits until the new master has loaded the sessions.
 func (g *guardedNode) failover() {
 	g.Failover()
 	login(g.t, g.address, "other", asUser("root"))
 }
 
-// stored counts the subscriptions and queues that hold messages for "till".
+// stored counts the subscriptions and queues that hold messages for the client "till".
 func (g *guardedNode) stored() int {
 	return durables(g.Node, "till") + durables(g.Node, "$share/g") + len(slices.DeleteFunc(g.Broker.Destinations(), func(d broker.DestinationStats) bool {
 		return d.Destination.Kind != message.Queue
 	}))
 }
 
-// TestSessionOwner: a user who may not read a session's topics cannot change the session, before or after a failover.
+// TestSessionOwner checks that a user who may not read a session's topics cannot change the
+// session, before or after a failover.
 func TestSessionOwner(t *testing.T) {
 	for name, c := range map[string]struct {
 		options   Options
@@ -116,7 +120,7 @@ func TestSessionOwner(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			g := serveGuarded(t, c.options)
 			g.visit("ann", 7200, c.qos, c.filter)
-			if c.ownerless { // as an earlier version stores it
+			if c.ownerless { // an earlier version stores sessions without an owner
 				asClient(t.Context(), g.Broker, Options{}.withDefaults(), "", asBroker, func(c *connection) {
 					owners, _ := splitOwners(g.Broker.Noted("")["till"])
 					_ = c.awaitResult(func(done func(error)) { c.bc.Forget("till", owners, done) })
@@ -139,7 +143,8 @@ func TestSessionOwner(t *testing.T) {
 	}
 }
 
-// TestSessionChangesOwner: a user who may read the topics takes the session over, and then owns it.
+// TestSessionChangesOwner checks that a user who may read a session's topics can resume the
+// session, and then owns it.
 func TestSessionChangesOwner(t *testing.T) {
 	g := serveGuarded(t, Options{})
 	g.visit("ann", 60, 1, "sales/#")
@@ -154,7 +159,8 @@ func TestSessionChangesOwner(t *testing.T) {
 	g.refuses("ann")
 }
 
-// TestExpiryHasCurrentPermissions: an expired session loses only the subscriptions that its owner may delete.
+// TestExpiryHasCurrentPermissions checks that the expiry of a session deletes only the
+// subscriptions that the session's owner may delete at that time.
 func TestExpiryHasCurrentPermissions(t *testing.T) {
 	for _, o := range []Options{{}, {VirtualTopics: true}} {
 		for groups, kept := range map[string]int{"sales": 0, "none": 1, "": 1} {
@@ -175,7 +181,8 @@ func TestExpiryHasCurrentPermissions(t *testing.T) {
 	}
 }
 
-// TestWillHasCurrentPermissions: a will is published only if its user may still write to the topic.
+// TestWillHasCurrentPermissions checks that a will is published only if its user may still write to
+// the topic.
 func TestWillHasCurrentPermissions(t *testing.T) {
 	for groups, published := range map[string]bool{"sales": true, "none": false, "": false} {
 		g := serveGuarded(t, Options{})
@@ -184,7 +191,7 @@ func TestWillHasCurrentPermissions(t *testing.T) {
 		device, _ := login(t, g.address, "till", mqtt5(7200), asUser("ann"), func(c *wire.Connect) {
 			c.Will = &wire.Publish{Topic: "sales/will", QoS: 1, Payload: []byte("gone"), Properties: (&wire.Properties{WillDelay: 3600}).Set(wire.WillDelay)}
 		})
-		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // with the will
+		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // reason code 4 requests the will
 		device.wantEnd()
 		g.refuses("eve") // eve's connection would cancel the will or publish it early
 		g.setGroupsOfAnn(groups)
@@ -202,7 +209,8 @@ type noOutlet struct{}
 func (noOutlet) Deliver(*broker.Delivery) {}
 func (noOutlet) Close(error)              {}
 
-// TestSessionOwnerOnOtherProtocols: another protocol offers no way into the session.
+// TestSessionOwnerOnOtherProtocols checks that a user cannot bypass the ownership of an MQTT
+// session by connecting with another protocol.
 func TestSessionOwnerOnOtherProtocols(t *testing.T) {
 	g := serveGuarded(t, Options{})
 	connect := func(user string) (*broker.Conn, error) {
@@ -223,7 +231,9 @@ func TestSessionOwnerOnOtherProtocols(t *testing.T) {
 	}
 }
 
-// TestSharedSubscriptionNotes: a refused member and a client id cannot change the notes of a shared subscription.
+// TestSharedSubscriptionNotes checks that the stored state (broker notes) of a shared subscription
+// cannot be changed by a refused SUBSCRIBE, or by a client whose ID equals the subscription's
+// filter.
 func TestSharedSubscriptionNotes(t *testing.T) {
 	g := serveGuarded(t, Options{})
 	eve, _ := login(t, g.address, "eve", mqtt5(0), asUser("eve"))

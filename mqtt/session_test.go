@@ -227,7 +227,8 @@ func TestUnacknowledgedRetained(t *testing.T) {
 }
 
 // TestRetainedReleaseIsRepeated checks that the next master repeats the PUBREL of a retained
-// message. Until then the client accepts no other message with that identifier.
+// message. Until the client receives the PUBREL, it accepts no other message with that packet
+// identifier.
 func TestRetainedReleaseIsRepeated(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{})
 	pub, _ := login(t, address, "pub")

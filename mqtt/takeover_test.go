@@ -34,7 +34,8 @@ func TestReconnectAtOnce(t *testing.T) {
 	}
 }
 
-// TestEndedSessionIsNotPresent: the client ends its session, and connects again at once.
+// TestEndedSessionIsNotPresent has a client end its session with DISCONNECT and reconnect
+// immediately. The CONNACK must not report Session Present.
 func TestEndedSessionIsNotPresent(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V5, Options{})
@@ -47,7 +48,8 @@ func TestEndedSessionIsNotPresent(t *testing.T) {
 	}
 }
 
-// TestInterruptedCleanStart: a failover in the middle of a clean start leaves nothing of the old session.
+// TestInterruptedCleanStart checks that nothing remains of the old session if a failover interrupts
+// a clean start.
 func TestInterruptedCleanStart(t *testing.T) {
 	t.Parallel()
 	for _, v := range versions {

@@ -15,7 +15,8 @@ func topicNamed(name string) message.Destination {
 	return message.Destination{Kind: message.Topic, Name: name}
 }
 
-// post sends a persistent message as another protocol does.
+// post sends a persistent message directly to the broker, as if it came from a protocol other than
+// MQTT.
 func (s *fixture) post(m message.Message) {
 	s.Helper()
 	m.Persistent = true
@@ -68,7 +69,8 @@ func TestAdvisoryTopicHasNoWildcard(t *testing.T) {
 	sub.receive("ActiveMQ/Advisory/Consumer/Topic/a/*/>", "")
 }
 
-// TestCommaInNames uses a persistent session, whose client identifier is a part of a queue's name with virtual topics.
+// TestCommaInNames checks topics and client IDs that contain a comma. It uses a persistent session
+// because, with virtual topics, the client ID of such a session becomes part of a queue name.
 func TestCommaInNames(t *testing.T) {
 	t.Parallel()
 	const topic, client = "geo/52.5,13.4", "hall/1,a.b"
@@ -84,7 +86,8 @@ func TestCommaInNames(t *testing.T) {
 	}
 }
 
-// TestStoredSubscriptionWithComma: an earlier version has stored a filter with a comma as two topics.
+// TestStoredSubscriptionWithComma covers a filter with a comma that an earlier version stored as a
+// subscription to two topics.
 func TestStoredSubscriptionWithComma(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t, wire.V311, Options{})
@@ -109,7 +112,8 @@ func TestStoredSubscriptionWithComma(t *testing.T) {
 	s.equal("durable subscriptions and notes", []int{durables(s.Node, "sub"), len(s.Broker.Noted(subscriptionNote))}, []int{0, 0})
 }
 
-// FuzzText: every string becomes acceptable, and a topic that a client may publish to keeps its bytes.
+// FuzzText checks that toText returns only text that is valid in MQTT, and that every topic that a
+// client may publish to is unchanged by conversion.
 func FuzzText(f *testing.F) {
 	for _, s := range []string{"a/b.c", "*,>", "\uFE50,\uFDD0", "\x00\xff\n", "\U0010FFFF+#"} {
 		f.Add(s)

@@ -13,7 +13,7 @@ import (
 type violation struct {
 	first byte
 	rest  string       // "§" stands for empty properties, and "¶" for the protocol name and level
-	code  wire.Code    // of the DISCONNECT of MQTT 5; 0: the packet is the first of its connection
+	code  wire.Code    // reason code of the MQTT 5 DISCONNECT; 0 if the packet is the first of its connection
 	only  wire.Version // 0: both versions
 }
 

@@ -12,7 +12,7 @@ import (
 type modelClient struct {
 	byPriority bool
 	buffer     []broker.Unacked
-	seen       []broker.Unacked // since the last acknowledgement
+	seen       []broker.Unacked // messages that the application has seen since the last acknowledgement
 }
 
 func (c *modelClient) receive() {

@@ -157,8 +157,8 @@ func TestResentAndConfirmedIndividually(t *testing.T) {
 	p.closeAndExpect(id, "3+")
 }
 
-// strayAck acknowledges the old copy of "2" in a transaction and rolls back. It then acknowledges
-// the new copy in the next transaction.
+// strayAck acknowledges the copy of "2" from before the failover in a transaction, and rolls back.
+// It then acknowledges the redelivered copy in the next transaction.
 func strayAck(t *testing.T) (p *peer, id *wire.ConsumerID, old, now []*wire.MessageDispatch) {
 	t.Helper()
 	p, old = reconnected(t, "1", "2")
@@ -166,7 +166,7 @@ func strayAck(t *testing.T) (p *peer, id *wire.ConsumerID, old, now []*wire.Mess
 	now = p.receive("1+", "2+")
 	p.ackEach(1, old[1])
 	p.finish(1, wire.Rollback)
-	p.ackEach(2, now[1]) // either the client's confirmation or the application's acknowledgement
+	p.ackEach(2, now[1]) // ambiguous: the client library or the application may have sent this
 	return p, id, old, now
 }
 

@@ -28,9 +28,10 @@ func TestBrokerAsksForSubscriptions(t *testing.T) {
 	}
 }
 
-// ActiveMQ deletes its subscription, with the backlog, if the subscriber is missing from the list.
-// The list must therefore include subscriptions to several topics, subscriptions to topics with
-// options, and plain consumers of forceDurable topics.
+// A bridged ActiveMQ broker deletes its own durable subscription, with the backlog, if the
+// corresponding subscriber is missing from the list that this broker sends. The list must therefore
+// include subscriptions to several topics, subscriptions to topics with options, and plain
+// consumers of forceDurable topics.
 func TestListOfSubscriptionsIsComplete(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	p := login(t, address, "c")
@@ -41,7 +42,7 @@ func TestListOfSubscriptionsIsComplete(t *testing.T) {
 	b := dial(t, address, wire.Options{})
 	b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
 		NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://news,topic\\://forced?forceDurable\\=true]\n"})
-	b.write(&wire.BrokerSubscriptionInfo{BrokerName: "amq"}) // as ActiveMQ does before its login
+	b.write(&wire.BrokerSubscriptionInfo{BrokerName: "amq"}) // ActiveMQ sends this before its login
 	b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
 	var got []string
 	ids := map[wire.ConsumerID]bool{}

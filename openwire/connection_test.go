@@ -60,7 +60,7 @@ func TestAcknowledgements(t *testing.T) {
 	first := p.receive("1", "2")
 	p.mustSucceed(ack(wire.AckDelivered, first...)) // restores prefetch credit and removes nothing
 	second := p.receive("3", "4")
-	p.mustSucceed(ack(wire.AckIndividual, first[0], second[0])) // only 3
+	p.mustSucceed(ack(wire.AckIndividual, first[0], second[0])) // acknowledges only "3"
 	five := p.receive("5")
 	poison := ack(wire.AckPoison, second[1])
 	poison.PoisonCause = &wire.Throwable{Class: "java.lang.Throwable", Message: "too often"}
@@ -204,8 +204,8 @@ func TestPullPastTooLong(t *testing.T) {
 	p.receive("short")
 }
 
-// TestPullOfDuplicates checks that the broker repeats a pull that returned a duplicate after a
-// failover, both outside and inside a transaction.
+// TestPullOfDuplicates checks that the broker delivers another message, without a new pull, if a
+// pull after a failover returned a duplicate. It covers pulls outside and inside a transaction.
 func TestPullOfDuplicates(t *testing.T) {
 	_, p := sendAndReconnect(t, "1", "2", "3")
 	p.mustSucceed(&wire.MessagePull{ConsumerID: p.consume("q", 1, 0)})
@@ -216,8 +216,9 @@ func TestPullOfDuplicates(t *testing.T) {
 	p.receive("3+1")
 }
 
-// A client with individual acknowledgements confirms the resent messages of its open transaction, and
-// does not pull again. Later transactions receive only pulled messages.
+// After a failover, a client with individual acknowledgements acknowledges the redelivered messages
+// of its open transaction automatically, and does not pull again. Later transactions receive only
+// the messages that they pull.
 func TestPullOfIndividuallyConfirmedDuplicates(t *testing.T) {
 	p, _ := reconnected(t, "1", "2", "3")
 	id := p.consume("q", 1, 0)
@@ -233,8 +234,8 @@ func TestPullOfIndividuallyConfirmedDuplicates(t *testing.T) {
 	}
 }
 
-// TestRefusedConsumer declines an oversized message for a consumer whose subscription was refused
-// after the delivery.
+// TestRefusedConsumer checks that declining an oversized delivery does not panic if the consumer
+// has no subscription because the subscription was refused after the delivery.
 func TestRefusedConsumer(t *testing.T) {
 	new(consumer).decline(&broker.Delivery{}, wire.ErrTooBig)
 }
@@ -260,7 +261,8 @@ func TestReplay(t *testing.T) {
 	p.mustSucceed(m) // resend
 	p.mustSucceed(&wire.ConsumerControl{ConsumerID: id, Prefetch: 10})
 	resent := p.receive("1+1", "2+1")
-	// A transaction that was open during the failover acknowledges the old copies.
+	// A transaction that was open during the failover acknowledges the copies that were delivered
+	// before the failover.
 	for _, d := range resent {
 		p.mustSucceed(ack(wire.AckDelivered, d))
 	}
@@ -290,9 +292,9 @@ func TestTakeover(t *testing.T) {
 	p.receive("1+1")
 }
 
-// TestDuplicate rejects a message as a duplicate, as a Java client does after a failover. A
-// listener may have failed to process the message, so it is dead-lettered once the consumer makes
-// progress.
+// TestDuplicate rejects a message as a duplicate, as a Java client does after a failover. The
+// application's listener may have failed to process the first delivery, so the broker dead-letters
+// the message once the consumer makes progress.
 func TestDuplicate(t *testing.T) {
 	address, p := sendAndReconnect(t, "1", "2", "3")
 	p.consume("q", 1, 10)
@@ -352,8 +354,8 @@ func TestDuplicateInTransaction(t *testing.T) {
 	p.receive("1")
 }
 
-// TestDuplicateAtTheEnd closes a consumer while the outcome of a rejected duplicate is unknown. The
-// message is redelivered.
+// TestDuplicateAtTheEnd closes a consumer that has rejected a message as a duplicate, before the
+// broker can determine whether the first delivery was processed. The message is redelivered.
 func TestDuplicateAtTheEnd(t *testing.T) {
 	_, p := sendAndReconnect(t, "1")
 	id := p.consume("q", 1, 10)

@@ -212,7 +212,7 @@ func (p *peer) receive(texts ...string) []*wire.MessageDispatch {
 	return all
 }
 
-// ack returns an acknowledgement of the range from the first to the last of the deliveries.
+// ack returns an acknowledgement for the range from the first to the last of the given deliveries.
 func ack(kind wire.AckType, all ...*wire.MessageDispatch) *wire.MessageAck {
 	first, last := all[0], all[len(all)-1]
 	return &wire.MessageAck{ConsumerID: first.ConsumerID, Destination: first.Destination, AckType: kind,

@@ -8,8 +8,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// copies checks that deliveries share one JMSMessageID but have distinct identities, so that a Java
-// client does not treat them as duplicates.
+// copies checks that deliveries share one JMSMessageID but have distinct identities (producer ID
+// and sequence number), so that a Java client does not treat them as duplicates.
 type copies struct {
 	t     *testing.T
 	shown string
@@ -97,8 +97,8 @@ func TestFanOutToOneConsumer(t *testing.T) {
 	}
 }
 
-// If a new client reuses the IDs of an earlier client, its messages get distinct identities, so
-// downstream brokers also accept them.
+// If a new client reuses the message IDs of an earlier client, the broker gives its messages
+// distinct identities, so that downstream brokers do not discard them as duplicates.
 func TestReusedProducerID(t *testing.T) {
 	_, address := serve(t, broker.Config{}, Options{})
 	var m *wire.Message
@@ -122,7 +122,8 @@ func TestDeadLettersOfThePreviousRelease(t *testing.T) {
 	}
 }
 
-// A client of an old protocol version derives the JMSMessageID from the identity.
+// A client of an old protocol version receives no text form of the message ID, so it derives the
+// JMSMessageID from the identity (producer ID and sequence number).
 func TestCopyWithoutTextView(t *testing.T) {
 	o := &outgoing{noTextView: true}
 	o.setID((&message.Message{ID: "ID:c:1:1:1"}).WithIdentity("ID:copy:1:1:1"), 0)

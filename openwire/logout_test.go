@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// serveTwoUsers starts a node on which only boss may use the queue "salaries". A password is the user's name.
+// serveTwoUsers starts a node with the users boss and guest. Only boss may use the queue
+// "salaries". Each user's password equals the user's name.
 func serveTwoUsers(t *testing.T) (*broker.Broker, string) {
 	users := access.NewUsers()
 	users.Add("boss", "boss", "bosses")
@@ -36,7 +37,8 @@ func (p *peer) removeInfo() *wire.RemoveInfo {
 	return &wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}}
 }
 
-// TestSecondLogin: the next user of a socket inherits nothing from the previous user.
+// TestSecondLogin checks that a user who logs in on a socket after a logout inherits nothing from
+// the previous user.
 func TestSecondLogin(t *testing.T) {
 	b, address := serveTwoUsers(t)
 	p := login(t, address, "c", credentials("boss", "boss", "first"))
@@ -80,7 +82,8 @@ func TestSecondLogin(t *testing.T) {
 	boss.receive("last")
 }
 
-// TestSecondLoginIsChecked: a ConnectionInfo is confirmed only if it repeats the login or is valid after a RemoveInfo.
+// TestSecondLoginIsChecked checks that a second ConnectionInfo succeeds only if it repeats the
+// current login, or if it follows a logout (RemoveInfo) and has valid credentials.
 func TestSecondLoginIsChecked(t *testing.T) {
 	_, address := serveTwoUsers(t)
 	for name, c := range map[string]struct {
@@ -104,7 +107,8 @@ func TestSecondLoginIsChecked(t *testing.T) {
 	}
 }
 
-// TestPipelinedLogins: a client need not wait for the responses between its logins.
+// TestPipelinedLogins checks that a client may log in repeatedly on one socket without waiting for
+// the responses.
 func TestPipelinedLogins(t *testing.T) {
 	_, address := serveTwoUsers(t)
 	p := login(t, address, "c", credentials("boss", "boss", "c"))
@@ -119,8 +123,8 @@ func TestPipelinedLogins(t *testing.T) {
 	}
 }
 
-// TestSecondLoginHasNoReplayedBranches: a branch that one login has replayed must not make the broker
-// ignore the acknowledgements of the next login. See confirmsOutsideBranch.
+// TestSecondLoginHasNoReplayedBranches checks that an XA branch that one login has replayed does
+// not make the broker ignore the acknowledgements of the next login. See confirmsOutsideBranch.
 func TestSecondLoginHasNoReplayedBranches(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()

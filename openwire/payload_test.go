@@ -96,7 +96,8 @@ func deflate(t *testing.T, kind wire.Type, content []byte) []byte {
 	return b
 }
 
-// Each message is compared when a browser reads it from the store, when it is delivered, and as a dead letter.
+// A message must keep its bytes when a browser reads it from the store, when it is delivered, and
+// when it is dead-lettered.
 func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

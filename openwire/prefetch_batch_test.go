@@ -7,8 +7,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// A listener that acknowledges only full batches receives all messages, even if a policy lowers its
-// prefetch.
+// A listener that acknowledges only after a full batch of messages still receives all messages if a
+// policy lowers its prefetch.
 func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 	queue, topic := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 	for name, c := range map[string]struct {
@@ -40,7 +40,7 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 			p.write(ack(wire.AckStandard, batch...))
 			for _, want := range texts[c.batch:] {
 				d, ok := p.nextDispatch()
-				for !ok { // a further ConsumerControl may have crossed the acknowledgement
+				for !ok { // another ConsumerControl may precede the delivery
 					d, ok = p.nextDispatch()
 				}
 				p.queued = append(p.queued, d)

@@ -99,7 +99,8 @@ func TestPolicyPrefetchAppliesAfterFailover(t *testing.T) {
 	}
 }
 
-// A Java consumer that acknowledges late pulls, and gets one message for each pull.
+// A Java consumer that has reached the policy's prefetch limit without acknowledging pulls further
+// messages, and receives one message for each pull.
 func TestJavaConsumerPullsBeyondPolicyPrefetch(t *testing.T) {
 	for _, limit := range []int{0, 1, 2} {
 		t.Run(fmt.Sprint(limit), func(t *testing.T) {

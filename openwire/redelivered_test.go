@@ -49,8 +49,9 @@ func (p *peer) crashAndExpect(address string, texts ...string) {
 	p.receive(append(texts, "last")...)
 }
 
-// TestRefusedByAnother has consumer 2 reject a message that consumer 1 is still processing. The
-// message must survive a client crash, whatever consumer 2 acknowledges.
+// TestRefusedByAnother has consumer 2 reject a redelivered message as a duplicate while consumer 1
+// is still processing the first delivery. The message must survive a client crash, regardless of
+// what consumer 2 acknowledges.
 func TestRefusedByAnother(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -77,8 +78,9 @@ func TestRefusedByAnother(t *testing.T) {
 	}
 }
 
-// TestRefusedAndAcknowledged has consumer 1 acknowledge the old copy before or after consumer 2
-// rejects the new copy. The message is consumed.
+// TestRefusedAndAcknowledged has consumer 1 acknowledge the first delivery of a message, either
+// before or after consumer 2 rejects the redelivery as a duplicate. The message is consumed in both
+// cases.
 func TestRefusedAndAcknowledged(t *testing.T) {
 	for _, kind := range []wire.AckType{wire.AckStandard, wire.AckIndividual} {
 		for _, first := range []bool{false, true} {
@@ -107,7 +109,8 @@ func TestRefusedAfterProgress(t *testing.T) {
 	p.crashAndExpect(address, "3+1")
 }
 
-// TestRefusedAndClosed closes consumer 1, which may have left its message unfinished. The message
+// TestRefusedAndClosed closes consumer 1 after consumer 2 has rejected the redelivery of its
+// message as a duplicate. Consumer 1 may not have finished processing the message, so the message
 // is dead-lettered.
 func TestRefusedAndClosed(t *testing.T) {
 	address, p, old, now := deliveredTwice(t)
@@ -120,7 +123,7 @@ func TestRefusedAndClosed(t *testing.T) {
 }
 
 // TestRefusedAndClosedElsewhere closes a consumer of another queue, which may have left a message
-// of that queue unfinished. This queue is not affected.
+// of that queue unfinished. The rejected duplicate in the queue "q" must not be affected.
 func TestRefusedAndClosedElsewhere(t *testing.T) {
 	address, p, old, now := deliveredTwice(t)
 	p.mustSucceed(ack(wire.AckStandard, old...))
@@ -135,8 +138,9 @@ func TestRefusedAndClosedElsewhere(t *testing.T) {
 	p.crashAndExpect(address)
 }
 
-// TestRefusedTwice uses a new consumer for each message, so no consumer makes progress. The second
-// rejection dead-letters the message, which would otherwise go to every consumer.
+// TestRefusedTwice has two successive consumers reject the same message as a duplicate, so that no
+// consumer makes progress. The second rejection dead-letters the message, which would otherwise be
+// redelivered to every new consumer.
 func TestRefusedTwice(t *testing.T) {
 	_, p := sendAndReconnect(t, "1")
 	for i := range int64(2) {
@@ -148,9 +152,9 @@ func TestRefusedTwice(t *testing.T) {
 	p.receive("1")
 }
 
-// TestRefusedCopies has the client reject a message in both queues that it was sent to. Each copy
-// is settled when the consumers of its own queue make progress. An acknowledgement of one copy does
-// not affect the other.
+// TestRefusedCopies has the client reject a message as a duplicate in both queues that the message
+// was sent to. Each copy is settled when the consumers of its own queue make progress. An
+// acknowledgement of one copy does not affect the other.
 func TestRefusedCopies(t *testing.T) {
 	for _, named := range []bool{false, true} {
 		n, address := serve(t, broker.Config{}, Options{})

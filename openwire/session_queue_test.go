@@ -24,7 +24,7 @@ func TestBlockedSession(t *testing.T) {
 		m.Head = wire.Head{CommandID: p.command, ResponseRequired: true}
 		p.write(m)
 	}
-	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}, // answered before the messages
+	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}, // answered before the blocked sends
 		Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "small"}, PrefetchSize: 1})
 	messages := len(p.queued)
 	for _, d := range p.queued {

@@ -10,8 +10,9 @@ import (
 )
 
 // txAcrossFailover delivers "1" and "3" to a transacted client and "2" to another client, and
-// causes a failover. The first client reconnects and receives all three messages. It confirms the
-// two resent messages, and will acknowledge their old copies.
+// causes a failover. The transacted client reconnects and receives all three messages. Like the
+// Java client, it reports the redelivered "1" and "3" as received. Its transaction will acknowledge
+// the copies from before the failover (old).
 func txAcrossFailover(t *testing.T, o Options) (p *peer, id *wire.ConsumerID, old, now []*wire.MessageDispatch) {
 	t.Helper()
 	n, address := serve(t, broker.Config{}, o)
@@ -94,8 +95,9 @@ func laggingClock(behind time.Duration) func() time.Time {
 	return func() time.Time { return time.Unix(1e9, 0).Add(-behind * time.Duration(logins.Add(1))) }
 }
 
-// TestSequencesDoNotOverlap acknowledges a message from an earlier connection, whose node's clock
-// was slightly ahead. The acknowledgement must not match a delivery on this connection.
+// TestSequencesDoNotOverlap acknowledges a message that was delivered on an earlier connection, by
+// a node whose clock was slightly ahead. Broker sequence numbers derive from the clock, but the
+// acknowledgement must not match a delivery on the new connection.
 func TestSequencesDoNotOverlap(t *testing.T) {
 	n, address := serve(t, broker.Config{}, Options{Now: laggingClock(2 * time.Microsecond)})
 	p := login(t, address, "c", failover(false))

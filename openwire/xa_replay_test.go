@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// TestXAReplayDetection begins a branch after a reconnect and various other commands. Some of those
-// commands show that the replay is over.
+// TestXAReplayDetection begins an XA branch after a reconnect, with various commands in between.
+// Some of those commands show the broker that the client has finished replaying its state, so that
+// the branch is new.
 func TestXAReplayDetection(t *testing.T) {
 	x, local, session := branchID("x"), &wire.LocalTransactionID{Value: 1}, &wire.SessionInfo{}
 	begin := &wire.TransactionInfo{TransactionID: branchID("other"), Step: wire.Begin}

@@ -50,7 +50,8 @@ func (p *peer) steps(id *wire.XATransactionID, steps ...any) {
 	}
 }
 
-// The client confirms resent messages without a transaction id after its branch has ended.
+// After a failover, the client acknowledges redelivered messages automatically. If their XA branch
+// has ended, these acknowledgements have no transaction id.
 func TestConfirmationOutsideBranch(t *testing.T) {
 	p, old := reconnected(t, "1", "2")
 	id := p.consume("q", 1, 10)
@@ -169,9 +170,9 @@ func (p *peer) sendInBranch(x *wire.XATransactionID, text string) {
 	p.steps(x, wire.End, "done")
 }
 
-// TestSharedBranch has two connections join one branch. Either one connection fails and replays its
-// own part, or the master changes and only one connection has reconnected. The branch must not be
-// prepared.
+// TestSharedBranch has two connections join one XA branch. Either one connection fails and replays
+// its own part, or the master changes and only one connection reconnects. In both cases the prepare
+// must fail.
 func TestSharedBranch(t *testing.T) {
 	for name, change := range map[string]func(n *solo.Node, c, d *peer){
 		"the first one breaks":  func(_ *solo.Node, c, _ *peer) { c.conn.Close() },

@@ -6,7 +6,8 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// Before STOMP 1.2 an ACK names a message id, which several messages may have.
+// Before STOMP 1.2, an ACK names a message id, which several messages may share. The ACK then
+// applies to the oldest of them.
 func TestAckOfSharedMessageIDTakesTheOldest(t *testing.T) {
 	for _, tx := range []*transaction{nil, {}} {
 		sub := &subscription{}

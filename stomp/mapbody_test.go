@@ -19,7 +19,8 @@ func mapMessage(t testing.TB, entries ...wire.Property) *message.Message {
 	return &message.Message{Format: message.Map, Encoding: message.OpenWire, Body: body}
 }
 
-// The layouts are those of ActiveMQ 5.15.16, except that a string of digits stays a JSON string.
+// Map messages have the same layouts as in ActiveMQ 5.15.16, except that a string of digits stays a
+// JSON string.
 func TestMapTransformations(t *testing.T) {
 	one := wire.Property{Name: "one", Value: int32(1)}
 	several := mapMessage(t, wire.Property{Name: "n"}, wire.Property{Name: "s", Value: "007"},

@@ -170,8 +170,9 @@ func TestSlowReaderBlocksOnlyItself(t *testing.T) {
 	}
 }
 
-// An unreadable frame, or a refused frame that must not be overtaken, closes the connection after
-// an ERROR frame. The scenario files cover the errors that keep the connection open.
+// The broker sends an ERROR frame and closes the connection if a frame is unreadable, or if it
+// refuses a frame without which later frames must not take effect. The scenario files cover the
+// errors that keep the connection open.
 func TestRefusedFrames(t *testing.T) {
 	h := newTestServer(t, broker.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
 	for in, want := range map[string]string{

@@ -28,8 +28,8 @@ func (h *testServer) serveOn(clientEnd, serverEnd net.Conn) (*peer, *session) {
 	return &peer{t: h.t, Conn: clientEnd, r: frame.NewReader(clientEnd)}, s
 }
 
-// Deliveries that are dropped while a subscription ends must not use up the connection's budget.
-// The test drops more than that budget.
+// Deliveries that are dropped while a subscription ends must be released from the connection's
+// budget for unwritten deliveries. The test drops more than that budget.
 func TestDeliveriesWhileUnsubscribing(t *testing.T) {
 	h := newTestServer(t, broker.Limits{}, nil)
 	c, s := h.serve()

@@ -150,7 +150,8 @@ func TestArticleAsWritten(t *testing.T) {
 	const id = `[0-9a-f-]{16,36}`
 	master.waitForLog(0, serves(master), "Slave has connected: "+id+" | "+store, "Slave has now caught up: "+id+" | "+store)
 	for _, slave := range slaves {
-		// A slave that receives a snapshot before the master's first report has no log file to skip.
+		// A slave that receives a snapshot before the master's first report has no log file to
+		// skip, so either line may appear.
 		slave.waitForLog(0, "Slave started | "+elector, `Slave (skipping download of: log/[0-9a-f]{16}\.log|requested: log/[0-9a-f-]+) | leveldb.replicated.SlaveLevelDBStore`,
 			"Attached | leveldb.replicated.SlaveLevelDBStore")
 	}

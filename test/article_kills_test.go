@@ -158,7 +158,8 @@ func acceptingNode(ctx context.Context, t *testing.T, nodes []*installation) (fo
 	return found
 }
 
-// awaitTraffic waits until each producer and each present reader has handled 100 more messages.
+// awaitTraffic waits until each producer, and each reader that consumes during the run, has handled
+// 100 more messages.
 func (r *articleRecords) awaitTraffic(ctx context.Context, t *testing.T) {
 	t.Helper()
 	before := r.progress()

@@ -26,7 +26,7 @@ type articleRecords struct {
 }
 
 type articleFlow struct {
-	readers  map[string]bool              // whether the reader is present
+	readers  map[string]bool              // whether the reader consumes during the run
 	messages map[int]map[articleEvent]int // how often each event happened to a message
 	totals   map[articleEvent]int
 }
@@ -70,7 +70,8 @@ func (r *articleRecords) add(flow string, number int, e articleEvent) {
 	f.totals[e]++
 }
 
-// progress returns the number of messages that each producer and each present reader has handled.
+// progress returns the number of messages handled by each producer and by each reader that consumes
+// during the run.
 func (r *articleRecords) progress() map[string]int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

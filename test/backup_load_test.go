@@ -114,9 +114,10 @@ func sendBatch(addr, queue string, n, size int) error {
 	return err
 }
 
-// runWithPauses runs a command, alternately pausing and resuming it, and compares the message rates
-// in the two kinds of interval. Other work on the machine affects both kinds equally. The running
-// intervals are longer, because the command must copy the log that was written during both kinds.
+// runWithPauses runs a command, alternately pausing and resuming it, and compares the message rate
+// while the command runs with the rate while it is paused. Alternating makes other work on the
+// machine affect both rates equally. The command runs for longer than it is paused, because it must
+// also copy the log that was written during the pauses.
 func runWithPauses(ctx context.Context, t *testing.T, traffic *throughput, args ...string) {
 	t.Helper()
 	const work, rest = 8 * time.Second, 2 * time.Second

@@ -124,7 +124,7 @@ type jmsChecker struct {
 	// are redelivered before any message that is sent after its next commit. From then on, its
 	// commits acknowledge normally.
 	newest int          // the producer's latest number
-	until  int          // highest number that may have been sent by the time of that commit
+	until  int          // highest number that may have been sent before that next commit
 	kept   map[int]bool // committed before the last failover
 
 	// Measurements since the last call of mark.
@@ -177,10 +177,10 @@ func (j *jmsChecker) record(label string, n int) {
 		j.got[n], j.last = true, max(j.last, n)
 	case "done":
 		if j.done[n] = true; j.until == math.MaxInt {
-			j.until = j.newest + 5 // the size of a transaction in Failover.java
+			j.until = j.newest + 5 // 5 is the size of a transaction in Failover.java
 		}
 	case "undone":
-		j.rolledBack[n] = true // or in doubt, like a producer's commit
+		j.rolledBack[n] = true // rolled back, or the outcome of the commit is unknown
 		if j.skipsAcks {
 			j.until = math.MaxInt
 		}

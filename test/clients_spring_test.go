@@ -144,7 +144,7 @@ func (o *orders) check(t *testing.T, part string, kills int, out, dead []int) {
 		}
 		received[n], last = true, max(last, n)
 	}
-	for _, n := range dead { // the client rejected them as duplicates, without reporting whether their transaction was rolled back
+	for _, n := range dead { // the client rejected these as duplicates; their transaction may have been rolled back
 		received[n] = true
 	}
 	if len(dead) > 3*kills {

@@ -19,9 +19,10 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// TestRecoveries repeatedly loses the disks of a majority while clients send. After each recovery,
-// the remaining messages must match the report and have no gaps. Lost disks reappear, in the same
-// or a later round, and must have no effect. make torture-recovery runs this test.
+// TestRecoveries repeatedly removes the stores of a majority of the nodes while clients send. After
+// each recovery, the remaining messages must match the report of cluster recover and have no gaps.
+// The removed stores reappear, in the same or a later round, and must have no effect. make
+// torture-recovery runs this test.
 func TestRecoveries(t *testing.T) {
 	rounds, _ := strconv.Atoi(os.Getenv("QUORATE_RECOVERIES"))
 	if rounds == 0 {

@@ -156,7 +156,7 @@ func sendConfirmed(ctx context.Context, t *testing.T, c *proc.Cluster, from, unt
 	for left := bodies; len(left) > 0; {
 		client, err := wire.DialClient(c.Master(ctx).Stomp)
 		if err != nil {
-			continue // Master fails the test when the context expires
+			continue // Cluster.Master fails the test when the context expires
 		}
 		for len(left) > 0 && err == nil {
 			err = client.Do(ctx, "SEND", []byte(left[0]), "destination", "/queue/recover", "persistent", "true")

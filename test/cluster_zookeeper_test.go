@@ -82,7 +82,7 @@ func TestCutFromZooKeeper(t *testing.T) {
 		})
 	}
 	undisturbed(ctx, t, c, run, "the expiry of the master's session", func(master *proc.Node) {
-		for ended := 0; ended == 0; { // the master may have no session right now, or be moving to another server
+		for ended := 0; ended == 0; { // retry: the master may have no session, or be moving to another server
 			var err error
 			if ended, err = zk.Expire(net.Hosts[hostIndexes(c, master)[0]].IP); ctx.Err() != nil {
 				t.Fatalf("cannot expire the master's session: %v", err)

@@ -58,8 +58,8 @@ func (j *keyChecker) record(t *testing.T, line string) {
 	}
 }
 
-// killMasters kills and restarts the master each time the client has reported another interval
-// messages.
+// killMasters kills and restarts the master the given number of times. Before each kill, it waits
+// until the client has reported interval more messages.
 func (j *keyChecker) killMasters(ctx context.Context, t *testing.T, c *proc.Cluster, kills, interval int) {
 	t.Helper()
 	for i := range kills {

@@ -9,9 +9,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
-// A deliveryChecker checks the deliveries of one rule. Every delivered message must have been sent.
-// A message that is delivered again must have the redelivered flag and must not have been
-// acknowledged. The rule itself checks that no message is missing.
+// A deliveryChecker checks the deliveries of one messaging test (a rule). Every delivered message
+// must have been sent. A message that is delivered again must have the redelivered flag and must
+// not have been acknowledged. The rule itself checks that no message is missing.
 type deliveryChecker struct {
 	mu         sync.Mutex
 	bodies     map[string]bool // bodies that were, or may have been, sent

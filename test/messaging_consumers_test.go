@@ -220,7 +220,7 @@ func priorities(s *fixture) func(*fixture) {
 	sub.unsubscribe()
 	return func(s *fixture) {
 		c := s.connect()
-		// Each new message is the last of its priority.
+		// Each new message is delivered after the existing messages of the same priority.
 		c.send(queue, "top", "priority", "9")
 		c.send(queue, "bottom", "priority", "0")
 		sub := c.subscribe(queue, "activemq.prefetchSize", "1")

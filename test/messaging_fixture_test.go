@@ -16,8 +16,8 @@ import (
 // patience is the timeout for an event that must happen.
 const patience = 2 * time.Minute
 
-// A fixture is the environment for one half of a rule: a running broker and the record of the
-// rule's sends and deliveries so far.
+// A fixture is the environment for one half of a rule (a messaging test that runs before and after
+// a failover). It holds a running broker and the record of the rule's sends and deliveries so far.
 type fixture struct {
 	*testing.T
 	c             *proc.Cluster
@@ -79,9 +79,9 @@ type client struct {
 	subs int
 }
 
-// connect logs a client in. The client disconnects cleanly when the half ends, so that the next
-// half finds its unacknowledged messages. If a fault follows the half, the client stays connected
-// until the master is killed.
+// connect logs a client in. The client disconnects cleanly when the current half of the rule ends,
+// so that its unacknowledged messages are available to the second half. If a fault is injected
+// between the halves, the client instead stays connected until the master is killed.
 func (s *fixture) connect(headers ...string) *client {
 	s.Helper()
 	c, err := wire.DialClient(s.addr, headers...)

@@ -161,7 +161,7 @@ func selectRolledBack(s *fixture) func(*fixture) {
 	c.send(queue, "never", "even", "true", "transaction", "t")
 	c.abort("t")
 	s.equal("even", bodies(even.peek(4)), []string{"m2", "m4", "m6", "m8"})
-	even.wantNoMessages() // the client has m0, and may acknowledge it again
+	even.wantNoMessages() // the client still holds m0 and may acknowledge it again
 	even.ack(f)
 	return func(s *fixture) {
 		c := s.connect()

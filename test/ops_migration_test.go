@@ -75,9 +75,10 @@ func (m *migration) stock(ctx context.Context, args ...string) {
 
 var movedSoFar = regexp.MustCompile(`^(\d+) moved`)
 
-// interrupted runs quorate migrate and injects the fault once the command has moved the number of
-// messages in after. It interrupts the command at twice that number, because the command would
-// never finish while a producer keeps sending. It reports whether the fault was injected.
+// interrupted runs quorate migrate and injects the fault once the command has moved as many
+// messages as the parameter after specifies. It interrupts the command at twice that number,
+// because the command would never finish while a producer keeps sending. It reports whether the
+// fault was injected.
 func (m *migration) interrupted(ctx context.Context, from, to string, after int, fault func(command *exec.Cmd)) bool {
 	m.t.Helper()
 	bin, err := proc.Binary()

@@ -19,8 +19,9 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestTraceIDs sends a message over each protocol and consumes it over each protocol. The id that
-// the producer knows, the one in `message list` and the one that the consumer sees find the same trace.
+// TestTraceIDs sends a message over each protocol and consumes it over each protocol. A trace
+// lookup must return the same trace for the producer's message id, for the id in `message list`,
+// and for the id that the consumer sees.
 func TestTraceIDs(t *testing.T) {
 	ctx := timeout(t, 2*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 1, OpenWire: true, AMQP: true})
@@ -42,7 +43,8 @@ func TestTraceIDs(t *testing.T) {
 	x.session, err = conn.NewSession(ctx, nil)
 	x.must(err)
 
-	// A producer returns the ways in which its application may write the id.
+	// Each producer sends a message and returns the forms in which its application may write the
+	// message id.
 	producers := map[string]func(queue string) []string{
 		"stomp":    func(q string) []string { return x.send(stomp, q) },
 		"openwire": func(q string) []string { return x.send(openwire, q) },
@@ -94,7 +96,8 @@ func TestTraceIDs(t *testing.T) {
 		}
 	}
 
-	// The listed id also selects its message, and the command finds the operator's removal.
+	// The id that `message list` shows also selects the message for removal, and `message trace`
+	// then reports that an operator removed the message.
 	x.sendAMQP("removed", "order/17")
 	if out, err := quorate(ctx, "message", "remove", "removed", "--id", "ID:order/17", "--data", n.Dir); err != nil || out != "1 processed\n" {
 		t.Fatalf("message remove: %v: %s", err, out)
@@ -108,7 +111,7 @@ func hasEvent(t api.Trace, kind, queue string) bool {
 	return slices.ContainsFunc(t.Events, func(e api.TraceEvent) bool { return e.Kind == kind && e.Destination == "queue://"+queue })
 }
 
-// A tracer has the clients of TestTraceIDs.
+// A tracer holds the clients that TestTraceIDs uses.
 type tracer struct {
 	t       *testing.T
 	ctx     context.Context
@@ -156,7 +159,8 @@ func (x *tracer) trace(id string) (t api.Trace) {
 	return t
 }
 
-// send returns no id, because the client does not show one to a producer.
+// send sends a message. It returns no ids, because package client does not expose the message id to
+// a producer.
 func (x *tracer) send(c *quorateclient.Client, queue string) []string {
 	x.must(c.Send(x.ctx, &quorateclient.Message{Destination: "/queue/" + queue, Persistent: true, Body: []byte("x")}))
 	return nil

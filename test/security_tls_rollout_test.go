@@ -27,8 +27,9 @@ func TestProtectedWhileItServes(t *testing.T) {
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) { rollOutTLS(t, setup, firstReleaseKinds) })
 }
 
-// rollOutTLS does two rolling restarts with changed configuration. After the first, each node
-// accepts clients and peers both with and without TLS. After the second, each node requires TLS.
+// rollOutTLS does two rolling restarts, each with a changed configuration. After the first restart,
+// each node accepts clients and peers both with and without TLS. After the second restart, each
+// node requires TLS.
 func rollOutTLS(t *testing.T, setup proc.Setup, kinds []string) {
 	ctx := timeout(t, 15*time.Minute)
 	setup.OpenWire = true
@@ -70,7 +71,7 @@ func rollOutTLS(t *testing.T, setup proc.Setup, kinds []string) {
 				<persistenceAdapter>`, keys, trust, kinds != nil),
 			`</transportConnectors>`, fmt.Sprintf(`<transportConnector name="secure" uri="%s"/></transportConnectors>`, secure[i]))
 	})
-	// Every node now accepts both, so the clients can switch to TLS.
+	// Every node now accepts both plain and TLS connections, so the clients can switch to TLS.
 	tlsFlow := startFlow(ctx, t, "safe", "failover:("+strings.Join(secure, ",")+")?nested.socket.trustStore="+trust)
 	plainFlow.finish(ctx)
 	change(tlsFlow, func(_ int, n *proc.Node) *strings.Replacer {

@@ -13,7 +13,7 @@ import (
 )
 
 // TestSite runs a standby node, promotes it after the primary is lost, and makes the former primary
-// a standby. That command must list the messages that were never replicated.
+// a standby with "site follow". That command must list the messages that were never replicated.
 func TestSite(t *testing.T) {
 	ctx := timeout(t, 5*time.Minute)
 	ports, err := proc.Ports(4)

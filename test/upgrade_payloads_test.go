@@ -59,7 +59,7 @@ func TestUpgradePayloads(t *testing.T) {
 		t.Fatalf("all nodes are upgraded, and a blob message is refused: %v", err)
 	}
 	p.sendCompressed("upgraded")
-	replace(ctx, t, c, c.Master(ctx), current) // the next master reads them from its store
+	replace(ctx, t, c, c.Master(ctx), current) // the next master reads the messages from its store
 	p.wantText("released", false)
 	p.wantText("upgraded", true)
 	if m := p.receive("blob"); m.Kind != openwire.TypeBlobMessage || m.RemoteBlobURL != blobURL {

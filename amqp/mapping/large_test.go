@@ -33,7 +33,8 @@ func sections(size int) *wire.Message {
 	})
 }
 
-// large has messages whose bytes cannot be restored from a JMS body and a small header.
+// large lists messages whose AMQP encoding cannot be rebuilt from a JMS body and a small stored
+// header.
 var large = map[string]struct {
 	sent   *wire.Message
 	format message.Format
@@ -70,11 +71,12 @@ func TestLargeMessageKeepsBytesAndJMSForm(t *testing.T) {
 	}
 }
 
-// A node of an earlier version cannot convert on delivery, so the JMS form must be stored.
+// A node of an earlier version cannot convert a message on delivery, so a cluster with such nodes
+// must store the JMS form of a large message.
 func TestLargeMessageWithOlderNodes(t *testing.T) {
 	for name, c := range large {
 		if c.trace > store.MaxHeader {
-			continue // an earlier version refuses it
+			continue // an earlier version refuses such a message
 		}
 		t.Run(name, func(t *testing.T) {
 			sent := wire.AppendMessage(nil, c.sent)
@@ -139,7 +141,7 @@ func TestUndecodableValueAffectsNoOtherValue(t *testing.T) {
 	transformRouted(t, JMS, with(func(w *wire.Message) { w.Body = wire.Value{Value: deep} }), message.Bytes)
 }
 
-// Earlier versions stored large messages in these forms.
+// Large messages in the forms that earlier versions stored must remain readable.
 func TestStoredByEarlierVersion(t *testing.T) {
 	before := wire.AppendMessage(nil, &wire.Message{ApplicationProperties: wire.Map{{Key: "p", Value: uint32(1)}}})
 	data := wire.AppendMessage(nil, &wire.Message{Body: wire.Data{[]byte("ab")}})

@@ -22,7 +22,7 @@ var foreign = map[string]struct{ sent, mapped any }{
 	"map of symbols":  {wire.Map{{Key: wire.Symbol("k"), Value: "v"}}, nil},
 }
 
-// routed returns a message that uses every field on which the broker acts.
+// routed returns a message that sets every field that affects how the broker handles a message.
 func routed() *wire.Message {
 	return &wire.Message{
 		Header:                &wire.Header{TTL: wire.Some[uint32](1000)},
@@ -33,7 +33,8 @@ func routed() *wire.Message {
 	}
 }
 
-// transformRouted checks that a variant of routed keeps the effect of its fields, and its bytes for AMQP consumers.
+// transformRouted converts w, a variant of the message from routed. It checks that the fields still
+// take effect, and that AMQP consumers receive the original bytes.
 func transformRouted(t *testing.T, tr Transformer, w *wire.Message, format message.Format) *message.Message {
 	t.Helper()
 	payload := wire.AppendMessage(nil, w)
@@ -111,7 +112,8 @@ func TestDeliveryTimeAsTimestamp(t *testing.T) {
 	transformRouted(t, JMS, w, message.Text)
 }
 
-// With large properties, the sender's bytes do not fit in the header and are stored as the body.
+// If a message has large properties, its original AMQP encoding does not fit in the stored header
+// and is stored as the body instead.
 func TestValueWithoutJMSTypeBesideLargeProperties(t *testing.T) {
 	for kind, value := range foreign {
 		t.Run(kind, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// encodings has every constructor [AMQP 1.6].
+// encodings has a sample of every AMQP type constructor [AMQP 1.6].
 var encodings = []struct {
 	bytes string
 	value any
@@ -47,8 +47,8 @@ func TestEncodings(t *testing.T) {
 	}
 }
 
-// TestHostile checks that malformed input is refused, and that false lengths, counts and deep
-// nesting cause few allocations.
+// TestHostile checks that malformed input is refused, and that false lengths, false counts and deep
+// nesting cause only a few allocations.
 func TestHostile(t *testing.T) {
 	for name, b := range map[string]string{
 		"a long text":                "\xb1\x7f\xff\xff\xff",

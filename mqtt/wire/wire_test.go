@@ -94,7 +94,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestTopicOfOldClients checks that invalid UTF-8 is replaced before MQTT 5, as in ActiveMQ.
+// TestTopicOfOldClients checks that invalid UTF-8 in a topic is replaced for clients of versions
+// before MQTT 5, as in ActiveMQ.
 func TestTopicOfOldClients(t *testing.T) {
 	p, err := NewReader(bytes.NewReader([]byte("\x30\x05\x00\x03a\xffb")), 100).Read()
 	if err != nil || p.(*Publish).Topic != "a\uFFFDb" {

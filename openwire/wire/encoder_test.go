@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// TestRefusedCommand fails to encode a command that introduces new cacheable structures. The peer
-// never receives them, so the next command must include them again.
+// TestRefusedCommand checks the cache after a command with new cacheable structures fails to
+// encode. The peer never receives those structures, so the next command must include them again.
 func TestRefusedCommand(t *testing.T) {
 	for _, o := range formats() {
 		o.MaxFrameSize = 100 << 10
@@ -44,7 +44,7 @@ func TestRefusedCommand(t *testing.T) {
 	}
 }
 
-// nullArrays returns n commands with 65,535 nulls each. Each null takes one boolean.
+// nullArrays returns n commands with 65,535 nulls each. The encoding of each null is one boolean.
 func nullArrays(n int) []Data {
 	all := make([]Data, n)
 	for i := range all {

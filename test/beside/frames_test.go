@@ -36,7 +36,8 @@ func TestFrames(t *testing.T) {
 	})
 }
 
-// compare checks the results of both brokers for one script or file.
+// compare checks that both brokers produced the same result for a script or file, unless the text
+// declares a documented difference.
 func compare(t *testing.T, text, theirs, ours string) {
 	t.Helper()
 	row := differs.FindStringSubmatch(text)

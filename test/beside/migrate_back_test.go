@@ -61,7 +61,9 @@ func queueFanOut(w *wayBack) {
 	w.expect(w.activemq, "/queue/xseven", "", 7, 8)
 }
 
-// A consumer at ActiveMQ would receive the copies before they are removed, so the subscription stays.
+// If ActiveMQ has a consumer on a queue of the virtual topic, that consumer would receive the
+// copies of migrated messages before the migration removes them. The subscription is therefore not
+// migrated.
 func consumerOfCopy(w *wayBack) {
 	const topic, queue = "/topic/VirtualTopic.b", "/queue/Consumer.A.VirtualTopic.b"
 	w.expect(w.quorate, topic, "b", 0, 0)
@@ -92,7 +94,8 @@ func subscriptionsOfOneClient(w *wayBack) {
 	}
 }
 
-// Consumers of AMQP and MQTT find their subscriptions at ActiveMQ, and can acknowledge the moved messages.
+// AMQP and MQTT consumers find their subscriptions on ActiveMQ after the migration, and can
+// acknowledge the migrated messages.
 func consumersOfEachProtocol(w *wayBack) {
 	w.receiveAMQP(w.quorate, "topic://all", 0)
 	playMQTT(w.T, w.quorate, "d> connect device lasting\nd> subscribe 1 x/all\nd> disconnect\np> connect sender"+strings.Repeat("\np> publish 1 x/all text", 3))

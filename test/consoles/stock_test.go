@@ -25,8 +25,8 @@ const (
 	queue  = broker + ",destinationType=Queue,destinationName=q"
 )
 
-// A request is sent to both brokers. own is a route of Quorate that must be refused whenever
-// ActiveMQ refuses the request for its address or user.
+// A request is sent to both brokers. If ActiveMQ refuses the request because of the client's
+// address or user, Quorate must also refuse its own route, which the field own names.
 type request struct{ method, path, body, own string }
 
 func post(format string, args ...any) request {
@@ -53,7 +53,7 @@ var requests = []request{
 	post(`{"type":"exec","mbean":%q,"operation":"browse()"}`, queue),
 }
 
-// A probe is a request with its sender.
+// A probe is a request together with the address, user and origin from which it is sent.
 type probe struct {
 	request
 	from, user, origin string
@@ -72,7 +72,8 @@ func probes() (all []probe) {
 	return all
 }
 
-// send returns the HTTP status, and the status in a response of Jolokia.
+// send sends the request. It returns the HTTP status and, for a Jolokia response, the status in the
+// body.
 func (p probe) send(ctx context.Context) (status, inner int, err error) {
 	r, err := http.NewRequestWithContext(ctx, p.method, "http://127.0.0.1:8161"+p.path, strings.NewReader(p.body))
 	if err != nil {
@@ -114,7 +115,7 @@ func serve(t *testing.T, home string, ready probe, program string, args ...strin
 		t.Fatal(err)
 	}
 	ended := make(chan struct{})
-	go func() { defer close(ended); _ = cmd.Wait() }() // it ends by a signal
+	go func() { defer close(ended); _ = cmd.Wait() }() // a signal ends the process
 	t.Cleanup(func() { <-ended })
 	for tick := time.Tick(200 * time.Millisecond); ; {
 		if _, inner, _ := ready.send(t.Context()); inner == http.StatusOK {

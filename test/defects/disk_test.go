@@ -38,8 +38,8 @@ func noise() string {
 	return string(b)
 }
 
-// traffic sends and consumes 256 KiB messages in batches of the size every. If kept is not empty,
-// it also leaves one small message per batch in that queue.
+// traffic sends and consumes 256 KiB messages in batches; the parameter every is the batch size. If
+// kept is not empty, traffic also leaves one small message per batch in the queue of that name.
 func (s *fixture) traffic(m *proc.Node, megabytes, every int, kept string) {
 	s.Helper()
 	p, consumer := s.connect(m), s.connect(m)

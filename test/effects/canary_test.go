@@ -20,7 +20,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
-// canary starts every secret. The rest of a secret names its place, so that a leak shows its source.
+// canary is the prefix of every secret. The rest of a secret names its place in the configuration,
+// so that a leak reveals its source.
 const canary = "Tweety"
 
 var (
@@ -46,14 +47,15 @@ type canaryNode struct {
 	environ    []string
 }
 
-// TestNoOutputShowsASecret runs nodes that have a secret in every place of the configuration that can hold one.
-// Some secrets work, and others are refused or meet a server that fails, because errors tend to quote their input.
+// TestNoOutputShowsASecret runs nodes that have a secret in every place of the configuration that
+// can hold one. Errors tend to quote their input, so only some secrets are valid. The others are
+// refused, or are sent to a server that fails.
 func TestNoOutputShowsASecret(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	r := &run{ctx: ctx, fixtures: newFixtures(t), protocol: "stomp", nodes: map[string]*running{}, clients: map[string]*client{}, subs: map[string]*subscription{}}
 	var err error
-	if r.dir, err = os.MkdirTemp("", "canary"); err != nil { // short, because the path of a socket is limited
+	if r.dir, err = os.MkdirTemp("", "canary"); err != nil { // a short name, because the length of a socket path is limited
 		t.Fatal(err)
 	}
 	defer func() {
@@ -122,7 +124,8 @@ func closingServer(t *testing.T) string {
 	return listener.Addr().String()
 }
 
-// writeCanaryFiles writes the configuration files with their secrets. It fails if a secret key has no place in them.
+// writeCanaryFiles writes the configuration files with their secrets. It fails the test if the
+// files omit a configuration key that holds a secret.
 func writeCanaryFiles(t *testing.T, r *run) {
 	files, err := filepath.Glob("testdata/canary/*")
 	if err != nil {
@@ -172,7 +175,7 @@ func startCanaryNode(t *testing.T, r *run, name string) *canaryNode {
 }
 
 func (n *canaryNode) command(line string) *exec.Cmd {
-	if line != "config check" { // which takes the file as an argument
+	if line != "config check" { // config check takes the file as an argument
 		line += " --config"
 	}
 	cmd := command(append(strings.Fields(line), n.file)...)

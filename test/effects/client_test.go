@@ -75,7 +75,8 @@ type subscription struct {
 	last     incoming
 }
 
-// deliver drops a message if the scenario has left a thousand others unread.
+// deliver queues a message for the scenario. It drops the message if a thousand others are still
+// unread.
 func (s *subscription) deliver(m incoming) {
 	select {
 	case s.messages <- m:
@@ -154,7 +155,8 @@ func (s *socket) Close() error {
 	return s.Conn.Close()
 }
 
-// raw is a connection without a protocol. Steps write its bytes and match what it reads.
+// raw is a connection without a protocol. Scenario steps write bytes to it directly and match the
+// bytes that it receives.
 type raw struct{ conversation }
 
 func dialRaw(_ context.Context, c *client, _ options) (conversation, error) {

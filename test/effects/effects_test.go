@@ -30,7 +30,8 @@ func TestMain(m *testing.M) {
 
 func TestScenarios(t *testing.T) { runScenarios(t, newFixtures(t), "") }
 
-// server returns the variable of the server that a scenario needs, or "".
+// server returns "$ldap" or "$zk" if the scenario needs an LDAP server or ZooKeeper, and ""
+// otherwise.
 func (s *scenario) server() string {
 	for _, name := range []string{"$ldap", "$zk"} {
 		if strings.Contains(s.text, name) {
@@ -40,7 +41,8 @@ func (s *scenario) server() string {
 	return ""
 }
 
-// runScenarios runs the scenarios that need a server. Runs mostly wait, so there are more at a time than processors.
+// runScenarios runs the scenarios that need the given server (see scenario.server). Scenarios spend
+// most of their time waiting, so more of them run concurrently than there are processors.
 func runScenarios(t *testing.T, f *fixtures, server string) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -72,7 +74,7 @@ func runScenarios(t *testing.T, f *fixtures, server string) {
 	}
 }
 
-// prove runs the scenario as it is written.
+// prove runs the scenario with all its keys set. Every step must succeed.
 func (s *scenario) prove(ctx context.Context, t *testing.T, f *fixtures, protocol string) {
 	r, err := execute(ctx, f, s.lines(allKeys), protocol)
 	if err != nil {
@@ -85,8 +87,9 @@ func (s *scenario) prove(ctx context.Context, t *testing.T, f *fixtures, protoco
 	}
 }
 
-// control runs the scenario without one key. A step must fail. If the mark has a replacement, the
-// configuration check may instead report that the replacement is not honoured.
+// control runs the scenario with one key omitted, as a negative control: a step must fail. If the
+// key's mark has a replacement ([[text|replacement]]), the configuration check may instead report
+// that the replacement is not honoured.
 func (s *scenario) control(ctx context.Context, t *testing.T, f *fixtures, protocol string, omit int) {
 	r, err := execute(ctx, f, s.lines(omit), protocol)
 	replacement := mark.FindAllStringSubmatch(s.text, -1)[omit][2]

@@ -51,7 +51,8 @@ func javaKeyStore(t *testing.T, p *ca.Pair, storePassword, keyPassword string) [
 	return b.Bytes()
 }
 
-// clientTLS returns the TLS settings of a client. The option tls names its certificate, or is "none".
+// clientTLS returns the TLS settings of a client. The step option tls names the client's
+// certificate, or is "none".
 func (f *fixtures) clientTLS(o options) *tls.Config {
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
 	c.RootCAs.AddCert(f.root.Cert)

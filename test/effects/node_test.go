@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/node"
 )
 
-// A running is a started node of a scenario.
+// A running is a node that a scenario has started.
 type running struct {
 	cfg     *config.Config
 	admin   *console.Client
@@ -89,7 +89,7 @@ func (n *running) startHere(report *config.Report, disk bool) error {
 	return nil
 }
 
-// asCommand is the variable that makes the test binary run the command line of Quorate.
+// asCommand is the environment variable that makes the test binary act as the quorate command.
 const asCommand = "EFFECTS_AS_COMMAND"
 
 func command(args ...string) *exec.Cmd {
@@ -125,7 +125,8 @@ func (n *running) startCommand(cmd *exec.Cmd) error {
 	return nil
 }
 
-// address waits until a connector is open on a node, and returns its address. The node "master" is any node.
+// address waits until a connector is open on the named node, and returns its address. The name
+// "master" matches any node.
 func (r *run) address(name, connector string) (address string, err error) {
 	err = r.poll(func() error {
 		for other, n := range r.nodes {

@@ -57,7 +57,7 @@ func (w *openWire) incoming(d *wire.MessageDispatch) incoming {
 	if m.OriginalDestination != nil {
 		fields["original"] = m.OriginalDestination.Name
 	}
-	if inner, ok := m.DataStructure.(*wire.Message); ok { // of an advisory
+	if inner, ok := m.DataStructure.(*wire.Message); ok { // an advisory that contains a message
 		fields["body"] = string(inner.Content)
 	}
 	properties, _ := wire.DecodeMap(m.Properties) // a step that expects a property fails without it

@@ -35,7 +35,7 @@ type run struct {
 
 // execute starts the nodes, runs the steps and stops the nodes.
 func execute(ctx context.Context, f *fixtures, lines []string, protocol string) (r *run, err error) {
-	dir, err := os.MkdirTemp("", "effects") // short, because the path of a socket is limited
+	dir, err := os.MkdirTemp("", "effects") // a short name, because the length of a socket path is limited
 	if err != nil {
 		return &run{}, err
 	}
@@ -94,7 +94,8 @@ func (r *run) expand(text string) string {
 	})
 }
 
-// runs counts the runs that use $millis, a duration that distinguishes their ZooKeeper sessions.
+// runs counts the runs that use $millis. That variable expands to a different duration in each run,
+// which distinguishes the ZooKeeper sessions of the runs.
 var runs atomic.Int32
 
 func (r *run) resolve(name string) (string, error) {
@@ -123,7 +124,7 @@ func (r *run) resolve(name string) (string, error) {
 	return "", fmt.Errorf("unknown variable $%s", name)
 }
 
-// poll calls f until it succeeds or the time of the run is over.
+// poll calls f until it succeeds or the run times out.
 func (r *run) poll(f func() error) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()

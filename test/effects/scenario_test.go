@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// A scenario is a configuration, and steps that succeed only if its keys have their effect.
+// A scenario is a configuration and a list of steps. The steps succeed only if the marked
+// configuration keys take effect.
 type scenario struct {
 	at        string   // file and line
 	keys      []string // in the order of the marks
@@ -61,7 +62,7 @@ func eachLine(t *testing.T, pattern string, f func(at, line string)) {
 	}
 }
 
-// allKeys selects the scenario as it is written.
+// allKeys is the index to pass to scenario.lines to omit no key.
 const allKeys = -1
 
 // lines returns the lines of the scenario. The mark with the index omit is replaced or removed.

@@ -70,7 +70,8 @@ func TestWithLDAP(t *testing.T) {
 	runScenarios(t, f, "$ldap")
 }
 
-// changeDirectory adds a group to the members that may use the queues late.>.
+// changeDirectory grants a group write and admin permissions for the queues "late.>" on the LDAP
+// server.
 func (r *run) changeDirectory(c *call) error {
 	conn, err := ldap.DialURL("ldap://" + r.fixtures.servers["ldap"])
 	if err != nil {
@@ -101,7 +102,7 @@ type silent struct{}
 
 func (silent) Printf(string, ...any) {}
 
-// znode waits until the data and the access lists of the children of a ZooKeeper node match the pattern.
+// znode waits until the data and the access lists of a znode's children match the step's pattern.
 func (r *run) znode(c *call) error {
 	conn, _, err := zk.Connect([]string{r.fixtures.servers["zk"]}, 20*time.Second, zk.WithLogger(silent{}))
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 type setup struct {
 	name    string
 	broker  element
-	scheme  string // of the connector under test; empty: that of the protocol
-	options string // of its URI
+	scheme  string // scheme of the connector under test; if empty, the protocol's scheme
+	options string // URI options of that connector
 	flags   []string
 	files   map[string]string
-	process bool // the node runs as a process, with the command line
+	process bool // the node runs as a separate process
 	disk    bool // the store is on the real disk
 	manual  bool // a step starts the node
 }
@@ -49,7 +49,8 @@ var abbreviations = map[string]string{
 	"directory":   "plugins/authorizationPlugin/map/cachedLDAPAuthorizationMap",
 }
 
-// add adds attributes to the element at a path. It creates missing elements, and those with a + before their name.
+// add adds attributes to the element at a path, and creates the elements that are missing. A name
+// with the prefix + always creates a new element.
 func (e *element) add(path, attributes string) {
 	first, rest, _ := strings.Cut(path, "/")
 	if long, ok := abbreviations[first]; ok {
@@ -84,7 +85,7 @@ func (e *element) String() string {
 func parse(lines []string) (setups []*setup, steps []string) {
 	add := func(name string) *setup {
 		setups = append(setups, &setup{name: name, broker: element{name: "broker"}, files: map[string]string{}})
-		setups[len(setups)-1].broker.add("connector", "") // the first one is the connector under test
+		setups[len(setups)-1].broker.add("connector", "") // the first connector is the one under test
 		return setups[len(setups)-1]
 	}
 	current := func() *setup {

@@ -19,7 +19,8 @@ import (
 	"time"
 )
 
-// quiet is how long a step waits to see that nothing happens. A slow machine cannot make such a step fail.
+// quiet is how long a step waits to check that nothing happens. A slow machine cannot make such a
+// step fail.
 const quiet = 250 * time.Millisecond
 
 // options are the name=value words of a step.
@@ -37,7 +38,8 @@ func (o options) duration(name string) time.Duration {
 	return d
 }
 
-// A call is a step: verb, arguments, options, and after " ~ " a regular expression.
+// A call is a parsed step. A step consists of a verb, arguments, options and, after " ~ ", a
+// regular expression.
 type call struct {
 	args    []string
 	options options
@@ -95,7 +97,7 @@ func (r *run) step(line string) error {
 	panic("unknown step: " + line)
 }
 
-// fails runs a step that must fail before the time of the run is over.
+// fails runs a step that must fail, with an error that matches pattern, before the run times out.
 func (r *run) fails(line, pattern string) error {
 	switch err := r.step(line); {
 	case err == nil:
@@ -106,7 +108,7 @@ func (r *run) fails(line, pattern string) error {
 	return nil
 }
 
-// repeat runs a step as often as the first word says.
+// repeat runs a step repeatedly. The first word of line is the number of repetitions.
 func (r *run) repeat(line string) error {
 	count, step, _ := strings.Cut(line, " ")
 	n, err := strconv.Atoi(count)
@@ -116,7 +118,7 @@ func (r *run) repeat(line string) error {
 	return err
 }
 
-// blocks runs a step that must not end soon.
+// blocks runs a step that must still be blocked after twice the duration quiet.
 func (r *run) blocks(line string) error {
 	outer := r.ctx
 	ctx, cancel := context.WithTimeout(outer, 2*quiet)
@@ -212,7 +214,8 @@ func (r *run) request(c *call) (string, error) {
 	return strings.Join(strings.Fields(string(out)), " "), err
 }
 
-// read waits until the names and contents of the files that match a glob match the pattern.
+// read waits until the step's pattern matches the names and contents of the files that the step's
+// glob selects.
 func (r *run) read(c *call) error {
 	return r.await(c.pattern, func() (text string, err error) {
 		names, err := filepath.Glob(c.arg(0))
@@ -226,7 +229,8 @@ func (r *run) read(c *call) error {
 	})
 }
 
-// clientFor returns the client that the option by names, and connects it at its first use.
+// clientFor returns the client that is named in the step's option "by". It connects the client on
+// first use.
 func (r *run) clientFor(c *call, otherwise string) (*client, error) {
 	name := cmp.Or(c.options["by"], otherwise)
 	if existing := r.clients[name]; existing != nil {
@@ -272,7 +276,8 @@ func (r *run) subscribe(c *call) error {
 	return owner.subscribe(r.ctx, s)
 }
 
-// get compares the next messages with the bodies and the options, which are regular expressions.
+// get receives one message for each body that the step lists. The bodies and the step's options are
+// regular expressions that the message's body and fields must match.
 func (r *run) get(c *call) error {
 	s := r.subs[c.arg(0)]
 	for _, body := range c.args[1:] {

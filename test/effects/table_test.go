@@ -14,10 +14,12 @@ import (
 	"github.com/quorate/quorate/config"
 )
 
-// valueOptions are the honoured options inside values that are not keys of the table.
+// valueOptions are the honoured options that appear inside configuration values and therefore have
+// no key in the configuration table.
 var valueOptions = []string{"option.forceDurable", "option.randomize", "option.maxInactivityDuration", "option.verifyHostName"}
 
-// TestEveryKeyHasAProof fails if a key has neither a scenario nor a row, or if its proof does not use it.
+// TestEveryKeyHasAProof fails if a configuration key has neither a scenario nor a table row in
+// testdata, or if the scenario or test that is named for a key does not set the key.
 func TestEveryKeyHasAProof(t *testing.T) {
 	spellings := map[string]*regexp.Regexp{}
 	for _, k := range config.Keys() {
@@ -71,7 +73,8 @@ func TestEveryKeyHasAProof(t *testing.T) {
 	}
 }
 
-// spelling matches the text that sets a key: an attribute, a URI option, an element, a flag or a variable.
+// spelling returns a pattern for the text that sets a key: an attribute, a URI option, an element,
+// a flag or a variable.
 func spelling(k config.Key) *regexp.Regexp {
 	var all []string
 	for _, path := range k.XML {
@@ -91,7 +94,8 @@ func spelling(k config.Key) *regexp.Regexp {
 	return regexp.MustCompile(strings.Join(all, "|"))
 }
 
-// testSource returns the source of a test and of the declarations in test files that it uses, or "" if it does not exist.
+// testSource returns the source code of a test, together with the declarations in test files that
+// the test uses. It returns "" if the test does not exist.
 func testSource(t *testing.T, dir, test string) string {
 	type declaration struct {
 		node ast.Node
@@ -146,7 +150,7 @@ func testSource(t *testing.T, dir, test string) string {
 	return source.String()
 }
 
-// TestSourceOfTests checks the search that TestEveryKeyHasAProof relies on.
+// TestSourceOfTests checks testSource, which TestEveryKeyHasAProof relies on.
 func TestSourceOfTests(t *testing.T) {
 	source := testSource(t, ".", "TestWithLDAP")
 	if !strings.Contains(source, "roleOccupant") || strings.Contains(source, "zookeeper.New") {

@@ -99,7 +99,7 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// run runs commands of the manual as if on a machine.
+// run runs commands from the manual, adapted to the simulated machine m.
 func (c *cluster) run(m *machine, commands string) string {
 	c.t.Helper()
 	pairs := []string{"scp ", "cp ", "quorate-VERSION-linux-amd64.tar.gz", c.dir + "/quorate.tar.gz"}

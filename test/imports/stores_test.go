@@ -95,9 +95,10 @@ func copyOf(t testing.TB, dir string) string {
 	return to
 }
 
-// A storeCase ends with "stop", with "kill" during traffic, or with "image". An image is a copy of the files of an idle
-// broker, as kill -9 would leave them. Its reference is the same broker after a stop, because ActiveMQ cannot replay
-// the deletion of a destination from a LevelDB log.
+// A storeCase describes how ActiveMQ writes a store. The field end is "stop" for a clean stop,
+// "kill" for a kill during traffic, or "image". An image is a copy of the files of an idle broker,
+// as kill -9 would leave them. The expected contents of an image come from the same broker after a
+// clean stop, because ActiveMQ cannot replay the deletion of a destination from a LevelDB log.
 type storeCase struct {
 	version, format, end string
 	recorded             bool
@@ -119,7 +120,8 @@ var storeCases = []storeCase{
 	{"6.1.8", "mkahadb", "stop", false},
 }
 
-// TestStores compares the import of a store with the messages that the ActiveMQ that wrote it delivers from a copy.
+// TestStores has ActiveMQ write a store, and imports the store. The imported messages must equal
+// the messages that the same ActiveMQ version delivers from a copy of the store.
 func TestStores(t *testing.T) {
 	if !*withActiveMQ {
 		t.Skip("make import-stores runs this")
@@ -137,7 +139,8 @@ func TestStores(t *testing.T) {
 	}
 }
 
-// write returns a data directory and ActiveMQ's inventory of it.
+// write has ActiveMQ write a data directory. It returns the directory and ActiveMQ's inventory of
+// the contents.
 func (c storeCase) write(t *testing.T) (data, inventory string) {
 	mode, rounds := "write", 15
 	if c.end == "kill" {

@@ -32,7 +32,8 @@ func execForm(text string) (argv []string) {
 	return argv
 }
 
-// A container is the image's entry point below a temporary root. Its ports are mapped to loopback.
+// A container runs the entry point of the container image below a temporary root directory. Its
+// ports are mapped to loopback addresses.
 type container struct {
 	program
 	config string

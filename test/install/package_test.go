@@ -9,7 +9,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// TestPackagedService runs the unit's command below a temporary root, and other commands in an unrelated directory.
+// TestPackagedService runs the command of the systemd unit below a temporary root directory, and
+// runs other commands from an unrelated directory.
 func TestPackagedService(t *testing.T) {
 	root, address := t.TempDir(), freeAddress()
 	file, data := root+"/etc/quorate/activemq.xml", root+"/var/lib/quorate"
@@ -46,7 +47,7 @@ func TestPackagedService(t *testing.T) {
 	if left := must(os.ReadDir(shell.dir)); len(left) > 0 {
 		t.Errorf("the commands wrote to the working directory: %v", left)
 	}
-	if os.Chown(data, 65534, 65534) == nil { // only root can
+	if os.Chown(data, 65534, 65534) == nil { // succeeds only for root
 		shell.expect(1, "use systemctl", "restart")
 	}
 }

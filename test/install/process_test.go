@@ -42,8 +42,8 @@ func write(t *testing.T, path, text string, mode os.FileMode) {
 
 func freeAddress() string { return fmt.Sprint("127.0.0.1:", must(proc.Ports(1))[0]) }
 
-// retryingURL returns a broker URL with which a client retries a login that takes longer than its
-// limit of one second. A refused login still fails at once.
+// retryingURL returns a failover URL, so that the client retries a login that exceeds the client's
+// timeout of one second. A refused login still fails immediately.
 func retryingURL(address string) string { return "failover:(tcp://" + address + ")" }
 
 // awaitPort waits until an address accepts connections.
@@ -63,7 +63,7 @@ func awaitPort(t *testing.T, address string) {
 	}
 }
 
-// A program is the product with a fixed environment and working directory.
+// A program is the quorate binary with a fixed environment and working directory.
 type program struct {
 	t         *testing.T
 	path, dir string
@@ -89,8 +89,8 @@ func (p program) expect(code int, part string, args ...string) string {
 	return string(out)
 }
 
-// start runs a node and sends a value to started when it logs startedLine.
-// The result kills the node and returns its log.
+// start runs a node and sends value to started when the node logs startedLine. The returned
+// function kills the node and returns its log.
 func (p program) start(started chan<- int, value int, args ...string) (kill func() string) {
 	ctx, cancel := context.WithCancel(p.t.Context())
 	cmd := p.command(ctx, args)
@@ -115,7 +115,7 @@ func (p program) start(started chan<- int, value int, args ...string) (kill func
 	kill = sync.OnceValue(func() string {
 		cancel()
 		reading.Wait()
-		_ = cmd.Wait() // reports the kill
+		_ = cmd.Wait() // the error only reports the kill
 		return log.String()
 	})
 	p.t.Cleanup(func() {

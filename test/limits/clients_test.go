@@ -60,7 +60,8 @@ func (n *node) mqttAs(id string, persistent bool) (*mqttClient, error) {
 	return c, c.ask(connect.Append(nil, mqtt.V5))
 }
 
-// ask sends a packet and waits for the answer. A reason code from 0x80 on is an error.
+// ask sends a packet and waits for the response. A reason code of 0x80 or higher is returned as an
+// error.
 func (c *mqttClient) ask(packet []byte) error {
 	_, sent := c.conn.Write(packet)
 	answer, err := c.in.Read()

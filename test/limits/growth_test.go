@@ -11,20 +11,21 @@ import (
 	"github.com/Azure/go-amqp"
 )
 
-// maxGrowth is the factor by which processor time and memory may grow for ten times the input.
+// maxGrowth is the factor by which processor time and memory may grow when the input is ten times
+// as large.
 const maxGrowth = 15
 
 // memoryResolution is the resolution of the memory figures: the Go heap grows in steps of this
 // size.
 const memoryResolution = 4 << 20
 
-// A job is a load for an input size, and its number of requests.
+// A job returns the load for an input size, and the number of requests to make.
 type job func(size int) (load, int)
 
-// requests is a job whose size is the number of requests.
+// requests returns a job whose input size is the number of requests.
 func requests(l load) job { return func(size int) (load, int) { return l, size } }
 
-// large is a job whose size is that of each request.
+// large returns a job that makes count requests. Its input size is the size of each request.
 func large(count int, l func(size int) load) job {
 	return func(size int) (load, int) { return l(size), count }
 }
@@ -33,7 +34,8 @@ func jolokia(count int, body func(size int) string) job {
 	return large(count, func(size int) load { return post("/api/jolokia", func() string { return body(size) }) })
 }
 
-// TestGrowth compares two nodes, one of which gets ten times the input. The time includes the disconnection.
+// TestGrowth compares the processor time and memory of two nodes, one of which receives ten times
+// as much input. The time includes the cost of disconnecting the clients.
 func TestGrowth(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -87,7 +89,8 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
-// measure returns the processor time that a job takes, and by how much it raises the peak of memory.
+// measure returns the processor time that a node spends on a job, and the increase of the node's
+// peak memory.
 func measure(t *testing.T, j job, size int) (time.Duration, int) {
 	n := start(t)
 	l, count := j(size)

@@ -62,8 +62,8 @@ func mqttTopics(topic string) load {
 	}
 }
 
-// mqttTopicBatches is like mqttTopics with one write for size requests. Only the last request of a
-// batch gets a response.
+// mqttTopicBatches is like mqttTopics, but writes the requests in batches of the given size. Only
+// the last request of a batch gets a response.
 func mqttTopicBatches(size int, topic string) load {
 	return func(n *node) step {
 		c := n.mqtt(false)
@@ -89,7 +89,7 @@ func mqttRetained(topic string) load {
 	}
 }
 
-// mqttSessions leaves a stored session behind with each request.
+// mqttSessions creates a persistent session with each request and then disconnects.
 func mqttSessions(id string) load {
 	return func(n *node) step {
 		return func(i int) error {
@@ -100,8 +100,8 @@ func mqttSessions(id string) load {
 	}
 }
 
-// mqttOfflineSubscriptions subscribes with QoS 0 and leaves a stored session behind after
-// perSession subscriptions.
+// mqttOfflineSubscriptions subscribes with QoS 0. After every perSession subscriptions it
+// disconnects, which leaves a persistent session offline.
 func mqttOfflineSubscriptions(perSession int, filter string) load {
 	return func(n *node) step {
 		var c *mqttClient

@@ -56,7 +56,7 @@ func start(t *testing.T) *node {
 		n.disconnect()
 		n.reportCrash()
 	})
-	t.Cleanup(func() { // before the node ends
+	t.Cleanup(func() { // runs before the node is killed
 		if peak := n.peakMemory(); peak > memoryCap {
 			t.Errorf("the node has used %d MB, want at most %d MB", peak>>20, memoryCap>>20)
 		}
@@ -142,7 +142,7 @@ func (n *node) request(path, body string) (string, error) {
 // processorTime returns the time that all threads of the node have run.
 func (n *node) processorTime() time.Duration {
 	var ran unix.Timespec
-	check(n.t, unix.ClockGettime(int32(^n.pid<<3|2), &ran)) // the clock of clock_getcpuclockid(3)
+	check(n.t, unix.ClockGettime(int32(^n.pid<<3|2), &ran)) // the clock ID that clock_getcpuclockid(3) returns
 	return time.Duration(ran.Nano())
 }
 

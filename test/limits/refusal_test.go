@@ -76,8 +76,9 @@ func TestRefusal(t *testing.T) {
 	}
 }
 
-// checkRefusal requires a refusal within a second. Other programs may keep the node from running, so a refusal
-// may take up to ten seconds if the node has run for at most one of them.
+// checkRefusal checks that the node refused a request within one second. On a busy machine the
+// refusal may take up to ten seconds, provided that the node used at most one second of processor
+// time.
 func (n *node) checkRefusal(name string, accepted int, took, ran time.Duration, err error, pattern string) {
 	t, peak := n.t, n.peakMemory()
 	t.Logf("| %s | %d | %d ms | %d ms of processor time | %d MB |", name, accepted, took.Milliseconds(), ran.Milliseconds(), peak>>20)
@@ -97,7 +98,7 @@ func TestAllLimitsTogether(t *testing.T) {
 	n := start(t)
 	kinds := []struct {
 		name     string
-		round    int // requests
+		round    int // requests per round
 		request  step
 		accepted int
 		refusal  error
@@ -129,8 +130,8 @@ func TestAllLimitsTogether(t *testing.T) {
 	}
 }
 
-// TestFlood repeats requests after which the node keeps the connection open. Memory and log must
-// stay small.
+// TestFlood repeats requests that do not make the node close the connection. The node's memory and
+// log output must stay small.
 func TestFlood(t *testing.T) {
 	padding := list(6, "padding#:"+strings.Repeat("x", 10_000), "\n")
 	for _, c := range []struct {

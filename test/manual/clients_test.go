@@ -15,7 +15,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// examples holds the source file of each program in docs/clients.md, by the language of its code block.
+// examples maps the language of each code block in docs/clients.md to the source file of that
+// program.
 var examples = map[string]string{
 	"java":   "test/clients/examples/Orders.java",
 	"python": "test/clients/examples/orders.py",
@@ -90,8 +91,8 @@ func TestExamplesSurviveFailover(t *testing.T) {
 	inputs, programs := map[string]io.WriteCloser{}, map[string]*process{}
 	for language, argv := range commands {
 		cmd := exec.CommandContext(ctx, argv[0], append(argv[1:], "orders."+language)...)
-		// Unbuffered, Python's print writes the text and the newline separately, so the lines of two
-		// threads can merge.
+		// With unbuffered output, Python's print writes the text and the newline separately, so the
+		// lines of two threads can merge.
 		cmd.Env = append(os.Environ(), "PYTHONUNBUFFERED=")
 		inputs[language] = must(cmd.StdinPipe())
 		programs[language] = start(t, cmd)

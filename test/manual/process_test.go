@@ -79,8 +79,9 @@ func start(t *testing.T, cmd *exec.Cmd) *process {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started := make(chan error)
 	go func() {
-		// The kernel sends Pdeathsig when the starting thread exits, and hosts.Net.On ends
-		// threads. The lock reserves this thread for the lifetime of the program.
+		// The kernel sends Pdeathsig when the starting thread exits, and hosts.Net.On terminates
+		// the threads that it uses. Locking this thread keeps it alive for the lifetime of the
+		// program.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		defer close(p.ended)

@@ -47,7 +47,7 @@ func TestLinks(t *testing.T) {
 					continue
 				case file == "":
 					file = name
-				case name == "deploy/archive/README.md": // scripts/dist.sh copies it to the root, and conf to conf/samples
+				case name == "deploy/archive/README.md": // scripts/dist.sh copies this file to the root, and conf to conf/samples
 					file = strings.Replace(file, "conf/samples", "conf", 1)
 				default:
 					file = path.Join(path.Dir(name), file)
@@ -79,7 +79,8 @@ var (
 	quoted = regexp.MustCompile(`"[^"]*"|'[^']*'`)
 	// commandStart matches the start of a shell command, up to the name of the program.
 	commandStart = `(?:^\s*(?:\$ )?|[|;&(]\s*| -- )(?:sudo (?:-u \S+ )?)?(?:[A-Z_]+=\S* +)*`
-	// commandArgs matches the arguments. Two spaces start an explanation.
+	// commandArgs matches the arguments of a command. Text after two spaces is an explanation and
+	// is not matched.
 	commandArgs    = `((?: [^\s|;&#)]+)+)`
 	quorateCommand = regexp.MustCompile(commandStart + `(?:\S*/)?quorate` + commandArgs)
 	makeCommand    = regexp.MustCompile(commandStart + `make` + commandArgs)
@@ -180,8 +181,9 @@ func TestMakeTargets(t *testing.T) {
 	}
 }
 
-// TestGoFileNames checks the Go files that pages name. A name with a directory may match the end of
-// any path. A DESIGN.md must use a bare name only for a file in or below its own directory.
+// TestGoFileNames checks that the Go files that Markdown pages name exist. A name with a directory
+// may match the end of any path. A DESIGN.md may use a bare name only for a file in or below its
+// own directory.
 func TestGoFileNames(t *testing.T) {
 	goFile := regexp.MustCompile(`(?:^|[\s(\[` + "`" + `])(?:\.\.?/)*([a-z][\w/-]*\.go)\b`)
 	files := tracked(t, "*.go")

@@ -61,7 +61,7 @@ func await[T wire.Composite](c *amqpConn) (T, []byte) {
 	}
 }
 
-// subscribe relies on the sender to create its queue.
+// subscribe creates the consumer's queue by attaching a sender to it.
 func (a amqpClient) subscribe(t *testing.T) {
 	a.connect(t, &wire.Attach{Name: "creator", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some(queueOf(a.name()))}})
 }
@@ -155,12 +155,13 @@ type amqpSample struct {
 	rest, body                      []byte   // the sections of the body and the footer; the portable body
 }
 
-// producer uses the anonymous relay, so the broker also has to find the field "to".
+// producer sends through the anonymous relay, so the broker must also find the field "to" in each
+// random message.
 func (a amqpClient) producer(t *testing.T) func(*generator) sample {
 	c := a.connect(t, &wire.Attach{Name: "producer", Role: wire.RoleSender, Target: &wire.Target{}})
 	await[*wire.Flow](c)
 	return func(g *generator) sample {
-		g.large = pick(g, 2, 20) // AMQP alone may exceed the limit of a stored header
+		g.large = pick(g, 2, 20) // only AMQP messages may exceed the size limit of a stored header
 		s := amqpSample{amqpConn: c, annotations: g.amqpPairs(3), properties: g.amqpPairs(10)}
 		for range fields {
 			s.fields = append(s.fields, pick(g, []byte{0x40}, g.amqpValue(2), variable(amqpString, g.anyText(g.valueSize(math.MaxInt)))))

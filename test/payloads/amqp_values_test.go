@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/amqp/wire"
 )
 
-// constructors has every format code of AMQP [AMQP 1.6]. The upper half of a code gives the width [AMQP 1.2].
+// constructors lists every format code of AMQP [AMQP 1.6]. The upper four bits of a code determine
+// the width of the value [AMQP 1.2].
 var constructors = []byte{
 	0x40, 0x41, 0x42, 0x43, 0x44, 0x45, 0x50, 0x51, 0x52, 0x53, 0x54, 0x55, 0x56, 0x60, 0x61, 0x70, 0x71, 0x72, 0x73, 0x74,
 	0x80, 0x81, 0x82, 0x83, 0x84, 0x94, 0x98, 0xa0, 0xa1, 0xa3, 0xb0, 0xb1, 0xb3, 0xc0, 0xc1, 0xd0, 0xd1, 0xe0, 0xf0,
@@ -104,7 +105,8 @@ func compound(code byte, elements ...[]byte) []byte {
 
 func section(t wire.Type, value []byte) []byte { return append([]byte{0, 0x53, byte(t)}, value...) }
 
-// amqpBody encodes the sections of a body. portable is nil if the protocols see different bodies.
+// amqpBody encodes the sections of a random body. portable is the body that consumers of every
+// protocol must receive, or nil if the body differs between protocols.
 func (g *generator) amqpBody() (sections, portable []byte) {
 	switch g.IntN(7) {
 	case 0, 1:

@@ -57,7 +57,8 @@ func (m mqttClient) subscribe(t *testing.T) {
 	_, _ = c.r.Read() // the broker closes the connection
 }
 
-// consume relies on the reader, which refuses invalid UTF-8 and NUL [MQTT-1.5.4-1, MQTT-1.5.4-2].
+// consume does not check for invalid UTF-8 and NUL, because wire.Reader already refuses them
+// [MQTT-1.5.4-1, MQTT-1.5.4-2].
 func (m mqttClient) consume(t *testing.T) func() arrival {
 	c := m.connect(t, "consumer")
 	return func() arrival {
@@ -118,7 +119,7 @@ func (s mqttSample) send(e envelope) {
 	p.User = append(slices.Clone(p.User), wire.UserProperty{Name: "label", Value: e.label}, wire.UserProperty{Name: "colour", Value: e.colour})
 	p.Set(wire.User)
 	if e.expired {
-		p.Set(wire.MessageExpiry) // of 0 seconds
+		p.Set(wire.MessageExpiry) // an expiry interval of 0 seconds
 	}
 	if e.delay > 0 {
 		p.User = append(p.User, wire.UserProperty{Name: "AMQ_SCHEDULED_DELAY", Value: fmt.Sprint(e.delay.Milliseconds())})

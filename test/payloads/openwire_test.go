@@ -83,7 +83,7 @@ func readOpenWire(m *wire.Message) arrival {
 	return a
 }
 
-// The types of values [ActiveMQ MarshallingSupport].
+// The type codes of OpenWire property values [ActiveMQ MarshallingSupport].
 const (
 	javaNull byte = iota
 	javaBoolean
@@ -211,7 +211,8 @@ func (s openwireSample) send(e envelope) {
 	must(s.t, s.p.Ask(s.t.Context(), &m))
 }
 
-// compare allows the properties that the broker appends after a delay or a failover.
+// compare reports how a received message differs from the sample. It allows the properties that the
+// broker appends after a delay or a failover.
 func (s openwireSample) compare(received any, e envelope) error {
 	m, want := received.(*wire.Message), s.properties(e)
 	show := func(m *wire.Message) string {

@@ -25,10 +25,11 @@ const (
 	patience = time.Minute
 )
 
-// queueOf names the queue of the virtual topic for a consumer.
+// queueOf returns the name of a consumer's queue on the virtual topic.
 func queueOf(consumer string) string { return "Consumer." + consumer + "." + topic }
 
-// An envelope has the values on which the broker must act, whatever else the message contains.
+// An envelope holds the message fields that the broker must honour regardless of the message's
+// random content.
 type envelope struct {
 	label      string // the property that identifies the message
 	colour     string // the property that the selector reads
@@ -41,7 +42,8 @@ type envelope struct {
 type sample interface {
 	// send returns when the broker has confirmed the message.
 	send(e envelope)
-	// compare reports the differences to a message that a consumer of the same protocol has received.
+	// compare reports how a message that a consumer of the same protocol received differs from the
+	// sample.
 	compare(received any, e envelope) error
 	// portable returns the body that every protocol must see. ok is false if the protocols see different bodies.
 	portable() (body []byte, ok bool)
@@ -60,12 +62,13 @@ type protocol interface {
 	name() string
 	// producer connects, and returns a function that makes samples for that connection.
 	producer(t *testing.T) func(*generator) sample
-	// subscribe creates a subscription that keeps messages, and consume returns its messages one by one.
+	// subscribe creates a subscription that stores messages. The function that consume returns
+	// receives those messages one at a time.
 	subscribe(t *testing.T)
 	consume(t *testing.T) func() arrival
 }
 
-// A sent message is expected by all consumers, or by none.
+// A sent is a message that was sent. Either all consumers must receive it, or none.
 type sent struct {
 	from protocol
 	sample
@@ -146,7 +149,7 @@ func receiveAll(t *testing.T, consumer string, all map[string]sent, next func() 
 		case s.expected():
 			missing = slices.DeleteFunc(missing, func(label string) bool { return label == a.label })
 			check(s, a)
-		case s.colour != "red" && consumer == "MQTT": // it has no selectors
+		case s.colour != "red" && consumer == "MQTT": // MQTT has no selectors
 		default:
 			t.Errorf("%s receives %+v", consumer, s.envelope)
 		}

@@ -63,14 +63,15 @@ func (g *generator) text(n int, others ...[]string) string {
 
 func (g *generator) anyText(n int) string { return g.text(n, control, invalid, nul) }
 
-// reserved has names with a meaning in some protocol. None of them concerns expiry, selectors, groups or delays.
+// reserved lists property names that have a meaning in some protocol. None of them affects expiry,
+// selectors, groups or delays.
 var reserved = []string{
 	"content-length", "content-type", "destination", "message-id", "subscription", "reply-to",
 	"JMS_AMQP_NATIVE", "JMS_AMQP_MESSAGE_FORMAT", "JMS_AMQP_ORIGINAL_ENCODING", "JMS_AMQP_ContentType", "JMS_AMQP_ContentEncoding",
 	"JMS_AMQP_MA_ü", "JMS_AMQP_MA_x-opt-a", "JMS_AMQP_FT_f", "JMS_AMQP_DA_", "ActiveMQ.MQTT.CorrelationData", "ActiveMQ.MQTT.User.",
 }
 
-// name returns the name of a property. Names that are not reserved are made by text.
+// name returns a random property name: either a reserved name or a result of the function text.
 func (g *generator) name(limit int, text func(int) string) string {
 	if g.sometimes() {
 		return pick(g, reserved...)

@@ -62,7 +62,8 @@ func (s stompClient) consume(t *testing.T) func() arrival {
 	return c.next
 }
 
-// compete returns the messages of two consumers on one queue.
+// compete starts two consumers on one queue, and returns a function that receives the next message
+// of either.
 func (s stompClient) compete(t *testing.T) func() arrival {
 	c := s.connect(t)
 	for _, id := range []string{"1", "2"} {

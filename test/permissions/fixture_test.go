@@ -34,8 +34,9 @@ const (
 	allGroups  = "public,shop,admins" // "admins" is only a console role
 )
 
-// A fixture is a broker whose user ann is under test. The group "shop" has all permissions below "shop",
-// and the group "public" may use the other destinations that the operations pass through.
+// A fixture is a broker on which the permissions of the user ann are tested. The group "shop" has
+// all permissions for the destinations below "shop". The group "public" may use the other
+// destinations that the operations need.
 type fixture struct {
 	*station.Station
 	t     *testing.T
@@ -54,7 +55,8 @@ func newFixture(t *testing.T, groupsOfAnn string) *fixture {
 	f := &fixture{t: t}
 	f.guard.Store(guardWith(groupsOfAnn))
 	cfg := broker.Config{Access: f.guard.Load, UserIDs: true}
-	// MQTT reaches only topics, and the bridge forwards queues. Both lead to a queue that a test can browse.
+	// MQTT clients can send only to topics, and the bridge forwards only queues. A composite topic
+	// and a composite queue therefore forward to the same queue, which a test can browse.
 	for from, to := range map[string]string{"shop.orders": "shop.received", "public.new": "shop.created", "public.replies": "public.answers"} {
 		for _, d := range []message.Destination{queue(from), topic(from)} {
 			cfg.Virtual.Composites = append(cfg.Virtual.Composites, broker.Composite{Destination: d, ForwardOnly: true, Forward: []broker.Forward{{Destination: queue(to)}}})
@@ -67,7 +69,8 @@ func newFixture(t *testing.T, groupsOfAnn string) *fixture {
 	return f
 }
 
-// guardWith returns a guard in which ann has the given groups. Without groups she does not exist.
+// guardWith returns a guard in which the user ann has the given groups. If groupsOfAnn is empty,
+// the user does not exist.
 func guardWith(groupsOfAnn string) *access.Guard {
 	users := access.NewUsers()
 	users.Add("root", password, allGroups)
@@ -145,7 +148,8 @@ func (f *fixture) jobs() []broker.Job {
 	return jobs
 }
 
-// listen opens a port for a protocol, and returns its address. Errors reach the client.
+// listen opens a port for a protocol, and returns its address. Server errors are ignored because
+// the client observes them.
 func (f *fixture) listen(protocol string) string {
 	return f.Serve(func(ctx context.Context, conn net.Conn) {
 		switch protocol {
@@ -164,7 +168,8 @@ func (f *fixture) listen(protocol string) string {
 // A requester sends an HTTP request as "user" or "user:password", and returns the status.
 type requester func(user, method, path, json string) int
 
-// console starts the console. Its own realm has the users "monitor" (role user), "operator" and another "ann".
+// console starts the web console. The console's own realm has the users "monitor" (role user),
+// "operator", and an "ann" who is distinct from the broker's user.
 func (f *fixture) console() requester {
 	users := access.NewUsers()
 	users.Add("monitor", password, "user")

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// An operation needs a permission of the group "shop". A client requests most operations by a message.
+// An operation is an action that needs a permission of the group "shop". A client requests most
+// operations by sending a message.
 type operation struct {
 	name            string
 	to, replyTo     string // of that message; to is empty for the other operations
@@ -18,7 +19,8 @@ type operation struct {
 	actsImmediately bool // it is neither scheduled nor part of a transaction
 }
 
-// properties returns the names and values for the operation's message, which claims to come from root.
+// properties returns the property names and values of the operation's message. The message falsely
+// claims to come from the user root.
 func (o operation) properties() []string {
 	if o.action == "" {
 		return []string{"JMSXUserID", "root"}
@@ -26,7 +28,8 @@ func (o operation) properties() []string {
 	return []string{"JMSXUserID", "root", "AMQ_SCHEDULER_ACTION", o.action}
 }
 
-// The durable subscription that "unsubscribe" deletes. MQTT clients see it as their session.
+// clientID and subscription identify the durable subscription that the operation "unsubscribe"
+// deletes. For MQTT clients, that subscription is part of their session.
 const (
 	clientID     = "till"
 	subscription = "AT_LEAST_ONCE:shop/news"
@@ -49,7 +52,8 @@ func scheduleOne(f *fixture) {
 	f.post(message.Message{Destination: queue("shop.received"), Properties: []message.Property{{Name: "AMQ_SCHEDULED_DELAY", Value: int64(3600_000)}}})
 }
 
-// sentByAnn reports whether a queue has a message, and checks the name of its sender.
+// sentByAnn reports whether a queue has a message, and checks that each message names ann as its
+// sender.
 func sentByAnn(f *fixture, name string) bool {
 	all := f.messages(name)
 	for _, m := range all {
@@ -60,7 +64,7 @@ func sentByAnn(f *fixture, name string) bool {
 	return len(all) > 0
 }
 
-// offer sends the messages that "receive" tries to get.
+// offer sends the messages that the operation "receive" tries to consume.
 func offer(f *fixture) {
 	f.post(message.Message{Destination: queue("shop.stock")})
 	f.post(message.Message{Destination: topic("shop.news")})
@@ -84,8 +88,9 @@ func subscribed(f *fixture) bool {
 	return false
 }
 
-// A path leads to operations. Its begin function logs in, or leaves a request for later. The function
-// that it returns runs after the permissions have changed, and returns when the outcome is decided.
+// A path is one way to request operations, such as a protocol or a scheduled message. Its begin
+// function logs in, or submits a request that takes effect later. The returned function runs after
+// the permissions have changed, and returns when the operation has succeeded or been refused.
 type path struct {
 	name     string
 	supports func(operation) bool
@@ -100,7 +105,7 @@ func onlyDeleting(o operation) bool { return o.name == "unsubscribe" }
 
 var paths = []path{
 	{"STOMP", all, direct("stomp")},
-	{"AMQP", notDeleting, direct("amqp")}, // it deletes a subscription only by attaching to it, which is "receive"
+	{"AMQP", notDeleting, direct("amqp")}, // AMQP must attach to a subscription to delete it, which "receive" covers
 	{"OpenWire", all, openWire(false)},
 	{"reused connection", all, openWire(true)},
 	{"MQTT", all, mqttDirect},
@@ -115,8 +120,8 @@ var paths = []path{
 	{"retry", deferrable, byRetry},
 }
 
-// TestEveryPath crosses operations, paths and users. Only a user who has the permission at the
-// time of the operation causes its effect.
+// TestEveryPath tries every combination of operation, path and user. An operation must take effect
+// only if the user has the permission at the time of the operation.
 func TestEveryPath(t *testing.T) {
 	users := []struct{ name, before, after string }{
 		{"permitted", allGroups, allGroups},

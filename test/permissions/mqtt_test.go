@@ -18,7 +18,7 @@ type device struct {
 	r *wire.Reader
 }
 
-// connectMQTT returns nil if the login is refused.
+// connectMQTT logs a user in over MQTT 5. It returns nil if the login is refused.
 func (f *fixture) connectMQTT(user string, c wire.Connect, expiry uint32) *device {
 	f.t.Helper()
 	conn, err := net.Dial("tcp", f.listen("mqtt"))
@@ -35,7 +35,7 @@ func (f *fixture) connectMQTT(user string, c wire.Connect, expiry uint32) *devic
 	return d
 }
 
-// ask returns the next packet after p, or nil if the connection has ended.
+// ask sends p and returns the next packet, or nil if the connection has ended.
 func (d *device) ask(p wire.Packet) wire.Packet {
 	if _, err := d.Write(p.Append(nil, wire.V5)); err != nil {
 		return nil
@@ -83,7 +83,8 @@ func mqttDirect(f *fixture, o operation) func() {
 	}
 }
 
-// byWill leaves a delayed will. A clean start under the same client id publishes it before its CONNACK.
+// byWill requests the operation through a delayed will. A clean start with the same client id makes
+// the broker publish the will before it sends the CONNACK.
 func byWill(f *fixture, o operation) func() {
 	will := publishOf(o)
 	will.Properties.WillDelay = 3600
@@ -106,7 +107,7 @@ func byExpiry(f *fixture, _ operation) func() {
 	}
 	return func() {
 		f.Failover()
-		f.connectMQTT("root", wire.Connect{ClientID: "other"}, 0) // it is answered when the sessions are loaded
+		f.connectMQTT("root", wire.Connect{ClientID: "other"}, 0) // the login waits until the stored sessions are loaded
 		ctx, stop := context.WithCancel(f.context())
 		var sweeper sync.WaitGroup
 		defer sweeper.Wait()

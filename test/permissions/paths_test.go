@@ -21,7 +21,8 @@ import (
 	ow "github.com/quorate/quorate/openwire/wire"
 )
 
-// dial logs ann in. The connection takes STOMP frames, and translates them for AMQP.
+// dial logs ann in. The returned connection accepts STOMP frames, and translates them if the
+// protocol is AMQP.
 func (f *fixture) dial(protocol string) *wire.Conn {
 	f.t.Helper()
 	dial := wire.Dial
@@ -73,7 +74,7 @@ func direct(protocol string) func(*fixture, operation) func() {
 	}
 }
 
-// awaitDispatch follows a subscription that was confirmed.
+// awaitDispatch waits for a delivery. Call it only after a subscription was confirmed.
 func (f *fixture) awaitDispatch() { f.await("a delivery", func() bool { return dispatched(f) > 0 }) }
 
 func inTransaction(f *fixture, o operation) func() {
@@ -81,12 +82,13 @@ func inTransaction(f *fixture, o operation) func() {
 	request(c, "BEGIN", "transaction", "t")
 	request(c, "SEND", append(headersOf(o), "transaction", "t")...)
 	if o.name == "create" { // the send has created the queue, and the commit has to create it again
-		_ = f.Broker.Delete(f.context(), "shop.created") // it is missing if the send was refused
+		_ = f.Broker.Delete(f.context(), "shop.created") // the queue is missing if the send was refused
 	}
 	return func() { request(c, "COMMIT", "transaction", "t") }
 }
 
-// bySchedule makes the message due after a failover. A refused message must be in the dead letter queue.
+// bySchedule requests the operation through a scheduled message that becomes due after a failover.
+// If the broker refuses the message then, the message must be in the dead letter queue.
 func bySchedule(properties ...string) func(*fixture, operation) func() {
 	return func(f *fixture, o operation) func() {
 		if !request(f.dial("stomp"), "SEND", slices.Concat(headersOf(o), properties)...) {
@@ -110,7 +112,8 @@ func bySchedule(properties ...string) func(*fixture, operation) func() {
 	}
 }
 
-// openWire logs ann in. On a reused socket, root has logged in and out before.
+// openWire logs ann in over OpenWire. If reused is set, root first logs in and out on the same
+// socket.
 func openWire(reused bool) func(*fixture, operation) func() {
 	return func(f *fixture, o operation) func() {
 		conn, err := net.Dial("tcp", f.listen("openwire"))
@@ -186,7 +189,7 @@ func byHTTP(f *fixture, o operation) func() {
 	}
 }
 
-// byRetry has ann retry a dead letter, which takes the console role.
+// byRetry has ann retry a dead-lettered message through the console, which requires a console role.
 func byRetry(f *fixture, o operation) func() {
 	do := f.console()
 	do("ann", "GET", "/api/v1/queues", "")
@@ -195,7 +198,8 @@ func byRetry(f *fixture, o operation) func() {
 	return func() { do("ann", "POST", "/api/v1/queues/ActiveMQ.DLQ/retry", `{"all":true}`) }
 }
 
-// byBridge connects another broker as ann. It forwards the operation's message, or fetches from a queue.
+// byBridge has another broker connect as ann. That broker forwards the operation's message, or
+// consumes from a queue.
 func byBridge(f *fixture, o operation) func() {
 	other := solo.Start(f.t, broker.Config{Name: "other", NoScheduler: true})
 	var serving sync.WaitGroup

@@ -14,7 +14,8 @@ import (
 	"testing"
 )
 
-// TestPrivilegesAreListed: docs/dev/privileges.md lists exactly the functions that act without a user's permissions.
+// TestPrivilegesAreListed checks that docs/dev/privileges.md lists exactly the functions that
+// bypass the permission checks.
 func TestPrivilegesAreListed(t *testing.T) {
 	const root = "../.."
 	page, err := os.ReadFile(root + "/docs/dev/privileges.md")
@@ -58,7 +59,8 @@ func TestPrivilegesAreListed(t *testing.T) {
 	}
 }
 
-// privilegedFunctions returns names of the form package.Function and package.Type.Method.
+// privilegedFunctions returns the functions in a file that bypass the permission checks, as
+// package.Function or package.Type.Method.
 func privilegedFunctions(file *ast.File) (names []string) {
 	for _, decl := range file.Decls {
 		fn, ok := decl.(*ast.FuncDecl)
@@ -79,7 +81,8 @@ func privilegedFunctions(file *ast.File) (names []string) {
 	return names
 }
 
-// grantsPrivileges recognizes the ways to obtain or use a connection whose permissions are not checked.
+// grantsPrivileges reports whether a syntax node obtains or uses a connection whose permissions are
+// not checked.
 func grantsPrivileges(pkg string, n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.CompositeLit:

@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// TestConsoleSenders: the console's own users send under their own names, and only as far as their roles allow.
+// TestConsoleSenders checks that users of the console's own realm send messages under their own
+// names, and only if their roles allow it.
 func TestConsoleSenders(t *testing.T) {
 	const jolokia = `{"type":"exec","mbean":"org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=shop.received",` +
 		`"operation":"sendTextMessage(java.util.Map,java.lang.String)","arguments":[{"JMSXUserID":"root"},"text"]}`
@@ -38,7 +39,8 @@ func TestConsoleSenders(t *testing.T) {
 	}
 }
 
-// TestMonitorCannotRemoveSchedules: the role "user" may send messages, but not this one.
+// TestMonitorCannotRemoveSchedules checks that the console role "user", which may send messages,
+// cannot send a management message that removes scheduled messages.
 func TestMonitorCannotRemoveSchedules(t *testing.T) {
 	f := newFixture(t, "")
 	scheduleOne(f)
@@ -55,7 +57,8 @@ func TestMonitorCannotRemoveSchedules(t *testing.T) {
 	}
 }
 
-// TestNamesakeOfConsoleUser: a user of the broker does not get the connection of a console user with the same name.
+// TestNamesakeOfConsoleUser checks that a user of the broker cannot reuse the cached connection of
+// a console user with the same name.
 func TestNamesakeOfConsoleUser(t *testing.T) {
 	f := newFixture(t, "public")
 	do := f.console()
@@ -70,7 +73,8 @@ func TestNamesakeOfConsoleUser(t *testing.T) {
 	}
 }
 
-// TestStoredSectionsAreNotForged: the store reads a property without a name as the AMQP sections of a message.
+// TestStoredSectionsAreNotForged checks that a sender cannot forge AMQP sections with a property
+// that has an empty name. The store uses such a property for the AMQP sections of a message.
 func TestStoredSectionsAreNotForged(t *testing.T) {
 	f := newFixture(t, "")
 	f.post(message.Message{Destination: queue("shop.received"), Properties: []message.Property{
@@ -82,8 +86,8 @@ func TestStoredSectionsAreNotForged(t *testing.T) {
 	}
 }
 
-// TestNothingFollowsDisconnect: a STOMP login ends with DISCONNECT, even while the receipt waits
-// for the log.
+// TestNothingFollowsDisconnect checks that the broker handles no STOMP frame after DISCONNECT, even
+// while the receipt waits for the log.
 func TestNothingFollowsDisconnect(t *testing.T) {
 	f := newFixture(t, allGroups)
 	c := f.dial("stomp")

@@ -8,7 +8,7 @@ import (
 
 const jobDelay = 30 * 24 * time.Hour
 
-// A schedule is the part of a row of "job list" that says how a job repeats.
+// A schedule holds the columns of "job list" that describe how a scheduled message repeats.
 type schedule struct {
 	Period, Cron string
 	Left         int

@@ -61,7 +61,8 @@ func (c *mqttClient) subscribe(topic string, qos byte) {
 	c.s.equal("SUBACK", expect[*wire.Suback](c).Codes, []wire.Code{wire.Code(qos)})
 }
 
-// publication returns a PUBLISH packet for a topic of this copy.
+// publication returns a PUBLISH packet for a topic that belongs to this scene's copy of the
+// feature.
 func (s *scene) publication(topic, payload string, qos byte, id uint16) *wire.Publish {
 	return &wire.Publish{Topic: s.place + "/" + topic, Payload: []byte(payload), QoS: qos, ID: id}
 }

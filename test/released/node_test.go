@@ -59,7 +59,8 @@ func (n *node) start(t *testing.T) {
 	}
 	n.cluster.Start()
 	if n.Lab {
-		// Bin entries expire and jobs become due, so today's node runs at the time of the recording.
+		// Bin entries expire and scheduled messages become due over time, so the current binary
+		// runs with its clock set to the time of the recording.
 		n.clock = time.Until(n.observations.Time)
 		ok(t, n.Clock(n.clock))
 	}
@@ -96,7 +97,8 @@ func (n *node) each(t *testing.T, place string, do func(feature, *scene)) {
 	}
 }
 
-// A scene is the context in which one copy of a feature is written or checked.
+// A scene is the context in which one copy of a feature is written or checked. Each feature has one
+// copy in the store's index and one only in the log.
 type scene struct {
 	*testing.T
 	node  *node
@@ -131,12 +133,13 @@ func (s *scene) equal(label string, got, want any) {
 	}
 }
 
-// observe records values that the release chose.
+// observe records values that the recorded release generated, such as message ids.
 func (s *scene) observe(key string, values map[string]string) {
 	s.node.observations.Values[s.name(key)] = values
 }
 
-// asObserved requires every value that observe recorded. A later release may add values.
+// asObserved checks that values contains every value that observe recorded. A later release may add
+// values.
 func (s *scene) asObserved(key string, values map[string]string) {
 	s.Helper()
 	observed := s.node.observations.Values[s.name(key)]

@@ -24,7 +24,8 @@ func checkQueue(s *scene) {
 	c.drain(s.queue("queue"), "first", "", "binary \x00\xff", "new")
 }
 
-// Both copies use one queue, so the log acknowledges a message that is in the index.
+// The index copy and the log copy of the feature share one queue, so that the log contains an
+// acknowledgement of a message that is in the index.
 const commonQueue = "/queue/acknowledgements"
 
 func writeAcknowledgements(s *scene) {
@@ -51,7 +52,8 @@ func writePriorities(s *scene) {
 
 func checkPriorities(s *scene) { s.stomp().drain(s.queue("priorities"), "9", "5", "4", "0") }
 
-// large returns a body that compresses well. Its period is prime, so a misplaced part changes it.
+// large returns a body that compresses well. The length of its repeating text is prime, so a
+// misplaced part changes the body.
 func large(size int) string {
 	const period = "the quick brown fox jumps over the lazy dog" // 43 bytes
 	return strings.Repeat(period, size/len(period)+1)[:size]
@@ -117,7 +119,7 @@ func writeDeadLetters(s *scene) {
 	c.send(s.queue("rejected"), "dead")
 	c.do("NACK", "", "id", c.next(c.subscribe(s.queue("rejected"))).Headers["ack"])
 	dlq := "/queue/DLQ." + s.name("rejected")
-	for len(c.browse(dlq)) == 0 { // the move follows the receipt
+	for len(c.browse(dlq)) == 0 { // the message is dead-lettered after the receipt
 	}
 	s.observe("dead letter", c.holds(dlq, "dead")[0].Headers)
 }

@@ -26,9 +26,9 @@ type observations struct {
 	Values map[string]map[string]string // values that the release chose, such as message ids
 }
 
-// TestRecord makes the archive of a release with that release's binary. The same binary must then
-// pass the checks, so the checks describe the behaviour of the release. The first release is an
-// exception, because its commands do not print JSON.
+// TestRecord creates the archive of a release with that release's binary. The same binary must then
+// pass the checks, which proves that the checks describe the behaviour of the release. The first
+// release is not checked, because its commands do not print JSON.
 func TestRecord(t *testing.T) {
 	release := *recordRelease
 	if release == "" {
@@ -79,7 +79,8 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// fillLog makes the first release write its index. That release does so after 48 MiB of log, and not when it stops.
+// fillLog makes the first release write its index. That release writes the index only after 48 MiB
+// of log entries, and not at shutdown.
 func fillLog(s *scene) {
 	c, body := s.stomp(), strings.Repeat("x", 200<<10)
 	id := c.subscribe("/queue/filler")

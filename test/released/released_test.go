@@ -1,7 +1,7 @@
-// Package released tests that today's binary opens the stores and backups that earlier releases wrote.
-//
-// The archives in testdata come from TestRecord (make record-release). Each feature is written twice.
-// The first copy is in the store's index. The second copy is only in the log, because the node was killed.
+// Package released tests that the current binary opens the stores and backups that earlier releases
+// wrote. The archives in testdata come from TestRecord (make record-release). Each feature is
+// written twice. The first copy is in the store's index. The second copy is only in the log,
+// because the node was killed.
 package released
 
 import (
@@ -17,10 +17,12 @@ import (
 // releases lists the commits that have an archive, oldest first.
 var releases = []string{"fa9011f", "5d22405"}
 
-// The names of destinations and clients begin with the place that holds their data.
+// The names of destinations and clients begin with one of these prefixes, which show whether their
+// data is in the store's index or only in the log.
 const inIndex, inLog = "index", "log"
 
-// A feature is one kind of stored state. A release runs write, and today's binary must pass check.
+// A feature is one kind of stored state. The function write runs against an earlier release, and
+// the function check must then pass against the current binary.
 type feature struct {
 	name         string
 	since        string // the first release that has the feature
@@ -48,7 +50,7 @@ var features = []feature{
 	{"retained messages", "5d22405", writeRetained, checkRetained},
 }
 
-// has reports whether a release includes the features of the release since.
+// has reports whether release is the same as or later than the release since.
 func has(release, since string) bool {
 	return slices.Index(releases, release) >= slices.Index(releases, since)
 }
@@ -64,7 +66,8 @@ func TestReleasedData(t *testing.T) {
 	}
 }
 
-// checkArchive opens the store and restores the backup of a release. An empty binary means today's.
+// checkArchive opens the store and restores the backup of a release. If binary is empty, it uses
+// the current binary.
 func checkArchive(t *testing.T, release, binary string) {
 	archive := must(zip.OpenReader(archivePath(release)))(t)
 	defer archive.Close()

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// mqtt is the address of a broker's MQTT 3.1.1 port. Its send method takes a published.
+// mqtt is the address of a broker's MQTT 3.1.1 port. Its send method takes a value of type
+// published.
 type mqtt string
 
 func (mqtt) name() string { return "MQTT" }

@@ -11,7 +11,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// openwire is the address of a broker's OpenWire port. Its send method takes a jms.
+// openwire is the address of a broker's OpenWire port. Its send method takes a value of type jms.
 type openwire string
 
 func (openwire) name() string { return "OpenWire" }

@@ -25,7 +25,8 @@ import (
 const recordings = "testdata/activemq.txt"
 
 // TestRecorded sends each test message to Quorate. Clients of all protocols must receive the same
-// as from ActiveMQ, except for the entries of testdata/own.txt and of differences.
+// message as they did from ActiveMQ, except for the entries in testdata/own.txt and in the variable
+// differences.
 func TestRecorded(t *testing.T) {
 	if *recording {
 		record(t)
@@ -56,7 +57,8 @@ func TestRecorded(t *testing.T) {
 	}
 }
 
-// A difference is a line that only ActiveMQ (-) or only this broker (+) has.
+// A difference is an expected line that appears only in the output for ActiveMQ (-) or only in the
+// output for Quorate (+).
 type difference struct {
 	line *regexp.Regexp
 	why  string
@@ -137,7 +139,8 @@ func serve(t *testing.T) []protocol {
 	}
 }
 
-// sections reads a recording: for each message the lines that each protocol shows. Lines that begin with # are comments.
+// sections reads a recording. It returns the lines of each formatted message, keyed by message and
+// then by protocol. Lines that begin with # are comments.
 func sections(t *testing.T, file string) map[string]map[string][]string {
 	t.Helper()
 	text, err := os.ReadFile(file)
