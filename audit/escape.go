@@ -6,8 +6,9 @@ import (
 	"unicode/utf16"
 )
 
-// escapeControls rewrites a line of JSON so that it is safe to print. encoding/json leaves DEL, the C1
-// controls and format characters as they are. A terminal acts on U+009B, and U+202E reverses the text.
+// escapeControls rewrites a line of JSON so that it is safe to print. encoding/json does not escape
+// DEL, the C1 control characters or Unicode format characters, although they affect the display.
+// For example, U+009B starts a terminal escape sequence, and U+202E reverses the text that follows.
 func escapeControls(line []byte) []byte {
 	out := make([]byte, 0, len(line))
 	for _, r := range string(line) {

@@ -97,8 +97,8 @@ func (n *nats) ready() error {
 }
 
 // stream returns the name of a destination's stream. Each destination has its own stream, except
-// that the "many.*" queues are subjects of one stream: a thousand streams would be a thousand raft
-// groups.
+// that the "many.*" queues are subjects of one shared stream, because a thousand streams would need
+// a thousand raft groups.
 func (d destination) stream() string {
 	if strings.HasPrefix(d.name, "many.") {
 		return "many"

@@ -58,8 +58,8 @@ func (r *rabbit) Start(dir string) error {
 	if err := os.MkdirAll(filepath.Join(dir, "home"), 0o700); err != nil {
 		return err
 	}
-	// Start a private port mapper that exits with the benchmark. One started by the nodes would
-	// keep running.
+	// Start a private Erlang port mapper (epmd) that exits with the benchmark. A port mapper that
+	// the nodes start themselves would keep running.
 	if err := r.start(filepath.Join(dir, "epmd.log"), nil, filepath.Join(r.path, "epmd"), "-address", "127.0.0.1", "-port", fmt.Sprint(r.ports[9])); err != nil {
 		return err
 	}

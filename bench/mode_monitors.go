@@ -11,8 +11,8 @@ import (
 )
 
 // pollers simulates ten open consoles and the usual monitoring systems, at their usual intervals. A
-// console requests all of its paths every two seconds. An entry with n == 1 is a monitoring system
-// and polls every node.
+// console requests all of its paths every two seconds. The field n is the number of simulated
+// clients. An entry with n == 1 is a monitoring system and polls every node.
 var pollers = []struct {
 	n     int
 	every time.Duration

@@ -52,8 +52,9 @@ func (m *measurement) waitIdle() {
 	}
 }
 
-// end completes the measurement. n is the number of messages that count for the rate, and bodies is
-// the number that producers sent. If err is not nil, end returns it without a result.
+// end completes the measurement. n is the number of messages from which the rate is computed, and
+// bodies is the number of messages that producers sent. If err is not nil, end returns err without
+// a result.
 func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	took := time.Since(m.began)
 	self := cpuSelf() - m.selfCPU

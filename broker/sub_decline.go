@@ -12,8 +12,9 @@ import (
 // maxDeclined is the number of declined messages that a source remembers individually.
 const maxDeclined = 10_000
 
-// declined holds the messages of one mailbox that are too large for one consumer. The shard and its
-// loader both use it.
+// declined records which messages of one mailbox a consumer has declined because they are too large
+// for its client. It needs a mutex because the shard's goroutine and the shard's loader both use
+// it.
 type declined struct {
 	mu       sync.Mutex
 	places   map[queue.Place]struct{} // nil after maxDeclined messages; any message at least as large as smallest then counts as declined

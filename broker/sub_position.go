@@ -6,8 +6,10 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// VolatileNumber is Number for a non-persistent message in a queue or a durable subscription. The
-// number stays the same for every delivery of the message. Both results are 0 for other messages.
+// VolatileNumber returns the id of a non-persistent message's queue or durable subscription, and
+// the message's number there. [Delivery.Number] does the same for a persistent message. The number
+// stays the same for every delivery of the message. Both results are 0 if the message is
+// persistent, or is not in a queue or a durable subscription.
 func (d *Delivery) VolatileNumber() (queue, number uint64) {
 	if d.source == nil || d.entry == nil || !d.entry.Volatile || d.source.box.id == 0 {
 		return 0, 0

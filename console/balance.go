@@ -11,9 +11,9 @@ type Balance struct {
 	Unaccounted int64 `json:"unaccounted"` // Enqueued - Pending - the sum of Exits
 }
 
-// ReasonCounts holds numbers of messages by the name of a reason. A reason that has not
-// occurred is left out.
+// ReasonCounts holds message counts, keyed by the name of the reason why the messages left or were
+// not enqueued. A reason that has not occurred is omitted.
 type ReasonCounts struct {
-	Exits       map[string]uint64 `json:"exits"`       // messages that left
-	NotEnqueued map[string]uint64 `json:"notEnqueued"` // messages that were confirmed and not enqueued
+	Exits       map[string]uint64 `json:"exits"`       // messages that left the destination
+	NotEnqueued map[string]uint64 `json:"notEnqueued"` // messages that were confirmed to the producer but not enqueued
 }

@@ -99,7 +99,7 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) (in
 		return 0, fmt.Errorf("%s: %w", c.path, err)
 	}
 	defer resp.Body.Close()
-	raw, err := io.ReadAll(resp.Body) // a list of 100,000 queues takes 20 MB
+	raw, err := io.ReadAll(resp.Body) // no size limit, because a list of 100,000 queues takes 20 MB
 	if err != nil {
 		return resp.StatusCode, fmt.Errorf("%s: %w", c.path, err)
 	}

@@ -24,7 +24,7 @@ type Destination struct {
 	Dead         uint64 `json:"dead"`
 	Paused       bool   `json:"paused,omitempty"`
 
-	Balance *Balance `json:"balance,omitempty"` // nil if the master runs a release without balances
+	Balance *Balance `json:"balance,omitempty"` // nil if the master runs an older release that reports no balances
 }
 
 // A Group is a message group of a queue, with the consumer that owns the group.
@@ -32,7 +32,7 @@ type Group struct {
 	Name        string `json:"name"`
 	Consumer    string `json:"consumer"`    // the remote address of the owner's connection
 	Outstanding int    `json:"outstanding"` // messages in flight, or acknowledged and not yet settled
-	Waiting     int    `json:"waiting"`     // messages in memory that wait until the owner can take more
+	Waiting     int    `json:"waiting"`     // messages in memory that wait until the owning consumer can accept more
 }
 
 // A JobPlace is a cursor into the list of scheduled messages. It consists of a due time, in

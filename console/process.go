@@ -11,8 +11,8 @@ import (
 )
 
 // Process returns the node's process id in the caller's PID namespace. A node in a container sees a
-// different id for itself. The result is 0 if the process is not visible to the caller. The kernel
-// supplies the id, so Process also works if the node hangs.
+// different id for itself. The result is 0 if the process is not visible to the caller. Process
+// gets the id from the kernel, so it works even if the node hangs.
 func (c *Client) Process(ctx context.Context) (int, error) {
 	conn, err := dial(ctx, c.path)
 	if errors.Is(err, fs.ErrNotExist) || platform.Is(err, syscall.ECONNREFUSED) {

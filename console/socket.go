@@ -83,7 +83,7 @@ func listenAt(path string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	ln.SetUnlinkOnClose(false) // the listener knows only the name that it was created with
+	ln.SetUnlinkOnClose(false) // the listener would unlink its original name, which may no longer be the socket's path
 	return ln, nil
 }
 

@@ -21,7 +21,7 @@ const (
 	Master   Role = "master"   // leads and serves clients
 	Slave    Role = "slave"    // follows a master
 	Electing Role = "electing" // knows no master
-	Founding Role = "founding" // bootstrapping: waits for the other nodes, because it is empty or has the only copy of its messages
+	Founding Role = "founding" // bootstrapping: the node waits for the others, because its store is empty or holds the only copy of the messages
 	Failed   Role = "failed"   // the disk failed; the process stays up to report the failure
 	Stopping Role = "stopping" // is transferring leadership and shutting down
 
@@ -45,7 +45,8 @@ type Status struct {
 	Console  string    `json:"console,omitempty"` // URL of this node's console
 	Election string    `json:"election"`          // zookeeper, peers or none
 	Replicas int       `json:"replicas"`
-	// ConfiguredReplicas is the number of nodes in this node's configuration. Replicas is lower after a restore, until the others have joined.
+	// ConfiguredReplicas is the number of nodes in this node's configuration. After a restore,
+	// Replicas is lower than ConfiguredReplicas until the other nodes have joined.
 	ConfiguredReplicas int    `json:"configuredReplicas,omitempty"`
 	Quorum             int    `json:"quorum"`
 	Guarantee          string `json:"guarantee"` // the durability guarantee of a confirmed message
@@ -69,7 +70,7 @@ type Site struct {
 	Leader       string `json:"leader,omitempty"`   // URL of the node that the standby site reads from
 	Last         uint64 `json:"last"`               // last entry that the primary cluster is known to have committed
 	Behind       uint64 `json:"behind"`             // number of entries that the standby site lacks
-	BehindMillis int64  `json:"behindMillis"`       // time since the primary cluster committed the last entry that the standby site has
+	BehindMillis int64  `json:"behindMillis"`       // age of the standby site's newest entry, measured from its commit on the primary cluster
 	Fetching     bool   `json:"fetching,omitempty"` // a checkpoint is being downloaded
 	Problem      string `json:"problem,omitempty"`  // why replication is stalled
 	Unknown      bool   `json:"unknown,omitempty"`  // the primary cluster is unreachable, so more than Behind entries may be missing

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/internal/platform"
 )
 
-// Every package that writes a store imports this one, so each use of vfs.Default gets posixDisk.
+// init replaces vfs.Default with a posixDisk. Every package that writes a store imports this
+// package, so the replacement applies to all of them.
 func init() { vfs.Default = posixDisk{vfs.Default} }
 
 // A posixDisk adds the POSIX behaviour that Pebble's file system lacks on Windows:
@@ -45,7 +46,8 @@ func (d posixDisk) OpenDir(name string) (vfs.File, error) {
 	return directory{f, name}, nil
 }
 
-// Rename uses os.Root within one directory. Unlike os.Rename, it can replace an open file.
+// Rename uses os.Root if both names are in one directory, because os.Root, unlike os.Rename, can
+// replace an open file.
 func (d posixDisk) Rename(from, to string) error {
 	if filepath.Dir(from) != filepath.Dir(to) {
 		return d.FS.Rename(from, to)

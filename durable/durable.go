@@ -15,9 +15,9 @@ import (
 )
 
 // MakeDir creates dir and any missing parents. If it returns nil, all of them survive a power cut.
-//
-// Each level is flushed before the next is created. If an earlier process was killed in between,
-// only the deepest existing level can be unflushed, so MakeDir flushes that level again.
+// MakeDir makes each directory durable before it creates the next one. If an earlier process was
+// killed during MakeDir, only the deepest existing directory may not be durable yet, so MakeDir
+// flushes that directory's entry again.
 func MakeDir(disk vfs.FS, dir string, perm os.FileMode) error {
 	parent := disk.PathDir(dir)
 	_, err := disk.Stat(dir)

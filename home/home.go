@@ -107,9 +107,10 @@ func Options(environ []string) ([]string, error) {
 }
 
 // findInstallation returns the installation directory of a program, which is the parent of the
-// program's directory. If the program is a symbolic link, each step of the link chain yields a
-// candidate, and the working directory is the last candidate. The first candidate with a
-// configuration is returned. If none has one, the result is the candidate of the real program file.
+// program's directory. If the program is a symbolic link, each path in the chain of links yields a
+// candidate directory, and the working directory is the last candidate. The result is the first
+// candidate that contains conf/activemq.xml. If none does, the result is the candidate of the file
+// that the links resolve to.
 func findInstallation(program string) string {
 	path, err := exec.LookPath(program)
 	if err != nil && !errors.Is(err, exec.ErrDot) {

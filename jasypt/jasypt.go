@@ -36,7 +36,8 @@ import (
 // Standard is ActiveMQ's default algorithm.
 const Standard = "PBEWithMD5AndDES"
 
-// Algorithms names the common algorithms. New also accepts two with triple DES.
+// Algorithms lists the common algorithms as text. New also accepts the two algorithms that use
+// triple DES.
 const Algorithms = Standard + " or PBEWITHHMACSHA256ANDAES_256, also with SHA1, 224, 384 and 512, and AES_128"
 
 const (

@@ -6,7 +6,7 @@ import (
 )
 
 // An rc2 decrypts RC2 [RFC 2268], which Java and openssl used to encrypt certificates until 2021.
-// No library exports an implementation. Encryption is not needed.
+// The cipher is implemented here because no library exports it. Only decryption is needed.
 type rc2 [64]uint16
 
 const rc2Block = 8

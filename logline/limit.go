@@ -30,7 +30,8 @@ func newLimitHandler(next slog.Handler) slog.Handler {
 
 type completeKey struct{}
 
-// Complete returns a context whose lines are never suppressed. It is for statements that limit their own rate.
+// Complete returns a context that exempts log lines from rate limiting. It is for logging calls
+// that limit their own rate.
 func Complete(ctx context.Context) context.Context {
 	return context.WithValue(ctx, completeKey{}, true)
 }
@@ -77,8 +78,8 @@ func truncateAttr(a slog.Attr) slog.Attr {
 	return a
 }
 
-// truncate shortens s to about n bytes. It keeps the start and also the end, which holds the cause
-// of an error.
+// truncate shortens s to about n bytes by removing the middle. It keeps the end because the text of
+// an error ends with its cause.
 func truncate(s string, n int) string {
 	if len(s) <= n {
 		return s

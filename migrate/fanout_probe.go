@@ -77,7 +77,9 @@ func (m *mover) calibrate(ctx context.Context) error {
 	return m.prober.pause(ctx)
 }
 
-// route returns the route of a message to a destination. It sends a probe unless similar messages have been probed.
+// route returns the route that the new broker uses for messages to a destination. Because a
+// selector may decide the route, it first sends a probe with the headers and properties of sample.
+// It skips the probe if earlier probes to that destination have already tried those values.
 func (p *prober) route(ctx context.Context, w *writer, to wire.Destination, sample *wire.Message) (*route, error) {
 	if p.routes == nil || len(p.routes) > maxRoutes {
 		p.routes = map[wire.Destination]*route{}

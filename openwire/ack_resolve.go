@@ -194,9 +194,9 @@ func (k *consumer) resolveRange(first, last uint64, count int, result broker.Res
 	return set
 }
 
-// markAmbiguous records that the client has acknowledged n of the listed deliveries. The deliveries
-// stay outstanding until a later acknowledgement resolves the ambiguity, but they do not count
-// against the prefetch limit.
+// markAmbiguous handles an acknowledgement that covers n of the deliveries in list, when the broker
+// cannot determine which n. All listed deliveries stay outstanding until a later acknowledgement
+// identifies them. In the meantime they do not count against the prefetch limit.
 func (k *consumer) markAmbiguous(list []broker.Unacked, n int) {
 	b := &k.acks
 	b.ambiguous, b.missing = nil, n

@@ -29,7 +29,7 @@ func (c *Client) Apply(cfg *tls.Config) error {
 			return err
 		}
 		cfg.Certificates = m.certificates
-		if own := &m.certificates[0]; len(m.certificates) == 1 { // always present it, because the broker may trust the certificate but not its issuer
+		if own := &m.certificates[0]; len(m.certificates) == 1 { // always present the only certificate, because the broker may trust it without trusting its issuer
 			cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil }
 		}
 	}

@@ -113,7 +113,7 @@ func (m *material) config(t *Terms) *tls.Config {
 	if t.Need {
 		cfg.ClientAuth = tls.RequireAnyClientCert
 	}
-	cfg.SessionTicketsDisabled = true // a ticket could outlive the certificate
+	cfg.SessionTicketsDisabled = true // a resumed session could outlive the client's certificate
 	cfg.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
 			return nil

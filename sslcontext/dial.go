@@ -59,7 +59,7 @@ func (m *material) nodeServerConfig() *tls.Config {
 		DynamicRecordSizingDisabled: true,
 		Certificates:                m.certificates,
 		ClientAuth:                  tls.RequireAnyClientCert,
-		SessionTicketsDisabled:      true, // a ticket could outlive the certificate
+		SessionTicketsDisabled:      true, // a resumed session could outlive the peer's certificate
 		VerifyConnection: func(s tls.ConnectionState) error {
 			return m.verifyChain(s.PeerCertificates, m.pool, time.Now(), x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 		},

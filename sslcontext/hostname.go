@@ -30,13 +30,14 @@ func namesOf(c *x509.Certificate) []string {
 	return names
 }
 
-// Linked sets the host name that other nodes verify, so that Remarks also warns if they would
-// reject this node's certificate. Open replication connections would not reveal that a renewed
-// certificate is wrong. Call Linked before the Context is used concurrently.
+// Linked sets the host name that other nodes verify in this node's certificate, so that Remarks
+// also warns if they would reject the certificate. Without the warning, a wrong renewed certificate
+// would go unnoticed as long as the existing replication connections stay open. Call Linked before
+// the Context is used concurrently.
 func (c *Context) Linked(host string) { c.host = host }
 
-// Alike returns the error with which a node that has the same files would reject this node's
-// certificate for host. It returns nil if the certificate would be accepted.
+// Alike checks this node's certificate for host as another node with the same trust store would. It
+// returns the error with which that node would reject the certificate, or nil.
 func (c *Context) Alike(host string) error {
 	m := c.material.Load()
 	var cause error

@@ -21,8 +21,8 @@ type revocationList struct {
 	revoked map[string]time.Time // by serial number
 }
 
-// readLists reads lists in PEM or in DER. A list that cannot be read is an error, because it may
-// be the one that revokes a certificate.
+// readLists reads certificate revocation lists in PEM or DER. It fails if any list is unreadable,
+// because skipping that list could let a revoked certificate through.
 func readLists(data []byte) (revocations, error) {
 	var r revocations
 	for len(data) > 0 && data[0] == 0x30 { // an ASN.1 SEQUENCE
@@ -126,7 +126,8 @@ func (r revocations) covered(c, issuer *x509.Certificate, now time.Time) error {
 	return cause
 }
 
-// expiryWarnings describes the expired lists that no valid list replaces.
+// expiryWarnings returns a warning for each expired list whose issuer has no other complete list
+// that is still valid.
 func (r revocations) expiryWarnings(now time.Time) (out []string) {
 	for _, l := range r {
 		replaces := func(o *revocationList) bool {

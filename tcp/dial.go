@@ -121,9 +121,9 @@ func (d *Dialer) dialResult(ctx context.Context, network, host, port string, a l
 	return d.race(ctx, network, port, a.addrs)
 }
 
-// dialCached connects to the cached addresses of a name. It returns nil if there are none, if the
-// attempt fails, or if they were used within cacheReuseDelay. A caller that redials so soon
-// probably reached the wrong server at those addresses.
+// dialCached connects to the cached addresses of a name. It returns nil if there are none, or if
+// the attempt fails. It also returns nil if the addresses were used within cacheReuseDelay, because
+// a caller that redials so soon has probably reached the wrong server at those addresses.
 func (d *Dialer) dialCached(ctx context.Context, network, host, port string) net.Conn {
 	p, ok := d.cached(host)
 	if !ok || time.Since(p.usedAt) < cacheReuseDelay {

@@ -24,8 +24,8 @@ import (
 
 const (
 	prefix         = "/api/v1"
-	maxMessageBody = 100 << 20 // a request that sends a message
-	maxOtherBody   = 4 << 20   // any other request
+	maxMessageBody = 100 << 20 // maximum body size of a request that sends a message
+	maxOtherBody   = 4 << 20   // maximum body size of any other request
 )
 
 // A route is one operation of the API.
@@ -109,8 +109,8 @@ func writeJSON(w http.ResponseWriter, code int, body any) {
 	_ = json.NewEncoder(w).Encode(body) // an error means that the client has disconnected
 }
 
-// read decodes the JSON request body into v. It requires the JSON content type, which a cross-site
-// form cannot send.
+// read decodes the JSON request body into v. To prevent cross-site request forgery, it requires the
+// JSON content type, which an HTML form cannot send.
 func (c *call) read(v any) error {
 	if kind, _, _ := mime.ParseMediaType(c.Header.Get("Content-Type")); kind != "application/json" {
 		return fmt.Errorf("%w: Content-Type is %q, but must be application/json", model.ErrBad, c.Header.Get("Content-Type"))

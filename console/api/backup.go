@@ -97,6 +97,6 @@ type deadlineWriter struct {
 
 // Write implements io.Writer.
 func (p *deadlineWriter) Write(b []byte) (int, error) {
-	_ = p.c.SetWriteDeadline(time.Now().Add(writeIdleTimeout)) // every connection of a node supports deadlines
+	_ = p.c.SetWriteDeadline(time.Now().Add(writeIdleTimeout)) // the error is ignored, because all connections of a node support deadlines
 	return p.to.Write(b)
 }

@@ -10,15 +10,16 @@ import (
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
-// An Equivalent identifies the ActiveMQ route that has the same effect as a request. The
-// restrictions of jetty.xml and jolokia-access.xml on that route apply to the request.
+// An Equivalent identifies the page of ActiveMQ's web console, or the MBean operation, that has the
+// same effect as an API request. The restrictions that jetty.xml and jolokia-access.xml place on
+// that page or operation also apply to the request.
 type Equivalent struct {
-	Do, On string // for the audit log; Do is empty for a request that only reads
+	Do, On string // action and object for the audit log; Do is empty for a request that only reads
 
 	Page      string // the page of ActiveMQ's web console, below /admin/
 	Operation string // the MBean operation, if ActiveMQ's web console has no such page
 	MBean     string // the MBean's keys after brokerName; an empty value means unknown
-	Own       bool   // ActiveMQ has no such operation, so it always needs a login
+	Own       bool   // ActiveMQ has no equivalent operation, so the request always needs a login
 }
 
 const (
@@ -83,7 +84,7 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 		return Equivalent{Page: "index.jsp"}
 	}
 	e, listed := equivalents[r.method+" "+r.path]
-	if !listed { // the strictest treatment
+	if !listed { // a route without an entry gets the strictest restrictions
 		e = Equivalent{Do: r.summary, Own: true}
 	}
 	if e.Page == "" {
@@ -99,14 +100,16 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 	return e
 }
 
-// Allowed reports whether a Jolokia policy allows the equivalent operation for all values of the unknown keys.
+// Allowed reports whether a Jolokia policy allows the equivalent MBean operation. If the value of a
+// key in e.MBean is unknown, the policy must allow the operation for every possible value.
 func (e *Equivalent) Allowed(policy *webaccess.Jolokia) bool {
 	return e.Operation == "" || policy.AllowsOnBroker("exec", e.MBean, e.Operation)
 }
 
 type equivalentKey struct{}
 
-// describer matches requests as Handler does, and stores their Equivalent in the context's variable.
+// describer returns a mux that matches requests as Handler does, but does not run them. It writes
+// each request's Equivalent to the pointer that the context holds under equivalentKey.
 var describer = sync.OnceValue(func() *http.ServeMux {
 	mux := http.NewServeMux()
 	for i := range routes {

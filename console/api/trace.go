@@ -26,7 +26,7 @@ type Trace struct {
 	Events         []TraceEvent `json:"events"`          // from the master's memory, oldest first
 	Since          *time.Time   `json:"since,omitempty"` // the start of the history; nil if the history is disabled
 	Omitted        int          `json:"omitted"`         // events that were left out of the middle of Events
-	Copies         []StoredCopy `json:"copies"`          // in the replicated store now
+	Copies         []StoredCopy `json:"copies"`          // the copies that are currently in the replicated store
 	SearchComplete bool         `json:"searchComplete"`  // false: Copies may be incomplete
 	Notes          []string     `json:"notes"`           // the limitations of this trace, as readable text
 }
@@ -44,12 +44,13 @@ type TraceEvent struct {
 	Kind string    `json:"kind"` // published, scheduled, enqueued, not_enqueued, delivered, redelivered or left
 	Location
 	Client      *TraceClient `json:"client,omitempty"` // the producer, consumer or operator; nil if the broker acted itself
-	Reason      string       `json:"reason,omitempty"` // for not_enqueued and left
+	Reason      string       `json:"reason,omitempty"` // set if Kind is not_enqueued or left
 	Description string       `json:"description,omitempty"`
 	Cause       string       `json:"cause,omitempty"` // why the message was dead-lettered or skipped, or the job id of a scheduled message
 }
 
-// A TraceClient identifies a connection. An operator has only User.
+// A TraceClient identifies the client connection that caused an event. If an operator caused the
+// event, only User is set.
 type TraceClient struct {
 	Connection string `json:"connection,omitempty"`
 	ClientID   string `json:"clientId,omitempty"`
@@ -71,7 +72,7 @@ type StoredCopy struct {
 	Due      *time.Time `json:"due,omitempty"`
 }
 
-// An ExitReason explains the name of a reason.
+// An ExitReason names and describes a reason why a message left a destination or was not enqueued.
 type ExitReason struct {
 	Name        string `json:"name"`
 	Description string `json:"description"`
@@ -93,7 +94,8 @@ func showSubscription(c *call) (any, error) {
 	}
 	client, name := c.FormValue("client"), c.FormValue("name")
 	for _, f := range b.Find((*broker.Found).Durable) {
-		// JSON shows U+FFFD for each byte that is not UTF-8, and users ask for the name that they see.
+		// JSON output shows each invalid UTF-8 byte as U+FFFD, and users request the name as
+		// displayed, so compare that form.
 		if d := f.Counted().Durable; string([]rune(d.Client)) == client && string([]rune(d.Name)) == name {
 			stats := f.Stats()
 			return subscriptionOf(&stats), nil
@@ -129,7 +131,8 @@ func traceOf(id string, t *broker.Trace) Trace {
 	return out
 }
 
-// traceNotes returns the limits of a trace, so that the command and the console state the same ones.
+// traceNotes describes the limitations of a trace. The server generates the notes, so that the
+// command line and the console show the same text.
 func traceNotes(t *broker.Trace) []string {
 	var notes []string
 	if len(t.Events) == 0 && len(t.Copies) == 0 {

@@ -45,7 +45,7 @@ type Overview struct {
 	Blocked     []Blocked       `json:"blocked"`
 	Warnings    []model.Warning `json:"warnings"`
 
-	Totals console.ReasonCounts `json:"totals"` // of all destinations since the node became master, including deleted ones
+	Totals console.ReasonCounts `json:"totals"` // counts for all destinations, including deleted ones, since the node became master
 }
 
 // A Limit is the usage and the limit of a resource, in bytes.
@@ -83,7 +83,7 @@ type Destination struct {
 	DeadLetters bool       `json:"deadLetters"`      // the destination is a dead letter queue
 	Oldest      *time.Time `json:"oldest,omitempty"` // send time of the first message; set for a single destination, and in lists with oldest=true
 
-	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs a release without balances
+	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs an older release that reports no balances
 }
 
 func destinationOf(d *broker.DestinationStats) Destination {
@@ -206,7 +206,7 @@ func bodyOf(m *message.Message, maxBytes int) Body {
 		raw := r.Raw[:min(len(r.Raw), maxBytes)]
 		b.Base64, b.Cut = base64.StdEncoding.EncodeToString(raw), len(raw) < len(r.Raw)
 	case len(r.Text) > maxBytes:
-		b.Text, b.Cut = strings.Clone(truncate(r.Text, maxBytes)), true // do not keep the rest in memory
+		b.Text, b.Cut = strings.Clone(truncate(r.Text, maxBytes)), true // the clone lets the full text be garbage collected
 	}
 	return b
 }
@@ -328,7 +328,7 @@ type Subscription struct {
 	InFlight int    `json:"inFlight"`
 	Dequeued uint64 `json:"dequeued"`
 
-	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs a release without balances
+	Balance *console.Balance `json:"balance,omitempty"` // nil if the master runs an older release that reports no balances
 }
 
 func subscriptionOf(d *broker.DestinationStats) Subscription {

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	maxBrowseRows    = 400      // messages that browse returns; ActiveMQ's maxBrowsePageSize
-	maxBrowseBytes   = 32 << 20 // approximate total body size; the message that exceeds it is the last one
-	maxBrowseScanned = 250_000  // messages tested against a selector, which takes almost a second; ActiveMQ tests 400
+	maxBrowseRows    = 400      // maximum number of messages that browse returns; ActiveMQ's maxBrowsePageSize
+	maxBrowseBytes   = 32 << 20 // approximate limit on the total body size; browse stops after the message that exceeds it
+	maxBrowseScanned = 250_000  // maximum messages tested against a selector; this many take almost a second; ActiveMQ tests 400
 )
 
 // browse returns the first messages of a queue in ActiveMQ's format.

@@ -125,8 +125,9 @@ func (a *responder) read(r *request) (any, error) {
 	return a.readAll(&n, r)
 }
 
-// readAll reads all beans that match a pattern. There may be 100,000 matches, so each bean is
-// encoded immediately unless the request has a path or a size or depth limit.
+// readAll reads all beans that match a pattern. There may be 100,000 matches, so readAll encodes
+// each bean as soon as it is read. That is not possible if the request has an inner path, a size
+// limit or a depth limit.
 func (a *responder) readAll(n *name, r *request) (any, error) {
 	var all object
 	var text rawJSON
@@ -141,7 +142,7 @@ func (a *responder) readAll(n *name, r *request) (any, error) {
 		switch {
 		case len(list) == 0, !a.readable(&b, list):
 		case whole:
-			if cap(text)-len(text) < 4<<10 { // append alone would copy a large answer five times
+			if cap(text)-len(text) < 4<<10 { // grow in large steps, because append alone would copy a large response five times
 				text = slices.Grow(text, len(text)+64<<10)
 			}
 			values = a.readLenient(values[:0], &b, list)
@@ -234,8 +235,9 @@ func parseBean(text string) (name, error) {
 	return n, nil
 }
 
-// target returns the MBean that a write or exec request addresses. As in Java, a pattern addresses
-// no MBean. Otherwise the request would change an arbitrary match.
+// target returns the MBean that a write or exec request addresses. As in Java, a name with
+// wildcards addresses no MBean, because the request would otherwise change an arbitrary one of the
+// matching MBeans.
 func (a *responder) target(r *request) (*bean, error) {
 	n, err := parseBean(r.MBean)
 	if err != nil {
@@ -249,8 +251,8 @@ func (a *responder) target(r *request) (*bean, error) {
 	return nil, missingBean(a.formatName(&n))
 }
 
-// write handles a write request, which always fails. Attributes are set in the configuration, so
-// that they are the same on all nodes.
+// write handles a write request, which always fails. Attributes can be set only in the
+// configuration, so that they are the same on all nodes.
 func (a *responder) write(r *request) (any, error) {
 	b, err := a.target(r)
 	if err != nil {
@@ -292,7 +294,7 @@ func (a *responder) exec(r *request) (any, error) {
 		}
 	}
 	v, err := op.do(&a.view, b.load(), args)
-	a.refresh() // later requests of a bulk request must see the change
+	a.refresh() // the remaining requests in the same bulk request must see the change
 	return v, err
 }
 

@@ -106,8 +106,8 @@ func intoList(domains object, path []string) (any, error) {
 	return v, nil
 }
 
-// describe returns the attributes and operations of a class. If whole is set, it includes the open
-// types of returned messages.
+// describe returns the attributes and operations of a class. If whole is set, operations that
+// return messages also describe their result as a JMX open type.
 func (c *class) describe(whole bool) object {
 	attributes, operations := object{}, object{}
 	for _, attr := range c.attributes {

@@ -225,9 +225,9 @@ func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
 }
 
 // resetInUse emulates the deletion of a destination that has consumers. ActiveMQ deletes such a
-// destination and recreates it with the next message, so resetInUse purges a queue and resets the
-// statistics. It refuses a topic with durable subscriptions, which would lose their pending
-// messages.
+// destination and recreates it with the next message. For the same effect, resetInUse purges the
+// destination if it is a queue, and resets its statistics. It refuses a topic with durable
+// subscriptions, because they would lose their pending messages.
 func (v *view) resetInUse(d message.Destination, inUse error) error {
 	if d.Kind == message.Queue {
 		if err := v.s.Purge(v.ctx, d.Name); err != nil {

@@ -171,9 +171,9 @@ var (
 	limitArg   = argument{"maximumMessages", kindInt}
 )
 
-// bulkOp returns an operation on selected messages of a queue. The operation returns the number of
-// processed messages. If one is set, it addresses a single message and returns whether that message
-// was processed.
+// bulkOp returns an MBean operation on selected messages of a queue. The operation returns the
+// number of processed messages. If the parameter one is true, the operation instead addresses a
+// single message and returns whether that message was processed.
 func bulkOp(name, description string, one bool, do func(v *view, queue string, sel broker.Selection, to string) (broker.Change, error), args ...argument) operation {
 	result := kindInt
 	if one {

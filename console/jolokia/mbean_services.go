@@ -87,7 +87,8 @@ func healthRow(w *model.Warning) object {
 }
 
 // healthTable returns the warnings nested by id, level, message and resource, which is Jolokia's
-// encoding of a table with these keys. It relies on warnings with the same id being adjacent.
+// encoding of a table with these keys. It assumes that warnings with the same id are adjacent in
+// the list.
 func (v *view) healthTable() object {
 	table := object{}
 	for _, w := range v.s.Warnings() {
@@ -210,8 +211,8 @@ func (v *view) jobs(from, to time.Time, limit int) (object, error) {
 const maxJobs = 10_000
 
 // parseTimeRange parses a range of due times. If args is not empty, both times are required,
-// because an empty time would select all jobs. The range includes the whole last second, because
-// due times are displayed without milliseconds.
+// because an empty time would select all jobs. Due times are displayed without milliseconds, so the
+// end of the range is extended to the end of its second.
 func parseTimeRange(args []any) (from, to time.Time, err error) {
 	for i, at := range []*time.Time{&from, &to}[:len(args)] {
 		if *at, err = time.ParseInLocation(time.DateTime, stringArg(args[i]), time.Local); err != nil {

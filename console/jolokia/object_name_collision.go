@@ -9,11 +9,11 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// destinationKey returns the value of destinationName for a destination.
-//
-// ActiveMQ's encoding gives the queues a:b and a_b the same value. If several destinations collide,
-// the destination whose name needs no encoding keeps the value. The others get "~" and a checksum
-// of their name appended. An operation therefore always reaches the destination that was listed.
+// destinationKey returns the value of the key destinationName in a destination's MBean name.
+// ActiveMQ's encoding can give different destinations the same value, such as the queues a:b and
+// a_b. In such a collision, the destination whose name needs no encoding keeps the value. Each
+// other destination gets a suffix of "~" and a checksum of its name. An operation on a listed MBean
+// therefore always reaches the right destination.
 func (v *view) destinationKey(d message.Destination) string {
 	key := encode(d.Name)
 	if key == d.Name || v.b == nil {
@@ -53,8 +53,9 @@ func (v *view) findCollisions() {
 	}
 }
 
-// A nameSet holds the names that a search has returned. Clients choose client ids and subscription names,
-// so these can collide too. As in ActiveMQ, only the first MBean of a name exists.
+// A nameSet holds the MBean names that a search has already returned. MBean names contain client
+// ids and subscription names, which clients choose, so two MBeans can have the same encoded name.
+// As in ActiveMQ, only the first MBean with a given name is visible.
 type nameSet map[string]struct{}
 
 // add reports whether a name is new.

@@ -15,8 +15,9 @@ func forbidden(format string, args ...any) error {
 	return fmt.Errorf("%w: %s (jolokia-access.xml)", model.ErrForbidden, fmt.Sprintf(format, args...))
 }
 
-// checkTransport applies the parts of the policy that concern the whole HTTP request.
-// Package web applies <remote>, since it knows the addresses behind a proxy.
+// checkTransport applies the parts of the policy that concern the whole HTTP request. The <remote>
+// section is applied by package web instead, because only that package knows the client addresses
+// behind a proxy.
 func checkTransport(policy *webaccess.Jolokia, r *http.Request, secure bool) error {
 	origin := cmp.Or(r.Header.Get("Origin"), r.Referer())
 	switch {

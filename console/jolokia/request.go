@@ -132,10 +132,12 @@ func split(path string) []string {
 	return append(parts, string(part))
 }
 
-// maxAttributes bounds the attribute names of one request, which are looked up for each MBean.
+// maxAttributes limits the number of attribute names in one request, because each name is looked up
+// for every matching MBean.
 const maxAttributes = 1000
 
-// checkAttributes removes repeated names, each of which would repeat a key in the response.
+// checkAttributes enforces maxAttributes and removes duplicate attribute names, which would produce
+// duplicate keys in the response.
 func (r *request) checkAttributes() error {
 	if len(r.attributes) > maxAttributes {
 		return fmt.Errorf("%d attributes in one request: at most %d are allowed", len(r.attributes), maxAttributes)
@@ -153,7 +155,7 @@ func (r *request) checkAttributes() error {
 func parseBody(body []byte) (list []request, bulk bool, err error) {
 	body = bytes.TrimSpace(body)
 	if bytes.HasPrefix(body, []byte("[")) {
-		var texts []json.RawMessage // counted before the much larger requests are decoded
+		var texts []json.RawMessage // count the requests first, because decoded requests take much more memory
 		if bulk = true; json.Unmarshal(body, &texts) == nil && len(texts) > maxBulkRequests {
 			return nil, bulk, fmt.Errorf("%d requests in one bulk request: at most %d are allowed", len(texts), maxBulkRequests)
 		}

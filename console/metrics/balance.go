@@ -7,8 +7,9 @@ import (
 	"github.com/quorate/quorate/broker"
 )
 
-// totals writes the counts by reason of the whole broker. It includes reasons with a count
-// of 0, because increase() does not see the first step of a new series.
+// totals writes the message counts of the whole broker, by reason. It includes reasons with a count
+// of 0, because Prometheus's increase() misses the first increment of a series that did not exist
+// before.
 func (p *page) totals(b *broker.Broker) {
 	totals := b.Totals()
 	var exits, others []broker.Reason

@@ -83,8 +83,9 @@ func labels(pairs ...string) string {
 	return b.String()
 }
 
-// validUTF8 writes each invalid byte as U+FFFD and two hexadecimal digits, so that different names
-// have different series. A U+FFFD in the name is doubled for the same reason.
+// validUTF8 replaces each invalid byte with U+FFFD followed by the byte's two hexadecimal digits,
+// so that different names never share a series. For the same reason, it doubles any U+FFFD that the
+// name already contains.
 func validUTF8(s string) string {
 	if !strings.ContainsRune(s, utf8.RuneError) {
 		return s

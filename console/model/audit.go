@@ -6,9 +6,10 @@ import (
 	"github.com/quorate/quorate/console"
 )
 
-// Attempt runs a request that may change something. If the request is refused for lack of permission
-// before it reaches an operation that writes to the audit log, Attempt writes the record.
-// Every entry point of the console passes its changes through Attempt.
+// Attempt runs a request that may change something, and ensures that a refusal is audited.
+// Operations normally write their own audit record. If the request is refused for lack of
+// permission before any operation has written a record, Attempt writes one. Every console interface
+// passes its changes through Attempt.
 func (s *Session) Attempt(do, on string, request func() error) error {
 	before := s.audited.Load()
 	err := request()

@@ -14,8 +14,8 @@ func (s *Session) withUser(ctx context.Context) context.Context {
 	return broker.WithUser(ctx, s.User.Name)
 }
 
-// BringBack restores purged, removed or deleted messages from the bin. If that recreates a queue or
-// a subscription, the user needs the role admin.
+// BringBack restores purged, removed or deleted messages from the bin. If the restore has to
+// recreate a queue or a subscription, the user needs the role admin.
 func (s *Session) BringBack(ctx context.Context, id string) (c broker.Change, err error) {
 	err = s.changeBinEntry("bring back", id, func(b *broker.Broker, n uint64) error {
 		c, err = b.BringBack(ctx, n)

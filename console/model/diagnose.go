@@ -202,7 +202,7 @@ func (q *diagnosis) groupOwner(group string) (evidence, conns []string) {
 			return []string{fmt.Sprintf("%s owns the group and holds %d of its messages", q.m.Client(id), g.Outstanding)}, []string{id}
 		}
 	}
-	for _, t := range q.inFlight { // the group was released from a consumer that still holds some of its messages
+	for _, t := range q.inFlight { // the group is no longer assigned to a consumer, but its former owner still holds some of its messages
 		if t.Message.GroupID == group {
 			id := t.Consumer.Conn().ID()
 			return []string{fmt.Sprintf("%s still holds message %s of the group", q.m.Client(id), t.Message.JMSMessageID())}, []string{id}

@@ -5,14 +5,16 @@ import (
 	"io"
 )
 
-// maxJSONValues bounds the values in the JSON body of one request. A decoded value takes many times the
-// bytes of its text, so the size of the body alone does not bound the memory.
+// maxJSONValues limits the number of values in the JSON body of one request. A decoded value takes
+// many times more memory than its text, so a limit on the body size alone does not bound the memory
+// use.
 const maxJSONValues = 100_000
 
 // LimitJSON returns a reader that fails once the JSON text in r has more values than a request may have.
 func LimitJSON(r io.Reader) io.Reader { return &jsonCounter{r: r} }
 
-// A jsonCounter counts the commas and opening brackets outside strings. Each one precedes at most one value.
+// A jsonCounter estimates the number of JSON values by counting the commas and opening brackets
+// outside strings. Each of these characters precedes at most one value.
 type jsonCounter struct {
 	r                 io.Reader
 	values            int

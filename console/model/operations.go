@@ -24,8 +24,9 @@ func (s *Session) onMaster(required Role, do, on string, fn func(*broker.Broker)
 }
 
 // Typed normalizes a destination name that a user typed. It trims surrounding spaces, because
-// ActiveMQ's clients cannot address such a name. It also treats "queue://orders", the form that
-// users copy from the console, as the queue "orders", unless a destination has that literal name.
+// ActiveMQ's clients cannot address a name that has them. It also treats "queue://orders", the form
+// that users copy from the console, as the queue "orders", unless a destination is literally named
+// "queue://orders".
 func (s *Session) Typed(d message.Destination) message.Destination {
 	d.Name = strings.TrimSpace(d.Name)
 	named, err := message.ParseDestination(d.Name)
@@ -85,7 +86,7 @@ func (s *Session) Pause(ctx context.Context, name string, paused bool) error {
 }
 
 // A pauseRecord says which user paused a queue, and when. It exists only on the node that handled
-// the request. After a failover, that node's audit log is the only record.
+// the request. After a failover, the information is available only in that node's audit log.
 type pauseRecord struct {
 	by string
 	at time.Time
@@ -162,8 +163,9 @@ func (s *Session) Send(ctx context.Context, m *message.Message) (id string, err 
 	return s.post(ctx, Operator, m)
 }
 
-// SendAsClient is Send for /api/message, where a console user with the role "user" may send too.
-// The broker has no permissions for such a user, so only an operator may remove scheduled messages.
+// SendAsClient is like Send for /api/message, where a console user with the role "user" may also
+// send. The broker's permissions do not cover console users, so a message that would remove
+// scheduled messages still requires the role operator.
 func (s *Session) SendAsClient(ctx context.Context, m *message.Message) (id string, err error) {
 	if s.User.Client && !s.User.OfBroker {
 		return s.post(ctx, Nobody, m)

@@ -71,8 +71,9 @@ func (m *Model) Destinations(s Search, kinds ...message.Kind) (part []broker.Des
 	return part, len(found), nil
 }
 
-// Written returns the original name of a destination, as its client sent it. The console displays
-// each invalid UTF-8 byte of a name as U+FFFD, so requests contain that form. Written maps it back.
+// Written maps the displayed name of a destination back to the name that its client sent. The two
+// differ if the name is not valid UTF-8: the console displays each invalid byte as U+FFFD, and
+// requests then contain that form.
 func (m *Model) Written(d message.Destination) string {
 	if b, err := m.Serving(); err == nil {
 		for _, f := range b.Find(func(f *broker.Found) bool {

@@ -271,8 +271,8 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 var reservedHeaders = []string{"accept", "age", "allow", "authorization", "connection", "cookie", "date", "destination", "etag", "expect", "expires", "forwarded", "from", "host", "id",
 	"link", "location", "origin", "pragma", "range", "referer", "refresh", "server", "sourcemap", "te", "trailer", "upgrade", "vary", "via", "warning"}
 
-// mayBeHeader reports whether a message property may be returned as a response header. The producer
-// chose the name, so it is untrusted.
+// mayBeHeader reports whether a message property may be returned as a response header. The check is
+// needed because the producer chose the property's name, which is therefore untrusted.
 func mayBeHeader(name string) bool {
 	return !strings.Contains(name, "-") && !slices.Contains(reservedHeaders, strings.ToLower(name))
 }

@@ -52,7 +52,7 @@ func (r *reader) Deliver(d *broker.Delivery) {
 	d.Written()
 	select {
 	case deliverySlot(d.Sub) <- d:
-	default: // not requested; the broker takes it back when the connection closes
+	default: // an unrequested delivery; the broker takes the message back when the connection closes
 	}
 }
 
@@ -185,7 +185,7 @@ func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err
 	defer rs.mu.Unlock()
 	r = rs.all[key]
 	if r != nil {
-		if r.grant != grant && len(r.busy) == 0 { // a busy reader refuses the request below
+		if r.grant != grant && len(r.busy) == 0 { // a busy reader stays open, and the request is refused below
 			r.Close(nil)
 		}
 		select {

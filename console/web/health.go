@@ -19,11 +19,11 @@ func (s *Server) health(mux *http.ServeMux) {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 			st := s.cfg.Model.Status()
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-			w.Header().Set("Connection", "close") // free the reserved connection
+			w.Header().Set("Connection", "close") // release the connection slot that is reserved for health checks
 			if !healthy(&st) {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
-			if s.allowsAddress(r, path) { // other clients get the status code only
+			if s.allowsAddress(r, path) { // clients whose address is not allowed get only the status code
 				fmt.Fprintln(w, strings.ToLower(string(st.Role)))
 			}
 		})

@@ -205,8 +205,8 @@ func roleOf(id *access.Identity, roles map[string]model.Role) model.User {
 	return u
 }
 
-// lookup returns a cached login. It ignores an entry that has expired or that was verified against
-// other user definitions.
+// lookup returns a cached login. It ignores an entry that has expired, or that was verified before
+// the users of the broker or the console were reloaded.
 func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (cachedLogin, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

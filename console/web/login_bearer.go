@@ -26,10 +26,11 @@ func bearer(r *http.Request) (text string, given bool) {
 	return text, text != "" && strings.EqualFold(scheme, "Bearer")
 }
 
-// grantOf identifies the token of a request, and is empty for a password of the broker. Two tokens of one user may
-// have different groups, so a request must not use a connection that another token opened.
+// grantOf returns a value that identifies the credentials of a request: a digest for a token, ""
+// for the password of a broker user, and "realm" for a console user. A request may reuse a broker
+// connection only if the value matches, because two tokens of one user may grant different groups.
 func grantOf(s *model.Session) string {
-	if !s.User.OfBroker { // a broker user may have the same name, and must not get this connection, which skips permission checks
+	if !s.User.OfBroker { // a console user's connection skips permission checks, so a broker user with the same name must not reuse it
 		return "realm"
 	}
 	if !oauth.IsToken(s.User.Password) {

@@ -15,11 +15,13 @@ const setPasswordHint = "Set a password in conf/jetty-realm.properties (ActiveMQ
 	"or add a user of the group admins to a simpleAuthenticationPlugin; `quorate password hash` prints a hash for it. " +
 	"In a container, set ACTIVEMQ_WEB_USER and ACTIVEMQ_WEB_PASSWORD"
 
-// errDefaultLogin does not depend on whether the password is right, so it reveals nothing.
+// errDefaultLogin refuses a default login from another machine. It is returned whether or not the
+// password is valid, so it reveals nothing about the configured users.
 var errDefaultLogin = errors.New("the default passwords of admin and user are accepted only in direct requests from the broker's own machine. " + setPasswordHint)
 
-// isDefaultLogin reports whether a login may be one of the defaults. An LDAP server ignores case
-// and surrounding spaces, and maps some Unicode characters to ASCII letters or to nothing.
+// isDefaultLogin reports whether a login may be one of the default logins. The user name is
+// compared loosely, because an LDAP server ignores case and surrounding spaces, and maps some
+// Unicode characters to ASCII letters or drops them.
 func isDefaultLogin(name, password string) bool {
 	unusual := strings.ContainsFunc(name, func(r rune) bool { return r > unicode.MaxASCII || unicode.IsControl(r) })
 	for _, login := range defaultLogins {

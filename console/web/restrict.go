@@ -31,15 +31,15 @@ type restriction struct {
 	do, on string // for the audit log; do is empty if the request cannot change anything
 }
 
-// restrict computes the restrictions for a request. A Quorate-only route must pass the restrictions
-// on its own path and on the equivalent ActiveMQ routes, so that it cannot be used to bypass a
-// restriction.
+// restrict computes the restrictions for a request. A route that only Quorate has is subject to the
+// restrictions on its own path and to those on the equivalent ActiveMQ paths. Otherwise the route
+// could be used to bypass a restriction.
 func (s *Server) restrict(r *http.Request) (re restriction) {
 	p, own := s.cfg.Policy, target{r.Method, r.URL.Path}
 	if own.method == http.MethodHead {
 		own.method = http.MethodGet // HEAD has the same handler as GET
 	}
-	var equivalents, alsoRestricted []target // a request needs no login if its equivalents need none
+	var equivalents, alsoRestricted []target // a request needs no login if none of its equivalent ActiveMQ paths needs one
 	deployed, usesJolokia, needsLogin := own.path, false, false
 	switch path := own.path; {
 	case strings.HasPrefix(path, "/api/v1/"):
@@ -108,8 +108,9 @@ func (s *Server) allowsAddress(r *http.Request, path string) bool {
 	return s.allowsClient(r, func(a netip.Addr) bool { return s.cfg.Policy.AllowsAddress(a, path) })
 }
 
-// allowsClient tests the peer's address. With a ForwardedRequestCustomizer it also tests the addresses that
-// proxies have reported. A header can only lead to a refusal, so a forged one gains nothing.
+// allowsClient reports whether allows accepts the peer's address. If jetty.xml has a
+// ForwardedRequestCustomizer, allows must also accept the addresses that proxies report in request
+// headers. These headers can cause a refusal but never grant access, so forging them gains nothing.
 func (s *Server) allowsClient(r *http.Request, allows func(netip.Addr) bool) bool {
 	allowed := allows(webaccess.ParseClient(r.RemoteAddr))
 	if !s.cfg.Policy.Forwarded {

@@ -43,8 +43,8 @@ type Config struct {
 	Logger *slog.Logger
 
 	Policy *webaccess.Policy // the restrictions of jetty.xml and jolokia-access.xml; nil means none
-	// MaxConnections bounds the connections that have passed the login; 0 is unlimited. The port must
-	// accept [HealthReserve] more, so that health checks always get a connection.
+	// MaxConnections limits the number of authenticated connections; 0 means unlimited. The port
+	// must accept [HealthReserve] additional connections, so that health checks can always connect.
 	MaxConnections int
 }
 

@@ -57,7 +57,7 @@ func (t *run) queues(ctx context.Context) ([]string, error) {
 		if kind != "" && kind != "queue" {
 			return nil, UsageError{fmt.Errorf("%s: expected the name of a queue", a)}
 		}
-		if !strings.ContainsAny(name, "*?") { // an MBean name could refer to another queue, because it writes a:b as a_b
+		if !strings.ContainsAny(name, "*?") { // look up the exact name, because an MBean name encodes a:b as a_b and could refer to another queue
 			var one api.Destination
 			if err := t.API(ctx, http.MethodGet, []string{"queues", name}, nil, nil, &one); err != nil {
 				return nil, err

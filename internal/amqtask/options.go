@@ -27,8 +27,9 @@ type Options struct {
 	args             []string
 }
 
-// Parse parses a command line in ActiveMQ's syntax. No flag library accepts options such as -QQueue=orders.
-// Options for JMX connections and credentials are accepted and ignored.
+// Parse parses a command line in ActiveMQ's syntax. It does not use a flag library, because none
+// accepts options such as -QQueue=orders. Options for JMX connections and credentials are accepted
+// and ignored.
 func Parse(args []string) (*Options, error) {
 	o := &Options{}
 	var err error

@@ -21,11 +21,10 @@ import (
 var ErrNotVisible = errors.New("the node's process is not visible from here, for example because it runs in a container: run the command where the node runs")
 
 // FindProcess returns the PID of the node that cfg describes, in the caller's PID namespace. If the
-// node runs in a container, the number in its PID file refers to a different process here. That
-// number is therefore used only if its process has the PID file open.
-//
-// The error is console.ErrNotRunning if no node is running, and ErrNotVisible if the node's process
-// is not visible.
+// node runs in a container, the PID in its PID file may belong to an unrelated process in the
+// caller's namespace. FindProcess therefore uses that PID only if the process has the PID file
+// open. The error is console.ErrNotRunning if no node is running, and ErrNotVisible if the node's
+// process is not visible.
 func FindProcess(ctx context.Context, cfg *config.Config) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()

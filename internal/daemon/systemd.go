@@ -14,9 +14,10 @@ const (
 	runningInterval  = time.Second
 )
 
-// NotifySystemd reports the node's state to systemd until stop is called. It does nothing if systemd did
-// not start this process. It polls state for a one-line description, and declares the service ready as
-// soon as state succeeds. A node that is still waiting for other nodes therefore counts as started.
+// NotifySystemd reports the node's state to systemd until stop is called. It does nothing if
+// systemd did not start this process. It periodically calls the function state for a one-line
+// description, and declares the service ready as soon as a call succeeds. A node that is still
+// waiting for other nodes therefore counts as started.
 func NotifySystemd(state func(context.Context) (string, error)) (stop func()) {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {

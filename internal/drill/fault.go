@@ -17,7 +17,7 @@ type Fault struct {
 	Name         string        // as recorded in Score.Fault
 	Plan         string        // describes the fault to the operator
 	Duration     time.Duration // 0 if the fault is brief or its duration is unknown
-	DurationNote string        // follows the estimated duration of the drill if the fault's duration is unknown
+	DurationNote string        // text shown after the drill's estimated duration if the fault's duration is unknown
 	StopsNode    bool          // the cluster needs one node more than its quorum to survive the fault
 	Inject       func(ctx context.Context) error
 }
@@ -27,9 +27,10 @@ func Transfer(master string, transfer func(context.Context) error) *Fault {
 	return &Fault{Name: "transfer", Plan: "transfer leadership from " + master + " to the best slave", Inject: transfer}
 }
 
-// Restart returns a fault that runs a shell command, and then waits until complete returns true, which
-// means that all nodes have rejoined the cluster. If the wait times out, the last error of complete is
-// part of the result. The fault passes the command's output and its own progress to report.
+// Restart returns a fault that runs a shell command and then waits until the function complete
+// reports that all nodes have rejoined the cluster. If the wait times out, the fault's error
+// includes the last error from complete. The fault passes the command's output and its own progress
+// messages to report.
 func Restart(command string, complete func(context.Context) (bool, error), report func(string)) *Fault {
 	inject := func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, "sh", "-c", command)

@@ -14,13 +14,13 @@ type Score struct {
 	Fault        string    `json:"fault"` // transfer, restart, kill, watch or none
 	Replicas     int       `json:"replicas"`
 	MasterBefore string    `json:"master_before"`
-	MasterAfter  string    `json:"master_after"` // the producer's last address if no local node reports the master
+	MasterAfter  string    `json:"master_after"` // if no local node reports the master, the address that the producer last connected to
 	Duration     float64   `json:"duration_seconds"`
 	Rate         float64   `json:"rate_messages_per_second"`
 
 	ConfirmGap  float64 `json:"longest_confirmation_gap_seconds"`
 	DeliveryGap float64 `json:"longest_delivery_gap_seconds"`
-	MaxGap      float64 `json:"max_gap_seconds"` // the longest gap that passes
+	MaxGap      float64 `json:"max_gap_seconds"` // the longest gap with which the drill still passes
 
 	Sent         int `json:"sent_messages"`
 	Confirmed    int `json:"confirmed_messages"`

@@ -10,8 +10,9 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// initialDelay is short because ActiveMQ sends no keep-alive before this delay
-// has passed, while the client measures inactivity from the start.
+// initialDelay is the proposed delay before inactivity monitoring starts. It is short because
+// ActiveMQ sends no keep-alive during the delay, whereas the client measures inactivity from the
+// start of the connection.
 const initialDelay = 100 * time.Millisecond
 
 // Offer returns the options that a client proposes. The connection counts as

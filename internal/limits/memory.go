@@ -1,12 +1,14 @@
 package limits
 
 // ObjectBytes is the total memory for destinations, subscriptions, producers, persistent sessions
-// and the index of retained messages on a node with BaseMemory. It is enough to reach any one of
-// their limits, but not all limits at once.
+// and the index of retained messages on a node with BaseMemory. It is enough for any one kind of
+// object to reach its own limit, but not for all kinds at once.
 const ObjectBytes = BaseMemory * 3 / 4
 
-// ReserveDivisor sets the share of ObjectBytes that producers and consumers of a single destination may always use.
-// Stored objects outlive their clients, and could otherwise prevent every client from receiving stored messages.
+// ReserveDivisor defines a reserve of ObjectBytes/ReserveDivisor that is always available to
+// producers and consumers that use a single destination. Stored objects outlive the clients that
+// created them, so without the reserve they could use up ObjectBytes and prevent all clients from
+// receiving stored messages.
 const ReserveDivisor = 16
 
 // The memory of one object without its names and selectors, in bytes. The figures come from heap
@@ -18,12 +20,13 @@ const (
 	ConsumerBytes      = 1024
 	TopicConsumerBytes = 2304 // includes the queue of its pending messages
 	ProducerBytes      = 448
-	MatchBytes         = 320 // per matched queue, or per TopicsPerMatch topics
+	MatchBytes         = 320 // per queue that a wildcard matches, or per TopicsPerMatch matched topics
 	RetainedBytes      = 160
 )
 
-// objectBytes returns the default of Quotas.ObjectBytes. A limit that is configured above its default adds
-// the memory of the additional objects, so that the configured number can be reached.
+// objectBytes returns the default of Quotas.ObjectBytes. For each limit that is configured above
+// its default, objectBytes adds the memory of the additional objects, so that the configured limit
+// can be reached.
 func (q *Quotas) objectBytes(scaled func(int64) int) int64 {
 	sum := int64(scaled(ObjectBytes>>20)) << 20
 	for _, l := range []struct {

@@ -22,14 +22,15 @@ const (
 // BaseMemory is the default of broker.memory. With more memory, the defaults of Quotas grow in proportion.
 const BaseMemory = 320 << 20
 
-// A long name or selector takes more memory, so an object counts as one more object for each of
-// these units.
+// A long name or selector takes more memory. An object therefore counts against its quota as one
+// additional object for each NameUnit of text and each SelectorUnit of compiled selector.
 const (
 	NameUnit     = 512     // bytes of the text
 	SelectorUnit = 2 << 10 // bytes of the compiled selector
 )
 
-// TopicsPerMatch is how many matching topics count as one of WildcardMatches. A queue counts as one.
+// TopicsPerMatch is the number of matched topics that count as one match against the quota
+// WildcardMatches. Each matched queue counts as a whole match.
 const TopicsPerMatch = 10
 
 // Quotas limit the objects that clients create in a broker. A zero field takes its default.
@@ -38,8 +39,8 @@ type Quotas struct {
 	Durables        int // durable subscriptions
 	Consumers       int
 	Producers       int
-	WildcardMatches int // destinations of all consumers that have wildcards or commas in their names
-	UnusedTopics    int // topics that are kept although they have no subscriber by name
+	WildcardMatches int // destinations matched by all consumers whose destination name has wildcards or commas
+	UnusedTopics    int // topics that are kept although no subscriber names them explicitly
 
 	SessionBytes      int // memory for the state of persistent MQTT sessions
 	RetainedNameBytes int // names of the topics that have a retained message

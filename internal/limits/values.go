@@ -4,38 +4,42 @@ import "time"
 
 // Limits on log output. A statement is one logging call in the code.
 const (
-	LogMessage     = 4 << 10                // bytes of the message of a line
-	LogValue       = 1 << 10                // bytes of one attribute
-	LogBurst       = 200                    // lines that one statement may write at once
-	LogLineEvery   = 500 * time.Millisecond // between further lines of that statement
-	LogSummaryTime = 10 * time.Second       // until suppressed lines are reported
+	LogMessage     = 4 << 10                // maximum bytes in the message of a log line
+	LogValue       = 1 << 10                // maximum bytes in one attribute
+	LogBurst       = 200                    // lines that one statement may write in a burst
+	LogLineEvery   = 500 * time.Millisecond // interval between that statement's lines after the burst
+	LogSummaryTime = 10 * time.Second       // delay until suppressed lines are reported
 )
 
 // PermissionCache is the size in bytes of the cache of authorization entries by destination.
 const PermissionCache = 4 << 20
 
-// CompositeParts is the number of destinations in one name with commas.
+// CompositeParts is the maximum number of destinations in a composite (comma-separated) destination
+// name.
 const CompositeParts = 10_000
 
-// GroupName is the number of bytes that a queue keeps of the name of a message group.
+// GroupName is the maximum length in bytes of a message group's name in a queue. A longer name is
+// shortened with a hash.
 const GroupName = 256
 
-// SessionRecords is the number of records up to which a persistent session may start QoS 2
-// exchanges even if all persistent sessions together have reached SessionBytes.
+// SessionRecords is an allowance for each persistent session. A session may start QoS 2 exchanges
+// until it has this many records, even if all persistent sessions together have reached
+// SessionBytes.
 const SessionRecords = 1000
 
-// DelayedWillBytes is the size of all MQTT wills that wait for their delay.
+// DelayedWillBytes is the maximum total size of the MQTT will messages whose will delay has not yet
+// elapsed.
 const DelayedWillBytes = 32 << 20
 
-// OpenWireSessions is the maximum number of sessions of one connection, and also of its non-empty
-// transactions.
+// OpenWireSessions is the maximum number of sessions of one connection. It also limits the number
+// of the connection's non-empty transactions.
 const OpenWireSessions = 100_000
 
-// AMQPCoordinators is the number of links to the transaction coordinator in one session.
+// AMQPCoordinators is the maximum number of links to the transaction coordinator in one session.
 const AMQPCoordinators = 100
 
 // Limits on the elements of one MQTT packet.
 const (
-	MQTTFilters    = 10_000 // of a SUBSCRIBE or an UNSUBSCRIBE
+	MQTTFilters    = 10_000 // topic filters in a SUBSCRIBE or an UNSUBSCRIBE
 	MQTTProperties = 10_000 // user properties and subscription identifiers
 )

@@ -12,7 +12,8 @@ import (
 type ErrorHandling int
 
 const (
-	// StopOnError returns the first error. Only the oldest file can be overwritten.
+	// StopOnError returns the first error, so that no file other than the oldest is ever
+	// overwritten.
 	StopOnError ErrorHandling = iota
 	// ContinueOnError tries the remaining renames and returns all errors. The
 	// next rename may overwrite the file that could not be renamed.

@@ -14,9 +14,10 @@ import (
 	"time"
 )
 
-// A Cache keeps the keys of all configured issuers. It fetches them periodically whether or not
-// clients log in, so that a slave has them when it becomes master. The keys outlive a reload of the
-// configuration, and a file for each issuer carries them over a restart.
+// A Cache keeps the signing keys of all configured issuers. It fetches the keys periodically even
+// if no client logs in, so that a slave already has them when it becomes master. The keys survive a
+// reload of the configuration. They also survive a restart, because the Cache stores each issuer's
+// keys in a file.
 type Cache struct {
 	dir string
 	log *slog.Logger
@@ -28,7 +29,8 @@ type Cache struct {
 // NewCache returns a cache that stores its files in dir.
 func NewCache(dir string, log *slog.Logger) *Cache { return &Cache{dir: dir, log: log} }
 
-// Use connects the remotes of a configuration to the cache, and drops the keys of all others.
+// Use attaches the remotes of a configuration to the cache, and drops the cached keys that none of
+// these remotes uses.
 func (c *Cache) Use(remotes []*Remote) {
 	c.mu.Lock()
 	old, sets := c.sets, map[string]*keySet{}

@@ -23,7 +23,8 @@ func NewRemote(s Source) *Remote {
 	return r
 }
 
-// verify checks a signature with the cached keys. If that fails, the issuer may have a new key.
+// verify checks a signature with the cached keys. If the check fails, the issuer may have published
+// a new key, so verify requests a fetch and checks again.
 func (r *Remote) verify(signed *jwt.JSONWebToken, gone <-chan struct{}) error {
 	s := r.set.Load()
 	if keys, _ := s.current(); keys.verify(signed) == nil {
@@ -75,8 +76,8 @@ func (s *keySet) current() (Keys, error) {
 	return s.mu.keys, s.mu.err
 }
 
-// demand starts a fetch for a login, unless another login did so within Source.Retry. It returns a
-// channel that is closed when the running fetch ends, or nil.
+// demand starts a fetch for a login, unless another login started one within Source.Retry. It
+// returns a channel that is closed when the running fetch ends, or nil if no fetch is running.
 func (s *keySet) demand(now time.Time) <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 // A Source says where an issuer publishes its keys, and how often they are fetched.
 type Source struct {
 	Issuer   string // the discovery document must name this issuer
-	Provider string // URL above /.well-known/openid-configuration; used if URL is empty
+	Provider string // base URL to which /.well-known/openid-configuration is appended; used if URL is empty
 	URL      string // URL of the JWK set
 
 	TLS     *tls.Config
@@ -111,7 +111,8 @@ func (s *Source) get(ctx context.Context, at string) (data []byte, err error) {
 	return data, err
 }
 
-// checkRequest keeps discovery and redirects from leading an https source to plain HTTP.
+// checkRequest limits the number of redirects. If the configured URL uses https, it also rejects a
+// discovered URL or a redirect that uses plain HTTP.
 func (s *Source) checkRequest(req *http.Request, redirects []*http.Request) error {
 	switch {
 	case len(redirects) > maxRedirects:
@@ -122,7 +123,8 @@ func (s *Source) checkRequest(req *http.Request, redirects []*http.Request) erro
 	return nil
 }
 
-// withoutQuery returns a URL for the log. A query may hold a secret.
+// withoutQuery returns a URL without its query, for use in the log, because the query may contain a
+// secret.
 func withoutQuery(at string) string {
 	at, _, _ = strings.Cut(at, "?")
 	return fmt.Sprintf("%.300s", at)

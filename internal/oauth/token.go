@@ -30,7 +30,7 @@ var algorithms = []jose.SignatureAlgorithm{
 // IsToken reports whether a text has the form of a token: three parts, the first of which is an encoded JSON object.
 func IsToken(text string) bool {
 	header, _, _ := strings.Cut(text, ".")
-	if len(header) < 16 || strings.Count(text, ".") != 2 { // {"alg":"…"} is longer
+	if len(header) < 16 || strings.Count(text, ".") != 2 { // even the shortest encoded header, {"alg":"…"}, needs at least 16 characters
 		return false
 	}
 	data, err := base64.RawURLEncoding.DecodeString(header)
@@ -116,8 +116,8 @@ func (v *Verifier) checkClaims(c *jwt.Claims, t *Token, now time.Time) error {
 
 func sameIssuer(a, b string) bool { return strings.TrimSuffix(a, "/") == strings.TrimSuffix(b, "/") }
 
-// checkBinding checks a token that only the holder of a key may use. The only supported proof is
-// the client's certificate [RFC 8705 3.1].
+// checkBinding checks a sender-constrained token, which a client may use only if it proves
+// possession of a key. The only supported proof is the client's TLS certificate [RFC 8705 3.1].
 func (v *Verifier) checkBinding(t *Token, c *x509.Certificate) error {
 	if t.Claim("cnf") == nil && !v.Bound {
 		return nil
@@ -141,8 +141,9 @@ func (v *Verifier) checkSignature(signed *jwt.JSONWebToken, gone <-chan struct{}
 	return v.Remote.verify(signed, gone)
 }
 
-// Claim returns a claim, or nil. If no claim has the whole name, dots separate the names of nested
-// objects, as in realm_access.roles. These names may contain dots themselves.
+// Claim returns the named claim, or nil. If no top-level claim has exactly that name, Claim treats
+// the name as a dot-separated path into nested objects, as in realm_access.roles. The elements of
+// the path may themselves contain dots.
 func (t *Token) Claim(name string) any { return lookup(t.claims, name) }
 
 func lookup(object map[string]any, path string) any {

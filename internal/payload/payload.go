@@ -1,10 +1,11 @@
-// Package payload converts message bodies for readers that use a different protocol than the
-// sender.
+// Package payload converts the body of a message for a consumer whose protocol differs from the
+// producer's.
 //
-// The broker stores a body as the sender encoded it: compressed, as text in any encoding, or as
-// AMQP sections. Other protocols and the console call [Portable] when they need the body.
-// Conversion never fails. A body that cannot be converted is returned as bytes, so that the
-// consumer is not blocked and the message is not lost.
+// The broker stores a body in the form in which the producer sent it. That form may be compressed,
+// may be text in any encoding, or may consist of AMQP sections. The protocol packages and the
+// console call [Portable] to get a body that they can read. Portable never fails: it returns a body
+// that it cannot convert as raw bytes, so that the consumer is not blocked and the message is not
+// lost.
 package payload
 
 import (
@@ -92,8 +93,9 @@ func kind(m *message.Message) wire.Type {
 	return wire.TypeMessage
 }
 
-// SetContent stores the uncompressed content of an OpenWire message in m, whose Format is set. Text that
-// converts to UTF-8 and back without a change is stored as UTF-8. It reports whether m needs Wire.RawText.
+// SetContent stores the uncompressed content of an OpenWire message in m, whose Format must already
+// be set. Text is stored as UTF-8 if the conversion is lossless. SetContent reports whether the
+// text was stored unconverted, in which case the caller must set Wire.RawText.
 func SetContent(m *message.Message, content []byte) (rawText bool) {
 	m.Body, m.Encoding = content, message.OpenWire // a null text keeps this encoding, because an empty canonical body means ""
 	switch {

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// OpenFile opens through os.Root, which passes FILE_SHARE_DELETE. os.OpenFile does not.
+// OpenFile opens the file through os.Root, because os.Root passes FILE_SHARE_DELETE and os.OpenFile
+// does not.
 func OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	dir, err := os.OpenRoot(filepath.Dir(name))
 	if err != nil {
@@ -29,8 +30,9 @@ func Sync(path string) error {
 		return err
 	}
 	err = flush(path)
-	// Some file systems cannot flush a directory, and a user may add a subdirectory to the
-	// root of a drive without write access to the root.
+	// Ignore these errors for a directory. Some file systems cannot flush a directory. Also, a user
+	// may be allowed to create a subdirectory in the root of a drive without being allowed to open
+	// the root for writing.
 	unsupported := errors.Is(err, windows.ERROR_ACCESS_DENIED) || errors.Is(err, windows.ERROR_INVALID_FUNCTION) || errors.Is(err, windows.ERROR_NOT_SUPPORTED)
 	if err == nil || info.IsDir() && unsupported {
 		return nil
@@ -98,7 +100,7 @@ var nativeCodes = map[syscall.Errno][]error{
 	syscall.EADDRINUSE:    {windows.WSAEADDRINUSE},
 	syscall.EADDRNOTAVAIL: {windows.WSAEADDRNOTAVAIL},
 	syscall.ECONNRESET:    {windows.WSAECONNRESET, windows.WSAECONNABORTED},
-	syscall.ECONNREFUSED:  {windows.WSAECONNREFUSED, windows.WSAENETDOWN}, // the latter for a Unix socket in a missing directory
+	syscall.ECONNREFUSED:  {windows.WSAECONNREFUSED, windows.WSAENETDOWN}, // WSAENETDOWN is returned for a Unix socket in a missing directory
 }
 
 // Is matches the number itself and its native codes.

@@ -21,8 +21,9 @@ const (
 // may be larger.
 func blockSize(st *unix.Statfs_t) int64 { return cmp.Or(int64(st.Frsize), int64(st.Bsize)) }
 
-// Supervised returns the attributes of a child that receives Ctrl-C only through its parent.
-// On Linux the child also ends with the thread that started it.
+// Supervised returns the attributes of a child process that does not receive Ctrl-C from the
+// terminal, so its parent must forward the signal. On Linux the child is also killed when the
+// thread that started it exits.
 func Supervised() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
@@ -37,8 +38,9 @@ func SetUserTimeout(c syscall.RawConn, d time.Duration) error {
 	return setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))
 }
 
-// Unresponsive reports whether a TCP peer has left repeated packets unanswered for at least d.
-// A live peer answers even while its receive window is closed.
+// Unresponsive reports whether a TCP peer has left repeated packets unanswered for at least d. A
+// peer that merely stops reading does not count, because its kernel still answers while the receive
+// window is closed.
 func Unresponsive(c syscall.RawConn, d time.Duration) bool {
 	var info *unix.TCPInfo
 	err := control(c, func(fd uintptr) (err error) {

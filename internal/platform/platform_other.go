@@ -13,7 +13,8 @@ import (
 // DropCache does nothing.
 func DropCache(uintptr) {}
 
-// Unresponsive reports false. Keep-alive probes and the system's retransmission timeout close such connections.
+// Unresponsive always reports false. On these systems, keep-alive probes and the retransmission
+// timeout close the connection to an unresponsive peer.
 func Unresponsive(syscall.RawConn, time.Duration) bool { return false }
 
 // WithShortPath reaches the directory through a temporary symbolic link.

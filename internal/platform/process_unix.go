@@ -13,7 +13,7 @@ import (
 )
 
 // Signal sends a signal to a process. The error is syscall.ESRCH if the process does not exist.
-// Signal 0 only checks that.
+// Signal 0 sends nothing and only checks whether the process exists.
 func Signal(pid int, sig syscall.Signal) error { return syscall.Kill(pid, sig) }
 
 // Detached returns the attributes of a child that outlives its parent and the terminal.

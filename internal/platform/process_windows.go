@@ -40,7 +40,8 @@ func Detached() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.DETACHED_PROCESS}
 }
 
-// Supervised leaves the child in its parent's group. Ctrl-C is the only graceful way to stop it.
+// Supervised leaves the child in its parent's process group, because Ctrl-C is the only way to stop
+// the child gracefully on Windows.
 func Supervised() *syscall.SysProcAttr { return nil }
 
 // Reexec runs the program as a child and exits with its status, because Windows has no exec.

@@ -14,8 +14,8 @@ func setOption(c syscall.RawConn, level, option, value int) error {
 	return control(c, func(fd uintptr) error { return unix.SetsockoptInt(int(fd), level, option, value) })
 }
 
-// TryBind returns the error that a listener on addr would get. No client can connect
-// meanwhile: the port is bound, but never listened on.
+// TryBind returns the error that listening on addr would produce. It binds the port without
+// listening, so no client can connect during the check.
 func TryBind(addr *net.TCPAddr) error {
 	var at unix.Sockaddr
 	family := unix.AF_INET6

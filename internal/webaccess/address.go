@@ -13,7 +13,7 @@ import (
 // A list without inclusions allows every address that it does not exclude.
 type AddressList struct {
 	Include, Exclude []AddressRule
-	IncludeByPath    bool // inclusions apply only to the paths that one of them names
+	IncludeByPath    bool // the inclusions restrict only the paths that an inclusion names
 }
 
 // An AddressRule selects clients, and optionally paths.

@@ -15,7 +15,7 @@ type Constraint struct {
 	Omitted []string //
 
 	Authenticate bool     // false: no login is needed
-	Roles        []string // "**" is any user, "*" any role that a constraint names; empty forbids all
+	Roles        []string // "**" allows any user, "*" any role that a constraint names; an empty list forbids all users
 	RequireTLS   bool
 }
 
@@ -53,7 +53,8 @@ func (p *Policy) Require(method, path string) Requirement {
 	return all
 }
 
-// NeedsRole reports whether a constraint limits the request to users of the login service.
+// NeedsRole reports whether the request requires a role, and therefore a user of Jetty's login
+// service.
 func (r *Requirement) NeedsRole() bool { return len(r.roles) > 0 }
 
 // MissingRoles returns nil if a user with the given roles meets the requirement. Otherwise it returns
@@ -67,9 +68,10 @@ func (r *Requirement) MissingRoles(has []string) []string {
 	return nil
 }
 
-// applicable returns the constraints of the most specific pattern that apply to a method. As in Jetty,
-// a less specific pattern does not fill in for a method that the most specific one leaves out, and a
-// later list of patterns replaces a different earlier list that has the same pattern.
+// applicable returns the constraints that apply to a request. As in Jetty, only the most specific
+// pattern that matches the path counts. If that pattern has no constraint for the method, less
+// specific patterns are not consulted. If two different lists of patterns contain that pattern, the
+// later list replaces the earlier one.
 func (set Constraints) applicable(method, path string) []*Constraint {
 	var paths []PathSpec
 	best := 1

@@ -38,8 +38,9 @@ type MBean struct {
 // A Key is one property of an object name.
 type Key struct{ Name, Value string }
 
-// anyValue represents an unknown value in the name given to [Jolokia.For]. The result then allows only
-// the requests that the policy allows for every value.
+// anyValue represents a key whose value is unknown in the MBean name passed to [Jolokia.For]. The
+// resulting MBeanPolicy allows a request only if the policy allows it for every possible value of
+// that key.
 const anyValue = "\x00"
 
 // AllowsHost reports whether <remote> allows a client.
@@ -110,7 +111,8 @@ func (p *MBeanPolicy) Allows(command string, member ...string) bool {
 	return !slices.ContainsFunc(p.deny, names) && (p.policy.AllowsCommand(command) || slices.ContainsFunc(p.allow, names))
 }
 
-// matches reports whether a pattern matches a name. unknown is the result for a key with anyValue.
+// matches reports whether the pattern m matches a name. If the name has a key whose value is
+// anyValue, the parameter unknown decides whether that key matches.
 func (m *MBean) matches(name *MBean, unknown bool) bool {
 	if len(m.Keys) > len(name.Keys) || len(m.Keys) < len(name.Keys) && !m.Open || !Glob(m.Domain, name.Domain) {
 		return false
@@ -201,8 +203,10 @@ func Glob(pattern, text string) bool {
 	return strings.TrimLeft(pattern[i:], "*") == ""
 }
 
-// AllowsOnBroker reports whether a command is allowed for a member of every ActiveMQ MBean with the given
-// keys. keys follows brokerName, as in "destinationType=Queue,destinationName=". An empty value is unknown.
+// AllowsOnBroker reports whether a command may be applied to an attribute or operation (member) of
+// every ActiveMQ MBean with the given keys. keys lists the keys that follow brokerName, as in
+// "destinationType=Queue,destinationName=". A key with an empty value stands for every possible
+// value.
 func (j *Jolokia) AllowsOnBroker(command, keys, member string) bool {
 	name := MBean{Domain: "org.apache.activemq", Keys: []Key{{"type", "Broker"}, {"brokerName", anyValue}}}
 	for pair := range strings.FieldsFuncSeq(keys, func(r rune) bool { return r == ',' }) {

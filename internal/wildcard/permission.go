@@ -1,9 +1,9 @@
 package wildcard
 
-// PermissionApplies reports whether an authorization entry applies to name.
-// Both are given as elements. The name may contain wildcards too, and the
-// result is then that of ActiveMQ's lookup, as recorded in access/testdata:
-// a ">" in name is a literal element until the entry has had a "*".
+// PermissionApplies reports whether the pattern of an authorization entry applies to name. Both are
+// given as lists of their dot-separated elements. If name also contains wildcards, the result is
+// that of ActiveMQ's lookup, as recorded in access/testdata: a ">" in name acts as a wildcard only
+// after a "*" in entry has matched an earlier element.
 func PermissionApplies(entry, name []string) bool {
 	wild := false
 	for len(name) > 0 {

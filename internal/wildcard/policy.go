@@ -2,13 +2,13 @@ package wildcard
 
 import "strings"
 
-// PolicyOverrides reports whether the policy entry with pattern a takes
-// precedence over an earlier entry with pattern b. Both must match name.
+// PolicyOverrides reports whether the policy entry with pattern a takes precedence over an earlier
+// entry with pattern b. Both patterns must match name. The order of precedence is ActiveMQ's: first
+// the exact name, then a pattern that the other pattern covers, then the pattern that sorts first.
 //
-// The order is ActiveMQ's: the exact name wins, then a pattern that the other
-// pattern covers, then the pattern that sorts first. ActiveMQ treats some
-// patterns as equal, such as a.* and a.>, and its choice between them varies
-// from start to start. Here the more specific pattern wins, or else the later entry.
+// ActiveMQ treats some patterns as equal, such as a.* and a.>, and its choice between them varies
+// from one startup to the next. Quorate chooses the more specific pattern, or the later entry if
+// both are equally specific.
 func PolicyOverrides(a, b, name string) bool {
 	if a == name || b == name {
 		return a == name
@@ -23,9 +23,9 @@ func PolicyOverrides(a, b, name string) bool {
 	return a < b
 }
 
-// policyCovers reports whether ActiveMQ's policy lookup considers pattern to
-// match the pattern other. If pattern ends in ">", a "*" on either side equals
-// any element. Otherwise only a "*" in pattern does.
+// policyCovers reports whether ActiveMQ's policy lookup considers pattern to match the pattern
+// other. If pattern ends in ">", a "*" in either pattern matches any element of the other.
+// Otherwise only a "*" in pattern is a wildcard.
 func policyCovers(pattern, other string) bool {
 	ps, os := strings.Split(pattern, "."), strings.Split(other, ".")
 	n := len(ps)
@@ -46,8 +46,8 @@ func policyCovers(pattern, other string) bool {
 	return true
 }
 
-// specificity ranks a pattern. Literal elements count most, then "*"; ">" does
-// not count. A longer pattern therefore ranks above a shorter one.
+// specificity ranks a pattern. A literal element counts 1000, a "*" counts 1, and a ">" counts 0.
+// Adding an element other than ">" therefore always raises the rank.
 func specificity(pattern string) int {
 	n := 0
 	for e := range strings.SplitSeq(pattern, ".") {

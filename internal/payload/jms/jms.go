@@ -54,8 +54,9 @@ func Convert(m *message.Message) *message.Message {
 	return c
 }
 
-// appendOmitted appends the application properties that did not fit into the stored header. It skips the
-// names that the broker interprets, because the broker may have removed them.
+// appendOmitted appends the application properties that did not fit into the stored header. It
+// skips properties that the broker interprets, because the broker may have removed those
+// deliberately.
 func appendOmitted(stored []message.Property, sent wire.Map) []message.Property {
 	known := make(map[string]bool, len(stored))
 	for _, p := range stored {

@@ -57,7 +57,8 @@ func (a *activeMQ) pending(ctx context.Context) (map[string]int, error) {
 	return counts, err
 }
 
-// stop keeps the port out of the pool if the broker does not stop.
+// stop stops the broker and returns its port to the pool. If the broker does not stop, the port is
+// not reused.
 func (a *activeMQ) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

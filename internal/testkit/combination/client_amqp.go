@@ -129,7 +129,8 @@ func (c *amqpClient) reject(ctx context.Context) error {
 	return c.settle(ctx, func(ctx context.Context, m *amqp.Message) error { return c.receiver.RejectMessage(ctx, m, nil) })
 }
 
-// close does not close the link, because that would delete a durable subscription.
+// close closes the session and the connection. It does not close the link first, because that would
+// delete a durable subscription.
 func (c *amqpClient) close(ctx context.Context) {
 	_ = c.session.Close(ctx) // the connection may be broken already
 	c.conn.Close()

@@ -40,7 +40,8 @@ func dialMQTTSession(ctx context.Context, addr, clientID string, clean bool, s S
 	return c, nil
 }
 
-// await also watches the connection, because Paho keeps the tokens of a persistent session open when it breaks.
+// await waits for a Paho token to complete. It also watches the connection, because Paho never
+// completes the tokens of a persistent session while the connection is broken.
 func (c *mqttClient) await(ctx context.Context, t paho.Token) error {
 	_, connecting := t.(*paho.ConnectToken)
 	for !t.WaitTimeout(100 * time.Millisecond) {

@@ -18,11 +18,13 @@ type consumer struct {
 
 	held   []*copies // received and not yet settled
 	branch string    // the prepared XA branch that contains the held messages
-	// orphaned is true if the connection that prepared the branch has ended. Only recovery can then commit it.
+	// orphaned is true if the connection that prepared the branch has ended. The branch can then be
+	// committed only through XA recovery.
 	orphaned bool
-	// unnoticedBreak is true from the loss of a connection with held messages until the next
-	// delivery or settlement. During that time the Java client can commit a transaction that lacks
-	// its acknowledgements. This also happens with ActiveMQ.
+	// unnoticedBreak is set when the connection is lost while the consumer holds messages, and
+	// cleared at the next delivery or settlement. While it is set, the Java client can commit a
+	// transaction that lacks the acknowledgements of those messages. The client behaves the same
+	// way with ActiveMQ.
 	unnoticedBreak bool
 
 	established bool // the producer's broker routes messages to the target

@@ -67,7 +67,8 @@ func gain(uncovered map[pair]bool, row Settings, name, value string) (n int) {
 // hide the fault of another.
 func randomRow(rng *rand.Rand) Settings {
 	defaults := 0.6 * rng.Float64()
-	// The protocols come first. Otherwise the many options of the Java client would decide them.
+	// Choose the protocols first. Otherwise the many options that only the Java client has would
+	// force most rows to use OpenWire.
 	row := Settings{"consumer": pick(rng, "stomp", "openwire", "openwire", "openwire", "amqp", "mqtt")}
 	row["producer"] = pick(rng, "stomp", "stomp", "openwire", "openwire", "amqp", "amqp", "mqtt")
 	fill(rng, row, func(f feature) []string {

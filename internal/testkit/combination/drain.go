@@ -83,8 +83,8 @@ func (r *run) drain() error {
 }
 
 // prepare completes or undoes the operations that the steps left open. It then sends one more
-// message to each destination. That message exposes any subscription without a consumer, because it
-// remains there.
+// message to each destination. That message exposes any leftover subscription without a consumer,
+// because the message stays pending in that subscription.
 func (d *drainer) prepare() error {
 	r := d.run
 	steps := []func(*run, Step) error{(*run).restoreLinks, (*run).commitSends, onQueue((*run).resume), onQueue((*run).moveBack), onQueue((*run).restore)}
@@ -194,7 +194,8 @@ func (d *drainer) addPlainConsumer(broker int, from destination, target string) 
 
 // until polls all consumers and dead letter queues until done returns true, or nothing has arrived for too long.
 func (d *drainer) until(done func() bool) error {
-	// On an overloaded machine the polls slow down with the brokers, so counting them extends the wait.
+	// The wait also lasts for at least minPolls polls. On an overloaded machine the polls slow down
+	// as the brokers do, so the wait becomes longer.
 	const minPolls = 25
 	began := time.Now()
 	for d.delivered(); time.Since(d.lastDelivery) < d.drainTimeout || d.idlePolls < minPolls; d.idlePolls++ {

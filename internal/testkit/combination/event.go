@@ -84,7 +84,8 @@ func (r *run) cutLink(step Step) error {
 	return nil
 }
 
-// restoreLinks waits for the bridges if the step has the index 0. Otherwise the next steps race with their reconnect.
+// restoreLinks reopens the links between the brokers. If the step has the index 0, it also waits
+// for the bridges to reconnect. Otherwise the following steps race with the reconnect.
 func (r *run) restoreLinks(step Step) error {
 	if len(r.linksDown) == 0 {
 		return nil

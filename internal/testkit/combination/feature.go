@@ -180,9 +180,10 @@ func (s Settings) with(name, value string) Settings {
 	return c
 }
 
-// completable reports whether the absent features can get values that satisfy all constraints.
-// Each constraint links two features, so removing unsupported values finds every conflict of the
-// table above. TestRowsAreValid checks that.
+// completable reports whether the absent features can get values that satisfy all constraints. It
+// repeatedly removes the values that a constraint rules out. Each constraint links only two
+// features, and for the current constraints this method finds every conflict, as TestRowsAreValid
+// checks.
 func (s Settings) completable() bool {
 	left := make([]valueSet, len(features))
 	for i, f := range features {

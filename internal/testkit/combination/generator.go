@@ -207,8 +207,9 @@ func (s *script) event(name string) {
 	}
 }
 
-// interrupt prefers the moments at which a client or the broker has unfinished work.
-// The next step either races with the clients' reconnect or follows it.
+// interrupt inserts a disruptive step, preferably at a moment when a client or the broker has
+// unfinished work. The step after it either races with the clients' reconnect or waits for the
+// reconnect.
 func (s *script) interrupt(step Step) {
 	steps := []Step{step}
 	if s.sometimes() {

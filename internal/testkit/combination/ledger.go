@@ -147,7 +147,8 @@ func (l *ledger) release(target string) {
 	}
 }
 
-// allow permits one more copy of each occurrence of the messages that were sent so far.
+// allow raises the number of permitted copies at target for every message sent so far: by one for
+// the message, and by one for each of its repeats.
 func (l *ledger) allow(target string) {
 	for _, e := range l.entries {
 		e.at(target).max += 1 + e.extra

@@ -67,7 +67,8 @@ func (r *run) discard(q *quorate, step Step) error {
 	return r.repeatable(q, operatedQueue(r.Settings), step.Verb, "")
 }
 
-// binAvailable fails while a discard would bypass the bin. The first use of the bin needs all nodes.
+// binAvailable returns an error as long as discarded messages would not go to the bin. The bin
+// first becomes available when all nodes of the cluster are up.
 func (q *quorate) binAvailable(ctx context.Context) error {
 	var overview struct{ Bin struct{ Limit int64 } }
 	if err := q.api(ctx, "GET", "/overview", nil, &overview); err != nil || overview.Bin.Limit > 0 {
@@ -76,8 +77,9 @@ func (q *quorate) binAvailable(ctx context.Context) error {
 	return errors.New("the bin is not available")
 }
 
-// restore restores only the messages that the operator discarded. Any other message in the bin
-// counts as lost. A message that a consumer holds stays in the bin, so the drain restores again.
+// restore restores from the bin only the messages that the operator discarded. Any other message in
+// the bin counts as lost. A message that a consumer holds stays in the bin, so the final drain
+// calls restore again.
 func (r *run) restore(*quorate, Step) error {
 	for q := range r.operator.discarded {
 		err := r.mustSucceed("restore from the bin", func(ctx context.Context) error {

@@ -107,8 +107,8 @@ func (r Result) has(kind string) bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind })
 }
 
-// Shrink reduces a failure. It returns nil unless the reduced scenario fails again with the full
-// drain timeout, patience.
+// Shrink reduces a failure to a smaller scenario. It then runs that scenario with patience as the
+// drain timeout, and returns nil unless the scenario fails again.
 func (r *Runner) Shrink(ctx context.Context, f Failure, patience time.Duration) *Failure {
 	kind, began := f.Result.Findings[0].Kind, time.Now()
 	small := Shrink(f.Scenario, func(s Scenario) bool {

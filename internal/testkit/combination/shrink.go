@@ -29,7 +29,8 @@ func shrinkSteps(s Scenario, fails func(Scenario) bool) Scenario {
 	return s
 }
 
-// shrinkSettings goes backwards through the features, because options depend on the protocols before them.
+// shrinkSettings removes the settings that the failure does not need. It visits the features in
+// reverse order, because an option depends on the protocol, which comes earlier in the table.
 func shrinkSettings(s Scenario, fails func(Scenario) bool) Scenario {
 	for _, f := range slices.Backward(features) {
 		if _, ok := s.Settings[f.name]; !ok {

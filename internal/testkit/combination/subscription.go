@@ -74,7 +74,8 @@ func (r *run) open(c *consumer) error {
 		}
 	}
 	if r.is(networked) {
-		// The first probe may have used a subscription of the bridge that was about to end.
+		// Probe again, because the first probe may have travelled through an old bridge
+		// subscription that was about to end.
 		if err := r.barrier(c.broker); err != nil {
 			return err
 		}

@@ -31,9 +31,9 @@ type Delivery struct {
 	Cause       string // why the message was dead-lettered; empty for a normal delivery
 	At          time.Time
 
-	// deferredReport reports a violation if the connection turns out to be live. Frames from a
-	// partitioned master may arrive late, which is not a violation. No acknowledgement is ever
-	// confirmed on such a connection.
+	// deferredReport reports a suspected violation once an acknowledgement is confirmed on the
+	// delivery's connection. The report is deferred because frames from a partitioned former master
+	// may arrive late, which is not a violation. Such a master never confirms an acknowledgement.
 	deferredReport func()
 }
 

@@ -16,7 +16,8 @@ const period = 300 * time.Millisecond
 const maxTracked = 10_000
 
 // copies distinguishes the copies of a repeating message by the message ids that the broker
-// assigns. A message uses one sequence number per copy, and its body contains the first of them.
+// assigns. The producer reserves one sequence number for each copy, and the body contains the first
+// of these numbers.
 type copies struct {
 	mu  sync.Mutex
 	ids map[history.Key][]string

@@ -16,8 +16,8 @@ type kind struct {
 }
 
 // kinds lists the traffic patterns other than MQTT. Kinds whose order is checked use exclusive
-// consumers. The broker may detect a lost connection late, and would otherwise deliver to both the
-// old and the new connection.
+// consumers. Otherwise a broker that detects a lost connection late would deliver to both the
+// consumer's old and its new connection.
 var kinds = []kind{
 	{"plain", 6, plain},
 	{"big", 0.05, big},

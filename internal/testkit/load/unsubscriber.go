@@ -32,8 +32,9 @@ func (l *unsubscriber) unsubscribed() {
 	l.since = time.Now()
 }
 
-// recordMissed is called when messages that were sent at the time sent are confirmed. If there was
-// no subscription during that whole interval, it records that they must not be delivered.
+// recordMissed is called when the broker confirms the messages in keys, which were sent at the time
+// sent. If the subscription did not exist at any point between the send and the confirmation,
+// recordMissed records that the messages must not be delivered.
 func (l *unsubscriber) recordMissed(sent time.Time, keys []history.Key) {
 	l.mu.Lock()
 	away := !l.since.IsZero() && l.since.Before(sent)

@@ -39,7 +39,7 @@ var _ vfs.FS = (*FS)(nil)
 type disk struct {
 	mu      sync.Mutex
 	root    *inode
-	changes []*change // changes to directories that have not been flushed since
+	changes []*change // directory changes whose directory has not been flushed yet
 	ordered int       // number of leading changes that a journal would have made durable
 	locked  map[string]bool
 	usage   vfs.DiskUsage

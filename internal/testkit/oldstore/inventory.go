@@ -162,7 +162,8 @@ func (c *Client) drainAll(out *strings.Builder, url string, wanted func(name str
 }
 
 // describe writes one line for each message. It includes the destination only for a wildcard
-// subscription, because LevelDB gives all copies of a fan-out the destination of the first.
+// subscription, because ActiveMQ's LevelDB store records the first copy's destination for all
+// copies of a message that was sent to several destinations.
 func describe(out *strings.Builder, wildcard bool, all []*wire.Message) {
 	if wildcard { // ActiveMQ has no order across topics
 		slices.SortStableFunc(all, func(a, b *wire.Message) int { return strings.Compare(a.Destination.Name, b.Destination.Name) })
@@ -187,7 +188,8 @@ func Compare(t testing.TB, got, want string) {
 	}
 }
 
-// surplus returns the first lines that a has more often than b, each with its section.
+// surplus returns up to 20 lines that occur more often in inventory a than in inventory b. Each
+// line is prefixed with the heading of its section.
 func surplus(a, b string) string {
 	counts := map[string]int{}
 	for _, line := range qualify(b) {

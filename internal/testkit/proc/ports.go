@@ -10,9 +10,10 @@ import (
 	"syscall"
 )
 
-// Test ports lie below the kernel's ephemeral range, which starts at 32768. Any outgoing connection
-// could take an ephemeral port while its node is down, and a client that keeps dialing such a port
-// eventually connects to itself. Each process reserves blocks of ports until it exits.
+// Test ports lie below the kernel's ephemeral range, which starts at 32768. A port in that range is
+// unsafe while the node that owns it is down: any outgoing connection could take the port, and a
+// client that keeps dialing it eventually connects to itself. Each test process reserves blocks of
+// ports until it exits.
 const (
 	firstPort = 12000
 	blockSize = 100

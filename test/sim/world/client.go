@@ -150,8 +150,9 @@ func (c *client) proposeWithRetry(ctx context.Context, build func(*store.Batch))
 	return r, retried, false
 }
 
-// expect checks the results of a batch. Either all operations succeeded, or, after a retry, all
-// returned the codes in again because an earlier attempt took effect.
+// expect checks the results of a batch. Either all operations must have succeeded, or the batch was
+// retried after an earlier attempt took effect. In the second case, each operation must return the
+// corresponding code in the parameter again.
 func (c *client) expect(label string, r store.Result, retried bool, again ...store.Code) {
 	first, second := 0, 0
 	for i, o := range r.Ops {

@@ -13,11 +13,10 @@ import (
 const streamTimeout = 1200 * ms
 
 // A stream is a client that has several messages in flight and does not use duplicate detection. If
-// a confirmation times out, the stream reconnects and resends the unconfirmed messages. It may also
-// pick a paused process, whose kernel still accepts connections.
-//
-// Duplicates are allowed. But a message from the old connection must not enter the queue after a
-// message from the new one.
+// a confirmation times out, the stream reconnects and resends the unconfirmed messages. It may
+// reconnect to a paused process, because the kernel of such a process still accepts connections.
+// Duplicates are allowed, but a message from the old connection must not enter the queue after a
+// message from the new connection.
 type stream struct {
 	*client
 	queue      store.QueueID

@@ -146,8 +146,8 @@ func (h *host) kill(keep int) {
 // up reports whether a process is running and not paused.
 func (h *host) up() bool { return h.process != nil && !h.process.stopped && h.process.node != nil }
 
-// stop pauses the process, unless it was resumed very recently. A master cannot detect that
-// requests have become stale over several short pauses.
+// stop pauses the process. It does nothing if the process was resumed very recently, because a
+// master cannot detect requests that have become stale over a series of short pauses.
 func (h *host) stop() {
 	if l := h.process; l != nil && !l.stopped && time.Since(l.resumed) > 2*streamTimeout {
 		h.w.story.logf(h.name, "is paused")

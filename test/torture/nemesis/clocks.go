@@ -42,7 +42,7 @@ func (w *World) Hurry() (undo func() error, err error) {
 	by := w.ahead
 	if by > 0 {
 		by += time.Minute
-		w.ahead = by // the clients resume before the clocks are restored
+		w.ahead = by // clients resume sending before undo is called, so new messages may be scheduled with this offset
 	}
 	w.mu.Unlock()
 	if by == 0 {

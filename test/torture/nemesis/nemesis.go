@@ -116,8 +116,8 @@ func (a *Act) do(f Fault) {
 	f.Do(a)
 }
 
-// waitFaultDuration waits for the duration of a fault. The duration is log-uniform, from below to
-// above all timeouts of the product.
+// waitFaultDuration waits for the duration of a fault. The duration is random and log-uniform. Its
+// range starts below the product's shortest timeout and ends above the longest.
 func (a *Act) waitFaultDuration() {
 	if a.survey > 0 {
 		a.wait(a.survey, a.survey)

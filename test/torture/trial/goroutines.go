@@ -14,8 +14,9 @@ import (
 // maxGoroutines is the limit of goroutines in a node while the traffic is paused.
 const maxGoroutines = 500
 
-// checkGoroutines counts the goroutines of every node while the traffic is paused. Leaks from
-// broken connections and earlier terms as master accumulate over hours.
+// checkGoroutines checks each node for leaked goroutines while the traffic is paused. Goroutines
+// that leak from broken connections or from earlier terms as master would accumulate over the hours
+// of a run.
 func (r *trial) checkGoroutines(ctx context.Context) {
 	for _, n := range r.world.Members() {
 		count, err := goroutines(ctx, n)

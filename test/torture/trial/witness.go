@@ -52,8 +52,9 @@ func (w *witness) line(n *proc.Node, line string) {
 	}
 }
 
-// checkLeaderSeen reports a run in which no node logged that it became leader. The message has then
-// changed, and the witness cannot detect two leaders in one term.
+// checkLeaderSeen reports a violation if no node logged that it became leader. That can only mean
+// that the text of the log message has changed, in which case the witness cannot detect two leaders
+// in one term.
 func (w *witness) checkLeaderSeen() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
