@@ -299,7 +299,7 @@ func (l *loader) unknownElement(e *element, parent string, known []string) {
 			f.Reason += "; did you mean " + n + "?"
 		}
 	case parent != "beans" && e.name == "property":
-		f.Reason = fmt.Sprintf("it sets a property of <%s> and may be a security setting: write the property as an attribute or an element", within)
+		f.Reason = fmt.Sprintf("a Spring <property> in <%s> is not supported and may be a security setting: write it as an attribute, or as an element that has the name of the property", within)
 	case parent != "beans" && misplaced(e.name) != "":
 		f.Reason = fmt.Sprintf("it is not allowed in <%s>: %s", within, misplaced(e.name))
 	case parent != "beans" && misplacedSecurity(e) != "":

@@ -107,7 +107,7 @@ func (n *Node) initCluster() (string, error) {
 	case st.Alone && st.Yielded:
 		return "this node serves its own messages as soon as the other restored nodes are stopped", n.replica.Choose()
 	case st.Alone && !st.Chosen:
-		return "the cluster continues with the messages of this node, which now accepts clients", n.replica.Choose()
+		return "the messages of this node are now the data of the cluster, and this node accepts clients", n.replica.Choose()
 	case st.Founded:
 		return "", errors.New("this node is already a member of a cluster")
 	case !st.Empty:

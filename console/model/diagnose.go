@@ -199,7 +199,7 @@ func (q *diagnosis) groupOwner(group string) (evidence, conns []string) {
 	for _, g := range q.groups {
 		if g.Name == group && g.Owner != nil {
 			id := g.Owner.Conn().ID()
-			return []string{fmt.Sprintf("%s owns the group and holds %d of its messages", q.m.Client(id), g.Outstanding)}, []string{id}
+			return []string{fmt.Sprintf("%s owns the group and has not acknowledged %d of the group's messages", q.m.Client(id), g.Outstanding)}, []string{id}
 		}
 	}
 	for _, t := range q.inFlight { // the group is no longer assigned to a consumer, but its former owner still holds some of its messages
