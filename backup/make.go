@@ -35,6 +35,10 @@ type Made struct {
 	Linked int64    // bytes of files linked from the previous backup or attempt
 	Gap    bool     // some log entries between the previous backup and this one are in neither
 	Gone   []string // backups that were removed; set even if this backup failed
+
+	// OtherCluster reports that the previous backup belongs to another cluster, as it does after a
+	// restore or a recovery. Gap is then set too.
+	OtherCluster bool
 }
 
 const extraSpace = 64 << 20 // for the log after the checkpoint and for file system overhead
@@ -61,6 +65,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 	}
 	defer endCheckpoint(ctx, src, s.ID)
 	if len(all) > 0 {
+		made.OtherCluster = all[len(all)-1].Cluster != s.Cluster
 		made.Gap, err = r.closeGap(ctx, src, all[len(all)-1], &s, o)
 		if errors.Is(err, ErrBehind) {
 			err = fmt.Errorf("the previous backup is more recent than this node: back up another node, or wait until this node has caught up (%w)", err)

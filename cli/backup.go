@@ -147,7 +147,10 @@ func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, made *ba
 	h := made.Holds
 	fmt.Fprintf(out, "%s: %s\n", made.Name, describeCopy(made.Copy))
 	fmt.Fprintf(out, "copied %s, reused %s\n", size(made.Sent), size(made.Linked))
-	if made.Gap {
+	switch {
+	case made.OtherCluster:
+		fmt.Fprintln(out, "the previous backup belongs to another cluster, so no point in time between the two backups can be restored; this is expected after a restore or a recovery")
+	case made.Gap:
 		fmt.Fprintln(out, "the log entries between the previous backup and this backup are no longer available, so no point in time between them can be restored; run backup --log more often")
 	}
 	if o.keep <= 0 || h == nil {

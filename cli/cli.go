@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -80,6 +81,9 @@ func Run(ctx context.Context, world node.World, args []string, stdout, stderr io
 			line = "quorate: " + line
 		}
 		fmt.Fprintln(stderr, printable(line))
+	}
+	if switchedUser != "" && errors.Is(err, fs.ErrPermission) {
+		fmt.Fprintf(stderr, "the command ran as the user %s instead of root, because ACTIVEMQ_USER is set in the environment or in a file such as /etc/default/activemq\n", switchedUser)
 	}
 	if errors.As(err, &misused) || strings.HasPrefix(err.Error(), "unknown command") {
 		return 2

@@ -113,6 +113,9 @@ func hasStore(src *config.Sources) bool {
 	return err == nil && exists(filepath.Join(cfg.Store.Dir, "IDENTITY"))
 }
 
+// switchedUser is the user that switchUser has changed this process to, or "".
+var switchedUser string
+
 // switchUser changes this process to the user in ACTIVEMQ_USER, if it runs as root.
 func switchUser(environ []string) error {
 	name := ""
@@ -143,6 +146,7 @@ func switchUser(environ []string) error {
 	if err := platform.SetUser(uid, gid, ids[:len(ids)-2]); err != nil {
 		return fmt.Errorf("switch to the user %s (ACTIVEMQ_USER): %w", name, err)
 	}
+	switchedUser = name
 	return nil
 }
 

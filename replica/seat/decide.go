@@ -206,13 +206,17 @@ func placeSpare(t *Table, p Peer, v View, refuse func(seat, format string, args 
 	if longest != nil && v.Surplus > 0 && v.Gone(longest.ID) > v.Surplus {
 		return take(longest, p, fmt.Sprintf("it replaces a member that has been unreachable for %v", v.Gone(longest.ID).Round(time.Second)))
 	}
+	if p.Member {
+		warning := ""
+		if v.Surplus > 0 {
+			warning = fmt.Sprintf("; if the node keeps running, it will replace any member that has been unreachable for %v", v.Surplus)
+		}
+		return refuse("", "the node was replaced while it was down, and the cluster has all its messages: stop it; the members are now %s%s",
+			strings.Join(t.names(), ", "), warning)
+	}
 	hint := "the node replaces no member automatically, because replaceAfter is 0: run quorate cluster replace to have it replace a lost node"
 	if v.Surplus > 0 {
 		hint = fmt.Sprintf("the node will replace any member that has been unreachable for %v", v.Surplus)
-	}
-	if p.Member {
-		return refuse("", "the node was replaced while it was down, and the cluster has all its messages: stop it; the members are now %s; %s",
-			strings.Join(t.names(), ", "), hint)
 	}
 	if strings.Contains(p.Seat, ":/") && !strings.Contains(p.Seat, "://") {
 		hint = "with port 0 in bind, a node's name is its hostname and store directory, so a new disk needs the old path; otherwise " + hint
