@@ -74,7 +74,7 @@ func TestThreeHistories(t *testing.T) {
 
 // runSuggestedCommands runs the shell commands that a node's status output suggests.
 func runSuggestedCommands(ctx context.Context, output string) error {
-	commands := regexp.MustCompile(`run: (.*); then start it as before`).FindStringSubmatch(output)
+	commands := regexp.MustCompile(`running: (.*); then start it as before`).FindStringSubmatch(output)
 	if commands == nil {
 		return fmt.Errorf("no commands in %s", output)
 	}

@@ -1,3 +1,3 @@
 // Package imports tests quorate import against real ActiveMQ brokers. The tests need Java and Maven, and run
-// with `make import-stores` and `make import-bench`.
+// with `make test-import` and `make bench-import`.
 package imports
