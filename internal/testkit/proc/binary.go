@@ -39,6 +39,8 @@ func binary(variable, name, pkg string) (string, error) {
 	if os.Getenv("QUORATE_RACE") != "" {
 		args, env = []string{"build", "-race"}, "CGO_ENABLED=1"
 	}
+	// Ignore the machine's /etc/default/activemq, which can make the program switch to another user.
+	args = append(args, "-ldflags", "-X github.com/quorate/quorate/cli.defaultsDir=/nonexistent")
 	if overlay := os.Getenv("QUORATE_OVERLAY"); overlay != "" {
 		args = append(args, "-overlay", overlay)
 		h := fnv.New32()
