@@ -26,14 +26,19 @@ func TestUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
-		setup.OpenWire = true // the first release leaves that port closed
-		if os.Getenv("QUORATE_RELEASED_COMMIT") != firstRelease {
-			setup.AMQP, setup.MQTT = true, true
-		}
-		t.Run("slaves first", func(t *testing.T) { upgrade(t, setup, false, earlier, current, earlier) })
-		t.Run("master first", func(t *testing.T) { upgrade(t, setup, true, earlier, current, earlier) })
-	})
+	// Each order gets its own ZooKeeper ensemble. Empty nodes do not bootstrap a cluster under a path
+	// that another cluster has used.
+	for _, order := range []string{"slaves first", "master first"} {
+		t.Run(order, func(t *testing.T) {
+			forEachDriver(t, func(t *testing.T, setup proc.Setup) {
+				setup.OpenWire = true // the first release leaves that port closed
+				if os.Getenv("QUORATE_RELEASED_COMMIT") != firstRelease {
+					setup.AMQP, setup.MQTT = true, true
+				}
+				upgrade(t, setup, order == "master first", earlier, current, earlier)
+			})
+		})
+	}
 }
 
 // firstRelease is the commit of the release that speaks only STOMP.
