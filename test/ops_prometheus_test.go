@@ -83,11 +83,14 @@ func TestPrometheus(t *testing.T) {
 	})
 }
 
-// traffic sends to a queue with a consumer and to a queue without one until the test ends.
+// traffic sends until the test ends: to queues with and without a consumer, to topics with and
+// without a durable subscription, and to a queue whose consumer rejects every message.
 func traffic(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(ctx)
-	client, err := quorateclient.Dial(ctx, "failover:(stomp://"+strings.Join(c.Addrs(), ",stomp://")+")", patientOptions)
+	options := patientOptions
+	options.ClientID = "monitored"
+	client, err := quorateclient.Dial(ctx, "failover:(stomp://"+strings.Join(c.Addrs(), ",stomp://")+")", options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,23 +100,28 @@ func traffic(ctx context.Context, t *testing.T, c *proc.Cluster) {
 		_ = client.Close()
 		running.Wait()
 	})
-	sub, err := client.Subscribe(ctx, quorateclient.Spec{Destination: "/queue/orders"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	running.Go(func() {
-		for {
-			d, err := sub.Receive(ctx)
-			if err != nil || d.Ack(ctx) != nil {
-				return
-			}
+	consume := func(spec quorateclient.Spec, settle func(*quorateclient.Delivery, context.Context) error) {
+		sub, err := client.Subscribe(ctx, spec)
+		if err != nil {
+			t.Fatal(err)
 		}
-	})
+		running.Go(func() {
+			for {
+				d, err := sub.Receive(ctx)
+				if err != nil || settle(d, ctx) != nil {
+					return
+				}
+			}
+		})
+	}
+	consume(quorateclient.Spec{Destination: "/queue/orders"}, (*quorateclient.Delivery).Ack)
+	consume(quorateclient.Spec{Destination: "/topic/prices", Durable: "prices"}, (*quorateclient.Delivery).Ack)
+	consume(quorateclient.Spec{Destination: "/queue/rejected"}, (*quorateclient.Delivery).Nack)
 	running.Go(func() {
 		pace := time.NewTicker(50 * time.Millisecond)
 		defer pace.Stop()
 		for i := 0; ctx.Err() == nil; i++ {
-			to := [...]string{"/queue/orders", "/queue/forgotten"}[i%2]
+			to := [...]string{"/queue/orders", "/queue/forgotten", "/topic/prices", "/topic/forgotten", "/queue/rejected"}[i%5]
 			if err := client.Send(ctx, &quorateclient.Message{Destination: to, Persistent: true, Body: []byte("hello")}); err != nil {
 				return
 			}
