@@ -202,11 +202,12 @@ func addLostMessages(t *testing.T, inventory, reference string) string {
 func (c storeCase) delivered(t *testing.T, version, dir string) string {
 	a := startActiveMQ(t, version, "serve", c.format, dir, 0)
 	defer a.kill()
-	if version != "5.15.3" || c.format == "kahadb" {
+	if version != "5.15.3" {
 		return oldstore.Inventory(t, a.url)
 	}
 	// Without a restart, LevelDB does not deliver all messages of a recovered branch that has ended. Neither does
 	// the mKahaDB of 5.15.3: it releases the acknowledged messages of a branch only in the store that it recovered first.
+	// Its KahaDB delivers the messages of a rolled-back branch in a random order until it is restarted.
 	return oldstore.RestartedInventory(t, a.url, func() string {
 		_, err := a.input.Write([]byte{'\n'})
 		check(t, err)

@@ -185,6 +185,12 @@ func Compare(t testing.TB, got, want string) {
 	t.Helper()
 	if got != want {
 		t.Errorf("the inventories differ in content or order\nonly Quorate:\n%s\nonly ActiveMQ:\n%s", surplus(got, want), surplus(want, got))
+		a, b, same := qualify(got), qualify(want), 0
+		for same < min(len(a), len(b)) && a[same] == b[same] {
+			same++
+		}
+		excerpt := func(lines []string) string { return strings.Join(lines[same:min(same+10, len(lines))], "\n") }
+		t.Errorf("from the first difference, in line %d\nQuorate:\n%s\nActiveMQ:\n%s", same+1, excerpt(a), excerpt(b))
 	}
 }
 
