@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -178,7 +179,9 @@ func TestUsedIsCompressed(t *testing.T) {
 		propose(t, s, b)
 	}
 	settle(t, s)
+	s.sizes.mu.Lock()
 	s.sizes.ix = nil // discard the cached table sizes
+	s.sizes.mu.Unlock()
 	if u := s.Usage(); u.Used > 10<<20 {
 		t.Errorf("%d bytes are used of %d on the disk", u.Used, u.Disk)
 	}
@@ -196,7 +199,8 @@ func TestCompactionOnAFullDisk(t *testing.T) {
 	}
 	var full atomic.Bool
 	disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if full.Load() && op.Kind == errorfs.OpFileWrite {
+		// A failed write to the MANIFEST is fatal and is not retried.
+		if full.Load() && op.Kind == errorfs.OpFileWrite && !strings.Contains(op.Path, "MANIFEST") {
 			notify(refused)
 			return syscall.ENOSPC
 		}
