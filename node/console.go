@@ -105,7 +105,7 @@ func (n *Node) Facts() model.Facts {
 	f := model.Facts{
 		BrokerID: n.id, DataDir: n.cfg.DataDir, Memory: n.cfg.MemoryLimit, Replicated: s.Replicas > 1,
 		ZKAddress: strings.Join(s.ZK.Addresses, ","), ZKPath: s.ZK.Path, ZKSession: s.ZK.SessionTimeout, Bind: bind(s), Sync: strings.Join(s.Sync, ","),
-		Networks: n.cfg.Networks,
+		Networks: n.running.Load().cfg.Networks,
 	}
 	n.mu.Lock()
 	f.Reign = n.mu.since

@@ -21,7 +21,8 @@ func Explain(cfg *config.Config, report *config.Report, d message.Destination) (
 
 // Explain returns the policies, limits and routes that apply to d on this node.
 func (n *Node) Explain(d message.Destination) console.Explanation {
-	x := explain(n.cfg, n.report, &n.messaging, d)
+	r := n.running.Load()
+	x := explain(r.cfg, r.report, &r.messaging, d)
 	x.File = n.cfg.File // the caller may have a different working directory
 	return x
 }

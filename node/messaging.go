@@ -43,7 +43,7 @@ func limits(cfg *config.Config) broker.Limits {
 
 // brokerConfig returns the broker configuration for one term as master.
 func (n *Node) brokerConfig(term uint64) broker.Config {
-	c := n.messaging
+	c := n.running.Load().messaging
 	if n.guard.Load() != nil {
 		c.Access, c.LoggedIn = n.guard.Load, n.loggedIn
 	}
@@ -68,7 +68,7 @@ const tempGrace = 10 * time.Second
 // logMessagingConfig logs one line for each messaging feature that is configured.
 func (n *Node) logMessagingConfig() {
 	m := &n.cfg.Messaging
-	c := &n.messaging
+	c := &n.running.Load().messaging
 	if len(m.Policies) > 0 || m.DefaultPolicy != nil {
 		n.log.Info("Destination policies are configured", "entries", len(m.Policies), "defaultEntry", m.DefaultPolicy != nil)
 	}

@@ -37,15 +37,14 @@ import (
 
 // A Node is one broker node. Create it with New and call Run once.
 type Node struct {
-	cfg       *config.Config
-	report    *config.Report // loaded with cfg
-	messaging broker.Config  // without the fields that depend on the term as master
-	log       *slog.Logger
-	version   string
-	env       World
-	started   time.Time
-	files     fileBudget
-	id        string // broker ID in ActiveMQ's format, for log lines
+	cfg     *config.Config // as loaded at startup; running has the settings that a reload can change
+	running atomic.Pointer[running]
+	log     *slog.Logger
+	version string
+	env     World
+	started time.Time
+	files   fileBudget
+	id      string // broker ID in ActiveMQ's format, for log lines
 
 	audit       *audit.Log
 	guard       atomic.Pointer[access.Guard] // nil if authentication is disabled
@@ -104,10 +103,11 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 	now := world.Now()
 	n := &Node{
 		files: newFileBudget(world.OpenFiles, inheritedFiles(), cfg.Store.Replicas-1),
-		cfg:   cfg, report: report, messaging: messaging, log: log, version: version, env: world, started: now,
+		cfg:   cfg, log: log, version: version, env: world, started: now,
 		id:          fmt.Sprintf("ID:%s-%d-%d-0:1", host, os.Getpid(), now.UnixMilli()),
 		ldapQueried: make(chan struct{}), stop: make(chan struct{}), restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
+	n.running.Store(&running{cfg: cfg, report: report, messaging: messaging})
 	n.tokenKeys = oauth.NewCache(cfg.DataDir, log)
 	n.guard.Store(cfg.Access)
 	n.realm.Store(cfg.Console.Users)
