@@ -32,9 +32,10 @@ type traceLog struct {
 }
 
 type traceChunk struct {
-	records []traceRecord
-	labels  []*traceLabel // labels[0] is nil
-	bytes   int
+	records  []traceRecord
+	labels   []*traceLabel   // labels[0] is nil
+	contexts []*TraceContext // of the messages that have one
+	bytes    int
 }
 
 type traceRecord struct {
@@ -126,8 +127,13 @@ func (t *traceLog) add(rec traceRecord, m *message.Message, place, actor *traceL
 	if place == nil {
 		return
 	}
+	var tc TraceContext
+	var hasContext bool
 	if m != nil {
 		rec.id = t.hash(m.JMSMessageID())
+		if rec.kind.recordsContext() {
+			tc, hasContext = contextOf(m)
+		}
 	}
 	if rec.at == 0 {
 		rec.at = t.r.now()
@@ -138,13 +144,16 @@ func (t *traceLog) add(rec traceRecord, m *message.Message, place, actor *traceL
 	if cause != "" {
 		rec.cause = t.intern(c, &traceLabel{cause: cause})
 	}
+	if hasContext {
+		t.remember(c, tc)
+	}
 	c.records = append(c.records, rec)
 	t.mu.Unlock()
 }
 
 // current returns a chunk with space for one more record. It discards the oldest chunks when the
-// history exceeds its limit. It also starts a new chunk before the last one is full, if long labels
-// have made that chunk too large. mu is held.
+// history exceeds its limit. It also starts a new chunk before the last one is full, if labels and
+// contexts have made that chunk too large. mu is held.
 func (t *traceLog) current() *traceChunk {
 	const recordBytes = traceChunkRecords * int(unsafe.Sizeof(traceRecord{}))
 	if n := len(t.chunks); n > 0 && len(t.chunks[n-1].records) < traceChunkRecords && t.chunks[n-1].bytes < 4*recordBytes {

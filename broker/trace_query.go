@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/tracecontext"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -31,6 +32,11 @@ type Trace struct {
 	Copies []StoredCopy
 	// SearchComplete is false if the search for Copies reached its time or size limit.
 	SearchComplete bool
+
+	// Contexts are the distinct W3C trace contexts of the messages, from the history and the copies.
+	Contexts []TraceContext
+	// MoreContexts is true if Contexts reached its limit. Events then lacks the remaining messages.
+	MoreContexts bool
 }
 
 // A TraceKind says what a TraceEvent records.
@@ -62,6 +68,7 @@ type TraceEvent struct {
 	Client      TraceClient
 	Reason      Reason
 	Cause       string // further detail, such as the cause of a dead letter
+	MessageID   string // the JMSMessageID, if the message was selected by its trace id
 }
 
 // A TraceClient identifies a connection. An operator has only User. The zero value is the broker itself.
@@ -83,7 +90,8 @@ type StoredCopy struct {
 }
 
 // Trace returns the history and the stored copies of the messages with a JMSMessageID. The
-// prefixes that JMS adds to an AMQP message id may be left out.
+// prefixes that JMS adds to an AMQP message id may be left out. If id is a W3C trace id or a
+// traceparent, the result also covers the messages of that distributed trace.
 func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 	const op = "trace message"
 	r := b.current()
@@ -94,21 +102,28 @@ func (b *Broker) Trace(ctx context.Context, id string) (Trace, error) {
 		return Trace{}, errorf(KindInvalidArgument, op, "the message id is empty")
 	}
 	ids, texts := idSpellings(id)
-	var t Trace
-	t.Events, t.Omitted, t.Since = r.trace.events(ids)
+	query := traceQuery{ids: ids, traceID: tracecontext.ParseID(id)}
+	if query.traceID != "" {
+		texts = append(texts, []byte(query.traceID))
+	}
 	ctx, cancel := context.WithTimeout(ctx, traceSearch)
 	defer cancel()
-	search := copySearch{store: r.cfg.Store, ids: ids, texts: texts}
+	var t Trace
+	var chunks []traceChunk
+	chunks, t.Since = r.trace.snapshot()
+	search := copySearch{store: r.cfg.Store, query: query, texts: texts}
 	var err error
 	if t.SearchComplete, err = search.run(ctx); err != nil {
 		return t, &Error{Kind: KindInternal, Op: op, Err: err}
 	}
 	t.Copies = search.found
 	// The history is indexed by JMSMessageID. If the caller gave the id that the broker assigned,
-	// look up the events again with the JMSMessageID of a stored copy.
-	if len(t.Events) == 0 && len(t.Copies) > 0 {
-		t.Events, t.Omitted, t.Since = r.trace.events([]string{t.Copies[0].Message.JMSMessageID()})
+	// a stored copy has the JMSMessageID.
+	if i := slices.IndexFunc(t.Copies, func(c StoredCopy) bool { return slices.Contains(ids, c.Message.ID) }); i >= 0 {
+		query.ids = append(query.ids, t.Copies[i].Message.JMSMessageID())
 	}
+	t.findContexts(&query, chunks)
+	t.Events, t.Omitted = r.trace.filter(&query, t.Contexts).events(chunks)
 	return t, nil
 }
 
@@ -152,24 +167,37 @@ func (t *traceLog) snapshot() (chunks []traceChunk, since time.Time) {
 	return chunks, since
 }
 
-// events returns the events of the messages with one of the ids.
-func (t *traceLog) events(ids []string) (events []TraceEvent, omitted int, since time.Time) {
-	chunks, since := t.snapshot()
-	f := traceFilter{open: map[*traceLabel][]uint64{}}
-	for _, id := range ids {
-		f.hashes = append(f.hashes, t.hash(id))
+// filter returns a filter for the messages that have one of the query's ids, or a context with its
+// trace id.
+func (t *traceLog) filter(q *traceQuery, contexts []TraceContext) *traceFilter {
+	f := &traceFilter{wanted: map[uint64]string{}, open: map[*traceLabel][]pendingCopy{}}
+	for _, id := range q.ids {
+		f.wanted[t.hash(id)] = ""
 	}
+	for _, c := range contexts {
+		if c.TraceID == q.traceID {
+			f.wanted[t.hash(c.MessageID)] = c.MessageID
+		}
+	}
+	return f
+}
+
+// events returns the events of the filter's messages.
+func (f *traceFilter) events(chunks []traceChunk) (events []TraceEvent, omitted int) {
 	for _, c := range chunks {
 		for i := range c.records {
-			if rec := &c.records[i]; f.matches(rec, c.labels[rec.place]) {
-				events = append(events, c.event(rec))
+			rec := &c.records[i]
+			for _, id := range f.matches(rec, c.labels[rec.place]) {
+				e := c.event(rec)
+				e.MessageID = id
+				events = append(events, e)
 			}
 		}
 		if over := len(events) - maxTraceEvents; over > 0 {
 			events, omitted = slices.Delete(events, maxTraceEvents/2, maxTraceEvents/2+over), omitted+over
 		}
 	}
-	return events, omitted, since
+	return events, omitted
 }
 
 func (c *traceChunk) event(rec *traceRecord) TraceEvent {
@@ -184,46 +212,62 @@ func (c *traceChunk) event(rec *traceRecord) TraceEvent {
 	return e
 }
 
-// A traceFilter selects the records of a message. An acknowledgement or a purge is recorded
-// without the message id, so the filter remembers in which places the message is pending.
+// A traceFilter selects the records of some messages. An acknowledgement or a purge is recorded
+// without the message id, so the filter remembers in which places the messages are pending.
 type traceFilter struct {
-	hashes []uint64
-	open   map[*traceLabel][]uint64 // the sequence numbers of the pending copies; 0 for a non-persistent copy
+	wanted map[uint64]string // TraceEvent.MessageID, by the hash of the message id
+	open   map[*traceLabel][]pendingCopy
 }
 
-func (f *traceFilter) matches(rec *traceRecord, place *traceLabel) bool {
-	named := slices.Contains(f.hashes, rec.id)
+type pendingCopy struct {
+	seq uint64 // 0 for a non-persistent copy
+	id  string // TraceEvent.MessageID
+}
+
+// matches returns TraceEvent.MessageID for each wanted message to which a record applies.
+func (f *traceFilter) matches(rec *traceRecord, place *traceLabel) []string {
+	id, named := f.wanted[rec.id]
+	this := pendingCopy{rec.seq, id}
 	switch rec.kind {
 	case traceEnqueued, traceDelivered, traceRedelivered:
-		if named && !slices.Contains(f.open[place], rec.seq) {
-			f.open[place] = append(f.open[place], rec.seq)
+		if named && !slices.Contains(f.open[place], this) {
+			f.open[place] = append(f.open[place], this)
 		}
 	case traceLeft:
-		if named || rec.seq != 0 {
-			return f.close(place, func(seq uint64) bool { return seq == rec.seq }) || named
+		if named {
+			f.close(place, func(c pendingCopy) bool { return c == this })
+		} else if rec.seq != 0 {
+			return f.close(place, func(c pendingCopy) bool { return c.seq == rec.seq })
 		}
 	case traceAllStoredLeft:
-		return f.close(place, func(seq uint64) bool { return seq != 0 })
+		return f.close(place, func(c pendingCopy) bool { return c.seq != 0 })
 	case traceAllVolatileLeft:
-		return f.close(place, func(seq uint64) bool { return seq == 0 })
+		return f.close(place, func(c pendingCopy) bool { return c.seq == 0 })
 	}
-	return named
+	if named {
+		return []string{id}
+	}
+	return nil
 }
 
-// close removes the pending copies that have left, and reports whether there were any.
-func (f *traceFilter) close(place *traceLabel, left func(seq uint64) bool) bool {
+// close removes the pending copies that have left, and returns their distinct ids.
+func (f *traceFilter) close(place *traceLabel, left func(pendingCopy) bool) (ids []string) {
 	before := f.open[place]
-	if !slices.ContainsFunc(before, left) {
-		return false
+	for _, c := range before {
+		if left(c) && !slices.Contains(ids, c.id) {
+			ids = append(ids, c.id)
+		}
 	}
-	f.open[place] = slices.DeleteFunc(before, left)
-	return true
+	if ids != nil {
+		f.open[place] = slices.DeleteFunc(before, left)
+	}
+	return ids
 }
 
 // A copySearch reads the headers of the stored messages to find the copies of one message.
 type copySearch struct {
 	store Store
-	ids   []string
+	query traceQuery
 	texts [][]byte // the encoded header of each copy contains one of these, so that other headers need no decoding
 	found []StoredCopy
 }
@@ -288,13 +332,21 @@ func (s *copySearch) jobs(ctx context.Context) (complete bool, err error) {
 	return false, nil
 }
 
-// consider adds a stored message to the result if it has one of the ids.
+// selects reports whether a stored message has one of the ids, or the trace id.
+func (s *copySearch) selects(m *message.Message) bool {
+	if c, ok := contextOf(m); ok && s.query.selects(&c) {
+		return true
+	}
+	return slices.ContainsFunc(s.query.ids, func(id string) bool { return hasID(m, id) })
+}
+
+// consider adds a stored message to the result if the query selects it.
 func (s *copySearch) consider(header []byte, c StoredCopy) error {
 	if !slices.ContainsFunc(s.texts, func(text []byte) bool { return bytes.Contains(header, text) }) {
 		return nil
 	}
 	m, err := message.DecodeHeader(header)
-	if err != nil || !slices.ContainsFunc(s.ids, func(id string) bool { return hasID(m, id) }) {
+	if err != nil || !s.selects(m) {
 		return err
 	}
 	if c.Message = m; c.Job != "" {

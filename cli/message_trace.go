@@ -30,6 +30,9 @@ func messageTraceCommand() *cobra.Command {
 which consumers received it, and how it left the broker. It also shows where copies of the
 message are stored now. ID is the JMSMessageID, or the message-id of an AMQP message.
 
+If the message has a W3C traceparent, the command also shows its trace context. ID can be a W3C
+trace id or a traceparent, which selects the messages of that distributed trace.
+
 The history has a limited size and is kept in the master's memory. A failover erases it.
 
 Exit status:
@@ -68,14 +71,17 @@ func traceStatus(t *api.Trace) error {
 }
 
 func printTrace(out io.Writer, t *api.Trace) error {
-	var events, copies [][]string
+	var contexts, events, copies [][]string
+	for _, c := range t.Contexts {
+		contexts = append(contexts, []string{c.MessageID, c.Traceparent, c.Tracestate})
+	}
 	for i := range t.Events {
 		e := &t.Events[i]
-		events = append(events, []string{e.At.Local().Format(traceTime), e.Kind, locationText(e.Location), clientText(e.Client), eventDetail(e)})
+		events = append(events, []string{e.At.Local().Format(traceTime), e.Kind, locationText(e.Location), clientText(e.Client), withMessage(e.MessageID, eventDetail(e))})
 	}
 	for i := range t.Copies {
 		c := &t.Copies[i]
-		copies = append(copies, []string{locationText(c.Location), c.State, copyDetail(c)})
+		copies = append(copies, []string{locationText(c.Location), c.State, withMessage(c.MessageID, copyDetail(c))})
 	}
 	history, stored := "History (disabled)", "Stored copies"
 	if t.Since != nil {
@@ -83,6 +89,11 @@ func printTrace(out io.Writer, t *api.Trace) error {
 	}
 	if !t.SearchComplete {
 		stored += " (incomplete search)"
+	}
+	if len(contexts) > 0 {
+		if err := printSection(out, "Trace context", []string{"MESSAGE", "TRACEPARENT", "TRACESTATE"}, contexts); err != nil {
+			return err
+		}
 	}
 	if err := printSection(out, history, []string{"TIME", "EVENT", "DESTINATION", "CLIENT", "DETAIL"}, events); err != nil {
 		return err
@@ -128,6 +139,9 @@ func clientText(c *api.TraceClient) string {
 	}
 	return joined(", ", labelled("user ", c.User), name, joined(" ", c.Protocol, c.Address))
 }
+
+// withMessage names the message of a row. The id is empty unless the trace covers a W3C trace id.
+func withMessage(id, detail string) string { return joined(", ", labelled("message ", id), detail) }
 
 func eventDetail(e *api.TraceEvent) string {
 	if e.Kind == "scheduled" {

@@ -43,6 +43,7 @@ func (i incoming) fields() {
 			i.set(name, v)
 		}
 	}
+	i.traceContext()
 	if i.w.Properties != nil {
 		i.properties(i.w.Properties)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/tracecontext"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -14,21 +15,30 @@ import (
 // traceRoutes are the routes that show what happened to messages. They require the same role as
 // browsing.
 var traceRoutes = []route{
-	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "The JMSMessageID, or the message-id of an AMQP message."}}, nil, Trace{}, trace},
+	{"GET", "/trace", "trace a message", model.Monitor, []parameter{{"id", "string", "The JMSMessageID, the message-id of an AMQP message, or a W3C trace id or traceparent."}}, nil, Trace{}, trace},
 	{"GET", "/reasons", "list the reasons that balances and traces use", model.Monitor, nil, nil, []ExitReason{}, exitReasons},
 	{"GET", "/subscription", "show a durable subscription", model.Monitor, []parameter{{"client", "string", "Client id of the subscription."}, {"name", "string", "Name of the subscription."}}, nil, Subscription{}, showSubscription},
 }
 
-// A Trace shows what happened to the messages with one id. An empty trace does not prove
-// that no such message existed: see Notes.
+// A Trace shows what happened to the messages with one message id or W3C trace id. An empty trace
+// does not prove that no such message existed: see Notes.
 type Trace struct {
-	ID             string       `json:"id"`
-	Events         []TraceEvent `json:"events"`          // from the master's memory, oldest first
-	Since          *time.Time   `json:"since,omitempty"` // the start of the history; nil if the history is disabled
-	Omitted        int          `json:"omitted"`         // events that were left out of the middle of Events
-	Copies         []StoredCopy `json:"copies"`          // the copies that are currently in the replicated store
-	SearchComplete bool         `json:"searchComplete"`  // false: Copies may be incomplete
-	Notes          []string     `json:"notes"`           // the limitations of this trace, as readable text
+	ID             string         `json:"id"`
+	Events         []TraceEvent   `json:"events"`          // from the master's memory, oldest first
+	Since          *time.Time     `json:"since,omitempty"` // the start of the history; nil if the history is disabled
+	Omitted        int            `json:"omitted"`         // events that were left out of the middle of Events
+	Copies         []StoredCopy   `json:"copies"`          // the copies that are currently in the replicated store
+	SearchComplete bool           `json:"searchComplete"`  // false: Copies may be incomplete
+	Contexts       []TraceContext `json:"contexts"`        // the W3C trace contexts of the messages that have one
+	Notes          []string       `json:"notes"`           // the limitations of this trace, as readable text
+}
+
+// A TraceContext is the W3C trace context of a message.
+type TraceContext struct {
+	MessageID   string `json:"messageId"`
+	TraceID     string `json:"traceId"`
+	Traceparent string `json:"traceparent"`
+	Tracestate  string `json:"tracestate,omitempty"` // shortened to whole entries of at most 512 bytes in total
 }
 
 // A Location is a queue, a topic or a durable subscription.
@@ -46,7 +56,8 @@ type TraceEvent struct {
 	Client      *TraceClient `json:"client,omitempty"` // the producer, consumer or operator; nil if the broker acted itself
 	Reason      string       `json:"reason,omitempty"` // set if Kind is not_enqueued or left
 	Description string       `json:"description,omitempty"`
-	Cause       string       `json:"cause,omitempty"` // why the message was dead-lettered or skipped, or the job id of a scheduled message
+	Cause       string       `json:"cause,omitempty"`     // why the message was dead-lettered or skipped, or the job id of a scheduled message
+	MessageID   string       `json:"messageId,omitempty"` // set if the request has a W3C trace id
 }
 
 // A TraceClient identifies the client connection that caused an event. If an operator caused the
@@ -70,6 +81,8 @@ type StoredCopy struct {
 	Bin      string     `json:"bin,omitempty"`   // the id of the bin entry
 	Job      string     `json:"job,omitempty"`   // the job id of a scheduled message
 	Due      *time.Time `json:"due,omitempty"`
+
+	MessageID string `json:"messageId,omitempty"` // set if the request has a W3C trace id
 }
 
 // An ExitReason names and describes a reason why a message left a destination or was not enqueued.
@@ -118,15 +131,24 @@ func trace(c *call) (any, error) {
 }
 
 func traceOf(id string, t *broker.Trace) Trace {
-	out := Trace{ID: id, Events: []TraceEvent{}, Omitted: t.Omitted, Copies: []StoredCopy{}, SearchComplete: t.SearchComplete, Notes: traceNotes(t)}
+	out := Trace{ID: id, Events: []TraceEvent{}, Omitted: t.Omitted, Copies: []StoredCopy{}, Contexts: []TraceContext{},
+		SearchComplete: t.SearchComplete, Notes: traceNotes(t)}
 	if !t.Since.IsZero() {
 		out.Since = &t.Since
 	}
 	for i := range t.Events {
 		out.Events = append(out.Events, traceEventOf(&t.Events[i]))
 	}
+	byTraceID := tracecontext.ParseID(id) != ""
 	for i := range t.Copies {
-		out.Copies = append(out.Copies, storedCopyOf(&t.Copies[i]))
+		c := storedCopyOf(&t.Copies[i])
+		if byTraceID {
+			c.MessageID = t.Copies[i].Message.JMSMessageID()
+		}
+		out.Copies = append(out.Copies, c)
+	}
+	for _, c := range t.Contexts {
+		out.Contexts = append(out.Contexts, TraceContext{c.MessageID, c.TraceID, c.Parent, c.State})
 	}
 	return out
 }
@@ -149,6 +171,9 @@ func traceNotes(t *broker.Trace) []string {
 	if t.Omitted > 0 {
 		notes = append(notes, fmt.Sprintf("%d events in the middle of the history are not shown.", t.Omitted))
 	}
+	if t.MoreContexts {
+		notes = append(notes, fmt.Sprintf("Only the first %d trace contexts and the events of their messages are shown.", len(t.Contexts)))
+	}
 	if !t.SearchComplete {
 		notes = append(notes, "The search of the store is incomplete: it reached its time or size limit. More copies may exist.")
 	}
@@ -168,7 +193,7 @@ func locationOf(d message.Destination, durable *store.Subscription) Location {
 
 func traceEventOf(e *broker.TraceEvent) TraceEvent {
 	out := TraceEvent{At: e.At, Kind: string(e.Kind), Location: locationOf(e.Destination, e.Durable),
-		Reason: e.Reason.String(), Description: e.Reason.Description(), Cause: e.Cause}
+		Reason: e.Reason.String(), Description: e.Reason.Description(), Cause: e.Cause, MessageID: e.MessageID}
 	if c := e.Client; c != (broker.TraceClient{}) {
 		out.Client = &TraceClient{Connection: c.Connection, ClientID: c.ClientID, User: c.User, Protocol: c.Protocol, Address: c.Remote}
 	}

@@ -18,7 +18,9 @@ func TestPagesAccountForMessages(t *testing.T) {
 	s := open(t, false)
 	page, address := window.Open(t.Context(), t), strings.TrimPrefix(s.url, "http://")
 	const id, queue = `ID:<b id="markup">/a?b=c&d#e%`, "<i>in</i>"
-	if _, err := s.Broker.Post(t.Context(), &message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: queue}, Persistent: true}); err != nil {
+	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
+	if _, err := s.Broker.Post(t.Context(), &message.Message{ID: id, Destination: message.Destination{Kind: message.Queue, Name: queue}, Persistent: true,
+		Properties: []message.Property{{Name: "traceparent", Value: "00-" + traceID + "-00f067aa0ba902b7-01"}, {Name: "tracestate", Value: "a=" + queue}}}); err != nil {
 		t.Fatal(err)
 	}
 	page.Visit(address, "#/queues")
@@ -49,6 +51,11 @@ func TestPagesAccountForMessages(t *testing.T) {
 	page.See(".trace h2", "History since")
 	page.Absent("#markup, main i")
 	page.Until(`document.querySelector("input[type=search]").value === %s`, id)
+	page.See(".trace tr", "-00f067aa0ba902b7-01a="+queue)
+	follow(traceID)
+	page.See(".trace tr", id+"leftqueue://"+queue)
+	page.See(".trace tr", id+"queue://outpending")
+	page.Absent("#markup, main i")
 
 	page.Until(`document.querySelector("input[type=search]").value = "ID:other"`)
 	page.Press("Trace")

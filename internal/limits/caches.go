@@ -21,6 +21,8 @@ var caches = []Limit{
 		Beyond: "The response is refused, and the cached keys stay in use."},
 	{Resource: "History for `quorate message trace`", Scope: "broker", Key: "usage.traceLimit",
 		Beyond: "The oldest events are overwritten."},
+	{Resource: "Messages that `quorate message trace` shows for a W3C trace id", Scope: "request", Source: "broker.maxTraceContexts",
+		Beyond: "The events of later messages are omitted."},
 }
 
 var logs = []Limit{

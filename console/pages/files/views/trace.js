@@ -7,9 +7,10 @@ import { table } from "../table.js";
 
 /** @typedef {{destination: string, subscription?: string, subscriptionClient?: string}} Location */
 /** @typedef {{connection?: string, clientId?: string, user?: string, protocol?: string, address?: string}} Client */
-/** @typedef {Location & {at: string, kind: string, client?: Client, reason?: string, description?: string, cause?: string}} TraceEvent */
-/** @typedef {Location & {state: string, original?: string, cause?: string, failures: number, bin?: string, job?: string, due?: string}} StoredCopy */
-/** @typedef {{events: TraceEvent[], since?: string, copies: StoredCopy[], searchComplete: boolean, notes: string[]}} Trace */
+/** @typedef {Location & {at: string, kind: string, client?: Client, reason?: string, description?: string, cause?: string, messageId?: string}} TraceEvent */
+/** @typedef {Location & {state: string, original?: string, cause?: string, failures: number, bin?: string, job?: string, due?: string, messageId?: string}} StoredCopy */
+/** @typedef {{messageId: string, traceId: string, traceparent: string, tracestate?: string}} Context */
+/** @typedef {{events: TraceEvent[], since?: string, copies: StoredCopy[], contexts: Context[], searchComplete: boolean, notes: string[]}} Trace */
 
 /** @type {(separator: string, ...parts: (string | false | undefined)[]) => string} */
 const joined = (separator, ...parts) => parts.filter(Boolean).join(separator);
@@ -46,18 +47,41 @@ function listing(columns, items) {
   return t.root;
 }
 
+/** @type {(id: string) => HTMLElement} */
+const traceLink = (id) => el("a", { href: to(["trace"], { id }) }, id);
+
+/**
+ * Returns the section with the W3C trace contexts. It is empty if no message has a context.
+ * @param {Context[]} contexts
+ * @returns {HTMLElement[]}
+ */
+function contextSection(contexts) {
+  if (contexts.length === 0) return [];
+  const t = table([
+    { label: "Message", value: (c) => c.messageId, cell: (c) => traceLink(c.messageId) },
+    { label: "Trace ID", value: (c) => c.traceId, cell: (c) => traceLink(c.traceId) },
+    { label: "traceparent", value: (c) => c.traceparent, cell: (c) => el("span", {}, c.traceparent) },
+    { label: "tracestate", value: (c) => c.tracestate ?? "", cell: (c) => el("span", {}, c.tracestate ?? "") },
+  ], { key: (c) => JSON.stringify(c), empty: "Nothing found." });
+  t.fill(contexts);
+  return [el("h2", {}, "Trace context"), t.root];
+}
+
 /**
  * @param {Trace} t
  * @returns {HTMLElement[]}
  */
 function sections(t) {
+  /** @type {Record<string, (row: {messageId?: string}) => string>} */
+  const message = [...t.events, ...t.copies].some((row) => row.messageId) ? { Message: (row) => row.messageId ?? "" } : {};
   return [
+    ...contextSection(t.contexts),
     el("h2", {}, t.since ? `History since ${moment(t.since)}` : "History (disabled)"),
     listing({
-      Time: (e) => exactMoment(e.at), Event: (e) => e.kind.replace("_", " "), Destination: locationText, Client: (e) => clientText(e.client ?? {}), Detail: eventDetail,
+      Time: (e) => exactMoment(e.at), ...message, Event: (e) => e.kind.replace("_", " "), Destination: locationText, Client: (e) => clientText(e.client ?? {}), Detail: eventDetail,
     }, t.events),
     el("h2", {}, t.searchComplete ? "Stored copies" : "Stored copies (incomplete search)"),
-    listing({ Destination: locationText, State: (c) => c.state.replace("_", " "), Detail: copyDetail }, t.copies),
+    listing({ ...message, Destination: locationText, State: (c) => c.state.replace("_", " "), Detail: copyDetail }, t.copies),
     el("ul", { class: "warnings" }, ...t.notes.map((note) => el("li", {}, note))),
   ];
 }
@@ -69,8 +93,8 @@ function sections(t) {
  * @returns {{root: HTMLElement, refresh: () => Promise<void>}}
  */
 export default function trace(path, { id = "" }) {
-  const field = /** @type {HTMLInputElement} */ (el("input", { type: "search", value: id, required: true, placeholder: "Message ID", "aria-label": "Message ID" }));
-  const result = el("div", { class: "trace" }, el("p", { class: "empty" }, id ? "Searching …" : "Enter a JMSMessageID, or the message-id of an AMQP message."));
+  const field = /** @type {HTMLInputElement} */ (el("input", { type: "search", value: id, required: true, placeholder: "Message ID or trace ID", "aria-label": "Message ID or trace ID" }));
+  const result = el("div", { class: "trace" }, el("p", { class: "empty" }, id ? "Searching …" : "Enter a JMSMessageID, the message-id of an AMQP message, or a W3C trace ID."));
   const root = el("section", {}, el("form", { class: "bar", onsubmit: search }, el("h1", {}, "Trace a message"), field, el("button", { type: "submit" }, "Trace")), result);
   let wanted = id !== ""; // a trace searches the whole store, so the page does not repeat it by itself
 
