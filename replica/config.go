@@ -116,6 +116,8 @@ type Config struct {
 	TLSName     string
 	TLSOptional bool
 
+	Streams map[string]StreamHandler // handlers for the streams that peers open, by kind
+
 	Machine Machine
 	Reads   uint64 // newest batch format that Machine can read; reported to the other nodes
 	Logger  *slog.Logger

@@ -171,11 +171,14 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 
 func (h *handler) Stream(p link.Hello, kind string, conn net.Conn) {
 	n := (*Node)(h)
-	if kind != streamSnapshot || n.stopping.Err() != nil || n.failure() != nil {
-		_ = conn.Close()
-		return
+	defer func() { _ = conn.Close() }()
+	switch serve := n.cfg.Streams[kind]; {
+	case n.stopping.Err() != nil || n.failure() != nil:
+	case kind == streamSnapshot:
+		n.receiveSnapshot(p, conn)
+	case serve != nil:
+		serve(p.Seat, conn)
 	}
-	n.receiveSnapshot(p, conn)
 }
 
 // incarnations remembers the latest incarnation of each peer. An incarnation is a number that

@@ -47,6 +47,7 @@ type Node struct {
 
 	disk        atomic.Pointer[Disk]   // see SetDisk
 	serving     atomic.Pointer[string] // see SetServing
+	edge        atomic.Pointer[Edge]   // see SetEdge
 	retainAbove atomic.Uint64          // see KeepLog
 
 	flushes, commits histogram.Histogram // see Latencies
@@ -108,6 +109,7 @@ func Open(cfg Config) (*Node, error) {
 	n.props.init(n)
 	n.disk.Store(&Disk{Room: spaceUnknown})
 	n.serving.Store(new(string))
+	n.edge.Store(new(Edge))
 	n.KeepLog(noIndex)
 	n.lease.init()
 	if err := n.open(); err != nil {

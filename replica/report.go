@@ -30,6 +30,7 @@ type report struct {
 	Reads         uint64    // see Config.Reads; 0 if the node does not report it
 	Settled       bool      // see recover_fence.go
 	Serving       string    // see SetServing
+	Edge          Edge      // see SetEdge
 }
 
 // spaceUnknown is the Disk.Room of a node that does not report its free space.
@@ -55,7 +56,8 @@ func (r *report) encode() []byte {
 	for _, v := range [...]uint64{uint64(r.Coming), uint64(max(r.Disk.Room, -1)) + 1, uint64(r.Disk.Used), r.Reads} {
 		b = binary.AppendUvarint(b, v)
 	}
-	return appendText(appendBool(b, r.Settled), r.Serving)
+	b = appendText(appendBool(b, r.Settled), r.Serving)
+	return appendEdge(b, r.Edge)
 }
 
 func decodeReport(p []byte) (report, error) {
@@ -94,6 +96,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.b) > 0 {
 		r.Serving = d.text()
 	}
+	if len(d.b) > 0 {
+		r.Edge = d.edge()
+	}
 	if d.bad {
 		return report{}, errReport
 	}
@@ -106,7 +111,7 @@ func (l *loop) report() {
 	r := report{
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
-		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(),
+		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(),
 	}
 	r.Coming, r.Disk = noIndex, *l.n.disk.Load()
 	r.Disk.Room = max(r.Disk.Room, 0)
@@ -128,7 +133,7 @@ func (n *Node) handleReport(id ID, r report) {
 	q := n.peerLocked(id)
 	old := q.report
 	q.report, q.reportedAt = r, link.Now()
-	if old.Role != r.Role || old.Leader != r.Leader || old.Unfit != r.Unfit || old.Founded != r.Founded || old.Term != r.Term || old.Serving != r.Serving {
+	if old.Role != r.Role || old.Leader != r.Leader || old.Unfit != r.Unfit || old.Founded != r.Founded || old.Term != r.Term || old.Serving != r.Serving || old.Edge.flags() != r.Edge.flags() {
 		n.notifyLocked()
 	}
 	n.mu.Unlock()

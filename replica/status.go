@@ -89,6 +89,7 @@ type PeerStatus struct {
 	Founded   bool
 	Empty     bool   // the peer had no store when it connected
 	Serving   string // see SetServing; empty for earlier versions
+	Edge      Edge   // see SetEdge; zero for earlier versions, and until the first report on this connection
 }
 
 // view is the part of Status that the loop publishes.
@@ -157,7 +158,7 @@ func (q *peer) status(id ID) PeerStatus {
 		Unfit: r.Unfit != "", WhyUnfit: r.Unfit, Disk: r.Disk, Role: r.Role, Term: r.Term, Leader: r.Leader, Founded: r.Founded || q.hello.Cluster != [16]byte{}, Serving: r.Serving,
 	}
 	if q.reportedAt >= q.since {
-		s.Reads = r.Reads
+		s.Reads, s.Edge = r.Reads, r.Edge
 	}
 	s.Empty = q.hello.Empty && !s.Founded
 	if !s.Reported {
