@@ -21,24 +21,24 @@ import (
 	"github.com/quorate/quorate/websocket"
 )
 
-// A connector is a client port with its protocol handler. It is open only while the node is master.
+// A connector is a client port with its protocol handler.
 type connector struct {
 	cfg    config.Connector
 	server *transport.Server
-	master *master
+	set    *connectorSet
 	wg     sync.WaitGroup
 }
 
 // listen binds the port of a connector. Clients wait in the kernel's accept queue until serve is
 // called.
-func (n *Node) listen(cfg config.Connector, r *master) (*connector, error) {
-	proto, err := n.protocol(cfg, r)
+func (n *Node) listen(cfg config.Connector, set *connectorSet) (*connector, error) {
+	proto, err := n.protocol(cfg, set)
 	if err != nil {
 		return nil, err
 	}
-	c := &connector{cfg: cfg, master: r, server: transport.New(transport.Config{
+	c := &connector{cfg: cfg, set: set, server: transport.New(transport.Config{
 		Name: cfg.Name, Bind: cfg.Bind, Handler: proto.handler, Refusal: proto.refusal, MaxConnections: cfg.MaxConnections,
-		Room: r.connLimit, LoginTimeout: cfg.ConnectTimeout, ReceiveBuffer: int(cfg.SocketBuffer), SendBuffer: int(cfg.SocketBuffer), Logger: n.log, TLS: n.tls(cfg),
+		Room: set.connLimit, LoginTimeout: cfg.ConnectTimeout, ReceiveBuffer: int(cfg.SocketBuffer), SendBuffer: int(cfg.SocketBuffer), Logger: n.log, TLS: n.tls(cfg),
 		Proxies: cfg.Proxies,
 	})}
 	addr, err := c.server.Listen()
@@ -68,17 +68,17 @@ type protocol struct {
 
 // protocol returns the protocol of a connector. For an auto connector, the handler detects the
 // protocol of each client.
-func (n *Node) protocol(cfg config.Connector, r *master) (protocol, error) {
+func (n *Node) protocol(cfg config.Connector, set *connectorSet) (protocol, error) {
 	var all []transport.Dialect
 	for _, name := range cfg.Speaks {
-		p, err := n.newProtocol(name, cfg, r)
+		p, err := n.newProtocol(name, cfg, set)
 		if err != nil || cfg.Scheme != "auto" {
 			return p, err
 		}
 		handler := p.handler
 		if name != "mqtt" {
 			handler = func(ctx context.Context, conn net.Conn) {
-				ctx, stop := r.untilDemotion(ctx)
+				ctx, stop := set.untilClosing(ctx)
 				defer stop()
 				p.handler(ctx, conn)
 			}
@@ -89,15 +89,15 @@ func (n *Node) protocol(cfg config.Connector, r *master) (protocol, error) {
 }
 
 // newProtocol returns the named protocol. To add a protocol, add a case here.
-func (n *Node) newProtocol(name string, cfg config.Connector, r *master) (protocol, error) {
+func (n *Node) newProtocol(name string, cfg config.Connector, set *connectorSet) (protocol, error) {
 	switch name {
 	case "stomp":
-		opts := n.stompOptions(cfg)
-		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return stomp.Serve(ctx, conn, r.broker, opts) }), stomp.Begins, stomp.Refusal}, nil
+		opts := n.stompOptions(cfg, set)
+		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return stomp.Serve(ctx, conn, set.broker, opts) }), stomp.Begins, stomp.Refusal}, nil
 	case "ws":
-		opts := n.stompOptions(cfg)
+		opts := n.stompOptions(cfg, set)
 		opts.FrameByFrame = true
-		mqttClients := n.mqttOptions(cfg, r)
+		mqttClients := n.mqttOptions(cfg, set)
 		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error {
 			c, err := websocket.Accept(conn, n.websocketOptions(cfg))
 			if client, ok := conn.(interface{ Refused(error) }); ok && errors.Is(err, websocket.ErrRefused) {
@@ -108,22 +108,22 @@ func (n *Node) newProtocol(name string, cfg config.Connector, r *master) (protoc
 			}
 			if strings.HasPrefix(c.Protocol(), "mqtt") {
 				c.Binary() // [MQTT-6.0.0-1]
-				return mqtt.Serve(ctx, c, r.broker, mqttClients)
+				return mqtt.Serve(ctx, c, set.broker, mqttClients)
 			}
-			ctx, stop := r.untilDemotion(ctx)
+			ctx, stop := set.untilClosing(ctx)
 			defer stop()
 			if c.Protocol() == "amqp" {
 				c.Binary()
-				return amqp.Serve(ctx, c, r.broker, n.amqpOptions(cfg))
+				return amqp.Serve(ctx, c, set.broker, n.amqpOptions(cfg, set))
 			}
-			return stomp.Serve(ctx, c, r.broker, opts)
+			return stomp.Serve(ctx, c, set.broker, opts)
 		}), nil, websocket.Refusal}, nil
 	case "mqtt":
-		opts := n.mqttOptions(cfg, r)
-		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return mqtt.Serve(ctx, conn, r.broker, opts) }), mqtt.Begins, nil}, nil
+		opts := n.mqttOptions(cfg, set)
+		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return mqtt.Serve(ctx, conn, set.broker, opts) }), mqtt.Begins, nil}, nil
 	case "tcp":
 		opts := openwire.Options{
-			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, MaxFrame: int(cfg.MaxFrameSize), Logger: n.log,
+			BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, Now: n.env.Now, MaxFrame: int(cfg.MaxFrameSize), Logger: n.log,
 			Inactivity: cfg.Inactivity, InitialDelay: cfg.InitialDelay, Loose: !cfg.TightEncoding, NoCache: !cfg.Cache, Newest: cfg.Version, Oldest: cfg.OldestVersion, Steal: cfg.Steal, UserIDs: n.cfg.Messaging.UserIDs,
 			MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
 		}
@@ -131,18 +131,18 @@ func (n *Node) newProtocol(name string, cfg config.Connector, r *master) (protoc
 			opts.Inactivity = -1 // never
 		}
 		opts.URL, opts.Cluster = n.ownURL(cfg), new(openwire.Cluster)
-		r.clusterClients = append(r.clusterClients, clusterClients{cfg, opts.Cluster})
-		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return openwire.Serve(ctx, conn, r.broker, opts) }), openwire.Begins, nil}, nil
+		set.clusterClients = append(set.clusterClients, clusterClients{cfg, opts.Cluster})
+		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return openwire.Serve(ctx, conn, set.broker, opts) }), openwire.Begins, nil}, nil
 	case "amqp":
-		opts := n.amqpOptions(cfg)
-		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return amqp.Serve(ctx, conn, r.broker, opts) }), amqp.Begins, nil}, nil
+		opts := n.amqpOptions(cfg, set)
+		return protocol{n.handler(cfg, func(ctx context.Context, conn net.Conn) error { return amqp.Serve(ctx, conn, set.broker, opts) }), amqp.Begins, nil}, nil
 	}
 	return protocol{}, fmt.Errorf("connector %s: protocol %q is not supported: use stomp, tcp, amqp, mqtt or ws", cfg.Name, name)
 }
 
-func (n *Node) amqpOptions(cfg config.Connector) amqp.Options {
+func (n *Node) amqpOptions(cfg config.Connector, set *connectorSet) amqp.Options {
 	o := amqp.Options{
-		BrokerName: n.cfg.BrokerName, Version: n.version, Leased: n.replica.Leased, UserIDs: n.cfg.Messaging.UserIDs, Steal: cfg.Steal, Logger: n.log,
+		BrokerName: n.cfg.BrokerName, Version: n.version, Leased: set.leased, UserIDs: n.cfg.Messaging.UserIDs, Steal: cfg.Steal, Logger: n.log,
 		WithoutSASL: cfg.WithoutSASL, Inactivity: cfg.IdleTimeout, MaxFrame: int(cfg.MaxAMQPFrame), MaxMessage: int(cfg.MaxFrameSize), Credit: cfg.ProducerCredit, Transformer: cfg.Transformer,
 		MaxConsumers: cfg.MaxConsumers, MaxProducers: cfg.MaxProducers, WriteTimeout: cfg.WriteTimeout, WarnOnClose: cfg.WarnOnClose,
 	}
@@ -152,21 +152,21 @@ func (n *Node) amqpOptions(cfg config.Connector) amqp.Options {
 	return o
 }
 
-func (n *Node) stompOptions(cfg config.Connector) stomp.Options {
+func (n *Node) stompOptions(cfg config.Connector, set *connectorSet) stomp.Options {
 	return stomp.Options{
 		// Client libraries check this header for "ActiveMQ" before they use its extensions, such as
 		// durable subscriptions.
-		Server: "ActiveMQ/5.15.3 (Quorate/" + n.version + ")", Leased: n.replica.Leased, Now: n.env.Now, Grace: cfg.HeartBeatGrace, MaxBody: int(cfg.MaxFrameSize), Logger: n.log,
+		Server: "ActiveMQ/5.15.3 (Quorate/" + n.version + ")", Leased: set.leased, Now: n.env.Now, Grace: cfg.HeartBeatGrace, MaxBody: int(cfg.MaxFrameSize), Logger: n.log,
 		UserIDs:   n.cfg.Messaging.UserIDs,
 		HeartBeat: [2]time.Duration{time.Duration(cfg.HeartBeat[0]) * time.Millisecond, time.Duration(cfg.HeartBeat[1]) * time.Millisecond},
 		Steal:     cfg.Steal, MaxConsumers: cfg.MaxConsumers, WriteTimeout: cfg.WriteTimeout,
 	}
 }
 
-func (n *Node) mqttOptions(cfg config.Connector, r *master) mqtt.Options {
+func (n *Node) mqttOptions(cfg config.Connector, set *connectorSet) mqtt.Options {
 	return mqtt.Options{
-		Clients: r.mqttClientsOf(cfg),
-		Leased:  n.replica.Leased, Now: n.env.Now, MaxPacket: int(cfg.MaxFrameSize), Logger: n.log, UserIDs: n.cfg.Messaging.UserIDs,
+		Clients: set.mqttClientsOf(cfg),
+		Leased:  set.leased, Now: n.env.Now, MaxPacket: int(cfg.MaxFrameSize), Logger: n.log, UserIDs: n.cfg.Messaging.UserIDs,
 		Refuse: cfg.KeepIDs, MaxConsumers: cfg.MaxConsumers, WriteTimeout: cfg.WriteTimeout, KeepAlive: cfg.KeepAlive,
 		Prefetch: max(cfg.Prefetch, 0), VirtualTopics: cfg.VirtualTopics, DollarTopics: cfg.DollarTopics,
 	}
@@ -207,11 +207,11 @@ func (n *Node) handler(cfg config.Connector, serve func(context.Context, net.Con
 }
 
 func (c *connector) serve(ctx context.Context) {
-	c.master.n.logLine(logline.ConnectorStarted, c.cfg.Name)
+	c.set.n.logLine(logline.ConnectorStarted, c.cfg.Name)
 	c.wg.Go(func() {
 		if err := c.server.Serve(ctx); err != nil {
 			select {
-			case c.master.connectorErr <- err:
+			case c.set.failed <- err:
 			default:
 			}
 		}

@@ -19,29 +19,29 @@ import (
 const referralTimeout = time.Second
 
 // mqttClientsOf returns the set of MQTT clients of a connector.
-func (r *master) mqttClientsOf(cfg config.Connector) *mqtt.Clients {
-	if r.mqttClients == nil {
-		r.mqttClients = make(map[string]*mqtt.Clients)
+func (s *connectorSet) mqttClientsOf(cfg config.Connector) *mqtt.Clients {
+	if s.mqttClients == nil {
+		s.mqttClients = make(map[string]*mqtt.Clients)
 	}
-	if r.mqttClients[cfg.Name] == nil {
-		r.mqttClients[cfg.Name] = new(mqtt.Clients)
+	if s.mqttClients[cfg.Name] == nil {
+		s.mqttClients[cfg.Name] = new(mqtt.Clients)
 	}
-	return r.mqttClients[cfg.Name]
+	return s.mqttClients[cfg.Name]
 }
 
 // servingURLs returns the JSON object that is published to the other nodes. It maps each connector
 // name to its URL, or to "" if the URL is uncertain.
-func (r *master) servingURLs() string {
+func (s *connectorSet) servingURLs() string {
 	urls := map[string]string{}
-	for _, c := range r.connectors {
+	for _, c := range s.all {
 		urls[c.cfg.Name] = ""
-		if a := clientAddress(c.cfg, c.server.Addr().String(), r.n.replica.Address(), r.n.cfg.Store.Hostname); a != "" {
+		if a := clientAddress(c.cfg, c.server.Addr().String(), s.n.replica.Address(), s.n.cfg.Store.Hostname); a != "" {
 			urls[c.cfg.Name] = c.cfg.URLScheme() + "://" + a
 		}
 	}
 	text, err := json.Marshal(urls)
 	if err != nil {
-		r.n.log.Error("Cannot publish the client URLs to the other nodes", "error", err)
+		s.n.log.Error("Cannot publish the client URLs to the other nodes", "error", err)
 	}
 	return string(text)
 }
@@ -69,22 +69,22 @@ func isLoopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// referMQTTClients refers the MQTT 5 clients of a connector to the next master before the connector
-// closes. Other clients only see the connection close.
-func (r *master) referMQTTClients(c *connector) {
-	mqttClients := r.mqttClients[c.cfg.Name]
+// referMQTTClients refers the MQTT 5 clients of a connector to another node before the connector
+// closes. Other clients only see the connection close. successor returns the URLs of that node.
+func (s *connectorSet) referMQTTClients(c *connector, successor func() string) {
+	mqttClients := s.mqttClients[c.cfg.Name]
 	if mqttClients == nil || !mqttClients.Leave() {
 		return
 	}
-	st := r.n.replica.Status()
-	if r.n.effectiveStoreConfig(st.Table).Replicas == 1 {
+	st := s.n.replica.Status()
+	if s.n.effectiveStoreConfig(st.Table).Replicas == 1 {
 		mqttClients.Refer(mqtt.Referral{Alone: true})
 		return
 	}
 	urls := map[string]string{}
-	if text := r.awaitSuccessorURLs(); text != "" {
+	if text := successor(); text != "" {
 		if err := json.Unmarshal([]byte(text), &urls); err != nil {
-			r.n.log.Warn("Cannot parse the client URLs of the next master", "error", err)
+			s.n.log.Warn("Cannot parse the client URLs of another node", "error", err)
 		}
 	}
 	to, ok := strings.CutPrefix(urls[c.cfg.Name], c.cfg.URLScheme()+"://")
@@ -94,11 +94,11 @@ func (r *master) referMQTTClients(c *connector) {
 	mqttClients.Refer(mqtt.Referral{To: to})
 }
 
-// untilDemotion returns a context that is canceled as soon as demotion starts. It lets the clients
-// of other protocols on a shared port disconnect without waiting for the MQTT referral.
-func (r *master) untilDemotion(ctx context.Context) (context.Context, func()) {
+// untilClosing returns a context that is canceled as soon as the set starts to close. It lets the
+// clients of other protocols on a shared port disconnect without waiting for the MQTT referral.
+func (s *connectorSet) untilClosing(ctx context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(r.demotion, cancel)
+	stop := context.AfterFunc(s.closing, cancel)
 	return ctx, func() {
 		stop()
 		cancel()

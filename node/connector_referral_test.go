@@ -140,13 +140,12 @@ func TestNextMaster(t *testing.T) {
 // starts.
 func TestOnlyMQTTClientsWaitForReferral(t *testing.T) {
 	n := &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)}
-	r := &master{n: n}
-	r.demotion, r.startDemotion = context.WithCancel(t.Context())
-	p, err := n.protocol(config.Connector{Scheme: "auto", Speaks: []string{"stomp", "mqtt"}}, r)
+	set := n.newConnectorSet(nil, nil)
+	p, err := n.protocol(config.Connector{Scheme: "auto", Speaks: []string{"stomp", "mqtt"}}, set)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &connector{master: r, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: p.handler})}
+	c := &connector{set: set, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: p.handler})}
 	address, err := c.server.Listen()
 	if err != nil {
 		t.Fatal(err)
@@ -161,7 +160,7 @@ func TestOnlyMQTTClientsWaitForReferral(t *testing.T) {
 	if _, err := client.Write([]byte("CONNECT\n")); err != nil {
 		t.Fatal(err)
 	}
-	r.startDemotion()
+	set.startClosing()
 	_ = client.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := client.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the client is still connected: %v", err)

@@ -66,7 +66,7 @@ func TestWebSocketOrigins(t *testing.T) {
 // with "ActiveMQ". The version ends at the first space [STOMP 1.2 CONNECTED].
 func TestSTOMPServerHeader(t *testing.T) {
 	n := &Node{cfg: new(config.Config), version: "1.2"}
-	if got := n.stompOptions(config.Connector{}).Server; got != "ActiveMQ/5.15.3 (Quorate/1.2)" {
+	if got := n.stompOptions(config.Connector{}, new(connectorSet)).Server; got != "ActiveMQ/5.15.3 (Quorate/1.2)" {
 		t.Errorf("server:%s", got)
 	}
 }

@@ -22,9 +22,9 @@ type clusterClients struct {
 }
 
 // updateClusterClients sends the addresses of the members in t to the OpenWire clients.
-func (r *master) updateClusterClients(t *seat.Table) {
-	for _, to := range r.clusterClients {
-		urls := r.n.clientURLs(to.cfg, t)
+func (s *connectorSet) updateClusterClients(t *seat.Table) {
+	for _, to := range s.clusterClients {
+		urls := s.n.clientURLs(to.cfg, t)
 		to.clients.Set(urls)
 	}
 }

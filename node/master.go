@@ -9,28 +9,20 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/logline"
-	"github.com/quorate/quorate/mqtt"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/transport"
 )
 
 // A master holds the services that run during one term as master: the broker, the client connectors
 // and the bridges. Node.startMaster starts them in order, and stop stops them in reverse order.
 type master struct {
-	n              *Node
-	term           uint64
-	since          time.Time
-	broker         *broker.Broker
-	connLimit      *transport.Room // shared by all connectors
-	connectors     []*connector
-	clusterClients []clusterClients
-	mqttClients    map[string]*mqtt.Clients // by connector name; only connectors that support MQTT
-	demotion       context.Context          // done when stop is called; see untilDemotion
-	startDemotion  context.CancelFunc
-	networks       *networks
-	connectorErr   chan error // receives the error of a failed connector
-	stopExpiry     func()     // stops the expiry of MQTT sessions; nil until it has started
+	n          *Node
+	term       uint64
+	since      time.Time
+	broker     *broker.Broker
+	connectors *connectorSet // nil if the ports are not open, or belong to the node's edge
+	networks   *networks
+	stopExpiry func() // stops the expiry of MQTT sessions; nil until it has started
 }
 
 // errLeadershipLost aborts a promotion if leadership is lost before the promotion is complete.
@@ -43,8 +35,7 @@ const versionPrefix = "5.15.3-compatible Quorate "
 // already open store, and then opens the client ports. No client is served before the term record
 // is applied [M8].
 func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, error) {
-	r := &master{n: n, term: st.Term, since: time.Now(), connLimit: n.files.connectionLimit(), connectorErr: make(chan error, 1)}
-	r.demotion, r.startDemotion = context.WithCancel(context.Background())
+	r := &master{n: n, term: st.Term, since: time.Now()}
 	if err := n.commitTermRecord(ctx, st); err != nil {
 		return nil, err
 	}
@@ -55,24 +46,14 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 		return nil, fmt.Errorf("start the broker: %w", err)
 	}
 	n.awaitPermissions(ctx)
-	for _, c := range n.cfg.Transports {
-		conn, err := n.listen(c, r)
-		if err != nil && c.Optional {
-			n.log.Warn("Skipping a default connector that cannot be opened", "connector", c.Name, "error", err)
-			continue
-		}
-		if err != nil {
-			r.stop(err)
-			return nil, err
-		}
-		r.connectors = append(r.connectors, conn)
+	r.connectors = n.newConnectorSet(r.broker, n.replica.Leased)
+	if err := r.connectors.listen(); err != nil {
+		r.stop(err)
+		return nil, err
 	}
-	r.updateClusterClients(n.replica.Table())
-	n.setServing(r.broker, r.connectors)
-	for _, c := range r.connectors {
-		c.serve(ctx)
-	}
-	n.replica.SetServing(r.servingURLs())
+	n.setConnectors(r.connectors.all)
+	n.setServing(r.broker)
+	r.connectors.serve(ctx)
 	r.stopExpiry = n.expireSessions(ctx, r.broker)
 	r.networks = n.startBridges(r.broker)
 	n.setNetworks(r.networks)
@@ -80,11 +61,11 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	return r, nil
 }
 
-// setServing records the running broker and connectors for the status.
-func (n *Node) setServing(b *broker.Broker, cs []*connector) {
+// setServing records the running broker for the status.
+func (n *Node) setServing(b *broker.Broker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.mu.broker, n.mu.connectors, n.mu.networks, n.mu.since = b, cs, nil, time.Time{}
+	n.mu.broker, n.mu.networks, n.mu.since = b, nil, time.Time{}
 	if b != nil {
 		n.mu.since = n.env.Now()
 	}
@@ -141,24 +122,18 @@ func (n *Node) commitTermRecord(ctx context.Context, st replica.Status) error {
 func (r *master) stop(cause error) {
 	n := r.n
 	n.logLine(logline.ShuttingDown, versionPrefix+n.version, n.cfg.BrokerName, n.id)
-	n.setServing(nil, nil)
+	n.setServing(nil)
 	r.broker.PrepareStop()
 	if r.stopExpiry != nil {
 		r.stopExpiry()
 	}
-	r.startDemotion()
-	var closed sync.WaitGroup
-	closed.Go(r.networks.abort)
-	for _, c := range r.connectors { // close concurrently, because closing may block: logins can wait for an LDAP server, and bridges for a remote broker
-		closed.Go(func() {
-			r.referMQTTClients(c)
-			c.close()
-		})
+	var aborted sync.WaitGroup
+	aborted.Go(r.networks.abort) // bridges can wait for a remote broker, which must not delay the clients
+	if r.connectors != nil {
+		n.setConnectors(nil)
+		r.connectors.close(r.awaitSuccessorURLs)
 	}
-	closed.Wait()
-	for _, c := range r.connectors {
-		n.logLine(logline.ConnectorStopped, c.cfg.Name)
-	}
+	aborted.Wait()
 	r.broker.Stop(cause)
 	n.logLine(logline.StoreStopped, n.cfg.Store.Dir)
 	n.storeStopped = true

@@ -14,12 +14,8 @@ import (
 // On demotion, a login that is waiting for an LDAP server does not delay the disconnection of
 // clients on other connectors.
 func TestConnectorsCloseConcurrently(t *testing.T) {
-	r := &master{
-		n:            &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)},
-		broker:       broker.New(broker.Config{}),
-		connectorErr: make(chan error, 1),
-	}
-	r.demotion, r.startDemotion = context.WithCancel(t.Context())
+	r := &master{n: &Node{cfg: new(config.Config), log: slog.New(slog.DiscardHandler)}, broker: broker.New(broker.Config{})}
+	r.connectors = r.n.newConnectorSet(r.broker, nil)
 	began, cut := make(chan struct{}), make(chan struct{})
 	for _, handler := range []transport.Handler{
 		func(context.Context, net.Conn) {
@@ -32,7 +28,7 @@ func TestConnectorsCloseConcurrently(t *testing.T) {
 			close(cut)
 		},
 	} {
-		c := &connector{master: r, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: handler})}
+		c := &connector{set: r.connectors, server: transport.New(transport.Config{Bind: "127.0.0.1:0", Handler: handler})}
 		address, err := c.server.Listen()
 		if err != nil {
 			t.Fatal(err)
@@ -44,7 +40,7 @@ func TestConnectorsCloseConcurrently(t *testing.T) {
 		}
 		defer client.Close()
 		<-began
-		r.connectors = append(r.connectors, c)
+		r.connectors.all = append(r.connectors.all, c)
 	}
 	r.stop(nil) // waits for both handlers
 }

@@ -57,8 +57,8 @@ func (f *roleLoop) reconcile(ctx context.Context, st replica.Status) {
 	f.outage.observe(f.n, &st)
 	noMasterSince := f.n.metrics.noMasterSince(time.Now())
 	f.n.metrics.observe(&st, time.Now())
-	if f.master != nil {
-		f.master.updateClusterClients(st.Table)
+	if f.master != nil && f.master.connectors != nil {
+		f.master.connectors.updateClusterClients(st.Table)
 	}
 	leads := st.Role == replica.Leader && st.Failed == nil && !st.Alone
 	if f.master != nil && (!leads || st.Term != f.master.term) {
@@ -146,7 +146,9 @@ func (f *roleLoop) demote(st replica.Status, cause error) {
 	}
 	n.logLine(logline.Demoted)
 	n.driver.Announce("", false)
-	n.replica.SetServing("")
+	if f.master.connectors != nil {
+		n.replica.SetServing("")
+	}
 	f.master.stop(cause)
 	f.master = nil
 	n.logLine(logline.MasterStopped)
@@ -155,13 +157,13 @@ func (f *roleLoop) demote(st replica.Status, cause error) {
 	}
 }
 
-// connectorErr returns the channel that reports a failed connector, or nil if this node is not
-// master.
+// connectorErr returns the channel that reports a failed connector, or nil if no connector
+// belongs to a term as master.
 func (f *roleLoop) connectorErr() <-chan error {
-	if f.master == nil {
+	if f.master == nil || f.master.connectors == nil {
 		return nil
 	}
-	return f.master.connectorErr
+	return f.master.connectors.failed
 }
 
 // shutdown performs a graceful stop. It transfers leadership to the best slave before it stops the
