@@ -75,7 +75,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
-		return retryable(m) && (box.isDLQ() || !r.cfg.Policies.isDLQ(m.Original.Name))
+		return retryable(m) && (box.isDLQ() || !r.rules().Policies.isDLQ(m.Original.Name))
 	}
 	return r.runBulkOp(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(r *master, m *message.Message) (*outgoing, error) {
 		sub := r.subscriptionNamed(m)

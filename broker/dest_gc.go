@@ -49,7 +49,7 @@ func (r *master) sweep() {
 			}
 		}
 		for _, t := range r.registry.allTopics() {
-			if t.owner == nil && t.collectable() && t.retroactive.empty() && t.lastUse.idle(r.now()-inactiveTime(t.policy)) && more() {
+			if t.owner == nil && t.collectable() && t.retroactive.Load().empty() && t.lastUse.idle(r.now()-inactiveTime(t.policy())) && more() {
 				r.collectTopic(t)
 			}
 		}
@@ -68,7 +68,7 @@ func inactiveTime(p *Policy) int64 { return max(p.InactiveTimeout, minInactive).
 
 // inactive reports whether a queue may be deleted.
 func (r *master) inactive(b *mailbox) bool {
-	if b.dest.Kind != message.Queue || b.id == 0 || !b.policy.GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy)) {
+	if b.dest.Kind != message.Queue || b.id == 0 || !b.policy().GCInactive || !b.unused() || !b.lastUse.idle(r.now()-inactiveTime(b.policy())) {
 		return false
 	}
 	info, ok := r.cfg.Store.Queue(b.id)
@@ -89,7 +89,7 @@ func (r *master) collectQueue(b *mailbox) {
 	reg := &r.registry
 	name := b.dest.Name
 	reg.mu.Lock()
-	if reg.queues[name] != b || reg.creating[name] != nil || !b.lastUse.end(r.now()-inactiveTime(b.policy)) {
+	if reg.queues[name] != b || reg.creating[name] != nil || !b.lastUse.end(r.now()-inactiveTime(b.policy())) {
 		reg.mu.Unlock()
 		return
 	}
@@ -121,7 +121,7 @@ func (r *master) collectQueue(b *mailbox) {
 			return
 		}
 		defer close(ended)
-		r.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(b.policy)))
+		r.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(b.policy())))
 		r.queueDeleted(name, b)
 	})
 	if err != nil {
@@ -210,7 +210,7 @@ func (r *master) currentTopic(t *topic) *topic {
 
 // collectable reports whether the topic may be deleted when it is inactive. Advisory topics may
 // always be deleted, because each destination can add several of them.
-func (t *topic) collectable() bool { return t.policy.GCInactive || isAdvisory(t.dest) }
+func (t *topic) collectable() bool { return t.policy().GCInactive || isAdvisory(t.dest) }
 
 // collectTopic deletes an inactive topic that has no subscriptions.
 func (r *master) collectTopic(t *topic) {
@@ -218,11 +218,11 @@ func (r *master) collectTopic(t *topic) {
 	name := t.dest.Name
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	if reg.topics[name] != t || t.subscribers.Load() != nil || !reg.durables[name].empty() || !t.lastUse.end(r.now()-inactiveTime(t.policy)) {
+	if reg.topics[name] != t || t.subscribers.Load() != nil || !reg.durables[name].empty() || !t.lastUse.end(r.now()-inactiveTime(t.policy())) {
 		return
 	}
 	if !isAdvisory(t.dest) {
-		r.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(t.policy)))
+		r.cfg.Logger.Info(fmt.Sprintf("%s Inactive for longer than %d ms - removing ...", name, inactiveTime(t.policy())))
 	}
 	r.removeTopicLocked(t)
 }
@@ -266,7 +266,7 @@ func (r *master) collectDurable(b *mailbox) {
 // which case the message must be routed again.
 func (s *outgoing) use(r *master) bool {
 	for _, b := range s.boxes {
-		if b.removed.Load() || b.policy.GCInactive && !b.lastUse.use(r.now()) {
+		if b.removed.Load() || b.policy().GCInactive && !b.lastUse.use(r.now()) {
 			return false
 		}
 	}

@@ -20,8 +20,7 @@ type registry struct {
 	resources resources
 	creators  sync.Once // see countCreators
 
-	seed          maphash.Seed
-	uniformPolicy *Policy // set if all destinations have the same policy
+	seed maphash.Seed
 
 	// generation is incremented when a change of the queues, durable subscriptions or topics
 	// invalidates the cached routes.
@@ -60,15 +59,11 @@ func (d *registry) load(r *master) {
 	if len(r.cfg.Destinations) > 0 {
 		d.declared = make(chan struct{})
 	}
-	if r.cfg.Policies.uniform() {
-		p := r.cfg.Policies.For(message.Destination{Kind: message.Queue, Name: "any"})
-		d.uniformPolicy = &p
-	}
 	d.queues, d.topics = map[string]*mailbox{}, map[string]*topic{}
 	d.temps, d.subs, d.clients = map[message.Destination]any{}, map[subscriber]*mailbox{}, map[string][]*mailbox{}
 	d.durables, d.patterns, d.watchers = map[string]*durableList{}, map[string]*durableList{}, watchers{}
 	d.resources.init(r.cfg.Limits.Quotas)
-	d.quotas = r.cfg.Policies.quotas()
+	d.quotas = r.rules().Policies.quotas()
 	d.creating, d.routes = map[string]chan struct{}{}, map[message.Destination]*route{}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -91,21 +86,13 @@ func (d *registry) load(r *master) {
 	}
 }
 
-func (r *master) policy(d message.Destination) *Policy {
-	if p := r.registry.uniformPolicy; p != nil && !IsMigrationQueue(d) {
-		return p
-	}
-	p := r.cfg.Policies.For(d)
-	return &p
-}
-
 func (r *master) shardOf(name string) *shard {
 	return r.shards[maphash.String(r.registry.seed, name)%uint64(len(r.shards))]
 }
 
 func (r *master) mailbox(d message.Destination, id store.QueueID, sub *store.Subscription) *mailbox {
-	b := &mailbox{id: id, name: d.Name, dest: d, durable: sub, policy: r.policy(d), shard: r.shardOf(d.Name)}
-	b.label = r.trace.place(d, sub, b.policy)
+	b := &mailbox{id: id, name: d.Name, dest: d, durable: sub, shard: r.shardOf(d.Name)}
+	b.withPolicy(r, d).label = r.trace.place(d, sub)
 	b.lastUse.begin(r.now())
 	return b
 }
@@ -114,7 +101,7 @@ func (r *master) mailbox(d message.Destination, id store.QueueID, sub *store.Sub
 func (b *mailbox) recoverFrom(q store.QueueInfo) {
 	b.tail = uint64(q.Last)
 	b.countRecovered(q.Depth)
-	if q.Depth > 0 && !b.policy.Prioritized {
+	if q.Depth > 0 && !b.prioritized {
 		b.base.Store(unknownLane)
 	}
 }
@@ -355,6 +342,7 @@ func (r *master) createQueue(ctx context.Context, op string, d message.Destinati
 	b.charge = taken
 	r.recordCreator(b.id, taken.user)
 	reg.mu.Lock()
+	b.prioritized = b.policy().Prioritized // a reload cannot check a queue that is not registered yet
 	reg.addQueue(b)
 	reg.mu.Unlock()
 	r.observe(Event{Kind: DestinationAdded, Destination: d})

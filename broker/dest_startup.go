@@ -6,9 +6,14 @@ import (
 
 // createConfigured creates the destinations of Config.Destinations.
 func (r *master) createConfigured() {
-	const op = "create destination"
 	defer close(r.registry.declared)
-	for _, d := range r.cfg.Destinations {
+	r.createDestinations(r.cfg.Destinations)
+}
+
+// createDestinations creates configured destinations, and logs the failures.
+func (r *master) createDestinations(all []message.Destination) {
+	const op = "create destination"
+	for _, d := range all {
 		d = r.dotted(d)
 		err := checkName(op, d)
 		switch {
@@ -73,7 +78,7 @@ func (r *master) mayAdd(op string, d message.Destination) error {
 	if len(r.registry.quotas) == 0 || op == createDLQOp || isAdvisory(d) {
 		return nil
 	}
-	e := r.cfg.Policies.entry(d)
+	e := r.rules().Policies.entry(d)
 	for _, q := range r.registry.quotas {
 		n := q.queues
 		if d.Kind.IsTopic() {

@@ -91,7 +91,7 @@ func (b *mailbox) nonPersistent(e *queue.Entry, m *message.Message) bool {
 
 // discards reports whether the policy of the mailbox discards an undeliverable message.
 func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
-	p := &b.policy.DeadLetter
+	p := &b.policy().DeadLetter
 	return p.Kind == DeadLetterDiscard || b.isTopicSubscriber() || volatile && !p.ProcessNonPersistent ||
 		cause == queue.Expired && !p.ProcessExpired || cause != queue.Expired && !p.ProcessFailed
 }
@@ -102,7 +102,7 @@ func (b *mailbox) discards(volatile bool, cause queue.Cause) bool {
 // end. A dead letter that is already in the shared queue, or that expires in a dead letter queue,
 // has no destination.
 func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.Cause) message.Destination {
-	p := &b.policy.DeadLetter
+	p := &b.policy().DeadLetter
 	if cause == queue.Expired {
 		if discard, _ := m.Property(message.DiscardOnExpiry); discard == true {
 			return message.Destination{}
@@ -124,12 +124,13 @@ func (b *mailbox) deadLettersTo(m *message.Message, volatile bool, cause queue.C
 // unroutableLetter returns the dead letter of a scheduled message that cannot reach its
 // destination. It returns nil if the policy of that destination discards such a message.
 func (r *master) unroutableLetter(m *message.Message, cause error) *message.Message {
-	from := &mailbox{dest: message.Destination{Kind: message.Queue, Name: m.Destination.Name}, policy: r.policy(m.Destination)}
+	from := &mailbox{dest: message.Destination{Kind: message.Queue, Name: m.Destination.Name}}
+	from.policyCache.Store(&boundPolicy{Policy: *r.policy(m.Destination)})
 	if from.discards(!m.Persistent || m.Destination.Kind.IsTemp(), queue.Rejected) {
 		return nil
 	}
 	from.dest = m.Destination
-	p := from.policy.DeadLetter
+	p := from.policy().DeadLetter
 	p.TopicForQueues, p.TopicForTopics = false, false // always use a queue, because a topic without a subscriber would drop the message
 	letter := deadLetter(m, from, p.destination(from, m), cause.Error(), r.now())
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
@@ -185,12 +186,15 @@ func (b *mailbox) isDLQ() bool {
 	if b.dest.Kind != message.Queue {
 		return false
 	}
-	if known := b.dlqCache.Load(); known != nil { // the policies do not change during a term as master
-		return *known
+	rules := b.shard.r.rules()
+	known := b.dlqCache.Load()
+	if known>>1 != rules.serial {
+		if known = rules.serial << 1; rules.Policies.isDLQ(b.dest.Name) {
+			known |= 1
+		}
+		b.dlqCache.Store(known)
 	}
-	is := b.shard.r.cfg.Policies.isDLQ(b.dest.Name)
-	b.dlqCache.Store(&is)
-	return is
+	return known&1 == 1
 }
 
 // isDLQ reports whether any policy sends dead letters to the named queue.
@@ -256,7 +260,7 @@ func causeText(m *message.Message, e *queue.Entry, box *mailbox, cause queue.Cau
 	case queue.Expired:
 		return fmt.Sprintf("java.lang.Throwable: Message Expired. Expiration:%d", m.Expiration)
 	case queue.Exhausted:
-		return fmt.Sprintf("Delivery[%d] exceeds redelivery policy limit: %d", e.Count, box.policy.MaxRedeliveries)
+		return fmt.Sprintf("Delivery[%d] exceeds redelivery policy limit: %d", e.Count, box.policy().MaxRedeliveries)
 	case queue.Overflow:
 		return "The queue was full"
 	}
@@ -288,7 +292,7 @@ func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause 
 		c.Properties = append(c.Properties, message.Property{Name: propSubscription, Value: box.name})
 	}
 	c.Destination, c.Persistent, c.Expiration = to, true, 0
-	if life := box.policy.DeadLetter.Expiration; life > 0 {
+	if life := box.policy().DeadLetter.Expiration; life > 0 {
 		c.Expiration = now + life.Milliseconds()
 	}
 	return &c

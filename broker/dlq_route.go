@@ -8,7 +8,7 @@ import (
 
 // isComposite reports whether the configuration forwards the messages of a destination.
 func (r *master) isComposite(d message.Destination) bool {
-	return slices.ContainsFunc(r.cfg.Virtual.Composites, func(c Composite) bool {
+	return slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool {
 		return c.Destination.Kind == d.Kind && Match(c.Destination.Name, d.Name)
 	})
 }

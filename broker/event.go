@@ -74,21 +74,21 @@ type Event struct {
 func (r *master) observe(e Event) {
 	r.cfg.Observe(e)
 	r.advisor.enqueue(e)
-	if r.cfg.Virtual.ConsumerDemand {
+	if r.rules().Virtual.ConsumerDemand {
 		r.advisor.enqueueVirtual(&e)
 	}
 }
 
 // adviseQueue emits NoConsumers for a non-persistent message to a queue without consumers.
 func (c *Conn) adviseQueue(s *outgoing, box *mailbox) {
-	if box.policy.Advise.IfNoConsumers && !s.msg.Persistent && box.durable == nil && len(box.consumers()) == 0 {
+	if box.policy().Advise.IfNoConsumers && !s.msg.Persistent && box.durable == nil && len(box.consumers()) == 0 {
 		c.r.observe(Event{Kind: NoConsumers, Destination: box.dest, Conn: c, Message: s.msg})
 	}
 }
 
 // advise emits the events that a topic's policy requests for a published message.
 func (c *Conn) advise(s *outgoing, t *topic, subscribed bool) {
-	p := &t.policy.Advise
+	p := &t.policy().Advise
 	if p.Delivery {
 		c.r.observe(Event{Kind: MessageDelivered, Destination: t.dest, Conn: c, Message: s.msg})
 	}

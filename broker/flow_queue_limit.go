@@ -48,9 +48,9 @@ type queueFull struct {
 }
 
 func (o *queueFull) String() string {
-	used, limit, unit := o.depth, o.box.policy.QueueMessages, "messages"
+	used, limit, unit := o.depth, o.box.policy().QueueMessages, "messages"
 	if !o.messageLimits {
-		used, limit, unit = o.bytes, o.box.policy.QueueBytes, "bytes"
+		used, limit, unit = o.bytes, o.box.policy().QueueBytes, "bytes"
 	}
 	return fmt.Sprintf("%v is Full, %d%% of %d %s", o.box.dest, percent(used, limit), limit, unit)
 }
@@ -70,7 +70,7 @@ func (o *queueFull) describeUsage(*master) string {
 
 // bounded reports whether the queue has a limit that blocks or refuses senders.
 func (b *mailbox) bounded() bool {
-	p := b.policy
+	p := b.policy()
 	return (p.QueueMessages > 0 || p.QueueBytes > 0) && p.Overflow != OverflowDropOldest && !b.dest.Kind.IsTopic()
 }
 
@@ -83,7 +83,7 @@ func (b *mailbox) full(size int64) *queueFull {
 			o.bytes = int64(info.Bytes)
 		}
 	}
-	p := b.policy
+	p := b.policy()
 	switch {
 	case p.QueueMessages > 0 && o.depth >= p.QueueMessages:
 		o.messageLimits = true
@@ -110,12 +110,12 @@ func (c *Conn) awaitQueueSpace(ctx context.Context, box *mailbox, size int64) er
 	}
 	b := c.r.usage.block(c, box.dest, o)
 	defer b.end()
-	if !box.policy.ProducerFlowControl {
+	if !box.policy().ProducerFlowControl {
 		b.stop()
 	}
 	for {
 		opened, looked := box.gate.wait(), c.r.usage.wait()
-		if o = box.full(size); o == nil {
+		if o = box.full(size); o == nil || !box.bounded() { // a reload may have changed the policy
 			return nil
 		}
 		b.why = o

@@ -31,11 +31,12 @@ type master struct {
 	usage       usage
 	advisor     advisor
 	scheduler   scheduler
-	stamped     bool // the configuration makes master.stamp change messages
-	composites  []composite
-	jobReaders  chan struct{} // see jobPage
-	openTxBytes atomic.Int64  // bytes of all open transactions
-	branches    branches      // XA branches
+	ruleSet     atomic.Pointer[ruleSet] // see rules
+	reloading   sync.Mutex              // held during Broker.Reload
+	reloaded    chan struct{}           // wakes the slowMonitor after a reload
+	jobReaders  chan struct{}           // see jobPage
+	openTxBytes atomic.Int64            // bytes of all open transactions
+	branches    branches                // XA branches
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages
 	orphanAcks  orphanAcks
@@ -60,11 +61,12 @@ type master struct {
 
 func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	cfg := &b.cfg
-	comps, err := compile(cfg.Virtual.Composites)
+	r := &master{broker: b, cfg: cfg, reloaded: make(chan struct{}, 1), jobReaders: make(chan struct{}, jobReaders), began: time.Now()}
+	rules, err := newRuleSet(r, Rules{cfg.Policies, cfg.Virtual, cfg.Destinations}, 1)
 	if err != nil {
 		return nil, err
 	}
-	r := &master{broker: b, cfg: cfg, composites: comps, jobReaders: make(chan struct{}, jobReaders), began: time.Now()}
+	r.ruleSet.Store(rules)
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	r.conns.all, r.conns.clients, r.conns.ids = map[*Conn]struct{}{}, map[string]*Conn{}, map[string]*Conn{}
 	r.conns.closedStats = map[string]ProtocolStats{}
@@ -73,7 +75,6 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	r.trace.init(r)
 	r.exitLog.logger = cfg.Logger
 	r.advisor.init(r)
-	r.stamped = cfg.stamps()
 	r.usage.init(r)
 	r.scheduler.init(r)
 	for range cfg.Shards {

@@ -18,7 +18,7 @@ func IsMigrationQueue(d message.Destination) bool {
 // The broker would confirm the message and then drop an older one, so a migration would lose messages unnoticed.
 // The earlier messages of tx, which may be nil, count toward the limit.
 func (b *mailbox) checkNoDrop(m *message.Message, tx *Tx) error {
-	p := b.policy
+	p := b.policy()
 	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
 		return nil
 	}

@@ -16,6 +16,7 @@ const maxForwards = 16
 // destination to the final mailboxes and topics.
 type router struct {
 	r           *master
+	rules       *ruleSet // read once, so that a route never mixes the rules from before and after a reload
 	rt          *route
 	from        *Conn                 // the sender, which creates the missing destinations
 	checkOnly   bool                  // only check the permissions of from, and create nothing
@@ -49,6 +50,9 @@ func (b *router) to(ctx context.Context, op string, d message.Destination, c con
 // one adds the targets of a single destination. A destination that forwards to itself, directly or
 // in a cycle, receives the messages itself instead of forwarding them again.
 func (b *router) one(ctx context.Context, op string, d message.Destination, c condition) error {
+	if b.rules == nil {
+		b.rules = b.r.rules()
+	}
 	if err := checkName(op, d); err != nil {
 		return err
 	}
@@ -98,7 +102,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if b.checkOnly {
 		return nil
 	}
-	b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(d)
+	b.rt.persistent = b.rt.persistent || b.rules.Policies.forcesPersistent(d)
 	if d.Kind.IsTopic() {
 		return b.topic(op, d, c)
 	}
@@ -107,7 +111,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 		return err
 	}
 	b.addTarget(box, c)
-	if m := b.r.cfg.Virtual.Mirror; m != nil && !back && d.Kind == message.Queue {
+	if m := b.rules.Virtual.Mirror; m != nil && !back && d.Kind == message.Queue {
 		from := b.from
 		b.from = nil // the broker creates the mirror topic, as in ActiveMQ
 		defer func() { b.from = from }()
@@ -120,8 +124,8 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 // receives messages, and rest is the condition for those.
 func (b *router) forward(ctx context.Context, op string, d message.Destination, c condition) (stays bool, rest condition, err error) {
 	stays, rest = true, c
-	for i := range b.r.composites {
-		comp := &b.r.composites[i]
+	for i := range b.rules.composites {
+		comp := &b.rules.composites[i]
 		if comp.Destination.Kind != d.Kind || !Match(comp.Destination.Name, d.Name) {
 			continue
 		}
@@ -163,7 +167,7 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 	b.r.awaitVirtualQueues(d.Name)
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	for _, v := range b.r.cfg.Virtual.Topics {
+	for _, v := range b.rules.Virtual.Topics {
 		if !Match(v.Name, d.Name) {
 			continue
 		}
@@ -176,7 +180,7 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 				continue
 			}
 			box := reg.queues[name]
-			b.rt.persistent = b.rt.persistent || b.r.cfg.Policies.forcesPersistent(box.dest)
+			b.rt.persistent = b.rt.persistent || b.rules.Policies.forcesPersistent(box.dest)
 			c := c
 			if box.omitsClient.Load() != nil {
 				c = both(c, box.fromOthers)
@@ -195,8 +199,8 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 // configured queues exist, and the stored selectors are loaded. Both steps also end when the broker
 // stops.
 func (r *master) awaitVirtualQueues(topic string) {
-	for i := range r.cfg.Virtual.Topics {
-		if v := &r.cfg.Virtual.Topics[i]; Match(v.Name, topic) {
+	for _, v := range r.rules().Virtual.Topics {
+		if Match(v.Name, topic) {
 			if r.registry.declared != nil {
 				<-r.registry.declared
 			}

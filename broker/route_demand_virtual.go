@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"hash/crc32"
 	"slices"
 	"strconv"
 
@@ -31,14 +32,14 @@ func (a *advisor) enqueueVirtual(e *Event) {
 	if a.watchers[virtualIndex].Load() == 0 {
 		return
 	}
-	for _, v := range a.r.virtualEvents(e) {
+	for _, v := range a.r.virtualEvents(a.r.rules(), e) {
 		a.waiting.Add(1)
 		a.inbox.post(v)
 	}
 }
 
 // virtualEvents returns one event for each virtual destination that gains or loses a consumer through e. It takes no lock.
-func (r *master) virtualEvents(e *Event) (events []Event) {
+func (r *master) virtualEvents(rules *ruleSet, e *Event) (events []Event) {
 	var source virtualConsumer
 	kind := e.Kind
 	switch e.Kind {
@@ -49,7 +50,7 @@ func (r *master) virtualEvents(e *Event) (events []Event) {
 		}
 		source = virtualConsumer{id: s.ID(), via: cmp.Or(s.spec.Via, s.conn.info.Via)}
 	case DestinationAdded, DestinationRemoved:
-		if !r.cfg.Virtual.QueueDemand || e.Destination.Kind != message.Queue {
+		if !rules.Virtual.QueueDemand || e.Destination.Kind != message.Queue {
 			return nil
 		}
 		source = virtualConsumer{id: r.cfg.Name + "-" + e.Destination.Name + ":1:1", queue: e.Destination.Name}
@@ -59,9 +60,9 @@ func (r *master) virtualEvents(e *Event) (events []Event) {
 	default:
 		return nil
 	}
-	for i, d := range r.virtualSources(e.Destination) {
+	for _, d := range rules.virtualSources(e.Destination) {
 		v := source
-		v.id = "VIRTUAL-" + strconv.Itoa(i) + "-" + source.id
+		v.id = "VIRTUAL-" + strconv.FormatUint(uint64(crc32.ChecksumIEEE([]byte(d.String()))), 10) + "-" + source.id // a reload keeps the ids of unchanged virtual destinations
 		events = append(events, Event{Kind: kind, Destination: d, Count: e.Count, virtual: &v})
 	}
 	return events
@@ -70,7 +71,7 @@ func (r *master) virtualEvents(e *Event) (events []Event) {
 // virtualSources returns the virtual destinations that forward to the given destination, which may
 // be a list or have wildcards. As in ActiveMQ, the results have their configured names, so a
 // virtual topic appears as its pattern, such as "VirtualTopic.>".
-func (r *master) virtualSources(of message.Destination) (sources []message.Destination) {
+func (rs *ruleSet) virtualSources(of message.Destination) (sources []message.Destination) {
 	targets, err := of.Split()
 	if err != nil {
 		return nil
@@ -80,12 +81,12 @@ func (r *master) virtualSources(of message.Destination) (sources []message.Desti
 			sources = append(sources, source)
 		}
 	}
-	for _, v := range r.cfg.Virtual.Topics {
+	for _, v := range rs.Virtual.Topics {
 		add(message.Destination{Kind: message.Topic, Name: v.Name}, func(d message.Destination) bool {
 			return d.Kind == message.Queue && (v.feeds(d.Name) || Match(d.Name, v.Prefix+v.Name+v.Postfix))
 		})
 	}
-	for _, c := range r.cfg.Virtual.Composites {
+	for _, c := range rs.Virtual.Composites {
 		for _, f := range c.Forward {
 			forwards, err := f.Destination.Split()
 			if err != nil {
@@ -93,7 +94,7 @@ func (r *master) virtualSources(of message.Destination) (sources []message.Desti
 			}
 			for _, to := range forwards {
 				dotted := to.Name // r.dotted would take the registry's lock
-				if separators := r.cfg.Virtual.PathSeparators; separators != "" {
+				if separators := rs.Virtual.PathSeparators; separators != "" {
 					dotted = joinWithDots(to.Name, separators)
 				}
 				add(c.Destination, func(d message.Destination) bool {
@@ -118,18 +119,21 @@ func (r *master) recreated(e *Event) bool {
 }
 
 // virtualConsumers returns a ConsumerAdded event for each current consumer of a virtual destination.
-func (r *master) virtualConsumers() (events []Event) {
-	if !r.cfg.Virtual.ConsumerDemand {
+func (r *master) virtualConsumers() []Event { return r.virtualConsumersOf(r.rules()) }
+
+// virtualConsumersOf is virtualConsumers under the given rules.
+func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
+	if !rules.Virtual.ConsumerDemand {
 		return nil
 	}
 	for _, b := range r.registry.boxes() {
 		if b.durable == nil {
-			events = append(events, r.virtualEvents(&Event{Kind: DestinationAdded, Destination: b.dest})...)
+			events = append(events, r.virtualEvents(rules, &Event{Kind: DestinationAdded, Destination: b.dest})...)
 		}
 	}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {
-			events = append(events, r.virtualEvents(&Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: s.consumerCount()})...)
+			events = append(events, r.virtualEvents(rules, &Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: s.consumerCount()})...)
 		}
 	}
 	return events

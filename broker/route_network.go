@@ -16,7 +16,7 @@ import (
 func (b *mailbox) replay(now int64) {
 	all := b.consumers()
 	switch {
-	case slices.ContainsFunc(all, func(l *source) bool { return l.sub.spec.Via == "" }):
+	case !b.policy().Replay || slices.ContainsFunc(all, func(l *source) bool { return l.sub.spec.Via == "" }):
 		if b.remoteOnlySince == 0 {
 			return // nothing has changed
 		}
@@ -40,7 +40,7 @@ func (b *mailbox) replay(now int64) {
 
 // replayAt returns the time at which a pending replay starts, or 0 if no replay is pending.
 func (b *mailbox) replayAt(now int64) int64 {
-	if at := b.remoteOnlySince + b.policy.ReplayDelay.Milliseconds(); b.remoteOnlySince > 0 && now < at {
+	if at := b.remoteOnlySince + b.policy().ReplayDelay.Milliseconds(); b.remoteOnlySince > 0 && now < at {
 		return at
 	}
 	return 0

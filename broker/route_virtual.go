@@ -152,7 +152,7 @@ func (r *master) deadLetterTargets(topic string) []*mailbox {
 	boxes := slices.Clip(reg.durablesOf(topic))
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	for _, v := range r.cfg.Virtual.Topics {
+	for _, v := range r.rules().Virtual.Topics {
 		if !Match(v.Name, topic) {
 			continue
 		}

@@ -143,7 +143,7 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	if !m.ReplyTo.IsZero() && s.only == nil && c.r.answersStatistics(m.Destination) {
 		return c.answerStatistics(m, done)
 	}
-	if c.r.stamped && s.only == nil && !IsMigrationQueue(m.Destination) {
+	if c.r.rules().stamped && s.only == nil && !IsMigrationQueue(m.Destination) {
 		m = c.r.stamp(m)
 	}
 	if retains(m) {
@@ -326,7 +326,7 @@ func (c *Conn) publish(s *outgoing, out *store.Outcome) error {
 		if subscribed {
 			bytes = 0
 		}
-		if advise := &t.policy.Advise; advise.Delivery || advise.IfNoConsumers {
+		if advise := &t.policy().Advise; advise.Delivery || advise.IfNoConsumers {
 			c.advise(s, t, subscribed)
 		}
 	}

@@ -2,9 +2,6 @@ package broker
 
 import "github.com/quorate/quorate/message"
 
-// stamps reports whether stamp may change a message.
-func (cfg *Config) stamps() bool { return cfg.Stamp.On || cfg.Force != AsSent || cfg.Policies.stamps() }
-
 // stamp returns a copy of m with the configured delivery mode, and with its times corrected as by
 // ActiveMQ's timeStampingBrokerPlugin. A message without a timestamp is not corrected, because its
 // sender disabled timestamps. Neither is a dead letter, or a message from another broker unless
@@ -23,7 +20,7 @@ func (r *master) stamp(m *message.Message) *message.Message {
 		}
 	}
 	apply(r.cfg.Stamp)
-	for _, s := range r.cfg.Policies.interceptor(m.Destination).Stamps {
+	for _, s := range r.rules().Policies.interceptor(m.Destination).Stamps {
 		apply(s)
 	}
 	return &c

@@ -140,7 +140,7 @@ func (s *shard) handle(ev *event) {
 	switch ev.kind {
 	case evArrive:
 		if !ev.box.deleted.Load() {
-			if ev.box.policy.Advise.Delivery && !ev.box.dest.Kind.IsTopic() {
+			if ev.box.policy().Advise.Delivery && !ev.box.dest.Kind.IsTopic() {
 				s.r.observe(Event{Kind: MessageDelivered, Destination: ev.box.dest, Message: ev.msg})
 			}
 			m := ev.box.open()
@@ -154,7 +154,7 @@ func (s *shard) handle(ev *event) {
 			m.Arrive(e)
 		}
 	case evVolatile:
-		if ev.box.policy.Advise.Delivery && !ev.box.dest.Kind.IsTopic() {
+		if ev.box.policy().Advise.Delivery && !ev.box.dest.Kind.IsTopic() {
 			s.r.observe(Event{Kind: MessageDelivered, Destination: ev.box.dest, Message: ev.msg})
 		}
 		s.volatile(ev.box, ev.msg, ev.from)
@@ -192,7 +192,7 @@ func (s *shard) acknowledge(ev *event) {
 		case evAck:
 			m.Ack(e, ev.consumer)
 		case evSettle:
-			if ev.box.policy.Advise.Consumed {
+			if ev.box.policy().Advise.Consumed {
 				s.consumed(ev.box, e)
 			}
 			s.settle(&exit{box: ev.box, reason: ev.reason, entry: e, actor: labelOf(ev.from), cause: ev.note})
@@ -302,7 +302,7 @@ func (s *shard) dispatch() {
 // act runs one machine: it expires, trims and dispatches messages, and sets the next alarm.
 func (s *shard) act(box *mailbox, now int64) {
 	m := box.machine
-	if box.policy.Replay {
+	if box.policy().Replay {
 		box.replay(now)
 	}
 	if box.held.until != 0 && now >= box.held.until {
@@ -386,7 +386,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 	if f.Consumer.Room != nil {
 		d.size = int64(e.Size)
 	}
-	advise := &box.policy.Advise
+	advise := &box.policy().Advise
 	switch {
 	case advise.Consumed: // the advisory needs the message
 		d.kilobytes = uint32(e.Size >> 10)
@@ -415,7 +415,7 @@ func (s *shard) deliver(box *mailbox, f *queue.Effect) {
 func (s *shard) discarded(box *mailbox, f *queue.Effect) {
 	(&exit{box: box, reason: ReasonSlowSubscriber, entry: f.Entry, msg: f.Entry.Value.(*message.Message)}).countVolatile(1)
 	box.stats.discarded.Add(1)
-	if box.policy.Advise.Discarding {
+	if box.policy().Advise.Discarding {
 		ev := Event{Kind: MessageDiscarded, Destination: box.dest, Message: f.Entry.Value.(*message.Message), Count: f.N}
 		if sources := box.sources.Load(); sources != nil && len(*sources) > 0 {
 			ev.Consumer = (*sources)[0].sub

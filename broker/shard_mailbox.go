@@ -20,11 +20,10 @@ type mailbox struct {
 	durable  *store.Subscription // set for a durable subscription
 	wildcard bool                // the durable subscription has a pattern or a list of topics
 	owner    *Conn               // set for a temporary queue
-	policy   *Policy
 	shard    *shard
 	stats    counters
 	ledger   ledger
-	label    *traceLabel               // nil: its messages are not traced
+	label    *traceLabel               // see tracePlace
 	removed  atomic.Bool               // the mailbox has left the registry and accepts no more sends
 	deleted  atomic.Bool               // the shard has processed the removal
 	active   atomic.Bool               // the durable subscription has a consumer
@@ -34,9 +33,12 @@ type mailbox struct {
 	gate     gate                      // wakes the senders that wait for space
 	lastUse  lastUse
 	base     atomic.Int32                  // see baseLane
-	dlqCache atomic.Pointer[bool]          // cached result of isDLQ
+	dlqCache atomic.Uint64                 // cached result of isDLQ in the lowest bit, and ruleSet.serial in the others
 	retained *retainedStore                // set for the mailbox of the retained message store, which delivers nothing
 	deletion atomic.Pointer[chan struct{}] // set while the queue is being deleted; the channel is closed when the outcome is known
+
+	policyCache policyCache // see policy
+	prioritized bool        // Policy.Prioritized when the mailbox was created; see PriorityError
 
 	charge        charge
 	sourcesMu     sync.Mutex   // held while sources is replaced
@@ -69,7 +71,7 @@ type mailbox struct {
 }
 
 func (b *mailbox) limits() queue.Limits {
-	p := b.policy
+	p := b.policy()
 	l := queue.Limits{
 		Messages: p.WindowMessages, Bytes: p.WindowBytes, Pending: p.pendingBytes(),
 		MaxRedeliveries: p.MaxRedeliveries,
@@ -102,7 +104,7 @@ func (b *mailbox) limits() queue.Limits {
 // topicLimits sets the pending message limit and the eviction strategy of a non-durable topic
 // subscription.
 func (b *mailbox) topicLimits(l *queue.Limits) {
-	p := b.policy
+	p := b.policy()
 	l.MaxWaiting = p.PendingLimit
 	if sources := b.sources.Load(); sources != nil && len(*sources) > 0 {
 		spec := &(*sources)[0].sub.spec

@@ -47,7 +47,7 @@ func (s *shard) listUnscanned() {
 		s.unscanned = append(s.unscanned, box)
 	}
 	s.unscanned = slices.DeleteFunc(s.unscanned, func(box *mailbox) bool {
-		return box.shard != s || box.tail == 0 || box.policy.ExpirePeriod <= 0
+		return box.shard != s || box.tail == 0 || box.policy().ExpirePeriod <= 0
 	})
 }
 
@@ -78,7 +78,7 @@ func (s *shard) scan() {
 // expire starts an expiry scan of a mailbox once per ExpirePeriod, and more often while many
 // messages are expired.
 func (s *shard) expire(box *mailbox, now int64) {
-	period := box.policy.ExpirePeriod.Milliseconds()
+	period := box.policy().ExpirePeriod.Milliseconds()
 	if period <= 0 {
 		return
 	}
@@ -97,7 +97,7 @@ func (s *shard) expire(box *mailbox, now int64) {
 // excess returns the messages and bytes by which a queue with OverflowDropOldest exceeds its
 // limits.
 func (b *mailbox) excess() (n, bytes int) {
-	p := b.policy
+	p := b.policy()
 	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
 		return 0, 0
 	}

@@ -10,7 +10,8 @@ import (
 // If an expiry scan stops among expired messages, the next scan starts early.
 func TestExpiryScanSpeedsUp(t *testing.T) {
 	m := queue.New(queue.Limits{Messages: 8, Bytes: 1000, ExpirePage: 1}, 1000, true)
-	box := &mailbox{machine: m, policy: &Policy{ExpirePeriod: 30 * time.Second}}
+	box := &mailbox{machine: m}
+	box.policyCache.Store(&boundPolicy{Policy: Policy{ExpirePeriod: 30 * time.Second}})
 	s := &shard{}
 	s.expire(box, 1)
 	s.expire(box, 30_001)

@@ -12,7 +12,7 @@ const topPriority = 9
 // lane returns the lane of a message. With a prioritized policy, each priority has a lane, and the
 // highest priority has lane 0. Otherwise all messages share the base lane.
 func (b *mailbox) lane(m *message.Message) uint8 {
-	if !b.policy.Prioritized {
+	if !b.prioritized {
 		return b.baseLane()
 	}
 	return topPriority - min(m.Priority, topPriority)
@@ -48,7 +48,7 @@ func (b *mailbox) baseLane() uint8 {
 }
 
 // hasPriorityLanes reports whether the queue order can differ from the order of arrival.
-func (b *mailbox) hasPriorityLanes() bool { return b.policy.Prioritized || b.base.Load() != 0 }
+func (b *mailbox) hasPriorityLanes() bool { return b.prioritized || b.base.Load() != 0 }
 
 // entry creates the entry for a message that was sent to this master. seq is its sequence number in
 // the store, or 0.

@@ -30,7 +30,7 @@ func (s *shard) offload(box *mailbox, e *queue.Entry, m *message.Message) {
 	if box.offloaded == 0 {
 		box.offloaded = spillKey(s.r.ids.Add(1)) | offloadedList
 	}
-	if box.label != nil {
+	if box.tracePlace() != nil {
 		e.Trace = uint64(s.r.trace.hash(m.JMSMessageID()))
 	}
 	s.write(box, box.offloaded, &queue.Entry{Place: e.Place, Size: e.Size, Value: m})

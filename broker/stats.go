@@ -260,7 +260,7 @@ func (d *registry) allTopics() []*topic {
 
 func (r *master) topicStatus(t *topic, inFlight int) DestinationStats {
 	durables := r.registry.durablesOf(t.dest.Name)
-	s := DestinationStats{Durables: len(durables), Balance: t.balance(durables), Destination: t.dest, Counts: t.stats.counts(), InFlight: inFlight, Policy: t.policy}
+	s := DestinationStats{Durables: len(durables), Balance: t.balance(durables), Destination: t.dest, Counts: t.stats.counts(), InFlight: inFlight, Policy: t.policy()}
 	if t.owner != nil {
 		s.Owner = t.owner.ID()
 	}
@@ -285,7 +285,7 @@ func (b *mailbox) status(inFlight int) DestinationStats {
 // counted returns the statistics of a mailbox that are available without the store.
 func (b *mailbox) counted(inFlight int) DestinationStats {
 	s := DestinationStats{
-		Destination: b.dest, Durable: b.durable, Active: b.active.Load(), InFlight: inFlight, Policy: b.policy, Memory: b.stats.memory.Load(),
+		Destination: b.dest, Durable: b.durable, Active: b.active.Load(), InFlight: inFlight, Policy: b.policy(), Memory: b.stats.memory.Load(),
 		Counts: b.stats.counts(), Pending: uint64(max(b.stats.volatile.Load(), 0)),
 		Spilled: uint64(max(b.stats.spilled.Load(), 0)),
 	}

@@ -305,8 +305,8 @@ func (r *master) watches(d message.Destination) bool {
 		return false
 	}
 	if d.Kind == message.Queue {
-		for i := range r.cfg.Virtual.Topics {
-			if r.cfg.Virtual.Topics[i].consumes(d.Name) {
+		for _, v := range r.rules().Virtual.Topics {
+			if v.consumes(d.Name) {
 				return false
 			}
 		}
@@ -440,8 +440,8 @@ func (s *Subscription) listenLocked(d message.Destination, t *topic) {
 	}
 	r := s.conn.r
 	name := fmt.Sprintf("%s#%d", d.Name, r.ids.Add(1))
-	s.box = &mailbox{name: name, dest: d, policy: r.policy(d), shard: r.shardOf(name)}
-	s.box.label = r.trace.place(d, nil, s.box.policy)
+	s.box = &mailbox{name: name, dest: d, shard: r.shardOf(name)}
+	s.box.withPolicy(r, d).label = r.trace.place(d, nil)
 	if s.pool == nil { // the subscription has only this topic
 		s.box.topicLedger = &t.ledger
 	}

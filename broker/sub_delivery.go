@@ -48,7 +48,7 @@ func (d *Delivery) RedeliveryDelay() time.Duration {
 	if d.attempts == 0 || d.source == nil {
 		return 0
 	}
-	return time.Duration(d.source.box.policy.redeliveryDelay(d.attempts)) * time.Millisecond
+	return time.Duration(d.source.box.policy().redeliveryDelay(d.attempts)) * time.Millisecond
 }
 
 // Number returns the id of the message's queue or durable subscription, and its sequence number

@@ -57,7 +57,7 @@ func (s *Subscription) openDurable(all []message.Destination) error {
 	if err != nil {
 		return err
 	}
-	s.prefetch(box.policy.DurableTopicPrefetch)
+	s.prefetch(box.policy().DurableTopicPrefetch)
 	s.attach(s.newSource(box))
 	return nil
 }

@@ -20,7 +20,7 @@ func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 	if sent.Kind == message.Topic && !sent.Composite() && !r.forwards(sent) {
 		return sent
 	}
-	w := topicWalk{r: r, m: m}
+	w := topicWalk{r: r, rules: r.rules(), m: m}
 	w.visit(sent, nil)
 	names := slices.DeleteFunc(w.topics, func(name string) bool { return !b.subscribesTo(name) })
 	switch {
@@ -36,8 +36,9 @@ func (b *mailbox) subscribedTopic(m *message.Message) message.Destination {
 
 // forwards reports whether d is a composite destination of the configuration.
 func (r *master) forwards(d message.Destination) bool {
-	for i := range r.composites {
-		if r.composites[i].includes(d) {
+	composites := r.rules().composites
+	for i := range composites {
+		if composites[i].includes(d) {
 			return true
 		}
 	}
@@ -52,6 +53,7 @@ func (c *composite) includes(d message.Destination) bool {
 // the configuration, so it neither blocks nor creates a destination.
 type topicWalk struct {
 	r       *master
+	rules   *ruleSet
 	m       *message.Message
 	visited []message.Destination
 	topics  []string
@@ -77,8 +79,8 @@ func (w *topicWalk) visit(to message.Destination, path []message.Destination) {
 // follow handles one destination, which is the last element of path.
 func (w *topicWalk) follow(d message.Destination, path []message.Destination) {
 	stays := true
-	for i := range w.r.composites {
-		c := &w.r.composites[i]
+	for i := range w.rules.composites {
+		c := &w.rules.composites[i]
 		if !c.includes(d) {
 			continue
 		}
@@ -93,7 +95,7 @@ func (w *topicWalk) follow(d message.Destination, path []message.Destination) {
 		return
 	}
 	w.add(d)
-	if m := w.r.cfg.Virtual.Mirror; m != nil && d.Kind == message.Queue {
+	if m := w.rules.Virtual.Mirror; m != nil && d.Kind == message.Queue {
 		w.visit(message.Destination{Kind: message.Topic, Name: m.Prefix + d.Name + m.Postfix}, path)
 	}
 }

@@ -52,7 +52,7 @@ func (b *mailbox) forgetDelay(e *queue.Entry) {
 // restoreDelay applies the stored record to a message that was read from the store. The loader calls it.
 func (b *mailbox) restoreDelay(e *queue.Entry) {
 	r := b.shard.r
-	if e.Count == 0 || b.policy.RedeliveryDelay <= 0 || !r.retained.state.awaitLoaded() {
+	if e.Count == 0 || b.policy().RedeliveryDelay <= 0 || !r.retained.state.awaitLoaded() {
 		return
 	}
 	attempts, due, ok := parsePair(r.retained.state.get(b.id, delayKey(e.Place)), 32)
@@ -63,7 +63,7 @@ func (b *mailbox) restoreDelay(e *queue.Entry) {
 	// Cap the remaining delay, because the clock of the previous master may have been ahead, or the
 	// policy may have changed.
 	now := r.now()
-	if until := min(int64(due), now+b.policy.redeliveryDelay(e.Attempts)); until > now {
+	if until := min(int64(due), now+b.policy().redeliveryDelay(e.Attempts)); until > now {
 		e.DelayUntil(until)
 	}
 }
@@ -105,7 +105,7 @@ func (c *Conn) submitReturn(o *op) {
 	var boxes []*mailbox
 	for _, a := range append([]ackSet{o.ack}, o.ack.more...) {
 		box := a.source.box
-		if _, why := o.ack.outcome.event(box); why == queue.Failed && box.id != 0 && box.policy.RedeliveryDelay > 0 {
+		if _, why := o.ack.outcome.event(box); why == queue.Failed && box.id != 0 && box.policy().RedeliveryDelay > 0 {
 			boxes = append(boxes, box)
 		}
 	}

@@ -156,7 +156,7 @@ func (c *selectorCache) condition(box *mailbox) condition {
 
 // tracks reports whether a mailbox is a queue that a selector-aware virtual topic can feed.
 func (c *selectorCache) tracks(box *mailbox) bool {
-	return box.dest.Kind == message.Queue && slices.ContainsFunc(c.r.cfg.Virtual.Topics, func(v VirtualTopic) bool {
+	return box.dest.Kind == message.Queue && slices.ContainsFunc(c.r.rules().Virtual.Topics, func(v VirtualTopic) bool {
 		return v.SelectorAware && v.feeds(box.name)
 	})
 }
@@ -171,10 +171,13 @@ func (c *selectorCache) consumerAdded(l *source) {
 	cache := cfg.Enabled && !(cfg.IgnoreWildcards && hasLikeWildcard(text))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l.box.removed.Load() {
+	if l.box.removed.Load() || l.closed.Load() {
 		return
 	}
 	q := c.ofLocked(l.box.id)
+	if q.bySource[l] != nil { // a reload adds the existing consumers again
+		return
+	}
 	// With SingleSelector, the new selector replaces the cached ones, unless it belongs to a
 	// wildcard consumer of many queues.
 	if cache && cfg.SingleSelector && sel != nil && !c.r.watches(l.sub.spec.Destination) {
@@ -204,9 +207,6 @@ func (c *selectorCache) consumerAdded(l *source) {
 // consumerRemoved updates the cache after a consumer has closed. If the broker is stopping, the
 // selector is kept, because the consumer is expected to reconnect to the next master.
 func (c *selectorCache) consumerRemoved(l *source) {
-	if !c.tracks(l.box) {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := c.queues[l.box.id]
@@ -243,7 +243,7 @@ func (c *selectorCache) queueDeleted(queue store.QueueID) {
 // returns only after the consumer's selector is in the log.
 func (s *Subscription) openRecorded(all []message.Destination) error {
 	r := s.conn.r
-	if !slices.ContainsFunc(r.cfg.Virtual.Topics, func(v VirtualTopic) bool { return v.SelectorAware }) {
+	if !slices.ContainsFunc(r.rules().Virtual.Topics, func(v VirtualTopic) bool { return v.SelectorAware }) {
 		return s.open(all)
 	}
 	<-r.retained.selectors.loaded

@@ -56,7 +56,7 @@ func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
 		return evReturn, queue.Tried
 	case Rejected:
 		// ActiveMQ's redelivery plug-in also intercepts messages that would be dead-lettered.
-		if box.policy.RedeliveryDelay > 0 {
+		if box.policy().RedeliveryDelay > 0 {
 			return evReturn, queue.Failed
 		}
 		return evReject, 0

@@ -48,7 +48,7 @@ func newSlowMonitor(r *master) *slowMonitor {
 
 // period returns the time between two checks, or 0 if no policy requires checks.
 func (w *slowMonitor) period() (period time.Duration) {
-	ps := &w.r.cfg.Policies
+	ps := &w.r.rules().Policies
 	add := func(p *Policy) {
 		if p.Slow.Abort || p.Advise.SlowConsumers {
 			if every := max(p.Slow.CheckPeriod, minCheckPeriod); period == 0 || every < period {
@@ -66,16 +66,20 @@ func (w *slowMonitor) period() (period time.Duration) {
 }
 
 func (w *slowMonitor) run() {
-	period := w.period()
-	if period == 0 {
-		return
-	}
-	t := time.NewTicker(period)
+	t := time.NewTicker(time.Hour)
 	defer t.Stop()
-	for {
+	for period := time.Duration(-1); ; {
+		if next := w.period(); next != period {
+			period = next
+			clear(w.seen) // the earlier checks had another period
+			if t.Stop(); period > 0 {
+				t.Reset(period)
+			}
+		}
 		select {
 		case <-w.r.ctx.Done():
 			return
+		case <-w.r.reloaded:
 		case <-t.C:
 			w.check()
 		}
@@ -119,7 +123,7 @@ func (s *Subscription) slowPolicy() *Policy {
 		return nil
 	}
 	for _, l := range s.currentSources() {
-		if p := l.box.policy; p.Slow.Abort || p.Advise.SlowConsumers {
+		if p := l.box.policy(); p.Slow.Abort || p.Advise.SlowConsumers {
 			return p
 		}
 	}

@@ -23,10 +23,7 @@ type source struct {
 // newSource creates a source for a mailbox.
 func (s *Subscription) newSource(box *mailbox) *source {
 	l := &source{sub: s, box: box}
-	l.consumer = &queue.Consumer{Value: l, Room: s.room, Exclusive: s.spec.Exclusive || box.policy.AllExclusive}
-	if box.policy.UseConsumerPriority {
-		l.consumer.Priority = s.spec.Priority
-	}
+	l.consumer = &queue.Consumer{Value: l, Room: s.room}
 	if s.selector != nil && box.durable == nil && !box.isTopicSubscriber() {
 		l.consumer.Selector = s.selector.String()
 		l.consumer.Match = func(e *queue.Entry) bool { return selectsEntry(s.selector, e) }
@@ -56,6 +53,7 @@ func (s *Subscription) attach(l *source) bool {
 	s.sources = append(s.sources, l) // appending is safe, because concurrent readers do not look beyond the length of their slice
 	l.box.addConsumer(l)
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() {
+		l.consumer.Exclusive, l.consumer.Priority = l.rank() // on the shard, so that no reload is missed
 		l.box.open().Add(l.consumer)
 		l.added = true
 	}})

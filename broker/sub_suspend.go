@@ -24,7 +24,7 @@ func (d *Delivery) Suspend() {
 // It is 0 for a message that the broker can read from the store again. The Outlet calls it before it
 // clears Message.
 func (d *Delivery) Retained() int {
-	if d.source == nil || !d.entry.Volatile && !d.source.box.policy.Advise.Consumed {
+	if d.source == nil || !d.entry.Volatile && !d.source.box.policy().Advise.Consumed {
 		return 0
 	}
 	return d.Message.Size()

@@ -12,18 +12,18 @@ import (
 type topic struct {
 	r           *master
 	dest        message.Destination
-	owner       *Conn // set for a temporary topic
-	policy      *Policy
+	owner       *Conn       // set for a temporary topic
+	policyCache policyCache // see policy
 	stats       counters
 	ledger      ledger
-	label       *traceLabel // nil: its messages are not traced
+	label       *traceLabel // see tracePlace
 	lastUse     lastUse
 	charge      charge
-	number      uint64                        // orders the topics by creation
-	declared    atomic.Bool                   // the configuration or an operator has created it, so it is not evicted
-	retroactive *retroactiveBuffer            // the latest messages; nil if the policy keeps none
-	subscribers atomic.Pointer[subscriberSet] // copied on write under the registry's lock; nil if there are no subscribers
-	standby     []*source                     // see alreadyForwarded; guarded by the registry's lock
+	number      uint64                            // orders the topics by creation
+	declared    atomic.Bool                       // the configuration or an operator has created it, so it is not evicted
+	retroactive atomic.Pointer[retroactiveBuffer] // the latest messages; nil if the policy keeps none
+	subscribers atomic.Pointer[subscriberSet]     // copied on write under the registry's lock; nil if there are no subscribers
+	standby     []*source                         // see alreadyForwarded; guarded by the registry's lock
 }
 
 // A subscriberSet holds the non-durable subscriptions of a topic, grouped by shard. Publishing a
@@ -57,7 +57,7 @@ func (t *topic) join(l *source) {
 		t.standby = append(t.standby, l)
 		return
 	}
-	if v := t.retroactive; v != nil && (l.sub.spec.Retroactive || t.policy.AlwaysRetroactive) {
+	if v := t.retroactive.Load(); v != nil && (l.sub.spec.Retroactive || t.policy().AlwaysRetroactive) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.replay(l)
@@ -129,7 +129,7 @@ func (p *publication) report(selected bool, m *message.Message, from *Conn) {
 func (t *topic) noSubscription(m *message.Message, from *Conn) {
 	t.ledger.add(ReasonNoSubscription, 1)
 	t.r.totals.add(ReasonNoSubscription, 1)
-	t.r.trace.add(traceRecord{kind: traceNotEnqueued, why: ReasonNoSubscription}, m, t.label, labelOf(from), "")
+	t.r.trace.add(traceRecord{kind: traceNotEnqueued, why: ReasonNoSubscription}, m, t.tracePlace(), labelOf(from), "")
 }
 
 // publish passes a message to the non-durable subscriptions, and reports whether there are any. The
@@ -138,7 +138,8 @@ func (t *topic) noSubscription(m *message.Message, from *Conn) {
 // counted as ReasonNoSubscription.
 func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bool) bool {
 	t.stats.accept(m, false)
-	if m.Destination != t.dest && (t.retroactive != nil || t.subscribers.Load() != nil) {
+	v := t.retroactive.Load()
+	if m.Destination != t.dest && (v != nil || t.subscribers.Load() != nil) {
 		c := *m
 		if c.Original.IsZero() {
 			c.Original = m.Destination
@@ -146,7 +147,7 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bo
 		c.Destination = t.dest
 		m = &c
 	}
-	if v := t.retroactive; v != nil {
+	if v != nil {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.add(m, from)
@@ -224,8 +225,10 @@ func (r *master) topicFor(op string, d message.Destination, by creator) (*topic,
 }
 
 func (r *master) newTopic(d message.Destination) *topic {
-	p := r.policy(d)
-	return &topic{r: r, dest: d, policy: p, retroactive: newRetroactiveBuffer(r, d, p), label: r.trace.place(d, nil, p)}
+	t := &topic{r: r, dest: d, label: r.trace.place(d, nil)}
+	t.policyCache.Store(r.rules().bind(d))
+	t.resizeRetroactive()
+	return t
 }
 
 // topicLocked is topicFor while the registry's lock is held.

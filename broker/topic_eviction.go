@@ -30,7 +30,7 @@ type topicEviction struct {
 // unused reports whether the topic can be removed without any effect on messages. Wildcard
 // subscriptions rejoin the topic when it is created again. The registry's lock is held.
 func (t *topic) unused() bool {
-	if t.declared.Load() || len(t.standby) > 0 || !t.r.registry.durables[t.dest.Name].empty() || !t.retroactive.empty() {
+	if t.declared.Load() || len(t.standby) > 0 || !t.r.registry.durables[t.dest.Name].empty() || !t.retroactive.Load().empty() {
 		return false
 	}
 	if a := t.subscribers.Load(); a != nil {

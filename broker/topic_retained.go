@@ -85,9 +85,7 @@ func (ret *retainedStore) init(r *master) {
 func (ret *retainedStore) attach(id store.QueueID) *mailbox {
 	box := ret.r.mailbox(message.Destination{Kind: message.Topic, Name: retainedSubscription.Topic}, id, &retainedSubscription)
 	box.name, box.retained = subscriptionName(subscriber{"", retainedStoreName}), ret
-	policy := *box.policy
-	policy.Prioritized = false // the latest message must have the highest position
-	box.policy = &policy
+	box.prioritized = false // the latest message must have the highest position
 	ret.box = box
 	return box
 }

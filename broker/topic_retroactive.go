@@ -72,6 +72,29 @@ func newRetroactiveBuffer(r *master, d message.Destination, p *Policy) *retroact
 	return v
 }
 
+// resizeRetroactive gives the topic the buffer that its policy requires. An existing buffer keeps
+// the messages that fit the new limits. The registry's lock is held, or the topic is new.
+func (t *topic) resizeRetroactive() {
+	next, v := newRetroactiveBuffer(t.r, t.dest, t.policy()), t.retroactive.Load()
+	if v == nil {
+		t.retroactive.Store(next)
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if next == nil {
+		t.retroactive.Store(nil)
+		next = &retroactiveBuffer{} // keeps nothing, not even a message that is being published
+	}
+	if v.maxAge == 0 {
+		for i := range v.kept {
+			v.kept[i].at = v.now()
+		}
+	}
+	v.count, v.bytes, v.maxAge = next.count, next.bytes, next.maxAge
+	v.trim()
+}
+
 // add appends a message. The lock is held.
 func (v *retroactiveBuffer) add(m *message.Message, from *Conn) {
 	k := bufferedMessage{msg: m}
@@ -141,15 +164,18 @@ func (s *Subscription) recoverDurable(all []message.Destination) {
 		info, ok := r.cfg.Store.Queue(box.id)
 		return ok && info.Last == 0 && box.stats.enqueued.Load() == 0
 	}
-	if box == nil || !r.cfg.Policies.recovers() || !unused() {
+	if box == nil || !r.rules().Policies.recovers() || !unused() {
 		return
 	}
 	var replay []*message.Message
 	for _, t := range r.registry.recovering(all) {
-		if !s.spec.Retroactive && !t.policy.AlwaysRetroactive {
+		if !s.spec.Retroactive && !t.policy().AlwaysRetroactive {
 			continue
 		}
-		v := t.retroactive
+		v := t.retroactive.Load()
+		if v == nil { // a reload has removed the buffer
+			continue
+		}
 		v.mu.Lock()
 		v.trim()
 		for _, k := range v.kept {
@@ -169,8 +195,7 @@ func (s *Subscription) recoverDurable(all []message.Destination) {
 
 // recovers reports whether any policy keeps messages for retroactive subscriptions.
 func (ps *Policies) recovers() bool {
-	keeps := func(e Entry) bool { return e.Policy.Recovery != RecoverNothing }
-	return ps.Default != nil && keeps(*ps.Default) || slices.ContainsFunc(ps.Entries, keeps)
+	return ps.any(func(p *Policy) bool { return p.Recovery != RecoverNothing })
 }
 
 // recovering returns the topics that match one of the names and have a retroactiveBuffer.
@@ -179,7 +204,7 @@ func (d *registry) recovering(names []message.Destination) []*topic {
 	defer d.mu.RUnlock()
 	var found []*topic
 	add := func(t *topic) {
-		if t != nil && t.retroactive != nil && !slices.Contains(found, t) {
+		if t != nil && t.retroactive.Load() != nil && !slices.Contains(found, t) {
 			found = append(found, t)
 		}
 	}
@@ -189,7 +214,7 @@ func (d *registry) recovering(names []message.Destination) []*topic {
 			continue
 		}
 		for _, t := range d.topics {
-			if t.retroactive != nil && Match(name.Name, t.dest.Name) {
+			if t.retroactive.Load() != nil && Match(name.Name, t.dest.Name) {
 				add(t)
 			}
 		}

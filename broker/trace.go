@@ -112,9 +112,9 @@ func (t *traceLog) init(r *master) {
 	}
 }
 
-// place returns the label of a destination, nil if its messages are not traced.
-func (t *traceLog) place(d message.Destination, durable *store.Subscription, p *Policy) *traceLabel {
-	if t.limit == 0 || p.NoTrace || isAdvisory(d) {
+// place returns the label of a destination, nil if no policy can enable its tracing.
+func (t *traceLog) place(d message.Destination, durable *store.Subscription) *traceLabel {
+	if t.limit == 0 || isAdvisory(d) {
 		return nil
 	}
 	return &traceLabel{destination: d, durable: durable}
@@ -185,7 +185,7 @@ func (t *traceLog) intern(c *traceChunk, l *traceLabel) uint16 {
 }
 
 func (t *traceLog) published(to *topic, m *message.Message, from *Conn) {
-	t.add(traceRecord{kind: tracePublished}, m, to.label, labelOf(from), "")
+	t.add(traceRecord{kind: tracePublished}, m, to.tracePlace(), labelOf(from), "")
 }
 
 func (t *traceLog) scheduled(m *message.Message, job store.JobID, from *Conn) {
@@ -193,7 +193,7 @@ func (t *traceLog) scheduled(m *message.Message, job store.JobID, from *Conn) {
 }
 
 func (t *traceLog) enqueued(box *mailbox, m *message.Message, seq store.Seq, from *Conn) {
-	t.add(traceRecord{kind: traceEnqueued, seq: uint64(seq)}, m, box.label, labelOf(from), "")
+	t.add(traceRecord{kind: traceEnqueued, seq: uint64(seq)}, m, box.tracePlace(), labelOf(from), "")
 }
 
 func (t *traceLog) notEnqueued(why Reason, to message.Destination, m *message.Message, from *Conn) {
@@ -204,11 +204,14 @@ func (t *traceLog) notEnqueued(why Reason, to message.Destination, m *message.Me
 func (t *traceLog) placeNamed(d message.Destination) *traceLabel {
 	switch q, topic := t.r.find(d); {
 	case q != nil:
-		return q.label
+		return q.tracePlace()
 	case topic != nil:
-		return topic.label
+		return topic.tracePlace()
 	}
-	return t.place(d, nil, t.r.policy(d))
+	if t.r.policy(d).NoTrace {
+		return nil
+	}
+	return t.place(d, nil)
 }
 
 func (t *traceLog) delivered(d *Delivery, m *message.Message) {
@@ -217,7 +220,7 @@ func (t *traceLog) delivered(d *Delivery, m *message.Message) {
 		rec.kind = traceRedelivered
 	}
 	_, rec.seq = d.Number()
-	t.add(rec, m, d.source.box.label, d.Sub.conn.label, "")
+	t.add(rec, m, d.source.box.tracePlace(), d.Sub.conn.label, "")
 }
 
 func (t *traceLog) exit(x *exit, stored bool) {
@@ -232,5 +235,5 @@ func (t *traceLog) exit(x *exit, stored bool) {
 	default:
 		rec.id = x.entry.Trace // add replaces it if the message is in memory
 	}
-	t.add(rec, x.msg, x.box.label, x.actor, x.cause)
+	t.add(rec, x.msg, x.box.tracePlace(), x.actor, x.cause)
 }

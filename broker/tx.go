@@ -253,7 +253,7 @@ func (s *outgoing) unload() {
 		return
 	}
 	for _, box := range s.boxes {
-		if box.policy.Advise.Delivery {
+		if box.policy().Advise.Delivery {
 			return
 		}
 	}

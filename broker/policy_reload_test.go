@@ -1,0 +1,315 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
+)
+
+func (r *rig) reload(rules Rules) {
+	r.t.Helper()
+	if err := r.b.Reload(rules); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// defaultEntry returns rules with one policy for all destinations.
+func defaultEntry(change func(*Policy)) Rules {
+	return Rules{Policies: Policies{Default: &Entry{Policy: policyWith(change)}}}
+}
+
+func TestReloadQueueLimit(t *testing.T) {
+	r, q := newRig(t, func(c *Config) { c.Limits.SendTimeout = time.Hour }), queueNamed("q")
+	a := r.connect("")
+	a.sends(q, 1, 3)
+	r.reload(defaultEntry(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 2, false }))
+	wantKind(t, a.trySend(persistent(q, "refused"), nil), KindResourceLimit)
+
+	r.reload(defaultEntry(func(p *Policy) { p.QueueMessages = 2 }))
+	sent := make(chan error, 1)
+	go func() { sent <- a.trySend(persistent(q, "4"), nil) }()
+	r.until("the sender is blocked", func() bool { return len(r.b.Blocked()) == 1 })
+	r.reload(Rules{})
+	if err := await(t, sent); err != nil {
+		t.Fatal(err)
+	}
+	a.subscribe(Spec{Destination: q})
+	a.expect("1", "2", "3", "4")
+}
+
+// The queue has no machine after the failover, and no event would create one.
+func TestReloadDropOldest(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	r.connect("").sends(q, 1, 5)
+	r.failover()
+	r.reload(Rules{Policies: Policies{Entries: []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 2, OverflowDropOldest })}}}})
+	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n == 3 })
+	a := r.connect("")
+	a.subscribe(Spec{Destination: q})
+	a.expect("4", "5")
+}
+
+func TestReloadRedeliveryAndDeadLetters(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	a := r.connect("")
+	a.sends(q, 1, 1)
+	s := a.subscribe(Spec{Destination: q})
+	a.expect("1")
+	r.reload(defaultEntry(func(p *Policy) { p.MaxRedeliveries, p.DeadLetter.Queue = 0, "dead" }))
+	s.end(queue.Failed)
+	r.untilDepth("dead", func(n uint64) bool { return n == 1 })
+	isDLQ := func() bool { d, _ := r.b.Destination(queueNamed("dead")); return d.DeadLetters }
+	if !isDLQ() {
+		t.Error("the new dead letter queue is not known as one")
+	}
+	if r.reload(Rules{}); isDLQ() {
+		t.Error("the former dead letter queue is still known as one")
+	}
+}
+
+func TestReloadRanksExistingConsumers(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	first, urgent := r.connect(""), r.connect("")
+	first.subscribe(Spec{Destination: q})
+	urgent.subscribe(Spec{Destination: q, Priority: 5})
+	first.sends(q, 1, 2)
+	urgent.expect("1", "2")
+
+	r.reload(defaultEntry(func(p *Policy) { p.AllExclusive, p.UseConsumerPriority = true, false }))
+	first.sends(q, 3, 4)
+	first.expect("3", "4")
+	urgent.nothing(r)
+
+	r.reload(defaultEntry(func(p *Policy) { p.UseConsumerPriority = false }))
+	first.sends(q, 5, 6)
+	r.quiet()
+	if a, b := len(first.got), len(urgent.got); a != 1 || b != 1 {
+		t.Fatalf("the consumers got %d and %d messages, want one each", a, b)
+	}
+}
+
+func TestReloadDispatchGate(t *testing.T) {
+	r := newRig(t, nil)
+	a := r.connect("")
+	a.subscribe(Spec{Destination: queueNamed("served")})
+	r.quiet()
+	r.reload(defaultEntry(func(p *Policy) { p.ConsumersBeforeDispatch = 2 }))
+	a.sends(queueNamed("served"), 1, 1)
+	a.expect("1")
+	a.subscribe(Spec{Destination: queueNamed("new")})
+	a.sends(queueNamed("new"), 2, 2)
+	a.nothing(r)
+	r.reload(Rules{})
+	a.expect("2")
+}
+
+func TestReloadExpiryPeriod(t *testing.T) {
+	var c clock
+	r := newRig(t, withRecovery(&c, func(p *Policy) { p.ExpirePeriod = 0 }))
+	m := persistent(queueNamed("q"), "1")
+	m.Expiration = c.now().Add(time.Minute).UnixMilli()
+	r.connect("").send(m, nil)
+	r.quiet()
+	r.reload(defaultEntry(func(p *Policy) { p.ExpirePeriod = time.Millisecond }))
+	r.quiet()
+	c.advance(time.Hour)
+	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n == 1 })
+}
+
+func TestReloadRecoveryPolicy(t *testing.T) {
+	r, topic := newRig(t, nil), topicNamed("t")
+	a := r.connect("")
+	keep := func(n int64) Rules {
+		return defaultEntry(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, n })
+	}
+	recovered := func(want ...string) {
+		t.Helper()
+		b := r.connect("")
+		b.subscribe(Spec{Destination: topic, Retroactive: true})
+		b.expect(want...)
+		b.nothing(r)
+	}
+	a.sends(topic, 1, 1)
+	r.reload(keep(5))
+	a.sends(topic, 2, 4)
+	recovered("2", "3", "4")
+	r.reload(keep(2))
+	recovered("3", "4")
+	r.reload(Rules{})
+	recovered()
+	if n := r.b.Usage().Memory; n < 0 {
+		t.Errorf("the memory usage is %d", n)
+	}
+}
+
+func TestReloadStartsSlowConsumerChecks(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	slow := r.connect("")
+	slow.subscribe(Spec{Destination: q, Prefetch: 1})
+	r.connect("").sends(q, 1, 2)
+	r.reload(defaultEntry(func(p *Policy) { p.Slow = Slow{Abort: true, MaxCount: 1} }))
+	wantKind(t, await(t, slow.closed), KindResourceLimit)
+}
+
+func TestReloadCountsExistingDestinations(t *testing.T) {
+	r := newRig(t, nil)
+	a := r.connect("")
+	a.sends(queueNamed("a"), 1, 1)
+	a.sends(queueNamed("b"), 1, 1)
+	r.reload(defaultEntry(func(p *Policy) { p.MaxDestinations = 2 }))
+	wantKind(t, a.trySend(persistent(queueNamed("c"), "1"), nil), KindResourceLimit)
+	r.reload(defaultEntry(func(p *Policy) { p.MaxDestinations = 3 }))
+	a.sends(queueNamed("c"), 1, 1)
+}
+
+func TestReloadStartsTheInactivityTimeout(t *testing.T) {
+	var c clock
+	r := newRig(t, func(cfg *Config) { cfg.Now = c.now })
+	r.reload(Rules{Destinations: []message.Destination{queueNamed("q")}})
+	master := r.b.current()
+	box := master.registry.boxes()[0]
+	c.advance(time.Hour)
+	r.reload(defaultEntry(func(p *Policy) { p.GCInactive = true }))
+	if master.inactive(box) {
+		t.Error("the queue is inactive right after the reload")
+	}
+	if c.advance(time.Hour); !master.inactive(box) {
+		t.Error("the queue is not inactive after an hour")
+	}
+}
+
+// A refused reload changes nothing, although its other settings could change.
+func TestReloadRefusesToSwitchPriorities(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	a := r.connect("")
+	a.sends(q, 1, 1)
+	rules := defaultEntry(func(p *Policy) { p.Prioritized, p.QueueMessages, p.ProducerFlowControl = true, 1, false })
+	for _, try := range []func(Rules) error{r.b.CheckReload, r.b.Reload} {
+		var e *PriorityError
+		if err := try(rules); !errors.As(err, &e) || e.First != q || e.Count != 1 {
+			t.Fatalf("got %v, want a PriorityError for %s", err, q)
+		}
+	}
+	a.sends(q, 2, 2)
+
+	r.reload(Rules{Policies: Policies{Entries: []Entry{{Pattern: "new", Policy: policyWith(func(p *Policy) { p.Prioritized = true })}}}})
+	for _, priority := range []uint8{1, 9} {
+		m := persistent(queueNamed("new"), fmt.Sprint(priority))
+		m.Priority = priority
+		a.send(m, nil)
+	}
+	a.subscribe(Spec{Destination: queueNamed("new")})
+	a.expect("9", "1")
+}
+
+func TestReloadKeepsTheBacklogOfVirtualDestinations(t *testing.T) {
+	r := newRig(t, nil)
+	in, out, topic, consumer := queueNamed("in"), queueNamed("out"), topicNamed("V.t"), queueNamed("C.a.V.t")
+	a := r.connect("")
+	send := func(n int) {
+		a.sends(in, n, n)
+		a.sends(topic, n, n)
+	}
+	send(1)
+	r.reload(Rules{Destinations: []message.Destination{consumer}, Virtual: Virtual{
+		Topics:     []VirtualTopic{{Name: "V.>", Prefix: "C.*."}},
+		Composites: []Composite{{Destination: in, ForwardOnly: true, Forward: []Forward{{Destination: out}}}},
+	}})
+	send(2)
+	r.reload(Rules{})
+	send(3)
+	for d, want := range map[message.Destination][]string{in: {"1", "3"}, out: {"2"}, consumer: {"2"}} {
+		b := r.connect("")
+		b.subscribe(Spec{Destination: d})
+		b.expect(want...)
+		b.nothing(r)
+	}
+}
+
+func TestReloadCachesTheSelectorsOfExistingConsumers(t *testing.T) {
+	r, q := newRig(t, func(c *Config) { c.SelectorCache.Enabled = true }), queueNamed("Consumer.a.VirtualTopic.t")
+	s := r.connect("").subscribe(Spec{Destination: q, Selector: "n = 1"})
+	aware := DefaultVirtualTopic()
+	aware.SelectorAware = true
+	r.reload(Rules{Virtual: Virtual{Topics: []VirtualTopic{aware}}})
+	if err := wait(t, s.Close); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := r.b.CachedSelectors(context.Background(), q.Name); err != nil || !slices.Equal(got, []string{"n = 1"}) {
+		t.Fatalf("the cached selectors are %q, %v", got, err)
+	}
+}
+
+func TestReloadAnnouncesVirtualDemand(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("").subscribe(Spec{Destination: queueNamed("out")})
+	w := r.connect("")
+	w.subscribe(Spec{Destination: topicNamed(advisoryPrefix + virtualSubject + ".>")})
+	r.quiet()
+	forward := func(names ...string) Rules {
+		v := Virtual{ConsumerDemand: true}
+		for _, name := range names {
+			v.Composites = append(v.Composites, Composite{Destination: topicNamed(name), Forward: []Forward{{Destination: queueNamed("out")}}})
+		}
+		return Rules{Virtual: v}
+	}
+	for _, step := range []struct {
+		rules Rules
+		kind  EventKind
+		name  string
+	}{{forward("a"), ConsumerAdded, "a"}, {forward("b", "a"), ConsumerAdded, "b"}, {forward("b"), ConsumerRemoved, "a"}} {
+		r.reload(step.rules)
+		for { // the replay for the new subscriber may repeat a ConsumerAdded
+			e := await(t, w.got).Message.Attached.(*Event)
+			if e.Kind == step.kind && e.Destination.Name == step.name {
+				break
+			}
+			if e.Kind != ConsumerAdded {
+				t.Fatalf("got %v for %s, want %v for %s", e.Kind, e.Destination, step.kind, step.name)
+			}
+		}
+	}
+}
+
+// Each message takes the route from before a reload or the route from after it, and arrives once.
+func TestReloadWhileSending(t *testing.T) {
+	const n = 300
+	r, in, out := newRig(t, nil), queueNamed("in"), queueNamed("out")
+	b := r.connect("")
+	b.subscribe(Spec{Destination: queueNamed("in,out"), Prefetch: 10})
+	var reloads sync.WaitGroup
+	defer reloads.Wait()
+	next := make(chan int, n)
+	defer close(next)
+	reloads.Go(func() {
+		for i := range next {
+			rules := defaultEntry(func(p *Policy) { p.WindowMessages, p.AllExclusive, p.NoTrace = 1+i%7, i%2 == 0, i%3 == 0 })
+			if i%2 == 0 {
+				rules.Virtual.Composites = []Composite{{Destination: in, ForwardOnly: true, Forward: []Forward{{Destination: out}}}}
+			}
+			if err := r.b.Reload(rules); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	a, seen := r.connect(""), map[string]bool{}
+	for i := range n {
+		next <- i
+		a.sends(in, i, i)
+	}
+	for range n {
+		d := await(t, b.got)
+		seen[bodyOf(d)] = true
+		ack(t, d, false)
+	}
+	if b.nothing(r); len(seen) != n {
+		t.Fatalf("got %d different messages, want %d", len(seen), n)
+	}
+}
