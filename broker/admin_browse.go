@@ -35,6 +35,8 @@ type Seen struct {
 	Consumer    *Subscription // the consumer that holds the message, or nil
 	Due         time.Time     // time of a delayed redelivery; zero if there is none
 	Parked      bool          // the message waits for the owner of its group
+
+	at queue.Place // Place, parsed
 }
 
 // entry converts the message to the form that a Selection matches.
@@ -146,7 +148,7 @@ func (v *browseQuery) add(e *queue.Entry) {
 		v.page.counted++
 		return
 	}
-	s := Seen{Place: placeOf(e.Place), Message: m, Count: int(e.Count), Redelivered: e.Redelivered}
+	s := Seen{Place: placeOf(e.Place), Message: m, Count: int(e.Count), Redelivered: e.Redelivered, at: e.Place}
 	if machine := v.browser.at.Load().machine; machine != nil {
 		if now := machine.Find(e.Place); now != nil {
 			s.Count, s.Redelivered, s.Parked = int(now.Count), now.Redelivered, now.State() == queue.Parked

@@ -20,6 +20,8 @@ type Selection struct {
 	Selector string
 	UpTo     Place // exclude later messages, see Page.UpTo; empty: exclude messages that arrive after the operation starts
 	Most     int   // select only the first Most messages; 0: no limit
+
+	DeadLetterGroup string // see DeadLetterGroup.ID; empty: any
 }
 
 // A Change is the result of an operation on messages.
@@ -112,6 +114,10 @@ func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, up
 	if err != nil {
 		return nil, after, upTo, err
 	}
+	inGroup, err := groupMatcher(op, s.DeadLetterGroup)
+	if err != nil {
+		return nil, after, upTo, err
+	}
 	var places map[queue.Place]bool
 	if s.Places != nil {
 		places = map[queue.Place]bool{}
@@ -132,7 +138,7 @@ func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, up
 		after = first.Before()
 	}
 	return func(e *queue.Entry) bool {
-		return (places == nil || places[e.Place]) && (s.ID == "" || hasID(e.Value.(*message.Message), s.ID)) && selectsEntry(sel, e)
+		return (places == nil || places[e.Place]) && (s.ID == "" || hasID(e.Value.(*message.Message), s.ID)) && selectsEntry(sel, e) && inGroup(e)
 	}, after, upTo, nil
 }
 
