@@ -339,6 +339,9 @@ func (l *loader) finding(e *element, v Verdict, reason string) {
 // clip shortens text from the file for quoting in a report.
 func clip(s string) string {
 	const maxLen = 120
+	if len(s) > maxLen { // after the cut, a password in a URI could not be recognized
+		s = userInfo.ReplaceAllString(s, "://"+hidden+"@$1")
+	}
 	if len(s) <= maxLen {
 		return s
 	}
