@@ -92,6 +92,7 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 		return made, err
 	}
 	made.Copy = c
+	sendReceipt(ctx, src, c, o)
 	return made, nil
 }
 

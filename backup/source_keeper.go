@@ -58,6 +58,8 @@ type Keeper struct {
 
 	lowSpace bool // last result of cfg.Short; used only by Run
 
+	recording sync.Mutex // held while latestFile is written
+
 	mu          sync.Mutex
 	count       int
 	checkpoints map[string]*checkpoint

@@ -53,16 +53,24 @@ func (b *responseBody) Close() error {
 
 // get sends a request and returns the response body. It converts a status other than 2xx to an
 // error.
-func (r *Remote) get(ctx context.Context, method, path string) (_ io.ReadCloser, err error) {
+func (r *Remote) get(ctx context.Context, method, path string) (io.ReadCloser, error) {
+	return r.send(ctx, method, path, nil)
+}
+
+// send is like get for a request with a JSON body. The body may be nil.
+func (r *Remote) send(ctx context.Context, method, path string, body io.Reader) (_ io.ReadCloser, err error) {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer func() {
 		if err != nil {
 			stop(nil)
 		}
 	}()
-	req, err := http.NewRequestWithContext(ctx, method, r.URL+"/api/v1"+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, r.URL+"/api/v1"+path, body)
 	if err != nil {
 		return nil, err
+	}
+	if body != nil {
+		req.Header.Set("Content-Type", "application/json")
 	}
 	if r.User != "" {
 		req.SetBasicAuth(r.User, r.Password)

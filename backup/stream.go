@@ -52,7 +52,10 @@ func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, e
 		return nil, err
 	}
 	_, err = out.Write(text)
-	return c, errors.Join(err, out.Close())
+	if err = errors.Join(err, out.Close()); err == nil {
+		sendReceipt(ctx, src, c, o)
+	}
+	return c, err
 }
 
 func send(ctx context.Context, src Source, checkpointID string, f *File, w io.Writer, p *rateLimiter) (string, error) {
