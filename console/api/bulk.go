@@ -40,14 +40,14 @@ func (c *call) runBulkOp(hasTarget bool, inPlace func(context.Context, string, b
 // selection validates and converts s. It rejects an empty selection, so that a mistake cannot
 // select the whole queue.
 func (s *Selection) selection() (broker.Selection, error) {
-	some := s.Places != nil || s.ID != "" || s.Selector != ""
+	some := s.Places != nil || s.ID != "" || s.Selector != "" || s.DeadLetterGroup != ""
 	if some == s.All {
-		return broker.Selection{}, fmt.Errorf("%w: specify either places, id or selector, or \"all\": true", model.ErrBad)
+		return broker.Selection{}, fmt.Errorf("%w: specify either places, id, selector or deadLetterGroup, or \"all\": true", model.ErrBad)
 	}
 	if s.Most < 0 {
 		return broker.Selection{}, fmt.Errorf("%w: the field \"most\" must not be negative", model.ErrBad)
 	}
-	sel := broker.Selection{ID: s.ID, Selector: s.Selector, UpTo: broker.Place(s.UpTo), Most: s.Most}
+	sel := broker.Selection{ID: s.ID, Selector: s.Selector, UpTo: broker.Place(s.UpTo), Most: s.Most, DeadLetterGroup: s.DeadLetterGroup}
 	for _, p := range s.Places {
 		sel.Places = append(sel.Places, broker.Place(p))
 	}

@@ -61,6 +61,9 @@ var equivalents = map[string]Equivalent{
 	"POST /copies":            {Do: "copy the store", Own: true},
 	"GET /copies/{id}/{file}": {Do: "copy the store", Own: true},
 	"DELETE /copies/{id}":     {Do: "copy the store", Own: true},
+	"PUT /backups/latest":     {Do: "complete a backup", Own: true},
+	"GET /configuration":      {Do: "read the configuration", Own: true},
+	"GET /audit":              {Do: "read the audit log", Own: true},
 	"GET /log":                {Do: "read the log", Own: true},
 }
 
@@ -69,6 +72,7 @@ var equivalents = map[string]Equivalent{
 var readPages = map[string]string{
 	"queues": "queues.jsp", "destinations": "queues.jsp", "bin": "queues.jsp", "topics": "topics.jsp", "trace": "message.jsp", "scheduled": "scheduled.jsp",
 	"subscriptions": "subscribers.jsp", "subscription": "subscribers.jsp", "connections": "connections.jsp", "consumers": "queueConsumers.jsp",
+	"bridges": "network.jsp", "/queues/{name}/dead-letters": "browse.jsp",
 	"/queues/{name}/messages": "browse.jsp", "/queues/{name}/count": "browse.jsp", "/queues/{name}/messages/{place}": "message.jsp", "/queues/{name}/consumers": "queueConsumers.jsp",
 }
 

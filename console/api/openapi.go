@@ -4,6 +4,9 @@ import (
 	"reflect"
 	"strings"
 	"time"
+
+	"github.com/quorate/quorate/audit"
+	"github.com/quorate/quorate/backup"
 )
 
 type dict = map[string]any
@@ -67,10 +70,15 @@ func (r *route) parameters() []any {
 	return all
 }
 
-// schemaNames renames the types whose Go name is also the name of a type in package console.
+// schemaNames renames the types whose Go name is also the name of a type in package console, or
+// is unclear without its package.
 var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[Destination](): "QueueOrTopic",
 	reflect.TypeFor[Site]():        "SiteRelation",
+
+	reflect.TypeFor[audit.Record]():    "AuditRecord",
+	reflect.TypeFor[backup.Activity](): "BackupActivity",
+	reflect.TypeFor[backup.Receipt]():  "BackupReceipt",
 }
 
 // schemas collects the schemas of the types that the API uses.

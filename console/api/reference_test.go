@@ -24,7 +24,7 @@ var referenceSections = []struct {
 	title string
 	roots []string
 }{
-	{"Node and cluster", []string{"me", "cluster", "overview", "explain", "destinations"}},
+	{"Node and cluster", []string{"me", "cluster", "overview", "explain", "bridges", "configuration", "audit", "destinations"}},
 	{"Queues and their messages", []string{"queues"}},
 	{"Topics and durable subscriptions", []string{"topics", "subscriptions", "subscription"}},
 	{"Clients", []string{"consumers", "connections"}},
@@ -32,7 +32,7 @@ var referenceSections = []struct {
 	{"The bin", []string{"bin"}},
 	{"XA transactions", []string{"transactions"}},
 	{"Message tracing", []string{"trace", "reasons"}},
-	{"Backups and standby sites", []string{"copies", "log", "site"}},
+	{"Backups and standby sites", []string{"backups", "copies", "log", "site"}},
 }
 
 // TestReferenceIsCurrent compares docs/http-api.md with the route table.

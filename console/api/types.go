@@ -260,8 +260,10 @@ type Selection struct {
 	Selector string   `json:"selector,omitempty"`
 	UpTo     string   `json:"upTo,omitempty"` // see Messages
 	Most     int      `json:"most,omitempty"` // maximum number of messages; 0 means unlimited
-	All      bool     `json:"all,omitempty"`  // selects all messages; excludes Places, ID and Selector
+	All      bool     `json:"all,omitempty"`  // selects all messages; excludes Places, ID, Selector and DeadLetterGroup
 	To       string   `json:"to,omitempty"`   // the target of move and copy: queue://NAME or topic://NAME
+
+	DeadLetterGroup string `json:"deadLetterGroup,omitempty"` // see DeadLetterGroup.ID
 }
 
 // A Change is the result of an operation on messages.

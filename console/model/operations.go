@@ -102,8 +102,8 @@ func (m *Model) pausedBy(queue string) []string {
 // A bulkOp is an operation on selected messages of a queue.
 type bulkOp func(*broker.Broker) (broker.Change, error)
 
-func (s *Session) runBulkOp(do, name string, sel *broker.Selection, to string, fn bulkOp) (c broker.Change, err error) {
-	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+to, func(b *broker.Broker) (err error) {
+func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *broker.Selection, to string, fn bulkOp) (c broker.Change, err error) {
+	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to, func(b *broker.Broker) (err error) {
 		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a blank selector must not select the whole queue by accident
 			return fmt.Errorf("%w: the selector %q is blank", ErrBad, sel.Selector)
 		}
@@ -117,19 +117,19 @@ func (s *Session) runBulkOp(do, name string, sel *broker.Selection, to string, f
 
 // Remove removes the selected messages from a queue.
 func (s *Session) Remove(ctx context.Context, name string, sel broker.Selection) (broker.Change, error) {
-	return s.runBulkOp("remove messages", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.Remove(s.withUser(ctx), name, sel) })
+	return s.runBulkOp(ctx, "remove messages", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.Remove(s.withUser(ctx), name, sel) })
 }
 
 // Move moves the selected messages of a queue to another destination.
 func (s *Session) Move(ctx context.Context, name string, sel broker.Selection, to message.Destination) (broker.Change, error) {
 	to = s.Typed(to)
-	return s.runBulkOp("move messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) { return b.Move(s.withUser(ctx), name, sel, to) })
+	return s.runBulkOp(ctx, "move messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) { return b.Move(s.withUser(ctx), name, sel, to) })
 }
 
 // Copy copies the selected messages of a queue to another destination.
 func (s *Session) Copy(ctx context.Context, name string, sel broker.Selection, to message.Destination) (broker.Change, error) {
 	to = s.Typed(to)
-	return s.runBulkOp("copy messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) {
+	return s.runBulkOp(ctx, "copy messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) {
 		if to == queue(name) { // copying a queue to itself would duplicate its messages
 			return broker.Change{}, fmt.Errorf("%w: the source and the target are both %s", ErrBad, to)
 		}
@@ -140,7 +140,7 @@ func (s *Session) Copy(ctx context.Context, name string, sel broker.Selection, t
 
 // Retry moves messages from a dead letter queue back to their original destinations.
 func (s *Session) Retry(ctx context.Context, name string, sel broker.Selection) (broker.Change, error) {
-	return s.runBulkOp("retry", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.SendBack(s.withUser(ctx), name, sel) })
+	return s.runBulkOp(ctx, "retry", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.SendBack(s.withUser(ctx), name, sel) })
 }
 
 // describeSelection describes a message selection for the audit log.

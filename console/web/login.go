@@ -56,6 +56,15 @@ func digestOf(name, password, from string) (d digest) {
 	return d
 }
 
+// loginID returns the key of a login in the loginCache.
+func loginID(r *http.Request, name, password string) digest {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return digestOf(name, password, fmt.Sprint(host, isLocalRequest(r)))
+}
+
+// errNoLogin is the response to a request without credentials.
+var errNoLogin = errors.New("authentication required: send a user name and password")
+
 // errLogin is the response to a failed login. The text does not reveal the cause.
 var errLogin = errors.New("user name or password is invalid")
 
@@ -72,16 +81,15 @@ func challenge(w http.ResponseWriter, r *http.Request, err error) {
 // on the client ports.
 func (s *Server) authenticate(r *http.Request) (cachedLogin, error) {
 	name, password, given := credentials(r)
-	if !given {
-		return cachedLogin{}, errors.New("authentication required: send a user name and password")
+	if !given || isLoggedOut(name, password) {
+		return cachedLogin{}, errNoLogin
 	}
-	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	now, guard, realm := time.Now(), s.guard(), s.cfg.Realm()
 	if isDefaultLogin(name, password) && !isLocalRequest(r) {
 		s.rejectLogin(r, name, now, errDefaultLogin)
 		return cachedLogin{}, errDefaultLogin
 	}
-	id := digestOf(name, password, fmt.Sprint(host, isLocalRequest(r)))
+	id := loginID(r, name, password)
 	k, ok := s.logins.lookup(id, guard, realm, now)
 	if !ok {
 		var cause error

@@ -147,6 +147,7 @@ func (s *Server) routes() http.Handler {
 	protected.Handle("/api/v1/", api.Handler())
 	protected.Handle("GET /admin/", pages.Handler())
 	registerFeeds(protected)
+	s.registerLogout(mux, protected)
 	mux.Handle("/", s.guarded(protected))
 	protected.HandleFunc("GET /{$}", s.index)
 	return s.withSecurityHeaders(mux)
