@@ -141,7 +141,7 @@ var rowType = func() object {
 	items := object{}
 	for _, f := range []struct{ kind, names string }{
 		{kindText, "JMSDestination JMSMessageID JMSCorrelationID JMSReplyTo JMSType JMSDeliveryMode JMSXGroupID JMSXUserID BrokerPath OriginalDestination PropertiesText Text ContentMap"},
-		{"java.lang.Long", "JMSExpiration BodyLength"}, {"java.lang.Integer", "JMSPriority JMSXGroupSeq"}, {"java.lang.Boolean", "JMSRedelivered"}, {"java.util.Date", "JMSTimestamp"},
+		{boxedLong, "JMSExpiration BodyLength"}, {boxedInt, "JMSPriority JMSXGroupSeq"}, {boxedBool, "JMSRedelivered"}, {"java.util.Date", "JMSTimestamp"},
 	} {
 		for name := range strings.FieldsSeq(f.names) {
 			items = append(items, field{name, f.kind})
@@ -149,21 +149,11 @@ var rowType = func() object {
 	}
 	for _, t := range propertyTables {
 		kind := "java.lang." + strings.Replace(strings.TrimSuffix(t.name, "Properties"), "Int", "Integer", 1)
-		items = append(items, field{t.name, openType("tabular", kindTable, field{"index", []string{"key"}},
-			field{"rowType", openType("composite", kindRow, field{"items", object{{"key", kindText}, {"value", kind}}})})})
+		items = append(items, field{t.name, tableType(compositeType(object{{"key", kindText}, {"value", kind}}), "key")})
 	}
 	items = append(items, field{"BodyPreview", listType("java.lang.Byte")})
-	return openType("composite", kindRow, field{"items", items})
+	return compositeType(items)
 }()
-
-// openType returns a javax.management.openmbean type in Jolokia's encoding.
-func openType(kind, class string, more ...field) object {
-	return append(object{{"kind", kind}, {"class", class}, {"type", class}, {"desc", kind}}, more...)
-}
-
-func listType(of any) object {
-	return openType("array", "[Ljava.lang.Object;", field{"primitive", false}, field{"dimension", 1}, field{"elemType", of})
-}
 
 func propertiesText(all []message.Property) string {
 	list := make([]string, len(all))

@@ -44,6 +44,7 @@ const (
 	kindInt    = "int"
 	kindBool   = "boolean"
 	kindDouble = "double"
+	kindTexts  = "[Ljava.lang.String;"
 	kindBytes  = "[B"
 	kindName   = "javax.management.ObjectName"
 	kindNames  = "[Ljavax.management.ObjectName;"
@@ -179,7 +180,7 @@ func (c *class) selectAttributes(names []string) (list []*attribute) {
 }
 
 // readLenient reads the attributes that the policy allows, and appends them to o. If reading an
-// attribute fails, its value is the error text.
+// attribute fails, its value describes the error.
 func (a *responder) readLenient(o object, b *bean, list []*attribute) object {
 	of := b.load()
 	o = slices.Grow(o, len(list))
@@ -190,7 +191,7 @@ func (a *responder) readLenient(o object, b *bean, list []*attribute) object {
 		}
 		v, err := attr.value(&a.view, of)
 		if err != nil {
-			v = "ERROR: " + err.Error()
+			v = a.unreadable(err)
 		}
 		o = append(o, field{attr.name, v})
 	}
@@ -210,7 +211,7 @@ func (a *responder) readNamed(b *bean, names []string, lenient bool) (any, error
 		case err != nil && !lenient:
 			return nil, err
 		case err != nil:
-			v = "ERROR: " + err.Error()
+			v = a.unreadable(err)
 		}
 		o = append(o, field{name, v})
 	}

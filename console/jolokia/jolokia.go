@@ -48,7 +48,7 @@ func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
 		var body []byte
 		switch {
 		case err != nil:
-			body = a.appendJSON(nil, failure(object{}, err, http.StatusBadRequest), 0)
+			body = a.appendJSON(nil, a.failure(object{}, err, http.StatusBadRequest), 0)
 		case bulk:
 			body = append(body, '[')
 			for i := 0; i < len(list) && r.Context().Err() == nil; i++ {
@@ -98,6 +98,10 @@ type responder struct {
 	sorted            bool    // format MBean names with their keys in alphabetical order
 	maxDepth, maxSize int     // limits of the current request; 0 means unlimited
 
+	// listCache is the option of that name. Only clients of Jolokia 2 send it, and its JMX connector
+	// sends it with every request. It therefore also selects the error formats of Jolokia 2.
+	listCache bool
+
 	policy  *webaccess.Jolokia // nil allows everything
 	refusal error              // set if the policy refuses the whole HTTP request
 
@@ -130,6 +134,7 @@ func (a *responder) applyOptions(r *request) {
 		return a.options.text(name)
 	}
 	a.sorted = get("canonicalNaming") != "false"
+	a.listCache = get("listCache") == "true"
 	both := options{"depth": get("maxDepth"), "size": get("maxCollectionSize")}
 	a.maxDepth, a.maxSize = both.number("depth"), both.number("size")
 }
@@ -153,7 +158,7 @@ func (a *responder) respond(b []byte, r *request) []byte {
 	depth := a.maxDepth
 	a.maxDepth = 0 // the depth limit does not apply to the response envelope
 	if err != nil {
-		return a.appendJSON(b, failure(echo, err, 0), 0)
+		return a.appendJSON(b, a.failure(echo, err, 0), 0)
 	}
 	b = append(b, `{"request":`...)
 	b = append(a.appendJSON(b, echo, 0), `,"value":`...)
@@ -226,7 +231,7 @@ func missingBean(n string) error {
 }
 
 // failure builds the response to a failed request.
-func failure(echo object, err error, status int) object {
+func (a *responder) failure(echo object, err error, status int) object {
 	var p *javaError
 	if !errors.As(err, &p) {
 		p = &javaError{"java.lang.Exception", err.Error(), status}
@@ -241,10 +246,22 @@ func failure(echo object, err error, status int) object {
 		}
 	}
 	o := object{{"error_type", p.kind}, {"error", p.Error()}, {"status", p.status}}
+	if a.listCache && p.kind == "java.lang.Exception" { // the JMX connector drops the text of a checked exception
+		o = append(o, field{"error_type_jmx", "javax.management.JMRuntimeException"})
+	}
 	if len(echo) > 0 {
 		o = append(object{{"request", echo}}, o...)
 	}
 	return o
+}
+
+// unreadable returns the value of an attribute that cannot be read, in a response with several
+// attributes.
+func (a *responder) unreadable(err error) any {
+	if a.listCache {
+		return append(a.failure(nil, err, 0), field{".error", true})
+	}
+	return "ERROR: " + err.Error()
 }
 
 // walk follows a Jolokia inner path into a value. The element "*" matches every child. walk returns

@@ -14,7 +14,7 @@ func (a *responder) version() any {
 	return object{
 		{"agent", "1.3.5"}, {"protocol", protocol},
 		{"info", object{{"product", "activemq"}, {"vendor", "Quorate"}, {"version", a.st.Version}}},
-		{"config", object{{"agentType", "servlet"}, {"maxDepth", "0"}, {"maxCollectionSize", "0"}}},
+		{"config", object{{"agentId", a.st.Node}, {"agentType", "servlet"}, {"maxDepth", "0"}, {"maxCollectionSize", "0"}}},
 	}
 }
 
@@ -26,9 +26,17 @@ func (a *responder) list(r *request) (any, error) {
 		return nil, err
 	}
 	path := r.path
+	if pattern, cached := a.listPattern(path); cached {
+		return a.listCached(&pattern), nil
+	}
 	depth := a.maxDepth - len(path)
 	if a.maxDepth == 0 {
 		depth = 10
+	}
+	if a.listCache && len(path) > 1 {
+		if n, err := parseBean(path[0] + ":" + path[1]); err == nil && a.findBean(&n) == nil {
+			return nil, missingBean(a.formatName(&n))
+		}
 	}
 	domains := object{}
 	for _, d := range []string{domain, "java.lang"} {
@@ -106,12 +114,16 @@ func intoList(domains object, path []string) (any, error) {
 	return v, nil
 }
 
-// describe returns the attributes and operations of a class. If whole is set, operations that
-// return messages also describe their result as a JMX open type.
+// describe returns the attributes and operations of a class. If whole is set, the result also
+// has the JMX open types.
 func (c *class) describe(whole bool) object {
 	attributes, operations := object{}, object{}
 	for _, attr := range c.attributes {
-		attributes = append(attributes, field{attr.name, object{{"rw", false}, {"type", attr.kind}, {"desc", attr.description}}})
+		one := object{{"rw", false}, {"r", true}, {"w", false}, {"type", attr.kind}, {"desc", attr.description}}
+		if whole {
+			one = withOpenType(one, "openType", attr.name)
+		}
+		attributes = append(attributes, field{attr.name, one})
 	}
 	for i := range c.operations {
 		o := &c.operations[i]
@@ -120,11 +132,8 @@ func (c *class) describe(whole bool) object {
 			args[k] = object{{"name", arg.name}, {"type", arg.kind}, {"desc", arg.name}}
 		}
 		one := object{{"args", args}, {"ret", o.result}, {"desc", o.description}}
-		switch {
-		case whole && o.result == kindRow:
-			one = append(one, field{"openRet", rowType})
-		case whole && o.result == kindRows:
-			one = append(one, field{"openRet", listType(rowType)})
+		if whole {
+			one = withOpenType(one, "openRet", o.name)
 		}
 		exists := false
 		for k := range operations {
@@ -143,6 +152,9 @@ func (c *class) describe(whole bool) object {
 		}
 	}
 	d := object{{"class", c.java}, {"desc", c.java}, {"attr", attributes}}
+	if all := platformInterfaces[c]; all != nil {
+		d = append(d, field{"interfaces", all})
+	}
 	if len(operations) > 0 {
 		d = append(d, field{"op", operations})
 	}

@@ -370,7 +370,7 @@ var producerClass = class{java: "org.apache.activemq.broker.jmx.ProducerView", a
 	}},
 	attrOf("TotalTimeBlocked", kindLong, "Not measured.", func(*producer) any { return 0 }),
 	attrOf("PercentageBlocked", kindInt, "Not measured.", func(*producer) any { return 0 }),
-	attrOf("SentCount", kindLong, "Messages sent; null if other producers on the connection also send.", func(s *producer) any {
+	attrOf("SentCount", boxedLong, "Messages sent; null if other producers on the connection also send.", func(s *producer) any {
 		if !s.Counted {
 			return nil
 		}

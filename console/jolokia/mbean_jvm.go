@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/quorate/quorate/console/model"
 )
@@ -20,6 +21,18 @@ var javaSources = []source{
 	jvmSource("ClassLoading", "", &loadingClass),
 	jvmSource("GarbageCollector", "Go", &collectorClass),
 	jvmSource("MemoryPool", "Heap", &poolClass),
+}
+
+// platformInterfaces holds the Java interfaces of the classes. A Java client checks them before it
+// creates a proxy for a platform MXBean.
+var platformInterfaces = map[*class][]string{
+	&memoryClass:    {"java.lang.management.MemoryMXBean"},
+	&runtimeClass:   {"java.lang.management.RuntimeMXBean"},
+	&systemClass:    {"java.lang.management.OperatingSystemMXBean", "com.sun.management.OperatingSystemMXBean", "com.sun.management.UnixOperatingSystemMXBean"},
+	&threadingClass: {"java.lang.management.ThreadMXBean"},
+	&loadingClass:   {"java.lang.management.ClassLoadingMXBean"},
+	&collectorClass: {"java.lang.management.GarbageCollectorMXBean", "java.lang.management.MemoryManagerMXBean"},
+	&poolClass:      {"java.lang.management.MemoryPoolMXBean"},
 }
 
 func jvmSource(kind, requested string, c *class) source {
@@ -43,8 +56,19 @@ func memoryLimit() int64 {
 	return -1
 }
 
+// usage returns a MemoryUsage. Java rejects a maximum below the committed size, and a process can
+// exceed its soft limit.
 func usage(used, committed uint64) object {
-	return object{{"init", 0}, {"committed", committed}, {"max", memoryLimit()}, {"used", used}}
+	limit := memoryLimit()
+	if limit >= 0 {
+		limit = max(limit, int64(committed))
+	}
+	return object{{"init", 0}, {"committed", committed}, {"max", limit}, {"used", used}}
+}
+
+// fixedAttr returns an attribute that Java clients expect, and that has no counterpart in Go.
+func fixedAttr(name, kind, description string, value any) attribute {
+	return attrOf(name, kind, description, func(process) any { return value })
 }
 
 var memoryClass = class{java: "sun.management.MemoryImpl", attributes: []attribute{
@@ -73,10 +97,19 @@ var runtimeClass = class{java: "sun.management.RuntimeImpl", attributes: []attri
 	attrOf("VmVendor", kindText, "Vendor of the runtime.", func(process) any { return "Go" }),
 	attrOf("VmVersion", kindText, "Version of the Go runtime.", func(process) any { return runtime.Version() }),
 	attrOf("SpecVersion", kindText, "Version of the Go runtime.", func(process) any { return runtime.Version() }),
+	attrOf("Pid", kindLong, "Process id.", func(process) any { return os.Getpid() }),
+	fixedAttr("InputArguments", kindTexts, "Always empty: there are no JVM options.", []string{}),
+	fixedAttr("ClassPath", kindText, "Always empty: Go loads no classes.", ""),
+	fixedAttr("LibraryPath", kindText, "Always empty: Go loads no libraries.", ""),
+	fixedAttr("BootClassPathSupported", kindBool, "Always false.", false),
 }}
 
 var systemClass = class{java: "sun.management.OperatingSystemImpl", attributes: []attribute{
 	attrOf("Name", kindText, "Name of the operating system.", func(process) any { return runtime.GOOS }),
+	attrOf("Version", kindText, "Release of the Linux kernel. Empty on other systems.", func(process) any {
+		release, _ := os.ReadFile("/proc/sys/kernel/osrelease") // only Linux has this file
+		return strings.TrimSpace(string(release))
+	}),
 	attrOf("Arch", kindText, "Processor architecture.", func(process) any { return runtime.GOARCH }),
 	attrOf("AvailableProcessors", kindInt, "Processors that the process may use.", func(p process) any { return p.Processors }),
 	attrOf("SystemLoadAverage", kindDouble, "One-minute load average of the machine.", func(p process) any { return p.Load }),
@@ -92,6 +125,8 @@ var systemClass = class{java: "sun.management.OperatingSystemImpl", attributes: 
 	attrOf("ProcessCpuTime", kindLong, "Processor time of the process, in nanoseconds.", func(p process) any { return p.CPU.Nanoseconds() }),
 	attrOf("TotalPhysicalMemorySize", kindLong, "Physical memory of the machine, in bytes.", func(p process) any { return p.Memory }),
 	attrOf("FreePhysicalMemorySize", kindLong, "Free physical memory, in bytes.", func(p process) any { return p.FreeMemory }),
+	attrOf("TotalMemorySize", kindLong, "Same as TotalPhysicalMemorySize.", func(p process) any { return p.Memory }),
+	attrOf("FreeMemorySize", kindLong, "Same as FreePhysicalMemorySize.", func(p process) any { return p.FreeMemory }),
 	attrOf("TotalSwapSpaceSize", kindLong, "Swap space of the machine, in bytes.", func(p process) any { return p.Swap }),
 	attrOf("FreeSwapSpaceSize", kindLong, "Free swap space, in bytes.", func(p process) any { return p.FreeSwap }),
 	attrOf("CommittedVirtualMemorySize", kindLong, "Memory obtained from the operating system, in bytes.", func(p process) any { return p.HeapSystem + p.OtherUsed }),
@@ -104,6 +139,7 @@ var threadingClass = class{java: "sun.management.ThreadImpl", attributes: []attr
 	attrOf("DaemonThreadCount", kindInt, "Number of goroutines.", func(p process) any { return p.Goroutines }),
 	attrOf("PeakThreadCount", kindInt, "Current number of goroutines.", func(p process) any { return p.Goroutines }),
 	attrOf("TotalStartedThreadCount", kindLong, "Current number of goroutines.", func(p process) any { return p.Goroutines }),
+	fixedAttr("AllThreadIds", "[J", "Always empty: goroutines are not listed.", []any{}),
 }}
 
 var loadingClass = class{java: "sun.management.ClassLoadingImpl", attributes: []attribute{
@@ -118,7 +154,7 @@ var collectorClass = class{java: "sun.management.GarbageCollectorImpl", attribut
 	attrOf("Valid", kindBool, "Always true.", func(process) any { return true }),
 	attrOf("CollectionCount", kindLong, "Number of garbage collections.", func(p process) any { return p.GCs }),
 	attrOf("CollectionTime", kindLong, "CPU time spent in garbage collection, in milliseconds.", func(p process) any { return p.GCTime.Milliseconds() }),
-	attrOf("MemoryPoolNames", "[Ljava.lang.String;", "Names of the collected memory pools.", func(process) any { return []string{"Heap"} }),
+	attrOf("MemoryPoolNames", kindTexts, "Names of the collected memory pools.", func(process) any { return []string{"Heap"} }),
 }}
 
 var poolClass = class{java: "sun.management.MemoryPoolImpl", attributes: []attribute{
@@ -126,6 +162,9 @@ var poolClass = class{java: "sun.management.MemoryPoolImpl", attributes: []attri
 	attrOf("Type", kindText, "Type of the memory pool.", func(process) any { return "HEAP" }),
 	attrOf("Valid", kindBool, "Always true.", func(process) any { return true }),
 	attrOf("Usage", kindRow, "Current memory usage.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
+	fixedAttr("MemoryManagerNames", kindTexts, "Always empty: the collector does not report the details of a collection.", []string{}),
+	fixedAttr("UsageThresholdSupported", kindBool, "Always false.", false),
+	fixedAttr("CollectionUsageThresholdSupported", kindBool, "Always false.", false),
 	attrOf("PeakUsage", kindRow, "Same as Usage.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
 	attrOf("CollectionUsage", kindRow, "Same as Usage.", func(p process) any { return usage(p.HeapUsed, p.HeapSystem) }),
 }}
