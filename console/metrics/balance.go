@@ -27,18 +27,6 @@ func (p *page) totals(b *broker.Broker) {
 	each(p, "activemq_broker_not_enqueued_total", "Messages that were confirmed and not enqueued since this node became master, by reason.", others, sample)
 }
 
-// subscriptions writes the balances of durable subscriptions. If there are more than maxObjects, it
-// writes those with the most pending messages.
-func (p *page) subscriptions(all []broker.DestinationStats, maxObjects int) {
-	var list []*broker.DestinationStats
-	for i := range all {
-		if all[i].Durable != nil {
-			list = append(list, &all[i])
-		}
-	}
-	p.balances("activemq_subscription_", p.limit("activemq_subscription_", list, maxObjects))
-}
-
 // limit returns the destinations that get their own series, and writes the number of omitted
 // destinations.
 func (p *page) limit(prefix string, list []*broker.DestinationStats, maxObjects int) []*broker.DestinationStats {
@@ -61,10 +49,7 @@ type labelledBalance struct {
 func (p *page) balances(prefix string, list []*broker.DestinationStats) {
 	all := make([]labelledBalance, len(list))
 	for i, d := range list {
-		all[i] = labelledBalance{labels("destination", d.Destination.Name), &d.Balance}
-		if s := d.Durable; s != nil {
-			all[i].labels += "," + labels("client", s.Client, "subscription", s.Name)
-		}
+		all[i] = labelledBalance{labelsOf(d), &d.Balance}
 	}
 	each(p, prefix+"balance_enqueued_total", "Messages that were enqueued, including those that were pending when this node became master.", all,
 		func(b *labelledBalance) (string, float64) { return b.labels, float64(b.Enqueued) })

@@ -230,6 +230,8 @@ var columns = []struct {
 	{"average_enqueue_time_seconds", "", "Average time from sending a message to delivering it.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() / 1000 }},
 	{"", "average_enqueue_time_milliseconds", "Average time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
 	{"", "average_enqueue_time", "Average time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return d.Waits.Mean() }},
+	{"", "min_enqueue_time", "Shortest time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return float64(d.Waits.Least) }},
+	{"", "max_enqueue_time", "Longest time from sending a message to delivering it, in milliseconds.", func(d *broker.DestinationStats) float64 { return float64(d.Waits.Most) }},
 }
 
 // objects writes the series of each queue, topic and durable subscription. If there are more than
