@@ -103,7 +103,7 @@ func TestWithoutDescriptors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &failingListener{failures: 300, done: make(chan struct{})}
 		s := New(Config{Name: "stomp", Logger: slog.New(slog.NewTextHandler(&out, nil)), KeepAlive: -1})
-		s.mu.listener = l
+		s.mu.listener = &pausable{socket: l, replaced: make(chan struct{})}
 		ended := make(chan error, 1)
 		go func() {
 			ended <- s.accept(l)

@@ -71,7 +71,7 @@ type Server struct {
 
 	mu struct {
 		*sync.Mutex // shared with room
-		listener    net.Listener
+		listener    *pausable
 		conns       map[*Conn]struct{}
 		halfOpen    *list.List // of *Conn, oldest first
 		draining    bool
@@ -112,14 +112,9 @@ func New(cfg Config) *Server {
 // Listen opens the port. Connections queue in the kernel until Serve is called. An error names the
 // port and suggests a remedy.
 func (s *Server) Listen() (net.Addr, error) {
-	lc := net.ListenConfig{KeepAlive: s.cfg.KeepAlive, KeepAliveConfig: net.KeepAliveConfig{
-		Enable: s.cfg.KeepAlive > 0, Idle: s.cfg.KeepAlive, Interval: s.cfg.KeepAlive / 3, Count: 3}}
-	l, err := lc.Listen(s.ctx, "tcp", s.cfg.Bind)
+	l, err := s.bind(s.cfg.Bind)
 	if err != nil {
-		return nil, listenError(s.cfg.Name, s.cfg.Bind, err)
-	}
-	if s.cfg.Wrap != nil {
-		l = s.cfg.Wrap(l)
+		return nil, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,9 +122,23 @@ func (s *Server) Listen() (net.Addr, error) {
 		l.Close()
 		return nil, fmt.Errorf("connector %s: cannot listen: already open or closed", s.cfg.Name)
 	}
-	s.mu.listener = l
+	s.mu.listener = newPausable(l)
 	s.room.servers[s] = struct{}{}
 	return l.Addr(), nil
+}
+
+// bind opens a listening socket.
+func (s *Server) bind(address string) (net.Listener, error) {
+	lc := net.ListenConfig{KeepAlive: s.cfg.KeepAlive, KeepAliveConfig: net.KeepAliveConfig{
+		Enable: s.cfg.KeepAlive > 0, Idle: s.cfg.KeepAlive, Interval: s.cfg.KeepAlive / 3, Count: 3}}
+	l, err := lc.Listen(s.ctx, "tcp", address)
+	if err != nil {
+		return nil, listenError(s.cfg.Name, address, err)
+	}
+	if s.cfg.Wrap != nil {
+		l = s.cfg.Wrap(l)
+	}
+	return l, nil
 }
 
 // Addr returns the listening address, or nil before Listen.
