@@ -21,7 +21,7 @@ import (
 
 func clusterCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, or recover from lost nodes"}
-	c.AddCommand(clusterStatusCommand(), clusterTransferCommand(), clusterRecoverCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
+	c.AddCommand(clusterStatusCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
 	return c
 }
 
@@ -171,21 +171,29 @@ func printCluster(out io.Writer, answers []console.Status) error {
 		fmt.Fprintf(out, "the replication connections of %s are encrypted\n", st.Node)
 	}
 	fmt.Fprintln(out)
+	head := []string{"NODE", "ROLE", "POSITION", "LAG", "STATE"}
+	if hasEdges(st) {
+		head = slices.Insert(head, len(head)-1, "CLIENTS")
+	}
 	var rows [][]string
 	var missing []string
 	for _, m := range st.Members {
-		rows = append(rows, memberRow(m, st))
+		row := memberRow(m, st)
+		if hasEdges(st) {
+			row = slices.Insert(row, len(row)-1, clientsCell(m))
+		}
+		rows = append(rows, row)
 		if !m.Up && !m.Vacant {
 			missing = append(missing, m.Seat)
 		}
 	}
-	err := printTable(out, []string{"NODE", "ROLE", "POSITION", "LAG", "STATE"}, rows, func(row, column int, cell string) string {
+	err := printTable(out, head, rows, func(row, column int, cell string) string {
 		switch {
 		case column == 1 && cell == string(console.Master):
 			return paint.colour(green, cell)
-		case column == 4 && strings.HasPrefix(cell, "missing"):
+		case head[column] == "STATE" && strings.HasPrefix(cell, "missing"):
 			return paint.colour(red, cell)
-		case column == 4 && cell != "up":
+		case head[column] == "STATE" && cell != "up":
 			return paint.colour(yellow, cell)
 		}
 		return cell

@@ -101,7 +101,7 @@ func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, read
 	st, err := console.NewClient(cfg.AdminSocket).Status(ctx)
 	pid, running := daemon.RunningPID(cfg.PIDFile)
 	var code error
-	if ready && !st.Ready {
+	if ready && !st.InService() {
 		code = exit(1)
 	}
 	switch {
@@ -145,8 +145,14 @@ func describeState(st console.Status) string {
 	switch {
 	case st.Role == console.Slave && st.Master != "":
 		text += " of " + st.Master
-	case st.Role == console.Master && st.Ready:
+	case st.Role == console.Master && st.Ready && st.Edge == "":
 		text += ", serving clients"
+	}
+	switch st.Edge {
+	case console.EdgeAccepting:
+		text += ", serving clients"
+	case console.EdgeDraining, console.EdgeDrained:
+		text += ", " + string(st.Edge)
 	}
 	if !st.Ready && st.Reason != "" {
 		text += ": " + st.Reason

@@ -43,6 +43,7 @@ type Status struct {
 	Master   string    `json:"master,omitempty"`  // the master's member name, if known
 	Clients  []string  `json:"clients,omitempty"` // URLs at which clients reach the master
 	Console  string    `json:"console,omitempty"` // URL of this node's console
+	Edge     EdgeState `json:"edge,omitempty"`    // with clients="all": whether this node accepts clients
 	Election string    `json:"election"`          // zookeeper, peers or none
 	Replicas int       `json:"replicas"`
 	// ConfiguredReplicas is the number of nodes in this node's configuration. After a restore,
@@ -99,6 +100,9 @@ type Member struct {
 	SilentFor int64  `json:"silentForMillis,omitempty"`
 	Weight    int    `json:"weight,omitempty"`
 	Unfit     string `json:"unfit,omitempty"` // why the member is not eligible for election
+
+	Edge        EdgeState `json:"edge,omitempty"`        // with clients="all": whether the member accepts clients
+	Connections int       `json:"connections,omitempty"` // client connections on the member's ports, if the member reports them
 }
 
 // Missing reports whether the member is down or unreachable.
@@ -108,7 +112,7 @@ func (m Member) Missing() bool { return !m.Up }
 type Connector struct {
 	Name        string `json:"name"`
 	Address     string `json:"address"`
-	Open        bool   `json:"open"` // only on the master
+	Open        bool   `json:"open"` // only on the master, unless the node runs with clients="all"
 	Connections int    `json:"connections"`
 	Refused     uint64 `json:"refused,omitempty"` // connections rejected by the connection limit
 	Faults      uint64 `json:"faults,omitempty"`  // connections closed because the client sent invalid data

@@ -57,6 +57,8 @@ var equivalents = map[string]Equivalent{
 	"POST /transactions/{name}/rollback": {Do: "rollback-transaction", Operation: "heuristicRollback", MBean: transactionMBean},
 
 	"POST /cluster/transfer":  {Do: "transfer", Own: true},
+	"POST /cluster/drain":     {Do: "drain", Own: true},
+	"DELETE /cluster/drain":   {Do: "undo drain", Own: true},
 	"POST /site/promote":      {Do: "promote the site", Own: true},
 	"POST /copies":            {Do: "copy the store", Own: true},
 	"GET /copies/{id}/{file}": {Do: "copy the store", Own: true},

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
@@ -38,6 +39,7 @@ func (p *page) node(s *model.Session) {
 		p.single("quorate_site_behind_seconds", "Time since the primary cluster committed the last entry that this standby site has.", float64(st.Site.BehindMillis)/1000)
 	}
 	p.members(st)
+	p.edges(st)
 	p.connectors(st)
 	p.bridges(st)
 	process := model.ReadProcess()
@@ -69,6 +71,21 @@ func (p *page) members(st console.Status) {
 		{"quorate_member_silent_seconds", "Time since the last contact with a member that is down.", func(m *console.Member) float64 { return float64(m.SilentFor) / 1000 }},
 	} {
 		each(p, c.name, c.help, st.Members, func(m *console.Member) (string, float64) { return labels("member", m.Seat), c.value(m) })
+	}
+}
+
+// edges writes the client connections of the members that run with clients="all".
+func (p *page) edges(st console.Status) {
+	edges := slices.DeleteFunc(slices.Clone(st.Members), func(m console.Member) bool { return m.Edge == "" })
+	for _, c := range []struct {
+		name, help string
+		value      func(*console.Member) float64
+	}{
+		{"quorate_member_connections", "Client connections that the member holds. Only for members that accept clients as slaves.", func(m *console.Member) float64 { return float64(m.Connections) }},
+		{"quorate_member_accepting", "1 if the member accepts new clients, 0 if it is drained or its client ports are closed. Only for members that accept clients as slaves.",
+			func(m *console.Member) float64 { return boolValue(m.Edge == console.EdgeAccepting) }},
+	} {
+		each(p, c.name, c.help, edges, func(m *console.Member) (string, float64) { return labels("member", m.Seat), c.value(m) })
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 func (s *Server) health(mux *http.ServeMux) {
 	for path, healthy := range map[string]func(*console.Status) bool{
 		"/livez":   func(st *console.Status) bool { return st.Role != console.Failed },
-		"/readyz":  func(st *console.Status) bool { return st.Ready },
+		"/readyz":  (*console.Status).InService,
 		"/leaderz": func(st *console.Status) bool { return st.Ready && st.Role == console.Master },
 	} {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {

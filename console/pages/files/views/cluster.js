@@ -20,6 +20,7 @@ export default function cluster() {
     { label: "Role", value: state, cell: (m) => el("span", { class: "badge " + (m.up ? m.role : "missing") }, state(m)) },
     { label: "Log position", value: (m) => count(m.position), number: true },
     { label: "Lag (entries)", value: (m) => (m.lag ? count(m.lag) : ""), number: true },
+    { label: "Clients", value: clients, number: true },
     { label: "Connection", value: (m) => (m.seat === here ? "this node" : !m.up ? "down" : m.encrypted ? "TLS" : "unencrypted") },
     { label: "Note", value: (m) => [m.unfit, m.silentForMillis > 2000 && `no contact for ${duration(m.silentForMillis / 1000)}`].filter(Boolean).join("; ") },
   ], { key: (m) => m.seat, empty: "This is a standalone node without replication." });
@@ -53,6 +54,16 @@ export default function cluster() {
 
 const gap = (millis) => (millis < 10000 ? `${count(millis)} ms` : duration(millis / 1000));
 const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.learning ? "catching up" : m.role);
+
+/**
+ * Describes the client connections of a member.
+ * @param {{edge?: string, role?: string, connections?: number}} m
+ */
+function clients(m) {
+  if (m.edge === "closed" || m.edge === "drained") return m.edge;
+  if (m.edge === "draining") return `${count(m.connections ?? 0)}, draining`;
+  return m.edge || m.connections ? count(m.connections ?? 0) : "";
+}
 
 async function handOver(root) {
   const s = await get(["cluster"]);
