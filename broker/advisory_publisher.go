@@ -215,7 +215,9 @@ func (a *advisor) emitExisting(of subjects, emit func(Event)) {
 	reg := &a.r.registry
 	if of.has("TempQueue") || of.has("TempTopic") {
 		for d, x := range reg.allTemps() {
-			emit(Event{Kind: DestinationAdded, Destination: d, Conn: tempOwner(x)})
+			if owner := tempOwner(x); owner.info.ID != unknownOwner {
+				emit(Event{Kind: DestinationAdded, Destination: d, Conn: owner})
+			}
 		}
 	}
 	if of.has("Queue") {

@@ -15,7 +15,7 @@
 //
 // A Broker serves clients only while its node is master: call Start on promotion and Stop on
 // demotion. Stop discards all state in memory, including dispatch state, non-persistent messages
-// and temporary destinations. DESIGN.md describes the design.
+// and temporary destinations, unless HandOver has passed them on. DESIGN.md describes the design.
 package broker
 
 import (
@@ -66,7 +66,7 @@ type Config struct {
 	GCPeriod     time.Duration // time between two scans for inactive destinations; 0: no scans
 	GCSweep      int           // limit for the destinations that one scan deletes; 0: no limit
 	IdleDurables time.Duration // a durable subscription is deleted after it has been offline for this long; 0: never
-	TempGrace    time.Duration // how long after Start a send waits for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
+	TempGrace    time.Duration // how long after Start messages are kept for an unknown temporary destination; 0 if clients do not recreate temporary destinations after a failover
 	TraceBytes   int64         // memory for the history of message events; 0: 8 MiB; negative: no history
 	Stamp        Stamp
 	Force        Persistence
@@ -203,6 +203,10 @@ type ConnInfo struct {
 	AsOwner  bool                 // no login: the connection has the current permissions of the owner of ClientID's session
 	Login    *Login               // the result of LogIn; if nil, Connect checks User, Password and TLS
 	Via      string               // set if the client is another broker of a network; same format as Spec.Via
+
+	// Resumes means that the client reconnects with the same ID, and then creates its temporary
+	// destinations and subscriptions again with the same names and Spec.ID. See Conn.ExpectReconnect.
+	Resumes bool
 
 	// MaxConsumers and MaxProducers limit the connection's concurrent consumers and producers; 0 is
 	// unlimited. Advisory consumers count toward the limit, but are never refused.

@@ -46,6 +46,7 @@ type connection struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	ended     atomic.Bool   // Outlet.Close or Conn.Close was called
+	expected  atomic.Bool   // ExpectReconnect was called
 	done      chan struct{} // closed when all resources of the connection are released
 	lastID    atomic.Uint64 // ID of the last delivery
 	room      *queue.Room   // byte budget for the deliveries that the Outlet has not written yet; nil if the Outlet writes at once
@@ -102,6 +103,9 @@ func (c *Conn) usable(op string) error {
 	if c.ended.Load() {
 		return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection is closed"}
 	}
+	if c.r.handover.sealed.Load() {
+		return &Error{Kind: KindNotMaster, Op: op, Detail: "leadership is being transferred"}
+	}
 	return nil
 }
 
@@ -127,10 +131,10 @@ func (c *Conn) Close() {
 		tx.abandon()
 	}
 	for s := range subs {
-		s.end(queue.Lost)
+		s.endWithConn()
 	}
 	for d := range temps {
-		c.r.deleteTemp(d)
+		c.endTempWithConn(d)
 	}
 	c.endProducers()
 	defer close(c.done)
@@ -145,7 +149,7 @@ func (c *Conn) Close() {
 func (c *Conn) Leave() {
 	for _, s := range c.subscriptions() {
 		disown(c, &c.mu.subs, s)
-		s.end(queue.Lost)
+		s.endWithConn()
 	}
 	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
 }

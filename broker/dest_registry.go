@@ -30,7 +30,6 @@ type registry struct {
 	queues           map[string]*mailbox
 	topics           map[string]*topic
 	temps            map[message.Destination]any // *mailbox or *topic
-	tempCreated      chan struct{}               // closed when the next temporary destination is created; nil unless a sender is waiting
 	subs             map[subscriber]*mailbox
 	clients          map[string][]*mailbox   // the mailboxes of subs, by client id
 	durables         map[string]*durableList // by topic
@@ -81,7 +80,9 @@ func (d *registry) load(r *master) {
 				r.retained.attach(q.ID)
 				continue
 			}
-			r.addDurable(q.ID, q.Name, q.Subscription, charge{}).recoverFrom(q)
+			if !isHandoverQueue(&q) {
+				r.addDurable(q.ID, q.Name, q.Subscription, charge{}).recoverFrom(q)
+			}
 		}
 	}
 }

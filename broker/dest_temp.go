@@ -1,9 +1,6 @@
 package broker
 
 import (
-	"context"
-	"time"
-
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
 )
@@ -20,7 +17,8 @@ func (c *Conn) countTemps() int {
 // TempDestination creates a temporary queue or topic. It exists only in the master's memory [S17]
 // and ends with the connection. Any connection may send to it, but only this connection may consume
 // from it. An empty name is replaced with a unique one. If the connection already owns the name,
-// the existing destination is returned.
+// the existing destination is returned. A client that has reconnected takes over its detached
+// destination; see ExpectReconnect.
 func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destination, error) {
 	const op = "create temporary destination"
 	if err := c.usable(op); err != nil {
@@ -44,7 +42,7 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
 	if x := reg.temps[d]; x != nil {
-		if !c.is(tempOwner(x)) {
+		if !c.is(tempOwner(x)) && !c.takeOverTempLocked(d, x) {
 			return d, errorf(KindInUse, op, "%s belongs to another connection", d)
 		}
 		return d, nil
@@ -60,70 +58,34 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 		reg.resources.release(&taken)
 		return d, c.usable(op)
 	}
-	if kind == message.TempTopic {
-		t := c.r.newTopic(d)
-		t.owner, t.charge = c.main, taken
-		reg.temps[d] = t
-	} else {
-		b := c.r.mailbox(d, 0, nil)
-		b.owner, b.charge = c.main, taken
-		reg.temps[d] = b
-	}
-	if reg.tempCreated != nil {
-		close(reg.tempCreated)
-		reg.tempCreated = nil
-	}
+	c.r.addTempLocked(d, c.main, taken)
 	c.r.observe(Event{Kind: DestinationAdded, Destination: d, Conn: c.main})
 	return d, nil
 }
 
-// awaitTemp waits for a temporary destination to exist, until Config.TempGrace after this node
-// became master. The owner may create the destination again as soon as it has reconnected.
-func (r *master) awaitTemp(ctx context.Context, d message.Destination) {
-	left := r.cfg.TempGrace - time.Since(r.began)
-	if left <= 0 {
-		return
+// addTempLocked registers a temporary destination, and returns its *mailbox or *topic.
+func (r *master) addTempLocked(d message.Destination, owner *Conn, taken charge) any {
+	if d.Kind == message.TempTopic {
+		t := r.newTopic(d)
+		t.owner, t.charge = ownedBy(owner), taken
+		r.registry.temps[d] = t
+		return t
 	}
-	t := time.NewTimer(left)
-	defer t.Stop()
-	for {
-		created := r.registry.missingTemp(d)
-		if created == nil {
-			return
-		}
-		select {
-		case <-created:
-		case <-t.C:
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
+	b := r.mailbox(d, 0, nil)
+	b.owner, b.charge = ownedBy(owner), taken
+	r.registry.temps[d] = b
+	return b
 }
 
-// missingTemp returns nil if a temporary destination exists. Otherwise it returns a channel that is
-// closed when the next temporary destination is created.
-func (reg *registry) missingTemp(d message.Destination) <-chan struct{} {
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	if reg.temps[d] != nil {
-		return nil
+// ownershipOf and tempOwner take the *mailbox or *topic of a temporary destination.
+func ownershipOf(x any) *ownership {
+	if t, ok := x.(*topic); ok {
+		return t.owner
 	}
-	if reg.tempCreated == nil {
-		reg.tempCreated = make(chan struct{})
-	}
-	return reg.tempCreated
+	return x.(*mailbox).owner
 }
 
-func tempOwner(x any) *Conn {
-	switch x := x.(type) {
-	case *mailbox:
-		return x.owner
-	case *topic:
-		return x.owner
-	}
-	return nil
-}
+func tempOwner(x any) *Conn { return ownershipOf(x).conn.Load() }
 
 // DeleteTemp deletes a temporary destination of this connection. A destination with consumers is
 // refused with KindInUse [JMS 1.1 §4.4.3]. Deleting a missing destination succeeds.
@@ -136,7 +98,7 @@ func (c *Conn) DeleteTemp(d message.Destination) error {
 	_, owned := c.mu.temps[d]
 	delete(c.mu.temps, d)
 	c.mu.Unlock()
-	if !owned && c.r.registry.missingTemp(d) != nil {
+	if !owned && !c.r.registry.hasOwner(d) {
 		return nil
 	}
 	if !owned {
@@ -159,15 +121,23 @@ func (r *master) consumersOfTemp(d message.Destination) int64 {
 	return 0
 }
 
-func (r *master) deleteTemp(d message.Destination) {
+func (r *master) deleteTemp(d message.Destination) { r.deleteTempFor(d, ReasonTemporaryDeleted) }
+
+// deleteTempFor deletes a temporary destination. Its messages exit with the given reason.
+func (r *master) deleteTempFor(d message.Destination, reason Reason) {
 	r.registry.mu.Lock()
 	x := r.registry.temps[d]
 	delete(r.registry.temps, d)
 	r.registry.mu.Unlock()
+	r.releaseTemp(d, x, reason)
+}
+
+// releaseTemp releases the *mailbox or *topic of a temporary destination that has left the registry.
+func (r *master) releaseTemp(d message.Destination, x any, reason Reason) {
 	switch x := x.(type) {
 	case *mailbox:
 		r.registry.resources.release(&x.charge)
-		x.end(ReasonTemporaryDeleted)
+		x.end(reason)
 	case *topic:
 		r.registry.resources.release(&x.charge)
 	}

@@ -66,24 +66,12 @@ func TestTakeover(t *testing.T) {
 }
 
 // After a failover, a reply may be sent before the requester has created its temporary destination
-// again.
-func TestRepliesWaitForTemporaryDestination(t *testing.T) {
+// again. The sender does not wait for the requester.
+func TestRepliesAreKeptForTemporaryDestination(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.TempGrace = time.Hour })
 	for _, kind := range []message.Kind{message.TempQueue, message.TempTopic} {
-		service := r.connect("")
 		to := message.Destination{Kind: kind, Name: "ID:requester:1"}
-		sent := make(chan error, 1)
-		go func() {
-			if err := service.c.Send(volatileMessage(to, "answer"), nil, func(err error) { sent <- err }); err != nil {
-				sent <- err
-			}
-		}()
-		reg := &r.b.current().registry
-		r.until("the reply waits", func() bool {
-			reg.mu.Lock()
-			defer reg.mu.Unlock()
-			return reg.tempCreated != nil
-		})
+		r.connect("").send(volatileMessage(to, "answer"), nil)
 		requester := r.connect("")
 		if _, err := requester.c.TempDestination(kind, "ID:another:1"); err != nil {
 			t.Fatal(err)
@@ -91,9 +79,8 @@ func TestRepliesWaitForTemporaryDestination(t *testing.T) {
 		if _, err := requester.c.TempDestination(kind, to.Name); err != nil {
 			t.Fatal(err)
 		}
-		if err := await(t, sent); err != nil {
-			t.Fatal(err)
-		}
+		_, err := r.connect("").c.TempDestination(kind, to.Name)
+		wantKind(t, err, KindInUse)
 		if kind == message.TempQueue {
 			requester.subscribe(Spec{Destination: to})
 			requester.expect("answer")

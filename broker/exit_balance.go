@@ -240,14 +240,8 @@ func (r *master) auditLoop() {
 
 // logDiscardedAtStop logs the non-persistent messages that are lost because this node stops being master.
 func (r *master) logDiscardedAtStop() {
-	var messages, destinations int64
-	for _, box := range r.registry.boxes() {
-		if n := box.stats.volatile.Load(); n > 0 {
-			messages += n
-			destinations++
-		}
-	}
-	if messages > 0 {
+	messages, destinations := r.countVolatile()
+	if messages -= r.handover.passed.Load(); messages > 0 {
 		r.cfg.Logger.Warn("Discarding messages that are only in memory: this node is no longer master", "messages", messages, "destinations", destinations)
 	}
 }

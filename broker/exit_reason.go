@@ -41,6 +41,9 @@ const (
 	ReasonUnroutable
 	ReasonRefused
 
+	ReasonNotHandedOver
+	ReasonNotResumed
+
 	reasonLimit // one more than the last reason
 )
 
@@ -107,6 +110,10 @@ var reasons = [reasonLimit]struct {
 		"The owner deleted the temporary queue or disconnected."},
 	ReasonSpillLost: {"spill_lost", fateDestroyed, slog.LevelError,
 		"A non-persistent message could not be read back from temporary storage."},
+	ReasonNotHandedOver: {"not_handed_over", fateDestroyed, slog.LevelWarn,
+		"A planned transfer could not pass the non-persistent message on: it exceeded the limit, or its client cannot resume its temporary queue or subscription."},
+	ReasonNotResumed: {"not_resumed", fateDestroyed, slog.LevelWarn,
+		"The client did not return in time to its temporary queue or non-durable subscription after a change of master or a planned disconnect."},
 
 	ReasonDuplicate: {"duplicate", fateNotEnqueued, slog.LevelInfo,
 		"The producer sent the message again, or repeated a duplicate-id."},
@@ -125,7 +132,12 @@ var reasons = [reasonLimit]struct {
 // Reasons returns all reasons: first those of exits, then those of messages that were not enqueued.
 func Reasons() iter.Seq[Reason] {
 	return func(yield func(Reason) bool) {
-		for r := ReasonAcknowledged; r < reasonLimit && yield(r); r++ {
+		for _, exits := range []bool{true, false} {
+			for r := ReasonAcknowledged; r < reasonLimit; r++ {
+				if r.IsExit() == exits && !yield(r) {
+					return
+				}
+			}
 		}
 	}
 }

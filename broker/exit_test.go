@@ -25,14 +25,15 @@ import (
 func TestOneExit(t *testing.T) {
 	removing := []string{"Remove", "Move", "Shift", "PurgeQueue", "DeleteQueue", "DeleteIdle", "Bin"}
 	allowed := map[string]string{
-		"bin_entry.go Bin":              "creates an empty bin entry",
-		"bin_restore.go Shift":          "restores a message from the bin",
-		"bin_restore.go DeleteIdle":     "deletes an empty bin entry",
-		"bin.go DeleteQueue":            "an operator deletes a bin entry",
-		"bin_expiry.go DeleteQueue":     "a bin entry exceeds binTime or binLimit",
-		"topic_retained.go Remove":      "removes a replaced retained message or session state",
-		"topic_session_state.go Remove": "removes session state",
-		"store_queue_state.go Remove":   "removes a redelivery delay or a cached selector",
+		"bin_entry.go Bin":               "creates an empty bin entry",
+		"handover_import.go DeleteQueue": "deletes the record of a handover",
+		"bin_restore.go Shift":           "restores a message from the bin",
+		"bin_restore.go DeleteIdle":      "deletes an empty bin entry",
+		"bin.go DeleteQueue":             "an operator deletes a bin entry",
+		"bin_expiry.go DeleteQueue":      "a bin entry exceeds binTime or binLimit",
+		"topic_retained.go Remove":       "removes a replaced retained message or session state",
+		"topic_session_state.go Remove":  "removes session state",
+		"store_queue_state.go Remove":    "removes a redelivery delay or a cached selector",
 	}
 	files, err := filepath.Glob("*.go")
 	if err != nil {

@@ -19,8 +19,14 @@ type Limits struct {
 
 	InflatedSize int // bytes of a compressed body after inflation; default 100 MiB
 
+	Handover  int64         // bytes of messages that a planned transfer passes on; default 64 MiB; negative: none
+	Reconnect time.Duration // how long the detached objects of a client wait for it; default 30 s
+
 	Quotas *limits.Quotas // limits on the objects that clients create
 }
+
+// defaultHandover is the default of Limits.Handover.
+const defaultHandover = 64 << 20
 
 func (l Limits) withDefaults() Limits {
 	def := func(p *int64, v int64) {
@@ -33,6 +39,10 @@ func (l Limits) withDefaults() Limits {
 	def(&l.Store, math.MaxInt64)
 	def(&l.Temp, math.MaxInt64)
 	def(&l.Transaction, 128<<20)
+	def(&l.Handover, defaultHandover)
+	if l.Reconnect <= 0 {
+		l.Reconnect = 30 * time.Second
+	}
 	if l.SendTimeout == 0 {
 		l.SendTimeout = 10 * time.Second
 	}

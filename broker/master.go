@@ -43,6 +43,8 @@ type master struct {
 	totals      ledger // sum over all destinations
 	trace       traceLog
 	exitLog     exitLog
+	handover    handover
+	detached    detached
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
 	accepted    atomic.Uint64 // number of accepted connections
@@ -82,6 +84,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 		r.shards = append(r.shards, s)
 	}
 	r.retained.init(r)
+	r.detached.init()
 	r.registry.load(r)
 	for _, s := range r.shards {
 		r.wg.Go(s.run)
@@ -90,6 +93,11 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	r.wg.Go(r.usage.run(r.ctx))
 	r.wg.Go(r.advisor.run)
 	r.wg.Go(r.retained.load)
+	if err := r.importState(); err != nil {
+		r.stop(err)
+		return nil, err
+	}
+	r.wg.Go(r.detachedLoop)
 	r.wg.Go(r.gcLoop)
 	r.wg.Go(r.sharedCleanupLoop)
 	r.wg.Go(r.binExpiryLoop)
@@ -168,7 +176,7 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*Conn, error)
 func (r *master) admit(c *Conn) (replaces *Conn, err error) {
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	if r.conns.closed {
+	if r.conns.closed || r.handover.begun.Load() && !c.relayed() {
 		return nil, &Error{Kind: KindNotMaster, Op: "connect", Detail: "the broker is stopping"}
 	}
 	info := &c.info

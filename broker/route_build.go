@@ -88,7 +88,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 		if b.checkOnly {
 			return nil
 		}
-		b.r.awaitTemp(ctx, d)
+		b.r.reserveTemp(d)
 	} else if !back && !IsMigrationQueue(d) {
 		stays, rest, err := b.forward(ctx, op, d, c)
 		if err != nil || !stays {

@@ -51,7 +51,7 @@ func (s *scheduler) init(r *master) {
 }
 
 func (s *scheduler) run() {
-	for s.r.ctx.Err() == nil && !s.c.ended.Load() {
+	for s.r.ctx.Err() == nil && !s.c.ended.Load() && !s.r.handover.begun.Load() {
 		if wait := s.sleep(s.round()); wait > 0 {
 			t := time.NewTimer(wait)
 			select {
@@ -142,7 +142,7 @@ func (s *scheduler) from() (store.JobPos, bool) {
 
 // round fires the jobs that are due, and returns the time of the next round.
 func (s *scheduler) round() (until int64) {
-	for s.r.ctx.Err() == nil {
+	for s.r.ctx.Err() == nil && !s.r.handover.begun.Load() {
 		after, ok := s.from()
 		if !ok {
 			return math.MaxInt64

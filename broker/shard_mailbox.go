@@ -19,7 +19,7 @@ type mailbox struct {
 	dest     message.Destination
 	durable  *store.Subscription // set for a durable subscription
 	wildcard bool                // the durable subscription has a pattern or a list of topics
-	owner    *Conn               // set for a temporary queue
+	owner    *ownership          // set for a temporary queue
 	shard    *shard
 	stats    counters
 	ledger   ledger

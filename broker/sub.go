@@ -72,6 +72,8 @@ type Subscription struct {
 	pulling              atomic.Bool   // a Pull is pending
 	box                  *mailbox      // the pending messages of a non-durable topic subscription, or the queue of a browseQuery
 
+	carriedOver bool // it continues a detached subscription whose backlog is complete; see ExpectReconnect
+
 	// Guarded by the registry's lock.
 	live    *source  // the source of a non-durable topic subscription
 	topics  []*topic // the topics that it has joined
@@ -265,7 +267,7 @@ func (s *Subscription) queue(d message.Destination) (*mailbox, error) {
 	if err != nil {
 		return nil, err
 	}
-	if box.owner != nil && !s.conn.is(box.owner) {
+	if box.owner != nil && !box.owner.is(s.conn) {
 		return nil, errorf(KindInvalidDestination, op, "%s belongs to another connection", d)
 	}
 	return box, nil
@@ -286,6 +288,9 @@ func (s *Subscription) open(all []message.Destination) error {
 	}
 	if several {
 		s.pool = queue.NewPool(s.spec.Prefetch, s.room, creditGranted)
+	}
+	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
+		s.takeOverDetached()
 	}
 	for _, d := range all {
 		if err := checkName("subscribe", d); err != nil {
@@ -353,7 +358,7 @@ func (s *Subscription) join(d message.Destination) error {
 		}
 	case t == nil:
 		return errorf(KindInvalidDestination, op, "%s does not exist", d)
-	case !s.conn.is(t.owner):
+	case !t.owner.is(s.conn):
 		return errorf(KindInvalidDestination, op, "%s belongs to another connection", d)
 	}
 	s.joinLocked(t)
@@ -365,7 +370,9 @@ func (s *Subscription) watch(d message.Destination) {
 	reg := &s.conn.r.registry
 	reg.mu.Lock()
 	reg.watchers.remove(s) // the key of s in the index may change with the new pattern
-	s.pattern = append(s.pattern, d)
+	if !slices.Contains(s.pattern, d) { // a subscription that continues a detached one has its patterns
+		s.pattern = append(s.pattern, d)
+	}
 	reg.watchers.add(s)
 	if d.Kind.IsTopic() {
 		s.listenLocked(d, nil)

@@ -12,7 +12,7 @@ import (
 type topic struct {
 	r           *master
 	dest        message.Destination
-	owner       *Conn       // set for a temporary topic
+	owner       *ownership  // set for a temporary topic
 	policyCache policyCache // see policy
 	stats       counters
 	ledger      ledger

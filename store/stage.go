@@ -205,6 +205,7 @@ func (s *Store) applyDrop(at wal.Index, o *op) Outcome {
 // applyTermRecord drops the unfinished transactions and uploads of earlier masters. The map order
 // does not matter, because the drops are independent of each other.
 func (s *Store) applyTermRecord(at wal.Index, o *op) Outcome {
+	s.mu.previousTerm = s.mu.leaderTerm.index
 	s.mu.leaderTerm = termRecord{at, o.size, o.n, o.wall}
 	for _, st := range s.mu.stages {
 		if !st.prepared {

@@ -72,18 +72,19 @@ type Store struct {
 
 // state is the replicated state, except for the contents of queues.
 type state struct {
-	applied    wal.Index
-	term       uint64
-	membership []byte
-	leaderTerm termRecord
-	lastQueue  QueueID
-	queues     map[QueueID]*queue
-	byName     map[queueName]QueueID
-	binned     map[QueueID]*queue   // the queues that are in the bin
-	purges     map[QueueID][]*queue // for each purged queue, its queues in the bin, oldest first
-	producers  producers
-	stages     map[opaqueID]*stage
-	uploads    map[opaqueID]uploadState
+	applied      wal.Index
+	term         uint64
+	membership   []byte
+	leaderTerm   termRecord
+	previousTerm wal.Index // see PreviousReignIndex; not stored
+	lastQueue    QueueID
+	queues       map[QueueID]*queue
+	byName       map[queueName]QueueID
+	binned       map[QueueID]*queue   // the queues that are in the bin
+	purges       map[QueueID][]*queue // for each purged queue, its queues in the bin, oldest first
+	producers    producers
+	stages       map[opaqueID]*stage
+	uploads      map[opaqueID]uploadState
 	jobCounters
 	sentIDs sentIDs
 	level   uint64 // format version set by Level operations, or 0
@@ -254,6 +255,14 @@ func (s *Store) ReignIndex() wal.Index {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.mu.leaderTerm.index
+}
+
+// PreviousReignIndex returns the log index of the term record before the last one. The result is
+// valid only if this process has applied the last term record, as a new master has.
+func (s *Store) PreviousReignIndex() wal.Index {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.previousTerm
 }
 
 // Queues lists all queues that are not in the bin, in unspecified order.

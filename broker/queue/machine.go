@@ -123,6 +123,11 @@ func (m *Machine) arrive(e *Entry) bool {
 func (m *Machine) ArriveVolatile(e *Entry) {
 	m.sub++
 	e.Seq, e.Sub, e.Volatile = m.tail, m.sub, true
+	m.keepOrSpill(e)
+}
+
+// keepOrSpill adds a volatile message to the window if it fits, and otherwise to the spill.
+func (m *Machine) keepOrSpill(e *Entry) {
 	b := &m.source[Spilled]
 	if b.covers(e.Place) && m.caches() && (m.pending+e.Size <= m.limits.Pending || m.pending == 0) {
 		m.insert(e)

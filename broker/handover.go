@@ -1,0 +1,233 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/store"
+)
+
+// A planned transfer has these steps:
+//
+//  1. [Broker.BeginHandover] stops the deliveries and waits for the acknowledgements.
+//  2. The caller disconnects the clients. It calls [Conn.ExpectReconnect] for each connection.
+//  3. [Broker.HandOver] writes the volatile state to the log.
+//  4. The caller transfers leadership and calls [Broker.Stop].
+//  5. [Broker.Start] on the next master imports the state.
+
+const (
+	// handoverQuiet ends the wait for acknowledgements if none has arrived for this long.
+	handoverQuiet = 200 * time.Millisecond
+	// handoverPoll is the time between two checks for outstanding acknowledgements.
+	handoverPoll = time.Millisecond
+)
+
+// A HandoverReport describes the volatile state of a master in a planned transfer.
+type HandoverReport struct {
+	Messages      int64 // messages that were only in memory or in the spill, and were passed on
+	Bytes         int64 // their size
+	Temporary     int   // temporary destinations that were passed on
+	Subscriptions int   // non-durable topic subscriptions that were passed on
+	Discarded     int64 // messages that were not passed on; see ReasonNotHandedOver
+}
+
+// handover is the progress of a planned transfer.
+type handover struct {
+	begun  atomic.Bool  // no new client is accepted, and most deliveries have stopped
+	sealed atomic.Bool  // the state is being exported, so no request is accepted and nothing is delivered
+	passed atomic.Int64 // messages that are in the log for the next master
+}
+
+// holds reports whether the handover has stopped the deliveries from a mailbox. A mailbox that
+// ends with its connection delivers until the connection closes, because its messages cannot be
+// passed on.
+func (h *handover) holds(box *mailbox) bool {
+	if !h.begun.Load() {
+		return false
+	}
+	if box.id != 0 || h.sealed.Load() {
+		return true
+	}
+	return slices.ContainsFunc(box.allSources(), func(l *source) bool { return l.sub.outlivesTransfer(box) })
+}
+
+// outlivesTransfer reports whether the messages of one of the subscription's mailboxes reach the
+// next master.
+func (s *Subscription) outlivesTransfer(box *mailbox) bool {
+	switch {
+	case box.id != 0:
+		return true
+	case box.isTopicSubscriber():
+		return s.resumable()
+	}
+	return s.conn.resumable()
+}
+
+// BeginHandover starts a planned transfer. The broker refuses new connections, and stops the
+// scheduler and the deliveries. BeginHandover then waits until the clients have acknowledged their
+// deliveries and ended their transactions. The wait ends early if the clients make no progress, or
+// when ctx ends. The broker does not deliver again: the caller must call Stop eventually.
+func (b *Broker) BeginHandover(ctx context.Context) {
+	r := b.current()
+	if r == nil {
+		return
+	}
+	r.stopping.Store(true)
+	r.handover.begun.Store(true)
+	if r.syncShards(ctx) != nil { // a dispatch may be in progress
+		return
+	}
+	poll := time.NewTicker(handoverPoll)
+	defer poll.Stop()
+	for last, moved := -1, time.Now(); ; {
+		n := r.unsettled()
+		if n != last {
+			last, moved = n, time.Now()
+		}
+		if n == 0 || time.Since(moved) >= handoverQuiet {
+			return
+		}
+		select {
+		case <-poll.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// unsettled returns the number of deliveries to direct clients that the next master would repeat.
+// It includes the deliveries that open transactions have acknowledged.
+func (r *master) unsettled() (n int) {
+	for _, c := range r.connections() {
+		if c.relayed() {
+			continue
+		}
+		for _, s := range c.subscriptions() {
+			if s.browser != nil || !slices.ContainsFunc(s.currentSources(), func(l *source) bool { return s.outlivesTransfer(l.box) }) {
+				continue
+			}
+			s.mu.Lock()
+			n += len(s.pending) - s.head - s.taken
+			s.mu.Unlock()
+		}
+	}
+	return n
+}
+
+// HandOver writes the volatile state to the log, from which the next master imports it. The state
+// consists of the messages that are only in memory or in the spill, up to Limits.Handover, and of
+// the temporary destinations and non-durable subscriptions whose clients can resume them.
+//
+// Call HandOver after BeginHandover, when the direct clients are disconnected. The broker then
+// accepts no more requests. After an error, the report counts all messages as discarded.
+func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
+	r := b.current()
+	if r == nil {
+		return HandoverReport{}, &Error{Kind: KindNotMaster, Op: handoverOp, Detail: "this node is not the master"}
+	}
+	r.stopping.Store(true)
+	r.handover.begun.Store(true)
+	b.freezeEdges(ctx)
+	r.handover.sealed.Store(true)
+	report, err := r.exportState(ctx)
+	if err != nil {
+		report = HandoverReport{Discarded: b.VolatileMessages()}
+	}
+	r.handover.passed.Store(report.Messages)
+	report.Discarded += int64(r.totals.balance(0).Count(ReasonNotHandedOver))
+	return report, err
+}
+
+// VolatileMessages returns the number of messages that Stop would discard, because they are only in
+// memory or in the spill. Advisory messages are not counted.
+func (b *Broker) VolatileMessages() int64 {
+	r := b.current()
+	if r == nil {
+		return 0
+	}
+	messages, _ := r.countVolatile()
+	return messages
+}
+
+// countVolatile returns the number of messages that are not in the store, and the number of
+// mailboxes that have such messages.
+func (r *master) countVolatile() (messages, mailboxes int64) {
+	boxes := r.registry.boxes()
+	for _, c := range r.connections() {
+		for _, s := range c.subscriptions() {
+			if box := s.topicMailbox(); box != nil && !s.readsAdvisories() {
+				boxes = append(boxes, box)
+			}
+		}
+	}
+	for _, box := range append(boxes, r.detachedMailboxes()...) {
+		if n := box.stats.volatile.Load(); n > 0 {
+			messages += n
+			mailboxes++
+		}
+	}
+	return messages, mailboxes
+}
+
+// syncLog waits until the log has applied all earlier proposals.
+func (r *master) syncLog(ctx context.Context) error {
+	return r.proposeBatch(new(store.Batch)).wait(ctx)
+}
+
+// syncShards waits until each shard has handled its earlier events, and has received the pages that
+// it had requested.
+func (r *master) syncShards(ctx context.Context) error {
+	for _, s := range r.shards {
+		if _, err := s.readPage(ctx, request{box: &mailbox{shard: s}, query: new(queue.Query)}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A pendingStep receives the outcome of one asynchronous step of a handover.
+type pendingStep chan error
+
+func (p pendingStep) wait(ctx context.Context) error {
+	select {
+	case err := <-p:
+		return err
+	case <-ctx.Done():
+		return &Error{Kind: KindUnknown, Op: handoverOp, Err: ctx.Err()}
+	}
+}
+
+// proposeBatch proposes a batch without waiting for its outcome.
+func (r *master) proposeBatch(b *store.Batch) pendingStep {
+	p := make(pendingStep, 1)
+	r.cfg.Store.Propose(b, func(_ store.Result, err error) { p <- storeError(handoverOp, err) })
+	return p
+}
+
+// runAndWait calls f on the shard's goroutine and waits for it.
+func (s *shard) runAndWait(ctx context.Context, f func()) error {
+	p := make(pendingStep, 1)
+	s.inbox.post(event{kind: evFunc, call: func() {
+		f()
+		p <- nil
+	}})
+	return p.wait(ctx)
+}
+
+// readPage passes a request to the loader after the shard's earlier events, and waits for the page.
+func (s *shard) readPage(ctx context.Context, q request) (*page, error) {
+	var result *page
+	done := make(pendingStep, 1)
+	q.then = func(p *page) {
+		result = p
+		done <- p.err
+	}
+	s.inbox.post(event{kind: evFunc, call: func() { s.loader.inbox.post(q) }})
+	if err := done.wait(ctx); err != nil {
+		return nil, err
+	}
+	return result, nil
+}

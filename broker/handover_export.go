@@ -1,0 +1,295 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+const (
+	handoverOp = "hand over"
+	// handoverInFlight is the number of parts of the record that are proposed and not yet applied.
+	handoverInFlight = 16
+)
+
+// handoverSubscription is the internal durable subscription that stores the handoverRecord, in parts
+// of store.PartSize. It exists only between the export and the import. No client can open it, and
+// no topic feeds it.
+var handoverSubscription = store.Subscription{Name: "handover", Topic: "ActiveMQ.Handover"}
+
+// isHandoverQueue reports whether a stored queue holds a handoverRecord.
+func isHandoverQueue(q *store.QueueInfo) bool {
+	return q.Subscription != nil && *q.Subscription == handoverSubscription
+}
+
+// An export collects the volatile state of a sealed master.
+type export struct {
+	r       *master
+	record  handoverRecord
+	report  HandoverReport
+	targets map[*mailbox]*backlog // the place in the record for each mailbox that ends with a connection
+}
+
+// A boxSnapshot is the volatile part of a mailbox's window, with the keys of its spill lists.
+type boxSnapshot struct {
+	box              *mailbox
+	window           []queue.Carried
+	spill, offloaded spillKey
+	leaving          int64 // messages that a prepared XA branch consumes
+	bytes            int64 // in the window and in the spill
+}
+
+// exportState writes the volatile state to the log. It writes nothing if there is no such state.
+func (r *master) exportState(ctx context.Context) (HandoverReport, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.ctx, cancel)()
+	// The shards propose their pending moves, the log completes the requests in flight, and the
+	// shards handle the resulting events.
+	for _, step := range []func(context.Context) error{r.syncShards, r.syncLog, r.syncShards} {
+		if err := step(ctx); err != nil {
+			return HandoverReport{}, err
+		}
+	}
+	x := &export{r: r, targets: map[*mailbox]*backlog{}}
+	x.record.termIndex = uint64(r.cfg.Store.ReignIndex())
+	x.addClients()
+	boxes, err := x.snapshot(ctx)
+	if err != nil {
+		return HandoverReport{}, err
+	}
+	// The smallest backlogs come first, so that one large backlog does not displace all others.
+	slices.SortFunc(boxes, func(a, b boxSnapshot) int { return cmp.Compare(a.bytes, b.bytes) })
+	for i := range boxes {
+		if err := x.addMessages(ctx, &boxes[i]); err != nil {
+			return HandoverReport{}, err
+		}
+	}
+	if len(x.record.queues)+len(x.record.clients) == 0 {
+		return x.report, nil
+	}
+	return x.report, r.storeHandover(ctx, x.record.encode(int(x.report.Bytes)))
+}
+
+// addClients records the objects of the detached clients, and of the connected clients that can
+// resume them.
+func (x *export) addClients() {
+	subs := map[*Conn][]*Subscription{}
+	for _, c := range x.r.connections() {
+		if c.resumable() {
+			subs[c] = slices.DeleteFunc(c.subscriptions(), func(s *Subscription) bool { return !s.resumable() })
+		}
+	}
+	reg := &x.r.registry
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	clients := map[*Conn]*carriedClient{}
+	clientOf := func(c *Conn) *carriedClient {
+		if clients[c] == nil {
+			clients[c] = &carriedClient{id: c.info.ID, user: c.info.User, userRecord: c.userRecord()}
+			x.record.clients = append(x.record.clients, clients[c])
+		}
+		return clients[c]
+	}
+	addSub := func(c *Conn, s *Subscription, partial bool) {
+		carried, client := &carriedSub{s.detachedSpec(), backlog{partial: partial}}, clientOf(c)
+		client.subs, x.targets[s.box] = append(client.subs, carried), &carried.backlog
+		x.report.Subscriptions++
+	}
+	for c, list := range subs {
+		for _, s := range list {
+			if s.live != nil {
+				addSub(c, s, false)
+			}
+		}
+	}
+	for _, d := range x.r.detached.clients {
+		for _, s := range d.subs {
+			addSub(d.conn, s, !s.carriedOver)
+		}
+	}
+	for dest, temp := range reg.temps {
+		owner := tempOwner(temp)
+		if _, connected := subs[owner]; !connected && x.r.detached.holder(owner) == nil {
+			continue
+		}
+		carried, client := &carriedTemp{dest: dest}, clientOf(owner)
+		client.temps = append(client.temps, carried)
+		if box, ok := temp.(*mailbox); ok {
+			x.targets[box] = &carried.backlog
+		}
+		x.report.Temporary++
+	}
+}
+
+// snapshot returns the mailboxes that have volatile messages.
+func (x *export) snapshot(ctx context.Context) ([]boxSnapshot, error) {
+	prepared := x.r.branches.preparedVolatileAcks()
+	var all []boxSnapshot
+	for _, s := range x.r.shards {
+		var some []boxSnapshot
+		err := s.runAndWait(ctx, func() {
+			for box := range s.boxes {
+				if box.stats.volatile.Load() > 0 {
+					some = append(some, s.snapshot(box, prepared))
+				}
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, some...)
+	}
+	return all, nil
+}
+
+func (s *shard) snapshot(box *mailbox, prepared map[*queue.Entry]bool) boxSnapshot {
+	s.perform(box) // a message may be on its way to the spill
+	snap := boxSnapshot{box: box, spill: box.spill, offloaded: box.offloaded, bytes: box.stats.spilled.Load()}
+	snap.window = box.machine.Export(s.now(), func(e *queue.Entry) bool {
+		if prepared[e] {
+			snap.leaving++
+		}
+		return prepared[e]
+	})
+	for i := range snap.window {
+		snap.bytes += int64(snap.window[i].Size)
+	}
+	return snap
+}
+
+// preparedVolatileAcks returns the non-persistent messages that prepared branches have acknowledged.
+// The next master must not deliver them, because it may commit the branch.
+func (bs *branches) preparedVolatileAcks() map[*queue.Entry]bool {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	all := map[*queue.Entry]bool{}
+	for _, b := range bs.all {
+		if b.prepared == nil {
+			continue
+		}
+		for _, a := range b.prepared.acks {
+			for _, d := range a.held {
+				if a.outcome.Result == Consumed && d.entry.Volatile {
+					all[d.entry] = true
+				}
+			}
+		}
+	}
+	return all
+}
+
+// addMessages records the oldest messages of a mailbox, as far as the limit allows, and counts the
+// others as discarded.
+func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
+	box := snap.box
+	target := x.targets[box]
+	switch {
+	case box.id != 0:
+		q := &carriedQueue{id: box.id}
+		x.record.queues, target = append(x.record.queues, q), &q.backlog
+	case target == nil && box.isTopicSubscriber() && isAdvisory(box.dest):
+		return nil
+	}
+	passed := 0
+	if target != nil {
+		list, err := snap.read(ctx, x.r.cfg.Limits.Handover-x.report.Bytes)
+		if err != nil {
+			return err
+		}
+		target.messages, passed = list, len(list)
+		for i := range list {
+			x.report.Bytes += int64(list[i].Size)
+		}
+	}
+	x.report.Messages += int64(passed)
+	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
+		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)
+		if target != nil {
+			target.partial = true
+		}
+	}
+	return nil
+}
+
+// read returns the oldest messages of the window and the spill that together fit into limit bytes.
+func (snap *boxSnapshot) read(ctx context.Context, limit int64) ([]queue.Carried, error) {
+	box, list := snap.box, snap.window
+	if snap.spill != 0 && limit > 0 {
+		// One byte more than the limit, so that the result never ends before an unread message.
+		q := &queue.Query{Source: queue.Spilled, N: math.MaxInt32, Bytes: int(min(limit, math.MaxInt32-1) + 1)}
+		p, err := box.shard.readPage(ctx, request{box: box, key: snap.spill, keep: true, query: q})
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range p.entries {
+			list = append(list, queue.Carried{Place: e.Place, Size: e.Size, Value: e.Value})
+		}
+		slices.SortFunc(list, func(a, b queue.Carried) int { return a.Place.Compare(b.Place) })
+	}
+	for i := range list {
+		if limit -= int64(list[i].Size); limit < 0 {
+			list = list[:i]
+			break
+		}
+	}
+	return snap.readOffloaded(ctx, list)
+}
+
+// readOffloaded reads the messages of list that are not in memory. It drops the unreadable ones.
+func (snap *boxSnapshot) readOffloaded(ctx context.Context, list []queue.Carried) ([]queue.Carried, error) {
+	var want []*queue.Entry
+	for i := range list {
+		if list[i].Value == nil {
+			want = append(want, &queue.Entry{Place: list[i].Place})
+		}
+	}
+	if len(want) == 0 {
+		return list, nil
+	}
+	p, err := snap.box.shard.readPage(ctx, request{box: snap.box, key: snap.offloaded, query: &queue.Query{Entries: want, N: len(want)}})
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range p.entries {
+		i, _ := slices.BinarySearchFunc(list, e.Place, func(c queue.Carried, p queue.Place) int { return c.Place.Compare(p) })
+		list[i].Value = e.Value
+	}
+	return slices.DeleteFunc(list, func(c queue.Carried) bool { return c.Value == nil }), nil
+}
+
+// storeHandover writes an encoded record to the log.
+func (r *master) storeHandover(ctx context.Context, record []byte) error {
+	var create store.Batch
+	sub := handoverSubscription
+	create.CreateQueue(store.KindSubscription, subscriptionName(subscriber{sub.Client, sub.Name}), &sub)
+	out, err := r.proposeAndWait(ctx, handoverOp, &create, nil)
+	if err != nil {
+		return err
+	}
+	// Each part is a valid message, so that a master of an earlier version can list and delete it.
+	header := (&message.Message{Destination: message.Destination{Kind: message.Topic, Name: sub.Topic}, ID: "ID:handover", Persistent: true}).AppendHeader(nil)
+	var inFlight []pendingStep
+	for part := range slices.Chunk(record, store.PartSize) {
+		if len(inFlight) == handoverInFlight {
+			if err := inFlight[0].wait(ctx); err != nil {
+				return err
+			}
+			inFlight = inFlight[1:]
+		}
+		b := new(store.Batch)
+		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: header, Body: part})
+		inFlight = append(inFlight, r.proposeBatch(b))
+	}
+	for _, p := range inFlight {
+		if err := p.wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,309 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+var resuming = ConnInfo{ID: "ID:client-1", User: "u", Resumes: true}
+
+// export performs the old master's part of a planned transfer, without waiting for
+// acknowledgements.
+func (r *rig) export() HandoverReport {
+	r.t.Helper()
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	r.b.BeginHandover(ended)
+	for _, c := range r.b.current().connections() {
+		c.ExpectReconnect()
+		c.Close()
+	}
+	report, err := r.b.HandOver(context.Background())
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return report
+}
+
+// transfer performs a planned transfer.
+func (r *rig) transfer() HandoverReport {
+	r.t.Helper()
+	report := r.export()
+	r.checkBalances()
+	r.failover()
+	return report
+}
+
+func (o *client) temp(kind message.Kind, name string) message.Destination {
+	o.t.Helper()
+	d, err := o.c.TempDestination(kind, name)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	return d
+}
+
+func (o *client) sendVolatile(d message.Destination, bodies ...string) {
+	o.t.Helper()
+	for _, body := range bodies {
+		o.send(volatileMessage(d, body), nil)
+	}
+}
+
+func TestHandoverKeepsOrderAndFlags(t *testing.T) {
+	r := newRig(t, nil)
+	q, a := queueNamed("q"), r.connect("")
+	a.sendVolatile(q, "acknowledged", "failed", "held")
+	a.send(persistent(q, "stored"), nil)
+	a.sendVolatile(q, "waiting")
+	s := a.subscribe(Spec{Destination: q, Pull: true})
+	if err := s.Flow(3, -1, nil); err != nil {
+		t.Fatal(err)
+	}
+	old := a.expect("acknowledged", "failed", "held")
+	ack(t, old[0], false)
+	s.Nack(old[1], false, nil, nil)
+	if report := r.transfer(); report.Messages != 3 || report.Discarded != 0 {
+		t.Errorf("got %+v, want 3 messages", report)
+	}
+
+	b := r.connect("")
+	b.sendVolatile(q, "new")
+	b.subscribe(Spec{Destination: q})
+	got := b.expect("failed", "held", "stored", "waiting", "new")
+	if d := got[0]; !d.Redelivered || d.Count != 1 || d.entry.Place != old[1].entry.Place {
+		t.Errorf("the failed message is %+v at %v", d, d.entry.Place)
+	}
+	if d := got[1]; !d.Redelivered || d.Count != 0 {
+		t.Errorf("the unacknowledged message is %+v", d)
+	}
+	if got[3].Redelivered {
+		t.Error("a message that was never delivered has the redelivered flag")
+	}
+
+	r.failover() // the record is used only once
+	c := r.connect("")
+	c.subscribe(Spec{Destination: q})
+	c.expect("stored")
+	c.nothing(r)
+}
+
+func TestHandoverOfSpilledAndOffloadedMessages(t *testing.T) {
+	const n, size = 120, 8 << 10
+	body := func(i int) string { return fmt.Sprint(i, strings.Repeat(".", size)) }
+	for _, limit := range []int64{0, n / 2 * size} {
+		spill, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { spill.Close() })
+		r := newRig(t, func(c *Config) {
+			c.Spill, c.Limits.Handover = spill, limit
+			p := DefaultPolicy()
+			p.PendingBytes = 4 * size
+			c.Policies.Default = &Entry{Policy: p}
+		})
+		q, small, a := queueNamed("q"), queueNamed("small"), r.connect("")
+		for i := range n {
+			m := volatileMessage(q, body(i))
+			m.ID = fmt.Sprint("ID:", i)
+			a.send(m, nil)
+		}
+		a.sendVolatile(small, "reply")
+		a.subscribe(Spec{Destination: q, Prefetch: 30})
+		for i := range 30 {
+			a.expect(body(i))
+		}
+		report := r.transfer()
+		if report.Messages+report.Discarded != n+1 || (limit == 0) != (report.Discarded == 0) || limit > 0 && (report.Bytes > limit || report.Bytes < limit-2*size) {
+			t.Fatalf("limit %d: got %+v", limit, report)
+		}
+		b := r.connect("")
+		b.subscribe(Spec{Destination: small})
+		b.expect("reply")
+		b.subscribe(Spec{Destination: q})
+		for i := range int(report.Messages) - 1 {
+			d := b.expect(body(i))[0]
+			if d.Redelivered != (i < 30) {
+				t.Errorf("message %d: redelivered is %v", i, d.Redelivered)
+			}
+			ack(t, d, false)
+		}
+		b.nothing(r)
+	}
+}
+
+func TestHandoverOfTemporaryQueuesAndSubscriptions(t *testing.T) {
+	r := newRig(t, nil)
+	a, other := r.connectAs(resuming), r.connect("")
+	replies, events := a.temp(message.TempQueue, "ID:client-1:1"), a.temp(message.TempTopic, "ID:client-1:2")
+	specs := []Spec{{ID: "plain", Destination: topicNamed("t"), Prefetch: 1}, {ID: "pattern", Destination: topicNamed("w.>")}, {ID: "temporary", Destination: events}}
+	for _, spec := range specs {
+		a.subscribe(spec)
+	}
+	other.subscribe(Spec{Destination: topicNamed("t")}) // this client cannot resume its objects
+	other.sendVolatile(other.temp(message.TempQueue, ""), "lost")
+	other.send(persistent(replies, "before"), nil)
+	other.sendVolatile(topicNamed("t"), "t1", "t2")
+	other.sendVolatile(topicNamed("w.old"), "w1")
+	r.quiet()
+	if report := r.transfer(); report.Messages != 4 || report.Temporary != 2 || report.Subscriptions != 3 || report.Discarded != 3 {
+		t.Errorf("got %+v", report)
+	}
+	r.transfer() // the client has not returned yet
+
+	service := r.connect("")
+	service.sendVolatile(replies, "after")
+	service.sendVolatile(topicNamed("t"), "t3")
+	service.sendVolatile(topicNamed("w.new"), "w2")
+	service.sendVolatile(events, "e1")
+	stranger := r.connectAs(ConnInfo{ID: resuming.ID, User: "another"})
+	_, err := stranger.c.TempDestination(replies.Kind, replies.Name)
+	wantKind(t, err, KindInUse)
+	stranger.subscribe(specs[0])
+	stranger.nothing(r)
+	stranger.c.Close()
+
+	b := r.connectAs(resuming)
+	b.subscribe(Spec{Destination: b.temp(replies.Kind, replies.Name)})
+	b.expect("before", "after")
+	b.temp(events.Kind, events.Name)
+	specs[0].Prefetch = 10
+	for i, want := range [][]string{{"t1", "t2", "t3"}, {"w1", "w2"}, {"e1"}} {
+		if !b.subscribe(specs[i]).carriedOver {
+			t.Errorf("%s was not carried over", specs[i].ID)
+		}
+		b.expect(want...)
+	}
+	service.sendVolatile(topicNamed("w.newer"), "w3")
+	b.expect("w3")
+	b.nothing(r)
+	b.c.Close()
+	if r.b.current().expireDetached(time.Now()) || len(r.b.current().registry.allTemps()) > 0 {
+		t.Error("detached objects remain")
+	}
+}
+
+// A subscriber that reconnects while messages are published gets each of them once.
+func TestDetachedSubscriptionMissesNothing(t *testing.T) {
+	r := newRig(t, nil)
+	const n = 900
+	spec := Spec{ID: "s", Destination: topicNamed("t"), Prefetch: 5}
+	a, publisher := r.connectAs(resuming), r.connect("")
+	a.subscribe(spec)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		for i := range n {
+			if err := publisher.trySend(volatileMessage(spec.Destination, fmt.Sprint(i)), nil); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	for i := range n {
+		ack(t, a.expect(fmt.Sprint(i))[0], false)
+		if i%10 == 0 {
+			a.c.ExpectReconnect()
+			a.c.Close()
+			a = r.connectAs(resuming)
+			a.subscribe(spec)
+		}
+	}
+	a.nothing(r)
+}
+
+func TestDetachedObjectsExpire(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.TempGrace, c.Limits.Reconnect = time.Hour, time.Hour })
+	a, service := r.connectAs(resuming), r.connect("")
+	replies := a.temp(message.TempQueue, "ID:client-1:1")
+	spec := Spec{ID: "s", Destination: topicNamed("t")}
+	a.subscribe(spec)
+	a.c.ExpectReconnect()
+	a.c.Close()
+	for _, to := range []message.Destination{replies, spec.Destination, {Kind: message.TempQueue, Name: "unknown"}} {
+		service.sendVolatile(to, "x")
+	}
+	r.quiet()
+	r.b.current().expireDetached(time.Now().Add(2 * time.Hour))
+	r.quiet()
+	if n := r.b.Totals().Count(ReasonNotResumed); n != 3 {
+		t.Errorf("%d messages left as not_resumed, want 3", n)
+	}
+	b := r.connectAs(resuming)
+	b.subscribe(Spec{Destination: b.temp(replies.Kind, replies.Name)})
+	if b.subscribe(spec).carriedOver {
+		t.Error("an expired subscription was carried over")
+	}
+	b.nothing(r)
+}
+
+func TestHandoverOfAnEarlierMasterIsNotImported(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("").sendVolatile(queueNamed("q"), "old")
+	r.export()
+	var term store.Batch // a master that does not know the record
+	term.Reign(1, 2, 1000)
+	if err := r.b.current().proposeBatch(&term).wait(context.Background()); err != nil {
+		t.Fatal(err)
+	}
+	r.failover()
+	a := r.connect("")
+	a.subscribe(Spec{Destination: queueNamed("q")})
+	a.nothing(r)
+	if n := len(r.st.Queues()); n != 1 {
+		t.Errorf("the store has %d queues, want only q", n)
+	}
+}
+
+func TestBeginHandoverStopsDeliveriesAndLogins(t *testing.T) {
+	r := newRig(t, nil)
+	q, a := queueNamed("q"), r.connect("")
+	a.sends(q, 1, 2)
+	a.subscribe(Spec{Destination: q, Prefetch: 1})
+	d := a.expect("1")[0]
+	r.b.BeginHandover(context.Background()) // returns although the delivery is outstanding
+	ack(t, d, false)
+	a.sendVolatile(q, "reply")
+	a.nothing(r)
+	_, err := r.b.Connect(ConnInfo{}, a)
+	wantKind(t, err, KindNotMaster)
+
+	r.log.failWith(store.ErrUnknown)
+	if report, err := r.b.HandOver(context.Background()); err == nil || report.Messages != 0 || report.Discarded != 1 {
+		t.Errorf("without a log: got %+v, %v", report, err)
+	}
+	wantKind(t, a.trySend(volatileMessage(q, "late"), nil), KindNotMaster)
+}
+
+func FuzzHandoverRecord(f *testing.F) {
+	one := backlog{messages: []queue.Carried{{Place: queue.Place{Sub: 1}, Value: volatileMessage(queueNamed("q"), "x")}}}
+	whole := (&handoverRecord{
+		queues:  []*carriedQueue{{1, one}},
+		clients: []*carriedClient{{id: "c", temps: []*carriedTemp{{backlog: one}}, subs: []*carriedSub{{backlog: one}}}},
+	}).encode(0)
+	for n := range whole {
+		if _, err := decodeHandover(whole[:n]); err == nil {
+			f.Errorf("the first %d of %d bytes are accepted", n, len(whole))
+		}
+	}
+	f.Add(whole)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		h, err := decodeHandover(b)
+		if err != nil {
+			return
+		}
+		if _, err := decodeHandover(h.encode(0)); err != nil {
+			t.Errorf("a decoded record cannot be encoded again: %v", err)
+		}
+	})
+}
