@@ -1,6 +1,8 @@
 package api
 
 import (
+	"time"
+
 	"github.com/quorate/quorate/audit"
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/config"
@@ -42,6 +44,13 @@ type ConfigFile struct {
 	Reason string `json:"reason,omitempty"` // why the node does not read the file
 }
 
+// Backups describes the backups and standby sites that read from one node.
+type Backups struct {
+	Node string    `json:"node"`
+	Now  time.Time `json:"now"` // the node's clock, for comparison with each reader's last contact
+	backup.Activity
+}
+
 // AuditRecords is one page of the audit log.
 type AuditRecords struct {
 	Items   []audit.Record `json:"items"`             // newest first
@@ -60,7 +69,10 @@ var nodeRoutes = []route{
 		{"before", "string", "Continues before this position. Pass the field `next` of the previous response. A long search may return `next` without any record."},
 		{"limit", "integer", "Maximum number of records. The default is 100 and the maximum is 1000."},
 	}, nil, AuditRecords{}, auditLog},
-	{"GET", "/backups", "show this node's latest backup, and the backups and standby sites that read its log", model.Monitor, nil, nil, backup.Activity{}, func(c *call) (any, error) { return result(c.s.Backups()) }},
+	{"GET", "/backups", "show this node's latest backup, and the backups and standby sites that read its log", model.Monitor, nil, nil, Backups{}, func(c *call) (any, error) {
+		a, err := c.s.Backups()
+		return result(Backups{c.s.Status().Node, c.s.Now(), a}, err)
+	}},
 	{"PUT", "/backups/latest", "record that a backup of this node is complete", model.Admin, nil, backup.Receipt{}, nil, func(c *call) (any, error) {
 		var r backup.Receipt
 		if err := c.read(&r); err != nil {

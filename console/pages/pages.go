@@ -25,7 +25,7 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 // corresponding views.
 var legacyPages = map[string]string{
 	"index.jsp": "/cluster", "queues.jsp": "/queues", "topics.jsp": "/topics", "subscribers.jsp": "/subscriptions",
-	"connections.jsp": "/connections", "network.jsp": "/cluster", "scheduled.jsp": "/scheduled", "send.jsp": "/queues",
+	"connections.jsp": "/connections", "network.jsp": "/bridges", "scheduled.jsp": "/scheduled", "send.jsp": "/queues",
 }
 
 // Handler serves the console below /admin/.

@@ -11,6 +11,11 @@ export class Refused extends Error {
 /** Keeps a whole number as it was written if JavaScript cannot hold it: many a property is a long identifier. */
 const exact = (_, value, context) => (Number.isInteger(value) && !Number.isSafeInteger(value) ? (context?.source ?? value) : value);
 
+let halted = false;
+
+/** Makes all later requests wait forever. After a logout, a request would open the browser's login prompt. */
+export const halt = () => (halted = true);
+
 /**
  * Asks the API.
  * @param {string} method
@@ -19,6 +24,7 @@ const exact = (_, value, context) => (Number.isInteger(value) && !Number.isSafeI
  * @returns {Promise<any>}
  */
 export async function ask(method, path, { query = {}, body } = {}) {
+  if (halted) await new Promise(() => {});
   const parameters = new URLSearchParams(Object.entries(query).filter(([, v]) => v != null && v !== ""));
   const init = { method, headers: {}, signal: AbortSignal.timeout(method === "GET" ? 15000 : 290000) };
   if (body !== undefined) {

@@ -48,7 +48,7 @@ let mine = "monitor";
 
 /** Remembers the role of whoever has logged in. */
 export const setRole = (role) => (mine = role);
-const allowed = (role) => roles.indexOf(mine) >= roles.indexOf(role);
+export const allowed = (role) => roles.indexOf(mine) >= roles.indexOf(role);
 
 /** The address of a view, with what is asked of it. */
 export function to(path, query = {}) {

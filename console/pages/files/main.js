@@ -1,5 +1,5 @@
 import { el, setRole } from "./dom.js";
-import { get, Refused } from "./api.js";
+import { get, halt, Refused } from "./api.js";
 import cluster from "./views/cluster.js";
 import destinations from "./views/destinations.js";
 import queue from "./views/queue.js";
@@ -11,6 +11,11 @@ import transactions from "./views/transactions.js";
 import bin from "./views/bin.js";
 import trace from "./views/trace.js";
 import { subscription, topic } from "./views/balance.js";
+import bridges from "./views/bridges.js";
+import backups from "./views/backups.js";
+import configuration from "./views/configuration.js";
+import audit from "./views/audit.js";
+import { logOut } from "./logout.js";
 
 const views = {
   cluster: ["Cluster", cluster],
@@ -22,6 +27,10 @@ const views = {
   transactions: ["Transactions", transactions],
   bin: ["Bin", bin],
   trace: ["Trace", trace],
+  bridges: ["Bridges", bridges],
+  backups: ["Backups", backups],
+  configuration: ["Configuration", configuration],
+  audit: ["Audit log", audit],
 };
 
 const every = 2000; // milliseconds between two looks
@@ -36,6 +45,7 @@ async function show() {
   const parts = (path || "cluster").split("/").map(decodeURIComponent);
   const [title, make] = views[parts[0]] ?? views.cluster;
   for (const a of document.querySelectorAll("#nav a")) a.toggleAttribute("aria-current", a.textContent === title);
+  document.querySelector("#nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   document.title = `${parts[1] ?? title} – Quorate`;
   const view = make(parts, Object.fromEntries(new URLSearchParams(search)));
   main.replaceChildren(view.root);
@@ -91,6 +101,11 @@ async function start() {
     }
   });
   addEventListener("hashchange", show);
+  document.getElementById("logout").addEventListener("click", () => {
+    halt();
+    removeEventListener("hashchange", show);
+    logOut(main);
+  });
   const [me, status] = await Promise.all([get(["me"]), get(["cluster"])]).catch((e) => (trouble(e), [{ user: "", role: "monitor" }, {}]));
   setRole(me.role);
   document.getElementById("user").textContent = `${me.user} (${me.role})`;

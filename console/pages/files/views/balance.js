@@ -3,6 +3,7 @@
 import { el, to } from "../dom.js";
 import { get } from "../api.js";
 import { balanceSection } from "../balance.js";
+import { policySection } from "../policy.js";
 
 /** @typedef {{root: HTMLElement, refresh: () => Promise<void>}} View */
 
@@ -25,7 +26,9 @@ function page(list, title, read) {
 export function topic([, name]) {
   const view = page(el("a", { href: to(["topics"]) }, "Topics"), name, () => get(["topics", name]));
   view.root.append(el("p", {}, el("small", {}, "A topic counts one message for each subscription that received a copy. Subscriptions with a wildcard are not included.")));
-  return view;
+  const policy = policySection("topic://" + name);
+  view.root.append(policy.root);
+  return { root: view.root, refresh: async () => void (await Promise.all([view.refresh(), policy.refresh()])) };
 }
 
 /**

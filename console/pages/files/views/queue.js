@@ -4,6 +4,8 @@ import { age, bytes, count } from "../format.js";
 import { ask } from "../dialog.js";
 import { act } from "../act.js";
 import { table } from "../table.js";
+import { deadLetterSection } from "../dead_letters.js";
+import { policySection } from "../policy.js";
 import { Rates } from "../spark.js";
 import { sendTo } from "../send.js";
 import { messages } from "../messages.js";
@@ -36,6 +38,11 @@ export default function queue([, name], query) {
     tiles, el("h2", {}, "Diagnosis"), why, balance.root, el("h2", {}, "Consumers"), consumers.root, content.root);
   content.root.addEventListener("now", () => root.dispatchEvent(new Event("now")));
 
+  const deadLetters = deadLetterSection(path, () => root.dispatchEvent(new Event("now")));
+  const policy = policySection("queue://" + name);
+  tiles.after(deadLetters.root);
+  content.root.before(policy.root);
+
   /** Says how many messages go, and whether the bin has room for them. */
   async function loss() {
     const [q, { bin }] = await Promise.all([get(path), get(["overview"])]);
@@ -67,7 +74,8 @@ export default function queue([, name], query) {
   }
 
   async function refresh() {
-    const [q, reasons, clients] = await Promise.all([get(path), get([...path, "why"]), get([...path, "consumers"])]);
+    const [q, reasons, clients] = await Promise.all([get(path), get([...path, "why"]), get([...path, "consumers"]), policy.refresh()]);
+    deadLetters.refresh(q);
     paused = q.paused;
     pause.textContent = paused ? "Resume" : "Pause";
     badges.replaceChildren(...[q.paused && "paused", q.deadLetters && "DLQ"].filter(Boolean).map((b) => el("span", { class: "badge" }, b)));

@@ -1,0 +1,45 @@
+package window
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/chromedp"
+)
+
+// Look sets the theme, which is light or dark, and the size of the window.
+func (w *Window) Look(theme string, width, height int64) {
+	w.t.Helper()
+	w.Do(emulation.SetDeviceMetricsOverride(width, height, 1, false),
+		emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}))
+}
+
+// EveryLook shows the current page in both themes, at the width of a phone and of a desktop. It
+// checks that neither the page nor a table overflows horizontally, and that no value is missing. If
+// QUORATE_PICTURES names a directory, EveryLook saves a screenshot of each look there.
+func (w *Window) EveryLook(name string) {
+	w.t.Helper()
+	for _, theme := range []string{"dark", "light"} {
+		for _, width := range []int64{390, 1180} {
+			w.Look(theme, width, 800)
+			w.Until(`getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128 === (%s === "dark")`, theme)
+			if dir := os.Getenv("QUORATE_PICTURES"); dir != "" {
+				var picture []byte
+				w.Do(chromedp.FullScreenshot(&picture, 100))
+				if err := os.WriteFile(filepath.Join(dir, fmt.Sprintf("%s-%s-%d.png", name, theme, width)), picture, 0o644); err != nil {
+					w.t.Fatal(err)
+				}
+			}
+			w.Until(`[document.documentElement, ...document.querySelectorAll(".table")].every(e => e.scrollWidth <= e.clientWidth)`)
+			w.Until(`!/undefined|NaN|\[object /.test(document.body.innerText)`)
+		}
+	}
+}
+
+// Choose sets the value of a search field or a drop-down list, as a user would.
+func (w *Window) Choose(selector, value string) {
+	w.t.Helper()
+	w.Until(`(e => e && (e.value = %s, ["input", "change"].map(name => e.dispatchEvent(new Event(name)))))(document.querySelector(%s))`, value, selector)
+}
