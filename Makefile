@@ -93,7 +93,7 @@ MUTANT_TIME ?= 10m
 test-mutants: ## plant bugs one at a time; the simulation must find each within MUTANT_TIME (10m)
 	QUORATE_MUTANTS=$(MUTANT_TIME) MUTANT=$(MUTANT) $(GO) test -count=1 -timeout 0 -run TestMutants -v ./test/sim
 
-test-models: ## check the bootstrap, election and lease models and their mutants with Spin
+test-models: ## check the bootstrap, election, lease and resume models and their mutants with Spin
 	./scripts/model.sh
 
 # Options: SEED=n, BINARY=path, ACTIVEMQ=version, SCENARIO='text', SHRINK=n (the number of failures to shrink)
