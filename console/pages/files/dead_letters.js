@@ -88,12 +88,11 @@ export function deadLetterSection(path, changed) {
   const groups = table([
     { label: "Original destination", value: (g) => g.id, cell: (g) => twoLines(
       g.original?.startsWith("queue://") ? el("a", { href: to(["queues", originOf(g)]) }, originOf(g)) : originOf(g), g.subscription && `subscription ${g.subscription}`) },
-    { label: "Cause", value: (g) => g.first, cell: (g) => twoLines(el("span", { class: "cause" }, causeOf(g)),
-      el("a", { class: "preview", href: to([...path, g.first]) }, g.example && g.example !== g.cause ? `Example: ${g.example}` : "View the first message")) },
+    { label: "Cause", value: (g) => g.first, cell: (g) => twoLines(el("span", {}, causeOf(g)), el("a", { href: to([...path, g.first]), title: g.example }, "View the first message")) },
     { label: "Messages", number: true, value: (g) => (g.exact ? "" : "≥ ") + count(g.messages) },
     { label: "Sent", value: (g) => g.oldest + g.newest, cell: (g) => twoLines(moment(g.oldest), moment(g.newest) === moment(g.oldest) ? "" : `to ${moment(g.newest)}`) },
     { label: "", value: (g) => g.id, cell: (g) => el("span", { class: "actions" },
-      g.retryable ? button("Retry group …", () => apply("retry", g), { role: "operator" }) : null, button("Remove group …", () => apply("remove", g), { role: "operator", danger: true })) },
+      g.retryable ? button("Retry …", () => apply("retry", g), { role: "operator", title: "Retry the messages of this group" }) : null, button("Remove …", () => apply("remove", g), { role: "operator", danger: true, title: "Remove the messages of this group" })) },
   ], { key: (g) => g.id, empty: "No dead letters found." });
   const note = el("small", { class: "tally" });
   const grouping = choice("Grouping", { similar: "Similar causes", exact: "Exact causes", destination: "Destination only" }, by, (value) => {

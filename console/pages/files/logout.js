@@ -45,6 +45,6 @@ export async function logOut(main) {
   const problem = await endLogin();
   main.replaceChildren(el("section", { class: "card farewell" },
     el("h1", {}, problem ? "You may still be logged in" : "You are logged out"),
-    el("p", {}, problem || "The browser no longer has your credentials for this node."),
+    el("p", {}, problem || "The browser no longer sends your credentials to this node."),
     el("a", { href: location.origin + "/" }, problem ? "Return to the console" : "Log in again")));
 }

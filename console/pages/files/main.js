@@ -45,7 +45,6 @@ async function show() {
   const parts = (path || "cluster").split("/").map(decodeURIComponent);
   const [title, make] = views[parts[0]] ?? views.cluster;
   for (const a of document.querySelectorAll("#nav a")) a.toggleAttribute("aria-current", a.textContent === title);
-  document.querySelector("#nav [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" });
   document.title = `${parts[1] ?? title} – Quorate`;
   const view = make(parts, Object.fromEntries(new URLSearchParams(search)));
   main.replaceChildren(view.root);

@@ -43,7 +43,7 @@ export default function backups() {
   const [own, latest] = [el("div", { class: "tiles" }), el("div", { class: "tiles" })];
   const warnings = el("ul", { class: "warnings" });
   const promotion = hint();
-  const node = el("small");
+  const node = el("span");
   /** @type {Parameters<typeof table>[0]} */
   const progress = [
     { label: "Log position", number: true, value: (r) => count(r.position) },
@@ -58,14 +58,14 @@ export default function backups() {
   const archives = table([{ label: "Backup directory", value: (r) => r.name }, ...progress],
     { key: (r) => r.name, empty: "No backup has archived this node's log in the last 24 hours." });
   const primary = el("div", {}, latest, el("h2", {}, "Log archives"), archives.root, el("h2", {}, "Standby site"), sites.root,
-    hint("Each node knows only the backups and standby sites that read from it. If one is missing here, open this page on the other nodes."));
+    hint("This page shows the backups and standby sites that read from the node ", node, ". If one is missing here, open this page on the other nodes."));
   primary.hidden = true;
-  const root = el("section", { class: "backups" }, el("h1", {}, "Backups and standby site ", node), warnings, own, primary, promotion);
+  const root = el("section", { class: "backups" }, el("h1", {}, "Backups and standby site"), warnings, own, primary, promotion);
 
   async function refresh() {
     /** @type {[{follows?: Site, succeeded?: {position: number, time: string}}, {node: string, now: string, latest?: Receipt, problem?: string, running: number, readers: Reader[]}]} */
     const [{ follows, succeeded }, activity] = await Promise.all([get(["site"]), get(["backups"])]);
-    node.textContent = `node ${activity.node}`;
+    node.textContent = activity.node;
     update(warnings, ...[follows?.problem, activity.problem].filter(Boolean).map((text) => el("li", {}, text)));
     update(own, ...(follows ? standbyTiles(follows) : []));
     own.hidden = !follows;
