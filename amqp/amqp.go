@@ -127,6 +127,9 @@ func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	stop := context.AfterFunc(ctx, func() { c.End(nil) })
 	defer stop()
 	if c.handshake() {
+		if c.bc != nil {
+			c.OnDismiss(c.dismiss)
+		}
 		c.read()
 	}
 	<-c.Over

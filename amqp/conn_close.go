@@ -70,6 +70,9 @@ func (p *producer) awaitOutcomes(b *barrier) {
 
 // outcomeQueued records that the outcome of a message is queued for the client. mu is held.
 func (p *producer) outcomeQueued(in *incoming) {
+	if in.awaited {
+		p.s.c.Answered()
+	}
 	p.finished++
 	p.completed(in.sequence)
 }

@@ -54,6 +54,7 @@ type incoming struct {
 	sequence    uint64 // value of producer.received when the message was complete
 	format      uint32
 	settled     bool // presettled: the client expects no outcome
+	awaited     bool // a planned disconnect waits for the outcome
 	resumed     bool // the message is ignored, because the broker keeps no state of earlier links [AMQP 2.7.5]
 	state       wire.State
 	payload     []byte
@@ -246,7 +247,7 @@ func (s *session) transfer(t *wire.Transfer, payload []byte) error {
 		}
 		m.tx, m.err = c.enlist(m.state)
 		if err == nil {
-			c.Turns.Do(&l.line, len(m.payload), func() { l.process(m) })
+			c.Turns.Do(&l.line, len(m.payload), func() { l.execute(m) })
 			break
 		}
 		m.tx.markRollbackOnly(err)

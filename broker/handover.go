@@ -131,6 +131,7 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	r.stopping.Store(true)
 	r.handover.begun.Store(true)
 	b.freezeEdges(ctx)
+	r.awaitClosing(ctx)
 	r.handover.sealed.Store(true)
 	report, err := r.exportState(ctx)
 	if err != nil {
@@ -139,6 +140,21 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	r.handover.passed.Store(report.Messages)
 	report.Discarded += int64(r.totals.balance(0).Count(ReasonNotHandedOver))
 	return report, err
+}
+
+// awaitClosing waits until the connections that are being closed have detached their objects.
+func (r *master) awaitClosing(ctx context.Context) {
+	for _, c := range r.connections() {
+		c.mu.Lock()
+		closing := c.mu.closed
+		c.mu.Unlock()
+		if closing {
+			select {
+			case <-c.done:
+			case <-ctx.Done():
+			}
+		}
+	}
 }
 
 // VolatileMessages returns the number of messages that Stop would discard, because they are only in

@@ -22,7 +22,7 @@
 //
 // A final item may be written before the connection closes. The broker is notified before the
 // client, so the connection's exclusive resources, such as its client ID, are free when the client
-// reconnects.
+// reconnects. A planned disconnect has further steps; see [Conn.Quiesce] and [Conn.Part].
 package duplex
 
 import (
@@ -89,6 +89,8 @@ type Conn[T any] struct {
 	speaker Speaker[T]
 	once    sync.Once
 
+	departure departure
+
 	// Guarded by the lock.
 	Queue       []T
 	Owed        int  // number of pending responses that are not yet written
@@ -99,6 +101,7 @@ type Conn[T any] struct {
 	inputClosed bool // the client has stopped sending and may not be reading; a write error does not close the connection
 	cause       error
 	writer      writer
+	farewell    *T // see Part; constant once writer.parting is set
 
 	// Used only by the writer goroutine.
 	Buf          []byte
@@ -124,6 +127,8 @@ func (c *Conn[T]) Read(p []byte) (int, error) {
 		}
 		c.lock.Unlock()
 	}
+	c.departure.reads.Add(1)
+	defer c.departure.reads.Add(1)
 	return c.conn.Read(p)
 }
 
@@ -135,7 +140,7 @@ func (c *Conn[T]) WaitForRoom(limit int) bool {
 	for !c.Broken && !c.Ending && c.Owed >= limit {
 		c.Room.Wait()
 	}
-	return !c.Broken
+	return !c.Broken || c.writer.parting && !c.Turns.Closed()
 }
 
 // IsEnding reports whether the final item is queued.
@@ -148,7 +153,7 @@ func (c *Conn[T]) IsEnding() bool {
 // Blame reports to the operator that a client error is closing the connection. The server that
 // accepted the connection limits the rate of these log lines.
 func (c *Conn[T]) Blame(err error) {
-	if f, ok := c.conn.(interface{ Fault(error) }); ok {
+	if f, ok := c.conn.(interface{ Fault(error) }); ok && !c.departure.leaving.Load() {
 		f.Fault(err)
 	}
 }

@@ -25,6 +25,7 @@ var buffers = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b
 type writer struct {
 	running   bool
 	more      bool // the Filler has more output
+	parting   bool // the sending side closes after the queued items; see Part
 	lastWrite time.Time
 
 	beat     []byte // the encoded heartbeat
@@ -100,7 +101,8 @@ func (c *Conn[T]) run() {
 	for {
 		c.lock.Lock()
 		batch, beatDue, last := c.Queue, w.beatDue && !c.Ending, c.Ending
-		if c.Broken || len(batch) == 0 && !beatDue && !w.more {
+		parting := w.parting && !last
+		if c.Broken || len(batch) == 0 && !beatDue && !w.more && !parting {
 			buf := c.Buf // the next writer goroutine takes its own buffer
 			w.running, c.Queue, c.Buf = false, nil, nil
 			c.Room.Broadcast()
@@ -116,6 +118,8 @@ func (c *Conn[T]) run() {
 		err := c.writeBatch(batch, beatDue, last)
 		if errors.Is(err, errDismissed) {
 			err = c.dismiss(batch, last)
+		} else if err == nil && parting {
+			err = c.closeOutput()
 		}
 		if err != nil {
 			c.writeFailed(err)

@@ -86,6 +86,7 @@ func (c *connection) connect(p *wire.Connect) error {
 	c.resolvePreviousWill()
 	c.reader.SetLimit(c.opt.MaxPacket)
 	c.keepAlive(time.Duration(p.KeepAlive) * time.Second)
+	c.OnDismiss(c.dismiss)
 	if e, ok := c.conn.(interface{ Established() }); ok {
 		e.Established()
 	}

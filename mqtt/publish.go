@@ -32,6 +32,9 @@ func (c *connection) publish(p *wire.Publish) (err error) {
 	if err != nil && !refusesMessage(err) {
 		return err
 	}
+	if p.QoS > 0 && !c.Accept() {
+		return nil // the client publishes the message again on its next connection
+	}
 	done := c.confirmFunc(p)
 	if err != nil {
 		return c.refuseMessage(p, done, err)
@@ -183,6 +186,7 @@ func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 		kind = wire.TypePubrec
 	}
 	return func(err error) {
+		defer c.Answered()
 		switch {
 		case err == nil:
 			c.push(item{ack: kind, id: id, answer: true})

@@ -21,6 +21,12 @@ func (c *connection) handle(l *sessionQueue, d wire.Data) {
 		c.End(err)
 		return
 	}
+	if c.needsConfirmation(command) {
+		if !c.Accept() {
+			return
+		}
+		defer c.Answered()
+	}
 	r := c.expect(command)
 	if c.bc == nil && !allowedBeforeLogin(d) {
 		c.answer(r, fatal(invalid("received %v before the ConnectionInfo: the client must log in first", d.Type())))

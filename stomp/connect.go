@@ -49,6 +49,7 @@ func (s *session) connect(f *frame.Frame) error {
 	limits := frame.Default()
 	limits.Body = s.opt.MaxBody
 	s.reader.SetLimits(limits)
+	s.OnDismiss(s.dismiss)
 	if e, ok := s.conn.(interface{ Established() }); ok {
 		e.Established()
 	}

@@ -13,6 +13,12 @@ func (s *session) handle(f *frame.Frame, expedited bool) {
 	if s.IsEnding() || s.loggedOut.Load() {
 		return
 	}
+	if s.needsConfirmation(f) {
+		if !s.Accept() {
+			return
+		}
+		defer s.Answered()
+	}
 	if err := s.dispatch(f, expedited); err != nil {
 		s.failTransaction(f, err)
 		s.refuse(s.replyFor(f, expedited), err)

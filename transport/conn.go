@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/duplex"
 )
 
 // A Conn is an accepted connection. The handler receives it as a net.Conn. Once the client has
@@ -25,6 +27,8 @@ type Conn struct {
 	cancel       context.CancelFunc // cancels ctx, because the handler may be blocked on something other than the socket
 	rejectReason string             // written before rejected is set
 	rejected     atomic.Bool
+
+	dismisser atomic.Pointer[duplex.Dismisser] // nil before the login
 
 	proxy  net.Conn                    // socket of a trusted proxy whose PROXY header is still unread; otherwise nil
 	client atomic.Pointer[net.TCPAddr] // address from the PROXY header; nil if the peer is the client

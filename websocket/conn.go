@@ -13,6 +13,7 @@ import (
 
 	"github.com/gobwas/ws"
 
+	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/sslcontext"
 )
 
@@ -67,6 +68,13 @@ func (c *Conn) Binary() { c.binary = true }
 func (c *Conn) Established() {
 	if e, ok := c.Conn.(interface{ Established() }); ok {
 		e.Established()
+	}
+}
+
+// SetDismisser calls SetDismisser on the underlying connection, if it has that method.
+func (c *Conn) SetDismisser(d duplex.Dismisser) {
+	if s, ok := c.Conn.(interface{ SetDismisser(duplex.Dismisser) }); ok {
+		s.SetDismisser(d)
 	}
 }
 

@@ -1,0 +1,30 @@
+package amqp
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/duplex"
+)
+
+// dismiss disconnects the client for a planned reason. The condition amqp:connection:forced lets
+// the client reconnect [AMQP 2.8.16].
+func (c *connection) dismiss(ctx context.Context, _ duplex.Departure) {
+	c.bc.ExpectReconnect()
+	c.Quiesce(ctx)
+	c.Part(ctx, &item{body: &wire.Close{Error: &wire.Error{Condition: wire.ConnectionForced, Description: "this node no longer serves the connection: reconnect"}}})
+}
+
+// execute processes a complete message. During a planned disconnect, it ignores a message whose
+// outcome could not be sent. The client sends that message again on its next connection.
+func (p *producer) execute(in *incoming) {
+	c := p.s.c
+	if !in.settled {
+		if in.awaited = c.Accept(); !in.awaited {
+			in.tx.markRollbackOnly(errIncomplete)
+			in.tx.finishWork(c)
+			return
+		}
+	}
+	p.process(in)
+}

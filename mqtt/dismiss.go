@@ -1,0 +1,28 @@
+package mqtt
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/mqtt/wire"
+)
+
+// dismiss disconnects the client for a planned reason. Its will is not published. An MQTT 5 client
+// is referred to another server.
+func (c *connection) dismiss(ctx context.Context, d duplex.Departure) {
+	c.mu.Lock()
+	c.mu.referred = true
+	c.mu.Unlock()
+	c.will.revoke() // now, because the client's next connection would publish it
+	c.bc.ExpectReconnect()
+	c.Quiesce(ctx)
+	c.mu.Lock()
+	connackQueued := c.mu.connackQueued
+	c.mu.Unlock()
+	switch {
+	case c.version < wire.V5:
+		c.Part(ctx, nil)
+	case !d.ReferLater || c.opt.Clients == nil:
+		c.Part(ctx, &item{packet: Referral{To: d.To}.packet(connackQueued)})
+	}
+}

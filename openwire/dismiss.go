@@ -1,0 +1,34 @@
+package openwire
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// dismiss disconnects the client for a planned reason. The end of the stream makes the failover
+// transport reconnect at once. ConnectionControl.ReconnectTo is not used: it adds the address to the
+// client's list permanently, although the client may reach the cluster only through a load balancer.
+func (c *connection) dismiss(ctx context.Context, _ duplex.Departure) {
+	c.mu.Lock()
+	bc := c.bc
+	c.mu.Unlock()
+	if bc != nil { // nil between two logins
+		bc.ExpectReconnect()
+	}
+	c.Quiesce(ctx)
+	c.Part(ctx, nil)
+}
+
+// needsConfirmation reports whether a command may be executed only if its response can be written.
+// The failover transport repeats an unanswered command, except for acknowledgements and removals.
+func (c *connection) needsConfirmation(d wire.Command) bool {
+	switch d.(type) {
+	case *wire.MessageAck, *wire.RemoveInfo, *wire.KeepAliveInfo, *wire.ShutdownInfo:
+		return false
+	case *wire.TransactionInfo:
+		return d.Header().ResponseRequired || c.Skipped()
+	}
+	return d.Header().ResponseRequired
+}

@@ -1,0 +1,32 @@
+package stomp
+
+import (
+	"context"
+
+	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/stomp/frame"
+)
+
+// dismiss disconnects the client for a planned reason. No ERROR frame is sent, because many clients
+// treat it as fatal and would not reconnect.
+func (s *session) dismiss(ctx context.Context, _ duplex.Departure) {
+	s.bc.ExpectReconnect()
+	s.Quiesce(ctx)
+	s.Part(ctx, nil)
+}
+
+// needsConfirmation reports whether a frame may be executed only if its receipt can be written. After
+// a skipped frame, a COMMIT would be incomplete, and the receipt of a DISCONNECT would confirm that
+// frame.
+func (s *session) needsConfirmation(f *frame.Frame) bool {
+	_, receipt := f.Get("receipt")
+	switch f.Command {
+	case frame.Ack, frame.Nack:
+		return false
+	case frame.Disconnect:
+		return s.Skipped()
+	case frame.Commit:
+		return receipt || s.Skipped()
+	}
+	return receipt
+}
