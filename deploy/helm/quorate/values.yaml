@@ -7,6 +7,10 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# Nodes that accept clients. master: the Service selects the master by a label that a sidecar container sets.
+# all: every node accepts clients, the Service selects all ready pods, and there is no sidecar. See docs/any-node.md.
+clients: master
+
 # Name of the broker, as clients and monitors see it. Defaults to the name of the release.
 brokerName: ""
 
@@ -39,10 +43,10 @@ resources:
     memory: 1Gi
 
 service:
-  type: ClusterIP # type of the Service that routes clients to the master
+  type: ClusterIP # type of the Service that clients connect to
   annotations: {}
 
-# Time allowed for a node to transfer leadership and stop.
+# Time allowed for a node to transfer leadership, move its clients and stop.
 terminationGracePeriodSeconds: 60
 
 # required: no two nodes share a machine. preferred: nodes share a machine only if there are too few machines.

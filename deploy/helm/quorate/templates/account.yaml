@@ -1,12 +1,14 @@
 {{- $name := include "quorate.name" . }}
-# The pods may change only the pods of this chart. Each pod writes its role into its own label.
+{{- $everyNode := eq (toString .Values.clients) "all" }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 automountServiceAccountToken: false
+{{- if not $everyNode }}
 ---
+# The pods may change only the pods of this chart. Each pod writes its role into its own label.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -34,3 +36,4 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
+{{- end }}

@@ -1,5 +1,6 @@
 {{- $name := include "quorate.name" . }}
-# The Service for clients. It selects the master by the pod's role label.
+{{- $everyNode := eq (toString .Values.clients) "all" }}
+# The Service for clients. With clients=master, it selects the master by the pod's role label.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +13,9 @@ spec:
   type: {{ .Values.service.type }}
   selector:
     {{- include "quorate.selector" . | nindent 4 }}
+    {{- if not $everyNode }}
     quorate-role: master
+    {{- end }}
   ports:
     - {name: openwire, port: 61616, targetPort: openwire}
     - {name: stomp, port: 61613, targetPort: stomp}

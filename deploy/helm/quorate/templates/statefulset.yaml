@@ -1,4 +1,5 @@
 {{- $name := include "quorate.name" . }}
+{{- $everyNode := eq (toString .Values.clients) "all" }}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
 {{- $users := include "quorate.users" . }}
 apiVersion: apps/v1
@@ -71,6 +72,9 @@ spec:
             - {name: QUORATE_HOSTNAME, value: "$(POD_NAME).{{ $name }}-nodes.{{ .Release.Namespace }}.svc"}
             - {name: QUORATE_SECURITY_TOKEN, valueFrom: {secretKeyRef: {name: {{ $name }}-token, key: token}}}
             {{- end }}
+            {{- if $everyNode }}
+            - {name: QUORATE_CLIENTS, value: all}
+            {{- end }}
             - {name: QUORATE_CONSOLE, value: "0.0.0.0:8161"}
             - {name: QUORATE_STOP_TIMEOUT, value: "{{ sub (int .Values.terminationGracePeriodSeconds) 5 }}s"}
             {{- range $k, $v := .Values.env }}
@@ -105,6 +109,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /conf, readOnly: true}
+        {{- if not $everyNode }}
         - name: role # sets the label by which the client Service selects the master
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
@@ -119,6 +124,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data} # contains the node's socket
             - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+        {{- end }}
       volumes:
         - name: config
           projected:
@@ -127,11 +133,13 @@ spec:
               {{- if $users }}
               - secret: {name: {{ $users }}}
               {{- end }}
+        {{- if not $everyNode }}
         - name: account
           projected:
             sources:
               - serviceAccountToken: {path: token, expirationSeconds: 3600}
               - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
