@@ -86,18 +86,19 @@ type Near struct {
 
 // A Network holds all bridges of this broker.
 type Network struct {
-	near    Near
-	stop    context.CancelCauseFunc
-	ctx     context.Context
-	work    sync.WaitGroup
-	names   []string
-	bridges []*Bridge
+	near Near
+	stop context.CancelCauseFunc
+	ctx  context.Context
+	work sync.WaitGroup
+
+	changing sync.Mutex // held while bridges are started or stopped
+	names    []string
 }
 
 // New returns a Network without bridges.
 func New(near Near) *Network {
 	near.claims, near.dedups = newClaims(), &dedupRegistry{byDirection: map[direction]*dedup{}}
-	near.registry = &registry{draining: map[leftover]bool{}}
+	near.registry = &registry{configured: near.Connectors, draining: map[leftover]bool{}}
 	n := &Network{near: near}
 	n.ctx, n.stop = context.WithCancelCause(context.Background())
 	return n
@@ -106,6 +107,8 @@ func New(near Near) *Network {
 // Connect starts a network connector with the settings t. It creates one bridge for each of the
 // given brokers.
 func (n *Network) Connect(t *Terms, brokers []Far) {
+	n.changing.Lock()
+	defer n.changing.Unlock()
 	n.names = append(n.names, t.Name)
 	logline.NetworkStarted.Log(n.near.Logger, t.Name, n.near.Name)
 	var added []*Bridge
@@ -113,10 +116,9 @@ func (n *Network) Connect(t *Terms, brokers []Far) {
 		b := &Bridge{near: &n.near, terms: t, far: far}
 		added = append(added, b)
 	}
-	n.bridges = append(n.bridges, added...)
 	n.near.registry.add(added)
 	for _, b := range added {
-		n.work.Go(func() { b.run(n.ctx) })
+		n.start(b)
 	}
 }
 
@@ -133,17 +135,18 @@ func (n *Network) Stop() { n.shutdown(nil) }
 
 func (n *Network) shutdown(cause error) {
 	n.stop(cause)
+	n.changing.Lock()
+	defer n.changing.Unlock()
 	n.work.Wait()
-	for _, name := range n.names {
-		logline.NetworkStopped.Log(n.near.Logger, name, n.near.Name)
-	}
+	n.logMissing(logline.NetworkStopped, n.names, nil)
 	n.names = nil
 }
 
 // Bridges returns the state of each bridge.
 func (n *Network) Bridges() []State {
-	all := make([]State, len(n.bridges))
-	for i, b := range n.bridges {
+	bridges := n.near.registry.all()
+	all := make([]State, len(bridges))
+	for i, b := range bridges {
 		all[i] = b.State()
 	}
 	return all
@@ -175,6 +178,8 @@ type Bridge struct {
 	near  *Near
 	terms *Terms
 	far   Far
+	stop  context.CancelFunc
+	done  chan struct{} // closed when run has returned
 
 	mu struct {
 		sync.Mutex

@@ -20,15 +20,34 @@ type leftover struct {
 
 // A registry tracks which bridges use which client IDs.
 type registry struct {
-	mu       sync.Mutex
-	bridges  []*Bridge
-	draining map[leftover]bool
+	mu         sync.Mutex
+	bridges    []*Bridge
+	configured []string // names of all connectors, including those that have no bridge yet
+	draining   map[leftover]bool
 }
 
 func (r *registry) add(bridges []*Bridge) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.bridges = append(r.bridges, bridges...)
+}
+
+func (r *registry) replace(bridges []*Bridge, configured []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.bridges, r.configured = bridges, configured
+}
+
+func (r *registry) all() []*Bridge {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.bridges)
+}
+
+func (r *registry) connectors() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.configured
 }
 
 // owner reports whether a bridge uses a client ID. The result known is false while a bridge that
@@ -57,9 +76,7 @@ func (r *registry) owner(l leftover, configured []string) (owned, known bool) {
 
 // uses is like owner, for one split into a connector name and a broker name.
 func (r *registry) uses(l leftover, configured []string) (owned, known bool) {
-	r.mu.Lock()
-	all := slices.DeleteFunc(slices.Clone(r.bridges), func(b *Bridge) bool { return b.terms.Name != l.connector })
-	r.mu.Unlock()
+	all := slices.DeleteFunc(r.all(), func(b *Bridge) bool { return b.terms.Name != l.connector })
 	known = len(all) > 0 || !slices.Contains(configured, l.connector)
 	for _, b := range all {
 		if l.inward && !b.terms.Duplex {
@@ -122,7 +139,7 @@ func (b *Bridge) drainLeftovers(ctx context.Context, out *flow) {
 	r := b.near.registry
 	for all := out.leftovers(); len(all) > 0; {
 		all = slices.DeleteFunc(all, func(l leftover) bool {
-			owned, known := r.owner(l, b.near.Connectors)
+			owned, known := r.owner(l, r.connectors())
 			if owned || !known || ctx.Err() != nil || !r.reserve(l) {
 				return owned
 			}
