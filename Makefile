@@ -72,7 +72,7 @@ clean: ## remove bin, dist and .cache
 ##@ Long tests
 .PHONY: test-e2e-long test-store test-replica test-sim test-mutants test-models test-combinations test-limits
 .PHONY: test-compat test-activemq test-consoles test-monitoring test-network test-article test-backup test-standby
-.PHONY: test-tls-rollout test-upgrade test-migration test-import test-packages fuzz torture torture-connections
+.PHONY: test-reload test-tls-rollout test-upgrade test-migration test-import test-packages fuzz torture torture-connections
 .PHONY: torture-disks torture-recovery torture-hours
 
 test-e2e-long: build ## run e2e, and repeat every messaging test with ZooKeeper
@@ -92,6 +92,10 @@ test-sim: ## simulate clusters in virtual time for SIM_TIME (10m); SEED=n prints
 MUTANT_TIME ?= 10m
 test-mutants: ## plant bugs one at a time; the simulation must find each within MUTANT_TIME (10m)
 	QUORATE_MUTANTS=$(MUTANT_TIME) MUTANT=$(MUTANT) $(GO) test -count=1 -timeout 0 -run TestMutants -v ./test/sim
+
+RELOADS ?= 100
+test-reload: ## reload a cluster's configuration RELOADS times under load, with failovers in between
+	QUORATE_RELOADS=$(RELOADS) $(GO) test -count=1 -timeout 30m -run TestReloadsUnderLoad -v ./node
 
 test-models: ## check the bootstrap, election, lease and resume models and their mutants with Spin
 	./scripts/model.sh

@@ -12,8 +12,8 @@ import (
 )
 
 func configCommand() *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "Check a configuration file, or print the configuration reference"}
-	c.AddCommand(configCheckCommand(), configReferenceCommand())
+	c := &cobra.Command{Use: "config", Short: "Check, compare or reload the configuration, or print its reference"}
+	c.AddCommand(configCheckCommand(), configDiffCommand(), configReloadCommand(), configReferenceCommand())
 	return c
 }
 

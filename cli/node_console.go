@@ -79,7 +79,8 @@ func runNode(ctx context.Context, world node.World, cfg *config.Config, report *
 	if cfg.Zone != nil {
 		time.Local = cfg.Zone
 	}
-	log, closeLog, err := daemon.OpenLog(cfg, asActiveMQ())
+	world.LogLevel = new(slog.LevelVar)
+	log, closeLog, err := daemon.OpenLog(cfg, asActiveMQ(), world.LogLevel)
 	if err != nil {
 		return fmt.Errorf("log: %w", err)
 	}

@@ -51,6 +51,7 @@ type Config struct {
 	PIDCopy     string         // second PID file, where ActiveMQ's tools expect it; empty without a configuration file
 	Zone        *time.Location // time zone of the log and of schedules; nil means the system's time zone
 	StopTimeout time.Duration  // how long a graceful stop may take before connections are closed
+	CheckPeriod time.Duration  // between checks for changed configuration files; 0 disables them
 	Quotas      limits.Quotas  // limits on the objects that clients create; zero fields take their defaults
 	MemoryLimit int64          // bytes; the soft limit for the Go runtime, and the base of memory percentages
 

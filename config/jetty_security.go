@@ -206,6 +206,7 @@ func (j *jetty) addressList(o *jettyObject) (list webaccess.AddressList) {
 				path = path[1:]
 			}
 			set, err := parse(addresses)
+			j.l.report.written.addresses = append(j.l.report.written.addresses, addresses)
 			if err == nil && path != "" && !webaccess.PathSpec(path).Valid() {
 				err = fmt.Errorf("the path %q is not supported", clip(path))
 			}

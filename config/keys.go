@@ -39,7 +39,7 @@ const (
 
 // keys is the table of all keys. A key without a flag and a variable can be set only in the file.
 // Scoped keys exist once for each connector, policy and so on.
-var keys = slices.Concat(nodeKeys, standbyKeys, connectorKeys, connectorProxyKeys, amqpKeys, connectorSSLKeys, sslKeys, networkKeys, consoleKeys, consoleProxyKeys, usageKeys, quotaKeys, accessKeys, ldapKeys, messagingKeys, selectorCacheKeys, statisticsKeys, policyKeys, headerInterceptorKeys, redeliveryKeys, routingKeys, logKeys)
+var keys = slices.Concat(nodeKeys, reloadKeys, standbyKeys, connectorKeys, connectorProxyKeys, amqpKeys, connectorSSLKeys, sslKeys, networkKeys, consoleKeys, consoleProxyKeys, usageKeys, quotaKeys, accessKeys, ldapKeys, messagingKeys, selectorCacheKeys, statisticsKeys, policyKeys, headerInterceptorKeys, redeliveryKeys, routingKeys, logKeys)
 
 var nodeKeys = []Key{
 	{Name: "broker.name", Flag: "broker-name", Env: "QUORATE_BROKER_NAME", XML: []string{pathBroker + "@brokerName"},
@@ -191,9 +191,9 @@ var logKeys = []Key{
 	{Name: "log.format", Flag: "log-format", Env: "QUORATE_LOG_FORMAT",
 		Type: "text or json", Default: "text", Since: version01, set: words(func(t *target) *string { return &t.cfg.Log.Format }, "text", "json"),
 		Doc: "Format of the log. `text` is ActiveMQ's pattern, `date | LEVEL | message | component | thread`. `json` writes one object per line."},
-	{Name: "log.level", Flag: "log-level", Env: "QUORATE_LOG_LEVEL",
+	{Name: "log.level", Flag: "log-level", Env: "QUORATE_LOG_LEVEL", XML: []string{pathBroker + "@logLevel"},
 		Type: "debug, info, warn or error", Default: "info", Since: version01, set: words(func(t *target) *string { return &t.cfg.Log.Level }, "debug", "info", "warn", "error"),
-		Doc: "Lowest level that is logged."},
+		Doc: "Lowest level that is logged. A [reload](reloading.md) applies a changed attribute. The attribute is Quorate only."},
 	{Name: "log.file", Flag: "log-file", Env: "QUORATE_LOG_FILE",
 		Type: "path", Without: "standard output; for a background node, `activemq.log` in the data directory, or `quorate.log` without an `activemq.xml`", Since: version01, set: path(func(t *target) *string { return &t.cfg.Log.File }),
 		Doc: "File that the log is appended to."},

@@ -32,6 +32,7 @@ func Load(src Sources) (*Config, *Report, error) {
 		return nil, l.report, err
 	}
 	l.report.sort()
+	l.report.written.plaintexts = l.encrypted.plaintexts
 	if len(l.report.Refused()) > 0 {
 		return nil, l.report, &RefusedError{l.report}
 	}

@@ -50,7 +50,8 @@ type Report struct {
 
 	imported []string // names of the imported files; see At
 
-	relativeStore bool // see Config.StoreIsRelative
+	relativeStore bool    // see Config.StoreIsRelative
+	written       written // for Diff
 
 	conf, data string   // the configuration and data directories, for ConfFiles
 	read       []string // paths of the files that were read

@@ -330,6 +330,7 @@ func (l *loader) limits() {
 			*u.percent = 100
 		}
 	}
+	l.report.written.percents, l.report.written.heap = p, l.heap
 	if p.memory > 0 {
 		cfg.Usage.Memory = min(cfg.MemoryLimit/100*int64(p.memory), cfg.MemoryLimit/4)
 	}

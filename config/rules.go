@@ -84,7 +84,7 @@ func init() { // avoids an initialization cycle: the enter functions refer to th
 		"broker/plugins/traceBrokerPathPlugin":      ignored(notYet),
 		"broker/plugins/loggingBrokerPlugin":        ignored(notYet),
 		"broker/plugins/openTelemetryPlugin":        ignored(notYet),
-		"broker/plugins/runtimeConfigurationPlugin": ignored("logins and permissions are reloaded without this plugin; other changes to the file require a restart"),
+		pathReload:                                  group(),
 		"broker/plugins/connectionDotFilePlugin":    ignored(notYet),
 		"broker/plugins/destinationDotFilePlugin":   ignored(notYet),
 		"broker/plugins/camelRoutesBrokerPlugin":    ignored("Java routes cannot be loaded"),

@@ -64,6 +64,8 @@ type Status struct {
 	Failovers  []Failover  `json:"failovers,omitempty"` // failovers that this node has seen, newest first
 	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator
 	Site       *Site       `json:"site,omitempty"`      // set if the role is Following
+
+	ConfigMismatches []ConfigMismatch `json:"configMismatches,omitempty"` // connected nodes whose configurations differ from this node's
 }
 
 // A Site describes the primary cluster that a standby site replicates from.

@@ -66,7 +66,7 @@ func (w *accessWatch) poll() {
 	if !w.files.Changed(w.paths) {
 		return
 	}
-	cfg, err := w.n.env.Reload()
+	cfg, err := w.n.readConfig()
 	if !w.files.Still(w.paths) {
 		return // the reload may have seen a partial change
 	}
@@ -117,6 +117,7 @@ func (w *accessWatch) checkComplete(cfg *config.Config) error {
 // returns a description of the changes.
 func (n *Node) applyGuard(g *access.Guard) []string {
 	old := n.guard.Swap(g)
+	n.fingerprint.updateAccess(g)
 	if b, err := n.masterBroker(); err == nil {
 		b.AccessChanged()
 	}

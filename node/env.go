@@ -1,6 +1,7 @@
 package node
 
 import (
+	"log/slog"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,6 +21,8 @@ type World struct {
 	// Reload reads the configuration again, for the settings that can change without a restart. If
 	// Reload is nil, no setting is reloaded.
 	Reload func() (*config.Config, error)
+	// LogLevel is the level of the node's logger. If it is nil, a changed level needs a restart.
+	LogLevel *slog.LevelVar
 }
 
 func (w World) withDefaults() World {

@@ -39,6 +39,8 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	if err := n.commitTermRecord(ctx, st); err != nil {
 		return nil, err
 	}
+	n.reload.promotion.Lock()
+	defer n.reload.promotion.Unlock()
 	n.storeStopped = false
 	n.logLine(logline.Starting, versionPrefix+n.version, n.cfg.BrokerName, n.id)
 	r.broker = broker.New(n.brokerConfig(st.Term))

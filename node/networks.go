@@ -20,29 +20,26 @@ type networks struct {
 	serving sync.WaitGroup // handlers of the bridges' connections to this broker
 }
 
-// startBridges starts a bridge to each broker in the networkConnectors. It returns nil if none is
-// configured.
+// startBridges starts a bridge to each broker in the networkConnectors.
 func (n *Node) startBridges(b *broker.Broker) *networks {
-	if len(n.cfg.Networks) == 0 {
-		return nil
-	}
 	all := &networks{}
 	o := openwire.Options{BrokerName: n.cfg.BrokerName, URL: n.brokerURL(), Version: n.version, Leased: n.replica.Leased, Now: n.env.Now, Logger: n.log,
 		Inactivity: -1, Steal: true, UserIDs: n.cfg.Messaging.UserIDs, Inner: true}
-	var names []string
-	for i := range n.cfg.Networks {
-		names = append(names, n.cfg.Networks[i].Name)
-	}
-	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, URL: n.brokerURL(), Logger: n.log, Connectors: names,
+	all.Network = bridge.New(bridge.Near{Name: n.cfg.BrokerName, URL: n.brokerURL(), Logger: n.log,
 		Durable: func() []bridge.Durable { return durables(b) },
 		Dial: func() net.Conn {
 			near, far := net.Pipe()
 			all.serving.Go(func() { _ = openwire.Serve(context.Background(), innerConn{far, n.cfg.BrokerName}, b, o) }) // the bridge logs the error
 			return near
 		}})
-	for i := range n.cfg.Networks {
-		c := &n.cfg.Networks[i]
-		all.Connect(bridgeTerms(c), remoteBrokers(c))
+	all.Update(networkConnectors(n.running.Load().cfg))
+	return all
+}
+
+func networkConnectors(cfg *config.Config) (all []bridge.Connector) {
+	for i := range cfg.Networks {
+		c := &cfg.Networks[i]
+		all = append(all, bridge.Connector{Terms: bridgeTerms(c), Brokers: remoteBrokers(c)})
 	}
 	return all
 }

@@ -39,6 +39,7 @@ import (
 type Node struct {
 	cfg     *config.Config // as loaded at startup; running has the settings that a reload can change
 	running atomic.Pointer[running]
+	reload  reloadState
 	log     *slog.Logger
 	version string
 	env     World
@@ -60,6 +61,8 @@ type Node struct {
 	backups     *backup.Keeper
 
 	ldapQueriedOnce sync.Once // closes ldapQueried
+
+	fingerprint fingerprint
 
 	tokenKeys *oauth.Cache // signing keys of token issuers
 
@@ -108,6 +111,9 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 		ldapQueried: make(chan struct{}), stop: make(chan struct{}), restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
 	n.running.Store(&running{cfg: cfg, report: report, messaging: messaging})
+	n.fingerprint.update(cfg.Fingerprints())
+	n.fingerprint.updateAccess(cfg.Access)
+	n.reload.done = make(chan struct{}, 1)
 	n.tokenKeys = oauth.NewCache(cfg.DataDir, log)
 	n.guard.Store(cfg.Access)
 	n.realm.Store(cfg.Console.Users)
@@ -126,6 +132,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.audit = audit.Open(n.cfg.Audit.File, n.cfg.Audit.Size, n.log)
 	defer n.audit.Close()
 	defer n.refreshTokenKeys(ctx)()
+	defer n.watchConfig(ctx)()
 	if follows, err := n.isStandby(); err != nil || follows {
 		return n.runStandby(ctx, endpoint, err)
 	}
@@ -230,7 +237,7 @@ func (n *Node) open() error {
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Machine: n.store, Reads: store.PayloadVersion, Logger: n.log, FS: n.env.FS,
+		Machine: n.store, Reads: store.PayloadVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(s),
 	})
 	if err != nil {

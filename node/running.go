@@ -1,6 +1,8 @@
 package node
 
 import (
+	"sync"
+
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
 )
@@ -10,6 +12,15 @@ type running struct {
 	cfg       *config.Config
 	report    *config.Report // loaded with cfg
 	messaging broker.Config  // without the fields that depend on the term as master
+}
+
+// reloadState coordinates the reloads of a node. The mutexes are listed in locking order.
+type reloadState struct {
+	serial    sync.Mutex // held during a whole reload, so that an earlier reading never replaces a later one
+	promotion sync.Mutex // held while a reload is applied or the master's services start, so that they miss no reload
+	reading   sync.Mutex // held during World.Reload
+
+	done chan struct{} // wakes watchConfig after a reload
 }
 
 // RunningConfig returns the configuration that is in effect, and the report of its file. A reload

@@ -122,4 +122,8 @@ type Config struct {
 	Reads   uint64 // newest batch format that Machine can read; reported to the other nodes
 	Logger  *slog.Logger
 	Limits  Limits
+
+	// Settings returns a short text for each report, which the other nodes see in PeerStatus. The
+	// text is opaque to this package. Settings must not block, and may be nil.
+	Settings func() string
 }

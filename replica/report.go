@@ -31,6 +31,7 @@ type report struct {
 	Settled       bool      // see recover_fence.go
 	Serving       string    // see SetServing
 	Edge          Edge      // see SetEdge
+	Settings      string    // see Config.Settings
 }
 
 // spaceUnknown is the Disk.Room of a node that does not report its free space.
@@ -57,7 +58,7 @@ func (r *report) encode() []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = appendText(appendBool(b, r.Settled), r.Serving)
-	return appendEdge(b, r.Edge)
+	return appendText(appendEdge(b, r.Edge), r.Settings)
 }
 
 func decodeReport(p []byte) (report, error) {
@@ -99,6 +100,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.b) > 0 {
 		r.Edge = d.edge()
 	}
+	if len(d.b) > 0 {
+		r.Settings = d.text()
+	}
 	if d.bad {
 		return report{}, errReport
 	}
@@ -112,6 +116,9 @@ func (l *loop) report() {
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(),
+	}
+	if settings := l.n.cfg.Settings; settings != nil {
+		r.Settings = settings()
 	}
 	r.Coming, r.Disk = noIndex, *l.n.disk.Load()
 	r.Disk.Room = max(r.Disk.Room, 0)

@@ -89,6 +89,7 @@ type PeerStatus struct {
 	Founded   bool
 	Empty     bool   // the peer had no store when it connected
 	Serving   string // see SetServing; empty for earlier versions
+	Settings  string // see Config.Settings; empty for earlier versions, and until the first report on this connection
 	Edge      Edge   // see SetEdge; zero for earlier versions, and until the first report on this connection
 }
 
@@ -158,7 +159,7 @@ func (q *peer) status(id ID) PeerStatus {
 		Unfit: r.Unfit != "", WhyUnfit: r.Unfit, Disk: r.Disk, Role: r.Role, Term: r.Term, Leader: r.Leader, Founded: r.Founded || q.hello.Cluster != [16]byte{}, Serving: r.Serving,
 	}
 	if q.reportedAt >= q.since {
-		s.Reads, s.Edge = r.Reads, r.Edge
+		s.Reads, s.Edge, s.Settings = r.Reads, r.Edge, r.Settings
 	}
 	s.Empty = q.hello.Empty && !s.Founded
 	if !s.Reported {

@@ -75,6 +75,9 @@ func Open(s Settings) (*Context, error) {
 	return c, nil
 }
 
+// Settings returns the settings that the context was opened with.
+func (c *Context) Settings() Settings { return c.settings }
+
 // Own returns the certificates that this node presents, without their chains.
 func (c *Context) Own() []*x509.Certificate { return c.material.Load().own() }
 

@@ -24,20 +24,29 @@ type LogFiles map[int]string // file name by descriptor
 // OpenLog returns the logger of a node and a function that closes it. asActiveMQ means that the
 // program was called activemq. The logger then writes to OutputFile as well as to standard output,
 // as ActiveMQ's console task does.
-func OpenLog(cfg *config.Config, asActiveMQ bool) (*slog.Logger, func() error, error) {
-	name := OutputFile(cfg)
-	if !asActiveMQ || cfg.Log.File != "" || isStdout(name) {
-		return logline.Open(cfg.Log.Format, cfg.Log.Level, cfg.Log.File)
-	}
-	var level slog.Level
+//
+// OpenLog sets level to the configured level. The logger follows later changes of level.
+func OpenLog(cfg *config.Config, asActiveMQ bool, level *slog.LevelVar) (*slog.Logger, func() error, error) {
 	if err := level.UnmarshalText([]byte(cfg.Log.Level)); err != nil {
 		return nil, nil, err
+	}
+	name := cfg.Log.File
+	both := asActiveMQ && name == "" && !isStdout(OutputFile(cfg))
+	if both {
+		name = OutputFile(cfg)
+	}
+	if name == "" {
+		return slog.New(logline.New(os.Stdout, cfg.Log.Format, level)), func() error { return nil }, nil
 	}
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {
 		return nil, nil, err
 	}
-	return slog.New(logline.New(io.MultiWriter(os.Stdout, f), cfg.Log.Format, level)), f.Close, nil
+	var out io.Writer = f
+	if both {
+		out = io.MultiWriter(os.Stdout, f)
+	}
+	return slog.New(logline.New(out, cfg.Log.Format, level)), f.Close, nil
 }
 
 // isStdout reports whether standard output is redirected to the named file, as it is for a node in

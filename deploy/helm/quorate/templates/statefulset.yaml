@@ -18,7 +18,7 @@ spec:
     metadata:
       labels: {{- include "quorate.labels" . | nindent 8 }}
       annotations:
-        # activemq.xml is read only at startup. Users are reloaded without a restart.
+        # A changed activemq.xml restarts the pods, because a reload cannot apply every setting. Users are reloaded without a restart.
         checksum/config: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}

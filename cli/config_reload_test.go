@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestConfigDiffAndReload(t *testing.T) {
+	data := t.TempDir()
+	file := filepath.Join(t.TempDir(), "broker.xml")
+	write := func(attributes, policy string) {
+		t.Helper()
+		xml := fmt.Sprintf(`<broker %s><destinationPolicy><policyMap><policyEntries><policyEntry queue=">" %s/></policyEntries></policyMap></destinationPolicy></broker>`, attributes, policy)
+		if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(command string, code int, texts ...string) {
+		t.Helper()
+		out, errs, got := quorate(t, "config", command, "--data", data)
+		for _, text := range texts {
+			if got != code || !strings.Contains(out+errs, text) {
+				t.Errorf("config %s: exit status %d, want %d and %q:\n%s%s", command, got, code, text, out, errs)
+			}
+		}
+	}
+	logged := func(text string) int {
+		raw, err := os.ReadFile(filepath.Join(data, "node.log"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Count(string(raw), text)
+	}
+	write(`logLevel="error"`, "")
+	must(t, "start", "--wait", "2m", "--config", file, "--data", data, "--stomp", "127.0.0.1:0", "--console", "off", "--log-file", filepath.Join(data, "node.log"))
+	defer must(t, "stop", "--data", data)
+	expect("diff", 0, "no changes")
+
+	write(`logLevel="info" advisorySupport="false"`, `queuePrefetch="1"`)
+	expect("diff", 1, "changed messaging.advisorySupport: true -> false [needs a restart]", "queuePrefetch: 1000 -> 1 [applies to new consumers]")
+	expect("reload", 1, "remains in effect", "advisorySupport")
+	write(`logLevel="info"`, `queuePrefetch="many"`)
+	expect("reload", 1, "remains in effect", "broker.xml:1")
+	if n := logged("| INFO "); n != 0 {
+		t.Errorf("the log has %d INFO lines at the level error", n)
+	}
+
+	write(`logLevel="info"`, `queuePrefetch="1"`)
+	expect("reload", 0, "changed log.level: error -> info", "reloaded")
+	expect("diff", 0, "no changes")
+	write(`logLevel="info"`, `queuePrefetch="2"`)
+	expect("reload", 0, "queuePrefetch: 1 -> 2")
+	if n := logged("Reloaded the configuration"); n != 2 {
+		t.Errorf("the log reports %d reloads, want 2", n)
+	}
+}

@@ -1,0 +1,11 @@
+package api
+
+import (
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/model"
+)
+
+var reloadRoutes = []route{
+	{"GET", "/configuration/diff", "compare this node's configuration files with its running configuration", model.Admin, nil, nil, console.ConfigDiff{}, func(c *call) (any, error) { return c.s.DiffConfig() }},
+	{"POST", "/configuration/reload", "reload this node's configuration", model.Admin, nil, nil, console.ConfigDiff{}, func(c *call) (any, error) { return c.s.ReloadConfig() }},
+}

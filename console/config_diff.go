@@ -1,0 +1,51 @@
+package console
+
+import (
+	"fmt"
+	"strings"
+)
+
+// A ConfigDiff lists the differences between a node's running configuration and its files.
+type ConfigDiff struct {
+	Node     string         `json:"node"`
+	File     string         `json:"file,omitempty"`
+	Changes  []ConfigChange `json:"changes"`
+	Restart  bool           `json:"restart"`            // a change needs a restart, so a reload is refused
+	Warnings []string       `json:"warnings,omitempty"` // new findings of the configuration check, such as ignored attributes
+}
+
+// A ConfigChange is one difference between two configurations. It contains no secret.
+type ConfigChange struct {
+	Action  string `json:"action"`            // added, removed or changed
+	Element string `json:"element,omitempty"` // such as policyEntry queue="orders"; empty for a setting that exists once
+	Setting string `json:"setting,omitempty"` // empty if the change adds or removes the element
+	Old     string `json:"old,omitempty"`
+	New     string `json:"new,omitempty"`
+	Effect  string `json:"effect"`           // immediately, new consumers, new destinations or restart
+	Reason  string `json:"reason,omitempty"` // why a setting that can usually be reloaded needs a restart
+}
+
+// String describes the change in one line, without its effect.
+func (c ConfigChange) String() string {
+	subject := strings.TrimSpace(c.Element + " " + c.Setting)
+	switch {
+	case c.Old == "" && c.New == "":
+		return c.Action + " " + subject
+	case c.Action == "added":
+		return fmt.Sprintf("added %s: %s", subject, c.New)
+	}
+	orNone := func(text string) string {
+		if text == "" {
+			return "(none)"
+		}
+		return text
+	}
+	return fmt.Sprintf("changed %s: %s -> %s", subject, orNone(c.Old), orNone(c.New))
+}
+
+// A ConfigMismatch names the parts in which the running configuration of another node differs from
+// that of this node.
+type ConfigMismatch struct {
+	Node  string   `json:"node"`
+	Parts []string `json:"parts"`
+}

@@ -1,0 +1,45 @@
+package model
+
+import (
+	"errors"
+
+	"github.com/quorate/quorate/console"
+)
+
+// A Reloader is a Node that can read its configuration again while it runs.
+type Reloader interface {
+	// DiffConfig compares the configuration files with the running configuration.
+	DiffConfig() (console.ConfigDiff, error)
+	// ReloadConfig applies all changes of the configuration files, or none if it returns an error.
+	ReloadConfig() (console.ConfigDiff, error)
+}
+
+// ReloadAction is the action of a reload in the audit log.
+const ReloadAction = "reload the configuration"
+
+var errNoReload = errors.New("this node cannot reload its configuration")
+
+// DiffConfig returns the changes that ReloadConfig would apply to this node.
+func (s *Session) DiffConfig() (console.ConfigDiff, error) {
+	if err := s.May(Admin, "compare the configuration"); err != nil {
+		return console.ConfigDiff{}, err
+	}
+	r, ok := s.Node.(Reloader)
+	if !ok {
+		return console.ConfigDiff{}, errNoReload
+	}
+	return r.DiffConfig()
+}
+
+// ReloadConfig applies the configuration files to this node, and returns the changes.
+func (s *Session) ReloadConfig() (diff console.ConfigDiff, err error) {
+	err = s.change(Admin, ReloadAction, s.Status().Node, func() (err error) {
+		r, ok := s.Node.(Reloader)
+		if !ok {
+			return errNoReload
+		}
+		diff, err = r.ReloadConfig()
+		return err
+	})
+	return diff, err
+}

@@ -1,0 +1,288 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/message"
+)
+
+// A reloadedNode is a node whose configuration file a test rewrites.
+type reloadedNode struct {
+	*Node
+	t     *testing.T
+	file  string
+	name  string // of the broker
+	port  int    // for OpenWire and STOMP
+	admin *console.Client
+}
+
+// write replaces the file. attributes and elements are added to <broker>.
+func (n *reloadedNode) write(attributes, elements string) {
+	n.t.Helper()
+	xml := fmt.Sprintf(`<broker brokerName=%q %s>%s<transportConnectors><transportConnector name="all" uri="auto://127.0.0.1:%d"/></transportConnectors></broker>`,
+		n.name, attributes, elements, n.port)
+	if err := os.WriteFile(n.file+".new", []byte(xml), 0o600); err != nil {
+		n.t.Fatal(err)
+	}
+	if err := os.Rename(n.file+".new", n.file); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *reloadedNode) tryReload() (d console.ConfigDiff, err error) {
+	err = n.admin.Ask(n.t.Context(), http.MethodPost, "/api/v1/configuration/reload", nil, &d)
+	return d, err
+}
+
+func (n *reloadedNode) reloadWith(elements string) {
+	n.t.Helper()
+	n.write("", elements)
+	if _, err := n.tryReload(); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// runReloaded starts the nodes of one broker with the given elements, and waits for a master.
+func runReloaded(t *testing.T, name string, replicas int, elements string) []*reloadedNode {
+	t.Helper()
+	ports, err := proc.Ports(2 * replicas)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var peers []string
+	for _, p := range ports[replicas:] {
+		peers = append(peers, fmt.Sprint("127.0.0.1:", p))
+	}
+	var all []*reloadedNode
+	for i := range replicas {
+		n := &reloadedNode{t: t, file: filepath.Join(t.TempDir(), "broker.xml"), name: name, port: ports[i]}
+		n.write("", elements)
+		sources := config.Sources{File: n.file, Flags: map[string]string{"data": t.TempDir(), "console": "off"}}
+		if replicas > 1 {
+			sources.Flags["bind"], sources.Flags["peers"] = peers[i], strings.Join(peers, ",")
+		}
+		cfg, report, err := config.Load(sources)
+		if err != nil {
+			t.Fatal(err)
+		}
+		world := World{LogLevel: new(slog.LevelVar), Reload: func() (*config.Config, error) {
+			cfg, _, err := config.Load(sources)
+			return cfg, err
+		}}
+		if n.Node, err = New(world, cfg, report, slog.New(slog.DiscardHandler), "test"); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan error, 1)
+		go func() { ended <- n.Run(ctx) }()
+		t.Cleanup(func() {
+			checkBalances(t, cfg)
+			cancel()
+			if err := <-ended; err != nil {
+				t.Error(err)
+			}
+		})
+		n.admin = console.NewClient(cfg.AdminSocket)
+		all = append(all, n)
+	}
+	for _, n := range all {
+		eventually(t, "the node is ready", func() bool { st, err := n.admin.Status(t.Context()); return err == nil && st.Ready })
+	}
+	return all
+}
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	for !done() {
+		if !wait(ctx, 2*time.Millisecond) {
+			t.Fatalf("timed out until %s", what)
+		}
+	}
+}
+
+func awaitMaster(t *testing.T, all []*reloadedNode) (master *reloadedNode) {
+	t.Helper()
+	eventually(t, "there is a master", func() bool {
+		i := slices.IndexFunc(all, func(n *reloadedNode) bool { return n.Status().Role == console.Master })
+		master = all[max(i, 0)]
+		return i >= 0
+	})
+	return master
+}
+
+func dialReloaded(t *testing.T, scheme string, all []*reloadedNode, id string) *client.Client {
+	t.Helper()
+	var urls []string
+	for _, n := range all {
+		urls = append(urls, fmt.Sprintf("%s://127.0.0.1:%d", scheme, n.port))
+	}
+	c, err := client.Dial(t.Context(), "failover:("+strings.Join(urls, ",")+")?maxReconnectDelay=20",
+		client.Options{ClientID: id, DialTimeout: 2 * time.Minute, HeartBeat: [2]time.Duration{-1, -1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+func policyXML(attributes string) string {
+	return `<destinationPolicy><policyMap><policyEntries><policyEntry queue=">" ` + attributes + `/></policyEntries></policyMap></destinationPolicy>`
+}
+
+// bridgeXML returns a networkConnector to far that always forwards the given destination element.
+func bridgeXML(name string, far *reloadedNode, attributes, destination string) string {
+	return fmt.Sprintf(`<networkConnector name=%q uri="static:(tcp://127.0.0.1:%d)?initialReconnectDelay=10&amp;maxReconnectDelay=50" staticBridge="true" %s>
+		<staticallyIncludedDestinations>%s</staticallyIncludedDestinations></networkConnector>`, name, far.port, attributes, destination)
+}
+
+func networksXML(connectors ...string) string {
+	return "<networkConnectors>" + strings.Join(connectors, "") + "</networkConnectors>"
+}
+
+// queueLimit returns maxQueueMessages of the queue q in the running broker.
+func (n *reloadedNode) queueLimit() int64 {
+	b, err := n.masterBroker()
+	if err != nil {
+		return -1
+	}
+	d, ok := b.Destination(message.Destination{Kind: message.Queue, Name: "q"})
+	if !ok {
+		return -1
+	}
+	return d.Policy.QueueMessages
+}
+
+const startupQueue = `<destinations><queue physicalName="q"/></destinations>`
+
+func TestReloadAppliesAllOrNothing(t *testing.T) {
+	t.Parallel()
+	n := runReloaded(t, "a", 1, "")[0]
+	n.reloadWith(startupQueue + policyXML(`maxQueueMessages="1"`))
+	raised := startupQueue + policyXML(`maxQueueMessages="2"`)
+	for want, file := range map[string][2]string{
+		"messaging.schedulerSupport: true -> false": {`schedulerSupport="false"`, raised},
+		"queue://q":  {"", startupQueue + policyXML(`maxQueueMessages="2" prioritizedMessages="true"`)},
+		"broker.xml": {"", raised + "<unclosed>"},
+		"refused": {"", raised + `<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations><compositeQueue name="in"><forwardTo>
+			<filteredDestination queue="out" selector="a = = 1"/></forwardTo></compositeQueue></virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`},
+	} {
+		n.write(`logLevel="debug" `+file[0], file[1])
+		if d, err := n.DiffConfig(); err == nil && !d.Restart {
+			t.Errorf("%s: the diff shows no problem: %+v", want, d)
+		}
+		if _, err := n.tryReload(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+		if cfg, _ := n.RunningConfig(); n.queueLimit() != 1 || cfg.Log.Level != "info" || n.env.LogLevel.Level() != slog.LevelInfo {
+			t.Errorf("%s: the refused reload has changed something", want)
+		}
+	}
+	n.write(`logLevel="debug"`, startupQueue+policyXML(`maxQueueMessages="2" maxQueueMesages="3"`))
+	if d, err := n.DiffConfig(); err != nil || len(d.Changes) != 2 || len(d.Warnings) != 1 || n.queueLimit() != 1 {
+		t.Errorf("the diff is %+v, %v, and the limit is %d", d, err, n.queueLimit())
+	}
+	if _, err := n.tryReload(); err != nil || n.queueLimit() != 2 || n.env.LogLevel.Level() != slog.LevelDebug {
+		t.Errorf("after the reload: %v, limit %d, level %v", err, n.queueLimit(), n.env.LogLevel)
+	}
+	eventually(t, "the audit log has all six reloads", func() bool {
+		text, err := os.ReadFile(n.cfg.Audit.File)
+		return err == nil && strings.Count(string(text), `"reload the configuration"`) == 6
+	})
+}
+
+func TestReloadByRuntimeConfigurationPlugin(t *testing.T) {
+	t.Parallel()
+	const plugin = `<plugins><runtimeConfigurationPlugin checkPeriod="100"/></plugins>` + startupQueue
+	n := runReloaded(t, "a", 1, "")[0]
+	n.reloadWith(plugin)
+	n.write("", plugin+"<unclosed>")
+	eventually(t, "the failure is audited", func() bool {
+		text, err := os.ReadFile(n.cfg.Audit.File)
+		return err == nil && strings.Contains(string(text), "runtimeConfigurationPlugin")
+	})
+	n.write("", plugin+policyXML(`maxQueueMessages="7"`))
+	eventually(t, "the policy applies", func() bool { return n.queueLimit() == 7 })
+}
+
+func TestReloadedSlaveAndMismatch(t *testing.T) {
+	t.Parallel()
+	all := runReloaded(t, "a", 3, startupQueue)
+	master := awaitMaster(t, all)
+	slave := all[(slices.Index(all, master)+1)%3]
+	changed := startupQueue + policyXML(`maxQueueMessages="7"`)
+	slave.reloadWith(changed)
+	eventually(t, "the master warns about the slave alone", func() bool {
+		st := master.Status()
+		return fmt.Sprint(st.ConfigMismatches) == fmt.Sprintf("[{%s [destination policies]}]", slave.Status().Node) &&
+			slices.ContainsFunc(st.Notes, func(note string) bool { return strings.HasSuffix(note, "behaviour: destination policies") })
+	})
+	eventually(t, "the promoted slave uses its new policy", func() bool {
+		if m := awaitMaster(t, all); m != slave {
+			_ = m.Transfer(t.Context(), slave.Status().Node) // retried until it has succeeded
+		}
+		return slave.queueLimit() == 7
+	})
+	for _, n := range all {
+		n.reloadWith(changed)
+	}
+	eventually(t, "the warning ends", func() bool { return len(slave.Status().ConfigMismatches) == 0 })
+}
+
+func TestFingerprintsOfOtherVersions(t *testing.T) {
+	for other, want := range map[string]string{"": "[]", "a=1": "[]", "a=1,b=2,new=3": "[]", "b=3": "[b]", "garbage,,=": "[]"} {
+		if got := fmt.Sprint(differingParts("a=1,b=2", other)); got != want {
+			t.Errorf("%q: got %s, want %s", other, got, want)
+		}
+	}
+}
+
+// Removing a bridge keeps the backlog of its durable subscription, and leaves the other bridge connected.
+func TestReloadBridges(t *testing.T) {
+	t.Parallel()
+	far := runReloaded(t, "far", 1, "")
+	kept := bridgeXML("kept", far[0], "", `<queue physicalName="q"/>`)
+	both := networksXML(kept, bridgeXML("removed", far[0], "", `<topic physicalName="t?forceDurable=true"/>`))
+	near := runReloaded(t, "near", 1, networksXML(kept))
+	n := near[0]
+	eventually(t, "the first bridge is connected", func() bool { b := n.Status().Bridges; return len(b) == 1 && b[0].Connected })
+	since := n.Status().Bridges[0].Since
+	sub, err := dialReloaded(t, "tcp", far, "reader").Subscribe(t.Context(), client.Spec{Destination: "/topic/t", Durable: "s"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.reloadWith(both)
+	b, err := n.masterBroker()
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the second bridge has subscribed", func() bool { return len(durables(b)) == 1 })
+	n.reloadWith(networksXML(kept))
+	if err := dialReloaded(t, "stomp", near, "").Send(t.Context(), &client.Message{Destination: "/topic/t", Persistent: true, Body: []byte("backlog")}); err != nil {
+		t.Fatal(err)
+	}
+	if st := n.Status(); len(st.Bridges) != 1 {
+		t.Fatalf("the bridges are %+v", st.Bridges)
+	}
+	n.reloadWith(both)
+	if d, err := sub.Receive(t.Context()); err != nil || string(d.Body) != "backlog" {
+		t.Fatalf("got %v, %v", d, err)
+	}
+	if now := n.Status().Bridges[0]; !now.Connected || !now.Since.Equal(since) {
+		t.Errorf("the unchanged bridge was restarted: %+v", now)
+	}
+}
