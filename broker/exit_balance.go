@@ -67,6 +67,8 @@ type ledger struct {
 	recovered    atomic.Uint64
 	acknowledged atomic.Uint64
 	others       atomic.Pointer[[reasonLimit]atomic.Uint64] // allocated on first use: most queues never need them
+
+	sampledEnqueued, sampledLeft sampleMark // see SampleActivity
 }
 
 func (l *ledger) add(r Reason, n uint64) {

@@ -20,6 +20,7 @@ type ConsumerStats struct {
 	Dequeued    uint64
 	Discarded   uint64    // topic messages that were dropped because the consumer was too slow
 	Oldest      time.Time // time of the oldest unacknowledged delivery; zero if there is none
+	LastAck     time.Time // time of the last acknowledgement that took effect; zero if there was none
 	Unread      bool      // the client is not reading from its connection
 }
 
@@ -69,6 +70,9 @@ func (s *Subscription) stats() ConsumerStats {
 		}
 	}
 	s.mu.Unlock()
+	if at := s.lastAck.Load(); at != 0 {
+		st.LastAck = time.UnixMilli(at)
+	}
 	st.Unread = s.conn.room.Full()
 	for _, l := range s.currentSources() {
 		if l.box.dest.Kind.IsTopic() {

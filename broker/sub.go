@@ -67,6 +67,7 @@ type Subscription struct {
 	room                 *queue.Room        // its share of the connection's write budget; nil if the connection has none
 	browser              *browser
 	dispatched, dequeued atomic.Uint64
+	lastAck              atomic.Int64  // milliseconds since 1970; 0 before the first acknowledgement
 	advised              subjects      // subjects of the advisories that it may receive
 	replayDone           chan struct{} // closed after the advisories of existing objects are dispatched; nil if Subscribe does not wait
 	pulling              atomic.Bool   // a Pull is pending

@@ -117,6 +117,7 @@ func (a *ackSet) settled(how Outcome, outs []store.Outcome) []store.Outcome {
 	l.box.stats.dequeued.Add(n)
 	l.sub.conn.stats.dequeued.Add(n)
 	l.sub.dequeued.Add(n)
+	l.sub.lastAck.Store(l.box.shard.r.now())
 	if t := l.topic.Load(); t != nil {
 		t.stats.dequeued.Add(n)
 	}
