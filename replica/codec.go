@@ -21,6 +21,7 @@ const (
 	kindBroker       = 'B' // the sender's broker name
 	kindDowntimes    = 'G' // how long each member has been disconnected from the sender
 	kindList         = 'L' // the sender's configured node names, separated by commas
+	kindGossip       = 'H' // see Gossip
 )
 
 var errMessage = errors.New("malformed raft message")

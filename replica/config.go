@@ -120,6 +120,7 @@ type Config struct {
 
 	Machine Machine
 	Reads   uint64 // newest batch format that Machine can read; reported to the other nodes
+	Gossip  Gossip // optional
 	Logger  *slog.Logger
 	Limits  Limits
 

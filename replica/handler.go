@@ -77,6 +77,7 @@ func (h *handler) Up(p link.Hello) {
 	n.notifyLocked()
 	n.mu.Unlock()
 	n.sendConfig(p.ID)
+	n.sendGreeting(p.ID)
 	n.inbox.call(func(l *loop) {
 		l.reportDue = true
 		l.checkSeatName(p)
@@ -164,6 +165,8 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 		n.inbox.call(func(l *loop) { l.checkBrokerName(peer, string(payload[1:])) })
 	case kindList:
 		n.inbox.call(func(l *loop) { l.checkPeerList(peer, string(payload[1:])) })
+	case kindGossip:
+		n.handleGossip(peer, payload[1:])
 	case kindRefusal:
 		n.handleRefusal(peer, string(payload[1:]))
 	}
