@@ -167,6 +167,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return s.Run(ctx, endpoint)
 	})
 	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model) })
+	run("history", n.recordHistory)
 	run("disk", n.retryDisk)
 	run("disk space", n.watchDiskSpace)
 	run("copies", n.backups.Run)
@@ -238,7 +239,7 @@ func (n *Node) open() error {
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
 		Machine: n.store, Reads: store.PayloadVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
-		Limits: replicaLimits(s),
+		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(),
 	})
 	if err != nil {
 		return fmt.Errorf("open the log in %s: %w%s", s.Dir, err, portOwnerSuffix(s.Bind, err))

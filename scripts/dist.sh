@@ -16,6 +16,8 @@ licenses() {
 			find "$dir" -maxdepth 1 -type f \( -iname 'licen[sc]e*' -o -iname 'notice*' -o -iname 'copying*' \) -exec cp {} "$1/$module/" \;
 			[ -n "$(ls "$1/$module")" ] || { echo "no licence in $module" >&2; exit 1; }
 		done
+	mkdir -p "$1/uplot"
+	cp console/pages/files/lib/uplot/LICENSE "$1/uplot/"
 	chmod -R u+w "$1"
 }
 

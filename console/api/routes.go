@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -99,7 +100,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/transactions/{name}/commit", "commit a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), true) }},
 		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
-	routes = slices.Concat(routes, drainRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = slices.Concat(routes, historyRoutes, drainRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, backupRoutes, siteRoutes, reloadRoutes)
 }
 
 func transfer(c *call) (any, error) {
@@ -201,7 +202,11 @@ func consumersOf(c *call) (any, error) {
 	}
 	out := []Consumer{}
 	for _, s := range b.ConsumersOf(c.destination()) {
-		out = append(out, consumerOf(&s))
+		consumer := consumerOf(&s)
+		if conn, err := b.Connection(s.Conn); err == nil { // otherwise the client has just disconnected
+			consumer.Client = cmp.Or(conn.ClientID, conn.Remote)
+		}
+		out = append(out, consumer)
 	}
 	return out, nil
 }

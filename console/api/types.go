@@ -307,11 +307,13 @@ type Consumer struct {
 	Dequeued    uint64     `json:"dequeued"`
 	Exclusive   bool       `json:"exclusive"`
 	Oldest      *time.Time `json:"oldest,omitempty"` // time of the oldest unacknowledged delivery
+	LastAck     time.Time  `json:"lastAck,omitzero"` // time of the last acknowledgement
+	Client      string     `json:"client,omitempty"` // the client id or address; only in the list of one destination
 }
 
 func consumerOf(c *broker.ConsumerStats) Consumer {
 	o := Consumer{ID: c.ID, Connection: c.Conn, Destination: c.Spec.Destination.String(), Selector: c.Spec.Selector, Prefetch: c.Prefetch, InFlight: c.Outstanding,
-		Waiting: c.Waiting, Dispatched: c.Dispatched, Dequeued: c.Dequeued, Exclusive: c.Spec.Exclusive}
+		Waiting: c.Waiting, Dispatched: c.Dispatched, Dequeued: c.Dequeued, Exclusive: c.Spec.Exclusive, LastAck: c.LastAck}
 	if !c.Oldest.IsZero() {
 		o.Oldest = &c.Oldest
 	}

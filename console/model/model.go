@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/internal/history"
 	"github.com/quorate/quorate/message"
 )
 
@@ -64,10 +65,14 @@ type Model struct {
 	Node
 	now    func() time.Time
 	pauses sync.Map // queue name to pauseRecord
+
+	history *history.History
 }
 
 // New returns the model of a node. now returns the wall-clock time.
-func New(n Node, now func() time.Time) *Model { return &Model{Node: n, now: now} }
+func New(n Node, now func() time.Time) *Model {
+	return &Model{Node: n, now: now, history: history.New()}
+}
 
 // Now returns the node's current time.
 func (m *Model) Now() time.Time { return m.now() }

@@ -4,6 +4,7 @@
 //	files/index.html   the page layout
 //	files/main.js      selects the view and refreshes it periodically
 //	files/views/       one file for each view
+//	files/lib/         unmodified copies of libraries, with their licenses
 //
 // Text from clients enters the page only as text nodes, because dom.js creates all elements. The
 // content security policy set by Handler allows only this package's scripts.

@@ -5,6 +5,7 @@ import { ask } from "../dialog.js";
 import { act } from "../act.js";
 import { table } from "../table.js";
 import { Rates } from "../spark.js";
+import { clusterCharts, historySection, messageCharts } from "../history.js";
 
 const rates = new Rates();
 
@@ -29,11 +30,12 @@ export default function cluster() {
     { label: "New master", value: (f) => f.master },
     { label: "Downtime", number: true, value: (f) => (f.gapMillis ? gap(f.gapMillis) : "none measured") },
   ], { key: (f) => String(f.term), empty: "The master has not changed since this node started." });
+  const charts = historySection("History", ["cluster", "history"], [...messageCharts.slice(0, 2), ...clusterCharts]);
   const root = el("section", {},
     el("h1", {}, "Cluster"), words, tiles,
     el("div", { class: "two" }, picture, el("div", {}, facts, members.root,
       el("p", {}, button("Transfer leadership …", () => handOver(root), { role: "admin" })))),
-    el("h2", {}, "Recent failovers"), failovers.root);
+    charts.root, el("h2", {}, "Recent failovers"), failovers.root);
 
   async function refresh() {
     const s = await get(["cluster"]);
@@ -48,6 +50,7 @@ export default function cluster() {
     picture.replaceChildren(draw(s));
     tiles.replaceChildren(...(o ? overview(o) : []));
     words.replaceChildren(...worries(s, o).map((w) => el("li", {}, w)));
+    await charts.refresh();
   }
   return { root, refresh };
 }

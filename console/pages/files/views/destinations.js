@@ -7,6 +7,7 @@ import { list } from "../list.js";
 import { Rates } from "../spark.js";
 import { sendTo } from "../send.js";
 import { otherOutcomes } from "../balance.js";
+import { historySection, messageCharts } from "../history.js";
 
 const rates = new Rates();
 
@@ -42,5 +43,8 @@ export default function destinations([kind], query) {
       rates.note(kind + d.name, [d.enqueued, d.dequeued]);
     }),
   });
-  return view;
+  if (!queues) return view;
+  const charts = historySection("History of all destinations", ["cluster", "history"], messageCharts);
+  view.root.append(charts.root);
+  return { root: view.root, refresh: () => Promise.all([view.refresh(), charts.refresh()]) };
 }

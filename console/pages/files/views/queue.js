@@ -1,6 +1,6 @@
 import { button, el } from "../dom.js";
 import { get, post, remove } from "../api.js";
-import { age, bytes, count } from "../format.js";
+import { age, bytes, count, moment } from "../format.js";
 import { ask } from "../dialog.js";
 import { act } from "../act.js";
 import { table } from "../table.js";
@@ -10,6 +10,7 @@ import { Rates } from "../spark.js";
 import { sendTo } from "../send.js";
 import { messages } from "../messages.js";
 import { balanceSection } from "../balance.js";
+import { historySection, messageCharts } from "../history.js";
 
 const rates = new Rates();
 
@@ -23,19 +24,22 @@ export default function queue([, name], query) {
   let paused = false;
   const consumers = table([
     { label: "Consumer", value: (c) => c.id },
+    { label: "Client", value: (c) => c.client },
     { label: "Selector", value: (c) => c.selector },
     { label: "Prefetch", number: true, value: (c) => count(c.prefetch) },
     { label: "In flight", number: true, value: (c) => count(c.inFlight) },
     { label: "Held for", value: (c) => age(c.oldest) },
     { label: "Acknowledged", number: true, value: (c) => count(c.dequeued) },
+    { label: "Last acknowledgement", value: (c) => (c.lastAck ? `${age(c.lastAck)} ago, at ${moment(c.lastAck)}` : "never") },
   ], { key: (c) => c.id, empty: "This queue has no consumers." });
   const content = messages(path, query);
   const balance = balanceSection();
+  const charts = historySection("History", [...path, "history"], messageCharts);
   const root = el("section", {},
     el("div", { class: "bar" }, el("h1", {}, el("a", { href: "#/queues" }, "Queues"), " / ", name, " ", badges),
       button("Send …", () => sendTo(root, path), { role: "operator" }), pause,
       button("Purge …", purge, { role: "operator", danger: true }), button("Delete …", drop, { role: "admin", danger: true })),
-    tiles, el("h2", {}, "Diagnosis"), why, balance.root, el("h2", {}, "Consumers"), consumers.root, content.root);
+    tiles, el("h2", {}, "Diagnosis"), why, charts.root, el("h2", {}, "Consumers"), consumers.root, balance.root, content.root);
   content.root.addEventListener("now", () => root.dispatchEvent(new Event("now")));
 
   const deadLetters = deadLetterSection(path, () => root.dispatchEvent(new Event("now")));
@@ -88,7 +92,7 @@ export default function queue([, name], query) {
       tile("Size", bytes(q.bytes)));
     tell(reasons);
     consumers.fill(clients);
-    await Promise.all([balance.fill(q.balance), content.refresh(q)]);
+    await Promise.all([charts.refresh(), balance.fill(q.balance), content.refresh(q)]);
   }
 
   /** Shows the reasons. Those that stay the same are left alone, and a button that has the focus keeps it. */

@@ -1,0 +1,80 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/testkit/proc"
+)
+
+// awaitHistory waits until the cluster-wide history of a node meets a condition.
+func awaitHistory(t *testing.T, n *Node, want string, ok func(*model.History) bool) {
+	t.Helper()
+	tick, limit := time.Tick(10*time.Millisecond), time.After(3*time.Minute)
+	for {
+		h, err := n.model.ClusterHistory("1h")
+		if err == nil && ok(&h) {
+			return
+		}
+		select {
+		case <-tick:
+		case <-limit:
+			t.Fatalf("the history has no %s: %d series, failovers %+v, %v", want, len(h.Series), h.Failovers, err)
+		}
+	}
+}
+
+// The slaves receive the master's samples, and keep them when the master is gone. A node that
+// starts later receives the samples and the failover that it has missed.
+func TestHistorySurvivesTheMaster(t *testing.T) {
+	t.Parallel()
+	ports, err := proc.Ports(3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodes, clients, flags := map[string]*Node{}, map[string]*console.Client{}, map[string]map[string]string{}
+	var names []string
+	for _, p := range ports {
+		names = append(names, fmt.Sprintf("127.0.0.1:%d", p))
+	}
+	for _, name := range names {
+		flags[name] = map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0", "bind": name, "peers": strings.Join(names, ","), "replicas": "3"}
+		nodes[name], clients[name] = runFlags(t, World{}, flags[name])
+	}
+	for name, c := range clients { // wait until each node has opened its log
+		for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+			if st, err := c.Status(t.Context()); err == nil && st.Ready {
+				break
+			}
+		}
+		awaitHistory(t, nodes[name], "sample", func(h *model.History) bool { return len(h.Series) > 0 })
+	}
+	master := awaitRole(t, clients, console.Master)
+	var first time.Time // the start of the first point
+	firstPoint := func(h *model.History) time.Time {
+		for _, s := range h.Series {
+			if i := slices.IndexFunc(s.Points, func(p *float64) bool { return p != nil }); s.Name == "diskFree" && s.Label == master && i >= 0 {
+				return h.Start.Add(time.Duration(i) * time.Minute)
+			}
+		}
+		return time.Time{}
+	}
+	awaitHistory(t, nodes[master], "free space", func(h *model.History) bool { first = firstPoint(h); return !first.IsZero() })
+	nodes[master].Stop()
+	<-nodes[master].Done()
+	delete(clients, master)
+	complete := func(h *model.History) bool {
+		return firstPoint(h).Equal(first) && len(h.Failovers) > 0
+	}
+	for name := range clients {
+		awaitHistory(t, nodes[name], "first sample or no failover", complete)
+	}
+	nodes[master], clients[master] = runFlags(t, World{}, flags[master])
+	awaitRole(t, map[string]*console.Client{master: clients[master]}, console.Slave)
+	awaitHistory(t, nodes[master], "first sample or no failover after the restart", complete)
+}
