@@ -122,12 +122,12 @@ CONSOLES ?= 5.15.16
 test-consoles: build ## compare the refusals on port 8161 with stock ActiveMQ versions (CONSOLES)
 	QUORATE_CONSOLES=$$(./scripts/consoles.sh $(CONSOLES)) $(GO) test -count=1 -timeout 30m -v ./test/consoles
 
-# The target uses a real Prometheus, a real Kubernetes API server and Telegraf.
-test-monitoring: build ## test the metrics, dashboard, alert rules and Helm chart
+# The target uses a real Prometheus, a real Kubernetes API server, Zabbix, Telegraf, Datadog's check and JMX clients.
+test-monitoring: build ## test the files in deploy/monitoring, JMX clients and the Helm chart
 	tools=$$(./scripts/monitors.sh) && \
 	$$tools/promtool test rules deploy/monitoring/alerts_test.yml && \
 	$$tools/helm lint --strict deploy/helm/quorate && \
-	QUORATE_MONITORS=$$tools $(GO) test -count=1 -timeout 30m -run 'TestPrometheus$$|TestChart$$|TestProxies$$' -v ./test && \
+	QUORATE_MONITORS=$$tools $(GO) test -count=1 -timeout 30m -run 'TestPrometheus$$|TestChart$$|TestProxies$$|TestJMXClient$$|TestZabbix$$|TestDatadog$$' -v ./test && \
 	QUORATE_BINARY=$(CURDIR)/bin/quorate $(GO) -C test/monitors test -count=1 .
 
 # The cluster has NODES (3) nodes and forwards RATE (4000) messages per second.

@@ -1,9 +1,9 @@
 #!/bin/sh
 # Installs what make monitors drives, and prints the directory of the programs: Prometheus, Helm and the API server of
-# Kubernetes from conda-forge, promtool as a Go module, Jolokia's client for Java from Maven.
+# Kubernetes from conda-forge, promtool as a Go module, Jolokia's client for Java from Maven, Datadog's check library from PyPI.
 set -eu
 cd "$(dirname "$0")/.."
-promtool=v0.316.0 jolokia=2.6.0
+promtool=v0.316.0 jolokia=2.6.0 datadog=38.5.0
 
 bin=$PWD/.cache/monitors/bin
 if [ ! -x "$bin/helm" ] || [ ! -x "$bin/prometheus" ] || [ ! -x "$bin/kube-apiserver" ]; then
@@ -14,5 +14,10 @@ for jar in client-jmx-adapter client-java core json; do # with which Java asks J
 	[ -e "$PWD/.cache/monitors/jmx/jolokia-$jar-$jolokia.jar" ] || mvn -q -B org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy \
 		-Dartifact="org.jolokia:jolokia-$jar:$jolokia" -DoutputDirectory="$PWD/.cache/monitors/jmx" >&2
 done
+venv=$PWD/.cache/monitors/datadog
+if ! "$venv/bin/python" -c 'import datadog_checks.base' 2>/dev/null; then
+	python3 -m venv "$venv"
+	"$venv/bin/pip" install -q "datadog-checks-base[deps]==$datadog" >&2
+fi
 [ -x "$bin/promtool" ] || GOBIN=$bin go install -tags remove_all_sd "github.com/prometheus/prometheus/cmd/promtool@$promtool" >&2
 echo "$bin"

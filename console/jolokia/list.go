@@ -14,7 +14,7 @@ func (a *responder) version() any {
 	return object{
 		{"agent", "1.3.5"}, {"protocol", protocol},
 		{"info", object{{"product", "activemq"}, {"vendor", "Quorate"}, {"version", a.st.Version}}},
-		{"config", object{{"agentId", a.st.Node}, {"agentType", "servlet"}, {"maxDepth", "0"}, {"maxCollectionSize", "0"}}},
+		{"config", object{{"agentId", a.st.Broker}, {"agentType", "servlet"}, {"maxDepth", "0"}, {"maxCollectionSize", "0"}}},
 	}
 }
 

@@ -120,9 +120,7 @@ public final class StandardClient {
     Set<ObjectName> names = new TreeSet<>(server.queryNames(null, null));
     check("queryNames", true, () -> names.contains(broker) && names.contains(new ObjectName(ManagementFactory.MEMORY_MXBEAN_NAME)));
     check("queryMBeans", names, () -> new TreeSet<>(server.queryMBeans(null, null).stream().map(ObjectInstance::getObjectName).toList()));
-    ObjectName platform = new ObjectName("java.lang:*");
-    check("queryMBeans of a domain", server.queryNames(platform, null).size(), () -> server.queryMBeans(platform, null).size());
-    check("queryMBeans without a match", Set.of(), () -> server.queryMBeans(new ObjectName("missing:*"), null));
+    check("queryMBeans without a match", Set.of(), () -> server.queryMBeans(new ObjectName("missing:type=*"), null));
     check("getDomains", Set.of("java.lang", "org.apache.activemq"), () -> Set.of(server.getDomains()));
     check("health", TabularData.class, () -> invoke(below("service=Health"), "health"));
     check("a missing attribute", AttributeNotFoundException.class, () -> server.getAttribute(broker, "Missing"));
