@@ -287,13 +287,20 @@ func clusterTransferCommand() *cobra.Command {
 		Use:   "transfer [NODE]",
 		Short: "Transfer leadership to another node",
 		Long: `Transfers leadership to NODE, or to the best slave if NODE is omitted. Write NODE as
-'quorate cluster status' shows it. All clients have to reconnect. Run the command on the
-master's machine.`,
+'quorate cluster status' shows it. Run the command on the master's machine.
+
+The master stops delivering, waits up to two seconds for acknowledgements, and disconnects its
+clients, which have to reconnect. It passes the non-persistent messages on, up to
+usage.handoverLimit. It also passes on the temporary destinations and non-durable
+subscriptions of OpenWire clients with failover. The command prints how many messages were
+passed on, and how many were discarded. Nothing is passed on while a node runs an earlier
+version.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	s := socketsOf(c)
 	var timeout time.Duration
 	periodVar(c.Flags(), &timeout, "timeout", 30*time.Second, "how long to wait until the other node is master")
+	asJSON := c.Flags().Bool("json", false, "print the result as JSON")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		to := ""
 		if len(args) > 0 {
@@ -305,35 +312,46 @@ master's machine.`,
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), timeout)
 		defer cancel()
-		return transfer(ctx, c.OutOrStdout(), clients, to)
+		if !*asJSON {
+			return transfer(ctx, c.OutOrStdout(), clients, to)
+		}
+		result, err := requestTransfer(ctx, clients, to)
+		if err != nil {
+			return err
+		}
+		return printJSON(c.OutOrStdout(), result)
 	}
 	return c
 }
 
 func transfer(ctx context.Context, out io.Writer, clients []*console.Client, to string) error {
+	result, err := requestTransfer(ctx, clients, to)
+	if err == nil {
+		result.print(out)
+	}
+	return err
+}
+
+func requestTransfer(ctx context.Context, clients []*console.Client, to string) (result transferResult, err error) {
 	answers, responders, err := queryStatus(ctx, clients)
 	if len(answers) == 0 {
-		return err
+		return result, err
 	}
 	i := slices.IndexFunc(answers, func(s console.Status) bool { return s.Role == console.Master })
 	if i < 0 {
 		master := answers[0].Master
 		if master == "" {
-			return errors.New("cannot transfer leadership: there is no master")
+			return result, errors.New("cannot transfer leadership: there is no master")
 		}
-		return fmt.Errorf("%s is not the master: run this command on the machine of %s", answers[0].Node, master)
+		return result, fmt.Errorf("%s is not the master: run this command on the machine of %s", answers[0].Node, master)
 	}
 	began := time.Now()
 	after, err := responders[i].Transfer(ctx, to)
 	if err != nil {
-		return fmt.Errorf("transfer leadership from %s: %w", answers[i].Node, err)
+		return result, fmt.Errorf("transfer leadership from %s: %w", answers[i].Node, err)
 	}
 	next, err := nextMaster(ctx, responders[i], after, answers[i].Node)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "%s transferred leadership to %s in %v\n", answers[i].Node, next, time.Since(began).Round(time.Millisecond))
-	return nil
+	return transferResult{From: answers[i].Node, To: next, Millis: time.Since(began).Milliseconds(), Handover: after.LastTransfer}, err
 }
 
 // nextMaster polls the old master until it reports a new master, and returns the new master's name.

@@ -314,6 +314,9 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 		name = fmt.Sprintf("node, process %d", pid)
 		exited = func() bool { return daemon.Exited(pid) }
 	}
+	watch, endWatch := context.WithCancel(ctx)
+	defer endWatch()
+	report := console.NewClient(cfg.AdminSocket).WatchStop(watch, time.Second)
 	ask, cancel := context.WithTimeout(ctx, 2*time.Second)
 	err = console.NewClient(cfg.AdminSocket).Stop(ask)
 	cancel()
@@ -328,6 +331,8 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	}
 	fmt.Fprintf(out, "stopping %s\n", name)
 	if waitUntil(ctx, cfg.StopTimeout+2*time.Second, exited) {
+		defer time.AfterFunc(time.Second, endWatch).Stop() // the report has arrived, unless the socket belongs to another process
+		printHandover(out, report())
 		fmt.Fprintln(out, "stopped")
 		return nil
 	}

@@ -200,6 +200,7 @@ type Usage struct {
 	Memory            int64         // bodies and headers held for dispatch
 	Store             int64         // pending persistent messages
 	Temp              int64         // non-persistent messages that spilled to disk
+	Handover          int64         // size of the non-persistent messages that a planned transfer passes on
 	Transaction       int64         // size of one transaction, and of all open transactions together
 	BinTime           time.Duration // how long purged, removed or deleted messages stay in the bin; 0 disables the bin
 	BinLimit          int64         // disk space for the bin; 0 means a tenth of Store

@@ -30,10 +30,17 @@ type Server struct {
 	node   Node
 	log    *slog.Logger
 	mounts map[string]http.Handler
+
+	stopping context.Context // done when the context of Run has ended
+	stop     func()
 }
 
 // New returns a server for a node.
-func New(node Node, log *slog.Logger) *Server { return &Server{node: node, log: log} }
+func New(node Node, log *slog.Logger) *Server {
+	s := &Server{node: node, log: log}
+	s.stopping, s.stop = context.WithCancel(context.Background())
+	return s
+}
 
 // Mount registers a handler for a path prefix. It must be called before Run. The handler can
 // identify the requesting user with [Caller].
@@ -66,6 +73,7 @@ func (s *Server) Run(ctx context.Context, ln net.Listener) error {
 		return err
 	case <-ctx.Done():
 	}
+	s.stop()
 	grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	if err := srv.Shutdown(grace); err != nil {
@@ -99,6 +107,7 @@ func (s *Server) Handler() http.Handler {
 		s.node.Stop()
 		writeJSON(w, http.StatusAccepted, struct{}{})
 	})
+	mux.HandleFunc("GET /stop/report", s.serveStopReport)
 	if m, ok := s.node.(Messaging); ok {
 		s.messagingRoutes(mux, m)
 	}

@@ -44,7 +44,9 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 	n.storeStopped = false
 	n.logLine(logline.Starting, versionPrefix+n.version, n.cfg.BrokerName, n.id)
 	r.broker = broker.New(n.brokerConfig(st.Term))
-	if err := r.broker.Start(ctx); err != nil {
+	if err := r.broker.Start(ctx); errors.Is(err, broker.ErrUnknown) || errors.Is(err, broker.ErrNotMaster) {
+		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err) // the broker could not delete the record of a handover
+	} else if err != nil {
 		return nil, fmt.Errorf("start the broker: %w", err)
 	}
 	n.awaitPermissions(ctx)

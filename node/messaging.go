@@ -34,7 +34,7 @@ var persistence = map[string]broker.Persistence{
 func limits(cfg *config.Config) broker.Limits {
 	u, quotas := cfg.Usage, cfg.Quotas.WithDefaults(cfg.MemoryLimit)
 	l := broker.Limits{Memory: u.Memory, Store: u.Store, Temp: u.Temp, Transaction: u.Transaction, SendTimeout: u.FailIfNoSpaceWait}
-	l.Quotas = &quotas
+	l.Quotas, l.Handover = &quotas, cmp.Or(u.Handover, -1)
 	if u.FailIfNoSpace {
 		l.SendTimeout = -1
 	}

@@ -75,6 +75,9 @@ type Node struct {
 	done     chan struct{} // closed when Run has returned
 	failed   chan error    // failures that make the master step down
 
+	transfers    chan transferRequest // served by the role loop
+	lastTransfer atomic.Pointer[console.Handover]
+
 	storeStopped bool // the "store stopped" line was already logged; owned by the role loop
 
 	mu struct {
@@ -110,6 +113,7 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 		id:          fmt.Sprintf("ID:%s-%d-%d-0:1", host, os.Getpid(), now.UnixMilli()),
 		ldapQueried: make(chan struct{}), stop: make(chan struct{}), restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
+	n.transfers = make(chan transferRequest)
 	n.running.Store(&running{cfg: cfg, report: report, messaging: messaging})
 	n.fingerprint.update(cfg.Fingerprints())
 	n.fingerprint.updateAccess(cfg.Access)
@@ -238,7 +242,7 @@ func (n *Node) open() error {
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Machine: n.store, Reads: store.PayloadVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
+		Machine: n.store, Reads: store.HandoverVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(),
 	})
 	if err != nil {

@@ -42,6 +42,8 @@ func (n *Node) runRoleLoop(ctx context.Context) {
 			f.stepDown(ctx, err)
 		case err := <-n.failed:
 			f.stepDown(ctx, err)
+		case request := <-n.transfers:
+			f.transfer(ctx, request)
 		case <-stop:
 			f.shutdown(ctx)
 			return
@@ -178,12 +180,7 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	if f.master != nil {
 		f.master.networks.stop() // stop the bridges first, while their messages in flight can still be acknowledged
 	}
-	st := n.replica.Status()
-	if st.Role == replica.Leader && len(st.Peers) > 0 {
-		if err := n.replica.Resign(ctx); err != nil {
-			n.log.Warn("Cannot transfer leadership before stopping", "error", err)
-		}
-	}
+	f.resign(ctx)
 	f.demote(n.replica.Status(), broker.ErrUnknown)
 	f.stopSlave()
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -44,7 +43,7 @@ func (n *Node) Status() console.Status {
 	n.mu.Unlock()
 	s.Role, s.Ready, s.Reason = n.state(st, serving, stopping, failure)
 	n.addFaults(&s, &st, serving)
-	s.Members = members(st)
+	s.Members, s.LastTransfer = members(st), n.lastTransfer.Load()
 	for _, m := range s.Members {
 		if m.Role == console.Master {
 			s.Master = m.Seat
@@ -211,30 +210,6 @@ func connectedMembers(st replica.Status) (up int, missing []string) {
 	return up, missing
 }
 
-// transferTimeout is the maximum time from the start of a leadership transfer until this node knows
-// the new master.
-const transferTimeout = 10 * time.Second
-
-// Transfer transfers leadership to the named member, or to the best slave if to is empty. It
-// returns nil once another node is master. If no other node can take over, this node remains
-// master.
-func (n *Node) Transfer(ctx context.Context, to string) error {
-	st := n.replica.Status()
-	if st.Role != replica.Leader {
-		return fmt.Errorf("this node is not the master; the master is %s", masterName(st))
-	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	err := n.transferTo(ctx, &st, to)
-	for errors.Is(err, replica.ErrCatchingUp) && wait(ctx, 100*time.Millisecond) {
-		err = n.transferTo(ctx, &st, to) // retry, because a node that has just joined catches up quickly
-	}
-	if err != nil {
-		return err
-	}
-	return n.awaitSuccessor(ctx)
-}
-
 // wait sleeps for d. It returns false if ctx is done first.
 func wait(ctx context.Context, d time.Duration) bool {
 	select {
@@ -243,24 +218,6 @@ func wait(ctx context.Context, d time.Duration) bool {
 	case <-ctx.Done():
 		return false
 	}
-}
-
-func (n *Node) transferTo(ctx context.Context, st *replica.Status, to string) error {
-	if to == "" {
-		return n.replica.HandOver(ctx)
-	}
-	var names []string
-	for _, s := range st.Table.Seats {
-		switch {
-		case s.Name != to:
-			names = append(names, s.Name)
-		case replica.ID(s.ID) == st.ID:
-			return fmt.Errorf("%s is already the master", to)
-		default:
-			return n.replica.Transfer(ctx, replica.ID(s.ID))
-		}
-	}
-	return fmt.Errorf("unknown node %q: the members are %s", to, strings.Join(names, ", "))
 }
 
 // awaitSuccessor waits until another node is master.

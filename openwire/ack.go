@@ -86,6 +86,10 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 		k.settleList(set.list[:n], outcome, tx)
 		set.first, set.last = set.list[n].ID, set.list[n].ID
 	}
+	if k.mayBeUnfinished(a, tx) && set.last > 0 {
+		k.sub.Settle(set.first, set.last-1, outcome, nil, nil)
+		set.first, outcome = set.last, broker.Outcome{Result: broker.Received}
+	}
 	k.sub.Settle(set.first, set.last, outcome, tx, k.c.callback(r))
 	k.noteBatch(a)
 	k.awaitPull()

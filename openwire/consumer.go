@@ -30,6 +30,7 @@ type consumer struct {
 
 	prefetch policyPrefetch
 	batches  batchProbe
+	flush    flushState
 }
 
 // subscribe creates a subscription. After a failover the client starts with a prefetch of 0, and

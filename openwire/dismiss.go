@@ -17,6 +17,7 @@ func (c *connection) dismiss(ctx context.Context, _ duplex.Departure) {
 	if bc != nil { // nil between two logins
 		bc.ExpectReconnect()
 	}
+	c.flushBatches(ctx)
 	c.Quiesce(ctx)
 	c.Part(ctx, nil)
 }

@@ -66,6 +66,19 @@ func (n *Node) Resign(ctx context.Context) error {
 	return n.do(func(l *loop) error { l.stepDown(); return nil })
 }
 
+// CanTransfer returns the error with which Transfer would be refused now, or with which HandOver
+// would be refused if to is 0.
+func (n *Node) CanTransfer(to ID) error {
+	return n.do(func(l *loop) error {
+		if to == 0 && l.leaderTerm != nil {
+			if to = l.bestSlave(); to == 0 {
+				return ErrNobody
+			}
+		}
+		return l.checkTransfer(to)
+	})
+}
+
 func (n *Node) transferLeadership(ctx context.Context, choose func(*loop) (ID, error)) error {
 	deadline := link.Now() + transferTimeout
 	if t, ok := ctx.Deadline(); ok {
@@ -94,23 +107,31 @@ func (n *Node) transferLeadership(ctx context.Context, choose func(*loop) (ID, e
 	}
 }
 
-func (l *loop) beginTransfer(h *leaderTransfer) {
-	_, voter := l.voters()[uint64(h.to)]
+// checkTransfer returns an error if a transfer to the given node cannot begin.
+func (l *loop) checkTransfer(to ID) error {
+	_, voter := l.voters()[uint64(to)]
 	switch {
 	case l.leaderTerm == nil:
-		h.done(ErrNotLeader)
+		return ErrNotLeader
 	case l.transfer != nil:
-		h.done(errors.New("a leadership transfer is already in progress"))
-	case h.to == l.id:
-		h.done(nil)
-	case !voter || !l.responsive(h.to):
-		h.done(fmt.Errorf("%w: node %s is not responding", ErrNobody, idText(h.to)))
-	case l.progress(h.to).State == tracker.StateSnapshot:
-		h.done(ErrCatchingUp)
-	default:
-		l.leaderTerm.paused = true
-		l.transfer = h
+		return errors.New("a leadership transfer is already in progress")
+	case to == l.id:
+		return nil
+	case !voter || !l.responsive(to):
+		return fmt.Errorf("%w: node %s is not responding", ErrNobody, idText(to))
+	case l.progress(to).State == tracker.StateSnapshot:
+		return ErrCatchingUp
 	}
+	return nil
+}
+
+func (l *loop) beginTransfer(h *leaderTransfer) {
+	if err := l.checkTransfer(h.to); err != nil || h.to == l.id {
+		h.done(err)
+		return
+	}
+	l.leaderTerm.paused = true
+	l.transfer = h
 }
 
 // advanceTransfer performs the next step of the leadership transfer in progress.

@@ -84,6 +84,9 @@ const (
 	// PayloadVersion is the format version from which messages may have compressed bodies or refer
 	// to blobs. It adds no operation, so batch versions are unaffected.
 	PayloadVersion = 4
+	// HandoverVersion is the version from which a new master imports the volatile state of a planned
+	// transfer. Nodes only report it to each other. It adds no operation and is never logged.
+	HandoverVersion = 5
 	// baseVersion is the batch version that every possible member can read.
 	baseVersion = 2
 )

@@ -87,6 +87,8 @@ var messages = []Limit{
 		Beyond: "The producer is blocked, and then receives an error."},
 	{Resource: "Non-persistent messages on disk", Scope: "broker", Key: "usage.temp",
 		Beyond: "The producer is blocked, and then receives an error."},
+	{Resource: "Non-persistent messages that a planned transfer passes on", Scope: "broker", Key: "usage.handoverLimit",
+		Beyond: "The newest messages of the largest backlogs are discarded and reported."},
 	{Resource: "Open transactions", Scope: "transaction, and broker", Key: "usage.transactionLimit",
 		Beyond: "The send or acknowledgement is refused."},
 	{Resource: "Headers and properties", Scope: "persistent message", Source: "store.MaxHeader", Unit: Bytes,

@@ -1,0 +1,63 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"time"
+)
+
+// A Handover reports what a planned transfer did with the messages that were only in the master's
+// memory or in its temporary storage.
+type Handover struct {
+	At            time.Time `json:"at"`
+	Messages      int64     `json:"messages"`         // messages that were passed on to the next master
+	Bytes         int64     `json:"bytes"`            // their size
+	Temporary     int       `json:"temporary"`        // temporary destinations that were passed on
+	Subscriptions int       `json:"subscriptions"`    // non-durable subscriptions that were passed on
+	Discarded     int64     `json:"discarded"`        // messages that were not passed on
+	Reason        string    `json:"reason,omitempty"` // why messages were discarded, or why nothing could be passed on
+}
+
+// serveStopReport answers when the node stops, with the report of the transfer that the stop has
+// caused, or with null. It sends the response header at once, so that the client can request the
+// stop afterwards.
+func (s *Server) serveStopReport(w http.ResponseWriter, r *http.Request) {
+	earlier := s.node.Status().LastTransfer
+	w.Header().Set("Content-Type", "application/json")
+	_ = http.NewResponseController(w).Flush() // an error means that the client has disconnected
+	select {
+	case <-s.stopping.Done():
+	case <-r.Context().Done():
+		return
+	}
+	report := s.node.Status().LastTransfer
+	if report != nil && earlier != nil && report.At.Equal(earlier.At) {
+		report = nil
+	}
+	_ = json.NewEncoder(w).Encode(report)
+}
+
+// WatchStop subscribes to the report of the node's next stop. The returned function waits until the
+// node stops or ctx ends. Its result is nil if the node has not transferred leadership, has not
+// responded within timeout, or runs an earlier version.
+func (c *Client) WatchStop(ctx context.Context, timeout time.Duration) (report func() *Handover) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer time.AfterFunc(timeout, cancel).Stop()
+	var resp *http.Response
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://node/stop/report", nil)
+	if err == nil {
+		resp, err = c.http.Do(req)
+	}
+	return func() (h *Handover) {
+		defer cancel()
+		if err != nil {
+			return nil
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK || json.NewDecoder(resp.Body).Decode(&h) != nil {
+			return nil
+		}
+		return h
+	}
+}

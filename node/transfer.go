@@ -1,0 +1,240 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
+)
+
+const (
+	// transferTimeout limits the wait for an eligible successor, and the wait for the new master
+	// after this node has stepped down.
+	transferTimeout = 10 * time.Second
+	// The limits of the steps of a handover. A shorter deadline of the caller reduces them.
+	settleTimeout  = 2 * time.Second  // for the acknowledgements of delivered messages
+	dismissTimeout = 2 * time.Second  // for the disconnect of the clients
+	exportTimeout  = 10 * time.Second // for writing the volatile state to the log
+	// versionTimeout limits the wait for the version of a node that has just connected.
+	versionTimeout = 500 * time.Millisecond
+)
+
+// A transferRequest asks the role loop for a planned transfer.
+type transferRequest struct {
+	to       replica.ID // 0: the best slave
+	deadline time.Time  // zero: none
+	done     chan error
+}
+
+// Transfer performs a planned transfer of leadership to the named member, or to the best slave if to
+// is empty. It passes the volatile state on, and returns nil once another node is master. If no
+// other node can take over, this node remains master and its clients stay connected. Status has the
+// report afterwards. Transfer must not be called by the role loop.
+func (n *Node) Transfer(ctx context.Context, to string) error {
+	target, err := n.awaitCandidate(ctx, to)
+	if err != nil {
+		return err
+	}
+	request := transferRequest{to: target, done: make(chan error, 1)}
+	request.deadline, _ = ctx.Deadline()
+	select {
+	case n.transfers <- request:
+	case <-n.stop:
+		return errors.New("this node is stopping")
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case err = <-request.done:
+	case <-ctx.Done():
+		err = fmt.Errorf("the transfer has not finished yet: %w", ctx.Err())
+	}
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	return n.awaitSuccessor(ctx)
+}
+
+// awaitCandidate checks that the named member, or any slave, can take over. It returns the id of the
+// member, or 0 if to is empty.
+func (n *Node) awaitCandidate(ctx context.Context, to string) (replica.ID, error) {
+	st := n.replica.Status()
+	if st.Role != replica.Leader {
+		return 0, fmt.Errorf("this node is not the master; the master is %s", masterName(st))
+	}
+	target, err := transferTarget(&st, to)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	err = n.replica.CanTransfer(target)
+	for errors.Is(err, replica.ErrCatchingUp) && wait(ctx, 100*time.Millisecond) {
+		err = n.replica.CanTransfer(target) // retry, because a node that has just joined catches up quickly
+	}
+	return target, err
+}
+
+func transferTarget(st *replica.Status, to string) (replica.ID, error) {
+	if to == "" {
+		return 0, nil
+	}
+	var names []string
+	for _, s := range st.Table.Seats {
+		switch {
+		case s.Name != to:
+			names = append(names, s.Name)
+		case replica.ID(s.ID) == st.ID:
+			return 0, fmt.Errorf("%s is already the master", to)
+		default:
+			return replica.ID(s.ID), nil
+		}
+	}
+	return 0, fmt.Errorf("unknown node %q: the members are %s", to, strings.Join(names, ", "))
+}
+
+// transfer serves a request of Transfer. If the transfer fails after the handover, the services
+// stop all the same. The role loop then starts them again, and the new broker imports the state.
+func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
+	n := f.n
+	if err := n.replica.CanTransfer(request.to); err != nil {
+		request.done <- err
+		return
+	}
+	report, handedOver := f.master.handOver(ctx, request.deadline)
+	var err error
+	if request.to == 0 {
+		err = n.replica.HandOver(ctx)
+	} else {
+		err = n.replica.Transfer(ctx, request.to)
+	}
+	if handedOver && errors.Is(err, replica.ErrNotLeader) {
+		err = nil // an election has replaced the transfer
+	}
+	if err == nil {
+		n.recordTransfer(report)
+	} else if handedOver {
+		n.log.Warn("The transfer of leadership has failed after the clients were disconnected", "error", err, "discarded", report.Discarded)
+	}
+	request.done <- err
+	if handedOver {
+		f.demote(n.replica.Status(), broker.ErrUnknown)
+	}
+}
+
+// resign gives up leadership before the node stops. The node steps down even without a successor.
+func (f *roleLoop) resign(ctx context.Context) {
+	n := f.n
+	if st := n.replica.Status(); st.Role != replica.Leader || len(st.Peers) == 0 {
+		return
+	}
+	var report console.Handover
+	if err := n.replica.CanTransfer(0); err != nil {
+		report = f.master.withoutHandover(err)
+	} else {
+		deadline, _ := ctx.Deadline()
+		report, _ = f.master.handOver(ctx, deadline)
+	}
+	if err := n.replica.Resign(ctx); err != nil {
+		n.log.Warn("Cannot transfer leadership before stopping", "error", err)
+	}
+	n.recordTransfer(report)
+}
+
+// handOver disconnects the clients and writes the volatile state to the log. If it reports true,
+// the broker serves no more and must be stopped. It changes nothing if a node could not import the
+// state. r is nil if this node leads without serving.
+func (r *master) handOver(ctx context.Context, deadline time.Time) (report console.Handover, begun bool) {
+	if r == nil {
+		return report, false
+	}
+	n := r.n
+	if err := n.awaitHandoverSupport(ctx); err != nil {
+		return r.withoutHandover(err), false
+	}
+	available := time.Until(deadline)
+	step := func(limit time.Duration, share int, run func(context.Context)) {
+		if !deadline.IsZero() {
+			limit = min(limit, available/time.Duration(share))
+		}
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		run(ctx)
+	}
+	r.networks.stop() // first, while their messages in flight can still be acknowledged
+	r.stopExpiry()
+	if r.connectors != nil {
+		for _, c := range r.connectors.all {
+			c.server.Pause()
+		}
+	}
+	step(settleTimeout, 6, r.broker.BeginHandover)
+	if r.connectors != nil {
+		step(dismissTimeout, 6, r.connectors.dismissAll)
+	}
+	n.setServing(nil) // an operator's command would not affect the exported messages
+	step(exportTimeout, 3, func(ctx context.Context) {
+		passed, err := r.broker.HandOver(ctx)
+		report = console.Handover{Messages: passed.Messages, Bytes: passed.Bytes, Temporary: passed.Temporary, Subscriptions: passed.Subscriptions, Discarded: passed.Discarded}
+		if err != nil {
+			report.Reason = "the messages could not be written to the log: " + err.Error()
+		} else if passed.Discarded > 0 {
+			report.Reason = "they exceed usage.handoverLimit, or their clients cannot resume a temporary queue or subscription"
+		}
+	})
+	return report, true
+}
+
+// withoutHandover returns the report of a transfer that passes nothing on. r may be nil.
+func (r *master) withoutHandover(why error) console.Handover {
+	if r == nil {
+		return console.Handover{}
+	}
+	return console.Handover{Discarded: r.broker.VolatileMessages(), Reason: why.Error()}
+}
+
+// awaitHandoverSupport returns an error if a reachable node cannot import a handover.
+func (n *Node) awaitHandoverSupport(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	for {
+		peers := n.replica.Status().Peers
+		unknown := slices.ContainsFunc(peers, func(p replica.PeerStatus) bool { return p.Up && p.Reads == 0 })
+		if !unknown || !wait(ctx, 10*time.Millisecond) {
+			return checkHandoverSupport(peers)
+		}
+	}
+}
+
+func checkHandoverSupport(peers []replica.PeerStatus) error {
+	for _, p := range peers {
+		if p.Up && p.Reads < store.HandoverVersion {
+			return fmt.Errorf("node %s runs an earlier version", p.Seat)
+		}
+	}
+	return nil
+}
+
+// recordTransfer logs the report of a planned transfer, and keeps it for the status.
+func (n *Node) recordTransfer(report console.Handover) {
+	report.At = n.env.Now()
+	n.lastTransfer.Store(&report)
+	args := []any{"passed", report.Messages, "bytes", report.Bytes, "temporary", report.Temporary, "subscriptions", report.Subscriptions, "discarded", report.Discarded}
+	if report.Reason != "" {
+		args = append(args, "reason", report.Reason)
+	}
+	if report.Discarded > 0 {
+		n.log.Warn("Planned transfer: non-persistent messages were discarded", args...)
+	} else {
+		n.log.Info("Planned transfer: no message was discarded", args...)
+	}
+}
