@@ -113,7 +113,7 @@ test-limits: build ## check the refusal at each limit; measure how time and memo
 # and compares behaviour with a real ActiveMQ.
 test-compat: build ## test ActiveMQ client versions (CLIENTS), AMQP and MQTT clients, and every console page
 	QUORATE_COMPAT="$(or $(CLIENTS),all)" $(GO) test -count=1 -timeout 120m -run 'Compatibility$$|TestBesideActiveMQ|TestAMQPClients|TestMQTTClients|TestQpid' -v ./test
-	QUORATE_PAGES=1 $(GO) test -count=1 -timeout 20m -run TestPages -v ./console/web
+	QUORATE_PAGES=1 $(GO) test -count=1 -timeout 20m -run TestPages -v ./console/web ./test
 
 test-activemq: build ## compare behaviour with a real ActiveMQ; docs/differences.md must list each difference
 	QUORATE_BESIDE=1 $(GO) test -count=1 -timeout 20m -v ./test/beside
@@ -202,7 +202,7 @@ torture-hours: ## print the hours of torture testing for each revision
 
 ##@ Benchmarks
 .PHONY: bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog
-.PHONY: bench-availability bench-standby bench-import
+.PHONY: bench-availability bench-standby bench-import bench-dead-letters
 
 # The runs of the brokers are interleaved.
 bench: build ## compare with other brokers: workloads (a) to (f), OpenWire, MQTT, AMQP; see docs/benchmarks.md
@@ -240,6 +240,9 @@ bench-availability: deps ## measure the longest time without a confirmed send fo
 
 bench-standby: build ## measure the lag of a standby site behind NODES (3) nodes at full load for SITE_TIME (2m)
 	QUORATE_SITE_NODES=$(or $(NODES),3) QUORATE_SITE_TIME=$(or $(SITE_TIME),2m) $(GO) test -count=1 -timeout 0 -run TestSiteUnderLoad -v ./test
+
+bench-dead-letters: ## group and retry one million dead letters
+	QUORATE_DEAD_LETTERS=1000000 $(GO) test -count=1 -run TestDeadLettersWithUniqueCauses -v ./console/api
 
 bench-import: ## import MESSAGES (1000000) of 1 KiB from LevelDB and KahaDB; STORES=dir keeps the stores
 	$(GO) test -count=1 -timeout 60m -v ./test/imports -run TestSpeed -messages $(or $(MESSAGES),1000000) -stores '$(abspath $(STORES))'

@@ -8,8 +8,8 @@ import (
 
 // Configured is implemented by a Node that can show its configuration.
 type Configured interface {
-	// Configuration returns the running configuration and its report. Both are read-only.
-	Configuration() (*config.Config, *config.Report)
+	// RunningConfig returns the running configuration and its report. Both are read-only.
+	RunningConfig() (*config.Config, *config.Report)
 }
 
 // Configuration returns the node's running configuration. It names users, permissions and files,
@@ -22,6 +22,6 @@ func (s *Session) Configuration() (*config.Config, *config.Report, error) {
 	if !ok {
 		return nil, nil, fmt.Errorf("%w: this node has no configuration", ErrMissing)
 	}
-	cfg, report := n.Configuration()
+	cfg, report := n.RunningConfig()
 	return cfg, report, nil
 }

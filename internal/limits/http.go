@@ -25,6 +25,10 @@ var http = []Limit{
 		Beyond: "The result is truncated."},
 	{Resource: "Messages that `browse` tests with a selector", Scope: "request", Source: "console/jolokia.maxBrowseScanned",
 		Beyond: "The result is truncated."},
+	{Resource: "Dead letter groups", Scope: "request", Source: "broker.maxGroupsPerScan",
+		Beyond: "The response has the position at which the next request continues."},
+	{Resource: "Audit log searched by `/api/v1/audit`", Scope: "request", Source: "audit.maxScan", Unit: Bytes,
+		Beyond: "The response has the position at which the next request continues."},
 	{Resource: "Cached logins", Scope: "node", Source: "console/web.maxCachedLogins",
 		Beyond: "The cache is emptied."},
 }
