@@ -4,13 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
@@ -126,39 +123,6 @@ func TestBrowser(t *testing.T) {
 	page.See(".empty", "No entries found")
 	page.Visit(consoles[c.Master(ctx)], "#/queues/orders%2F%3Ci%3Eeu%3C%2Fi%3E")
 	page.See(".preview", body)
-}
-
-// TestScreenshots takes the screenshots in docs/monitoring.md.
-func TestScreenshots(t *testing.T) {
-	dir := os.Getenv("QUORATE_SCREENSHOTS")
-	if dir == "" {
-		t.Skip("make record-screenshots runs this")
-	}
-	c, consoles := withConsoles(t)
-	ctx := timeout(t, 3*time.Minute)
-	master := c.Master(ctx)
-	for _, queue := range []string{"orders", "invoices"} {
-		if err := send(master.Stomp, "/queue/"+queue, 0, 400, 300); err != nil {
-			t.Fatal(err)
-		}
-	}
-	go func() { _ = send(master.Stomp, "/queue/shipping", 0, 1<<20, 300) }() // runs until the cluster stops
-	go func() { _ = receive(master.Stomp, "/queue/shipping", 0, 1<<20) }()
-	page := window.Open(ctx, t)
-	for _, shot := range []struct{ file, view, theme, ready string }{
-		{"console-cluster.png", "#/cluster", "light", ".spark polyline[points*=' '][points*=' 9'] "},
-		{"console-queue.png", "#/queues/orders", "dark", ".preview"},
-	} {
-		page.Do(emulation.SetDeviceMetricsOverride(1180, 620, 1, false),
-			emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: shot.theme}}))
-		page.Visit(consoles[master], shot.view)
-		page.Until(`document.querySelectorAll(%s).length > 0`, shot.ready)
-		var picture []byte
-		page.Do(chromedp.CaptureScreenshot(&picture))
-		if err := os.WriteFile(filepath.Join(dir, shot.file), picture, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 // withConsoles starts three nodes with a console each.
