@@ -32,7 +32,7 @@ func TestExternal(t *testing.T) {
 		"without a certificate": func(c net.Conn) net.Conn { return c },
 	} {
 		t.Run(name, func(t *testing.T) {
-			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, wrap(conn), n.Broker, Options{}) })
+			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, wrap(conn), n.Clients(), Options{}) })
 			conn, err := client.Dial(testContext(t), "amqp://"+address, &client.ConnOptions{SASLType: client.SASLTypeExternal("")})
 			if err == nil {
 				conn.Close()

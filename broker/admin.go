@@ -107,6 +107,10 @@ func (b *Broker) Delete(ctx context.Context, name string) error {
 // Delete blocks until the deletion is logged. done may be nil, and is called in request order.
 func (c *Conn) Delete(d message.Destination, done func(error)) {
 	const op = "delete"
+	if c.edge != nil {
+		c.callOnce("Delete", d, done)
+		return
+	}
 	d = c.r.dotted(d)
 	asked := d
 	if d.Kind != message.Topic {
@@ -168,6 +172,10 @@ func hasConsumersError(d message.Destination) error {
 // order.
 func (c *Conn) DeleteUnused(queue string, done func(error)) {
 	const op = "delete"
+	if c.edge != nil {
+		c.callOnce("DeleteUnused", queue, done)
+		return
+	}
 	c.submit(failedOp(op, done, c.deleteUnused(op, queue)))
 }
 

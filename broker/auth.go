@@ -20,7 +20,8 @@ type principal struct {
 	// that existed when the message was scheduled is missing after a failover.
 	anyTopic bool
 
-	final bool // never refreshed: the principal serves one piece of deferred work, or its user was removed
+	record string // set if an edge has authenticated the user; see access.Identity.Record
+	final  bool   // never refreshed: the principal serves one piece of deferred work, or its user was removed
 }
 
 // maxLoggedName is the number of characters that are logged of a user name whose login failed. The
@@ -37,6 +38,9 @@ type Login struct {
 // Pass the result to Connect as ConnInfo.Login.
 func (b *Broker) LogIn(info ConnInfo) (*Login, error) {
 	r := b.current()
+	if b.edge != nil {
+		r = b.edge.local
+	}
 	if r == nil {
 		return nil, notServing()
 	}
@@ -231,6 +235,9 @@ func (c *Conn) mayCreateAll(d message.Destination) error {
 // MaySend returns the permission error that a send to d would get. It is for protocols whose
 // clients announce their producers. The zero destination is always allowed.
 func (c *Conn) MaySend(d message.Destination) error {
+	if c.edge != nil {
+		return c.check("MaySend", d)
+	}
 	if d.IsZero() {
 		return nil
 	}
@@ -239,7 +246,12 @@ func (c *Conn) MaySend(d message.Destination) error {
 
 // MayCreate returns the permission error that creating d would get. It is for clients that create a
 // destination before they use it.
-func (c *Conn) MayCreate(d message.Destination) error { return c.mayCreateAll(c.r.dotted(d)) }
+func (c *Conn) MayCreate(d message.Destination) error {
+	if c.edge != nil {
+		return c.check("MayCreate", d)
+	}
+	return c.mayCreateAll(c.r.dotted(d))
+}
 
 // mayCreate checks that the user may create a destination, unless the destination exists. Advisory
 // topics need no permission, because the broker creates them.

@@ -41,11 +41,18 @@ func (r *master) onBehalfOf(record string) *Conn {
 // SendDeferred sends a message with the current permissions of the connection's user, and returns
 // when the message is confirmed. The connection may be closed. The message must have an ID.
 func (c *Conn) SendDeferred(ctx context.Context, m *message.Message) error {
-	if c.r.ctx.Err() != nil {
+	if c.edge != nil {
+		return c.edgeSendDeferred(ctx, m)
+	}
+	return c.r.sendDeferred(ctx, c.userRecord(), c.info.ClientID, m)
+}
+
+func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *message.Message) error {
+	if r.ctx.Err() != nil {
 		return &Error{Kind: KindNotMaster, Op: "send", Detail: "this node is not the master"}
 	}
-	user := c.r.onBehalfOf(c.userRecord())
-	user.info.ClientID = c.info.ClientID // lets the client's own No Local subscriptions recognize the message
+	user := r.onBehalfOf(record)
+	user.info.ClientID = clientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
 	return user.await(ctx, func(done func(error)) error { return user.Send(m, nil, done) })
 }

@@ -9,11 +9,15 @@ import (
 // a connection if its user no longer exists, or may no longer read a destination of one of its
 // subscriptions. After a reconnect, the client gets errors only for the forbidden operations.
 func (b *Broker) AccessChanged() {
-	r := b.current()
-	if r == nil || b.cfg.Access == nil {
-		return
+	var all []*Conn
+	switch r := b.current(); {
+	case b.cfg.Access == nil:
+	case b.edge != nil:
+		all = b.edge.connections()
+	case r != nil:
+		all = r.connections()
 	}
-	for _, c := range r.connections() {
+	for _, c := range all {
 		c.refreshPrincipal()
 	}
 }
@@ -28,14 +32,19 @@ func (c *Conn) refreshPrincipal() {
 	if guard == old.guard {
 		return
 	}
-	id := guard.Login.Again(old.user)
+	var id *access.Identity
+	if old.record != "" { // the edge checks the credential again
+		id = guard.Resume(old.record)
+	} else {
+		id = guard.Login.Again(old.user)
+	}
 	if id == nil {
 		// Requests that the protocol has already read must not use the old permissions.
 		c.principal.Store(&principal{guard: guard.WithoutPermissions(), user: old.user, final: true})
 		c.closeUnauthorized(errorf(KindSecurity, "", "User %s has to log in again.", old.user.User))
 		return
 	}
-	if !c.principal.CompareAndSwap(old, &principal{guard: guard, user: id}) {
+	if !c.principal.CompareAndSwap(old, &principal{guard: guard, user: id, record: old.record}) {
 		c.refreshPrincipal()
 		return
 	}

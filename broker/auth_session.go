@@ -36,6 +36,9 @@ func (c *Conn) OwnsSession(notes []string) bool {
 
 // MayRead returns the error that a subscription to d would get because the user may not read d.
 func (c *Conn) MayRead(d message.Destination, durable bool) error {
+	if c.edge != nil {
+		return c.check("MayRead", pair[message.Destination, bool]{d, durable})
+	}
 	all, err := c.r.dotted(d).Split()
 	if err != nil {
 		return &Error{Kind: KindInvalidDestination, Err: err}
@@ -122,6 +125,9 @@ func (c *Conn) mayAddDurable(client string) error {
 // RefuseSession logs why the user may not use the stored session of the connection's client id,
 // and returns the error for the client.
 func (c *Conn) RefuseSession(cause error) error {
+	if c.edge != nil {
+		return c.check("RefuseSession", toWireError(cause))
+	}
 	if c.r.usage.shouldLog("session refused") {
 		c.r.cfg.Logger.Warn("Client id refused: the user may not read the topics of its stored session",
 			"client", clip(c.info.ClientID), "user", clip(c.info.User), "remote", c.info.Remote, "error", clip(cause.Error()))

@@ -75,6 +75,11 @@ type Config struct {
 	// messages. raised is true once the log records that all nodes supported them. A nil function
 	// means that all nodes run this version.
 	OlderPayloads func(raised bool) error
+
+	// MasterID identifies one Start to the edges, and must be in its term record; see MarkTerm. With
+	// 0, ServeEdge refuses all edges. With Gated, the broker serves only after AwaitEdges.
+	MasterID uint64
+	Gated    bool
 }
 
 // Stamp corrects the timestamps of messages, as ActiveMQ's timeStampingBrokerPlugin does. The zero
@@ -101,6 +106,7 @@ const (
 type Broker struct {
 	cfg      Config
 	failures access.Failures
+	edge     *Edge // set for the broker of an edge, which is never master
 
 	mu struct {
 		sync.Mutex
@@ -203,6 +209,7 @@ type ConnInfo struct {
 	AsOwner  bool                 // no login: the connection has the current permissions of the owner of ClientID's session
 	Login    *Login               // the result of LogIn; if nil, Connect checks User, Password and TLS
 	Via      string               // set if the client is another broker of a network; same format as Spec.Via
+	Node     string               // the node that holds the socket, if an Edge does; Connect sets it
 
 	// Resumes means that the client reconnects with the same ID, and then creates its temporary
 	// destinations and subscriptions again with the same names and Spec.ID. See Conn.ExpectReconnect.
@@ -231,6 +238,9 @@ type Outlet interface {
 // detected. If ID, client id and user are the same, Connect first closes the old connection and its
 // Outlet, and releases all its resources.
 func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
+	if b.edge != nil {
+		return b.edge.connect(info, out)
+	}
 	r := b.current()
 	if r == nil {
 		return nil, notServing()
@@ -238,6 +248,9 @@ func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
 	p, err := b.authenticate(r, &info)
 	if err != nil {
 		return nil, err
+	}
+	if info.Node = ""; !r.edgeGate.await(r.ctx) {
+		return nil, notServing()
 	}
 	c, err := r.connect(info, p, out)
 	if err != nil {

@@ -21,6 +21,9 @@ type Conn struct {
 	last message.Destination // destination of the last message sent
 
 	lastPermit permit // caches the last successful write check; zero before the first
+
+	edgeLine *edgeLine  // set on an edge
+	nextTag  requestTag // set by a relay for the duration of a send
 }
 
 // Session returns another request queue of the same connection. It is for protocols with
@@ -29,7 +32,12 @@ type Conn struct {
 // Subscriptions and transactions complete their requests on the request queue that created them.
 // All other state belongs to the connection. Close on any request queue ends the connection, and so
 // does the first request with an unknown outcome.
-func (c *Conn) Session() *Conn { return &Conn{connection: c.connection} }
+func (c *Conn) Session() *Conn {
+	if c.edge != nil {
+		return c.edge.newLine()
+	}
+	return &Conn{connection: c.connection}
+}
 
 // is reports whether c and o belong to the same connection. o may be nil.
 func (c *Conn) is(o *Conn) bool { return o != nil && c.connection == o.connection }
@@ -38,6 +46,7 @@ func (c *Conn) is(o *Conn) bool { return o != nil && c.connection == o.connectio
 type connection struct {
 	main      *Conn // the first request queue
 	r         *master
+	edge      *edgeConn // set on an edge, which forwards the requests to the master
 	id        uint64
 	info      ConnInfo
 	principal atomic.Pointer[principal] // nil for an internal connection, or if access control is off
@@ -116,6 +125,10 @@ func (c *Conn) usable(op string) error {
 //
 // Close does not block and may be called more than once. Requests in flight still complete.
 func (c *Conn) Close() {
+	if c.edge != nil {
+		c.edge.close()
+		return
+	}
 	c.ended.Store(true)
 	c.cancel()
 	c.mu.Lock()
@@ -147,6 +160,10 @@ func (c *Conn) Close() {
 // requests. Leave closes the consumers and releases the client id. The protocol calls Close
 // afterwards.
 func (c *Conn) Leave() {
+	if c.edge != nil {
+		c.edge.leave()
+		return
+	}
 	for _, s := range c.subscriptions() {
 		disown(c, &c.mu.subs, s)
 		s.endWithConn()
@@ -156,6 +173,10 @@ func (c *Conn) Leave() {
 
 // ReleaseClientID lets another connection use the client id. The caller has closed its subscriptions.
 func (c *Conn) ReleaseClientID() {
+	if c.edge != nil {
+		c.edgeReleaseClientID()
+		return
+	}
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()
@@ -166,6 +187,9 @@ func (c *Conn) ReleaseClientID() {
 
 // Followed reports whether another connection has taken over the client id.
 func (c *Conn) Followed() bool {
+	if c.edge != nil {
+		return query[bool](c, "Followed", none{})
+	}
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()

@@ -22,6 +22,9 @@ func (c *Conn) mayConsume(all []message.Destination) error {
 // MayProduce returns an error if a new producer lacks a permission or exceeds a limit. to may be
 // zero.
 func (c *Conn) MayProduce(to message.Destination) error {
+	if c.edge != nil {
+		return c.check("MayProduce", to)
+	}
 	c.mu.Lock()
 	n := len(c.producerSet.all)
 	c.mu.Unlock()

@@ -51,6 +51,16 @@ func (c *Conn) submit(o *op) {
 	c.pipe.drain()
 }
 
+// completeInOrder calls done with err when the earlier requests are complete.
+func (c *Conn) completeInOrder(name string, err error, done func(error)) {
+	if c.edge != nil {
+		c.edge.e.mu.Lock()
+		c.echo(0, err, done)
+		return
+	}
+	c.submit(failedOp(name, done, err))
+}
+
 // propose adds a request and proposes its batch.
 func (c *Conn) propose(o *op, b *store.Batch) {
 	o.c = c

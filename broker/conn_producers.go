@@ -33,6 +33,10 @@ type producer struct {
 // cluster. to is zero for an anonymous producer. The producer ends with RemoveProducer or with the
 // connection.
 func (c *Conn) AddProducer(id string, to message.Destination) {
+	if c.edge != nil {
+		c.edge.setProducer(id, &to)
+		return
+	}
 	c.producerSet.named.Store(true)
 	c.addProducer(id, c.r.dotted(to))
 }
@@ -58,6 +62,10 @@ func (c *Conn) addProducer(id string, to message.Destination) {
 
 // RemoveProducer unregisters a producer.
 func (c *Conn) RemoveProducer(id string) {
+	if c.edge != nil {
+		c.edge.setProducer(id, nil)
+		return
+	}
 	c.mu.Lock()
 	p, ok := c.producerSet.all[id]
 	delete(c.producerSet.all, id)
@@ -162,6 +170,9 @@ func (c *Conn) ID() string { return c.info.ID }
 
 // ID returns the subscription's id, which is unique in the cluster.
 func (s *Subscription) ID() string {
+	if s.edge != nil {
+		return s.edge.id
+	}
 	if s.spec.ID != "" {
 		return s.spec.ID
 	}

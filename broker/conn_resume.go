@@ -11,6 +11,9 @@ import (
 // OwnDurables returns the durable subscriptions of the connection's client id, in order of
 // creation.
 func (c *Conn) OwnDurables() []store.Subscription {
+	if c.edge != nil {
+		return query[[]store.Subscription](c, "OwnDurables", none{})
+	}
 	reg := &c.r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
@@ -24,6 +27,9 @@ func (c *Conn) OwnDurables() []store.Subscription {
 
 // QueuesWith returns the names of the queues that begin with prefix, in order.
 func (c *Conn) QueuesWith(prefix string) (all []string) {
+	if c.edge != nil {
+		return query[[]string](c, "QueuesWith", prefix)
+	}
 	reg := &c.r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
@@ -32,4 +38,11 @@ func (c *Conn) QueuesWith(prefix string) (all []string) {
 }
 
 // After calls done in request order, when all earlier requests are complete.
-func (c *Conn) After(done func(error)) { c.submit(&op{name: "wait", done: done}) }
+func (c *Conn) After(done func(error)) {
+	if c.edge != nil {
+		c.edge.e.mu.Lock()
+		c.echo(flagOrdered, nil, done)
+		return
+	}
+	c.submit(&op{name: "wait", done: done})
+}

@@ -52,6 +52,9 @@ func (rs *resources) checkExchange(notes int) error {
 // subscription of one.
 func (c *Conn) MayStoreSession() error {
 	const op = "store session"
+	if c.edge != nil {
+		return c.check("MayStoreSession", none{})
+	}
 	rs := &c.r.registry.resources
 	return cmp.Or(rs.checkSessionBytes(op), rs.checkMemory(op, ownerOverhead+noteOverhead))
 }
@@ -59,6 +62,9 @@ func (c *Conn) MayStoreSession() error {
 // MayStoreSubscription returns an error if the persistent sessions together have reached the limit
 // on subscriptions, so that no further SubscriptionNote may be added.
 func (c *Conn) MayStoreSubscription() error {
+	if c.edge != nil {
+		return c.check("MayStoreSubscription", none{})
+	}
 	rs := &c.r.registry.resources
 	if maximum := rs.quotas.Durables; rs.subscriptionNotes.Load() >= int64(maximum) {
 		return errorf(KindResourceLimit, "subscribe", "stored sessions have reached the limit of %d subscriptions (usage.maxDurableSubscriptions)", maximum)
@@ -74,6 +80,9 @@ func (c *Conn) MayStoreSubscription() error {
 // An error refuses the whole session, which stays stored. A user who has no consumers yet is never
 // refused. Otherwise, lowering the limit could make the session's messages unreachable forever.
 func (c *Conn) ReserveSubscriptions(count func() int) (release func(), err error) {
+	if c.edge != nil {
+		return c.edgeReserve(count())
+	}
 	user := c.account(resConsumer)
 	if user == "" {
 		return func() {}, nil

@@ -9,6 +9,9 @@ import (
 // creates nothing. Create may block until the log has a new queue.
 func (c *Conn) Create(d message.Destination) error {
 	const op = "create"
+	if c.edge != nil {
+		return c.check("Create", d)
+	}
 	if err := c.MayCreate(d); err != nil {
 		return err
 	}
@@ -19,6 +22,9 @@ func (c *Conn) Create(d message.Destination) error {
 // the same permissions. to may be zero. It may block until the log has a new queue.
 func (c *Conn) CreateForProducer(to message.Destination) error {
 	const op = "produce"
+	if c.edge != nil {
+		return c.check("CreateForProducer", to)
+	}
 	if to.IsZero() {
 		return nil
 	}

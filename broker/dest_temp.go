@@ -21,6 +21,9 @@ func (c *Conn) countTemps() int {
 // destination; see ExpectReconnect.
 func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destination, error) {
 	const op = "create temporary destination"
+	if c.edge != nil {
+		return c.edgeTempDestination(kind, name)
+	}
 	if err := c.usable(op); err != nil {
 		return message.Destination{}, err
 	}
@@ -91,6 +94,9 @@ func tempOwner(x any) *Conn { return ownershipOf(x).conn.Load() }
 // refused with KindInUse [JMS 1.1 §4.4.3]. Deleting a missing destination succeeds.
 func (c *Conn) DeleteTemp(d message.Destination) error {
 	const op = "delete temporary destination"
+	if c.edge != nil {
+		return c.edgeDeleteTemp("DeleteTemp", d)
+	}
 	if n := c.r.consumersOfTemp(d); n > 0 {
 		return errorf(KindInUse, op, "%s has %d consumers", d, n)
 	}

@@ -6,6 +6,9 @@ import "github.com/quorate/quorate/message"
 // exist. Shortly after a failover it accepts a destination that its owner may create again, as Send
 // does.
 func (c *Conn) CheckTemp(d message.Destination) error {
+	if c.edge != nil {
+		return c.check("CheckTemp", d)
+	}
 	if !d.Kind.IsTemp() || d.Composite() {
 		return nil
 	}

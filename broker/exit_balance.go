@@ -175,6 +175,10 @@ func (r *master) notEnqueued(reason Reason, to message.Destination, l *ledger, m
 // CountRefused records a message that the protocol confirms although the broker has not accepted
 // it, because the protocol cannot report the refusal.
 func (c *Conn) CountRefused(m *message.Message) {
+	if c.edge != nil {
+		c.tell("CountRefused", toWireMessage(m), 0, nil)
+		return
+	}
 	c.r.notEnqueued(ReasonRefused, m.Destination, c.r.ledgerOf(m.Destination), m, c)
 }
 

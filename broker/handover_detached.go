@@ -78,7 +78,12 @@ func (r *master) detachedClientLocked(id, user string, p *principal) *detachedCl
 // ConnInfo.Resumes), its temporary destinations and non-durable topic subscriptions keep receiving
 // messages for Limits.Reconnect. A connection with the same ID and user takes them over with
 // TempDestination, and with Subscribe for the same Spec.ID.
-func (c *Conn) ExpectReconnect() { c.expected.Store(true) }
+func (c *Conn) ExpectReconnect() {
+	if c.edge != nil {
+		c.edge.expectReconnect()
+	}
+	c.expected.Store(true)
+}
 
 // resumable reports whether the client of a connection can take over its detached objects.
 func (c *Conn) resumable() bool { return (c.info.Resumes || c.relayed()) && c.info.Via == "" }

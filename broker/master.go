@@ -45,6 +45,8 @@ type master struct {
 	exitLog     exitLog
 	handover    handover
 	detached    detached
+	edgeGate    edgeGate
+	relays      relays
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
 	accepted    atomic.Uint64 // number of accepted connections
@@ -85,6 +87,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	r.retained.init(r)
 	r.detached.init()
+	r.edgeGate.init(cfg.Gated)
 	r.registry.load(r)
 	for _, s := range r.shards {
 		r.wg.Go(s.run)
@@ -122,6 +125,7 @@ func (r *master) logFailure(err error, text string, args ...any) {
 
 func (r *master) stop(err error) {
 	r.stopping.Store(true)
+	r.relays.close()
 	r.logDiscardedAtStop()
 	r.conns.Lock()
 	r.conns.closed = true
@@ -134,6 +138,7 @@ func (r *master) stop(err error) {
 		c.fail(err)
 	}
 	r.cancel()
+	r.relays.served.Wait()
 	r.wg.Wait()
 	r.exitLog.flush()
 	if r.cfg.Spill != nil {

@@ -14,6 +14,10 @@ import (
 // non-durable consumers of topics, with Spec.ID filled in. A subscription is included if mayWatch
 // allows its topic. A durable subscription is also included if the connection may read its topic.
 func (c *Conn) TopicDemand() (durables []store.Subscription, consumers []Spec) {
+	if c.edge != nil {
+		r := query[pair[[]store.Subscription, []Spec]](c, "TopicDemand", none{})
+		return r.A, r.B
+	}
 	reg := &c.r.registry
 	reg.mu.RLock()
 	boxes := slices.Collect(maps.Values(reg.subs))

@@ -51,6 +51,9 @@ func (s *scheduler) init(r *master) {
 }
 
 func (s *scheduler) run() {
+	if !s.r.edgeGate.await(s.r.ctx) {
+		return
+	}
 	for s.r.ctx.Err() == nil && !s.c.ended.Load() && !s.r.handover.begun.Load() {
 		if wait := s.sleep(s.round()); wait > 0 {
 			t := time.NewTimer(wait)

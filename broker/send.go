@@ -22,7 +22,8 @@ type outgoing struct {
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic
-	note       *[2]string     // owner and name of a note to store with the message, see SendOnce; may be nil
+	tag        requestTag
+	note       *[2]string // owner and name of a note to store with the message, see SendOnce; may be nil
 }
 
 // logged reports whether the message needs a log entry.
@@ -84,6 +85,9 @@ func (c *Conn) Send(m *message.Message, tx *Tx, done func(error)) error {
 
 // SendFrom is Send with duplicate detection. A duplicate is confirmed and otherwise ignored.
 func (c *Conn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error {
+	if c.edge != nil {
+		return c.edgeSendFrom(p, m, tx, done)
+	}
 	return c.sendTo(outgoing{msg: m, producer: p}, tx, done)
 }
 
@@ -92,6 +96,9 @@ func (c *Conn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)
 // broker has already routed, so composite destinations, mirrors, other subscriptions, scheduling
 // and timestamp correction do not apply. failed is the number of failed deliveries at that broker.
 func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
+	if c.edge != nil {
+		return c.edgeSendTo(to, m, failed, tx, done)
+	}
 	box := to.storedMailbox()
 	switch {
 	case !c.is(to.conn) || box == nil:
@@ -122,14 +129,17 @@ func (s *Subscription) storedMailbox() *mailbox {
 // sendTo implements Send and its variants.
 func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	m, p := s.msg, &s.producer
+	if tx == nil && c.nextTag.Owner != 0 {
+		s.tag, c.nextTag = c.nextTag, requestTag{} // messages that this one causes have no tag
+	}
 	if c.r.cfg.Virtual.PathSeparators != "" && s.only == nil {
 		m = c.r.dottedMessage(m)
 	}
 	if err := c.usable("send"); err != nil {
 		return err
 	}
-	if max := c.r.cfg.Limits.MessageSize; len(m.Body) > max {
-		return errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and the limit for one message is %d", len(m.Body), max)
+	if err := c.r.checkSize(m); err != nil {
+		return err
 	}
 	if err := c.maySend(m.Destination); err != nil {
 		return err
@@ -179,13 +189,21 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	if !s.logged() {
 		o.bytes, o.shardBytes = 0, s.size
 		o.local = func() { c.publish(&o.send, nil) }
-		c.submit(o)
+		c.submitTagged(o, s.tag)
 		return nil
 	}
 	b := new(store.Batch)
 	o.send.log(c.r, b)
+	s.tag.addTo(b)
 	o.applied = sendApplied
 	c.propose(o, b)
+	return nil
+}
+
+func (r *master) checkSize(m *message.Message) error {
+	if max := r.cfg.Limits.MessageSize; len(m.Body) > max {
+		return errorf(KindResourceLimit, "send", "the message has a body of %d bytes, and the limit for one message is %d", len(m.Body), max)
+	}
 	return nil
 }
 
@@ -193,6 +211,9 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 // channel that is closed when the caller should try again. A protocol that calls Ready before Send
 // can keep reading a limited number of frames, and process the acknowledgements among them [S4].
 func (c *Conn) Ready(n int, persistent bool) <-chan struct{} {
+	if c.edge != nil {
+		return c.edgeReady(n)
+	}
 	if c.r.usage.full(persistent, int64(n)) != nil {
 		return c.r.usage.wait()
 	}
@@ -285,6 +306,7 @@ func (o *op) sendUnchecked() {
 	o.send.producer, o.send.msg = Producer{}, o.c.r.asCopy(o.send.msg)
 	var b store.Batch
 	o.send.log(o.c.r, &b)
+	o.send.tag.addTo(&b)
 	o.c.r.cfg.Store.Propose(&b, o.outcome)
 }
 

@@ -271,7 +271,7 @@ func (s *shard) dispatch() {
 		s.paused = false
 		return
 	}
-	leased := s.r.cfg.Leased()
+	leased := s.r.edgeGate.open.Load() && s.r.cfg.Leased()
 	s.paused = !leased
 	now := s.now()
 	keep := s.dirty[:0]

@@ -38,6 +38,7 @@ type Spec struct {
 	MaxWaiting  int    // topics: lowers the policy's pending message limit for this subscriber; 0: use the policy's
 	ID          string // consumer id, unique in the cluster; generated if empty
 	Via         string // the brokers between the consumer and this broker, such as "[east, west]"; included in advisories
+	Remotes     string // the consumers on other brokers for which a bridge subscribes, in the protocol's own format; included in advisories
 	Resumed     bool   // the subscription is part of a resumed persistent session, so the default, broker and user limits do not refuse it
 	Value       any    // the caller's data; available through Delivery.Sub, even before Subscribe returns
 }
@@ -58,7 +59,8 @@ func (s *Spec) adjacentBroker() string {
 // one goroutine at a time.
 type Subscription struct {
 	conn                 *Conn
-	number               uint64 // unique within the connection
+	edge                 *edgeSub // set on an edge, where the subscription has no sources
+	number               uint64   // unique within the connection
 	spec                 Spec
 	charge               charge
 	selector             *selector.Selector
@@ -120,6 +122,9 @@ func (s *Subscription) Conn() *Conn { return s.conn }
 // destination is created in the log.
 func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	const op = "subscribe"
+	if c.edge != nil {
+		return c.edgeSubscribe(spec)
+	}
 	if err := c.usable(op); err != nil {
 		return nil, err
 	}
@@ -370,7 +375,7 @@ func (s *Subscription) join(d message.Destination) error {
 func (s *Subscription) watch(d message.Destination) {
 	reg := &s.conn.r.registry
 	reg.mu.Lock()
-	reg.watchers.remove(s) // the key of s in the index may change with the new pattern
+	reg.watchers.remove(s)              // the key of s in the index may change with the new pattern
 	if !slices.Contains(s.pattern, d) { // a subscription that continues a detached one has its patterns
 		s.pattern = append(s.pattern, d)
 	}
@@ -505,6 +510,10 @@ func (s *Subscription) prefetch(fallback int) {
 // Close ends the subscription. Unacknowledged messages return to their places in the queue, with
 // the redelivered flag and an unchanged count. done may be nil, and is called in request order.
 func (s *Subscription) Close(done func(error)) {
+	if s.edge != nil {
+		s.edge.close(flagSeen, 0, done)
+		return
+	}
 	disown(s.conn, &s.conn.mu.subs, s)
 	s.end(queue.Seen)
 	s.conn.submit(&op{name: "unsubscribe", done: done})
@@ -522,6 +531,10 @@ const (
 // unacknowledged, the seen deliveries also count as failed. last may be NothingDelivered or
 // DeliveriesUnknown.
 func (s *Subscription) CloseAfter(last int64, done func(error)) {
+	if s.edge != nil {
+		s.edge.close(0, last, done)
+		return
+	}
 	disown(s.conn, &s.conn.mu.subs, s)
 	if last == DeliveriesUnknown {
 		s.end(queue.Lost)

@@ -12,7 +12,7 @@ type ackSet struct {
 	one     [1]*queue.Entry
 	more    []ackSet // deliveries from other sources
 	outcome Outcome
-	held    []*Delivery // deliveries that a transaction holds until it ends
+	held    []*Delivery // deliveries that a transaction holds until it ends; on an edge, all deliveries of the set
 }
 
 // Ack acknowledges d. With cumulative, it also acknowledges every earlier outstanding delivery of
@@ -40,17 +40,19 @@ func (s *Subscription) Reject(d *Delivery, done func(error)) {
 }
 
 func (s *Subscription) settleOne(name string, d *Delivery, cumulative bool, how Outcome, tx *Tx, done func(error)) {
-	o := &op{name: name, done: done}
 	if d == nil || d.Sub != s {
-		o.err = s.notOutstandingError(name)
-		s.conn.submit(o)
+		s.conn.completeInOrder(name, s.notOutstandingError(name), done)
 		return
 	}
 	first := d.ID
 	if cumulative {
 		first = 0
 	}
-	s.settle(o, first, d.ID, how, tx, d)
+	if s.edge != nil {
+		s.edge.settle(name, first, d.ID, how, tx, d, 0, done)
+		return
+	}
+	s.settle(&op{name: name, done: done}, selection{first: first, last: d.ID}, how, tx, d)
 }
 
 // notOutstandingError returns the error for a delivery that is not outstanding.

@@ -50,6 +50,10 @@ func (x *declined) has(e *queue.Entry) bool {
 //
 // Decline counts as a call of Settle. The Outlet must still call Written.
 func (s *Subscription) Decline(d *Delivery, cause string) {
+	if s.edge != nil {
+		s.edge.settle("settle", d.ID, d.ID, Outcome{Result: Unread, Cause: cause}, nil, nil, flagDecline, nil)
+		return
+	}
 	l := d.source
 	if l == nil || l.box.isTopicSubscriber() {
 		s.Settle(d.ID, d.ID, Outcome{Skipped: true, Cause: cause}, nil, nil)

@@ -23,6 +23,7 @@ type Delivery struct {
 
 	suspended bool // see Suspend; only the Outlet uses it
 
+	remote *origin // set on an edge, where source and entry are nil
 	source *source // nil for a browser
 	size   int64   // bytes that count against the connection's budget for unwritten deliveries
 	entry  *queue.Entry
@@ -45,6 +46,9 @@ type Delivery struct {
 // RedeliveryDelay returns the length of the message's last redelivery delay. It is 0 if the broker
 // has never delayed the message.
 func (d *Delivery) RedeliveryDelay() time.Duration {
+	if d.remote != nil {
+		return d.remote.delay
+	}
 	if d.attempts == 0 || d.source == nil {
 		return 0
 	}
@@ -54,6 +58,9 @@ func (d *Delivery) RedeliveryDelay() time.Duration {
 // Number returns the id of the message's queue or durable subscription, and its sequence number
 // there. Both stay the same across a failover. They are 0 if the message is only in memory.
 func (d *Delivery) Number() (queue, number uint64) {
+	if d.remote != nil {
+		return d.remote.number(false)
+	}
 	if d.source == nil || d.entry == nil || d.entry.Volatile {
 		return 0, 0
 	}
@@ -68,6 +75,8 @@ func (d *Delivery) Written() {
 	d.size = 0
 	switch {
 	case n == 0:
+	case d.remote != nil:
+		d.Sub.edge.written(n, d.suspended)
 	case d.suspended:
 		d.Sub.room.Release(n)
 	default:

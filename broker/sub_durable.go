@@ -150,6 +150,9 @@ func (r *master) createdDurable(out store.Outcome, err error, want store.Subscri
 
 // Durables returns the durable subscriptions that the connection may read from.
 func (c *Conn) Durables() []store.Subscription {
+	if c.edge != nil {
+		return query[[]store.Subscription](c, "Durables", none{})
+	}
 	reg := &c.r.registry
 	reg.mu.RLock()
 	boxes := slices.Collect(maps.Values(reg.subs))
@@ -212,6 +215,10 @@ func (r *master) durableDeleted(x *exit, out *store.Outcome, err error) {
 // request order.
 func (c *Conn) RemoveDurable(client, name string, done func(error)) {
 	const op = "unsubscribe"
+	if c.edge != nil {
+		c.callOnce("RemoveDurable", [2]string{client, name}, done)
+		return
+	}
 	reg := &c.r.registry
 	reg.mu.RLock()
 	box := reg.subs[subscriber{client, name}]

@@ -12,6 +12,10 @@ import (
 // may read, by client id and name. hidden reports whether a durable subscription or a prepared
 // transaction exists that the connection's user is not permitted to see.
 func (c *Conn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
+	if c.edge != nil {
+		r, err := ask[pair[map[[2]string]uint64, bool]](c, "Backlogs", none{})
+		return r.A, r.B || err != nil
+	}
 	reg := &c.r.registry
 	reg.mu.RLock()
 	boxes := slices.Collect(maps.Values(reg.subs))

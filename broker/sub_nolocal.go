@@ -6,6 +6,10 @@ import "github.com/quorate/quorate/message"
 // that the consumer's own client sends. The pending messages are kept. The setting is not stored,
 // so the caller must repeat the call whenever it subscribes.
 func (s *Subscription) SetNoLocal(on bool) {
+	if s.edge != nil {
+		s.edge.setNoLocal(on)
+		return
+	}
 	box := s.storedMailbox()
 	if box == nil {
 		return

@@ -19,6 +19,10 @@ func pinKey(p queue.Place) string { return pinPrefix + strings.TrimPrefix(delayK
 // Pin exempts a stored message from expiry in its queue, also after a failover. It does not
 // block. done is called when the log has the pin, and must not block.
 func (d *Delivery) Pin(done func(error)) {
+	if d.remote != nil {
+		d.Sub.edge.pin(d, done)
+		return
+	}
 	box, e := d.source.box, d.entry
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		state := &box.shard.r.retained.state

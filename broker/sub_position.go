@@ -11,6 +11,9 @@ import (
 // stays the same for every delivery of the message. Both results are 0 if the message is
 // persistent, or is not in a queue or a durable subscription.
 func (d *Delivery) VolatileNumber() (queue, number uint64) {
+	if d.remote != nil {
+		return d.remote.number(true)
+	}
 	if d.source == nil || d.entry == nil || !d.entry.Volatile || d.source.box.id == 0 {
 		return 0, 0
 	}
@@ -22,6 +25,10 @@ func (d *Delivery) VolatileNumber() (queue, number uint64) {
 // messages. first and last are 0 if no message is stored. Prefetched reads from the store, and
 // fails unless the subscription is attached to one queue or durable subscription.
 func (s *Subscription) Prefetched() (queue, first, last uint64, err error) {
+	if s.edge != nil {
+		r, err := awaitCall[[3]uint64](s.edge.newCall("Prefetched", none{}))
+		return r[0], r[1], r[2], err
+	}
 	box := s.storedMailbox()
 	if box == nil {
 		return 0, 0, 0, &Error{Kind: KindNotMaster, Op: "read a subscription", Detail: "the subscription is closed"}
@@ -48,6 +55,10 @@ func (s *Subscription) Prefetched() (queue, first, last uint64, err error) {
 
 // SortNotes sorts notes of an owner in the order in which they entered the log.
 func (c *Conn) SortNotes(owner string, names []string) {
+	if c.edge != nil {
+		copy(names, query[[]string](c, "SortNotes", pair[string, []string]{owner, names}))
+		return
+	}
 	ret := &c.r.retained
 	ret.mu.Lock()
 	defer ret.mu.Unlock()

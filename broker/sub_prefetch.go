@@ -12,6 +12,10 @@ import (
 // nothing until it has settled enough deliveries. With 0, the consumer receives only the messages
 // that Pull and Flow request.
 func (s *Subscription) SetPrefetch(n int) {
+	if s.edge != nil {
+		s.edge.setPrefetch(n)
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	more := n - s.window
@@ -53,17 +57,13 @@ func (s *Subscription) Flow(n int, wait time.Duration, empty func()) error {
 }
 
 func (s *Subscription) requestCredit(op string, n int, wait time.Duration, empty func(), again bool) error {
+	if s.edge != nil {
+		return s.edge.requestCredit(op, n, wait, empty, again)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.closed:
-		return errorf(KindNotFound, op, "the subscription to %s is closed", s.spec.Destination)
-	case s.browser != nil:
-		return errorf(KindInvalidArgument, op, "a browser of %s cannot pull messages: it uses its prefetch", s.spec.Destination)
-	case !again && s.window > 0:
-		return errorf(KindInvalidArgument, op, "the subscription to %s cannot pull messages: it has a prefetch of %d", s.spec.Destination, s.window)
-	case !again && s.pulling.Load():
-		return errorf(KindInUse, op, "the subscription to %s already has a pending pull", s.spec.Destination)
+	if err := s.mayRequestCredit(op, again, s.closed, s.pulling.Load()); err != nil {
+		return err
 	}
 	s.pulling.Store(true)
 	s.pullCount++
@@ -84,6 +84,21 @@ func (s *Subscription) requestCredit(op string, n int, wait time.Duration, empty
 	}
 	l := s.sources[0]
 	l.box.shard.inbox.post(event{kind: evFunc, box: l.box, call: func() { l.box.shard.pull(l, n, p) }})
+	return nil
+}
+
+// mayRequestCredit returns the error for a Pull, or for a Flow if again is set.
+func (s *Subscription) mayRequestCredit(op string, again, closed, pulling bool) error {
+	switch {
+	case closed:
+		return errorf(KindNotFound, op, "the subscription to %s is closed", s.spec.Destination)
+	case s.spec.Browser:
+		return errorf(KindInvalidArgument, op, "a browser of %s cannot pull messages: it uses its prefetch", s.spec.Destination)
+	case !again && s.window > 0:
+		return errorf(KindInvalidArgument, op, "the subscription to %s cannot pull messages: it has a prefetch of %d", s.spec.Destination, s.window)
+	case !again && pulling:
+		return errorf(KindInUse, op, "the subscription to %s already has a pending pull", s.spec.Destination)
+	}
 	return nil
 }
 

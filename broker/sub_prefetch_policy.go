@@ -5,6 +5,9 @@ package broker
 // result of 0 means that the consumer pulls each message. For a list of destinations, the policy of
 // the first one applies.
 func (c *Conn) PolicyPrefetch(spec *Spec) int {
+	if c.edge != nil {
+		return query[int](c, "PolicyPrefetch", withoutValues([]Spec{*spec})[0])
+	}
 	d := c.r.dotted(spec.Destination)
 	if all, err := d.Split(); err == nil { // Subscribe reports the error
 		d = all[0]

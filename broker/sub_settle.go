@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 
 	"github.com/quorate/quorate/broker/queue"
@@ -79,13 +80,17 @@ func (o *Outcome) event(box *mailbox) (eventKind, queue.Reason) {
 // makes the commit fail, because another consumer may receive the messages. Received, Retrying and
 // Kept take effect at once and are never part of a transaction.
 func (s *Subscription) Settle(first, last uint64, how Outcome, tx *Tx, done func(error)) {
+	if s.edge != nil {
+		s.edge.settle("settle", first, last, how, tx, nil, 0, done)
+		return
+	}
 	o := &op{name: "settle", done: done}
 	if s.browser == nil && how.Result.open() { // a browser's deliveries need no later settlement
 		s.notifyShards(first, last, how)
 		s.conn.submit(o)
 		return
 	}
-	s.settle(o, first, last, how, tx, nil)
+	s.settle(o, selection{first: first, last: last}, how, tx, nil)
 }
 
 // Fresh reports whether a delivery is outstanding and lacks the redelivered flag, which means that
@@ -105,24 +110,44 @@ func (s *Subscription) notifyShards(first, last uint64, how Outcome) {
 	for _, d := range s.between(first, last) {
 		if !d.taken && d.source != nil {
 			a.add(d.source, d.entry)
-			d.counted = d.counted || how.Result == Retrying
-			if how.Result == Kept && !d.kept {
-				d.kept = true
-				s.kept++
-			}
+			s.markOpen(d, how.Result)
 		}
 	}
 	a.notifyShards(how)
 }
 
+// A selection names the deliveries with IDs from first to last.
+type selection struct {
+	first, last uint64
+	only        []uint64 // if not nil, exactly these deliveries of the range, in ascending order
+}
+
+// covers reports whether a settlement applies to a delivery in the range.
+func (sel *selection) covers(d *Delivery) bool {
+	if sel.only != nil {
+		_, named := slices.BinarySearch(sel.only, d.ID)
+		return named
+	}
+	return !d.kept || sel.first == sel.last
+}
+
+// markOpen records a result that leaves d outstanding. mu is held.
+func (s *Subscription) markOpen(d *Delivery, result Result) {
+	d.counted = d.counted || result == Retrying
+	if result == Kept && !d.kept {
+		d.kept = true
+		s.kept++
+	}
+}
+
 // settle settles a range and submits o. If d is not nil, it must be outstanding.
-func (s *Subscription) settle(o *op, first, last uint64, how Outcome, tx *Tx, d *Delivery) {
+func (s *Subscription) settle(o *op, sel selection, how Outcome, tx *Tx, d *Delivery) {
 	a := &o.ack
 	if tx != nil {
 		a = new(ackSet) // the transaction keeps the set
 	}
 	a.outcome = how
-	n, err := s.take(a, first, last, tx, d)
+	n, err := s.take(a, sel, tx, d)
 	switch {
 	case err != nil:
 		err.Op = o.name
@@ -174,11 +199,11 @@ func (s *Subscription) between(first, last uint64) []*Delivery {
 	return list[:sort.Search(len(list), func(i int) bool { return list[i].ID > last })]
 }
 
-// take collects the deliveries with IDs from first to last in a, and notifies their shards. Both
+// take collects the selected deliveries in a, and notifies their shards. Both
 // happen under the subscription's lock, so that the shards get the outcome before they get the end
 // of the subscription. take returns the number of settled deliveries, including those that tx
 // already holds. It returns an error if d is not nil and cannot be settled.
-func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) (n int, err *Error) {
+func (s *Subscription) take(a *ackSet, sel selection, tx *Tx, d *Delivery) (n int, err *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -191,18 +216,18 @@ func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) 
 	if s.browser != nil {
 		tx = nil // a browser consumes nothing
 	}
-	if tx != nil && first == 0 {
+	if tx != nil && sel.first == 0 {
 		if s.upTo.tx == tx {
-			first = s.upTo.id + 1 // the transaction already holds the earlier deliveries
+			sel.first = s.upTo.id + 1 // the transaction already holds the earlier deliveries
 		}
-		if last < first {
+		if sel.last < sel.first {
 			return 1, nil
 		}
-		s.upTo.tx, s.upTo.id = tx, last
+		s.upTo.tx, s.upTo.id = tx, sel.last
 	}
-	for _, d := range s.between(first, last) {
+	for _, d := range s.between(sel.first, sel.last) {
 		switch {
-		case d.taken || d.tx != nil && d.tx != tx, d.kept && first != last:
+		case d.taken || d.tx != nil && d.tx != tx, !sel.covers(d):
 			continue
 		case d.kept:
 			d.kept = false
@@ -221,6 +246,8 @@ func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) 
 			s.countUnacked(-d.cost())
 			if d.source != nil {
 				a.add(d.source, d.entry)
+			} else if s.edge != nil {
+				a.held = append(a.held, d)
 			}
 		}
 		n++
@@ -241,6 +268,9 @@ func (s *Subscription) take(a *ackSet, first, last uint64, tx *Tx, d *Delivery) 
 // release detaches deliveries from a transaction that has ended. If settled is true, they are no
 // longer outstanding.
 func (s *Subscription) release(a *ackSet, settled bool) {
+	if s.edge == nil && s.conn.relayed() {
+		s.reportReleased(a.held, settled)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.upTo.tx != nil && len(a.held) > 0 && s.upTo.tx == a.held[0].tx {

@@ -15,7 +15,12 @@ const (
 // Suspend does not block and may be called repeatedly, but not concurrently with Written. The
 // Outlet must still call Written.
 func (d *Delivery) Suspend() {
-	if d.size > 0 && !d.suspended {
+	switch {
+	case d.size == 0 || d.suspended:
+	case d.remote != nil:
+		d.suspended = true
+		d.Sub.edge.suspend(d.size)
+	default:
 		d.suspended = d.Sub.room.Suspend(d.size, maxSuspendedTogether)
 	}
 }
@@ -24,6 +29,9 @@ func (d *Delivery) Suspend() {
 // It is 0 for a message that the broker can read from the store again. The Outlet calls it before it
 // clears Message.
 func (d *Delivery) Retained() int {
+	if d.remote != nil {
+		return int(flagIf(d.remote.has(deliveryRetained), uint64(d.Message.Size())))
+	}
 	if d.source == nil || !d.entry.Volatile && !d.source.box.policy().Advise.Consumed {
 		return 0
 	}

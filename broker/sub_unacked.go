@@ -36,6 +36,10 @@ func (s *Subscription) Holds(id uint64) bool {
 // can give the delivery another outcome. It does nothing if there is no such acknowledgement.
 // The subscription must have Spec.Redelivers.
 func (s *Subscription) Withdraw(id uint64) {
+	if s.edge != nil {
+		s.edge.withdraw(id)
+		return
+	}
 	var tx *Tx
 	s.mu.Lock()
 	if list := s.between(id, id); len(list) > 0 {

@@ -344,6 +344,9 @@ type Retained struct {
 // sorted by topic. d may have wildcards. The result is nil if no topic matches. The iterator reads
 // each message from the store on demand.
 func (c *Conn) Retained(d message.Destination) iter.Seq2[Retained, error] {
+	if c.edge != nil {
+		return c.edgeRetained(d)
+	}
 	ret := &c.r.retained
 	select {
 	case <-ret.loaded:
@@ -356,22 +359,29 @@ func (c *Conn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 	}
 	return func(yield func(Retained, error) bool) {
 		for _, name := range names {
-			topic := message.Destination{Kind: message.Topic, Name: name}
-			if c.mayRead(topic, false) != nil {
+			m, err := c.readRetained(name, last)
+			if err == nil && m.Message == nil {
 				continue
 			}
-			m, at, err := ret.read(name)
-			if err == nil && m == nil {
-				continue
-			}
-			if m != nil {
-				m.Destination = topic
-			}
-			if !yield(Retained{m, last.Less(at)}, err) || err != nil {
+			if !yield(m, err) || err != nil {
 				return
 			}
 		}
 	}
+}
+
+// readRetained returns the retained message of a topic. The message is nil if there is none, or if
+// the user may not read the topic. A message after the position last is recent.
+func (c *Conn) readRetained(name string, last store.Pos) (Retained, error) {
+	topic := message.Destination{Kind: message.Topic, Name: name}
+	if c.mayRead(topic, false) != nil {
+		return Retained{}, nil
+	}
+	m, at, err := c.r.retained.read(name)
+	if m != nil {
+		m.Destination = topic
+	}
+	return Retained{m, last.Less(at)}, err
 }
 
 // topicsOf returns the sorted topics that match a pattern and have a retained message, and the

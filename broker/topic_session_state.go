@@ -16,6 +16,9 @@ import (
 // confirmed and otherwise ignored. If the message has no stored target, the note is kept only in
 // memory.
 func (c *Conn) SendOnce(owner, name string, m *message.Message, done func(error)) error {
+	if c.edge != nil {
+		return c.edgeSendOnce(owner, name, m, done)
+	}
 	ret := &c.r.retained
 	if _, err := ret.mailbox(c.ctx, "send"); err != nil {
 		return err
@@ -93,6 +96,10 @@ func (ret *retainedStore) notesFor(owner, name string) map[string]*retainedEntry
 
 // Note stores a note, which is a named record of session state, for an owner.
 func (c *Conn) Note(owner, name string, done func(error)) error {
+	if c.edge != nil {
+		c.tell("Note", [2]string{owner, name}, flagOrdered, done)
+		return nil
+	}
 	box, err := c.r.retained.mailbox(c.ctx, "note")
 	if err != nil {
 		return err
@@ -152,6 +159,9 @@ func (ret *retainedStore) noted(m *message.Message, out *store.Outcome) {
 // Notes returns the sorted names of an owner's notes. It first waits for the changes that an
 // earlier connection has proposed.
 func (c *Conn) Notes(owner string) ([]string, error) {
+	if c.edge != nil {
+		return ask[[]string](c, "Notes", owner)
+	}
 	ret := &c.r.retained
 	select {
 	case <-ret.loaded:
@@ -200,6 +210,10 @@ func (b *Broker) Noted(prefix string) map[string][]string {
 
 // Forget deletes notes of an owner. Names without a note are ignored.
 func (c *Conn) Forget(owner string, names []string, done func(error)) {
+	if c.edge != nil {
+		c.tell("Forget", pair[string, []string]{owner, names}, flagOrdered, done)
+		return
+	}
 	ret := &c.r.retained
 	var b store.Batch
 	ret.mu.Lock()

@@ -16,6 +16,9 @@ type Tx struct {
 	xid *store.Xid // id of an XA branch; nil for a local transaction
 
 	principal *principal // the connection's principal when the transaction began
+	edge      *edgeTx    // set on an edge, which uses none of the fields below
+	tag       requestTag // set by a relay before Commit
+	committed bool       // the commit has taken effect
 
 	mu    sync.Mutex
 	ended bool
@@ -28,6 +31,9 @@ type Tx struct {
 
 // Begin begins a transaction.
 func (c *Conn) Begin() (*Tx, error) {
+	if c.edge != nil {
+		return c.edgeBegin()
+	}
 	if err := c.usable("begin"); err != nil {
 		return nil, err
 	}
@@ -119,6 +125,10 @@ func (t *Tx) settle(o *op, a *ackSet) {
 // Fail makes the commit fail with err, and drops all sends of the transaction. Call it if a request
 // in the transaction was refused and the client did not ask for a response.
 func (t *Tx) Fail(err error) {
+	if t.edge != nil {
+		t.edge.failWith(err)
+		return
+	}
 	t.mu.Lock()
 	if t.err != nil || t.ended {
 		t.mu.Unlock()
@@ -179,6 +189,10 @@ func (a *ackSet) undo(why queue.Reason) {
 // message's queue was deleted during the commit, the error names that message and the rest of the
 // transaction is committed.
 func (t *Tx) Commit(done func(error)) {
+	if t.edge != nil {
+		t.edge.end(requestCommit, "commit", done)
+		return
+	}
 	c := t.c
 	g, ok := t.take()
 	if !ok {
@@ -225,7 +239,7 @@ func (t *Tx) Commit(done func(error)) {
 			o.shardBytes += s.size
 		}
 	}
-	if b.Len() == 0 {
+	if t.tag.addTo(&b); b.Len() == 0 {
 		o.local = func() { _ = t.applyCommit(&g, store.Result{}) } // without logged messages, no target can be missed
 		c.submit(o)
 		return
@@ -311,6 +325,7 @@ func (t *Tx) admit(sends []outgoing, bytes int64) error {
 // settlements. Its error names a message that was lost because its queue was deleted just before
 // the commit.
 func (t *Tx) applyCommit(g *txWork, res store.Result) (missed error) {
+	t.committed = true
 	n := 0
 	for i := range g.sends {
 		s := &g.sends[i]
@@ -340,6 +355,10 @@ func (t *Tx) applyCommit(g *txWork, res store.Result) (missed error) {
 // Spec.Redelivers, its deliveries become outstanding again. Otherwise they are requeued with the
 // redelivered flag and one more failed delivery.
 func (t *Tx) Rollback(done func(error)) {
+	if t.edge != nil {
+		t.edge.end(requestRollback, "rollback", done)
+		return
+	}
 	g, ok := t.take()
 	t.c.r.openTxBytes.Add(-g.bytes - g.held)
 	if !ok {

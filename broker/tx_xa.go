@@ -136,6 +136,9 @@ const maxOpenBranches = 10_000
 // the branch again, it returns an error that reports the branch as committed.
 func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	const op = "begin"
+	if c.edge != nil {
+		return c.edgeBranch(x, again)
+	}
 	if err := c.usable(op); err != nil {
 		return nil, err
 	}
@@ -182,6 +185,10 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 // A repeated Prepare has the same result.
 func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	const op = "prepare"
+	if c.edge != nil {
+		c.edgePrepare(x, done)
+		return
+	}
 	r := c.r
 	b, err := r.branches.claim(c.ctx, op, x)
 	if err != nil {

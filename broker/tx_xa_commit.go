@@ -15,6 +15,10 @@ const lostAck = queue.Lost
 // transaction, and its outcome is not remembered. Otherwise the branch must have been prepared, by
 // this master or an earlier one. A repeated commit succeeds.
 func (c *Conn) CommitBranch(x store.Xid, onePhase bool, done func(error)) {
+	if c.edge != nil {
+		c.edgeDecide("CommitBranch", x, pair[store.Xid, bool]{x, onePhase}, done)
+		return
+	}
 	c.decide("commit", x, done, func(tx *Tx) {
 		if onePhase {
 			tx.Commit(done)
@@ -26,6 +30,10 @@ func (c *Conn) CommitBranch(x store.Xid, onePhase bool, done func(error)) {
 
 // RollbackBranch rolls back an XA branch, whether or not it is prepared.
 func (c *Conn) RollbackBranch(x store.Xid, done func(error)) {
+	if c.edge != nil {
+		c.edgeDecide("RollbackBranch", x, x, done)
+		return
+	}
 	c.decide("rollback", x, done, func(tx *Tx) { tx.Rollback(done) }, xaDecision{})
 }
 
@@ -34,6 +42,10 @@ func (c *Conn) RollbackBranch(x store.Xid, done func(error)) {
 // been committed. ForgetBranch may block while another request on the branch is in progress.
 func (c *Conn) ForgetBranch(x store.Xid, done func(error)) {
 	const op = "forget"
+	if c.edge != nil {
+		c.edgeDecide("ForgetBranch", x, x, done)
+		return
+	}
 	if s := c.r.cfg.Store.Branch(x).State; s != store.BranchForced && s != store.BranchRolledBack {
 		c.forgetOpen(op, x, done)
 		return
@@ -78,6 +90,9 @@ func (c *Conn) forgetOpen(op string, x store.Xid, done func(error)) {
 // transaction manager has not yet forgotten, the oldest first. It omits the branches that the user
 // may not end or forget.
 func (c *Conn) Branches() []store.Branch {
+	if c.edge != nil {
+		return query[[]store.Branch](c, "Branches", none{})
+	}
 	return slices.DeleteFunc(c.r.cfg.Store.Branches(), func(b store.Branch) bool {
 		if b.State == store.BranchPrepared {
 			return c.mayEnd(c.r.branches.known(b.Xid)) != nil

@@ -70,6 +70,9 @@ func rollbackOnlyError(op string, x store.Xid) error {
 // connection. The branch's acknowledgements and the work of other connections may be lost. The
 // branch therefore becomes rollback-only, unless it is in the store.
 func (c *Conn) RepeatBranch(x store.Xid) error {
+	if c.edge != nil {
+		return c.check("RepeatBranch", x)
+	}
 	bs := &c.r.branches
 	b, err := bs.claim(c.ctx, "begin", x)
 	if err != nil {

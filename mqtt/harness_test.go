@@ -21,7 +21,7 @@ func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
 	t.Helper()
 	n := solo.Start(t, cfg)
 	return n, n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, conn, n.Broker, o) // tests check only the client's view
+		_ = Serve(ctx, conn, n.Clients(), o) // tests check only the client's view
 	})
 }
 

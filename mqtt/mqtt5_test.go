@@ -333,7 +333,7 @@ func TestReconnectBeforeDisconnectIsLogged(t *testing.T) {
 	}}
 	n, over := solo.Start(t, broker.Config{}), make(chan struct{}, 10)
 	address := n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, conn, n.Broker, o)
+		_ = Serve(ctx, conn, n.Clients(), o)
 		over <- struct{}{}
 	})
 	wait := func(ch <-chan struct{}) {

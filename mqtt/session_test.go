@@ -140,7 +140,7 @@ func TestNoWillOnServerShutdown(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan struct{})
 	ending := n.Serve(func(_ context.Context, conn net.Conn) {
-		_ = Serve(ctx, conn, n.Broker, Options{})
+		_ = Serve(ctx, conn, n.Clients(), Options{})
 		close(served)
 	})
 	login(t, ending, "device", func(c *wire.Connect) { c.Will = &wire.Publish{Topic: "wills/device", QoS: 1, Payload: []byte("gone")} })

@@ -60,9 +60,7 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 	}
 	info.NetworkSubscription = info.BrokerPath != nil
 	if e, ok := m.Attached.(*broker.Event); ok && e.Consumer != nil {
-		if k, ok := e.Consumer.Value().(*consumer); ok {
-			info.NetworkConsumerPath = k.remote // lets a bridge recognize a consumer that it reaches on two routes
-		}
+		info.NetworkConsumerPath = splitConsumerPath(e.Consumer.Spec().Remotes) // lets a bridge recognize a consumer that it reaches on two routes
 	}
 	if owner := stringProperty(m, "subscriptionOwner"); owner != "" {
 		info.ClientID, info.BlankSubscription = owner, info.SubscriptionName == ""
@@ -99,6 +97,23 @@ func advisoryDestination(m *message.Message) *wire.Destination {
 func consumerID(id string) *wire.ConsumerID {
 	connection, session, value := splitID(id)
 	return &wire.ConsumerID{ConnectionID: connection, SessionID: session, Value: value}
+}
+
+// joinConsumerPath returns the form of a NetworkConsumerPath for broker.Spec.Remotes.
+func joinConsumerPath(path []*wire.ConsumerID) (text string) {
+	for _, id := range path {
+		if id != nil {
+			text += id.String() + "\x00"
+		}
+	}
+	return text
+}
+
+func splitConsumerPath(text string) (path []*wire.ConsumerID) {
+	for id := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == 0 }) {
+		path = append(path, consumerID(id))
+	}
+	return path
 }
 
 func producerID(id string) *wire.ProducerID {

@@ -16,10 +16,9 @@ type consumer struct {
 	id         wire.ConsumerID
 	from       message.Destination
 	browser    bool
-	remote     []*wire.ConsumerID // the consumers on other brokers that a bridge subscribes for
-	closed     atomic.Bool        // no more deliveries are written
-	browseDone atomic.Bool        // the browser has received all messages
-	progress   atomic.Int32       // see redelivered.go
+	closed     atomic.Bool  // no more deliveries are written
+	browseDone atomic.Bool  // the browser has received all messages
+	progress   atomic.Int32 // see redelivered.go
 
 	// calls is held during Settle and Close, because the broker allows only one such call at a
 	// time. It guards the fields below.
@@ -39,7 +38,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	if info.ConsumerID == nil || info.Destination == nil {
 		return invalid("ConsumerInfo has no consumer id or no destination")
 	}
-	k := &consumer{c: c, id: *info.ConsumerID, from: fromDestination(info.Destination), browser: info.Browser, remote: info.NetworkConsumerPath}
+	k := &consumer{c: c, id: *info.ConsumerID, from: fromDestination(info.Destination), browser: info.Browser}
 	k.acks.stray.possible = c.reconnected && c.newest.Load() == 0 // the client restores its consumers before any delivery
 	spec := broker.Spec{
 		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
@@ -58,6 +57,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	if !c.addConsumer(k) {
 		return nil // the failover transport may resend the command
 	}
+	spec.Remotes = joinConsumerPath(info.NetworkConsumerPath)
 	k.prefetch.eligible, k.prefetch.policy = c.bridge == "" && !info.NetworkSubscription, l.conn.PolicyPrefetch(&spec)
 	k.batches.optimized = info.OptimizedAcknowledge
 	spec.Prefetch = k.choosePrefetch(&spec, spec.Prefetch)

@@ -23,7 +23,7 @@ func TestLoginDeadlineEndsWithNegotiation(t *testing.T) {
 	var c stagedConn
 	dial(t, n.Serve(func(ctx context.Context, conn net.Conn) {
 		c.Conn = conn
-		_ = Serve(ctx, &c, n.Broker, Options{}) // the test ends the connection
+		_ = Serve(ctx, &c, n.Clients(), Options{}) // the test ends the connection
 	}), wire.Options{})
 	if !c.negotiated.Load() || c.established.Load() {
 		t.Errorf("before the login: negotiated %t, established %t", c.negotiated.Load(), c.established.Load())

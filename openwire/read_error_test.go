@@ -30,7 +30,7 @@ func serveWithFaults(t *testing.T, o Options) (address string, faults <-chan str
 	reported := make(chan string, 100)
 	n := solo.Start(t, broker.Config{})
 	return n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, faultRecorder{conn.(*net.TCPConn), reported}, n.Broker, o)
+		_ = Serve(ctx, faultRecorder{conn.(*net.TCPConn), reported}, n.Clients(), o)
 		reported <- ""
 	}), reported
 }

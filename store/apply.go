@@ -8,11 +8,12 @@ import (
 
 // scratch holds buffers that Apply reuses between calls.
 type scratch struct {
-	ops        []op
-	nested     []op
-	found      map[queuePos]messageInfo
-	entryCache entryCache
-	jobs       map[JobPos]*Job // prefetched from the index, keyed by the due time in the operation
+	ops         []op
+	nested      []op
+	found       map[queuePos]messageInfo
+	entryCache  entryCache
+	observation Observation     // of the current batch
+	jobs        map[JobPos]*Job // prefetched from the index, keyed by the due time in the operation
 }
 
 // A queuePos identifies a message across all queues.
@@ -54,6 +55,7 @@ func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) an
 	}
 	s.mu.active.log += int64(len(batch))
 	s.mu.Unlock()
+	s.report(r.Ops)
 	return r
 }
 
@@ -63,6 +65,10 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 	case opEnqueue:
 		return s.applyEnqueue(at, offset, o)
 	case opRemove:
+		if o.isTag() {
+			s.noteTag(o)
+			return Outcome{Index: at}
+		}
 		return s.applyRemove(at, o)
 	case opMove:
 		return s.applyMove(at, o)
@@ -95,6 +101,7 @@ func (s *Store) applyOp(at wal.Index, offset int, o *op) Outcome {
 	case opDrop:
 		return s.applyDrop(at, o)
 	case opTermRecord:
+		s.scratch.observation.TermRecord = true
 		return s.applyTermRecord(at, o)
 	case opLimits:
 		s.mu.producers.limit = o.n

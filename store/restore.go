@@ -72,6 +72,9 @@ func (s *Store) Restore(dir string) error {
 	old := s.swap(next.ix, next.st)
 	next.ix.compactions.allow()
 	s.writer.start(s)
+	if s.observer != nil {
+		s.observer(Observation{Snapshot: true})
+	}
 	s.removing.Go(func() { s.removeIndex(old) })
 	return nil
 }

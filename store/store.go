@@ -39,10 +39,11 @@ type Store struct {
 	once         sync.Once
 	counter      atomic.Uint64 // numbers uploads and staged transactions
 
-	applying sync.Mutex // held while an entry's batch is applied or a generation closes
-	settled  *sync.Cond // uses applying; signaled between two log entries
-	inEntry  bool       // guarded by applying
-	scratch  scratch    // guarded by applying
+	applying sync.Mutex        // held while an entry's batch is applied or a generation closes
+	settled  *sync.Cond        // uses applying; signaled between two log entries
+	inEntry  bool              // guarded by applying
+	scratch  scratch           // guarded by applying
+	observer func(Observation) // guarded by applying; may be nil
 
 	mu struct {
 		sync.RWMutex

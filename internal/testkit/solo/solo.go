@@ -21,13 +21,15 @@ type Node struct {
 	Broker *broker.Broker
 	Store  *store.Store
 
-	t       testing.TB
-	ctx     context.Context
-	cancel  context.CancelFunc
-	serving sync.WaitGroup
-	done    chan struct{} // closed when the apply goroutine has exited
-	wake    sync.Cond
-	mu      struct {
+	t          testing.TB
+	cfg        broker.Config
+	clientEdge *Edge // set with ThroughEdge
+	ctx        context.Context
+	cancel     context.CancelFunc
+	serving    sync.WaitGroup
+	done       chan struct{} // closed when the apply goroutine has exited
+	wake       sync.Cond
+	mu         struct {
 		sync.Mutex
 		waiting []proposal
 		entries map[wal.Index][]byte
@@ -36,6 +38,10 @@ type Node struct {
 		held    bool
 		lost    bool
 		closed  bool
+	}
+	edges struct {
+		sync.Mutex
+		all []*Edge
 	}
 	open struct {
 		sync.Mutex
@@ -66,14 +72,22 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 	if cfg.Name == "" {
 		cfg.Name = "test"
 	}
-	cfg.Store = st
-	n.Broker = broker.New(cfg)
+	cfg.Store, cfg.MasterID = st, 1
+	n.cfg, n.Broker = cfg, broker.New(cfg)
+	st.SetObserver(n.observe)
 	n.Reign()
+	if ThroughEdge {
+		n.clientEdge = n.AddEdge("edge")
+	}
 	t.Cleanup(func() {
 		n.checkBalances()
 		n.Hold(false, true)
 		n.cancel()
 		n.Broker.Stop(broker.ErrUnknown)
+		for _, e := range n.allEdges() {
+			e.Detach()
+			e.CloseClients("the test has ended")
+		}
 		n.serving.Wait()
 		n.mu.Lock()
 		n.mu.closed = true
@@ -96,6 +110,7 @@ func (n *Node) Reign() {
 	n.mu.Unlock()
 	var b store.Batch
 	b.Reign(term, 1, 1)
+	broker.MarkTerm(&b, n.cfg.MasterID, n.cfg.Gated)
 	applied := make(chan error, 1)
 	n.Store.Propose(&b, func(_ store.Result, err error) { applied <- err })
 	if err := <-applied; err != nil {
@@ -112,9 +127,15 @@ func (n *Node) Failover() {
 	n.t.Helper()
 	n.Hold(false, true)
 	n.Broker.Stop(broker.ErrNotMaster)
+	if n.clientEdge != nil {
+		n.clientEdge.CloseClients("the master has failed")
+	}
 	n.stopHandlers()
 	n.Hold(false, false)
 	n.Reign()
+	if n.clientEdge != nil {
+		<-n.clientEdge.Attach()
+	}
 }
 
 // stopHandlers closes all connections and waits for their handlers, as a real node does when it

@@ -1,0 +1,289 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/quorate/quorate/internal/framing"
+	"github.com/quorate/quorate/varint"
+)
+
+// An Edge holds the client connections of one node, and forwards their requests to the master over
+// a relay stream. It keeps enough state to resume the connections at the next master. Whenever an
+// outcome is in doubt, it closes the connection instead. DESIGN.md describes the protocol.
+type Edge struct {
+	broker *Broker
+	local  *master // has only the configuration and a context, for the code that edges and masters share
+	node   string
+	born   time.Time
+
+	leaseEnd atomic.Int64 // time since born
+
+	mu         sync.Mutex
+	session    uint64 // changes when the edge closes all its clients
+	log        edgeLog
+	lastMaster uint64          // MasterID of the last master that received this session's state
+	stream     net.Conn        // the current relay stream, or nil
+	out        *framing.Writer // nil while requests are held
+	storesAll  bool            // the master may store non-persistent messages
+	conns      map[uint64]*edgeConn
+	requests   map[uint64]*edgeRequest // those without an answer
+	lastConn   uint64
+	lastNumber uint64
+	sendBytes  int           // size of the unanswered sends
+	idle       chan struct{} // closed when no request is unanswered; nil if nobody waits
+}
+
+// NewEdge returns the edge of the named node. It uses the fields Name, Access, LoggedIn, Limits,
+// OlderPayloads, Logger and Now of cfg.
+func NewEdge(cfg Config, node string) *Edge {
+	e := &Edge{node: node, born: time.Now(), session: newSession(), conns: map[uint64]*edgeConn{}, requests: map[uint64]*edgeRequest{}}
+	cfg.Leased = func() bool { return time.Since(e.born) < time.Duration(e.leaseEnd.Load()) }
+	e.broker = New(cfg)
+	e.broker.edge = e
+	e.local = &master{broker: e.broker, cfg: &e.broker.cfg, ctx: context.Background()}
+	return e
+}
+
+// Broker returns the broker that the node's protocol handlers use. It supports LogIn, Connect,
+// Leased, Name and AccessChanged. Its other methods report that this node is not the master.
+func (e *Edge) Broker() *Broker { return e.broker }
+
+// Attach serves one relay stream until the stream or ctx ends, and closes the stream. It first
+// resumes the edge's connections, and calls attached when the master has admitted them. Between two
+// calls, the edge holds the requests of its clients. Only one call may run at a time.
+func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var work sync.WaitGroup
+	defer work.Wait()
+	defer cancel()
+	work.Go(func() {
+		<-ctx.Done()
+		stream.Close()
+	})
+	in := framing.NewReader(stream, admissionTimeout)
+	hello, err := readValue[helloFrame](in, frameHello)
+	if err != nil {
+		return fmt.Errorf("relay stream to the master: %w", err)
+	}
+	if hello.Version != relayVersion {
+		return fmt.Errorf("the master uses version %d of the relay protocol, and this node version %d", hello.Version, relayVersion)
+	}
+	if err := e.awaitTermRecord(ctx, hello.MasterID); err != nil {
+		return err
+	}
+	out := framing.NewWriter()
+	defer out.Close()
+	work.Go(func() {
+		_ = out.Run(stream, nil) // the reader reports the failure of the stream
+		cancel()
+	})
+	e.resume(hello.MasterID, stream, out)
+	defer e.detach(stream)
+	work.Go(func() { e.keepAlive(ctx, out) })
+	for {
+		typ, payload, err := in.Next()
+		if err == nil && typ == frameAdmitted {
+			in.Silence = relaySilence
+			attached()
+		} else if err == nil {
+			err = e.receive(typ, payload, in.Keep)
+		}
+		if err != nil {
+			return fmt.Errorf("relay stream to the master: %w", err)
+		}
+	}
+}
+
+// detach makes the edge hold its requests.
+func (e *Edge) detach(stream net.Conn) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.stream == stream {
+		e.stream, e.out = nil, nil
+	}
+}
+
+func (e *Edge) keepAlive(ctx context.Context, out *framing.Writer) {
+	tick := time.NewTicker(pingInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			e.ping(out)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// ping asks the master to extend the lease.
+func (e *Edge) ping(out *framing.Writer) {
+	out.Add(framePing, func(b []byte) []byte { return appendNumbers(b, uint64(time.Since(e.born))) }, nil)
+}
+
+func (e *Edge) receive(typ byte, payload []byte, keep func([]byte) []byte) error {
+	r := &varint.Reader{B: payload}
+	switch typ {
+	case frameAnswer:
+		var a answer
+		if err := a.decode(payload); err != nil {
+			return err
+		}
+		e.answered(&a)
+	case frameDelivery:
+		conn, sub, d, err := decodeDelivery(payload, keep)
+		if err != nil {
+			return err
+		}
+		e.deliver(conn, sub, d)
+	case frameNotice:
+		n, err := decodeValue[notice](payload)
+		if err != nil {
+			return err
+		}
+		e.notified(&n)
+	case frameEmpty:
+		e.flowEnded(r.Uvarint(), r.Uvarint(), r.Uvarint())
+	case framePong:
+		e.leaseEnd.Store(int64(time.Duration(r.Uvarint()) + edgeLease))
+		e.mu.Lock()
+		e.storesAll = r.Uvarint() != 0
+		e.mu.Unlock()
+	case frameHandedOver:
+		e.handedOver()
+	case frameRefused:
+		e.CloseClients("the new master began to serve before this node had resumed its connections")
+		return errTooLate
+	}
+	if r.Bad {
+		return errBadFrame
+	}
+	return nil // frames of a later version are ignored
+}
+
+// notified handles an event of one connection.
+func (e *Edge) notified(n *notice) {
+	e.mu.Lock()
+	ec := e.conns[n.Conn]
+	var es *edgeSub
+	if ec != nil {
+		es = ec.subs[n.Sub]
+		ec.ended = ec.ended || n.Kind == noticeClosed
+	}
+	e.mu.Unlock()
+	switch {
+	case ec == nil:
+	case n.Kind == noticeClosed:
+		ec.main.fail(cmp.Or(n.Err.err(), error(errConnectionClosed)))
+	case n.Kind == noticeNotResumed:
+		e.abandon([]*edgeConn{ec}, fmt.Sprintf("the new master cannot resume it: %v", n.Err.err()))
+	case n.Kind == noticeDrain:
+		ec.drain()
+	case es != nil:
+		es.notified(n)
+	}
+}
+
+// CloseClients closes all connections of the edge without answering their open requests, and ends
+// the current relay stream. The edge can be attached again.
+func (e *Edge) CloseClients(reason string) {
+	e.mu.Lock()
+	stream := e.stream
+	finish := e.reset(reason)
+	e.mu.Unlock()
+	if stream != nil {
+		stream.Close()
+	}
+	finish()
+}
+
+// reset starts a new session without connections. The caller holds mu, and calls the result after
+// releasing it.
+func (e *Edge) reset(reason string) (finish func()) {
+	e.session, e.lastMaster, e.stream, e.out = newSession(), 0, nil, nil
+	e.log.forgetSession()
+	return e.removeConns(slices.Collect(maps.Values(e.conns)), reason)
+}
+
+// abandon closes connections that the master does not hold.
+func (e *Edge) abandon(conns []*edgeConn, reason string) {
+	e.mu.Lock()
+	finish := e.removeConns(conns, reason)
+	e.mu.Unlock()
+	finish()
+}
+
+// removeConns forgets connections and their requests. The caller holds mu. It calls the result after
+// releasing mu, which closes the clients without a response.
+func (e *Edge) removeConns(conns []*edgeConn, reason string) (finish func()) {
+	if len(conns) == 0 {
+		return func() {}
+	}
+	open := 0
+	for _, ec := range conns {
+		if ec.isOpen() {
+			open++
+		}
+		ec.gone = true
+		delete(e.conns, ec.number)
+	}
+	var failed []*edgeRequest
+	for _, q := range e.unanswered() {
+		if q.ec.gone {
+			e.forget(q)
+			failed = append(failed, q)
+		}
+	}
+	return func() {
+		if open > 0 {
+			e.local.cfg.Logger.Warn("Closing client connections", "connections", open, "reason", reason)
+		}
+		err := &Error{Kind: KindUnknown, Op: "connection", Detail: reason}
+		for _, ec := range conns {
+			ec.main.fail(err)
+		}
+		for _, q := range failed {
+			q.complete(&answer{err: err})
+		}
+	}
+}
+
+// AwaitIdle waits until the master has answered all requests, or until ctx ends.
+func (e *Edge) AwaitIdle(ctx context.Context) error {
+	e.mu.Lock()
+	if len(e.requests) == 0 {
+		e.mu.Unlock()
+		return nil
+	}
+	if e.idle == nil {
+		e.idle = make(chan struct{})
+	}
+	idle := e.idle
+	e.mu.Unlock()
+	select {
+	case <-idle:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// connections returns the connections that are logged in.
+func (e *Edge) connections() (all []*Conn) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, ec := range e.conns {
+		if ec.established {
+			all = append(all, ec.main)
+		}
+	}
+	return all
+}

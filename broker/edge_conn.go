@@ -1,0 +1,259 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/message"
+)
+
+// releaseTimeout limits how long Close and Leave wait until the master has released the client id.
+const releaseTimeout = 2 * time.Second
+
+// An edgeConn is the state of a connection on an edge. Edge.mu guards it.
+type edgeConn struct {
+	e      *Edge
+	main   *Conn
+	number uint64
+	login  wireLogin
+
+	established bool // the master has accepted the login
+	ended       bool // the master has ended the connection
+	gone        bool // the master no longer knows the connection
+	closing     bool // Close was called
+	released    bool // the master has released the client id
+	expected    bool // ExpectReconnect was called
+
+	lastLine, lastSub, lastTx uint64
+	lastDelivery              uint64
+	unwritten                 int64 // bytes of deliveries that are neither written nor suspended
+	unreported                int64 // bytes that were written, but that the master still counts
+
+	subs       map[uint64]*edgeSub
+	txs        map[uint64]*edgeTx
+	temps      map[message.Destination]struct{}
+	producers  map[string]message.Destination
+	accepting  map[uint64]struct{} // hashes of the destinations to which the last send was accepted
+	lastLogged time.Time           // see logRefusal
+}
+
+// An edgeLine is the state of one request queue on an edge. Edge.mu guards it.
+type edgeLine struct {
+	number    uint64
+	sendBytes int           // size of the unanswered sends
+	space     chan struct{} // closed when a send is answered; nil if no sender waits
+}
+
+// isOpen reports whether a client is using the connection.
+func (ec *edgeConn) isOpen() bool { return ec.established && !ec.closing && !ec.ended }
+
+// newConn registers a connection. mu is held.
+func (e *Edge) newConn(info ConnInfo, p *principal, out Outlet) *Conn {
+	e.lastConn++
+	ec := &edgeConn{e: e, number: e.lastConn}
+	c := newConn(&connection{r: e.local, info: info, out: out, edge: ec})
+	c.principal.Store(p)
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.edgeLine, ec.main = new(edgeLine), c
+	ec.login = wireLogin{
+		ID: info.ID, Protocol: info.Protocol, ClientID: info.ClientID, User: info.User, Remote: info.Remote, Via: info.Via, Record: c.userRecord(),
+		Steal: info.Steal, MaxConsumers: info.MaxConsumers, MaxProducers: info.MaxProducers,
+	}
+	_, ec.login.Drainer = out.(Drainer)
+	_, ec.login.Aborter = out.(Aborter)
+	e.conns[ec.number] = ec
+	return c
+}
+
+// connect authenticates a client on this node, and opens its connection at the master.
+func (e *Edge) connect(info ConnInfo, out Outlet) (*Conn, error) {
+	if info.Trusted || info.AsOwner {
+		return nil, notServing()
+	}
+	p, err := e.broker.authenticate(e.local, &info)
+	if err != nil {
+		return nil, err
+	}
+	info.Node = e.node
+	e.mu.Lock()
+	c := e.newConn(info, p, out)
+	c.ended.Store(true) // the Outlet is not closed before Connect has returned
+	ec, outcome := c.edge, make(chan error, 1)
+	q := c.newCall("Connect", ec.login, 0)
+	q.done = func(err error) { outcome <- err }
+	q.update = func(a *answer) { ec.loginAnswered(a) }
+	e.submit(q)
+	select {
+	case err = <-outcome:
+	case <-info.Gone:
+		ec.cancelLogin(q)
+		err = &Error{Kind: KindNotMaster, Op: "connect", Detail: "the client has disconnected"}
+	}
+	if err != nil {
+		c.cancel()
+		return nil, err
+	}
+	e.mu.Lock()
+	ended := ec.ended
+	e.mu.Unlock()
+	if ended { // another connection has replaced this one during the login
+		c.fail(errConnectionClosed)
+	}
+	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
+	c.endWithToken()
+	return c, nil
+}
+
+// loginAnswered records the master's answer to the login. Edge.mu is held.
+func (ec *edgeConn) loginAnswered(a *answer) {
+	if a.err == nil {
+		ec.login.ID, a.err = decodeValue[string](a.result)
+	}
+	if a.err != nil {
+		ec.gone = true
+		delete(ec.e.conns, ec.number)
+		return
+	}
+	ec.established, ec.main.info.ID = true, ec.login.ID
+	ec.main.ended.Store(ec.closing)
+}
+
+// cancelLogin withdraws the login of a client that has disconnected.
+func (ec *edgeConn) cancelLogin(q *edgeRequest) {
+	e := ec.e
+	e.mu.Lock()
+	if !q.sent && !ec.established {
+		ec.gone = true
+		delete(e.conns, ec.number)
+		e.forget(q)
+	}
+	e.mu.Unlock()
+	ec.close()
+}
+
+func (ec *edgeConn) newLine() *Conn {
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	ec.lastLine++
+	return &Conn{connection: ec.main.connection, edgeLine: &edgeLine{number: ec.lastLine}}
+}
+
+// close implements Conn.Close. It waits briefly for the master, so that the client id is free when
+// the client reconnects.
+func (ec *edgeConn) close() {
+	c, e := ec.main, ec.e
+	c.ended.Store(true)
+	c.cancel()
+	e.mu.Lock()
+	if ec.closing || ec.gone {
+		ec.closing = true
+		e.mu.Unlock()
+		return
+	}
+	ec.closing = true
+	q := c.newCall("Close", none{}, 0)
+	q.update = func(*answer) {
+		ec.gone = true
+		delete(e.conns, ec.number)
+	}
+	ec.release(q)
+}
+
+// leave implements Conn.Leave.
+func (ec *edgeConn) leave() {
+	ec.e.mu.Lock()
+	q := ec.main.newCall("Leave", none{}, 0)
+	q.update = func(*answer) { ec.released, ec.subs = true, nil }
+	ec.release(q)
+}
+
+// release submits a request that ends all subscriptions and releases the client id, and waits for it
+// while the edge is attached. The caller holds Edge.mu, and release releases it.
+func (ec *edgeConn) release(q *edgeRequest) {
+	for _, es := range ec.subs {
+		es.end()
+	}
+	started, attached := q.await(), ec.e.out != nil
+	ec.e.submit(q)
+	if !attached {
+		return
+	}
+	timeout := time.NewTimer(releaseTimeout)
+	defer timeout.Stop()
+	select {
+	case <-started:
+	case <-timeout.C:
+	}
+}
+
+// drain lets the protocol read the last requests of a client that has connected again, and then
+// reports to the master. The goroutine ends when the bounded Drain returns.
+func (ec *edgeConn) drain() {
+	c := ec.main
+	go func() {
+		d, ok := c.out.(Drainer)
+		ended := ok && d.Drain(nil)
+		if ended {
+			ec.close()
+		}
+		c.tell("Drained", ended, 0, nil)
+	}()
+}
+
+// tempCreated records a temporary destination. Edge.mu is held.
+func (ec *edgeConn) tempCreated(a *answer) {
+	if d, err := decodeValue[message.Destination](a.result); a.err == nil && err == nil {
+		put(&ec.temps, d, struct{}{})
+	}
+}
+
+// put adds an entry to a map that may be nil.
+func put[K comparable, V any](m *map[K]V, k K, v V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[k] = v
+}
+
+func (c *Conn) edgeTempDestination(kind message.Kind, name string) (message.Destination, error) {
+	q := c.newCall("TempDestination", message.Destination{Kind: kind, Name: name}, 0)
+	q.update = c.edge.tempCreated
+	return awaitCall[message.Destination](q)
+}
+
+func (c *Conn) edgeDeleteTemp(method string, d message.Destination) error {
+	q := c.newCall(method, d, 0)
+	q.update = func(a *answer) {
+		if a.err == nil {
+			delete(c.edge.temps, d)
+		}
+	}
+	_, err := awaitCall[none](q)
+	return err
+}
+
+// setProducer adds a producer, or removes it if to is nil.
+func (ec *edgeConn) setProducer(id string, to *message.Destination) {
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	if to == nil {
+		delete(ec.producers, id)
+		ec.e.report(ec, wireRequest{kind: requestCall, text: "RemoveProducer", value: encodeValue(id)})
+		return
+	}
+	put(&ec.producers, id, *to)
+	ec.e.report(ec, wireRequest{kind: requestCall, text: "AddProducer", value: encodeValue(pair[string, message.Destination]{id, *to})})
+}
+
+func (ec *edgeConn) expectReconnect() {
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	ec.expected = true
+	ec.e.report(ec, wireRequest{kind: requestCall, text: "ExpectReconnect", value: encodeValue(none{})})
+}
+
+func (c *Conn) edgeReleaseClientID() {
+	q := c.newCall("ReleaseClientID", none{}, 0)
+	q.update = func(*answer) { c.edge.released = true }
+	_, _ = awaitCall[none](q) // after an error, the connection ends and releases the client id
+}

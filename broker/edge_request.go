@@ -1,0 +1,167 @@
+package broker
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// An edgeRequest is a request that the edge keeps until the master has answered it.
+type edgeRequest struct {
+	wireRequest
+	ec    *edgeConn
+	from  *Conn // the request queue
+	onSub *edgeSub
+	inTx  *edgeTx
+	held  []*Delivery // the deliveries that a settlement names
+	bytes int         // size of a send, which counts against the windows
+
+	done    func(error)   // may be nil
+	update  func(*answer) // changes the state of the edge before done is called; Edge.mu is held; may be nil
+	result  func(*answer) // replaces done for a call with a result
+	started chan error    // with flagAwaited: receives nil when the request is accepted, or its refusal
+
+	// Guarded by Edge.mu.
+	once    bool    // a repetition could have another effect
+	sent    bool    // a master may have executed the request
+	logged  bool    // the log has the request's tag
+	unclear bool    // the logged request may have failed
+	outcome *answer // the outcome that the edge has determined; the request has become an echo
+}
+
+// newRequest returns a request on the request queue c.
+func (c *Conn) newRequest(kind requestKind, flags requestFlags) *edgeRequest {
+	return &edgeRequest{wireRequest: wireRequest{kind: kind, flags: flags, conn: c.edge.number, line: c.edgeLine.number}, ec: c.edge, from: c}
+}
+
+// submit registers a request and sends it, unless the edge is holding requests. The caller holds mu,
+// and submit releases it. A request of a connection that has ended completes at once.
+func (e *Edge) submit(q *edgeRequest) {
+	if q.ec.gone {
+		e.mu.Unlock()
+		q.complete(&answer{flags: answerRefused, err: errConnectionClosed})
+		return
+	}
+	e.lastNumber++
+	q.number = e.lastNumber
+	e.requests[q.number] = q
+	e.sendBytes += q.bytes
+	q.from.edgeLine.sendBytes += q.bytes
+	if e.out != nil {
+		q.sent = true
+		q.writeTo(e.out)
+	}
+	e.mu.Unlock()
+}
+
+// report sends a change of state that needs no answer. If the edge is holding requests, the next
+// master learns the state in the resume. mu is held.
+func (e *Edge) report(ec *edgeConn, q wireRequest) {
+	if q.conn = ec.number; e.out != nil && !ec.gone {
+		q.writeTo(e.out)
+	}
+}
+
+// forget removes a request. mu is held.
+func (e *Edge) forget(q *edgeRequest) {
+	delete(e.requests, q.number)
+	if line := q.from.edgeLine; q.bytes > 0 {
+		e.sendBytes -= q.bytes
+		if line.sendBytes -= q.bytes; line.space != nil {
+			close(line.space)
+			line.space = nil
+		}
+	}
+	if len(e.requests) == 0 && e.idle != nil {
+		close(e.idle)
+		e.idle = nil
+	}
+}
+
+// unanswered returns the open requests, in order. mu is held.
+func (e *Edge) unanswered() []*edgeRequest {
+	return slices.SortedFunc(maps.Values(e.requests), func(a, b *edgeRequest) int { return cmp.Compare(a.number, b.number) })
+}
+
+// answered handles an answer of the master.
+func (e *Edge) answered(a *answer) {
+	e.mu.Lock()
+	q := e.requests[a.number]
+	switch {
+	case q == nil:
+		e.mu.Unlock()
+	case a.flags&answerAccepted != 0:
+		q.accepted()
+		e.mu.Unlock()
+	default:
+		if q.outcome != nil && a.err == nil {
+			a = q.outcome
+		}
+		e.forget(q)
+		if q.update != nil {
+			q.update(a)
+		}
+		if q.kind == requestSend {
+			q.sendAnswered(a)
+		}
+		if q.inTx != nil && a.flags&answerTxFailed != 0 {
+			q.inTx.fail(a.err)
+		}
+		e.mu.Unlock()
+		q.complete(a)
+	}
+}
+
+// accepted releases the caller that waits until the request has started. Edge.mu is held.
+func (q *edgeRequest) accepted() {
+	if q.started == nil {
+		return
+	}
+	if q.kind == requestSend {
+		q.ec.noteAccepted(q.msg.Destination)
+	}
+	q.started <- nil
+	q.started = nil
+}
+
+// complete passes the outcome of a request to its caller. The request is no longer registered.
+func (q *edgeRequest) complete(a *answer) {
+	refused := a.flags&answerRefused != 0
+	switch {
+	case q.started != nil && refused && q.kind == requestSend:
+		q.started <- a.err
+		return
+	case q.result != nil:
+		q.result(a)
+	case q.done != nil:
+		q.done(a.err)
+	case refused && q.kind == requestSend && !endsConnection(a.err):
+		q.ec.logRefusal(q.msg, a.err)
+	}
+	if q.started != nil {
+		q.started <- nil
+	}
+	if endsConnection(a.err) {
+		q.ec.main.fail(a.err)
+	}
+}
+
+// await makes the request one whose caller waits until the master has accepted it.
+func (q *edgeRequest) await() <-chan error {
+	q.flags |= flagAwaited
+	q.started = make(chan error, 1)
+	return q.started
+}
+
+// echo calls done with err, after the answers to the earlier requests of c. The caller holds Edge.mu,
+// and echo releases it.
+func (c *Conn) echo(flags requestFlags, err error, done func(error)) {
+	e := c.edge.e
+	if done == nil {
+		e.mu.Unlock()
+		return
+	}
+	q := c.newRequest(requestEcho, flags)
+	q.done, q.outcome = done, &answer{err: err}
+	e.submit(q)
+}

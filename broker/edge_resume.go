@@ -1,0 +1,196 @@
+package broker
+
+import (
+	"maps"
+	"net"
+	"slices"
+
+	"github.com/quorate/quorate/internal/framing"
+)
+
+// handedOver handles the end of a planned transfer. The master has answered every send and
+// settlement that it has executed, so the edge repeats the others in full at the next master.
+func (e *Edge) handedOver() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.out = nil
+	for _, q := range e.requests {
+		q.sent = q.sent && q.once
+	}
+}
+
+// resume sends the state of the edge to a new master, followed by the open transactions and the
+// unanswered requests. The node's log has that master's term record.
+func (e *Edge) resume(master uint64, stream net.Conn, out *framing.Writer) {
+	e.mu.Lock()
+	var finish []func()
+	if reason := e.whyNotResumable(master); reason != "" {
+		finish = append(finish, e.reset(reason))
+	}
+	for reason, conns := range e.resolveRequests() {
+		finish = append(finish, e.removeConns(conns, reason))
+	}
+	requests := e.unanswered()
+	byConn := map[*edgeConn][]*edgeRequest{}
+	for _, q := range requests {
+		byConn[q.ec] = append(byConn[q.ec], q)
+	}
+	conns := slices.DeleteFunc(slices.Collect(maps.Values(e.conns)), func(ec *edgeConn) bool { return !ec.established })
+	e.stream, e.out, e.lastMaster = stream, out, master
+	out.Add(frameJoin, nil, encodeValue(joinFrame{Session: e.session, Conns: len(conns)}))
+	for _, ec := range conns {
+		out.Add(frameResume, nil, encodeValue(ec.save(byConn[ec])))
+	}
+	e.ping(out)
+	for _, ec := range conns {
+		ec.repeatState()
+	}
+	for _, q := range requests {
+		q.repeat(out)
+	}
+	e.mu.Unlock()
+	for _, fn := range finish {
+		fn()
+	}
+}
+
+// whyNotResumable returns the reason why the session must end, or "" if it can continue at master.
+func (e *Edge) whyNotResumable(master uint64) string {
+	switch {
+	case e.lastMaster == 0: // no master has seen the session
+		return ""
+	case e.lastMaster == master, e.log.dropped:
+		return "the connection between this node and the master was interrupted"
+	case !e.log.resumable || e.log.master != master:
+		return "a master has served without them, or this node has missed a part of the log"
+	}
+	return ""
+}
+
+// resolveRequests determines which unanswered requests have taken effect. It returns the connections
+// that cannot be resumed, by reason.
+func (e *Edge) resolveRequests() map[string][]*edgeConn {
+	reasons := map[*edgeConn]string{}
+	laterLogged := map[*edgeLine]bool{}
+	for _, q := range slices.Backward(e.unanswered()) { // a commit is resolved before the requests of its transaction
+		line := q.from.edgeLine
+		if reason := q.resolve(laterLogged[line]); reason != "" {
+			reasons[q.ec] = reason
+		}
+		laterLogged[line] = laterLogged[line] || q.logged && q.has(flagOrdered)
+		if q.ec.gone { // the master has closed the connection, and had not completed this request
+			reasons[q.ec] = "it is closed"
+		}
+	}
+	for _, ec := range e.conns {
+		if reason := ec.whyNotResumable(); reason != "" {
+			reasons[ec] = reason
+		}
+	}
+	byReason := map[string][]*edgeConn{}
+	for ec, reason := range reasons {
+		byReason[reason] = append(byReason[reason], ec)
+	}
+	return byReason
+}
+
+// resolve sets the outcome of a request that must not be repeated. It returns a reason if the outcome
+// is in doubt. laterLogged means that the log has a later ordered request of the same line.
+func (q *edgeRequest) resolve(laterLogged bool) (doubt string) {
+	const inDoubt = "the outcome of a request is unknown after the change of master"
+	switch {
+	case q.outcome != nil:
+	case q.unclear, q.once && q.sent:
+		return inDoubt
+	case q.inTx != nil && q.inTx.void:
+		q.outcome = new(answer)
+	case q.kind == requestSend && q.inTx == nil, q.kind == requestCommit:
+		switch {
+		case q.logged, q.sent && !q.has(flagTracked) && (q.inTx == nil || q.inTx.failure == nil): // a non-persistent message is sent at most once
+			if q.outcome = new(answer); q.inTx != nil {
+				q.outcome.flags = answerCommitted
+				q.inTx.releaseAcks(true)
+			}
+		case laterLogged && q.has(flagOrdered): // the previous master has refused it, or needed no log entry
+			return inDoubt
+		}
+	case q.kind == requestCall && q.has(flagOrdered) && laterLogged:
+		q.outcome = new(answer)
+	case q.kind == requestSettle && q.sent && Result(q.args[0]) == Retrying:
+		q.outcome = new(answer)
+	}
+	return ""
+}
+
+// whyNotResumable returns the reason why the connection must be closed at a change of master, or "".
+func (ec *edgeConn) whyNotResumable() string {
+	const openBranch = "an XA transaction was in progress at the change of master"
+	switch {
+	case ec.ended:
+		return "the previous master had closed it"
+	case !ec.established:
+		return ""
+	case ec.login.Via != "":
+		return "a network bridge must reconnect after a change of master"
+	}
+	for _, t := range ec.txs {
+		if t.tx.xid != nil {
+			return openBranch
+		}
+	}
+	for _, es := range ec.subs {
+		if es.open && !es.ended && es.sub.spec.Browser {
+			return "a queue browser was open at the change of master"
+		}
+		if slices.ContainsFunc(es.outstanding(), func(d *Delivery) bool { return d.tx != nil && d.tx.xid != nil }) {
+			return openBranch
+		}
+	}
+	return ""
+}
+
+// outstanding returns the list of the subscription's deliveries, which may include taken ones. It is
+// valid while Edge.mu is held, because every change of the list holds that lock too.
+func (es *edgeSub) outstanding() []*Delivery {
+	if es.ended {
+		return es.remaining
+	}
+	return es.sub.pending[es.sub.head:]
+}
+
+// repeat sends an unanswered request to a new master.
+func (q *edgeRequest) repeat(out *framing.Writer) {
+	if q.sent = true; q.outcome == nil {
+		q.writeTo(out)
+		return
+	}
+	echo := wireRequest{kind: requestEcho, flags: q.flags & flagOrdered, number: q.number, conn: q.conn, line: q.line}
+	echo.writeTo(out)
+}
+
+// repeatState sends the state of the connection that the master restores through requests.
+func (ec *edgeConn) repeatState() {
+	e := ec.e
+	if ec.expected {
+		e.report(ec, wireRequest{kind: requestCall, text: "ExpectReconnect", value: encodeValue(none{})})
+	}
+	for _, t := range ec.txs {
+		if t.void {
+			continue
+		}
+		if slices.ContainsFunc(t.acks, func(q *edgeRequest) bool { return q.args[1] > 0 && ec.subs[q.sub] == nil }) {
+			t.fail(errorf(KindNotFound, "commit", "the master has changed after a consumer of the transaction was closed"))
+		}
+		if t.failure != nil {
+			t.reportFailure()
+		}
+		for _, q := range t.journal {
+			e.report(ec, q)
+		}
+	}
+	for _, es := range ec.subs {
+		if es.flow.received = 0; es.open && es.flow.left > 0 {
+			es.reportFlow()
+		}
+	}
+}

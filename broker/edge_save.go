@@ -1,0 +1,87 @@
+package broker
+
+import (
+	"maps"
+	"slices"
+)
+
+// save returns the state that a new master needs to restore the connection. It is the state before
+// the unanswered requests, which the edge repeats afterwards. Edge.mu is held.
+func (ec *edgeConn) save(requests []*edgeRequest) savedConn {
+	saved := savedConn{
+		Number: ec.number, Login: ec.login, LastDelivery: ec.lastDelivery, LastSub: ec.lastSub,
+		Temps: slices.Collect(maps.Keys(ec.temps)), Producers: ec.producers,
+	}
+	if ec.released {
+		saved.Login.ClientID = ""
+	}
+	p := pendingSettlements(requests)
+	saved.Weak = p.connClosed
+	for _, es := range ec.subs {
+		switch {
+		case !es.open:
+			es.dropEarly()
+		case !es.sub.spec.Browser:
+			saved.Subs = append(saved.Subs, es.save(&p))
+		}
+	}
+	saved.Unwritten, ec.unreported = ec.unwritten, 0
+	return saved
+}
+
+// settlements describes how the unanswered requests of a connection affect its deliveries.
+type settlements struct {
+	taken      map[*edgeSub][]*Delivery // deliveries that have left the lists, and whose settlement is repeated
+	returned   map[*Delivery]bool       // deliveries that the previous master may have requeued
+	subsClosed map[*edgeSub]bool        // subscriptions that the previous master may have closed
+	connClosed bool                     // the previous master may have closed the connection
+}
+
+func pendingSettlements(requests []*edgeRequest) (p settlements) {
+	markReturned := func(held []*Delivery) {
+		for _, d := range held {
+			put(&p.returned, d, true)
+		}
+	}
+	for _, q := range requests {
+		switch {
+		case q.outcome != nil:
+		case q.kind == requestSettle && q.inTx == nil && !Result(q.args[0]).open():
+			put(&p.taken, q.onSub, append(p.taken[q.onSub], q.held...))
+			if q.sent && Result(q.args[0]) != Consumed {
+				markReturned(q.held)
+			}
+		case !q.sent:
+		case q.kind == requestCommit:
+			for _, ack := range q.inTx.acks {
+				markReturned(ack.held)
+			}
+		case q.kind == requestUnsubscribe:
+			put(&p.subsClosed, q.onSub, true)
+		case q.kind == requestCall && (q.text == "Close" || q.text == "Leave" || q.text == "ReleaseClientID"):
+			p.connClosed = true
+		}
+	}
+	return p
+}
+
+func (es *edgeSub) save(p *settlements) savedSub {
+	s := es.sub
+	saved := savedSub{Number: s.number, Line: s.conn.edgeLine.number, Rank: es.rank, Spec: s.spec, Weak: p.subsClosed[es], NoLocal: es.noLocal}
+	saved.Spec.Value, saved.Spec.ID, saved.Spec.Prefetch, saved.Spec.Pull = nil, es.id, s.window, s.window == 0
+	saved.Suspended = es.suspended
+	claim := func(d *Delivery) {
+		if !d.remote.lost {
+			saved.Claims = appendClaim(saved.Claims, d, p.returned[d])
+		}
+	}
+	for _, d := range p.taken[es] {
+		claim(d)
+	}
+	for _, d := range es.outstanding() {
+		if !d.taken {
+			claim(d)
+		}
+	}
+	return saved
+}

@@ -1,0 +1,169 @@
+package broker
+
+import (
+	"hash/maphash"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/message"
+)
+
+const (
+	// lineWindow limits the bytes of the unanswered sends of one request queue, and edgeWindow those
+	// of all connections. A request queue may always have one unanswered send.
+	lineWindow = 1 << 20
+	edgeWindow = 32 << 20
+	// sendOverhead is the memory of an unanswered send, excluding the message.
+	sendOverhead = 400
+	// maxAccepting limits the destinations that a connection remembers as accepting its messages.
+	maxAccepting = 4096
+)
+
+var destinationSeed = maphash.MakeSeed()
+
+// edgeSend implements Send and its variants on an edge.
+//
+// The first send to a destination waits until the master has accepted or refused it, so a refusal
+// for the usual reasons is returned as it is on the master. Later sends do not wait, and their
+// refusal is passed to done. Such a refusal also makes the transaction fail.
+func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(error)) error {
+	if err := c.usable("send"); err != nil {
+		return err
+	}
+	if err := c.r.checkSize(m); err != nil {
+		return err
+	}
+	ec, e := c.edge, c.edge.e
+	q.msg, q.done, q.bytes = m, done, m.Size()+sendOverhead
+	if tx != nil {
+		q.from, q.line, q.tx, q.inTx = tx.c, tx.c.edgeLine.number, tx.edge.number, tx.edge
+	}
+	if err := q.from.awaitWindow(q.bytes); err != nil {
+		return err
+	}
+	stored := e.storesAll || mayBeStored(m) || q.value != nil
+	q.flags |= flagIf(stored, flagTracked)
+	if t := q.inTx; t != nil {
+		if t.ended {
+			e.mu.Unlock()
+			return errorf(KindNotFound, "send", "the transaction has already ended")
+		}
+		t.tracked, t.hasSends, t.hasNew = t.tracked || stored, true, t.hasNew || q.producer.New
+	}
+	// Another connection may prepare an XA branch at any time, and a protocol may let a transaction
+	// continue without a message to a temporary destination.
+	if _, known := ec.accepting[maphash.Comparable(destinationSeed, m.Destination)]; known && (tx == nil || tx.xid == nil && !m.Destination.Kind.IsTemp()) {
+		e.submit(q)
+		return nil
+	}
+	started := q.await()
+	e.submit(q)
+	select {
+	case err := <-started:
+		return err
+	case <-c.ctx.Done():
+		return nil // the request may still take effect, and done reports its outcome
+	}
+}
+
+// awaitWindow waits until the request queue may submit a send of n bytes. Unless it returns an
+// error, it returns with Edge.mu held.
+func (c *Conn) awaitWindow(n int) error {
+	for {
+		c.edge.e.mu.Lock()
+		space := c.windowFull(n)
+		if space == nil {
+			return nil
+		}
+		c.edge.e.mu.Unlock()
+		select {
+		case <-space:
+		case <-c.ctx.Done():
+			return errConnectionClosed
+		}
+	}
+}
+
+// windowFull returns nil if a send of n bytes fits into the windows. Otherwise it returns a channel
+// that is closed at the next answer to a send of the request queue. Edge.mu is held.
+func (c *Conn) windowFull(n int) <-chan struct{} {
+	line := c.edgeLine
+	if line.sendBytes == 0 || line.sendBytes+n <= lineWindow && c.edge.e.sendBytes+n <= edgeWindow {
+		return nil
+	}
+	if line.space == nil {
+		line.space = make(chan struct{})
+	}
+	return line.space
+}
+
+func (c *Conn) edgeReady(n int) <-chan struct{} {
+	c.edge.e.mu.Lock()
+	defer c.edge.e.mu.Unlock()
+	return c.windowFull(n + sendOverhead)
+}
+
+// mayBeStored reports whether the confirmation of a message may promise that it is in the log.
+func mayBeStored(m *message.Message) bool {
+	return m.Persistent || slices.ContainsFunc(m.Properties, func(p message.Property) bool {
+		return p.Name == propRetain || strings.HasPrefix(p.Name, propScheduled)
+	})
+}
+
+// noteAccepted lets later sends to d proceed without waiting. Edge.mu is held.
+func (ec *edgeConn) noteAccepted(d message.Destination) {
+	if len(ec.accepting) >= maxAccepting {
+		clear(ec.accepting)
+	}
+	put(&ec.accepting, maphash.Comparable(destinationSeed, d), struct{}{})
+}
+
+// sendAnswered records the outcome of a send. Edge.mu is held.
+func (q *edgeRequest) sendAnswered(a *answer) {
+	switch {
+	case a.err != nil:
+		delete(q.ec.accepting, maphash.Comparable(destinationSeed, q.msg.Destination))
+	case q.inTx != nil:
+		q.inTx.record(q)
+		fallthrough
+	default:
+		if q.started != nil {
+			q.ec.noteAccepted(q.msg.Destination)
+		}
+	}
+}
+
+// logRefusal logs a refused message whose protocol has not asked for the outcome.
+func (ec *edgeConn) logRefusal(m *message.Message, err error) {
+	ec.e.mu.Lock()
+	due := time.Since(ec.lastLogged) >= logInterval
+	if due {
+		ec.lastLogged = time.Now()
+	}
+	ec.e.mu.Unlock()
+	if c := ec.main; due {
+		c.r.cfg.Logger.Warn("Message refused", "client", clip(c.info.ClientID), "remote", c.info.Remote, "destination", clip(m.Destination.String()), "error", err)
+	}
+}
+
+func (c *Conn) edgeSendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error {
+	q := c.newRequest(requestSend, flagOrdered)
+	q.producer = p
+	return c.edgeSend(q, m, tx, done)
+}
+
+func (c *Conn) edgeSendTo(to *Subscription, m *message.Message, failed uint32, tx *Tx, done func(error)) error {
+	if !c.is(to.conn) {
+		return errorf(KindInvalidDestination, "send", "%s is not a single queue or a durable subscription of this connection", to.spec.Destination)
+	}
+	q := c.newRequest(requestSend, flagOrdered)
+	q.sub, q.args[0] = to.number, int64(failed)
+	return c.edgeSend(q, m, tx, done)
+}
+
+func (c *Conn) edgeSendOnce(owner, name string, m *message.Message, done func(error)) error {
+	q := c.newRequest(requestSend, flagOrdered)
+	q.value = encodeValue([2]string{owner, name})
+	return c.edgeSend(q, m, nil, done)
+}

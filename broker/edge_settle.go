@@ -1,0 +1,99 @@
+package broker
+
+// settle implements Settle, Ack, Nack and Reject on an edge. The edge resolves the range against its
+// own list, and sends the master the IDs of the deliveries. If d is not nil, it must be outstanding.
+func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d *Delivery, flags requestFlags, done func(error)) {
+	s, e := es.sub, es.ec.e
+	if s.spec.Browser || how.Result.open() {
+		tx = nil
+	}
+	e.mu.Lock()
+	if tx != nil && tx.edge.ended {
+		s.conn.echo(0, errorf(KindNotFound, op, "the transaction has already ended"), done)
+		return
+	}
+	held, err := es.take(op, first, last, how, tx, d)
+	if len(held) == 0 {
+		s.conn.echo(0, err, done)
+		return
+	}
+	q := s.conn.newRequest(requestSettle, flags|flagIf(how.Skipped, flagSkipped))
+	q.sub, q.onSub, q.held, q.text, q.done = s.number, es, held, how.Cause, done
+	q.args[0], q.ids = int64(how.Result), make([]uint64, len(held))
+	for i, d := range held {
+		if q.ids[i] = d.ID; !d.remote.has(deliveryVolatile) {
+			q.args[1]++
+		}
+	}
+	if tx == nil {
+		e.submit(q)
+		return
+	}
+	t := tx.edge
+	q.tx, q.inTx, t.tracked = t.number, t, t.tracked || q.args[1] > 0
+	t.acks = append(t.acks, q)
+	q.update = func(a *answer) { t.settleAnswered(q, a.err) }
+	if tx.xid == nil {
+		e.submit(q)
+		return
+	}
+	started := q.await() // another connection may prepare the branch as soon as this call returns
+	e.submit(q)
+	<-started
+}
+
+// take returns the deliveries that a settlement covers, and changes their state. Edge.mu is held.
+func (es *edgeSub) take(op string, first, last uint64, how Outcome, tx *Tx, d *Delivery) ([]*Delivery, error) {
+	s := es.sub
+	if how.Result.open() && !s.spec.Browser {
+		return es.keep(first, last, how.Result), nil
+	}
+	var a ackSet
+	n, err := s.take(&a, selection{first: first, last: last}, tx, d)
+	if err != nil {
+		err.Op = op
+		return nil, err
+	}
+	if tx != nil && n == 0 {
+		tx.edge.failLocked(s.notOutstandingError(op))
+	}
+	return a.held, nil
+}
+
+// keep applies a result that leaves the deliveries outstanding, and returns them.
+func (es *edgeSub) keep(first, last uint64, result Result) (all []*Delivery) {
+	s := es.sub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.between(first, last) {
+		if d.taken {
+			continue
+		}
+		if s.markOpen(d, result); result != Retrying {
+			d.remote.flags &^= deliveryHoldsCredit
+		}
+		all = append(all, d)
+	}
+	return all
+}
+
+// withdraw implements Withdraw.
+func (es *edgeSub) withdraw(id uint64) {
+	s, e := es.sub, es.ec.e
+	e.mu.Lock()
+	held := es.staged([]uint64{id})
+	if len(held) == 0 {
+		e.mu.Unlock()
+		return
+	}
+	t := held[0].tx.edge
+	if !t.withdraw(held[0]) {
+		e.mu.Unlock()
+		return
+	}
+	s.release(&ackSet{held: held}, !s.spec.Redelivers)
+	q := s.conn.newRequest(requestWithdraw, 0)
+	q.sub, q.ids, q.inTx = s.number, []uint64{id}, t
+	q.update = func(*answer) { t.record(q) }
+	e.submit(q)
+}

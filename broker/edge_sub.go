@@ -1,0 +1,326 @@
+package broker
+
+import (
+	"time"
+)
+
+// reportWrittenBytes is the amount of written deliveries that an edge reports in one frame. It is
+// less than half of maxUnwritten, so the unreported rest never pauses dispatch.
+const reportWrittenBytes = 128 << 10
+
+// An edgeSub is the state of a subscription on an edge. The Subscription keeps the list of
+// outstanding deliveries, as on the master. Edge.mu guards the fields.
+type edgeSub struct {
+	ec  *edgeConn
+	sub *Subscription
+
+	open      bool        // the master has answered Subscribe
+	early     []*Delivery // deliveries that arrived before that answer
+	ended     bool        // the subscription is closed, but the master may not know that yet
+	remaining []*Delivery // the deliveries that were outstanding when it was closed
+	id        string
+	rank      uint64
+	noLocal   *bool
+	suspended int64 // bytes
+	flow      edgeFlow
+}
+
+// An edgeFlow is the latest call of Flow or Pull.
+type edgeFlow struct {
+	number   uint64
+	left     int   // credit that no delivery has used
+	received int64 // deliveries under any Flow that the current master has sent
+	wait     time.Duration
+	deadline time.Time // set if wait is positive
+	empty    func()
+}
+
+// A BacklogWatcher is an Outlet whose protocol guarantees the delivery of messages to some
+// non-durable subscriptions.
+type BacklogWatcher interface {
+	// NeedsBacklog is called when a failover may have lost the pending messages of a non-durable
+	// topic subscription. If it returns true, the connection is closed. It must not block.
+	NeedsBacklog(*Subscription) bool
+}
+
+func (c *Conn) edgeSubscribe(spec Spec) (*Subscription, error) {
+	if err := c.usable("subscribe"); err != nil {
+		return nil, err
+	}
+	ec, e := c.edge, c.edge.e
+	s := &Subscription{conn: c, spec: spec}
+	es := &edgeSub{ec: ec, sub: s}
+	s.edge, spec.Value = es, nil
+	q := c.newCall("Subscribe", spec, 0)
+	var early []*Delivery
+	q.update = func(a *answer) { early = es.subscribed(a) }
+	outcome := make(chan error, 1)
+	q.done = func(err error) {
+		for _, d := range early {
+			c.out.Deliver(d)
+		}
+		outcome <- err
+	}
+	e.mu.Lock()
+	ec.lastSub++
+	s.number, q.sub = ec.lastSub, ec.lastSub
+	put(&ec.subs, s.number, es)
+	e.submit(q)
+	if err := <-outcome; err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// subscribed records the answer to Subscribe. It returns the deliveries that have already arrived.
+func (es *edgeSub) subscribed(a *answer) (early []*Delivery) {
+	var result subscribed
+	if a.err == nil {
+		result, a.err = decodeValue[subscribed](a.result)
+	}
+	s := es.sub
+	if a.err != nil || es.ended {
+		es.dropEarly()
+		delete(es.ec.subs, s.number)
+		return nil
+	}
+	result.Spec.Value = s.spec.Value
+	s.spec, s.window = result.Spec, result.Spec.Prefetch
+	early, es.early, es.open, es.id, es.rank = es.early, nil, true, result.ID, result.Rank
+	for _, d := range early {
+		es.add(d)
+	}
+	return early
+}
+
+func (es *edgeSub) dropEarly() {
+	for _, d := range es.early {
+		es.ec.written(d.size)
+	}
+	es.early = nil
+}
+
+// deliver passes a delivery of the master to its Outlet.
+func (e *Edge) deliver(conn, sub uint64, d *Delivery) {
+	e.mu.Lock()
+	ec := e.conns[conn]
+	if ec == nil {
+		e.mu.Unlock()
+		return
+	}
+	ec.lastDelivery, ec.unwritten = max(ec.lastDelivery, d.ID), ec.unwritten+d.size
+	es := ec.subs[sub]
+	open := es != nil && es.open && !es.ended
+	switch {
+	case open:
+		es.add(d)
+	case es != nil && !es.ended:
+		es.early = append(es.early, d)
+	default:
+		ec.written(d.size)
+	}
+	e.mu.Unlock()
+	if open {
+		ec.main.out.Deliver(d)
+	}
+}
+
+// add records an outstanding delivery.
+func (es *edgeSub) add(d *Delivery) {
+	s := es.sub
+	if d.Sub = s; !d.remote.has(deliveryHoldsCredit) {
+		es.flow.received++
+		es.flow.left = max(es.flow.left-1, 0)
+	}
+	if !d.End {
+		s.mu.Lock()
+		s.pending = append(s.pending, d)
+		s.mu.Unlock()
+	}
+}
+
+// end closes the subscription on the edge. Its deliveries are still claimed in a resume, until the
+// master has answered the request that closes it.
+func (es *edgeSub) end() {
+	if es.ended {
+		return
+	}
+	s := es.sub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	es.ended, es.remaining, es.flow.left = true, s.pending[s.head:], 0
+	s.closed, s.pending, s.head, s.taken, s.staged = true, nil, 0, 0, 0
+}
+
+// close implements Close and CloseAfter.
+func (es *edgeSub) close(flags requestFlags, last int64, done func(error)) {
+	s, ec := es.sub, es.ec
+	ec.e.mu.Lock()
+	if es.ended {
+		s.conn.echo(0, nil, done)
+		return
+	}
+	es.end()
+	q := s.conn.newRequest(requestUnsubscribe, flags)
+	q.sub, q.onSub, q.args[0], q.done = s.number, es, last, done
+	q.update = func(*answer) { delete(ec.subs, s.number) }
+	ec.e.submit(q)
+}
+
+// notified handles an event of the subscription.
+func (es *edgeSub) notified(n *notice) {
+	s, c, e := es.sub, es.ec.main, es.ec.e
+	switch n.Kind {
+	case noticeAborted:
+		es.close(flagSeen, 0, nil)
+		if out, ok := c.out.(Aborter); ok {
+			out.Abort(s, n.Err.err())
+		}
+	case noticeBacklogLost:
+		if out, ok := c.out.(BacklogWatcher); ok && out.NeedsBacklog(s) {
+			c.fail(&Error{Kind: KindUnknown, Op: "resume", Detail: "the pending messages of a subscription were lost with the previous master"})
+		}
+	case noticeReleased:
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		s.release(&ackSet{held: es.staged(n.IDs)}, n.Settled)
+	case noticeClaimsLost:
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		es.markLost(n.IDs)
+	}
+}
+
+// staged returns the deliveries among ids that a transaction holds.
+func (es *edgeSub) staged(ids []uint64) (all []*Delivery) {
+	s := es.sub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		if list := s.between(id, id); len(list) > 0 && list[0].tx != nil {
+			all = append(all, list[0])
+		}
+	}
+	return all
+}
+
+// markLost records that the messages of some deliveries no longer exist. They are not claimed again,
+// because a later master may use their places for other messages.
+func (es *edgeSub) markLost(ids []uint64) {
+	s := es.sub
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		if list := s.between(id, id); len(list) > 0 {
+			list[0].remote.lost = true
+		}
+	}
+}
+
+func (es *edgeSub) setPrefetch(n int) {
+	s, e := es.sub, es.ec.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !es.ended && n != s.window {
+		s.window = n
+		e.report(es.ec, wireRequest{kind: requestPrefetch, sub: s.number, args: [4]int64{int64(n)}})
+	}
+}
+
+// requestCredit implements Flow and Pull.
+func (es *edgeSub) requestCredit(op string, n int, wait time.Duration, empty func(), again bool) error {
+	s, e := es.sub, es.ec.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if err := s.mayRequestCredit(op, again, es.ended, es.flow.left > 0); err != nil {
+		return err
+	}
+	f := &es.flow
+	if f.number, f.left, f.wait, f.empty = f.number+1, n, wait, empty; wait > 0 {
+		f.deadline = time.Now().Add(wait)
+	}
+	es.reportFlow()
+	return nil
+}
+
+// reportFlow asks the master for the remaining credit of the latest Flow.
+func (es *edgeSub) reportFlow() {
+	f := &es.flow
+	wait := f.wait
+	if wait > 0 {
+		wait = max(time.Until(f.deadline), time.Millisecond)
+	}
+	es.ec.e.report(es.ec, wireRequest{kind: requestFlow, sub: es.sub.number, args: [4]int64{int64(f.left), int64(wait), int64(f.number), f.received}})
+}
+
+// flowEnded handles a Flow whose credit the master has canceled, because no message is available.
+func (e *Edge) flowEnded(conn, sub, number uint64) {
+	var empty func()
+	e.mu.Lock()
+	if ec := e.conns[conn]; ec != nil {
+		if es := ec.subs[sub]; es != nil && !es.ended && es.flow.number == number {
+			empty, es.flow.empty, es.flow.left = es.flow.empty, nil, 0
+		}
+	}
+	e.mu.Unlock()
+	if empty != nil {
+		empty()
+	}
+}
+
+func (es *edgeSub) setNoLocal(on bool) {
+	e := es.ec.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	es.noLocal = &on
+	e.report(es.ec, wireRequest{kind: requestCall, sub: es.sub.number, text: "SetNoLocal", value: encodeValue(on)})
+}
+
+// newCall returns a call of a method of the subscription.
+func (es *edgeSub) newCall(method string, arg any) *edgeRequest {
+	q := es.sub.conn.newCall(method, arg, 0)
+	q.sub = es.sub.number
+	return q
+}
+
+func (es *edgeSub) pin(d *Delivery, done func(error)) {
+	q := es.newCall("Pin", d.ID)
+	q.done = done
+	es.ec.e.mu.Lock()
+	es.ec.e.submit(q)
+}
+
+// written releases bytes of the connection's budget for unwritten deliveries. Edge.mu is held.
+func (ec *edgeConn) written(n int64) {
+	ec.unwritten -= n
+	if ec.unreported += n; ec.unreported >= reportWrittenBytes {
+		ec.e.report(ec, wireRequest{kind: requestWritten, args: [4]int64{ec.unreported}})
+		ec.unreported = 0
+	}
+}
+
+// written implements Delivery.Written for a delivery of n bytes.
+func (es *edgeSub) written(n int64, suspended bool) {
+	ec := es.ec
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	if suspended {
+		es.moveSuspended(-n)
+	} else {
+		ec.written(n)
+	}
+}
+
+// suspend implements Delivery.Suspend for a delivery of n bytes.
+func (es *edgeSub) suspend(n int64) {
+	ec := es.ec
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	ec.unwritten -= n
+	es.moveSuspended(n)
+}
+
+func (es *edgeSub) moveSuspended(n int64) {
+	es.suspended += n
+	es.ec.e.report(es.ec, wireRequest{kind: requestSuspend, sub: es.sub.number, args: [4]int64{n}})
+}

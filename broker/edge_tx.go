@@ -1,0 +1,204 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/quorate/quorate/store"
+)
+
+// An edgeTx is the state of a transaction on an edge. Edge.mu guards it.
+//
+// The edge keeps the requests that the master has accepted, and repeats them at the next master.
+// The master's limits on transactions therefore also bound the edge's memory.
+type edgeTx struct {
+	tx      *Tx
+	number  uint64
+	journal []wireRequest  // the answered requests of a local transaction
+	acks    []*edgeRequest // the settlements, whose deliveries the transaction holds
+	failure error          // why the transaction can no longer commit
+	ended   bool           // Commit or Rollback was called
+	void    bool           // the transaction's requests need not be repeated, because its outcome is known
+
+	tracked  bool // the commit promises that something is in the log
+	hasSends bool
+	hasNew   bool // a send has Producer.New
+}
+
+func (c *Conn) edgeBegin() (*Tx, error) {
+	if err := c.usable("begin"); err != nil {
+		return nil, err
+	}
+	ec := c.edge
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	ec.lastTx += 2
+	return c.newEdgeTx(ec.lastTx, nil), nil
+}
+
+// newEdgeTx registers a transaction. The master begins it at its first request. Edge.mu is held.
+func (c *Conn) newEdgeTx(number uint64, x *store.Xid) *Tx {
+	tx := &Tx{c: c, xid: x}
+	tx.edge = &edgeTx{tx: tx, number: number}
+	put(&c.edge.txs, number, tx.edge)
+	return tx
+}
+
+func (t *edgeTx) newRequest(kind requestKind, flags requestFlags) *edgeRequest {
+	q := t.tx.c.newRequest(kind, flags)
+	q.tx, q.inTx = t.number, t
+	return q
+}
+
+// record adds an answered request to the journal.
+func (t *edgeTx) record(q *edgeRequest) {
+	if t.tx.xid != nil || t.void || t.failure != nil && q.kind == requestSend {
+		return
+	}
+	entry := q.wireRequest
+	entry.number, entry.flags = 0, entry.flags&^flagAwaited
+	t.journal = append(t.journal, entry)
+}
+
+// settleAnswered records the answer to a settlement. After an error, the master has detached the
+// deliveries from the transaction.
+func (t *edgeTx) settleAnswered(q *edgeRequest, err error) {
+	if err == nil {
+		t.record(q)
+	} else if i := slices.Index(t.acks, q); i >= 0 {
+		t.acks = slices.Delete(t.acks, i, i+1)
+		q.onSub.sub.release(&ackSet{held: q.held}, !q.onSub.sub.spec.Redelivers)
+	}
+}
+
+// fail records that the transaction can no longer commit. err may be nil.
+func (t *edgeTx) fail(err error) {
+	if t.failure == nil {
+		t.failure = cmp.Or(err, error(errorf(KindTxRolledBack, "commit", "the previous master had refused a request of the transaction")))
+		t.journal = slices.DeleteFunc(t.journal, func(q wireRequest) bool { return q.kind == requestSend })
+	}
+}
+
+// failWith implements Fail.
+func (t *edgeTx) failWith(err error) {
+	e := t.tx.c.edge.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	t.failLocked(err)
+}
+
+// failLocked is failWith for a caller that holds Edge.mu.
+func (t *edgeTx) failLocked(err error) {
+	if t.failure == nil && !t.ended {
+		t.fail(err)
+		t.reportFailure()
+	}
+}
+
+func (t *edgeTx) reportFailure() {
+	c := t.tx.c
+	c.edge.e.report(c.edge, wireRequest{kind: requestFail, line: c.edgeLine.number, tx: t.number, value: encodeValue(toWireError(t.failure))})
+}
+
+// withdraw removes the acknowledgement of exactly one delivery, and reports whether there was one.
+func (t *edgeTx) withdraw(d *Delivery) bool {
+	for i, q := range slices.Backward(t.acks) {
+		if len(q.held) == 1 && q.held[0] == d && !t.ended {
+			t.acks = slices.Delete(t.acks, i, i+1)
+			return true
+		}
+	}
+	return false
+}
+
+// releaseAcks detaches the deliveries from the transaction, which has ended.
+func (t *edgeTx) releaseAcks(committed bool) {
+	for _, q := range t.acks {
+		s := q.onSub.sub
+		settled := committed || !s.spec.Redelivers
+		s.release(&ackSet{held: q.held}, settled)
+		for _, d := range q.held {
+			d.taken = d.taken || settled && q.onSub.ended
+		}
+	}
+	t.acks, t.journal, t.void = nil, nil, true
+}
+
+// end implements Commit and Rollback.
+func (t *edgeTx) end(kind requestKind, op string, done func(error)) {
+	c := t.tx.c
+	ec := c.edge
+	ec.e.mu.Lock()
+	if t.ended {
+		c.echo(0, errorf(KindNotFound, op, "the transaction has already ended"), done)
+		return
+	}
+	t.ended = true
+	q := t.newRequest(kind, 0)
+	if kind == requestCommit {
+		q.flags = flagIf(t.hasSends, flagOrdered) | flagIf(t.tracked, flagTracked)
+	} else {
+		t.releaseAcks(false)
+	}
+	q.done, q.update = done, func(a *answer) {
+		t.releaseAcks(a.flags&answerCommitted != 0)
+		delete(ec.txs, t.number)
+	}
+	ec.e.submit(q)
+}
+
+// edgeBranch implements Branch.
+func (c *Conn) edgeBranch(x store.Xid, again bool) (tx *Tx, err error) {
+	ec := c.edge
+	q := c.newCall("Branch", pair[store.Xid, bool]{x, again}, 0)
+	q.once = true
+	q.update = func(a *answer) {
+		numbers, err := decodeValue[branchNumbers](a.result)
+		if a.err != nil || err != nil {
+			return
+		}
+		for _, number := range numbers.Ended {
+			delete(ec.txs, number)
+		}
+		if t := ec.txs[numbers.Number]; t != nil {
+			tx = t.tx
+		} else {
+			tx = c.newEdgeTx(numbers.Number, &x)
+		}
+	}
+	_, err = awaitCall[branchNumbers](q)
+	return tx, err
+}
+
+// edgeEndBranch submits a call that prepares or ends a branch. result receives the answer.
+func (c *Conn) edgeEndBranch(method string, x store.Xid, arg any, result func(*answer)) {
+	ec := c.edge
+	q := c.newCall(method, arg, flagOrdered)
+	q.once, q.result = true, result
+	q.update = func(a *answer) {
+		if a.err != nil && KindOf(a.err) != KindTxRolledBack {
+			return // the branch may still be open
+		}
+		for number, t := range ec.txs {
+			if t.tx.xid != nil && *t.tx.xid == x {
+				delete(ec.txs, number)
+			}
+		}
+	}
+	ec.e.mu.Lock()
+	ec.e.submit(q)
+}
+
+func (c *Conn) edgePrepare(x store.Xid, done func(readOnly bool, err error)) {
+	c.edgeEndBranch("Prepare", x, x, func(a *answer) {
+		if a.err != nil {
+			done(false, a.err)
+			return
+		}
+		done(decodeValue[bool](a.result))
+	})
+}
+
+func (c *Conn) edgeDecide(method string, x store.Xid, arg any, done func(error)) {
+	c.edgeEndBranch(method, x, arg, func(a *answer) { done(a.err) })
+}

@@ -1,0 +1,56 @@
+package queue
+
+// A Claim is a delivery that a consumer received from the machine of an earlier master and has not
+// settled.
+type Claim struct {
+	Place
+	// Stored is the message as it was read from the store. It is nil for a volatile message, which
+	// must be in the window already.
+	Stored      *Entry
+	HoldsCredit bool // the delivery still counts against the consumer's prefetch
+	Redelivered bool // the flags that the delivery had
+	Inherited   bool
+}
+
+// Adopt records that c already holds a message, so that the message is not delivered again. It
+// returns the entry, or nil if the message does not exist or is not waiting for a consumer. The
+// place may lie beyond the loaded part of the queue.
+func (m *Machine) Adopt(claim Claim, c *Consumer) *Entry {
+	e := claim.Stored
+	switch i, known := m.window.find(claim.Place); {
+	case c.removed, !known && e == nil:
+		return nil
+	case known:
+		// A volatile message that was never delivered only happens to have the claimed place.
+		if e = m.window.list[i]; e.state != Ready || e.Volatile && !e.Redelivered {
+			return nil
+		}
+	default:
+		e.deferred = false // the delay had ended, because the message was delivered
+		m.insertAt(i, e)
+	}
+	if claim.HoldsCredit {
+		m.Grant(c, -1)
+	}
+	e.holdsCredit, e.Redelivered, e.Inherited = claim.HoldsCredit, claim.Redelivered, claim.Inherited
+	m.set(e, Delivered)
+	e.consumer = c
+	if e.Group != "" {
+		if g, only := m.groupOf(e), m.cs.owner(); g.owner == nil && (only == nil || only == c) {
+			m.own(g, c, nil)
+		}
+		m.groupDelivered(e, c)
+	}
+	return e
+}
+
+// SkipAdopted records that every stored message up to p is claimed, so that pages start after p.
+func (m *Machine) SkipAdopted(p Place) {
+	if b := &m.source[Stored]; !b.loading && !b.covers(p) {
+		b.frontier = p
+	}
+}
+
+// HoldsCredit reports whether a delivered entry counts against its consumer's prefetch. That is not
+// the case for a delivery that Flow requested.
+func (e *Entry) HoldsCredit() bool { return e.holdsCredit }

@@ -1,0 +1,232 @@
+package broker
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// An adoption is a claim while a new master processes it.
+type adoption struct {
+	claim
+	by       *resumingSub
+	source   *source
+	stored   *queue.Entry // the message, if it is in the store
+	delivery *Delivery    // nil if the message is not adopted
+}
+
+func (a *adoption) weak() bool { return a.has(deliveryWeak) || a.by.weak() }
+
+// adoptClaims gives each subscription its unacknowledged deliveries back, with their old IDs, and
+// tells the edges which messages no longer exist.
+func (r *master) adoptClaims(subs []*resumingSub) error {
+	byShard := map[*shard]map[*mailbox][]*adoption{}
+	for _, s := range subs {
+		if s.owner.err != nil {
+			continue
+		}
+		s.findSources()
+		for i := range s.claims {
+			if a := &s.claims[i]; a.source != nil {
+				box := a.source.box
+				if byShard[box.shard] == nil {
+					byShard[box.shard] = map[*mailbox][]*adoption{}
+				}
+				byShard[box.shard][box] = append(byShard[box.shard][box], a)
+			}
+		}
+	}
+	for _, boxes := range byShard {
+		for box, list := range boxes {
+			boxes[box] = withoutConflicts(list)
+		}
+	}
+	var adopting sync.WaitGroup
+	errs := make(chan error, len(byShard))
+	for s, boxes := range byShard {
+		adopting.Go(func() { errs <- s.adopt(boxes) })
+	}
+	adopting.Wait()
+	for range byShard {
+		if err := <-errs; err != nil {
+			return err
+		}
+	}
+	for _, s := range subs {
+		if s.sub != nil {
+			s.finishClaims()
+		}
+	}
+	return nil
+}
+
+// findSources sets the source of each claim whose mailbox the subscription still consumes from.
+func (s *resumingSub) findSources() {
+	stored, temps := map[uint64]*source{}, map[message.Destination]*source{}
+	for _, l := range s.sub.currentSources() {
+		if l.box.id != 0 {
+			stored[uint64(l.box.id)] = l
+		} else if !l.box.isTopicSubscriber() {
+			temps[l.box.dest] = l
+		}
+	}
+	live := s.sub.liveSource()
+	for i := range s.claims {
+		switch a := &s.claims[i]; {
+		case a.queue != 0:
+			a.source = stored[a.queue]
+		case a.dest.Kind.IsTopic():
+			a.source = live
+		default:
+			a.source = temps[a.dest]
+		}
+	}
+}
+
+// withoutConflicts sorts the claims of one mailbox by place, and keeps one claim for each message.
+// A weak claim yields to any other. Two strong claims close both connections.
+func withoutConflicts(list []*adoption) []*adoption {
+	slices.SortFunc(list, func(a, b *adoption) int {
+		if c := a.place.Compare(b.place); c != 0 {
+			return c
+		}
+		return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(b.count, a.count))
+	})
+	kept := list[:0]
+	for _, a := range list {
+		if len(kept) == 0 || kept[len(kept)-1].place != a.place {
+			kept = append(kept, a)
+		} else if !a.weak() && !a.has(deliveryVolatile) {
+			err := errorf(KindInUse, "resume", "two consumers of %s hold the same message", a.source.box.dest)
+			a.by.owner.err, kept[len(kept)-1].by.owner.err = err, err
+		}
+	}
+	return kept
+}
+
+// adopt reads the claimed messages of the shard's mailboxes, and enters them as delivered.
+func (s *shard) adopt(boxes map[*mailbox][]*adoption) error {
+	covered := map[*mailbox]queue.Place{}
+	for box, list := range boxes {
+		last, err := s.readClaimed(box, list)
+		if err != nil {
+			return storeError("resume", err)
+		}
+		covered[box] = last
+	}
+	adopted := make(chan struct{})
+	s.inbox.post(event{kind: evFunc, call: func() {
+		for box, list := range boxes {
+			box.open().SkipAdopted(covered[box])
+			for _, a := range list {
+				s.adoptOne(box, a)
+			}
+			s.mark(box)
+		}
+		close(adopted)
+	}})
+	select {
+	case <-adopted:
+		return nil
+	case <-s.r.ctx.Done():
+		return notServing()
+	}
+}
+
+// readClaimed reads the headers of the claimed messages that are in the store. It returns the place
+// up to which every stored message of the mailbox is claimed.
+func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place, err error) {
+	list = slices.DeleteFunc(slices.Clone(list), func(a *adoption) bool { return a.has(deliveryVolatile) })
+	after, n, contiguous := store.Pos{}, 1, true
+	for len(list) > 0 {
+		page, err := s.r.cfg.Store.Load(box.id, after, n, scanBytes)
+		if err != nil || len(page) == 0 {
+			return covered, err
+		}
+		hits := 0
+		for i := range page {
+			st := &page[i]
+			for len(list) > 0 && storePos(list[0].place).Less(st.Pos) {
+				list = list[1:] // the message has left the queue
+			}
+			// A higher count than that of a weak claim shows that the message was returned.
+			if len(list) == 0 || storePos(list[0].place) != st.Pos || st.Locked || list[0].weak() && st.Count > list[0].count {
+				contiguous = false
+				continue
+			}
+			if list[0].stored, err = s.loader.entry(box, st); err != nil {
+				return covered, err
+			}
+			if contiguous {
+				covered = list[0].place
+			}
+			list, hits = list[1:], hits+1
+		}
+		after, n = page[len(page)-1].Pos, min(4*hits+1, scanBatch)
+		if !contiguous && len(list) > 0 && after.Less(posBefore(list[0].place)) {
+			after = posBefore(list[0].place)
+		}
+	}
+	return covered, nil
+}
+
+// adoptOne enters one message as delivered. The shard calls it.
+func (s *shard) adoptOne(box *mailbox, a *adoption) {
+	if a.stored == nil && !a.has(deliveryVolatile) {
+		return
+	}
+	l := a.source
+	e := box.open().Adopt(queue.Claim{
+		Place: a.place, Stored: a.stored, HoldsCredit: a.has(deliveryHoldsCredit), Redelivered: a.has(deliveryRedelivered), Inherited: a.has(deliveryInherited),
+	}, l.consumer)
+	if e == nil {
+		if a.stored != nil { // the consumer has just left; the message must be read again
+			box.machine.Restore(a.place)
+		}
+		return
+	}
+	d := &Delivery{
+		ID: a.id, Sub: l.sub, Destination: box.dest, Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, attempts: e.Attempts, pinned: e.Pinned,
+		counted: a.has(deliveryCounted), kept: a.has(deliveryKept), source: l, entry: e, at: s.now(),
+	}
+	if m, ok := e.Value.(*message.Message); ok {
+		d.Destination, d.priority = box.destination(m), m.Priority
+		s.r.trace.delivered(d, m)
+	}
+	if !e.Volatile && !box.policy().Advise.Consumed {
+		e.Value = nil
+	}
+	box.stats.dispatched.Add(1)
+	a.delivery = d
+}
+
+// finishClaims makes the adopted deliveries outstanding, and reports the others to the edge.
+func (s *resumingSub) finishClaims() {
+	sub, rc := s.sub, s.owner.rc
+	var lost []uint64
+	sub.mu.Lock()
+	for i := range s.claims {
+		d := s.claims[i].delivery
+		if d == nil || sub.closed {
+			lost = append(lost, s.claims[i].id)
+			continue
+		}
+		sub.pending = append(sub.pending, d)
+		sub.countUnacked(d.cost())
+		if d.kept {
+			sub.kept++
+		}
+	}
+	slices.SortFunc(sub.pending, func(a, b *Delivery) int { return cmp.Compare(a.ID, b.ID) })
+	sub.mu.Unlock()
+	adopted := uint64(len(s.claims) - len(lost))
+	sub.dispatched.Add(adopted)
+	sub.conn.stats.dispatched.Add(adopted)
+	if len(lost) > 0 {
+		rc.rl.notify(notice{Kind: noticeClaimsLost, Conn: rc.number, Sub: s.Number, IDs: lost})
+	}
+}

@@ -1,0 +1,258 @@
+package broker
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// takeOverDelay is how long a request may block before another goroutine continues with the
+	// connection's other requests. Package duplex applies the same rule to a socket.
+	takeOverDelay = 20 * time.Millisecond
+	// maxWaitingRequests limits the requests that wait behind a blocked request of one line.
+	maxWaitingRequests = 1 << 16
+	// minLineSweep is the number of lines from which a connection releases its unused lines.
+	minLineSweep = 64
+)
+
+// A relayConn is the master's end of a connection whose socket is on an edge. One goroutine at a
+// time executes its requests in order. If a request blocks, that goroutine stays with the request's
+// line, and a new goroutine executes the requests that may overtake it.
+type relayConn struct {
+	rl      *relay
+	number  uint64
+	conn    atomic.Pointer[Conn] // nil until the login is accepted
+	login   wireLogin
+	drained chan bool // receives the edge's response to noticeDrain
+
+	mu      sync.Mutex
+	stopped bool
+	queue   []*relayRequest
+	running bool          // a goroutine takes requests from queue
+	current *relayRequest // the request that this goroutine executes
+	started uint64        // number of requests that were executed
+	timed   uint64        // value of started when the timer was set
+	timer   *time.Timer
+	timing  bool
+	busy    int           // goroutines that stayed with a blocked request
+	closing *relayRequest // a Close that waits for them
+	lines   map[uint64]*relayLine
+	sweepAt int
+	subs    map[uint64]*relaySub
+	txs     map[uint64]*relayTx
+
+	lastBranch uint64 // number of the last XA branch
+	unreserve  func() // ends a ReserveSubscriptions
+}
+
+// A relayLine is one request queue of a relayed connection.
+type relayLine struct {
+	conn    *Conn
+	open    atomic.Int64 // requests that are not yet answered
+	busy    bool         // an ordered request is blocked
+	waiting []*relayRequest
+}
+
+// A relayTx is a transaction of a relayed connection.
+type relayTx struct {
+	tx         *Tx
+	line       *relayLine
+	rolledBack atomic.Bool // the rollback may have overtaken sends of the transaction
+}
+
+// newConn registers a connection. rl.mu is held.
+func (rl *relay) newConn(number uint64) *relayConn {
+	rc := &relayConn{rl: rl, number: number, drained: make(chan bool, 1), stopped: rl.frozen.Load(), sweepAt: minLineSweep}
+	rc.lines, rc.subs, rc.txs = map[uint64]*relayLine{}, map[uint64]*relaySub{}, map[uint64]*relayTx{}
+	rl.conns[number] = rc
+	return rc
+}
+
+// forget removes the connection from its relay.
+func (rc *relayConn) forget() {
+	rc.rl.mu.Lock()
+	defer rc.rl.mu.Unlock()
+	delete(rc.rl.conns, rc.number)
+}
+
+// stop discards the requests that have not started, and all later ones.
+func (rc *relayConn) stop() {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	rc.stopped, rc.queue = true, nil
+}
+
+func (rc *relayConn) isStopped() bool {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	return rc.stopped
+}
+
+// cancelBlocked ends the wait of any blocked request.
+func (rc *relayConn) cancelBlocked() {
+	rc.mu.Lock()
+	blocked := rc.current != nil || rc.busy > 0
+	rc.mu.Unlock()
+	if c := rc.conn.Load(); c != nil && blocked {
+		c.cancel()
+	}
+}
+
+func (rc *relayConn) enqueue(q *relayRequest) {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	if rc.stopped {
+		return
+	}
+	q.rc, rc.queue = rc, append(rc.queue, q)
+	if !rc.running {
+		rc.running = true
+		rc.rl.r.relays.served.Go(rc.work)
+	}
+}
+
+// work executes the queued requests until none is left, or until another goroutine has taken over.
+func (rc *relayConn) work() {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	for len(rc.queue) > 0 {
+		q := rc.queue[0]
+		rc.queue[0], rc.queue = nil, rc.queue[1:]
+		rc.resolve(q)
+		if line := q.onLine; line != nil && line.busy && q.has(flagOrdered) {
+			if line.waiting = append(line.waiting, q); len(line.waiting) == maxWaitingRequests {
+				rc.unlocked(func() {
+					line.conn.fail(errorf(KindResourceLimit, "request", "%d requests are waiting behind a blocked send, which is the limit", maxWaitingRequests))
+				})
+			}
+			continue
+		}
+		rc.current, rc.started = q, rc.started+1
+		if !rc.timing {
+			rc.setTimer()
+		}
+		rc.run(q)
+		if rc.current != q {
+			rc.finishBlocked(q)
+			return
+		}
+		rc.current = nil
+	}
+	rc.running = false
+}
+
+// run executes a request. mu is held, and is released in the meantime.
+func (rc *relayConn) run(q *relayRequest) {
+	rc.rl.active.Add(1)
+	rc.mu.Unlock()
+	defer rc.mu.Lock()
+	q.execute()
+}
+
+// unlocked calls fn without mu, which is held.
+func (rc *relayConn) unlocked(fn func()) {
+	rc.mu.Unlock()
+	defer rc.mu.Lock()
+	fn()
+}
+
+// setTimer schedules a check of whether the current request is still running. mu is held.
+func (rc *relayConn) setTimer() {
+	if rc.timing, rc.timed = true, rc.started; rc.timer == nil {
+		rc.timer = time.AfterFunc(takeOverDelay, rc.takeOver)
+	} else {
+		rc.timer.Reset(takeOverDelay)
+	}
+}
+
+// takeOver starts a new goroutine for the queue if the current request has blocked.
+func (rc *relayConn) takeOver() {
+	rc.mu.Lock()
+	defer rc.mu.Unlock()
+	q := rc.current
+	switch rc.timing = false; {
+	case q == nil, q.onLine == nil: // nothing can overtake the login
+	case rc.timed != rc.started:
+		rc.setTimer()
+	default:
+		if q.has(flagOrdered) {
+			q.onLine.busy = true
+		}
+		rc.busy++
+		rc.current = nil
+		rc.rl.r.relays.served.Go(rc.work)
+	}
+}
+
+// finishBlocked executes the requests that have waited for q. mu is held.
+func (rc *relayConn) finishBlocked(q *relayRequest) {
+	if line := q.onLine; q.has(flagOrdered) {
+		for len(line.waiting) > 0 && !rc.stopped {
+			next := line.waiting[0]
+			line.waiting[0], line.waiting = nil, line.waiting[1:]
+			rc.run(next)
+		}
+		line.busy, line.waiting = false, nil
+	}
+	if rc.busy--; rc.busy == 0 && rc.closing != nil && !rc.stopped {
+		closing := rc.closing
+		rc.closing = nil
+		rc.run(closing)
+	}
+}
+
+// resolve finds the line, subscription and transaction of a request. It runs in the order of the
+// requests, before any of them overtakes another. mu is held.
+func (rc *relayConn) resolve(q *relayRequest) {
+	if rc.conn.Load() == nil {
+		return
+	}
+	q.onLine, q.onSub = rc.line(q.line), rc.subs[q.sub]
+	q.onLine.open.Add(1)
+	if q.tx == 0 {
+		return
+	}
+	if q.inTx = rc.txs[q.tx]; q.inTx == nil && q.tx%2 == 0 {
+		if tx, err := q.onLine.conn.Begin(); err == nil { // otherwise the connection is closed, and the request fails
+			q.inTx = &relayTx{tx: tx, line: q.onLine}
+			rc.txs[q.tx] = q.inTx
+		}
+	}
+	if q.kind == requestCommit || q.kind == requestRollback {
+		delete(rc.txs, q.tx)
+	}
+}
+
+// line returns a request queue, which it creates if necessary. mu is held.
+func (rc *relayConn) line(number uint64) *relayLine {
+	line := rc.lines[number]
+	if line == nil {
+		if len(rc.lines) >= rc.sweepAt {
+			rc.sweepLines()
+		}
+		if line = (&relayLine{conn: rc.conn.Load()}); number != 0 {
+			line.conn = line.conn.Session()
+		}
+		rc.lines[number] = line
+	}
+	return line
+}
+
+// sweepLines releases the lines that nothing uses, because a protocol does not report the end of a
+// session. mu is held.
+func (rc *relayConn) sweepLines() {
+	used := map[*relayLine]bool{}
+	for _, s := range rc.subs {
+		used[s.line] = true
+	}
+	for _, t := range rc.txs {
+		used[t.line] = true
+	}
+	for number, line := range rc.lines {
+		if !used[line] && !line.busy && line.open.Load() == 0 {
+			delete(rc.lines, number)
+		}
+	}
+	rc.sweepAt = 2*len(rc.lines) + minLineSweep
+}

@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+const (
+	// freezeGrace is how long a blocked request may continue in a handover before it is canceled.
+	freezeGrace = 50 * time.Millisecond
+	freezePoll  = time.Millisecond
+)
+
+// freezeEdges prepares the relayed connections for a handover. The relays stop executing requests
+// and answer those that they have started. Each edge then learns that its other requests were not
+// executed, so it repeats all of them at the next master, including non-persistent sends. The
+// connections keep their subscriptions and deliveries until Stop. Dispatch must have stopped.
+func (b *Broker) freezeEdges(ctx context.Context) {
+	r := b.current()
+	if r == nil {
+		return
+	}
+	r.relays.mu.Lock()
+	r.relays.closed = true
+	r.relays.mu.Unlock()
+	var frozen sync.WaitGroup
+	for _, rl := range r.relays.list() {
+		frozen.Go(func() { rl.freeze(ctx) })
+	}
+	frozen.Wait()
+}
+
+func (rl *relay) freeze(ctx context.Context) {
+	rl.frozen.Store(true)
+	conns := rl.connections()
+	for _, rc := range conns {
+		rc.stop()
+	}
+	poll, grace := time.NewTicker(freezePoll), time.After(freezeGrace)
+	defer poll.Stop()
+	for rl.active.Load() > 0 {
+		select {
+		case <-poll.C:
+		case <-grace:
+			for _, rc := range conns {
+				rc.cancelBlocked()
+			}
+		case <-ctx.Done():
+			return
+		case <-rl.ctx.Done():
+			return
+		}
+	}
+	rl.out.Add(frameHandedOver, nil, nil)
+	select {
+	case <-rl.out.Flushed():
+	case <-ctx.Done():
+	case <-rl.ctx.Done():
+	}
+}

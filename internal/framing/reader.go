@@ -1,0 +1,98 @@
+// Package framing carries frames over a byte stream between two nodes.
+//
+//	length:uvarint | type:1 | fields | body
+//
+// The length counts the bytes that follow it. The users of the package define the types and their
+// fields. The stream has no checksums and no authentication of its own.
+package framing
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"time"
+)
+
+const (
+	// MaxFrame is the limit for the length of a frame, in bytes.
+	MaxFrame = 1 << 30
+
+	bufferSize = 64 << 10
+	// maxReserved limits the memory that an announced length reserves before the data has arrived.
+	maxReserved = 4 << 20
+)
+
+// A Reader reads frames. Only one goroutine may use it.
+type Reader struct {
+	// Silence is the time without input after which Next fails. 0 means no limit.
+	Silence time.Duration
+
+	conn   net.Conn
+	in     *bufio.Reader
+	shared bool // the last frame lies in the buffer of in
+}
+
+// NewReader returns a reader for conn.
+func NewReader(conn net.Conn, silence time.Duration) *Reader {
+	r := &Reader{Silence: silence, conn: conn}
+	r.in = bufio.NewReaderSize(timedInput{r}, bufferSize)
+	return r
+}
+
+// timedInput applies Reader.Silence to each read.
+type timedInput struct{ r *Reader }
+
+func (t timedInput) Read(p []byte) (int, error) {
+	if t.r.Silence > 0 {
+		if err := t.r.conn.SetReadDeadline(time.Now().Add(t.r.Silence)); err != nil {
+			return 0, err
+		}
+	}
+	return t.r.conn.Read(p)
+}
+
+// Next returns the next frame. The payload is valid until the next call; see Keep.
+func (r *Reader) Next() (typ byte, payload []byte, err error) {
+	length, err := binary.ReadUvarint(r.in)
+	if err != nil {
+		return 0, nil, err
+	}
+	if length == 0 || length > MaxFrame {
+		return 0, nil, fmt.Errorf("a frame has %d bytes, and must have 1 to %d", length, MaxFrame)
+	}
+	frame, err := r.read(int(length))
+	if err != nil {
+		return 0, nil, err
+	}
+	return frame[0], frame[1:], nil
+}
+
+func (r *Reader) read(n int) ([]byte, error) {
+	switch r.shared = n <= bufferSize/2; {
+	case r.shared:
+		frame, err := r.in.Peek(n)
+		if err != nil {
+			return nil, err
+		}
+		_, err = r.in.Discard(n)
+		return frame, err
+	case n <= maxReserved:
+		frame := make([]byte, n)
+		_, err := io.ReadFull(r.in, frame)
+		return frame, err
+	}
+	frame := bytes.NewBuffer(make([]byte, 0, maxReserved))
+	_, err := io.CopyN(frame, r.in, int64(n))
+	return frame.Bytes(), err
+}
+
+// Keep returns a part of the last payload in memory that later frames do not overwrite.
+func (r *Reader) Keep(part []byte) []byte {
+	if r.shared {
+		return bytes.Clone(part)
+	}
+	return part
+}

@@ -1,0 +1,21 @@
+package solo
+
+import (
+	"net"
+	"sync/atomic"
+)
+
+// A stream is the master's end of a relay stream. It can lose what the master writes.
+type stream struct {
+	net.Conn
+	lossy atomic.Bool
+}
+
+func newStream(c net.Conn) *stream { return &stream{Conn: c} }
+
+func (s *stream) Write(p []byte) (int, error) {
+	if s.lossy.Load() {
+		return len(p), nil
+	}
+	return s.Conn.Write(p)
+}
