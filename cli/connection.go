@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,18 +20,22 @@ func connectionCommand() *cobra.Command {
 }
 
 func connectionListCommand() *cobra.Command {
-	c := &cobra.Command{Use: "list [TEXT]", Short: "List connections; TEXT filters by connection ID, client ID, user or address", Args: cobra.MaximumNArgs(1)}
+	c := &cobra.Command{Use: "list [TEXT]", Short: "List connections; TEXT filters by connection ID, client ID, user, address or node", Args: cobra.MaximumNArgs(1)}
 	l := listingOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return l.show(c, func() (any, func(io.Writer) error, error) {
 			all, err := listAll[api.Connection](c, l.sockets, "connections", args)
 			return all, func(out io.Writer) error {
+				head := []string{"CONNECTION", "CLIENT", "USER", "ADDRESS", "PROTOCOL", "AGE", "CONSUMERS", "SENT", "RECEIVED", "NODE"}
+				if !slices.ContainsFunc(all, func(o api.Connection) bool { return o.Node != "" }) {
+					head = head[:len(head)-1]
+				}
 				var rows [][]string
 				for _, o := range all {
 					rows = append(rows, []string{o.ID, cmp.Or(o.Client, "-"), cmp.Or(o.User, "-"), o.Address, o.Protocol, time.Since(o.Since).Round(time.Second).String(),
-						strconv.Itoa(o.Consumers), count(o.Sent), count(o.Received)})
+						strconv.Itoa(o.Consumers), count(o.Sent), count(o.Received), cmp.Or(o.Node, "master")}[:len(head)])
 				}
-				return printTable(out, []string{"CONNECTION", "CLIENT", "USER", "ADDRESS", "PROTOCOL", "AGE", "CONSUMERS", "SENT", "RECEIVED"}, rows, nil)
+				return printTable(out, head, rows, nil)
 			}, err
 		})
 	}

@@ -20,6 +20,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/platform"
@@ -47,22 +48,27 @@ nodes elect a master. A node that exits is restarted after a few seconds. Ctrl-C
 	}
 	dir := c.Flags().String("dir", "", "directory for the nodes' data; the default is a temporary directory that is deleted on exit")
 	base := c.Flags().Int("base-port", 61613, fmt.Sprintf("STOMP port of the first node; the other nodes use the next two ports. The OpenWire ports are %d higher, and the replication ports are %d higher", demoOpenWire, demoReplication))
+	clients := c.Flags().String("clients", config.ClientsMaster, "nodes that accept clients: master or all")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return runDemo(c.Context(), c.OutOrStdout(), *dir, *base)
+		if *clients != config.ClientsMaster && *clients != config.ClientsAll {
+			return usagef("--clients %q: must be master or all", *clients)
+		}
+		return runDemo(c.Context(), c.OutOrStdout(), *dir, *base, *clients)
 	}
 	return c
 }
 
 // A demo supervises three node processes and merges their output.
 type demo struct {
-	bin   string
-	dir   string
-	base  int
-	token string
-	out   *lineWriter
-	paint painter
-	nodes []*demoNode
-	ports []demoPort
+	bin     string
+	dir     string
+	base    int
+	token   string
+	clients string // value of the key store.clients
+	out     *lineWriter
+	paint   painter
+	nodes   []*demoNode
+	ports   []demoPort
 }
 
 // A demoPort is a protocol other than STOMP. Each node serves it on its own port.
@@ -81,7 +87,7 @@ type demoNode struct {
 	cmd *exec.Cmd // nil while the node is not running
 }
 
-func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
+func runDemo(ctx context.Context, out io.Writer, dir string, base int, clients string) error {
 	if base < 1 || base+demoReplication+demoNodes > 65535 {
 		return usagef("--base-port %d: must be between 1 and %d", base, 65535-demoReplication-demoNodes)
 	}
@@ -95,7 +101,7 @@ func runDemo(ctx context.Context, out io.Writer, dir string, base int) error {
 		}
 		defer os.RemoveAll(dir)
 	}
-	d := &demo{bin: bin, dir: dir, base: base, token: rand.Text(), out: &lineWriter{w: out}, paint: paintFor(out)}
+	d := &demo{bin: bin, dir: dir, base: base, clients: clients, token: rand.Text(), out: &lineWriter{w: out}, paint: paintFor(out)}
 	if err := errors.Join(checkPortsFree(d.stomp), checkPortsFree(d.replication)); err != nil {
 		return fmt.Errorf("%w\nto use other ports, run bin/quorate demo --base-port 62613", err)
 	}
@@ -191,7 +197,7 @@ func (d *demo) run(ctx context.Context, n *demoNode) error {
 	}
 	args := []string{"console", "--broker-name=demo", "--data=" + n.dir,
 		"--peers=" + strings.Join(peers, ","), "--self=" + d.replication(n.number), "--bind=" + d.replication(n.number), "--stomp=" + d.stomp(n.number)}
-	args = append(args, fmt.Sprintf("--console=127.0.0.1:%d", demoConsole+n.number-1))
+	args = append(args, "--clients="+d.clients, fmt.Sprintf("--console=127.0.0.1:%d", demoConsole+n.number-1))
 	for _, p := range d.ports {
 		args = append(args, "--"+p.flag+"="+p.address(n.number))
 	}
@@ -289,6 +295,10 @@ func (d *demo) announce(n *demoNode, pid int, first bool) {
 		}
 		fmt.Fprintf(&others, "  %-10s %s\n", p.protocol, url)
 	}
+	accepting := "Only the master"
+	if d.clients == config.ClientsAll {
+		accepting = "Every node"
+	}
 	var all strings.Builder // lists every node, because any of them may be master when the drill runs
 	for _, o := range d.nodes {
 		all.WriteString(" --data " + o.dir)
@@ -311,11 +321,11 @@ Transfer leadership and measure the effect on clients:
 
   %[2]s drill%[6]s
 
-Clients of other protocols can use these URLs. Only the master accepts connections:
+Clients of other protocols can use these URLs. %[8]s accepts connections:
 
 %[7]s
 Ctrl-C stops all three nodes.
-`, n.number, os.Args[0], demoFailoverURL("stomp", d.stomp), pid, n.dir, all.String(), others.String())))
+`, n.number, os.Args[0], demoFailoverURL("stomp", d.stomp), pid, n.dir, all.String(), others.String(), accepting)))
 }
 
 // A lineWriter merges the output of several sources without mixing their lines.

@@ -89,6 +89,10 @@ type Store struct {
 	FollowUser     string   // user name for the Follow URLs
 	FollowPassword string
 
+	Clients     string        // nodes that accept clients: ClientsMaster or ClientsAll
+	HoldClients time.Duration // with ClientsAll: how long a node keeps its clients without a master
+	DrainDelay  time.Duration // with ClientsAll: how long a draining node waits for load balancers
+
 	Container    string // free text that is shown in ZooKeeper
 	ReplaceAfter time.Duration
 

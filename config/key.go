@@ -148,7 +148,7 @@ func words(field func(*target) *string, allowed ...string) setter {
 	return func(t *target, s string) (string, error) {
 		w := strings.ToLower(strings.TrimSpace(s))
 		known, others := wordAliases[w]
-		if others {
+		if others = others && !slices.Contains(allowed, w); others {
 			w = known
 		}
 		if !slices.Contains(allowed, w) {

@@ -46,6 +46,7 @@ func (l *loader) resolve() error {
 	}
 	l.election()
 	l.address()
+	l.clients()
 	l.checkReplicationTLS()
 	l.connectors()
 	l.networks()

@@ -23,6 +23,9 @@ func (c *Config) Summary() []string {
 			ports = append(ports, t.URLScheme()+"://"+t.Bind)
 		}
 		clients = "clients at " + strings.Join(ports, ", ")
+		if s.Clients == ClientsAll {
+			clients += ", on the master and on slaves"
+		}
 	}
 	u := c.Usage
 	limits := fmt.Sprintf("limits: memory %s, store %s, temporary %s", formatWholeMB(u.Memory), formatWholeMB(u.Store), formatWholeMB(u.Temp))

@@ -41,7 +41,7 @@ type Status struct {
 	Reason   string    `json:"reason,omitempty"`  // why the node is not ready, or why it failed
 	Fault    bool      `json:"fault,omitempty"`   // Reason needs an operator's attention; the node is not merely waiting for other nodes
 	Master   string    `json:"master,omitempty"`  // the master's member name, if known
-	Clients  []string  `json:"clients,omitempty"` // URLs at which clients reach the master
+	Clients  []string  `json:"clients,omitempty"` // URLs at which clients reach the master, or this node if Edge is accepting
 	Console  string    `json:"console,omitempty"` // URL of this node's console
 	Edge     EdgeState `json:"edge,omitempty"`    // with clients="all": whether this node accepts clients
 	Election string    `json:"election"`          // zookeeper, peers or none

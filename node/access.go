@@ -121,5 +121,8 @@ func (n *Node) applyGuard(g *access.Guard) []string {
 	if b, err := n.masterBroker(); err == nil {
 		b.AccessChanged()
 	}
+	if e := n.edge.Load(); e != nil {
+		e.relay.Broker().AccessChanged()
+	}
 	return g.Changes(old)
 }

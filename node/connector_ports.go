@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/transport"
@@ -32,6 +33,21 @@ type portWatch struct {
 	lastProblem string    // result of the last check
 	since       time.Time // when lastProblem first appeared
 	unfit       bool      // the problem has made this node ineligible for election
+}
+
+// preparePorts returns the task that looks after the client ports: the edge with clients="all", and
+// otherwise watchPorts. It must be called before the replica runs.
+func (n *Node) preparePorts() func(context.Context) error {
+	defer n.reportEdge()
+	if n.cfg.Store.Clients == config.ClientsAll {
+		e := n.newEdge()
+		n.edge.Store(e)
+		return e.run
+	}
+	if why := n.checkPorts(); n.setPortProblem(why) {
+		n.log.Warn("This node could not accept clients if it became master: " + why)
+	}
+	return n.watchPorts
 }
 
 // watchPorts checks the client ports until ctx is done. The caller has made the first check.

@@ -18,8 +18,12 @@ import (
 // referralTimeout is how long a demoted master waits for its successor to accept clients.
 const referralTimeout = time.Second
 
-// mqttClientsOf returns the set of MQTT clients of a connector.
+// mqttClientsOf returns the set of MQTT clients of a connector. It returns nil for an edge: its ports
+// outlive a master, so a connection that the broker has ended must not wait for a referral.
 func (s *connectorSet) mqttClientsOf(cfg config.Connector) *mqtt.Clients {
+	if s.ofEdge {
+		return nil
+	}
 	if s.mqttClients == nil {
 		s.mqttClients = make(map[string]*mqtt.Clients)
 	}

@@ -73,13 +73,18 @@ func TestMQTTReferral(t *testing.T) {
 // dialMQTT5 connects an MQTT 5 client.
 func dialMQTT5(t *testing.T, address string) (net.Conn, *wire.Reader) {
 	t.Helper()
+	return dialMQTT5As(t, address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true})
+}
+
+func dialMQTT5As(t *testing.T, address string, connect *wire.Connect) (net.Conn, *wire.Reader) {
+	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
-	if _, err := conn.Write((&wire.Connect{Version: wire.V5, ClientID: "device", Clean: true}).Append(nil, wire.V5)); err != nil {
+	if _, err := conn.Write(connect.Append(nil, wire.V5)); err != nil {
 		t.Fatal(err)
 	}
 	r := wire.NewReader(conn, 1<<20)

@@ -23,6 +23,8 @@ type connectorSet struct {
 	closing        context.Context          // done when close is called; see untilClosing
 	startClosing   context.CancelFunc
 	failed         chan error // receives the error of a failed connector
+	ofEdge         bool       // the set belongs to the node's edge
+	paused         bool       // the ports are closed, but their connections remain
 }
 
 func (n *Node) newConnectorSet(b *broker.Broker, leased func() bool) *connectorSet {
@@ -58,8 +60,29 @@ func (s *connectorSet) serve(ctx context.Context) {
 	s.n.replica.SetServing(s.servingURLs())
 }
 
+// pause closes the ports and keeps their connections.
+func (s *connectorSet) pause() {
+	s.paused = true
+	for _, c := range s.all {
+		c.server.Pause()
+	}
+}
+
+// resume opens the ports again if they are paused, and publishes their URLs.
+func (s *connectorSet) resume() error {
+	for _, c := range s.all {
+		if err := c.server.Resume(); err != nil {
+			return err
+		}
+	}
+	s.paused = false
+	s.n.replica.SetServing(s.servingURLs())
+	return nil
+}
+
 // close closes the ports and their connections without answering requests in flight. It refers MQTT
-// 5 clients to the node whose published URLs successor returns.
+// 5 clients to the node whose published URLs successor returns. The set of an edge refers no
+// client and does not call successor.
 func (s *connectorSet) close(successor func() string) {
 	s.startClosing()
 	var closed sync.WaitGroup

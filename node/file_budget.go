@@ -15,8 +15,8 @@ const (
 	// socket and ZooKeeper. These use about 45. The remainder covers web.HealthReserve.
 	baseFiles = 60
 	// filesPerPeer is the number of descriptors for each other node: replication connections,
-	// including one that is reconnecting, and a snapshot transfer.
-	filesPerPeer = 4
+	// including one that is reconnecting, a snapshot transfer and a relay stream.
+	filesPerPeer = 5
 	// maxOpenTables is the maximum number of tables that each store keeps open.
 	maxOpenTables = 490
 	// minClients is the number of client connections allowed however low the descriptor limit is.

@@ -19,6 +19,7 @@ type master struct {
 	n          *Node
 	term       uint64
 	since      time.Time
+	edges      edgePlan
 	broker     *broker.Broker
 	connectors *connectorSet // nil if the ports are not open, or belong to the node's edge
 	networks   *networks
@@ -32,37 +33,57 @@ var errLeadershipLost = errors.New("leadership was lost during the promotion")
 const versionPrefix = "5.15.3-compatible Quorate "
 
 // startMaster promotes this node. It commits and applies the term record, starts the broker on the
-// already open store, and then opens the client ports. No client is served before the term record
-// is applied [M8].
+// already open store, lets the edges resume their connections, and then opens the client ports. No
+// client is served before the term record is applied [M8].
 func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, error) {
-	r := &master{n: n, term: st.Term, since: time.Now()}
-	if err := n.commitTermRecord(ctx, st); err != nil {
+	r := &master{n: n, term: st.Term, since: time.Now(), edges: n.planEdges(&st)}
+	if err := n.commitTermRecord(ctx, st, r.edges); err != nil {
 		return nil, err
 	}
 	n.reload.promotion.Lock()
 	defer n.reload.promotion.Unlock()
 	n.storeStopped = false
 	n.logLine(logline.Starting, versionPrefix+n.version, n.cfg.BrokerName, n.id)
-	r.broker = broker.New(n.brokerConfig(st.Term))
+	cfg := n.brokerConfig(st.Term)
+	cfg.MasterID, cfg.Gated = r.edges.masterID, r.edges.gated
+	r.broker = broker.New(cfg)
 	if err := r.broker.Start(ctx); errors.Is(err, broker.ErrUnknown) || errors.Is(err, broker.ErrNotMaster) {
 		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err) // the broker could not delete the record of a handover
 	} else if err != nil {
 		return nil, fmt.Errorf("start the broker: %w", err)
 	}
 	n.awaitPermissions(ctx)
-	r.connectors = n.newConnectorSet(r.broker, n.replica.Leased)
-	if err := r.connectors.listen(); err != nil {
+	if err := r.admitEdges(ctx); err != nil {
+		r.stop(broker.ErrUnknown)
+		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err)
+	}
+	if err := r.serveClients(ctx); err != nil {
 		r.stop(err)
 		return nil, err
 	}
-	n.setConnectors(r.connectors.all)
-	n.setServing(r.broker)
-	r.connectors.serve(ctx)
 	r.stopExpiry = n.expireSessions(ctx, r.broker)
 	r.networks = n.startBridges(r.broker)
 	n.setNetworks(r.networks)
 	n.logLine(logline.Started, versionPrefix+n.version, n.cfg.BrokerName, n.id)
 	return r, nil
+}
+
+// serveClients opens the client ports, unless they belong to the node's edge, and makes the broker
+// available to the management interfaces.
+func (r *master) serveClients(ctx context.Context) error {
+	n := r.n
+	if n.edge.Load() != nil {
+		n.setServing(r.broker)
+		return nil
+	}
+	r.connectors = n.newConnectorSet(r.broker, n.replica.Leased)
+	if err := r.connectors.listen(); err != nil {
+		return err
+	}
+	n.setConnectors(r.connectors.all)
+	n.setServing(r.broker)
+	r.connectors.serve(ctx)
+	return nil
 }
 
 // setServing records the running broker for the status.
@@ -102,9 +123,12 @@ func (n *Node) raiseLimits(b *store.Batch) {
 
 // commitTermRecord proposes the term record, the leader's first log entry, and waits until it is
 // applied. Without a quorum the record is never applied, so a stop request also ends the wait.
-func (n *Node) commitTermRecord(ctx context.Context, st replica.Status) error {
+func (n *Node) commitTermRecord(ctx context.Context, st replica.Status, edges edgePlan) error {
 	var b store.Batch
 	b.Reign(st.Term, uint64(st.ID), n.env.Now().UnixMilli())
+	if edges.masterID != 0 {
+		broker.MarkTerm(&b, edges.masterID, edges.gated)
+	}
 	n.raiseLimits(&b)
 	applied := make(chan error, 1)
 	n.storeForTerm(st.Term).Propose(&b, func(_ store.Result, err error) { applied <- err })
@@ -127,6 +151,7 @@ func (r *master) stop(cause error) {
 	n := r.n
 	n.logLine(logline.ShuttingDown, versionPrefix+n.version, n.cfg.BrokerName, n.id)
 	n.setServing(nil)
+	n.setRelayMaster(nil)
 	r.broker.PrepareStop()
 	if r.stopExpiry != nil {
 		r.stopExpiry()

@@ -70,10 +70,16 @@ type Node struct {
 	restartOnce    sync.Once
 	restart        chan struct{} // closed when an operator's command requires a restart
 
-	stopOnce sync.Once
-	stop     chan struct{} // closed when a graceful stop is requested
-	done     chan struct{} // closed when Run has returned
-	failed   chan error    // failures that make the master step down
+	edge      atomic.Pointer[edge] // nil unless this node runs with clients="all"
+	reporting sync.Mutex           // keeps the reports of reportEdge in order
+
+	askOnce   sync.Once
+	stopAsked chan struct{} // closed when a graceful stop is requested
+	stopOnce  sync.Once
+	stop      chan struct{} // closed when the services have to stop: at the request, or after the edge is drained
+	halted    chan struct{} // closed when the role loop has returned
+	done      chan struct{} // closed when Run has returned
+	failed    chan error    // failures that make the master step down
 
 	transfers    chan transferRequest // served by the role loop
 	lastTransfer atomic.Pointer[console.Handover]
@@ -90,6 +96,9 @@ type Node struct {
 		stopping   bool
 		ports      string // why the connectors cannot be opened; empty if they can
 		failure    error
+
+		relayMaster  *master       // serves new relay streams; set earlier than broker
+		relayChanged chan struct{} // closed when relayMaster changes; nil if nothing waits
 	}
 }
 
@@ -111,7 +120,8 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 		files: newFileBudget(world.OpenFiles, inheritedFiles(), cfg.Store.Replicas-1),
 		cfg:   cfg, log: log, version: version, env: world, started: now,
 		id:          fmt.Sprintf("ID:%s-%d-%d-0:1", host, os.Getpid(), now.UnixMilli()),
-		ldapQueried: make(chan struct{}), stop: make(chan struct{}), restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
+		ldapQueried: make(chan struct{}), stopAsked: make(chan struct{}), stop: make(chan struct{}), halted: make(chan struct{}),
+		restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
 	n.transfers = make(chan transferRequest)
 	n.running.Store(&running{cfg: cfg, report: report, messaging: messaging})
@@ -148,9 +158,7 @@ func (n *Node) Run(ctx context.Context) error {
 		endpoint.Close()
 		return err
 	}
-	if why := n.checkPorts(); n.setPortProblem(why) {
-		n.log.Warn("This node could not accept clients if it became master: " + why)
-	}
+	runPorts := n.preparePorts()
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	problems := make(chan error, 4)
@@ -179,9 +187,11 @@ func (n *Node) Run(ctx context.Context) error {
 	for _, c := range n.certificates() {
 		run("certificates", func(ctx context.Context) error { c.Watch(ctx, n.log); return nil })
 	}
-	run("ports", n.watchPorts)
+	run("ports", runPorts)
+	run("connection counts", n.reportConnections)
 	run("other site", n.watchOtherSite)
 	n.runRoleLoop(ctx)
+	close(n.halted)
 	cancel()
 	wg.Wait()
 	close(problems)
@@ -197,14 +207,22 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// Stop starts a graceful stop and returns immediately. A master transfers leadership first. Run
-// returns when the stop is complete.
-func (n *Node) Stop() { n.stopOnce.Do(func() { close(n.stop) }) }
+// Stop starts a graceful stop and returns immediately. A master transfers leadership first, and a
+// node with clients="all" moves its clients to other nodes. Run returns when the stop is complete.
+func (n *Node) Stop() {
+	n.askOnce.Do(func() { close(n.stopAsked) })
+	if n.edge.Load() == nil {
+		n.stopServices()
+	}
+}
+
+// stopServices makes the role loop transfer leadership and return.
+func (n *Node) stopServices() { n.stopOnce.Do(func() { close(n.stop) }) }
 
 // stopRequested reports whether Stop has been called.
 func (n *Node) stopRequested() bool {
 	select {
-	case <-n.stop:
+	case <-n.stopAsked:
 		return true
 	default:
 		return false
@@ -242,7 +260,7 @@ func (n *Node) open() error {
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Machine: n.store, Reads: store.HandoverVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
+		Streams: n.streamHandlers(), Machine: n.store, Reads: store.HandoverVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(),
 	})
 	if err != nil {

@@ -172,9 +172,7 @@ func (f *roleLoop) connectorErr() <-chan error {
 // services.
 func (f *roleLoop) shutdown(ctx context.Context) {
 	n := f.n
-	n.mu.Lock()
-	n.mu.stopping = true
-	n.mu.Unlock()
+	n.setStopping()
 	ctx, cancel := context.WithTimeout(ctx, max(n.cfg.StopTimeout, time.Second))
 	defer cancel()
 	if f.master != nil {
@@ -183,6 +181,13 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	f.resign(ctx)
 	f.demote(n.replica.Status(), broker.ErrUnknown)
 	f.stopSlave()
+}
+
+// setStopping makes the status show that the node is stopping.
+func (n *Node) setStopping() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.mu.stopping = true
 }
 
 func (n *Node) failure() error {

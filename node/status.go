@@ -61,7 +61,8 @@ func (n *Node) Status() console.Status {
 		s.Connectors = append(s.Connectors, shown)
 	}
 	s.Bridges = networks.status()
-	s.Clients = n.masterURLs(&st, serving)
+	s.Clients = n.clientsConnectTo(&st, serving)
+	n.addEdges(&s, &st)
 	s.Store = n.storeStatus()
 	s.Failovers = n.metrics.failovers()
 	if st.Unfit != "" {

@@ -15,7 +15,7 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	switch {
 	case s.Role == console.Failed || s.Role == console.Stopping:
 		s.Fault = s.Role == console.Failed
-	case ports != "" && !serving:
+	case ports != "" && (!serving || n.edge.Load() != nil):
 		s.Ready, s.Fault, s.Reason = false, true, ports
 		if discovery != "" {
 			s.Notes = append(s.Notes, discovery)
@@ -34,9 +34,13 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 	}
 }
 
-// masterURLs returns the URLs at which clients reach the master. A slave knows only the master's
-// host, and assumes that the master has the same connectors.
-func (n *Node) masterURLs(st *replica.Status, serving bool) []string {
+// clientsConnectTo returns the URLs of this node's ports if they accept clients, and otherwise those
+// of the master. A slave knows only the master's host, and assumes that the master has the same
+// connectors.
+func (n *Node) clientsConnectTo(st *replica.Status, serving bool) []string {
+	if edge := edgeState(n.edgeReport()); edge != "" {
+		serving = edge == console.EdgeAccepting
+	}
 	host := n.cfg.Store.Hostname
 	if !serving {
 		var err error

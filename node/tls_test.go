@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -100,6 +101,9 @@ func runStandalone(t *testing.T, file string) *Node {
 // runStandaloneFrom is like runStandalone, but takes configuration sources and a logger.
 func runStandaloneFrom(t *testing.T, sources config.Sources, log *slog.Logger) *Node {
 	t.Helper()
+	if clients := os.Getenv("QUORATE_CLIENTS"); clients != "" { // see TestLoginsThroughEdge
+		sources.Environ = append(sources.Environ, "QUORATE_CLIENTS="+clients)
+	}
 	load := func() (*config.Config, *config.Report, error) { return config.Load(sources) }
 	cfg, report, err := load()
 	if err != nil {

@@ -31,7 +31,7 @@ func TestStopDuringPromotion(t *testing.T) {
 	hangs.Lock()
 	defer hangs.Unlock()
 	ended := make(chan error, 1)
-	go func() { ended <- n.commitTermRecord(context.Background(), n.replica.Status()) }()
+	go func() { ended <- n.commitTermRecord(context.Background(), n.replica.Status(), edgePlan{}) }()
 	n.Stop()
 	if err := <-ended; !errors.Is(err, errLeadershipLost) {
 		t.Errorf("commitTermRecord returned %v, want errLeadershipLost", err)

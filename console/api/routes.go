@@ -414,5 +414,7 @@ func connections(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return listOf(b.Connections(), s, connectionOf, func(o *broker.ConnStats) string { return o.ID + " " + o.ClientID + " " + o.User + " " + o.Remote }), nil
+	return listOf(b.Connections(), s, connectionOf, func(o *broker.ConnStats) string {
+		return o.ID + " " + o.ClientID + " " + o.User + " " + o.Remote + " " + o.Node
+	}), nil
 }

@@ -279,6 +279,7 @@ type Connection struct {
 	Client       string    `json:"client,omitempty"` // the client id
 	User         string    `json:"user,omitempty"`
 	Address      string    `json:"address"`
+	Node         string    `json:"node,omitempty"` // the member that holds the connection, if that member runs with clients="all"
 	Protocol     string    `json:"protocol"`
 	Since        time.Time `json:"since"`
 	Consumers    int       `json:"consumers"`
@@ -290,7 +291,7 @@ type Connection struct {
 }
 
 func connectionOf(c *broker.ConnStats) Connection {
-	return Connection{ID: c.ID, Client: c.ClientID, User: c.User, Address: c.Remote, Protocol: c.Protocol, Since: c.Since, Consumers: c.Consumers, Producers: c.Producers,
+	return Connection{ID: c.ID, Client: c.ClientID, User: c.User, Address: c.Remote, Node: c.Node, Protocol: c.Protocol, Since: c.Since, Consumers: c.Consumers, Producers: c.Producers,
 		Transactions: c.Transactions, Sent: c.Enqueued, Received: c.Dispatched, Unread: c.Unread}
 }
 

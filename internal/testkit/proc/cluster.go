@@ -28,6 +28,10 @@ type Setup struct {
 	AMQP     bool   // add an AMQP connector to each node
 	MQTT     bool   // add an MQTT connector to each node
 	Secure   bool   // use TLS for replication; QUORATE_SECURE enables this for all clusters
+
+	// AllClients makes every node accept clients. It sets clients="all", a securityToken, and a
+	// drainDelay of 0. An attribute that Extra contains is not set again.
+	AllClients bool
 }
 
 // A Host is the real or simulated machine on which a node runs.
@@ -136,6 +140,11 @@ func (n *Node) configure(s Setup, peers string) error {
 	if s.Zk != "" {
 		election = fmt.Sprintf("zkAddress=%q zkPath=\"/activemq/leveldb-stores\"", s.Zk)
 	}
+	for _, attribute := range []string{`clients="all"`, `securityToken="test"`, `drainDelay="0"`} {
+		if name, _, _ := strings.Cut(attribute, "="); s.AllClients && !strings.Contains(s.Extra, name+"=") {
+			s.Extra += " " + attribute
+		}
+	}
 	links, stores := "tcp", ""
 	if s.Secure {
 		links, stores = "ssl", fmt.Sprintf(`<sslContext><sslContext keyStore="%s.pem" trustStore="%s"/></sslContext>`, n.Dir, filepath.Join(filepath.Dir(n.Dir), "trust.pem"))
@@ -220,7 +229,7 @@ func (c *Cluster) OpenWire() []string {
 	return a
 }
 
-// Master waits until a node accepts clients and returns that node.
+// Master waits until the master accepts clients and returns that node.
 func (c *Cluster) Master(ctx context.Context) *Node {
 	c.T.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
@@ -230,7 +239,7 @@ func (c *Cluster) Master(ctx context.Context) *Node {
 		for _, n := range c.Nodes {
 			if n.Running() {
 				running++
-				if n.Accepts() {
+				if n.Accepts() && (!c.setup.AllClients || n.isMaster(ctx)) {
 					return n
 				}
 			}

@@ -15,6 +15,7 @@ export default function connections(path, query) {
     title: "Connections", empty: "No connections found.", key: (c) => c.id,
     columns: [
       { label: "Client ID", value: (c) => c.client || c.id }, { label: "User", value: (c) => c.user }, { label: "Remote address", value: (c) => c.address }, { label: "Protocol", value: (c) => c.protocol },
+      { label: "Node", value: (c) => c.node ?? "master" },
       { label: "Connected for", value: (c) => age(c.since) }, { label: "Consumers", number: true, value: (c) => count(c.consumers) }, { label: "Producers", number: true, value: (c) => count(c.producers) },
       { label: "Sent", number: true, value: (c) => count(c.sent) }, { label: "Received", number: true, value: (c) => count(c.received) },
       { label: "Note", value: (c) => (c.unread ? "client is not reading" : "") },

@@ -1,0 +1,121 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/replica"
+)
+
+const (
+	// streamDrain is the kind of the stream that passes a drain request to the node concerned. It
+	// carries one drainRequest and one drainResponse in JSON.
+	streamDrain = "drain"
+	// drainRequestTimeout limits the exchange on such a stream.
+	drainRequestTimeout = 5 * time.Second
+	// maxDrainMessage is the size limit of a drainRequest and a drainResponse, in bytes.
+	maxDrainMessage = 4 << 10
+)
+
+type drainRequest struct {
+	Undo bool `json:"undo"`
+}
+
+type drainResponse struct {
+	Error string `json:"error"`
+}
+
+// Drain implements model.Drainer.
+func (n *Node) Drain(ctx context.Context, member string, undo bool) error {
+	st := n.replica.Status()
+	if member == "" || member == st.Seat {
+		return n.drainOwn(undo)
+	}
+	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Seat == member })
+	if i < 0 {
+		return unreachableMember(&st, member)
+	}
+	if !st.Peers[i].Edge.Runs {
+		return errNoEdge(member)
+	}
+	ctx, cancel := context.WithTimeout(ctx, drainRequestTimeout)
+	defer cancel()
+	var response drainResponse
+	stream, err := n.replica.OpenStream(ctx, st.Peers[i].ID, streamDrain)
+	if err == nil {
+		defer stream.Close()
+		defer context.AfterFunc(ctx, func() { _ = stream.Close() })()
+		err = errors.Join(json.NewEncoder(stream).Encode(drainRequest{undo}), readDrainMessage(stream, &response))
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("pass the request to %s: %w", member, err)
+	case response.Error != "":
+		return errors.New(response.Error)
+	}
+	return nil
+}
+
+// serveDrain executes the drain request that another node has received from an operator. That node
+// has checked the operator's role and has written the audit record.
+func (n *Node) serveDrain(member string, stream net.Conn) {
+	var request drainRequest
+	err := errors.Join(stream.SetDeadline(time.Now().Add(drainRequestTimeout)), readDrainMessage(stream, &request))
+	if err == nil {
+		var response drainResponse
+		if err := n.drainOwn(request.Undo); err != nil {
+			response.Error = err.Error()
+		}
+		err = json.NewEncoder(stream).Encode(response)
+	}
+	if err != nil {
+		n.log.Warn("Cannot serve a drain request", "from", member, "error", err)
+	}
+}
+
+func readDrainMessage(r io.Reader, into any) error {
+	return json.NewDecoder(io.LimitReader(r, maxDrainMessage)).Decode(into)
+}
+
+// drainOwn starts or undoes the drain of this node.
+func (n *Node) drainOwn(undo bool) error {
+	e, st := n.edge.Load(), n.replica.Status()
+	switch {
+	case e == nil:
+		return errNoEdge(st.Seat)
+	case n.stopRequested():
+		return fmt.Errorf("%s is stopping", st.Seat)
+	case !undo && !e.isDraining() && !slices.ContainsFunc(st.Peers, canTakeClients):
+		return fmt.Errorf("cannot drain %s: no other node can accept its clients", st.Seat)
+	}
+	e.setDraining(!undo)
+	return nil
+}
+
+// canTakeClients reports whether a peer accepts clients, or would accept them as master.
+func canTakeClients(p replica.PeerStatus) bool {
+	return p.Up && !p.Edge.Draining && (p.Edge.Admitted || !p.Edge.Runs && !p.Unfit)
+}
+
+func errNoEdge(member string) error {
+	return fmt.Errorf(`%s does not run with clients="all", so it has clients only as master: use 'quorate cluster transfer' to move them`, member)
+}
+
+// unreachableMember returns the error for a member name that belongs to no connected peer.
+func unreachableMember(st *replica.Status, member string) error {
+	var names []string
+	for _, m := range members(*st) {
+		names = append(names, m.Seat)
+	}
+	if slices.Contains(names, member) {
+		return fmt.Errorf("%s is down or unreachable", member)
+	}
+	return fmt.Errorf("unknown node %q: the members are %s", member, strings.Join(names, ", "))
+}
