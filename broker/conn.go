@@ -33,7 +33,7 @@ type Conn struct {
 // All other state belongs to the connection. Close on any request queue ends the connection, and so
 // does the first request with an unknown outcome.
 func (c *Conn) Session() *Conn {
-	if c.edge != nil {
+	if c.edgeLine != nil {
 		return c.edge.newLine()
 	}
 	return &Conn{connection: c.connection}

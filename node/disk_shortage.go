@@ -35,7 +35,7 @@ func (s *shortage) check() {
 	}
 	st := n.replica.Status()
 	switch {
-	case st.Failed != nil || !quorumHasSpace(st, total/8):
+	case st.Failed != nil || !quorumHasSpace(st, ampleSpace(total, n.space.used.Load())):
 		s.since = time.Time{}
 	case s.since.IsZero():
 		s.since = time.Now()

@@ -125,7 +125,7 @@ func (n *Node) spaceForClients() broker.Room {
 	own, total := nodeDisk{"this node", n.space.available.Load()}, n.space.total.Load()
 	least := own
 	if st := n.replica.Status(); st.Table != nil {
-		least = limitingDisk(own, peerDisks(st), st.Table.Replicas/2+1, total/8)
+		least = limitingDisk(own, peerDisks(st), st.Table.Replicas/2+1, ampleSpace(total, n.space.used.Load()))
 	}
 	r := broker.Room{Store: least.available, Where: least.node, Temp: own.available}
 	if own.available != math.MaxInt64 {
@@ -133,6 +133,11 @@ func (n *Node) spaceForClients() broker.Room {
 	}
 	return r
 }
+
+// ampleSpace returns the available bytes above which a disk of size total is not about to be filled
+// by the same messages as a full disk of another node. used is the size of those messages. Replicas
+// of one store differ by a fraction of its size, whatever the size of their disks.
+func ampleSpace(total, used int64) int64 { return min(total/8, 1<<30+used/2) }
 
 // A nodeDisk is the space that is available to clients on one node's disk.
 type nodeDisk struct {

@@ -129,3 +129,24 @@ func TestReserveFileWithoutPreallocation(t *testing.T) {
 		}
 	}
 }
+
+// A full disk must not block producers while the other nodes have gigabytes free, even if that is a
+// small share of their disks.
+func TestFullDiskBesideLargeDisks(t *testing.T) {
+	const gb = 1 << 30
+	for _, c := range []struct {
+		total, used, free int64
+		blocked           bool
+	}{
+		{total: 250 * gb, used: 0, free: 20 * gb},
+		{total: 250 * gb, used: 10 * gb, free: 7 * gb},
+		{total: 250 * gb, used: 200 * gb, free: 20 * gb, blocked: true}, // the messages are filling all disks
+		{total: 250 * gb, used: 0, free: gb / 2, blocked: true},
+		{total: gb, used: 0, free: gb / 2},
+	} {
+		d := limitingDisk(nodeDisk{"own", c.free}, []nodeDisk{{"a", c.free}, {"full", 0}}, 2, ampleSpace(c.total, c.used))
+		if blocked := d.available == 0; blocked != c.blocked {
+			t.Errorf("%+v: the limiting disk is %+v", c, d)
+		}
+	}
+}
