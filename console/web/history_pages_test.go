@@ -3,12 +3,11 @@ package web_test
 import (
 	"fmt"
 	"os"
-	"path/filepath"
+	"path"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
@@ -61,8 +60,7 @@ func acknowledgeNext(t *testing.T, a, b *stuck.Client) {
 }
 
 // TestPagesShowHistory finds the start of a backlog and the consumer that stopped, and checks the
-// charts in both themes at desktop and phone width. QUORATE_SCREENSHOTS names a directory for
-// screenshots.
+// charts in both themes at desktop and phone width.
 func TestPagesShowHistory(t *testing.T) {
 	if os.Getenv("QUORATE_PAGES") == "" {
 		t.Skip("set QUORATE_PAGES=1 or run make test-compat")
@@ -72,7 +70,7 @@ func TestPagesShowHistory(t *testing.T) {
 	began := incident(t, s)
 	const depth = `.chart[data-title="Pending messages"]`
 
-	page.Do(emulation.SetDeviceMetricsOverride(1180, 900, 1, false))
+	page.Look("light", 1180, 900)
 	page.Visit(address, "#/queues/orders")
 	page.See(depth+" .note", "The backlog began at about "+began.Format(time.DateTime))
 	page.See(`td[data-label="Client"]`, "<i>billing</i> of orders")
@@ -101,18 +99,16 @@ func TestPagesShowHistory(t *testing.T) {
 	page.Press("10 minutes")
 	page.See(`.history[data-range="10m"] .chart[data-title="Free disk space"][data-marks="1"] .legend`, "node1:61619")
 
-	for theme, line := range map[string]string{"light": "14,124,102", "dark": "60,194,162"} {
-		for _, width := range []int64{1180, 390} {
-			page.Do(emulation.SetDeviceMetricsOverride(width, 900, 1, width < 500),
-				emulation.SetEmulatedMedia().WithFeatures([]*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: theme}}))
-			for _, view := range []string{"cluster", "queues", "queues/orders"} {
-				page.Visit(address, "#/"+view)
+	for _, view := range []string{"cluster", "queues", "queues/orders"} {
+		page.Visit(address, "#/"+view)
+		for theme, line := range map[string]string{"light": "14,124,102", "dark": "60,194,162"} {
+			for _, width := range []int64{1180, 390} {
+				page.Look(theme, width, 900)
 				page.Until(hasColor, depth, line)
-				page.Until(`document.documentElement.scrollWidth <= innerWidth`)
 				page.Until(`[...document.querySelectorAll(".plot")].every(e => Math.abs(e.querySelector("canvas").clientWidth - e.clientWidth) <= 1)`)
-				saveHistoryPage(t, page, fmt.Sprintf("%s-%s-%d.png", filepath.Base(view), theme, width))
 			}
 		}
+		page.EveryLook("history-" + path.Base(view))
 	}
 
 	s.Send(t, "new", "not sampled yet")
@@ -138,16 +134,4 @@ func pointAt(page *window.Window, chart string, at time.Time) {
 		return [box.left + box.width * (%d - start) / 595, box.top + box.height / 2];
 	})(document.querySelector(%q))`, at.Unix(), chart+" .u-over"), &place))
 	page.Do(input.DispatchMouseEvent(input.MouseMoved, place[0], place[1]))
-}
-
-func saveHistoryPage(t *testing.T, page *window.Window, name string) {
-	dir := os.Getenv("QUORATE_SCREENSHOTS")
-	if dir == "" {
-		return
-	}
-	var png []byte
-	page.Do(chromedp.FullScreenshot(&png, 100))
-	if err := os.WriteFile(filepath.Join(dir, name), png, 0o644); err != nil {
-		t.Fatal(err)
-	}
 }
