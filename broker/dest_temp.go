@@ -131,7 +131,9 @@ func (r *master) deleteTemp(d message.Destination) { r.deleteTempFor(d, ReasonTe
 
 // deleteTempFor deletes a temporary destination. Its messages exit with the given reason.
 func (r *master) deleteTempFor(d message.Destination, reason Reason) {
+	inGrace := r.inTempGrace()
 	r.registry.mu.Lock()
+	r.detached.noteDeletedLocked(d, inGrace)
 	x := r.registry.temps[d]
 	delete(r.registry.temps, d)
 	r.registry.mu.Unlock()

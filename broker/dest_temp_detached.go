@@ -99,24 +99,46 @@ func (d *detachedClient) restoreTemp(dest message.Destination) (any, error) {
 // The first connection that creates the destination gets it with its messages. Otherwise it is
 // deleted when the grace period ends. If a limit is reached, the destination stays unknown.
 func (r *master) reserveTemp(dest message.Destination) {
-	until := r.began.Add(r.cfg.TempGrace)
-	if !time.Now().Before(until) || r.generated(dest.Name) || checkName("", dest) != nil {
+	if !r.inTempGrace() || r.generated(dest.Name) || checkName("", dest) != nil {
 		return
 	}
 	reg := &r.registry
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
-	if reg.temps[dest] != nil {
+	if _, deleted := r.detached.deleted[dest]; deleted || reg.temps[dest] != nil {
 		return
 	}
 	d := r.detachedClientLocked(unknownOwner, "", nil)
-	d.until = until
+	d.until = r.began.Add(r.cfg.TempGrace)
 	if len(d.temps) >= maxTemps {
 		return
 	}
 	if taken, err := r.chargeDestination("send", dest, creator{limited: true}); err == nil {
 		d.temps[dest] = struct{}{}
 		r.addTempLocked(dest, d.conn, taken)
+	}
+}
+
+// inTempGrace reports whether clients may still create the temporary destinations of an earlier
+// master again. The first master of a cluster has no such period.
+func (r *master) inTempGrace() bool {
+	if time.Since(r.began) >= r.cfg.TempGrace {
+		return false
+	}
+	terms, ok := r.cfg.Store.(termHistory)
+	return !ok || terms.PreviousReignIndex() != 0
+}
+
+// noteDeletedLocked records that this master has deleted a temporary destination, so that
+// reserveTemp does not create it again.
+func (ds *detached) noteDeletedLocked(dest message.Destination, inGrace bool) {
+	switch {
+	case !inGrace:
+		ds.deleted = nil
+	case ds.deleted == nil:
+		ds.deleted = map[message.Destination]struct{}{dest: {}}
+	case len(ds.deleted) < maxTemps:
+		ds.deleted[dest] = struct{}{}
 	}
 }
 

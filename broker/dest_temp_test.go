@@ -69,6 +69,7 @@ func TestTakeover(t *testing.T) {
 // again. The sender does not wait for the requester.
 func TestRepliesAreKeptForTemporaryDestination(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.TempGrace = time.Hour })
+	r.failover()
 	for _, kind := range []message.Kind{message.TempQueue, message.TempTopic} {
 		to := message.Destination{Kind: kind, Name: "ID:requester:1"}
 		r.connect("").send(volatileMessage(to, "answer"), nil)
@@ -85,6 +86,8 @@ func TestRepliesAreKeptForTemporaryDestination(t *testing.T) {
 			requester.subscribe(Spec{Destination: to})
 			requester.expect("answer")
 		}
+		requester.c.Close()
+		wantKind(t, r.connect("").trySend(volatileMessage(to, "late"), nil), KindInvalidDestination)
 	}
 }
 

@@ -17,8 +17,9 @@ const detachedCheck = 100 * time.Millisecond
 // are expected to reconnect. These objects keep receiving messages. The registry's lock guards
 // them.
 type detached struct {
-	clients map[string]*detachedClient // by connection id; see also unknownOwner
-	added   chan struct{}              // holds a token after a client was added
+	clients map[string]*detachedClient       // by connection id; see also unknownOwner
+	deleted map[message.Destination]struct{} // see noteDeletedLocked
+	added   chan struct{}                    // holds a token after a client was added
 }
 
 // A detachedClient owns the objects of one connection while its client is away.

@@ -224,6 +224,7 @@ func TestDetachedSubscriptionMissesNothing(t *testing.T) {
 
 func TestDetachedObjectsExpire(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.TempGrace, c.Limits.Reconnect = time.Hour, time.Hour })
+	r.failover()
 	a, service := r.connectAs(resuming), r.connect("")
 	replies := a.temp(message.TempQueue, "ID:client-1:1")
 	spec := Spec{ID: "s", Destination: topicNamed("t")}
