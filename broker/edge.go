@@ -24,7 +24,8 @@ type Edge struct {
 	node   string
 	born   time.Time
 
-	leaseEnd atomic.Int64 // time since born
+	leaseEnd  atomic.Int64 // time since born
+	callbacks edgeCallbacks
 
 	mu         sync.Mutex
 	session    uint64 // changes when the edge closes all its clients
@@ -182,7 +183,7 @@ func (e *Edge) notified(n *notice) {
 	switch {
 	case ec == nil:
 	case n.Kind == noticeClosed:
-		ec.main.fail(cmp.Or(n.Err.err(), error(errConnectionClosed)))
+		e.later(func() { ec.main.fail(cmp.Or(n.Err.err(), error(errConnectionClosed))) })
 	case n.Kind == noticeNotResumed:
 		e.abandon([]*edgeConn{ec}, fmt.Sprintf("the new master cannot resume it: %v", n.Err.err()))
 	case n.Kind == noticeDrain:
@@ -247,11 +248,13 @@ func (e *Edge) removeConns(conns []*edgeConn, reason string) (finish func()) {
 			e.local.cfg.Logger.Warn("Closing client connections", "connections", open, "reason", reason)
 		}
 		err := &Error{Kind: KindUnknown, Op: "connection", Detail: reason}
-		for _, ec := range conns {
-			ec.main.fail(err)
-		}
+		e.later(func() {
+			for _, ec := range conns {
+				ec.main.fail(err)
+			}
+		})
 		for _, q := range failed {
-			q.complete(&answer{err: err})
+			e.finish(q, &answer{err: err})
 		}
 	}
 }

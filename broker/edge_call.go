@@ -16,11 +16,10 @@ func (c *Conn) newCall(method string, arg any, flags requestFlags) *edgeRequest 
 
 // awaitCall submits a call and waits for its result.
 func awaitCall[R any](q *edgeRequest) (result R, err error) {
-	answered := make(chan *answer, 1)
-	q.result = func(a *answer) { answered <- a }
+	q.waiter = make(chan *answer, 1)
 	q.ec.e.mu.Lock()
 	q.ec.e.submit(q)
-	a := <-answered
+	a := <-q.waiter
 	if len(a.result) > 0 {
 		result, err = decodeValue[R](a.result)
 	}

@@ -19,6 +19,7 @@ type edgeRequest struct {
 	done    func(error)   // may be nil
 	update  func(*answer) // changes the state of the edge before done is called; Edge.mu is held; may be nil
 	result  func(*answer) // replaces done for a call with a result
+	waiter  chan *answer  // replaces done for a call whose caller waits for the result
 	started chan error    // with flagAwaited: receives nil when the request is accepted, or its refusal
 
 	// Guarded by Edge.mu.
@@ -39,7 +40,7 @@ func (c *Conn) newRequest(kind requestKind, flags requestFlags) *edgeRequest {
 func (e *Edge) submit(q *edgeRequest) {
 	if q.ec.gone {
 		e.mu.Unlock()
-		q.complete(&answer{flags: answerRefused, err: errConnectionClosed})
+		e.finish(q, &answer{flags: answerRefused, err: errConnectionClosed})
 		return
 	}
 	e.lastNumber++
@@ -108,7 +109,7 @@ func (e *Edge) answered(a *answer) {
 			q.inTx.fail(a.err)
 		}
 		e.mu.Unlock()
-		q.complete(a)
+		e.finish(q, a)
 	}
 }
 
@@ -124,7 +125,7 @@ func (q *edgeRequest) accepted() {
 	q.started = nil
 }
 
-// complete passes the outcome of a request to its caller. The request is no longer registered.
+// complete runs the callbacks of a request; see edgeCallbacks.
 func (q *edgeRequest) complete(a *answer) {
 	refused := a.flags&answerRefused != 0
 	switch {

@@ -121,7 +121,7 @@ func (e *Edge) deliver(conn, sub uint64, d *Delivery) {
 	}
 	e.mu.Unlock()
 	if open {
-		ec.main.out.Deliver(d)
+		e.callbacks.post(edgeCallback{delivery: d})
 	}
 }
 
@@ -174,12 +174,14 @@ func (es *edgeSub) notified(n *notice) {
 	case noticeAborted:
 		es.close(flagSeen, 0, nil)
 		if out, ok := c.out.(Aborter); ok {
-			out.Abort(s, n.Err.err())
+			e.later(func() { out.Abort(s, n.Err.err()) })
 		}
 	case noticeBacklogLost:
-		if out, ok := c.out.(BacklogWatcher); ok && out.NeedsBacklog(s) {
-			c.fail(&Error{Kind: KindUnknown, Op: "resume", Detail: "the pending messages of a subscription were lost with the previous master"})
-		}
+		e.later(func() {
+			if out, ok := c.out.(BacklogWatcher); ok && out.NeedsBacklog(s) {
+				c.fail(&Error{Kind: KindUnknown, Op: "resume", Detail: "the pending messages of a subscription were lost with the previous master"})
+			}
+		})
 	case noticeReleased:
 		e.mu.Lock()
 		defer e.mu.Unlock()
@@ -264,7 +266,7 @@ func (e *Edge) flowEnded(conn, sub, number uint64) {
 	}
 	e.mu.Unlock()
 	if empty != nil {
-		empty()
+		e.later(empty)
 	}
 }
 

@@ -20,8 +20,9 @@ type Edge struct {
 	*broker.Edge
 	Name string
 
-	n        *Node
-	attached sync.WaitGroup
+	n                *Node
+	attached         sync.WaitGroup
+	closesWithMaster bool // the clients are closed when a stream ends, as if no new master were elected
 
 	mu      sync.Mutex
 	stream  *stream // nil while the edge is detached
@@ -37,8 +38,10 @@ func (n *Node) Clients() *broker.Broker {
 }
 
 // AddEdge returns a new edge that the broker has admitted.
-func (n *Node) AddEdge(name string) *Edge {
-	e := &Edge{Edge: broker.NewEdge(n.cfg, name), Name: name, n: n}
+func (n *Node) AddEdge(name string) *Edge { return n.addEdge(name, false) }
+
+func (n *Node) addEdge(name string, closesWithMaster bool) *Edge {
+	e := &Edge{Edge: broker.NewEdge(n.cfg, name), Name: name, n: n, closesWithMaster: closesWithMaster}
 	n.edges.Lock()
 	n.edges.all = append(n.edges.all, e)
 	n.edges.Unlock()
@@ -71,6 +74,9 @@ func (e *Edge) Attach() <-chan struct{} {
 	e.attached.Go(func() {
 		defer decide()
 		_ = e.Edge.Attach(e.n.ctx, near, decide)
+		if e.closesWithMaster {
+			e.CloseClients("there is no master")
+		}
 	})
 	return decided
 }

@@ -77,7 +77,7 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 	st.SetObserver(n.observe)
 	n.Reign()
 	if ThroughEdge {
-		n.clientEdge = n.AddEdge("edge")
+		n.clientEdge = n.addEdge("edge", true)
 	}
 	t.Cleanup(func() {
 		n.checkBalances()
@@ -128,7 +128,7 @@ func (n *Node) Failover() {
 	n.Hold(false, true)
 	n.Broker.Stop(broker.ErrNotMaster)
 	if n.clientEdge != nil {
-		n.clientEdge.CloseClients("the master has failed")
+		n.clientEdge.Detach()
 	}
 	n.stopHandlers()
 	n.Hold(false, false)

@@ -1,0 +1,72 @@
+package broker
+
+import "sync"
+
+// edgeCallbacks runs the code of the protocols for an edge, in the order of the master's frames. It
+// is separate from the goroutine that reads the relay stream. A protocol may therefore wait for the
+// result of a call while it runs a callback, or while it holds a lock that a callback needs.
+type edgeCallbacks struct {
+	mu      sync.Mutex
+	queue   []edgeCallback
+	spare   []edgeCallback
+	running bool // the goroutine ends when the queue is empty
+}
+
+// An edgeCallback is a delivery, the answer to a request, or a function.
+type edgeCallback struct {
+	delivery *Delivery
+	request  *edgeRequest
+	answer   answer
+	fn       func()
+}
+
+func (cs *edgeCallbacks) post(c edgeCallback) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.queue = append(cs.queue, c); !cs.running {
+		cs.running = true
+		go cs.run()
+	}
+}
+
+func (cs *edgeCallbacks) run() {
+	var batch []edgeCallback
+	for {
+		cs.mu.Lock()
+		if batch != nil && cap(batch) <= 1<<12 {
+			cs.spare = batch[:0]
+		}
+		if len(cs.queue) == 0 {
+			cs.running = false
+			cs.mu.Unlock()
+			return
+		}
+		batch, cs.queue, cs.spare = cs.queue, cs.spare, nil
+		cs.mu.Unlock()
+		for i := range batch {
+			switch c := &batch[i]; {
+			case c.delivery != nil:
+				c.delivery.Sub.conn.out.Deliver(c.delivery)
+			case c.request != nil:
+				c.request.complete(&c.answer)
+			default:
+				c.fn()
+			}
+		}
+		clear(batch)
+	}
+}
+
+// later runs fn after the earlier callbacks.
+func (e *Edge) later(fn func()) { e.callbacks.post(edgeCallback{fn: fn}) }
+
+// finish passes the outcome of a request that is no longer registered to its caller.
+func (e *Edge) finish(q *edgeRequest, a *answer) {
+	if q.waiter != nil {
+		copied := *a
+		q.waiter <- &copied
+	}
+	if q.waiter == nil && (q.done != nil || q.result != nil || q.started != nil) || a.err != nil {
+		e.callbacks.post(edgeCallback{request: q, answer: *a})
+	}
+}
