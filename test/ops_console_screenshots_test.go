@@ -20,14 +20,14 @@ import (
 )
 
 // TestScreenshots takes the screenshots in docs/monitoring.md. It runs in real time, because the
-// charts need a few minutes of history with a failover and a consumer that stops.
+// charts need ten minutes of history with a failover and a consumer that stops.
 func TestScreenshots(t *testing.T) {
 	dir := os.Getenv("QUORATE_SCREENSHOTS")
 	if dir == "" {
 		t.Skip("make record-screenshots runs this")
 	}
 	c, consoles := withConsoles(t)
-	ctx := timeout(t, 10*time.Minute)
+	ctx := timeout(t, 15*time.Minute)
 	master := c.Master(ctx)
 	before := startShop(ctx, t, master.OpenWire)
 	before.trade(0, 60)
@@ -37,11 +37,11 @@ func TestScreenshots(t *testing.T) {
 	}
 	master = c.Master(ctx)
 	after := startShop(ctx, t, master.OpenWire)
-	after.trade(60, 150)
+	after.trade(60, 420)
 	after.stalled.Store(true)
-	after.trade(150, 220)
+	after.trade(420, 570)
 	var trading sync.WaitGroup
-	trading.Go(func() { after.trade(220, 250) })
+	trading.Go(func() { after.trade(570, 595) })
 	defer after.close()
 	defer trading.Wait()
 
@@ -50,9 +50,9 @@ func TestScreenshots(t *testing.T) {
 		file, view, theme, ready string
 		height                   int64
 	}{
-		{"console-cluster.png", "#/cluster", "light", ".spark polyline[points*=' ']", 1020},
-		{"console-queue.png", "#/queues/orders", "dark", ".spark polyline[points*=' ']", 1120},
-		{"console-dead-letters.png", "#/queues/ActiveMQ.DLQ", "light", "main:has(.spark polyline[points*=' ']) .dead-letters td", 640},
+		{"console-cluster.png", "#/cluster", "light", ".spark polyline[points*=' ']", 815},
+		{"console-queue.png", "#/queues/orders", "dark", ".spark polyline[points*=' ']", 1130},
+		{"console-dead-letters.png", "#/queues/ActiveMQ.DLQ", "light", "main:has(.spark polyline[points*=' ']) .dead-letters td", 570},
 	} {
 		page.Look(shot.theme, 1180, shot.height)
 		page.Visit(consoles[master], shot.view)
