@@ -262,8 +262,8 @@ RELEASE ?= $(LAST_RELEASE)
 record-release: ## record a store and a backup in test/released/testdata with RELEASE (the latest)
 	binary=$$(./scripts/released.sh $(RELEASE)) && $(GO) test -count=1 -run TestRecord ./test/released -record $(RELEASE) -binary $$binary
 
-record-screenshots: build ## take the screenshots for docs/monitoring.md
-	QUORATE_SCREENSHOTS=$(CURDIR)/docs/pictures $(GO) test -count=1 -run TestScreenshots -v ./test
+record-screenshots: build ## take the screenshots for docs/monitoring.md (ten minutes)
+	QUORATE_SCREENSHOTS=$(CURDIR)/docs/pictures $(GO) test -count=1 -timeout 20m -run TestScreenshots -v ./test
 
 ##@ Release
 .PHONY: dist
