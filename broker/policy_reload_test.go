@@ -313,3 +313,35 @@ func TestReloadWhileSending(t *testing.T) {
 		t.Fatalf("got %d different messages, want %d", len(seen), n)
 	}
 }
+
+func TestReloadPendingLimit(t *testing.T) {
+	r, topic := newRig(t, nil), topicNamed("t")
+	a := r.connect("")
+	a.subscribe(Spec{Destination: topic, Prefetch: 1})
+	a.sends(topic, 1, 5)
+	r.quiet()
+	r.reload(defaultEntry(func(p *Policy) { p.PendingLimit = 1 }))
+	r.quiet()
+	ack(t, a.expect("1")[0], false)
+	a.expect("5")
+}
+
+// The new exclusive consumer takes over a message group only when none of its messages is in flight.
+func TestReloadExclusiveKeepsTheOrderOfGroups(t *testing.T) {
+	r, q := newRig(t, nil), queueNamed("q")
+	first, second := r.connect(""), r.connect("")
+	send := func(body string) {
+		m := persistent(q, body)
+		m.GroupID = "g"
+		first.send(m, nil)
+	}
+	first.subscribe(Spec{Destination: q})
+	second.subscribe(Spec{Destination: q, Priority: 5})
+	send("1")
+	held := second.expect("1")[0]
+	r.reload(defaultEntry(func(p *Policy) { p.AllExclusive, p.UseConsumerPriority = true, false }))
+	send("2")
+	first.nothing(r)
+	ack(t, held, false)
+	first.expect("2")
+}
