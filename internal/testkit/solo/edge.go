@@ -27,6 +27,8 @@ type Edge struct {
 	mu      sync.Mutex
 	stream  *stream // nil while the edge is detached
 	offline bool
+	lagging bool
+	unseen  []store.Observation // the log that a lagging edge has not seen
 }
 
 // Clients returns the broker that protocol handlers must use; see ThroughEdge.
@@ -57,7 +59,7 @@ func (n *Node) allEdges() []*Edge {
 
 func (n *Node) observe(o store.Observation) {
 	for _, e := range n.allEdges() {
-		e.Observe(o)
+		e.observe(o)
 	}
 }
 

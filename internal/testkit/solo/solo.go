@@ -36,6 +36,7 @@ type Node struct {
 		last    wal.Index
 		term    uint64
 		held    bool
+		allowed int // held proposals that are applied anyway; see CommitHeld
 		lost    bool
 		closed  bool
 	}
@@ -232,7 +233,7 @@ func (n *Node) apply() {
 	defer close(n.done)
 	for {
 		n.mu.Lock()
-		for !n.mu.closed && (len(n.mu.waiting) == 0 || n.mu.held) {
+		for !n.mu.closed && (len(n.mu.waiting) == 0 || n.mu.held && n.mu.allowed == 0) {
 			n.wake.Wait()
 		}
 		if n.mu.closed {
@@ -240,7 +241,7 @@ func (n *Node) apply() {
 			return
 		}
 		p, lost, term := n.mu.waiting[0], n.mu.lost, max(n.mu.term, 1)
-		n.mu.waiting = n.mu.waiting[1:]
+		n.mu.waiting, n.mu.allowed = n.mu.waiting[1:], max(n.mu.allowed-1, 0)
 		if lost {
 			n.mu.Unlock()
 			p.done(nil, store.ErrUnknown)
