@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -97,8 +98,14 @@ func TestEveryProtocolThroughSlaves(t *testing.T) {
 // The tests of logins also pass if an edge holds the connections.
 func TestLoginsThroughEdge(t *testing.T) {
 	t.Setenv("QUORATE_CLIENTS", "all")
-	t.Run("TLS", TestClientsOverTLS)
-	t.Run("certificates", TestLoginsByCertificate)
+	var tests sync.WaitGroup // t.Setenv rules out t.Parallel, and the tests mostly wait for changed files
+	for name, test := range map[string]func(*testing.T){
+		"TLS": TestClientsOverTLS, "certificates": TestLoginsByCertificate,
+		"tokens": TestTokensOnEveryProtocol, "token expiry": TestTokenExpiry, "PROXY protocol": TestHAProxy,
+	} {
+		tests.Go(func() { t.Run(name, test) })
+	}
+	tests.Wait()
 }
 
 // A node in a minority keeps its clients for holdClients. It then closes them and its port, and

@@ -5,6 +5,7 @@ import (
 	"os"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/transport"
 )
@@ -15,8 +16,8 @@ const (
 	// socket and ZooKeeper. These use about 45. The remainder covers web.HealthReserve.
 	baseFiles = 60
 	// filesPerPeer is the number of descriptors for each other node: replication connections,
-	// including one that is reconnecting, a snapshot transfer and a relay stream.
-	filesPerPeer = 5
+	// including one that is reconnecting, and a snapshot transfer.
+	filesPerPeer = 4
 	// maxOpenTables is the maximum number of tables that each store keeps open.
 	maxOpenTables = 490
 	// minClients is the number of client connections allowed however low the descriptor limit is.
@@ -55,6 +56,14 @@ func inheritedFiles() int {
 		return 0
 	}
 	return len(fds)
+}
+
+// relayFiles returns the number of descriptors for the relay streams of the other nodes.
+func relayFiles(s *config.Store) int {
+	if s.SecurityToken == "" {
+		return 0
+	}
+	return s.Replicas - 1
 }
 
 // connectionLimit returns the connection limit that all connectors share.

@@ -117,7 +117,7 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 	world = world.withDefaults()
 	now := world.Now()
 	n := &Node{
-		files: newFileBudget(world.OpenFiles, inheritedFiles(), cfg.Store.Replicas-1),
+		files: newFileBudget(world.OpenFiles, inheritedFiles()+relayFiles(&cfg.Store), cfg.Store.Replicas-1),
 		cfg:   cfg, log: log, version: version, env: world, started: now,
 		id:          fmt.Sprintf("ID:%s-%d-%d-0:1", host, os.Getpid(), now.UnixMilli()),
 		ldapQueried: make(chan struct{}), stopAsked: make(chan struct{}), stop: make(chan struct{}), halted: make(chan struct{}),
