@@ -10,105 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/stomp/frame"
-	"github.com/quorate/quorate/store"
-	"github.com/quorate/quorate/wal"
 )
-
-// A soloLog is a single-node log. Its goroutine applies proposals in order, unless the test pauses
-// it or makes the proposals fail.
-type soloLog struct {
-	st *store.Store
-	mu struct {
-		sync.Mutex
-		waiting []proposal
-		entries map[wal.Index][]byte
-		last    wal.Index
-		held    bool
-		lost    bool
-		closed  bool
-	}
-	wake sync.Cond
-	done chan struct{}
-}
-
-type proposal struct {
-	batch []byte
-	done  func(any, error)
-}
-
-func newSoloLog(st *store.Store) *soloLog {
-	l := &soloLog{st: st, done: make(chan struct{})}
-	l.wake.L = &l.mu
-	l.mu.entries = make(map[wal.Index][]byte)
-	go l.apply()
-	return l
-}
-
-func (l *soloLog) Propose(batch []byte, done func(any, error)) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.waiting = append(l.mu.waiting, proposal{batch, done})
-	l.wake.Broadcast()
-}
-
-func (l *soloLog) Entry(i wal.Index) ([]byte, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.mu.entries[i], nil
-}
-
-func (l *soloLog) apply() {
-	defer close(l.done)
-	for {
-		l.mu.Lock()
-		for !l.mu.closed && (len(l.mu.waiting) == 0 || l.mu.held) {
-			l.wake.Wait()
-		}
-		if l.mu.closed {
-			l.mu.Unlock()
-			return
-		}
-		p, lost := l.mu.waiting[0], l.mu.lost
-		l.mu.waiting = l.mu.waiting[1:]
-		if lost {
-			l.mu.Unlock()
-			p.done(nil, store.ErrUnknown)
-			continue
-		}
-		l.mu.last++
-		i := l.mu.last
-		l.mu.entries[i] = p.batch
-		l.mu.Unlock()
-		res := l.st.Apply(i, 1, 0, p.batch)
-		p.done(res, nil)
-		l.st.Settle(i, 1, nil)
-	}
-}
-
-// set pauses proposals if held is true, and fails them with an unknown outcome if lost is true.
-func (l *soloLog) set(held, lost bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.mu.held, l.mu.lost = held, lost
-	l.wake.Broadcast()
-}
-
-func (l *soloLog) close() {
-	l.mu.Lock()
-	l.mu.closed = true
-	l.wake.Broadcast()
-	l.mu.Unlock()
-	<-l.done
-}
 
 // A testServer is a broker with an in-memory store and a STOMP listener.
 type testServer struct {
 	t       testing.TB
-	log     *soloLog
+	log     *solo.Node
 	broker  *broker.Broker
 	opt     Options
 	port    net.Listener
@@ -135,12 +45,12 @@ func newTestServer(t testing.TB, limits broker.Limits, change func(*Options)) *t
 			h.mu.Lock()
 			h.open = append(h.open, c)
 			h.mu.Unlock()
-			h.serving.Go(func() { h.ended <- Serve(ctx, c, h.broker, h.opt) })
+			h.serving.Go(func() { h.ended <- Serve(ctx, c, h.log.Clients(), h.opt) })
 		}
 	})
 	t.Cleanup(func() {
 		h.port.Close()
-		h.log.set(false, true)
+		h.log.Hold(false, true)
 		cancel()
 	})
 	return h
@@ -150,35 +60,13 @@ func newTestServer(t testing.TB, limits broker.Limits, change func(*Options)) *t
 // method.
 func newUnlistenedServer(t testing.TB, limits broker.Limits, change func(*Options)) *testServer {
 	t.Helper()
-	st, err := store.Open("store", store.Options{FS: vfs.NewMem()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	h := &testServer{t: t, log: newSoloLog(st), opt: Options{Server: "Quorate/test", IDPrefix: "ID:test"}, ended: make(chan error, 100000)}
-	st.SetLog(h.log)
+	h := &testServer{t: t, opt: Options{Server: "Quorate/test", IDPrefix: "ID:test"}, ended: make(chan error, 100000)}
 	if change != nil {
 		change(&h.opt)
 	}
-	started := make(chan error, 1)
-	var b store.Batch
-	b.Reign(1, 1, 1)
-	st.Propose(&b, func(_ store.Result, err error) { started <- err })
-	if err := <-started; err != nil {
-		t.Fatal(err)
-	}
-	h.broker = broker.New(broker.Config{Name: "test", Store: st, Limits: limits})
-	ctx, cancel := context.WithCancel(context.Background())
-	if err := h.broker.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		h.log.set(false, true)
-		cancel()
-		h.broker.Stop(broker.ErrUnknown)
-		h.serving.Wait()
-		h.log.close()
-		st.Close()
-	})
+	t.Cleanup(h.serving.Wait) // after the node has stopped
+	h.log = solo.Start(t, broker.Config{Limits: limits})
+	h.broker = h.log.Broker
 	return h
 }
 

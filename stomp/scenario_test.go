@@ -36,7 +36,7 @@ func TestScenarios(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			name := d.CmdArgs[0].Key
 			if d.Cmd == "log" {
-				h.log.set(name == "hold", name == "lose")
+				h.log.Hold(name == "hold", name == "lose")
 				return ""
 			}
 			if d.Cmd == "login" {

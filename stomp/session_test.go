@@ -84,7 +84,7 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 		c.send(fmt.Sprintf("SEND\ndestination:/queue/a\n\n%d^@", i))
 	}
 	c.want(frame.Message)
-	h.log.set(true, false) // persistent messages stay in flight
+	h.log.Hold(true, false) // persistent messages stay in flight
 	body := strings.Repeat("x", 3000)
 	c.send("SEND\ndestination:/queue/b\npersistent:true\nreceipt:1\n\n" + body + "^@" +
 		"SEND\ndestination:/queue/b\npersistent:true\nreceipt:2\n\n" + body + "^@" +
@@ -93,7 +93,7 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 		t.Fatalf("%s", print(f)) // the ACK freed the prefetch for this message
 	}
 	c.send("SEND\ndestination:/queue/a\ntransaction:t\n\nlast^@COMMIT\ntransaction:t\nreceipt:4\n\n^@")
-	h.log.set(false, false)
+	h.log.Hold(false, false)
 	for i := 1; i <= 4; i++ {
 		if f := c.want(frame.Receipt); f.Value("receipt-id") != fmt.Sprint(i) {
 			t.Fatalf("receipt %d: %s", i, print(f))
@@ -111,11 +111,11 @@ func TestRefusedAcksBesideTransactions(t *testing.T) {
 	const many = 1000
 	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
 	c := h.login()
-	h.log.set(true, false) // persistent messages stay in flight
+	h.log.Hold(true, false) // persistent messages stay in flight
 	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) +
 		strings.Repeat("BEGIN\ntransaction:t\n\n^@ABORT\ntransaction:t\n\n^@", many) + "ACK\nid:none\n\n^@")
 	c.want(frame.Error) // all earlier frames have been read
-	h.log.set(false, false)
+	h.log.Hold(false, false)
 	c.send(strings.Repeat("ACK\nid:none\n\n^@", many) + "SEND\ndestination:/queue/b\nreceipt:last\n\n^@")
 	for range many {
 		c.want(frame.Error)
@@ -131,7 +131,7 @@ func TestDisconnectDuringBlockedSend(t *testing.T) {
 	c := h.login()
 	c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SEND\ndestination:/queue/a\n\nx^@")
 	c.want(frame.Message)
-	h.log.set(true, false) // persistent messages stay in flight
+	h.log.Hold(true, false) // persistent messages stay in flight
 	body := strings.Repeat("x", 3000)
 	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+body+"^@", 3))
 	c.Close()
@@ -140,7 +140,7 @@ func TestDisconnectDuringBlockedSend(t *testing.T) {
 	if f := other.want(frame.Message); string(f.Body) != "x" {
 		t.Errorf("%s", print(f))
 	}
-	h.log.set(false, false)
+	h.log.Hold(false, false)
 	other.send("SUBSCRIBE\nid:b\ndestination:/queue/b\n\n^@")
 	for range 3 {
 		if f := other.want(frame.Message); string(f.Body) != body {
@@ -306,7 +306,7 @@ func FuzzConversation(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		clientEnd, serverEnd := net.Pipe()
 		done := make(chan error, 1)
-		go func() { done <- Serve(t.Context(), serverEnd, h.broker, h.opt) }()
+		go func() { done <- Serve(t.Context(), serverEnd, h.log.Clients(), h.opt) }()
 		go io.Copy(io.Discard, clientEnd)
 		clientEnd.Write([]byte("CONNECT\naccept-version:1.2\n\n\x00"))
 		clientEnd.SetWriteDeadline(time.Now().Add(time.Minute))

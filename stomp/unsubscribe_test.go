@@ -18,7 +18,7 @@ func (h *testServer) serve() (*peer, *session) {
 }
 
 func (h *testServer) serveOn(clientEnd, serverEnd net.Conn) (*peer, *session) {
-	s := newSession(serverEnd, h.broker, h.opt.withDefaults())
+	s := newSession(serverEnd, h.log.Clients(), h.opt.withDefaults())
 	h.serving.Go(func() {
 		s.read()
 		<-s.Over
