@@ -162,11 +162,13 @@ func TestTemporaryDestinationEndsWithItsLink(t *testing.T) {
 				if ending == "end" {
 					want[*wire.End](p)
 				} else {
-					d := want[*wire.Detach](p)
+					d, other := want[*wire.Detach](p), want[*wire.Detach](p)
+					if other.Handle == 1 { // the two links may end in either order
+						d = other
+					}
 					if d.Handle != 1 || d.Error.Condition != wire.ResourceDeleted {
 						t.Errorf("got %+v, want the end of the consumer", d)
 					}
-					want[*wire.Detach](p)
 				}
 				q := open(t, address, "b")
 				q.write(&wire.Attach{Name: "late", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some(temp)}})

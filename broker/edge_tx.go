@@ -17,6 +17,7 @@ type edgeTx struct {
 	journal []wireRequest  // the answered requests of a local transaction
 	acks    []*edgeRequest // the settlements, whose deliveries the transaction holds
 	failure error          // why the transaction can no longer commit
+	cause   error          // the argument of Fail, which the protocol may look for in the error of the commit
 	ended   bool           // Commit or Rollback was called
 	void    bool           // the transaction's requests need not be repeated, because its outcome is known
 
@@ -90,6 +91,7 @@ func (t *edgeTx) failWith(err error) {
 // failLocked is failWith for a caller that holds Edge.mu.
 func (t *edgeTx) failLocked(err error) {
 	if t.failure == nil && !t.ended {
+		t.cause = err
 		t.fail(err)
 		t.reportFailure()
 	}
@@ -141,6 +143,9 @@ func (t *edgeTx) end(kind requestKind, op string, done func(error)) {
 		t.releaseAcks(false)
 	}
 	q.done, q.update = done, func(a *answer) {
+		if e, ok := a.err.(*Error); ok && e.Kind == KindTxRolledBack && t.cause != nil {
+			e.Err = t.cause
+		}
 		t.releaseAcks(a.flags&answerCommitted != 0)
 		delete(ec.txs, t.number)
 	}

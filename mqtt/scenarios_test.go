@@ -459,7 +459,8 @@ var scenarios = map[string]scenario{
 			for round, qos := range []byte{1, 0, 2, 1} {
 				for i := range 40 {
 					if i == 20 {
-						s.Hold(id == "persistent" && round == 0, false) // the stored subscription cannot be created yet
+						// The stored subscription cannot be created yet. Through an edge, every PUBACK needs the log.
+						s.Hold(id == "persistent" && round == 0 && !solo.ThroughEdge, false)
 						sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: id, QoS: qos}}})
 					}
 					pub.publish(id, fmt.Sprint(round*40+i))
