@@ -32,6 +32,7 @@ type export struct {
 	r       *master
 	record  handoverRecord
 	report  HandoverReport
+	limit   int64                 // bytes of messages
 	targets map[*mailbox]*backlog // the place in the record for each mailbox that ends with a connection
 }
 
@@ -56,7 +57,7 @@ func (r *master) exportState(ctx context.Context) (HandoverReport, error) {
 			return HandoverReport{}, err
 		}
 	}
-	x := &export{r: r, targets: map[*mailbox]*backlog{}}
+	x := &export{r: r, limit: r.handoverLimit(), targets: map[*mailbox]*backlog{}}
 	x.record.termIndex = uint64(r.cfg.Store.ReignIndex())
 	x.addClients()
 	boxes, err := x.snapshot(ctx)
@@ -74,6 +75,16 @@ func (r *master) exportState(ctx context.Context) (HandoverReport, error) {
 		return x.report, nil
 	}
 	return x.report, r.storeHandover(ctx, x.record.encode(int(x.report.Bytes)))
+}
+
+// handoverLimit returns the bytes of messages that can be passed on. On nearly full disks, the record
+// takes only a small part of the space that is reserved for the log.
+func (r *master) handoverLimit() int64 {
+	const always = 1 << 20
+	if r.cfg.Room == nil {
+		return r.cfg.Limits.Handover
+	}
+	return min(r.cfg.Limits.Handover, max(r.cfg.Room().Store/2, always))
 }
 
 // addClients records the objects of the detached clients, and of the connected clients that can
@@ -198,7 +209,7 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 	}
 	passed := 0
 	if target != nil {
-		list, err := snap.read(ctx, x.r.cfg.Limits.Handover-x.report.Bytes)
+		list, err := snap.read(ctx, x.limit-x.report.Bytes)
 		if err != nil {
 			return err
 		}

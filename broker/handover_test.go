@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -246,6 +247,39 @@ func TestDetachedObjectsExpire(t *testing.T) {
 		t.Error("an expired subscription was carried over")
 	}
 	b.nothing(r)
+}
+
+// Detached objects belong to their user, and follow that user's current permissions.
+func TestHandoverWithPermissions(t *testing.T) {
+	r := newRig(t, withPermissions)
+	info := ConnInfo{ID: resuming.ID, User: "rwa", Password: "pw", Resumes: true}
+	spec := Spec{ID: "s", Destination: topicNamed("t.events")}
+	a := r.connectAs(info)
+	replies := a.temp(message.TempQueue, "ID:client-1:1")
+	a.subscribe(spec)
+	a.sendVolatile(replies, "reply")
+	a.sendVolatile(spec.Destination, "event")
+	r.transfer()
+
+	root := r.connectAs(ConnInfo{ID: info.ID, User: "root", Password: "pw"})
+	_, err := root.c.TempDestination(replies.Kind, replies.Name)
+	wantKind(t, err, KindInUse)
+	root.subscribe(spec)
+	root.nothing(r)
+	root.c.Close()
+	b := r.connectAs(info)
+	b.subscribe(Spec{Destination: b.temp(replies.Kind, replies.Name)})
+	b.expect("reply")
+	b.subscribe(spec)
+	b.expect("event")
+
+	r.export()
+	revoked := r.cfg.Access().WithoutPermissions()
+	r.cfg.Access = func() *access.Guard { return revoked }
+	r.failover()
+	if n := r.b.Totals().Count(ReasonDestinationDeleted); n != 2 || r.b.VolatileMessages() != 0 {
+		t.Errorf("%d messages of a user without permissions were dropped, want 2", n)
+	}
 }
 
 func TestHandoverOfAnEarlierMasterIsNotImported(t *testing.T) {

@@ -124,6 +124,7 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 		n.recordTransfer(report)
 	} else if handedOver {
 		n.log.Warn("The transfer of leadership has failed after the clients were disconnected", "error", err, "discarded", report.Discarded)
+		err = fmt.Errorf("%w; the clients were disconnected and can reconnect, and %d non-persistent messages were discarded", err, report.Discarded)
 	}
 	request.done <- err
 	if handedOver {
@@ -188,7 +189,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 		if err != nil {
 			report.Reason = "the messages could not be written to the log: " + err.Error()
 		} else if passed.Discarded > 0 {
-			report.Reason = "they exceed usage.handoverLimit, or their clients cannot resume a temporary queue or subscription"
+			report.Reason = "they exceed usage.handoverLimit or the free disk space, or their clients cannot resume a temporary queue or subscription"
 		}
 	})
 	return report, true
