@@ -17,7 +17,7 @@ import (
 
 // An Edge holds the client connections of one node, and forwards their requests to the master over
 // a relay stream. It keeps enough state to resume the connections at the next master. Whenever an
-// outcome is in doubt, it closes the connection instead. DESIGN.md describes the protocol.
+// outcome is in doubt, it closes the connection instead. EDGES.md describes the protocol.
 type Edge struct {
 	broker *Broker
 	local  *master // has only the configuration and a context, for the code that edges and masters share
