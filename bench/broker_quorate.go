@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,6 +26,8 @@ type quorate struct {
 	processes
 	otherBuild   bool // run the binary named by QUORATE_BENCH_BINARY
 	tls          bool // replication connections use TLS
+	spread       bool // every node accepts clients, and the connections go to the nodes in turn
+	dialed       atomic.Uint32
 	allProtocols bool // the nodes also have MQTT and AMQP connectors
 	dir          string
 	stomp        []string
@@ -38,6 +41,9 @@ type quorate struct {
 func (q *quorate) Name() string {
 	if q.otherBuild {
 		return "Quorate, other build"
+	}
+	if q.spread {
+		return "Quorate, clients on all nodes"
 	}
 	if q.tls {
 		return "Quorate, replication over TLS"
@@ -70,6 +76,10 @@ func (q *quorate) Start(dir string) error {
 			return err
 		}
 	}
+	clients := ""
+	if q.spread {
+		clients = ` clients="all" securityToken="bench"`
+	}
 	peers := fmt.Sprintf("127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", ports[0], ports[1], ports[2])
 	for i := range 3 {
 		d := filepath.Join(dir, fmt.Sprintf("n%d", i))
@@ -86,10 +96,10 @@ func (q *quorate) Start(dir string) error {
 			connectors = fmt.Sprintf(`<transportConnector name="mqtt" uri="mqtt://%s"/><transportConnector name="amqp" uri="amqp://%s?wireFormat.idleTimeout=600000"/>`, q.mqtt[i], q.amqp[i])
 		}
 		xml := fmt.Sprintf(`<broker xmlns="http://activemq.apache.org/schema/core" brokerName="bench" dataDirectory="%s">%s
-  <persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="3" bind="%s://127.0.0.1:%d" hostname="127.0.0.1" sync="quorum_disk" peers="%s"/></persistenceAdapter>
+  <persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="3" bind="%s://127.0.0.1:%d" hostname="127.0.0.1" sync="quorum_disk" peers="%s"%s/></persistenceAdapter>
   <systemUsage><systemUsage><tempUsage><tempUsage limit="%d"/></tempUsage></systemUsage></systemUsage>
   <transportConnectors><transportConnector name="stomp" uri="stomp://%s"/><transportConnector name="openwire" uri="tcp://%s?wireFormat.maxInactivityDuration=600000"/>%s</transportConnectors>
-</broker>`, d, stores, d, links, ports[i], peers, tempLimit, q.stomp[i], q.openwire[i], connectors)
+</broker>`, d, stores, d, links, ports[i], peers, clients, tempLimit, q.stomp[i], q.openwire[i], connectors)
 		if err := os.WriteFile(d+".xml", []byte(xml), 0o644); err != nil {
 			return err
 		}
@@ -119,11 +129,16 @@ func writeCertificate(dir string) (element string, err error) {
 	return element, err
 }
 
-// dialMaster connects to the node that accepts clients.
+// dialMaster connects to the node that accepts clients, or to the next node if all do.
 func (q *quorate) dialMaster(login string) (*stompConn, error) {
 	deadline := time.Now().Add(20 * time.Second)
+	addresses := q.stomp
+	if q.spread {
+		i := int(q.dialed.Add(1)) % len(addresses)
+		addresses = addresses[i : i+1]
+	}
 	for time.Now().Before(deadline) {
-		for _, a := range q.stomp {
+		for _, a := range addresses {
 			if c, err := dialStomp(a, login); err == nil {
 				return c, nil
 			}

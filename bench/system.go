@@ -143,6 +143,7 @@ var systems = []struct {
 }{
 	{"quorate", func() system { return &quorate{} }},
 	{"other", func() system { return &quorate{otherBuild: true} }},
+	{"spread", func() system { return &quorate{spread: true} }},
 	{"tls", func() system { return &quorate{tls: true} }},
 	{"stomp", func() system { return &quorateClient{} }},
 	{"openwire", func() system { return &quorateClient{openWire: true} }},

@@ -180,6 +180,9 @@ func (s *shard) adoptOne(box *mailbox, a *adoption) {
 		return
 	}
 	l := a.source
+	if a.has(deliveryVolatile) && !a.namesMessageIn(box.open()) {
+		return
+	}
 	e := box.open().Adopt(queue.Claim{
 		Place: a.place, Stored: a.stored, HoldsCredit: a.has(deliveryHoldsCredit), Redelivered: a.has(deliveryRedelivered), Inherited: a.has(deliveryInherited),
 	}, l.consumer)
@@ -202,6 +205,12 @@ func (s *shard) adoptOne(box *mailbox, a *adoption) {
 	}
 	box.stats.dispatched.Add(1)
 	a.delivery = d
+}
+
+// namesMessageIn reports whether the volatile message at the claim's place is the claimed one.
+func (a *adoption) namesMessageIn(machine *queue.Machine) bool {
+	m, ok := machine.ValueAt(a.place).(*message.Message)
+	return ok && identityOf(m) == a.identity
 }
 
 // finishClaims makes the adopted deliveries outstanding, and reports the others to the edge.

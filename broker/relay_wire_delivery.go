@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"hash/crc32"
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
@@ -28,14 +29,19 @@ const (
 
 // An origin tells an edge where the master keeps the message of a delivery.
 type origin struct {
-	flags deliveryFlags
-	queue uint64 // ID of the queue or durable subscription; 0 if the mailbox is not in the store
-	place queue.Place
-	delay time.Duration // see Delivery.RedeliveryDelay
-	lost  bool          // a later master has reported that the message no longer exists
+	flags    deliveryFlags
+	queue    uint64 // ID of the queue or durable subscription; 0 if the mailbox is not in the store
+	place    queue.Place
+	delay    time.Duration // see Delivery.RedeliveryDelay
+	identity uint32        // for a volatile message; see identityOf
+	lost     bool          // a later master has reported that the message no longer exists
 }
 
 func (o *origin) has(f deliveryFlags) bool { return o.flags&f != 0 }
+
+// identityOf returns a checksum of a message's ID. A later master may use the place of a lost
+// volatile message for another message, so a claim names both.
+func identityOf(m *message.Message) uint32 { return crc32.ChecksumIEEE([]byte(m.ID)) }
 
 // number implements Delivery.Number, or Delivery.VolatileNumber if volatile is set.
 func (o *origin) number(volatile bool) (queue, number uint64) {
@@ -143,6 +149,9 @@ func decodeDelivery(payload []byte, keep func([]byte) []byte) (conn, sub uint64,
 	}
 	if d.priority = d.Message.Priority; !o.has(deliveryElsewhere) {
 		d.Destination = d.Message.Destination
+	}
+	if o.has(deliveryVolatile) {
+		o.identity = identityOf(d.Message)
 	}
 	if event != nil {
 		d.Message.Attached = event

@@ -52,7 +52,7 @@ type claim struct {
 func appendClaim(b []byte, d *Delivery, weak bool) []byte {
 	o := d.remote
 	flags := o.flags | flagIf(d.counted, deliveryCounted) | flagIf(d.kept, deliveryKept) | flagIf(weak, deliveryWeak)
-	b = appendNumbers(b, d.ID, uint64(flags), uint64(d.Count), o.queue, uint64(o.place.Lane), o.place.Seq, o.place.Sub)
+	b = appendNumbers(b, d.ID, uint64(flags), uint64(d.Count), o.queue, uint64(o.place.Lane), o.place.Seq, o.place.Sub, uint64(o.identity))
 	if o.queue == 0 {
 		b = appendText(appendNumbers(b, uint64(d.Destination.Kind)), d.Destination.Name)
 	}
@@ -64,7 +64,7 @@ func decodeClaims(b []byte) (all []claim, err error) {
 		var c claim
 		c.id, c.flags, c.count, c.queue = r.Uvarint(), deliveryFlags(r.Uvarint()), uint32(r.Uvarint()), r.Uvarint()
 		c.place = queue.Place{Lane: uint8(r.Uvarint()), Seq: r.Uvarint(), Sub: r.Uvarint()}
-		if c.queue == 0 {
+		if c.identity = uint32(r.Uvarint()); c.queue == 0 {
 			c.dest = message.Destination{Kind: message.Kind(r.Uvarint()), Name: string(r.Bytes())}
 		}
 		if r.Bad {

@@ -44,6 +44,14 @@ func (m *Machine) Adopt(claim Claim, c *Consumer) *Entry {
 	return e
 }
 
+// ValueAt returns the Value of the entry at p, or nil if the window has none.
+func (m *Machine) ValueAt(p Place) any {
+	if i, known := m.window.find(p); known {
+		return m.window.list[i].Value
+	}
+	return nil
+}
+
 // SkipAdopted records that every stored message up to p is claimed, so that pages start after p.
 func (m *Machine) SkipAdopted(p Place) {
 	if b := &m.source[Stored]; !b.loading && !b.covers(p) {
