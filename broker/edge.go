@@ -97,6 +97,9 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 		} else if err == nil {
 			err = e.receive(typ, payload, in.Keep)
 		}
+		if err == nil && typ == frameHandedOver {
+			out.Add(frameHandedOver, nil, nil)
+		}
 		if err != nil {
 			return fmt.Errorf("relay stream to the master: %w", err)
 		}

@@ -27,8 +27,9 @@ type relay struct {
 	cancel  context.CancelFunc
 	saved   []savedConn // the state that the edge resumes; nil once it is restored
 
-	frozen atomic.Bool  // no further request is executed; see freezeEdges
-	active atomic.Int64 // requests that were started and are not yet answered
+	frozen   atomic.Bool   // no further request is executed; see freezeEdges
+	active   atomic.Int64  // requests that were started and are not yet answered
+	informed chan struct{} // signals that the edge has read frameHandedOver
 
 	mu    sync.Mutex
 	conns map[uint64]*relayConn
@@ -92,7 +93,7 @@ func (b *Broker) ServeEdge(stream net.Conn, node string) error {
 	if r == nil || r.cfg.MasterID == 0 {
 		return notServing()
 	}
-	rl := &relay{r: r, node: node, stream: stream, out: framing.NewWriter(), conns: map[uint64]*relayConn{}}
+	rl := &relay{r: r, node: node, stream: stream, out: framing.NewWriter(), conns: map[uint64]*relayConn{}, informed: make(chan struct{}, 1)}
 	rl.ctx, rl.cancel = context.WithCancel(r.ctx)
 	defer rl.cancel()
 	if !r.relays.add(rl) {
@@ -217,6 +218,11 @@ func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) err
 			return err
 		}
 		rl.route(q)
+	case frameHandedOver:
+		select {
+		case rl.informed <- struct{}{}:
+		default:
+		}
 	}
 	return nil // frames of a later version are ignored
 }

@@ -9,6 +9,8 @@ import (
 const (
 	// freezeGrace is how long a blocked request may continue in a handover before it is canceled.
 	freezeGrace = 50 * time.Millisecond
+	// freezeReply is how long a handover waits for an edge to read the end of the stream.
+	freezeReply = 500 * time.Millisecond
 	freezePoll  = time.Millisecond
 )
 
@@ -53,8 +55,9 @@ func (rl *relay) freeze(ctx context.Context) {
 		}
 	}
 	rl.out.Add(frameHandedOver, nil, nil)
-	select {
-	case <-rl.out.Flushed():
+	select { // an edge that learns of the next master first would abandon the unread rest of the stream
+	case <-rl.informed:
+	case <-time.After(freezeReply):
 	case <-ctx.Done():
 	case <-rl.ctx.Done():
 	}

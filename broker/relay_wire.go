@@ -38,7 +38,7 @@ const (
 	frameNotice     = 'n' // notice
 	frameEmpty      = 'e' // connection, subscription, number of the Flow
 	framePong       = 'p' // the edge's clock; 1 if the master may store non-persistent messages
-	frameHandedOver = 'O' // no payload; the unanswered requests were not executed
+	frameHandedOver = 'O' // no payload; the unanswered requests were not executed; the edge sends it back
 )
 
 const (
