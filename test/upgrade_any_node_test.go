@@ -1,0 +1,78 @@
+package test
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/testkit/proc"
+)
+
+// TestUpgradeToAllClients upgrades the slaves of an earlier release to clients="all". Their ports
+// stay closed under the earlier master. They open under an upgraded master, whose log the remaining
+// earlier node still applies, and close again when that node is the master.
+func TestUpgradeToAllClients(t *testing.T) {
+	earlier := os.Getenv("QUORATE_RELEASED")
+	if earlier == "" {
+		t.Skip("make test-upgrade runs this")
+	}
+	ctx := timeout(t, 5*time.Minute)
+	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `securityToken="test"`})
+	for _, n := range c.Nodes {
+		n.Binary = earlier
+		n.Fell = func(err error) { t.Errorf("%s exited unexpectedly: %v", n.Name, err) }
+	}
+	await := func(n *proc.Node, what string, ok func(console.Status) bool) {
+		t.Helper()
+		for tick := time.Tick(10 * time.Millisecond); ; <-tick {
+			st, err := n.Status(ctx)
+			if err == nil && ok(st) {
+				return
+			}
+			if ctx.Err() != nil {
+				t.Fatalf("%s: timed out waiting until %s: %+v, %v", n.Name, what, st, err)
+			}
+		}
+	}
+	transfer := func(from, to *proc.Node) {
+		t.Helper()
+		await(to, "it is the master", func(st console.Status) bool {
+			if st.Role != console.Master {
+				_, _ = quorate(ctx, "cluster", "transfer", to.Link, "--data", from.Dir) // repeated until the target has caught up
+			}
+			return st.Role == console.Master
+		})
+	}
+	closed := func(st console.Status) bool {
+		return st.Ready && !st.InService() && slices.ContainsFunc(st.Notes, func(n string) bool { return strings.Contains(n, "runs an earlier version, which accepts clients only") })
+	}
+	c.Start()
+	old := c.Master(ctx)
+	upgraded := c.Others(old)
+	for _, n := range upgraded {
+		await(n, "it follows the master", func(st console.Status) bool { return st.Ready })
+		if err := n.Stop(ctx); err != nil {
+			t.Fatal(err)
+		}
+		n.Binary, n.Args = "", append(n.Args, "--clients=all", "--hold-clients=2s")
+		c.Start(n)
+		if await(n, "its ports are closed", closed); n.Accepts() {
+			t.Errorf("%s accepts clients under the earlier master", n.Name)
+		}
+	}
+	transfer(old, upgraded[0])
+	c.Accepting(ctx, upgraded...)
+	if err := send(upgraded[1].Stomp, "/queue/a", 0, 100, 10); err != nil {
+		t.Fatal(err)
+	}
+	transfer(upgraded[0], old)
+	for _, n := range upgraded {
+		await(n, "its ports are closed again", closed)
+	}
+	if err := receive(c.Master(ctx).Stomp, "/queue/a", 0, 100); err != nil {
+		t.Error(err)
+	}
+}
