@@ -52,6 +52,9 @@ func (r *run) start(s *setup) error {
 	if err = errors.Join(err, r.expandErr); err != nil {
 		return err
 	}
+	if clients := os.Getenv("QUORATE_CLIENTS"); clients != "" {
+		src.Environ = append(src.Environ, "QUORATE_CLIENTS="+clients)
+	}
 	cfg, report, err := config.Load(src)
 	r.reports = append(r.reports, report)
 	if err != nil {
