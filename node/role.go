@@ -144,7 +144,11 @@ func (f *roleLoop) demote(st replica.Status, cause error) {
 	n := f.n
 	if quorumLost(st) {
 		n.logLine(logline.NotEnough)
-		n.log.Warn("Lost the quorum: disconnecting all clients", "missing", missingMembers(st))
+		effect := "disconnecting all clients"
+		if n.edge.Load() != nil {
+			effect = "holding the clients until there is a master or holdClients has passed"
+		}
+		n.log.Warn("Lost the quorum: "+effect, "missing", missingMembers(st))
 	}
 	n.logLine(logline.Demoted)
 	n.driver.Announce("", false)
