@@ -54,5 +54,6 @@ func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *m
 	user := r.onBehalfOf(record)
 	user.info.ClientID = clientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
+	defer context.AfterFunc(ctx, user.cancel)() // ends a send that flow control has blocked
 	return user.await(ctx, func(done func(error)) error { return user.Send(m, nil, done) })
 }

@@ -68,6 +68,7 @@ type connection struct {
 	charge  charge
 	advised atomic.Bool // the connection has already opened the one advisory consumer that is exempt from the limits
 
+	will        connWill
 	producerSet producerSet
 	lastSub     atomic.Uint64 // number of the last subscription
 
@@ -121,7 +122,7 @@ func (c *Conn) usable(op string) error {
 // Close ends the connection from the protocol's side. It rolls back open transactions, returns
 // unacknowledged messages to their queues, and deletes temporary destinations. The delivery count
 // of a returned message is raised to at least 1, but repeated connection losses do not raise it
-// further.
+// further. Close also publishes the connection's Will, or starts its delay.
 //
 // Close does not block and may be called more than once. Requests in flight still complete.
 func (c *Conn) Close() {
@@ -150,6 +151,7 @@ func (c *Conn) Close() {
 		c.endTempWithConn(d)
 	}
 	c.endProducers()
+	c.r.wills.connClosed(c.main) // before the client id is free
 	defer close(c.done)
 	if c.r.disconnect(c.main); c.r.ctx.Err() == nil {
 		c.r.observe(Event{Kind: ConnectionStopped, Conn: c.main})

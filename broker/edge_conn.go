@@ -16,6 +16,7 @@ type edgeConn struct {
 	main   *Conn
 	number uint64
 	login  wireLogin
+	will   edgeWill
 
 	established bool // the master has accepted the login
 	ended       bool // the master has ended the connection

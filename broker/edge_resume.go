@@ -171,6 +171,7 @@ func (q *edgeRequest) repeat(out *framing.Writer) {
 // repeatState sends the state of the connection that the master restores through requests.
 func (ec *edgeConn) repeatState() {
 	e := ec.e
+	ec.repeatRevocation()
 	if ec.expected {
 		e.report(ec, wireRequest{kind: requestCall, text: "ExpectReconnect", value: encodeValue(none{})})
 	}

@@ -16,7 +16,7 @@ func (ec *edgeConn) save(requests []*edgeRequest) savedConn {
 		saved.Login.ClientID = ""
 	}
 	p := pendingSettlements(requests)
-	saved.Weak = p.connClosed
+	saved.Weak, saved.Will = p.connClosed, ec.willToResume(p.connClosed)
 	for _, es := range ec.subs {
 		switch {
 		case !es.open:

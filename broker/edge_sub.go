@@ -179,6 +179,7 @@ func (es *edgeSub) notified(n *notice) {
 	case noticeBacklogLost:
 		e.later(func() {
 			if out, ok := c.out.(BacklogWatcher); ok && out.NeedsBacklog(s) {
+				c.RevokeWill() // the client has not failed
 				c.fail(&Error{Kind: KindUnknown, Op: "resume", Detail: "the pending messages of a subscription were lost with the previous master"})
 			}
 		})

@@ -132,8 +132,9 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	r.handover.begun.Store(true)
 	b.freezeEdges(ctx)
 	r.awaitClosing(ctx)
+	wills := r.wills.handOver(ctx)
 	r.handover.sealed.Store(true)
-	report, err := r.exportState(ctx)
+	report, err := r.exportState(ctx, wills)
 	if err != nil {
 		report = HandoverReport{Discarded: b.VolatileMessages()}
 	}

@@ -46,7 +46,7 @@ type boxSnapshot struct {
 }
 
 // exportState writes the volatile state to the log. It writes nothing if there is no such state.
-func (r *master) exportState(ctx context.Context) (HandoverReport, error) {
+func (r *master) exportState(ctx context.Context, wills []*carriedWill) (HandoverReport, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
@@ -58,7 +58,7 @@ func (r *master) exportState(ctx context.Context) (HandoverReport, error) {
 		}
 	}
 	x := &export{r: r, limit: r.handoverLimit(), targets: map[*mailbox]*backlog{}}
-	x.record.termIndex = uint64(r.cfg.Store.ReignIndex())
+	x.record.termIndex, x.record.wills = uint64(r.cfg.Store.ReignIndex()), wills
 	x.addClients()
 	boxes, err := x.snapshot(ctx)
 	if err != nil {
@@ -71,7 +71,7 @@ func (r *master) exportState(ctx context.Context) (HandoverReport, error) {
 			return HandoverReport{}, err
 		}
 	}
-	if len(x.record.queues)+len(x.record.clients) == 0 {
+	if len(x.record.queues)+len(x.record.clients)+len(wills) == 0 {
 		return x.report, nil
 	}
 	return x.report, r.storeHandover(ctx, x.record.encode(int(x.report.Bytes)))

@@ -41,6 +41,7 @@ func (r *master) importState() error {
 	if err := r.syncShards(r.ctx); err != nil {
 		return err
 	}
+	r.wills.takeOver(record.wills)
 	r.cfg.Logger.Info("Received the non-persistent messages of the previous master", "messages", im.report.Messages,
 		"temporary", im.report.Temporary, "subscriptions", im.report.Subscriptions, "discarded", im.report.Discarded)
 	return nil

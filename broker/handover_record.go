@@ -14,16 +14,18 @@ import (
 // A handoverRecord is the volatile state of a master. Numbers are varints, and strings and lists
 // start with their length:
 //
-//	record       = version termIndex [queue] [client]
+//	record       = version termIndex [queue] [client] [will]
 //	queue        = id [message]
 //	client       = connectionID user userRecord [temporary] [subscription]
 //	temporary    = kind name [message]
 //	subscription = id kind name selector noLocal maxWaiting complete [message]
 //	message      = lane seq sub redelivered count attempts due header body
+//	will         = clientID userRecord delay due graceEnd header body
 type handoverRecord struct {
 	termIndex uint64 // log index of the term record of the master that wrote the record
 	queues    []*carriedQueue
 	clients   []*carriedClient
+	wills     []*carriedWill
 }
 
 const handoverVersion = 1
@@ -136,6 +138,10 @@ func (h *handoverRecord) encode(size int) []byte {
 			w.backlog(&s.backlog)
 		}
 	}
+	w.length(len(h.wills))
+	for _, c := range h.wills {
+		w.will(c)
+	}
 	return w.buf
 }
 
@@ -198,6 +204,7 @@ func decodeHandover(b []byte) (*handoverRecord, error) {
 		return &carriedQueue{store.QueueID(r.Uvarint()), backlog{messages: r.messages()}}
 	})
 	h.clients = readList(r, 5, r.client)
+	h.wills = readList(r, 7, r.will)
 	if r.Bad || len(r.B) > 0 {
 		return nil, errHandoverRecord
 	}

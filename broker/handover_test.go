@@ -324,6 +324,7 @@ func FuzzHandoverRecord(f *testing.F) {
 	one := backlog{messages: []queue.Carried{{Place: queue.Place{Sub: 1}, Value: volatileMessage(queueNamed("q"), "x")}}}
 	whole := (&handoverRecord{
 		queues:  []*carriedQueue{{1, one}},
+		wills:   []*carriedWill{{client: "c", message: volatileMessage(queueNamed("q"), "x")}},
 		clients: []*carriedClient{{id: "c", temps: []*carriedTemp{{backlog: one}}, subs: []*carriedSub{{backlog: one}}}},
 	}).encode(0)
 	for n := range whole {

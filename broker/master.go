@@ -45,6 +45,7 @@ type master struct {
 	exitLog     exitLog
 	handover    handover
 	detached    detached
+	wills       wills
 	edgeGate    edgeGate
 	relays      relays
 	ids         atomic.Uint64 // counter for names that are unique within the term
@@ -87,6 +88,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	r.retained.init(r)
 	r.detached.init()
+	r.wills.init(r)
 	r.edgeGate.init(cfg.Gated)
 	r.registry.load(r)
 	for _, s := range r.shards {
@@ -125,6 +127,7 @@ func (r *master) logFailure(err error, text string, args ...any) {
 
 func (r *master) stop(err error) {
 	r.stopping.Store(true)
+	r.wills.stop()
 	r.relays.close()
 	r.logDiscardedAtStop()
 	r.conns.Lock()
@@ -170,6 +173,10 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*Conn, error)
 		if old == nil {
 			r.accepted.Add(1)
 			return c, nil
+		}
+		if old.edgeFrozen() { // the last requests of old, such as RevokeWill, reach only the next master
+			c.cancel()
+			return nil, notServing()
 		}
 		old.fail(errorf(KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
 		old.Close()

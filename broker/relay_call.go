@@ -60,7 +60,7 @@ func (q *relayRequest) call() {
 	case q.onLine == nil:
 		q.refuse(errConnectionClosed)
 	case q.callOnConnection(q.onLine.conn), q.callOnDestinations(q.onLine.conn), q.callOnSession(q.onLine.conn):
-	case q.callOnBranch(q.onLine.conn), q.callOnSubscription():
+	case q.callOnBranch(q.onLine.conn), q.callOnWill(q.onLine.conn), q.callOnSubscription():
 	default:
 		q.refuse(errorf(KindInternal, q.text, "the master does not support this request"))
 	}
@@ -172,12 +172,25 @@ func (q *relayRequest) callOnSession(c *Conn) bool {
 				q.refuse(err)
 			}
 		})
+	case "NoteUnlessFollowed":
+		serveLater(q, func(name string, done func(error)) {
+			if err := c.NoteUnlessFollowed(name, done); err != nil {
+				q.refuse(err)
+			}
+		})
 	case "Notes":
 		serve(q, c.Notes)
 	case "SortNotes":
 		serve(q, func(a pair[string, []string]) ([]string, error) { c.SortNotes(a.A, a.B); return a.B, nil })
 	case "Forget":
-		serveLater(q, func(a pair[string, []string], done func(error)) { c.Forget(a.A, a.B, done) })
+		serveLater(q, func(a pair[string, []string], done func(error)) {
+			select {
+			case <-c.r.retained.loaded: // a resumed connection has not called Notes at this master
+				c.Forget(a.A, a.B, done)
+			case <-c.ctx.Done():
+				q.refuse(errConnectionClosed)
+			}
+		})
 	case "RetainedTopics":
 		serve(q, c.retainedTopics)
 	case "RetainedPage":

@@ -172,7 +172,7 @@ func (rc *relayConn) takeOver() {
 	defer rc.mu.Unlock()
 	q := rc.current
 	switch rc.timing = false; {
-	case q == nil, q.onLine == nil: // nothing can overtake the login
+	case q == nil, q.onLine == nil, q.has(flagBarrier): // nothing can overtake the login or a barrier
 	case rc.timed != rc.started:
 		rc.setTimer()
 	default:

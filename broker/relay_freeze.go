@@ -27,14 +27,23 @@ func (b *Broker) freezeEdges(ctx context.Context) {
 	r.relays.closed = true
 	r.relays.mu.Unlock()
 	var frozen sync.WaitGroup
-	for _, rl := range r.relays.list() {
+	all := r.relays.list()
+	for _, rl := range all {
+		rl.frozen.Store(true) // all at once, because a login on one relay may depend on another relay
+	}
+	for _, rl := range all {
 		frozen.Go(func() { rl.freeze(ctx) })
 	}
 	frozen.Wait()
 }
 
+// edgeFrozen reports whether a handover has stopped the requests of a relayed connection.
+func (c *Conn) edgeFrozen() bool {
+	rc, ok := c.out.(*relayConn)
+	return ok && rc.rl.frozen.Load()
+}
+
 func (rl *relay) freeze(ctx context.Context) {
-	rl.frozen.Store(true)
 	conns := rl.connections()
 	for _, rc := range conns {
 		rc.stop()

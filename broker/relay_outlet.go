@@ -65,17 +65,24 @@ func (rc *relayConn) Drain(stop <-chan struct{}) (ended bool) {
 	default:
 	}
 	rc.rl.notify(notice{Kind: noticeDrain, Conn: rc.number})
-	timeout := time.NewTimer(drainTimeout)
+	timeout, poll := time.NewTimer(drainTimeout), time.NewTicker(freezeGrace)
 	defer timeout.Stop()
-	select {
-	case ended = <-rc.drained:
-	case <-c.done:
-		ended = true
-	case <-timeout.C:
-	case <-stop:
-	case <-rc.rl.ctx.Done():
+	defer poll.Stop()
+	for {
+		select {
+		case ended = <-rc.drained:
+		case <-c.done:
+			ended = true
+		case <-poll.C:
+			if !c.edgeFrozen() { // a frozen relay discards the response
+				continue
+			}
+		case <-timeout.C:
+		case <-stop:
+		case <-rc.rl.ctx.Done():
+		}
+		return ended
 	}
-	return ended
 }
 
 // reportReleased tells the edge that an XA branch has ended and no longer holds some deliveries. The

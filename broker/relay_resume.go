@@ -65,6 +65,7 @@ func (r *master) restoreEdges(edges []*relay) error {
 		if c.err != nil && c.rc.rl.termEnds(c.err) {
 			return c.err
 		}
+		c.restoreWill()
 		c.closeIfFailed()
 	}
 	return nil

@@ -58,6 +58,7 @@ const (
 	flagSeen                               // the unsubscribe is a call of Close
 	flagNew                                // Producer.New
 	flagForwarded                          // Producer.Forwarded
+	flagBarrier                            // no request of the connection may overtake the request
 )
 
 func (q *wireRequest) has(f requestFlags) bool { return q.flags&f != 0 }

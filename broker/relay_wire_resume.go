@@ -27,6 +27,7 @@ type savedConn struct {
 	Temps        []message.Destination
 	Producers    map[string]message.Destination // nil if the protocol has announced none
 	Subs         []savedSub
+	Will         *wireWill // nil if the client has none
 }
 
 // A savedSub is the state of one subscription.

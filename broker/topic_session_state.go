@@ -10,6 +10,9 @@ import (
 
 // A note is a record of session state: a name that a protocol stores in the log for an owner, such
 // as a client's session. Notes survive a failover.
+//
+// A protocol changes notes when it handles an acknowledgement. On a relay stream, such a change
+// therefore overtakes a blocked send, and the acknowledgement does not overtake the change.
 
 // SendOnce is like Send, but uses the note identified by owner and name to detect duplicates. It
 // stores the note and the message in one log entry. While the note exists, a repeated message is
@@ -97,7 +100,7 @@ func (ret *retainedStore) notesFor(owner, name string) map[string]*retainedEntry
 // Note stores a note, which is a named record of session state, for an owner.
 func (c *Conn) Note(owner, name string, done func(error)) error {
 	if c.edge != nil {
-		c.tell("Note", [2]string{owner, name}, flagOrdered, done)
+		c.tell("Note", [2]string{owner, name}, flagBarrier, done)
 		return nil
 	}
 	box, err := c.r.retained.mailbox(c.ctx, "note")
@@ -118,6 +121,23 @@ func (c *Conn) Note(owner, name string, done func(error)) error {
 		return nil
 	}}, &b)
 	return nil
+}
+
+// NoteUnlessFollowed is like Note for the connection's client id, but leaves no note if another
+// connection has taken over the client id. That connection may have missed the note.
+func (c *Conn) NoteUnlessFollowed(name string, done func(error)) error {
+	if c.edge != nil {
+		c.tell("NoteUnlessFollowed", name, flagBarrier, done)
+		return nil
+	}
+	return c.Note(c.info.ClientID, name, func(err error) {
+		switch {
+		case c.Followed():
+			c.Forget(c.info.ClientID, []string{name}, done)
+		case done != nil:
+			done(err)
+		}
+	})
 }
 
 // begin and end count the changes to an owner's notes that are proposed and not yet applied.
@@ -211,7 +231,7 @@ func (b *Broker) Noted(prefix string) map[string][]string {
 // Forget deletes notes of an owner. Names without a note are ignored.
 func (c *Conn) Forget(owner string, names []string, done func(error)) {
 	if c.edge != nil {
-		c.tell("Forget", pair[string, []string]{owner, names}, flagOrdered, done)
+		c.tell("Forget", pair[string, []string]{owner, names}, flagBarrier, done)
 		return
 	}
 	ret := &c.r.retained

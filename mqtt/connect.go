@@ -68,8 +68,19 @@ func (c *connection) connect(p *wire.Connect) error {
 	}
 	c.mu.Lock()
 	c.bc = bc // locked because the client's next connection may already be closing this connection
+	referred := c.mu.referred
 	c.mu.Unlock()
+	if referred {
+		bc.RevokeWill()
+	}
+	if c.opt.UserIDs {
+		c.userID = bc.UserID()
+	}
 	release, err := c.admitSession()
+	if err == nil {
+		defer release()
+		err = c.setWill(p.Will)
+	}
 	if err != nil {
 		c.detachOnce.Do(func() {}) // disable detachSession, so that the end of this refused connection does not change the session
 		bc.Close()
@@ -78,12 +89,6 @@ func (c *connection) connect(p *wire.Connect) error {
 		}
 		return c.refuse(err)
 	}
-	defer release()
-	if c.opt.UserIDs {
-		c.userID = bc.UserID()
-	}
-	c.setWill(p.Will)
-	c.resolvePreviousWill()
 	c.reader.SetLimit(c.opt.MaxPacket)
 	c.keepAlive(time.Duration(p.KeepAlive) * time.Second)
 	c.OnDismiss(c.dismiss)
@@ -259,14 +264,7 @@ func (c *connection) deleteOrExpireSession() {
 // discards its unacknowledged messages [MQTT-3.2.2-5].
 func (c *connection) startExpiry(seconds uint32) {
 	c.wait(func(done func(error)) error {
-		note := c.disconnectNote(seconds)
-		return c.bc.Note(c.clientID, note, func(err error) {
-			if !c.bc.Followed() {
-				done(err)
-				return
-			}
-			c.bc.Forget(c.clientID, []string{note}, done) // the client has already reconnected, and the new connection may have missed the note
-		})
+		return c.bc.NoteUnlessFollowed(c.disconnectNote(seconds), done)
 	})
 }
 
@@ -340,12 +338,13 @@ func (c *connection) wait(do func(done func(error)) error) {
 func (c *connection) applyDisconnect(p *wire.Disconnect) {
 	c.disconnected = true
 	if p.Code == wire.Success {
-		c.will.revoke()
+		c.bc.RevokeWill()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if p.Properties.Has(wire.SessionExpiry) && c.expiry > 0 { // an interval of 0 stays 0, because raising it is a protocol error [MQTT-3.14.2.2.2]
 		c.expiry = p.Properties.SessionExpiry
+		c.bc.LimitWillDelay(time.Duration(c.expiry) * time.Second)
 	}
 }
 

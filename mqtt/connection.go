@@ -45,7 +45,6 @@ type connection struct {
 	bc            *broker.Conn // nil before the login
 	userID        string       // JMSXUserID of the client's messages
 
-	will            *will  // nil if the client has no will
 	sequence        uint64 // sequence number of the last published message
 	hasProducer     bool   // the producer is registered with the broker
 	lastDestination message.Destination
@@ -66,7 +65,7 @@ type connection struct {
 		retainedBytes    int             // size of the retained messages that are queued but not yet written
 		connackQueued    bool            // CONNACK is queued or written
 		awaitingReferral bool            // see endOnFailover
-		referred         bool            // the client is redirected to another server, where its session continues
+		referred         bool            // see revokeWill
 	}
 	out writer
 }
@@ -264,8 +263,7 @@ func (c *connection) end(cause error) {
 	c.End(cause)
 }
 
-// cleanUp runs after end. It closes the broker connection, waits for all goroutines, and publishes
-// or schedules the will.
+// cleanUp runs after end. It closes the broker connection and waits for all goroutines.
 func (c *connection) cleanUp() {
 	c.opt.Clients.remove(c)
 	c.CleanUp()
@@ -275,5 +273,4 @@ func (c *connection) cleanUp() {
 		t.Stop()
 	}
 	c.mu.Unlock()
-	c.scheduleWill()
 }

@@ -10,10 +10,7 @@ import (
 // dismiss disconnects the client for a planned reason. Its will is not published. An MQTT 5 client
 // is referred to another server.
 func (c *connection) dismiss(ctx context.Context, d duplex.Departure) {
-	c.mu.Lock()
-	c.mu.referred = true
-	c.mu.Unlock()
-	c.will.revoke() // now, because the client's next connection would publish it
+	c.revokeWill() // now, because the client's next connection would publish it
 	c.bc.ExpectReconnect()
 	c.Quiesce(ctx)
 	c.mu.Lock()

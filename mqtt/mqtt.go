@@ -34,8 +34,7 @@ import (
 // Broker is the part of the broker that a connection uses.
 type Broker interface {
 	Connect(broker.ConnInfo, broker.Outlet) (*broker.Conn, error)
-	// Post is unused by this package. Wills are published with broker.Conn.SendDeferred, which
-	// applies the permissions of their user.
+	// Post is unused by this package. The broker publishes wills itself; see broker.Will.
 	Post(context.Context, *message.Message) (string, error)
 }
 
@@ -52,7 +51,8 @@ type Options struct {
 	// MaxConsumers limits the subscriptions of a connection. Zero means no limit.
 	MaxConsumers int
 	// Clients, if not nil, tracks the connections so that they can be redirected when this node
-	// stops being the master.
+	// stops being the master. It must be nil for the broker of an edge: no redirection follows when
+	// an edge closes a connection.
 	Clients *Clients
 	// Leased reports whether this node currently holds the lease to deliver and confirm messages
 	// [M8]. Nil means always.

@@ -86,13 +86,10 @@ func (s *Clients) Leave() (others bool) {
 	defer s.mu.Unlock()
 	s.leaving = true
 	for c := range s.all {
-		if c.version >= wire.V5 {
+		if c.revokeWill(); c.version >= wire.V5 {
 			others = true
 			continue
 		}
-		c.mu.Lock()
-		c.mu.referred = true
-		c.mu.Unlock()
 		c.end(broker.ErrNotMaster)
 	}
 	return others
@@ -124,9 +121,9 @@ func (s *Clients) Refer(r Referral) {
 // refer redirects a client and ends its connection. MQTT 3.1 and 3.1.1 have no redirection.
 func (c *connection) refer(r Referral) {
 	c.Turns.Close()
+	c.revokeWill()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.mu.referred = true
 	if c.version < wire.V5 {
 		return // the connection is about to be closed
 	}

@@ -22,7 +22,11 @@ func (c *connection) mayUseSession() error {
 	if err != nil || c.bc.OwnsSession(notes) {
 		return err
 	}
-	for _, p := range c.sessionSources(notes) {
+	will, err := c.bc.DelayedWill()
+	if err != nil {
+		return err
+	}
+	for _, p := range c.sessionSources(notes, will) {
 		if err := c.bc.MayRead(p.from, p.durable != ""); err != nil {
 			return c.bc.RefuseSession(err)
 		}
@@ -31,8 +35,8 @@ func (c *connection) mayUseSession() error {
 }
 
 // sessionSources returns the destinations that a user must be allowed to read in order to take over
-// another user's session.
-func (c *connection) sessionSources(notes []string) (all []target) {
+// another user's session. will is the topic of the session's delayed will, or zero.
+func (c *connection) sessionSources(notes []string, will message.Destination) (all []target) {
 	stored := map[string]bool{}
 	// The session may have been created through a connector with the other subscription strategy.
 	for _, s := range append(c.storedSubscriptions(c.strategy.virtual || len(notes) > 0), c.memberships(notes)...) {
@@ -43,8 +47,8 @@ func (c *connection) sessionSources(notes []string) (all []target) {
 			all = append(all, target{from: c.strategy.topic(filter)})
 		}
 	}
-	if topic, ok := c.delayedWillTopic(); ok {
-		all = append(all, target{from: topic})
+	if !will.IsZero() {
+		all = append(all, target{from: will})
 	}
 	if len(all) == 0 && len(exchangeNotes(notes)) > 0 && slices.ContainsFunc(notes, broker.IsOwnerNote) {
 		// The topics of unfinished QoS 2 exchanges are not stored, so require the permission for

@@ -231,8 +231,12 @@ func (w *writer) Sent() {
 	w.sent = w.sent[:0]
 }
 
-// HangUp closes the broker connection.
+// HangUp closes the broker connection, which publishes the will. A server that shuts down publishes
+// none, because the client will connect to another node.
 func (w *writer) HangUp() {
+	if w.c.ctx.Err() != nil {
+		w.c.revokeWill()
+	}
 	w.c.mu.Lock()
 	bc := w.c.bc
 	w.c.mu.Unlock()
