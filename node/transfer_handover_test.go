@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ type handoverCluster struct {
 	stomp, mqtt map[string]string
 }
 
-func newHandoverCluster(t *testing.T, flag, value string) *handoverCluster {
+func newHandoverCluster(t *testing.T, more map[string]string) *handoverCluster {
 	ports, err := proc.Ports(9)
 	if err != nil {
 		t.Fatal(err)
@@ -38,9 +39,11 @@ func newHandoverCluster(t *testing.T, flag, value string) *handoverCluster {
 	c := &handoverCluster{t, map[string]*Node{}, map[string]*console.Client{}, map[string]string{}, map[string]string{}}
 	for i, name := range all[:3] {
 		c.stomp[name], c.mqtt[name] = all[3+i], all[6+i]
-		c.nodes[name], c.clients[name] = runFlags(t, World{}, map[string]string{
-			"data": t.TempDir(), "stomp": c.stomp[name], "mqtt": c.mqtt[name], "bind": name, "peers": strings.Join(all[:3], ","), "replicas": "3", flag: value,
-		})
+		flags := map[string]string{
+			"data": t.TempDir(), "stomp": c.stomp[name], "mqtt": c.mqtt[name], "bind": name, "peers": strings.Join(all[:3], ","), "replicas": "3",
+		}
+		maps.Copy(flags, more)
+		c.nodes[name], c.clients[name] = runFlags(t, World{}, flags)
 	}
 	return c
 }
@@ -145,7 +148,7 @@ func (c *handoverCluster) expect(queue string, want ...string) error {
 
 func TestPlannedTransfer(t *testing.T) {
 	t.Parallel()
-	c := newHandoverCluster(t, "handover-limit", "100 kb")
+	c := newHandoverCluster(t, map[string]string{"handover-limit": "100 kb"})
 	large := strings.Repeat("x", 60<<10)
 
 	// Messages beyond the limit are reported. MQTT 5 clients are referred.

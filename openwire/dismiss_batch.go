@@ -19,7 +19,7 @@ import (
 // is a DUPS_OK batch, which covers only processed messages.
 
 const (
-	flushTimeout = 100 * time.Millisecond // limit for the acknowledgement that a ConsumerControl provokes
+	flushTimeout = 250 * time.Millisecond // limit for the acknowledgement that a ConsumerControl provokes
 	flushPoll    = 2 * time.Millisecond
 )
 
