@@ -22,7 +22,7 @@ import (
 //	when  revision  driver  nodes  seed  seconds  confirmed  faults  violations
 //
 // The revision is the last commit that changed the product. A trailing "+" marks uncommitted
-// changes.
+// changes. The driver has the suffix ",clients=all" if every node accepted clients.
 const (
 	ledgerFile      = "test/torture/ledger.tsv"       // tracked by Git
 	localLedgerFile = "test/torture/ledger.local.tsv" // ignored by Git
@@ -68,7 +68,7 @@ func appendToLedger(path, revision string, trials []trial.Options, states []tria
 	}
 	for i, o := range trials {
 		if s := states[i]; s.Skipped == "" {
-			r := record{time.Now(), revision, o.Driver, o.Nodes, o.Seed, s.Suffered, s.Confirmed, count(s.Faults), len(s.Violations)}
+			r := record{time.Now(), revision, o.Mode(), o.Nodes, o.Seed, s.Suffered, s.Confirmed, count(s.Faults), len(s.Violations)}
 			_, werr := fmt.Fprintln(f, r)
 			err = errors.Join(err, werr)
 		}

@@ -48,9 +48,10 @@ type plan struct {
 
 func torture(ctx context.Context, args []string) int {
 	var p plan
-	var faults string
+	var faults, clients string
 	f := flag.NewFlagSet("torture", flag.ExitOnError)
 	f.StringVar(&p.Driver, "driver", "both", "election driver: peers, zookeeper, or both (one cluster for each)")
+	f.StringVar(&clients, "clients", "master", "which nodes accept clients: master, or all (also checks that connections survive a failover)")
 	f.IntVar(&p.Nodes, "nodes", 3, "number of nodes in a cluster")
 	f.DurationVar(&p.For, "for", 10*time.Minute, "how long to inject faults; the final checks may take a few more minutes")
 	f.Uint64Var(&p.Seed, "seed", 0, "seed that repeats the random choices of a run, but not its timing; 0 picks a new seed")
@@ -82,6 +83,10 @@ func torture(ctx context.Context, args []string) int {
 	}
 	if p.OpenWire < 0 || p.AMQP < 0 || p.OpenWire+p.AMQP > 1 {
 		fmt.Fprintf(os.Stderr, "-openwire %v -amqp %v: each value and their sum must be between 0 and 1\n", p.OpenWire, p.AMQP)
+		return 2
+	}
+	if p.AllClients = clients == "all"; !p.AllClients && clients != "master" {
+		fmt.Fprintf(os.Stderr, "-clients %q: use master or all\n", clients)
 		return 2
 	}
 	if p.Seed == 0 {

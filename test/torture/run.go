@@ -119,7 +119,7 @@ func (p plan) build() (dir string, err error) {
 // printResult prints the result of a trial and reports whether it passed. The files of a passed
 // trial are removed unless keep is set.
 func printResult(o trial.Options, s trial.State, keep bool) bool {
-	fmt.Printf("\n%s, %d nodes, seed %d: ", o.Driver, o.Nodes, o.Seed)
+	fmt.Printf("\n%s, %d nodes, seed %d: ", o.Mode(), o.Nodes, o.Seed)
 	if s.Skipped != "" {
 		fmt.Println("not run: " + s.Skipped)
 		return true
@@ -128,6 +128,9 @@ func printResult(o trial.Options, s trial.State, keep bool) bool {
 		s.Confirmed, count(s.Faults), s.Elapsed.Round(1e9), s.Gap.Round(1e6), s.GapBy, s.Recovery.Round(1e6), s.RecoveryBy, s.Memory>>20)
 	for _, f := range slices.Sorted(maps.Keys(s.Back)) {
 		fmt.Printf("  all clients reconnected after %s: %v\n", f, s.Back[f])
+	}
+	if o.AllClients {
+		printSurvival(s)
 	}
 	if len(s.Violations) == 0 {
 		if !keep {
@@ -141,9 +144,22 @@ func printResult(o trial.Options, s trial.State, keep bool) bool {
 	return false
 }
 
+// printSurvival prints what has happened to the connections that stay on their nodes.
+func printSurvival(s trial.State) {
+	r := s.Residents
+	fmt.Printf("  connections survived %d of %d changes of master: %d of %d connections, %d times in total, at most %d times in a row\n",
+		r.Changes, s.Changes, r.Survivors, r.Connections, r.Survivals, r.Longest)
+	for _, reason := range slices.Sorted(maps.Keys(r.Closings)) {
+		fmt.Printf("  %5d closed: %s\n", r.Closings[reason], reason)
+	}
+}
+
 // rerunCommand returns the command that repeats a trial.
 func rerunCommand(o trial.Options) string {
 	c := fmt.Sprintf("go run ./test/torture -driver %s -nodes %d -seed %d -for %v -rate %v -openwire %.2f -amqp %.2f -mqtt=%v", o.Driver, o.Nodes, o.Seed, o.For, o.Rate, o.OpenWire, o.AMQP, o.MQTT)
+	if o.AllClients {
+		c += " -clients all"
+	}
 	if len(o.Faults) > 0 {
 		c += " -faults " + strings.Join(o.Faults, ",")
 	}

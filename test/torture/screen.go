@@ -31,7 +31,7 @@ func newScreen(trials []trial.Options) *screen {
 		every = time.Second
 	}
 	for _, o := range trials {
-		fmt.Printf("%s, %d nodes, seed %d, for %v; events are written to %s/events.log\n", o.Driver, o.Nodes, o.Seed, o.For, o.Dir)
+		fmt.Printf("%s, %d nodes, seed %d, for %v; events are written to %s/events.log\n", o.Mode(), o.Nodes, o.Seed, o.For, o.Dir)
 	}
 	s.drawn.Go(func() {
 		tick := time.NewTicker(every)
@@ -85,6 +85,9 @@ func line(o trial.Options, s trial.State) string {
 	l := fmt.Sprintf("%-9s %v left %v | %-10s | %s, term %d | %d confirmed, %.0f/s | %d faults | longest gap %.1f s | %d MB",
 		o.Driver, s.Elapsed.Round(time.Second), s.Left.Round(time.Second), s.Phase, master, s.Term,
 		s.Confirmed, s.Rate, count(s.Faults), s.Gap.Seconds(), s.Memory>>20)
+	if o.AllClients {
+		l += fmt.Sprintf(" | %d of %d changes survived", s.Residents.Changes, s.Changes)
+	}
 	if len(s.Violations) > 0 {
 		l += fmt.Sprintf(" | %d VIOLATIONS", len(s.Violations))
 	}

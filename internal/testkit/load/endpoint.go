@@ -46,6 +46,14 @@ func (l *producer) endpoint() endpoint {
 	return p.endpoint(l.name, l.connections)
 }
 
+// firstNode returns the index of the address that a client tries first.
+func (p *Plan) firstNode(usual int) int {
+	if p.AllClients {
+		return rand.IntN(len(p.Addrs))
+	}
+	return usual
+}
+
 // connect tries the addresses in turn until a node accepts the connection, and returns the
 // connection and the address. It returns nil if ctx ends first.
 func connect(ctx context.Context, d endpoint, start int, headers ...string) (*wire.Conn, string) {

@@ -46,7 +46,7 @@ func (f *flow) newHistory(ordered bool, r history.Rules, sources ...string) *flo
 // plan returns the default plan, which the kinds modify.
 func (f *flow) plan() Plan {
 	return Plan{Addrs: f.s.traffic.Addrs, OpenWire: f.s.traffic.OpenWire, AMQP: f.s.traffic.AMQP, MQTT: f.s.traffic.MQTT, Name: f.name + ".", Rate: f.rate, Queues: []string{f.queue("1")},
-		Producers: 1, Consumers: 1, Window: 10, Size: 200, Prefetch: 20}
+		Producers: 1, Consumers: 1, Window: 10, Size: 200, Prefetch: 20, AllClients: f.s.traffic.AllClients}
 }
 
 // run starts a plan with a new history.

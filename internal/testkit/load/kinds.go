@@ -68,10 +68,10 @@ func big(f *flow) {
 }
 
 // volatile sends non-persistent messages. They may be lost in a failover, but must not be
-// reordered.
+// reordered. A connection that survives the failover can therefore see a gap.
 func volatile(f *flow) {
 	p := f.plan()
-	p.Volatile, p.Subscribe, p.Rules.Steady = true, exclusive, true
+	p.Volatile, p.Subscribe, p.Rules.Steady = true, exclusive, !p.AllClients
 	f.run(true, p)
 }
 

@@ -25,7 +25,7 @@ func (r *Run) consumeMQTT(ctx context.Context, i int) {
 	s := &mqttSession{r: r, held: map[uint16]*history.Delivery{}}
 	name := fmt.Sprint(plan.Name, "c", i)
 	for n := 0; ctx.Err() == nil; n++ {
-		d := dialMQTT(ctx, plan.MQTT, i+n, name, false)
+		d := dialMQTT(ctx, plan.MQTT, plan.firstNode(i+n), name, false)
 		if d == nil {
 			return
 		}

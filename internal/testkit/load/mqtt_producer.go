@@ -28,7 +28,7 @@ func (l *producer) publish(ctx context.Context) {
 		}
 	}
 	for ; ctx.Err() == nil; l.connections++ {
-		d := dialMQTT(ctx, plan.MQTT, l.number+l.connections, l.name, plan.QoS < 2)
+		d := dialMQTT(ctx, plan.MQTT, plan.firstNode(l.number+l.connections), l.name, plan.QoS < 2)
 		if d == nil {
 			return
 		}

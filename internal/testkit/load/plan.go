@@ -22,6 +22,8 @@ type Plan struct {
 	Volatile  bool // non-persistent
 	Prefetch  int
 
+	AllClients bool // see Traffic.AllClients
+
 	Rate  float64            // total messages per second; 0 means limited only by Window
 	Rules history.Rules      // rules for the history that Start creates
 	Watch []*history.History // additional histories that record the sends, such as those of other subscribers

@@ -53,7 +53,7 @@ func (l *producer) run(ctx context.Context) {
 		return
 	}
 	for ; ctx.Err() == nil; l.connections++ {
-		c, addr := connect(ctx, l.endpoint(), l.number)
+		c, addr := connect(ctx, l.endpoint(), l.r.plan.firstNode(l.number))
 		if c == nil {
 			return
 		}

@@ -21,6 +21,9 @@ type Traffic struct {
 	Seed     uint64   // seed for times to live, delays and consumer behaviour
 	Kinds    []string // names of the kinds to run, see kinds.go; nil means all
 
+	// AllClients means that every node accepts clients. Each connection then goes to a random node.
+	AllClients bool
+
 	// Patience is how long Judge waits without any event before it reports outstanding messages as
 	// lost. The default of 45 seconds is longer than the interval of the broker's expiry scan.
 	Patience time.Duration

@@ -34,7 +34,7 @@ func DialAMQP(addr string, timeout time.Duration, headers ...string) (*Conn, err
 	}
 	t.workers.Go(t.read)
 	t.workers.Go(t.keepAlive)
-	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: idleTimeout}, nil
+	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: idleTimeoutOf(pairs(headers))}, nil
 }
 
 // The handles of the links that every connection has.
@@ -103,7 +103,7 @@ func (t *amqpAdapter) login(headers map[string]string) error {
 	if client == "" {
 		client = "test-" + rand.Text()
 	}
-	b = codec.AppendFrame([]byte(codec.ProtocolAMQP), 0, &codec.Open{ContainerID: client, IdleTimeout: codec.Some(uint32(idleTimeout.Milliseconds() * 2 / 3))}, nil)
+	b = codec.AppendFrame([]byte(codec.ProtocolAMQP), 0, &codec.Open{ContainerID: client, IdleTimeout: codec.Some(uint32(idleTimeoutOf(headers).Milliseconds() * 2 / 3))}, nil)
 	b = codec.AppendFrame(b, 0, &codec.Begin{IncomingWindow: window, OutgoingWindow: window}, nil)
 	b = codec.AppendFrame(b, 0, &codec.Attach{Name: "relay", Handle: relayLink, Source: &codec.Source{}, Target: &codec.Target{}, InitialDeliveryCount: codec.Some[uint32](0)}, nil)
 	b = codec.AppendFrame(b, 0, &codec.Attach{Name: "transactions", Handle: coordinatorLink, Source: &codec.Source{}, Coordinator: &codec.Coordinator{}, InitialDeliveryCount: codec.Some[uint32](0)}, nil)

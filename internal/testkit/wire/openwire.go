@@ -36,7 +36,7 @@ func DialOpenWire(addr string, timeout time.Duration, headers ...string) (*Conn,
 		return nil, err
 	}
 	t.workers.Go(t.keepAlive)
-	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: idleTimeout}, nil
+	return &Conn{Conn: t, r: bufio.NewReaderSize(t, 64<<10), idle: idleTimeoutOf(pairs(headers))}, nil
 }
 
 // An openWireAdapter translates between the test's STOMP frames and an OpenWire connection. Write
@@ -91,7 +91,7 @@ func pairs(headers []string) map[string]string {
 // login negotiates the wire format, logs in, and creates a session and a producer.
 func (t *openWireAdapter) login(headers map[string]string) error {
 	local := codec.Options{Version: codec.Newest, Tight: true, Cache: true, CacheSize: 1024, MaxFrameSize: math.MaxInt64,
-		MaxInactivityDuration: idleTimeout.Milliseconds(), MaxInactivityDurationInitialDelay: 10_000}
+		MaxInactivityDuration: idleTimeoutOf(headers).Milliseconds(), MaxInactivityDurationInitialDelay: 10_000}
 	info, err := local.Info()
 	if err != nil {
 		return err

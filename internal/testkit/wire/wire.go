@@ -36,8 +36,23 @@ const (
 	idleTimeout = 1200 * time.Millisecond
 )
 
+// NoHeartBeats is a value for the header heart-beat in Dial, DialOpenWire and DialAMQP. Neither side
+// then expects heart-beats, and reads have no timeout.
+const NoHeartBeats = "0,0"
+
+// idleTimeoutOf returns the read timeout for a login with the given headers, or 0 for none.
+func idleTimeoutOf(headers map[string]string) time.Duration {
+	if headers["heart-beat"] == NoHeartBeats {
+		return 0
+	}
+	return idleTimeout
+}
+
 // Dial connects and logs in. The timeout applies to each of the two steps.
 func Dial(addr string, timeout time.Duration, headers ...string) (*Conn, error) {
+	if idleTimeoutOf(pairs(headers)) == 0 {
+		return dial(addr, timeout, 64<<10, 0, headers)
+	}
 	return dial(addr, timeout, 64<<10, idleTimeout, append([]string{"heart-beat", heartBeat}, headers...))
 }
 

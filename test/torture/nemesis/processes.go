@@ -30,6 +30,7 @@ var processes = []Fault{
 	{Name: "crowd", Doc: "idle clients use up the master's connections", Do: crowd},
 	{Name: "flapping", Doc: "a node is killed repeatedly during startup", Do: flapping},
 	{Name: "transfer", Doc: "an operator transfers leadership", Do: transfer},
+	{Name: "drain", Can: acceptsAllClients, Doc: "an operator drains a node and undoes the drain; needs -clients all", Do: drain},
 }
 
 // crash kills nodes and restarts them later in random order.

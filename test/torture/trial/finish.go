@@ -15,6 +15,7 @@ import (
 func (r *trial) finish() {
 	r.phase("stopping")
 	r.traffic.Stop()
+	r.finishResidents()
 	whole, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), recoveryTimeout)
 	defer cancel()
 	if err := r.world.Whole(whole); err != nil {

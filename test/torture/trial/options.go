@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"time"
+
+	"github.com/quorate/quorate/test/torture/resident"
 )
 
 // Options configures a trial. It is passed to the trial's process as JSON.
@@ -21,10 +23,20 @@ type Options struct {
 	AMQP     float64 // fraction that uses AMQP; the rest use STOMP
 	MQTT     bool    // also run MQTT clients
 
+	AllClients bool // every node accepts clients, and package resident checks their connections
+
 	Dir    string // directory for all files of the run; it must not exist
 	Memory int64  // limit of a node's resident memory in bytes; 0: no limit
 	Survey int    // if not 0, inject each fault alone this many times and ignore For
 	Crowd  int    // if not 0, run this many clients instead of mixed traffic, with a fault every 30 seconds
+}
+
+// Mode names the election driver, and the option clients="all" if the trial uses it.
+func (o Options) Mode() string {
+	if o.AllClients {
+		return o.Driver + ",clients=all"
+	}
+	return o.Driver
 }
 
 // LogOf returns the path of a node's log file.
@@ -64,6 +76,8 @@ type State struct {
 	Gaps       map[string][]time.Duration // with Survey: the longest gap of each round, by fault
 	Memory     int64                      // peak resident memory of any node
 	Back       map[string][]time.Duration // with Crowd: the time until all clients have reconnected, by fault
+	Changes    int                        // changes of master
+	Residents  resident.Stats             // with AllClients
 	Violations []string
 	Done       bool
 	Skipped    string // the reason why the trial was skipped

@@ -29,6 +29,7 @@ func (r *trial) report(send func(State)) (stop func()) {
 }
 
 func (r *trial) current() State {
+	master, term, changes := r.witness.Master(), r.witness.Term(), r.witness.masterChanges() // the witness takes r.mu to report
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &r.state
@@ -44,9 +45,12 @@ func (r *trial) current() State {
 	if !r.faultsBegan.IsZero() {
 		s.Left = r.left(time.Since(r.faultsBegan))
 	}
-	s.Master, s.Term = "", r.witness.Term()
-	if m := r.witness.Master(); m != nil {
-		s.Master = m.Name
+	s.Master, s.Term = "", term
+	if master != nil {
+		s.Master = master.Name
+	}
+	if s.Changes = changes; r.residents != nil {
+		s.Residents = r.residents.Stats()
 	}
 	now := *s
 	now.Violations = slices.Clone(s.Violations)

@@ -38,7 +38,7 @@ func (r *trial) startClients(c *proc.Cluster) {
 		if r.MQTT {
 			devices = c.MQTT()
 		}
-		t = load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), OpenWire: openWire, AMQP: amqp, MQTT: devices, Rate: r.Rate, Seed: r.Seed, Depths: c.Depths})
+		t = load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), OpenWire: openWire, AMQP: amqp, MQTT: devices, Rate: r.Rate, Seed: r.Seed, Depths: c.Depths, AllClients: r.AllClients})
 	}
 	r.Cleanup(t.Stop)
 	r.mu.Lock()

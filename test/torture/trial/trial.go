@@ -15,6 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
 	"github.com/quorate/quorate/test/torture/nemesis"
+	"github.com/quorate/quorate/test/torture/resident"
 )
 
 // Time limits and intervals. The limits allow for a busy machine.
@@ -37,6 +38,9 @@ type trial struct {
 	memory  *memory
 	begun   time.Time
 	rnd     *rand.Rand
+
+	residents *resident.Clients // nil without AllClients
+	closings  resident.Log
 
 	mu          sync.Mutex
 	state       State
@@ -89,12 +93,12 @@ func (r *trial) start() {
 		places += 3
 	}
 	net := hosts.New(r, places)
-	r.world = &nemesis.World{T: r, Net: net, Master: r.witness.Master, Say: r.logEvent, Excuse: r.witness.excuse,
+	r.world = &nemesis.World{T: r, Net: net, Master: r.witness.Master, Say: r.logEvent, Excuse: r.witness.excuse, AllClients: r.AllClients,
 		Jumped: func(by time.Duration) { r.traffic.Jumped(by) }}
 	// Without automatic replacement, the cluster must recognize a moved node at its new address.
 	r.world.Replaces = r.rnd.IntN(2) == 0 || slices.Contains(r.Faults, "replace")
 	setup := proc.Setup{Nodes: nodes, Replicas: r.Nodes, Lab: true, Hosts: r.limitOpenFiles(net.Hosts[:nodes]),
-		Extra: r.limits(), Elements: policies, OpenWire: r.OpenWire > 0, AMQP: r.AMQP > 0, MQTT: r.MQTT}
+		Extra: r.limits(), Elements: policies, OpenWire: r.OpenWire > 0, AMQP: r.AMQP > 0, MQTT: r.MQTT, AllClients: r.AllClients}
 	if r.world.Replaces {
 		setup.Extra += ` replaceAfter="3s"`
 	}
@@ -115,10 +119,16 @@ func (r *trial) start() {
 	if len(r.Faults) == 0 && r.rnd.IntN(2) == 0 { // early delivery cannot be detected if clocks jump
 		faults = slices.DeleteFunc(faults, func(f nemesis.Fault) bool { return f.Name == "clock" })
 	}
+	if r.AllClients && len(r.Faults) == 0 && r.Survey == 0 {
+		faults = favourMasterChanges(faults)
+	}
 	r.nemesis = &nemesis.Nemesis{World: r.world, Seed: r.Seed, Faults: faults, Fury: r.rnd.IntN(3) == 0}
 	r.memory = watchMemory(r)
 	c.Start(r.world.Members()...)
 	r.startClients(c)
+	if r.AllClients {
+		r.startResidents()
+	}
 	r.awaitService()
 }
 
@@ -144,6 +154,7 @@ func (r *trial) watch(n *proc.Node) {
 	r.Cleanup(func() { f.Close() })
 	n.Log = proc.KeepLast(1000, func(line string) {
 		fmt.Fprintln(f, line)
+		r.closings.Line(n.Name, line, time.Now())
 		r.witness.line(n, line)
 	})
 	n.Fell = func(err error) { r.witness.exited(n, err) }
@@ -206,6 +217,7 @@ func (r *trial) awaitService() {
 // checkHistory waits for all pending messages and reports the violations in the clients' histories.
 func (r *trial) checkHistory() {
 	r.phase("checking")
+	r.checkResidents()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), checkTimeout)
 	defer cancel()
 	from := time.Now()

@@ -20,6 +20,7 @@ type witness struct {
 	leading map[uint64]*proc.Node
 	master  *proc.Node
 	term    uint64
+	leader  uint64                   // term of the latest raft leader
 	excused map[*proc.Node]time.Time // the node has a disk fault and may log errors until this time
 }
 
@@ -45,6 +46,7 @@ func (w *witness) line(n *proc.Node, line string) {
 		w.term = max(w.term, term(line))
 	case strings.Contains(line, "| "+leaderLine+" "), strings.Contains(line, "| "+releasedLeaderLine+" "):
 		w.checkTerm(w.leading, n, line, "lead")
+		w.leader = max(w.leader, term(line))
 	case strings.Contains(line, "| Master stopped |") && w.master == n:
 		w.master = nil
 	case forbidden(line) && !(time.Now().Before(w.excused[n]) && aboutDisk(line)):
@@ -124,4 +126,30 @@ func (w *witness) Term() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.term
+}
+
+// leaderTerm returns the term of the latest raft leader.
+func (w *witness) leaderTerm() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.leader
+}
+
+// masterChanges returns the number of terms with a master, except for the first.
+func (w *witness) masterChanges() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return max(len(w.serving)-1, 0)
+}
+
+// diskFault reports whether any node has had a disk fault since the given time.
+func (w *witness) diskFault(since time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, until := range w.excused {
+		if until.After(since) {
+			return true
+		}
+	}
+	return false
 }
