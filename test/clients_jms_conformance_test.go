@@ -46,9 +46,7 @@ func TestJMSConformance(t *testing.T) {
 
 func testConformance(t *testing.T, classes string) {
 	ctx := timeout(t, 5*time.Minute)
-	c, url := jms(t, 1)
-	c.Master(ctx)
-	runConformance(ctx, t, classes, url)
+	runConformance(ctx, t, classes, jmsEntry(ctx, t))
 }
 
 // runConformance runs the conformance suite against the broker at url.
@@ -66,8 +64,7 @@ func runConformance(ctx context.Context, t *testing.T, classes, url string) {
 // testContexts exercises the JMS 2.0 API, which ActiveMQ's client supports since 6.0.
 func testContexts(t *testing.T, classes string) {
 	ctx := timeout(t, 2*time.Minute)
-	c, url := jms(t, 1)
-	c.Master(ctx)
+	url := jmsEntry(ctx, t)
 	if err := jmsProgram(ctx, classes, "Contexts", url).Run(); err != nil {
 		t.Errorf("the client: %v", err)
 	}

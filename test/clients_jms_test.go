@@ -43,6 +43,15 @@ func jms(t *testing.T, nodes int) (*proc.Cluster, string) {
 	return c, "failover:(" + strings.Join(urls, ",") + ")?maxReconnectDelay=200"
 }
 
+// jmsEntry starts a broker for a test without faults, and returns the URL of the node that accepts
+// its clients. QUORATE_EDGE makes that node a slave.
+func jmsEntry(ctx context.Context, t *testing.T) string {
+	t.Helper()
+	c := proc.New(t, proc.Setup{Nodes: 1, OpenWire: true}.ForClients())
+	c.Start()
+	return "failover:(tcp://" + c.Entry(ctx).OpenWire + ")?maxReconnectDelay=200"
+}
+
 // TestJMSFeatures exercises the JMS API with ActiveMQ's client. The output must equal the output
 // with ActiveMQ 5.15.3.
 func TestJMSFeatures(t *testing.T) { testFeatures(t, activemq(t)) }
@@ -66,8 +75,7 @@ func featuresText(t *testing.T) string {
 // first difference from want, or nil.
 func features(t *testing.T, classes, want string, options ...string) []error {
 	ctx := timeout(t, time.Duration(1+len(options))*time.Minute)
-	c, url := jms(t, 1)
-	c.Master(ctx)
+	url := jmsEntry(ctx, t)
 	args := []string{"Features"}
 	for _, o := range options {
 		args = append(args, url+o)

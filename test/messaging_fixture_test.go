@@ -21,7 +21,7 @@ const patience = 2 * time.Minute
 type fixture struct {
 	*testing.T
 	c             *proc.Cluster
-	addr          string // of the master
+	addr          string // of the node that accepts the clients
 	checker       *deliveryChecker
 	connOwner     testing.TB // its cleanup closes the connections
 	afterFailover bool       // the master was killed or restarted since the first half

@@ -47,6 +47,9 @@ func setup(s proc.Setup) proc.Setup {
 // affect messaging, so ZooKeeper is tested only if QUORATE_E2E is "long".
 func TestMessaging(t *testing.T) {
 	t.Run("alone", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, nil) })
+	if proc.ThroughSlave {
+		return // the other runs expect that the fault closes all connections
+	}
 	t.Run("restart", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, restartNode) })
 	t.Run("peers", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 3}, killCurrentMaster) })
 	if os.Getenv("QUORATE_E2E") == "long" {
@@ -69,10 +72,10 @@ func killCurrentMaster(t *testing.T, c *proc.Cluster) {
 // the two halves of each rule run consecutively.
 func runRules(parent *testing.T, s proc.Setup, fault func(*testing.T, *proc.Cluster)) {
 	t := parent
-	c := proc.New(t, setup(s))
+	c := proc.New(t, setup(s.ForClients()))
 	c.Start()
 	ctx := timeout(t, 5*time.Minute)
-	master := c.Master(ctx).Stomp
+	entry := c.Entry(ctx).Stomp
 	var rest []func(t *testing.T)
 	for _, r := range rules() {
 		var after func(*fixture)
@@ -89,11 +92,11 @@ func runRules(parent *testing.T, s proc.Setup, fault func(*testing.T, *proc.Clus
 				}
 			})
 		}
-		half(r.name, master, false, func(s *fixture) { after = r.before(s) })
+		half(r.name, entry, false, func(s *fixture) { after = r.before(s) })
 		switch {
 		case after == nil:
 		case fault == nil:
-			half(r.name+", then", master, false, after)
+			half(r.name+", then", entry, false, after)
 		default:
 			rest = append(rest, func(t *testing.T) { half(r.name+", then", c.Master(ctx).Stomp, true, after) })
 		}

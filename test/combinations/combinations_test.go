@@ -28,7 +28,7 @@ var (
 
 func startRunner(t *testing.T) *combination.Runner {
 	t.Helper()
-	r := &combination.Runner{ActiveMQ: *activeMQ}
+	r := &combination.Runner{ActiveMQ: *activeMQ, ThroughSlave: proc.ThroughSlave}
 	var err error
 	if !r.ActiveMQ {
 		if r.Binary, err = proc.Binary(); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // A broker is a Quorate node, a Quorate cluster or an ActiveMQ.
 type broker interface {
-	// addrs returns the client addresses of the nodes. They are known before the start.
+	// addrs returns the addresses to which clients connect now. It may be called concurrently.
 	addrs() []string
 	start(ctx context.Context, elements string) error
 	// restart performs the event "restart", "crash" or "failover". It returns when the broker

@@ -10,7 +10,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -22,6 +24,8 @@ type quorate struct {
 	ports     []string // client addresses, then console addresses, then replication addresses
 	nodes     []*proc.Node
 	http      *http.Client
+	leader    atomic.Int32 // index of the last known master
+	stopped   string       // client address of the node that the last restart has stopped
 }
 
 func newQuorate(r *Runner, name, dir string, nodes int) (*quorate, error) {
@@ -30,16 +34,28 @@ func newQuorate(r *Runner, name, dir string, nodes int) (*quorate, error) {
 }
 
 func (q *quorate) size() int            { return len(q.ports) / 3 }
-func (q *quorate) addrs() []string      { return q.ports[:q.size()] }
 func (q *quorate) console(i int) string { return q.ports[q.size()+i] }
+
+func (q *quorate) addrs() []string {
+	all := q.ports[:q.size()]
+	if !q.runner.ThroughSlave {
+		return all
+	}
+	master := int(q.leader.Load())
+	return slices.Concat(all[master+1:], all[:master])
+}
 
 func (q *quorate) start(ctx context.Context, elements string) error {
 	links := q.ports[2*q.size():]
-	for i, addr := range q.addrs() {
+	options := ""
+	if q.runner.ThroughSlave {
+		options = ` clients="all" securityToken="test" drainDelay="0"`
+	}
+	for i, addr := range q.ports[:q.size()] {
 		dir, store := filepath.Join(q.dir, fmt.Sprint(q.name, i)), ""
 		if q.size() > 1 {
-			store = fmt.Sprintf(`<persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="%d" bind="tcp://%s" hostname="127.0.0.1" peers="%s"/></persistenceAdapter>`,
-				dir, q.size(), links[i], strings.Join(links, ","))
+			store = fmt.Sprintf(`<persistenceAdapter><replicatedLevelDB directory="%s/store" replicas="%d" bind="tcp://%s" hostname="127.0.0.1" peers="%s"%s/></persistenceAdapter>`,
+				dir, q.size(), links[i], strings.Join(links, ","), options)
 		}
 		if err := os.WriteFile(dir+".xml", brokerFile(q.name, dir, addr, "", elements+store), 0o644); err != nil {
 			return err
@@ -52,8 +68,21 @@ func (q *quorate) start(ctx context.Context, elements string) error {
 		}
 		q.nodes = append(q.nodes, n)
 	}
-	_, err := q.master(ctx)
-	return err
+	return q.awaitService(ctx)
+}
+
+// awaitService waits until the nodes to which clients connect accept them.
+func (q *quorate) awaitService(ctx context.Context) error {
+	if _, err := q.master(ctx); err != nil || !q.runner.ThroughSlave {
+		return err
+	}
+	return retry(ctx, func() error {
+		_, err := q.master(ctx)
+		for i := range q.nodes {
+			err = errors.Join(err, q.request(ctx, i, "GET", "/readyz", nil, nil))
+		}
+		return err
+	})
 }
 
 // master waits for a node that serves clients, and returns its index.
@@ -66,6 +95,7 @@ func (q *quorate) master(ctx context.Context) (master int, err error) {
 				return nil
 			}
 			if master = i; q.request(ctx, i, "GET", "/leaderz", nil, nil) == nil {
+				q.leader.Store(int32(i))
 				return nil
 			}
 		}
@@ -79,7 +109,7 @@ func (q *quorate) restart(ctx context.Context, event string) error {
 	if err != nil {
 		return err
 	}
-	if event == "restart" {
+	if q.stopped = q.ports[i]; event == "restart" {
 		err = q.nodes[i].Stop(ctx)
 	} else {
 		err = q.nodes[i].Kill()
@@ -90,8 +120,7 @@ func (q *quorate) restart(ctx context.Context, event string) error {
 	if err := q.nodes[i].Start(); err != nil {
 		return err
 	}
-	_, err = q.master(ctx)
-	return err
+	return q.awaitService(ctx)
 }
 
 func (q *quorate) request(ctx context.Context, node int, method, path string, body, result any) error {

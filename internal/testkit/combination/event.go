@@ -2,6 +2,7 @@ package combination
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -108,15 +109,32 @@ func (r *run) restart(step Step) error {
 	if err := r.brokers[i].restart(ctx, step.Verb); err != nil {
 		return err
 	}
-	if i == 0 {
+	if i == 0 && !r.survives(step, r.producer.proxy) {
 		r.producerBroken()
 	}
 	for _, c := range r.consumers {
-		if c.broker == i {
+		if c.broker == i && !r.survives(step, c.proxy) {
 			r.broken(c)
 		} else if c.live() {
 			r.interrupt(c)
 		}
 	}
 	return nil
+}
+
+// survives reports whether the connection through p continues after the master was stopped by the
+// given step. That applies only to the step failover, and to a connection on another node that the
+// next master can resume. survives closes any other connection to a slave, so that the steps restart
+// and crash have the same effect as on a single node.
+func (r *run) survives(step Step, p *proxy) bool {
+	q, ok := r.brokers[step.Index%r.Settings.brokers()].(*quorate)
+	if !ok || !r.runner.ThroughSlave {
+		return false
+	}
+	resumable := !r.is("ack=xa") && !r.is("transaction=xa") && !r.Settings.on("browser") && !slices.ContainsFunc(r.consumers, (*consumer).live)
+	if step.Verb == "failover" && resumable && p.lastNode.Load() != q.stopped {
+		return true
+	}
+	p.closeConns()
+	return false
 }

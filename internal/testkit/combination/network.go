@@ -29,7 +29,7 @@ func (r *run) newBroker(i int) (broker, error) {
 	switch {
 	case r.runner.ActiveMQ, i == r.oldBroker() && r.is("oldBroker=activemq"):
 		return newActiveMQ(r.runner, brokerName(i), r.dir)
-	case r.clustered(i):
+	case r.clustered(i), r.runner.ThroughSlave:
 		return newQuorate(r.runner, brokerName(i), r.dir, 3)
 	}
 	return newQuorate(r.runner, brokerName(i), r.dir, 1)

@@ -10,8 +10,9 @@ import (
 // A proxy forwards connections to the node of a broker that accepts them, and can cut them.
 type proxy struct {
 	listener net.Listener
-	nodes    []string
-	muted    atomic.Bool // the broker's replies are dropped until the next cut
+	nodes    func() []string
+	muted    atomic.Bool  // the broker's replies are dropped until the next cut
+	lastNode atomic.Value // the address of the latest connection
 	workers  sync.WaitGroup
 
 	mu    sync.Mutex
@@ -19,7 +20,7 @@ type proxy struct {
 	conns map[net.Conn]bool
 }
 
-func newProxy(nodes []string) (*proxy, error) {
+func newProxy(nodes func() []string) (*proxy, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -44,12 +45,13 @@ func (p *proxy) serve(client net.Conn) {
 	if !p.track(client) {
 		return
 	}
-	for _, node := range p.nodes {
+	for _, node := range p.nodes() {
 		server, err := net.DialTimeout("tcp", node, 10*time.Second)
 		if err != nil {
 			continue
 		}
 		defer server.Close()
+		p.lastNode.Store(node)
 		if p.track(server) {
 			p.workers.Go(func() {
 				forward(server, client, new(atomic.Bool))
@@ -86,13 +88,21 @@ func (p *proxy) track(c net.Conn) bool {
 // cut closes all connections, and refuses new ones until reopen is called.
 func (p *proxy) cut() {
 	p.mu.Lock()
+	p.down = true
+	p.mu.Unlock()
+	p.closeConns()
+	p.muted.Store(false)
+}
+
+// closeConns closes the current connections.
+func (p *proxy) closeConns() {
+	p.mu.Lock()
 	conns := p.conns
-	p.down, p.conns = true, map[net.Conn]bool{}
+	p.conns = map[net.Conn]bool{}
 	p.mu.Unlock()
 	for c := range conns {
 		c.Close()
 	}
-	p.muted.Store(false)
 }
 
 func (p *proxy) reopen() {

@@ -132,7 +132,7 @@ func (r *run) mustSucceed(action string, f func(context.Context) error) error {
 }
 
 func (r *run) newProxy(broker int) (*proxy, error) {
-	p, err := newProxy(r.brokers[broker].addrs())
+	p, err := newProxy(r.brokers[broker].addrs)
 	if err == nil {
 		r.proxies = append(r.proxies, p)
 	}

@@ -15,6 +15,10 @@ type Runner struct {
 	Binary   string // the Quorate program
 	ActiveMQ bool   // run against real ActiveMQ brokers instead, without the operator's commands
 
+	// ThroughSlave makes each Quorate broker a cluster with clients="all". Clients and bridges connect
+	// only to its slaves.
+	ThroughSlave bool
+
 	dir     string
 	ports   portPool
 	clients *jvm

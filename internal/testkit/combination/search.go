@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // A Search runs the scenarios of a generator in order, several at once.
@@ -133,7 +135,11 @@ func (f Failure) String() string {
 		fmt.Fprintf(&b, "  shrunk from '%v'\n", f.Scenario)
 		f = *f.Shrunk
 	}
-	fmt.Fprintf(&b, "  make test-combinations SCENARIO='%v'\n", f.Scenario)
+	options := ""
+	if proc.ThroughSlave {
+		options = "QUORATE_EDGE=1 "
+	}
+	fmt.Fprintf(&b, "  make test-combinations %sSCENARIO='%v'\n", options, f.Scenario)
 	for _, finding := range f.Result.Findings {
 		fmt.Fprintf(&b, "  %v\n", finding)
 	}

@@ -2,11 +2,39 @@ package proc
 
 import (
 	"context"
+	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/console"
 )
+
+// ThroughSlave is true if the variable QUORATE_EDGE is set. Tests that support it then connect their
+// clients to a slave of a cluster with clients="all".
+var ThroughSlave = os.Getenv("QUORATE_EDGE") != ""
+
+// ForClients returns the setup for a test that connects to Cluster.Entry. With ThroughSlave, the
+// cluster has at least three nodes, and all of them accept clients.
+func (s Setup) ForClients() Setup {
+	if ThroughSlave {
+		s.Nodes, s.AllClients = max(s.Nodes, 3), true
+	}
+	return s
+}
+
+// Entry waits for a node that accepts clients. With Setup.AllClients it is a slave, and otherwise the
+// master.
+func (c *Cluster) Entry(ctx context.Context) *Node {
+	c.T.Helper()
+	if !c.setup.AllClients {
+		return c.Master(ctx)
+	}
+	running := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return !n.Running() })
+	c.Accepting(ctx, running...)
+	master := c.Master(ctx)
+	return running[(slices.Index(running, master)+1)%len(running)]
+}
 
 // Status returns the status that the node reports on its management socket.
 func (n *Node) Status(ctx context.Context) (console.Status, error) {
