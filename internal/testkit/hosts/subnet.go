@@ -3,6 +3,7 @@ package hosts
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -68,9 +69,8 @@ func (s *subnet) release() error { return s.lock.Close() }
 // removeStale removes the networks left behind by killed processes. Failures are ignored because
 // claim cleans a subnet again.
 func removeStale() {
-	left, _ := filepath.Glob("/sys/class/net/qn*")
 	spaces, _ := filepath.Glob("/run/netns/qn*")
-	for _, path := range append(left, spaces...) {
+	for _, path := range append(interfaceNames(), spaces...) {
 		var number int
 		if _, err := fmt.Sscanf(filepath.Base(path), "qn%d", &number); err != nil {
 			continue
@@ -80,6 +80,16 @@ func removeStale() {
 			_ = s.release()
 		}
 	}
+}
+
+// interfaceNames lists the interfaces of this process's network namespace. /sys/class/net may belong
+// to another namespace.
+func interfaceNames() (names []string) {
+	all, _ := net.Interfaces() // an interface that is missed here makes its next creation fail
+	for _, i := range all {
+		names = append(names, i.Name)
+	}
+	return names
 }
 
 func (s *subnet) name() string      { return fmt.Sprintf("qn%d", s.number) }
@@ -113,9 +123,8 @@ func (s *subnet) bridge() error {
 // and the names must be free immediately.
 func (s *subnet) remove() error {
 	var errs []error
-	links, _ := filepath.Glob("/sys/class/net/" + s.name() + "*")
-	for _, path := range links {
-		if name := filepath.Base(path); s.owns(name) {
+	for _, name := range interfaceNames() {
+		if s.owns(name) {
 			errs = append(errs, ip("link", "del", name))
 		}
 	}
