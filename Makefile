@@ -73,7 +73,7 @@ clean: ## remove bin, dist and .cache
 .PHONY: test-e2e-long test-store test-replica test-sim test-mutants test-models test-combinations test-limits
 .PHONY: test-compat test-activemq test-consoles test-monitoring test-network test-article test-backup test-standby
 .PHONY: test-reload test-tls-rollout test-upgrade test-migration test-import test-packages fuzz torture torture-connections
-.PHONY: torture-disks torture-recovery torture-hours
+.PHONY: torture-disks torture-recovery torture-hours test-any-node
 
 test-e2e-long: build ## run e2e, and repeat every messaging test with ZooKeeper
 	QUORATE_E2E=long $(GO) test -count=1 -p 1 -timeout 60m ./test/...
@@ -104,6 +104,11 @@ test-models: ## check the bootstrap, election, lease and resume models and their
 test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature combinations for TIME (10m); see docs/dev/combinations.md
 	QUORATE_SEED=$(SEED) QUORATE_BINARY=$(abspath $(or $(BINARY),bin/quorate)) $(GO) test -count=1 -timeout 0 -v ./test/combinations \
 		-time $(or $(TIME),10m) -shrink $(or $(SHRINK),5) $(if $(ACTIVEMQ),-activemq) $(if $(SCENARIO),-scenario '$(SCENARIO)')
+
+test-any-node: build ## run the protocol tests, JORAM and TIME (3m) of combinations through a slave
+	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m ./stomp ./openwire ./amqp ./mqtt
+	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m -run 'TestJMSConformance$$|TestJMSFeatures$$|TestMessaging$$' -v ./test
+	QUORATE_EDGE=1 $(MAKE) --no-print-directory test-combinations TIME=$(or $(TIME),3m)
 
 test-limits: build ## check the refusal at each limit; measure how time and memory grow with the input
 	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(GO) test -count=1 -timeout 60m -v ./test/limits
@@ -176,10 +181,10 @@ FUZZTIME ?= 60s
 fuzz: ## run every fuzzer for FUZZTIME (60s)
 	./scripts/fuzz.sh $(FUZZTIME)
 
-# Options: DRIVER=peers|zookeeper, NODES=3|5, SEED=n, RATE=n, CLUSTERS=n, FAULTS=a,b,c (FAULTS=list prints the names)
+# Options: DRIVER=peers|zookeeper, NODES=3|5, CLIENTS=all, SEED=n, RATE=n, CLUSTERS=n, FAULTS=a,b,c (FAULTS=list prints the names)
 TORTURE_TIME ?= 10m
 torture = $(if $(DRIVER),-driver $(DRIVER)) $(if $(NODES),-nodes $(NODES)) $(if $(SEED),-seed $(SEED)) \
-	$(if $(RATE),-rate $(RATE)) $(if $(CLUSTERS),-clusters $(CLUSTERS)) $(if $(FAULTS),-faults $(FAULTS))
+	$(if $(RATE),-rate $(RATE)) $(if $(CLUSTERS),-clusters $(CLUSTERS)) $(if $(FAULTS),-faults $(FAULTS)) $(if $(CLIENTS),-clients $(CLIENTS))
 
 # The results are appended to test/torture/ledger.local.tsv, which Git ignores.
 # TRACKED=1 appends them to test/torture/ledger.tsv instead.
