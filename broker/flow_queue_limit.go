@@ -110,13 +110,13 @@ func (c *Conn) awaitQueueSpace(ctx context.Context, box *mailbox, size int64) er
 	}
 	b := c.r.usage.block(c, box.dest, o)
 	defer b.end()
-	if !box.policy().ProducerFlowControl {
-		b.stop()
-	}
 	for {
 		opened, looked := box.gate.wait(), c.r.usage.wait()
 		if o = box.full(size); o == nil || !box.bounded() { // a reload may have changed the policy
 			return nil
+		}
+		if !box.policy().ProducerFlowControl {
+			b.stop()
 		}
 		b.why = o
 		if err := b.wait(ctx, opened, looked); err != nil {

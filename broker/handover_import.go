@@ -160,6 +160,7 @@ func (im *importer) messages(box *mailbox, list []queue.Carried) {
 		return
 	}
 	im.report.Messages += int64(len(list))
+	box.keepLanesOf(list)
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		box.countRecovered(uint64(len(list)))
 		box.stats.volatile.Add(int64(len(list)))

@@ -57,9 +57,14 @@ func (b *Broker) Reload(rules Rules) error {
 	}
 	r.startInactivityTimers(next)
 	demand := r.virtualConsumersOf(old)
+	next.declared = make(chan struct{})
 	if err := r.install(next); err != nil {
 		return err
 	}
+	r.createDestinations(slices.DeleteFunc(slices.Clone(rules.Destinations), func(d message.Destination) bool {
+		return slices.Contains(old.Destinations, d)
+	}))
+	close(next.declared)
 	r.adviseVirtualChanges(append(demand, r.virtualConsumersOf(old)...), r.virtualConsumersOf(next))
 	boxes := r.registry.boxes()
 	r.reconfigureShards(boxes, old)
@@ -71,9 +76,6 @@ func (b *Broker) Reload(rules Rules) error {
 	case r.reloaded <- struct{}{}:
 	default:
 	}
-	r.createDestinations(slices.DeleteFunc(slices.Clone(rules.Destinations), func(d message.Destination) bool {
-		return slices.Contains(old.Destinations, d)
-	}))
 	return nil
 }
 

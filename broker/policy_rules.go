@@ -22,6 +22,10 @@ type ruleSet struct {
 	composites []composite
 	stamped    bool         // master.stamp may change messages
 	uniform    *boundPolicy // set if all destinations have the same policy
+
+	// declared is closed when the destinations that a reload adds exist. It is nil for the first
+	// ruleSet; see registry.declared.
+	declared chan struct{}
 }
 
 func newRuleSet(r *master, rules Rules, serial uint64) (*ruleSet, error) {

@@ -164,7 +164,7 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 			b.addTarget(box, both(c, box.accepts))
 		}
 	}
-	b.r.awaitVirtualQueues(d.Name)
+	b.rules.awaitVirtualQueues(d.Name)
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
 	for _, v := range b.rules.Virtual.Topics {
@@ -195,14 +195,18 @@ func (b *router) topic(op string, d message.Destination, c condition) error {
 	return nil
 }
 
-// awaitVirtualQueues waits until a new master has the consumer queues of a virtual topic: the
-// configured queues exist, and the stored selectors are loaded. Both steps also end when the broker
-// stops.
-func (r *master) awaitVirtualQueues(topic string) {
-	for _, v := range r.rules().Virtual.Topics {
+// awaitVirtualQueues waits until the master has the consumer queues of a virtual topic after its
+// start or a reload: the configured queues exist, and the stored selectors are loaded. Both steps
+// also end when the broker stops.
+func (rs *ruleSet) awaitVirtualQueues(topic string) {
+	r := rs.master
+	for _, v := range rs.Virtual.Topics {
 		if Match(v.Name, topic) {
 			if r.registry.declared != nil {
 				<-r.registry.declared
+			}
+			if rs.declared != nil {
+				<-rs.declared
 			}
 			if v.SelectorAware {
 				<-r.retained.selectors.loaded

@@ -47,6 +47,19 @@ func (b *mailbox) baseLane() uint8 {
 	return uint8(b.base.Load())
 }
 
+// keepLanesOf raises the base lane to the last lane of the messages that a master with priorities has
+// handed over. It must be called before the mailbox receives a new message.
+func (b *mailbox) keepLanesOf(list []queue.Carried) {
+	if b.prioritized {
+		return
+	}
+	last := b.baseLane()
+	for i := range list {
+		last = max(last, list[i].Lane)
+	}
+	b.base.Store(int32(last))
+}
+
 // hasPriorityLanes reports whether the queue order can differ from the order of arrival.
 func (b *mailbox) hasPriorityLanes() bool { return b.prioritized || b.base.Load() != 0 }
 
