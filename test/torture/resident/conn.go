@@ -23,10 +23,12 @@ type conn struct {
 	name    string // unique in the run; the prefix of each message body
 	queue   string
 	clients *Clients
+	links   bool   // see resident.links
 	openTx  string // the transaction that the next step commits; only the writer uses it
 
 	mu       sync.Mutex
 	audit    *audit
+	commit   string    // receipt id of the last commit
 	unacked  []string  // ack headers, oldest first
 	aliveAt  time.Time // the node still had the connection at this time
 	term     uint64    // the latest term in which the connection is known to have worked
@@ -91,8 +93,11 @@ func (c *conn) step() (b []byte) {
 	defer c.mu.Unlock()
 	a := c.audit
 	if tx := c.openTx; tx != "" {
-		c.openTx = ""
-		b = wire.Append(b, "COMMIT", nil, "transaction", tx, "receipt", c.await("commit-"+tx, a.sent))
+		c.openTx, c.commit = "", c.await("commit-"+tx, a.sent)
+		b = wire.Append(b, "COMMIT", nil, "transaction", tx, "receipt", c.commit)
+	}
+	if _, open := a.pending[c.commit]; open && c.links {
+		return b
 	}
 	send := len(a.pending) < window && a.sent-a.delivered < window
 	if send {

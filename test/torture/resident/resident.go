@@ -61,6 +61,9 @@ type resident struct {
 	name string
 	addr string
 	dial func(addr string, timeout time.Duration, headers ...string) (*wire.Conn, error)
+	// links is true if commits and sends use different links. A send may then overtake a commit that
+	// is not yet confirmed.
+	links bool
 
 	conn    *conn // nil between two connections; guarded by Clients.mu
 	dialErr error // of the last failed attempt; guarded by Clients.mu
@@ -74,7 +77,7 @@ func Start(o Options) *Clients {
 		for _, r := range []*resident{
 			{node: n, name: n.Name + ".stomp", addr: n.Stomp, dial: wire.Dial},
 			{node: n, name: n.Name + ".openwire", addr: n.OpenWire, dial: wire.DialOpenWire},
-			{node: n, name: n.Name + ".amqp", addr: n.AMQP, dial: wire.DialAMQP},
+			{node: n, name: n.Name + ".amqp", addr: n.AMQP, dial: wire.DialAMQP, links: true},
 		} {
 			if r.addr != "" {
 				s.residents = append(s.residents, r)
@@ -108,7 +111,7 @@ func (s *Clients) run(ctx context.Context, r *resident) {
 		}
 		began := time.Now()
 		socket, err := r.dial(r.addr, loginTimeout, "heart-beat", wire.NoHeartBeats)
-		c := &conn{c: socket, queue: "/queue/resident." + r.name, clients: s, audit: newAudit(), aliveAt: began, term: s.LeaderTerm()}
+		c := &conn{c: socket, queue: "/queue/resident." + r.name, clients: s, links: r.links, audit: newAudit(), aliveAt: began, term: s.LeaderTerm()}
 		s.mu.Lock()
 		if r.dialErr = err; err == nil {
 			s.stats.Connections++
