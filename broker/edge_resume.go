@@ -179,7 +179,7 @@ func (ec *edgeConn) repeatState() {
 		if t.void {
 			continue
 		}
-		if slices.ContainsFunc(t.acks, func(q *edgeRequest) bool { return q.args[1] > 0 && ec.subs[q.sub] == nil }) {
+		if slices.ContainsFunc(t.acks, func(q *edgeRequest) bool { return ec.subs[q.sub] == nil && q.outlivesConsumer() }) {
 			t.fail(errorf(KindNotFound, "commit", "the master has changed after a consumer of the transaction was closed"))
 		}
 		if t.failure != nil {
@@ -194,4 +194,9 @@ func (ec *edgeConn) repeatState() {
 			es.reportFlow()
 		}
 	}
+}
+
+// outlivesConsumer reports whether a message of a settlement can be delivered to another consumer.
+func (q *edgeRequest) outlivesConsumer() bool {
+	return slices.ContainsFunc(q.held, func(d *Delivery) bool { return d.remote.queue != 0 || !d.Destination.Kind.IsTopic() })
 }

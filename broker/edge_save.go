@@ -54,7 +54,9 @@ func pendingSettlements(requests []*edgeRequest) (p settlements) {
 		case !q.sent:
 		case q.kind == requestCommit:
 			for _, ack := range q.inTx.acks {
-				markReturned(ack.held)
+				if Result(ack.args[0]) != Consumed || !ack.onSub.sub.spec.Redelivers { // otherwise even a failed commit returns nothing
+					markReturned(ack.held)
+				}
 			}
 		case q.kind == requestUnsubscribe:
 			put(&p.subsClosed, q.onSub, true)

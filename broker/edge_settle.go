@@ -86,14 +86,12 @@ func (es *edgeSub) withdraw(id uint64) {
 		e.mu.Unlock()
 		return
 	}
-	t := held[0].tx.edge
-	if !t.withdraw(held[0]) {
+	if !held[0].tx.edge.withdraw(held[0]) {
 		e.mu.Unlock()
 		return
 	}
 	s.release(&ackSet{held: held}, !s.spec.Redelivers)
 	q := s.conn.newRequest(requestWithdraw, 0)
-	q.sub, q.ids, q.inTx = s.number, []uint64{id}, t
-	q.update = func(*answer) { t.record(q) }
+	q.sub, q.ids, q.outcome = s.number, []uint64{id}, new(answer) // the next master learns of neither request
 	e.submit(q)
 }

@@ -107,6 +107,8 @@ func (t *edgeTx) withdraw(d *Delivery) bool {
 	for i, q := range slices.Backward(t.acks) {
 		if len(q.held) == 1 && q.held[0] == d && !t.ended {
 			t.acks = slices.Delete(t.acks, i, i+1)
+			t.journal = slices.DeleteFunc(t.journal, func(r wireRequest) bool { return r.sub == q.sub && slices.Equal(r.ids, q.ids) })
+			q.outcome, q.update = new(answer), nil
 			return true
 		}
 	}

@@ -91,14 +91,14 @@ func (s *resumingSub) findSources() {
 // A weak claim yields to any other. Two strong claims close both connections.
 func withoutConflicts(list []*adoption) []*adoption {
 	slices.SortFunc(list, func(a, b *adoption) int {
-		if c := a.place.Compare(b.place); c != 0 {
+		if c := cmp.Or(a.place.Compare(b.place), cmp.Compare(a.identity, b.identity)); c != 0 {
 			return c
 		}
 		return cmp.Or(compareBools(a.weak(), b.weak()), cmp.Compare(b.count, a.count))
 	})
 	kept := list[:0]
 	for _, a := range list {
-		if len(kept) == 0 || kept[len(kept)-1].place != a.place {
+		if len(kept) == 0 || kept[len(kept)-1].place != a.place || kept[len(kept)-1].identity != a.identity {
 			kept = append(kept, a)
 		} else if !a.weak() && !a.has(deliveryVolatile) {
 			err := errorf(KindInUse, "resume", "two consumers of %s hold the same message", a.source.box.dest)
@@ -153,8 +153,8 @@ func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place
 			for len(list) > 0 && storePos(list[0].place).Less(st.Pos) {
 				list = list[1:] // the message has left the queue
 			}
-			// A higher count than that of a weak claim shows that the message was returned.
-			if len(list) == 0 || storePos(list[0].place) != st.Pos || st.Locked || list[0].weak() && st.Count > list[0].count {
+			// A higher count than that of a weak claim shows that the message was returned, unless the client has reported a failure.
+			if len(list) == 0 || storePos(list[0].place) != st.Pos || st.Locked || list[0].weak() && !list[0].has(deliveryCounted) && st.Count > list[0].count {
 				contiguous = false
 				continue
 			}
