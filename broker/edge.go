@@ -77,7 +77,7 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 	if hello.Version != relayVersion {
 		return fmt.Errorf("the master uses version %d of the relay protocol, and this node version %d", hello.Version, relayVersion)
 	}
-	if err := e.awaitTermRecord(ctx, hello.MasterID); err != nil {
+	if err := e.awaitTermRecordOn(ctx, in, hello.MasterID); err != nil {
 		return err
 	}
 	out := framing.NewWriter()
@@ -228,9 +228,6 @@ func (e *Edge) abandon(conns []*edgeConn, reason string) {
 // removeConns forgets connections and their requests. The caller holds mu. It calls the result after
 // releasing mu, which closes the clients without a response.
 func (e *Edge) removeConns(conns []*edgeConn, reason string) (finish func()) {
-	if len(conns) == 0 {
-		return func() {}
-	}
 	open := 0
 	for _, ec := range conns {
 		if ec.isOpen() {

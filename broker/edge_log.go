@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/quorate/quorate/internal/framing"
 	"github.com/quorate/quorate/store"
 )
 
@@ -77,6 +78,15 @@ func (q *edgeRequest) succeeded(outcomes []store.Outcome) bool {
 		}
 	}
 	return true
+}
+
+// awaitTermRecordOn is like awaitTermRecord, but also ends with the stream, so that the edge reaches
+// the next master in time. A master writes nothing between its first frame and the edge's.
+func (e *Edge) awaitTermRecordOn(ctx context.Context, in *framing.Reader, master uint64) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer in.Watch(cancel)()
+	return e.awaitTermRecord(ctx, master)
 }
 
 // awaitTermRecord waits until the latest term record in the node's log is that of the given master.

@@ -36,11 +36,12 @@ func (e *Edge) resume(master uint64, stream net.Conn, out *framing.Writer) {
 		byConn[q.ec] = append(byConn[q.ec], q)
 	}
 	conns := slices.DeleteFunc(slices.Collect(maps.Values(e.conns)), func(ec *edgeConn) bool { return !ec.established })
-	e.stream, e.out, e.lastMaster = stream, out, master
+	e.stream, e.lastMaster = stream, master
 	out.Add(frameJoin, nil, encodeValue(joinFrame{Session: e.session, Conns: len(conns)}))
 	for _, ec := range conns {
 		out.Add(frameResume, nil, encodeValue(ec.save(byConn[ec])))
 	}
+	e.out = out // no other frame may precede the saved connections
 	e.ping(out)
 	for _, ec := range conns {
 		ec.repeatState()

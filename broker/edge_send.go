@@ -63,8 +63,17 @@ func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	case err := <-started:
 		return err
 	case <-c.ctx.Done():
-		return nil // the request may still take effect, and done reports its outcome
 	}
+	e.mu.Lock()
+	open := e.requests[q.number] == q && q.started != nil
+	if open {
+		q.started = nil // the request may still take effect, and done reports its outcome
+	}
+	e.mu.Unlock()
+	if open {
+		return nil
+	}
+	return <-started
 }
 
 // awaitWindow waits until the request queue may submit a send of n bytes. Unless it returns an

@@ -89,6 +89,24 @@ func (r *Reader) read(n int) ([]byte, error) {
 	return frame.Bytes(), err
 }
 
+// Watch calls ended on another goroutine if the stream ends or has input. It consumes nothing.
+// The Reader must not be used until stop has returned. stop also calls ended.
+func (r *Reader) Watch(ended func()) (stop func()) {
+	silence, done := r.Silence, make(chan struct{})
+	r.Silence = 0 // otherwise the read could replace the deadline that stop sets
+	go func() {
+		defer close(done)
+		_, _ = r.in.Peek(1) // Next reports a lasting error again
+		ended()
+	}()
+	return func() {
+		_ = r.conn.SetReadDeadline(time.Unix(1, 0)) // it fails only on a closed stream, whose read has ended
+		<-done
+		_ = r.conn.SetReadDeadline(time.Time{})
+		r.Silence = silence
+	}
+}
+
 // Keep returns a part of the last payload in memory that later frames do not overwrite.
 func (r *Reader) Keep(part []byte) []byte {
 	if r.shared {
