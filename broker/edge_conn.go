@@ -26,6 +26,7 @@ type edgeConn struct {
 	expected    bool // ExpectReconnect was called
 
 	lastLine, lastSub, lastTx uint64
+	lastMasterSub             uint64 // highest number that a master has given to a subscription
 	lastDelivery              uint64
 	unwritten                 int64 // bytes of deliveries that are neither written nor suspended
 	unreported                int64 // bytes that were written, but that the master still counts

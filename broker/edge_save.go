@@ -9,7 +9,7 @@ import (
 // the unanswered requests, which the edge repeats afterwards. Edge.mu is held.
 func (ec *edgeConn) save(requests []*edgeRequest) savedConn {
 	saved := savedConn{
-		Number: ec.number, Login: ec.login, LastDelivery: ec.lastDelivery, LastSub: ec.lastSub,
+		Number: ec.number, Login: ec.login, LastDelivery: ec.lastDelivery, LastSub: ec.lastMasterSub,
 		Temps: slices.Collect(maps.Keys(ec.temps)), Producers: ec.producers,
 	}
 	if ec.released {
@@ -72,6 +72,7 @@ func (es *edgeSub) save(p *settlements) savedSub {
 	saved := savedSub{Number: s.number, Line: s.conn.edgeLine.number, Rank: es.rank, Spec: s.spec, Weak: p.subsClosed[es], NoLocal: es.noLocal}
 	saved.Spec.Value, saved.Spec.ID, saved.Spec.Prefetch, saved.Spec.Pull = nil, es.id, s.window, s.window == 0
 	saved.Suspended = es.suspended
+	saved.Settles = len(p.taken[es]) > 0 || slices.ContainsFunc(es.outstanding(), func(d *Delivery) bool { return d.tx != nil })
 	claim := func(d *Delivery) {
 		if !d.remote.lost {
 			saved.Claims = appendClaim(saved.Claims, d, p.returned[d])

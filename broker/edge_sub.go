@@ -84,7 +84,7 @@ func (es *edgeSub) subscribed(a *answer) (early []*Delivery) {
 		delete(es.ec.subs, s.number)
 		return nil
 	}
-	result.Spec.Value = s.spec.Value
+	result.Spec.Value, es.ec.lastMasterSub = s.spec.Value, max(es.ec.lastMasterSub, result.Number)
 	s.spec, s.window = result.Spec, result.Spec.Prefetch
 	early, es.early, es.open, es.id, es.rank = es.early, nil, true, result.ID, result.Rank
 	for _, d := range early {

@@ -24,7 +24,8 @@ type relayConn struct {
 	number  uint64
 	conn    atomic.Pointer[Conn] // nil until the login is accepted
 	login   wireLogin
-	drained chan bool // receives the edge's response to noticeDrain
+	leaving atomic.Bool // the edge has sent Close
+	drained chan bool   // receives the edge's response to noticeDrain
 
 	mu      sync.Mutex
 	stopped bool
@@ -105,6 +106,9 @@ func (rc *relayConn) enqueue(q *relayRequest) {
 	if rc.stopped {
 		return
 	}
+	if q.kind == requestCall && q.text == "Close" {
+		rc.leaving.Store(true)
+	}
 	q.rc, rc.queue = rc, append(rc.queue, q)
 	if !rc.running {
 		rc.running = true
@@ -173,6 +177,7 @@ func (rc *relayConn) takeOver() {
 	q := rc.current
 	switch rc.timing = false; {
 	case q == nil, q.onLine == nil, q.has(flagBarrier): // nothing can overtake the login or a barrier
+	case q.kind != requestCall && !q.has(flagOrdered): // it is only slow; a commit must not overtake its acknowledgement
 	case rc.timed != rc.started:
 		rc.setTimer()
 	default:

@@ -132,9 +132,10 @@ func (rc *relayConn) sendDeferred(a deferredSend) error {
 
 // subscribed is the result of the call Subscribe.
 type subscribed struct {
-	Spec Spec
-	ID   string
-	Rank uint64
+	Spec   Spec
+	ID     string
+	Rank   uint64
+	Number uint64 // the master's number, which is part of a generated ID
 }
 
 func (rc *relayConn) subscribe(line *relayLine, number uint64, spec Spec) (subscribed, error) {
@@ -148,7 +149,7 @@ func (rc *relayConn) subscribe(line *relayLine, number uint64, spec Spec) (subsc
 	rc.mu.Lock()
 	rc.subs[number] = rs
 	rc.mu.Unlock()
-	result := subscribed{Spec: s.Spec(), ID: s.ID(), Rank: rc.rl.r.relays.rank.Add(1)}
+	result := subscribed{Spec: s.Spec(), ID: s.ID(), Number: s.number, Rank: rc.rl.r.relays.rank.Add(1)}
 	result.Spec.Value = nil
 	return result, nil
 }

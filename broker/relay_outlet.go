@@ -57,7 +57,7 @@ func (rc *relayConn) Abort(s *Subscription, reason error) {
 // Drain implements Drainer.
 func (rc *relayConn) Drain(stop <-chan struct{}) (ended bool) {
 	c := rc.conn.Load()
-	if c == nil || !rc.login.Drainer {
+	if c == nil || !rc.login.Drainer && !rc.leaving.Load() {
 		return false
 	}
 	select {

@@ -53,8 +53,9 @@ func (m *Machine) ValueAt(p Place) any {
 }
 
 // SkipAdopted records that every stored message up to p is claimed, so that pages start after p.
+// It does nothing after an arrival, because the new message may precede p in another lane.
 func (m *Machine) SkipAdopted(p Place) {
-	if b := &m.source[Stored]; !b.loading && !b.covers(p) {
+	if b := &m.source[Stored]; !m.arrived && !b.loading && !b.covers(p) {
 		b.frontier = p
 	}
 }

@@ -22,6 +22,7 @@ type Machine struct {
 	sub       uint64 // last Sub assigned to a volatile message
 	epoch     uint64 // incremented by Purge to invalidate outstanding queries
 	out       []Effect
+	arrived   bool // Arrive or Restore was called; see SkipAdopted
 	paused    bool
 	halted    bool // all deliveries were blocked at the last Dispatch
 	stalled   bool // an entry could not be parked
@@ -88,7 +89,7 @@ func (m *Machine) arrive(e *Entry) bool {
 	if e.Seq == 1 && m.tail == 0 && !b.loading {
 		b.complete = true // no earlier message can exist
 	}
-	m.tail = max(m.tail, e.Seq)
+	m.tail, m.arrived = max(m.tail, e.Seq), true
 	i, known := m.window.find(e.Place)
 	switch {
 	case known:
@@ -148,7 +149,7 @@ func (m *Machine) keepOrSpill(e *Entry) {
 // a read may have skipped. This happens if a prepared transaction had locked the message, or if a
 // transaction of an earlier master sent it. The machine then reads the store again from p.
 func (m *Machine) Restore(p Place) {
-	m.tail = max(m.tail, p.Seq)
+	m.tail, m.arrived = max(m.tail, p.Seq), true
 	if _, known := m.window.find(p); known {
 		return // a page has already loaded it
 	}
