@@ -21,6 +21,7 @@ func (ec *edgeConn) save(requests []*edgeRequest) savedConn {
 		switch {
 		case !es.open:
 			es.dropEarly()
+		case p.subsClosed[es] && !es.isSettling(&p):
 		case !es.sub.spec.Browser:
 			saved.Subs = append(saved.Subs, es.save(&p))
 		}
@@ -72,7 +73,9 @@ func (es *edgeSub) save(p *settlements) savedSub {
 	saved := savedSub{Number: s.number, Line: s.conn.edgeLine.number, Rank: es.rank, Spec: s.spec, Weak: p.subsClosed[es], NoLocal: es.noLocal}
 	saved.Spec.Value, saved.Spec.ID, saved.Spec.Prefetch, saved.Spec.Pull = nil, es.id, s.window, s.window == 0
 	saved.Suspended = es.suspended
-	saved.Settles = len(p.taken[es]) > 0 || slices.ContainsFunc(es.outstanding(), func(d *Delivery) bool { return d.tx != nil })
+	if es.ended { // it must not take messages from a consumer that has replaced it
+		saved.Spec.Prefetch, saved.Spec.Pull = 0, true
+	}
 	claim := func(d *Delivery) {
 		if !d.remote.lost {
 			saved.Claims = appendClaim(saved.Claims, d, p.returned[d])
@@ -82,9 +85,14 @@ func (es *edgeSub) save(p *settlements) savedSub {
 		claim(d)
 	}
 	for _, d := range es.outstanding() {
-		if !d.taken {
+		if !d.taken && (d.tx != nil || !saved.Weak) { // the previous master may have requeued the others
 			claim(d)
 		}
 	}
 	return saved
+}
+
+// isSettling reports whether a repeated request or an open transaction settles one of the deliveries.
+func (es *edgeSub) isSettling(p *settlements) bool {
+	return len(p.taken[es]) > 0 || slices.ContainsFunc(es.outstanding(), func(d *Delivery) bool { return d.tx != nil })
 }

@@ -26,7 +26,7 @@ func (a *adoption) weak() bool { return a.has(deliveryWeak) || a.by.weak() }
 func (r *master) adoptClaims(subs []*resumingSub) error {
 	byShard := map[*shard]map[*mailbox][]*adoption{}
 	for _, s := range subs {
-		if s.owner.err != nil || s.sub == nil {
+		if s.owner.err != nil {
 			continue
 		}
 		s.findSources()

@@ -121,9 +121,6 @@ func (s *resumingSub) restore() error {
 	line := rc.line(s.Line)
 	rc.mu.Unlock()
 	if _, err := rc.subscribe(line, s.Number, spec); err != nil {
-		if s.Weak && !s.Settles && !endsConnection(err) { // it was closed, and another consumer may have replaced it
-			return nil
-		}
 		return err
 	}
 	rs := rc.subs[s.Number]

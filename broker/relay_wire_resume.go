@@ -37,7 +37,6 @@ type savedSub struct {
 	Rank      uint64 // orders the subscriptions of all edges by age, for exclusive consumers
 	Spec      Spec   // with the current prefetch
 	Weak      bool   // the previous master may have closed the subscription at the edge's request
-	Settles   bool   // a repeated request settles one of its deliveries
 	NoLocal   *bool  // the argument of the last SetNoLocal
 	Suspended int64
 	Claims    []byte // see appendClaim
