@@ -15,6 +15,9 @@ const closeTimeout = 5 * time.Minute
 
 // connect opens the connection and returns its ID.
 func (rc *relayConn) connect(l wireLogin) (id string, err error) {
+	if rc.conn.Load() != nil {
+		return "", errBadFrame
+	}
 	if err = rc.open(l, true); err != nil {
 		rc.forget()
 		return "", err
@@ -29,9 +32,6 @@ func (rc *relayConn) connect(l wireLogin) (id string, err error) {
 // open creates the master's connection. isNew is false for a connection that is resumed.
 func (rc *relayConn) open(l wireLogin, isNew bool) error {
 	r := rc.rl.r
-	if rc.conn.Load() != nil {
-		return errBadFrame
-	}
 	p, err := r.relayedPrincipal(l, rc.rl.node)
 	if err != nil {
 		return err

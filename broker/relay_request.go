@@ -24,7 +24,7 @@ func (q *relayRequest) execute() {
 		q.call()
 	case q.onLine == nil:
 		q.refuse(errConnectionClosed)
-	case q.tx != 0 && q.inTx == nil:
+	case q.inTx == nil && (q.tx != 0 || q.kind == requestCommit || q.kind == requestRollback || q.kind == requestFail):
 		q.refuse(q.missing("transaction"))
 	case q.kind == requestSend:
 		q.send()
@@ -173,10 +173,6 @@ func (q *relayRequest) startSend(c *Conn, tx *Tx) error {
 
 func (q *relayRequest) commit() {
 	tx := q.transaction()
-	if tx == nil {
-		q.refuse(errBadFrame)
-		return
-	}
 	tx.tag = q.tag()
 	tx.Commit(func(err error) {
 		q.reply.flags |= flagIf(tx.committed, answerCommitted)
