@@ -86,6 +86,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 		s := newShard(r)
 		r.shards = append(r.shards, s)
 	}
+	assignPools(r.shards)
 	r.retained.init(r)
 	r.detached.init()
 	r.wills.init(r)

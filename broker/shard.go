@@ -67,8 +67,8 @@ type shard struct {
 	dirty     []*mailbox
 	effects   []queue.Effect
 	batch     store.Batch // delivery counts to log at the end of the round
-	bytes     int         // memory of all machines
-	lowMemory bool        // bytes exceeds the shard's share of the memory limit
+	pool      *memoryPool // counts the memory of all machines
+	lowMemory bool        // the state of the pool that the mailboxes have
 	paused    bool        // the node has no lease, so nothing is dispatched
 	failed    []*page     // failed reads to retry
 	moves     dlqMoves

@@ -2,27 +2,35 @@ package broker
 
 import "slices"
 
-// account updates the memory usage of a mailbox, its shard and the broker.
+// account updates the memory usage of a mailbox, its pool and the broker.
 func (s *shard) account(box *mailbox) {
 	n := box.machine.Bytes()
 	s.r.usage.memory.Add(int64(n - box.bytes))
-	s.bytes += n - box.bytes
+	s.pool.bytes.Add(int64(n - box.bytes))
 	box.bytes = n
 	box.stats.memory.Store(int64(n))
 }
 
-// checkMemory shrinks the windows of all mailboxes while the shard exceeds its share of the memory
-// limit. Stored messages are then evicted from memory, and non-persistent messages spill.
+// checkMemory shrinks the windows of all mailboxes of a pool while the pool exceeds its part of the
+// memory limit. Stored messages are then evicted from memory, and non-persistent messages spill.
 func (s *shard) checkMemory() {
-	budget := int(s.r.cfg.Limits.Memory) / len(s.r.shards)
-	switch {
-	case !s.lowMemory && s.bytes > budget:
-		s.lowMemory = true
-	case s.lowMemory && s.bytes < budget/2:
-		s.lowMemory = false
-	default:
+	if s.pool.update(s.r.cfg.Limits.Memory / int64(min(len(s.r.shards), maxMemoryPools))) {
+		for _, other := range s.pool.shards {
+			if other != s { // an idle shard would otherwise keep its windows
+				other.inbox.post(event{kind: evFunc, call: other.followPool})
+			}
+		}
+	}
+	s.followPool()
+}
+
+// followPool applies the state of the pool to the mailboxes of this shard.
+func (s *shard) followPool() {
+	low := s.pool.low.Load()
+	if low == s.lowMemory {
 		return
 	}
+	s.lowMemory = low
 	for box := range s.boxes {
 		box.lowMemory = s.lowMemory
 		box.machine.SetLimits(box.limits())
@@ -131,7 +139,7 @@ func (s *shard) forget(box *mailbox, reason Reason) {
 		return
 	}
 	s.r.usage.memory.Add(int64(-box.bytes))
-	s.bytes -= box.bytes
+	s.pool.bytes.Add(int64(-box.bytes))
 	box.bytes = 0
 	box.machine.Close()
 	box.machine = nil

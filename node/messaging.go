@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"runtime"
 	"slices"
 	"time"
 
@@ -48,7 +49,7 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 		c.Access, c.LoggedIn = n.guard.Load, n.loggedIn
 	}
 	c.Store, c.Spill, c.Room = n.storeForTerm(term), n.spill, n.spaceForClients
-	c.URL = n.brokerURL()
+	c.URL, c.Shards = n.brokerURL(), shardCount(runtime.GOMAXPROCS(0))
 	c.Statistics.BrokerID, c.Statistics.SSL = n.id, n.connectorURL("ssl", "tcp", true)
 	c.Statistics.STOMP, c.Statistics.STOMPSSL = n.connectorURL("stomp", "stomp", false), n.connectorURL("stomp+ssl", "stomp", true)
 	c.Older = func() error { return checkPeerVersions(n.replica.Status()) }
