@@ -166,6 +166,11 @@ func printCluster(out io.Writer, answers []console.Status) error {
 	if len(st.Clients) > 0 {
 		fmt.Fprintf(out, "clients connect to %s\n", strings.Join(st.Clients, ", "))
 	}
+	for _, m := range st.Members {
+		if m.Preferred {
+			fmt.Fprintf(out, "preferred master %s\n", m.Seat)
+		}
+	}
 	fmt.Fprintf(out, "%s\n", st.Guarantee)
 	if encrypted(st) {
 		fmt.Fprintf(out, "the replication connections of %s are encrypted\n", st.Node)

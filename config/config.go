@@ -79,6 +79,7 @@ type Store struct {
 	Hostname      string // advertised to the other nodes, never empty
 	ConnectURL    string // host:port advertised instead of Hostname and the port, empty if not set
 	Weight        int    // among equally up-to-date nodes, the highest weight wins the election
+	Preferred     string // "true", "false", or the member name of the preferred master; see IsPreferred
 	SecurityToken string // shared secret for replication connections; empty disables authentication
 
 	TLS             bool   // replication connections are encrypted with the certificates of Config.SSL

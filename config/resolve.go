@@ -47,6 +47,7 @@ func (l *loader) resolve() error {
 	l.election()
 	l.address()
 	l.clients()
+	l.preferred()
 	l.checkReplicationTLS()
 	l.connectors()
 	l.networks()

@@ -16,6 +16,9 @@ func (c *Config) Summary() []string {
 	case Peers:
 		node = fmt.Sprintf("broker %q, node %s of %s", c.BrokerName, s.Self, strings.Join(s.Peers, ","))
 	}
+	if s.IsPreferred() {
+		node += ", the preferred master"
+	}
 	clients := "no client port"
 	if len(c.Transports) > 0 {
 		var ports []string

@@ -103,7 +103,8 @@ type Member struct {
 	Late      int64  `json:"lateMillis,omitempty"` // time since the member was last fully caught up; only on the master
 	SilentFor int64  `json:"silentForMillis,omitempty"`
 	Weight    int    `json:"weight,omitempty"`
-	Unfit     string `json:"unfit,omitempty"` // why the member is not eligible for election
+	Unfit     string `json:"unfit,omitempty"`     // why the member is not eligible for election
+	Preferred bool   `json:"preferred,omitempty"` // the member is connected and is configured as the preferred master
 
 	Edge        EdgeState `json:"edge,omitempty"`        // with clients="all": whether the member accepts clients
 	Connections int       `json:"connections,omitempty"` // client connections on the member's ports, if the member reports them

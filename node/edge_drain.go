@@ -142,7 +142,7 @@ func (d *drainer) transferLeadership(ctx context.Context) {
 	if st := n.replica.Status(); st.Role == replica.Leader && slices.ContainsFunc(st.Peers, canTakeClients) {
 		ctx, cancel := context.WithTimeout(ctx, d.plan.transfer)
 		defer cancel()
-		if err := n.Transfer(ctx, undrainedSuccessor(st.Peers)); err != nil {
+		if err := n.transferTo(ctx, undrainedSuccessor(st.Peers), false); err != nil {
 			n.log.Warn("Cannot transfer leadership during the drain", "error", err)
 		}
 	}

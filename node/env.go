@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -23,6 +24,8 @@ type World struct {
 	Reload func() (*config.Config, error)
 	// LogLevel is the level of the node's logger. If it is nil, a changed level needs a restart.
 	LogLevel *slog.LevelVar
+
+	preferenceTimes preferenceTimes // shortened by tests
 }
 
 func (w World) withDefaults() World {
@@ -35,5 +38,6 @@ func (w World) withDefaults() World {
 	if w.OpenFiles == 0 {
 		w.OpenFiles = maxOpenFiles()
 	}
+	w.preferenceTimes = cmp.Or(w.preferenceTimes, defaultPreferenceTimes)
 	return w
 }

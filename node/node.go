@@ -84,6 +84,8 @@ type Node struct {
 	transfers    chan transferRequest // served by the role loop
 	lastTransfer atomic.Pointer[console.Handover]
 
+	preferenceDelay atomic.Pointer[string] // set by followPreference
+
 	storeStopped bool // the "store stopped" line was already logged; owned by the role loop
 
 	mu struct {
@@ -189,6 +191,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	run("ports", runPorts)
 	run("connection counts", n.reportConnections)
+	run("preferred master", n.followPreference)
 	run("other site", n.watchOtherSite)
 	n.runRoleLoop(ctx)
 	close(n.halted)
@@ -269,6 +272,7 @@ func (n *Node) open() error {
 	if err := n.checkStandalone(); err != nil {
 		return err
 	}
+	n.announcePreference()
 	n.store.SetLog(storeLog{Node: n.replica})
 	n.backups = n.newBackupKeeper()
 	n.backups.Tidy()

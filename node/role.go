@@ -103,6 +103,7 @@ func (f *roleLoop) promote(ctx context.Context, st replica.Status, noMasterSince
 	switch {
 	case err == nil:
 		f.master = r
+		n.announcePreference()
 		n.driver.Announce("tcp://"+n.replica.Address(), true)
 		n.log.Info("Clients are accepted", "after", time.Since(began).Round(time.Microsecond), "term", st.Term)
 	case errors.Is(err, errLeadershipLost), errors.Is(err, context.Canceled):

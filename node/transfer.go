@@ -31,18 +31,26 @@ type transferRequest struct {
 	to       replica.ID // 0: the best slave
 	deadline time.Time  // zero: none
 	done     chan error
+
+	byOperator bool // an operator asked for it, so leadership must not return to a preferred node by itself
 }
 
 // Transfer performs a planned transfer of leadership to the named member, or to the best slave if to
 // is empty. It passes the volatile state on, and returns nil once another node is master. If no
 // other node can take over, this node remains master and its clients stay connected. Status has the
 // report afterwards. Transfer must not be called by the role loop.
-func (n *Node) Transfer(ctx context.Context, to string) error {
+//
+// If this node is the preferred master, the preference is suspended until the node restarts or
+// becomes master again.
+func (n *Node) Transfer(ctx context.Context, to string) error { return n.transferTo(ctx, to, true) }
+
+// transferTo implements Transfer. The node's own transfers do not suspend the preference.
+func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error {
 	target, err := n.awaitCandidate(ctx, to)
 	if err != nil {
 		return err
 	}
-	request := transferRequest{to: target, done: make(chan error, 1)}
+	request := transferRequest{to: target, done: make(chan error, 1), byOperator: byOperator}
 	request.deadline, _ = ctx.Deadline()
 	select {
 	case n.transfers <- request:
@@ -125,6 +133,9 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 	} else if handedOver {
 		n.log.Warn("The transfer of leadership has failed after the clients were disconnected", "error", err, "discarded", report.Discarded)
 		err = fmt.Errorf("%w; the clients were disconnected and can reconnect, and %d non-persistent messages were discarded", err, report.Discarded)
+	}
+	if request.byOperator && (err == nil || handedOver) {
+		n.suspendPreference() // ends with the next promotion if this node remains the leader
 	}
 	request.done <- err
 	if handedOver {

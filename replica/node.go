@@ -60,6 +60,7 @@ type Node struct {
 		peers         map[ID]*peer
 		changed       chan struct{}
 		unfit         string
+		preference    Preference
 		unfitUntil    time.Duration
 		failed        error
 		incoming      incoming

@@ -25,13 +25,14 @@ type report struct {
 	Keep          wal.Index // leader only: slaves still need the entries after this index
 	LogBytes      uint64    // size of the log; LogEntries is its number of entries
 	LogEntries    uint64
-	Coming        wal.Index // leader only: slaves that are catching up need the entries after this index
-	Disk          Disk      // Room is -1 if the node has failed
-	Reads         uint64    // see Config.Reads; 0 if the node does not report it
-	Settled       bool      // see recover_fence.go
-	Serving       string    // see SetServing
-	Edge          Edge      // see SetEdge
-	Settings      string    // see Config.Settings
+	Coming        wal.Index  // leader only: slaves that are catching up need the entries after this index
+	Disk          Disk       // Room is -1 if the node has failed
+	Reads         uint64     // see Config.Reads; 0 if the node does not report it
+	Settled       bool       // see recover_fence.go
+	Serving       string     // see SetServing
+	Edge          Edge       // see SetEdge
+	Settings      string     // see Config.Settings
+	Preference    Preference // see SetPreference
 }
 
 // spaceUnknown is the Disk.Room of a node that does not report its free space.
@@ -58,7 +59,8 @@ func (r *report) encode() []byte {
 		b = binary.AppendUvarint(b, v)
 	}
 	b = appendText(appendBool(b, r.Settled), r.Serving)
-	return appendText(appendEdge(b, r.Edge), r.Settings)
+	b = appendText(appendEdge(b, r.Edge), r.Settings)
+	return binary.AppendUvarint(b, uint64(r.Preference))
 }
 
 func decodeReport(p []byte) (report, error) {
@@ -103,6 +105,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.b) > 0 {
 		r.Settings = d.text()
 	}
+	if len(d.b) > 0 {
+		r.Preference = d.preference()
+	}
 	if d.bad {
 		return report{}, errReport
 	}
@@ -115,7 +120,7 @@ func (l *loop) report() {
 	r := report{
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
-		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(),
+		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()

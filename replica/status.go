@@ -62,6 +62,8 @@ type Status struct {
 	Yielded   bool   // with Chosen: another node recovered from the same cluster has served, so this node waits for Choose
 	Strangers []Stranger
 	NoLinks   map[string]string // connection errors that an operator must fix, by address
+
+	Preference Preference // see SetPreference
 }
 
 // PeerStatus is a node's view of another node.
@@ -91,6 +93,8 @@ type PeerStatus struct {
 	Serving   string // see SetServing; empty for earlier versions
 	Settings  string // see Config.Settings; empty for earlier versions, and until the first report on this connection
 	Edge      Edge   // see SetEdge; zero for earlier versions, and until the first report on this connection
+
+	Preference Preference // see SetPreference; NotPreferred until the first report on this connection
 }
 
 // view is the part of Status that the loop publishes.
@@ -124,6 +128,7 @@ func (n *Node) Status() Status {
 		Alone: v.alone, Held: v.held, Chosen: v.chosen, Yielded: v.yielded, Succeeded: v.succeeded, Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(ident.Cluster),
 		Table: v.table, Behind: v.behind, Joining: v.joining, Failed: n.mu.failed, Founded: v.founded, Empty: !v.founded && !remains, Remains: !v.founded && remains,
 	}
+	s.Preference = n.mu.preference
 	if n.mu.refusals.own.current() {
 		s.Refused = n.mu.refusals.own.reason
 	}
@@ -159,7 +164,7 @@ func (q *peer) status(id ID) PeerStatus {
 		Unfit: r.Unfit != "", WhyUnfit: r.Unfit, Disk: r.Disk, Role: r.Role, Term: r.Term, Leader: r.Leader, Founded: r.Founded || q.hello.Cluster != [16]byte{}, Serving: r.Serving,
 	}
 	if q.reportedAt >= q.since {
-		s.Reads, s.Edge, s.Settings = r.Reads, r.Edge, r.Settings
+		s.Reads, s.Edge, s.Settings, s.Preference = r.Reads, r.Edge, r.Settings, r.Preference
 	}
 	s.Empty = q.hello.Empty && !s.Founded
 	if !s.Reported {
