@@ -15,12 +15,13 @@ groups:
         annotations:
           summary: "{{ $labels.broker }} has no master and is not serving clients"
           description: "Run `quorate cluster status` on any node to see which nodes are down."
+      # With several clusters, the targets need the label broker; see prometheus.yml.
       - alert: QuorateNothingAnswers
-        expr: max by (job) (up{job="quorate"}) == 0 or absent(up{job="quorate"})
+        expr: max by (job, broker) (up{job="quorate"}) == 0 or absent(up{job="quorate"})
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "No node is reachable"
+          summary: "No node{{ with $labels.broker }} of {{ . }}{{ end }} is reachable"
           description: "All nodes are down, or Prometheus cannot reach any of them."
       - alert: QuorateNodeDown
         expr: up{job="quorate"} == 0

@@ -101,6 +101,22 @@ tests:
           - {labels: '{alertname="QuorateSiteBehind"}', value: 1}
           - {labels: '{alertname="QuorateNothingAnswers"}', value: 1}
 
+  - name: one of two clusters is unreachable
+    interval: 15s
+    input_series:
+      - {series: 'up{job="quorate", broker="orders", instance="n1:8161"}', values: '1x40'}
+      - {series: 'up{job="quorate", broker="orders", instance="n2:8161"}', values: '0x40'}
+      - {series: 'up{job="quorate", broker="billing", instance="n1:8162"}', values: '0x40'}
+      - {series: 'up{job="quorate", broker="billing", instance="n2:8162"}', values: '0x40'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: QuorateNothingAnswers
+        exp_alerts:
+          - exp_labels: {job: quorate, broker: billing, severity: critical}
+            exp_annotations:
+              summary: "No node of billing is reachable"
+              description: "All nodes are down, or Prometheus cannot reach any of them."
+
   - name: resources that are nearly exhausted
     interval: 15s
     input_series:

@@ -10,5 +10,9 @@ scrape_configs:
     basic_auth:
       username: monitor
       password_file: /etc/prometheus/quorate.password
+    honor_labels: true # a node's own label broker takes precedence over the one below
     static_configs:
       - targets: [node1:8161, node2:8161, node3:8161]
+      # With several clusters, list each one with its brokerName. An alert then fires if one whole cluster is unreachable.
+      # - targets: [node1:8162, node2:8162, node3:8162]
+      #   labels: {broker: billing}

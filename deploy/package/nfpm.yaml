@@ -26,6 +26,7 @@ contents:
   - {expand: true, src: "${STAGE}/share/zsh/site-functions/_quorate", dst: /usr/share/zsh/vendor-completions/_quorate, packager: deb}
   - {expand: true, src: "${STAGE}/share/zsh/site-functions/_quorate", dst: /usr/share/zsh/site-functions/_quorate, packager: rpm}
   - {src: deploy/package/quorate.service, dst: /usr/lib/systemd/system/quorate.service}
+  - {src: deploy/package/quorate@.service, dst: /usr/lib/systemd/system/quorate@.service}
   - {src: deploy/package/activemq.xml, dst: /etc/quorate/activemq.xml, type: config|noreplace, file_info: {mode: 0640, group: quorate}}
   - {src: deploy/package/default, dst: /etc/default/quorate, type: config|noreplace, file_info: {mode: 0640, group: quorate}}
   - {src: deploy/package/logrotate, dst: /etc/logrotate.d/quorate, type: config|noreplace}

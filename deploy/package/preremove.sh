@@ -4,5 +4,7 @@ set -e
 case "${1:-}" in
 remove | 0)
 	[ ! -d /run/systemd/system ] || systemctl disable --now quorate.service
+	[ ! -d /run/systemd/system ] || systemctl stop 'quorate@*.service'
+	rm -f /etc/systemd/system/multi-user.target.wants/quorate@*.service
 	;;
 esac

@@ -1,6 +1,15 @@
 # Number of nodes: 1, 3 or 5. All nodes start at the same time.
 replicas: 3
 
+# Several independent clusters in one release. See docs/kubernetes.md. If the list is empty, the release has one cluster.
+# The other values apply to each cluster. An entry can override replicas, clients, image, brokerName, securityToken, broker, env,
+# persistence, resources, service, nodeSelector, tolerations and podAnnotations.
+clusters: []
+#  - name: orders
+#    preferredPod: 0 # ordinal of the preferred master, 0 by default; -1 for none
+#  - name: billing
+#    persistence: {size: 100Gi}
+
 image:
   repository: quorate # build it with the Containerfile, and push it to your registry
   tag: "" # defaults to the appVersion of the chart

@@ -1,10 +1,22 @@
-{{- define "quorate.name" -}}
+{{- define "quorate.releaseName" -}}
 {{- ternary .Release.Name (printf "%s-quorate" .Release.Name) (contains "quorate" .Release.Name) | trunc 40 | trimSuffix "-" }}
 {{- end }}
 
-{{- define "quorate.selector" -}}
+{{- /* The name of the objects of one cluster. See quorate.each for .Cluster. */}}
+{{- define "quorate.name" -}}
+{{- include "quorate.releaseName" . }}{{ with .Cluster }}-{{ . }}{{ end }}
+{{- end }}
+
+{{- define "quorate.releaseSelector" -}}
 app.kubernetes.io/name: quorate
 app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "quorate.selector" -}}
+{{ include "quorate.releaseSelector" . }}
+{{- with .Cluster }}
+quorate-cluster: {{ . | quote }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.labels" -}}
@@ -23,5 +35,5 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 
 {{- define "quorate.users" -}}
-{{- if .Values.usersSecret }}{{ .Values.usersSecret }}{{ else if .Values.users }}{{ include "quorate.name" . }}-users{{ end }}
+{{- if .Values.usersSecret }}{{ .Values.usersSecret }}{{ else if .Values.users }}{{ include "quorate.releaseName" . }}-users{{ end }}
 {{- end }}

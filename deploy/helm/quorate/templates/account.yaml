@@ -1,3 +1,4 @@
+{{- define "quorate.account" -}}
 {{- $name := include "quorate.name" . }}
 {{- $everyNode := eq (toString .Values.clients) "all" }}
 apiVersion: v1
@@ -37,3 +38,5 @@ subjects:
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
 {{- end }}
+{{ end }}
+{{- include "quorate.each" (list . "quorate.account") -}}

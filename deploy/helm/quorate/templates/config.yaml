@@ -1,3 +1,4 @@
+{{- define "quorate.config" -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -35,3 +36,5 @@ data:
         org.apache.activemq.jaas.properties.user="users.properties"
         org.apache.activemq.jaas.properties.group="groups.properties";
     };
+{{ end }}
+{{- include "quorate.each" (list . "quorate.config") -}}

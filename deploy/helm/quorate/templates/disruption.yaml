@@ -1,3 +1,4 @@
+{{- define "quorate.disruption" -}}
 {{- if gt (int .Values.replicas) 1 }}
 # One node at a time may be evicted, regardless of the state of the others.
 apiVersion: policy/v1
@@ -10,3 +11,5 @@ spec:
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
 {{- end }}
+{{ end }}
+{{- include "quorate.each" (list . "quorate.disruption") -}}

@@ -1,3 +1,4 @@
+{{- define "quorate.monitor" -}}
 {{- if .Values.serviceMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -15,9 +16,17 @@ spec:
       path: /metrics
       params: {per_object: ["true"]}
       interval: {{ .Values.serviceMonitor.interval }}
+      {{- if .Cluster }}
+      # The metric up gets the label broker too, so that an alert fires if one whole cluster is unreachable.
+      honorLabels: true
+      relabelings:
+        - {action: replace, targetLabel: broker, replacement: {{ .Values.brokerName | replace "$" "$$" | quote }}}
+      {{- end }}
       {{- with .Values.serviceMonitor.basicAuthSecret }}
       basicAuth:
         username: {name: {{ . }}, key: username}
         password: {name: {{ . }}, key: password}
       {{- end }}
 {{- end }}
+{{ end }}
+{{- include "quorate.each" (list . "quorate.monitor") -}}

@@ -1,3 +1,4 @@
+{{- define "quorate.token" -}}
 {{- $name := printf "%s-token" (include "quorate.name" .) }}
 {{- $old := lookup "v1" "Secret" .Release.Namespace $name }}
 apiVersion: v1
@@ -15,6 +16,8 @@ data:
   {{- else }}
   token: {{ randAlphaNum 40 | b64enc }}
   {{- end }}
+{{- end }}
+{{- include "quorate.each" (list . "quorate.token") }}
 {{- if and .Values.users (not .Values.usersSecret) }}
 ---
 apiVersion: v1

@@ -1,3 +1,4 @@
+{{- define "quorate.services" -}}
 {{- $name := include "quorate.name" . }}
 {{- $everyNode := eq (toString .Values.clients) "all" }}
 # The Service for clients. With clients=master, it selects the master by the pod's role label.
@@ -42,3 +43,5 @@ spec:
     - {name: amqp, port: 5672, targetPort: amqp}
     - {name: mqtt, port: 1883, targetPort: mqtt}
     - {name: console, port: 8161, targetPort: console}
+{{ end }}
+{{- include "quorate.each" (list . "quorate.services") -}}

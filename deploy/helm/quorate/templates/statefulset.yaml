@@ -1,3 +1,5 @@
+{{- include "quorate.checkClusters" . }}
+{{- define "quorate.statefulSet" -}}
 {{- $name := include "quorate.name" . }}
 {{- $everyNode := eq (toString .Values.clients) "all" }}
 {{- $image := printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) }}
@@ -19,7 +21,7 @@ spec:
       labels: {{- include "quorate.labels" . | nindent 8 }}
       annotations:
         # A changed activemq.xml restarts the pods, because a reload cannot apply every setting. Users are reloaded without a restart.
-        checksum/config: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
+        checksum/config: {{ include "quorate.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -51,6 +53,9 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {{- include "quorate.selector" . | nindent 18 }}
+          {{- if .Cluster }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+          {{- end }}
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -59,6 +64,21 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "quorate.selector" . | nindent 20 }}
           {{- end }}
+      {{- if .Cluster }}
+            - weight: 10 # spreads the pods of all clusters
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "quorate.releaseSelector" . | nindent 20 }}
+      # Pods with the same ordinal avoid each other. This spreads the preferred masters, which are pod 0 by default.
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "quorate.releaseSelector" . | nindent 14 }}
+          matchLabelKeys: [apps.kubernetes.io/pod-index]
+      {{- end }}
       containers:
         - name: quorate
           image: {{ $image | quote }}
@@ -71,6 +91,9 @@ spec:
             - {name: QUORATE_SELF, value: "$(POD_NAME).{{ $name }}-nodes.{{ .Release.Namespace }}.svc:61619"}
             - {name: QUORATE_HOSTNAME, value: "$(POD_NAME).{{ $name }}-nodes.{{ .Release.Namespace }}.svc"}
             - {name: QUORATE_SECURITY_TOKEN, valueFrom: {secretKeyRef: {name: {{ $name }}-token, key: token}}}
+            {{- if and .Cluster (ge (int .Values.preferredPod) 0) }}
+            - {name: QUORATE_PREFERRED, value: "{{ $name }}-{{ .Values.preferredPod }}.{{ $name }}-nodes.{{ .Release.Namespace }}.svc:61619"}
+            {{- end }}
             {{- end }}
             {{- if $everyNode }}
             - {name: QUORATE_CLIENTS, value: all}
@@ -151,3 +174,5 @@ spec:
         resources:
           requests:
             storage: {{ .Values.persistence.size }}
+{{ end }}
+{{- include "quorate.each" (list . "quorate.statefulSet") -}}
