@@ -132,7 +132,7 @@ test-monitoring: build ## test the files in deploy/monitoring, JMX clients and t
 	tools=$$(./scripts/monitors.sh) && \
 	$$tools/promtool test rules deploy/monitoring/alerts_test.yml && \
 	$$tools/helm lint --strict deploy/helm/quorate && \
-	QUORATE_MONITORS=$$tools $(GO) test -count=1 -timeout 30m -run 'TestPrometheus$$|TestChart$$|TestProxies$$|TestJMXClient$$|TestZabbix$$|TestDatadog$$' -v ./test && \
+	QUORATE_MONITORS=$$tools $(GO) test -count=1 -timeout 30m -run 'TestPrometheus$$|TestChart|TestProxies$$|TestJMXClient$$|TestZabbix$$|TestDatadog$$' -v ./test && \
 	QUORATE_BINARY=$(CURDIR)/bin/quorate $(GO) -C test/monitors test -count=1 .
 
 # The cluster has NODES (3) nodes and forwards RATE (4000) messages per second.
