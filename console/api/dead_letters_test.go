@@ -180,3 +180,13 @@ func TestDeadLettersWithUniqueCauses(t *testing.T) {
 	t.Logf("the retry of %d messages took %v", large, time.Since(began))
 	u.wantGroups("by=destination", fmt.Sprintf("%d queue://orders ", n-large))
 }
+
+func TestDiagnosisOfADeadLetterQueue(t *testing.T) {
+	u := newUser(t)
+	u.deadLetter("orders", "invalid order")
+	var got []model.Reason
+	u.call("GET", dlq+"/why", "", &got)
+	if len(got) != 1 || got[0].Code != "noConsumer" || !strings.Contains(got[0].Remedy, "retry them") {
+		t.Errorf("got %+v, want the advice to retry the messages", got)
+	}
+}

@@ -120,7 +120,11 @@ func (q *diagnosis) checkDispatch() {
 		q.addReason("paused", "resume the queue", q.m.pausedBy(q.name), "the queue is paused")
 	}
 	if len(q.consumers) == 0 {
-		q.addReason("noConsumer", "start a consumer", nil, "%d messages are pending, and the queue has no consumers", q.d.Pending)
+		remedy := "start a consumer"
+		if q.d.DeadLetters {
+			remedy = "correct the cause of the dead letters and retry them, or remove them"
+		}
+		q.addReason("noConsumer", remedy, nil, "%d messages are pending, and the queue has no consumers", q.d.Pending)
 		return
 	}
 	if p := q.d.Policy; p.ConsumersBeforeDispatch > len(q.consumers) && q.d.Dispatched == 0 {

@@ -65,10 +65,18 @@ func (m *Model) RecordHistory(ctx context.Context, broadcast func(payload []byte
 		}
 		elapsed := time.Since(last)
 		last = last.Add(elapsed)
-		if payload := m.SampleHistory(ctx, m.now(), elapsed); payload != nil {
+		now = m.now()
+		if payload := m.SampleHistory(ctx, now, timeAsMaster(elapsed, now, m.Facts().Reign)); payload != nil {
 			broadcast(payload)
 		}
 	}
+}
+
+// timeAsMaster returns the part of the time elapsed before now in which this node was the master.
+// The counters of a new master cover only that part. The part counts as at least one second, so
+// that a few messages do not appear as a peak.
+func timeAsMaster(elapsed time.Duration, now, masterSince time.Time) time.Duration {
+	return min(elapsed, max(now.Sub(masterSince), time.Second))
 }
 
 // SampleHistory takes one sample that covers the time elapsed before now. It returns the payload

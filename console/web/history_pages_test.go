@@ -59,6 +59,13 @@ func acknowledgeNext(t *testing.T, a, b *stuck.Client) {
 	}
 }
 
+// firstRateIsUnknown checks that one reading of the counters does not appear as a rate of 0.
+const firstRateIsUnknown = `import(new URL("spark.js", document.querySelector("script[type=module]").src)).then(({ Rates }) => {
+	const rates = new Rates();
+	rates.note("q", [5, 3]);
+	return rates.text("q") === "Measuring …";
+})`
+
 // TestPagesShowHistory finds the start of a backlog and the consumer that stopped, and checks the
 // charts in both themes at desktop and phone width.
 func TestPagesShowHistory(t *testing.T) {
@@ -76,6 +83,8 @@ func TestPagesShowHistory(t *testing.T) {
 	page.See(`td[data-label="Client"]`, "<i>billing</i> of orders")
 	page.See(`td[data-label="Last acknowledgement"]`, " ago, at ")
 	page.See(`.chart[data-title="Exits by reason"] .legend`, "acknowledged")
+	page.Until(firstRateIsUnknown)
+	page.See(".tile", "0 in, 0 out")
 
 	pointAt(page, depth, began.Add(time.Minute))
 	page.See(depth+" figcaption", began.Add(time.Minute).Format(time.DateTime))

@@ -1,4 +1,5 @@
 import { svg } from "./dom.js";
+import { count } from "./format.js";
 
 const kept = 60; // points of a line
 
@@ -18,6 +19,12 @@ export class Rates {
     }
     this.#all.set(name, { counters, at: now, points: before.points });
     return rates;
+  }
+
+  /** Returns the latest enqueue and dequeue rates as text. A rate needs two calls of note. */
+  text(name) {
+    const latest = this.#all.get(name)?.points.at(-1)?.map((rate) => count(Math.round(rate)));
+    return latest ? `${latest[0]} in, ${latest[1]} out` : "Measuring …";
   }
 
   /** Draws what note has seen, a line for each counter. */

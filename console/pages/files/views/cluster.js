@@ -88,12 +88,12 @@ function worries(s, o) {
 }
 
 function overview(o) {
-  const [sent, taken] = rates.note("all", [o.enqueued, o.dequeued]);
+  rates.note("all", [o.enqueued, o.dequeued]);
   const tile = (label, value, ...more) => el("div", { class: "tile" }, el("span", {}, label), el("strong", {}, value), ...more);
   const share = (l) => el("progress", { max: l.limit || 1, value: l.used, title: `${bytes(l.used)} of ${bytes(l.limit)}` });
   return [
     tile("Pending messages", count(o.messages), el("small", {}, `${count(o.inFlight)} in flight`)),
-    tile("Messages per second", `${count(Math.round(sent))} in, ${count(Math.round(taken))} out`, rates.line("all", "Recent enqueue and dequeue rates")),
+    tile("Messages per second", rates.text("all"), rates.line("all", "Recent enqueue and dequeue rates")),
     tile("Queues, topics", `${count(o.queues)}, ${count(o.topics)}`),
     tile("Consumers, connections", `${count(o.consumers)}, ${count(o.connections)}`),
     tile("Store", bytes(o.store.used), share(o.store), o.bin.used > 0 && el("small", {}, `and ${bytes(o.bin.used)} in the bin`)),

@@ -83,11 +83,11 @@ export default function queue([, name], query) {
     paused = q.paused;
     pause.textContent = paused ? "Resume" : "Pause";
     badges.replaceChildren(...[q.paused && "paused", q.deadLetters && "DLQ"].filter(Boolean).map((b) => el("span", { class: "badge" }, b)));
-    const [sent, taken] = rates.note(name, [q.enqueued, q.dequeued]);
+    rates.note(name, [q.enqueued, q.dequeued]);
     const tile = (label, value, ...more) => el("div", { class: "tile" }, el("span", {}, label), el("strong", {}, value), ...more);
     tiles.replaceChildren(
       tile("Pending messages", count(q.messages), el("small", {}, `${count(q.inFlight)} in flight`)),
-      tile("Messages per second", `${count(Math.round(sent))} in, ${count(Math.round(taken))} out`, rates.line(name, "Recent enqueue and dequeue rates")),
+      tile("Messages per second", rates.text(name), rates.line(name, "Recent enqueue and dequeue rates")),
       tile("Oldest message", q.oldest ? age(q.oldest) : "–"),
       tile("Size", bytes(q.bytes)));
     tell(reasons);
