@@ -99,7 +99,7 @@ func (n *Node) addEdges(s *console.Status, st *replica.Status) {
 // peerURLs returns the published URLs of another node that accepts clients, or "". The node is
 // chosen at random, which spreads the clients that are referred to it.
 func (n *Node) peerURLs() string {
-	peers := slices.DeleteFunc(n.replica.Status().Peers, func(p replica.PeerStatus) bool { return !p.Up || p.Leader == 0 || p.Serving == "" })
+	peers := slices.DeleteFunc(n.replica.Status().Peers, func(p replica.PeerStatus) bool { return !p.Up || p.Serving == "" })
 	if len(peers) == 0 {
 		return ""
 	}

@@ -112,11 +112,12 @@ func TestLoginsThroughEdge(t *testing.T) {
 // opens the port again when it has a master.
 func TestMinorityClosesClients(t *testing.T) {
 	t.Parallel()
-	const hold = 500 * time.Millisecond
+	const hold = 2 * time.Second
 	all := byRole(startEdges(t, map[string]string{"hold-clients": hold.String()}, "all", "all", "all"))
 	alone := all[1]
 	c := alone.dial("stomp")
 	began := time.Now()
+	c.send("/queue/a", "first") // the node still had a master after began
 	all[2].crash()
 	all[0].crash()
 	c.awaitLoss()
@@ -126,7 +127,7 @@ func TestMinorityClosesClients(t *testing.T) {
 	if st := alone.awaitEdge(console.EdgeClosed); st.InService() || alone.acceptsTCP() {
 		t.Error("the node is still in service")
 	}
-	if log := alone.logged(); !strings.Contains(log, "Closing the client ports and connections") || !strings.Contains(log, "holdClients=500ms") {
+	if log := alone.logged(); !strings.Contains(log, "Closing the client ports and connections") || !strings.Contains(log, "holdClients=2s") {
 		t.Error("the log does not say why the clients were closed")
 	}
 	all[0].start()
