@@ -1,0 +1,120 @@
+package broker_test
+
+import (
+	"crypto/tls"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/issuer"
+	"github.com/quorate/quorate/internal/testkit/solo"
+)
+
+// guardFor returns a guard with the user ann in the given groups, or without her if there are none.
+func guardFor(groups string) *access.Guard {
+	users := access.NewUsers()
+	if groups != "" {
+		users.Add("ann", "pw", groups)
+	}
+	entry := access.Entry{Kind: access.Queue, Pattern: "q", Read: []string{"r"}, Write: []string{"w"}, Admin: []string{"r", "w"}}
+	return &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{entry}}}
+}
+
+var ann = broker.ConnInfo{User: "ann", Password: "pw"}
+
+func TestPermissionsThroughAnEdge(t *testing.T) {
+	type change func(k *cluster, set func(groups string))
+	reload := func(k *cluster, groups string, set func(string)) {
+		set(groups)
+		k.Broker.AccessChanged()
+	}
+	for name, c := range map[string]struct {
+		change change
+		closes bool
+	}{
+		"the user is removed":       {func(k *cluster, set func(string)) { reload(k, "", set) }, true},
+		"the edge removes the user": {func(k *cluster, set func(string)) { set(""); k.a.Broker().AccessChanged() }, true},
+		"reading is revoked":        {func(k *cluster, set func(string)) { reload(k, "w", set) }, true},
+		"writing is revoked":        {func(k *cluster, set func(string)) { reload(k, "r", set) }, false},
+		"removed after a resume":    {func(k *cluster, set func(string)) { k.Crash(); reload(k, "", set) }, true},
+		"revoked after a resume":    {func(k *cluster, set func(string)) { k.Transfer(); reload(k, "w", set) }, true},
+		"unknown at the new master": {func(k *cluster, set func(string)) { set(""); k.Crash() }, true},
+		"no reader at a new master": {func(k *cluster, set func(string)) { set("w"); k.Transfer() }, true},
+		"no writer at a new master": {func(k *cluster, set func(string)) { set("r"); k.Crash() }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var guard atomic.Pointer[access.Guard]
+			set := func(groups string) { guard.Store(guardFor(groups)) }
+			set("r,w")
+			k := newCluster(t, broker.Config{Access: guard.Load})
+			_, err := dial(t, k.a.Broker(), broker.ConnInfo{User: "ann", Password: "wrong"})
+			wantKind(t, err, broker.KindSecurity)
+			user, err := dial(t, k.a.Broker(), ann)
+			check(t, err)
+			wantKind(t, await(t, user.post(stored(queue("other"), "m"), nil)), broker.KindSecurity)
+			user.consume("q")
+			user.expectOnly(q)
+			tx := user.begin()
+			user.send(tx, stored(q, "sent before the change"))
+			if c.change(k, set); c.closes {
+				await(t, user.closed)
+				user.Conn.Close()
+				eventually(t, k.Broker.CheckEmpty)
+			} else {
+				wantKind(t, await(t, user.post(stored(q, "m"), nil)), broker.KindSecurity)
+				if finish(t, tx.Commit) == nil {
+					t.Error("the transaction was committed")
+				}
+			}
+			if n := k.pending("q"); n != 0 {
+				t.Errorf("the queue has %d messages", n)
+			}
+		})
+	}
+}
+
+func TestMasterRefusesAnEdgeWithoutLogins(t *testing.T) {
+	guard := guardFor("r,w")
+	var cfg broker.Config
+	cfg.Access = func() *access.Guard { return guard }
+	n := solo.Start(t, cfg)
+	e := n.AddEdge("open")
+	e.Detach()
+	e.Edge = broker.NewEdge(broker.Config{}, e.Name)
+	await(t, e.Attach())
+	_, err := dial(t, e.Broker(), ann)
+	wantKind(t, err, broker.KindSecurity)
+	_, err = dial(t, e.Broker(), broker.ConnInfo{Trusted: true})
+	wantKind(t, err, broker.KindNotMaster)
+	eventually(t, func() error { return errors.Join(e.CheckEmpty(), n.Broker.CheckEmpty()) })
+}
+
+func TestTokenExpiresAfterAResume(t *testing.T) {
+	i := issuer.New(t)
+	realms, err := access.ParseRealms([]byte(`a { org.apache.activemq.jaas.OAuth2LoginModule required issuer="` + i.URL + `" audience="*" jwksFile="keys.json"; };`))
+	check(t, err)
+	chain, _, err := realms[0].Build(access.Reading{
+		Expand:  func(text string) (string, error) { return text, nil },
+		Decrypt: func(_, value string) (string, error) { return value, nil },
+		Read:    func(string) ([]byte, error) { return []byte(i.KeySet()), nil },
+		Trust:   func(*tls.Config) error { return nil },
+	})
+	check(t, err)
+	guard := &access.Guard{Login: chain}
+	k := newCluster(t, broker.Config{Access: func() *access.Guard { return guard }})
+	lasting, err := dial(t, k.a.Broker(), broker.ConnInfo{Password: i.Token("ann", nil)})
+	check(t, err)
+	var expiring *client
+	eventually(t, func() (err error) { // on a slow machine, the token may expire before the login
+		expiring, err = dial(t, k.a.Broker(), broker.ConnInfo{Password: i.Token("bob", issuer.Claims{"exp": time.Now().Unix() + 1})})
+		return err
+	})
+	k.Crash()
+	if err := await(t, expiring.closed); !errors.Is(err, broker.ErrTokenExpired) && !errors.Is(err, broker.ErrUnknown) {
+		t.Fatalf("the connection was closed with %v", err)
+	}
+	lasting.send(nil, stored(q, "m"))
+}

@@ -1,0 +1,85 @@
+package broker_test
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
+)
+
+const largeBody = 64 << 10
+
+func large(n int) *message.Message {
+	m := stored(q, numbered(n))
+	m.Body = make([]byte, largeBody)
+	return m
+}
+
+// withFullQueue returns a client whose second send to q blocks.
+func withFullQueue(t *testing.T) (*cluster, *client) {
+	cfg := withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 })
+	cfg.Limits.SendTimeout = 10 * patience
+	k := newCluster(t, cfg)
+	c := k.connect(k.a, "")
+	c.send(nil, stored(q, "first"))
+	return k, c
+}
+
+func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
+	for name, change := range map[string]func(*cluster){"same master": func(*cluster) {}, "crash": (*cluster).Crash, "transfer": (*cluster).Transfer} {
+		t.Run(name, func(t *testing.T) {
+			k, c := withFullQueue(t)
+			c.consume("q")
+			d := c.expect("first")
+			second, third := c.post(stored(q, "second"), nil), c.post(stored(q, "third"), nil)
+			c.Followed() // is answered when the send has blocked
+			change(k)
+			c.ack(nil, d...)
+			check(t, await(t, second))
+			c.ack(nil, c.expect("second")...)
+			check(t, await(t, third))
+			c.ack(nil, c.expect("third")...)
+			eventually(t, func() error { return k.Broker.CheckIdle(c.Conn) })
+		})
+	}
+}
+
+func TestBlockedProducerHasAWindow(t *testing.T) {
+	k, c := withFullQueue(t)
+	n := 0
+	for ; c.Ready(largeBody+1000, true) == nil && n < 100; n++ {
+		c.post(large(n), nil)
+	}
+	if _, bytes := k.a.Unanswered(); bytes > broker.LineWindow || n < 2 {
+		t.Fatalf("the edge holds %d sends with %d bytes", n, bytes)
+	}
+	other := &client{Conn: c.Session(), t: t}
+	other.send(nil, stored(queue("other"), "is not blocked"))
+	consumer := k.connect(k.b, "")
+	consumer.consume("q")
+	consumer.ack(nil, consumer.expect("first")...)
+	for i := range n {
+		consumer.ack(nil, consumer.expect(numbered(i))...)
+	}
+	until(t, "the window is open", func() bool { return c.Ready(largeBody, true) == nil })
+}
+
+func TestConsumerThatDoesNotReadHasABudget(t *testing.T) {
+	const count, fits = 60, broker.MaxUnwritten / largeBody
+	k := newCluster(t, broker.Config{})
+	slow, fast := k.connect(k.a, ""), k.connect(k.a, "")
+	for i := range count {
+		fast.send(nil, large(i))
+	}
+	slow.consume("q")
+	until(t, "the budget is full", func() bool { return len(slow.got) >= fits })
+	k.Crash()
+	k.Transfer()
+	fast.consume("q")
+	for received := 0; received+len(slow.got) < count; received++ {
+		await(t, fast.got).Written()
+	}
+	if n := len(slow.got); n > fits+1 {
+		t.Fatalf("the edge holds %d unwritten deliveries, want at most %d", n, fits+1)
+	}
+}
