@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,7 +134,7 @@ func (h *Net) removeShaperLocked(i int, w *shaper) error {
 	w.near.Close()
 	w.far.Close()
 	w.workers.Wait()
-	if _, err := os.Stat("/sys/class/net/" + port + "w"); err != nil {
+	if !slices.Contains(interfaceNames(), port+"w") {
 		return nil
 	}
 	return ip("link", "del", port+"w")
