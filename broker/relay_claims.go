@@ -120,10 +120,11 @@ func (s *shard) adopt(boxes map[*mailbox][]*adoption) error {
 	}
 	adopted := make(chan struct{})
 	s.inbox.post(event{kind: evFunc, call: func() {
+		now := s.now()
 		for box, list := range boxes {
 			box.open().SkipAdopted(covered[box])
 			for _, a := range list {
-				s.adoptOne(box, a)
+				s.adoptOne(box, a, now)
 			}
 			s.mark(box)
 		}
@@ -175,7 +176,7 @@ func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place
 }
 
 // adoptOne enters one message as delivered. The shard calls it.
-func (s *shard) adoptOne(box *mailbox, a *adoption) {
+func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 	if a.stored == nil && !a.has(deliveryVolatile) {
 		return
 	}
@@ -194,7 +195,7 @@ func (s *shard) adoptOne(box *mailbox, a *adoption) {
 	}
 	d := &Delivery{
 		ID: a.id, Sub: l.sub, Destination: box.dest, Redelivered: e.Redelivered, Inherited: e.Inherited, Count: e.Count, attempts: e.Attempts, pinned: e.Pinned,
-		counted: a.has(deliveryCounted), kept: a.has(deliveryKept), source: l, entry: e, at: s.now(),
+		counted: a.has(deliveryCounted), kept: a.has(deliveryKept), source: l, entry: e, at: now,
 	}
 	if m, ok := e.Value.(*message.Message); ok {
 		d.Destination, d.priority = box.destination(m), m.Priority
@@ -218,6 +219,7 @@ func (s *resumingSub) finishClaims() {
 	sub, rc := s.sub, s.owner.rc
 	var lost []uint64
 	sub.mu.Lock()
+	sub.pending = slices.Grow(sub.pending, len(s.claims))
 	for i := range s.claims {
 		d := s.claims[i].delivery
 		if d == nil || sub.closed {
