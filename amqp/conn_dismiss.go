@@ -10,7 +10,7 @@ import (
 // dismiss disconnects the client for a planned reason. The condition amqp:connection:forced lets
 // the client reconnect [AMQP 2.8.16].
 func (c *connection) dismiss(ctx context.Context, _ duplex.Departure) {
-	c.bc.ExpectReconnect()
+	c.bc.PrepareDisconnect(ctx)
 	c.Quiesce(ctx)
 	c.Part(ctx, &item{body: &wire.Close{Error: &wire.Error{Condition: wire.ConnectionForced, Description: "this node no longer serves the connection: reconnect"}}})
 }

@@ -56,6 +56,7 @@ type connection struct {
 	cancel    context.CancelFunc
 	ended     atomic.Bool   // Outlet.Close or Conn.Close was called
 	expected  atomic.Bool   // ExpectReconnect was called
+	departing atomic.Bool   // an edge is disconnecting the client; see PrepareDisconnect
 	done      chan struct{} // closed when all resources of the connection are released
 	lastID    atomic.Uint64 // ID of the last delivery
 	room      *queue.Room   // byte budget for the deliveries that the Outlet has not written yet; nil if the Outlet writes at once

@@ -24,6 +24,7 @@ type edgeConn struct {
 	closing     bool // Close was called
 	released    bool // the master has released the client id
 	expected    bool // ExpectReconnect was called
+	departing   bool // PrepareDisconnect was called
 
 	lastLine, lastSub, lastTx uint64
 	lastMasterSub             uint64 // highest number that a master has given to a subscription
@@ -59,7 +60,7 @@ func (e *Edge) newConn(info ConnInfo, p *principal, out Outlet) *Conn {
 	c.edgeLine, ec.main = new(edgeLine), c
 	ec.login = wireLogin{
 		ID: info.ID, Protocol: info.Protocol, ClientID: info.ClientID, User: info.User, Remote: info.Remote, Via: info.Via, Record: c.userRecord(),
-		Steal: info.Steal, MaxConsumers: info.MaxConsumers, MaxProducers: info.MaxProducers,
+		Steal: info.Steal, Resumes: info.Resumes, MaxConsumers: info.MaxConsumers, MaxProducers: info.MaxProducers,
 	}
 	_, ec.login.Drainer = out.(Drainer)
 	_, ec.login.Aborter = out.(Aborter)

@@ -9,7 +9,7 @@ import (
 // the unanswered requests, which the edge repeats afterwards. Edge.mu is held.
 func (ec *edgeConn) save(requests []*edgeRequest) savedConn {
 	saved := savedConn{
-		Number: ec.number, Login: ec.login, LastDelivery: ec.lastDelivery, LastSub: ec.lastMasterSub,
+		Number: ec.number, Login: ec.login, Departing: ec.departing, LastDelivery: ec.lastDelivery, LastSub: ec.lastMasterSub,
 		Temps: slices.Collect(maps.Keys(ec.temps)), Producers: ec.producers,
 	}
 	if ec.released {

@@ -164,6 +164,10 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*Conn, error)
 		c.cancel()
 		return nil, err
 	}
+	if err := c.awaitPredecessor(); err != nil {
+		c.cancel()
+		return nil, err
+	}
 	c.drainPrevious()
 	for {
 		old, err := r.admit(c)

@@ -76,6 +76,8 @@ func (q *relayRequest) callOnConnection(c *Conn) bool {
 		serveAction(q, func(none) { c.ReleaseClientID() })
 	case "ExpectReconnect":
 		serveAction(q, func(none) { c.ExpectReconnect() })
+	case "StopDeliveries":
+		serveCheck(q, func(none) error { return c.stopDeliveries() })
 	case "Followed":
 		serveQuery(q, c.Followed)
 	case "Drained":

@@ -95,6 +95,7 @@ func (c *resumingConn) restore() error {
 		return err
 	}
 	conn := c.rc.conn.Load()
+	conn.departing.Store(c.Departing)
 	conn.lastID.Store(c.LastDelivery)
 	conn.lastSub.Store(c.LastSub)
 	conn.room.Fill(c.Unwritten)

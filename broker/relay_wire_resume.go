@@ -10,7 +10,7 @@ import (
 type wireLogin struct {
 	ID, Protocol, ClientID, User, Remote, Via string
 	Record                                    string // see access.Identity.Record; empty if the edge has no access control
-	Steal                                     bool
+	Steal, Resumes                            bool
 	Drainer                                   bool // the Outlet is a Drainer
 	Aborter                                   bool // the Outlet is an Aborter
 	MaxConsumers, MaxProducers                int
@@ -21,6 +21,7 @@ type savedConn struct {
 	Number       uint64
 	Login        wireLogin
 	Weak         bool // the previous master may have closed the connection at the edge's request
+	Departing    bool // see Conn.PrepareDisconnect
 	LastDelivery uint64
 	LastSub      uint64
 	Unwritten    int64 // bytes of deliveries that count against the connection's budget
@@ -70,6 +71,9 @@ func decodeClaims(b []byte) (all []claim, err error) {
 		}
 		if r.Bad {
 			return nil, errBadFrame
+		}
+		if all == nil { // the claims have about the same length
+			all = make([]claim, 0, len(b)/(len(b)-len(r.B))+1)
 		}
 		all = append(all, c)
 	}

@@ -156,6 +156,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	s := &Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, charge: taken, selector: sel, replay: replay}
 	if c.room != nil {
 		s.room = c.room.Part(maxSuspended, s.reopened)
+		s.stopIfDeparting()
 	}
 	switch {
 	case spec.Browser:

@@ -11,7 +11,7 @@ import (
 // is referred to another server.
 func (c *connection) dismiss(ctx context.Context, d duplex.Departure) {
 	c.revokeWill() // now, because the client's next connection would publish it
-	c.bc.ExpectReconnect()
+	c.bc.PrepareDisconnect(ctx)
 	c.Quiesce(ctx)
 	c.mu.Lock()
 	connackQueued := c.mu.connackQueued

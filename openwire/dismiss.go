@@ -15,7 +15,7 @@ func (c *connection) dismiss(ctx context.Context, _ duplex.Departure) {
 	bc := c.bc
 	c.mu.Unlock()
 	if bc != nil { // nil between two logins
-		bc.ExpectReconnect()
+		bc.PrepareDisconnect(ctx)
 	}
 	c.flushBatches(ctx)
 	c.Quiesce(ctx)

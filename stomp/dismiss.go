@@ -10,7 +10,7 @@ import (
 // dismiss disconnects the client for a planned reason. No ERROR frame is sent, because many clients
 // treat it as fatal and would not reconnect.
 func (s *session) dismiss(ctx context.Context, _ duplex.Departure) {
-	s.bc.ExpectReconnect()
+	s.bc.PrepareDisconnect(ctx)
 	s.Quiesce(ctx)
 	s.Part(ctx, nil)
 }

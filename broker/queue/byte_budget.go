@@ -15,6 +15,7 @@ type Room struct {
 	used   atomic.Int64
 	full   atomic.Bool
 	paused atomic.Bool
+	closed atomic.Bool
 	limit  int64
 	wake   func()
 
@@ -87,9 +88,12 @@ func (r *Room) Pause(on bool) { r.paused.Store(on) }
 // Paused reports whether Pause is in effect. r may be nil.
 func (r *Room) Paused() bool { return r != nil && r.paused.Load() }
 
+// Close makes r count as full from now on, whatever Pause sets.
+func (r *Room) Close() { r.closed.Store(true) }
+
 // Full reports whether deliveries must wait. A nil Room is never full.
 func (r *Room) Full() bool {
-	return r != nil && (r.full.Load() || r.paused.Load() || r.shared != nil && r.shared.full.Load())
+	return r != nil && (r.full.Load() || r.paused.Load() || r.closed.Load() || r.shared != nil && r.shared.full.Load())
 }
 
 // Wake resumes deliveries to c after its byte budget was full.

@@ -1,0 +1,157 @@
+package broker
+
+import (
+	"context"
+	"time"
+)
+
+// A drain disconnects single clients of an edge while the master continues to serve. Such a client
+// must not hold a delivery whose acknowledgement would be lost, and its next connection must not
+// overtake its last requests, which take another route to the master.
+
+const (
+	// departingTimeout limits the wait for the acknowledgements of a client, and departingQuiet ends that
+	// wait if none has arrived for this long.
+	departingTimeout = 2 * time.Second
+	departingQuiet   = 500 * time.Millisecond
+	departingPoll    = 2 * time.Millisecond
+	// predecessorTimeout limits how long a login waits for the end of the client's previous connection.
+	predecessorTimeout = 3 * time.Second
+)
+
+// PrepareDisconnect calls ExpectReconnect. On an edge, it also stops the deliveries that the client
+// can receive on its next connection, and waits until the client has acknowledged the earlier ones.
+// The wait ends early if the client makes no progress, and it uses at most half of the time that ctx
+// has left. For the direct clients of a master, BeginHandover has already waited.
+func (c *Conn) PrepareDisconnect(ctx context.Context) {
+	c.ExpectReconnect()
+	if c.edge == nil {
+		return
+	}
+	limit := departingTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	stopped := make(chan struct{})
+	q := c.newCall("StopDeliveries", none{}, 0)
+	q.done = func(error) { close(stopped) } // after an error, the connection has ended
+	c.edge.e.mu.Lock()
+	c.edge.departing = true
+	c.edge.e.submit(q)
+	select {
+	case <-stopped:
+		c.edge.awaitSettled(ctx)
+	case <-ctx.Done():
+	}
+}
+
+// awaitSettled waits until the stopped subscriptions have no outstanding deliveries.
+func (ec *edgeConn) awaitSettled(ctx context.Context) {
+	poll := time.NewTicker(departingPoll)
+	defer poll.Stop()
+	for last, moved := -1, time.Now(); ; {
+		n := ec.unsettled()
+		if n != last {
+			last, moved = n, time.Now()
+		}
+		if n == 0 || time.Since(moved) >= departingQuiet {
+			return
+		}
+		select {
+		case <-poll.C:
+		case <-ec.main.ctx.Done():
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// unsettled counts the outstanding deliveries of the stopped subscriptions. It includes those that
+// open transactions have acknowledged.
+func (ec *edgeConn) unsettled() (n int) {
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	for _, es := range ec.subs {
+		if s := es.sub; s.outlivesDisconnect() {
+			s.mu.Lock()
+			n += len(s.pending) - s.head - s.taken
+			s.mu.Unlock()
+		}
+	}
+	return n
+}
+
+// outlivesDisconnect reports whether the pending messages of the subscription wait for the client's
+// next connection. Any other subscription delivers until its connection closes.
+func (s *Subscription) outlivesDisconnect() bool {
+	to := s.spec.Destination.Kind
+	return !s.spec.Browser && !s.readsAdvisories() && (s.conn.info.Resumes || s.spec.durable() || !to.IsTopic() && !to.IsTemp())
+}
+
+// stopDeliveries is the master's part of PrepareDisconnect. It also applies to later subscriptions.
+// When it returns, the Outlet has received the last delivery of the stopped subscriptions.
+func (c *Conn) stopDeliveries() error {
+	c.departing.Store(true)
+	for _, s := range c.subscriptions() {
+		s.stopIfDeparting()
+	}
+	for _, s := range c.r.shards {
+		if s.runAndWait(c.ctx, func() {}) != nil { // a dispatch may be in progress
+			return errConnectionClosed
+		}
+	}
+	return nil
+}
+
+func (s *Subscription) stopIfDeparting() {
+	if s.conn.departing.Load() && s.outlivesDisconnect() {
+		s.room.Close()
+	}
+}
+
+// awaitPredecessor waits until a connection with c's ID or client id has ended, if its edge is
+// disconnecting it. The edge closes that connection after it has forwarded the client's last requests.
+func (c *Conn) awaitPredecessor() error {
+	old := c.predecessor()
+	if old == nil {
+		return nil
+	}
+	timeout, poll := time.NewTimer(predecessorTimeout), time.NewTicker(departingPoll)
+	defer timeout.Stop()
+	defer poll.Stop()
+	for {
+		select {
+		case <-old.done:
+			return nil
+		case <-timeout.C:
+			return nil
+		case <-c.info.Gone:
+			return errConnectionClosed
+		case <-c.ctx.Done():
+			return notServing()
+		case <-poll.C:
+			if rc, ok := c.out.(*relayConn); ok && rc.rl.frozen.Load() { // the edge repeats the login at the next master
+				return notServing()
+			}
+		}
+	}
+}
+
+// predecessor returns the departing connection that has c's ID or client id, or nil.
+func (c *Conn) predecessor() *Conn {
+	if c.info.Gone == nil { // the connection is internal, or is being resumed
+		return nil
+	}
+	r := c.r
+	r.conns.Lock()
+	defer r.conns.Unlock()
+	for _, old := range []*Conn{r.conns.ids[c.info.ID], r.conns.clients[c.info.ClientID]} {
+		if old != nil && old.departing.Load() {
+			return old
+		}
+	}
+	return nil
+}
