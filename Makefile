@@ -73,7 +73,7 @@ clean: ## remove bin, dist and .cache
 .PHONY: test-e2e-long test-store test-replica test-sim test-mutants test-models test-combinations test-limits
 .PHONY: test-compat test-activemq test-consoles test-monitoring test-network test-article test-backup test-standby
 .PHONY: test-reload test-tls-rollout test-upgrade test-migration test-import test-packages fuzz torture torture-connections
-.PHONY: torture-disks torture-recovery torture-hours test-any-node
+.PHONY: torture-disks torture-recovery torture-hours test-any-node test-failover
 
 test-e2e-long: build ## run e2e, and repeat every messaging test with ZooKeeper
 	QUORATE_E2E=long $(GO) test -count=1 -p 1 -timeout 60m ./test/...
@@ -109,6 +109,10 @@ test-any-node: build ## run the protocol tests, JORAM and TIME (3m) of combinati
 	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m ./stomp ./openwire ./amqp ./mqtt
 	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m -run 'TestJMSConformance$$|TestJMSFeatures$$|TestMessaging$$' -v ./test
 	QUORATE_EDGE=1 $(MAKE) --no-print-directory test-combinations TIME=$(or $(TIME),3m)
+
+test-failover: deps build ## with clients on every node, kill the master KILLS (20) times; restart all nodes behind HAProxy RESTARTS (3) times
+	./scripts/mqtt.sh >/dev/null
+	QUORATE_FAILOVER_KILLS=$(KILLS) QUORATE_FAILOVER_RESTARTS=$(or $(RESTARTS),3) $(GO) test -count=1 -timeout 0 -run 'TestAnyNode(Kills|Restarts)' -v ./test
 
 test-limits: build ## check the refusal at each limit; measure how time and memory grow with the input
 	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(GO) test -count=1 -timeout 60m -v ./test/limits
