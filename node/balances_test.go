@@ -9,7 +9,7 @@ import (
 )
 
 // checkBalances fails the test if the node is the master and a message balance is wrong.
-func checkBalances(t *testing.T, cfg *config.Config) {
+func checkBalances(t testing.TB, cfg *config.Config) {
 	t.Helper()
 	if err := balances.Check(context.Background(), cfg.AdminSocket); err != nil {
 		t.Error(err)

@@ -76,7 +76,7 @@ func dialMQTT5(t *testing.T, address string) (net.Conn, *wire.Reader) {
 	return dialMQTT5As(t, address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true})
 }
 
-func dialMQTT5As(t *testing.T, address string, connect *wire.Connect) (net.Conn, *wire.Reader) {
+func dialMQTT5As(t testing.TB, address string, connect *wire.Connect) (net.Conn, *wire.Reader) {
 	t.Helper()
 	conn, err := net.Dial("tcp", address)
 	if err != nil {

@@ -32,7 +32,7 @@ const edgeFile = `<broker dataDirectory="%s">
 // An edgeMember is a node of an in-process cluster. It has one client port for all protocols.
 type edgeMember struct {
 	*Node
-	t       *testing.T
+	t       testing.TB
 	name    string
 	address string // of the client port
 	sources config.Sources
@@ -45,7 +45,7 @@ type edgeMember struct {
 
 // startEdges runs one node for each value of the key clients, and waits until those that should
 // accept clients do so. The flags apply to all nodes.
-func startEdges(t *testing.T, flags map[string]string, clients ...string) []*edgeMember {
+func startEdges(t testing.TB, flags map[string]string, clients ...string) []*edgeMember {
 	t.Helper()
 	ports, err := proc.Ports(2 * len(clients))
 	if err != nil {
@@ -63,6 +63,9 @@ func startEdges(t *testing.T, flags map[string]string, clients ...string) []*edg
 			Flags: map[string]string{"peers": strings.Join(addresses[:len(clients)], ","), "bind": m.name, "console": "off", "clients": mode, "hold-clients": "1h", "drain-delay": "0"},
 		}
 		maps.Copy(m.sources.Flags, flags)
+		if a, ok := t.(*attempt); ok {
+			a.members = append(a.members, m)
+		}
 		m.start()
 		all = append(all, m)
 	}
@@ -172,7 +175,7 @@ func (m *edgeMember) acceptsTCP() bool {
 // A plainClient is a client without reconnect logic.
 type plainClient struct {
 	*client.Client
-	t    *testing.T
+	t    testing.TB
 	lost chan struct{} // closed when the connection has ended
 }
 

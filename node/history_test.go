@@ -65,6 +65,9 @@ func TestHistorySurvivesTheMaster(t *testing.T) {
 		return time.Time{}
 	}
 	awaitHistory(t, nodes[master], "free space", func(h *model.History) bool { first = firstPoint(h); return !first.IsZero() })
+	for _, n := range nodes { // a stop does not wait for the samples in transit
+		awaitHistory(t, n, "first sample", func(h *model.History) bool { return firstPoint(h).Equal(first) })
+	}
 	nodes[master].Stop()
 	<-nodes[master].Done()
 	delete(clients, master)
@@ -75,6 +78,9 @@ func TestHistorySurvivesTheMaster(t *testing.T) {
 		awaitHistory(t, nodes[name], "first sample or no failover", complete)
 	}
 	nodes[master], clients[master] = runFlags(t, World{}, flags[master])
-	awaitRole(t, map[string]*console.Client{master: clients[master]}, console.Slave)
+	eventually(t, "the restarted node is ready", func() bool { // in any role, because a busy machine may elect it
+		st, err := clients[master].Status(t.Context())
+		return err == nil && st.Ready
+	})
 	awaitHistory(t, nodes[master], "first sample or no failover after the restart", complete)
 }

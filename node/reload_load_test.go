@@ -105,8 +105,8 @@ func clientConnections(n *reloadedNode) (all []string) {
 
 // Reloads under load, with failovers between them, lose no message and close no connection.
 // QUORATE_RELOADS sets the number of reloads; see "make test-reload".
+// The test is not parallel, because its load would cause elections in the clusters of other tests.
 func TestReloadsUnderLoad(t *testing.T) {
-	t.Parallel()
 	reloads := 6
 	if text := os.Getenv("QUORATE_RELOADS"); text != "" {
 		var err error

@@ -67,7 +67,8 @@ func (c *handoverCluster) undisturbed(elections uint64, scenario func(master, qu
 	for attempt := range 5 {
 		master := c.master()
 		term := c.nodes[master].Status().Term
-		err := scenario(master, fmt.Sprintf("/queue/q%d.%d", elections, attempt))
+		queue := fmt.Sprintf("/queue/q%d.%d", elections, attempt)
+		err := scenario(master, queue)
 		if err == nil {
 			return
 		}
@@ -75,11 +76,17 @@ func (c *handoverCluster) undisturbed(elections uint64, scenario func(master, qu
 			c.t.Fatal(err)
 		}
 		c.t.Log(err)
+		c.t.Log(c.expect(queue)) // consumes the remaining messages, which the next report would count
 	}
 	c.t.Fatal("no attempt has passed")
 }
 
 var errDisturbed = errors.New("the cluster was not ready")
+
+// wasDisturbed reports whether a handover had no successor, or has lost the log to an election.
+func wasDisturbed(h *console.Handover) bool {
+	return h != nil && (strings.Contains(h.Reason, replica.ErrNobody.Error()) || strings.Contains(h.Reason, "could not be written to the log"))
+}
 
 // A stompLine is a STOMP connection that keeps its first error.
 type stompLine struct {
@@ -161,6 +168,9 @@ func TestPlannedTransfer(t *testing.T) {
 		if err != nil {
 			return errors.Join(errDisturbed, err)
 		}
+		if wasDisturbed(st.LastTransfer) {
+			return fmt.Errorf("%w: %s", errDisturbed, st.LastTransfer.Reason)
+		}
 		if h := st.LastTransfer; h == nil || h.Messages != 2 || h.Discarded != 1 || !strings.Contains(h.Reason, "handoverLimit") {
 			return fmt.Errorf("the report is %+v", h)
 		}
@@ -209,7 +219,7 @@ func TestPlannedTransfer(t *testing.T) {
 	h := report()
 	delete(c.clients, master)
 	err := c.expect("/queue/stop", "one", "two")
-	if next := c.nodes[awaitRole(t, c.clients, console.Master)]; sent != nil || next.Status().Term != term+1 || h != nil && strings.Contains(h.Reason, replica.ErrNobody.Error()) {
+	if next := c.nodes[awaitRole(t, c.clients, console.Master)]; sent != nil || next.Status().Term != term+1 || wasDisturbed(h) {
 		t.Skip("an election has disturbed the stop")
 	}
 	if err != nil || h == nil || h.Messages < 2 {
