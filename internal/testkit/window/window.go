@@ -6,19 +6,26 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/cdproto/runtime"
 	"github.com/chromedp/chromedp"
 )
 
 const timeout = 2 * time.Minute
 
+// networkChanged is the error with which the browser aborts its requests when any process adds or
+// removes a network interface.
+const networkChanged = "ERR_NETWORK_CHANGED"
+
 // A Window is a browser page. Its methods wait up to two minutes for an element to appear.
 type Window struct {
-	t   *testing.T
-	ctx context.Context
+	t       *testing.T
+	ctx     context.Context
+	aborted atomic.Bool // a request has failed with networkChanged
 }
 
 // Open starts a browser that exits when the test ends. It skips the test if no browser is
@@ -37,7 +44,13 @@ func Open(ctx context.Context, t *testing.T) *Window {
 	if err := chromedp.Run(ctx); err != nil {
 		t.Skipf("the browser does not start on this machine: %v", err)
 	}
-	return &Window{t, ctx}
+	w := &Window{t: t, ctx: ctx}
+	chromedp.ListenTarget(ctx, func(event any) {
+		if e, ok := event.(*network.EventLoadingFailed); ok && strings.Contains(e.ErrorText, networkChanged) {
+			w.aborted.Store(true)
+		}
+	})
+	return w
 }
 
 // Do runs browser actions. If one fails, Do fails the test and logs the text of the page.
@@ -50,10 +63,21 @@ func (w *Window) Do(actions ...chromedp.Action) {
 	}
 }
 
-// Visit opens a view of the console at address as the user admin.
+// Visit opens a view of the console at address as the user admin. It loads the page again if a change
+// of the machine's network has aborted the request for the page or for one of its files.
 func (w *Window) Visit(address, view string) {
 	w.t.Helper()
-	w.Do(chromedp.Navigate("about:blank"), chromedp.Navigate("http://admin:admin@"+address+"/admin/"+view))
+	load := chromedp.Tasks{chromedp.Navigate("about:blank"), chromedp.Navigate("http://admin:admin@" + address + "/admin/" + view)}
+	w.Do(chromedp.ActionFunc(func(ctx context.Context) error {
+		for end := time.Now().Add(timeout); ; {
+			w.aborted.Store(false)
+			err := load.Do(ctx)
+			aborted := w.aborted.Load() || err != nil && strings.Contains(err.Error(), networkChanged)
+			if !aborted || time.Now().After(end) {
+				return err
+			}
+		}
+	}))
 }
 
 // Until waits until a JavaScript expression is true. condition is a format string, and args are
