@@ -106,6 +106,7 @@ test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature c
 		-time $(or $(TIME),10m) -shrink $(or $(SHRINK),5) $(if $(ACTIVEMQ),-activemq) $(if $(SCENARIO),-scenario '$(SCENARIO)')
 
 test-any-node: build ## run the protocol tests, JORAM and TIME (3m) of combinations through a slave
+	QUORATE_RANDOM_EDGES=1 $(GO) test -count=1 -timeout 30m -run TestEdgesRandom ./broker
 	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m ./stomp ./openwire ./amqp ./mqtt
 	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m -run 'TestJMSConformance$$|TestJMSFeatures$$|TestMessaging$$' -v ./test
 	QUORATE_EDGE=1 $(MAKE) --no-print-directory test-combinations TIME=$(or $(TIME),3m)

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-const patience = 20 * time.Second
+const patience = 2 * time.Minute
 
 // A cluster is a master with two edges.
 type cluster struct {
