@@ -36,6 +36,14 @@ func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	}
 	ec, e := c.edge, c.edge.e
 	q.msg, q.done, q.bytes = m, done, m.Size()+sendOverhead
+	if tx != nil && tx.c.edgeLine != c.edgeLine {
+		// The send moves to the transaction's request queue, where it would overtake the blocked
+		// sends of this one. Only an empty window has room for lineWindow bytes.
+		if err := c.awaitWindow(lineWindow); err != nil {
+			return err
+		}
+		e.mu.Unlock()
+	}
 	if tx != nil {
 		q.from, q.line, q.tx, q.inTx = tx.c, tx.c.edgeLine.number, tx.edge.number, tx.edge
 	}
