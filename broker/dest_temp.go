@@ -91,11 +91,15 @@ func ownershipOf(x any) *ownership {
 func tempOwner(x any) *Conn { return ownershipOf(x).conn.Load() }
 
 // DeleteTemp deletes a temporary destination of this connection. A destination with consumers is
-// refused with KindInUse [JMS 1.1 §4.4.3]. Deleting a missing destination succeeds.
+// refused with KindInUse [JMS 1.1 §4.4.3]. Deleting a missing destination succeeds. A client that
+// has reconnected may delete its detached destination without taking it over first.
 func (c *Conn) DeleteTemp(d message.Destination) error {
 	const op = "delete temporary destination"
 	if c.edge != nil {
 		return c.edgeDeleteTemp("DeleteTemp", d)
+	}
+	if c.deleteDetachedTemp(d) {
+		return nil
 	}
 	if n := c.r.consumersOfTemp(d); n > 0 {
 		return errorf(KindInUse, op, "%s has %d consumers", d, n)

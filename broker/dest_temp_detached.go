@@ -32,7 +32,7 @@ func (o *ownership) is(c *Conn) bool { return c.is(o.conn.Load()) }
 // endTempWithConn deletes or detaches a temporary destination whose connection is closing.
 func (c *Conn) endTempWithConn(d message.Destination) {
 	switch expected := c.expected.Load(); {
-	case expected && c.resumable() && c.detachTemp(d):
+	case expected && c.returns() && c.detachTemp(d):
 	case expected && c.r.handover.begun.Load():
 		c.r.deleteTempFor(d, ReasonNotHandedOver)
 	default:
@@ -71,6 +71,22 @@ func (c *Conn) takeOverTempLocked(dest message.Destination, temp any) bool {
 		c.r.observe(Event{Kind: DestinationAdded, Destination: dest, Conn: c.main})
 	}
 	return true
+}
+
+// deleteDetachedTemp deletes a temporary destination if it is detached from an earlier connection of
+// the same client, and reports whether it did. Detached subscriptions do not prevent the deletion.
+func (c *Conn) deleteDetachedTemp(dest message.Destination) (owned bool) {
+	reg := &c.r.registry
+	reg.mu.Lock()
+	if d := c.r.detached.of(c); d != nil {
+		_, owned = d.temps[dest]
+		delete(d.temps, dest)
+	}
+	reg.mu.Unlock()
+	if owned {
+		c.r.deleteTemp(dest)
+	}
+	return owned
 }
 
 // restoreTemp creates a detached temporary destination for one that the previous master had. It

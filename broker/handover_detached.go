@@ -86,8 +86,16 @@ func (c *Conn) ExpectReconnect() {
 	c.expected.Store(true)
 }
 
-// resumable reports whether the client of a connection can take over its detached objects.
+// returns reports whether the client takes over its detached objects after its connection has closed.
+func (c *Conn) returns() bool { return c.info.Resumes && c.resumable() }
+
+// resumable reports whether the objects of an open connection can be taken over at the next master,
+// by its client or by its edge.
 func (c *Conn) resumable() bool { return (c.info.Resumes || c.relayed()) && c.info.Via == "" }
+
+// sameClient reports whether o, which may be nil, has the connection id of c. A client keeps that id
+// when it reconnects, and so does the connection that holds its detached objects.
+func (c *Conn) sameClient(o *Conn) bool { return o != nil && c.info.ID == o.info.ID }
 
 // resumable reports whether a client can take over the subscription's pending topic messages.
 // Advisory subscriptions start anew, with the advisories of the existing objects.
@@ -129,7 +137,7 @@ func (s *Subscription) endWithConn() {
 // detach moves the topics and the mailbox of a subscription to a detached subscription. It reports
 // whether it did.
 func (s *Subscription) detach() bool {
-	if !s.resumable() {
+	if !s.conn.returns() || !s.resumable() {
 		return false
 	}
 	c, r := s.conn, s.conn.r

@@ -161,7 +161,7 @@ func (s *shard) handle(ev *event) {
 	case evPublish:
 		selected := false
 		for _, l := range ev.sources {
-			if (!l.sub.spec.NoLocal || !l.sub.conn.is(ev.from)) && selects(l.sub.selector, ev.msg) {
+			if (!l.sub.spec.NoLocal || !l.sub.conn.sameClient(ev.from)) && selects(l.sub.selector, ev.msg) {
 				s.volatile(l.box, ev.msg, ev.from)
 				selected = true
 			}

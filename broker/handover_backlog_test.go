@@ -1,0 +1,73 @@
+package broker
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// Two transfers keep each message of a mixed backlog once and in order. A consumer with a selector
+// has taken messages from the middle of the spill, and has acknowledged some of them.
+func TestHandoverOfMixedBacklog(t *testing.T) {
+	for _, prioritized := range []bool{false, true} {
+		spill, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { spill.Close() })
+		r := newRig(t, func(c *Config) {
+			c.Spill = spill
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes, p.Prioritized = 8<<10, prioritized })}
+		})
+		q, a, random := queueNamed("q"), r.connect(""), rand.New(rand.NewPCG(1, 2))
+		var pending []*message.Message
+		selected := 0
+		for i := range 1500 {
+			m := persistent(q, fmt.Sprint(i))
+			m.Persistent, m.Priority = random.IntN(10) == 0, uint8(random.IntN(10))
+			if random.IntN(30) == 0 {
+				m.CorrelationID = "selected"
+				selected++
+			} else if random.IntN(5) == 0 {
+				m.GroupID = fmt.Sprint(random.IntN(3))
+			}
+			a.send(m, nil)
+			pending = append(pending, m)
+		}
+		a.subscribe(Spec{Destination: q, Selector: "JMSCorrelationID = 'selected'"})
+		tx, err := a.c.Begin()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range selected {
+			switch d := await(t, a.got); i % 3 {
+			case 0:
+				ack(t, d, false)
+				pending = slices.DeleteFunc(pending, func(m *message.Message) bool { return m.ID == d.Message.ID })
+			case 1:
+				d.Sub.Ack(d, false, tx, nil)
+			}
+		}
+		for range 2 {
+			if report := r.transfer(); report.Discarded != 0 {
+				t.Fatalf("got %+v", report)
+			}
+		}
+		if prioritized {
+			slices.SortStableFunc(pending, func(a, b *message.Message) int { return cmp.Compare(b.Priority, a.Priority) })
+		}
+		b := r.connect("")
+		b.subscribe(Spec{Destination: q, Prefetch: 10})
+		for _, m := range pending {
+			ack(t, b.expect(string(m.Body))[0], false)
+		}
+		b.nothing(r)
+	}
+}
