@@ -21,6 +21,10 @@ type edge struct {
 	relay *broker.Edge
 	wake  chan struct{} // signals run that a field of mu has changed
 
+	// dismissing counts the disconnects of drains. One may wait for a master until the ports are
+	// closed, so run waits for them only at its end.
+	dismissing sync.WaitGroup
+
 	// These fields belong to run.
 	ports   *connectorSet // nil while the ports are closed
 	lostAt  time.Time     // when the edge lost its master; zero while it has one
@@ -66,6 +70,7 @@ func (e *edge) run(ctx context.Context) error {
 		defer n.stopServices()
 	}
 	e.closePorts("the node is stopping")
+	e.dismissing.Wait()
 	return nil
 }
 

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/replica"
@@ -174,17 +174,22 @@ func (d *drainer) disconnectClients(ctx context.Context) bool {
 	if !slices.ContainsFunc(d.n.replica.Status().Peers, canTakeClients) {
 		interval = 0 // no other node needs protection from the reconnects
 	}
-	limit, cancel := context.WithTimeout(ctx, d.plan.spread+d.plan.grace)
-	defer cancel()
-	var dismissing sync.WaitGroup
-	defer dismissing.Wait()
+	limit := began.Add(d.plan.spread + d.plan.grace)
+	var unfinished atomic.Int64
 	for i, c := range clients {
 		if !d.pause(ctx, time.Until(began.Add(time.Duration(i)*interval))) {
 			return false
 		}
-		dismissing.Go(func() { c.dismiss(limit, d.n.peerURLs()) })
+		unfinished.Add(1)
+		d.dismissing.Go(func() {
+			defer unfinished.Add(-1)
+			ctx, cancel := context.WithDeadline(ctx, limit)
+			defer cancel()
+			c.dismiss(ctx, d.n.peerURLs())
+		})
 	}
-	for end := time.Now().Add(d.plan.grace); countConnections(d.ports.all) > 0 && time.Now().Before(end); {
+	end := time.Now().Add(d.plan.grace)
+	for unfinished.Load() > 0 && time.Now().Before(limit) || countConnections(d.ports.all) > 0 && time.Now().Before(end) {
 		if !d.pause(ctx, drainInterval/4) {
 			return false
 		}

@@ -58,6 +58,7 @@ func (n *Node) startMaster(ctx context.Context, st replica.Status) (*master, err
 		return nil, fmt.Errorf("%w: %w", errLeadershipLost, err)
 	}
 	if err := r.serveClients(ctx); err != nil {
+		r.passOnImport(ctx)
 		r.stop(err)
 		return nil, err
 	}

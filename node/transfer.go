@@ -183,7 +183,9 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 		run(ctx)
 	}
 	r.networks.stop() // first, while their messages in flight can still be acknowledged
-	r.stopExpiry()
+	if r.stopExpiry != nil {
+		r.stopExpiry()
+	}
 	if r.connectors != nil {
 		for _, c := range r.connectors.all {
 			c.server.Pause()
@@ -204,6 +206,14 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 		}
 	})
 	return report, true
+}
+
+// passOnImport hands over the state of a master whose promotion has failed. The broker has already
+// deleted the previous master's state from the log, so Stop would discard the only copy.
+func (r *master) passOnImport(ctx context.Context) {
+	if report, _ := r.handOver(ctx, time.Time{}); report != (console.Handover{}) {
+		r.n.recordTransfer(report)
+	}
 }
 
 // withoutHandover returns the report of a transfer that passes nothing on. r may be nil.
