@@ -24,17 +24,18 @@ func newBodies(size int) *bodies {
 	return &bodies{pool: bodyPool(), rnd: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())), buf: make([]byte, size)}
 }
 
+const poolSize = 8 << 20
+
 // bodyPool returns the shared pool. The pool is much larger than the blocks that a broker
 // compresses.
 var bodyPool = sync.OnceValue(func() []byte {
-	const size = 8 << 20
 	if bodyKind == "noise" {
-		p := make([]byte, size)
+		p := make([]byte, poolSize)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(p)
 		return p
 	}
-	p := make([]byte, 0, size+1024)
-	for rnd := rand.New(rand.NewPCG(1, 2)); len(p) < size; {
+	p := make([]byte, 0, poolSize+1024)
+	for rnd := rand.New(rand.NewPCG(1, 2)); len(p) < poolSize; {
 		p = appendRecord(p, rnd)
 	}
 	return p
@@ -54,4 +55,20 @@ func (b *bodies) next(now time.Time) []byte {
 	copy(b.buf, b.pool[b.rnd.IntN(len(b.pool)-len(b.buf)+1):])
 	binary.BigEndian.PutUint64(b.buf, uint64(now.UnixNano()))
 	return b.buf
+}
+
+// A stamp is the send time at the start of a body, in Unix nanoseconds. It is 0 in the messages that
+// prepare sends.
+type stamp int64
+
+func stampOf(body []byte) stamp { return stamp(binary.BigEndian.Uint64(body)) }
+
+func (s stamp) time() time.Time { return time.Unix(0, int64(s)) }
+
+// appendAge appends the time since the send to ds, unless the message has no send time.
+func (s stamp) appendAge(ds []time.Duration) []time.Duration {
+	if s == 0 {
+		return ds
+	}
+	return append(ds, time.Since(s.time()))
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -86,4 +87,8 @@ func (a *activemq) Subscriber(topic, name string, prefetch int) (consumer, error
 		return nil, err
 	}
 	return c, c.subscribeDurable(topic, fmt.Sprintf("activemq.subscriptionName:%s\nactivemq.prefetchSize:%d\n", name, prefetch))
+}
+
+func (a *activemq) Transactional() (*client.Client, error) {
+	return dialClient("stomp", []string{a.addr}, client.Options{})
 }

@@ -1,6 +1,6 @@
 package main
 
-import "errors"
+import "github.com/quorate/quorate/client"
 
 // overAMQP is a broker that is measured with AMQP 1.0 clients.
 type overAMQP struct {
@@ -13,8 +13,8 @@ type overAMQP struct {
 
 func (o *overAMQP) Name() string { return o.name() + ", AMQP" }
 
-func quorateAMQP() system {
-	q := &quorate{allProtocols: true}
+func quorateAMQP(otherBuild bool) system {
+	q := &quorate{otherBuild: otherBuild, allProtocols: true}
 	return &overAMQP{server: q, name: q.Name, brokers: func() []string { return q.amqp }, address: func(queue string) string { return "queue://" + queue }}
 }
 
@@ -53,7 +53,11 @@ func (o *overAMQP) Consumer(queues []string, prefetch int) (consumer, error) {
 	return amqpConsumer(o.brokers(), addresses, prefetch)
 }
 
-var errOnlyQueues = errors.New("the AMQP benchmark supports only queues: use workloads a, b, c, d and f")
+const errOnlyQueues = unsupportedError("the benchmark's AMQP client has no topics")
+
+func (o *overAMQP) Transactional() (*client.Client, error) {
+	return nil, unsupportedError("the benchmark's AMQP client has no transactions")
+}
 
 func (o *overAMQP) Subscriber(string, string, int) (consumer, error) { return nil, errOnlyQueues }
 

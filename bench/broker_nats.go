@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +13,7 @@ import (
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -187,10 +187,10 @@ func (c *natsConn) Send(q *quota, lat *latencies) error {
 		case err := <-done:
 			return err
 		}
-		if !q.take() {
+		now, ok := q.take()
+		if !ok {
 			break
 		}
-		now := time.Now()
 		f, err := c.js.PublishAsync(c.to[i%len(c.to)].name, append([]byte(nil), c.bodies.next(now)...))
 		if err != nil {
 			return err
@@ -265,7 +265,7 @@ func (c *natsConn) Receive(t *tally, lat *latencies) error {
 	for !t.finished() {
 		m, err := it.Next()
 		if err == nil {
-			ds = append(ds, time.Duration(time.Now().UnixNano()-int64(binary.BigEndian.Uint64(m.Data()))))
+			ds = stampOf(m.Data()).appendAge(ds)
 			if t.delay > 0 {
 				<-time.After(t.delay)
 			}
@@ -282,10 +282,14 @@ func (c *natsConn) Receive(t *tally, lat *latencies) error {
 			t.end()
 			return err
 		}
-		t.add()
+		t.add(stampOf(m.Data()))
 	}
 	lat.add(ds)
 	return c.nc.FlushTimeout(10 * time.Second) // wait until the servers have read the acknowledgements
 }
 
 func (c *natsConn) Close() { c.nc.Close() }
+
+func (n *nats) Transactional() (*client.Client, error) {
+	return nil, unsupportedError("no transactions")
+}

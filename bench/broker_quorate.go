@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/rig"
@@ -129,14 +130,19 @@ func writeCertificate(dir string) (element string, err error) {
 	return element, err
 }
 
+// candidates returns the STOMP addresses that the next connection tries.
+func (q *quorate) candidates() []string {
+	if !q.spread {
+		return q.stomp
+	}
+	i := int(q.dialed.Add(1)) % len(q.stomp)
+	return q.stomp[i : i+1]
+}
+
 // dialMaster connects to the node that accepts clients, or to the next node if all do.
 func (q *quorate) dialMaster(login string) (*stompConn, error) {
 	deadline := time.Now().Add(20 * time.Second)
-	addresses := q.stomp
-	if q.spread {
-		i := int(q.dialed.Add(1)) % len(addresses)
-		addresses = addresses[i : i+1]
-	}
+	addresses := q.candidates()
 	for time.Now().Before(deadline) {
 		for _, a := range addresses {
 			if c, err := dialStomp(a, login); err == nil {
@@ -182,4 +188,8 @@ func (q *quorate) Limited(name string, size int) (producer, error) {
 	c.producer([]destination{queue(name)}, "", 100, size)
 	c.sendHeaders[0] = bytes.Replace(c.sendHeaders[0], []byte("persistent:true\n"), nil, 1)
 	return c, nil
+}
+
+func (q *quorate) Transactional() (*client.Client, error) {
+	return dialClient("stomp", q.candidates(), client.Options{})
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -209,4 +210,8 @@ func (r *rabbit) Subscriber(topic, name string, prefetch int) (consumer, error) 
 		return nil, err
 	}
 	return c, c.subscribeDurable(topic, fmt.Sprintf("x-queue-name:%s\nprefetch-count:%d\n%s", name, prefetch, rabbitQueue))
+}
+
+func (r *rabbit) Transactional() (*client.Client, error) {
+	return nil, unsupportedError("no atomic transactions")
 }

@@ -223,7 +223,7 @@ func amqpProducer(brokers, to []string, window, size int) (producer, error) {
 	c.window, c.bodies = window, newBodies(size)
 	if size+100 > int(c.maxFrame) {
 		c.Close()
-		return nil, fmt.Errorf("a message of %d bytes needs more than one frame, which this client does not send", size)
+		return nil, unsupportedError("the benchmark's AMQP client sends only messages that fit in one frame")
 	}
 	if err := c.attach(to, wire.RoleSender); err != nil {
 		c.Close()
@@ -243,10 +243,10 @@ func (c *amqpConn) Send(q *quota, lat *latencies) error {
 		if err := c.await(func() bool { return len(c.unconfirmed) < c.window && c.nextID != c.windowEnd && l.count != l.creditEnd }); err != nil {
 			return err
 		}
-		if !q.take() {
+		now, ok := q.take()
+		if !ok {
 			break
 		}
-		now := time.Now()
 		c.mu.Lock()
 		id := c.nextID
 		c.unconfirmed[id] = now
@@ -260,7 +260,7 @@ func (c *amqpConn) Send(q *quota, lat *latencies) error {
 		if _, err := c.w.Write(wire.AppendFrame(c.w.AvailableBuffer(), 0, t, payload)); err != nil {
 			return err
 		}
-		if q.interval > 0 {
+		if c.window == 1 || q.ahead() {
 			if err := c.w.Flush(); err != nil {
 				return err
 			}
@@ -392,19 +392,19 @@ func (c *amqpConn) receiveAll(t *tally) (ds []time.Duration, err error) {
 			return ds, err
 		}
 		message = message[:0]
-		ds = append(ds, time.Duration(time.Now().UnixNano()-sent))
+		ds = sent.appendAge(ds)
 		i := handles[m.Handle]
 		c.links[i].count++
 		if err := errors.Join(c.writeFrame(&wire.Disposition{Role: wire.RoleReceiver, First: m.DeliveryID.Value, Settled: true, State: &wire.Accepted{}}), c.grantCredit(i)); err != nil {
 			return ds, err
 		}
-		t.add()
+		t.add(sent)
 	}
 	return ds, nil
 }
 
 // sentAt returns the send time that is stored in the first 8 bytes of a message's body.
-func sentAt(message []byte) (int64, error) {
+func sentAt(message []byte) (stamp, error) {
 	m, err := wire.DecodeMessage(message)
 	if err != nil {
 		return 0, err
@@ -413,5 +413,5 @@ func sentAt(message []byte) (int64, error) {
 	if !ok || len(body) == 0 || len(body[0]) < 8 {
 		return 0, fmt.Errorf("the message body is missing or too short: %T", m.Body)
 	}
-	return int64(binary.BigEndian.Uint64(body[0])), nil
+	return stampOf(body[0]), nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"strings"
@@ -46,6 +45,8 @@ func (o *quorateClient) Subscriber(topic, name string, prefetch int) (consumer, 
 	return clientDialer(o.dial).subscriber(topic, name, prefetch)
 }
 
+func (o *quorateClient) Transactional() (*client.Client, error) { return o.dial(client.Options{}) }
+
 // activemqOpenWire is ActiveMQ measured with Quorate's Go client over OpenWire.
 type activemqOpenWire struct{ activemq }
 
@@ -67,6 +68,8 @@ func (a *activemqOpenWire) Subscriber(topic, name string, prefetch int) (consume
 	return clientDialer(a.dial).subscriber(topic, name, prefetch)
 }
 
+func (a *activemqOpenWire) Transactional() (*client.Client, error) { return a.dial(client.Options{}) }
+
 // dialClient connects Quorate's Go client to the first address that accepts the connection.
 func dialClient(scheme string, addrs []string, opt client.Options) (*client.Client, error) {
 	urls := make([]string, len(addrs))
@@ -83,7 +86,7 @@ type clientDialer func(client.Options) (*client.Client, error)
 
 func (dial clientDialer) producer(to []destination, window, size int) (producer, error) {
 	c, err := dial(client.Options{Window: window})
-	return &clientProducer{c, to, newBodies(size)}, err
+	return &clientProducer{c, to, newBodies(size), make(chan struct{}, window)}, err
 }
 
 func (dial clientDialer) consumer(queues []string, prefetch int) (consumer, error) {
@@ -119,6 +122,7 @@ type clientProducer struct {
 	c      *client.Client
 	to     []destination
 	bodies *bodies
+	slots  chan struct{} // holds one element per unconfirmed message
 }
 
 func (p *clientProducer) Close() { p.c.Close() }
@@ -128,8 +132,13 @@ func (p *clientProducer) Send(q *quota, lat *latencies) error {
 	var mu sync.Mutex
 	var ds []time.Duration
 	var failed error
-	for i := 0; q.take(); i++ {
-		now := time.Now()
+	for i := 0; ; i++ {
+		p.slots <- struct{}{} // so that the latency excludes the wait for the window, as for the other clients
+		now, ok := q.take()
+		if !ok {
+			<-p.slots
+			break
+		}
 		open.Add(1)
 		err := p.c.SendAsync(context.Background(), &client.Message{Destination: p.to[i%len(p.to)].stomp(), Persistent: true, Body: p.bodies.next(now)}, func(err error) {
 			mu.Lock()
@@ -137,6 +146,7 @@ func (p *clientProducer) Send(q *quota, lat *latencies) error {
 			defer open.Done()
 			failed = errors.Join(failed, err)
 			ds = append(ds, time.Since(now))
+			<-p.slots
 		})
 		if err != nil {
 			return err
@@ -184,10 +194,11 @@ func receiveAll(ctx context.Context, s *client.Subscription, t *tally, lat *late
 		if err != nil {
 			return err
 		}
-		ds = append(ds, time.Duration(time.Now().UnixNano()-int64(binary.BigEndian.Uint64(d.Body))))
+		sent := stampOf(d.Body)
+		ds = sent.appendAge(ds)
 		if err := d.AckAsync(nil); err != nil {
 			return err
 		}
-		t.add()
+		t.add(sent)
 	}
 }

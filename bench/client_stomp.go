@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -163,13 +162,13 @@ func (s *stompConn) sendAll(q *quota, sent chan<- time.Time, slots chan<- struct
 				return err
 			}
 		}
-		if !q.take() {
+		now, ok := q.take()
+		if !ok {
 			return s.w.Flush()
 		}
-		now := time.Now() // latency excludes the wait for the window and the rate limit
 		sent <- now
 		s.writeSend(i, now)
-		if s.window == 1 || q.interval > 0 {
+		if s.window == 1 || q.ahead() {
 			if err := s.w.Flush(); err != nil {
 				return err
 			}
@@ -251,8 +250,8 @@ func (s *stompConn) receiveAll(t *tally) ([]time.Duration, error) {
 			return ds, fmt.Errorf("%.300s", f)
 		}
 		at := bytes.Index(f, []byte("\n\n"))
-		sent := int64(binary.BigEndian.Uint64(f[at+2:]))
-		ds = append(ds, time.Duration(time.Now().UnixNano()-sent))
+		sent := stampOf(f[at+2:])
+		ds = sent.appendAge(ds)
 		if t.delay > 0 {
 			<-time.After(t.delay)
 		}
@@ -262,7 +261,7 @@ func (s *stompConn) receiveAll(t *tally) ([]time.Duration, error) {
 				return ds, err
 			}
 		}
-		t.add()
+		t.add(sent)
 	}
 	return ds, nil
 }

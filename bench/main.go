@@ -3,7 +3,9 @@
 // runs three nodes with three copies of the data. Tables go to stdout and progress goes to stderr.
 // All servers listen on loopback and exit with the benchmark.
 //
-//	go -C bench run . -rounds 3                     workloads (a) to (f)
+//	go -C bench run . -rounds 3                     workloads (a) to (f) and (h) to (l)
+//	go -C bench run . -mode ratios                  ratios to NATS, to the disk and between protocols
+//	go -C bench run . -mode java                    ActiveMQ's Java client, on Quorate and ActiveMQ
 //	go -C bench run . -mode protocols               overhead of OpenWire and STOMP
 //	go -C bench run . -mode growth -of size         scaling by size, connections or depth
 //	go -C bench run . -mode isolation               effect of one misbehaving client on others
@@ -14,6 +16,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -32,13 +35,34 @@ type options struct {
 	deep               int
 }
 
+// check rejects invalid flags before any broker starts.
+func (o options) check() error {
+	for _, name := range o.systems {
+		if _, err := newSystem(name); err != nil {
+			return err
+		}
+	}
+	for _, name := range o.workloads {
+		if _, err := findWorkload(name); err != nil {
+			return err
+		}
+	}
+	if o.load.size < 8 || o.load.size > poolSize {
+		return fmt.Errorf("-size %d is not between 8 and %d", o.load.size, poolSize)
+	}
+	if o.rounds < 1 || o.load.time <= 0 || o.load.limit <= 0 {
+		return errors.New("-rounds, -time and -limit must be positive")
+	}
+	return nil
+}
+
 func main() {
 	log.SetFlags(0)
 	var (
 		o     options
 		which = flag.String("systems", "", "comma-separated brokers to measure, in order (default: depends on -mode)")
-		work  = flag.String("workloads", "", "comma-separated workloads to run, in order (default: e,g in mode mqtt, a,b,c in mode amqp, otherwise a,b,c,d,e,f)")
-		mode  = flag.String("mode", "compare", "compare, protocols, growth, isolation, monitors, mqtt, amqp or idle")
+		work  = flag.String("workloads", "", "comma-separated workloads to run, in order from a to l (default: depends on -mode)")
+		mode  = flag.String("mode", "compare", "compare, ratios, java, protocols, growth, isolation, monitors, mqtt, amqp or idle")
 		out   = flag.String("out", "", "also write the tables to this file")
 	)
 	flag.StringVar(&bodyKind, "body", "text", "content of message bodies: text (JSON records) or noise (incompressible bytes)")
@@ -49,14 +73,14 @@ func main() {
 	flag.IntVar(&o.load.size, "size", 1024, "size of a message body in bytes")
 	flag.DurationVar(&o.load.time, "time", 3*time.Second, "how long each workload sends")
 	flag.IntVar(&o.load.depth, "depth", 100_000, "number of messages that workload d drains")
-	flag.DurationVar(&o.load.limit, "limit", 15*time.Second, "time limit for filling a queue, and for draining it")
+	flag.DurationVar(&o.load.limit, "limit", 15*time.Second, "time limit for filling a queue, for draining it, and for waiting for a missing message")
 	flag.IntVar(&o.load.queues, "queues", 1000, "number of queues in workload f")
 	flag.IntVar(&o.load.subscribers, "subscribers", 100, "number of durable subscribers in workload e")
 	flag.IntVar(&o.load.clients, "clients", 10_000, "number of connections in mode idle")
 	flag.Parse()
 	if *work == "" {
-		if *work = map[string]string{"mqtt": "e,g", "amqp": "a,b,c"}[*mode]; *work == "" {
-			*work = "a,b,c,d,e,f"
+		if *work = map[string]string{"mqtt": "e,g", "amqp": "a,b,c", "java": "h,i,j", "ratios": "a,b,c,h,k"}[*mode]; *work == "" {
+			*work = "a,b,c,d,e,f,h,i,j,k,l"
 		}
 	}
 	o.systems, o.workloads = []string{"quorate"}, strings.Split(*work, ",")
@@ -65,6 +89,10 @@ func main() {
 		o.systems = strings.Split(*which, ",")
 	case *mode == "compare":
 		o.systems = []string{"quorate", "nats", "nats-default", "rabbitmq", "activemq"}
+	case *mode == "ratios":
+		o.systems = []string{"quorate", "other", "nats", "nats-default", "amqp", "other-amqp"}
+	case *mode == "java":
+		o.systems = []string{"java", "other-java", "activemq-java"}
 	case *mode == "protocols":
 		o.systems = []string{"stomp", "openwire", "activemq-openwire"}
 	case *mode == "mqtt":
@@ -79,13 +107,16 @@ func main() {
 
 // run runs the given mode in a temporary directory and removes the directory afterwards.
 func run(mode string, o options, out string) error {
-	modes := map[string]func(dir string, o options, w io.Writer) error{"compare": compare, "protocols": compare, "mqtt": compare, "amqp": compare, "idle": idle, "growth": growth, "isolation": isolation, "monitors": monitors}
+	modes := map[string]func(dir string, o options, w io.Writer) error{"compare": compare, "ratios": ratios, "java": compare, "protocols": compare, "mqtt": compare, "amqp": compare, "idle": idle, "growth": growth, "isolation": isolation, "monitors": monitors}
 	f := modes[mode]
 	if f == nil {
-		return fmt.Errorf("mode %q is not one of compare, protocols, growth, isolation, monitors, mqtt, amqp, idle", mode)
+		return fmt.Errorf("mode %q is not one of compare, ratios, java, protocols, growth, isolation, monitors, mqtt, amqp, idle", mode)
 	}
 	if bodyKind != "text" && bodyKind != "noise" {
 		return fmt.Errorf("body %q is not one of text, noise", bodyKind)
+	}
+	if err := o.check(); err != nil {
+		return err
 	}
 	dir, err := os.MkdirTemp("", "quorate-bench-")
 	if err != nil {

@@ -7,71 +7,130 @@ import (
 	"log"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 )
 
+// diskID is the id of the result that describes the disk in workload k. Its rate is the number of
+// large messages per second that the disk can write three times.
+const diskID = "disk"
+
 // compare measures every workload on every system, round by round.
 func compare(dir string, o options, w io.Writer) error {
-	p := newProgress(o.rounds * len(o.systems) * len(o.workloads))
-	var all []result
+	all, err := interleave(dir, o, func(string) []string { return o.workloads })
+	table(w, all)
+	diskShares(w, all)
+	return err
+}
+
+// interleave measures the systems in turn, round by round. The function plan returns the workloads
+// for a system. If a workload fails its verification, interleave completes the run and returns the
+// results together with the error.
+func interleave(dir string, o options, plan func(system string) []string) (all []result, mismatches error) {
+	p := newProgress(0)
+	for _, name := range o.systems {
+		p.steps += o.rounds * len(plan(name))
+	}
 	missing := map[string]bool{}
 	for round := range o.rounds {
-		rate, lat, err := fsyncRate(dir)
+		rs, err := measureDisk(dir, round, o)
 		if err != nil {
-			return err
+			return all, fmt.Errorf("measure the disk: %w", err)
 		}
-		log.Printf("round %d of %d: three concurrent writers sync %.0f times per second each, median latency %v", round+1, o.rounds, rate, formatDuration(lat))
-		all = append(all, result{system: "disk baseline", work: "flush", rate: rate, p50: lat})
+		all = append(all, rs...)
 		for _, name := range o.systems {
-			if missing[name] {
+			if missing[name] || len(plan(name)) == 0 {
 				continue
 			}
-			rs, err := measureAll(p, name, filepath.Join(dir, fmt.Sprintf("%s-%d", name, round)), o)
-			all = append(all, rs...)
+			err := withSystem(name, filepath.Join(dir, fmt.Sprintf("%s-%d", name, round)), func(s system) error {
+				rs, err := measureAll(p, s, plan(name), o.load)
+				for _, r := range rs {
+					r.id, r.round = name, round
+					all = append(all, r)
+				}
+				mismatches = errors.Join(mismatches, err)
+				return nil
+			})
 			var notInstalled notInstalledError
 			if errors.As(err, &notInstalled) {
 				missing[name] = true
-				p.steps -= (o.rounds - round) * len(o.workloads)
+				p.steps -= (o.rounds - round) * len(plan(name))
 			}
 			if err != nil {
 				log.Printf("%s: %v", name, err)
 			}
 		}
 	}
-	table(w, all)
-	return nil
+	return all, mismatches
 }
 
-// measureAll runs the workloads on a fresh cluster. A workload that fails is logged and omitted
-// from the results.
-func measureAll(p *progress, name, dir string, o options) ([]result, error) {
-	var all []result
-	err := withSystem(name, dir, func(s system) error {
-		for _, work := range o.workloads {
-			rs, err := runWorkload(s, work, o.load)
-			all = append(all, rs...)
-			switch {
-			case err != nil:
-				p.step("%s %s: %v", s.Name(), work, err)
-			default:
-				for _, r := range rs {
-					log.Printf("    %s %s", s.Name(), r)
-				}
-				p.step("%s %s", s.Name(), work)
-			}
+// measureDisk measures the disk without a broker.
+func measureDisk(dir string, round int, o options) ([]result, error) {
+	rate, lat, err := fsyncRate(dir)
+	if err != nil {
+		return nil, err
+	}
+	log.Printf("round %d of %d: three concurrent writers sync %.0f times per second each, median latency %v", round+1, o.rounds, rate, formatDuration(lat))
+	rs := []result{{system: "disk baseline", work: "flush", rate: rate, p50: lat}}
+	if !slices.Contains(o.workloads, "k") {
+		return rs, nil
+	}
+	sequential, err := sequentialRate(dir, o.load.time)
+	if err != nil {
+		return nil, err
+	}
+	log.Printf("  one writer appends and syncs %.0f MB per second", sequential/1e6)
+	return append(rs, result{id: diskID, round: round, system: "disk's sequential rate divided by three", work: "k", rate: sequential / 3 / largeSize}), nil
+}
+
+// measureAll runs the workloads on a started system. A workload that fails or is not supported yields
+// a result without figures. The error lists the workloads that failed their verification.
+func measureAll(p *progress, s system, names []string, l load) (all []result, mismatches error) {
+	for _, work := range names {
+		rs, err := runWorkload(s, work, l)
+		all = append(all, rs...)
+		for _, r := range rs {
+			log.Printf("    %s %s", s.Name(), r)
 		}
-		return nil
-	})
-	return all, err
+		if err == nil {
+			p.step("%s %s", s.Name(), work)
+			continue
+		}
+		p.step("%s %s: %v", s.Name(), work, err)
+		r := result{work: work, system: s.Name(), absent: "failed"}
+		var unsupported unsupportedError
+		if errors.As(err, &unsupported) {
+			r.absent = string(unsupported)
+		} else if errors.Is(err, errMismatch) {
+			r.absent = "failed the verification"
+			mismatches = errors.Join(mismatches, fmt.Errorf("%s, workload %s: %w", s.Name(), work, err))
+		}
+		all = append(all, r)
+	}
+	return all, mismatches
 }
 
 func runWorkload(s system, name string, l load) ([]result, error) {
+	run, err := findWorkload(name)
+	if err != nil {
+		return nil, err
+	}
+	if j, ok := s.(*javaClients); ok {
+		return j.run(name, l)
+	}
+	return run(s, l)
+}
+
+func findWorkload(name string) (func(system, load) ([]result, error), error) {
+	var names []string
 	for _, w := range workloads {
 		if w.name == name {
-			return w.run(s, l)
+			return w.run, nil
 		}
+		names = append(names, w.name)
 	}
-	return nil, fmt.Errorf("workload %q is not one of a, b, c, d, e, f, g", name)
+	return nil, fmt.Errorf("workload %q is not one of %s", name, strings.Join(names, ", "))
 }
 
 // withSystem starts the named system, calls f, stops the system and removes its directory.

@@ -78,26 +78,12 @@ func bySize(s system, o options, p *progress) ([]result, error) {
 // time.
 func byConnections(s system, o options, p *progress) ([]result, error) {
 	var all []result
-	queues := queueNames("conn", 4)
-	if err := prepare(s, queues, o.load.size); err != nil {
-		return nil, err
-	}
 	for _, n := range connections {
-		var open []producer
-		for i := range n {
-			c, err := s.Producer([]destination{queue(queues[i%4])}, 1, o.load.size)
-			if err != nil {
-				return all, err
-			}
-			open = append(open, c)
-		}
-		m := beginMeasurement(s, fmt.Sprintf("%d connections", n), o.load)
-		q := newQuota(o.load.time, 0)
-		err := parallel(n, func(i int) error { defer open[i].Close(); return open[i].Send(q, &m.lat) })
-		rs, err := m.end(q.sent.Load(), q.sent.Load(), err)
+		rs, err := sendOnly(s, fmt.Sprintf("connections%d", n), o.load, n, 1)
 		if err != nil {
 			return all, err
 		}
+		rs[0].work = fmt.Sprintf("%d connections", n)
 		all = append(all, rs...)
 		p.step("%s %s", s.Name(), rs[0])
 	}

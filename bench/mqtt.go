@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -36,6 +36,8 @@ func (d *quorateMQTT) Subscriber(topic, name string, _ int) (consumer, error) {
 func (d *quorateMQTT) Consumer(queues []string, n int) (consumer, error) {
 	return d.topicsOnly.Consumer(queues, n)
 }
+
+func (d *quorateMQTT) Transactional() (*client.Client, error) { return d.topicsOnly.Transactional() }
 
 // mosquitto is a single Mosquitto broker. It confirms messages from memory and saves them to disk
 // every 30 minutes.
@@ -83,7 +85,11 @@ func (m *mosquitto) Subscriber(topic, name string, _ int) (consumer, error) {
 type topicsOnly struct{}
 
 func (topicsOnly) Consumer([]string, int) (consumer, error) {
-	return nil, errors.New("MQTT has no queues: use workloads e and g")
+	return nil, unsupportedError("MQTT has no queues")
+}
+
+func (topicsOnly) Transactional() (*client.Client, error) {
+	return nil, unsupportedError("MQTT has no transactions")
 }
 
 // An mqttConn is an MQTT client connection.
@@ -166,12 +172,12 @@ func (c *mqttConn) Send(q *quota, lat *latencies) error {
 				return err
 			}
 		}
-		if !q.take() {
+		now, ok := q.take()
+		if !ok {
 			err := c.w.Flush()
 			close(sent)
 			return errors.Join(err, <-done)
 		}
-		now := time.Now()
 		sent <- now
 		if err := c.writePacket(&wire.Publish{Topic: c.to[i%len(c.to)].name, QoS: 1, ID: uint16(i%65535 + 1), Payload: c.bodies.next(now)}); err != nil {
 			return err
@@ -235,12 +241,13 @@ func (c *mqttConn) Receive(t *tally, lat *latencies) error {
 		if !ok {
 			continue
 		}
-		ds = append(ds, time.Duration(time.Now().UnixNano()-int64(binary.BigEndian.Uint64(m.Payload))))
+		sent := stampOf(m.Payload)
+		ds = sent.appendAge(ds)
 		if err := c.writePacket(&wire.Ack{Kind: wire.TypePuback, ID: m.ID}); err != nil {
 			t.end()
 			return err
 		}
-		t.add()
+		t.add(sent)
 	}
 	lat.add(ds)
 	return nil

@@ -27,6 +27,15 @@ func profile(s system, work string, l load) (end func()) {
 	if o, ok := s.(*quorateClient); ok && o.openWire {
 		work += "-openwire"
 	}
+	if _, ok := s.(*javaClients); ok {
+		work += "-java"
+	}
+	if _, ok := s.(*overAMQP); ok {
+		work += "-amqp"
+	}
+	if q.otherBuild {
+		work += "-other"
+	}
 	var wg sync.WaitGroup
 	for i := range q.stomp {
 		wg.Go(func() {
@@ -43,6 +52,9 @@ func nodes(s system) *quorate {
 	var of server = s
 	if o, ok := s.(*overAMQP); ok {
 		of = o.server
+	}
+	if j, ok := s.(*javaClients); ok {
+		of = j.system
 	}
 	if q, ok := of.(interface{ nodes() *quorate }); ok {
 		return q.nodes()

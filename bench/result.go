@@ -13,17 +13,22 @@ type result struct {
 	work, system string
 	rate         float64 // messages per second
 	p50, p99     time.Duration
+	p999         time.Duration
 	cpu          float64 // CPU seconds per replica per 100,000 messages
 	busiest      float64 // like cpu, for the busiest replica (the master)
 	clientCPU    float64 // CPU seconds of the benchmark process per 100,000 messages
 	perCore      float64 // messages per CPU second, with the CPU time of all replicas added up
 	written      float64 // bytes written to disk per replica and per body byte sent
 	rss          int64   // resident memory of the largest replica, in bytes
+
+	id     string // the system's name in the -systems flag
+	round  int
+	absent string // why the result has no figures; empty if it has figures
 }
 
 func (r result) String() string {
-	return fmt.Sprintf("%s: %.0f/s, p50 %v, p99 %v, CPU %.2f s/100k/replica, written %.2f, RSS %d MB",
-		r.work, r.rate, formatDuration(r.p50), formatDuration(r.p99), r.cpu, r.written, r.rss>>20)
+	return fmt.Sprintf("%s: %.0f/s, p50 %v, p99 %v, p99.9 %v, CPU %.2f s/100k/replica, written %.2f, RSS %d MB",
+		r.work, r.rate, formatDuration(r.p50), formatDuration(r.p99), formatDuration(r.p999), r.cpu, r.written, r.rss>>20)
 }
 
 // A measurement is in progress from beginMeasurement until its end method is called.
@@ -70,7 +75,7 @@ func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	after := usageOf(m.s.Pids())
 	r, replicas := m.r, float64(len(m.s.Pids()))
 	r.rate = float64(n) / took.Seconds()
-	r.p50, r.p99 = m.lat.quantiles()
+	r.p50, r.p99, r.p999 = m.lat.quantiles()
 	r.cpu = (after.cpu - m.before.cpu) / replicas * 1e5 / float64(n)
 	for i := range after.perProcess {
 		r.busiest = max(r.busiest, (after.perProcess[i]-m.before.perProcess[i])*1e5/float64(n))
@@ -89,6 +94,7 @@ func median(g []result) result {
 	m.rate = medianOf(g, func(r result) float64 { return r.rate })
 	m.p50 = time.Duration(medianOf(g, func(r result) float64 { return float64(r.p50) }))
 	m.p99 = time.Duration(medianOf(g, func(r result) float64 { return float64(r.p99) }))
+	m.p999 = time.Duration(medianOf(g, func(r result) float64 { return float64(r.p999) }))
 	m.cpu = medianOf(g, func(r result) float64 { return r.cpu })
 	m.busiest = medianOf(g, func(r result) float64 { return r.busiest })
 	m.clientCPU = medianOf(g, func(r result) float64 { return r.clientCPU })
@@ -120,20 +126,29 @@ func table(w io.Writer, all []result) {
 		groups[k] = append(groups[k], r)
 	}
 	slices.SortStableFunc(order, func(a, b key) int { return strings.Compare(a.work, b.work) })
-	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB"}}
+	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "p99.9", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB"}}
 	for _, k := range order {
-		rows = append(rows, row(groups[k]))
+		cells := make([]string, len(rows[0]))
+		copy(cells, row(groups[k]))
+		rows = append(rows, cells)
 	}
 	markdown(w, rows)
 }
 
+// row returns the cells for the rounds of one workload and broker. If any round has no figures, the
+// row shows the reason instead, because a median of the other rounds would hide a failure.
 func row(g []result) []string {
+	for _, r := range g {
+		if r.absent != "" {
+			return []string{r.work, r.system, r.absent}
+		}
+	}
 	m := median(g)
 	lo, hi := g[0].rate, g[0].rate
 	for _, r := range g {
 		lo, hi = min(lo, r.rate), max(hi, r.rate)
 	}
-	return []string{m.work, m.system, formatNumber(m.rate), formatNumber(lo) + "–" + formatNumber(hi), formatDuration(m.p50), formatDuration(m.p99),
+	return []string{m.work, m.system, formatNumber(m.rate), formatNumber(lo) + "–" + formatNumber(hi), formatDuration(m.p50), formatDuration(m.p99), formatDuration(m.p999),
 		fmt.Sprintf("%.2f", m.cpu), fmt.Sprintf("%.2f", m.busiest), fmt.Sprintf("%.2f", m.clientCPU), formatNumber(m.perCore), fmt.Sprintf("%.2f", m.written), fmt.Sprint(m.rss >> 20)}
 }
 

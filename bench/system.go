@@ -3,9 +3,8 @@ package main
 import (
 	"fmt"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
+
+	"github.com/quorate/quorate/client"
 )
 
 // A system is a broker under test. A replicated broker is a cluster of three nodes. Queues and
@@ -21,6 +20,8 @@ type system interface {
 	// Subscriber returns a durable subscriber of the topic. The subscription exists when the call
 	// returns.
 	Subscriber(topic, name string, prefetch int) (consumer, error)
+	// Transactional returns a client that can acknowledge and send in one atomic transaction.
+	Transactional() (*client.Client, error)
 }
 
 // A server manages the processes of a system.
@@ -29,6 +30,12 @@ type server interface {
 	Stop()
 	Pids() []int
 }
+
+// An unsupportedError reports that a broker, or the benchmark's client for it, lacks a feature that a
+// workload needs. Its text appears in the table instead of a rate.
+type unsupportedError string
+
+func (e unsupportedError) Error() string { return string(e) }
 
 // A destination is a queue or a topic.
 type destination struct {
@@ -53,89 +60,6 @@ type consumer interface {
 	Close()
 }
 
-// A quota limits the messages that a group of producers sends. It has a deadline, an optional
-// message limit and an optional rate.
-type quota struct {
-	until    time.Time
-	limit    int64 // maximum number of messages; 0 means no limit
-	interval time.Duration
-	next     atomic.Int64 // time of the next send in Unix nanoseconds; used if interval is set
-	sent     atomic.Int64
-}
-
-// newQuota returns a quota that lasts for d. If n is not 0, it also ends after n messages.
-func newQuota(d time.Duration, n int) *quota {
-	return &quota{until: time.Now().Add(d), limit: int64(n)}
-}
-
-// paced limits the quota to n messages per second.
-func (q *quota) paced(n int) *quota {
-	q.interval = time.Second / time.Duration(n)
-	q.next.Store(time.Now().UnixNano())
-	return q
-}
-
-// take waits until the rate allows another message, and reports whether the quota permits sending
-// it.
-func (q *quota) take() bool {
-	if q.interval > 0 {
-		at := time.Unix(0, q.next.Add(int64(q.interval)))
-		if at.After(q.until) {
-			return false
-		}
-		<-time.After(time.Until(at))
-	}
-	if n := q.sent.Add(1); (q.limit > 0 && n > q.limit) || !time.Now().Before(q.until) {
-		q.sent.Add(-1)
-		return false
-	}
-	return true
-}
-
-// A tally counts the messages that a group of consumers receives, and signals the consumers to
-// stop.
-type tally struct {
-	reject bool          // reject every message instead of acknowledging it
-	delay  time.Duration // simulated processing time per message
-
-	received atomic.Int64
-	goal     atomic.Int64
-	once     sync.Once
-	done     chan struct{}
-}
-
-func newTally() *tally {
-	t := &tally{done: make(chan struct{})}
-	t.goal.Store(1 << 62)
-	return t
-}
-
-// add counts one message.
-func (t *tally) add() {
-	if t.received.Add(1) >= t.goal.Load() {
-		t.end()
-	}
-}
-
-// expect sets the number of messages at which the tally is complete.
-func (t *tally) expect(n int64) {
-	t.goal.Store(n)
-	if t.received.Load() >= n {
-		t.end()
-	}
-}
-
-func (t *tally) end() { t.once.Do(func() { close(t.done) }) }
-
-func (t *tally) finished() bool {
-	select {
-	case <-t.done:
-		return true
-	default:
-		return false
-	}
-}
-
 // systems lists the brokers that the -systems flag accepts.
 var systems = []struct {
 	name string
@@ -154,9 +78,13 @@ var systems = []struct {
 	{"activemq-openwire", func() system { return &activemqOpenWire{} }},
 	{"mqtt", func() system { return newQuorateMQTT() }},
 	{"mosquitto", func() system { return &mosquitto{} }},
-	{"amqp", quorateAMQP},
+	{"amqp", func() system { return quorateAMQP(false) }},
+	{"other-amqp", func() system { return quorateAMQP(true) }},
 	{"rabbitmq-amqp", rabbitAMQP},
 	{"artemis-amqp", artemisAMQP},
+	{"java", func() system { return quorateJava(&quorate{}) }},
+	{"other-java", func() system { return quorateJava(&quorate{otherBuild: true}) }},
+	{"activemq-java", activemqJava},
 }
 
 func newSystem(name string) (system, error) {

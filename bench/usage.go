@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -26,14 +25,14 @@ func (l *latencies) add(d []time.Duration) {
 	l.all = append(l.all, d...)
 }
 
-func (l *latencies) quantiles() (p50, p99 time.Duration) {
+func (l *latencies) quantiles() (p50, p99, p999 time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.all) == 0 {
-		return 0, 0
+		return 0, 0, 0
 	}
 	slices.Sort(l.all)
-	return l.all[len(l.all)/2], l.all[len(l.all)*99/100]
+	return l.all[len(l.all)/2], l.all[len(l.all)*99/100], l.all[len(l.all)*999/1000]
 }
 
 // usage is the resource usage of a set of processes since they started.
@@ -101,36 +100,4 @@ func cpuSelf() float64 {
 		return 0
 	}
 	return float64(r.Utime.Sec+r.Stime.Sec) + float64(r.Utime.Usec+r.Stime.Usec)/1e6
-}
-
-// fsyncRate measures the disk without a broker. Three concurrent writers append 1 KiB and sync,
-// repeatedly, for one second.
-func fsyncRate(dir string) (rate float64, p50 time.Duration, err error) {
-	var lat latencies
-	const writers = 3
-	stop := time.Now().Add(time.Second)
-	err = parallel(writers, func(i int) error {
-		f, err := os.Create(filepath.Join(dir, fmt.Sprintf("fsync-%d", i)))
-		if err != nil {
-			return err
-		}
-		defer os.Remove(f.Name())
-		defer f.Close()
-		b := make([]byte, 1024)
-		var ds []time.Duration
-		for time.Now().Before(stop) {
-			t := time.Now()
-			if _, err := f.Write(b); err != nil {
-				return err
-			}
-			if err := syscall.Fdatasync(int(f.Fd())); err != nil {
-				return err
-			}
-			ds = append(ds, time.Since(t))
-		}
-		lat.add(ds)
-		return nil
-	})
-	p50, _ = lat.quantiles()
-	return float64(len(lat.all)) / writers, p50, err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"time"
 )
@@ -10,10 +11,11 @@ type load struct {
 	size        int           // body size in bytes
 	time        time.Duration // how long messages are sent
 	depth       int           // number of messages that workload d drains
-	limit       time.Duration // time limit for filling, and for draining
+	limit       time.Duration // time limit for filling, for draining, and for waiting for the next message
 	queues      int           // number of queues in workload f
 	subscribers int           // number of durable subscribers in workload e
 	clients     int           // number of connections in mode idle
+	rate        int           // messages per second in the end-to-end workloads; 0 means as many as possible
 	rateOnly    bool          // measure only rates, and do not wait for the broker to become idle
 }
 
@@ -30,36 +32,90 @@ var workloads = []struct {
 	{"e", "topic with durable subscribers, deliveries", fanOut},
 	{"f", "many queues, 16 producers and 16 consumers", manyQueues},
 	{"g", "4 topics, each with a producer and a durable subscriber", pairs},
+	{"h", "200 synchronous producers", synchronousProducers},
+	{"i", "16 connections that receive, send and commit", transacted},
+	{"j", "8 requesters, each with a responder", requestReply},
+	{"k", "4 producers of large messages", largeMessages},
+	{"l", "workload c at 70 % of its maximum rate", fixedLoad},
 }
 
-func manyProducers(s system, l load) ([]result, error) {
-	queues := queueNames("a", 4)
+const (
+	synchronousConnections = 200       // producers in workload h
+	largeSize              = 256 << 10 // body size in workload k, in bytes
+	fixedLoadShare         = 0.7       // share of the maximum rate in workload l
+)
+
+func manyProducers(s system, l load) ([]result, error) { return sendOnly(s, "a", l, 16, 100) }
+
+func oneProducer(s system, l load) ([]result, error) { return sendOnly(s, "b", l, 1, 1) }
+
+func synchronousProducers(s system, l load) ([]result, error) {
+	return sendOnly(s, "h", l, synchronousConnections, 1)
+}
+
+func largeMessages(s system, l load) ([]result, error) {
+	l.size = largeSize
+	return sendOnly(s, "k", l, 4, window(l.size))
+}
+
+// sendOnly measures producers that send to up to four queues without consumers. After the
+// measurement it drains the queues to verify that they contain the confirmed messages.
+func sendOnly(s system, work string, l load, producers, window int) ([]result, error) {
+	queues := queueNames(work, min(producers, 4))
 	if err := prepare(s, queues, l.size); err != nil {
 		return nil, err
 	}
-	m := beginMeasurement(s, "a", l)
+	ps, err := open(producers, func(i int) (producer, error) {
+		return s.Producer([]destination{queue(queues[i%len(queues)])}, window, l.size)
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer closeAll(ps)
+	m := beginMeasurement(s, work, l)
 	q := newQuota(l.time, 0)
-	err := produce(s, 16, 100, l.size, q, &m.lat, func(i int) []destination { return []destination{queue(queues[i%4])} })
-	return m.end(q.sent.Load(), q.sent.Load(), err)
+	err = sendAll(ps, q, &m.lat)
+	rs, err := m.end(q.sent.Load(), q.sent.Load(), err)
+	if err == nil {
+		err = verifyBacklog(s, queues, newTally(), q.total().plus(len(queues)), l)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return rs, nil
 }
 
-func oneProducer(s system, l load) ([]result, error) {
-	queues := queueNames("b", 1)
+// verifyBacklog drains the queues into t and checks that t then has the messages that were sent.
+func verifyBacklog(s system, queues []string, t *tally, sent total, l load) error {
+	cs, err := open(len(queues), func(i int) (consumer, error) { return s.Consumer(queues[i:i+1], 2*window(l.size)) })
+	if err != nil {
+		return err
+	}
+	defer closeAll(cs)
+	return t.await(sent, l.limit, startReceiving(cs, t, nil))
+}
+
+func endToEnd(s system, l load) ([]result, error) { return fourQueues(s, "c", "c", l) }
+
+// fourQueues runs 4 producers and 4 consumers on new queues whose names start with prefix.
+func fourQueues(s system, work, prefix string, l load) ([]result, error) {
+	queues := queueNames(prefix, 4)
 	if err := prepare(s, queues, l.size); err != nil {
 		return nil, err
 	}
-	m := beginMeasurement(s, "b", l)
-	q := newQuota(l.time, 0)
-	err := produce(s, 1, 1, l.size, q, &m.lat, func(int) []destination { return []destination{queue(queues[0])} })
-	return m.end(q.sent.Load(), q.sent.Load(), err)
+	return runEndToEnd(s, work, l, 4, 4, queues, 200)
 }
 
-func endToEnd(s system, l load) ([]result, error) {
-	queues := queueNames("c", 4)
-	if err := prepare(s, queues, l.size); err != nil {
+// fixedLoad measures the maximum rate of workload c, and then the latency at a fixed share of that
+// rate.
+func fixedLoad(s system, l load) ([]result, error) {
+	maximum, err := fourQueues(s, "l, maximum", "lmax", l)
+	if err != nil {
 		return nil, err
 	}
-	return runEndToEnd(s, "c", l, 4, 4, queues, 200)
+	l.rate = max(1, int(fixedLoadShare*maximum[0].rate))
+	rs, err := fourQueues(s, "l", "l", l)
+	return append(maximum, rs...), err
 }
 
 // runEndToEnd runs producers and consumers concurrently and measures end-to-end latency. The queues
@@ -71,28 +127,42 @@ func runEndToEnd(s system, work string, l load, producers, consumers int, queues
 		}
 		return part
 	}
-	m := beginMeasurement(s, work, l)
-	t := newTally()
-	received := make(chan error, 1)
-	go func() {
-		received <- consume(s, consumers, prefetch, t, &m.lat, func(i int) []string { return share(i, consumers) })
-	}()
-	q := newQuota(l.time, 0)
-	err := produce(s, producers, window(l.size), l.size, q, nil, func(i int) (to []destination) {
+	cs, err := open(consumers, func(i int) (consumer, error) { return s.Consumer(share(i, consumers), prefetch) })
+	if err != nil {
+		return nil, err
+	}
+	defer closeAll(cs)
+	ps, err := open(producers, func(i int) (producer, error) {
+		var to []destination
 		for _, name := range share(i, producers) {
 			to = append(to, queue(name))
 		}
-		return to
+		return s.Producer(to, window(l.size), l.size)
 	})
-	n := q.sent.Load()
-	t.expect(n + int64(len(queues))) // prepare sent one more message to each queue
 	if err != nil {
-		t.end()
+		return nil, err
 	}
-	if e := awaitConsumers(l.limit, received, t); err == nil {
-		err = e
-	}
+	defer closeAll(ps)
+	m := beginMeasurement(s, work, l)
+	// prepare sent one more message to each queue.
+	n, err := transfer(ps, cs, l, &m.lat, func(sent total) total { return sent.plus(len(queues)) })
 	return m.end(n, n, err)
+}
+
+// transfer runs the producers and the consumers, and returns the number of messages sent. It fails
+// unless the consumers receive what expected derives from the sent messages.
+func transfer(ps []producer, cs []consumer, l load, lat *latencies, expected func(sent total) total) (int64, error) {
+	t := newTally()
+	received := startReceiving(cs, t, lat)
+	q := newQuota(l.time, 0)
+	if l.rate > 0 {
+		q.paced(l.rate)
+	}
+	if err := sendAll(ps, q, nil); err != nil {
+		t.end()
+		return 0, errors.Join(err, <-received)
+	}
+	return q.sent.Load(), t.await(expected(q.total()), l.limit, received)
 }
 
 // window returns the number of unconfirmed messages that a producer may have: 100, or 4 MiB worth
@@ -111,7 +181,7 @@ func drains(s system, l load) ([]result, error) {
 		if err != nil {
 			return rs, err
 		}
-		r, err := drain(s, name, consumers, q.sent.Load()+1, l)
+		r, err := drain(s, name, consumers, q.total().plus(1), l)
 		rs = append(rs, r...)
 		if err != nil {
 			return rs, err
@@ -122,83 +192,55 @@ func drains(s system, l load) ([]result, error) {
 
 // drain consumes the backlog of a queue. If the time limit expires first, the rate covers the
 // messages consumed so far.
-func drain(s system, name string, consumers int, n int64, l load) ([]result, error) {
+func drain(s system, name string, consumers int, sent total, l load) ([]result, error) {
 	m := beginMeasurement(s, fmt.Sprintf("d, %d consumer(s)", consumers), l)
+	cs, err := open(consumers, func(int) (consumer, error) { return s.Consumer([]string{name}, 1000) })
+	if err != nil {
+		return m.end(0, 0, err)
+	}
+	defer closeAll(cs)
 	t := newTally()
-	t.expect(n)
-	received := make(chan error, 1)
-	go func() {
-		received <- consume(s, consumers, 1000, t, nil, func(int) []string { return []string{name} })
-	}()
-	err := awaitConsumers(l.limit, received, t)
+	began := time.Now()
+	timeout := time.AfterFunc(l.limit, t.end)
+	defer timeout.Stop()
+	t.expect(sent.count)
+	err = <-startReceiving(cs, t, nil)
+	// A drain that the time limit ends cannot be verified, but its rate counts only received messages.
+	if cutShort := t.received.Load() < sent.count && time.Since(began) >= l.limit; err == nil && !cutShort {
+		err = t.verify(sent)
+	}
 	return m.end(t.received.Load(), t.received.Load(), err)
 }
 
 func fanOut(s system, l load) ([]result, error) {
-	t := newTally()
-	var subs []consumer
-	defer func() {
-		for _, c := range subs {
-			c.Close()
-		}
-	}()
-	for i := range l.subscribers {
-		c, err := s.Subscriber("e", fmt.Sprintf("sub%d", i), 100)
-		if err != nil {
-			return nil, fmt.Errorf("durable subscriber %d: %w", i, err)
-		}
-		subs = append(subs, c)
-	}
-	m := beginMeasurement(s, "e", l)
-	received := make(chan error, 1)
-	go func() {
-		received <- parallel(len(subs), func(i int) error { return subs[i].Receive(t, &m.lat) })
-	}()
-	q := newQuota(l.time, 0)
-	err := produce(s, 1, 20, l.size, q, nil, func(int) []destination { return []destination{{"e", true}} })
-	n := q.sent.Load()
-	t.expect(n * int64(len(subs)))
-	if err != nil {
-		t.end()
-	}
-	if e := awaitConsumers(l.limit, received, t); err == nil {
-		err = e
-	}
-	return m.end(n*int64(len(subs)), n, err)
+	return publish(s, "e", l, []string{"e"}, l.subscribers, 20, 100)
 }
 
 // pairs runs one producer and one durable subscriber per topic.
 func pairs(s system, l load) ([]result, error) {
-	topics, t := queueNames("g", 4), newTally()
-	var subs []consumer
-	defer func() {
-		for _, c := range subs {
-			c.Close()
-		}
-	}()
-	for i, topic := range topics {
-		c, err := s.Subscriber(topic, fmt.Sprintf("pair%d", i), 200)
+	return publish(s, "g", l, queueNames("g", 4), 1, window(l.size), 200)
+}
+
+// publish runs one producer and the given number of durable subscribers per topic. The rate counts
+// deliveries.
+func publish(s system, work string, l load, topics []string, subscribers, window, prefetch int) ([]result, error) {
+	var cs []consumer
+	defer func() { closeAll(cs) }()
+	for i := range len(topics) * subscribers {
+		c, err := s.Subscriber(topics[i%len(topics)], fmt.Sprintf("%s%d", work, i), prefetch)
 		if err != nil {
 			return nil, fmt.Errorf("durable subscriber %d: %w", i, err)
 		}
-		subs = append(subs, c)
+		cs = append(cs, c)
 	}
-	m := beginMeasurement(s, "g", l)
-	received := make(chan error, 1)
-	go func() {
-		received <- parallel(len(subs), func(i int) error { return subs[i].Receive(t, &m.lat) })
-	}()
-	q := newQuota(l.time, 0)
-	err := produce(s, len(topics), window(l.size), l.size, q, nil, func(i int) []destination { return []destination{{topics[i], true}} })
-	n := q.sent.Load()
-	t.expect(n)
+	ps, err := open(len(topics), func(i int) (producer, error) { return s.Producer([]destination{{topics[i], true}}, window, l.size) })
 	if err != nil {
-		t.end()
+		return nil, err
 	}
-	if e := awaitConsumers(l.limit, received, t); err == nil {
-		err = e
-	}
-	return m.end(n, n, err)
+	defer closeAll(ps)
+	m := beginMeasurement(s, work, l)
+	n, err := transfer(ps, cs, l, &m.lat, func(sent total) total { return sent.times(subscribers) })
+	return m.end(n*int64(subscribers), n, err)
 }
 
 func manyQueues(s system, l load) ([]result, error) {
@@ -239,50 +281,72 @@ func prepare(s system, queues []string, size int) error {
 		return err
 	}
 	defer p.Close()
-	if err := p.Send(newQuota(2*time.Minute, len(queues)), nil); err != nil {
+	q := newQuota(2*time.Minute, len(queues))
+	q.unstamped = true
+	if err := p.Send(q, nil); err != nil {
 		return fmt.Errorf("create the queues: %w", err)
 	}
 	return nil
 }
 
+// produce connects the producers and sends until the quota is used up.
 func produce(s system, producers, window, size int, q *quota, lat *latencies, to func(i int) []destination) error {
-	return parallel(producers, func(i int) error {
-		p, err := s.Producer(to(i), window, size)
-		if err != nil {
-			return fmt.Errorf("producer %d: %w", i, err)
-		}
-		defer p.Close()
-		if err := p.Send(q, lat); err != nil {
-			return fmt.Errorf("producer %d: %w", i, err)
-		}
-		return nil
-	})
-}
-
-func consume(s system, consumers, prefetch int, t *tally, lat *latencies, queues func(i int) []string) error {
-	return parallel(consumers, func(i int) error {
-		c, err := s.Consumer(queues(i), prefetch)
-		if err != nil {
-			t.end()
-			return fmt.Errorf("consumer %d: %w", i, err)
-		}
-		defer c.Close()
-		if err := c.Receive(t, lat); err != nil {
-			return fmt.Errorf("consumer %d: %w", i, err)
-		}
-		return nil
-	})
-}
-
-// awaitConsumers waits for the consumers to finish, and stops them after d.
-func awaitConsumers(d time.Duration, received chan error, t *tally) error {
-	select {
-	case err := <-received:
+	ps, err := open(producers, func(i int) (producer, error) { return s.Producer(to(i), window, size) })
+	if err != nil {
 		return err
-	case <-time.After(d):
-		t.end()
-		return <-received
 	}
+	defer closeAll(ps)
+	return sendAll(ps, q, lat)
+}
+
+// open connects n clients concurrently. If one fails, open closes the others.
+func open[C interface{ Close() }](n int, connect func(i int) (C, error)) ([]C, error) {
+	all, connected := make([]C, n), make([]bool, n)
+	err := parallel(n, func(i int) (err error) {
+		all[i], err = connect(i)
+		connected[i] = err == nil
+		return err
+	})
+	if err == nil {
+		return all, nil
+	}
+	for i, c := range all {
+		if connected[i] {
+			c.Close()
+		}
+	}
+	return nil, fmt.Errorf("connect: %w", err)
+}
+
+func closeAll[C interface{ Close() }](all []C) {
+	for _, c := range all {
+		c.Close()
+	}
+}
+
+func sendAll(ps []producer, q *quota, lat *latencies) error {
+	return parallel(len(ps), func(i int) error {
+		if err := ps[i].Send(q, lat); err != nil {
+			return fmt.Errorf("producer %d: %w", i, err)
+		}
+		return nil
+	})
+}
+
+// startReceiving runs the consumers until the tally is complete. The channel then yields their first
+// error.
+func startReceiving(cs []consumer, t *tally, lat *latencies) <-chan error {
+	received := make(chan error, 1)
+	go func() {
+		received <- parallel(len(cs), func(i int) error {
+			if err := cs[i].Receive(t, lat); err != nil {
+				t.end()
+				return fmt.Errorf("consumer %d: %w", i, err)
+			}
+			return nil
+		})
+	}()
+	return received
 }
 
 func parallel(n int, f func(i int) error) error {
