@@ -35,6 +35,7 @@ unit: ## run the package tests with the race detector
 	@test -n "$(race)" || echo "There is no C compiler, so the race detector is off."
 	./scripts/racetest.sh $(GO) test -vet=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
 	$(GO) test -vet=off -timeout 15m ./cluster/zookeeper
+	$(GO) -C bench test -vet=off .
 
 # The packages run one at a time, because a cluster that is starved of CPU holds spurious
 # elections. The simulation uses virtual time, so it runs alongside at the lowest priority.
@@ -212,13 +213,19 @@ torture-hours: ## print the hours of torture testing for each revision
 
 ##@ Benchmarks
 .PHONY: bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog
-.PHONY: bench-availability bench-standby bench-import bench-dead-letters
+.PHONY: bench-availability bench-standby bench-import bench-dead-letters bench-ratios bench-java
 
 # The runs of the brokers are interleaved.
-bench: build ## compare with other brokers: workloads (a) to (f), OpenWire, MQTT, AMQP; see docs/benchmarks.md
+bench: build ## compare with other brokers: all workloads, the Java client, OpenWire, MQTT, AMQP; see docs/benchmarks.md
 	$(GO) -C bench run . -rounds 3
 	$(GO) -C bench run . -mode protocols -workloads a,b,c -rounds 5
-	$(MAKE) bench-mqtt bench-amqp
+	$(MAKE) bench-java bench-mqtt bench-amqp
+
+bench-ratios: build ## print the ratios to NATS, to the disk and between AMQP and STOMP from one interleaved run
+	$(GO) -C bench run . -mode ratios -rounds 5
+
+bench-java: build ## compare with ActiveMQ, using ActiveMQ's Java client
+	$(GO) -C bench run . -mode java
 
 bench-mqtt: build ## compare MQTT QoS 1 with Mosquitto; measure 10,000 idle connections of each protocol
 	./scripts/brokers.sh
