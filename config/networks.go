@@ -146,7 +146,7 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 		}
 		note, err = n.addBrokers(&c)
 	}
-	l.addResult(&f, note, err)
+	l.addResult(&f, note, redactPieces(err, uri))
 	if err != nil {
 		return false
 	}

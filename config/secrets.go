@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 )
@@ -23,6 +24,7 @@ var (
 	// nextURI matches the text that ends an option of a URI in a list of URIs.
 	nextURI            = regexp.MustCompile(`^(\)*,(\s|\\[nrt])*[a-z+]+:[/(]|\)+(\?|"|:|$))`)
 	placeholderDefault = regexp.MustCompile(`(\$\{[\w.]+:-?)[^}]*\}`)
+	quotedText         = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 	assignment         = regexp.MustCompile(`([\w.\-]+)(\s*=\s*)("(?:[^"\\]|\\.)*"|\\"(?:[^"\\]|\\[^"])*(\\")?)`)
 )
 
@@ -46,7 +48,15 @@ func knownOption(name string) bool {
 // redactURIs hides the user name and password in each URI in text. It also hides the value of each
 // URI option for which hide returns true.
 func redactURIs(text string, hide func(name, value string) bool) string {
-	text = userInfo.ReplaceAllString(text, "://"+hidden+"@$1")
+	// The options come first, because an @ in a password option looks like the end of a user name.
+	return userInfo.ReplaceAllString(redactOptions(text, hide), "://"+hidden+"@$1")
+}
+
+// isSecretOption reports whether the name of a URI option is that of a secret.
+func isSecretOption(name, _ string) bool { return secretName.MatchString(name) }
+
+// redactOptions hides the value of each URI option for which hide returns true.
+func redactOptions(text string, hide func(name, value string) bool) string {
 	var b strings.Builder
 	for {
 		at := uriOption.FindStringSubmatchIndex(text)
@@ -58,9 +68,28 @@ func redactURIs(text string, hide func(name, value string) bool) string {
 		b.WriteString(text[:at[1]])
 		if text = rest; hide(name, value) {
 			b.WriteString(hidden)
+			if strings.Contains(value, "@") && !secretName.MatchString(name) {
+				b.WriteString("@" + hidden) // the option may be the end of the password in user:password@host
+			}
 			text = rest[len(value):]
 		}
 	}
+}
+
+// redactPieces hides each quoted text in an error about uri that may be a piece of a secret. A
+// delimiter in a password splits the URI, and redactURIs cannot recognize the pieces.
+func redactPieces(err error, uri string) error {
+	uri = strings.Join(strings.Fields(uri), "")
+	visible := redactURIs(uri, isSecretOption)
+	if err == nil || visible == uri {
+		return err
+	}
+	return errors.New(quotedText.ReplaceAllStringFunc(err.Error(), func(quoted string) string {
+		if strings.Contains(visible, redactURIs(quoted[1:len(quoted)-1], isSecretOption)) {
+			return quoted
+		}
+		return `"` + hidden + `"`
+	}))
 }
 
 // optionEnd returns the length of the option value at the start of text, which may be a quoted Go string.

@@ -340,7 +340,7 @@ func (l *loader) finding(e *element, v Verdict, reason string) {
 func clip(s string) string {
 	const maxLen = 120
 	if len(s) > maxLen { // after the cut, a password in a URI could not be recognized
-		s = userInfo.ReplaceAllString(s, "://"+hidden+"@$1")
+		s = redactURIs(s, isSecretOption)
 	}
 	if len(s) <= maxLen {
 		return s
