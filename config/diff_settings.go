@@ -195,15 +195,27 @@ func (all settingGroups) addPolicies(m *Messaging) {
 		return v
 	}
 	defaults := policyValues(PolicyOf("", ""), HeaderInterceptor{})
+	var order entryOrder
 	for _, p := range policies {
-		all.set(partPolicies, entryName("policyEntry", p.Kind, p.Pattern), Immediately, policyValues(p, m.HeaderInterceptor(&p)), defaults)
+		order.add(p.Kind, p.Pattern)
+	}
+	for _, p := range policies {
+		v := policyValues(p, m.HeaderInterceptor(&p))
+		v["overrides"] = order.overriddenBy(p.Kind, p.Pattern)
+		all.set(partPolicies, entryName("policyEntry", p.Kind, p.Pattern), Immediately, v, defaults)
 	}
 	var redelivery Redelivery
 	setDefaults(&target{redelivery: &redelivery}, "redelivery.")
 	redelivery.BackOff = 1 // without useExponentialBackOff
 	defaults = valuesOf(redelivery)
+	order = nil
 	for _, r := range redeliveries {
-		all.set(partPolicies, entryName("redeliveryPolicy", r.Kind, r.Pattern), Immediately, valuesOf(r, "Kind", "Pattern"), defaults)
+		order.add(r.Kind, r.Pattern)
+	}
+	for _, r := range redeliveries {
+		v := valuesOf(r, "Kind", "Pattern")
+		v["overrides"] = order.overriddenBy(r.Kind, r.Pattern)
+		all.set(partPolicies, entryName("redeliveryPolicy", r.Kind, r.Pattern), Immediately, v, defaults)
 	}
 }
 
