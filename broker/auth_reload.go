@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
 )
@@ -70,9 +72,16 @@ func (s *Subscription) recheckAccess() error {
 	if err != nil {
 		return err
 	}
-	durable := s.spec.durable()
+	c.r.registry.mu.RLock()
+	patterns := slices.Clone(s.pattern) // master.watches may give another answer since a reload
+	c.r.registry.mu.RUnlock()
 	for _, d := range all {
-		if err := c.mayRead(d, durable); err != nil {
+		if slices.Contains(patterns, d) || s.browser != nil && c.r.watches(d) {
+			err = c.may(access.Read, d)
+		} else {
+			err = c.checkAccess((*access.Guard).CheckAll, access.Read, d)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -82,7 +91,7 @@ func (s *Subscription) recheckAccess() error {
 		}
 	}
 	for _, d := range all {
-		if !durable && s.browser == nil && c.r.watches(d) {
+		if slices.Contains(patterns, d) {
 			s.find(d)
 		}
 	}

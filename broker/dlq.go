@@ -32,9 +32,15 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	// in memory.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.isComposite(to) }
 	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, box.nonPersistent(e, m), cause))) {
-		s.moveMessageToDLQ(box, e, m, cause)
+		s.moveMessageToDLQ(box, e, m, e.Bare, cause)
 		return
 	}
+	s.loadForMove(box, e, func(m *message.Message) { s.moveMessageToDLQ(box, e, m, false, cause) })
+}
+
+// loadForMove reads the message of a pending move with its body, and passes it to fn. If the
+// message no longer exists, it ends the move instead.
+func (s *shard) loadForMove(box *mailbox, e *queue.Entry, fn func(*message.Message)) {
 	s.loader.inbox.post(request{box: box, query: &queue.Query{Entries: []*queue.Entry{e}}, key: box.offloaded, retry: true, then: func(p *page) {
 		if len(p.entries) == 0 {
 			// The message no longer exists. If it was persistent, it was counted when it left the
@@ -42,11 +48,12 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 			s.settleMoved(&exit{box: box, entry: e, reason: ReasonSpillLost})
 			return
 		}
-		s.moveMessageToDLQ(box, e, p.entries[0].Value.(*message.Message), cause)
+		fn(p.entries[0].Value.(*message.Message))
 	}})
 }
 
-func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, cause queue.Cause) {
+// moveMessageToDLQ continues moveToDLQ. bare means that m lacks its body.
+func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, bare bool, cause queue.Cause) {
 	nonPersistent := box.nonPersistent(e, m)
 	to := box.deadLettersTo(m, nonPersistent, cause)
 	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(nonPersistent, cause) {
@@ -68,8 +75,15 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		return
 	}
 	s.resolveDLQ(to, func(g dlqTarget) {
-		b.letter, b.to = deadLetter(s.r.asCopy(m), box, to, b.cause, s.r.now()), g
-		s.moves.add(s, b)
+		add := func(m *message.Message) {
+			b.msg, b.letter, b.to = m, deadLetter(s.r.asCopy(m), box, to, b.cause, s.r.now()), g
+			s.moves.add(s, b)
+		}
+		if bare && (g.topic != nil || g.route != nil) { // a reload has changed the destination since moveToDLQ
+			s.loadForMove(box, e, add)
+		} else {
+			add(m)
+		}
 	})
 }
 

@@ -457,7 +457,7 @@ func (r *master) lookupDLQ(d message.Destination) (dlqTarget, bool) {
 	}
 	if d.Kind.IsTopic() {
 		t, err := r.topic(createDLQOp, d)
-		if err != nil {
+		if err != nil || r.rules().declaring() {
 			return dlqTarget{}, false
 		}
 		return dlqTarget{boxes: r.deadLetterTargets(d.Name), topic: t}, true

@@ -27,8 +27,15 @@ func (r *master) createDeadLetterTarget(d message.Destination) (g dlqTarget, err
 		g.boxes = make([]*mailbox, 1)
 		g.boxes[0], err = r.queue(r.ctx, createDLQOp, d)
 	}
-	if err != nil || !r.isComposite(d) {
+	if err != nil {
 		return g, err
+	}
+	if !r.isComposite(d) {
+		if d.Kind.IsTopic() {
+			r.rules().awaitDeclared() // a missing consumer queue of a virtual topic would receive no copy
+			g.boxes = r.deadLetterTargets(d.Name)
+		}
+		return g, nil
 	}
 	if g.route, err = r.routeTo(r.ctx, createDLQOp, d, nil); err != nil && r.usage.shouldLog("forward "+d.Name) {
 		r.logFailure(err, "Cannot forward dead letters; they go to the composite destination itself", "destination", d.String())

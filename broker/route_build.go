@@ -96,7 +96,12 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 		}
 		c = rest
 	}
-	if err := b.from.mayCreate(d); err != nil {
+	err := b.from.mayCreate(d)
+	if err != nil && len(b.path) > 1 { // the target of a composite destination may be about to be created
+		b.rules.awaitDeclared()
+		err = b.from.mayCreate(d)
+	}
+	if err != nil {
 		return err
 	}
 	if b.checkOnly {
@@ -202,17 +207,35 @@ func (rs *ruleSet) awaitVirtualQueues(topic string) {
 	r := rs.master
 	for _, v := range rs.Virtual.Topics {
 		if Match(v.Name, topic) {
-			if r.registry.declared != nil {
-				<-r.registry.declared
-			}
-			if rs.declared != nil {
-				<-rs.declared
-			}
+			rs.awaitDeclared()
 			if v.SelectorAware {
 				<-r.retained.selectors.loaded
 			}
 		}
 	}
+}
+
+// awaitDeclared waits until the configured destinations exist, or the broker stops.
+func (rs *ruleSet) awaitDeclared() {
+	for _, declared := range [...]chan struct{}{rs.master.registry.declared, rs.declared} {
+		if declared != nil {
+			<-declared
+		}
+	}
+}
+
+// declaring reports whether awaitDeclared would block.
+func (rs *ruleSet) declaring() bool {
+	for _, declared := range [...]chan struct{}{rs.master.registry.declared, rs.declared} {
+		select {
+		case <-declared:
+		default:
+			if declared != nil {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (b *router) addTarget(box *mailbox, c condition) {
