@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-
 	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/testkit/proc"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/quorate/quorate/test/torture/resident"
+	"github.com/quorate/quorate/test/torture/internal/resident"
 )
 
 // Options configures a trial. It is passed to the trial's process as JSON.

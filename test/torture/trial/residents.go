@@ -7,8 +7,8 @@ import (
 
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/test/torture/internal/resident"
 	"github.com/quorate/quorate/test/torture/nemesis"
-	"github.com/quorate/quorate/test/torture/resident"
 )
 
 // residentShare is the traffic of the residents, as a fraction of Options.Rate.

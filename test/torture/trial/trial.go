@@ -14,8 +14,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/hosts"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
+	"github.com/quorate/quorate/test/torture/internal/resident"
 	"github.com/quorate/quorate/test/torture/nemesis"
-	"github.com/quorate/quorate/test/torture/resident"
 )
 
 // Time limits and intervals. The limits allow for a busy machine.
