@@ -1,10 +1,12 @@
 package broker_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 const largeBody = 64 << 10
@@ -81,5 +83,42 @@ func TestConsumerThatDoesNotReadHasABudget(t *testing.T) {
 	}
 	if n := len(slow.got); n > fits+1 {
 		t.Fatalf("the edge holds %d unwritten deliveries, want at most %d", n, fits+1)
+	}
+}
+
+func TestBranchThroughEdges(t *testing.T) {
+	for _, commit := range []bool{true, false} {
+		k := newCluster(t, broker.Config{})
+		c, manager, x := k.connect(k.a, ""), k.connect(k.b, ""), store.Xid{Format: 1, Global: "g"}
+		c.send(nil, stored(q, "in"))
+		c.consume("q")
+		work := func(in, out string) {
+			tx, err := c.Branch(x, false)
+			check(t, err)
+			c.ack(tx, c.expect(in)...)
+			c.send(tx, stored(q, out))
+			check(t, finish(t, func(done func(error)) { manager.Prepare(x, func(_ bool, err error) { done(err) }) }))
+		}
+		work("in", "out")
+		check(t, finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }))
+		x.Global = "h"
+		if err := finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }); !errors.Is(err, broker.ErrNoBranch) {
+			t.Fatalf("the commit of an unknown branch returned %v", err)
+		}
+		x.Global = "i"
+		work("out", "last")
+		k.Crash()
+		c.closedBecause("an XA transaction")
+		if all := manager.Branches(); len(all) != 1 || all[0].Xid != x {
+			t.Fatalf("the prepared branches are %v", all)
+		}
+		manager.consume("q")
+		if commit {
+			check(t, finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }))
+			manager.expectOnly(q, "last")
+		} else {
+			check(t, finish(t, func(done func(error)) { manager.RollbackBranch(x, done) }))
+			manager.expectOnly(q, "out")
+		}
 	}
 }

@@ -99,6 +99,24 @@ func TestWeakClaimYields(t *testing.T) {
 	second.expectOnly(q)
 }
 
+func TestGateHoldsDeliveriesAndRequests(t *testing.T) {
+	k := newCluster(t, broker.Config{})
+	first, second := k.connect(k.a, ""), k.connect(k.b, "")
+	first.send(nil, stored(q, "claimed"))
+	second.subscribe(broker.Spec{Destination: q, Prefetch: 1})
+	d := second.expect("claimed")
+	first.consume("q")
+	k.EndTerm()
+	k.b.Detach()
+	k.BeginTerm()
+	sent := first.post(stored(q, "next"), nil)
+	k.b.Attach()
+	k.OpenGate()
+	check(t, await(t, sent))
+	first.expect("next")
+	second.ack(nil, d...)
+}
+
 func TestSessionClosingReasons(t *testing.T) {
 	const interrupted, missed = "was interrupted", "a master has served without them"
 	for name, c := range map[string]struct {

@@ -1,0 +1,165 @@
+package broker_test
+
+import (
+	"context"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"iter"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// A subject has one object of each type that protocols use.
+type subject struct {
+	t        *testing.T
+	client   *client
+	delivery *broker.Delivery
+	tx       *broker.Tx
+	results  outcome // receives the calls of the callbacks
+	awaited  int
+}
+
+func newSubject(t *testing.T, b *broker.Broker) *subject {
+	c, err := dial(t, b, broker.ConnInfo{ID: "connection", ClientID: "id"})
+	check(t, err)
+	c.send(nil, stored(q, "m"))
+	c.subscribe(broker.Spec{Destination: q, ID: "consumer", Prefetch: 1})
+	return &subject{t: t, client: c, delivery: await(t, c.got), tx: c.begin(), results: newOutcome()}
+}
+
+func (s *subject) receivers() []any { return []any{s.client.Conn, s.delivery.Sub, s.tx, s.delivery} }
+
+// argument returns a valid argument of the given type.
+func (s *subject) argument(typ reflect.Type) reflect.Value {
+	for _, v := range append(s.receivers(),
+		q, stored(q, "argument"), broker.Spec{Destination: q}, &broker.Spec{Destination: q}, message.TempQueue, store.Xid{Format: 1, Global: "g"}, "name", []string{"name"}, 1, uint64(1),
+		func() {}, func() int { return 1 }, s.results.done, func(_ bool, err error) { s.results <- err }, context.Background(), broker.ErrClosed,
+	) {
+		if value := reflect.ValueOf(v); value.Type().AssignableTo(typ) {
+			if typ.Kind() == reflect.Func && typ.NumIn() > 0 {
+				s.awaited++
+			}
+			return value
+		}
+	}
+	return reflect.Zero(typ)
+}
+
+// call calls a method, and returns the parts of its results that must not depend on the node.
+func (s *subject) call(receiver int, name string) (results []any) {
+	method := reflect.ValueOf(s.receivers()[receiver]).MethodByName(name)
+	var args []reflect.Value
+	for i := range method.Type().NumIn() {
+		args = append(args, s.argument(method.Type().In(i)))
+	}
+	for _, v := range method.Call(args) {
+		switch r := v.Interface().(type) {
+		case error:
+			results, s.awaited = append(results, broker.KindOf(r)), 0
+		case nil, bool, int, uint64, string, []string, broker.Spec, []broker.Unacked, iter.Seq2[broker.Retained, error]:
+			results = append(results, r)
+		}
+	}
+	for range s.awaited {
+		if err := await(s.t, s.results); err != nil {
+			results = append(results, broker.KindOf(err))
+		}
+	}
+	if name != "Close" {
+		s.client.alive()
+	}
+	return results
+}
+
+// TestEveryMethodWorksOnAnEdge calls each exported method on the master and on an edge, and compares
+// the results. A method that does not forward to the master uses state that an edge lacks.
+func TestEveryMethodWorksOnAnEdge(t *testing.T) {
+	for i, receiver := range []any{new(broker.Conn), new(broker.Subscription), new(broker.Tx), new(broker.Delivery)} {
+		typ := reflect.TypeOf(receiver)
+		for m := range typ.NumMethod() {
+			name := typ.Method(m).Name
+			t.Run(typ.Elem().Name()+"."+name, func(t *testing.T) {
+				direct, relayed := newCluster(t, broker.Config{}), newCluster(t, broker.Config{})
+				want, got := newSubject(t, direct.Broker).call(i, name), newSubject(t, relayed.a.Broker()).call(i, name)
+				if !reflect.DeepEqual(got, want) {
+					t.Errorf("the edge returns %v, and the master %v", got, want)
+				}
+			})
+		}
+	}
+}
+
+// TestEveryCallHasAHandler compares the names of the calls that an edge makes with those that the master handles.
+func TestEveryCallHasAHandler(t *testing.T) {
+	senders := []string{"ask", "query", "check", "tell", "newCall", "callOnce", "edgeDeleteTemp", "edgeDecide", "edgeEndBranch"}
+	files, err := filepath.Glob("*.go")
+	check(t, err)
+	called, handled := map[string]bool{}, map[string]bool{}
+	note := func(names map[string]bool, list ...ast.Expr) {
+		for _, e := range list {
+			if text, ok := e.(*ast.BasicLit); ok && text.Kind == token.STRING && token.IsExported(strings.Trim(text.Value, `"`)) {
+				names[text.Value] = true
+			}
+		}
+	}
+	for _, name := range slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		check(t, err)
+		handles := name == "relay_call.go" || name == "will_edge.go"
+		ast.Inspect(file, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.CallExpr:
+				if slices.Contains(senders, lastName(n.Fun)) {
+					note(called, n.Args...)
+				}
+			case *ast.KeyValueExpr:
+				if lastName(n.Key) == "text" {
+					note(called, n.Value)
+				}
+			case *ast.CaseClause:
+				if handles {
+					note(handled, n.List...)
+				}
+			case *ast.BinaryExpr:
+				if handles {
+					note(handled, n.Y)
+				}
+			}
+			return true
+		})
+	}
+	for name := range called {
+		if !handled[name] {
+			t.Errorf("the master has no handler for the call %s", name)
+		}
+	}
+	for name := range handled {
+		if !called[name] {
+			t.Errorf("no edge makes the call %s", name)
+		}
+	}
+	if len(called) == 0 {
+		t.Error("no call was found")
+	}
+}
+
+// lastName returns the name of a function or field, without its receiver and type arguments.
+func lastName(e ast.Expr) string {
+	switch e := e.(type) {
+	case *ast.Ident:
+		return e.Name
+	case *ast.SelectorExpr:
+		return e.Sel.Name
+	case *ast.IndexExpr:
+		return lastName(e.X)
+	}
+	return ""
+}
