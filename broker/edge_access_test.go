@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -45,7 +46,7 @@ func TestPermissionsThroughAnEdge(t *testing.T) {
 		"no reader at a new master": {func(k *cluster, set func(string)) { set("w"); k.Transfer() }, true},
 		"no writer at a new master": {func(k *cluster, set func(string)) { set("r"); k.Crash() }, false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		simulate(t, name, func(t *testing.T) {
 			var guard atomic.Pointer[access.Guard]
 			set := func(groups string) { guard.Store(guardFor(groups)) }
 			set("r,w")
@@ -77,44 +78,45 @@ func TestPermissionsThroughAnEdge(t *testing.T) {
 }
 
 func TestMasterRefusesAnEdgeWithoutLogins(t *testing.T) {
-	guard := guardFor("r,w")
-	var cfg broker.Config
-	cfg.Access = func() *access.Guard { return guard }
-	n := solo.Start(t, cfg)
-	e := n.AddEdge("open")
-	e.Detach()
-	e.Edge = broker.NewEdge(broker.Config{}, e.Name)
-	await(t, e.Attach())
-	_, err := dial(t, e.Broker(), ann)
-	wantKind(t, err, broker.KindSecurity)
-	_, err = dial(t, e.Broker(), broker.ConnInfo{Trusted: true})
-	wantKind(t, err, broker.KindNotMaster)
-	eventually(t, func() error { return errors.Join(e.CheckEmpty(), n.Broker.CheckEmpty()) })
+	synctest.Test(t, func(t *testing.T) {
+		guard := guardFor("r,w")
+		var cfg broker.Config
+		cfg.Access = func() *access.Guard { return guard }
+		n := solo.Start(t, cfg)
+		e := n.AddEdge("open")
+		e.Detach()
+		e.Edge = broker.NewEdge(broker.Config{}, e.Name)
+		await(t, e.Attach())
+		_, err := dial(t, e.Broker(), ann)
+		wantKind(t, err, broker.KindSecurity)
+		_, err = dial(t, e.Broker(), broker.ConnInfo{Trusted: true})
+		wantKind(t, err, broker.KindNotMaster)
+		eventually(t, func() error { return errors.Join(e.CheckEmpty(), n.Broker.CheckEmpty()) })
+	})
 }
 
 func TestTokenExpiresAfterAResume(t *testing.T) {
-	i := issuer.New(t)
-	realms, err := access.ParseRealms([]byte(`a { org.apache.activemq.jaas.OAuth2LoginModule required issuer="` + i.URL + `" audience="*" jwksFile="keys.json"; };`))
-	check(t, err)
-	chain, _, err := realms[0].Build(access.Reading{
-		Expand:  func(text string) (string, error) { return text, nil },
-		Decrypt: func(_, value string) (string, error) { return value, nil },
-		Read:    func(string) ([]byte, error) { return []byte(i.KeySet()), nil },
-		Trust:   func(*tls.Config) error { return nil },
+	i := issuer.New(t) // its listener would stop the simulated clock
+	synctest.Test(t, func(t *testing.T) {
+		realms, err := access.ParseRealms([]byte(`a { org.apache.activemq.jaas.OAuth2LoginModule required issuer="` + i.URL + `" audience="*" jwksFile="keys.json"; };`))
+		check(t, err)
+		chain, _, err := realms[0].Build(access.Reading{
+			Expand:  func(text string) (string, error) { return text, nil },
+			Decrypt: func(_, value string) (string, error) { return value, nil },
+			Read:    func(string) ([]byte, error) { return []byte(i.KeySet()), nil },
+			Trust:   func(*tls.Config) error { return nil },
+		})
+		check(t, err)
+		guard := &access.Guard{Login: chain}
+		k := newCluster(t, broker.Config{Access: func() *access.Guard { return guard }})
+		lasting, err := dial(t, k.a.Broker(), broker.ConnInfo{Password: i.Token("ann", nil)})
+		check(t, err)
+		expiring, err := dial(t, k.a.Broker(), broker.ConnInfo{Password: i.Token("bob", issuer.Claims{"exp": time.Now().Unix() + 5})})
+		check(t, err)
+		k.Crash()
+		if err := await(t, expiring.closed); !errors.Is(err, broker.ErrTokenExpired) {
+			t.Fatalf("the connection was closed with %v", err)
+		}
+		lasting.send(nil, stored(q, "m"))
 	})
-	check(t, err)
-	guard := &access.Guard{Login: chain}
-	k := newCluster(t, broker.Config{Access: func() *access.Guard { return guard }})
-	lasting, err := dial(t, k.a.Broker(), broker.ConnInfo{Password: i.Token("ann", nil)})
-	check(t, err)
-	var expiring *client
-	eventually(t, func() (err error) { // on a slow machine, the token may expire before the login
-		expiring, err = dial(t, k.a.Broker(), broker.ConnInfo{Password: i.Token("bob", issuer.Claims{"exp": time.Now().Unix() + 1})})
-		return err
-	})
-	k.Crash()
-	if err := await(t, expiring.closed); !errors.Is(err, broker.ErrTokenExpired) && !errors.Is(err, broker.ErrUnknown) {
-		t.Fatalf("the connection was closed with %v", err)
-	}
-	lasting.send(nil, stored(q, "m"))
 }

@@ -86,7 +86,7 @@ func TestEveryMethodWorksOnAnEdge(t *testing.T) {
 		typ := reflect.TypeOf(receiver)
 		for m := range typ.NumMethod() {
 			name := typ.Method(m).Name
-			t.Run(typ.Elem().Name()+"."+name, func(t *testing.T) {
+			simulate(t, typ.Elem().Name()+"."+name, func(t *testing.T) {
 				direct, relayed := newCluster(t, broker.Config{}), newCluster(t, broker.Config{})
 				want, got := newSubject(t, direct.Broker).call(i, name), newSubject(t, relayed.a.Broker()).call(i, name)
 				if !reflect.DeepEqual(got, want) {

@@ -3,6 +3,7 @@ package broker_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -29,7 +30,7 @@ func withFullQueue(t *testing.T) (*cluster, *client) {
 
 func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 	for name, change := range map[string]func(*cluster){"same master": func(*cluster) {}, "crash": (*cluster).Crash, "transfer": (*cluster).Transfer} {
-		t.Run(name, func(t *testing.T) {
+		simulate(t, name, func(t *testing.T) {
 			k, c := withFullQueue(t)
 			c.consume("q")
 			d := c.expect("first")
@@ -47,78 +48,84 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 }
 
 func TestBlockedProducerHasAWindow(t *testing.T) {
-	k, c := withFullQueue(t)
-	n := 0
-	for ; c.Ready(largeBody+1000, true) == nil && n < 100; n++ {
-		c.post(large(n), nil)
-	}
-	if _, bytes := k.a.Unanswered(); bytes > broker.LineWindow || n < 2 {
-		t.Fatalf("the edge holds %d sends with %d bytes", n, bytes)
-	}
-	other := &client{Conn: c.Session(), t: t}
-	other.send(nil, stored(queue("other"), "is not blocked"))
-	consumer := k.connect(k.b, "")
-	consumer.consume("q")
-	consumer.ack(nil, consumer.expect("first")...)
-	for i := range n {
-		consumer.ack(nil, consumer.expect(numbered(i))...)
-	}
-	until(t, "the window is open", func() bool { return c.Ready(largeBody, true) == nil })
+	synctest.Test(t, func(t *testing.T) {
+		k, c := withFullQueue(t)
+		n := 0
+		for ; c.Ready(largeBody+1000, true) == nil && n < 100; n++ {
+			c.post(large(n), nil)
+		}
+		if _, bytes := k.a.Unanswered(); bytes > broker.LineWindow || n < 2 {
+			t.Fatalf("the edge holds %d sends with %d bytes", n, bytes)
+		}
+		other := &client{Conn: c.Session(), t: t}
+		other.send(nil, stored(queue("other"), "is not blocked"))
+		consumer := k.connect(k.b, "")
+		consumer.consume("q")
+		consumer.ack(nil, consumer.expect("first")...)
+		for i := range n {
+			consumer.ack(nil, consumer.expect(numbered(i))...)
+		}
+		until(t, "the window is open", func() bool { return c.Ready(largeBody, true) == nil })
+	})
 }
 
 func TestConsumerThatDoesNotReadHasABudget(t *testing.T) {
-	const count, fits = 60, broker.MaxUnwritten / largeBody
-	k := newCluster(t, broker.Config{})
-	slow, fast := k.connect(k.a, ""), k.connect(k.a, "")
-	for i := range count {
-		fast.send(nil, large(i))
-	}
-	slow.consume("q")
-	until(t, "the budget is full", func() bool { return len(slow.got) >= fits })
-	k.Crash()
-	k.Transfer()
-	fast.consume("q")
-	for received := 0; received+len(slow.got) < count; received++ {
-		await(t, fast.got).Written()
-	}
-	if n := len(slow.got); n > fits+1 {
-		t.Fatalf("the edge holds %d unwritten deliveries, want at most %d", n, fits+1)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const count, fits = 60, broker.MaxUnwritten / largeBody
+		k := newCluster(t, broker.Config{})
+		slow, fast := k.connect(k.a, ""), k.connect(k.a, "")
+		for i := range count {
+			fast.send(nil, large(i))
+		}
+		slow.consume("q")
+		until(t, "the budget is full", func() bool { return len(slow.got) >= fits })
+		k.Crash()
+		k.Transfer()
+		fast.consume("q")
+		for received := 0; received+len(slow.got) < count; received++ {
+			await(t, fast.got).Written()
+		}
+		if n := len(slow.got); n > fits+1 {
+			t.Fatalf("the edge holds %d unwritten deliveries, want at most %d", n, fits+1)
+		}
+	})
 }
 
 func TestBranchThroughEdges(t *testing.T) {
-	for _, commit := range []bool{true, false} {
-		k := newCluster(t, broker.Config{})
-		c, manager, x := k.connect(k.a, ""), k.connect(k.b, ""), store.Xid{Format: 1, Global: "g"}
-		c.send(nil, stored(q, "in"))
-		c.consume("q")
-		work := func(in, out string) {
-			tx, err := c.Branch(x, false)
-			check(t, err)
-			c.ack(tx, c.expect(in)...)
-			c.send(tx, stored(q, out))
-			check(t, finish(t, func(done func(error)) { manager.Prepare(x, func(_ bool, err error) { done(err) }) }))
-		}
-		work("in", "out")
-		check(t, finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }))
-		x.Global = "h"
-		if err := finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }); !errors.Is(err, broker.ErrNoBranch) {
-			t.Fatalf("the commit of an unknown branch returned %v", err)
-		}
-		x.Global = "i"
-		work("out", "last")
-		k.Crash()
-		c.closedBecause("an XA transaction")
-		if all := manager.Branches(); len(all) != 1 || all[0].Xid != x {
-			t.Fatalf("the prepared branches are %v", all)
-		}
-		manager.consume("q")
-		if commit {
+	synctest.Test(t, func(t *testing.T) {
+		for _, commit := range []bool{true, false} {
+			k := newCluster(t, broker.Config{})
+			c, manager, x := k.connect(k.a, ""), k.connect(k.b, ""), store.Xid{Format: 1, Global: "g"}
+			c.send(nil, stored(q, "in"))
+			c.consume("q")
+			work := func(in, out string) {
+				tx, err := c.Branch(x, false)
+				check(t, err)
+				c.ack(tx, c.expect(in)...)
+				c.send(tx, stored(q, out))
+				check(t, finish(t, func(done func(error)) { manager.Prepare(x, func(_ bool, err error) { done(err) }) }))
+			}
+			work("in", "out")
 			check(t, finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }))
-			manager.expectOnly(q, "last")
-		} else {
-			check(t, finish(t, func(done func(error)) { manager.RollbackBranch(x, done) }))
-			manager.expectOnly(q, "out")
+			x.Global = "h"
+			if err := finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }); !errors.Is(err, broker.ErrNoBranch) {
+				t.Fatalf("the commit of an unknown branch returned %v", err)
+			}
+			x.Global = "i"
+			work("out", "last")
+			k.Crash()
+			c.closedBecause("an XA transaction")
+			if all := manager.Branches(); len(all) != 1 || all[0].Xid != x {
+				t.Fatalf("the prepared branches are %v", all)
+			}
+			manager.consume("q")
+			if commit {
+				check(t, finish(t, func(done func(error)) { manager.CommitBranch(x, false, done) }))
+				manager.expectOnly(q, "last")
+			} else {
+				check(t, finish(t, func(done func(error)) { manager.RollbackBranch(x, done) }))
+				manager.expectOnly(q, "out")
+			}
 		}
-	}
+	})
 }

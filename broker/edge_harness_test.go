@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -13,6 +14,12 @@ import (
 )
 
 const patience = 2 * time.Minute
+
+// simulate runs a subtest on a simulated clock. All tests of edges use that clock, because a stalled
+// process would otherwise exceed the time limits of the gate, the lease and the relay stream.
+func simulate(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
 
 // A cluster is a master with two edges.
 type cluster struct {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -28,7 +29,9 @@ func TestEdgesRandom(t *testing.T) {
 	if os.Getenv("QUORATE_RANDOM_EDGES") == "" { // a fixed seed does not make the result repeatable
 		t.Skip("set QUORATE_RANDOM_EDGES=1 or run make test-any-node")
 	}
-	seed.Each(t, 8, func(t *testing.T, n uint64) { newWorld(t, n).run(8) })
+	seed.Each(t, 8, func(t *testing.T, n uint64) {
+		synctest.Test(t, func(t *testing.T) { newWorld(t, n).run(8) })
+	})
 }
 
 // A world is one run of TestEdgesRandom.

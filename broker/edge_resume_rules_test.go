@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -13,30 +14,32 @@ import (
 var q = queue("q")
 
 func TestEdgeResolvesSendsFromItsLog(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "")
-	c.send(nil, stored(q, "first"))
-	k.Hold(true, false)
-	k.a.LoseAnswers()
-	logged, lost, written := c.post(stored(q, "logged"), nil), c.post(stored(q, "repeated"), nil), c.post(volatile(q, "at most once"), nil)
-	until(t, "both sends are proposed", k.holds(2))
-	k.a.LagLog()
-	k.CommitHeld(1)
-	k.EndTerm()
-	held := c.post(volatile(q, "held"), nil)
-	k.BeginTerm()
-	k.a.CatchUp(false)
-	k.OpenGate()
-	for _, o := range []outcome{logged, lost, written, held} {
-		check(t, await(t, o))
-	}
-	c.consume("q")
-	c.expectOnly(q, "first", "logged", "repeated", "held")
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "first"))
+		k.Hold(true, false)
+		k.a.LoseAnswers()
+		logged, lost, written := c.post(stored(q, "logged"), nil), c.post(stored(q, "repeated"), nil), c.post(volatile(q, "at most once"), nil)
+		until(t, "both sends are proposed", k.holds(2))
+		k.a.LagLog()
+		k.CommitHeld(1)
+		k.EndTerm()
+		held := c.post(volatile(q, "held"), nil)
+		k.BeginTerm()
+		k.a.CatchUp(false)
+		k.OpenGate()
+		for _, o := range []outcome{logged, lost, written, held} {
+			check(t, await(t, o))
+		}
+		c.consume("q")
+		c.expectOnly(q, "first", "logged", "repeated", "held")
+	})
 }
 
 func TestEdgeResolvesACommit(t *testing.T) {
 	for name, logged := range map[string]int{"logged": 1, "repeated": 0} {
-		t.Run(name, func(t *testing.T) {
+		simulate(t, name, func(t *testing.T) {
 			k := newCluster(t, broker.Config{})
 			c := k.connect(k.a, "")
 			c.send(nil, stored(q, "in"))
@@ -60,61 +63,67 @@ func TestEdgeResolvesACommit(t *testing.T) {
 }
 
 func TestClaimOfAMessageThatIsGone(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "")
-	c.send(nil, stored(q, "plain"), stored(q, "transacted"))
-	c.consume("q")
-	got := c.expect("plain", "transacted")
-	k.EndTerm()
-	var b store.Batch
-	for _, d := range got {
-		id, seq := d.Number()
-		b.Remove(store.QueueID(id), store.Pos{Seq: store.Seq(seq)})
-	}
-	check(t, finish(t, func(done func(error)) { k.Store.Propose(&b, func(_ store.Result, err error) { done(err) }) }))
-	k.BeginTerm()
-	k.OpenGate()
-	c.ack(nil, got[0])
-	tx := c.begin()
-	c.ack(tx, got[1])
-	wantKind(t, finish(t, tx.Commit), broker.KindTxRolledBack)
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "plain"), stored(q, "transacted"))
+		c.consume("q")
+		got := c.expect("plain", "transacted")
+		k.EndTerm()
+		var b store.Batch
+		for _, d := range got {
+			id, seq := d.Number()
+			b.Remove(store.QueueID(id), store.Pos{Seq: store.Seq(seq)})
+		}
+		check(t, finish(t, func(done func(error)) { k.Store.Propose(&b, func(_ store.Result, err error) { done(err) }) }))
+		k.BeginTerm()
+		k.OpenGate()
+		c.ack(nil, got[0])
+		tx := c.begin()
+		c.ack(tx, got[1])
+		wantKind(t, finish(t, tx.Commit), broker.KindTxRolledBack)
+	})
 }
 
 func TestWeakClaimYields(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	first, second := k.connect(k.a, ""), k.connect(k.b, "")
-	first.send(nil, stored(q, "m"))
-	s := first.consume("q")
-	first.expect("m")
-	second.consume("q")
-	k.a.LoseAnswers()
-	closed := start(s.Close)
-	d := second.expect("m")
-	k.Crash()
-	check(t, await(t, closed))
-	tx := second.begin()
-	second.ack(tx, d...)
-	check(t, finish(t, tx.Commit))
-	first.alive()
-	second.expectOnly(q)
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		first, second := k.connect(k.a, ""), k.connect(k.b, "")
+		first.send(nil, stored(q, "m"))
+		s := first.consume("q")
+		first.expect("m")
+		second.consume("q")
+		k.a.LoseAnswers()
+		closed := start(s.Close)
+		d := second.expect("m")
+		k.Crash()
+		check(t, await(t, closed))
+		tx := second.begin()
+		second.ack(tx, d...)
+		check(t, finish(t, tx.Commit))
+		first.alive()
+		second.expectOnly(q)
+	})
 }
 
 func TestGateHoldsDeliveriesAndRequests(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	first, second := k.connect(k.a, ""), k.connect(k.b, "")
-	first.send(nil, stored(q, "claimed"))
-	second.subscribe(broker.Spec{Destination: q, Prefetch: 1})
-	d := second.expect("claimed")
-	first.consume("q")
-	k.EndTerm()
-	k.b.Detach()
-	k.BeginTerm()
-	sent := first.post(stored(q, "next"), nil)
-	k.b.Attach()
-	k.OpenGate()
-	check(t, await(t, sent))
-	first.expect("next")
-	second.ack(nil, d...)
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		first, second := k.connect(k.a, ""), k.connect(k.b, "")
+		first.send(nil, stored(q, "claimed"))
+		second.subscribe(broker.Spec{Destination: q, Prefetch: 1})
+		d := second.expect("claimed")
+		first.consume("q")
+		k.EndTerm()
+		k.b.Detach()
+		k.BeginTerm()
+		sent := first.post(stored(q, "next"), nil)
+		k.b.Attach()
+		k.OpenGate()
+		check(t, await(t, sent))
+		first.expect("next")
+		second.ack(nil, d...)
+	})
 }
 
 func TestSessionClosingReasons(t *testing.T) {
@@ -166,7 +175,7 @@ func TestSessionClosingReasons(t *testing.T) {
 			await(k.t, k.a.Attach())
 		}, "began to serve before"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		simulate(t, name, func(t *testing.T) {
 			k := newCluster(t, broker.Config{})
 			old := k.connect(k.a, "id")
 			old.send(nil, stored(q, "m"))
@@ -214,7 +223,7 @@ func TestConnectionClosingReasons(t *testing.T) {
 			check(k.t, err)
 		}, "two connections have the client id"},
 	} {
-		t.Run(name, func(t *testing.T) {
+		simulate(t, name, func(t *testing.T) {
 			k := newCluster(t, broker.Config{})
 			closed, err := dial(t, k.a.Broker(), broker.ConnInfo{ClientID: "id", Via: c.via})
 			check(t, err)
@@ -228,23 +237,25 @@ func TestConnectionClosingReasons(t *testing.T) {
 }
 
 func TestTwoStrongClaimsCloseBothConnections(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	first, second := k.connect(k.a, "id"), k.connect(k.b, "")
-	first.send(nil, stored(q, "m"))
-	first.consume("q")
-	first.expect("m")
-	second.consume("q")
-	k.a.LoseAnswers()
-	thief, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
-	check(t, err)
-	second.expect("m")
-	thief.Conn.Close()
-	k.Crash()
-	first.closedBecause("hold the same message")
-	second.closedBecause("hold the same message")
-	next := k.connect(k.a, "")
-	next.consume("q")
-	next.expectOnly(q, "m")
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		first, second := k.connect(k.a, "id"), k.connect(k.b, "")
+		first.send(nil, stored(q, "m"))
+		first.consume("q")
+		first.expect("m")
+		second.consume("q")
+		k.a.LoseAnswers()
+		thief, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+		check(t, err)
+		second.expect("m")
+		thief.Conn.Close()
+		k.Crash()
+		first.closedBecause("hold the same message")
+		second.closedBecause("hold the same message")
+		next := k.connect(k.a, "")
+		next.consume("q")
+		next.expectOnly(q, "m")
+	})
 }
 
 // A backlogWatcher is a client whose protocol guarantees the delivery of topic messages.
@@ -253,198 +264,222 @@ type backlogWatcher struct{ *client }
 func (backlogWatcher) NeedsBacklog(*broker.Subscription) bool { return true }
 
 func TestLostBacklogClosesAWatcher(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := &client{t: t, got: make(chan *broker.Delivery, 10), closed: make(chan error, 1)}
-	var err error
-	c.Conn, err = k.a.Broker().Connect(broker.ConnInfo{}, backlogWatcher{c})
-	check(t, err)
-	c.subscribe(broker.Spec{Destination: topic("t"), Prefetch: 1})
-	c.send(nil, volatile(topic("t"), "delivered"), volatile(topic("t"), "pending"))
-	d := c.expect("delivered")
-	k.Transfer()
-	c.ack(nil, d...)
-	c.expect("pending")
-	k.Crash()
-	c.closedBecause("pending messages of a subscription were lost")
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := &client{t: t, got: make(chan *broker.Delivery, 10), closed: make(chan error, 1)}
+		var err error
+		c.Conn, err = k.a.Broker().Connect(broker.ConnInfo{}, backlogWatcher{c})
+		check(t, err)
+		c.subscribe(broker.Spec{Destination: topic("t"), Prefetch: 1})
+		c.send(nil, volatile(topic("t"), "delivered"), volatile(topic("t"), "pending"))
+		d := c.expect("delivered")
+		k.Transfer()
+		c.ack(nil, d...)
+		c.expect("pending")
+		k.Crash()
+		c.closedBecause("pending messages of a subscription were lost")
+	})
 }
 
 func TestEdgeLeaseEndsWithTheMaster(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	until(t, "the edge has the lease", k.a.Broker().Leased)
-	k.EndTerm()
-	until(t, "the lease has ended", func() bool { return !k.a.Broker().Leased() })
-	k.BeginTerm()
-	k.OpenGate()
-	until(t, "the edge has the lease again", k.a.Broker().Leased)
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		until(t, "the edge has the lease", k.a.Broker().Leased)
+		k.EndTerm()
+		until(t, "the lease has ended", func() bool { return !k.a.Broker().Leased() })
+		k.BeginTerm()
+		k.OpenGate()
+		until(t, "the edge has the lease again", k.a.Broker().Leased)
+	})
 }
 
 func TestExclusiveConsumerKeepsItsRank(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	standby, owner := k.connect(k.a, ""), k.connect(k.b, "")
-	owner.subscribe(broker.Spec{Destination: q, Exclusive: true})
-	k.Crash()
-	standby.subscribe(broker.Spec{Destination: q, Exclusive: true})
-	for range 3 {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		standby, owner := k.connect(k.a, ""), k.connect(k.b, "")
+		owner.subscribe(broker.Spec{Destination: q, Exclusive: true})
 		k.Crash()
-		owner.expectOnly(q)
-	}
+		standby.subscribe(broker.Spec{Destination: q, Exclusive: true})
+		for range 3 {
+			k.Crash()
+			owner.expectOnly(q)
+		}
+	})
 }
 
 func TestWithdrawnAcknowledgementStaysWithdrawn(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "")
-	c.send(nil, stored(q, "unanswered"), stored(q, "rejected"))
-	s := c.subscribe(broker.Spec{Destination: q, Redelivers: true})
-	got, tx := c.expect("unanswered", "rejected"), c.begin()
-	c.ack(tx, got[1])
-	s.Withdraw(got[1].ID)
-	c.ack(nil, got[1])
-	k.Hold(true, false)
-	c.post(stored(q, "delays the answer"), nil)
-	startAck(got[0], tx)
-	s.Withdraw(got[0].ID)
-	c.Followed() // is answered at once
-	k.Crash()
-	check(t, finish(t, tx.Commit))
-	c.ack(nil, c.expect("delays the answer")...)
-	check(t, finish(t, s.Close))
-	c.consume("q")
-	c.expectOnly(q, "unanswered")
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "unanswered"), stored(q, "rejected"))
+		s := c.subscribe(broker.Spec{Destination: q, Redelivers: true})
+		got, tx := c.expect("unanswered", "rejected"), c.begin()
+		c.ack(tx, got[1])
+		s.Withdraw(got[1].ID)
+		c.ack(nil, got[1])
+		k.Hold(true, false)
+		c.post(stored(q, "delays the answer"), nil)
+		startAck(got[0], tx)
+		s.Withdraw(got[0].ID)
+		c.Followed() // is answered at once
+		k.Crash()
+		check(t, finish(t, tx.Commit))
+		c.ack(nil, c.expect("delays the answer")...)
+		check(t, finish(t, s.Close))
+		c.consume("q")
+		c.expectOnly(q, "unanswered")
+	})
 }
 
 func TestRetriedMessageIsClaimed(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "")
-	c.send(nil, stored(q, "m"))
-	s := c.consume("q")
-	d := c.expect("m")[0]
-	s.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Retrying}, nil, nil)
-	id, _ := d.Number()
-	until(t, "the failure is counted", func() bool {
-		page, err := k.Store.Load(store.QueueID(id), store.Pos{}, 1, 1000)
-		return err == nil && page[0].Count == 1
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "m"))
+		s := c.consume("q")
+		d := c.expect("m")[0]
+		s.Settle(d.ID, d.ID, broker.Outcome{Result: broker.Retrying}, nil, nil)
+		id, _ := d.Number()
+		until(t, "the failure is counted", func() bool {
+			page, err := k.Store.Load(store.QueueID(id), store.Pos{}, 1, 1000)
+			return err == nil && page[0].Count == 1
+		})
+		k.a.LoseRequests()
+		acked, closed := startAck(d, nil), start(s.Close)
+		k.Crash()
+		check(t, errors.Join(await(t, acked), await(t, closed)))
+		c.consume("q")
+		c.expectOnly(q)
 	})
-	k.a.LoseRequests()
-	acked, closed := startAck(d, nil), start(s.Close)
-	k.Crash()
-	check(t, errors.Join(await(t, acked), await(t, closed)))
-	c.consume("q")
-	c.expectOnly(q)
 }
 
 func TestCommitAfterItsConsumerWasClosed(t *testing.T) {
-	for _, m := range []*message.Message{stored(q, "m"), volatile(q, "m")} {
-		k := newCluster(t, broker.Config{})
-		c := k.connect(k.a, "")
-		c.send(nil, m)
-		s, tx := c.consume("q"), c.begin()
-		c.ack(tx, c.expect("m")...)
-		check(t, finish(t, s.Close))
-		k.Transfer()
-		wantKind(t, finish(t, tx.Commit), broker.KindTxRolledBack)
-		c.consume("q")
-		c.expectOnly(q, "m")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, m := range []*message.Message{stored(q, "m"), volatile(q, "m")} {
+			k := newCluster(t, broker.Config{})
+			c := k.connect(k.a, "")
+			c.send(nil, m)
+			s, tx := c.consume("q"), c.begin()
+			c.ack(tx, c.expect("m")...)
+			check(t, finish(t, s.Close))
+			k.Transfer()
+			wantKind(t, finish(t, tx.Commit), broker.KindTxRolledBack)
+			c.consume("q")
+			c.expectOnly(q, "m")
+		}
+	})
 }
 
 func TestDurableSubscriptionIsReopenedBeforeACrash(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c, spec := k.connect(k.a, "id"), broker.Spec{Destination: topic("t"), DurableName: "d"}
-	s := c.subscribe(spec)
-	c.send(nil, stored(q, "first"))
-	k.Hold(true, false)
-	c.post(stored(q, "delays the answer"), nil)
-	closed := start(s.Close)
-	c.subscribe(spec)
-	k.Crash()
-	check(t, await(t, closed))
-	c.expectOnly(topic("t"))
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c, spec := k.connect(k.a, "id"), broker.Spec{Destination: topic("t"), DurableName: "d"}
+		s := c.subscribe(spec)
+		c.send(nil, stored(q, "first"))
+		k.Hold(true, false)
+		c.post(stored(q, "delays the answer"), nil)
+		closed := start(s.Close)
+		c.subscribe(spec)
+		k.Crash()
+		check(t, await(t, closed))
+		c.expectOnly(topic("t"))
+	})
 }
 
 func TestGeneratedSubscriptionIDsStayUnique(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c, ids := k.connect(k.a, ""), map[string]bool{}
-	open := func() *broker.Subscription {
-		s := c.subscribe(broker.Spec{Destination: topic("t")})
-		if ids[s.ID()] {
-			t.Fatalf("two subscriptions have the ID %s", s.ID())
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c, ids := k.connect(k.a, ""), map[string]bool{}
+		open := func() *broker.Subscription {
+			s := c.subscribe(broker.Spec{Destination: topic("t")})
+			if ids[s.ID()] {
+				t.Fatalf("two subscriptions have the ID %s", s.ID())
+			}
+			ids[s.ID()] = true
+			return s
 		}
-		ids[s.ID()] = true
-		return s
-	}
-	first, second := open(), open()
-	k.Crash()
-	check(t, errors.Join(finish(t, first.Close), finish(t, second.Close)))
-	open()
-	k.Crash()
-	open()
+		first, second := open(), open()
+		k.Crash()
+		check(t, errors.Join(finish(t, first.Close), finish(t, second.Close)))
+		open()
+		k.Crash()
+		open()
+	})
 }
 
 func TestClientReconnectsDuringAFailover(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "id")
-	c.send(nil, stored(q, "m"))
-	k.EndTerm()
-	for i := range 200 {
-		c.post(stored(q, numbered(i)), nil)
-	}
-	c.Conn.Close()
-	connected := newOutcome()
-	go func() {
-		_, err := dial(t, k.a.Broker(), broker.ConnInfo{ClientID: "id"})
-		connected <- err
-	}()
-	until(t, "the login is held", func() bool { n, _ := k.a.Unanswered(); return n == 202 })
-	k.BeginTerm()
-	k.OpenGate()
-	check(t, await(t, connected))
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "id")
+		c.send(nil, stored(q, "m"))
+		k.EndTerm()
+		for i := range 200 {
+			c.post(stored(q, numbered(i)), nil)
+		}
+		c.Conn.Close()
+		connected := newOutcome()
+		go func() {
+			_, err := dial(t, k.a.Broker(), broker.ConnInfo{ClientID: "id"})
+			connected <- err
+		}()
+		until(t, "the login is held", func() bool { n, _ := k.a.Unanswered(); return n == 202 })
+		k.BeginTerm()
+		k.OpenGate()
+		check(t, await(t, connected))
+	})
 }
 
 func TestEarlyDeliveriesAreDroppedInAResume(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "")
-	c.send(nil, stored(q, "m"))
-	k.a.LoseRequests()
-	subscribed := newOutcome()
-	go func() {
-		_, err := c.Subscribe(broker.Spec{Destination: q})
-		subscribed <- err
-	}()
-	until(t, "the subscription is requested", func() bool { n, _ := k.a.Unanswered(); return n == 1 })
-	broker.DeliverEarly(c.Conn, 1, broker.MaxUnwritten/2)
-	k.Crash()
-	check(t, await(t, subscribed))
-	c.expectOnly(q, "m")
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "m"))
+		k.a.LoseRequests()
+		subscribed := newOutcome()
+		go func() {
+			_, err := c.Subscribe(broker.Spec{Destination: q})
+			subscribed <- err
+		}()
+		until(t, "the subscription is requested", func() bool { n, _ := k.a.Unanswered(); return n == 1 })
+		broker.DeliverEarly(c.Conn, 1, broker.MaxUnwritten/2)
+		k.Crash()
+		check(t, await(t, subscribed))
+		c.expectOnly(q, "m")
+	})
 }
 
 func TestCloseClientsFailsTheRequestsOfAClosedConnection(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "")
-	c.send(nil, stored(q, "first"))
-	k.Hold(true, false)
-	sent := c.post(stored(q, "unanswered"), nil)
-	c.Conn.Close()
-	until(t, "Close is answered", func() bool { n, _ := k.a.Unanswered(); return n == 1 })
-	k.a.CloseClients("there is no master")
-	check(t, k.a.CheckEmpty())
-	wantKind(t, await(t, sent), broker.KindUnknown)
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "first"))
+		k.Hold(true, false)
+		sent := c.post(stored(q, "unanswered"), nil)
+		c.Conn.Close()
+		until(t, "Close is answered", func() bool { n, _ := k.a.Unanswered(); return n == 1 })
+		k.a.CloseClients("there is no master")
+		check(t, k.a.CheckEmpty())
+		wantKind(t, await(t, sent), broker.KindUnknown)
+	})
 }
 
 func TestClosedConsumerTakesNothingInAResume(t *testing.T) {
-	k := newCluster(t, broker.Config{})
-	c := k.connect(k.a, "")
-	c.send(nil, stored(q, "acknowledged"), stored(q, "returned"), stored(q, "next"), stored(q, "last"))
-	s := c.subscribe(broker.Spec{Destination: q, Prefetch: 2})
-	got := c.expect("acknowledged", "returned")
-	s.SetPrefetch(1)
-	k.Hold(true, false)
-	acked := startAck(got[0], nil)
-	s.Close(nil)
-	next := c.subscribe(broker.Spec{Destination: q, Pull: true})
-	k.EndTerm()
-	next.SetPrefetch(10)
-	k.BeginTerm()
-	k.OpenGate()
-	check(t, await(t, acked))
-	c.expectOnly(q, "returned", "next", "last")
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, stored(q, "acknowledged"), stored(q, "returned"), stored(q, "next"), stored(q, "last"))
+		s := c.subscribe(broker.Spec{Destination: q, Prefetch: 2})
+		got := c.expect("acknowledged", "returned")
+		s.SetPrefetch(1)
+		k.Hold(true, false)
+		acked := startAck(got[0], nil)
+		s.Close(nil)
+		next := c.subscribe(broker.Spec{Destination: q, Pull: true})
+		k.EndTerm()
+		next.SetPrefetch(10)
+		k.BeginTerm()
+		k.OpenGate()
+		check(t, await(t, acked))
+		c.expectOnly(q, "returned", "next", "last")
+	})
 }
