@@ -162,7 +162,11 @@ func (e *Edge) receive(typ byte, payload []byte, keep func([]byte) []byte) error
 		e.storesAll = r.Uvarint() != 0
 		e.mu.Unlock()
 	case frameHandedOver:
-		e.handedOver()
+		canceled, err := decodeValue[[]uint64](payload)
+		if err != nil {
+			return err
+		}
+		e.handedOver(canceled)
 	case frameRefused:
 		e.CloseClients("the new master began to serve before this node had resumed its connections")
 		return errTooLate
@@ -191,6 +195,8 @@ func (e *Edge) notified(n *notice) {
 		e.abandon([]*edgeConn{ec}, fmt.Sprintf("the new master cannot resume it: %v", n.Err.err()))
 	case n.Kind == noticeDrain:
 		ec.drain()
+	case n.Kind == noticeBranchEnded:
+		ec.branchEnded(n.Tx)
 	case es != nil:
 		es.notified(n)
 	}

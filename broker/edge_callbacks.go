@@ -5,6 +5,7 @@ import "sync"
 // edgeCallbacks runs the code of the protocols for an edge, in the order of the master's frames. It
 // is separate from the goroutine that reads the relay stream. A protocol may therefore wait for the
 // result of a call while it runs a callback, or while it holds a lock that a callback needs.
+// Connect and Subscribe are the exceptions, because they wait for the earlier callbacks.
 type edgeCallbacks struct {
 	mu      sync.Mutex
 	queue   []edgeCallback
@@ -66,7 +67,14 @@ func (e *Edge) finish(q *edgeRequest, a *answer) {
 		copied := *a
 		q.waiter <- &copied
 	}
-	if q.waiter == nil && (q.done != nil || q.result != nil || q.started != nil) || a.err != nil {
+	if q.started != nil && q.kind == requestSend && a.flags&answerRefused != 0 {
+		q.started <- a.err
+		return
+	}
+	if q.done != nil || q.result != nil || q.closes != nil || a.err != nil {
 		e.callbacks.post(edgeCallback{request: q, answer: *a})
+	}
+	if q.started != nil { // the caller may be a callback
+		q.started <- nil
 	}
 }

@@ -166,9 +166,12 @@ func (ec *edgeConn) close() {
 func (ec *edgeConn) leave() {
 	ec.e.mu.Lock()
 	q := ec.main.newCall("Leave", none{}, 0)
-	q.update = func(*answer) { ec.released, ec.subs = true, nil }
+	q.update = func(*answer) { ec.left() }
 	ec.release(q)
 }
+
+// left records that the master has closed the consumers and released the client id. Edge.mu is held.
+func (ec *edgeConn) left() { ec.released, ec.subs = true, nil }
 
 // release submits a request that ends all subscriptions and releases the client id, and waits for it
 // while the edge is attached. The caller holds Edge.mu, and release releases it.

@@ -23,11 +23,13 @@ type edgeRequest struct {
 	started chan error    // with flagAwaited: receives nil when the request is accepted, or its refusal
 
 	// Guarded by Edge.mu.
-	once    bool    // a repetition could have another effect
-	sent    bool    // a master may have executed the request
-	logged  bool    // the log has the request's tag
-	unclear bool    // the logged request may have failed
-	outcome *answer // the outcome that the edge has determined; the request has become an echo
+	once     bool    // a repetition could have another effect
+	sent     bool    // a master may have executed the request
+	repeated bool    // a master before the current one may have executed the request
+	logged   bool    // the log has the request's tag
+	unclear  bool    // the logged request may have failed
+	closes   *Error  // if set, the connection is closed after the answer
+	outcome  *answer // the outcome that the edge has determined; the request has become an echo
 }
 
 // newRequest returns a request on the request queue c.
@@ -115,6 +117,9 @@ func (e *Edge) answered(a *answer) {
 
 // accepted releases the caller that waits until the request has started. Edge.mu is held.
 func (q *edgeRequest) accepted() {
+	if q.kind == requestCall && q.text == "Close" { // it waits for blocked sends
+		q.ec.left()
+	}
 	if q.started == nil {
 		return
 	}
@@ -127,23 +132,19 @@ func (q *edgeRequest) accepted() {
 
 // complete runs the callbacks of a request; see edgeCallbacks.
 func (q *edgeRequest) complete(a *answer) {
-	refused := a.flags&answerRefused != 0
 	switch {
-	case q.started != nil && refused && q.kind == requestSend:
-		q.started <- a.err
-		return
 	case q.result != nil:
 		q.result(a)
 	case q.done != nil:
 		q.done(a.err)
-	case refused && q.kind == requestSend && !endsConnection(a.err):
+	case a.flags&answerRefused != 0 && q.kind == requestSend && !endsConnection(a.err):
 		q.ec.logRefusal(q.msg, a.err)
-	}
-	if q.started != nil {
-		q.started <- nil
 	}
 	if endsConnection(a.err) {
 		q.ec.main.fail(a.err)
+	} else if q.closes != nil {
+		q.ec.main.r.cfg.Logger.Warn("Closing client connections", "connections", 1, "reason", q.closes.Detail)
+		q.ec.main.fail(q.closes)
 	}
 }
 

@@ -9,13 +9,14 @@ import (
 )
 
 // handedOver handles the end of a planned transfer. The master has answered every send and
-// settlement that it has executed, so the edge repeats the others in full at the next master.
-func (e *Edge) handedOver() {
+// settlement that it has executed, so the edge repeats the others in full at the next master. The
+// master had started the requests in canceled, so a deletion among them may have taken effect.
+func (e *Edge) handedOver(canceled []uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.out = nil
 	for _, q := range e.requests {
-		q.sent = q.sent && q.once
+		q.sent = q.repeated || q.once && slices.Contains(canceled, q.number)
 	}
 }
 
@@ -129,6 +130,8 @@ func (ec *edgeConn) whyNotResumable() string {
 	switch {
 	case ec.ended:
 		return "the previous master had closed it"
+	case !ec.established && ec.closing: // the login could replace the client's next connection
+		return "the client has disconnected during its login"
 	case !ec.established:
 		return ""
 	case ec.login.Via != "":
@@ -161,7 +164,7 @@ func (es *edgeSub) outstanding() []*Delivery {
 
 // repeat sends an unanswered request to a new master.
 func (q *edgeRequest) repeat(out *framing.Writer) {
-	if q.sent = true; q.outcome == nil {
+	if q.repeated, q.sent = q.sent, true; q.outcome == nil {
 		q.writeTo(out)
 		return
 	}

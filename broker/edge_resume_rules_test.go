@@ -69,15 +69,7 @@ func TestClaimOfAMessageThatIsGone(t *testing.T) {
 		c.send(nil, stored(q, "plain"), stored(q, "transacted"))
 		c.consume("q")
 		got := c.expect("plain", "transacted")
-		k.EndTerm()
-		var b store.Batch
-		for _, d := range got {
-			id, seq := d.Number()
-			b.Remove(store.QueueID(id), store.Pos{Seq: store.Seq(seq)})
-		}
-		check(t, finish(t, func(done func(error)) { k.Store.Propose(&b, func(_ store.Result, err error) { done(err) }) }))
-		k.BeginTerm()
-		k.OpenGate()
+		k.crashAndRemove(got...)
 		c.ack(nil, got[0])
 		tx := c.begin()
 		c.ack(tx, got[1])

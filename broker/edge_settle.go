@@ -1,5 +1,7 @@
 package broker
 
+import "slices"
+
 // settle implements Settle, Ack, Nack and Reject on an edge. The edge resolves the range against its
 // own list, and sends the master the IDs of the deliveries. If d is not nil, it must be outstanding.
 func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d *Delivery, flags requestFlags, done func(error)) {
@@ -31,11 +33,15 @@ func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d 
 	}
 	t := tx.edge
 	q.tx, q.inTx, t.tracked = t.number, t, t.tracked || q.args[1] > 0
+	q.line = tx.c.edgeLine.number // the master begins the transaction on the line of its first request
 	t.acks = append(t.acks, q)
 	q.update = func(a *answer) { t.settleAnswered(q, a.err) }
 	if tx.xid == nil {
 		e.submit(q)
 		return
+	}
+	if slices.ContainsFunc(held, func(d *Delivery) bool { return d.remote.lost }) { // the master would never release it
+		q.closes = errDeliveryLost
 	}
 	started := q.await() // another connection may prepare the branch as soon as this call returns
 	e.submit(q)

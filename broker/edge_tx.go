@@ -68,7 +68,8 @@ func (t *edgeTx) settleAnswered(q *edgeRequest, err error) {
 		t.record(q)
 	} else if i := slices.Index(t.acks, q); i >= 0 {
 		t.acks = slices.Delete(t.acks, i, i+1)
-		q.onSub.sub.release(&ackSet{held: q.held}, !q.onSub.sub.spec.Redelivers)
+		held := slices.DeleteFunc(slices.Clone(q.held), func(d *Delivery) bool { return d.tx != t.tx }) // noticeReleased may have come first
+		q.onSub.sub.release(&ackSet{held: held}, !q.onSub.sub.spec.Redelivers)
 	}
 }
 
@@ -148,10 +149,34 @@ func (t *edgeTx) end(kind requestKind, op string, done func(error)) {
 		if e, ok := a.err.(*Error); ok && e.Kind == KindTxRolledBack && t.cause != nil {
 			e.Err = t.cause
 		}
-		t.releaseAcks(a.flags&answerCommitted != 0)
+		committed := a.flags&answerCommitted != 0
+		if !committed && slices.ContainsFunc(t.acks, (*edgeRequest).failsAgain) {
+			q.closes = errDeliveryLost
+		}
+		t.releaseAcks(committed)
 		delete(ec.txs, t.number)
 	}
 	ec.e.submit(q)
+}
+
+var errDeliveryLost = &Error{Kind: KindUnknown, Op: "settle", Detail: "a transaction has acknowledged a message that its consumer no longer holds after the change of master"}
+
+// failsAgain reports whether a settlement names a lost stored message that its client will redeliver
+// by itself. Every commit that acknowledges the message fails, and only a disconnect makes the client
+// discard it.
+func (q *edgeRequest) failsAgain() bool {
+	return q.onSub.sub.spec.Redelivers && !q.onSub.ended &&
+		slices.ContainsFunc(q.held, func(d *Delivery) bool { return d.remote.lost && !d.remote.has(deliveryVolatile) })
+}
+
+// branchEnded forgets an XA branch that any connection has prepared, committed or rolled back.
+func (ec *edgeConn) branchEnded(number uint64) {
+	ec.e.mu.Lock()
+	defer ec.e.mu.Unlock()
+	if t := ec.txs[number]; t != nil {
+		t.ended = true
+		delete(ec.txs, number)
+	}
 }
 
 // edgeBranch implements Branch.

@@ -31,8 +31,9 @@ type relay struct {
 	active   atomic.Int64  // requests that were started and are not yet answered
 	informed chan struct{} // signals that the edge has read frameHandedOver
 
-	mu    sync.Mutex
-	conns map[uint64]*relayConn
+	mu       sync.Mutex
+	conns    map[uint64]*relayConn
+	canceled []uint64 // the requests that a handover has canceled
 }
 
 // relays is the set of a master's relay streams.

@@ -206,7 +206,7 @@ func (q *relayRequest) callOnSession(c *Conn) bool {
 func (q *relayRequest) callOnBranch(c *Conn) bool {
 	switch q.text {
 	case "Branch":
-		serve(q, func(a pair[store.Xid, bool]) (branchNumbers, error) { return q.rc.branch(q.onLine, a.A, a.B) })
+		serveLater(q, q.branch)
 	case "RepeatBranch":
 		serveCheck(q, c.RepeatBranch)
 	case "Prepare":

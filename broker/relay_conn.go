@@ -178,6 +178,7 @@ func (rc *relayConn) takeOver() {
 	switch rc.timing = false; {
 	case q == nil, q.onLine == nil, q.has(flagBarrier): // nothing can overtake the login or a barrier
 	case q.kind != requestCall && !q.has(flagOrdered): // it is only slow; a commit must not overtake its acknowledgement
+	case q.kind == requestCall && q.number == 0: // a change of state never blocks, and later requests depend on it
 	case rc.timed != rc.started:
 		rc.setTimer()
 	default:

@@ -63,7 +63,9 @@ func (rl *relay) freeze(ctx context.Context) {
 			return
 		}
 	}
-	rl.out.Add(frameHandedOver, nil, nil)
+	rl.mu.Lock()
+	rl.out.Add(frameHandedOver, nil, encodeValue(rl.canceled))
+	rl.mu.Unlock()
 	select { // an edge that learns of the next master first would abandon the unread rest of the stream
 	case <-rl.informed:
 	case <-time.After(freezeReply):

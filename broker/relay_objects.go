@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"github.com/quorate/quorate/message"
@@ -160,11 +161,22 @@ type branchNumbers struct {
 	Ended  []uint64 // numbers of earlier branches that have ended
 }
 
-func (rc *relayConn) branch(line *relayLine, x store.Xid, again bool) (r branchNumbers, err error) {
-	tx, err := line.conn.Branch(x, again)
+func (q *relayRequest) branch(a pair[store.Xid, bool], done func(error)) {
+	tx, err := q.onLine.conn.Branch(a.A, a.B)
 	if err != nil {
-		return r, err
+		done(err)
+		return
 	}
+	numbers, isNew := q.rc.numberBranch(q.onLine, tx)
+	q.reply.result = encodeValue(numbers)
+	done(nil)
+	if rl, n := q.rc.rl, (notice{Kind: noticeBranchEnded, Conn: q.conn, Tx: numbers.Number}); isNew {
+		tx.afterEnd(func() { rl.notify(n) }) // the notice must follow the answer
+	}
+}
+
+// numberBranch registers an XA branch, unless the connection has already used it.
+func (rc *relayConn) numberBranch(line *relayLine, tx *Tx) (r branchNumbers, isNew bool) {
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
 	for number, t := range rc.txs {
@@ -176,12 +188,26 @@ func (rc *relayConn) branch(line *relayLine, x store.Xid, again bool) (r branchN
 			r.Ended = append(r.Ended, number)
 		}
 	}
-	if r.Number == 0 {
+	if isNew = r.Number == 0; isNew {
 		rc.lastBranch++
 		r.Number = 2*rc.lastBranch - 1
 		rc.txs[r.Number] = &relayTx{tx: tx, line: line}
 	}
-	return r, nil
+	return r, isNew
+}
+
+// afterEnd calls fn when the transaction is prepared, committed or rolled back. fn must not block. It
+// is not called for an abandoned branch, because only this master knows that it is rollback-only.
+func (t *Tx) afterEnd(fn func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case t.abandoned:
+	case t.ended:
+		fn()
+	default:
+		t.onEnd = append(t.onEnd, fn)
+	}
 }
 
 func (t *Tx) hasEnded() bool {
@@ -193,10 +219,18 @@ func (t *Tx) hasEnded() bool {
 func (rc *relayConn) reserve(c *Conn, n int) error {
 	rc.endReservation()
 	release, err := c.ReserveSubscriptions(func() int { return n })
+	if err != nil {
+		return err
+	}
+	cancel := context.AfterFunc(c.ctx, release) // an edge that is lost does not end the reservation
 	rc.mu.Lock()
 	defer rc.mu.Unlock()
-	rc.unreserve = release
-	return err
+	rc.unreserve = func() {
+		if cancel() {
+			release()
+		}
+	}
+	return nil
 }
 
 func (rc *relayConn) endReservation() {

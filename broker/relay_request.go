@@ -92,7 +92,11 @@ func (q *relayRequest) done(err error) {
 	switch {
 	case rl.termEnds(err):
 		rl.end()
-	case q.number == 0, rl.frozen.Load() && endsConnection(err): // the handover has canceled the request
+	case q.number == 0:
+	case rl.frozen.Load() && endsConnection(err):
+		rl.mu.Lock()
+		rl.canceled = append(rl.canceled, q.number)
+		rl.mu.Unlock()
 	default:
 		q.reply.number, q.reply.err = q.number, err
 		q.reply.flags |= flagIf(q.inTx != nil && q.inTx.tx.failed(), answerTxFailed)

@@ -38,7 +38,7 @@ const (
 	frameNotice     = 'n' // notice
 	frameEmpty      = 'e' // connection, subscription, number of the Flow
 	framePong       = 'p' // the edge's clock; 1 if the master may store non-persistent messages
-	frameHandedOver = 'O' // no payload; the unanswered requests were not executed; the edge sends it back
+	frameHandedOver = 'O' // numbers of the canceled requests; no other unanswered request was started; the edge sends it back empty
 )
 
 const (
@@ -67,6 +67,7 @@ type notice struct {
 	Kind    noticeKind
 	Conn    uint64
 	Sub     uint64     `cbor:",omitempty"`
+	Tx      uint64     `cbor:",omitempty"`
 	IDs     []uint64   `cbor:",omitempty"`
 	Settled bool       `cbor:",omitempty"`
 	Err     *wireError `cbor:",omitempty"`
@@ -82,6 +83,7 @@ const (
 	noticeReleased                          // an XA branch no longer holds the deliveries IDs of Sub
 	noticeClaimsLost                        // the messages of the deliveries IDs of Sub no longer exist
 	noticeBacklogLost                       // the pending messages of the non-durable subscription Sub are lost
+	noticeBranchEnded                       // the XA branch Tx is no longer open
 )
 
 // Strings are encoded as bytes, because names that clients choose need not be valid UTF-8.

@@ -27,6 +27,9 @@ type Tx struct {
 	acks  []*ackSet
 	bytes int64 // size of sends
 	held  int64 // bytes charged for acks
+
+	abandoned bool     // the connection that began the transaction has closed
+	onEnd     []func() // see afterEnd
 }
 
 // Begin begins a transaction.
@@ -162,7 +165,10 @@ func (t *Tx) take() (g txWork, ok bool) {
 	}
 	t.ended = true
 	g = txWork{sends: t.sends, acks: t.acks, bytes: t.bytes, held: t.held, err: t.err}
-	t.sends, t.acks = nil, nil
+	for _, fn := range t.onEnd {
+		fn()
+	}
+	t.sends, t.acks, t.onEnd = nil, nil, nil
 	return g, true
 }
 
@@ -376,6 +382,9 @@ func (t *Tx) Rollback(done func(error)) {
 // they try to prepare or commit it. The acknowledgements that those connections made in the branch
 // are reverted as in a rollback.
 func (t *Tx) abandon() {
+	t.mu.Lock()
+	t.abandoned, t.onEnd = true, nil
+	t.mu.Unlock()
 	g, ok := t.take()
 	if ok {
 		if t.xid != nil {

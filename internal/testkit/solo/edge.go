@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/store"
@@ -145,7 +146,13 @@ func (n *Node) EndTerm() {
 func (n *Node) BeginTerm() {
 	n.t.Helper()
 	n.cfg.MasterID, n.cfg.Gated = n.cfg.MasterID+1, true
-	n.Broker = broker.New(n.cfg)
+	cfg, now := n.cfg, n.cfg.Now
+	if now == nil {
+		now = time.Now
+	}
+	// Generated names are unique only if the masters see different times, also on a simulated clock.
+	cfg.Now = func() time.Time { return now().Add(time.Duration(cfg.MasterID)) }
+	n.Broker = broker.New(cfg)
 	n.Reign()
 	for _, e := range n.allEdges() {
 		if !e.isOffline() {

@@ -1,0 +1,155 @@
+package broker_test
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/store"
+)
+
+var branchID = store.Xid{Format: 1, Global: "g"}
+
+func (c *client) branch() *broker.Tx {
+	c.t.Helper()
+	tx, err := c.Branch(branchID, false)
+	check(c.t, err)
+	return tx
+}
+
+func (c *client) prepare(done func(error)) {
+	c.Prepare(branchID, func(_ bool, err error) { done(err) })
+}
+
+// crashAndRemove replaces the master, and removes the messages of the deliveries in the meantime.
+func (k *cluster) crashAndRemove(all ...*broker.Delivery) {
+	k.t.Helper()
+	k.EndTerm()
+	var b store.Batch
+	for _, d := range all {
+		id, seq := d.Number()
+		b.Remove(store.QueueID(id), store.Pos{Seq: store.Seq(seq)})
+	}
+	check(k.t, finish(k.t, func(done func(error)) { k.Store.Propose(&b, func(_ store.Result, err error) { done(err) }) }))
+	k.BeginTerm()
+	k.OpenGate()
+}
+
+func TestClientThatWouldRetryALostMessageIsClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, volatile(q, "volatile"), stored(q, "gone"), stored(q, "kept"))
+		c.subscribe(broker.Spec{Destination: q, Redelivers: true})
+		got := c.expect("volatile", "gone", "kept")
+		k.crashAndRemove(got[1])
+		tx := c.begin()
+		c.ack(tx, got[0])
+		check(t, finish(t, tx.Commit))
+		tx = c.begin()
+		c.ack(tx, got[1:]...)
+		wantKind(t, finish(t, tx.Commit), broker.KindTxRolledBack)
+		c.closedBecause("no longer holds")
+		next := k.connect(k.a, "")
+		next.consume("q")
+		next.expectOnly(q, "kept")
+	})
+}
+
+func TestBranchThatAcknowledgesALostMessageClosesItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.send(nil, volatile(q, "m"))
+		c.subscribe(broker.Spec{Destination: q, Redelivers: true})
+		d := c.expect("m")
+		k.Crash()
+		c.ack(c.branch(), d...)
+		c.closedBecause("no longer holds")
+	})
+}
+
+func TestBranchThatAnotherConnectionHasEnded(t *testing.T) {
+	for name, end := range map[string]func(manager *client, done func(error)){
+		"prepare":  (*client).prepare,
+		"commit":   func(manager *client, done func(error)) { manager.CommitBranch(branchID, true, done) },
+		"rollback": func(manager *client, done func(error)) { manager.RollbackBranch(branchID, done) },
+	} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			owner, joined, manager := k.connect(k.a, ""), k.connect(k.b, ""), k.connect(k.b, "")
+			owner.send(owner.branch(), stored(q, "owner"))
+			joined.send(joined.branch(), stored(q, "joined"))
+			check(t, finish(t, func(done func(error)) { end(manager, done) }))
+			synctest.Wait()
+			k.Crash()
+			owner.alive()
+			joined.alive()
+		})
+	}
+}
+
+// The next master would not know that the branch is rollback-only.
+func TestBranchWhoseOwnerHasClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		owner, joined := k.connect(k.a, ""), k.connect(k.b, "")
+		joined.send(nil, stored(q, "m"))
+		s := joined.subscribe(broker.Spec{Destination: q, Redelivers: true})
+		d := joined.expect("m")[0]
+		owner.branch()
+		tx := joined.branch()
+		owner.Conn.Close()
+		wantKind(t, await(t, startAck(d, tx)), broker.KindNotFound)
+		if n := s.Outstanding(); n != 1 {
+			t.Errorf("the consumer has %d outstanding deliveries, want 1", n)
+		}
+		k.Crash()
+		joined.closedBecause("an XA transaction")
+	})
+}
+
+func TestCommitFollowsTheSendsOfItsRequestQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c, out := k.connect(k.a, ""), queue("out")
+		session := &client{Conn: c.Session(), t: t}
+		c.send(nil, volatile(q, "in"))
+		c.consume("q")
+		d := c.expect("in")[0]
+		c.consume("out")
+		c.expectOnly(out)
+		k.Hold(true, false)
+		session.post(stored(out, "first"), nil)
+		tx := session.begin()
+		startAck(d, tx)
+		session.post(volatile(out, "second"), tx)
+		committed := start(tx.Commit)
+		synctest.Wait()
+		k.Hold(false, false)
+		check(t, await(t, committed))
+		c.expect("first", "second")
+	})
+}
+
+func TestTransactedSendWaitsForTheBlockedSendsOfItsCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, c := withFullQueue(t)
+		tx, err := c.Session().Begin()
+		check(t, err)
+		c.post(stored(q, "blocked"), nil)
+		c.Followed() // is answered when the send has blocked
+		transacted := startBlocking(func(done func(error)) { _ = c.Send(stored(q, "transacted"), tx, done) })
+		if len(transacted) > 0 {
+			t.Fatal("the transacted send has overtaken the blocked one")
+		}
+		c.consume("q")
+		c.ack(nil, c.expect("first")...)
+		check(t, await(t, transacted))
+		committed := start(tx.Commit)
+		c.ack(nil, c.expect("blocked")...)
+		c.ack(nil, c.expect("transacted")...)
+		check(t, await(t, committed))
+		eventually(t, k.Broker.CheckDrained)
+	})
+}
