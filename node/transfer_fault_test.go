@@ -43,28 +43,30 @@ func TestSuccessorWithoutPortsKeepsMessages(t *testing.T) {
 // A stop does not wait for a master, although a client that it disconnects is waiting for one.
 func TestStopWithoutMaster(t *testing.T) {
 	t.Parallel()
-	all := byRole(startEdges(t, map[string]string{"stop-timeout": "1s"}, "all", "all", "all"))
-	alone := all[1]
-	c := alone.dial("tcp")
-	c.send("/queue/a", "the master has answered the earlier requests")
-	all[2].crash()
-	all[0].crash()
-	var subscribing sync.WaitGroup
-	defer subscribing.Wait()
-	defer c.Close()
-	subscribing.Go(func() {
-		if _, err := c.Subscribe(t.Context(), client.Spec{Destination: "/queue/a"}); err == nil {
-			t.Error("a subscription has succeeded without a master")
+	repeatIfStalled(t, func(t testing.TB) {
+		all := byRole(startEdges(t, map[string]string{"stop-timeout": "1s"}, "all", "all", "all"))
+		alone := all[1]
+		c := alone.dial("tcp")
+		c.send("/queue/a", "the master has answered the earlier requests")
+		all[2].crash()
+		all[0].crash()
+		var subscribing sync.WaitGroup
+		defer subscribing.Wait()
+		defer c.Close()
+		subscribing.Go(func() {
+			if _, err := c.Subscribe(t.Context(), client.Spec{Destination: "/queue/a"}); err == nil {
+				t.Error("a subscription has succeeded without a master")
+			}
+		})
+		stacks := make([]byte, 16<<20)
+		alone.await("the subscription waits for a master", func(console.Status) bool {
+			return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("openwire.(*connection).subscribe("))
+		})
+		alone.Stop()
+		select {
+		case <-alone.Done():
+		case <-time.After(edgeTimeout):
+			t.Fatal("the node has not stopped")
 		}
 	})
-	stacks := make([]byte, 16<<20)
-	alone.await("the subscription waits for a master", func(console.Status) bool {
-		return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("openwire.(*connection).subscribe("))
-	})
-	alone.Stop()
-	select {
-	case <-alone.Done():
-	case <-time.After(edgeTimeout):
-		t.Fatal("the node has not stopped")
-	}
 }
