@@ -240,6 +240,9 @@ func startAck(d *broker.Delivery, tx *broker.Tx) outcome {
 func (c *client) alive() {
 	c.t.Helper()
 	check(c.t, finish(c.t, c.After))
+	if len(c.closed) > 0 { // the master also answers After for a connection that it has closed
+		c.t.Fatalf("the connection was closed: %v", <-c.closed)
+	}
 }
 
 // closedBecause checks that the connection is closed without a response, for the given reason.
