@@ -21,14 +21,14 @@ func (l *loader) connector(e *element, path string) {
 	if address, _, _ := strings.Cut(expanded, "?"); err == nil {
 		err = checkValue(&Key{Type: "address"}, address)
 	}
-	f := Finding{Line: e.line, What: fmt.Sprintf("transportConnector uri=%q", clip(redactURIs(uri, mayBeSecret)))}
+	f := Finding{Line: e.line, What: fmt.Sprintf("transportConnector uri=%q", clip(redactURIs(hideLogin(uri), mayBeSecret)))}
 	for _, a := range e.attrs {
 		if a.name == "uri" {
 			f.Line = a.line
 		}
 	}
 	if err != nil {
-		l.addResult(&f, "", err)
+		l.addResult(&f, "", withoutLogin(err, hideLogin, uri, expanded))
 		return
 	}
 	address, query, _ := strings.Cut(expanded, "?")
@@ -63,6 +63,10 @@ func (l *loader) connector(e *element, path string) {
 		address = served + address[strings.Index(address, "://"):]
 	}
 	bind, err := hostPort(address, port)
+	if err != nil && hideLogin(expanded) != expanded { // the options may be pieces of the password
+		l.addResult(&f, "", withoutLogin(err, hideLogin, expanded))
+		return
+	}
 	for slices.ContainsFunc(l.target.cfg.Transports, func(o Connector) bool { return o.Name == c.Name }) {
 		c.Name += "'"
 	}

@@ -298,7 +298,7 @@ func (l *loader) flags() error {
 
 // setOverride sets a key from a variable or a flag. Its finding has no line number.
 func (l *loader) setOverride(k *Key, name, value string) {
-	f := Finding{What: name + "=" + value, key: k.Name}
+	f := Finding{What: name + "=" + hideLogin(k.hideLogin(value)), key: k.Name}
 	if k.Secret {
 		f.What = name + "=…"
 	}
@@ -323,7 +323,7 @@ func (l *loader) setOverride(k *Key, name, value string) {
 	if k.Type == "duration" && err == nil && strings.Trim(text, "0123456789 ") == "" && strings.Trim(text, "0 ") != "" {
 		f.Warning, f.Reason = true, "a number without a unit is in milliseconds"
 	}
-	l.addResult(&f, note, err)
+	l.addResult(&f, note, withoutLogin(err, k.hideLogin, value, text))
 }
 
 // addResult adds the finding for a key that was set: Refused with an error, Mapped with a note.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -207,7 +208,7 @@ func (l *loader) value(f *Finding, path, value string, unknown func()) {
 // set assigns a value to a key and adds the finding.
 func (l *loader) set(f *Finding, k *Key, path, value string) {
 	f.key = k.Name
-	if k.Secret {
+	if k.Secret || k.hideLogin(value) == hidden {
 		f.What = f.What[:strings.Index(f.What, "=")+1] + `"…"`
 	}
 	l.target.line, l.target.kind = f.Line, kindAt(path)
@@ -221,7 +222,7 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 	case refers(value) && !k.Secret:
 		err = errReference
 	case err == nil:
-		err = checkValue(k, expanded)
+		err = cmp.Or(checkValue(k, expanded), checkDirectoryLogin(k, expanded))
 	}
 	note := ""
 	if err == nil {
@@ -235,7 +236,7 @@ func (l *loader) set(f *Finding, k *Key, path, value string) {
 			f.Verdict, f.Warning, f.Reason, note = Ignored, false, why, ""
 		}
 	}
-	l.addResult(f, note, err)
+	l.addResult(f, note, withoutLogin(err, k.hideLogin, value, expanded))
 }
 
 // showEffectiveValue adds the expanded value to a finding if it differs from the written value. It
@@ -245,7 +246,7 @@ func (l *loader) showEffectiveValue(f *Finding, k *Key, written, value string) {
 		return
 	}
 	if value != written {
-		f.What += fmt.Sprintf(" = %q", clip(l.redactDecrypted(value)))
+		f.What += fmt.Sprintf(" = %q", clip(k.hideLogin(l.redactDecrypted(value))))
 	}
 	if _, quoted := unquoted(value); quoted && k.Type == "text" && k.Name != "forward.selector" {
 		f.Warning, f.Reason = true, "the quotes are part of the value, as in ActiveMQ"
@@ -339,6 +340,7 @@ func (l *loader) finding(e *element, v Verdict, reason string) {
 // clip shortens text from the file for quoting in a report.
 func clip(s string) string {
 	const maxLen = 120
+	s = hideLogin(s)
 	if len(s) > maxLen { // after the cut, a password in a URI could not be recognized
 		s = redactURIs(s, isSecretOption)
 	}

@@ -1,0 +1,67 @@
+package config
+
+import (
+	"fmt"
+	"html"
+	"strings"
+	"testing"
+)
+
+// Each parser splits a URI at other characters, and none of them may quote a piece of a password.
+func TestLoginsStayHidden(t *testing.T) {
+	store := func(attribute string) string {
+		return `<persistenceAdapter><replicatedLevelDB ` + attribute + `/></persistenceAdapter>`
+	}
+	for name, form := range map[string]string{
+		"transport": `<transportConnectors><transportConnector uri="tcp://u:%s@a:1"/></transportConnectors>`,
+		"discovery": `<transportConnectors><transportConnector uri="tcp://a:1" discoveryUri="http://u:%s@a:1"/></transportConnectors>`,
+		"network":   networkConnector(`uri="static:(tcp://a:1?x=1,tcp://u:%s@b:1?password=hunter@hunter)"`),
+		"ignored":   networkConnector(`uri="ldap://u:%s@a:1"`),
+		"zookeeper": store(`zkAddress="zk://u:%s@a:1/path"`),
+		"no scheme": store(`zkAddress="b,u:%s@a:1"`),
+		"bind":      store(`bind="tcp://u:%s@a:1"`),
+		"standby":   store(`follow="https://u:%s@a:1"`),
+		"ldap": `<plugins><simpleAuthenticationPlugin anonymousAccessAllowed="true"/><authorizationPlugin><map>` +
+			`<cachedLDAPAuthorizationMap connectionURL="ldap://u:%s@a:1"/></map></authorizationPlugin></plugins>`,
+		"flag": "",
+	} {
+		var leaks []string
+		for _, delimiter := range []string{"", " ", "\t", ",", ";", "?", "/", "(", ")", ":", "@", "@ ", "#", "%", "=", "&", `"`, `\`, "?a=", "${", "\u200b"} {
+			password := "hunter" + delimiter + "hunter"
+			src := Sources{File: "activemq.xml", document: []byte("<broker>" + strings.Replace(form, "%s", html.EscapeString(password), 1) + "</broker>")}
+			if form == "" {
+				src.Flags = map[string]string{"zk": "zk://u:" + password + "@a:1", "follow": "https://u:" + password + "@a:1"}
+			}
+			cfg, report, err := Load(src)
+			text := fmt.Sprint(err, report.Findings, report.Effective())
+			if err == nil {
+				text += diffText(loadBroker(t, "", ""), cfg)
+			}
+			if at := strings.Index(text, "hunter"); at >= 0 {
+				leaks = append(leaks, fmt.Sprintf("%q: %s", delimiter, text[max(at-40, 0):at+6]))
+			}
+		}
+		if len(leaks) > 0 {
+			t.Errorf("%s: %d passwords appear, such as %s", name, len(leaks), leaks[:min(len(leaks), 3)])
+		}
+	}
+}
+
+func TestHideLogin(t *testing.T) {
+	for text, want := range map[string]string{
+		"tcp://ann:a b@host:1":            "tcp://…@host:1",
+		"tcp://ann@corp:12?b@host:1":      "tcp://…@host:1",
+		"tcp://ann:b@host:1?password=c@d": "tcp://…@…",
+		"tcp://host:1?password=c@d":       "",
+		"tcp://host:${port}?password=c@d": "",
+		"tcp://[::1]:1?password=c@d":      "",
+		"static:(tcp://a,tcp://b:1)?x=@":  "",
+	} {
+		if want == "" {
+			want = text
+		}
+		if got := hideLogin(text); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
