@@ -190,12 +190,12 @@ func (c *Conn) maySendOrRequest(d message.Destination) error {
 
 // maySubscribe checks that the user may read all destinations of a subscription, and may create
 // those that do not exist.
-func (c *Conn) maySubscribe(all []message.Destination, durable bool) error {
+func (c *Conn) maySubscribe(all []message.Destination, durable bool, virtual virtualTopics) error {
 	for _, d := range all {
-		if err := c.mayRead(d, durable); err != nil {
+		if err := c.mayReadUnder(virtual, d, durable); err != nil {
 			return err
 		}
-		if !durable && c.r.watches(d) || d.Kind.IsTopic() && wildcard.IsPattern(d.Name) {
+		if !durable && virtual.watches(d) || d.Kind.IsTopic() && wildcard.IsPattern(d.Name) {
 			continue // a wildcard creates no destination
 		}
 		if err := c.mayCreate(d); err != nil {
@@ -209,7 +209,12 @@ func (c *Conn) maySubscribe(all []message.Destination, durable bool) error {
 // is checked again for each destination that it matches. A durable subscription receives messages
 // while its user is offline, so it needs the permission for the whole pattern now.
 func (c *Conn) mayRead(d message.Destination, durable bool) error {
-	if !durable && c.r.watches(d) {
+	return c.mayReadUnder(c.r.rules().virtualTopics(), d, durable)
+}
+
+// mayReadUnder is like mayRead, for the given virtual topics.
+func (c *Conn) mayReadUnder(virtual virtualTopics, d message.Destination, durable bool) error {
+	if !durable && virtual.watches(d) {
 		return c.may(access.Read, d)
 	}
 	return c.checkAccess((*access.Guard).CheckAll, access.Read, d)

@@ -73,10 +73,10 @@ func (s *Subscription) recheckAccess() error {
 		return err
 	}
 	c.r.registry.mu.RLock()
-	patterns := slices.Clone(s.pattern) // master.watches may give another answer since a reload
+	patterns := slices.Clone(s.pattern)
 	c.r.registry.mu.RUnlock()
 	for _, d := range all {
-		if slices.Contains(patterns, d) || s.browser != nil && c.r.watches(d) {
+		if slices.Contains(patterns, d) || s.browser != nil && s.virtual.watches(d) {
 			err = c.may(access.Read, d)
 		} else {
 			err = c.checkAccess((*access.Guard).CheckAll, access.Read, d)

@@ -49,7 +49,7 @@ func producerCharge(to message.Destination) charge {
 
 // chargeConsumer counts a new consumer, or refuses it. selectors is the size of its compiled
 // selectors in bytes.
-func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors int) (charge, error) {
+func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, virtual virtualTopics, selectors int) (charge, error) {
 	const op = "subscribe"
 	rs := &c.r.registry.resources
 	object := limits.ConsumerBytes
@@ -83,7 +83,7 @@ func (c *Conn) chargeConsumer(spec *Spec, all []message.Destination, selectors i
 	if maximum := max(rs.quotas.ConnectionConsumers, c.info.MaxConsumers+1); n >= maximum && c.info.Via == "" {
 		return charge{}, errorf(KindResourceLimit, op, "the connection has %d consumers, the default limit is %d (maximumConsumersAllowedPerConnection)", n, maximum)
 	}
-	if !spec.durable() && (len(all) > 1 || c.r.watches(all[0])) {
+	if !spec.durable() && (len(all) > 1 || virtual.watches(all[0])) {
 		if err := rs.checkMatches(op); err != nil {
 			return charge{}, err
 		}

@@ -29,6 +29,7 @@ func (r *master) createDestinations(all []message.Destination) {
 			return
 		}
 		if err != nil {
+			r.uncreated.Store(d, true)
 			r.logFailure(err, "Cannot create a configured destination", "destination", d.String())
 		}
 	}

@@ -30,7 +30,7 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 	box.pendingMoves++
 	// A move to a queue reuses the stored body. A topic or a composite destination needs the body
 	// in memory.
-	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.isComposite(to) }
+	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.rules().isComposite(to) }
 	if m, ok := e.Value.(*message.Message); ok && !(e.Bare && needsBody(box.deadLettersTo(m, box.nonPersistent(e, m), cause))) {
 		s.moveMessageToDLQ(box, e, m, e.Bare, cause)
 		return
@@ -68,21 +68,28 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		kind = MessageDiscarded
 	}
 	s.r.observe(Event{Kind: kind, Destination: box.dest, Message: m})
-	b := dlqMove{box: box, entry: e, msg: m, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause)}
+	b := dlqMove{box: box, entry: e, msg: m, bare: bare, reason: deadLetterReasons[cause].moved, cause: causeText(m, e, box, cause)}
 	if to.IsZero() {
 		b.reason = deadLetterReasons[cause].discarded
 		s.moves.add(s, b)
 		return
 	}
+	s.addDeadLetter(b, to)
+}
+
+// addDeadLetter resolves the destination of a dead letter, and queues its move. It reads a missing
+// body if the resolved target needs it.
+func (s *shard) addDeadLetter(b dlqMove, to message.Destination) {
 	s.resolveDLQ(to, func(g dlqTarget) {
 		add := func(m *message.Message) {
-			b.msg, b.letter, b.to = m, deadLetter(s.r.asCopy(m), box, to, b.cause, s.r.now()), g
+			b.msg, b.letter, b.to = m, deadLetter(s.r.asCopy(m), b.box, to, b.cause, s.r.now()), g
 			s.moves.add(s, b)
 		}
-		if bare && (g.topic != nil || g.route != nil) { // a reload has changed the destination since moveToDLQ
-			s.loadForMove(box, e, add)
+		if b.bare && (g.topic != nil || g.route != nil) { // a reload has changed the destination since moveToDLQ
+			b.bare = false
+			s.loadForMove(b.box, b.entry, add)
 		} else {
-			add(m)
+			add(b.msg)
 		}
 	})
 }

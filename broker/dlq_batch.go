@@ -36,6 +36,7 @@ type dlqMove struct {
 	box    *mailbox
 	entry  *queue.Entry
 	msg    *message.Message // the message as it is in box
+	bare   bool             // msg and letter lack their body
 	reason Reason
 	actor  *traceLabel      // the operator who requested the move; may be nil
 	cause  string           // why the message is dead-lettered
@@ -348,6 +349,10 @@ func (s *shard) retryMove(b dlqMove) {
 		s.moves.add(s, b)
 		return
 	}
+	if b.bare {
+		s.addDeadLetter(b, b.letter.Destination)
+		return
+	}
 	s.resolveDLQ(b.letter.Destination, func(g dlqTarget) {
 		b.to = g
 		s.moves.add(s, b)
@@ -452,15 +457,16 @@ func (s *shard) retryCreateDLQs() {
 // lookupDLQ returns the target for the dead letter destination d. It reports false if resolving the
 // target would block.
 func (r *master) lookupDLQ(d message.Destination) (dlqTarget, bool) {
-	if r.isComposite(d) {
+	rules := r.rules()
+	if rules.isComposite(d) {
 		return dlqTarget{}, false
 	}
 	if d.Kind.IsTopic() {
 		t, err := r.topic(createDLQOp, d)
-		if err != nil || r.rules().declaring() {
+		if err != nil || rules.declaring() {
 			return dlqTarget{}, false
 		}
-		return dlqTarget{boxes: r.deadLetterTargets(d.Name), topic: t}, true
+		return dlqTarget{boxes: rules.deadLetterTargets(d.Name), topic: t}, true
 	}
 	r.registry.mu.RLock()
 	defer r.registry.mu.RUnlock()

@@ -7,16 +7,16 @@ import (
 )
 
 // isComposite reports whether the configuration forwards the messages of a destination.
-func (r *master) isComposite(d message.Destination) bool {
-	return slices.ContainsFunc(r.rules().Virtual.Composites, func(c Composite) bool {
+func (rs *ruleSet) isComposite(d message.Destination) bool {
+	return slices.ContainsFunc(rs.Virtual.Composites, func(c Composite) bool {
 		return c.Destination.Kind == d.Kind && Match(c.Destination.Name, d.Name)
 	})
 }
 
 // mayReceiveFrom reports whether a dead letter topic may lead back to the mailbox.
 func (b *mailbox) mayReceiveFrom(topic message.Destination) bool {
-	r := b.shard.r
-	return r.isComposite(topic) || slices.Contains(r.deadLetterTargets(topic.Name), b)
+	rules := b.shard.r.rules()
+	return rules.isComposite(topic) || slices.Contains(rules.deadLetterTargets(topic.Name), b)
 }
 
 // createDeadLetterTarget creates a dead letter destination and the destinations that it forwards to. It blocks.
@@ -30,10 +30,10 @@ func (r *master) createDeadLetterTarget(d message.Destination) (g dlqTarget, err
 	if err != nil {
 		return g, err
 	}
-	if !r.isComposite(d) {
+	if rules := r.rules(); !rules.isComposite(d) {
 		if d.Kind.IsTopic() {
-			r.rules().awaitDeclared() // a missing consumer queue of a virtual topic would receive no copy
-			g.boxes = r.deadLetterTargets(d.Name)
+			rules.awaitDeclared() // a missing consumer queue of a virtual topic would receive no copy
+			g.boxes = rules.deadLetterTargets(d.Name)
 		}
 		return g, nil
 	}

@@ -170,7 +170,7 @@ func (d *detachedClient) restoreSubscription(spec Spec, complete bool) (*mailbox
 	if all = slices.DeleteFunc(all, func(d message.Destination) bool { return !d.Kind.IsTopic() }); err != nil || len(all) == 0 {
 		return nil, errorf(KindInvalidDestination, op, "%s names no topic", spec.Destination)
 	}
-	if err := d.conn.maySubscribe(all, false); err != nil {
+	if err := d.conn.maySubscribe(all, false, nil); err != nil { // virtual topics affect only the names of queues
 		return nil, err
 	}
 	spec.Pull, spec.Resumed = true, true

@@ -33,6 +33,7 @@ type master struct {
 	scheduler   scheduler
 	ruleSet     atomic.Pointer[ruleSet] // see rules
 	reloading   sync.Mutex              // held during Broker.Reload
+	uncreated   sync.Map                // the configured destinations whose creation failed, as keys; a reload retries them
 	reloaded    chan struct{}           // wakes the slowMonitor after a reload
 	jobReaders  chan struct{}           // see jobPage
 	openTxBytes atomic.Int64            // bytes of all open transactions

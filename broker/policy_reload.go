@@ -41,8 +41,9 @@ func (b *Broker) CheckReload(rules Rules) error {
 }
 
 // Reload replaces the policies and the virtual destinations until Stop, and creates the
-// destinations that rules adds. It closes no connection and deletes no destination. If it returns
-// an error, nothing has changed. DESIGN.md describes when each setting takes effect.
+// destinations that rules adds or whose creation has failed. It closes no connection and deletes no
+// destination. If it returns an error, nothing has changed. DESIGN.md describes when each setting
+// takes effect.
 func (b *Broker) Reload(rules Rules) error {
 	r := b.current()
 	if r == nil {
@@ -62,7 +63,8 @@ func (b *Broker) Reload(rules Rules) error {
 		return err
 	}
 	r.createDestinations(slices.DeleteFunc(slices.Clone(rules.Destinations), func(d message.Destination) bool {
-		return slices.Contains(old.Destinations, d)
+		_, failed := r.uncreated.LoadAndDelete(r.dotted(d))
+		return !failed && slices.Contains(old.Destinations, d)
 	}))
 	close(next.declared)
 	r.adviseVirtualChanges(append(demand, r.virtualConsumersOf(old)...), r.virtualConsumersOf(next))
@@ -225,8 +227,9 @@ func (l *source) rank() (exclusive bool, priority int) {
 }
 
 // trackConsumers records the selectors of the consumers whose queues now belong to a selector-aware
-// virtual topic.
+// virtual topic, and waits until they are in the log.
 func (c *selectorCache) trackConsumers(boxes []*mailbox) {
+	tracked := false
 	for _, box := range boxes {
 		if !c.tracks(box) {
 			continue
@@ -234,7 +237,14 @@ func (c *selectorCache) trackConsumers(boxes []*mailbox) {
 		<-c.loaded // also closed when the broker stops
 		for _, l := range box.consumers() {
 			c.consumerAdded(l)
+			tracked = true
 		}
+	}
+	if !tracked {
+		return
+	}
+	if err := c.r.retained.state.sync("reload"); err != nil && c.r.ctx.Err() == nil {
+		c.r.logFailure(err, "Cannot store the selectors of the connected consumers; retrying")
 	}
 }
 

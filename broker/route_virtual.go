@@ -147,12 +147,12 @@ func (c *composite) unmatched(m *message.Message, _ *Conn) bool {
 
 // deadLetterTargets returns the mailboxes that store the dead letters of a dead letter topic: its
 // durable subscriptions, and its queues if it is a virtual topic. selectorAware does not apply.
-func (r *master) deadLetterTargets(topic string) []*mailbox {
-	reg := &r.registry
+func (rs *ruleSet) deadLetterTargets(topic string) []*mailbox {
+	reg := &rs.master.registry
 	boxes := slices.Clip(reg.durablesOf(topic))
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	for _, v := range r.rules().Virtual.Topics {
+	for _, v := range rs.Virtual.Topics {
 		if !Match(v.Name, topic) {
 			continue
 		}

@@ -62,6 +62,7 @@ type Subscription struct {
 	edge                 *edgeSub // set on an edge, where the subscription has no sources
 	number               uint64   // unique within the connection
 	spec                 Spec
+	virtual              virtualTopics // those in effect at Subscribe, so that a reload cannot change what its names mean
 	charge               charge
 	selector             *selector.Selector
 	replay               *selector.Selector // compiled Spec.Replay; if nil, selector always applies
@@ -142,18 +143,18 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	if err != nil {
 		return nil, &Error{Kind: KindInvalidDestination, Op: op, Err: err}
 	}
-	by := c.principal.Load()
-	if err := c.maySubscribe(all, spec.durable()); err != nil {
+	by, virtual := c.principal.Load(), c.r.rules().virtualTopics()
+	if err := c.maySubscribe(all, spec.durable(), virtual); err != nil {
 		return nil, err
 	}
 	if err := c.mayConsume(all); err != nil {
 		return nil, err
 	}
-	taken, err := c.chargeConsumer(&spec, all, sel.Size()+replay.Size())
+	taken, err := c.chargeConsumer(&spec, all, virtual, sel.Size()+replay.Size())
 	if err != nil {
 		return nil, err
 	}
-	s := &Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, charge: taken, selector: sel, replay: replay}
+	s := &Subscription{conn: c, number: c.lastSub.Add(1), spec: spec, virtual: virtual, charge: taken, selector: sel, replay: replay}
 	if c.room != nil {
 		s.room = c.room.Part(maxSuspended, s.reopened)
 		s.stopIfDeparting()
@@ -242,7 +243,7 @@ func (s *Subscription) openBrowser(all []message.Destination) error {
 		if d.Kind.IsTopic() {
 			return errorf(KindInvalidDestination, op, "%s: only a queue can be browsed", d)
 		}
-		if s.conn.r.watches(d) {
+		if s.virtual.watches(d) {
 			found := s.matching(d)
 			slices.SortFunc(found, func(a, b *mailbox) int { return strings.Compare(a.name, b.name) })
 			boxes = append(boxes, found...)
@@ -291,7 +292,7 @@ func (s *Subscription) open(all []message.Destination) error {
 	}
 	several := len(all) > 1
 	for _, d := range all {
-		several = several || r.watches(d)
+		several = several || s.virtual.watches(d)
 	}
 	if several {
 		s.pool = queue.NewPool(s.spec.Prefetch, s.room, creditGranted)
@@ -310,14 +311,19 @@ func (s *Subscription) open(all []message.Destination) error {
 	return nil
 }
 
+// virtualTopics are the virtual topics of one ruleSet.
+type virtualTopics []VirtualTopic
+
+func (rs *ruleSet) virtualTopics() virtualTopics { return rs.Virtual.Topics }
+
 // watches reports whether d is a pattern that subscribes to all matching destinations. The consumer
 // queue of a virtual topic is an ordinary queue even if its name has wildcards.
-func (r *master) watches(d message.Destination) bool {
+func (all virtualTopics) watches(d message.Destination) bool {
 	if !wildcard.IsPattern(d.Name) {
 		return false
 	}
 	if d.Kind == message.Queue {
-		for _, v := range r.rules().Virtual.Topics {
+		for _, v := range all {
 			if v.consumes(d.Name) {
 				return false
 			}
@@ -329,7 +335,7 @@ func (r *master) watches(d message.Destination) bool {
 // takeFrom attaches the subscription to one of its destinations.
 func (s *Subscription) takeFrom(d message.Destination) error {
 	switch {
-	case s.conn.r.watches(d):
+	case s.virtual.watches(d):
 		s.watch(d)
 		return nil
 	case d.Kind.IsTopic():

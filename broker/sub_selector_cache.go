@@ -180,7 +180,7 @@ func (c *selectorCache) consumerAdded(l *source) {
 	}
 	// With SingleSelector, the new selector replaces the cached ones, unless it belongs to a
 	// wildcard consumer of many queues.
-	if cache && cfg.SingleSelector && sel != nil && !c.r.watches(l.sub.spec.Destination) {
+	if cache && cfg.SingleSelector && sel != nil && !l.sub.virtual.watches(l.sub.spec.Destination) {
 		for other, k := range q.byText {
 			k.cached = k.cached && other == ""
 		}
@@ -243,16 +243,16 @@ func (c *selectorCache) queueDeleted(queue store.QueueID) {
 // returns only after the consumer's selector is in the log.
 func (s *Subscription) openRecorded(all []message.Destination) error {
 	r := s.conn.r
-	if !slices.ContainsFunc(r.rules().Virtual.Topics, func(v VirtualTopic) bool { return v.SelectorAware }) {
-		return s.open(all)
+	if slices.ContainsFunc(s.virtual, func(v VirtualTopic) bool { return v.SelectorAware }) {
+		<-r.retained.selectors.loaded
 	}
-	<-r.retained.selectors.loaded
 	if err := s.open(all); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	sources := s.sources
 	s.mu.Unlock()
+	// The current rules decide, because a reload may have ended before the consumer was attached.
 	if !slices.ContainsFunc(sources, func(l *source) bool { return r.retained.selectors.tracks(l.box) }) {
 		return nil
 	}
