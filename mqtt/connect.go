@@ -141,7 +141,9 @@ func (c *connection) resume(p *wire.Connect) error {
 	}
 	owners, notes := splitOwners(notes)
 	old, known := append(c.sessionSubscriptions(), c.memberships(notes)...), len(notes) > 0 // even a session without subscriptions has a lifetime note
-	notes = c.checkExpiry(notes)
+	if notes, err = c.checkExpiry(notes); err != nil {
+		return err
+	}
 	stored := c.persistent || !c.cleanStart && (known || len(old) > 0)
 	if stored {
 		if err := c.storeOwner(owners, true); err != nil {
@@ -230,13 +232,14 @@ func (c *connection) connackProperties(p *wire.Connect) *wire.Properties {
 // checkExpiry forces a clean start if the session has expired, and returns the remaining session
 // notes. If the session continues, the notes that record its earlier disconnections are deleted.
 // After a clean start, those notes stay until the rest of the session is deleted.
-func (c *connection) checkExpiry(notes []string) []string {
+func (c *connection) checkExpiry(notes []string) ([]string, error) {
 	end, expiryNotes := expiryOf(notes)
 	if c.cleanStart = c.cleanStart || c.opt.Now().UnixMilli() >= end; c.cleanStart || len(expiryNotes) == 0 {
-		return notes
+		return notes, nil
 	}
-	c.bc.Forget(c.clientID, expiryNotes, nil)
-	return slices.DeleteFunc(notes, func(n string) bool { return slices.Contains(expiryNotes, n) })
+	// CONNACK waits for the deletion. Otherwise a failover could let the resumed session expire.
+	err := c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, expiryNotes, done) })
+	return slices.DeleteFunc(notes, func(n string) bool { return slices.Contains(expiryNotes, n) }), err
 }
 
 // detachSession detaches the client from its MQTT 5 session. A session with an expiry interval of 0
