@@ -16,6 +16,10 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 		return err
 	}
 	x := r.exitAll(ctx, "purge", box, ReasonPurged)
+	if err := r.handover.beginRemoval("purge"); err != nil {
+		return err
+	}
+	defer r.handover.endRemoval()
 	out, err := r.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
 		if err == nil {
 			x.applied(&out)

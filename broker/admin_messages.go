@@ -158,6 +158,7 @@ type bulkOp struct {
 	open      int                         // messages that are taken and not yet moved or put back
 	more      bool
 	cancelled bool // the caller has stopped waiting
+	sealed    bool // a planned transfer has ended the operation; constant once done has a value
 	change    Change
 	done      chan Change
 }
@@ -182,6 +183,10 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	if err != nil {
 		return Change{}, err
 	}
+	if err := r.handover.beginRemoval(op); err != nil {
+		return Change{}, err
+	}
+	defer r.handover.endRemoval()
 	z.actor = operatorLabel(userOf(ctx))
 	z.left, z.mark, z.done = s.Most, mark, make(chan Change, 1)
 	if s.Most <= 0 {
@@ -204,6 +209,9 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	}})
 	select {
 	case c := <-z.done:
+		if z.sealed {
+			return c, transferError(op)
+		}
 		return c, nil
 	case <-ctx.Done():
 		return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were processed", Err: ctx.Err()}
@@ -229,7 +237,7 @@ func (z *bulkOp) interrupt() Change {
 
 // step asks the queue's machine for the next batch of selected messages.
 func (z *bulkOp) step() {
-	if z.cancelled || z.box.deleted.Load() {
+	if z.sealed = z.box.shard.r.handover.sealed.Load(); z.sealed || z.cancelled || z.box.deleted.Load() {
 		z.finish()
 		return
 	}

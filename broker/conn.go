@@ -115,7 +115,7 @@ func (c *Conn) usable(op string) error {
 		return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection is closed"}
 	}
 	if c.r.handover.sealed.Load() {
-		return &Error{Kind: KindNotMaster, Op: op, Detail: "leadership is being transferred"}
+		return transferError(op)
 	}
 	return nil
 }

@@ -39,6 +39,8 @@ type handover struct {
 	begun  atomic.Bool  // no new client is accepted, and most deliveries have stopped
 	sealed atomic.Bool  // the state is being exported, so no request is accepted and nothing is delivered
 	passed atomic.Int64 // messages that are in the log for the next master
+
+	removals atomic.Int64 // running purges, removals and moves; see beginRemoval
 }
 
 // holds reports whether the handover has stopped the deliveries from a mailbox. A mailbox that
@@ -134,6 +136,7 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	r.awaitClosing(ctx)
 	wills := r.wills.handOver(ctx)
 	r.handover.sealed.Store(true)
+	r.handover.awaitRemovals(ctx)
 	report, err := r.exportState(ctx, wills)
 	if err != nil {
 		report = HandoverReport{Discarded: b.VolatileMessages()}
