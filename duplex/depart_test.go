@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 	mqttwire "github.com/quorate/quorate/mqtt/wire"
 	openwire "github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/stomp"
 )
 
 // A dismissible is the server's end of a connection that supports planned disconnects.
@@ -134,6 +137,52 @@ func TestPlannedDisconnectOfIdleClient(t *testing.T) {
 				dismiss(context.Background(), duplex.Departure{})
 				if <-served; time.Since(began) > 2*time.Second {
 					t.Errorf("the disconnect took %v", time.Since(began))
+				}
+			})
+		})
+	}
+}
+
+// STOMP frames that depend on a skipped frame are skipped too. Their errors would end the connection
+// before the acknowledgements and sends that follow.
+func TestPlannedDisconnectSkipsDependentFrames(t *testing.T) {
+	const begin, subscribe = "BEGIN\ntransaction:t\n", "SUBSCRIBE\nid:s\ndestination:/queue/other\n"
+	const end, withReceipt = "\n\x00", "receipt:r\n\n\x00"
+	for name, c := range map[string]struct{ before, after string }{
+		"SEND":        {"", begin + withReceipt + "SEND\ndestination:/queue/q\ntransaction:t\n" + end},
+		"ABORT":       {"", begin + withReceipt + "ABORT\ntransaction:t\n" + end},
+		"BEGIN":       {begin + end, "COMMIT\ntransaction:t\n" + withReceipt + begin + end},
+		"UNSUBSCRIBE": {"", subscribe + withReceipt + "UNSUBSCRIBE\nid:s\n" + end},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := solo.Start(t, broker.Config{})
+				pipes, client := connect()
+				server := dismissible{pipes, make(chan duplex.Dismisser, 1)}
+				var tasks sync.WaitGroup
+				tasks.Go(func() { _ = stomp.Serve(t.Context(), server, n.Broker, stomp.Options{}) })
+				var output []byte
+				tasks.Go(func() { output, _ = io.ReadAll(client) })
+				write := func(frames string) {
+					_, _ = io.WriteString(client, frames) // the checks below show a connection that has ended early
+					synctest.Wait()
+				}
+				const confirmed = "SEND\ndestination:/queue/q\npersistent:true\n" + withReceipt
+				write("CONNECT\naccept-version:1.2\n" + end + confirmed + c.before)
+				n.Hold(true, false)
+				write(confirmed) // keeps the output open
+				tasks.Go(func() { (<-server.dismiss)(context.Background(), duplex.Departure{}) })
+				synctest.Wait()
+				write(c.after + string(unconfirmed(t, "STOMP")))
+				n.Hold(false, false)
+				tasks.Wait()
+				client.Close()
+				synctest.Wait()
+				if bytes.Contains(output, []byte("ERROR")) {
+					t.Errorf("the client received %q", output)
+				}
+				if !slices.ContainsFunc(n.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Name == "q" && d.Balance.Enqueued == 3 }) {
+					t.Error("the queue has not received three messages")
 				}
 			})
 		})

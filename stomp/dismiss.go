@@ -16,17 +16,23 @@ func (s *session) dismiss(ctx context.Context, _ duplex.Departure) {
 }
 
 // needsConfirmation reports whether a frame may be executed only if its receipt can be written. After
-// a skipped frame, a COMMIT would be incomplete, and the receipt of a DISCONNECT would confirm that
-// frame.
+// a skipped frame, only sends and acknowledgements outside transactions are executed. Any other frame
+// may depend on the skipped one: a COMMIT would be incomplete, an UNSUBSCRIBE would be refused, and
+// the receipt of a DISCONNECT would confirm that frame.
 func (s *session) needsConfirmation(f *frame.Frame) bool {
 	_, receipt := f.Get("receipt")
 	switch f.Command {
 	case frame.Ack, frame.Nack:
-		return false
+		return s.Skipped() && inTransaction(f)
+	case frame.Send:
+		return receipt || s.Skipped() && inTransaction(f)
 	case frame.Disconnect:
 		return s.Skipped()
-	case frame.Commit:
-		return receipt || s.Skipped()
 	}
-	return receipt
+	return receipt || s.Skipped()
+}
+
+func inTransaction(f *frame.Frame) bool {
+	_, ok := f.Get("transaction")
+	return ok
 }
