@@ -81,6 +81,17 @@ func (k *consumer) mayBeUnfinished(a *wire.MessageAck, tx *broker.Tx) bool {
 		}
 		return false
 	}
-	k.flush = flushAnswered
+	if !k.batches.isFull(int(a.MessageCount)) { // a full batch may have crossed the ConsumerControl
+		k.flush = flushAnswered
+	}
 	return single || k.batches.optimized
+}
+
+// isFull reports whether the Java client acknowledges a batch of n messages without being asked.
+func (b *batchProbe) isFull(n int) bool {
+	percent := 50
+	if b.optimized {
+		percent = 65
+	}
+	return n > 1 && int64(n)*100 >= int64(b.requested)*int64(percent)
 }

@@ -48,3 +48,19 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 		})
 	}
 }
+
+// A full batch that crosses the ConsumerControl does not end the wait, because the client drops the
+// requested batch if the connection closes first.
+func TestFullBatchIsNoAnswer(t *testing.T) {
+	for _, c := range []struct {
+		optimized bool
+		count     int32
+		want      flushState
+	}{{false, 49, flushAnswered}, {false, 50, flushAsked}, {true, 64, flushAnswered}, {true, 65, flushAsked}} {
+		k := &consumer{flush: flushAsked}
+		k.batches.optimized, k.batches.requested = c.optimized, 100
+		if k.mayBeUnfinished(&wire.MessageAck{AckType: wire.AckStandard, MessageCount: c.count}, nil); k.flush != c.want {
+			t.Errorf("%+v: the state is %d", c, k.flush)
+		}
+	}
+}
