@@ -177,7 +177,12 @@ func (e *edge) openPorts(ctx context.Context) (retryAt time.Time) {
 	if time.Now().Before(e.retryAt) {
 		return e.retryAt
 	}
-	n.awaitPermissions(ctx)
+	untilStop, release := untilClosed(ctx, n.stopAsked)
+	n.awaitPermissions(untilStop)
+	release()
+	if n.stopRequested() {
+		return time.Time{}
+	}
 	ports := n.newConnectorSet(e.relay.Broker(), e.relay.Broker().Leased)
 	ports.ofEdge = true
 	if err := ports.listen(); err != nil {

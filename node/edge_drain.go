@@ -142,6 +142,11 @@ func (d *drainer) transferLeadership(ctx context.Context) {
 	if st := n.replica.Status(); st.Role == replica.Leader && slices.ContainsFunc(st.Peers, canTakeClients) {
 		ctx, cancel := context.WithTimeout(ctx, d.plan.transfer)
 		defer cancel()
+		if !d.forStop { // a stop replaces this drain with a shorter one
+			var release func()
+			ctx, release = untilClosed(ctx, n.stopAsked)
+			defer release()
+		}
 		if err := n.transferTo(ctx, undrainedSuccessor(st.Peers), false); err != nil {
 			n.log.Warn("Cannot transfer leadership during the drain", "error", err)
 		}
