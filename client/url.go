@@ -97,14 +97,19 @@ func ParseURL(s string) (Target, error) {
 	rest, failover := strings.CutPrefix(s, "failover:")
 	if !failover {
 		t.MaxAttempts, t.StartupAttempts = 0, 1
-		return t, t.add(s)
+		return t, t.add(s, redact(s))
 	}
 	addresses, query, err := brokerurl.SplitFlat(rest)
 	if err != nil {
 		return t, fmt.Errorf("broker URL %q: %w", redact(s), err)
 	}
+	visible := redact(s)
 	for _, address := range addresses {
-		if err := t.add(address); err != nil {
+		shown := redact(address)
+		if !strings.Contains(visible, shown) { // a delimiter in a password may have split the list
+			shown = "…"
+		}
+		if err := t.add(address, shown); err != nil {
 			return t, err
 		}
 	}
@@ -112,9 +117,9 @@ func ParseURL(s string) (Target, error) {
 }
 
 // add adds one address. It applies the address's inactivity and TLS options and ignores all others.
-func (t *Target) add(s string) error {
-	u, err := url.Parse(s)
-	s = redact(s)
+// s stands for the address in errors.
+func (t *Target) add(address, s string) error {
+	u, err := url.Parse(address)
 	if err != nil {
 		return fmt.Errorf("broker URL %q: %w", s, addressError(s))
 	}
@@ -150,10 +155,21 @@ func (t *Target) add(s string) error {
 	return nil
 }
 
-var password = regexp.MustCompile(`(?i)(password=)[^&),]*`)
+var password = regexp.MustCompile(`(?is)(password=).*?(&|,\s*[a-z+]+://|\)\?|\)?$)`)
 
-// redact removes the passwords from a URL, for use in an error.
-func redact(s string) string { return password.ReplaceAllString(s, "$1…") }
+// redact removes the password options and the logins from a URL, for use in an error. A password
+// may contain any delimiter, so a login extends to the last @.
+func redact(s string) string {
+	s = password.ReplaceAllString(s, "$1…$2")
+	end := strings.LastIndexByte(s, '@')
+	if end < 0 {
+		return s
+	}
+	if scheme, _, found := strings.Cut(s[:end], "://"); found {
+		return scheme + "://…" + s[end:]
+	}
+	return "…" + s[end:]
+}
 
 // tlsOptions are the TLS options of an address.
 var tlsOptions = map[string]func(*sslcontext.Client) *string{
