@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -19,16 +20,16 @@ func (l *loader) connector(e *element, path string) {
 	expanded, err := l.expand(uri)
 	expanded = strings.TrimSpace(spacedOption.ReplaceAllString(expanded, "$1"))
 	if address, _, _ := strings.Cut(expanded, "?"); err == nil {
-		err = checkValue(&Key{Type: "address"}, address)
+		err = cmp.Or(checkValue(&Key{Type: "address"}, address), checkLoginAsOption(expanded))
 	}
-	f := Finding{Line: e.line, What: fmt.Sprintf("transportConnector uri=%q", clip(redactURIs(hideLogin(uri), mayBeSecret)))}
+	f := Finding{Line: e.line, What: fmt.Sprintf("transportConnector uri=%q", clip(redactURIs(hideAddressLogin(uri), mayBeSecret)))}
 	for _, a := range e.attrs {
 		if a.name == "uri" {
 			f.Line = a.line
 		}
 	}
 	if err != nil {
-		l.addResult(&f, "", withoutLogin(err, hideLogin, uri, expanded))
+		l.addResult(&f, "", withoutLogin(err, hideAddressLogin, uri, expanded))
 		return
 	}
 	address, query, _ := strings.Cut(expanded, "?")
@@ -39,7 +40,7 @@ func (l *loader) connector(e *element, path string) {
 		l.finding(e, Refused, "the uri attribute is missing: expected uri=\"tcp://host:port\" or \"stomp://host:port\""+misnamedAttributeHint(e, "uri", "url", "address"))
 		return
 	case !ok:
-		l.addResult(&f, "", fmt.Errorf("%q is not a URI: expected stomp://host:port or tcp://host:port", clip(expanded)))
+		l.addResult(&f, "", fmt.Errorf("%q is not a URI: expected stomp://host:port or tcp://host:port", clip(hideAddressLogin(expanded))))
 		return
 	}
 	plain, secure := withoutTLS(scheme)

@@ -127,12 +127,15 @@ func (n *Network) applyDefaults() {
 
 // networkURI reads the uri attribute. It returns false if the URI yields no usable broker.
 func (l *loader) networkURI(n *Network, e *element, path string) bool {
-	f := Finding{Line: e.line, What: fmt.Sprintf("networkConnector uri=%q", clip(redactURIs(hideLogin(l.redactDecrypted(e.attr("uri"))), mayBeSecret)))}
+	f := Finding{Line: e.line, What: fmt.Sprintf("networkConnector uri=%q", clip(redactURIs(hideAddressLogin(l.redactDecrypted(e.attr("uri"))), mayBeSecret)))}
 	if e.attr("uri") == "" {
 		l.finding(e, Refused, `the uri attribute is missing: expected uri="static:(tcp://host:61616)"`+misnamedAttributeHint(e, "uri", "url", "address"))
 		return false
 	}
 	uri, err := l.expand(e.attr("uri"))
+	if err == nil {
+		err = checkLoginAsOption(uri)
+	}
 	var c composite
 	if err == nil {
 		c, err = parseComposite(uri)
@@ -146,7 +149,7 @@ func (l *loader) networkURI(n *Network, e *element, path string) bool {
 		}
 		note, err = n.addBrokers(&c)
 	}
-	l.addResult(&f, note, redactPieces(withoutLogin(err, hideLogin, e.attr("uri"), uri), uri))
+	l.addResult(&f, note, redactPieces(withoutLogin(err, hideAddressLogin, e.attr("uri"), uri), uri))
 	if err != nil {
 		return false
 	}

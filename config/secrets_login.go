@@ -12,10 +12,13 @@ import (
 // treat everything up to its last @ as secret.
 
 var (
-	// loginStart matches the start of a URI up to the colon after a user name or a host.
-	loginStart = regexp.MustCompile(`://[^/?:\[,()\s]*:`)
+	// loginStart matches the start of a URI up to the colon after a user name or a host. After
+	// white space or a comma, a colon before / or ( ends the scheme of the next URI in a list.
+	loginStart = regexp.MustCompile(`(://[^/?:\[,()\s]*:)|(://[^/?:\[()]*:)[^/(]`)
 	// portAndOption matches a port if the next @ is in the value of an option.
-	portAndOption = regexp.MustCompile(`^\s*(\d+|\$\{[^}]*\})[\s?,)/;][^@]*=`)
+	portAndOption = regexp.MustCompile(`^\s*(\d+|\$\{[^}]*\})([\s,)/;][^@]*)?\?[^@]*=`)
+	// loginAsOption matches a password that starts like a port and the name of an option.
+	loginAsOption = regexp.MustCompile(`://[^?@]*:\s*\d+\s*\?[^=]*@`)
 
 	errLogin = errors.New("the value is invalid, and is not quoted because it seems to contain a password: " +
 		"an address must not contain '@', a user name or a password")
@@ -27,12 +30,13 @@ func hideLogin(value string) string {
 	if end < 0 {
 		return value
 	}
-	for _, at := range loginStart.FindAllStringIndex(value[:end], -1) {
-		if portAndOption.MatchString(value[at[1]:end]) {
+	for _, at := range loginStart.FindAllStringSubmatchIndex(value[:end+1], -1) {
+		password := value[max(at[3], at[5]):end]
+		if portAndOption.MatchString(password) {
 			continue
 		}
 		host := value[end+1:]
-		if strings.Contains(value[at[1]:end], "=") { // the last @ may be in a password option
+		if strings.Contains(password, "=") { // the last @ may be in a password option
 			host = hidden
 		}
 		return value[:at[0]] + "://" + hidden + "@" + host
@@ -40,11 +44,16 @@ func hideLogin(value string) string {
 	return value
 }
 
-// hideLogin hides the logins in a value of the key. An address needs no scheme.
+// hideLogin hides the logins in a value of the key.
 func (k *Key) hideLogin(value string) string {
 	if !k.holdsAddresses() {
 		return value
 	}
+	return hideAddressLogin(value)
+}
+
+// hideAddressLogin is like hideLogin for a value that holds addresses. An address needs no scheme.
+func hideAddressLogin(value string) string {
 	shown := hideLogin(value)
 	if before, _, found := strings.Cut(shown, "@"); found && !strings.Contains(before, "://") {
 		return hidden
@@ -68,6 +77,15 @@ func withoutLogin(err error, hide func(string) string, values ...string) error {
 		}
 	}
 	return err
+}
+
+// checkLoginAsOption refuses a URI with a login that would be read as a port and an option. The
+// finding for that option would quote the rest of the password.
+func checkLoginAsOption(uri string) error {
+	if loginAsOption.MatchString(uri) {
+		return errLogin
+	}
+	return nil
 }
 
 // checkDirectoryLogin refuses LDAP URLs that a delimiter in a login has made invalid. The LDAP

@@ -23,11 +23,21 @@ func TestLoginsStayHidden(t *testing.T) {
 		"standby":   store(`follow="https://u:%s@a:1"`),
 		"ldap": `<plugins><simpleAuthenticationPlugin anonymousAccessAllowed="true"/><authorizationPlugin><map>` +
 			`<cachedLDAPAuthorizationMap connectionURL="ldap://u:%s@a:1"/></map></authorizationPlugin></plugins>`,
-		"flag": "",
+		"transport without scheme": `<transportConnectors><transportConnector uri="u:%s@a:1"/></transportConnectors>`,
+		"network without scheme":   networkConnector(`uri="static:(u:%s@a:1)"`),
+		"user with a space":        `<transportConnectors><transportConnector uri="tcp://u v:%s@a:1"/></transportConnectors>`,
+		"user with a comma":        networkConnector(`uri="static:(tcp://a,tcp://u,v:%s@b:1)"`),
+		"user with a DN":           store(`follow="https://cn=u, o=v:%s@a:1"`),
+		"flag":                     "",
 	} {
-		var leaks []string
+		var leaks, passwords []string
 		for _, delimiter := range []string{"", " ", "\t", ",", ";", "?", "/", "(", ")", ":", "@", "@ ", "#", "%", "=", "&", `"`, `\`, "?a=", "${", "\u200b"} {
-			password := "hunter" + delimiter + "hunter"
+			passwords = append(passwords, "hunter"+delimiter+"hunter", "12"+delimiter+"hunter")
+		}
+		for _, password := range append(passwords, "12 a=hunter", "12/a= hunter") {
+			if password == "12/hunter" && (form == "" || strings.Contains(form, "zkAddress")) {
+				continue // a valid ZooKeeper address with a port and a path
+			}
 			src := Sources{File: "activemq.xml", document: []byte("<broker>" + strings.Replace(form, "%s", html.EscapeString(password), 1) + "</broker>")}
 			if form == "" {
 				src.Flags = map[string]string{"zk": "zk://u:" + password + "@a:1", "follow": "https://u:" + password + "@a:1"}
@@ -38,7 +48,7 @@ func TestLoginsStayHidden(t *testing.T) {
 				text += diffText(loadBroker(t, "", ""), cfg)
 			}
 			if at := strings.Index(text, "hunter"); at >= 0 {
-				leaks = append(leaks, fmt.Sprintf("%q: %s", delimiter, text[max(at-40, 0):at+6]))
+				leaks = append(leaks, fmt.Sprintf("%q: %s", password, text[max(at-40, 0):at+6]))
 			}
 		}
 		if len(leaks) > 0 {
@@ -49,13 +59,14 @@ func TestLoginsStayHidden(t *testing.T) {
 
 func TestHideLogin(t *testing.T) {
 	for text, want := range map[string]string{
-		"tcp://ann:a b@host:1":            "tcp://…@host:1",
-		"tcp://ann@corp:12?b@host:1":      "tcp://…@host:1",
-		"tcp://ann:b@host:1?password=c@d": "tcp://…@…",
-		"tcp://host:1?password=c@d":       "",
-		"tcp://host:${port}?password=c@d": "",
-		"tcp://[::1]:1?password=c@d":      "",
-		"static:(tcp://a,tcp://b:1)?x=@":  "",
+		"tcp://ann:a b@host:1":                       "tcp://…@host:1",
+		"tcp://ann@corp:12?b@host:1":                 "tcp://…@host:1",
+		"tcp://ann:b@host:1?password=c@d":            "tcp://…@…",
+		"tcp://host:1?password=c@d":                  "",
+		"tcp://host:${port}?password=c@d":            "",
+		"tcp://[::1]:1?password=c@d":                 "",
+		"static:(tcp://a,tcp://b:1)?x=@":             "",
+		"tcp://a, failover:(tcp://b:1?password=c@d)": "",
 	} {
 		if want == "" {
 			want = text

@@ -33,6 +33,9 @@ var (
 // checkValue runs before a key is set. It rejects a value that probably differs from what its
 // author intended.
 func checkValue(k *Key, value string) error {
+	if err := checkLoginAsOption(value); err != nil && k.holdsAddresses() {
+		return err
+	}
 	switch {
 	case wholeExpression.MatchString(value):
 		return errExpression
