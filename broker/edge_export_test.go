@@ -116,3 +116,6 @@ const (
 func DeliverEarly(c *Conn, sub uint64, size int64) {
 	c.edge.e.deliver(c.edge.number, sub, &Delivery{ID: 1, size: size, remote: new(origin)})
 }
+
+// FailOnEdge ends a connection without the master's knowledge, as the expiry of a token does.
+func FailOnEdge(c *Conn) { c.fail(ErrTokenExpired) }

@@ -125,6 +125,7 @@ func (q *edgeRequest) accepted() {
 	}
 	if q.kind == requestSend {
 		q.ec.noteAccepted(q.msg.Destination)
+		q.flags &^= flagAwaited // if the next master refuses the send, that master must fail the transaction
 	}
 	q.started <- nil
 	q.started = nil

@@ -76,6 +76,9 @@ func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	open := e.requests[q.number] == q && q.started != nil
 	if open {
 		q.started = nil // the request may still take effect, and done reports its outcome
+		if tx != nil {
+			tx.edge.failLocked(errConnectionClosed) // the master expects the caller to handle a refusal
+		}
 	}
 	e.mu.Unlock()
 	if open {

@@ -206,7 +206,7 @@ func (q *relayRequest) settle(s *Subscription) {
 	o := &op{name: "settle", done: q.done}
 	tx := q.transaction()
 	stored, found := s.countNamed(q.ids, tx)
-	if tx != nil && stored < int(q.args[1]) {
+	if tx != nil && (stored < int(q.args[1]) || found == 0 && s.hasEnded()) {
 		tx.Fail(s.notOutstandingError(o.name)) // another consumer may have received the message
 	}
 	if found == 0 {
@@ -225,6 +225,13 @@ func (s *Subscription) delivery(id uint64) *Delivery {
 		return list[0]
 	}
 	return nil
+}
+
+// hasEnded reports whether the subscription is closed. The edge learns of an abort only later.
+func (s *Subscription) hasEnded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
 }
 
 // countNamed returns how many of the given deliveries tx, which may be nil, can settle, and how many
