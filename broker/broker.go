@@ -211,6 +211,10 @@ type ConnInfo struct {
 	Via      string               // set if the client is another broker of a network; same format as Spec.Via
 	Node     string               // the node that holds the socket, if an Edge does; Connect sets it
 
+	// StopsAtLimit means that the protocol closes the connection when a limit refuses a message, so
+	// that no later message overtakes it. An edge pipelines sends, so the master must refuse them too.
+	StopsAtLimit bool
+
 	// Resumes means that the client reconnects with the same ID, and then creates its temporary
 	// destinations and subscriptions again with the same names and Spec.ID. See Conn.ExpectReconnect.
 	Resumes bool

@@ -85,7 +85,7 @@ func TestMasterRefusesAnEdgeWithoutLogins(t *testing.T) {
 		n := solo.Start(t, cfg)
 		e := n.AddEdge("open")
 		e.Detach()
-		e.Edge = broker.NewEdge(broker.Config{}, e.Name)
+		e.Replace(broker.Config{})
 		await(t, e.Attach())
 		_, err := dial(t, e.Broker(), ann)
 		wantKind(t, err, broker.KindSecurity)

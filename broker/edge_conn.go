@@ -60,7 +60,7 @@ func (e *Edge) newConn(info ConnInfo, p *principal, out Outlet) *Conn {
 	c.edgeLine, ec.main = new(edgeLine), c
 	ec.login = wireLogin{
 		ID: info.ID, Protocol: info.Protocol, ClientID: info.ClientID, User: info.User, Remote: info.Remote, Via: info.Via, Record: c.userRecord(),
-		Steal: info.Steal, Resumes: info.Resumes, MaxConsumers: info.MaxConsumers, MaxProducers: info.MaxProducers,
+		Steal: info.Steal, StopsAtLimit: info.StopsAtLimit, Resumes: info.Resumes, MaxConsumers: info.MaxConsumers, MaxProducers: info.MaxProducers,
 	}
 	_, ec.login.Drainer = out.(Drainer)
 	_, ec.login.Aborter = out.(Aborter)

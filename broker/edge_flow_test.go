@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -43,6 +44,29 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 			check(t, await(t, third))
 			c.ack(nil, c.expect("third")...)
 			eventually(t, func() error { return k.Broker.CheckIdle(c.Conn) })
+		})
+	}
+}
+
+// A client that resends the refused message on its next connection must not find later messages
+// ahead of it.
+func TestNoSendOvertakesOneThatALimitRefused(t *testing.T) {
+	for name, stops := range map[string]bool{"the protocol closes": true, "the protocol continues": false} {
+		simulate(t, name, func(t *testing.T) {
+			cfg := withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 })
+			cfg.Limits.SendTimeout = time.Second
+			k, other := newCluster(t, cfg), queue("other")
+			c, err := dial(t, k.a.Broker(), broker.ConnInfo{StopsAtLimit: stops})
+			check(t, err)
+			c.send(nil, stored(q, "first"), stored(other, "first"))
+			consumer := k.connect(k.b, "")
+			consumer.consume("other")
+			consumer.ack(nil, consumer.expect("first")...)
+			refused, later := c.post(stored(q, "refused"), nil), c.post(stored(other, "later"), nil)
+			wantKind(t, await(t, refused), broker.KindResourceLimit)
+			if err := await(t, later); (err != nil) != stops || (k.pending("other") == 0) != stops {
+				t.Errorf("the later send has the outcome %v, and its queue has %d messages", err, k.pending("other"))
+			}
 		})
 	}
 }

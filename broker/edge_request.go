@@ -139,7 +139,9 @@ func (q *edgeRequest) complete(a *answer) {
 	case q.done != nil:
 		q.done(a.err)
 	case a.flags&answerRefused != 0 && q.kind == requestSend && !endsConnection(a.err):
-		q.ec.logRefusal(q.msg, a.err)
+		if q.ec.logRefusal(q.msg, a.err); q.ec.main.info.StopsAtLimit && KindOf(a.err) == KindResourceLimit {
+			q.ec.main.fail(a.err)
+		}
 	}
 	if endsConnection(a.err) {
 		q.ec.main.fail(a.err)

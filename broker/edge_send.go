@@ -143,6 +143,9 @@ func (ec *edgeConn) noteAccepted(d message.Destination) {
 func (q *edgeRequest) sendAnswered(a *answer) {
 	switch {
 	case a.err != nil:
+		if q.ec.login.stopsAt(a.err) && !q.has(flagAwaited) {
+			q.ec.ended = true // the next master must not execute the later sends either
+		}
 		delete(q.ec.accepting, maphash.Comparable(destinationSeed, q.msg.Destination))
 	case q.inTx != nil:
 		q.inTx.record(q)

@@ -24,8 +24,9 @@ type relayConn struct {
 	number  uint64
 	conn    atomic.Pointer[Conn] // nil until the login is accepted
 	login   wireLogin
-	leaving atomic.Bool // the edge has sent Close
-	drained chan bool   // receives the edge's response to noticeDrain
+	limit   atomic.Pointer[error] // the refusal after which no send is executed; see ConnInfo.StopsAtLimit
+	leaving atomic.Bool           // the edge has sent Close
+	drained chan bool             // receives the edge's response to noticeDrain
 
 	mu      sync.Mutex
 	stopped bool

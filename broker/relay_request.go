@@ -152,6 +152,9 @@ func (q *relayRequest) send() {
 	case tx != nil && q.inTx.rolledBack.Load():
 		c.After(q.done)
 	default:
+		if q.rc.login.stopsAt(err) && !q.has(flagAwaited) {
+			q.rc.limit.Store(&err)
+		}
 		if tx != nil && !q.has(flagAwaited) { // the commit may already be on its way, and must not succeed without the message
 			tx.Fail(err)
 		}
@@ -160,7 +163,9 @@ func (q *relayRequest) send() {
 }
 
 func (q *relayRequest) startSend(c *Conn, tx *Tx) error {
-	switch {
+	switch limit := q.rc.limit.Load(); {
+	case limit != nil:
+		return *limit
 	case q.value != nil:
 		note, err := decodeValue[[2]string](q.value)
 		if err != nil {

@@ -11,9 +11,15 @@ type wireLogin struct {
 	ID, Protocol, ClientID, User, Remote, Via string
 	Record                                    string // see access.Identity.Record; empty if the edge has no access control
 	Steal, Resumes                            bool
+	StopsAtLimit                              bool
 	Drainer                                   bool // the Outlet is a Drainer
 	Aborter                                   bool // the Outlet is an Aborter
 	MaxConsumers, MaxProducers                int
+}
+
+// stopsAt reports whether the refusal of a send ends the connection.
+func (l *wireLogin) stopsAt(err error) bool {
+	return l.StopsAtLimit && KindOf(err) == KindResourceLimit
 }
 
 // A savedConn is the state that an edge sends to a new master for one connection.

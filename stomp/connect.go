@@ -35,7 +35,7 @@ func (s *session) connect(f *frame.Frame) error {
 	// durable subscriptions.
 	s.clientID = f.Value("client-id")
 	info := broker.ConnInfo{ID: s.id, Protocol: "stomp+" + version.String(), ClientID: s.clientID, User: s.user, Password: f.Value("passcode"), TLS: sslcontext.StateOf(s.conn),
-		Remote: s.remote, Steal: s.opt.Steal, Gone: s.Over, MaxConsumers: s.opt.MaxConsumers}
+		StopsAtLimit: true, Remote: s.remote, Steal: s.opt.Steal, Gone: s.Over, MaxConsumers: s.opt.MaxConsumers}
 	bc, err := s.broker.Connect(info, s)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package solo
 import (
 	"slices"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/store"
 )
 
@@ -42,6 +43,13 @@ func (e *Edge) observe(o store.Observation) {
 	}
 	o.Tags, o.Outcomes = slices.Clone(o.Tags), slices.Clone(o.Outcomes)
 	e.unseen = append(e.unseen, o)
+}
+
+// Replace gives the detached edge another configuration.
+func (e *Edge) Replace(cfg broker.Config) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.Edge = broker.NewEdge(cfg, e.Name)
 }
 
 // Held returns the number of proposals that are not applied yet.
