@@ -40,8 +40,28 @@ type op struct {
 	// Its error is passed to done.
 	applied func(*op, store.Result) error
 	undo    func(*op) // called if the request failed; may be nil
-	send    outgoing
-	ack     ackSet
+	send    *outgoing // set by newSendOp
+	ack     *ackSet   // set by newAckOp
+}
+
+// newSendOp and newAckOp allocate an op together with the data of its kind. Every message needs one
+// of each, so an op does not include the data of both kinds.
+func newSendOp(name string, s *outgoing, done func(error)) *op {
+	both := &struct {
+		op
+		outgoing
+	}{op{name: name, done: done}, *s}
+	both.send = &both.outgoing
+	return &both.op
+}
+
+func newAckOp(name string, done func(error)) *op {
+	both := &struct {
+		op
+		ackSet
+	}{op: op{name: name, done: done}}
+	both.ack = &both.ackSet
+	return &both.op
 }
 
 // submit adds a request that needs no log entry.

@@ -26,6 +26,7 @@ type Edge struct {
 
 	leaseEnd  atomic.Int64 // time since born
 	callbacks edgeCallbacks
+	answer    answer // the answer that Attach is handling
 
 	mu         sync.Mutex
 	session    uint64 // changes when the edge closes all its clients
@@ -137,11 +138,11 @@ func (e *Edge) receive(typ byte, payload []byte, keep func([]byte) []byte) error
 	r := &varint.Reader{B: payload}
 	switch typ {
 	case frameAnswer:
-		var a answer
-		if err := a.decode(payload); err != nil {
+		e.answer = answer{}
+		if err := e.answer.decode(payload); err != nil {
 			return err
 		}
-		e.answered(&a)
+		e.answered(&e.answer)
 	case frameDelivery:
 		conn, sub, d, err := decodeDelivery(payload, keep)
 		if err != nil {

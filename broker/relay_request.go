@@ -153,7 +153,7 @@ func (q *relayRequest) send() {
 		c.After(q.done)
 	default:
 		if q.rc.login.stopsAt(err) && !q.has(flagAwaited) {
-			q.rc.limit.Store(&err)
+			q.rc.limit.Store(new(err))
 		}
 		if tx != nil && !q.has(flagAwaited) { // the commit may already be on its way, and must not succeed without the message
 			tx.Fail(err)
@@ -208,7 +208,7 @@ func (q *relayRequest) settle(s *Subscription) {
 		s.Settle(first, last, how, nil, q.done)
 		return
 	}
-	o := &op{name: "settle", done: q.done}
+	o := newAckOp("settle", q.done)
 	tx := q.transaction()
 	stored, found := s.countNamed(q.ids, tx)
 	if tx != nil && (stored < int(q.args[1]) || found == 0 && s.hasEnded()) {

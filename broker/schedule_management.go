@@ -252,8 +252,9 @@ func (c *Conn) sendReply(m *message.Message) error {
 	if err := c.closedError(c.r.admission.acquire(c.ctx, s.size)); err != nil {
 		return err
 	}
-	o := &op{name: "browse jobs", send: s, shardBytes: s.size}
-	o.local = func() { _ = c.r.scheduler.c.publish(&o.send, nil) }
+	o := newSendOp("browse jobs", &s, nil)
+	o.shardBytes = s.size
+	o.local = func() { _ = c.r.scheduler.c.publish(o.send, nil) }
 	c.submit(o)
 	return nil
 }

@@ -184,15 +184,19 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 		c.r.admission.release(s.size)
 		return err
 	}
-	o := &op{name: "send", done: done, bytes: s.size, send: s}
+	o := newSendOp("send", &s, done)
+	o.bytes = s.size
 	c.stats.enqueued.Add(1)
 	if !s.logged() {
 		o.bytes, o.shardBytes = 0, s.size
-		o.local = func() { c.publish(&o.send, nil) }
+		o.local = func() { c.publish(o.send, nil) }
 		c.submitTagged(o, s.tag)
 		return nil
 	}
 	b := new(store.Batch)
+	if s.tag.Owner != 0 && len(m.Body) <= store.PartSize {
+		b.Grow(m.Size() + len(p.Name) + len(p.ID)) // Size leaves enough space for the tag, whose addition would otherwise copy the message
+	}
 	o.send.log(c.r, b)
 	s.tag.addTo(b)
 	o.applied = sendApplied
@@ -298,7 +302,7 @@ func sendApplied(o *op, res store.Result) error {
 	if n := o.send.note; n != nil && len(res.Ops) > 1 {
 		o.c.r.retained.noted(noteOf(n[0], n[1]), &res.Ops[1])
 	}
-	return o.c.publish(&o.send, &res.Ops[0])
+	return o.c.publish(o.send, &res.Ops[0])
 }
 
 // sendUnchecked proposes a message again without duplicate detection.

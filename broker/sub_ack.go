@@ -52,7 +52,7 @@ func (s *Subscription) settleOne(name string, d *Delivery, cumulative bool, how 
 		s.edge.settle(name, first, d.ID, how, tx, d, 0, done)
 		return
 	}
-	s.settle(&op{name: name, done: done}, selection{first: first, last: d.ID}, how, tx, d)
+	s.settle(newAckOp(name, done), selection{first: first, last: d.ID}, how, tx, d)
 }
 
 // notOutstandingError returns the error for a delivery that is not outstanding.

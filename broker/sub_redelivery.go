@@ -103,7 +103,7 @@ func (r *master) pruneDelays() {
 // started a delay, the client's confirmation waits until the delay is in the log.
 func (c *Conn) submitReturn(o *op) {
 	var boxes []*mailbox
-	for _, a := range append([]ackSet{o.ack}, o.ack.more...) {
+	for _, a := range append([]ackSet{*o.ack}, o.ack.more...) {
 		box := a.source.box
 		if _, why := o.ack.outcome.event(box); why == queue.Failed && box.id != 0 && box.policy().RedeliveryDelay > 0 {
 			boxes = append(boxes, box)

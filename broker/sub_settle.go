@@ -84,7 +84,7 @@ func (s *Subscription) Settle(first, last uint64, how Outcome, tx *Tx, done func
 		s.edge.settle("settle", first, last, how, tx, nil, 0, done)
 		return
 	}
-	o := &op{name: "settle", done: done}
+	o := newAckOp("settle", done)
 	if s.browser == nil && how.Result.open() { // a browser's deliveries need no later settlement
 		s.notifyShards(first, last, how)
 		s.conn.submit(o)
@@ -142,7 +142,7 @@ func (s *Subscription) markOpen(d *Delivery, result Result) {
 
 // settle settles a range and submits o. If d is not nil, it must be outstanding.
 func (s *Subscription) settle(o *op, sel selection, how Outcome, tx *Tx, d *Delivery) {
-	a := &o.ack
+	a := o.ack
 	if tx != nil {
 		a = new(ackSet) // the transaction keeps the set
 	}
@@ -256,7 +256,8 @@ func (s *Subscription) take(a *ackSet, sel selection, tx *Tx, d *Delivery) (n in
 	s.trim()
 	switch {
 	case s.browser != nil:
-		s.browser.post(func() { s.browser.grant(n) })
+		credit := n // capturing the result would allocate it for every acknowledgement
+		s.browser.post(func() { s.browser.grant(credit) })
 	case tx != nil:
 		a.post(evAck, 0)
 	default:
