@@ -37,6 +37,7 @@ type Edge struct {
 	storesAll  bool            // the master may store non-persistent messages
 	conns      map[uint64]*edgeConn
 	requests   map[uint64]*edgeRequest // those without an answer
+	taken      ackSet                  // reused by edgeSub.take
 	lastConn   uint64
 	lastNumber uint64
 	sendBytes  int           // size of the unanswered sends

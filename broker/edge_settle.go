@@ -21,7 +21,8 @@ func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d 
 	}
 	q := s.conn.newRequest(requestSettle, flags|flagIf(how.Skipped, flagSkipped))
 	q.sub, q.onSub, q.held, q.text, q.done = s.number, es, held, how.Cause, done
-	q.args[0], q.ids = int64(how.Result), make([]uint64, len(held))
+	q.args[0] = int64(how.Result)
+	q.makeIDs(len(held))
 	for i, d := range held {
 		if q.ids[i] = d.ID; !d.remote.has(deliveryVolatile) {
 			q.args[1]++
@@ -54,8 +55,9 @@ func (es *edgeSub) take(op string, first, last uint64, how Outcome, tx *Tx, d *D
 	if how.Result.open() && !s.spec.Browser {
 		return es.keep(first, last, how.Result), nil
 	}
-	var a ackSet
-	n, err := s.take(&a, selection{first: first, last: last}, tx, d)
+	a := &es.ec.e.taken
+	defer func() { *a = ackSet{} }()
+	n, err := s.take(a, selection{first: first, last: last}, tx, d)
 	if err != nil {
 		err.Op = op
 		return nil, err

@@ -210,7 +210,10 @@ func (q *relayRequest) settle(s *Subscription) {
 	}
 	o := newAckOp("settle", q.done)
 	tx := q.transaction()
-	stored, found := s.countNamed(q.ids, tx)
+	stored, found := 0, len(q.ids)
+	if tx != nil {
+		stored, found = s.countNamed(q.ids, tx)
+	}
 	if tx != nil && (stored < int(q.args[1]) || found == 0 && s.hasEnded()) {
 		tx.Fail(s.notOutstandingError(o.name)) // another consumer may have received the message
 	}
@@ -239,7 +242,7 @@ func (s *Subscription) hasEnded() bool {
 	return s.closed
 }
 
-// countNamed returns how many of the given deliveries tx, which may be nil, can settle, and how many
+// countNamed returns how many of the given deliveries tx can settle, and how many
 // of those are stored messages.
 func (s *Subscription) countNamed(ids []uint64, tx *Tx) (stored, all int) {
 	s.mu.Lock()

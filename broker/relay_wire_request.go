@@ -20,9 +20,10 @@ type wireRequest struct {
 	sub    uint64 // 0: none
 	tx     uint64 // 0: none; even: a local transaction; odd: an XA branch, numbered by the master
 	args   [4]int64
-	ids    []uint64 // deliveries, ascending
-	text   string   // the cause of a settlement, or the method of a call
-	value  []byte   // a CBOR value
+	ids    []uint64  // deliveries, ascending
+	oneID  [1]uint64 // holds ids in the usual case of one delivery
+	text   string    // the cause of a settlement, or the method of a call
+	value  []byte    // a CBOR value
 
 	producer Producer
 	msg      *message.Message
@@ -62,6 +63,12 @@ const (
 )
 
 func (q *wireRequest) has(f requestFlags) bool { return q.flags&f != 0 }
+
+func (q *wireRequest) makeIDs(n int) {
+	if q.ids = q.oneID[:]; n != 1 {
+		q.ids = make([]uint64, n)
+	}
+}
 
 func (q *wireRequest) writeTo(w *framing.Writer) {
 	var body []byte
@@ -103,7 +110,7 @@ func (q *wireRequest) decode(payload []byte, keep func([]byte) []byte) (err erro
 		q.value = bytes.Clone(value)
 	}
 	if n := r.Count(1); n > 0 {
-		q.ids = make([]uint64, n)
+		q.makeIDs(n)
 		previous := uint64(0)
 		for i := range q.ids {
 			previous += r.Uvarint()
