@@ -41,7 +41,7 @@ type Edge struct {
 	lastConn   uint64
 	lastNumber uint64
 	sendBytes  int           // size of the unanswered sends
-	idle       chan struct{} // closed when no request is unanswered; nil if nobody waits
+	idle       chan struct{} // closed when no request is unanswered; nil if no goroutine waits
 }
 
 // NewEdge returns the edge of the named node. It uses the fields Name, Access, LoggedIn, Limits,

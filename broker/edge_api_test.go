@@ -99,7 +99,7 @@ func TestEveryMethodWorksOnAnEdge(t *testing.T) {
 
 // TestEveryCallHasAHandler compares the names of the calls that an edge makes with those that the master handles.
 func TestEveryCallHasAHandler(t *testing.T) {
-	senders := []string{"ask", "query", "check", "tell", "newCall", "callOnce", "edgeDeleteTemp", "edgeDecide", "edgeEndBranch"}
+	senders := []string{"ask", "query", "check", "callAsync", "newCall", "callOnce", "edgeDeleteTemp", "edgeDecide", "edgeEndBranch"}
 	files, err := filepath.Glob("*.go")
 	check(t, err)
 	called, handled := map[string]bool{}, map[string]bool{}

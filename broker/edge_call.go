@@ -50,8 +50,8 @@ func (c *Conn) check(method string, arg any) error {
 	return err
 }
 
-// tell calls a method at the master without waiting. done may be nil.
-func (c *Conn) tell(method string, arg any, flags requestFlags, done func(error)) {
+// callAsync calls a method at the master without waiting. done may be nil.
+func (c *Conn) callAsync(method string, arg any, flags requestFlags, done func(error)) {
 	q := c.newCall(method, arg, flags)
 	q.done = done
 	c.edge.e.mu.Lock()
@@ -126,5 +126,5 @@ func (c *Conn) edgeReserve(count int) (release func(), err error) {
 	if err := c.check("ReserveSubscriptions", count); err != nil {
 		return nil, err
 	}
-	return func() { c.tell("ReleaseSubscriptions", none{}, 0, nil) }, nil
+	return func() { c.callAsync("ReleaseSubscriptions", none{}, 0, nil) }, nil
 }

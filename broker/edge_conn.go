@@ -202,7 +202,7 @@ func (ec *edgeConn) drain() {
 		if ended {
 			ec.close()
 		}
-		c.tell("Drained", ended, 0, nil)
+		c.callAsync("Drained", ended, 0, nil)
 	}()
 }
 

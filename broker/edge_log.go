@@ -12,7 +12,7 @@ import (
 // termRecordTimeout is how long an edge waits until its own log has the term record of a master.
 const termRecordTimeout = gateTimeout + time.Second
 
-// An edgeLog is what an edge has learned from its node's log. models/resume.pml checks these rules.
+// An edgeLog is the state that an edge derives from its node's log. models/resume.pml checks the rules.
 type edgeLog struct {
 	master   uint64 // MasterID in the latest term record; 0 if it has none or is unknown
 	admitted bool   // that master has admitted the session
@@ -20,7 +20,7 @@ type edgeLog struct {
 	// session's connections. No other consumer has then received their deliveries.
 	resumable bool
 	dropped   bool          // a master has released the session's connections, which is final
-	changed   chan struct{} // closed at the next change; nil if nobody waits
+	changed   chan struct{} // closed at the next change; nil if no goroutine waits
 }
 
 func (l *edgeLog) forgetSession() {

@@ -38,7 +38,7 @@ func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	q.msg, q.done, q.bytes = m, done, m.Size()+sendOverhead
 	if tx != nil && tx.c.edgeLine != c.edgeLine {
 		// The send moves to the transaction's request queue, where it would overtake the blocked
-		// sends of this one. Only an empty window has room for lineWindow bytes.
+		// sends of this one. Only an empty window has space for lineWindow bytes.
 		if err := c.awaitWindow(lineWindow); err != nil {
 			return err
 		}

@@ -176,7 +176,7 @@ func (r *master) notEnqueued(reason Reason, to message.Destination, l *ledger, m
 // it, because the protocol cannot report the refusal.
 func (c *Conn) CountRefused(m *message.Message) {
 	if c.edge != nil {
-		c.tell("CountRefused", toWireMessage(m), 0, nil)
+		c.callAsync("CountRefused", toWireMessage(m), 0, nil)
 		return
 	}
 	c.r.notEnqueued(ReasonRefused, m.Destination, c.r.ledgerOf(m.Destination), m, c)

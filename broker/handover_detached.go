@@ -98,7 +98,7 @@ func (c *Conn) resumable() bool { return (c.info.Resumes || c.relayed()) && c.in
 func (c *Conn) sameClient(o *Conn) bool { return o != nil && c.info.ID == o.info.ID }
 
 // resumable reports whether a client can take over the subscription's pending topic messages.
-// Advisory subscriptions start anew, with the advisories of the existing objects.
+// Advisory subscriptions start again, with the advisories of the existing objects.
 func (s *Subscription) resumable() bool {
 	return s.conn.resumable() && (s.spec.ID != "" || s.conn.relayed()) && s.spec.Via == "" && !s.readsAdvisories()
 }

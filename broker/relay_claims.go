@@ -22,7 +22,7 @@ type adoption struct {
 func (a *adoption) weak() bool { return a.has(deliveryWeak) || a.by.weak() }
 
 // adoptClaims gives each subscription its unacknowledged deliveries back, with their old IDs, and
-// tells the edges which messages no longer exist.
+// reports to the edges which messages no longer exist.
 func (r *master) adoptClaims(subs []*resumingSub) error {
 	byShard := map[*shard]map[*mailbox][]*adoption{}
 	for _, s := range subs {

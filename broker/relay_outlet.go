@@ -85,7 +85,7 @@ func (rc *relayConn) Drain(stop <-chan struct{}) (ended bool) {
 	}
 }
 
-// reportReleased tells the edge that an XA branch has ended and no longer holds some deliveries. The
+// reportReleased notifies the edge that an XA branch has ended and no longer holds some deliveries. The
 // edge cannot know that by itself, because any connection may end a branch.
 func (s *Subscription) reportReleased(held []*Delivery, settled bool) {
 	rc, ok := s.conn.out.(*relayConn)

@@ -118,7 +118,7 @@ func (q *relayRequest) refuse(err error) {
 	q.onLine.conn.submit(failedOp("request", q.done, err))
 }
 
-// accept tells an edge that waits for it that the request has started.
+// accept notifies a waiting edge that the request has started.
 func (q *relayRequest) accept() {
 	if q.has(flagAwaited) && q.number != 0 {
 		a := answer{number: q.number, flags: answerAccepted}

@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// Tags let an edge learn from its own log what a master did before it failed. The owner of a
+// Tags let an edge find in its own log the actions of a master that has failed. The owner of a
 // request's tag is the edge's session, and the number is that of the request. The other tags have
 // the owners below.
 const (

@@ -27,7 +27,7 @@ const (
 	deliveryWeak        // in a claim: the previous master may have requeued the message
 )
 
-// An origin tells an edge where the master keeps the message of a delivery.
+// An origin is the location of a delivered message on the master.
 type origin struct {
 	flags    deliveryFlags
 	queue    uint64 // ID of the queue or durable subscription; 0 if the mailbox is not in the store

@@ -100,7 +100,7 @@ func (ret *retainedStore) notesFor(owner, name string) map[string]*retainedEntry
 // Note stores a note, which is a named record of session state, for an owner.
 func (c *Conn) Note(owner, name string, done func(error)) error {
 	if c.edge != nil {
-		c.tell("Note", [2]string{owner, name}, flagBarrier, done)
+		c.callAsync("Note", [2]string{owner, name}, flagBarrier, done)
 		return nil
 	}
 	box, err := c.r.retained.mailbox(c.ctx, "note")
@@ -127,7 +127,7 @@ func (c *Conn) Note(owner, name string, done func(error)) error {
 // connection has taken over the client id. That connection may have missed the note.
 func (c *Conn) NoteUnlessFollowed(name string, done func(error)) error {
 	if c.edge != nil {
-		c.tell("NoteUnlessFollowed", name, flagBarrier, done)
+		c.callAsync("NoteUnlessFollowed", name, flagBarrier, done)
 		return nil
 	}
 	return c.Note(c.info.ClientID, name, func(err error) {
@@ -231,7 +231,7 @@ func (b *Broker) Noted(prefix string) map[string][]string {
 // Forget deletes notes of an owner. Names without a note are ignored.
 func (c *Conn) Forget(owner string, names []string, done func(error)) {
 	if c.edge != nil {
-		c.tell("Forget", pair[string, []string]{owner, names}, flagBarrier, done)
+		c.callAsync("Forget", pair[string, []string]{owner, names}, flagBarrier, done)
 		return
 	}
 	ret := &c.r.retained

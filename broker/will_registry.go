@@ -58,7 +58,7 @@ type wills struct {
 	byClient   map[string]*will
 	delayed    willCount
 	publishing willCount
-	progress   chan struct{} // closed when a publication ends; nil if nobody waits
+	progress   chan struct{} // closed when a publication ends; nil if no goroutine waits
 	stopped    bool          // no further will is published
 }
 

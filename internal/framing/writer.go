@@ -25,7 +25,7 @@ type Writer struct {
 	large   []largeFrame
 	fields  []byte
 	closed  bool
-	flushed chan struct{} // closed when the queued frames are written; nil if nobody waits
+	flushed chan struct{} // closed when the queued frames are written; nil if no goroutine waits
 }
 
 // A largeFrame is a body that belongs at an offset of Writer.buf.
