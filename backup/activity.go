@@ -23,7 +23,7 @@ const (
 var ErrReceipt = errors.New("invalid backup receipt")
 
 // A Receipt describes a completed backup. The program that made the backup sends it to the node,
-// because the node cannot tell whether the files were stored.
+// because the node cannot determine whether the files were stored.
 type Receipt struct {
 	Time     time.Time `json:"time"`               // when the checkpoint was created
 	Position wal.Index `json:"position"`           // the last log entry in the checkpoint

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// A quota decides when a group of producers sends, and records what it has sent. It has a deadline,
+// A quota decides when a group of producers sends, and records the sent messages. It has a deadline,
 // an optional message limit and an optional rate.
 type quota struct {
 	until     time.Time

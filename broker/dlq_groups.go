@@ -149,7 +149,7 @@ func groupMatcher(op, id string) (func(*queue.Entry) bool, error) {
 	return func(e *queue.Entry) bool { return by.keyOf(e.Value.(*message.Message)).digest() == digest }, err
 }
 
-// A deadLetterKey is what the messages of a group have in common. All messages that are not dead letters
+// A deadLetterKey has the fields that define a group of messages. All messages that are not dead letters
 // have the zero key.
 type deadLetterKey struct {
 	dead                bool

@@ -86,14 +86,14 @@ func (c *Conn[T]) Quiesce(ctx context.Context) {
 	}
 }
 
-// Part performs steps 3 and 4 of a planned disconnect, and closes the connection. farewell is
+// Part performs steps 3 and 4 of a planned disconnect, and closes the connection. finalItem is
 // written as the last item, unless it is nil.
-func (c *Conn[T]) Part(ctx context.Context, farewell *T) {
+func (c *Conn[T]) Part(ctx context.Context, finalItem *T) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	c.lock.Lock()
 	c.inputClosed = true // the client may close its socket before it has read all output
-	c.writer.parting, c.farewell = true, farewell
+	c.writer.parting, c.finalItem = true, finalItem
 	c.wake()
 	c.lock.Unlock()
 	for last := c.departure.reads.Load(); c.pause(ctx, partQuiet); {
@@ -120,10 +120,10 @@ func (c *Conn[T]) pause(ctx context.Context, d time.Duration) bool {
 	return false
 }
 
-// closeOutput writes the farewell and closes the sending side. Reading continues.
+// closeOutput writes the final item and closes the sending side. Reading continues.
 func (c *Conn[T]) closeOutput() error {
-	if c.farewell != nil {
-		if err := c.speaker.Encode(c.farewell); err != nil {
+	if c.finalItem != nil {
+		if err := c.speaker.Encode(c.finalItem); err != nil {
 			return err
 		}
 		if err := c.Flush(); err != nil {

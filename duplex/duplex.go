@@ -101,7 +101,7 @@ type Conn[T any] struct {
 	inputClosed bool // the client has stopped sending and may not be reading; a write error does not close the connection
 	cause       error
 	writer      writer
-	farewell    *T // see Part; constant once writer.parting is set
+	finalItem   *T // see Part; constant once writer.parting is set
 
 	// Used only by the writer goroutine.
 	Buf          []byte

@@ -2,7 +2,7 @@ package replica
 
 import "encoding/binary"
 
-// Edge is what a node reports about its edge, the part of a node that holds client connections and
+// Edge is a node's report about its edge, the part of a node that holds client connections and
 // relays their requests to the master. This package only carries the report.
 type Edge struct {
 	Runs        bool   // the node runs an edge

@@ -1,6 +1,6 @@
 package replica
 
-// Preference is what a node reports about its setting as the preferred master. This package only
+// Preference is a node's report about its setting as the preferred master. This package only
 // carries the report.
 type Preference uint8
 

@@ -96,7 +96,7 @@ func (r *Reader) Watch(ended func()) (stop func()) {
 	r.Silence = 0 // otherwise the read could replace the deadline that stop sets
 	go func() {
 		defer close(done)
-		_, _ = r.in.Peek(1) // Next reports a lasting error again
+		_, _ = r.in.Peek(1) // Next reports a permanent error again
 		ended()
 	}()
 	return func() {

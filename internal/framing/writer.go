@@ -16,7 +16,7 @@ const (
 )
 
 // A Writer queues frames and writes them in batches. Queuing never blocks, so the callers must
-// limit what they queue. A Writer is safe for concurrent use.
+// limit their queued frames. A Writer is safe for concurrent use.
 type Writer struct {
 	wake chan struct{}
 

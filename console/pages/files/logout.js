@@ -43,7 +43,7 @@ export async function logOut(main) {
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   main.replaceChildren(el("p", { class: "empty" }, "Logging out …"));
   const problem = await endLogin();
-  main.replaceChildren(el("section", { class: "card farewell" },
+  main.replaceChildren(el("section", { class: "card logged-out" },
     el("h1", {}, problem ? "You may still be logged in" : "You are logged out"),
     el("p", {}, problem || "The browser no longer sends your credentials to this node."),
     el("a", { href: location.origin + "/" }, problem ? "Return to the console" : "Log in again")));
