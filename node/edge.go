@@ -223,9 +223,9 @@ func (e *edge) closePorts(reason string) {
 		return
 	}
 	n.replica.SetServing("")
+	ports.pause() // before the status shows the ports as closed
 	n.setConnectors(nil)
 	e.setPorts(nil)
-	ports.pause()
 	e.relay.CloseClients(reason) // first, because a handler may be waiting for the master
 	closed := make(chan struct{})
 	go func() {
