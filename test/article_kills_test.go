@@ -178,19 +178,3 @@ func (r *articleRecords) awaitTraffic(ctx context.Context, t *testing.T) {
 		t.Fatalf("no progress in %v: the counts were %v, and are %v", slow, before, r.progress())
 	}
 }
-
-// pollUntil reports whether a condition became true before the patience timeout.
-func pollUntil(ctx context.Context, condition func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !condition() {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return true
-}

@@ -86,7 +86,7 @@ func (c *killCluster) killMasters(ctx context.Context, ss *streamSet, kills int)
 // lost acknowledgement fails the test.
 func awaitNoMessages(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	var left map[string]uint64
 	for tick := time.Tick(200 * time.Millisecond); ; <-tick {

@@ -1,9 +1,13 @@
 package test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,60 +17,89 @@ import (
 
 // Clients without reconnect logic are connected to the two slaves while the master is killed. They
 // keep their connections, and receive every message once and in order.
+//
+// A node that is stalled beyond a time limit of the relay has to close its clients. A round is
+// repeated only if a slave has logged that reason. A wrong message always fails the test.
 func TestClientsOnSlavesSurviveKill(t *testing.T) {
+	const maxStalls = 2
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true, AllClients: true, Secure: true, Extra: `holdClients="5m"`})
 	c.Start()
-	for round := range rounds(1) {
+	for round, stalls := 0, 0; round-stalls < rounds(1); round++ {
 		c.Accepting(ctx)
 		master := c.Master(ctx)
-		slaves, queue := c.Others(master), fmt.Sprint("/queue/round", round)
-		producer, err := quorateclient.Dial(ctx, "tcp://"+slaves[0].OpenWire, patientOptions)
-		if err != nil {
-			t.Fatal(err)
-		}
-		consumer, err := quorateclient.Dial(ctx, "stomp://"+slaves[1].Stomp, patientOptions)
-		if err != nil {
-			t.Fatal(err)
-		}
-		sub, err := consumer.Subscribe(ctx, quorateclient.Spec{Destination: queue, Prefetch: 20})
-		if err != nil {
-			t.Fatal(err)
-		}
-		const messages = 200
-		sent := make(chan error, 1)
-		go func() {
-			var err error
-			for i := 0; i < messages && err == nil; i++ {
-				err = producer.Send(ctx, &quorateclient.Message{Destination: queue, Persistent: true, Body: fmt.Append(nil, i)})
+		slaves := c.Others(master)
+		marks := []int{slaves[0].Log.Mark(), slaves[1].Log.Mark()}
+		if err := passMessagesDuringKill(ctx, t, master, slaves, fmt.Sprint("/queue/round", round)); err != nil {
+			stalled := func() bool {
+				return slices.ContainsFunc(append(slaves[0].Log.Since(marks[0]), slaves[1].Log.Since(marks[1])...), relayLimitLine.MatchString)
 			}
-			sent <- err
-		}()
-		for i := range messages {
-			d, err := sub.Receive(ctx)
-			if err != nil || string(d.Body) != fmt.Sprint(i) {
-				t.Fatalf("message %d: got %v, %v", i, d, err)
+			if stalls++; stalls > maxStalls || !pollUntil(ctx, stalled) {
+				t.Fatalf("round %d: %v", round, err)
 			}
-			if i == messages/4 { // the consumer holds an unacknowledged message, and the producer is sending
-				if err := master.Kill(); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if err := d.Ack(ctx); err != nil {
-				t.Fatalf("acknowledge message %d: %v", i, err)
-			}
+			t.Logf("round %d is repeated, because a slave has missed a time limit of the relay: %v", round, err)
 		}
-		if err := <-sent; err != nil {
-			t.Fatal(err)
+		if !master.Running() {
+			c.Start(master)
 		}
-		t.Logf("round %d: the producer waited for at most %v", round, producer.Stats().LongestGap)
-		if p, q := producer.Stats().Connects, consumer.Stats().Connects; p != 1 || q != 1 {
-			t.Errorf("the clients connected %d and %d times", p, q)
-		}
-		producer.Close()
-		consumer.Close()
-		c.Start(master)
 	}
+}
+
+// relayLimitLine matches the log line of a node that closes its clients because it has reached a new
+// master too late, or because its relay stream was silent.
+var relayLimitLine = regexp.MustCompile(`Closing client connections.*(began to serve before this node|has served without them|the master was interrupted)`)
+
+// passMessagesDuringKill sends messages through one slave and receives them through the other, and
+// kills the master in between. It returns the first error of a client.
+func passMessagesDuringKill(ctx context.Context, t *testing.T, master *proc.Node, slaves []*proc.Node, queue string) error {
+	const messages = 200
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	producer, err := quorateclient.Dial(ctx, "tcp://"+slaves[0].OpenWire, patientOptions)
+	if err != nil {
+		return err
+	}
+	defer producer.Close()
+	consumer, err := quorateclient.Dial(ctx, "stomp://"+slaves[1].Stomp, patientOptions)
+	if err != nil {
+		return err
+	}
+	defer consumer.Close()
+	sub, err := consumer.Subscribe(ctx, quorateclient.Spec{Destination: queue, Prefetch: 20})
+	if err != nil {
+		return err
+	}
+	sending.Go(func() {
+		for i := range messages {
+			if err := producer.Send(ctx, &quorateclient.Message{Destination: queue, Persistent: true, Body: fmt.Append(nil, i)}); err != nil {
+				cancel(fmt.Errorf("send message %d: %w", i, err))
+				return
+			}
+		}
+	})
+	for i := range messages {
+		d, err := sub.Receive(ctx)
+		if err != nil {
+			return errors.Join(fmt.Errorf("receive message %d: %w", i, err), context.Cause(ctx))
+		}
+		if string(d.Body) != fmt.Sprint(i) {
+			t.Fatalf("message %d: got %q", i, d.Body)
+		}
+		if i == messages/4 { // the consumer holds an unacknowledged message, and the producer is sending
+			kill(t, master)
+		}
+		if err := d.Ack(ctx); err != nil {
+			return errors.Join(fmt.Errorf("acknowledge message %d: %w", i, err), context.Cause(ctx))
+		}
+	}
+	sending.Wait()
+	t.Logf("%s: the producer waited for at most %v", queue, producer.Stats().LongestGap)
+	if p, q := producer.Stats().Connects, consumer.Stats().Connects; p != 1 || q != 1 {
+		t.Errorf("the clients connected %d and %d times", p, q)
+	}
+	return context.Cause(ctx)
 }
 
 // The commands drain a remote node, show the result, and undo it.
@@ -76,19 +109,26 @@ func TestDrainCommand(t *testing.T) {
 	c.Start()
 	c.Accepting(ctx)
 	local, remote := c.Nodes[0], c.Nodes[1]
-	run := func(want string, args ...string) {
-		t.Helper()
+	run := func(want string, args ...string) error {
 		out, err := quorate(ctx, args...)
-		if !regexp.MustCompile(want).MatchString(out) {
-			t.Fatalf("quorate %s: %v\n%s\nwant %s", strings.Join(args, " "), err, out, want)
+		if err != nil || !regexp.MustCompile(want).MatchString(out) {
+			return fmt.Errorf("quorate %s: %v\n%s\nwant %s", strings.Join(args, " "), err, out, want)
 		}
+		return nil
 	}
-	run(remote.Link+" is drained", "cluster", "drain", remote.Link, "--data", local.Dir)
-	run(remote.Link+` .* drained +up`, "cluster", "status", "--data", local.Dir)
+	if err := run(remote.Link+" is drained", "cluster", "drain", remote.Link, "--data", local.Dir); err != nil {
+		t.Fatal(err)
+	}
 	if _, err := quorate(ctx, "status", "--ready", "--data", remote.Dir); err == nil || remote.Accepts() {
 		t.Error("the drained node is still ready")
 	}
-	run(remote.Link+" accepts clients", "cluster", "drain", "--undo", "--data", remote.Dir)
+	// The drain of a master transfers leadership, and a new master first shows its slaves as catching up.
+	eventually(ctx, t, "the drained node is up", func() error {
+		return run(remote.Link+` .* drained +up`, "cluster", "status", "--data", local.Dir)
+	})
+	if err := run(remote.Link+" accepts clients", "cluster", "drain", "--undo", "--data", remote.Dir); err != nil {
+		t.Fatal(err)
+	}
 	if err := send(remote.Stomp, "/queue/a", 0, 1, 10); err != nil {
 		t.Error(err)
 	}

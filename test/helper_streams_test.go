@@ -90,7 +90,7 @@ func (ss *streamSet) record(name, event, value string) {
 // await waits until cond is true for all streams.
 func (ss *streamSet) await(ctx context.Context, what string, cond func(name string, s *stream) bool) {
 	ss.t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for tick := time.Tick(10 * time.Millisecond); ; <-tick {
 		ss.mu.Lock()

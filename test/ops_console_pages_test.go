@@ -57,6 +57,8 @@ func startEstate(ctx context.Context, t *testing.T) *estate {
 	e.west.start(ctx, "--broker-name", "west", "--openwire", e.westAddress)
 	t.Setenv("QUORATE_SECURITY_TOKEN", "CANARY-CANARY-CANARY")
 	e.east.start(ctx, "--config", file)
+	// A master is ready before it has started its bridges.
+	awaitResponse(ctx, e, e.east, "/bridges", func(r model.BridgeReport) bool { return len(r.Bridges) == 2 })
 	for queue, n := range map[string]int{"orders.west": 40, "orders.north.oslo": 30, "orders.north.riga": 12, "orders.local": 5} {
 		if err := send(e.east.stomp, "/queue/"+queue, 0, n, 100); err != nil {
 			t.Fatal(err)
@@ -91,21 +93,17 @@ func (e *estate) request(ctx context.Context, n *siteNode, method, path, body st
 // awaitResponse repeats a request until its response satisfies done.
 func awaitResponse[T any](ctx context.Context, e *estate, n *siteNode, path string, done func(T) bool) {
 	e.t.Helper()
-	for {
+	eventually(ctx, e.t, path+" has the expected response", func() error {
 		var v T
 		text := e.request(ctx, n, http.MethodGet, path, "")
 		if err := json.Unmarshal(text, &v); err != nil {
 			e.t.Fatal(err)
 		}
-		if done(v) {
-			return
+		if !done(v) {
+			return fmt.Errorf("got %s", text)
 		}
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
-			e.t.Fatalf("%s returns %s", path, text)
-		}
-	}
+		return nil
+	})
 }
 
 // TestOperationsRoutes checks the routes behind the pages for bridges, backups, the configuration

@@ -11,7 +11,8 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// monitoredCluster starts three nodes and returns the address of each node's console.
+// monitoredCluster starts three nodes and waits until the cluster is complete. It returns the address
+// of each node's console.
 func monitoredCluster(t *testing.T) (*proc.Cluster, map[*proc.Node]string) {
 	t.Helper()
 	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
@@ -25,6 +26,11 @@ func monitoredCluster(t *testing.T) (*proc.Cluster, map[*proc.Node]string) {
 		n.Args = append(n.Args, "--console", consoles[n])
 	}
 	c.Start()
+	ctx := timeout(t, 5*time.Minute)
+	waitAllReady(ctx, t, c)
+	for _, n := range c.Nodes {
+		awaitConsole(ctx, t, n)
+	}
 	return c, consoles
 }
 

@@ -66,10 +66,12 @@ type siteNode struct {
 	dir, stomp, console string
 }
 
+// start starts the node and waits for its console, which opens even if the node cannot become ready.
 func (p *siteNode) start(ctx context.Context, args ...string) {
 	p.t.Helper()
 	p.command(ctx, append([]string{"start", "--wait", "2m", "--stomp", p.stomp, "--console", p.console}, args...)...)
 	p.t.Cleanup(func() { _, _ = quorate(context.Background(), "stop", "--data", p.dir) }) // the node may have stopped
+	awaitConsole(ctx, p.t, &proc.Node{Name: p.console, Dir: p.dir})
 }
 
 func (p *siteNode) command(ctx context.Context, args ...string) string {

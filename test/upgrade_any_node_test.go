@@ -25,21 +25,9 @@ func TestUpgradeToAllClients(t *testing.T) {
 		n.Binary = earlier
 		n.Fell = func(err error) { t.Errorf("%s exited unexpectedly: %v", n.Name, err) }
 	}
-	await := func(n *proc.Node, what string, ok func(console.Status) bool) {
-		t.Helper()
-		for tick := time.Tick(10 * time.Millisecond); ; <-tick {
-			st, err := n.Status(ctx)
-			if err == nil && ok(st) {
-				return
-			}
-			if ctx.Err() != nil {
-				t.Fatalf("%s: timed out waiting until %s: %+v, %v", n.Name, what, st, err)
-			}
-		}
-	}
 	transfer := func(from, to *proc.Node) {
 		t.Helper()
-		await(to, "it is the master", func(st console.Status) bool {
+		awaitStatus(ctx, t, to, "it is the master", func(st console.Status) bool {
 			if st.Role != console.Master {
 				_, _ = quorate(ctx, "cluster", "transfer", to.Link, "--data", from.Dir) // repeated until the target has caught up
 			}
@@ -53,13 +41,13 @@ func TestUpgradeToAllClients(t *testing.T) {
 	old := c.Master(ctx)
 	upgraded := c.Others(old)
 	for _, n := range upgraded {
-		await(n, "it follows the master", func(st console.Status) bool { return st.Ready })
+		awaitStatus(ctx, t, n, "it follows the master", func(st console.Status) bool { return st.Ready })
 		if err := n.Stop(ctx); err != nil {
 			t.Fatal(err)
 		}
 		n.Binary, n.Args = "", append(n.Args, "--clients=all", "--hold-clients=2s")
 		c.Start(n)
-		if await(n, "its ports are closed", closed); n.Accepts() {
+		if awaitStatus(ctx, t, n, "its ports are closed", closed); n.Accepts() {
 			t.Errorf("%s accepts clients under the earlier master", n.Name)
 		}
 	}
@@ -70,7 +58,7 @@ func TestUpgradeToAllClients(t *testing.T) {
 	}
 	transfer(upgraded[0], old)
 	for _, n := range upgraded {
-		await(n, "its ports are closed again", closed)
+		awaitStatus(ctx, t, n, "its ports are closed again", closed)
 	}
 	if err := receive(c.Master(ctx).Stomp, "/queue/a", 0, 100); err != nil {
 		t.Error(err)

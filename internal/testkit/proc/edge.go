@@ -49,7 +49,8 @@ func (n *Node) isMaster(ctx context.Context) bool {
 }
 
 // Accepting waits until the given nodes, or all nodes if none is given, are in service and see each
-// other accept clients. It requires Setup.AllClients.
+// other accept clients. No node is then shown as catching up, so the cluster survives the loss of its
+// master. Accepting requires Setup.AllClients.
 func (c *Cluster) Accepting(ctx context.Context, nodes ...*Node) {
 	c.T.Helper()
 	if len(nodes) == 0 {
@@ -74,7 +75,7 @@ func (c *Cluster) Accepting(ctx context.Context, nodes ...*Node) {
 
 func countAccepting(members []console.Member) (count int) {
 	for _, m := range members {
-		if m.Edge == console.EdgeAccepting {
+		if m.Edge == console.EdgeAccepting && !m.Learning {
 			count++
 		}
 	}
