@@ -465,14 +465,10 @@ func flip(t *testing.T, fs vfs.FS, name string, at int64) {
 func TestStream(t *testing.T) {
 	h := start(t, vfs.NewMem())
 	h.Send(100)
-	var b strings.Builder
 	at, sum := h.Digest()
-	for before := wal.Index(0); before != at; at, sum = h.Digest() { // raft may still append an entry of its own
-		before = at
-		b.Reset()
-		if _, err := Stream(t.Context(), h, &b, Options{}); err != nil {
-			t.Fatal(err)
-		}
+	var b strings.Builder
+	if _, err := Stream(t.Context(), h, &b, Options{}); err != nil {
+		t.Fatal(err)
 	}
 	fs := vfs.NewMem()
 	c, err := Unpack(t.Context(), fs, "/s", strings.NewReader(b.String()))

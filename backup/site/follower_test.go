@@ -372,6 +372,7 @@ func TestPartialCheckpointRemoved(t *testing.T) {
 	a, b, fs := linkTo(h), linkTo(h), vfs.NewMem()
 	h.Send(10)
 	follow(t, fs, a, b).expectSameState(h)
+	h.Send(1) // the standby needs an entry that the first node no longer has
 	a.cut.Store(true)
 	a.breakOnCheckpoint.Store(true)
 	b.broken.Store(true)

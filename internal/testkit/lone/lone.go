@@ -74,12 +74,14 @@ func (h *Host) Cluster() string {
 	return ""
 }
 
-// lead bootstraps the cluster if necessary and starts elections until the node is the leader.
+// lead bootstraps the cluster if necessary and starts elections until the node is the leader. It also
+// waits until the seat has the node's address. The leader records a new address in a log entry of its
+// own, which would otherwise appear between the entries of a test.
 func (h *Host) lead() {
 	h.t.Helper()
 	if h.Replica.Table() == nil {
 		id := uint64(h.Replica.Status().ID)
-		table := seat.Table{Cluster: seat.NewCluster(), Replicas: 1, Version: 1, Seats: []seat.Seat{{Name: "a", ID: id}}}
+		table := seat.Table{Cluster: seat.NewCluster(), Replicas: 1, Version: 1, Seats: []seat.Seat{{Name: "a", ID: id, Address: h.Replica.Address()}}}
 		if err := h.Replica.Found(table.Append(nil)); err != nil {
 			h.t.Fatal(err)
 		}
@@ -88,7 +90,7 @@ func (h *Host) lead() {
 	defer again.Stop()
 	for deadline := time.After(time.Minute); ; {
 		changed := h.Replica.Changed()
-		if h.Replica.Status().Role == replica.Leader {
+		if h.Replica.Status().Role == replica.Leader && h.Replica.Table().Seats[0].Address == h.Replica.Address() {
 			return
 		}
 		select {
