@@ -103,7 +103,7 @@ func (e *edge) dial(ctx context.Context, to leadership, local bool, tasks *sync.
 	if err != nil {
 		return nil, err
 	}
-	near, far := net.Pipe()
+	near, far := localPipe()
 	tasks.Go(func() {
 		err := b.ServeEdge(far, n.cfg.Store.Seat())
 		n.log.Debug("Relay stream ended", "node", n.cfg.Store.Seat(), "error", err)
