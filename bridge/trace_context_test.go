@@ -24,8 +24,9 @@ func TestTraceContextCrossesABridge(t *testing.T) {
 		}
 	}
 	for _, b := range []*testBroker{east, west} {
-		if trace, err := b.Broker.Trace(t.Context(), traceID); err != nil || len(trace.Contexts) != 1 || len(trace.Events) == 0 {
-			t.Errorf("the trace at %s is %+v, %v", b.name, trace, err)
-		}
+		b.await("the trace at "+b.name, func() bool {
+			trace, err := b.Broker.Trace(t.Context(), traceID)
+			return err == nil && len(trace.Contexts) == 1 && len(trace.Events) > 0
+		})
 	}
 }

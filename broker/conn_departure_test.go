@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -72,36 +73,38 @@ func (c *departingClient) expect(id string) *broker.Delivery {
 // A departing client gets time to acknowledge, and receives no further queue message, also from a new
 // master and on a new subscription. A subscription that ends with the connection still delivers.
 func TestPrepareDisconnectStopsDeliveries(t *testing.T) {
-	n := solo.Start(t, broker.Config{})
-	departing, staying := connectDeparting(t, n.AddEdge("a"), broker.ConnInfo{}), connectDeparting(t, n.AddEdge("b"), broker.ConnInfo{})
-	news := message.Destination{Kind: message.Topic, Name: "news"}
-	departing.subscribe(departingQueue, 1)
-	departing.subscribe(news, 0)
-	staying.subscribe(departingQueue, 0)
-	staying.send(departingQueue, "held")
-	held := departing.expect("held")
+	synctest.Test(t, func(t *testing.T) {
+		n := solo.Start(t, broker.Config{})
+		departing, staying := connectDeparting(t, n.AddEdge("a"), broker.ConnInfo{}), connectDeparting(t, n.AddEdge("b"), broker.ConnInfo{})
+		news := message.Destination{Kind: message.Topic, Name: "news"}
+		departing.subscribe(departingQueue, 1)
+		departing.subscribe(news, 0)
+		staying.subscribe(departingQueue, 0)
+		staying.send(departingQueue, "held")
+		held := departing.expect("held")
 
-	began := time.Now()
-	departing.PrepareDisconnect(t.Context())
-	if waited := time.Since(began); waited < 500*time.Millisecond {
-		t.Errorf("waited only %v for the acknowledgement", waited)
-	}
-	departing.subscribe(departingQueue, 1)
-	for _, id := range []string{"before the crash", "after the crash"} {
-		staying.send(departingQueue, id)
-		staying.expect(id)
-		staying.send(news, "news "+id)
-		departing.expect("news " + id)
-		n.Crash()
-	}
-	departing.do(func(done func(error)) { held.Sub.Ack(held, false, nil, done) })
+		began := time.Now()
+		departing.PrepareDisconnect(t.Context())
+		if waited := time.Since(began); waited < 500*time.Millisecond {
+			t.Errorf("waited only %v for the acknowledgement", waited)
+		}
+		departing.subscribe(departingQueue, 1)
+		for _, id := range []string{"before the crash", "after the crash"} {
+			staying.send(departingQueue, id)
+			staying.expect(id)
+			staying.send(news, "news "+id)
+			departing.expect("news " + id)
+			n.Crash()
+		}
+		departing.do(func(done func(error)) { held.Sub.Ack(held, false, nil, done) })
+	})
 }
 
 // The next connection of a departing client waits at the master, so that the last requests of the
 // previous connection take effect first.
 func TestLoginWaitsForDepartingConnection(t *testing.T) {
 	for name, info := range map[string]broker.ConnInfo{"connection id": {ID: "c1", Resumes: true}, "client id": {ClientID: "app"}} {
-		t.Run(name, func(t *testing.T) {
+		simulate(t, name, func(t *testing.T) {
 			n := solo.Start(t, broker.Config{})
 			a, b := n.AddEdge("a"), n.AddEdge("b")
 			old, consumer := connectDeparting(t, a, info), connectDeparting(t, b, broker.ConnInfo{})
@@ -109,8 +112,8 @@ func TestLoginWaitsForDepartingConnection(t *testing.T) {
 			old.PrepareDisconnect(t.Context())
 			next := make(chan *departingClient, 1)
 			go func() { next <- connectDeparting(t, b, info) }()
-			for range 50 { // the login reaches the master meanwhile
-				consumer.do(consumer.After)
+			if synctest.Wait(); len(next) > 0 {
+				t.Error("the login has ended before the previous connection")
 			}
 			old.send(departingQueue, "last")
 			old.Conn.Close()

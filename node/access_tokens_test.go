@@ -85,12 +85,8 @@ func startTokenNode(t *testing.T, query string, environ ...string) *tokenNode {
 
 func (n *tokenNode) await(description string, done func() bool) {
 	n.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(loginTimeout); !done(); <-tick.C {
-		if time.Now().After(end) {
-			n.t.Fatalf("still waiting for %s\n%s", description, n.file("node.log"))
-		}
+	if !poll(n.t, done) {
+		n.t.Fatalf("still waiting for %s\n%s", description, n.file("node.log"))
 	}
 }
 
@@ -204,7 +200,11 @@ func TestTokensOnEveryProtocol(t *testing.T) {
 			t.Errorf("%s, a token of %d bytes: %v", name, len(valid), err)
 		}
 	}
-	if all := n.connections(); len(all) != len(logins) || slices.ContainsFunc(all, func(c broker.ConnStats) bool { return c.User != "ann" }) {
+	var all []broker.ConnStats
+	if !poll(t, func() bool {
+		all = n.connections()
+		return len(all) == len(logins) && !slices.ContainsFunc(all, func(c broker.ConnStats) bool { return c.User != "ann" })
+	}) {
 		t.Errorf("want %d connections of ann, got %+v", len(logins), all)
 	}
 	shown := ""

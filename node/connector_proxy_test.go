@@ -48,7 +48,7 @@ func behindHAProxy(n *tokenNode, send string) {
 		n.addrs[name] = listen(name)
 		conf += fmt.Sprintf(" option httpchk GET /leaderz\n server node %s %s", server, send)
 		if name == "console" {
-			conf += " check inter 100ms fall 1000"
+			conf += " check inter 100ms rise 1 fall 1000" // a slow first check marks the server as down
 		}
 		conf += "\n"
 	}

@@ -42,14 +42,17 @@ func TestMQTTReferral(t *testing.T) {
 	for referred, limit := 0, time.Now().Add(3*time.Minute); referred < 2; {
 		late := time.Now().After(limit)
 		master := awaitRole(t, clients, console.Master)
-		address := mqttAddrs[slices.Index(names, master)]
-		conn, r := dialMQTT5(t, address)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		err := nodes[master].replica.HandOver(ctx)
-		cancel()
-		if errors.Is(err, replica.ErrNobody) && !late {
-			conn.Close()
-			continue // the slaves are not ready
+		address, term := mqttAddrs[slices.Index(names, master)], nodes[master].Status().Term
+		conn, r, err := dialMQTT5(t, address)
+		if err == nil {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			if err = nodes[master].replica.HandOver(ctx); err != nil {
+				conn.Close()
+			}
+			cancel()
+		}
+		if err != nil && !late && (errors.Is(err, replica.ErrNobody) || errors.Is(err, replica.ErrCatchingUp) || !leadsIn(nodes[master], term)) {
+			continue // the slaves are not ready, or a busy machine has caused an election
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -70,29 +73,34 @@ func TestMQTTReferral(t *testing.T) {
 	}
 }
 
+// leadsIn reports whether n is the master in the given term.
+func leadsIn(n *Node, term uint64) bool {
+	st := n.Status()
+	return st.Role == console.Master && st.Term == term
+}
+
 // dialMQTT5 connects an MQTT 5 client.
-func dialMQTT5(t *testing.T, address string) (net.Conn, *wire.Reader) {
-	t.Helper()
+func dialMQTT5(t testing.TB, address string) (net.Conn, *wire.Reader, error) {
 	return dialMQTT5As(t, address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true})
 }
 
-func dialMQTT5As(t testing.TB, address string, connect *wire.Connect) (net.Conn, *wire.Reader) {
-	t.Helper()
+func dialMQTT5As(t testing.TB, address string, connect *wire.Connect) (net.Conn, *wire.Reader, error) {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
-		t.Fatal(err)
+		return nil, nil, err
 	}
 	t.Cleanup(func() { conn.Close() })
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := conn.Write(connect.Append(nil, wire.V5)); err != nil {
-		t.Fatal(err)
+		return nil, nil, err
 	}
 	r := wire.NewReader(conn, 1<<20)
 	r.SetVersion(wire.V5)
-	if p, err := r.Read(); err != nil || p.Type() != wire.TypeConnack {
-		t.Fatalf("%+v, %v", p, err)
+	p, err := r.Read()
+	if ack, ok := p.(*wire.Connack); !ok || ack.Code != wire.Accepted {
+		return nil, nil, fmt.Errorf("the response to CONNECT is %+v, %v", p, err)
 	}
-	return conn, r
+	return conn, r, nil
 }
 
 // A node publishes an address only if the address is also valid for clients on other machines.

@@ -25,7 +25,10 @@ func TestDrainMaster(t *testing.T) {
 		expect := other.dial("stomp").subscribe("/queue/a")
 		leaving := []*plainClient{drained.dial("stomp"), drained.dial("tcp")}
 		leaving[0].send("/queue/a", "before")
-		_, device := dialMQTT5As(t, drained.address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true, HasUser: true, User: "ann", HasPass: true, Password: []byte("secret")})
+		_, device, err := dialMQTT5As(t, drained.address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true, HasUser: true, User: "ann", HasPass: true, Password: []byte("secret")})
+		if err != nil {
+			t.Fatal(err)
+		}
 
 		if err := other.admin.Ask(t.Context(), http.MethodPost, "/api/v1/cluster/drain", api.Drain{Node: drained.name}, nil); err != nil {
 			t.Fatal(err)
@@ -38,10 +41,7 @@ func TestDrainMaster(t *testing.T) {
 			d.Properties.ServerReference != all[1].address && d.Properties.ServerReference != all[2].address {
 			t.Errorf("the MQTT 5 client received %+v, %v", p, err)
 		}
-		st := drained.awaitEdge(console.EdgeDrained)
-		if st.InService() || drained.acceptsTCP() {
-			t.Error("the drained node is still in service")
-		}
+		st := drained.awaitClosed(console.EdgeDrained)
 		if st.Role == console.Master && !strings.Contains(drained.logged(), "Demoted") { // a busy machine may elect it again
 			t.Error("the drained node is still the master")
 		}

@@ -128,17 +128,24 @@ func (m *edgeMember) logged() string {
 // await polls the node's status until ok accepts it.
 func (m *edgeMember) await(what string, ok func(console.Status) bool) console.Status {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), edgeTimeout)
-	defer cancel()
-	for {
-		st, err := m.admin.Status(m.t.Context())
-		if err == nil && ok(st) {
-			return st
-		}
-		if !wait(ctx, 5*time.Millisecond) {
-			m.t.Fatalf("%s: timed out waiting until %s: %+v, %v", m.name, what, st, err)
-		}
+	var st console.Status
+	var err error
+	if !poll(m.t, func() bool {
+		st, err = m.admin.Status(m.t.Context())
+		return err == nil && ok(st)
+	}) {
+		m.t.Fatalf("%s: timed out waiting until %s: %+v, %v", m.name, what, st, err)
 	}
+	return st
+}
+
+// awaitClosed waits until the edge has the given state, is out of service and refuses connections.
+// The status changes before the ports close.
+func (m *edgeMember) awaitClosed(want console.EdgeState) console.Status {
+	m.t.Helper()
+	return m.await("the edge is "+string(want)+" and its port is closed", func(st console.Status) bool {
+		return st.Edge == want && !st.InService() && !m.acceptsTCP()
+	})
 }
 
 func (m *edgeMember) awaitEdge(want console.EdgeState) console.Status {

@@ -127,9 +127,7 @@ func TestMinorityClosesClients(t *testing.T) {
 		if held := time.Since(began); held < hold {
 			t.Errorf("the client was closed after %v", held)
 		}
-		if st := alone.awaitEdge(console.EdgeClosed); st.InService() || alone.acceptsTCP() {
-			t.Error("the node is still in service")
-		}
+		alone.awaitClosed(console.EdgeClosed)
 		if log := alone.logged(); !strings.Contains(log, "Closing the client ports and connections") || !strings.Contains(log, "holdClients=2s") {
 			t.Error("the log does not say why the clients were closed")
 		}
@@ -147,9 +145,7 @@ func TestFailedNodeClosesClients(t *testing.T) {
 		c := slave.dial("tcp")
 		slave.fail(errors.New("the index is broken"))
 		c.awaitLoss()
-		if slave.awaitEdge(console.EdgeClosed); slave.acceptsTCP() {
-			t.Error("the port is still open")
-		}
+		slave.awaitClosed(console.EdgeClosed)
 	})
 }
 
@@ -191,8 +187,8 @@ func TestEdgePortInUse(t *testing.T) {
 		}
 		defer other.Close()
 		m.start()
-		if st := m.await("it reports the port", func(st console.Status) bool { return st.Fault }); st.InService() || !strings.Contains(st.Reason, "in use") {
-			t.Errorf("in service %v, reason %q", st.InService(), st.Reason)
+		if st := m.await("it reports the port", func(st console.Status) bool { return st.Fault && strings.Contains(st.Reason, "in use") }); st.InService() {
+			t.Error("the node is in service without its port")
 		}
 		other.Close()
 		m.await("it is in service", func(st console.Status) bool { return st.InService() })

@@ -15,17 +15,13 @@ import (
 // awaitHistory waits until the cluster-wide history of a node meets a condition.
 func awaitHistory(t *testing.T, n *Node, want string, ok func(*model.History) bool) {
 	t.Helper()
-	tick, limit := time.Tick(10*time.Millisecond), time.After(3*time.Minute)
-	for {
-		h, err := n.model.ClusterHistory("1h")
-		if err == nil && ok(&h) {
-			return
-		}
-		select {
-		case <-tick:
-		case <-limit:
-			t.Fatalf("the history has no %s: %d series, failovers %+v, %v", want, len(h.Series), h.Failovers, err)
-		}
+	var h model.History
+	var err error
+	if !poll(t, func() bool {
+		h, err = n.model.ClusterHistory("1h")
+		return err == nil && ok(&h)
+	}) {
+		t.Fatalf("the history has no %s: %d series, failovers %+v, %v", want, len(h.Series), h.Failovers, err)
 	}
 }
 
@@ -47,11 +43,7 @@ func TestHistorySurvivesTheMaster(t *testing.T) {
 		nodes[name], clients[name] = runFlags(t, World{}, flags[name])
 	}
 	for name, c := range clients { // wait until each node has opened its log
-		for tick := time.Tick(10 * time.Millisecond); ; <-tick {
-			if st, err := c.Status(t.Context()); err == nil && st.Ready {
-				break
-			}
-		}
+		eventually(t, "the node is ready", func() bool { st, err := c.Status(t.Context()); return err == nil && st.Ready })
 		awaitHistory(t, nodes[name], "sample", func(h *model.History) bool { return len(h.Series) > 0 })
 	}
 	master := awaitRole(t, clients, console.Master)
@@ -64,10 +56,15 @@ func TestHistorySurvivesTheMaster(t *testing.T) {
 		}
 		return time.Time{}
 	}
-	awaitHistory(t, nodes[master], "free space", func(h *model.History) bool { first = firstPoint(h); return !first.IsZero() })
-	for _, n := range nodes { // a stop does not wait for the samples in transit
-		awaitHistory(t, n, "first sample", func(h *model.History) bool { return firstPoint(h).Equal(first) })
-	}
+	awaitHistory(t, nodes[master], "first sample that all nodes have", func(own *model.History) bool { // a stop does not wait for the samples in transit
+		first = firstPoint(own)
+		for _, n := range nodes {
+			if h, err := n.model.ClusterHistory("1h"); err != nil || !firstPoint(&h).Equal(first) {
+				return false
+			}
+		}
+		return !first.IsZero()
+	})
 	nodes[master].Stop()
 	<-nodes[master].Done()
 	delete(clients, master)

@@ -2,13 +2,13 @@ package node
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"strconv"
 )
 
 // Leadership returns to the preferred node, except after an operator has transferred it away.
@@ -34,12 +34,12 @@ func TestPreferredMaster(t *testing.T) {
 	until := func(name, what string, holds func(console.Status) bool) {
 		t.Helper()
 		var st console.Status
-		for end := time.Now().Add(3 * time.Minute); time.Now().Before(end) && wait(t.Context(), 10*time.Millisecond); {
-			if st, err = clients[name].Status(t.Context()); err == nil && holds(st) {
-				return
-			}
+		if !poll(t, func() bool {
+			st, err = clients[name].Status(t.Context())
+			return err == nil && holds(st)
+		}) {
+			t.Fatalf("waiting until %s: %+v, %v", what, st, err)
 		}
-		t.Fatalf("waiting until %s: %+v, %v", what, st, err)
 	}
 	isMaster := func(st console.Status) bool { return st.Role == console.Master }
 	isSuspended := func(st console.Status) bool {

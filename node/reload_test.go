@@ -104,17 +104,6 @@ func runReloaded(t *testing.T, name string, replicas int, elements string) []*re
 	return all
 }
 
-func eventually(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	for !done() {
-		if !wait(ctx, 2*time.Millisecond) {
-			t.Fatalf("timed out until %s", what)
-		}
-	}
-}
-
 func awaitMaster(t *testing.T, all []*reloadedNode) (master *reloadedNode) {
 	t.Helper()
 	eventually(t, "there is a master", func() bool {

@@ -77,14 +77,14 @@ func TestClientsOverTLS(t *testing.T) {
 	ca.File(t, dir, "broker.pem", root.Issue(t, "second").PEM(t))
 	pool := x509.NewCertPool()
 	pool.AddCert(root.Cert)
-	for shown := ""; shown != "second"; {
+	eventually(t, "the new certificate is in use", func() bool {
 		c, err := tls.Dial("tcp", stomp, &tls.Config{RootCAs: pool})
 		if err != nil {
 			t.Fatal(err)
 		}
-		shown = c.ConnectionState().PeerCertificates[0].Subject.CommonName
-		c.Close()
-	}
+		defer c.Close()
+		return c.ConnectionState().PeerCertificates[0].Subject.CommonName == "second"
+	})
 	through("after")
 	if a, b := in.Stats().Connects, out.Stats().Connects; a != 1 || b != 1 {
 		t.Errorf("the clients connected %d and %d times", a, b)

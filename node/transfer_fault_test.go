@@ -33,10 +33,16 @@ func TestSuccessorWithoutPortsKeepsMessages(t *testing.T) {
 		if err := c.dial(master).send(queue, "kept"); err != nil {
 			return err
 		}
+		earlier := c.nodes[master].lastTransfer.Load()
 		if err := c.nodes[master].Transfer(t.Context(), successor); err != nil {
 			t.Log(err) // the successor may have resigned already
 		}
-		return c.expect(queue, "kept")
+		err = c.expect(queue, "kept")
+		// An election that precedes the transfer also leads to two new terms, but without a handover.
+		if h := c.nodes[master].lastTransfer.Load(); err != nil && (h == earlier || wasDisturbed(h) || wasDisturbed(c.nodes[successor].lastTransfer.Load())) {
+			return errors.Join(errDisturbed, err)
+		}
+		return err
 	})
 }
 

@@ -49,15 +49,14 @@ func newHandoverCluster(t *testing.T, more map[string]string) *handoverCluster {
 }
 
 // master waits until a master can hand over, and returns its name.
-func (c *handoverCluster) master() string {
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); wait(c.t.Context(), 10*time.Millisecond) {
-		name := awaitRole(c.t, c.clients, console.Master)
-		if r := c.nodes[name].replica; r.CanTransfer(0) == nil && checkHandoverSupport(r.Status().Peers) == nil {
-			return name
-		}
-	}
-	c.t.Fatal("no master can hand over")
-	return ""
+func (c *handoverCluster) master() (name string) {
+	c.t.Helper()
+	eventually(c.t, "a master can hand over", func() bool {
+		name = awaitRole(c.t, c.clients, console.Master)
+		r := c.nodes[name].replica
+		return r.CanTransfer(0) == nil && checkHandoverSupport(r.Status().Peers) == nil
+	})
+	return name
 }
 
 // undisturbed runs a scenario until it passes. A busy machine causes occasional elections, which
@@ -163,7 +162,10 @@ func TestPlannedTransfer(t *testing.T) {
 		if err := c.dial(master).send(queue, "small", large, large); err != nil {
 			return err
 		}
-		_, device := dialMQTT5(t, c.mqtt[master])
+		_, device, err := dialMQTT5(t, c.mqtt[master])
+		if err != nil {
+			return errors.Join(errDisturbed, err)
+		}
 		st, err := c.clients[master].Transfer(t.Context(), "")
 		if err != nil {
 			return errors.Join(errDisturbed, err)
@@ -215,11 +217,12 @@ func TestPlannedTransfer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	report := c.clients[master].WatchStop(ctx, time.Minute)
+	led := leadsIn(c.nodes[master], term)
 	c.nodes[master].Stop()
 	h := report()
 	delete(c.clients, master)
 	err := c.expect("/queue/stop", "one", "two")
-	if next := c.nodes[awaitRole(t, c.clients, console.Master)]; sent != nil || next.Status().Term != term+1 || wasDisturbed(h) {
+	if next := c.nodes[awaitRole(t, c.clients, console.Master)]; sent != nil || !led || next.Status().Term != term+1 || wasDisturbed(h) {
 		t.Skip("an election has disturbed the stop")
 	}
 	if err != nil || h == nil || h.Messages < 2 {
