@@ -258,15 +258,22 @@ func appendValue(b []byte, v any) []byte {
 // DecodeHeader decodes a header written by AppendHeader. The strings and byte slices of the message
 // are copies, so b may be reused. The body is left empty.
 func DecodeHeader(b []byte) (*Message, error) {
-	d := decoder{b: b}
+	d, m := decoder{b: b}, &Message{}
+	if err := d.header(m); err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+// header decodes the whole input into m, which must be empty.
+func (d *decoder) header(m *Message) error {
 	if v := d.byte(); d.err == nil && v != headerVersion {
-		return nil, fmt.Errorf("%w: found version %d, this release supports version %d", ErrVersion, v, headerVersion)
+		return fmt.Errorf("%w: found version %d, this release supports version %d", ErrVersion, v, headerVersion)
 	}
 	present := d.uvarint()
 	if d.err == nil && present&^uint64(knownFields) != 0 {
-		return nil, fmt.Errorf("%w: unknown field bits in %#x", ErrVersion, present)
+		return fmt.Errorf("%w: unknown field bits in %#x", ErrVersion, present)
 	}
-	m := &Message{}
 	m.Destination = d.destination()
 	m.ID = d.string()
 	m.Timestamp = d.varint()
@@ -302,23 +309,23 @@ func DecodeHeader(b []byte) (*Message, error) {
 		m.Properties = d.properties(0)
 		m.takeNative()
 		if err := m.takeExtension(); err != nil {
-			return nil, err
+			return err
 		}
 		m.takeIdentity()
 	}
 	if d.err == nil && len(d.b) != 0 {
 		d.fail("%d unexpected trailing bytes", len(d.b))
 	}
-	if d.err != nil {
-		return nil, d.err
-	}
-	return m, nil
+	return d.err
 }
 
 // A decoder reads from b. After the first error it returns only zero values.
 type decoder struct {
 	b   []byte
 	err error
+
+	whole string     // if set, a copy of the input from which strings are cut without allocation
+	spare []Property // memory for the message's properties, or nil
 }
 
 func (d *decoder) fail(format string, args ...any) {
@@ -377,7 +384,14 @@ func (d *decoder) bounded(lo, hi int64) int64 {
 	return v
 }
 
-func (d *decoder) string() string { return string(d.take(d.uvarint())) }
+func (d *decoder) string() string {
+	v := d.take(d.uvarint())
+	if d.whole == "" {
+		return string(v)
+	}
+	end := len(d.whole) - len(d.b)
+	return d.whole[end-len(v) : end]
+}
 
 // text reads an optional string field. If the string is empty, it sets the bit blank in m.Blank.
 func (d *decoder) text(m *Message, blank Blank) string {
@@ -409,7 +423,10 @@ func (d *decoder) count(min int) int {
 
 func (d *decoder) properties(depth int) []Property {
 	n := d.count(2)
-	ps := make([]Property, 0, n)
+	ps := d.spare[:0]
+	if d.spare = nil; ps == nil || cap(ps) < n {
+		ps = make([]Property, 0, n)
+	}
 	for i := 0; i < n && d.err == nil; i++ {
 		name := d.string()
 		ps = append(ps, Property{name, d.value(depth)})

@@ -83,6 +83,9 @@ func TestWithLeavesTheOriginal(t *testing.T) {
 func FuzzDecodeHeader(f *testing.F) {
 	f.Add(full().AppendHeader(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
+		var s HeaderScanner
+		wantSameAsDecodeHeader(t, &s, full().AppendHeader(nil))
+		wantSameAsDecodeHeader(t, &s, b)
 		m, err := DecodeHeader(b)
 		if err != nil {
 			return
