@@ -61,14 +61,39 @@ type loader struct {
 
 	recent []Stored // messages from the overlay that follow those in out
 	epoch  uint64
+
+	chunk []byte // holds copies of index entries; see clone
 }
 
 func (l *loader) full() bool { return len(l.out) >= l.n || l.bytes >= l.maxBytes && len(l.out) > 0 }
 
 func (l *loader) take(m Stored) bool {
-	l.out = append(l.out, m)
+	l.out = appendStored(l.out, m, l.n)
 	l.bytes += len(m.Header)
 	return !l.full()
+}
+
+// appendStored appends m to a list that will have at most limit elements. Most lists either stay
+// short or reach their limit, so a list that is no longer short grows in one step.
+func appendStored(list []Stored, m Stored, limit int) []Stored {
+	const short, long = 8, 1024
+	if n := len(list); n == cap(list) && n >= short {
+		list = slices.Grow(list, max(min(limit, long)-n, 1))
+	}
+	return append(list, m)
+}
+
+// maxCloneChunk is the size in bytes up to which the copies of index entries share an allocation.
+const maxCloneChunk = 16 << 10
+
+// clone returns a copy of the index entry v.
+func (l *loader) clone(v []byte) []byte {
+	if cap(l.chunk)-len(l.chunk) < len(v) {
+		l.chunk = make([]byte, 0, max(min(len(v)*loadStep, maxCloneChunk), len(v)))
+	}
+	start := len(l.chunk)
+	l.chunk = append(l.chunk, v...)
+	return slices.Clip(l.chunk[start:])
 }
 
 // pass reads the messages that follow the given position. It returns false if a generation was
@@ -148,7 +173,7 @@ func (l *loader) fromDelta(q *queue, d *delta, lane Lane, from Seq, want int) {
 		if e.state&entryMemory != 0 {
 			m.body = e.data[e.hlen:]
 		}
-		l.recent = append(l.recent, m)
+		l.recent = appendStored(l.recent, m, want)
 		return true
 	})
 }
@@ -170,11 +195,11 @@ func (l *loader) indexed(ix *index, lo Pos) (ok bool, err error) {
 	for more && !l.full() {
 		step = step[:0]
 		for more && len(step) < loadStep {
-			m, err := storedAt(it)
+			m, err := l.storedAt(it)
 			if err != nil {
 				return false, err
 			}
-			step = append(step, m)
+			step = appendStored(step, m, loadStep)
 			more = it.Next()
 		}
 		last := step[len(step)-1].Pos
@@ -208,7 +233,7 @@ func (l *loader) before(p Pos) bool {
 	return true
 }
 
-func storedAt(it *pebble.Iterator) (Stored, error) {
+func (l *loader) storedAt(it *pebble.Iterator) (Stored, error) {
 	_, p, ok := posOfKey(it.Key())
 	if !ok {
 		return Stored{}, fmt.Errorf("%w: entry key %x", ErrCorrupt, it.Key())
@@ -217,7 +242,7 @@ func storedAt(it *pebble.Iterator) (Stored, error) {
 	if err != nil {
 		return Stored{}, err
 	}
-	e, err := decodeEntry(slices.Clone(v))
+	e, err := decodeEntry(l.clone(v))
 	if err != nil {
 		return Stored{}, fmt.Errorf("entry %s: %w", p, err)
 	}
