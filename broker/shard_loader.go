@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
@@ -10,7 +11,9 @@ import (
 )
 
 const (
-	scanBatch = 512                  // headers per read of a scan
+	scanFirst = 64                   // headers in the first read of a scan, which may be enough to fill the page
+	scanBatch = 512                  // maximum headers per read of a scan
+	scanTests = 512                  // selector evaluations after which a scan checks its time
 	scanBytes = 1 << 20              // bytes per read of a scan
 	scanTime  = 5 * time.Millisecond // a scan returns its partial result after this time
 )
@@ -46,6 +49,10 @@ type page struct {
 	bytes   int
 	scanned int
 	lost    int64 // messages that the spill could not read back
+
+	began   time.Time // start of the read
+	checkAt int       // value of Query.Tests at which the time is checked next
+	late    bool      // the scan has used up scanTime
 }
 
 func (l *loader) init(s *shard) {
@@ -89,7 +96,7 @@ func (l *loader) serve(q *request) {
 		l.drop(q.key)
 		return
 	}
-	p := &page{request: *q, last: q.query.After}
+	p := &page{request: *q, last: q.query.After, began: time.Now(), checkAt: scanTests}
 	switch {
 	case q.query.Entries != nil:
 		p.err = l.entries(p)
@@ -104,7 +111,21 @@ func (l *loader) serve(q *request) {
 // full reports whether the page has reached a limit of its query.
 func (p *page) full() bool {
 	q := p.query
-	return len(p.entries) >= q.N || p.bytes >= q.Bytes || q.Look > 0 && p.scanned >= q.Look
+	return len(p.entries) >= q.N || p.bytes >= q.Bytes || q.Look > 0 && p.scanned >= q.Look || p.late || q.Satisfied()
+}
+
+// matches reports whether the query selects e. A scan for many consumers may evaluate many selectors
+// for each message, so matches also checks the time of the scan.
+func (p *page) matches(e *queue.Entry) bool {
+	q := p.query
+	if q.Match == nil {
+		return true
+	}
+	ok := q.Match(e)
+	if n := q.Tests(); n >= p.checkAt {
+		p.checkAt, p.late = n+scanTests, time.Since(p.began) > scanTime
+	}
+	return ok
 }
 
 // next returns the limits for the next read, in messages and bytes.
@@ -113,7 +134,11 @@ func (p *page) next() (n, bytes int) {
 	if q.Match == nil {
 		return q.N - len(p.entries), q.Bytes - p.bytes
 	}
-	return min(q.Look-p.scanned, scanBatch), scanBytes
+	n = scanBatch
+	if p.scanned == 0 && q.Transient {
+		n = max(q.N, scanFirst)
+	}
+	return min(q.Look-p.scanned, n, scanBatch), scanBytes
 }
 
 func (p *page) take(e *queue.Entry) {
@@ -126,7 +151,7 @@ func (p *page) take(e *queue.Entry) {
 // the bodies of the matching messages.
 func (l *loader) stored(p *page) error {
 	st := l.s.r.cfg.Store
-	began := time.Now()
+	var scratch scratchEntry
 	for !p.full() {
 		n, bytes := p.next()
 		list, err := st.Load(p.box.id, storePos(p.last), n, bytes)
@@ -138,28 +163,59 @@ func (l *loader) stored(p *page) error {
 			return nil
 		}
 		for i := range list {
-			if err := l.consider(p, &list[i]); err != nil {
+			if err := l.consider(p, &list[i], &scratch); err != nil {
 				return err
 			}
 			if p.full() {
 				return nil
 			}
 		}
-		if p.query.Match != nil && time.Since(began) > scanTime {
+		if p.query.Match != nil && time.Since(p.began) > scanTime {
 			return nil
 		}
 	}
 	return nil
 }
 
+// A scratchEntry is the memory that a scan reuses for each message that it examines.
+type scratchEntry struct {
+	headers message.HeaderScanner
+	entry   queue.Entry
+}
+
+// examine returns the entry for a stored message, without its body. For a transient query, the
+// entry is valid only until the next call.
+func (l *loader) examine(p *page, st *store.Stored, scratch *scratchEntry) (*queue.Entry, error) {
+	if !p.query.Transient {
+		return l.entry(p.box, st)
+	}
+	m, err := scratch.headers.Decode(st.Header)
+	if err != nil {
+		return nil, err
+	}
+	l.initEntry(&scratch.entry, p.box, st, m)
+	return &scratch.entry, nil
+}
+
+// keep returns a copy of the entry for st that shares no memory with the scratch entry.
+func (s *scratchEntry) keep(st *store.Stored) (*queue.Entry, error) {
+	m, err := message.DecodeHeader(st.Header)
+	if err != nil {
+		return nil, err
+	}
+	e := s.entry
+	e.Value, e.Group = m, strings.Clone(e.Group)
+	return &e, nil
+}
+
 // consider adds a stored message to the page if it matches the query.
-func (l *loader) consider(p *page, st *store.Stored) error {
+func (l *loader) consider(p *page, st *store.Stored, scratch *scratchEntry) error {
 	if text := p.query.Text; text != nil && !bytes.Contains(st.Header, text) {
 		p.last = queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}
 		p.scanned++
 		return nil
 	}
-	e, err := l.entry(p.box, st)
+	e, err := l.examine(p, st, scratch)
 	if err != nil {
 		return err
 	}
@@ -169,8 +225,13 @@ func (l *loader) consider(p *page, st *store.Stored) error {
 		return nil // only browsers see locked messages
 	}
 	e.Missing = int(st.BodySize)
-	if p.query.Match != nil && !p.query.Match(e) {
+	if !p.matches(e) {
 		return nil
+	}
+	if p.query.Transient {
+		if e, err = scratch.keep(st); err != nil {
+			return err
+		}
 	}
 	if e.Bare = p.query.Header && st.BodySize > 0; !p.query.Header {
 		e.Missing = 0
@@ -235,13 +296,19 @@ func (l *loader) entry(box *mailbox, st *store.Stored) (*queue.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := box.entryAt(queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}, m)
+	e := new(queue.Entry)
+	l.initEntry(e, box, st, m)
+	return e, nil
+}
+
+// initEntry overwrites e with the entry for the stored message st, whose decoded header is m.
+func (l *loader) initEntry(e *queue.Entry, box *mailbox, st *store.Stored, m *message.Message) {
+	box.initEntry(e, queue.Place{Lane: uint8(st.Pos.Lane), Seq: uint64(st.Pos.Seq)}, m)
 	e.Count = st.Count
 	e.Inherited = st.Count == 0 && st.Index < l.s.r.cfg.Store.ReignIndex()
 	e.Redelivered = st.Count > 0 || e.Inherited
 	box.restoreDelay(e)
 	box.restorePin(e)
-	return e, nil
 }
 
 // body loads the body of an entry. It reports false if the message is no longer in the store.

@@ -71,9 +71,15 @@ func (b *mailbox) entry(m *message.Message, seq uint64) *queue.Entry {
 
 // entryAt creates the entry for a message at a known place.
 func (b *mailbox) entryAt(p queue.Place, m *message.Message) *queue.Entry {
-	e := &queue.Entry{Place: p, Size: m.Size(), Expires: m.Expiration, Value: m}
+	e := new(queue.Entry)
+	b.initEntry(e, p, m)
+	return e
+}
+
+// initEntry overwrites e with the entry for a message at a known place.
+func (b *mailbox) initEntry(e *queue.Entry, p queue.Place, m *message.Message) {
+	*e = queue.Entry{Place: p, Size: m.Size(), Expires: m.Expiration, Value: m}
 	if !b.dest.Kind.IsTopic() {
 		e.Group, e.GroupSeq = groupKey(m.GroupID), m.GroupSeq
 	}
-	return e
 }

@@ -119,7 +119,7 @@ func (l *loader) mergeUnwritten(p *page, list []store.Spilled) error {
 	look := func(e *queue.Entry) (more bool) {
 		p.last = e.Place
 		p.scanned++
-		if p.query.Match == nil || p.query.Match(e) {
+		if p.matches(e) {
 			p.take(e)
 		}
 		return !p.full()

@@ -18,8 +18,8 @@ func (m *Machine) Dispatch(now int64) {
 	for again := true; again; {
 		m.deliverReady(now)
 		again = m.waitForCredit()
-		again = m.startQueuedScans() || again
 	}
+	m.startScans()
 	m.shed()
 	m.load()
 	m.countIdleViews()
@@ -140,7 +140,7 @@ func (m *Machine) removeActive(i int) {
 }
 
 // deactivate removes v, which has credit but found no message, from the active views until the next
-// event that affects it. If v has a selector, deactivate starts a scan.
+// event that affects it. If v has a selector, it then waits for a scan.
 func (m *Machine) deactivate(v *view) {
 	for i, o := range m.active {
 		if o == v {
@@ -149,8 +149,8 @@ func (m *Machine) deactivate(v *view) {
 		}
 	}
 	v.wantsMore = !m.reloading && (!m.stalled || m.parkedBeyondReach(v))
-	if v.match != nil && v.wantsMore {
-		m.scan(v)
+	if v.match != nil {
+		m.awaitScans(v)
 	}
 }
 

@@ -11,7 +11,7 @@
 // are in the store if they are persistent ("stored"), or in the spill if they are non-persistent
 // ("volatile"). The machine requests them with Load when the window runs low.
 //
-// Consumers with the same selector share a view, which scans beyond the window independently. A
+// Consumers with the same selector share a view, and the views share scans beyond the window. A
 // message that is in the window only because a view selected it is called an island. A non-durable
 // topic subscription is a queue of volatile messages with a single consumer.
 //

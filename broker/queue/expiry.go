@@ -90,7 +90,7 @@ func (m *Machine) sweep(s Source, now int64) {
 	if after.Less(b.frontier) {
 		after = b.frontier
 	}
-	q := &Query{Source: s, After: after, N: m.limits.ExpirePage, Bytes: math.MaxInt, Look: m.limits.ExpirePage, Header: true, sweep: w, nextExpiry: never, now: now}
+	q := &Query{Source: s, After: after, N: m.limits.ExpirePage, Bytes: math.MaxInt, Look: m.limits.ExpirePage, Header: true, Transient: true, sweep: w, nextExpiry: never, now: now}
 	q.Match = func(e *Entry) bool {
 		if e.Expires != 0 && now < e.Expires {
 			q.nextExpiry = min(q.nextExpiry, e.Expires)

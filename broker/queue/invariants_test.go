@@ -6,7 +6,7 @@ import "testing"
 func check(t testing.TB, m *Machine) {
 	t.Helper()
 	var n Machine // holds the recomputed totals
-	gone := 0
+	gone, islands := 0, map[*view]int{}
 	var before *Entry
 	for _, e := range m.window.live() {
 		if before != nil && !before.Place.Less(e.Place) {
@@ -15,7 +15,12 @@ func check(t testing.TB, m *Machine) {
 		before = e
 		switch e.state {
 		case Ready:
-			n.countReady(e, 1)
+			if e.view == nil {
+				n.ready++
+			} else {
+				n.islands++
+				islands[e.view]++
+			}
 			checkCursors(t, m, e)
 		case Parked:
 			n.parked++
@@ -35,9 +40,25 @@ func check(t testing.TB, m *Machine) {
 	if n.bytes != m.bytes || n.islandBytes != m.islandBytes || n.pending != m.pending {
 		t.Fatalf("bytes %d, want %d; island bytes %d, want %d; pending %d, want %d", m.bytes, n.bytes, m.islandBytes, n.islandBytes, m.pending, n.pending)
 	}
+	checkScans(t, m, islands)
 	checkDelays(t, m)
 	checkViews(t, m)
 	checkGroups(t, m)
+}
+
+// checkScans verifies the scan state of the views. islands has the number of Ready islands of each.
+func checkScans(t testing.TB, m *Machine, islands map[*view]int) {
+	t.Helper()
+	for _, v := range m.views {
+		if v.islands != islands[v] {
+			t.Fatalf("view %q counts %d islands, but has %d", v.selector, v.islands, islands[v])
+		}
+		for s, r := range m.scanners {
+			if v.seen[s].loading && (!r.running || v.waits[s]) || v.waits[s] && !r.wanted {
+				t.Fatalf("%v: view %q has %+v and waits %v, but the scanner has %+v", Source(s), v.selector, v.seen[s], v.waits[s], r)
+			}
+		}
+	}
 }
 
 func checkDelays(t testing.TB, m *Machine) {

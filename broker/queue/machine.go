@@ -41,8 +41,7 @@ type Machine struct {
 	spilled     int // messages in the spill
 	offloaded   int // entries that have a copy in the source Offloaded
 
-	scanning  int     // scans in progress
-	scans     []*view // views waiting for a scan slot
+	scanners  [2]scanner
 	reloading bool
 
 	excess       int // messages above the queue's limit; see Trim
@@ -194,6 +193,7 @@ func (m *Machine) insertAt(i int, e *Entry) {
 func (m *Machine) countReady(e *Entry, n int) {
 	if e.view != nil {
 		m.islands += n
+		e.view.islands += n
 	} else {
 		m.ready += n
 	}
@@ -378,12 +378,13 @@ func (m *Machine) Purge() (volatile int) {
 	for _, v := range m.views {
 		v.seen[Stored].purge()
 		v.seen[Spilled] = backlog{}
-		v.queued = false
+		v.waits = [2]bool{}
 	}
 	for s := range m.sweeps {
 		m.sweeps[s].purge()
+		m.scanners[s].running = false
 	}
-	m.scanning, m.scans, m.reloading, m.spilled = 0, nil, false, 0
+	m.reloading, m.spilled = false, 0
 	m.excess, m.excessBytes = 0, 0
 	m.regroup()
 	m.activateAll()

@@ -184,8 +184,8 @@ func (w *model) drain() {
 	if st := w.m.Status(); st.Ready+st.Parked+st.Delayed+st.Delivered+st.Held != 0 || st.Bytes != 0 {
 		w.t.Fatalf("left over: %+v", st)
 	}
-	if n := len(w.m.reads.open); n > 0 || w.m.scanning > 0 || w.m.spilled != 0 {
-		w.t.Fatalf("%d reads and %d scans in progress, %d in the spill", n, w.m.scanning, w.m.spilled)
+	if n := len(w.m.reads.open); n > 0 || w.m.scanners[Stored].running || w.m.scanners[Spilled].running || w.m.spilled != 0 {
+		w.t.Fatalf("%d reads in progress, scanners %+v, %d in the spill", n, w.m.scanners, w.m.spilled)
 	}
 	w.pool.Flow(0)
 	if w.pool.Free() != -w.lent {

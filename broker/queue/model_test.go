@@ -25,6 +25,24 @@ func TestModel(t *testing.T) {
 	seed.Each(t, *runs, func(t *testing.T, n uint64) { newModel(t, n).run(1500) })
 }
 
+// TestModelSharedScans checks the rules of TestModel with many selectors over a backlog, so that
+// most messages are found by shared scans.
+func TestModelSharedScans(t *testing.T) {
+	seed.Each(t, *runs/2, func(t *testing.T, n uint64) {
+		w := newModel(t, n)
+		w.features.kinds, w.features.scans, w.features.topic = true, true, false
+		l := w.m.limits
+		l.MaxWaiting = -1
+		for range 60 {
+			n := w.message()
+			w.add(n)
+			w.see(n)
+		}
+		w.m = New(l, w.seq, true)
+		w.run(1000)
+	})
+}
+
 // A modelMessage is a message in the model. It is also the Value of its Entry.
 type modelMessage struct {
 	at       Place
@@ -46,6 +64,8 @@ type model struct {
 
 	features struct { // enabled in this run
 		lanes, groups, kinds, expiry, exclusive, priorities, pull, trim, topic bool
+
+		scans bool // more consumers and more kinds, and every consumer has a selector
 	}
 	log       []func()        // store changes that are proposed but not applied; each posts events
 	posted    []func()        // events of applied changes that are not in the inbox yet
@@ -139,6 +159,9 @@ func (w *model) limits() Limits {
 func (w *model) message() *modelMessage {
 	w.sent++
 	n := &modelMessage{kind: string(rune('a' + w.rnd.IntN(3)))}
+	if w.features.scans {
+		n.kind = string(rune('a' + w.rnd.IntN(8)))
+	}
 	if w.features.groups && w.rnd.IntN(3) > 0 {
 		n.group = string(rune('x' + w.rnd.IntN(3)))
 		n.last = w.rnd.IntN(8) == 0
@@ -461,7 +484,7 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 		if !q.After.Less(n.at) {
 			continue
 		}
-		if len(page) == limit || q.Match != nil && looks == 0 {
+		if len(page) == limit || q.Satisfied() || q.Match != nil && looks == 0 {
 			return page, at, false
 		}
 		at = n.at
@@ -479,13 +502,13 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 }
 
 func (w *model) join() {
-	if len(w.consumers) >= 4 {
+	if len(w.consumers) >= 4 && !w.features.scans || len(w.consumers) >= 8 {
 		return
 	}
 	d := &modelConsumer{prefetch: 1 + w.rnd.IntN(5)}
 	d.c = &Consumer{Credit: d.prefetch, Value: fmt.Sprint(w.rnd.IntN(1000))}
-	if w.features.kinds && w.rnd.IntN(3) > 0 {
-		d.selects([]string{"a", "b", "ab", "bc"}[w.rnd.IntN(4)])
+	if w.features.scans || w.features.kinds && w.rnd.IntN(3) > 0 {
+		d.selects(w.selector())
 	}
 	if w.features.priorities {
 		d.c.Priority = w.rnd.IntN(3)
@@ -499,6 +522,14 @@ func (w *model) join() {
 	d.c.Exclusive = w.features.exclusive && w.rnd.IntN(4) == 0
 	w.consumers = append(w.consumers, d)
 	w.m.Add(d.c)
+}
+
+// selector returns a random selector, which is a list of kinds.
+func (w *model) selector() string {
+	if w.features.scans {
+		return []string{"a", "b", "c", "d", "ab", "bc", "ade", "z"}[w.rnd.IntN(8)]
+	}
+	return []string{"a", "b", "ab", "bc"}[w.rnd.IntN(4)]
 }
 
 func (d *modelConsumer) selects(kinds string) {
@@ -518,7 +549,7 @@ func (w *model) reselect(d *modelConsumer) {
 	if d == nil || !w.features.kinds {
 		return
 	}
-	d.selects([]string{"a", "b", "ab", "bc"}[w.rnd.IntN(4)])
+	d.selects(w.selector())
 	w.m.Reselect(d.c, d.c.Selector, d.c.Match)
 }
 

@@ -3,10 +3,8 @@ package queue
 import "slices"
 
 const (
-	maxPage   = 500  // maximum messages in one Query
-	minPage   = 64   // messages to request even if the window is full, when a consumer is waiting for them
-	scanLimit = 2000 // messages that one scan for a selector examines
-	maxScans  = 4    // concurrent scans per machine; further scans wait
+	maxPage = 500 // maximum messages in one Query
+	minPage = 64  // messages to request even if the window is full, when a consumer is waiting for them
 )
 
 // A Query is a request to read messages. The caller answers it exactly once, with Loaded or
@@ -14,8 +12,8 @@ const (
 //
 // A query requests the messages of Source that follow After, in order: at least one, at most N, and
 // about Bytes in total. If Match is set, only matching messages are returned, and the read may stop
-// after Look messages have been examined. If Entries is set, the query requests exactly the
-// messages at their places.
+// after Look messages have been examined or when Satisfied reports true. If Entries is set, the
+// query requests exactly the messages at their places.
 //
 // Messages that are returned from the spill are removed from it.
 type Query struct {
@@ -29,7 +27,11 @@ type Query struct {
 	Header  bool              // the bodies are not needed
 	Entries []*Entry          // in order; the caller may read only their Place
 
-	view       *view
+	// Transient is set if Match keeps no reference to an entry or its Value. The caller may then
+	// reuse the memory of an entry that does not match, and replace the Value of one that does.
+	Transient bool
+
+	scan       *scan
 	sweep      *sweep
 	seizure    *Seizure
 	now        int64 // for a sweep, the current time
@@ -108,68 +110,6 @@ func (m *Machine) requestPage(s Source, waits bool) {
 	m.request(&Query{Source: s, After: b.frontier, N: min(max(n, 1), maxPage), Bytes: max(bytes, 1)})
 }
 
-// scan requests messages that match v's selector from beyond the range that v has loaded.
-func (m *Machine) scan(v *view) {
-	for _, s := range [...]Source{Stored, Spilled} {
-		b := &v.seen[s]
-		if m.source[s].complete || b.complete || b.loading {
-			continue
-		}
-		if m.scanning >= maxScans {
-			if !v.queued {
-				v.queued = true
-				m.scans = append(m.scans, v)
-			}
-			return
-		}
-		m.scanning++
-		b.begin()
-		b.frontier = m.reach(v, s)
-		n := max(v.credit(), 1)
-		if m.islands < m.limits.Messages {
-			n = max(n, minPage)
-		}
-		bytes := m.limits.Bytes - m.islandBytes
-		if s == Spilled {
-			bytes = m.limits.Pending - m.pending
-		}
-		m.request(&Query{
-			Source: s, After: b.frontier, N: min(n, maxPage), Bytes: max(bytes, 1), Look: scanLimit, view: v,
-			Match: v.match,
-		})
-	}
-}
-
-// scanned ends a scan of v and activates the next view that is waiting for a scan slot.
-func (m *Machine) scanned(v *view) {
-	m.scanning--
-	if len(m.scans) > 0 {
-		next := m.scans[0]
-		m.scans = m.scans[1:]
-		next.queued = false
-		m.activate(next)
-	}
-	if !v.dropped {
-		m.activate(v)
-	}
-}
-
-// startQueuedScans activates views that are waiting to scan, while fewer than maxScans scans are
-// running. A scan slot can stay free although views are waiting, if the view that was activated for
-// it turned out not to need a scan. startQueuedScans reports whether it activated any view.
-func (m *Machine) startQueuedScans() (more bool) {
-	for free := maxScans - m.scanning; free > 0 && len(m.scans) > 0; {
-		v := m.scans[0]
-		m.scans = m.scans[1:]
-		v.queued = false
-		if m.activate(v); v.active {
-			more = true
-			free--
-		}
-	}
-	return more
-}
-
 // Loaded answers a query with the messages found, in order. last is the position up to which the
 // source was examined. end indicates that the source has no messages after last.
 func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
@@ -190,12 +130,8 @@ func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
 		m.swept(q, page, last, end)
 	case q.seizure != nil:
 		m.takePage(q, page, last, end)
-	case q.view != nil:
-		for _, e := range page {
-			m.merge(q, e)
-		}
-		q.view.seen[q.Source].loaded(q.After, last, end)
-		m.scanned(q.view)
+	case q.scan != nil:
+		m.scanned(q, page, last, end)
 	default:
 		for _, e := range page {
 			m.merge(q, e)
@@ -229,9 +165,8 @@ func (m *Machine) LoadFailed(q *Query) {
 		m.reads.end(q.id)
 		m.request(q)
 		return
-	case q.view != nil:
-		q.view.seen[q.Source].loading = false
-		m.scanned(q.view)
+	case q.scan != nil:
+		m.endScan(q)
 	default:
 		m.source[q.Source].loading = false
 	}
@@ -251,12 +186,9 @@ func (m *Machine) merge(q *Query, e *Entry) {
 		return
 	}
 	e.Volatile = q.Source == Spilled
-	if v := q.view; v != nil {
-		if v.dropped && !e.Volatile {
-			return // the view that requested it has been dropped
-		}
-		if !v.dropped {
-			e.view = v
+	if q.scan != nil {
+		if e.view = q.scan.owner(e); e.view == nil && !e.Volatile {
+			return // the views that requested it have been dropped
 		}
 	}
 	m.insertAt(i, e)

@@ -298,7 +298,7 @@ func (s *scenario) query(cmd string, a args) *Query {
 		switch {
 		case q.Entries != nil:
 			kind = "reloaded"
-		case q.view != nil:
+		case q.scan != nil:
 			kind = "scanned"
 		case q.sweep != nil:
 			kind = "swept"
@@ -309,7 +309,7 @@ func (s *scenario) query(cmd string, a args) *Query {
 		if p, ok := a["after"]; ok && q.After.String() != p {
 			continue
 		}
-		if sel, ok := a["selects"]; ok && (q.view == nil || q.view.selector != sel) {
+		if sel, ok := a["selects"]; ok && (q.scan == nil || q.scan.shares[0].view.selector != sel) {
 			continue
 		}
 		s.queries = slices.Delete(s.queries, i, i+1)
@@ -355,13 +355,29 @@ func printQuery(out *strings.Builder, q *Query) {
 			fmt.Fprintf(out, " %v", e.Place)
 		}
 		fmt.Fprintln(out)
-	case q.view != nil:
-		fmt.Fprintf(out, "scan %v behind %v for %s: %d, %d bytes\n", q.Source, q.After, q.view.selector, q.N, q.Bytes)
+	case q.scan != nil:
+		fmt.Fprintf(out, "scan %v behind %v for %s: %d, %d bytes\n", q.Source, q.After, formatShares(q), q.N, q.Bytes)
 	case q.sweep != nil:
 		fmt.Fprintf(out, "sweep %v behind %v: looks at %d\n", q.Source, q.After, q.Look)
 	default:
 		fmt.Fprintf(out, "load %v behind %v: %d, %d bytes\n", q.Source, q.After, q.N, q.Bytes)
 	}
+}
+
+// formatShares lists the views of a scan, with their positions if those differ from the scan's.
+func formatShares(q *Query) string {
+	var list []string
+	for _, sh := range q.scan.shares {
+		text := sh.view.selector
+		if sh.after != q.After {
+			text += fmt.Sprintf(" behind %v", sh.after)
+		}
+		if sh.ahead {
+			text += fmt.Sprintf(" (%d ahead)", sh.left)
+		}
+		list = append(list, text)
+	}
+	return strings.Join(list, ", ")
 }
 
 func (s *scenario) window(out *strings.Builder) {

@@ -27,8 +27,11 @@ type view struct {
 	active    bool // a message may be available for a member
 	noCredit  bool // a message may be available, but no member can receive it
 	wantsMore bool // a member could receive more than the window contains
-	queued    bool // waiting for a scan slot
 	dropped   bool // the last member has left
+
+	waits    [2]bool   // waiting for a scan of the source
+	advanced [2]uint64 // scanner.started when a scan last advanced the view, or when the view was created
+	islands  int       // Ready islands that belong to the view
 
 	members []*Consumer // in order of arrival
 	turn    int         // index at which the round-robin search starts
@@ -49,6 +52,7 @@ func (m *Machine) viewOf(c *Consumer) *view {
 		return v
 	}
 	v = &view{selector: c.Selector, match: c.Match}
+	v.advanced = [2]uint64{m.scanners[Stored].started, m.scanners[Spilled].started}
 	if n := len(m.views); n > 0 {
 		v.number = m.views[n-1].number + 1
 	}
@@ -77,14 +81,13 @@ func (m *Machine) dropView(v *view) {
 	if v.active {
 		m.active = slices.DeleteFunc(m.active, drop)
 	}
-	m.scans = slices.DeleteFunc(m.scans, drop)
 	if m.plain == v {
 		m.plain = nil
 	} else {
 		delete(m.selective, v.selector)
 	}
 	if len(m.views) == 0 { // the unused capacity of a list may refer to v, and thus to a closed connection
-		m.views, m.active, m.scans, m.selective = nil, nil, nil, nil
+		m.views, m.active, m.selective = nil, nil, nil
 	}
 	w := &m.window
 	for i := len(w.list) - 1; i >= w.head; i-- {
@@ -93,6 +96,7 @@ func (m *Machine) dropView(v *view) {
 			continue
 		}
 		if e.state == Ready && !e.Volatile && !e.Redelivered && !m.source[Stored].covers(e.Place) && !m.wanted(e) {
+			m.sweeps[Stored].track(e)
 			m.forget(i)
 			continue
 		}
@@ -100,10 +104,11 @@ func (m *Machine) dropView(v *view) {
 	}
 }
 
-// wanted reports whether any view relies on e being in the window.
+// wanted reports whether any view relies on e being in the window. That includes a view with a scan
+// in progress, because e may have arrived after the scan read its place.
 func (m *Machine) wanted(e *Entry) bool {
 	for _, v := range m.views {
-		if v.match != nil && v.seen[Stored].covers(e.Place) && (e.Value == nil || v.match(e)) {
+		if b := &v.seen[Stored]; v.match != nil && (b.loading || b.covers(e.Place)) && (e.Value == nil || v.match(e)) {
 			return true
 		}
 	}
@@ -114,6 +119,7 @@ func (m *Machine) wanted(e *Entry) bool {
 func (m *Machine) adopt(e *Entry) {
 	if e.state == Ready {
 		m.islands--
+		e.view.islands--
 		m.ready++
 	}
 	if e.counted && !e.Volatile {
