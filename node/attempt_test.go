@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // maxAttempts limits how often repeatIfStalled runs a scenario.
@@ -24,7 +25,7 @@ func repeatIfStalled(t *testing.T, scenario func(testing.TB)) {
 	t.Helper()
 	for n := 1; ; n++ {
 		ctx, cancel := context.WithCancel(t.Context())
-		a := &attempt{TB: t, ctx: ctx}
+		a := &attempt{TB: t, ctx: ctx, last: n == maxAttempts}
 		runUntilExit(func() { scenario(a) })
 		stall := ""
 		if a.Failed() {
@@ -58,9 +59,20 @@ func runUntilExit(f func()) {
 type attempt struct {
 	testing.TB
 	ctx      context.Context
+	last     bool
 	failed   atomic.Bool
 	cleanups []func()
 	members  []*edgeMember
+}
+
+// stalledWait limits a wait in an attempt that can be repeated, if the logs show a stall.
+const stalledWait = 15 * time.Second
+
+// shouldRepeat reports whether t is an attempt that should give up a wait, because a stall may have
+// closed the clients that the wait depends on.
+func shouldRepeat(t testing.TB, waitingSince time.Time) bool {
+	a, ok := t.(*attempt)
+	return ok && !a.last && time.Since(waitingSince) > stalledWait && a.stall() != ""
 }
 
 // stall returns the text in the members' logs that shows a stall, or "".

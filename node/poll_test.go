@@ -9,12 +9,13 @@ import (
 // pollTimeout limits each wait for a condition. Only a failing test reaches it.
 const pollTimeout = 3 * time.Minute
 
-// poll calls done until it returns true. It returns false after pollTimeout.
+// poll calls done until it returns true. It returns false after pollTimeout, or earlier if the
+// scenario should be repeated.
 func poll(t testing.TB, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(t.Context(), pollTimeout)
 	defer cancel()
-	for !done() {
-		if !wait(ctx, 5*time.Millisecond) {
+	for began := time.Now(); !done(); {
+		if shouldRepeat(t, began) || !wait(ctx, 5*time.Millisecond) {
 			return false
 		}
 	}

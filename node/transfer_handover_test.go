@@ -63,7 +63,7 @@ func (c *handoverCluster) master() (name string) {
 // discard non-persistent messages as a crash does. Each attempt uses a queue of its own.
 func (c *handoverCluster) undisturbed(elections uint64, scenario func(master, queue string) error) {
 	c.t.Helper()
-	for attempt := range 5 {
+	for attempt, end := 0, time.Now().Add(pollTimeout); time.Now().Before(end); attempt++ {
 		master := c.master()
 		term := c.nodes[master].Status().Term
 		queue := fmt.Sprintf("/queue/q%d.%d", elections, attempt)
