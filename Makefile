@@ -213,7 +213,7 @@ torture-hours: ## print the hours of torture testing for each revision
 
 ##@ Benchmarks
 .PHONY: bench bench-mqtt bench-amqp bench-drain bench-growth bench-isolation bench-monitors bench-backlog
-.PHONY: bench-availability bench-standby bench-import bench-dead-letters bench-ratios bench-java
+.PHONY: bench-availability bench-standby bench-import bench-dead-letters bench-ratios bench-java bench-serial
 
 # The runs of the brokers are interleaved.
 bench: build ## compare with other brokers: all workloads, the Java client, OpenWire, MQTT, AMQP; see docs/benchmarks.md
@@ -221,8 +221,11 @@ bench: build ## compare with other brokers: all workloads, the Java client, Open
 	$(GO) -C bench run . -mode protocols -workloads a,b,c -rounds 5
 	$(MAKE) bench-java bench-mqtt bench-amqp
 
-bench-ratios: build ## print the ratios to NATS, to the disk and between AMQP and STOMP from one interleaved run
-	$(GO) -C bench run . -mode ratios -rounds 5
+bench-ratios: build ## print the ratios to NATS, to the disk, to the lower bound and between AMQP and STOMP from one interleaved run
+	$(GO) -C bench run . -mode ratios -rounds 6
+
+bench-serial: build ## profile the serial share of a master, and calculate its limit on 16 cores
+	$(GO) -C bench run . -mode serial -time 5s
 
 bench-java: build ## compare with ActiveMQ, using ActiveMQ's Java client
 	$(GO) -C bench run . -mode java
@@ -240,10 +243,10 @@ bench-drain: build ## compare draining a million messages from one queue with ot
 	$(GO) -C bench run . -rounds 1 -workloads d -depth 1000000 -limit 5m
 
 bench-growth: build ## measure the effect of message size, connection count and queue depth
-	$(GO) -C bench run . -mode growth
+	$(GO) -C bench run . -mode growth -rounds 1
 
 bench-isolation: build ## measure the effect of one misbehaving client on the others
-	$(GO) -C bench run . -mode isolation -rounds 5
+	$(GO) -C bench run . -mode isolation -rounds 6
 
 bench-monitors: build ## measure the effect of ten open consoles and metrics scrapers on throughput
 	$(GO) -C bench run . -mode monitors -rounds 12 -time 10s

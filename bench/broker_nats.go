@@ -41,7 +41,7 @@ func (n *nats) Start(dir string) error {
 	if err != nil {
 		return err
 	}
-	bin := filepath.Join(dir, "nats-server")
+	bin := filepath.Join(filepath.Dir(dir), "nats-server") // outside dir, so that it is linked only once
 	if err := runCommand("go", "build", "-C", filepath.Join(root, "bench"), "-o", bin, "github.com/nats-io/nats-server/v2"); err != nil {
 		return notInstalledError(fmt.Sprintf("cannot build nats-server; its Go module is required: %v", err))
 	}
@@ -123,8 +123,8 @@ func (n *nats) create(js jetstream.JetStream, d destination) error {
 		conf.Retention = jetstream.InterestPolicy
 	}
 	var err error
-	for range 6 {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	for attempt := range 6 { // a request before the first election gets no reply, so the first timeout is short
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second<<attempt)
 		_, err = js.CreateOrUpdateStream(ctx, conf)
 		cancel()
 		if err == nil {

@@ -256,7 +256,7 @@ func (s *stompConn) receiveAll(t *tally) ([]time.Duration, error) {
 			<-time.After(t.delay)
 		}
 		s.acknowledge(f[:at+1], t.reject)
-		if s.drained() {
+		if t.delay > 0 || s.drained() {
 			if err := s.w.Flush(); err != nil {
 				return ds, err
 			}

@@ -5,6 +5,7 @@
 //
 //	go -C bench run . -rounds 3                     workloads (a) to (f) and (h) to (l)
 //	go -C bench run . -mode ratios                  ratios to NATS, to the disk and between protocols
+//	go -C bench run . -mode serial                  serial share of a master, and its limit on 16 cores
 //	go -C bench run . -mode java                    ActiveMQ's Java client, on Quorate and ActiveMQ
 //	go -C bench run . -mode protocols               overhead of OpenWire and STOMP
 //	go -C bench run . -mode growth -of size         scaling by size, connections or depth
@@ -31,7 +32,7 @@ type options struct {
 	systems, workloads []string
 	rounds             int
 	load               load
-	of                 string
+	of, chart          string
 	deep               int
 }
 
@@ -58,15 +59,17 @@ func (o options) check() error {
 
 func main() {
 	log.SetFlags(0)
+	runAsBoundNode()
 	var (
 		o     options
-		which = flag.String("systems", "", "comma-separated brokers to measure, in order (default: depends on -mode)")
+		which = flag.String("systems", "", "comma-separated brokers to measure, in the order of the first round (default: depends on -mode)")
 		work  = flag.String("workloads", "", "comma-separated workloads to run, in order from a to l (default: depends on -mode)")
-		mode  = flag.String("mode", "compare", "compare, ratios, java, protocols, growth, isolation, monitors, mqtt, amqp or idle")
+		mode  = flag.String("mode", "compare", "compare, ratios, serial, java, protocols, growth, isolation, monitors, mqtt, amqp or idle")
 		out   = flag.String("out", "", "also write the tables to this file")
 	)
 	flag.StringVar(&bodyKind, "body", "text", "content of message bodies: text (JSON records) or noise (incompressible bytes)")
 	flag.StringVar(&o.of, "of", "size,connections,depth", "comma-separated parameters to vary in mode growth")
+	flag.StringVar(&o.chart, "chart", "", "in mode compare, also write an SVG bar chart of the rates to this file")
 	flag.IntVar(&o.deep, "deep", 1_000_000, "largest backlog in mode growth, up to 10000000")
 	flag.StringVar(&profiles, "profiles", "", "write CPU profiles of Quorate's nodes to this directory, one per role and workload")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of times to repeat each measurement")
@@ -78,8 +81,9 @@ func main() {
 	flag.IntVar(&o.load.subscribers, "subscribers", 100, "number of durable subscribers in workload e")
 	flag.IntVar(&o.load.clients, "clients", 10_000, "number of connections in mode idle")
 	flag.Parse()
+	o.load.profile = profiles != ""
 	if *work == "" {
-		if *work = map[string]string{"mqtt": "e,g", "amqp": "a,b,c", "java": "h,i,j", "ratios": "a,b,c,h,k"}[*mode]; *work == "" {
+		if *work = map[string]string{"mqtt": "e,g", "amqp": "a,b,c", "java": "h,i,j", "ratios": "a,b,c,h,k", "serial": "a,c,h"}[*mode]; *work == "" {
 			*work = "a,b,c,d,e,f,h,i,j,k,l"
 		}
 	}
@@ -90,7 +94,7 @@ func main() {
 	case *mode == "compare":
 		o.systems = []string{"quorate", "nats", "nats-default", "rabbitmq", "activemq"}
 	case *mode == "ratios":
-		o.systems = []string{"quorate", "other", "nats", "nats-default", "amqp", "other-amqp"}
+		o.systems = []string{"quorate", "other", boundID, "nats", "nats-default", "amqp", "other-amqp"}
 	case *mode == "java":
 		o.systems = []string{"java", "other-java", "activemq-java"}
 	case *mode == "protocols":
@@ -105,17 +109,40 @@ func main() {
 	}
 }
 
+// checkOutputs makes sure that the chart and the profiles can be written before a long run starts.
+func checkOutputs(mode, chart string) error {
+	if profiles != "" {
+		if err := os.MkdirAll(profiles, 0o755); err != nil {
+			return err
+		}
+	}
+	if chart == "" {
+		return nil
+	}
+	if mode != "compare" {
+		return fmt.Errorf("-chart needs mode compare, not %s", mode)
+	}
+	file, err := os.OpenFile(chart, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	return file.Close()
+}
+
 // run runs the given mode in a temporary directory and removes the directory afterwards.
 func run(mode string, o options, out string) error {
-	modes := map[string]func(dir string, o options, w io.Writer) error{"compare": compare, "ratios": ratios, "java": compare, "protocols": compare, "mqtt": compare, "amqp": compare, "idle": idle, "growth": growth, "isolation": isolation, "monitors": monitors}
+	modes := map[string]func(dir string, o options, w io.Writer) error{"compare": compare, "ratios": ratios, "serial": serial, "java": compare, "protocols": compare, "mqtt": compare, "amqp": compare, "idle": idle, "growth": growth, "isolation": isolation, "monitors": monitors}
 	f := modes[mode]
 	if f == nil {
-		return fmt.Errorf("mode %q is not one of compare, ratios, java, protocols, growth, isolation, monitors, mqtt, amqp, idle", mode)
+		return fmt.Errorf("mode %q is not one of compare, ratios, serial, java, protocols, growth, isolation, monitors, mqtt, amqp, idle", mode)
 	}
 	if bodyKind != "text" && bodyKind != "noise" {
 		return fmt.Errorf("body %q is not one of text, noise", bodyKind)
 	}
 	if err := o.check(); err != nil {
+		return err
+	}
+	if err := checkOutputs(mode, o.chart); err != nil {
 		return err
 	}
 	dir, err := os.MkdirTemp("", "quorate-bench-")

@@ -21,6 +21,9 @@ func compare(dir string, o options, w io.Writer) error {
 	all, err := interleave(dir, o, func(string) []string { return o.workloads })
 	table(w, all)
 	diskShares(w, all)
+	if o.chart != "" {
+		err = errors.Join(err, os.WriteFile(o.chart, chart(all), 0o644))
+	}
 	return err
 }
 
@@ -39,7 +42,7 @@ func interleave(dir string, o options, plan func(system string) []string) (all [
 			return all, fmt.Errorf("measure the disk: %w", err)
 		}
 		all = append(all, rs...)
-		for _, name := range o.systems {
+		for _, name := range roundOrder(o.systems, round) {
 			if missing[name] || len(plan(name)) == 0 {
 				continue
 			}
@@ -63,6 +66,18 @@ func interleave(dir string, o options, plan func(system string) []string) (all [
 		}
 	}
 	return all, mismatches
+}
+
+// roundOrder returns the order of the systems in a round, because a system's position affects its
+// figures. An odd round reverses the previous round, so that each system runs before and after every
+// other system equally often. Each pair of rounds starts one system later.
+func roundOrder(systems []string, round int) []string {
+	first := round / 2 % len(systems)
+	order := slices.Concat(systems[first:], systems[:first])
+	if round%2 == 1 {
+		slices.Reverse(order)
+	}
+	return order
 }
 
 // measureDisk measures the disk without a broker.
@@ -111,26 +126,31 @@ func measureAll(p *progress, s system, names []string, l load) (all []result, mi
 	return all, mismatches
 }
 
+// A runner is a system that has its own implementation of the workloads.
+type runner interface {
+	run(work string, l load) ([]result, error)
+}
+
 func runWorkload(s system, name string, l load) ([]result, error) {
-	run, err := findWorkload(name)
+	w, err := findWorkload(name)
 	if err != nil {
 		return nil, err
 	}
-	if j, ok := s.(*javaClients); ok {
-		return j.run(name, l)
+	if r, ok := s.(runner); ok {
+		return r.run(name, l)
 	}
-	return run(s, l)
+	return w.run(s, l)
 }
 
-func findWorkload(name string) (func(system, load) ([]result, error), error) {
+func findWorkload(name string) (workload, error) {
 	var names []string
 	for _, w := range workloads {
 		if w.name == name {
-			return w.run, nil
+			return w, nil
 		}
 		names = append(names, w.name)
 	}
-	return nil, fmt.Errorf("workload %q is not one of %s", name, strings.Join(names, ", "))
+	return workload{}, fmt.Errorf("workload %q is not one of %s", name, strings.Join(names, ", "))
 }
 
 // withSystem starts the named system, calls f, stops the system and removes its directory.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -9,8 +10,8 @@ import (
 )
 
 // growth measures how the results change with message size, number of connections and backlog
-// depth.
-func growth(dir string, o options, w io.Writer) error {
+// depth. It completes the other series if one fails.
+func growth(dir string, o options, w io.Writer) (failed error) {
 	series := map[string]func(system, options, *progress) ([]result, error){"size": bySize, "connections": byConnections, "depth": byDepth}
 	steps := map[string]int{"size": len(sizes), "connections": len(connections), "depth": len(depths(o.deep))}
 	names, total := strings.Split(o.of, ","), 0
@@ -20,24 +21,26 @@ func growth(dir string, o options, w io.Writer) error {
 		}
 		total += steps[name]
 	}
-	p := newProgress(total * len(o.systems))
+	p := newProgress(total * len(o.systems) * o.rounds)
 	for _, name := range names {
 		var all []result
-		for _, systemName := range o.systems {
-			err := withSystem(systemName, filepath.Join(dir, systemName), func(s system) error {
-				rs, err := series[name](s, o, p)
-				all = append(all, rs...)
-				return err
-			})
-			if err != nil {
-				p.step("%s: %v", systemName, err)
+		for round := range o.rounds {
+			for _, systemName := range roundOrder(o.systems, round) {
+				err := withSystem(systemName, filepath.Join(dir, systemName), func(s system) error {
+					rs, err := series[name](s, o, p)
+					all = append(all, rs...)
+					return err
+				})
+				if err != nil {
+					failed = errors.Join(failed, fmt.Errorf("%s by %s: %w", systemName, name, err))
+				}
 			}
 		}
 		fmt.Fprintf(w, "By %s:\n\n", name)
 		table(w, all)
 		fmt.Fprintln(w)
 	}
-	return nil
+	return failed
 }
 
 var (
@@ -93,8 +96,7 @@ func byConnections(s system, o options, p *progress) ([]result, error) {
 // byDepth measures traffic through other queues while the backlog of one queue grows.
 func byDepth(s system, o options, p *progress) ([]result, error) {
 	var all []result
-	queues := queueNames("depth", 4)
-	if err := prepare(s, append(queues, "deep"), o.load.size); err != nil {
+	if err := prepare(s, []string{"deep"}, o.load.size); err != nil {
 		return nil, err
 	}
 	filled := 0

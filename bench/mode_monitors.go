@@ -30,18 +30,35 @@ var pollers = []struct {
 	{1, time.Second, []string{"/livez", "/readyz", "/leaderz"}},
 }
 
-// startPollers starts the pollers for every node. It starts none if on is false.
-func startPollers(s system, _ options, name string, on bool) (func(), error) {
+// monitors is like isolation, but the disturbance is open consoles and monitoring systems. A round
+// has one long period, because they poll at intervals of several seconds.
+func monitors(dir string, o options, w io.Writer) error {
+	return measureFaults(dir, o, w, []fault{{"ten consoles and all monitoring systems", ownQueues, startPolling}}, o.load.time)
+}
+
+// polling is the disturbance that runs the pollers for every node.
+type polling struct {
+	harmless
+	consoles []string
+}
+
+func startPolling(s system, _ load, on bool) (disturbance, error) {
 	q := nodes(s)
 	if q == nil {
 		return nil, errors.New("mode monitors supports only Quorate")
 	}
 	if !on {
-		return func() {}, nil
+		return harmless{}, nil
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	return polling{consoles: q.console}, nil
+}
+
+func (p polling) during(d time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	defer cancel()
+	name := ownQueues.destinations()[0].name
 	var wg sync.WaitGroup
-	for _, node := range q.console {
+	for _, node := range p.consoles {
 		master := isMaster(node)
 		for _, w := range pollers {
 			if w.n > 1 && !master { // consoles are open on the master only
@@ -54,7 +71,8 @@ func startPollers(s system, _ options, name string, on bool) (func(), error) {
 			}
 		}
 	}
-	return func() { cancel(); wg.Wait() }, nil
+	wg.Wait()
+	return nil
 }
 
 // isMaster reports whether a node is the master.

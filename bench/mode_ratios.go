@@ -20,6 +20,8 @@ var comparisons = []comparison{
 	{"the same, against NATS with default sync", "a", against("nats-default"), rateOf},
 	{"200 synchronous producers, against NATS always synced", "h", against("nats"), rateOf},
 	{"one synchronous producer, against NATS always synced", "b", against("nats"), rateOf},
+	{"the same, against the lower bound", "b", against(boundID), rateOf},
+	{"the lower bound itself, against NATS always synced", "b", func(string) (string, string) { return boundID, "nats" }, rateOf},
 	{"messages of 256 KiB, against NATS always synced", "k", against("nats"), rateOf},
 	{"the same, as a share of the disk's sequential rate divided by three", "k", against(diskID), rateOf},
 	{"CPU per message over AMQP, relative to STOMP, without consumers", "a", amqpToSTOMP, cpuOf},
@@ -46,7 +48,7 @@ func cpuOf(r result) float64 { return r.cpu }
 // and then the ratios with one column per Quorate system.
 func ratios(dir string, o options, w io.Writer) error {
 	columns := slices.DeleteFunc(slices.Clone(o.systems), func(id string) bool {
-		return slices.Contains([]string{"nats", "nats-default", "amqp", "other-amqp"}, id)
+		return slices.Contains([]string{"nats", "nats-default", "amqp", "other-amqp", boundID}, id)
 	})
 	all, err := interleave(dir, o, func(id string) []string {
 		return slices.DeleteFunc(slices.Clone(o.workloads), func(work string) bool { return !isOperand(id, work, columns) })
@@ -106,12 +108,10 @@ func roundRatios(all []result, work, of, to string, figure func(result) float64)
 			}
 		}
 	}
-	n := len(quotients)
-	if n == 0 {
+	if len(quotients) == 0 {
 		return "—"
 	}
-	slices.Sort(quotients)
-	return fmt.Sprintf("%.2f (%.2f–%.2f)", quotients[n/2], quotients[0], quotients[n-1])
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", middle(quotients), slices.Min(quotients), slices.Max(quotients))
 }
 
 // diskShares prints the rates of workload k as shares of the disk's rate, if that workload ran.

@@ -5,25 +5,36 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"math"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"time"
 )
 
-// profiles is the directory for CPU profiles. If it is empty, no profiles are taken.
+// profiles is the directory in which CPU profiles are saved. If it is empty, they are not saved.
 var profiles string
 
-// profile starts CPU profiles of Quorate's nodes if -profiles is set. The files are named
-// master-WORK.pprof and slaveN-WORK.pprof, where N is the node's number. Profiling lasts for the
-// workload's send time, and end waits for it to finish.
-func profile(s system, work string, l load) (end func()) {
+// A nodeProfile is the CPU profile of one node during a measurement.
+type nodeProfile struct {
+	role string // "master" or "slave"
+	data []byte
+	err  error
+	cpu  float64 // seconds that the node used according to the kernel
+}
+
+// profile starts CPU profiles of Quorate's nodes if the load asks for them. The function end waits
+// for the profiles, and returns them in the order of the nodes. The saved files are named
+// master-WORK.pprof and slaveN-WORK.pprof, where N is the node's number.
+func profile(s system, work string, l load) (end func() []nodeProfile) {
 	q := nodes(s)
-	if q == nil || profiles == "" {
-		return func() {}
+	if q == nil || !l.profile {
+		return func() []nodeProfile { return nil }
 	}
+	work = strings.ReplaceAll(strings.Split(work, " consumer")[0], ", ", "")
 	if o, ok := s.(*quorateClient); ok && o.openWire {
 		work += "-openwire"
 	}
@@ -37,14 +48,27 @@ func profile(s system, work string, l load) (end func()) {
 		work += "-other"
 	}
 	var wg sync.WaitGroup
-	for i := range q.stomp {
+	all := make([]nodeProfile, len(q.stomp))
+	for i := range all {
 		wg.Go(func() {
-			if err := q.profile(i, work, l); err != nil {
-				log.Printf("profile of node %d: %v", i, err)
+			p, name := nodeProfile{role: "slave"}, fmt.Sprint("slave", i)
+			if c, err := dialStomp(q.stomp[i], ""); err == nil {
+				c.Close()
+				p.role, name = "master", "master"
 			}
+			if p.data, p.err = q.profile(i, l.time); p.err == nil && profiles != "" {
+				p.err = os.WriteFile(filepath.Join(profiles, name+"-"+work+".pprof"), p.data, 0o644)
+			}
+			if p.err != nil {
+				log.Printf("profile of node %d: %v", i, p.err)
+			}
+			all[i] = p
 		})
 	}
-	return wg.Wait
+	return func() []nodeProfile {
+		wg.Wait()
+		return all
+	}
 }
 
 // nodes returns the Quorate cluster behind s, or nil if s is another broker.
@@ -62,28 +86,21 @@ func nodes(s system) *quorate {
 	return nil
 }
 
-func (q *quorate) profile(i int, work string, l load) error {
-	role := fmt.Sprintf("slave%d", i)
-	if c, err := dialStomp(q.stomp[i], ""); err == nil {
-		c.Close()
-		role = "master"
-	}
+// profile returns a CPU profile of node i. The profile lasts at least a second longer than the send
+// time, so that it includes the deferred work.
+func (q *quorate) profile(i int, send time.Duration) ([]byte, error) {
 	socket := filepath.Join(q.dir, fmt.Sprintf("n%d", i), "quorate.sock")
 	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", socket)
 	}}}
 	defer client.CloseIdleConnections()
-	r, err := client.Get(fmt.Sprintf("http://node/debug/pprof/profile?seconds=%d", max(1, int(l.time.Seconds()))))
+	r, err := client.Get(fmt.Sprintf("http://node/debug/pprof/profile?seconds=%.0f", math.Ceil(send.Seconds())+1))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer r.Body.Close()
-	word, _, _ := strings.Cut(work, " consumer")
-	f, err := os.Create(filepath.Join(profiles, role+"-"+strings.ReplaceAll(word, ", ", "")+".pprof"))
-	if err != nil {
-		return err
+	if r.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("request a profile: %s", r.Status)
 	}
-	defer f.Close()
-	_, err = io.Copy(f, r.Body)
-	return err
+	return io.ReadAll(r.Body)
 }

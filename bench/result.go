@@ -21,6 +21,9 @@ type result struct {
 	written      float64 // bytes written to disk per replica and per body byte sent
 	rss          int64   // resident memory of the largest replica, in bytes
 
+	messages int64
+	nodes    []nodeProfile // empty unless the nodes were profiled
+
 	id     string // the system's name in the -systems flag
 	round  int
 	absent string // why the result has no figures; empty if it has figures
@@ -40,21 +43,15 @@ type measurement struct {
 	before       usage
 	selfCPU      float64
 	began        time.Time
-	waitProfiles func() // waits until the CPU profiles are written
+	waitProfiles func() []nodeProfile
 }
 
 func beginMeasurement(s system, work string, l load) *measurement {
 	m := &measurement{s: s, r: result{work: work, system: s.Name()}, load: l}
-	m.waitIdle()
+	waitIdle(m.s.Pids())
 	m.waitProfiles = profile(s, work, l)
 	m.before, m.selfCPU, m.began = usageOf(s.Pids()), cpuSelf(), time.Now()
 	return m
-}
-
-func (m *measurement) waitIdle() {
-	if !m.load.rateOnly {
-		waitIdle(m.s.Pids())
-	}
 }
 
 // end completes the measurement. n is the number of messages from which the rate is computed, and
@@ -63,7 +60,7 @@ func (m *measurement) waitIdle() {
 func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	took := time.Since(m.began)
 	self := cpuSelf() - m.selfCPU
-	m.waitProfiles()
+	m.r.nodes, m.r.messages = m.waitProfiles(), n
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +68,7 @@ func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 		return nil, fmt.Errorf("%s: no message in %v", m.r.work, took)
 	}
 	m.r.rss = usageOf(m.s.Pids()).rss
-	m.waitIdle()
+	waitIdle(m.s.Pids())
 	after := usageOf(m.s.Pids())
 	r, replicas := m.r, float64(len(m.s.Pids()))
 	r.rate = float64(n) / took.Seconds()
@@ -79,6 +76,9 @@ func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	r.cpu = (after.cpu - m.before.cpu) / replicas * 1e5 / float64(n)
 	for i := range after.perProcess {
 		r.busiest = max(r.busiest, (after.perProcess[i]-m.before.perProcess[i])*1e5/float64(n))
+	}
+	for i := range r.nodes {
+		r.nodes[i].cpu = after.perProcess[i] - m.before.perProcess[i]
 	}
 	r.clientCPU = self * 1e5 / float64(n)
 	if used := after.cpu - m.before.cpu; used > 0 {
@@ -109,41 +109,57 @@ func medianOf(g []result, f func(result) float64) float64 {
 	for _, r := range g {
 		v = append(v, f(r))
 	}
+	return middle(v)
+}
+
+// middle sorts v and returns its median.
+func middle(v []float64) float64 {
 	slices.Sort(v)
-	return v[len(v)/2]
+	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
+}
+
+// groups returns the rounds of each workload and broker, sorted by workload.
+func groups(all []result) [][]result {
+	var gs [][]result
+	for _, r := range all {
+		i := slices.IndexFunc(gs, func(g []result) bool { return g[0].work == r.work && g[0].system == r.system })
+		if i < 0 {
+			i, gs = len(gs), append(gs, nil)
+		}
+		gs[i] = append(gs[i], r)
+	}
+	slices.SortStableFunc(gs, func(a, b []result) int { return strings.Compare(a[0].work, b[0].work) })
+	return gs
+}
+
+// summary returns the medians of a group. If any round has no figures, it returns that round instead,
+// because a median of the other rounds would hide a failure.
+func summary(g []result) result {
+	for _, r := range g {
+		if r.absent != "" {
+			return r
+		}
+	}
+	return median(g)
 }
 
 // table prints the medians over all rounds as a Markdown table.
 func table(w io.Writer, all []result) {
-	type key struct{ work, system string }
-	groups := map[key][]result{}
-	var order []key
-	for _, r := range all {
-		k := key{r.work, r.system}
-		if groups[k] == nil {
-			order = append(order, k)
-		}
-		groups[k] = append(groups[k], r)
-	}
-	slices.SortStableFunc(order, func(a, b key) int { return strings.Compare(a.work, b.work) })
 	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "p99.9", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB"}}
-	for _, k := range order {
+	for _, g := range groups(all) {
 		cells := make([]string, len(rows[0]))
-		copy(cells, row(groups[k]))
+		copy(cells, row(g))
 		rows = append(rows, cells)
 	}
 	markdown(w, rows)
 }
 
-// row returns the cells for the rounds of one workload and broker. If any round has no figures, the
-// row shows the reason instead, because a median of the other rounds would hide a failure.
+// row returns the cells for the rounds of one workload and broker.
 func row(g []result) []string {
-	for _, r := range g {
-		if r.absent != "" {
-			return []string{r.work, r.system, r.absent}
-		}
+	m := summary(g)
+	if m.absent != "" {
+		return []string{m.work, m.system, m.absent}
 	}
-	m := median(g)
 	lo, hi := g[0].rate, g[0].rate
 	for _, r := range g {
 		lo, hi = min(lo, r.rate), max(hi, r.rate)

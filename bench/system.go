@@ -73,6 +73,7 @@ var systems = []struct {
 	{"openwire", func() system { return &quorateClient{openWire: true} }},
 	{"nats", func() system { return newNats(true) }},
 	{"nats-default", func() system { return newNats(false) }},
+	{boundID, func() system { return &bound{} }},
 	{"rabbitmq", func() system { return &rabbit{} }},
 	{"activemq", func() system { return &activemq{} }},
 	{"activemq-openwire", func() system { return &activemqOpenWire{} }},

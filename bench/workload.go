@@ -16,16 +16,18 @@ type load struct {
 	subscribers int           // number of durable subscribers in workload e
 	clients     int           // number of connections in mode idle
 	rate        int           // messages per second in the end-to-end workloads; 0 means as many as possible
-	rateOnly    bool          // measure only rates, and do not wait for the broker to become idle
+	profile     bool          // take CPU profiles of Quorate's nodes
 }
 
-// workloads lists the workloads in table order. Each run function expects a started system and
-// returns its results.
-var workloads = []struct {
+// A workload's run function expects a started system and returns its results.
+type workload struct {
 	name, title string
 	run         func(s system, l load) ([]result, error)
-}{
-	{"a", "16 producers, 100 outstanding each", manyProducers},
+}
+
+// workloads lists the workloads in table order.
+var workloads = []workload{
+	{"a", "16 producers, 100 unconfirmed messages each", manyProducers},
 	{"b", "one synchronous producer", oneProducer},
 	{"c", "4 producers and 4 consumers, end to end", endToEnd},
 	{"d", "drain of one queue", drains},
@@ -33,9 +35,9 @@ var workloads = []struct {
 	{"f", "many queues, 16 producers and 16 consumers", manyQueues},
 	{"g", "4 topics, each with a producer and a durable subscriber", pairs},
 	{"h", "200 synchronous producers", synchronousProducers},
-	{"i", "16 connections that receive, send and commit", transacted},
-	{"j", "8 requesters, each with a responder", requestReply},
-	{"k", "4 producers of large messages", largeMessages},
+	{"i", "16 connections that receive, send and commit, transactions", transacted},
+	{"j", "8 requesters, each with a responder, round trips", requestReply},
+	{"k", "4 producers, messages of 256 KiB", largeMessages},
 	{"l", "workload c at 70 % of its maximum rate", fixedLoad},
 }
 
@@ -193,7 +195,11 @@ func drains(s system, l load) ([]result, error) {
 // drain consumes the backlog of a queue. If the time limit expires first, the rate covers the
 // messages consumed so far.
 func drain(s system, name string, consumers int, sent total, l load) ([]result, error) {
-	m := beginMeasurement(s, fmt.Sprintf("d, %d consumer(s)", consumers), l)
+	work := "d, 1 consumer"
+	if consumers > 1 {
+		work = fmt.Sprintf("d, %d consumers", consumers)
+	}
+	m := beginMeasurement(s, work, l)
 	cs, err := open(consumers, func(int) (consumer, error) { return s.Consumer([]string{name}, 1000) })
 	if err != nil {
 		return m.end(0, 0, err)
