@@ -228,7 +228,14 @@ func (p *plainClient) subscribe(destination string) (expect func(bodies ...strin
 		ctx, cancel := context.WithTimeout(p.t.Context(), edgeTimeout)
 		defer cancel()
 		for _, want := range bodies {
-			d, err := sub.Receive(ctx)
+			var d *client.Delivery
+			var err error
+			poll(p.t, func() bool { // an election discards non-persistent messages, and poll then ends early
+				step, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				d, err = sub.Receive(step)
+				return err == nil || step.Err() == nil || ctx.Err() != nil
+			})
 			if err != nil || string(d.Body) != want {
 				p.t.Fatalf("received %v, %v, want %s", d, err, want)
 			}

@@ -64,13 +64,9 @@ func TestEveryProtocolThroughSlaves(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect("amqp")
-		select {
-		case got := <-atDevice:
-			if got != "amqp" {
-				t.Errorf("the MQTT client received %q", got)
-			}
-		case <-ctx.Done():
-			t.Fatal("the MQTT client received nothing")
+		eventually(t, "the MQTT client has received a message", func() bool { return len(atDevice) > 0 })
+		if got := <-atDevice; got != "amqp" {
+			t.Errorf("the MQTT client received %q", got)
 		}
 		in.dial("tcp").send("/topic/news", "openwire")
 		expect("openwire")
