@@ -42,11 +42,10 @@ func classOf(t pb.MessageType) link.Class {
 // from, term, log term, index, commit, vote, reject and reject hint. Then come the context (length
 // and bytes), the number of entries, and the term, index, type, length and data of each entry.
 // Snapshots use a separate connection.
-func encodeMessage(m *pb.Message) []byte {
-	size := 1 + 12*binary.MaxVarintLen64 + len(m.GetContext())
-	for _, e := range m.GetEntries() {
-		size += 4*binary.MaxVarintLen64 + len(e.GetData())
-	}
+//
+// The payload is head followed by the slices of rest, which share the data of the entries.
+func encodeMessage(m *pb.Message) (head []byte, rest [][]byte) {
+	size := 1 + (12+4*len(m.GetEntries()))*binary.MaxVarintLen64 + len(m.GetContext())
 	b := append(make([]byte, 0, size), kindRaft)
 	reject := uint64(0)
 	if m.GetReject() {
@@ -60,13 +59,15 @@ func encodeMessage(m *pb.Message) []byte {
 	}
 	b = append(b, m.GetContext()...)
 	b = binary.AppendUvarint(b, uint64(len(m.GetEntries())))
+	head, rest = b, make([][]byte, 0, 2*len(m.GetEntries()))
 	for _, e := range m.GetEntries() {
+		from := len(b)
 		for _, v := range [...]uint64{e.GetTerm(), e.GetIndex(), uint64(e.GetType()), uint64(len(e.GetData()))} {
 			b = binary.AppendUvarint(b, v)
 		}
-		b = append(b, e.GetData()...)
+		rest = append(rest, b[from:], e.GetData())
 	}
-	return b
+	return head, rest
 }
 
 // decodeMessage is the inverse of encodeMessage. The result shares memory with p.

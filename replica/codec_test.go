@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3"
@@ -21,20 +22,25 @@ func TestMessageCodec(t *testing.T) {
 			{Term: u(7), Index: u(101), Type: pb.EntryConfChangeV2.Enum()},
 		},
 	}
-	got, err := decodeMessage(encodeMessage(m))
+	got, err := decodeMessage(joinedMessage(m))
 	if err != nil || !proto.Equal(got, m) {
 		t.Errorf("%v: %v", err, got)
 	}
 }
 
+func joinedMessage(m *pb.Message) []byte {
+	head, rest := encodeMessage(m)
+	return slices.Concat(head, slices.Concat(rest...))
+}
+
 func FuzzMessage(f *testing.F) {
-	f.Add(encodeMessage(&pb.Message{Type: pb.MsgVote.Enum(), Entries: []*pb.Entry{{Data: []byte("x")}}}))
+	f.Add(joinedMessage(&pb.Message{Type: pb.MsgVote.Enum(), Entries: []*pb.Entry{{Data: []byte("x")}}}))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		m, err := decodeMessage(p)
 		if err != nil {
 			return
 		}
-		again, err := decodeMessage(encodeMessage(m))
+		again, err := decodeMessage(joinedMessage(m))
 		if err != nil || !proto.Equal(m, again) {
 			t.Errorf("%v: %v is not %v", err, again, m)
 		}

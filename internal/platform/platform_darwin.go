@@ -8,10 +8,16 @@ import (
 )
 
 const (
-	getTermios        = unix.TIOCGETA
-	setTermios        = unix.TIOCSETA
-	suspendAwareClock = unix.CLOCK_MONOTONIC_RAW // unlike on Linux, it continues during sleep
+	getTermios = unix.TIOCGETA
+	setTermios = unix.TIOCSETA
 )
+
+// Uptime reads CLOCK_MONOTONIC_RAW, which on macOS continues during sleep.
+func Uptime() (time.Duration, error) {
+	var t unix.Timespec
+	err := unix.ClockGettime(unix.CLOCK_MONOTONIC_RAW, &t)
+	return time.Duration(t.Nano()), err
+}
 
 func blockSize(st *unix.Statfs_t) int64 { return int64(st.Bsize) }
 

@@ -47,13 +47,6 @@ func MaxOpenFiles() int {
 	return int(l.Cur)
 }
 
-// Uptime reads a clock that never jumps and includes the time that the machine was suspended.
-func Uptime() (time.Duration, error) {
-	var t unix.Timespec
-	err := unix.ClockGettime(suspendAwareClock, &t)
-	return time.Duration(t.Nano()), err
-}
-
 // IsTerminal reports whether a file is a terminal.
 func IsTerminal(f *os.File) bool {
 	_, err := unix.IoctlGetTermios(int(f.Fd()), getTermios)

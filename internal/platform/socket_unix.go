@@ -14,6 +14,17 @@ func setOption(c syscall.RawConn, level, option, value int) error {
 	return control(c, func(fd uintptr) error { return unix.SetsockoptInt(int(fd), level, option, value) })
 }
 
+// TryWrite writes as much of b as a socket accepts without blocking, and returns the number of
+// bytes written. It ignores deadlines. After an error it returns 0, and the next ordinary write fails.
+func TryWrite(c syscall.RawConn, b []byte) (written int) {
+	_ = c.Control(func(fd uintptr) { // a closed socket accepts nothing
+		if n, err := unix.Write(int(fd), b); err == nil {
+			written = n
+		}
+	})
+	return written
+}
+
 // TryBind returns the error that listening on addr would produce. It binds the port without
 // listening, so no client can connect during the check.
 func TryBind(addr *net.TCPAddr) error {

@@ -18,6 +18,9 @@ func SetUserTimeout(c syscall.RawConn, d time.Duration) error {
 	return setOption(c, windows.IPPROTO_TCP, windows.TCP_MAXRT, int(max(d/time.Second, 1)))
 }
 
+// TryWrite writes nothing, because Go's sockets on Windows have no non-blocking write.
+func TryWrite(syscall.RawConn, []byte) int { return 0 }
+
 // TryBind binds without SO_REUSEADDR, which on Windows would allow a port that is in use.
 func TryBind(addr *net.TCPAddr) error {
 	family, at := windows.AF_INET, windows.Sockaddr(&windows.SockaddrInet4{Port: addr.Port})

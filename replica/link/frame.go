@@ -41,21 +41,14 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // ErrFrame is returned for a malformed frame.
 var ErrFrame = errors.New("malformed frame")
 
+// appendFrame appends a complete frame.
 func appendFrame(b []byte, class byte, flags byte, fragment []byte) []byte {
-	at := len(b)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(fragment)))
-	b = append(b, class, flags, 0, 0, 0, 0)
-	return seal(append(b, fragment...), at)
+	return seal(append(beginFrame(b, class, flags, len(fragment)), fragment...), len(b))
 }
 
-// appendFirst appends the first fragment of a multi-fragment payload, and returns the number of
-// payload bytes in it.
-func appendFirst(b []byte, class byte, payload []byte) ([]byte, int) {
-	at, n := len(b), maxFragment-lengthBytes
-	b = binary.BigEndian.AppendUint16(b, maxFragment)
-	b = append(b, class, flagFirst|flagLength, 0, 0, 0, 0)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(payload)))
-	return seal(append(b, payload[:n]...), at), n
+// beginFrame appends a frame header. The caller appends size bytes and then calls seal.
+func beginFrame(b []byte, class byte, flags byte, size int) []byte {
+	return append(binary.BigEndian.AppendUint16(b, uint16(size)), class, flags, 0, 0, 0, 0)
 }
 
 // seal writes the checksum of the frame that starts at b[at].

@@ -271,10 +271,10 @@ func TestReflection(t *testing.T) {
 // Urgent payloads overtake queued payloads of the other classes.
 func TestUrgentFirst(t *testing.T) {
 	q := newQueue([classes]int{1 << 20, 64 << 20, 16 << 20})
-	q.put(Append, make([]byte, 1<<20))
-	q.put(Bulk, make([]byte, 1<<20))
+	q.put(Append, newPayload(make([]byte, 1<<20), nil))
+	q.put(Bulk, newPayload(make([]byte, 1<<20), nil))
 	_ = q.fill(nil, chunk)
-	q.put(Urgent, []byte("now"))
+	q.put(Urgent, newPayload([]byte("now"), nil))
 	f := frameReader{r: bufio.NewReader(bytes.NewReader(q.fill(nil, 1))), max: 1 << 30}
 	if c, p, err := f.next(); c != Urgent || string(p) != "now" || err != nil {
 		t.Errorf("class %d, %q, %v", c, p, err)
@@ -289,7 +289,7 @@ func TestSizes(t *testing.T) {
 	for _, n := range []int{1, maxFragment - lengthBytes, maxFragment - 1, maxFragment, maxFragment + 1, 2*maxFragment - lengthBytes, 3 * maxFragment, 1 << 20} {
 		p := bytes.Repeat([]byte{byte(n)}, n)
 		want = append(want, p)
-		q.put(Append, p)
+		q.put(Append, newPayload(p, nil))
 	}
 	f := frameReader{r: bufio.NewReader(bytes.NewReader(q.fill(nil, 64<<20))), max: 1 << 20}
 	for len(want) > 0 {
@@ -305,6 +305,14 @@ func TestSizes(t *testing.T) {
 		}
 		want = want[1:]
 	}
+}
+
+// appendFirst appends the first fragment of a long payload, and returns the number of payload bytes
+// in it.
+func appendFirst(b []byte, class byte, data []byte) ([]byte, int) {
+	p := newPayload(data, nil)
+	b = p.appendFragment(b, Class(class))
+	return b, p.sent
 }
 
 // A payload whose fragments do not add up to the announced length is rejected.
@@ -350,10 +358,10 @@ func TestAnnouncedOnly(t *testing.T) {
 
 func TestQueueIsBounded(t *testing.T) {
 	q := newQueue([classes]int{100, 100, 100})
-	if !q.put(Urgent, make([]byte, 200)) {
+	if !q.put(Urgent, newPayload(make([]byte, 200), nil)) {
 		t.Error("an empty queue rejected a payload")
 	}
-	if q.put(Urgent, make([]byte, 1)) {
+	if q.put(Urgent, newPayload(make([]byte, 1), nil)) {
 		t.Error("a full queue accepted a payload")
 	}
 }
@@ -422,7 +430,7 @@ func BenchmarkQueue(b *testing.B) {
 	buf := make([]byte, 0, 4*chunk)
 	b.SetBytes(1024)
 	for b.Loop() {
-		q.put(Append, payload)
+		q.put(Append, newPayload(payload, nil))
 		buf = q.fill(buf[:0], chunk)
 	}
 }

@@ -233,8 +233,14 @@ func (m *Mesh) lookup(id ID) *peer {
 // payload and returns false if the link is down, the queue is full, or the payload exceeds
 // MaxPayload.
 func (m *Mesh) Send(to ID, class Class, payload []byte) bool {
-	p := m.lookup(to)
-	return p != nil && len(payload) <= m.cfg.MaxPayload && p.send(class, payload)
+	return m.SendParts(to, class, payload, nil)
+}
+
+// SendParts is like Send for the concatenation of head and rest. It only reads the slices, so
+// several payloads may share them.
+func (m *Mesh) SendParts(to ID, class Class, head []byte, rest [][]byte) bool {
+	p, data := m.lookup(to), newPayload(head, rest)
+	return p != nil && data.size <= m.cfg.MaxPayload && p.send(class, data)
 }
 
 // Heard returns the time since the last valid frame from a peer, or the maximum duration if the

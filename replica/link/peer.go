@@ -127,11 +127,11 @@ func (p *peer) dropLocked(which any, err error) {
 	}
 }
 
-func (p *peer) send(c Class, payload []byte) bool {
+func (p *peer) send(c Class, data payload) bool {
 	p.mu.Lock()
 	out, up := p.out, p.up
 	p.mu.Unlock()
-	return up && out.queue.put(c, payload)
+	return up && out.send(c, data)
 }
 
 // wake makes the outbound writer check for data to send.
@@ -266,69 +266,4 @@ func (in *inbound) updateHello(p *peer, payload []byte) error {
 		u.Update(h)
 	}
 	return nil
-}
-
-// An outbound is a connection that this node dialed. This node only writes to it.
-type outbound struct {
-	m            *Mesh
-	hello        Hello
-	addr         string
-	conn         net.Conn
-	queue        *queue
-	helloVersion uint64 // version of this node's hello that the peer has
-
-	once sync.Once
-	done chan struct{}
-}
-
-func newOutbound(m *Mesh, hello Hello, addr string, c net.Conn, helloVersion uint64) *outbound {
-	return &outbound{m: m, hello: hello, addr: addr, conn: c, helloVersion: helloVersion, queue: newQueue(m.cfg.QueueBytes), done: make(chan struct{})}
-}
-
-func (o *outbound) close() {
-	o.once.Do(func() {
-		_ = o.conn.Close()
-		close(o.done)
-	})
-}
-
-// chunk is the size of one write in bytes. It bounds the amount of data that an urgent frame has to
-// wait for.
-const chunk = 128 << 10
-
-// write sends a keep-alive frame and then the queued payloads. While the queue is empty, it sends a
-// keep-alive frame at least every Config.KeepAlive.
-func (o *outbound) write() error {
-	keepAlive := time.NewTicker(o.m.cfg.KeepAlive / 2)
-	defer keepAlive.Stop()
-	buf := appendFrame(make([]byte, 0, 4<<10), keepAliveFrame, 0, nil)
-	idle := false
-	for {
-		if n := o.m.helloVersion.Load(); n != o.helloVersion {
-			o.helloVersion = n
-			buf = appendFrame(buf, helloFrame, 0, appendHello(appendText(nil, ""), o.m.cfg.Self()))
-		}
-		if buf = o.queue.fill(buf, chunk); len(buf) == 0 {
-			select {
-			case <-o.queue.wake:
-				continue
-			case <-keepAlive.C:
-				if !idle {
-					idle = true // data was written in the last half interval
-					continue
-				}
-				buf = appendFrame(buf, keepAliveFrame, 0, nil)
-			case <-o.done:
-				return net.ErrClosed
-			}
-		}
-		idle = false
-		if err := o.conn.SetWriteDeadline(time.Now().Add(o.m.cfg.Silence)); err != nil {
-			return err
-		}
-		if _, err := o.conn.Write(buf); err != nil {
-			return err
-		}
-		buf = buf[:0]
-	}
 }

@@ -1,6 +1,48 @@
 package link
 
-import "sync"
+import (
+	"encoding/binary"
+	"sync"
+)
+
+// A payload is a sequence of byte slices that the receiver gets as one slice.
+type payload struct {
+	head []byte   // the unsent bytes of the current slice
+	rest [][]byte // the slices after head
+	size int
+	sent int
+}
+
+func newPayload(head []byte, rest [][]byte) payload {
+	p := payload{head: head, rest: rest, size: len(head)}
+	for _, part := range rest {
+		p.size += len(part)
+	}
+	return p
+}
+
+// appendFragment appends a frame with the next unsent bytes.
+func (p *payload) appendFragment(b []byte, c Class) []byte {
+	at, n := len(b), min(p.size-p.sent, maxFragment)
+	switch first, last := p.sent == 0, p.sent+n == p.size; {
+	case first && last:
+		b = beginFrame(b, byte(c), flagFirst|flagLast, n)
+	case first:
+		b = binary.BigEndian.AppendUint32(beginFrame(b, byte(c), flagFirst|flagLength, n), uint32(p.size))
+		n -= lengthBytes
+	case last:
+		b = beginFrame(b, byte(c), flagLast, n)
+	default:
+		b = beginFrame(b, byte(c), 0, n)
+	}
+	p.sent += n
+	for n > len(p.head) {
+		b, n = append(b, p.head...), n-len(p.head)
+		p.head, p.rest = p.rest[0], p.rest[1:]
+	}
+	b, p.head = append(b, p.head[:n]...), p.head[n:]
+	return seal(b, at)
+}
 
 // A queue holds the outgoing payloads for one peer, by class.
 type queue struct {
@@ -10,8 +52,7 @@ type queue struct {
 	mu      sync.Mutex
 	waiting [classes]fifo
 	bytes   [classes]int
-	sent    [classes]int // bytes of the first queued payload that are already written
-	turn    Class        // the next class to send: Append or Bulk
+	turn    Class // the next class to send: Append or Bulk
 }
 
 func newQueue(limit [classes]int) *queue {
@@ -19,18 +60,26 @@ func newQueue(limit [classes]int) *queue {
 }
 
 // put queues a payload, or returns false if its class is full. An empty class accepts a payload of
-// any size.
-func (q *queue) put(c Class, payload []byte) bool {
+// any size. put does not wake the writer.
+func (q *queue) put(c Class, p payload) bool {
 	q.mu.Lock()
-	if q.bytes[c] > 0 && q.bytes[c]+len(payload) > q.limit[c] {
-		q.mu.Unlock()
+	defer q.mu.Unlock()
+	if q.bytes[c] > 0 && q.bytes[c]+p.size > q.limit[c] {
 		return false
 	}
-	q.waiting[c].push(payload)
-	q.bytes[c] += len(payload)
-	q.mu.Unlock()
-	q.signal()
+	q.waiting[c].push(p)
+	q.bytes[c] += p.size
 	return true
+}
+
+// size returns the total size of the payloads that are not completely sent.
+func (q *queue) size() (n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, bytes := range q.bytes {
+		n += bytes
+	}
+	return n
 }
 
 // signal wakes the writer.
@@ -70,42 +119,27 @@ func (q *queue) choose() (Class, bool) {
 
 // fragment appends the next fragment of a class.
 func (q *queue) fragment(b []byte, c Class) []byte {
-	payload, sent := q.waiting[c].first(), q.sent[c]
-	if sent == 0 && len(payload) > maxFragment {
-		b, q.sent[c] = appendFirst(b, byte(c), payload)
-		return b
+	p := q.waiting[c].first()
+	if b = p.appendFragment(b, c); p.sent == p.size {
+		q.bytes[c] -= p.size
+		q.waiting[c].pop()
 	}
-	part, flags := payload[sent:], byte(flagLast)
-	if len(part) > maxFragment {
-		part, flags = part[:maxFragment], 0
-	}
-	if sent == 0 {
-		flags |= flagFirst
-	}
-	b = appendFrame(b, byte(c), flags, part)
-	if flags&flagLast == 0 {
-		q.sent[c] += len(part)
-		return b
-	}
-	q.sent[c] = 0
-	q.bytes[c] -= len(payload)
-	q.waiting[c].pop()
 	return b
 }
 
 // A fifo is a queue of payloads that reuses its memory.
 type fifo struct {
-	items [][]byte
+	items []payload
 	head  int // index of the first queued item
 }
 
 // maxIdleFIFO is the largest capacity, in items, that an empty fifo keeps.
 const maxIdleFIFO = 1 << 10
 
-func (l *fifo) empty() bool   { return l.head == len(l.items) }
-func (l *fifo) first() []byte { return l.items[l.head] }
+func (l *fifo) empty() bool     { return l.head == len(l.items) }
+func (l *fifo) first() *payload { return &l.items[l.head] }
 
-func (l *fifo) push(p []byte) {
+func (l *fifo) push(p payload) {
 	if l.head > 64 && l.head > len(l.items)/2 {
 		n := copy(l.items, l.items[l.head:])
 		clear(l.items[n:])
@@ -115,7 +149,7 @@ func (l *fifo) push(p []byte) {
 }
 
 func (l *fifo) pop() {
-	l.items[l.head] = nil
+	l.items[l.head] = payload{}
 	if l.head++; l.head < len(l.items) {
 		return
 	}
