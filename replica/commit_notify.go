@@ -18,10 +18,16 @@ const commitNotifyDelay = 5 * time.Millisecond
 //
 // The notifier therefore holds the message briefly, and drops it if entries are sent first. The
 // only effect is that a slave applies entries later, and raft tolerates late or lost messages.
+//
+// The notifier delays a write of only the commit index to the local log in the same way. Such a
+// write is never flushed, so nothing depends on it.
 type commitNotifier struct {
 	held     map[ID]*pb.Message // the latest held message for each slave
 	notified map[ID]uint64      // the highest commit index sent or held for each slave
 	timer    *time.Timer        // runs while a message is held
+
+	write      *pb.Message // the held write of the commit index, or nil
+	term, vote uint64      // of the last hard state for the local log
 }
 
 func (w *commitNotifier) init() {
@@ -43,24 +49,58 @@ func (w *commitNotifier) hold(m *pb.Message) bool {
 		delete(w.held, to)
 		return false
 	}
-	if len(w.held) == 0 {
-		w.timer.Reset(commitNotifyDelay)
-	}
+	w.startTimer()
 	w.held[to] = m
 	return true
 }
 
-// flush sends the held messages.
+// holdWrite reports whether it has kept m, a message for the local log. Otherwise m carries the held
+// commit index from now on.
+func (w *commitNotifier) holdWrite(m *pb.Message) bool {
+	if m.Term == nil && m.Vote == nil && m.Commit == nil {
+		if w.write != nil {
+			m.Term, m.Vote, m.Commit = w.write.Term, w.write.Vote, w.write.Commit
+		}
+		w.write = nil
+		return false
+	}
+	onlyCommit := m.GetTerm() == w.term && m.GetVote() == w.vote && len(m.GetEntries()) == 0 && len(m.GetResponses()) == 0 && m.GetSnapshot() == nil
+	w.term, w.vote = m.GetTerm(), m.GetVote()
+	if !onlyCommit {
+		w.write = nil
+		return false
+	}
+	w.startTimer()
+	w.write = m
+	return true
+}
+
+// startTimer starts the timer unless a message is already held.
+func (w *commitNotifier) startTimer() {
+	if len(w.held) == 0 && w.write == nil {
+		w.timer.Reset(commitNotifyDelay)
+	}
+}
+
+// flush delivers the held messages.
 func (w *commitNotifier) flush(n *Node) {
 	for _, m := range w.held {
 		n.send(m)
 	}
 	clear(w.held)
+	w.flushWrite(n)
 }
 
-// reset drops all state when a term as leader begins or ends.
+// flushWrite passes the held write to the writer.
+func (w *commitNotifier) flushWrite(n *Node) {
+	if w.write != nil {
+		n.writer.push(writeTask{msg: w.write})
+		w.write = nil
+	}
+}
+
+// reset drops the messages for the slaves when a term as leader begins or ends.
 func (w *commitNotifier) reset() {
-	w.timer.Stop()
 	clear(w.held)
 	clear(w.notified)
 }

@@ -35,6 +35,7 @@ func (l *loop) compact() {
 		return
 	}
 	l.dropped = keep
+	l.notifier.flushWrite(l.n) // the log keeps the entries above its stored commit index
 	l.n.writer.push(writeTask{call: func() error { return l.n.dropFront(keep) }})
 }
 

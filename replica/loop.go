@@ -289,20 +289,27 @@ func (l *loop) ready() {
 		if rd.SoftState != nil || !raft.IsEmptyHardState(rd.HardState) {
 			l.observe()
 		}
+		write := false
 		for _, m := range rd.Messages {
-			l.dispatch(m)
-			if l.rn == nil {
-				return
+			if write = l.dispatch(m) || write; l.rn == nil {
+				break
 			}
+		}
+		// The goroutine that is woken last runs first, and a confirmation waits for the writer.
+		if write {
+			l.n.writer.signal()
 		}
 	}
 }
 
-func (l *loop) dispatch(m *pb.Message) {
+// dispatch passes a message to its recipient. It returns true if the writer must be woken.
+func (l *loop) dispatch(m *pb.Message) (write bool) {
 	switch {
 	case m.GetTo() == raft.LocalAppendThread:
 		l.installing = l.installing || m.GetSnapshot() != nil
-		l.n.writer.push(writeTask{msg: m})
+		if write = !l.notifier.holdWrite(m); write {
+			l.n.writer.add(writeTask{msg: m})
+		}
 	case m.GetTo() == raft.LocalApplyThread:
 		// Apply configuration changes before raft gets the response for these entries. Raft must
 		// already use the new configuration when it learns that they are applied [S7].
@@ -320,6 +327,7 @@ func (l *loop) dispatch(m *pb.Message) {
 			l.n.send(m)
 		}
 	}
+	return write
 }
 
 // observe tracks raft's role and term. It runs before the messages of the same Ready are sent, so
@@ -404,15 +412,23 @@ func (l *loop) leave() {
 	}
 }
 
-// propose appends waiting proposals to the log. If maxUnflushed entries are already waiting for the
-// disk, proposals accumulate until a flush completes.
+// propose appends waiting proposals to the log. While an entry is waiting for the disk, proposals
+// accumulate until its flush completes or until they fill an entry. Each entry costs every node a
+// write and a flush, so fewer entries leave more processor time for messages.
 func (l *loop) propose() {
 	r := l.leaderTerm
 	if r == nil || r.paused || r.broken || l.rn == nil {
 		return
 	}
-	for l.n.writer.unsynced.Load() < maxUnflushed && l.checkPause() {
-		data := l.n.props.gather(r)
+	for {
+		unflushed, least := l.n.writer.unsynced.Load(), 0
+		if unflushed >= maxUnflushed || !l.checkPause() {
+			return
+		}
+		if unflushed > 0 {
+			least = maxBatch
+		}
+		data := l.n.props.gather(r, least)
 		if data == nil {
 			return
 		}

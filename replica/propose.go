@@ -14,7 +14,7 @@ const (
 	entryHeader  = 17      // format, nonce, first sequence
 	maxEntry     = 1 << 20 // maximum size of an entry's data in bytes [M10]
 	maxBatch     = maxEntry - entryHeader - binary.MaxVarintLen32
-	maxUnflushed = 2 // entries waiting for a flush; further proposals accumulate for the next entry
+	maxUnflushed = 4 // entries that may wait for a flush; all but the first must be full
 )
 
 type proposal struct {
@@ -37,6 +37,7 @@ type leaderTerm struct {
 
 	// guarded by proposals.mu
 	waiting  []proposal      // not yet in the log
+	queued   int             // total size of the batches in waiting
 	refused  []proposal      // taken from waiting, but dropped by raft
 	inflight []inflightEntry // in the log but not applied, one element per entry
 	first    uint64          // sequence number of the first batch of inflight[0]
@@ -102,7 +103,7 @@ func (p *proposals) add(term uint64, q proposal) bool {
 	if r == nil {
 		return false
 	}
-	r.waiting = append(r.waiting, q)
+	r.waiting, r.queued = append(r.waiting, q), r.queued+len(q.batch)
 	return true
 }
 
@@ -142,10 +143,11 @@ func (p *proposals) abort() {
 }
 
 // gather builds the data of the next entry from the waiting proposals. It returns nil if there are
-// none, or if too many bytes are in flight. The result is valid until the next call.
-func (p *proposals) gather(r *leaderTerm) []byte {
+// none, if they have fewer than least bytes, or if too many bytes are in flight. The result is valid
+// until the next call.
+func (p *proposals) gather(r *leaderTerm, least int) []byte {
 	p.mu.Lock()
-	if p.current != r || len(r.waiting) == 0 || r.bytes >= p.node.cfg.Limits.InFlightBytes {
+	if p.current != r || len(r.waiting) == 0 || r.queued < least || r.bytes >= p.node.cfg.Limits.InFlightBytes {
 		p.mu.Unlock()
 		return nil
 	}
@@ -170,6 +172,7 @@ func (p *proposals) gather(r *leaderTerm) []byte {
 	r.inflight = append(r.inflight, inflightEntry{taken, link.Now()})
 	for _, q := range taken {
 		r.bytes += int64(uvarintLen(uint64(len(q.batch))) + len(q.batch))
+		r.queued -= len(q.batch)
 	}
 	r.bytes += entryHeader
 	p.mu.Unlock()
@@ -232,7 +235,7 @@ func (p *proposals) conclude(r *leaderTerm) {
 	for {
 		p.mu.Lock()
 		waiting := r.waiting
-		r.waiting = nil
+		r.waiting, r.queued = nil, 0
 		if len(waiting) == 0 {
 			if p.last == r {
 				p.last = nil

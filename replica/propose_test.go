@@ -23,7 +23,7 @@ func TestTermsDoNotMix(t *testing.T) {
 	}
 	r := n.props.begin(1)
 	put(1, "a")
-	if n.props.gather(r) == nil {
+	if n.props.gather(r, 0) == nil {
 		t.Fatal("nothing gathered")
 	}
 	n.props.end(r)
@@ -32,13 +32,34 @@ func TestTermsDoNotMix(t *testing.T) {
 	n.props.conclude(r)
 	put(1, "c")
 	put(2, "d")
-	if n.props.gather(next) == nil {
+	if n.props.gather(next, 0) == nil {
 		t.Error("the proposal of the current term was not gathered")
 	}
 	n.props.finish()
 	want := []string{"a: " + ErrUnknown.Error(), "b: " + ErrRefused.Error(), "c: " + ErrRefused.Error(), "d: " + ErrUnknown.Error()}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q", got)
+	}
+}
+
+// While an entry waits for the disk, only a full entry may follow it.
+func TestGatherWaitsForFullEntry(t *testing.T) {
+	n := &Node{}
+	n.cfg.Limits = n.cfg.Limits.withDefaults()
+	n.inbox.init()
+	n.props.init(n)
+	r := n.props.begin(1)
+	for i := range 3 {
+		if data := n.props.gather(r, maxBatch); data != nil {
+			t.Fatalf("%d proposals made an entry of %d bytes", i, len(data))
+		}
+		n.Propose(make([]byte, maxBatch*2/5), func(any, error) {})
+	}
+	if first, second := len(n.props.gather(r, maxBatch)), len(n.props.gather(r, maxBatch)); first < maxBatch*4/5 || second != 0 {
+		t.Errorf("entries of %d and %d bytes, want two proposals and none", first, second)
+	}
+	if n.props.gather(r, 0) == nil || r.queued != 0 {
+		t.Errorf("%d bytes are left after the flush", r.queued)
 	}
 }
 
@@ -122,7 +143,7 @@ func TestRefusalWaitsItsTurn(t *testing.T) {
 	put("before")
 	r := n.props.begin(1)
 	put("a")
-	if n.props.gather(r) == nil {
+	if n.props.gather(r, 0) == nil {
 		t.Fatal("nothing gathered")
 	}
 	put("b")
@@ -134,7 +155,7 @@ func TestRefusalWaitsItsTurn(t *testing.T) {
 		t.Errorf("ended too early: %q", got)
 	}
 	n.props.conclude(r)
-	n.props.gather(next)
+	n.props.gather(next, 0)
 	n.props.finish()
 	put("after")
 	want := []string{"before: " + ErrRefused.Error(), "a: " + ErrUnknown.Error(), "b: " + ErrRefused.Error(), "c: " + ErrRefused.Error(), "d: " + ErrUnknown.Error(), "after: " + ErrRefused.Error()}

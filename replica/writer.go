@@ -42,7 +42,14 @@ func (w *writer) init(n *Node) {
 	w.wake = make(chan struct{}, 1)
 }
 
+// push queues a task and wakes the writer.
 func (w *writer) push(t writeTask) {
+	w.add(t)
+	w.signal()
+}
+
+// add queues a task. The caller must call signal.
+func (w *writer) add(t writeTask) {
 	if len(t.msg.GetEntries()) > 0 {
 		w.unsynced.Add(1)
 	}
@@ -52,6 +59,9 @@ func (w *writer) push(t writeTask) {
 	w.mu.Lock()
 	w.queue = append(w.queue, t)
 	w.mu.Unlock()
+}
+
+func (w *writer) signal() {
 	select {
 	case w.wake <- struct{}{}:
 	default:
@@ -218,7 +228,7 @@ func (n *Node) deliver(ms []*pb.Message) {
 // raft as unreachable.
 func (n *Node) send(m *pb.Message) {
 	to := ID(m.GetTo())
-	if n.mesh.Send(to, classOf(m.GetType()), encodeMessage(m)) {
+	if head, rest := encodeMessage(m); n.mesh.SendParts(to, classOf(m.GetType()), head, rest) {
 		return
 	}
 	if m.GetType() == pb.MsgApp {
