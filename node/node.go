@@ -249,6 +249,7 @@ func (n *Node) open() error {
 	}
 	n.store, err = store.Open(filepath.Join(s.Dir, storedir.State), store.Options{
 		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
+		GenerationBodies: -1, // the log keeps its recent entries in memory
 	})
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)

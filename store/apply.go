@@ -211,10 +211,7 @@ func (s *Store) emptyDelta(d *delta) {
 	for i := range d.lanes {
 		l := d.lanes[i].lane
 		d.lanes[i].added.from(0, func(e *entry) bool {
-			g.memory -= e.memory()
-			if e.state&entryMemory != 0 {
-				g.bodies -= int64(e.size)
-			}
+			g.account(e, -1)
 			if e.state&entryShared != 0 {
 				g.release(e.body, queueRef(d.queue.home, Pos{l, e.seq}), e.size)
 			}
@@ -358,10 +355,7 @@ func (s *Store) add(q *queue, lane Lane, e entry) Seq {
 	q.depth++
 	q.bytes += e.bytes()
 	g.entries++
-	g.memory += e.memory()
-	if e.state&entryMemory != 0 {
-		g.bodies += int64(e.size)
-	}
+	g.account(&e, 1)
 	if e.state&entryShared != 0 {
 		g.refer(e.body, queueRef(q.home, Pos{lane, e.seq}), e.size)
 	}
@@ -397,11 +391,7 @@ func (s *Store) remove(q *queue, p Pos, m *messageInfo) {
 	g.entries++
 	if p.Seq >= d.first {
 		l := d.lane(p.Lane)
-		e := l.added.find(p.Seq)
-		g.memory -= e.memory()
-		if e.state&entryMemory != 0 {
-			g.bodies -= int64(e.size)
-		}
+		g.account(l.added.find(p.Seq), -1)
 		l.added.remove(p.Seq)
 	} else {
 		g.memory += int64(d.laneFor(p.Lane).removed.add(p.Seq))

@@ -29,15 +29,17 @@ type flush struct {
 
 	records, entries, bodies emptiedQueues
 
-	entry     []byte // data of the most recently read log entry
-	entryFrom uint64
+	log            logBodies
+	chunks         []keyedChunk // the new chunks of shared bodies
+	sharedInTables bool         // the chunks were written as separate tables
 }
 
 // writeGeneration advances the index to the state at the end of the generation. It writes the
 // bodies first, then everything else in one batch together with the log index, and then flushes the
 // index. The log is not truncated until writeGeneration has returned nil.
 func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) error {
-	f := &flush{s: s, ctx: ctx, ix: ix, sl: sl, live: make(map[bodyID]bool)}
+	f := &flush{s: s, ctx: ctx, ix: ix, sl: sl, live: make(map[bodyID]bool), log: logBodies{read: s.entry}}
+	ix.splits.Store(new(f.splitKeys()))
 	if err := f.findLiveShared(); err != nil {
 		return err
 	}

@@ -1,8 +1,12 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/wal"
 )
 
 // findLiveShared determines which of the shared bodies that the generation touched are still
@@ -73,6 +77,11 @@ func (f *flush) sharedRefs() {
 // writeBodies writes the bodies of the messages that are still pending at the end of the
 // generation. The bodies reach the index before the generation's other changes.
 func (f *flush) writeBodies() error {
+	f.chunks = f.newChunks()
+	defer f.log.release()
+	if err := f.log.hold(f.bodyEntries()); err != nil {
+		return err
+	}
 	if err := f.writeBodyTables(); err != nil {
 		return err
 	}
@@ -92,22 +101,71 @@ func (f *flush) writeBodies() error {
 			}
 		}
 	}
-	for id, b := range f.sl.gen.shared {
-		if !f.live[id] {
-			continue
-		}
-		for n, c := range b.chunks {
-			data, err := f.bytes(c.data, c.at, c.size)
-			if err != nil {
-				return err
-			}
-			f.set(appendChunkKey(nil, id, n), data)
-			if err := f.push(aheadBatch); err != nil {
-				return err
-			}
+	if !f.sharedInTables {
+		if err := f.sharedBodies(set); err != nil {
+			return err
 		}
 	}
 	return f.push(0)
+}
+
+// A keyedChunk is a chunk of a shared body with its key in the index.
+type keyedChunk struct {
+	key []byte
+	chunk
+}
+
+// newChunks returns the chunks that the generation added and that are still referenced, in key order.
+func (f *flush) newChunks() []keyedChunk {
+	var chunks []keyedChunk
+	for id, b := range f.sl.gen.shared {
+		if f.live[id] {
+			for n, c := range b.chunks {
+				chunks = append(chunks, keyedChunk{appendChunkKey(nil, id, n), c})
+			}
+		}
+	}
+	slices.SortFunc(chunks, func(a, b keyedChunk) int { return bytes.Compare(a.key, b.key) })
+	return chunks
+}
+
+// sharedBodies calls set for each new chunk of a shared body, in key order.
+func (f *flush) sharedBodies(set func(k, v []byte) error) error {
+	for _, c := range f.chunks {
+		data, err := f.log.bytes(c.data, c.at, c.size)
+		if err != nil {
+			return err
+		}
+		if err := set(c.key, data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// bodyEntries returns the log entries that contain the bodies to write, possibly with repetitions.
+func (f *flush) bodyEntries() (indexes []wal.Index) {
+	add := func(i wal.Index) {
+		if n := len(indexes); n == 0 || indexes[n-1] != i {
+			indexes = append(indexes, i)
+		}
+	}
+	for _, d := range f.sl.gen.deltas {
+		for i := range d.lanes {
+			d.lanes[i].added.from(0, func(e *entry) bool {
+				if e.size > 0 && e.state&(entryShared|entryMemory) == 0 {
+					add(e.body.index)
+				}
+				return true
+			})
+		}
+	}
+	for _, c := range f.chunks {
+		if c.data == nil {
+			add(c.at.index)
+		}
+	}
+	return indexes
 }
 
 // aheadMarker encodes the list of queues for which bodies are written. Recovery uses the list to
@@ -133,7 +191,7 @@ func (f *flush) ownBodies(id QueueID, l *laneDelta, set func(k, v []byte) error)
 		if e.state&entryMemory != 0 {
 			data = e.data[e.hlen:]
 		}
-		if data, err = f.bytes(data, e.body, e.size); err != nil {
+		if data, err = f.log.bytes(data, e.body, e.size); err != nil {
 			return false
 		}
 		err = set(f.posKey(id, inBodies, Pos{l.lane, e.seq}), data)
@@ -158,21 +216,6 @@ func (f *flush) push(min int) error {
 	}
 	f.b = f.ix.db.NewBatch()
 	return nil
-}
-
-// bytes returns a body or a part of one, from memory if possible and otherwise from the log.
-func (f *flush) bytes(data []byte, at bodyID, size uint32) ([]byte, error) {
-	if data != nil {
-		return data, nil
-	}
-	if f.entryFrom != uint64(at.index) {
-		var err error
-		if f.entry, err = f.s.entry(at.index); err != nil {
-			return nil, fmt.Errorf("read entry %d of the log: %w", at.index, err)
-		}
-		f.entryFrom = uint64(at.index)
-	}
-	return slice(f.entry, at, size)
 }
 
 // slice returns the bytes of a body within the data of its log entry.

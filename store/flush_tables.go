@@ -1,12 +1,12 @@
 package store
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -19,17 +19,20 @@ import (
 // tableSize is the approximate maximum size of such a table. The size is limited because a table
 // that a range deletion covers only partly must be rewritten.
 const (
-	tableSize = 8 << 20
-	tableSync = 512 << 10 // bytes between syncs, so that log syncs do not wait behind much data
+	tableSize   = 8 << 20
+	tableSync   = 512 << 10 // bytes between syncs, so that log syncs do not wait behind much data
+	tableBuffer = 256 << 10 // bytes per write
+	tableBlock  = 32 << 10  // bytes that are compressed together; bodies are mostly read in sequence
 )
 
 const tablePrefix = "ahead-"
 
 // tables builds table files in the database's directory for ingestion.
 type tables struct {
-	ix    *index
-	paths []string
-	w     *sstable.Writer
+	ix     *index
+	paths  []string
+	w      *sstable.Writer
+	buffer *bufio.Writer
 }
 
 // set adds a value. Keys must be in ascending order within a table.
@@ -56,9 +59,38 @@ func (t *tables) begin() error {
 	}
 	file = vfs.NewSyncingFile(file, vfs.SyncingFileOptions{BytesPerSync: tableSync})
 	t.paths = append(t.paths, path)
-	t.w = sstable.NewWriter(objstorageprovider.NewFileWritable(file), t.ix.table)
+	if t.buffer == nil {
+		t.buffer = bufio.NewWriterSize(nil, tableBuffer)
+	}
+	t.buffer.Reset(file)
+	t.w = sstable.NewWriter(tableFile{file, t.buffer}, t.ix.table)
 	return nil
 }
+
+// A tableFile is the destination of a table. It replaces Pebble's own, which makes a system call for
+// every 4 KiB.
+type tableFile struct {
+	file   vfs.File
+	buffer *bufio.Writer
+}
+
+// Write implements objstorage.Writable.
+func (t tableFile) Write(p []byte) error {
+	_, err := t.buffer.Write(p)
+	return err
+}
+
+// Finish makes the file durable and closes it.
+func (t tableFile) Finish() error {
+	err := t.buffer.Flush()
+	if err == nil {
+		err = t.file.Sync()
+	}
+	return errors.Join(err, t.file.Close())
+}
+
+// Abort closes the file after an error that the caller already has.
+func (t tableFile) Abort() { _ = t.file.Close() }
 
 // cut finishes the current table and makes it durable.
 func (t *tables) cut() error {
@@ -104,8 +136,9 @@ func (ix *index) sweep() error {
 	return nil
 }
 
-// writeBodyTables ingests the bodies of the queues that reach Options.Table. The same ingestion
-// writes the marker that lets recovery delete these bodies after a crash.
+// writeBodyTables ingests the bodies of the queues that reach Options.Table, and the shared bodies
+// if they reach it together. The same ingestion writes the marker that lets recovery delete these
+// bodies after a crash.
 func (f *flush) writeBodyTables() error {
 	t := &tables{ix: f.ix}
 	f.inTables = make(map[QueueID]bool)
@@ -120,6 +153,15 @@ func (f *flush) writeBodyTables() error {
 			}
 		}
 		if err := t.cut(); err != nil { // the next queue's keys may sort before this queue's
+			return t.abandon(err)
+		}
+	}
+	shared := int64(0)
+	for _, c := range f.chunks {
+		shared += int64(c.size)
+	}
+	if f.sharedInTables = shared >= f.s.o.Table; f.sharedInTables {
+		if err := errors.Join(f.sharedBodies(t.set), t.cut()); err != nil {
 			return t.abandon(err)
 		}
 	}

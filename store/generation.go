@@ -21,11 +21,23 @@ type generation struct {
 
 	memory    int64 // bytes of memory in use
 	bodies    int64 // the part of memory that bodies use
+	unwritten int64 // bytes of the new bodies that are still needed, whether in memory or only in the log
 	log       int64 // bytes of the log entries applied
 	entries   int64 // messages added or removed
 	freed     int64 // bytes of removed older messages, which occupy the index until this generation is written
 	overcount int64 // bytes of new shared bodies, counted once for each reference after the first
 	last      wal.Index
+}
+
+// account adds an entry to the generation's sizes if sign is 1, and subtracts it if sign is -1.
+func (g *generation) account(e *entry, sign int64) {
+	g.memory += sign * e.memory()
+	if e.state&entryMemory != 0 {
+		g.bodies += sign * int64(e.size)
+	}
+	if e.state&entryShared == 0 {
+		g.unwritten += sign * int64(e.size)
+	}
 }
 
 func newGeneration(number uint64, ids *sentIDs) *generation {
@@ -189,6 +201,7 @@ func (g *generation) forget(id bodyID, b *sharedBody) {
 	for _, c := range b.chunks {
 		g.memory -= chunkMemory + int64(len(c.data))
 		g.bodies -= int64(len(c.data))
+		g.unwritten -= int64(c.size)
 	}
 	g.memory -= deltaMemory + refMemory*int64(len(b.refs))
 	delete(g.shared, id)
@@ -206,6 +219,7 @@ func (g *generation) addChunk(id bodyID, n uint32, at bodyID, data []byte, limit
 		g.memory += int64(len(data))
 	}
 	g.memory += chunkMemory
+	g.unwritten += int64(c.size)
 	b := g.body(id)
 	if b.chunks == nil {
 		b.chunks = make(map[uint32]chunk)

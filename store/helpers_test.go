@@ -148,7 +148,7 @@ func smallOptions(r *rand.Rand) Options {
 		GenerationMemory:  int64(500 + r.IntN(20_000)),
 		GenerationLog:     int64(500 + r.IntN(50_000)),
 		GenerationEntries: int64(1 + r.IntN(60)),
-		GenerationBodies:  int64(r.IntN(4_000)) + 1,
+		GenerationBodies:  int64(r.IntN(5_000))&^1 - 999, // negative for a fifth of the seeds
 		MemTable:          256 << 10,
 		Cache:             1 << 20,
 		Table:             int64(1 + r.IntN(2_000)),

@@ -32,8 +32,9 @@ type index struct {
 	compactions *compactionScheduler
 	users       sync.WaitGroup // active readers; incremented under Store.mu while this is the current index
 	once        sync.Once
-	aborted     chan struct{} // closed after a fatal Pebble error; writes have stopped, and closing the database would block forever
-	full        atomic.Bool   // a flush ran out of disk space and is being retried
+	aborted     chan struct{}            // closed after a fatal Pebble error; writes have stopped, and closing the database would block forever
+	splits      atomic.Pointer[[][]byte] // sorted keys at which a table must end; see spanPolicy
+	full        atomic.Bool              // a flush ran out of disk space and is being retried
 }
 
 func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, error) {
@@ -58,6 +59,7 @@ func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (
 		return nil, fmt.Errorf("open index %s: %w", fs.PathBase(dir), err)
 	}
 	ix.fs, ix.table = po.FS, po.MakeWriterOptions(0, ix.db.TableFormat())
+	ix.table.BlockSize = tableBlock
 	if err := ix.sweep(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open index %s: %w", fs.PathBase(dir), err), ix.close())
 	}
@@ -67,7 +69,7 @@ func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (
 // open opens the database. It returns errIndexFailed if Pebble calls Fatalf.
 func (ix *index) open(dir string, po *pebble.Options) error {
 	c := ix.compactions
-	po.Experimental.CompactionScheduler = c
+	po.Experimental.CompactionScheduler, po.Experimental.SpanPolicyFunc = c, ix.spanPolicy
 	return ix.unlessAborted(func() (err error) {
 		// Pebble's default file cache would keep at least 64 files open.
 		po.FileCache = pebble.NewFileCache(1, po.MaxOpenFiles)

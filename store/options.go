@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"log/slog"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,8 +21,8 @@ type Options struct {
 	// Spare returns the reserved space: the number of bytes that compactions leave free for the log
 	// and for generations. If Spare is nil, no space is reserved.
 	Spare func() int64
-	// GenerationBodies is the number of body bytes that a generation keeps in memory. The default
-	// is 14 MiB. Further bodies are read from the log on demand.
+	// GenerationBodies is the number of body bytes that a generation copies into memory. The default
+	// is 14 MiB, and a negative value means none. Other bodies are read from the log on demand.
 	GenerationBodies int64
 
 	Cache    int64 // size of the index's block cache; default 16 MiB
@@ -47,6 +48,10 @@ type Options struct {
 	reserveAlways bool   // memtable flushes also respect the reserved space
 }
 
+// maxUnwritten returns the bytes of pending bodies at which a generation closes. By default that is
+// 28 MiB, so that the bodies are still in the log's cache of recent entries when they are written.
+func (o *Options) maxUnwritten() int64 { return max(o.GenerationLog-20<<20, 28<<20) }
+
 func (o Options) withDefaults() Options {
 	def := func(v *int64, d int64) {
 		if *v <= 0 {
@@ -57,7 +62,7 @@ func (o Options) withDefaults() Options {
 	def(&o.GenerationLog, 48<<20)
 	def(&o.GenerationEntries, 500_000)
 	def(&o.GenerationFreed, 32<<20)
-	def(&o.GenerationBodies, 14<<20)
+	o.GenerationBodies = cmp.Or(o.GenerationBodies, 14<<20)
 	def(&o.Cache, 16<<20)
 	def(&o.MemTable, 16<<20)
 	def(&o.Table, 1<<20)

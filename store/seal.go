@@ -74,7 +74,7 @@ func (s *Store) Settle(index wal.Index, term uint64, membership []byte) {
 
 func (s *Store) fullLocked() bool {
 	g := s.mu.active
-	return g.memory >= s.o.GenerationMemory || g.log >= s.o.GenerationLog ||
+	return g.memory >= s.o.GenerationMemory || g.log >= s.o.GenerationLog || g.unwritten >= s.o.maxUnwritten() ||
 		g.entries >= s.o.GenerationEntries || g.freed >= max(s.o.GenerationFreed, s.garbageLimit.Load())
 }
 

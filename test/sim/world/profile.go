@@ -70,6 +70,9 @@ func randomProfile(r *rand.Rand) profile {
 		GenerationMemory: 16 << (10 + r.IntN(6)), GenerationLog: 16 << (10 + r.IntN(6)), GenerationEntries: int64(20 + r.IntN(2000)),
 		GenerationBodies: 4 << (10 + r.IntN(8)), MemTable: 256 << 10, Cache: 1 << 20, Table: 1 << (9 + r.IntN(12)),
 	}
+	if c.options.GenerationBodies < 32<<10 {
+		c.options.GenerationBodies = -1 // as in a real node
+	}
 	if r.IntN(2) == 0 {
 		most := time.Minute
 		if c.name == "intense" { // the writes during an installation must fit into the log

@@ -1,0 +1,81 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// A queue is deep if it reaches deepMessages or deepBytes. Only the maxDeep deepest queues get split
+// keys, because each split key can add a file to a flush.
+const (
+	deepMessages = 8 << 10
+	deepBytes    = 16 << 20
+	maxDeep      = 16
+)
+
+// spanPolicy makes Pebble end a table at the next split key.
+//
+// A compaction rewrites all tables of the next level that lie within the key range of its input.
+// Without split keys, a flushed table would range from the queue records to the newest entries, and
+// each compaction would rewrite the backlog in between.
+func (ix *index) spanPolicy(start []byte) (pebble.SpanPolicy, []byte, error) {
+	if p := ix.splits.Load(); p != nil {
+		keys := *p
+		if i := sort.Search(len(keys), func(i int) bool { return bytes.Compare(keys[i], start) > 0 }); i < len(keys) {
+			return pebble.SpanPolicy{}, keys[i], nil
+		}
+	}
+	return pebble.SpanPolicy{}, nil, nil
+}
+
+// splitKeys returns, in ascending order, the keys that separate the backlogs of deep queues from
+// the keys that the generation writes.
+func (f *flush) splitKeys() [][]byte {
+	deep := f.s.deepQueues()
+	if len(deep) == 0 {
+		return nil
+	}
+	keys := [][]byte{{keyChunk}, {keyChunk + 1}, {inBodies}}
+	for _, home := range deep {
+		for _, part := range []byte{inEntries, inBodies} {
+			lo, hi := partRange(home, part)
+			keys = append(keys, lo, hi)
+		}
+	}
+	for _, d := range f.sl.gen.deltas {
+		if home := d.queue.home; slices.Contains(deep, home) {
+			for i := range d.lanes { // separate the new entries from deletions and from other lanes
+				lane := d.lanes[i].lane
+				keys = append(keys, appendPosKey(nil, home, inEntries, Pos{lane, d.first}), appendPosKey(nil, home, inEntries, Pos{lane + 1, 0}))
+			}
+		}
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	return keys
+}
+
+// deepQueues returns the homes of the deepest queues.
+func (s *Store) deepQueues() []QueueID {
+	type backlog struct {
+		home   QueueID
+		weight uint64
+	}
+	var deep []backlog
+	s.mu.RLock()
+	for _, q := range s.mu.queues {
+		if weight := max(q.depth, q.bytes/(deepBytes/deepMessages)); weight >= deepMessages {
+			deep = append(deep, backlog{q.home, weight})
+		}
+	}
+	s.mu.RUnlock()
+	slices.SortFunc(deep, func(a, b backlog) int { return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.home, b.home)) })
+	homes := make([]QueueID, min(len(deep), maxDeep))
+	for i := range homes {
+		homes[i] = deep[i].home
+	}
+	return homes
+}
