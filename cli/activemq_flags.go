@@ -41,7 +41,7 @@ func normalizeFlag(f *pflag.FlagSet, name string) pflag.NormalizedName {
 }
 
 func foldFlagName(name string) string {
-	return strings.ToLower(strings.NewReplacer("-", "", "_", "").Replace(name))
+	return strings.ToLower(strings.ReplaceAll(strings.ReplaceAll(name, "-", ""), "_", ""))
 }
 
 // activeMQFlags holds the options that producer and consumer accept only for compatibility with

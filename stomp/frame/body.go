@@ -29,7 +29,7 @@ func (r *Reader) readCounted(n int) ([]byte, error) {
 	body := make([]byte, 0, min(n, bodyChunk))
 	for len(body) < n {
 		if len(body) == cap(body) {
-			grown := make([]byte, len(body), min(n, 2*cap(body)))
+			grown := make([]byte, len(body), min(n, bodyGrowth*cap(body)))
 			copy(grown, body)
 			body = grown
 		}

@@ -10,6 +10,7 @@ const (
 	minBuffer        = 512      // buffer size of an idle connection
 	maxBuffer        = 64 << 10 // buffer size of a busy connection
 	bodyChunk        = 16 << 10 // a body up to this size is allocated at once
+	bodyGrowth       = 4        // a longer body gets at most this many times the memory of the bytes that have arrived
 	keptScratch      = 4 << 10  // largest scratch buffer that is kept between frames
 	keptHeaders      = 128      // largest header slice that is kept between frames
 	fewHeaders       = 32       // up to this count, a linear search for repeated headers is faster than a map
