@@ -27,6 +27,7 @@ type idleCompactor struct {
 	running atomic.Bool
 	quiet   atomic.Bool // no entry was applied between the last two polls
 	seen    wal.Index   // last applied entry at the last poll
+	merged  uint64      // Store.mu.epoch at the last call of mergeSmallTables; owned by the running step
 }
 
 // busyGarbage limits the garbage in a busy store, which tolerates busyGarbage plus a quarter of the
@@ -47,9 +48,41 @@ func (t *idleCompactor) start(ctx context.Context) {
 	}
 	t.steps.Go(func() {
 		defer t.running.Store(false)
+		t.mergeSmallTables(ctx)
 		for t.step(ctx) {
 		}
 	})
+}
+
+// maxMerges limits the runs of small tables that are merged after one generation.
+const maxMerges = 2 * maxDeep
+
+// mergeSmallTables merges small tables if a generation was written since the last call.
+func (t *idleCompactor) mergeSmallTables(ctx context.Context) {
+	t.s.mu.RLock()
+	ix, epoch := t.s.mu.ix, t.s.mu.epoch
+	t.s.mu.RUnlock()
+	if epoch == t.merged {
+		return
+	}
+	t.merged = epoch
+	for range maxMerges {
+		if t.s.failed.Load() != nil || ctx.Err() != nil {
+			return
+		}
+		if more, err := ix.mergeSmallTables(ctx); !t.succeeded(err) || !more {
+			return
+		}
+	}
+}
+
+// succeeded reports whether a compaction returned no error. An error other than a cancellation or a
+// full disk fails the store.
+func (t *idleCompactor) succeeded(err error) bool {
+	if err != nil && !errors.Is(err, context.Canceled) && !isNoSpace(err) {
+		t.s.fail(fmt.Errorf("compact the index: %w", err))
+	}
+	return err == nil
 }
 
 // step compacts one part of the index if there is enough garbage. It reports whether another step
@@ -68,10 +101,7 @@ func (t *idleCompactor) step(ctx context.Context) (more bool) {
 		return false
 	}
 	more, err := ix.compactStep(ctx)
-	if err != nil && !errors.Is(err, context.Canceled) && !isNoSpace(err) {
-		t.s.fail(fmt.Errorf("compact the index: %w", err))
-	}
-	return more && err == nil
+	return t.succeeded(err) && more
 }
 
 // poll starts a compaction if one is needed. If the store has been idle since the last poll and the

@@ -23,13 +23,18 @@ const (
 // Without split keys, a flushed table would range from the queue records to the newest entries, and
 // each compaction would rewrite the backlog in between.
 func (ix *index) spanPolicy(start []byte) (pebble.SpanPolicy, []byte, error) {
+	return pebble.SpanPolicy{}, ix.nextSplit(start), nil
+}
+
+// nextSplit returns the first split key after key, or nil.
+func (ix *index) nextSplit(key []byte) []byte {
 	if p := ix.splits.Load(); p != nil {
 		keys := *p
-		if i := sort.Search(len(keys), func(i int) bool { return bytes.Compare(keys[i], start) > 0 }); i < len(keys) {
-			return pebble.SpanPolicy{}, keys[i], nil
+		if i := sort.Search(len(keys), func(i int) bool { return bytes.Compare(keys[i], key) > 0 }); i < len(keys) {
+			return keys[i]
 		}
 	}
-	return pebble.SpanPolicy{}, nil, nil
+	return nil
 }
 
 // splitKeys returns, in ascending order, the keys that separate the backlogs of deep queues from
