@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/quorate/quorate/wal"
 )
 
 // findLiveShared determines which of the shared bodies that the generation touched are still
@@ -79,7 +77,7 @@ func (f *flush) sharedRefs() {
 func (f *flush) writeBodies() error {
 	f.chunks = f.newChunks()
 	defer f.log.release()
-	if err := f.log.hold(f.bodyEntries()); err != nil {
+	if err := f.log.hold(f.bodiesInLog()); err != nil {
 		return err
 	}
 	if err := f.writeBodyTables(); err != nil {
@@ -143,18 +141,13 @@ func (f *flush) sharedBodies(set func(k, v []byte) error) error {
 	return nil
 }
 
-// bodyEntries returns the log entries that contain the bodies to write, possibly with repetitions.
-func (f *flush) bodyEntries() (indexes []wal.Index) {
-	add := func(i wal.Index) {
-		if n := len(indexes); n == 0 || indexes[n-1] != i {
-			indexes = append(indexes, i)
-		}
-	}
+// bodiesInLog returns the bodies to write that are only in the log.
+func (f *flush) bodiesInLog() (bodies []logRange) {
 	for _, d := range f.sl.gen.deltas {
 		for i := range d.lanes {
 			d.lanes[i].added.from(0, func(e *entry) bool {
 				if e.size > 0 && e.state&(entryShared|entryMemory) == 0 {
-					add(e.body.index)
+					bodies = append(bodies, logRange{e.body, e.size})
 				}
 				return true
 			})
@@ -162,10 +155,10 @@ func (f *flush) bodyEntries() (indexes []wal.Index) {
 	}
 	for _, c := range f.chunks {
 		if c.data == nil {
-			add(c.at.index)
+			bodies = append(bodies, logRange{c.at, c.size})
 		}
 	}
-	return indexes
+	return bodies
 }
 
 // aheadMarker encodes the list of queues for which bodies are written. Recovery uses the list to

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -14,28 +15,51 @@ const maxHeldLog = 32 << 20
 // other, but an entry may have bodies of many queues. logBodies therefore reads each entry once and
 // keeps it. The recent entries share their memory with the log's cache.
 type logBodies struct {
-	read func(wal.Index) ([]byte, error)
-	held map[wal.Index][]byte
+	read   func(wal.Index) ([]byte, error)
+	held   map[wal.Index][]byte
+	copies map[logRange][]byte // bodies of the entries that exceed maxHeldLog
 
 	last      []byte // data of the most recently used entry
 	lastIndex wal.Index
 }
 
-// hold reads the given entries, up to maxHeldLog bytes. It starts with the newest, so that the
-// log's cache cannot evict an entry while older entries are read from disk.
-func (l *logBodies) hold(indexes []wal.Index) error {
-	slices.Sort(indexes)
-	l.held = make(map[wal.Index][]byte)
-	size := 0
-	for _, i := range slices.Backward(slices.Compact(indexes)) {
-		data, err := l.entry(i)
+// A logRange locates a body or a part of one in the log.
+type logRange struct {
+	at   bodyID
+	size uint32
+}
+
+// copyOverhead is the memory that a copied body needs in addition to its bytes.
+const copyOverhead = 64
+
+// hold reads the entries that contain the given bodies. It starts with the newest, so that the log's
+// cache cannot evict an entry while older entries are read from disk. It keeps whole entries up to
+// maxHeldLog bytes, and then copies of the bodies up to the same amount.
+func (l *logBodies) hold(bodies []logRange) error {
+	slices.SortFunc(bodies, func(a, b logRange) int { return cmp.Compare(b.at.index, a.at.index) })
+	l.held, l.copies = make(map[wal.Index][]byte), make(map[logRange][]byte)
+	whole, copied := 0, 0
+	for _, r := range bodies {
+		isNext := r.at.index != l.lastIndex
+		data, err := l.entry(r.at.index)
 		if err != nil {
 			return err
 		}
-		if size += len(data); size > maxHeldLog {
+		if isNext {
+			if whole += len(data); whole <= maxHeldLog {
+				l.held[r.at.index] = data
+			}
+		}
+		if whole <= maxHeldLog {
+			continue
+		}
+		if copied += int(r.size) + copyOverhead; copied > maxHeldLog {
 			break
 		}
-		l.held[i] = data
+		if data, err = slice(data, r.at, r.size); err != nil {
+			return err
+		}
+		l.copies[r] = slices.Clone(data)
 	}
 	return nil
 }
@@ -61,6 +85,9 @@ func (l *logBodies) entry(i wal.Index) ([]byte, error) {
 // bytes returns a body or a part of one: data if it is not nil, and otherwise the bytes in the log.
 func (l *logBodies) bytes(data []byte, at bodyID, size uint32) ([]byte, error) {
 	if data != nil {
+		return data, nil
+	}
+	if data, ok := l.copies[logRange{at, size}]; ok {
 		return data, nil
 	}
 	entry, err := l.entry(at.index)

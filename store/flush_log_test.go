@@ -47,3 +47,35 @@ func TestSharedBodiesAreIngested(t *testing.T) {
 		t.Errorf("%d tables of shared bodies, a body of %d bytes, %v", own, len(got), err)
 	}
 }
+
+// Few pending bodies may be scattered over more log entries than a flush can keep in memory.
+func TestFlushReadsSparseEntriesOnce(t *testing.T) {
+	s, mem, _ := newRig(t, vfs.NewMem(), Options{GenerationBodies: -1})
+	mem.model = nil
+	queues := createQueues(t, s, 20)
+	var discarded Batch
+	discarded.Enqueue(Enqueue{Targets: []Target{{Queue: 999}}, Header: []byte("h"), Body: make([]byte, 200<<10)})
+	const entries = maxHeldLog/(200<<10) + 40
+	for i := range entries {
+		batches := [][]byte{frame(discarded.buf, discarded.version, 1)}
+		for _, q := range queues {
+			var b Batch
+			b.Enqueue(Enqueue{Targets: []Target{{Queue: q}}, Header: []byte("h"), Body: []byte{byte(i), byte(q)}})
+			batches = append(batches, frame(b.buf, b.version, 1))
+		}
+		mem.commit(batches...)
+	}
+	log := &countingLog{memLog: mem}
+	s.SetLog(log)
+	flushedTables(t, s)
+	for _, q := range queues {
+		for i := range entries {
+			if body, err := s.Body(q, &Stored{Pos: Pos{Seq: Seq(i + 1)}}); err != nil || !bytes.Equal(body, []byte{byte(i), byte(q)}) {
+				t.Fatalf("body %d of queue %d: %x, %v", i, q, body, err)
+			}
+		}
+	}
+	if log.reads != entries {
+		t.Errorf("%d reads of the log for %d entries", log.reads, entries)
+	}
+}
