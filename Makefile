@@ -5,10 +5,16 @@ LDFLAGS := -s -w -X github.com/quorate/quorate/cli.Version=$(VERSION)
 # The latest release. The Go API must stay compatible with it.
 LAST_RELEASE := 5d22405
 
+# The build cache holds a package once for each set of compiler settings. Linters and tests without
+# the race detector use the settings of `build`, so that the dependencies are compiled only once.
+as_built = CGO_ENABLED=0 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
+# With a profile in cmd/quorate, a pattern such as ./... would compile every dependency twice.
+as_built_without_pgo = CGO_ENABLED=0 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -pgo=off"
+
 .DEFAULT_GOAL := help
 
 ##@ Everyday work
-.PHONY: help build run test unit e2e lint lint-other lint-systems api fmt deps clean
+.PHONY: help build run test unit e2e lint lint-go lint-other lint-systems api fmt deps clean build-and-lint-go
 
 help: ## print this list
 	@awk -F':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -22,7 +28,13 @@ run: ## build and run a three-node cluster on loopback; Ctrl-C stops it
 	@$(MAKE) --no-print-directory build
 	./bin/quorate demo
 
-test: deps build lint unit e2e ## install the test dependencies, then run lint, unit and e2e
+# deps mostly waits for the network and the disk, so the steps that need only Go run alongside.
+test: ## install the test dependencies, and run lint, unit and e2e
+	@$(MAKE) --no-print-directory -j2 deps build-and-lint-go
+	@$(MAKE) --no-print-directory -j1 lint-other unit e2e
+
+build-and-lint-go: build
+	@$(MAKE) --no-print-directory lint-go
 
 # Randomized tests use a fixed seed. Set QUORATE_SEED to try another.
 unit e2e: export QUORATE_SEED ?= 1
@@ -31,35 +43,41 @@ unit e2e: export QUORATE_SEED ?= 1
 # has a data race when it restores its watches after a reconnect (conn.go, lastZxid).
 # The detector needs a C compiler, which not every user can install.
 unit: race = $(if $(shell command -v cc),-race)
+# By default, the detector delays the exit of each test binary by one second.
+unit: export GORACE ?= atexit_sleep_ms=10
 unit: ## run the package tests with the race detector
 	@test -n "$(race)" || echo "There is no C compiler, so the race detector is off."
-	./scripts/racetest.sh $(GO) test -vet=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
-	$(GO) test -vet=off -timeout 15m ./cluster/zookeeper
-	$(GO) -C bench test -vet=off .
+	./scripts/racetest.sh $(GO) test -vet=off -pgo=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
+	$(as_built) $(GO) test -vet=off -timeout 15m ./cluster/zookeeper
+	$(as_built) $(GO) -C bench test -vet=off .
 
 # The packages run one at a time, because a cluster that is starved of CPU holds spurious
 # elections. The simulation uses virtual time, so it runs alongside at the lowest priority.
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
+	export $(as_built); \
 	nice -n 19 $(GO) test -vet=off -count=1 -timeout 60m ./test/sim & sim=$$!; \
 	$(GO) test -vet=off -count=1 -p 1 -timeout 60m $$($(GO) list ./test/... | grep -v /test/sim$$); e2e=$$?; \
 	wait $$sim && exit $$e2e
 
+lint: lint-go lint-other ## run lint-go and lint-other
+
 # go mod tidy also needs modules that no build uses. If it cannot fetch them, it prints
 # an error and no diff, and the check passes.
-lint: api lint-other lint-systems ## run gofmt, go mod tidy, go vet, staticcheck, api, lint-other and lint-systems
+lint-go: api lint-systems ## run gofmt, go mod tidy, go vet, staticcheck, api and lint-systems
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "these files need gofmt:"; echo "$$out"; exit 1; }
 	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
-	$(GO) vet ./... && $(GO) -C bench vet ./...
-	$(GO) tool -modfile=tools/go.mod staticcheck ./...
+	$(as_built_without_pgo) $(GO) vet ./...
+	$(as_built_without_pgo) $(GO) -C bench vet ./...
+	$(as_built_without_pgo) $(GO) tool -modfile=tools/go.mod staticcheck ./...
 
 lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
 	./scripts/lint.sh
 
 lint-systems: ## type-check the program for macOS and Windows
-	$(GO) -C tools run ./crosscheck ../cmd/quorate darwin/arm64 windows/amd64
+	$(as_built) $(GO) -C tools run ./crosscheck ../cmd/quorate darwin/arm64 windows/amd64
 
 api: ## check with apidiff that the Go API is compatible with the latest release
-	GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
+	$(as_built_without_pgo) GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
 
 fmt: ## format the Go code
 	gofmt -w $$(git ls-files '*.go')
@@ -76,7 +94,7 @@ clean: ## remove bin, dist and .cache
 .PHONY: test-reload test-tls-rollout test-upgrade test-migration test-import test-packages fuzz torture torture-connections
 .PHONY: torture-disks torture-recovery torture-hours test-any-node test-failover
 
-test-e2e-long: build ## run e2e, and repeat every messaging test with ZooKeeper
+test-e2e-long: build ## run e2e with more rounds of faults, and repeat every messaging test with ZooKeeper
 	QUORATE_E2E=long $(GO) test -count=1 -p 1 -timeout 60m ./test/...
 
 test-store: ## run the randomized and large store tests (several minutes)

@@ -2,6 +2,9 @@ module github.com/quorate/quorate
 
 go 1.26.0
 
+// npm changes this directory while `make test` lists the Go packages.
+ignore ./test/clients/node
+
 require (
 	github.com/Azure/go-amqp v1.7.0
 	github.com/chromedp/cdproto v0.0.0-20250724212937-08a3db8b4327

@@ -63,7 +63,7 @@ func (a *amq) run(program string, args ...string) (string, int) {
 	var out bytes.Buffer
 	cmd := exec.Command(filepath.Join(a.root, program), args...)
 	cmd.Dir = a.workDir
-	cmd.Env = []string{"PATH=/usr/bin:/bin", asBinary + "=1"}
+	cmd.Env = []string{"PATH=/usr/bin:/bin", asBinary + "=1", "GORACE=" + os.Getenv("GORACE")}
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
 		a.Fatal(err)

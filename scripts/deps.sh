@@ -69,3 +69,6 @@ for language in javascript python java; do
 done
 
 ./scripts/activemq.sh >/dev/null || echo "ActiveMQ's own client cannot be fetched: the tests that drive it are left out"
+for project in jms examples; do
+	./scripts/jms.sh 6.4.0 $project >/dev/null || echo "The libraries of test/clients/$project cannot be fetched."
+done

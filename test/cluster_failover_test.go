@@ -12,12 +12,25 @@ import (
 
 	"github.com/quorate/quorate/internal/testkit/load"
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/internal/testkit/zookeeper"
 )
 
 // forEachDriver runs a test with each election driver: peers and ZooKeeper.
 func forEachDriver(t *testing.T, f func(t *testing.T, setup proc.Setup)) {
 	t.Run("peers", func(t *testing.T) { f(t, proc.Setup{Nodes: 3}) })
-	t.Run("zookeeper", func(t *testing.T) { f(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}) })
+	t.Run("zookeeper", func(t *testing.T) {
+		// No ZooKeeper server fails in these tests, and a single one starts faster.
+		zk := zookeeper.New(t, zookeeper.Options{Servers: shortOrLong(1, 3)})
+		f(t, proc.Setup{Nodes: 3, Zk: zk.Connect()})
+	})
+}
+
+// shortOrLong returns long in make test-e2e-long, and short otherwise.
+func shortOrLong(short, long int) int {
+	if os.Getenv("QUORATE_E2E") == "long" {
+		return long
+	}
+	return short
 }
 
 // maxNormalGap is the longest pause in confirmations that a busy machine or a slow disk can cause
@@ -81,7 +94,7 @@ func TestKillMaster(t *testing.T) {
 			Producers: 3, Consumers: 3, Window: 20, Size: 256, Prefetch: 50})
 		defer run.Stop()
 		var gaps []time.Duration
-		for range rounds(5) {
+		for range rounds(shortOrLong(3, 5)) {
 			waitConfirmed(ctx, t, run, 500)
 			marks := map[*proc.Node]int{}
 			for _, n := range c.Nodes {
@@ -184,7 +197,7 @@ func TestPauseMaster(t *testing.T) {
 			Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 		defer run.Stop()
 		var gaps []time.Duration
-		for range rounds(3) {
+		for range rounds(shortOrLong(2, 3)) {
 			waitConfirmed(ctx, t, run, 300)
 			master := c.Master(ctx) // on a busy machine, not always the node that was promoted last
 			paused := time.Now()

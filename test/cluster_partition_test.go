@@ -23,7 +23,7 @@ func TestCutMaster(t *testing.T) {
 		Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
 	var gaps []time.Duration
-	for range rounds(3) {
+	for range rounds(shortOrLong(2, 3)) {
 		waitConfirmed(ctx, t, run, 300)
 		master := c.Master(ctx) // on a busy machine, not always the node that was promoted last
 		marks := logMarks(c.Others(master))
