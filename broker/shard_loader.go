@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 	"time"
 
@@ -46,6 +47,7 @@ type page struct {
 	last    queue.Place // all messages up to this place were scanned
 	end     bool        // no messages follow last
 	err     error
+	skipped error // why a message is missing from a page that is otherwise valid; see Query.SkipUnreadable
 	bytes   int
 	scanned int
 	lost    int64 // messages that the spill could not read back
@@ -235,7 +237,12 @@ func (l *loader) consider(p *page, st *store.Stored, scratch *scratchEntry) erro
 	}
 	if e.Bare = p.query.Header && st.BodySize > 0; !p.query.Header {
 		e.Missing = 0
-		if ok, err := l.body(p.box, e, st); !ok || err != nil {
+		ok, err := l.body(p.box, e, st)
+		if err != nil && p.query.SkipUnreadable(e) {
+			p.skipped = err
+			return nil
+		}
+		if !ok {
 			return err // nil if the message was consumed after its header was read
 		}
 	}
@@ -327,8 +334,8 @@ func (l *loader) body(box *mailbox, e *queue.Entry, st *store.Stored) (bool, err
 
 // loaded passes a page to its requester.
 func (s *shard) loaded(box *mailbox, p *page) {
-	if p.err != nil && s.r.ctx.Err() == nil {
-		s.r.cfg.Logger.Error("Cannot read pending messages", "destination", box.dest.String(), "err", p.err)
+	if err := cmp.Or(p.err, p.skipped); err != nil && s.r.ctx.Err() == nil {
+		s.r.cfg.Logger.Error("Cannot read pending messages", "destination", box.dest.String(), "err", err)
 	}
 	if p.lost > 0 && p.key == box.spill { // if the spill list has changed, a purge or deletion has already counted the lost messages
 		(&exit{box: box, reason: ReasonSpillLost}).countVolatile(p.lost)
@@ -340,6 +347,10 @@ func (s *shard) loaded(box *mailbox, p *page) {
 		s.failed = append(s.failed, p)
 	case box.machine != nil:
 		box.machine.Loaded(p.query, p.entries, p.last, p.end)
+		if p.skipped != nil {
+			p.entries = nil
+			s.failed = append(s.failed, p)
+		}
 	}
 }
 
@@ -349,9 +360,14 @@ func (s *shard) retryFailed() {
 		if p.box.deleted.Load() {
 			continue
 		}
-		if p.retry {
+		switch {
+		case p.retry:
 			s.loader.inbox.post(p.request)
-		} else if p.box.machine != nil {
+		case p.box.machine == nil:
+		case p.err == nil:
+			p.box.machine.ResumeScans()
+			s.mark(p.box)
+		default:
 			p.box.machine.LoadFailed(p.query)
 			s.mark(p.box)
 		}

@@ -40,17 +40,22 @@ type deepQueue struct {
 func newDeepQueue(t testing.TB, depth int) *deepQueue {
 	q := &deepQueue{dest: queueNamed("deep"), depth: depth, reads: &headerCounter{}}
 	q.rig = newRig(t, func(c *Config) { q.reads.Store, c.Store = c.Store, q.reads })
+	q.fill()
+	return q
+}
+
+// fill sends the backlog.
+func (q *deepQueue) fill() {
 	sender, body := q.connect(""), strings.Repeat("x", 16)
-	for n := range depth {
+	for n := range q.depth {
 		m := persistent(q.dest, body).With("region", "north").With("n", int32(n))
 		m.ID = "ID:producer.example.com-40123-1798113480000-1:1:1:1:" + strconv.Itoa(n)
-		if n%1000 == 999 || n == depth-1 {
+		if n%1000 == 999 || n == q.depth-1 {
 			sender.send(m, nil)
 		} else if err := sender.c.Send(m, nil, nil); err != nil {
-			t.Fatal(err)
+			q.t.Fatal(err)
 		}
 	}
-	return q
 }
 
 // restart starts a master that has no message in memory, and resets the count of headers.

@@ -13,6 +13,9 @@ const (
 // String returns the name of the source in lower case.
 func (s Source) String() string { return [...]string{"stored", "spilled", "offloaded"}[s] }
 
+// other returns Spilled for Stored, and Stored for Spilled.
+func (s Source) other() Source { return Stored + Spilled - s }
+
 // A backlog tracks how much of one source has been loaded into the window. The machine's backlog
 // tracks all messages, and a view's backlog tracks only the messages that the view selects.
 //

@@ -378,7 +378,7 @@ func (m *Machine) Purge() (volatile int) {
 	for _, v := range m.views {
 		v.seen[Stored].purge()
 		v.seen[Spilled] = backlog{}
-		v.waits = [2]bool{}
+		v.waits, v.stopped = [2]bool{}, false
 	}
 	for s := range m.sweeps {
 		m.sweeps[s].purge()

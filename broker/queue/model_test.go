@@ -81,6 +81,7 @@ type model struct {
 	lent      int  // pool credit in use minus the pool's size
 	flow      int  // deliveries requested through the pool
 	woken     bool // the pool has lent a credit since the last Dispatch
+	skipped   bool // the last read has skipped an unreadable message
 	held      []delivery
 	out       map[Place]delivery // delivered, or acknowledged and not settled
 	ended     map[Place]string
@@ -451,7 +452,9 @@ func (w *model) read(q *Query) {
 		w.inbox = append(w.inbox, func() { w.m.LoadFailed(q) })
 		return
 	}
+	w.skipped = false
 	page, at, end := w.found(q)
+	skipped := w.skipped
 	answer := func() {
 		for _, e := range page {
 			if i, known := w.m.window.find(e.Place); !known || w.m.window.list[i].state.waiting() {
@@ -459,6 +462,9 @@ func (w *model) read(q *Query) {
 			}
 		}
 		w.m.Loaded(q, page, at, end)
+		if skipped {
+			w.posted = append(w.posted, w.m.ResumeScans)
+		}
 	}
 	// Other events may arrive between the read and its answer.
 	post := func() { w.inbox = append(w.inbox, answer) }
@@ -491,6 +497,10 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 		looks--
 		e := n.entry()
 		if q.Match != nil && !q.Match(e) {
+			continue
+		}
+		if w.rnd.IntN(10) == 0 && q.SkipUnreadable(e) {
+			w.skipped = true
 			continue
 		}
 		page = append(page, e)

@@ -83,10 +83,22 @@ func (m *Machine) load() {
 	}
 	waits := m.trimming() || v.wantsMore
 	for _, s := range [...]Source{Stored, Spilled} {
-		if b := &m.source[s]; !b.complete && !b.loading && (waits || m.low(s)) {
+		if b := &m.source[s]; !b.complete && !b.loading && (waits && !m.farAhead(s) || m.low(s)) {
 			m.requestPage(s, waits)
 		}
 	}
+}
+
+// farAhead reports whether source s has used up its budget while the other source is further behind.
+// No message of s can then be delivered until the other source has been read.
+func (m *Machine) farAhead(s Source) bool {
+	if o := &m.source[s.other()]; o.covers(m.source[s].frontier) {
+		return false
+	}
+	if s == Spilled {
+		return m.pending >= m.limits.Pending
+	}
+	return m.bytes >= m.limits.Bytes
 }
 
 // low reports whether the window has enough free capacity to justify reading a page.

@@ -35,7 +35,11 @@ type share struct {
 	after Place // the view has already examined the source up to this place
 	left  int   // messages that the scan may still find for the view
 	ahead bool  // the view is not waiting for a message, and only reads ahead
+
+	unreadable Place // the message at which the view has left the scan, or zero; see Query.SkipUnreadable
 }
+
+func (sh *share) stopped() bool { return sh.unreadable != Place{} }
 
 func byStart(a, b share) int { return a.after.Compare(b.after) }
 
@@ -46,6 +50,9 @@ func (sc *scan) match(e *Entry) bool {
 		sh := &sc.shares[i]
 		if !sh.after.Less(e.Place) {
 			break
+		}
+		if sh.stopped() {
+			continue
 		}
 		if sc.tests++; !sh.view.match(e) {
 			continue
@@ -88,6 +95,59 @@ func (q *Query) Tests() int {
 	return q.scan.tests
 }
 
+// SkipUnreadable records that the body of e cannot be read, after Match has accepted e. It reports
+// whether the read may continue without e. If so, the consumers that select e stop before it, and the
+// caller must call Machine.ResumeScans some time after Loaded. Only the goroutine that calls Match may
+// call SkipUnreadable.
+func (q *Query) SkipUnreadable(e *Entry) bool {
+	sc := q.scan
+	if sc == nil || q.Source != Stored {
+		return false
+	}
+	all := true
+	for i := range sc.shares {
+		sh := &sc.shares[i]
+		if !sh.stopped() && sh.after.Less(e.Place) {
+			if sc.tests++; sh.view.match(e) {
+				sh.unreadable = e.Place
+			}
+		}
+		all = all && sh.stopped()
+	}
+	sc.full = sc.full || all
+	return true
+}
+
+// ResumeScans lets the consumers that have stopped before an unreadable message read it again.
+func (m *Machine) ResumeScans() {
+	for _, v := range m.views {
+		if v.stopped {
+			v.stopped = false
+			m.activate(v)
+		}
+	}
+}
+
+// mayScan reports whether v may take part in a scan of source s.
+func (m *Machine) mayScan(v *view, s Source) bool {
+	return m.unscanned(v, s) && !(s == Stored && v.stopped)
+}
+
+// needsScan reports whether v, which has found no message in the window, should wait for a scan of s.
+// If v is further behind in the other source, it cannot receive what the scan finds yet. The scan
+// must then stay within the budget.
+func (m *Machine) needsScan(v *view, s Source) bool {
+	return m.mayScan(v, s) && (m.scanBytes(s) > 0 || !m.reach(v, s.other()).Less(m.reach(v, s)))
+}
+
+// scanBytes returns the free part of the budget for the messages that scans of s find.
+func (m *Machine) scanBytes(s Source) int {
+	if s == Spilled {
+		return m.limits.Pending - m.pending
+	}
+	return m.limits.Bytes - m.islandBytes
+}
+
 // unscanned reports whether source s may have messages for v that are not in the window.
 func (m *Machine) unscanned(v *view, s Source) bool {
 	return v.match != nil && !m.source[s].complete && !v.seen[s].complete
@@ -96,7 +156,7 @@ func (m *Machine) unscanned(v *view, s Source) bool {
 // awaitScans records whether v, which has found no message in the window, is waiting for scans.
 func (m *Machine) awaitScans(v *view) {
 	for _, s := range [...]Source{Stored, Spilled} {
-		v.waits[s] = v.wantsMore && m.unscanned(v, s) && !v.seen[s].loading
+		v.waits[s] = v.wantsMore && m.needsScan(v, s) && !v.seen[s].loading
 		m.scanners[s].wanted = m.scanners[s].wanted || v.waits[s]
 	}
 }
@@ -127,9 +187,7 @@ func (m *Machine) startScan(s Source) {
 	r.wanted = len(sc.shares) < len(waiting)
 	sc.shares[0].view.advanced[s] = r.started // even if the read fails, so that the next fair turn goes to another view
 
-	bytes := m.limits.Pending - m.pending
 	if s == Stored { // a message from the spill cannot be evicted, so it is read only on demand
-		bytes = m.limits.Bytes - m.islandBytes
 		m.addReadAhead(sc)
 	}
 	n := 0
@@ -140,7 +198,7 @@ func (m *Machine) startScan(s Source) {
 		n += sh.left
 	}
 	m.request(&Query{
-		Source: s, After: sc.shares[0].after, N: min(n, maxPage), Bytes: max(bytes, 1), Look: scanLimit,
+		Source: s, After: sc.shares[0].after, N: min(n, maxPage), Bytes: max(m.scanBytes(s), 1), Look: scanLimit,
 		Match: sc.match, Transient: true, scan: sc,
 	})
 }
@@ -188,7 +246,7 @@ func (m *Machine) addReadAhead(sc *scan) {
 		if len(sc.shares) == maxShares {
 			break
 		}
-		if v.waits[Stored] || v.islands >= each || !m.unscanned(v, Stored) {
+		if v.waits[Stored] || v.islands >= each || !m.mayScan(v, Stored) {
 			continue
 		}
 		if after := m.reach(v, Stored); !after.Less(start) {
@@ -204,7 +262,12 @@ func (m *Machine) scanned(q *Query, page []*Entry, last Place, end bool) {
 		m.merge(q, e)
 	}
 	for _, sh := range q.scan.shares {
-		sh.view.seen[q.Source].loaded(sh.after, last, end)
+		if sh.stopped() {
+			sh.view.seen[q.Source].loaded(sh.after, sh.unreadable.Before(), false)
+			sh.view.stopped = true
+		} else {
+			sh.view.seen[q.Source].loaded(sh.after, last, end)
+		}
 		if sh.after.Less(last) {
 			sh.view.advanced[q.Source] = m.scanners[q.Source].started
 		}
