@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"math"
 	"slices"
@@ -432,6 +433,9 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 		m, err := message.DecodeHeader(list[0].Header)
 		if err == nil {
 			m.Body, err = st.Body(ret.box.id, &list[0])
+		}
+		if errors.Is(err, store.ErrNotFound) {
+			continue // a newer message has replaced it since Load
 		}
 		if err != nil {
 			return nil, e.pos, &Error{Kind: KindInternal, Op: "read a retained message", Err: err}
