@@ -99,6 +99,22 @@ func (w *commitNotifier) flushWrite(n *Node) {
 	}
 }
 
+// storeCommit records the last applied entry as committed, because a node may stop while a write is
+// held. Offline tools read the stored commit index. The writer and the applier must have stopped.
+func (n *Node) storeCommit() {
+	st, applied := n.wal.State(), n.applier.applied
+	if applied <= st.Commit || applied > n.wal.LastIndex() || n.failure() != nil {
+		return
+	}
+	if mark, err := n.readMeta(fileInstall); mark != nil || err != nil {
+		return // the state may come from a snapshot that has not replaced the log yet
+	}
+	st.Commit = applied
+	if err := n.wal.Append(&st, nil); err != nil {
+		n.log.Warn("Cannot store the commit index", "error", err)
+	}
+}
+
 // reset drops the messages for the slaves when a term as leader begins or ends.
 func (w *commitNotifier) reset() {
 	clear(w.held)

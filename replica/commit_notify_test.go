@@ -2,6 +2,7 @@ package replica
 
 import (
 	"testing"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 )
@@ -35,4 +36,23 @@ func TestHeldWrite(t *testing.T) {
 	if q := n.writer.queue; len(q) != 1 || q[0].msg.GetCommit() != 8 {
 		t.Errorf("the writer got %v", q)
 	}
+}
+
+// Offline tools read the stored commit index, so a clean stop must not drop a held write.
+func TestStopStoresCommitIndex(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		for _, h := range others(c, l) { // the commit then follows the local flush and needs its own write
+			h.disk.slow.Store(int64(time.Millisecond))
+		}
+		<-time.After(time.Second) // let the writes of the election end
+		if _, err := l.put(c.batch()); err != nil {
+			t.Fatal(err)
+		}
+		n := l.node
+		l.close()
+		if stored, last := n.wal.State().Commit, n.wal.LastIndex(); stored != last {
+			t.Errorf("the stored commit index is %d, but entry %d was confirmed", stored, last)
+		}
+		l.start()
+	})
 }

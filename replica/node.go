@@ -206,6 +206,7 @@ func (n *Node) closeAfterWriter(writer <-chan struct{}) {
 		if master := n.loop.leader; master != 0 && master != n.self.id() {
 			_ = n.noteLoss(master)
 		}
+		n.storeCommit()
 		n.release()
 	case <-timeout.C:
 		n.log.Error("The disk still hangs; stopping without closing the log")
