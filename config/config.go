@@ -106,7 +106,7 @@ type Store struct {
 	SegmentSize    int64 // bytes per log segment file
 	LogLimit       int64 // bytes of log that are kept after their entries have been written to the index
 	CacheSize      int64 // bytes of the index's block cache
-	GenerationSize int64 // bytes of recent operations held in memory before they are flushed to the index
+	GenerationSize int64 // bytes of log after which the pending messages are written to the index
 }
 
 // ZK configures the ZooKeeper ensemble that a cluster uses for discovery and elections.

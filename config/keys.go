@@ -142,7 +142,7 @@ var nodeKeys = []Key{
 		Doc: "Size of the block cache of the index. Quorate only."},
 	{Name: "store.generationSize", Flag: "generation-size", Env: "QUORATE_GENERATION_SIZE", XML: []string{pathReplicated + "@generationSize"},
 		Type: "size", Default: "48 mb", Since: version01, set: size(func(t *target) *int64 { return &t.cfg.Store.GenerationSize }, mib, tib),
-		Doc: "Memory for recent operations before they are written to the index. A message that is consumed before then is never written to the index. The default is smaller on disks below 4 GB. Quorate only."},
+		Doc: "Amount of log after which the pending messages are written to the index. A message that is consumed before then is never written to the index. A higher value speeds up bursts of large messages, but lengthens restarts and the pauses under sustained load. The default is smaller on disks below 4 GB. Quorate only."},
 }
 
 var usageKeys = []Key{
