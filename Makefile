@@ -8,8 +8,10 @@ LAST_RELEASE := 5d22405
 # The build cache holds a package once for each set of compiler settings. Linters and tests without
 # the race detector use the settings of `build`, so that the dependencies are compiled only once.
 as_built = CGO_ENABLED=0 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
-# With a profile in cmd/quorate, a pattern such as ./... would compile every dependency twice.
-as_built_without_pgo = CGO_ENABLED=0 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -pgo=off"
+# The CPU profile for profile-guided optimization. A profile makes Go compile every dependency again,
+# so `test` and `e2e` build without it. For the same reason it is not named default.pgo.
+PGO ?= cmd/quorate/cpu.pgo
+test e2e record-profile: export PGO = off
 
 .DEFAULT_GOAL := help
 
@@ -20,7 +22,7 @@ help: ## print this list
 	@awk -F':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the static binary bin/quorate
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
+	CGO_ENABLED=0 $(GO) build -trimpath -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
 	ln -sf quorate bin/activemq
 
 run: ## build and run a three-node cluster on loopback; Ctrl-C stops it
@@ -47,7 +49,7 @@ unit: race = $(if $(shell command -v cc),-race)
 unit: export GORACE ?= atexit_sleep_ms=10
 unit: ## run the package tests with the race detector
 	@test -n "$(race)" || echo "There is no C compiler, so the race detector is off."
-	./scripts/racetest.sh $(GO) test -vet=off -pgo=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
+	./scripts/racetest.sh $(GO) test -vet=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
 	$(as_built) $(GO) test -vet=off -timeout 15m ./cluster/zookeeper
 	$(as_built) $(GO) -C bench test -vet=off .
 
@@ -66,9 +68,9 @@ lint: lint-go lint-other ## run lint-go and lint-other
 lint-go: api lint-systems ## run gofmt, go mod tidy, go vet, staticcheck, api and lint-systems
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "these files need gofmt:"; echo "$$out"; exit 1; }
 	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
-	$(as_built_without_pgo) $(GO) vet ./...
-	$(as_built_without_pgo) $(GO) -C bench vet ./...
-	$(as_built_without_pgo) $(GO) tool -modfile=tools/go.mod staticcheck ./...
+	$(as_built) $(GO) vet ./...
+	$(as_built) $(GO) -C bench vet ./...
+	$(as_built) $(GO) tool -modfile=tools/go.mod staticcheck ./...
 
 lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
 	./scripts/lint.sh
@@ -77,7 +79,7 @@ lint-systems: ## type-check the program for macOS and Windows
 	$(as_built) $(GO) -C tools run ./crosscheck ../cmd/quorate darwin/arm64 windows/amd64
 
 api: ## check with apidiff that the Go API is compatible with the latest release
-	$(as_built_without_pgo) GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
+	$(as_built) GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
 
 fmt: ## format the Go code
 	gofmt -w $$(git ls-files '*.go')
@@ -286,7 +288,7 @@ bench-import: ## import MESSAGES (1000000) of 1 KiB from LevelDB and KahaDB; STO
 	$(GO) test -count=1 -timeout 60m -v ./test/imports -run TestSpeed -messages $(or $(MESSAGES),1000000) -stores '$(abspath $(STORES))'
 
 ##@ Generated files
-.PHONY: record-openwire record-translation record-release record-screenshots
+.PHONY: record-openwire record-translation record-release record-screenshots record-profile
 
 record-openwire: ## record ActiveMQ's client and broker traffic for the tests of openwire/wire
 	path=$$(./scripts/activemq.sh) && cd openwire/wire/testdata && \
@@ -302,6 +304,11 @@ record-release: ## record a store and a backup in test/released/testdata with RE
 
 record-screenshots: build ## take the screenshots for docs/monitoring.md (ten minutes)
 	QUORATE_SCREENSHOTS=$(CURDIR)/docs/pictures $(GO) test -count=1 -timeout 20m -run TestScreenshots -v ./test
+
+record-profile: build ## record the CPU profile for profile-guided optimization (two minutes)
+	rm -rf .cache/profiles
+	$(GO) -C bench run . -systems quorate,openwire,amqp -workloads a,b,c,h -rounds 1 -time 2s -profiles ../.cache/profiles
+	$(GO) -C bench run . -systems quorate -workloads d,e,i -rounds 1 -time 2s -profiles ../.cache/profiles -pgo ../cmd/quorate/cpu.pgo
 
 ##@ Release
 .PHONY: dist
