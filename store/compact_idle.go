@@ -148,13 +148,33 @@ func (t *idleCompactor) garbageLimit() int64 {
 func hasGarbage(files, used int64) bool { return files > used+max(used/8, minGarbage) }
 
 // compactStep compacts the table whose Pebble tombstones free the most space. It reports whether
-// there was such a table.
+// there was such a table. The deletions of a cleanup are flushed first, because they free no space
+// while they are in the memtable.
 func (ix *index) compactStep(ctx context.Context) (bool, error) {
+	if ix.cleaned.Swap(false) {
+		return true, ix.flushMemtable(ctx)
+	}
 	lo, hi, err := ix.nextCompactionRange()
 	if lo == nil || err != nil {
 		return false, err
 	}
 	return true, ix.db.Compact(ctx, lo, hi, false)
+}
+
+// flushMemtable writes the memtable to a table and waits for the result.
+func (ix *index) flushMemtable(ctx context.Context) error {
+	flushed, err := await(ix, ix.db.AsyncFlush)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-flushed:
+		return nil
+	case <-ix.aborted:
+		return errIndexFailed
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // nextCompactionRange returns the key range of a table that contains deletions and is above the

@@ -35,6 +35,7 @@ type index struct {
 	aborted     chan struct{}            // closed after a fatal Pebble error; writes have stopped, and closing the database would block forever
 	splits      atomic.Pointer[[][]byte] // sorted keys at which a table must end; see spanPolicy
 	full        atomic.Bool              // a flush ran out of disk space and is being retried
+	cleaned     atomic.Bool              // the memtable may contain deletions from the cleanup of a tombstone
 }
 
 func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, error) {

@@ -33,6 +33,7 @@ func (ix *index) cleanTombstone() (more bool, err error) {
 	if err := c.bodies(); err != nil {
 		return false, errors.Join(err, c.b.Close())
 	}
+	defer ix.cleaned.Store(true)
 	return true, ix.db.Apply(c.b, noSync)
 }
 
