@@ -15,26 +15,27 @@ var errStopScan = errors.New("enough")
 
 // cleanTombstone performs one cleanup step. A tombstone covers entries of a purged or deleted
 // queue, whose references to shared bodies must be deleted with them. cleanTombstone reports
-// whether more work may remain. After a crash, the cleanup resumes with the remaining entries.
-func (ix *index) cleanTombstone() (more bool, err error) {
+// whether more work may remain, and by how much the step lowers Store.mu.overcount. After a crash,
+// the cleanup resumes with the remaining entries.
+func (ix *index) cleanTombstone() (more bool, overcount int64, err error) {
 	id, upTo, ok, err := ix.firstTombstone()
 	if err != nil || !ok {
-		return false, err
+		return false, 0, err
 	}
-	c := tombstoneCleaner{ix: ix, b: ix.db.NewBatch(), dropped: make(map[bodyID]map[ref]struct{})}
+	c := tombstoneCleaner{ix: ix, b: ix.db.NewBatch(), dropped: make(map[bodyID]map[ref]struct{}), sizes: make(map[bodyID]uint32)}
 	if err := c.collect(id, upTo); err != nil && !errors.Is(err, errStopScan) {
-		return false, errors.Join(err, c.b.Close())
+		return false, 0, errors.Join(err, c.b.Close())
 	} else if err == nil {
 		err = c.b.Delete(appendTombstoneKey(nil, id), nil)
 		if err != nil {
-			return false, err
+			return false, 0, err
 		}
 	}
 	if err := c.bodies(); err != nil {
-		return false, errors.Join(err, c.b.Close())
+		return false, 0, errors.Join(err, c.b.Close())
 	}
 	defer ix.cleaned.Store(true)
-	return true, ix.db.Apply(c.b, noSync)
+	return true, c.overcount, ix.db.Apply(c.b, noSync)
 }
 
 func (ix *index) firstTombstone() (id QueueID, upTo Seq, ok bool, err error) {
@@ -55,10 +56,12 @@ func (ix *index) firstTombstone() (id QueueID, upTo Seq, ok bool, err error) {
 }
 
 type tombstoneCleaner struct {
-	ix      *index
-	b       *pebble.Batch
-	dropped map[bodyID]map[ref]struct{}
-	n       int
+	ix        *index
+	b         *pebble.Batch
+	dropped   map[bodyID]map[ref]struct{}
+	sizes     map[bodyID]uint32
+	overcount int64 // bytes of the dropped references, except the last of each body
+	n         int
 }
 
 // collect deletes the entries up to upTo. It returns errStopScan if entries remain for another
@@ -80,6 +83,7 @@ func (c *tombstoneCleaner) collect(id QueueID, upTo Seq) error {
 			_, last, _ = posOfKey(k)
 			if e.shared {
 				c.drop(e.body, queueRef(id, last))
+				c.sizes[e.body] = e.size
 			}
 			return nil
 		})
@@ -117,7 +121,9 @@ func (c *tombstoneCleaner) bodies() error {
 				return err
 			}
 		}
+		c.overcount += int64(len(dead)) * int64(c.sizes[id])
 		if !held {
+			c.overcount -= int64(c.sizes[id])
 			lo := appendBodyID([]byte{keyChunk}, id)
 			if err := c.b.DeleteRange(lo, after(lo), nil); err != nil {
 				return err

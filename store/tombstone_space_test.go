@@ -35,3 +35,34 @@ func TestPurgeFreesSharedBodiesWhenIdle(t *testing.T) {
 		}
 	}
 }
+
+// A body counts as used space as long as one queue has it, however many other queues were purged.
+func TestPurgeKeepsSharedBodiesCounted(t *testing.T) {
+	s, log, q := newRig(t, vfs.NewMem(), Options{})
+	log.model = nil
+	others := createQueues(t, s, 2)
+	const n, size = 50, 16 << 10
+	body := make([]byte, size)
+	for range n {
+		rand.Read(body)
+		var b Batch
+		b.Enqueue(Enqueue{Targets: []Target{{Queue: q}, {Queue: others[0]}, {Queue: others[1]}}, Header: []byte("h"), Body: body})
+		propose(t, s, &b)
+	}
+	flushedTables(t, s)
+	var b Batch
+	b.PurgeQueue(others[0])
+	b.DeleteQueue(others[1])
+	propose(t, s, &b)
+	flushedTables(t, s)
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for deadline := time.Now().Add(60 * time.Second); s.Usage().Used < n*size*9/10; <-tick.C {
+		if time.Now().After(deadline) {
+			t.Fatalf("%d bytes count as used, and the bodies have %d", s.Usage().Used, n*size)
+		}
+	}
+	if used := s.Usage().Used; used > n*size*11/10 {
+		t.Errorf("%d bytes count as used, and the bodies have %d", used, n*size)
+	}
+}

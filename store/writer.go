@@ -123,10 +123,15 @@ func (w *writer) clean() bool {
 	w.s.mu.RLock()
 	ix := w.s.mu.ix
 	w.s.mu.RUnlock()
-	more, err := ix.cleanTombstone()
+	more, overcount, err := ix.cleanTombstone()
 	if err != nil {
 		w.s.fail(fmt.Errorf("clean the index: %w", err))
 		return false
+	}
+	w.s.mu.Lock()
+	defer w.s.mu.Unlock()
+	if w.s.mu.ix == ix {
+		w.s.mu.overcount = max(w.s.mu.overcount-overcount, 0) // after a restart, the total is an estimate
 	}
 	return more
 }
