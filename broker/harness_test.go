@@ -140,7 +140,7 @@ type rig struct {
 
 func newRig(t testing.TB, change func(*Config)) *rig {
 	t.Helper()
-	st, err := store.Open("store", store.Options{FS: vfs.NewMem()})
+	st, err := store.Open("store", store.Options{FS: vfs.NewMem(), GenerationBodies: -1})
 	if err != nil {
 		t.Fatal(err)
 	}

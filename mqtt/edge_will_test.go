@@ -144,6 +144,7 @@ func TestWillsOfLostEdge(t *testing.T) {
 		watcher.subscribe(1, "sales/#")
 		c.login(c.a, "till", asUser("ann"), withWill(wire.Publish{Topic: "sales/will", Payload: []byte("gone")}))
 		c.a.Detach()
+		synctest.Wait() // until the master has noticed the loss
 		c.login(c.b, "till", asUser("eve"))
 		watcher.receive("sales/will", "gone")
 	})

@@ -59,7 +59,7 @@ type proposal struct {
 // Start returns a node that serves until the test ends. All fields of cfg are optional.
 func Start(t testing.TB, cfg broker.Config) *Node {
 	t.Helper()
-	st, err := store.Open("store", store.Options{FS: vfs.NewMem()})
+	st, err := store.Open("store", store.Options{FS: vfs.NewMem(), GenerationBodies: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
