@@ -107,7 +107,9 @@ public class Advisories {
         consumers.stop();
         producers.stop();
         DestinationSource destinations = new DestinationSource(watcher);
+        watcher.stop(); // the client can leave a message undelivered while it adds listeners to a running session
         destinations.start();
+        watcher.start();
         for (int i = 0; i < 6000 && !destinations.getQueues().contains(q); i++) {
             Thread.sleep(10);
         }
