@@ -16,7 +16,7 @@ test e2e record-profile: export PGO = off
 .DEFAULT_GOAL := help
 
 ##@ Everyday work
-.PHONY: help build run test unit e2e lint lint-go lint-other lint-systems api fmt deps clean build-and-lint-go
+.PHONY: help build run test unit e2e lint lint-go lint-static lint-other lint-systems api fmt deps clean build-and-lint-go
 
 help: ## print this list
 	@awk -F':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -30,10 +30,11 @@ run: ## build and run a three-node cluster on loopback; Ctrl-C stops it
 	@$(MAKE) --no-print-directory build
 	./bin/quorate demo
 
-# deps mostly waits for the network and the disk, so the steps that need only Go run alongside.
+# deps and e2e mostly wait, so steps that need only the processor run alongside.
 test: ## install the test dependencies, and run lint, unit and e2e
 	@$(MAKE) --no-print-directory -j2 deps build-and-lint-go
-	@$(MAKE) --no-print-directory -j1 lint-other unit e2e
+	@$(MAKE) --no-print-directory -j1 lint-other unit
+	@$(MAKE) --no-print-directory -j2 e2e lint-static
 
 build-and-lint-go: build
 	@$(MAKE) --no-print-directory lint-go
@@ -61,16 +62,18 @@ e2e: build ## test clusters of real processes with ZooKeeper and third-party cli
 	$(GO) test -vet=off -count=1 -p 1 -timeout 60m $$($(GO) list ./test/... | grep -v /test/sim$$); e2e=$$?; \
 	wait $$sim && exit $$e2e
 
-lint: lint-go lint-other ## run lint-go and lint-other
+lint: lint-go lint-static lint-other ## run lint-go, lint-static and lint-other
 
 # go mod tidy also needs modules that no build uses. If it cannot fetch them, it prints
 # an error and no diff, and the check passes.
-lint-go: api lint-systems ## run gofmt, go mod tidy, go vet, staticcheck, api and lint-systems
+lint-go: api lint-systems ## run gofmt, go mod tidy, go vet, api and lint-systems
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "these files need gofmt:"; echo "$$out"; exit 1; }
 	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
 	$(as_built) $(GO) vet ./...
 	$(as_built) $(GO) -C bench vet ./...
-	$(as_built) $(GO) tool -modfile=tools/go.mod staticcheck ./...
+
+lint-static: ## run staticcheck, at the lowest priority
+	$(as_built) nice -n 19 $(GO) tool -modfile=tools/go.mod staticcheck ./...
 
 lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
 	./scripts/lint.sh
