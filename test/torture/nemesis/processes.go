@@ -144,7 +144,7 @@ func move(a *Act) {
 	}
 	defer a.release(&a.config)
 	n := a.one()
-	if n == nil {
+	if n == nil || !a.reserveMove(n) {
 		return
 	}
 	ports, err := proc.Ports(1)

@@ -37,6 +37,7 @@ type World struct {
 	members []*proc.Node        // the other nodes of Cluster are spare nodes
 	busy    map[*proc.Node]bool // nodes that a fault is using
 	lost    []*proc.Node        // nodes that lost their disk and are not yet voters again
+	moved   []*proc.Node        // nodes whose new names the cluster may not know yet
 	zk      bool                // a fault is using ZooKeeper
 	config  bool                // a fault is changing the configuration
 	crowd   bool                // a fault has connected idle clients
@@ -115,27 +116,39 @@ func (w *World) release(inUse *bool) {
 func (w *World) reserveDiskLoss(n *proc.Node) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.lost) >= (len(w.members)-1)/2 {
+	if len(w.lost) >= (len(w.members)-1)/2 || slices.Contains(w.moved, n) {
 		return false
 	}
 	w.lost = append(w.lost, n)
 	return true
 }
 
-// Settle waits until every node that lost its disk is a voter again. Call it after all faults have
-// ended. Otherwise the next disk loss could destroy the majority.
+// reserveMove reports whether a node may get another name, and records the change. The cluster cannot
+// recognize a node that loses its disk and its name at the same time.
+func (w *World) reserveMove(n *proc.Node) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if slices.Contains(w.lost, n) {
+		return false
+	}
+	w.moved = append(w.moved, n)
+	return true
+}
+
+// Settle waits until every node that lost its disk or moved is a voter again. Call it after all faults
+// have ended. Otherwise the next disk loss could destroy the majority.
 func (w *World) Settle(ctx context.Context) error {
 	w.mu.Lock()
-	lost := slices.Clone(w.lost)
+	unsettled := len(w.lost) + len(w.moved)
 	w.mu.Unlock()
-	if len(lost) == 0 {
+	if unsettled == 0 {
 		return nil
 	}
 	if err := w.Whole(ctx); err != nil {
 		return err
 	}
 	w.mu.Lock()
-	w.lost = nil
+	w.lost, w.moved = nil, nil
 	w.mu.Unlock()
 	return nil
 }
