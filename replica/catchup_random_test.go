@@ -23,6 +23,7 @@ func TestRandomCatchUp(t *testing.T) {
 func randomCatchUp(t *testing.T, seed uint64, absences int) {
 	c := newCluster(t, seed, 3+2*int(seed%2))
 	defer c.closeAll()
+	defer c.checkRestores()
 	released := c.rng.IntN(2 * len(c.hosts)) // index of the host that loads snapshots like the first releases; out of range if there is none
 	delay := time.Duration(c.rng.Int64N(int64(20 * time.Second)))
 	begun := new(atomic.Int32)
@@ -64,6 +65,16 @@ func randomCatchUp(t *testing.T, seed uint64, absences int) {
 	stop()
 	load.Wait()
 	c.converge()
+}
+
+// checkRestores fails the test if a node has restored a state other than the one that the master
+// announced. A restart would hide that failure, or turn it into the loss of a voter.
+func (c *cluster) checkRestores() {
+	for _, h := range c.hosts {
+		if h.lines.has(": state is at index") {
+			c.t.Errorf("%s restored the files of another snapshot", h.name)
+		}
+	}
 }
 
 // trickle proposes 1 KB to the current leader at random intervals.

@@ -14,11 +14,13 @@ import (
 type fingerprint [sha256.Size]byte
 
 // fingerprintCache caches the fingerprints of snapshot files in memory, so that a resumed transfer
-// does not read a file twice. Snapshot files are immutable, so name, size and modification time
-// identify a file.
+// does not read a file twice. The path identifies a file: each checkpoint has a directory of its own
+// and never changes, and the entry of a staged file is dropped or replaced together with the file.
+// The name within the snapshot would not suffice. Two checkpoints can have different files with the
+// same name, size and modification time.
 type fingerprintCache struct {
 	mu    sync.Mutex
-	known map[string]cachedFingerprint // by file name within the snapshot
+	known map[string]cachedFingerprint // by path
 }
 
 type cachedFingerprint struct {
@@ -27,39 +29,40 @@ type cachedFingerprint struct {
 	sum     fingerprint
 }
 
-func (s *fingerprintCache) get(fs vfs.FS, path, name string) (fingerprint, bool) {
+func (s *fingerprintCache) get(fs vfs.FS, path string) (fingerprint, bool) {
 	info, err := fs.Stat(path)
 	if err != nil {
 		return fingerprint{}, false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	k, ok := s.known[name]
+	k, ok := s.known[path]
 	return k.sum, ok && k.size == info.Size() && k.changed.Equal(info.ModTime())
 }
 
-func (s *fingerprintCache) remember(fs vfs.FS, path, name string, sum fingerprint) {
+func (s *fingerprintCache) remember(fs vfs.FS, path string, sum fingerprint) {
 	info, err := fs.Stat(path)
-	if err != nil {
-		return
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err != nil {
+		delete(s.known, path)
+		return
+	}
 	if s.known == nil {
 		s.known = make(map[string]cachedFingerprint)
 	}
-	s.known[name] = cachedFingerprint{info.Size(), info.ModTime(), sum}
+	s.known[path] = cachedFingerprint{info.Size(), info.ModTime(), sum}
 }
 
-// keep drops all cache entries except those of the given files.
-func (s *fingerprintCache) keep(files []snapshotFile) {
+// keep drops all cache entries except those of the given paths.
+func (s *fingerprintCache) keep(paths []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.known
-	s.known = make(map[string]cachedFingerprint, len(files))
-	for _, f := range files {
-		if k, ok := old[f.name]; ok {
-			s.known[f.name] = k
+	s.known = make(map[string]cachedFingerprint, len(paths))
+	for _, path := range paths {
+		if k, ok := old[path]; ok {
+			s.known[path] = k
 		}
 	}
 }
@@ -68,10 +71,9 @@ func (s *fingerprintCache) keep(files []snapshotFile) {
 // fingerprints.
 func (s *fingerprintCache) clear() { s.keep(nil) }
 
-// fingerprint returns the fingerprint of the file at path. name is the file's name within the
-// snapshot.
-func (n *Node) fingerprint(path, name string) (fingerprint, error) {
-	if sum, ok := n.fingerprints.get(n.fs, path, name); ok {
+// fingerprint returns the fingerprint of the file at path.
+func (n *Node) fingerprint(path string) (fingerprint, error) {
+	if sum, ok := n.fingerprints.get(n.fs, path); ok {
 		return sum, nil
 	}
 	file, err := n.fs.Open(path)
@@ -84,6 +86,6 @@ func (n *Node) fingerprint(path, name string) (fingerprint, error) {
 		return fingerprint{}, err
 	}
 	sum := fingerprint(h.Sum(nil))
-	n.fingerprints.remember(n.fs, path, name, sum)
+	n.fingerprints.remember(n.fs, path, sum)
 	return sum, nil
 }

@@ -26,7 +26,7 @@ func TestFilesThatEndInTheirChecksum(t *testing.T) {
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-		sum, err := n.fingerprint("/META", "META")
+		sum, err := n.fingerprint("/META")
 		if err != nil {
 			t.Fatal(err)
 		}

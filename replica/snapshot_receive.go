@@ -191,14 +191,17 @@ func (d *download) begin() error {
 	if err != nil {
 		return err
 	}
+	var kept []string
 	for _, f := range found {
+		path := fs.PathJoin(dir, f.name)
 		if size, ok := want[f.name]; ok && size == f.size {
 			d.held[f.name] = true
-		} else if err := fs.Remove(fs.PathJoin(dir, f.name)); err != nil {
+			kept = append(kept, path)
+		} else if err := fs.Remove(path); err != nil {
 			return err
 		}
 	}
-	n.fingerprints.keep(d.files)
+	n.fingerprints.keep(kept)
 	if err := d.reuseLocalFiles(); err != nil {
 		return err
 	}
@@ -226,7 +229,7 @@ func (d *download) reply() error {
 				continue
 			}
 			put(appendText(nil, f.name))
-			sum, err := d.n.fingerprint(d.n.fs.PathJoin(d.n.path(dirStaging), f.name), f.name)
+			sum, err := d.n.fingerprint(d.n.fs.PathJoin(d.n.path(dirStaging), f.name))
 			if err != nil {
 				sum = fingerprint{} // matches no file, so the file is sent again
 			}
@@ -274,7 +277,7 @@ func (d *download) file(f snapshotFile) error {
 	if err := fs.Rename(path+partSuffix, path); err != nil {
 		return err
 	}
-	d.n.fingerprints.remember(fs, path, f.name, sum)
+	d.n.fingerprints.remember(fs, path, sum)
 	return nil
 }
 

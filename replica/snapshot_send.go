@@ -146,7 +146,11 @@ func (n *Node) streamCheckpoint(ctx context.Context, m *pb.Message, dir string) 
 	if err != nil {
 		return err
 	}
-	n.fingerprints.keep(files)
+	paths := make([]string, len(files))
+	for i, f := range files {
+		paths[i] = n.fs.PathJoin(dir, f.name)
+	}
+	n.fingerprints.keep(paths)
 	conn, err := n.mesh.Open(ctx, ID(m.GetTo()), streamSnapshot)
 	if err != nil {
 		return err
@@ -206,7 +210,7 @@ func (s stream) reply() (map[string]fingerprint, error) {
 
 func (n *Node) streamFile(s stream, path string, f snapshotFile, held map[string]fingerprint) error {
 	if sum, ok := held[f.name]; ok {
-		if own, err := n.fingerprint(path, f.name); err == nil && own == sum {
+		if own, err := n.fingerprint(path); err == nil && own == sum {
 			return s.send([]byte{1})
 		}
 	}
@@ -226,7 +230,7 @@ func (n *Node) streamFile(s stream, path string, f snapshotFile, held map[string
 	if k != f.size {
 		return fmt.Errorf("file has %d bytes, but the manifest lists %d", k, f.size)
 	}
-	n.fingerprints.remember(n.fs, path, f.name, fingerprint(sum.Sum(nil)))
+	n.fingerprints.remember(n.fs, path, fingerprint(sum.Sum(nil)))
 	return s.send(sum.Sum(nil))
 }
 
