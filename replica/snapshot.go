@@ -57,13 +57,20 @@ func (s *checkpoints) init(n *Node) { s.n = n }
 // during the transfer.
 func (l *loop) snapshot() (*pb.Snapshot, error) {
 	c := l.checkpoints.current
-	if c == nil || c.index < l.confIndex || c.index+1 < l.n.wal.FirstIndex() || c.index+1 < l.n.wal.Tail(l.catchUpBytes()/2) {
+	if c == nil || c.index < l.confIndex || c.index+1 < l.n.wal.FirstIndex() || l.outdated(c) {
 		l.checkpoints.wanted = true
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	c.idle = link.Now()
 	index, term := uint64(c.index), c.term
 	return &pb.Snapshot{Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: &index, Term: &term}}, nil
+}
+
+// outdated reports whether a new checkpoint should replace c, because the entries after c take more
+// than half of the retention limit. A checkpoint at the commit index is never outdated. No newer one
+// can be made, and the next commit may depend on the slave that waits for the snapshot.
+func (l *loop) outdated(c *checkpoint) bool {
+	return uint64(c.index) < l.commit && c.index+1 < l.n.wal.Tail(l.catchUpBytes()/2)
 }
 
 // make has the applier create the checkpoint that raft requested. The task runs after all entries
