@@ -17,8 +17,8 @@ const serialCores = 16
 type stage struct {
 	role, name string
 	function   string // the goroutine's main function, without the module path
-	// goroutines is the number of goroutines that run the function. A profile cannot tell them
-	// apart, so each is charged an equal part.
+	// goroutines is the number of goroutines that run the function. A profile does not distinguish
+	// them, so each is charged an equal part.
 	goroutines float64
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A layout tells which destinations the well-behaved clients use.
+// A layout selects the destinations of the well-behaved clients.
 type layout int
 
 const (
@@ -45,7 +45,7 @@ type scene struct {
 	received    <-chan error
 	lat         latencies
 
-	due      total // what the consumers must receive, including the disturbance's part of a shared queue
+	due      total // messages that the consumers must receive, including the disturbance's part of a shared queue
 	messages int64 // sent in the measured periods
 	took     time.Duration
 }

@@ -134,7 +134,7 @@ func (m *Machine) mayScan(v *view, s Source) bool {
 }
 
 // needsScan reports whether v, which has found no message in the window, should wait for a scan of s.
-// If v is further behind in the other source, it cannot receive what the scan finds yet. The scan
+// If v is further behind in the other source, it cannot receive the matching messages yet. The scan
 // must then stay within the budget.
 func (m *Machine) needsScan(v *view, s Source) bool {
 	return m.mayScan(v, s) && (m.scanBytes(s) > 0 || !m.reach(v, s.other()).Less(m.reach(v, s)))

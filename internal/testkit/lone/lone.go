@@ -75,7 +75,7 @@ func (h *Host) Cluster() string {
 }
 
 // lead bootstraps the cluster if necessary and starts elections until the node is the leader. It also
-// waits until the seat has the node's address. The leader records a new address in a log entry of its
+// waits until the member table has the node's address. The leader records a new address in a log entry of its
 // own, which would otherwise appear between the entries of a test.
 func (h *Host) lead() {
 	h.t.Helper()
