@@ -80,6 +80,10 @@ func (r *bodyRuns) clear() {
 // ownBody reads an unshared body from the index, and reads ahead if recent reads were sequential.
 // It returns pebble.ErrNotFound if there is no body.
 func (s *Store) ownBody(ix *index, q QueueID, p Pos) ([]byte, error) {
+	var k [posKeyLen]byte
+	if body, err := ix.retainedBody(appendPosKey(k[:0], q, inBodies, p)); body != nil || err != nil {
+		return body, err
+	}
 	body, follows := s.runs.take(ix, q, p)
 	if body != nil {
 		return body, nil

@@ -35,6 +35,9 @@ func (s *Store) Checkpoint(dir string) (applied wal.Index, term uint64, membersh
 		if err := ix.db.Checkpoint(dir); err != nil {
 			return err
 		}
+		if err := ix.retained.linkFiles(dir); err != nil {
+			return err
+		}
 		return writeCheckpointMeta(s.fs, dir, &m)
 	})
 	if err != nil {

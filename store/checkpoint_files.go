@@ -69,7 +69,7 @@ func Summarize(ctx context.Context, fs vfs.FS, dir string, verify bool, w io.Wri
 	}
 	s, err := ix.summary(&meta)
 	if err == nil && verify {
-		err = verifyIndex(ctx, ix.db, w)
+		err = verifyIndex(ctx, ix, w)
 	}
 	if err = errors.Join(err, ix.close()); err != nil {
 		return s, fmt.Errorf("checkpoint: %w", err)

@@ -96,6 +96,7 @@ func (t *idleCompactor) step(ctx context.Context) (more bool) {
 	t.s.mu.RUnlock()
 	u := t.s.Usage()
 	u.Used += u.Bin
+	u.Disk -= max(u.Retained-ix.retained.live.Load(), 0) // compactions do not free retained segments
 	busy := !t.quiet.Load() && u.Disk-u.Used < min(t.s.garbageLimit.Load(), busyGarbage+u.Used/4)
 	if busy || !hasGarbage(u.Disk, u.Used) {
 		return false

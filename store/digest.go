@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -25,6 +26,7 @@ func (s *Store) Digest() (at wal.Index, sum [sha256.Size]byte, err error) {
 	var ix *index
 	meta, err := s.atState(func(i *index, _ metaRecord) error {
 		i.users.Add(1)
+		i.retained.pins.Add(1)
 		ix, snap = i, i.db.NewSnapshot()
 		return nil
 	})
@@ -32,7 +34,8 @@ func (s *Store) Digest() (at wal.Index, sum [sha256.Size]byte, err error) {
 		return 0, sum, fmt.Errorf("digest: %w", err)
 	}
 	defer ix.users.Done()
-	d := digester{r: snap, h: sha256.New()}
+	defer ix.retained.pins.Add(-1)
+	d := digester{ix: ix, r: snap, h: sha256.New()}
 	err = errors.Join(d.run(), snap.Close())
 	if err != nil {
 		return 0, sum, fmt.Errorf("digest: %w", err)
@@ -41,9 +44,10 @@ func (s *Store) Digest() (at wal.Index, sum [sha256.Size]byte, err error) {
 }
 
 type digester struct {
-	r pebble.Reader
-	h hash.Hash
-	b []byte
+	ix *index
+	r  pebble.Reader
+	h  hash.Hash
+	b  []byte
 }
 
 func (d *digester) numbers(v ...uint64) {
@@ -139,18 +143,18 @@ func (d *digester) queue(q *queue) error {
 		if e.shared {
 			return d.shared(e.body, uint64(e.size))
 		}
-		return d.value(appendPosKey(nil, q.home, inBodies, p))
+		return d.body(appendPosKey(nil, q.home, inBodies, p))
 	})
 }
 
-// value hashes the value of key k. A missing key is an error.
-func (d *digester) value(k []byte) error {
-	v, c, err := d.r.Get(k)
-	if err != nil {
+func (d *digester) write(b []byte) { d.h.Write(b) }
+
+// body hashes the unshared body with key k. A missing body is an error.
+func (d *digester) body(k []byte) error {
+	if err := d.ix.visitBody(d.r, k, d.write); err != nil {
 		return fmt.Errorf("%w: key %x: %w", ErrCorrupt, k, err)
 	}
-	d.h.Write(v)
-	return c.Close()
+	return nil
 }
 
 // shared hashes the chunks of a shared body in order.
@@ -158,13 +162,7 @@ func (d *digester) shared(id bodyID, size uint64) error {
 	if size == 0 {
 		return nil
 	}
-	lo := appendBodyID([]byte{keyChunk}, id)
-	var n uint64
-	err := scan(d.r, lo, after(lo), func(_, v []byte) error {
-		n += uint64(len(v))
-		d.h.Write(v)
-		return nil
-	})
+	n, err := d.ix.visitChunks(d.r, id, math.MaxUint32, d.write)
 	if err == nil && n != size {
 		err = fmt.Errorf("%w: shared body %d/%d has %d of %d bytes", ErrCorrupt, id.index, id.offset, n, size)
 	}

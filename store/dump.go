@@ -43,6 +43,14 @@ func describe(k, v []byte) string {
 			return bad(err)
 		}
 		return fmt.Sprintf("bodies ahead: queues %d", q)
+	case k[0] == keyRetained:
+		g, err := decodeRetained(k, v)
+		if err != nil {
+			return bad(err)
+		}
+		return fmt.Sprintf("retained generation %d: %d bytes of bodies in %v, body keys %x", g.index, g.bytes, g.files, g.spans)
+	case k[0] == keyLocations && len(k) > 9:
+		return fmt.Sprintf("retained generation %d: locations up to body key %x: %d bytes", binary.BigEndian.Uint64(k[1:]), k[9:], len(v))
 	case k[0] == keyQueue && len(k) == 9:
 		q, err := decodeQueue(v)
 		if err != nil {

@@ -17,21 +17,21 @@ const aheadBatch = 1 << 20
 
 // A flush writes one generation to the index.
 type flush struct {
-	s        *Store
-	ctx      context.Context
-	ix       *index
-	sl       *sealed
-	live     map[bodyID]bool // for each shared body that the generation touched, whether it is still referenced
-	b        *pebble.Batch
-	k, v     []byte           // scratch buffers
-	inTables map[QueueID]bool // queues whose bodies were written as separate tables
-	err      error
+	s       *Store
+	ctx     context.Context
+	ix      *index
+	sl      *sealed
+	live    map[bodyID]bool // for each shared body that the generation touched, whether it is still referenced
+	b       *pebble.Batch
+	k, v    []byte           // scratch buffers
+	written map[QueueID]bool // queues whose bodies are retained or were written as separate tables
+	err     error
 
 	records, entries, bodies emptiedQueues
 
-	log            logBodies
-	chunks         []keyedChunk // the new chunks of shared bodies
-	sharedInTables bool         // the chunks were written as separate tables
+	log       logBodies
+	chunks    []keyedChunk // the new chunks of shared bodies that remain to be written
+	retention *retention   // nil if all bodies are copied
 }
 
 // writeGeneration advances the index to the state at the end of the generation. It writes the
@@ -66,13 +66,19 @@ func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) erro
 		return errors.Join(err, f.b.Close())
 	}
 	f.del([]byte{keyAhead})
+	f.retainedRecords()
+	sl.meta.retained = f.retention != nil || len(ix.retained.generations) > 0
 	f.v = sl.meta.append(f.v[:0])
 	f.set([]byte{keyMeta}, f.v)
 	if f.err != nil {
 		return errors.Join(f.err, f.b.Close())
 	}
-	if err := ix.db.Apply(f.b, noSync); err != nil {
+	if err := ix.applyDeletions(f.b); err != nil {
 		return err
+	}
+	if f.retention != nil {
+		g := f.retention.gen // a copy, which does not keep the plan in memory
+		ix.retained.add(&g)
 	}
 	return s.flushIndex(ctx, ix)
 }

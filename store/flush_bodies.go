@@ -75,7 +75,10 @@ func (f *flush) sharedRefs() {
 // writeBodies writes the bodies of the messages that are still pending at the end of the
 // generation. The bodies reach the index before the generation's other changes.
 func (f *flush) writeBodies() error {
-	f.chunks = f.newChunks()
+	f.chunks, f.written = f.newChunks(), make(map[QueueID]bool)
+	if err := f.retainBodies(); err != nil {
+		return err
+	}
 	defer f.log.release()
 	if err := f.log.hold(f.bodiesInLog()); err != nil {
 		return err
@@ -90,7 +93,7 @@ func (f *flush) writeBodies() error {
 		return f.push(aheadBatch)
 	}
 	for _, d := range f.sl.gen.deltas {
-		if d.deleted || f.inTables[d.queue.home] {
+		if d.deleted || f.written[d.queue.home] {
 			continue
 		}
 		for i := range d.lanes {
@@ -99,10 +102,8 @@ func (f *flush) writeBodies() error {
 			}
 		}
 	}
-	if !f.sharedInTables {
-		if err := f.sharedBodies(set); err != nil {
-			return err
-		}
+	if err := f.sharedBodies(set); err != nil {
+		return err
 	}
 	return f.push(0)
 }
@@ -127,6 +128,14 @@ func (f *flush) newChunks() []keyedChunk {
 	return chunks
 }
 
+// chunkBytes returns the total size of the chunks that remain to be written.
+func (f *flush) chunkBytes() (n int64) {
+	for _, c := range f.chunks {
+		n += int64(c.size)
+	}
+	return n
+}
+
 // sharedBodies calls set for each new chunk of a shared body, in key order.
 func (f *flush) sharedBodies(set func(k, v []byte) error) error {
 	for _, c := range f.chunks {
@@ -144,6 +153,9 @@ func (f *flush) sharedBodies(set func(k, v []byte) error) error {
 // bodiesInLog returns the bodies to write that are only in the log.
 func (f *flush) bodiesInLog() (bodies []logRange) {
 	for _, d := range f.sl.gen.deltas {
+		if f.written[d.queue.home] {
+			continue
+		}
 		for i := range d.lanes {
 			d.lanes[i].added.from(0, func(e *entry) bool {
 				if e.size > 0 && e.state&(entryShared|entryMemory) == 0 {

@@ -37,14 +37,14 @@ func (ix *index) nextSplit(key []byte) []byte {
 	return nil
 }
 
-// splitKeys returns, in ascending order, the keys that separate the backlogs of deep queues from
-// the keys that the generation writes.
+// splitKeys returns, in ascending order, the keys that separate the backlogs of deep queues and
+// the locations of retained bodies from the keys that the generation writes.
 func (f *flush) splitKeys() [][]byte {
 	deep := f.s.deepQueues()
-	if len(deep) == 0 {
+	if len(deep) == 0 && len(f.ix.retained.generations) == 0 {
 		return nil
 	}
-	keys := [][]byte{{keyChunk}, {keyChunk + 1}, {inBodies}}
+	keys := [][]byte{{keyChunk}, {keyChunk + 1}, {keyLocations}, {inBodies}}
 	for _, home := range deep {
 		for _, part := range []byte{inEntries, inBodies} {
 			lo, hi := partRange(home, part)

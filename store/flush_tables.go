@@ -29,10 +29,11 @@ const tablePrefix = "ahead-"
 
 // tables builds table files in the database's directory for ingestion.
 type tables struct {
-	ix     *index
-	paths  []string
-	w      *sstable.Writer
-	buffer *bufio.Writer
+	ix       *index
+	category vfs.DiskWriteCategory // compactionCategory if the tables must leave the reserved space free
+	paths    []string
+	w        *sstable.Writer
+	buffer   *bufio.Writer
 }
 
 // set adds a value. Keys must be in ascending order within a table.
@@ -53,7 +54,7 @@ func (t *tables) set(k, v []byte) error {
 
 func (t *tables) begin() error {
 	path := t.ix.fs.PathJoin(t.ix.dir, fmt.Sprintf("%s%d", tablePrefix, len(t.paths)))
-	file, err := t.ix.fs.Create(path, vfs.WriteCategoryUnspecified)
+	file, err := t.ix.fs.Create(path, t.category)
 	if err != nil {
 		return err
 	}
@@ -120,8 +121,11 @@ func (t *tables) abandon(err error) error {
 	return err
 }
 
-// sweep removes tables that a crash left behind.
+// sweep removes tables and linked segments that a crash left behind.
 func (ix *index) sweep() error {
+	if err := ix.retained.removeUnusedFiles(); err != nil {
+		return err
+	}
 	names, err := ix.fs.List(ix.dir)
 	if err != nil {
 		return err
@@ -140,13 +144,12 @@ func (ix *index) sweep() error {
 // if they reach it together. The same ingestion writes the marker that lets recovery delete these
 // bodies after a crash.
 func (f *flush) writeBodyTables() error {
-	t := &tables{ix: f.ix}
-	f.inTables = make(map[QueueID]bool)
+	t := &tables{ix: f.ix, category: vfs.WriteCategoryUnspecified}
 	for _, d := range f.sl.gen.deltas {
-		if d.deleted || d.bodies() < f.s.o.Table {
+		if d.deleted || f.written[d.queue.home] || d.bodies() < f.s.o.Table {
 			continue
 		}
-		f.inTables[d.queue.home] = true
+		f.written[d.queue.home] = true
 		for i := range d.lanes {
 			if err := f.ownBodies(d.queue.home, &d.lanes[i], t.set); err != nil {
 				return t.abandon(err)
@@ -156,14 +159,11 @@ func (f *flush) writeBodyTables() error {
 			return t.abandon(err)
 		}
 	}
-	shared := int64(0)
-	for _, c := range f.chunks {
-		shared += int64(c.size)
-	}
-	if f.sharedInTables = shared >= f.s.o.Table; f.sharedInTables {
+	if f.chunkBytes() >= f.s.o.Table {
 		if err := errors.Join(f.sharedBodies(t.set), t.cut()); err != nil {
 			return t.abandon(err)
 		}
+		f.chunks = nil
 	}
 	if len(t.paths) == 0 {
 		return nil

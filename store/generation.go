@@ -1,6 +1,8 @@
 package store
 
 import (
+	"time"
+
 	"github.com/quorate/quorate/wal"
 )
 
@@ -27,6 +29,8 @@ type generation struct {
 	freed     int64 // bytes of removed older messages, which occupy the index until this generation is written
 	overcount int64 // bytes of new shared bodies, counted once for each reference after the first
 	last      wal.Index
+
+	halfFull time.Time // when unwritten first reached half of Options.RetainMin; see burstTime
 }
 
 // account adds an entry to the generation's sizes if sign is 1, and subtracts it if sign is -1.

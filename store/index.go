@@ -29,6 +29,7 @@ type index struct {
 	table       sstable.WriterOptions // options for tables that are built outside Pebble and ingested
 	tableSize   uint64                // approximate maximum size of such a table
 	db          *pebble.DB
+	retained    retainedLog
 	compactions *compactionScheduler
 	users       sync.WaitGroup // active readers; incremented under Store.mu while this is the current index
 	once        sync.Once
@@ -49,6 +50,7 @@ func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, erro
 // newIndex returns an unopened index and the options for opening it.
 func newIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, *pebble.Options) {
 	ix := &index{dir: dir, aborted: make(chan struct{}), compactions: newCompactionScheduler()}
+	ix.retained.fs, ix.retained.corrupt = fs, fail
 	return ix, indexOptions(fs, o, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions})
 }
 
@@ -61,7 +63,11 @@ func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (
 	}
 	ix.fs, ix.table = po.FS, po.MakeWriterOptions(0, ix.db.TableFormat())
 	ix.table.BlockSize = tableBlock
-	if err := ix.sweep(); err != nil {
+	err := ix.retained.checkFiles()
+	if err == nil {
+		err = ix.sweep()
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open index %s: %w", fs.PathBase(dir), err), ix.close())
 	}
 	return ix, nil
@@ -75,10 +81,15 @@ func (ix *index) open(dir string, po *pebble.Options) error {
 		// Pebble's default file cache would keep at least 64 files open.
 		po.FileCache = pebble.NewFileCache(1, po.MaxOpenFiles)
 		defer po.FileCache.Unref() // the database holds its own reference
-		if ix.db, err = pebble.Open(dir, po); err == nil {
-			c.start()
+		if ix.db, err = pebble.Open(dir, po); err != nil {
+			return err
 		}
-		return err
+		c.start()
+		ix.retained.dir = dir
+		if err := ix.retained.load(ix.db); err != nil {
+			return errors.Join(err, ix.db.Close())
+		}
+		return nil
 	})
 }
 
@@ -144,6 +155,7 @@ func (ix *index) close() error {
 		default:
 			err = ix.unlessAborted(func() error {
 				ix.users.Wait()
+				ix.retained.open.closeAll()
 				return ix.db.Close()
 			})
 		}
@@ -185,16 +197,6 @@ func (ix *index) entry(q QueueID, p Pos) (entryRecord, error) {
 		return entryRecord{}, err
 	}
 	return decodeEntry(b)
-}
-
-// ownBody reads an unshared body. It returns pebble.ErrNotFound if there is none.
-func (ix *index) ownBody(q QueueID, p Pos) ([]byte, error) {
-	var k [posKeyLen]byte
-	return ix.get(appendPosKey(k[:0], q, inBodies, p))
-}
-
-func (ix *index) chunk(id bodyID, n uint32) ([]byte, error) {
-	return ix.get(appendChunkKey(nil, id, n))
 }
 
 // scan calls f for each key in [lo, hi). f must not retain its arguments.

@@ -23,6 +23,8 @@ import (
 //	'j' job:8                             due time of that job
 //	'i' n:8                               n-th message ID, for duplicate detection
 //	'x' n:8                               outcome of the n-th completed XA branch
+//	'l' index:8                           retained generation: its log segments and body keys
+//	'y' index:8 key                       locations of its bodies, up to that body key
 const (
 	keyMeta          = 'm'
 	keyAhead         = 'a'
@@ -37,6 +39,8 @@ const (
 	keyJob           = 'j'
 	keySentID        = 'i'
 	keyBranchOutcome = 'x'
+	keyRetained      = 'l'
+	keyLocations     = 'y'
 
 	// Unshared bodies sort after all other keys. Tables with small values therefore do not span
 	// them, and compacting those tables does not rewrite bodies.

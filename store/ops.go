@@ -87,6 +87,9 @@ const (
 	// HandoverVersion is the version from which a new master imports the volatile state of a planned
 	// transfer. Nodes only report it to each other. It adds no operation and is never logged.
 	HandoverVersion = 5
+	// RetainVersion is the version from which a node can install a snapshot with retained log
+	// segments. Like HandoverVersion, it is only reported and never logged.
+	RetainVersion = 6
 	// baseVersion is the batch version that every possible member can read.
 	baseVersion = 2
 )

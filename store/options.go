@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"log/slog"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -24,6 +25,13 @@ type Options struct {
 	// GenerationBodies is the number of body bytes that a generation copies into memory. The default
 	// is 14 MiB, and a negative value means none. Other bodies are read from the log on demand.
 	GenerationBodies int64
+
+	// RetainedLog returns the number of bytes of log segments that the store may retain during a
+	// burst, instead of copying the bodies in them. If RetainedLog is nil, the limit is 0. The function
+	// must not block. The log must be a SegmentLog, and GenerationBodies must be negative.
+	RetainedLog func() int64
+	RetainMin   int64         // bytes of pending bodies that a generation needs to be retained; default 16 MiB
+	RetainTime  time.Duration // time after the last burst at which the retained bodies are copied; default 1 minute
 
 	Cache    int64 // size of the index's block cache; default 16 MiB
 	MemTable int64 // size of each of the index's two memtables; default 16 MiB
@@ -63,6 +71,11 @@ func (o Options) withDefaults() Options {
 	def(&o.GenerationEntries, 500_000)
 	def(&o.GenerationFreed, 32<<20)
 	o.GenerationBodies = cmp.Or(o.GenerationBodies, 14<<20)
+	def(&o.RetainMin, 16<<20)
+	o.RetainTime = cmp.Or(o.RetainTime, time.Minute)
+	if o.RetainedLog == nil {
+		o.RetainedLog = func() int64 { return 0 }
+	}
 	def(&o.Cache, 16<<20)
 	def(&o.MemTable, 16<<20)
 	def(&o.Table, 1<<20)

@@ -83,6 +83,7 @@ type metaRecord struct {
 	ids            idCounters
 	level          uint64
 	branchOutcomes uint64 // serial number of the next branch outcome
+	retained       bool   // some bodies are in retained log segments
 }
 
 // jobCounters holds the totals over all jobs.
@@ -94,7 +95,8 @@ type jobCounters struct {
 
 // append encodes the record. Version 2 adds the counters of jobs and message IDs, and is written
 // once they differ from their defaults. Version 3 adds the format version and the number of
-// completed branches, and is written once either is nonzero.
+// completed branches, and is written once either is nonzero. Version 4 has the same fields. It is
+// written while log segments are retained, so that earlier releases reject the index.
 func (m *metaRecord) append(b []byte) []byte {
 	version := byte(recordVersion)
 	if m.jobs.lastJob != 0 || m.ids != (idCounters{limit: defaultSentIDs}) {
@@ -102,6 +104,9 @@ func (m *metaRecord) append(b []byte) []byte {
 	}
 	if m.level != 0 || m.branchOutcomes != 0 {
 		version = 3
+	}
+	if m.retained {
+		version = 4
 	}
 	b = append(b, version)
 	for _, v := range []uint64{uint64(m.applied), m.term, uint64(m.leaderTerm.index), m.leaderTerm.term, m.leaderTerm.node,
@@ -114,7 +119,7 @@ func (m *metaRecord) append(b []byte) []byte {
 			b = binary.AppendUvarint(b, v)
 		}
 	}
-	if version == 3 {
+	if version >= 3 {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, m.level), m.branchOutcomes)
 	}
 	return b
@@ -122,8 +127,8 @@ func (m *metaRecord) append(b []byte) []byte {
 
 func decodeMeta(b []byte) (metaRecord, error) {
 	r := reader{b: b}
-	version := r.versionUpTo(3)
-	m := metaRecord{applied: wal.Index(r.uvarint()), term: r.uvarint(), ids: idCounters{limit: defaultSentIDs}}
+	version := r.versionUpTo(4)
+	m := metaRecord{retained: version == 4, applied: wal.Index(r.uvarint()), term: r.uvarint(), ids: idCounters{limit: defaultSentIDs}}
 	m.leaderTerm = termRecord{wal.Index(r.uvarint()), r.uvarint(), r.uvarint(), int64(r.uvarint())}
 	m.lastQueue, m.clock, m.limit = QueueID(r.uvarint()), r.uvarint(), r.uvarint()
 	if n := r.uvarint(); n > 0 {
@@ -133,7 +138,7 @@ func decodeMeta(b []byte) (metaRecord, error) {
 		m.jobs = jobCounters{JobID(r.uvarint()), r.uvarint(), r.uvarint()}
 		m.ids = idCounters{r.uvarint(), r.uvarint(), r.uvarint()}
 	}
-	if version == 3 {
+	if version >= 3 {
 		m.level, m.branchOutcomes = r.uvarint(), r.uvarint()
 	}
 	return m, r.end()

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/wal"
 )
 
 // A preparedIndex is an opened and verified index, next to the current one, that Restore can switch
@@ -221,7 +222,7 @@ func linkAll(ctx context.Context, fs vfs.FS, from, to string) error {
 
 // isTable reports whether an index file is immutable.
 func isTable(name string) bool {
-	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob")
+	return strings.HasSuffix(name, ".sst") || strings.HasSuffix(name, ".blob") || strings.HasSuffix(name, wal.LinkExt)
 }
 
 func syncFile(fs vfs.FS, name string) error {

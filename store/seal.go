@@ -65,6 +65,9 @@ func (s *Store) Settle(index wal.Index, term uint64, membership []byte) {
 	}
 	s.mu.active.last = index
 	s.mu.active.log += 32
+	if g := s.mu.active; g.unwritten >= s.o.RetainMin/2 && g.halfFull.IsZero() {
+		g.halfFull = time.Now()
+	}
 	full := s.fullLocked()
 	s.mu.Unlock()
 	if full {

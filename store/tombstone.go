@@ -35,7 +35,7 @@ func (ix *index) cleanTombstone() (more bool, overcount int64, err error) {
 		return false, 0, errors.Join(err, c.b.Close())
 	}
 	defer ix.cleaned.Store(true)
-	return true, c.overcount, ix.db.Apply(c.b, noSync)
+	return true, c.overcount, ix.applyDeletions(c.b)
 }
 
 func (ix *index) firstTombstone() (id QueueID, upTo Seq, ok bool, err error) {

@@ -10,6 +10,7 @@ import (
 // Usage holds the resource usage and statistics of a store.
 type Usage struct {
 	Disk      int64 // bytes of the index's files
+	Retained  int64 // the part of Disk that retained log segments use
 	Used      int64 // file bytes that the pending messages need: Disk without the bin and without garbage
 	Overlay   int64 // bytes of memory used by the generations
 	Bodies    int64 // the part of Overlay that bodies use
@@ -69,7 +70,8 @@ func (s *Store) Usage() Usage {
 	}
 	defer ix.users.Done()
 	counted := int64(u.Bytes+u.JobBytes) + int64(u.Messages+u.Jobs)*entryCost + binned
-	u.Disk = ix.diskUsage()
+	u.Retained = ix.retained.size.Load()
+	u.Disk = ix.diskUsage() + u.Retained
 	u.Used = s.sizes.estimate(s, ix, counted, overcount, logged)
 	if binned > 0 {
 		u.Bin = int64(float64(u.Used) * (float64(binned) / float64(counted)))
@@ -127,10 +129,11 @@ func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged
 	if p.ix != ix {
 		p.ix, p.tables = ix, tableSizes{}
 	}
+	retained := ix.retained.live.Load()
 	if !p.tables.known || time.Since(p.at) > tableSizesMaxAge {
 		first := !p.tables.known
 		p.tables, p.at = ix.tableSizes(), time.Now()
-		switch more := counted - overcount - p.tables.raw - logged; {
+		switch more := counted - overcount - p.tables.raw - retained - logged; {
 		case more <= 0 || !first:
 		case p.tables.known:
 			// If the messages total more bytes than the tables and the log hold, the excess must
@@ -147,8 +150,8 @@ func (p *sizeEstimator) estimate(s *Store, ix *index, counted, overcount, logged
 		}
 	}
 	need := max(counted-overcount, 0)
-	if t := &p.tables; t.files < t.raw {
-		need = int64(float64(need) / float64(t.raw) * float64(t.files))
+	if t := &p.tables; t.files < t.raw && need > retained { // retained bodies are not compressed
+		need = retained + int64(float64(need-retained)/float64(t.raw)*float64(t.files))
 	}
 	return need
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -21,7 +22,7 @@ func Verify(fs vfs.FS, dir string, w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	return errors.Join(verifyIndex(context.Background(), ix.db, w), ix.close())
+	return errors.Join(verifyIndex(context.Background(), ix, w), ix.close())
 }
 
 func openReadOnly(fs vfs.FS, dir string) (*index, error) {
@@ -54,15 +55,15 @@ func (f snapshotFS) Lock(name string) (io.Closer, error) {
 }
 
 // verify checks the whole index and returns an error if it is inconsistent.
-func (ix *index) verify(ctx context.Context) error { return verifyIndex(ctx, ix.db, io.Discard) }
+func (ix *index) verify(ctx context.Context) error { return verifyIndex(ctx, ix, io.Discard) }
 
-func verifyIndex(ctx context.Context, db pebble.Reader, w io.Writer) error {
-	st, err := readState(db)
+func verifyIndex(ctx context.Context, ix *index, w io.Writer) error {
+	st, err := readState(ix.db)
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	v := verifier{ctx: ctx, db: db, w: w, st: &st, tombstones: make(map[QueueID]Seq), homes: st.homes()}
-	for _, f := range []func() error{v.readTombstones, v.queues, v.strays, v.jobs, v.refs, v.chunks} {
+	v := verifier{ctx: ctx, ix: ix, db: ix.db, w: w, st: &st, tombstones: make(map[QueueID]Seq), homes: st.homes()}
+	for _, f := range []func() error{ix.retained.checkFiles, v.readTombstones, v.queues, v.strays, v.jobs, v.refs, v.chunks} {
 		if err := f(); err != nil {
 			return fmt.Errorf("verify: %w", err)
 		}
@@ -77,6 +78,7 @@ func verifyIndex(ctx context.Context, db pebble.Reader, w io.Writer) error {
 
 type verifier struct {
 	ctx        context.Context // cancels the verification
+	ix         *index
 	db         pebble.Reader
 	w          io.Writer
 	st         *state
@@ -180,11 +182,18 @@ func (v *verifier) ownBody(id QueueID, p Pos, e *entryRecord, bodies *pebble.Ite
 	for bodies.Valid() && string(bodies.Key()) < string(k) {
 		bodies.Next()
 	}
-	if !bodies.Valid() || string(bodies.Key()) != string(k) {
+	b, err := v.ix.retainedBody(k)
+	switch {
+	case errors.Is(err, ErrCorrupt):
+		v.report("queue %d: message %s: %v", id, p, err)
+		return nil
+	case b != nil || err != nil:
+	case bodies.Valid() && string(bodies.Key()) == string(k):
+		b, err = bodies.ValueAndErr()
+	default:
 		v.report("queue %d: message %s is missing its body of %d bytes", id, p, e.size)
 		return bodies.Error()
 	}
-	b, err := bodies.ValueAndErr()
 	if err == nil && len(b) != int(e.size) {
 		v.report("queue %d: message %s has a body of %d bytes, not %d", id, p, len(b), e.size)
 	}
@@ -210,9 +219,7 @@ func (v *verifier) sharedEntry(id QueueID, p Pos, e *entryRecord) error {
 }
 
 func (v *verifier) sharedSize(id bodyID, size uint64) error {
-	lo := appendBodyID([]byte{keyChunk}, id)
-	var n uint64
-	err := v.scan(lo, after(lo), func(_, b []byte) error { n += uint64(len(b)); return nil })
+	n, err := v.ix.visitChunks(v.db, id, math.MaxUint32, func([]byte) {})
 	if err == nil && n != size {
 		v.report("body %d/%d has %d bytes, not %d", id.index, id.offset, n, size)
 	}
@@ -222,9 +229,7 @@ func (v *verifier) sharedSize(id bodyID, size uint64) error {
 // uploadSize checks the size of an upload. It ignores parts beyond the recorded count, because they
 // belong to a generation that was not written completely.
 func (v *verifier) uploadSize(u uploadState) error {
-	var n uint64
-	err := v.scan(appendChunkKey(nil, u.body, 0), appendChunkKey(nil, u.body, u.parts),
-		func(_, b []byte) error { n += uint64(len(b)); return nil })
+	n, err := v.ix.visitChunks(v.db, u.body, u.parts, func([]byte) {})
 	if err == nil && n != u.size {
 		v.report("upload at %d/%d has %d bytes, not %d", u.body.index, u.body.offset, n, u.size)
 	}

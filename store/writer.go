@@ -8,11 +8,15 @@ import (
 )
 
 // writer is the only goroutine that writes to the index. It writes closed generations. Between them
-// it cleans up tombstones and starts compactions to reclaim space.
+// it cleans up tombstones and releases retained log segments. It also starts compactions to reclaim
+// space.
 type writer struct {
 	s    *Store
 	jobs chan flushJob
 	stop func() // stops the writer and waits for it, unless the index has failed; may be called more than once
+
+	lastBurst  time.Time // when the last generation of a burst was written, or the writer started
+	cannotLink bool      // linking a log segment has failed
 }
 
 // A flushJob is a closed generation to write, with an optional function to call afterward.
@@ -23,7 +27,7 @@ type flushJob struct {
 
 func (w *writer) start(s *Store) {
 	ctx, cancel := context.WithCancel(context.Background())
-	w.s, w.jobs = s, make(chan flushJob, 1)
+	w.s, w.jobs, w.lastBurst = s, make(chan flushJob, 1), time.Now()
 	done := make(chan struct{})
 	s.mu.RLock()
 	aborted := s.mu.ix.aborted
@@ -46,6 +50,12 @@ func (w *writer) run(ctx context.Context) {
 	defer tick.Stop()
 	t := idleCompactor{s: w.s}
 	defer t.wait()
+	var release <-chan time.Time // fires when the next step is due; nil if none is scheduled
+	scheduleRelease := func() {
+		if release == nil {
+			release = time.After(0)
+		}
+	}
 	tombstones := true // an earlier run may have left tombstones
 	for {
 		if tombstones {
@@ -57,6 +67,7 @@ func (w *writer) run(ctx context.Context) {
 			default:
 				if tombstones = w.clean(); !tombstones {
 					t.start(ctx)
+					scheduleRelease()
 				}
 			}
 			continue
@@ -69,6 +80,12 @@ func (w *writer) run(ctx context.Context) {
 			tombstones = true
 		case <-tick.C:
 			t.poll(ctx)
+			scheduleRelease()
+		case <-release:
+			release = nil
+			if more, delay := w.releaseStep(ctx, t.quiet.Load()); more {
+				release = time.After(delay)
+			}
 		}
 	}
 }

@@ -128,9 +128,9 @@ func (l *Log) publish(entries []Entry, at int64) {
 	for k := range entries {
 		e := &entries[k]
 		s.addIndexPoint(e.Index, at)
-		at += int64(aligned(entryHead + len(e.Data)))
 		l.mu.terms.append(e.Index, e.Term)
-		l.mu.recent.push(*e)
+		l.mu.recent.push(cachedEntry{*e, at})
+		at += int64(aligned(entryHead + len(e.Data)))
 		l.mu.last = e.Index
 	}
 }

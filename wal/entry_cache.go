@@ -7,14 +7,20 @@ const entryOverhead = 64
 // entryCache is a ring buffer of the most recent entries, limited by total size. Followers that
 // keep up are served entirely from it.
 type entryCache struct {
-	ring  []Entry // length is a power of two, or zero
-	head  int     // slot of the oldest entry
+	ring  []cachedEntry // length is a power of two, or zero
+	head  int           // slot of the oldest entry
 	n     int
 	bytes int64
 	limit int64
 }
 
-func (r *entryCache) slot(k int) *Entry { return &r.ring[(r.head+k)&(len(r.ring)-1)] }
+// A cachedEntry is an entry with the offset of its record in the segment.
+type cachedEntry struct {
+	Entry
+	offset int64
+}
+
+func (r *entryCache) slot(k int) *cachedEntry { return &r.ring[(r.head+k)&(len(r.ring)-1)] }
 
 // first returns the index of the oldest cached entry. ok is false if the cache is empty.
 func (r *entryCache) first() (i Index, ok bool) {
@@ -25,9 +31,9 @@ func (r *entryCache) first() (i Index, ok bool) {
 }
 
 // at returns entry i, which must be in the cache.
-func (r *entryCache) at(i Index) Entry { return *r.slot(int(i - r.slot(0).Index)) }
+func (r *entryCache) at(i Index) cachedEntry { return *r.slot(int(i - r.slot(0).Index)) }
 
-func (r *entryCache) push(e Entry) {
+func (r *entryCache) push(e cachedEntry) {
 	if r.n == len(r.ring) {
 		r.grow()
 	}
@@ -41,7 +47,7 @@ func (r *entryCache) push(e Entry) {
 }
 
 func (r *entryCache) grow() {
-	bigger := make([]Entry, max(64, 2*len(r.ring)))
+	bigger := make([]cachedEntry, max(64, 2*len(r.ring)))
 	for k := range r.n {
 		bigger[k] = *r.slot(k)
 	}
@@ -52,7 +58,7 @@ func (r *entryCache) grow() {
 func (r *entryCache) evict(k int) {
 	e := r.slot(k)
 	r.bytes -= entryOverhead + int64(len(e.Data))
-	*e = Entry{}
+	*e = cachedEntry{}
 	r.n--
 }
 

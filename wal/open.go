@@ -142,6 +142,7 @@ func (l *Log) repair(img *image) error {
 }
 
 func (l *Log) adopt(img *image) {
+	assumeLinked(img.segments)
 	l.mu.segments = img.segments
 	l.mu.terms = img.terms
 	l.mu.last = img.last

@@ -74,6 +74,7 @@ type readRequest struct {
 	bytesLeft int64 // remaining size budget
 	full      bool
 	out       []Entry
+	offset    int64 // of the last record that was read from a file
 }
 
 // reserve reports whether another entry with n data bytes fits into the result, and if so deducts
@@ -101,7 +102,7 @@ func (r *readRequest) takeRecent(c *entryCache) {
 		r.out = make([]Entry, 0, n)
 	}
 	for ; r.lo < r.hi; r.lo++ {
-		e := c.at(r.lo)
+		e := c.at(r.lo).Entry
 		if !r.reserve(len(e.Data)) {
 			return
 		}
@@ -161,7 +162,7 @@ func (l *Log) readSegment(s *segment, r *readRequest, until Index, off, end int6
 			return nil
 		}
 		e.Data = append([]byte(nil), e.Data...)
-		r.out = append(r.out, e)
+		r.out, r.offset = append(r.out, e), rec.off
 		r.lo++
 	}
 	return nil

@@ -13,6 +13,8 @@ type segment struct {
 	header
 	name string
 
+	linked bool // the file may have another name, so it must not be recycled; guarded by Log.w
+
 	// Guarded by Log.mu.
 	end    int64        // offset after the last record
 	size   int64        // file size

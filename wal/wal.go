@@ -92,8 +92,8 @@ func (o Options) withDefaults() Options {
 }
 
 // A Log is an open write-ahead log. Append, Sync, TruncateFront, Reset and Close are intended for a
-// single writer, and concurrent calls are serialized. The other methods may be called concurrently
-// with the writer and never wait for its disk I/O.
+// single writer, and concurrent calls are serialized. Link waits for the writer. The other methods
+// may be called concurrently with the writer and never wait for its disk I/O.
 type Log struct {
 	opts Options
 	fs   vfs.FS
