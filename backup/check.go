@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -78,7 +79,7 @@ func (c *Copy) Digest(ctx context.Context, disk vfs.FS, tmp string, at wal.Index
 // DigestAt opens the store of a stopped node in the directory index, applies the log l up to the
 // entry with index at, and returns the store's digest. It modifies the store.
 func DigestAt(disk vfs.FS, index string, l *wal.Log, at wal.Index) (sum [sha256.Size]byte, err error) {
-	s, err := store.Open(index, store.Options{FS: disk})
+	s, err := store.Open(index, OfflineOptions(disk))
 	if err != nil {
 		return sum, err
 	}
@@ -92,6 +93,12 @@ func DigestAt(disk vfs.FS, index string, l *wal.Log, at wal.Index) (sum [sha256.
 		err = fmt.Errorf("the state is at entry %d, expected %d", got, at)
 	}
 	return sum, err
+}
+
+// OfflineOptions returns the options for opening a temporary copy of a store. The copy keeps its
+// retained log segments, because moving their bodies to the index would only use time and space.
+func OfflineOptions(disk vfs.FS) store.Options {
+	return store.Options{FS: disk, RetainedLog: func() int64 { return math.MaxInt64 }, RetainTime: math.MaxInt64}
 }
 
 // Offline adapts a log on disk to a read-only store.Log.

@@ -55,7 +55,7 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 	if s.log, err = wal.Open(disk.PathJoin(s.tmp, storedir.Log), wal.Options{FS: disk}); err != nil {
 		return nil, err
 	}
-	if s.state, err = store.Open(disk.PathJoin(s.tmp, storedir.State), store.Options{FS: disk}); err != nil {
+	if s.state, err = store.Open(disk.PathJoin(s.tmp, storedir.State), OfflineOptions(disk)); err != nil {
 		return nil, err
 	}
 	s.state.SetLog(Offline{s.log})
@@ -102,7 +102,7 @@ func (l stoppedLog) Committed(from wal.Index, maxBytes int) (es []wal.Entry, las
 func (l stoppedLog) TermOf(i wal.Index) (uint64, error) { return l.Term(i) }
 func (stoppedLog) KeepLog(wal.Index)                    {}
 
-// cloneDir copies a directory recursively. Immutable tables are hard-linked if possible.
+// cloneDir copies a directory recursively. Immutable files are hard-linked if possible.
 func cloneDir(disk vfs.FS, from, to string) error {
 	names, err := disk.List(from)
 	if err != nil {

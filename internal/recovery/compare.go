@@ -80,7 +80,7 @@ func UsageAt(disk FS, dir string, at wal.Index) (store.Usage, error) {
 		return store.Usage{}, err
 	}
 	defer c.remove()
-	s, err := store.Open(filepath.Join(c.dir, storedir.State), store.Options{FS: disk})
+	s, err := store.Open(filepath.Join(c.dir, storedir.State), backup.OfflineOptions(disk))
 	if err != nil {
 		return store.Usage{}, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/store"
 )
 
 // FS is Pebble's file system interface with the additional operations that a recovery needs.
@@ -123,7 +124,8 @@ func syncTree(disk FS, dir string) error {
 	return walk(disk, dir, func(path string, _ bool) error { return disk.Sync(path) })
 }
 
-// cloneTree copies a directory. Pebble's tables never change, so they are hard-linked if possible.
+// cloneTree copies a directory. The index's tables and retained log segments never change, so they are
+// hard-linked if possible.
 func cloneTree(disk FS, from, to string) error {
 	return walk(disk, from, func(path string, isDir bool) error {
 		rel, err := filepath.Rel(from, path)
@@ -134,7 +136,7 @@ func cloneTree(disk FS, from, to string) error {
 		if isDir {
 			return disk.MkdirAll(target, 0o750)
 		}
-		if ext := filepath.Ext(path); (ext == ".sst" || ext == ".blob") && disk.Link(path, target) == nil {
+		if store.Lasts(filepath.Base(path)) && disk.Link(path, target) == nil {
 			return nil
 		}
 		return disk.CopyFile(path, target)

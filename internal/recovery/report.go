@@ -48,7 +48,7 @@ func (r *Report) BehindMaster() bool {
 // describes the result. It also updates the log position in best.
 func newReport(disk FS, best *Store, fresh string, all []*Store) (r *Report, err error) {
 	r = &Report{Stores: all, Best: best.Directory, GivenUp: best.survivor.GivenUp}
-	s, err := store.Open(filepath.Join(fresh, storedir.State), store.Options{FS: disk})
+	s, err := store.Open(filepath.Join(fresh, storedir.State), backup.OfflineOptions(disk))
 	if err != nil {
 		return nil, err
 	}
