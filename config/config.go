@@ -107,6 +107,8 @@ type Store struct {
 	LogLimit       int64 // bytes of log that are kept after their entries have been written to the index
 	CacheSize      int64 // bytes of the index's block cache
 	GenerationSize int64 // bytes of log after which the pending messages are written to the index
+
+	RetainedLogSize int64 // bytes of log segments that the index may retain instead of copying their bodies
 }
 
 // ZK configures the ZooKeeper ensemble that a cluster uses for discovery and elections.

@@ -143,6 +143,10 @@ var nodeKeys = []Key{
 	{Name: "store.generationSize", Flag: "generation-size", Env: "QUORATE_GENERATION_SIZE", XML: []string{pathReplicated + "@generationSize"},
 		Type: "size", Default: "48 mb", Since: version01, set: size(func(t *target) *int64 { return &t.cfg.Store.GenerationSize }, mib, tib),
 		Doc: "Amount of log after which the pending messages are written to the index. A message that is consumed before then is never written to the index. A higher value speeds up bursts of large messages, but lengthens restarts and the pauses under sustained load. The default is smaller on disks below 4 GB. Quorate only."},
+	{Name: "store.retainedLogSize", Flag: "retained-log-size", Env: "QUORATE_RETAINED_LOG_SIZE", XML: []string{pathReplicated + "@retainedLogSize"},
+		Type: "size", Default: "8 gb", Since: version03, set: size(func(t *target) *int64 { return &t.cfg.Store.RetainedLogSize }, 0, tib),
+		Doc: "Disk space for [retained log segments](installation.md#retained-log-segments). During a burst of messages, the store leaves their bodies in the log's segment files instead of writing them again to the index. " +
+			"The limit never exceeds an eighth of `usage.store` or of the free disk space. With 0, no segments are retained, which a [downgrade](upgrading.md#retained-log-segments) requires. Quorate only."},
 }
 
 var usageKeys = []Key{

@@ -71,7 +71,7 @@ func TestArticle(t *testing.T) {
 		Bind: "0.0.0.0:0", Hostname: "10.188.102.149", Weight: 1, Preferred: "false",
 		ZK: ZK{Addresses: []string{"10.188.102.149:2181", "10.188.102.24:2181", "10.188.102.210:2181"},
 			Path: "/default", SessionTimeout: 2 * time.Second}, FollowUser: "admin", Clients: ClientsMaster, HoldClients: 5 * time.Second, DrainDelay: 3 * time.Second,
-		Sync: []string{"quorum_disk"}, SegmentSize: 64 * mib, LogLimit: 256 * mib, CacheSize: 16 * mib, GenerationSize: 48 * mib,
+		Sync: []string{"quorum_disk"}, SegmentSize: 64 * mib, LogLimit: 256 * mib, CacheSize: 16 * mib, GenerationSize: 48 * mib, RetainedLogSize: 8 * gib,
 	}
 	if !reflect.DeepEqual(cfg.Store, want) {
 		t.Errorf("got  %+v\nwant %+v", cfg.Store, want)

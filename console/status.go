@@ -148,6 +148,8 @@ type Store struct {
 	IndexBytes int64  `json:"indexBytes"`
 	Queues     int    `json:"queues"`
 	Messages   int64  `json:"messages"`
+
+	RetainedLogBytes int64 `json:"retainedLogBytes"` // the part of IndexBytes that is retained log segments
 }
 
 // Health is the short status that monitoring tools request.

@@ -12,9 +12,10 @@ import (
 
 const (
 	// baseFiles is the number of file descriptors that a node needs in addition to client
-	// connections and store tables: other store files, the log and its readers, the management
-	// socket and ZooKeeper. These use about 45. The remainder covers web.HealthReserve.
-	baseFiles = 60
+	// connections and store tables: other store files, retained log segments, the log and its
+	// readers, the management socket and ZooKeeper. These use about 53. The remainder covers
+	// web.HealthReserve.
+	baseFiles = 68
 	// filesPerPeer is the number of descriptors for each other node: replication connections,
 	// including one that is reconnecting, and a snapshot transfer.
 	filesPerPeer = 4

@@ -52,6 +52,7 @@ type Node struct {
 	realm       atomic.Pointer[access.Guard] // console users; nil if the console has none of its own
 	ldapQueried chan struct{}                // closed after the first LDAP query for permissions
 	space       diskSpace
+	retention   retention
 	metrics     metrics
 	model       *model.Model // shared by all management interfaces
 	store       *store.Store
@@ -125,6 +126,7 @@ func New(world World, cfg *config.Config, report *config.Report, log *slog.Logge
 		ldapQueried: make(chan struct{}), stopAsked: make(chan struct{}), stop: make(chan struct{}), halted: make(chan struct{}),
 		restart: make(chan struct{}), done: make(chan struct{}), failed: make(chan error, 1),
 	}
+	n.retention.init(cfg)
 	n.transfers = make(chan transferRequest)
 	n.running.Store(&running{cfg: cfg, report: report, messaging: messaging})
 	n.fingerprint.update(cfg.Fingerprints())
@@ -184,6 +186,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run("history", n.recordHistory)
 	run("disk", n.retryDisk)
 	run("disk space", n.watchDiskSpace)
+	run("member versions", n.watchMemberVersions)
 	run("copies", n.backups.Run)
 	run("logins and permissions", n.watchAccess)
 	for _, c := range n.certificates() {
@@ -250,6 +253,7 @@ func (n *Node) open() error {
 	n.store, err = store.Open(filepath.Join(s.Dir, storedir.State), store.Options{
 		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 		GenerationBodies: -1, // the log keeps its recent entries in memory
+		RetainedLog:      n.retention.limit,
 	})
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
@@ -264,7 +268,7 @@ func (n *Node) open() error {
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Streams: n.streamHandlers(), Machine: n.store, Reads: store.HandoverVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
+		Streams: n.streamHandlers(), Machine: n.store, Reads: store.RetainVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(),
 	})
 	if err != nil {

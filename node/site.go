@@ -274,7 +274,7 @@ func (f *standby) Status() console.Status {
 		Guarantee: "this node accepts no clients: it is a standby of " + strings.Join(s.Follow, ", "),
 		Role:      console.Following, Ready: st.Problem == "" && !st.Fetching && !st.Heard.IsZero(), Reason: st.Problem,
 		Position: uint64(st.Position), Committed: uint64(st.Last), Applied: uint64(st.Position),
-		Store: console.Store{Directory: s.Dir, IndexBytes: st.Disk, Queues: st.Queues, Messages: int64(st.Messages)},
+		Store: console.Store{Directory: s.Dir, IndexBytes: st.Disk, RetainedLogBytes: st.Retained, Queues: st.Queues, Messages: int64(st.Messages)},
 		Site:  &console.Site{Leader: st.Leader, Last: uint64(st.Last), Behind: entries, BehindMillis: late.Milliseconds(), Fetching: st.Fetching, Problem: st.Problem},
 	}
 	out.Site.Unknown = !out.Ready

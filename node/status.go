@@ -83,7 +83,7 @@ func (n *Node) Status() console.Status {
 
 func (n *Node) storeStatus() console.Store {
 	u := n.store.Usage()
-	return console.Store{Directory: n.cfg.Store.Dir, LogBytes: n.replica.LogSize(), IndexBytes: int64(u.Disk),
+	return console.Store{Directory: n.cfg.Store.Dir, LogBytes: n.replica.LogSize(), IndexBytes: int64(u.Disk), RetainedLogBytes: u.Retained,
 		Queues: u.Queues, Messages: int64(u.Messages)}
 }
 

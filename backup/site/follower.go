@@ -81,6 +81,7 @@ type Status struct {
 	Messages uint64
 	Queues   int
 	Disk     int64
+	Retained int64 // the part of Disk that is retained log segments
 }
 
 // Behind returns the replication lag at time now, as a duration and as a number of entries.
@@ -379,7 +380,7 @@ func (f *Follower) Status() Status {
 	st := f.st
 	if f.store != nil {
 		u := f.store.Usage()
-		st.Messages, st.Queues, st.Disk = u.Messages, u.Queues, u.Disk
+		st.Messages, st.Queues, st.Disk, st.Retained = u.Messages, u.Queues, u.Disk, u.Retained
 		st.Position = max(st.Position, u.Applied)
 	}
 	return st
