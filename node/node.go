@@ -269,7 +269,7 @@ func (n *Node) open() error {
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
 		Streams: n.streamHandlers(), Machine: n.store, Reads: store.RetainVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
-		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(),
+		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(), SegmentReads: store.RetainVersion,
 	})
 	if err != nil {
 		return fmt.Errorf("open the log in %s: %w%s", s.Dir, err, portOwnerSuffix(s.Bind, err))

@@ -124,6 +124,10 @@ type Config struct {
 	Logger  *slog.Logger
 	Limits  Limits
 
+	// SegmentReads is the lowest Reads of a peer that can read a checkpoint with linked log segments.
+	// An earlier peer waits for a checkpoint that has none.
+	SegmentReads uint64
+
 	// Settings returns a short text for each report, which the other nodes see in PeerStatus. The
 	// text is opaque to this package. Settings must not block, and may be nil.
 	Settings func() string

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -31,6 +32,7 @@ type checkpoint struct {
 	delivered bool          // all transfers succeeded, so no log is kept for a further transfer
 	size      int64         // total size of its files
 	free      int64         // half the free disk space when it was created; 0 if unknown
+	segments  bool          // it contains linked log segments
 }
 
 // checkpoints manages the leader's checkpoints. The loop owns them, and the applier creates them.
@@ -119,6 +121,7 @@ func (c *checkpoint) measure(n *Node) error {
 	files, err := n.listFiles(c.dir, "")
 	for _, f := range files {
 		c.size += f.size
+		c.segments = c.segments || strings.HasSuffix(f.name, wal.LinkExt)
 	}
 	if usage, known := durable.Room(n.fs, c.dir); known {
 		c.free = int64(usage.AvailBytes / 2)
@@ -189,6 +192,11 @@ func (s *checkpoints) end() {
 func (l *loop) sendSnapshot(m *pb.Message) {
 	to, c := ID(m.GetTo()), l.checkpoints.current
 	if c == nil || uint64(c.index) != m.GetSnapshot().GetMetadata().GetIndex() {
+		l.rn.ReportSnapshot(uint64(to), raft.SnapshotFailure)
+		return
+	}
+	if !l.n.canRead(to, c) {
+		l.checkpoints.discard()
 		l.rn.ReportSnapshot(uint64(to), raft.SnapshotFailure)
 		return
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/store"
 )
 
 // TestUpgradeRetainedLog checks that a cluster retains log segments only when no node of an earlier
@@ -77,18 +78,20 @@ func (b *bursts) wantRefused(n *proc.Node, binary string) {
 	if err == nil || !strings.Contains(string(out), "written by a later version") {
 		b.t.Fatalf("the earlier version with retained segments: %v\n%s", err, out)
 	}
+	b.command("store", "verify", storeOf(n))
 	if after := b.dataSums(n); !maps.Equal(before, after) {
 		b.t.Errorf("the earlier version changed the store:\nbefore %v\nafter  %v", slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(after)))
 	}
 }
 
-// dataSums returns the checksums of the log files and index files of a stopped node, by path.
+// dataSums returns the checksums of the log segments, retained segments and tables of a stopped node.
+// It leaves out the index's metadata, which Pebble rewrites whenever it opens the index.
 func (b *bursts) dataSums(n *proc.Node) map[string][sha256.Size]byte {
 	b.t.Helper()
 	sums := map[string][sha256.Size]byte{}
 	for _, part := range []string{storedir.Log, storedir.State} {
 		b.must(filepath.WalkDir(filepath.Join(storeOf(n), part), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || d.IsDir() {
+			if err != nil || filepath.Ext(path) != ".wal" && !store.Lasts(d.Name()) {
 				return err
 			}
 			data, err := os.ReadFile(path)
