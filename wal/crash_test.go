@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"os"
@@ -119,11 +120,12 @@ type chaos struct {
 	suspended     bool        // fault injection is suspended
 	afterPowerCut *memdisk.FS // the disk after a power failure
 	examineEvery  int         // examine one in this many operations; 0 disables
+	linked        linkedFiles // the durable links, which no event may change
 }
 
 func newChaos(t *testing.T, seed uint64) *chaos {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	c := &chaos{t: t, rng: rng, mem: memdisk.New()}
+	c := &chaos{t: t, rng: rng, mem: memdisk.New(), linked: linkedFiles{}}
 	c.opts = Options{
 		SegmentSize: []int64{300, 2000, 9000, 30000}[rng.IntN(4)],
 		CacheBytes:  []int64{1, 3000, 1 << 20}[rng.IntN(3)],
@@ -200,6 +202,8 @@ func (c *chaos) step() error {
 		st.Commit += Index(rng.IntN(int(last-st.Commit) + 1))
 		m.append(&st, es)
 		return c.log.Append(&st, es)
+	case k < 60:
+		return c.link()
 	case k < 85:
 		if err := c.log.Sync(); err != nil {
 			return err
@@ -237,6 +241,25 @@ func (c *chaos) step() error {
 	default:
 		return c.kill()
 	}
+}
+
+// link links the segments of some committed entries.
+func (c *chaos) link() error {
+	p, first, commit := c.model.latest(), c.log.FirstIndex(), c.model.state().Commit
+	if commit < first {
+		return nil
+	}
+	hi := commit - Index(c.rng.IntN(2)*c.rng.IntN(int(commit-first)+1))
+	lo := max(first, hi-min(hi, Index(c.rng.IntN(8))))
+	files := linkedFiles{}
+	if err := files.link(c.mem, c.log, p.entries[lo-p.base-1:hi-p.base]); err != nil {
+		return err
+	}
+	if c.afterPowerCut == nil {
+		must(c.t, c.linked.checkUnchanged(c.mem))
+		maps.Copy(c.linked, files)
+	}
+	return nil
 }
 
 // kill simulates a process restart. The page cache survives, and Open makes its contents durable.
@@ -293,6 +316,7 @@ func (c *chaos) checkRecovery(o Options) {
 	if _, err := c.model.check(l); err != nil {
 		c.t.Fatal(err)
 	}
+	must(c.t, c.linked.checkUnchanged(disk))
 	last := l.LastIndex() + 1
 	must(c.t, l.Append(nil, makeEntries(last, 1, 1<<40, 0)))
 	must(c.t, l.Sync())
@@ -338,6 +362,7 @@ func (c *chaos) runProcess(steps int) {
 	if c.afterPowerCut != nil {
 		c.mem = c.afterPowerCut
 	}
+	must(t, c.linked.checkUnchanged(c.mem))
 }
 
 // checkStaysFailed checks that a failed log rejects all writes, even after the disk has recovered.
