@@ -158,11 +158,15 @@ func (d *digester) body(k []byte) error {
 }
 
 // shared hashes the chunks of a shared body in order.
-func (d *digester) shared(id bodyID, size uint64) error {
+func (d *digester) shared(id bodyID, size uint64) error { return d.chunks(id, math.MaxUint32, size) }
+
+// chunks hashes the first limit chunks of a shared body. Retained segments are not part of the
+// snapshot, so they may have parts that an upload has received since.
+func (d *digester) chunks(id bodyID, limit uint32, size uint64) error {
 	if size == 0 {
 		return nil
 	}
-	n, err := d.ix.visitChunks(d.r, id, math.MaxUint32, d.write)
+	n, err := d.ix.visitChunks(d.r, id, limit, d.write)
 	if err == nil && n != size {
 		err = fmt.Errorf("%w: shared body %d/%d has %d of %d bytes", ErrCorrupt, id.index, id.offset, n, size)
 	}
@@ -194,7 +198,7 @@ func (d *digester) uploads(all map[opaqueID]uploadState) error {
 	for _, id := range slices.SortedFunc(maps.Keys(all), opaqueID.compare) {
 		u := all[id]
 		d.numbers(id.term, id.counter, uint64(u.parts))
-		if err := d.shared(u.body, u.size); err != nil {
+		if err := d.chunks(u.body, u.parts, u.size); err != nil {
 			return err
 		}
 	}

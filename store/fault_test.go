@@ -20,6 +20,9 @@ import (
 
 var faults = flag.Int("faults", large(15, 400), "number of disk operations to fail")
 
+// noFault is the number of an operation that no workload reaches.
+const noFault = 1 << 60
+
 var errInjected = errors.New("injected")
 
 // nthFault fails the n-th write operation. If persistent is set, it also fails all later ones.
@@ -55,32 +58,51 @@ func modelOf(t *testing.T, l *memLog) *model {
 // a power failure, the store must open, and replaying the log must produce the correct state.
 func TestFailingDisk(t *testing.T) {
 	t.Parallel()
+	failEach(t, smallOptions)
+}
+
+// TestFailingDiskRetained is TestFailingDisk with stores that retain log segments.
+func TestFailingDiskRetained(t *testing.T) {
+	t.Parallel()
+	failEach(t, func(r *rand.Rand) Options {
+		o := retainingOptions(r)
+		o.GenerationBodies, o.RetainMin, o.Table = -1, -1, 1
+		o.RetainedLog = func() int64 { return 1 << 30 }
+		return o
+	})
+}
+
+func failEach(t *testing.T, options func(*rand.Rand) Options) {
 	from := seed.Of(t)
-	total := failAt(t, from, 1<<60)
+	total := failAt(t, options, from, noFault)
 	stride := max(1, total/int64(*faults))
 	t.Logf("%d operations, every %d", total, stride)
 	for n := 1 + int64(from%uint64(stride)); n <= total; n += stride {
-		failAt(t, from, n)
+		failAt(t, options, from, n)
 	}
 }
 
 // failAt runs the workload with a fault at operation n and returns the number of disk operations.
-func failAt(t *testing.T, seed uint64, n int64) int64 {
+func failAt(t *testing.T, options func(*rand.Rand) Options, seed uint64, n int64) int64 {
 	r := rand.New(rand.NewPCG(seed, uint64(n)))
 	mem := memdisk.New()
 	inj := &nthFault{n: n, persistent: r.IntN(2) == 0}
 	fs := mem.WithFaults(inj)
 	dead := &memLog{t: t}
-	runUntilFailure(dead, fs, rand.New(rand.NewPCG(seed, 0)))
+	runUntilFailure(dead, fs, options, rand.New(rand.NewPCG(seed, 0)))
+	if n == noFault && len(dead.files) > 0 && dead.links.Load() == 0 {
+		t.Error("the workload retained no segment")
+	}
 	log := dead.inherit()
 
 	clone := mem.Cut(memdisk.Any(rand.New(rand.NewPCG(seed, uint64(n)))))
 	m := modelOf(t, log)
 	for _, dir := range []string{"store", "other"} {
-		s := log.open(t, clone, dir, smallOptions(r))
+		s := log.open(t, clone, dir, options(r))
 		if err := m.check(s); err != nil {
 			t.Fatalf("operation %d, %s: %v", n, dir, err)
 		}
+		checkRetained(t, s)
 		if err := s.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -93,15 +115,17 @@ func failAt(t *testing.T, seed uint64, n int64) int64 {
 }
 
 // runUntilFailure runs a random workload until it completes or the store fails.
-func runUntilFailure(log *memLog, fs vfs.FS, r *rand.Rand) {
-	o := smallOptions(r)
+func runUntilFailure(log *memLog, fs vfs.FS, options func(*rand.Rand) Options, r *rand.Rand) {
+	o := options(r)
 	o.FS, o.GenerationEntries = fs, 15
 	s, err := Open("store", o)
 	if err != nil {
 		return
 	}
 	defer s.Close()
-	s.SetLog(log)
+	if log.attach(s, o) != nil {
+		return
+	}
 	log.store = s
 	log.refuse = func(i wal.Index) bool { return i <= s.Low() }
 	g := generator{r: r, m: &model{last: 3, queues: map[QueueID]*modelQueue{}}}

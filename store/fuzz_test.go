@@ -97,6 +97,9 @@ func FuzzRecords(f *testing.F) {
 	m2.ids = idCounters{1, 2, 3}
 	m3 := m2
 	m3.level = 3
+	m4 := m3
+	m4.retained = true
+	f.Add(m4.append(nil))
 	for _, b := range [][]byte{sj.append(nil), j.append(nil), appendJobDue(nil, 5), q2.append(nil), m2.append(nil), m3.append(nil), e.append(nil), m.append(nil), q.append(nil), w.append(nil), u.append(nil), so.append(nil),
 		appendAhead(nil, []QueueID{1, 2}), (&stageHead{pieces: 1, ops: 2}).append(nil), (&stageHead{1, 2, true, Xid{1, "g", "b"}, 5}).append(nil),
 		(&branchOutcome{n: 1, Branch: Branch{Xid: Xid{1, "g", "b"}, State: BranchForced, Wall: 5}}).append(nil),
@@ -135,7 +138,7 @@ func FuzzRecords(f *testing.F) {
 		end, err := decodeBranchOutcome(1, b)
 		again("ending", err, func() []byte { return end.append(nil) }, func(b []byte) error { _, err := decodeBranchOutcome(1, b); return err })
 		_, _ = decodeCheckpointMeta(b)
-		for _, k := range []byte{keyMeta, keyAhead, keyQueue, inEntries, inBodies, keyChunk, keyRef, keyWindow, keyStage, keyUpload, keyTombstone, keyJobPos, keyJob, keySentID, keyBranchOutcome} {
+		for _, k := range []byte{keyMeta, keyAhead, keyQueue, inEntries, inBodies, keyChunk, keyRef, keyWindow, keyStage, keyUpload, keyTombstone, keyJobPos, keyJob, keySentID, keyBranchOutcome, keyRetained, keyLocations} {
 			_ = describe(append([]byte{k}, b...), b)
 		}
 	})

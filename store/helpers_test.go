@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -30,6 +31,9 @@ type memLog struct {
 	entries    [][]byte
 	refuse     func(i wal.Index) bool // reports whether reading entry i must fail
 	minApplied wal.Index              // the next store opened must have applied this entry, because the log may have dropped earlier ones
+
+	files map[string]*wal.Log // by the directory of the store; see attach
+	links atomic.Int64        // successful calls of LinkSegments
 
 	store *Store
 	model *model
@@ -137,7 +141,9 @@ func (l *memLog) open(t *testing.T, fs vfs.FS, dir string, o Options) *Store {
 	l.store = s
 	l.refuse = func(i wal.Index) bool { return i <= s.Low() }
 	l.mu.Unlock()
-	s.SetLog(l)
+	if err := l.attach(s, o); err != nil {
+		t.Fatal(err)
+	}
 	l.replay(s)
 	return s
 }

@@ -30,8 +30,11 @@ type Options struct {
 	// burst, instead of copying the bodies in them. If RetainedLog is nil, the limit is 0. The function
 	// must not block. The log must be a SegmentLog, and GenerationBodies must be negative.
 	RetainedLog func() int64
-	RetainMin   int64         // bytes of pending bodies that a generation needs to be retained; default 16 MiB
-	RetainTime  time.Duration // time after the last burst at which the retained bodies are copied; default 1 minute
+	// RetainMin is the number of bytes of pending bodies that a generation needs to be retained. The
+	// default is 16 MiB. With a negative value, which is meant for tests, every generation with
+	// pending bodies counts as part of a burst.
+	RetainMin  int64
+	RetainTime time.Duration // time after the last burst at which the retained bodies are copied; default 1 minute
 
 	Cache    int64 // size of the index's block cache; default 16 MiB
 	MemTable int64 // size of each of the index's two memtables; default 16 MiB
@@ -71,7 +74,7 @@ func (o Options) withDefaults() Options {
 	def(&o.GenerationEntries, 500_000)
 	def(&o.GenerationFreed, 32<<20)
 	o.GenerationBodies = cmp.Or(o.GenerationBodies, 14<<20)
-	def(&o.RetainMin, 16<<20)
+	o.RetainMin = cmp.Or(o.RetainMin, 16<<20)
 	o.RetainTime = cmp.Or(o.RetainTime, time.Minute)
 	if o.RetainedLog == nil {
 		o.RetainedLog = func() int64 { return 0 }

@@ -18,8 +18,25 @@ func TestRandom(t *testing.T) {
 	t.Parallel()
 	seed.Each(t, uint64(large(2, 40)), func(t *testing.T, n uint64) {
 		r := rand.New(rand.NewPCG(n, 0))
-		run := randomRun{t: t, r: r, fs: memdisk.New()}
+		run := randomRun{t: t, r: r, fs: memdisk.New(), options: smallOptions}
 		run.steps(400)
+	})
+}
+
+// TestRandomRetained is TestRandom with stores that retain log segments.
+func TestRandomRetained(t *testing.T) {
+	t.Parallel()
+	seed.Each(t, uint64(large(2, 40)), func(t *testing.T, n uint64) {
+		retained := 0
+		for i := uint64(1); retained == 0 && i <= 10; i++ { // a few runs retain nothing
+			run := randomRun{t: t, r: rand.New(rand.NewPCG(n, i)), fs: memdisk.New(), options: retainingOptions}
+			run.steps(400)
+			retained = run.retained
+		}
+		t.Logf("%d checks found retained segments", retained)
+		if retained == 0 {
+			t.Error("no segment was retained")
+		}
 	})
 }
 
@@ -29,12 +46,15 @@ type randomRun struct {
 	fs  *memdisk.FS
 	log *memLog
 	g   generator
+
+	options  func(*rand.Rand) Options
+	retained int // number of checks at which the store had retained segments
 }
 
 func (x *randomRun) steps(n int) {
 	x.log = &memLog{t: x.t, model: newModel()}
 	x.g = generator{r: x.r, m: x.log.model}
-	x.log.open(x.t, x.fs, "store", smallOptions(x.r))
+	x.log.open(x.t, x.fs, "store", x.options(x.r))
 	var raise Batch
 	raise.Level(BatchVersion)
 	x.log.store.Propose(&raise, func(_ Result, err error) {
@@ -49,6 +69,7 @@ func (x *randomRun) steps(n int) {
 		}
 	}
 	x.check()
+	checkRetained(x.t, x.log.store)
 	x.compare()
 	if err := x.log.store.Close(); err != nil {
 		x.t.Fatal(err)
@@ -85,14 +106,15 @@ func (x *randomRun) step() {
 	case k < 99:
 		x.compare()
 	default:
-		if _, err := x.log.store.atState(func(*index, metaRecord) error { return nil }); err != nil {
-			x.t.Fatal(err)
-		}
+		checkRetained(x.t, x.log.store)
 	}
 }
 
 func (x *randomRun) check() {
 	x.t.Helper()
+	if x.log.store.Usage().Retained > 0 {
+		x.retained++
+	}
 	if err := x.log.model.check(x.log.store); err != nil {
 		x.t.Fatal(err)
 	}
@@ -105,7 +127,7 @@ func (x *randomRun) restart(fs *memdisk.FS) {
 		x.t.Fatal(err)
 	}
 	x.fs = fs
-	x.log.open(x.t, fs, "store", smallOptions(x.r))
+	x.log.open(x.t, fs, "store", x.options(x.r))
 	x.check()
 }
 
@@ -133,8 +155,9 @@ func (x *randomRun) checkpoint() {
 		x.t.Fatalf("checkpoint at %d, applied is %d", at, applied)
 	}
 	want := digest(x.t, x.log.store)
+	checkRetained(x.t, x.log.store)
 	original, refuse := x.log.store, x.log.refuse
-	other := x.log.open(x.t, x.fs, "other", smallOptions(x.r))
+	other := x.log.open(x.t, x.fs, "other", x.options(x.r))
 	if err := other.Restore("checkpoint"); err != nil {
 		x.t.Fatal(err)
 	}
@@ -157,7 +180,7 @@ func (x *randomRun) compare() {
 	x.t.Helper()
 	want := digest(x.t, x.log.store)
 	original, refuse := x.log.store, x.log.refuse
-	second := x.log.open(x.t, vfs.NewMem(), "second", smallOptions(x.r))
+	second := x.log.open(x.t, vfs.NewMem(), "second", x.options(x.r))
 	if got := digest(x.t, second); got != want {
 		x.t.Fatal("the replayed store has a different digest")
 	}

@@ -75,7 +75,7 @@ type retainedLog struct {
 	mu          sync.RWMutex              // readers hold it until they have read the body
 	generations []*retainedGeneration     // oldest first
 	groups      map[string][]retainedSpan // by keyGroup, oldest first
-	users       map[string]int            // for each file, the number of generations that use it
+	users       map[string]int            // for each file, the number of generations that use it; only the writer accesses it
 
 	size atomic.Int64 // total size of the files
 	live atomic.Int64 // sum of retainedGeneration.live
@@ -115,7 +115,7 @@ func (r *retainedLog) add(g *retainedGeneration) {
 	r.setLive(g, g.bytes)
 }
 
-// remove makes a generation invisible to readers. It does not remove the files.
+// remove makes a generation invisible to readers. Its files stay in use until releaseFiles.
 func (r *retainedLog) remove(g *retainedGeneration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,15 +127,20 @@ func (r *retainedLog) remove(g *retainedGeneration) {
 			delete(r.groups, group)
 		}
 	}
+	r.setLive(g, 0)
+	r.blocks.clear()
+	r.open.closeAll()
+}
+
+// releaseFiles ends a removed generation's use of its files. The deletion of the generation's record
+// must be durable, because removeUnusedFiles may remove the files from now on.
+func (r *retainedLog) releaseFiles(g *retainedGeneration) {
 	for _, f := range g.files {
 		if r.users[f.name]--; r.users[f.name] == 0 {
 			delete(r.users, f.name)
 			r.size.Add(-f.size)
 		}
 	}
-	r.setLive(g, 0)
-	r.blocks.clear()
-	r.open.closeAll()
 }
 
 func (r *retainedLog) setLive(g *retainedGeneration, live int64) {

@@ -43,7 +43,7 @@ type retainedBody struct {
 func (f *flush) retainBodies() error {
 	w, g := &f.s.writer, f.sl.gen
 	log := f.s.segmentLog()
-	if log == nil || g.unwritten < f.s.o.RetainMin || time.Since(g.halfFull) > burstTime {
+	if log == nil || !f.isBurst() {
 		return nil
 	}
 	w.lastBurst = time.Now()
@@ -51,7 +51,7 @@ func (f *flush) retainBodies() error {
 		return nil
 	}
 	r := f.planRetention()
-	if r.gen.bytes < max(f.s.o.RetainMin, g.log/2) {
+	if least := f.s.o.RetainMin; r.gen.bytes == 0 || least > 0 && r.gen.bytes < max(least, g.log/2) {
 		return nil
 	}
 	if err := r.link(log, f.ix); err != nil {
@@ -69,6 +69,15 @@ func (f *flush) retainBodies() error {
 		f.chunks = nil
 	}
 	return nil
+}
+
+// isBurst reports whether the generation has collected enough pending bodies in a short time.
+func (f *flush) isBurst() bool {
+	g := f.sl.gen
+	if f.s.o.RetainMin < 0 {
+		return g.unwritten > 0
+	}
+	return g.unwritten >= f.s.o.RetainMin && time.Since(g.halfFull) <= burstTime
 }
 
 // segmentLog returns the store's log, or nil if its segments cannot be retained.

@@ -159,6 +159,9 @@ func (s *Store) releaseGenerations(ctx context.Context, ix *index, generations [
 		}
 		return err
 	}
+	for _, g := range generations {
+		ix.retained.releaseFiles(g)
+	}
 	s.removeUnusedSegments(ix)
 	return nil
 }

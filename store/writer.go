@@ -119,6 +119,7 @@ func (w *writer) handle(ctx context.Context, j flushJob) {
 	err := s.writeGeneration(ctx, ix, j.sealed)
 	for isNoSpace(err) && s.failed.Load() == nil && time.Since(begin) < noSpaceTimeout && pause(ctx, noSpaceRetryInterval) {
 		j.sealed.overcount = 0
+		s.removeUnusedSegments(ix) // the next attempt may copy the bodies
 		err = s.writeGeneration(ctx, ix, j.sealed)
 	}
 	if err != nil {
