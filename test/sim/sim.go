@@ -57,6 +57,9 @@ type Outcome struct {
 	Confirmed  uint64 // number of confirmed client operations
 	Lines      string // the text of the trace
 	Died       string // the output of the process if it crashed or was killed
+
+	Segments         uint64 // number of log segments that the stores have linked
+	SegmentSnapshots uint64 // number of installed snapshots with retained log segments
 }
 
 // OK reports whether the run ended without a violation or a crash.
@@ -180,5 +183,6 @@ func read(f *os.File) (*Outcome, error) {
 	return &Outcome{
 		Sum: word(world.WordSum), Simulated: time.Duration(word(world.WordTime)),
 		Violations: word(world.WordViolations), Confirmed: word(world.WordConfirmed), Lines: string(text),
+		Segments: word(world.WordSegments), SegmentSnapshots: word(world.WordSegmentSnapshots),
 	}, nil
 }

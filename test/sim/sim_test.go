@@ -87,17 +87,27 @@ func checkOutcome(t *testing.T, o *Outcome) {
 	}
 }
 
-// run runs consecutive seeds on all processors. No seed starts after the time limit, but running
-// seeds always finish, however busy the machine is.
+// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
+// segments.
+const coverageSeeds = 60
+
+// run runs consecutive seeds on all processors. After the time limit, a seed starts only if no
+// snapshot with retained log segments has been installed yet. Running seeds always finish, however
+// busy the machine is.
 func run(t *testing.T, bin string, next uint64, length time.Duration) {
 	began := time.Now()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	var seeds, confirmed uint64
+	var seeds, confirmed, segments, snapshots uint64
 	var simulated, cpu, lastReport time.Duration
+	more := func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		return time.Since(began) < length || snapshots == 0 && seeds < coverageSeeds && !t.Failed()
+	}
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for time.Since(began) < length {
+			for more() {
 				mu.Lock()
 				seed := next
 				next++
@@ -110,6 +120,7 @@ func run(t *testing.T, bin string, next uint64, length time.Duration) {
 				mu.Lock()
 				checkOutcome(t, o)
 				seeds, confirmed, simulated, cpu = seeds+1, confirmed+o.Confirmed, simulated+o.Simulated, cpu+o.CPU
+				segments, snapshots = segments+o.Segments, snapshots+o.SegmentSnapshots
 				if past := time.Since(began); past > lastReport+time.Minute {
 					lastReport = past
 					t.Logf("%d seeds, %v simulated, %v to go", seeds, simulated.Round(time.Minute), max(0, length-past).Round(time.Second))
@@ -120,7 +131,10 @@ func run(t *testing.T, bin string, next uint64, length time.Duration) {
 	}
 	wg.Wait()
 	t.Logf("%d seeds, %v simulated in %v of CPU, %d operations confirmed", seeds, simulated.Round(time.Second), cpu.Round(time.Second), confirmed)
+	t.Logf("%d log segments retained, %d snapshots with retained segments installed", segments, snapshots)
 	if seeds == 0 {
 		t.Error("no seed finished")
+	} else if !t.Failed() && (segments == 0 || snapshots == 0) {
+		t.Error("the seeds did not cover retained log segments")
 	}
 }

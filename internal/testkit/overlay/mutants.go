@@ -55,4 +55,10 @@ var Mutants = []Mutant{
 	{"forgetful", "a vote is sent before it is flushed", []Patch{{
 		"replica/writer.go", "		w.dirty = w.dirty || st.Term != old.Term || st.Vote != old.Vote\n", "		_ = old\n",
 	}}},
+	{"recycled", "a log segment is recycled while the store retains it", []Patch{{
+		"wal/recycle.go", " || s.linked || ", " || ",
+	}}},
+	{"released", "retained log segments are removed before their release is durable", []Patch{{
+		"store/retain_release.go", "	return s.flushIndex(ctx, ix)\n", "	return nil\n",
+	}}},
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/wal"
 )
 
 // A disk is one process's view of its host's disk: an in-memory file system that tracks flushed
@@ -109,7 +111,11 @@ func (d *disk) Link(from, to string) error {
 	if err := d.write(true); err != nil {
 		return err
 	}
-	return d.FS.Link(from, to)
+	err := d.FS.Link(from, to)
+	if err == nil && strings.HasSuffix(from, ".wal") && strings.HasSuffix(to, wal.LinkExt) {
+		d.story.count(WordSegments)
+	}
+	return err
 }
 
 func (d *disk) Rename(from, to string) error {

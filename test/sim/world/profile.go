@@ -27,11 +27,13 @@ type profile struct {
 	fileReadTime   time.Duration // time to read each snapshot file that the node already has
 	limits         replica.Limits
 	options        store.Options
+	retainedLog    int64 // limit of the store's retained log segments in bytes
 }
 
 func (c profile) String() string {
-	return fmt.Sprintf("%s, %d nodes, %d clients, %d rounds of %v, a fault every %v to %v for %v to %v, an operation every %v to %v, up to %d messages, latency %v to %v, flush %v, install %v, file read %v, digests %d, log %+v",
-		c.name, c.nodes, c.workers, c.rounds, c.length, c.faultInterval[0], c.faultInterval[1], c.faultDuration[0], c.faultDuration[1], c.pause[0], c.pause[1], c.maxDepth, c.latency[0], c.latency[1], c.flush, c.installTime, c.fileReadTime, c.digestInterval, c.limits)
+	return fmt.Sprintf("%s, %d nodes, %d clients, %d rounds of %v, a fault every %v to %v for %v to %v, an operation every %v to %v, up to %d messages, latency %v to %v, flush %v, install %v, file read %v, digests %d, log %+v, retained log %d for %v from %d bytes",
+		c.name, c.nodes, c.workers, c.rounds, c.length, c.faultInterval[0], c.faultInterval[1], c.faultDuration[0], c.faultDuration[1], c.pause[0], c.pause[1], c.maxDepth, c.latency[0], c.latency[1], c.flush, c.installTime, c.fileReadTime, c.digestInterval, c.limits,
+		c.retainedLog, c.options.RetainTime, c.options.RetainMin)
 }
 
 const ms = time.Millisecond
@@ -80,7 +82,25 @@ func randomProfile(r *rand.Rand) profile {
 		}
 		c.installTime, c.fileReadTime = time.Duration(r.Int64N(int64(most))), time.Duration(r.Int64N(int64(most/2)))
 	}
+	if r.IntN(2) == 0 {
+		c.retainSegments(r)
+	}
 	return c
+}
+
+// retainSegments lets the stores retain log segments. The simulated clients are too slow for real
+// bursts, so most profiles count every generation as part of one.
+func (c *profile) retainSegments(r *rand.Rand) {
+	limit := int64(256) << (10 + r.IntN(7))
+	c.retainedLog = limit
+	o := &c.options
+	o.RetainedLog = func() int64 { return limit }
+	o.GenerationBodies, o.Table = -1, 1<<r.IntN(13)
+	o.GenerationLog = min(o.GenerationLog, limit/4)
+	o.RetainTime = 100 * ms << r.IntN(12)
+	if o.RetainMin = -1; r.IntN(4) == 0 {
+		o.RetainMin = 1 << (10 + r.IntN(6))
+	}
 }
 
 func span(least, most time.Duration) [2]time.Duration { return [2]time.Duration{least, most} }

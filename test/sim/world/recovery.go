@@ -135,8 +135,8 @@ func (w *World) converged() bool {
 func (j *checker) checkDiskUsage(h *host) {
 	u := h.process.store.Usage()
 	log, all := sizeOf(h.mem, "/data/log"), sizeOf(h.mem, "/data")
-	j.w.story.logf(h.name, "log %d KB, disk %d KB, overlay %d KB, %d messages of %d KB, %d generations, %d stalls",
-		log>>10, all>>10, u.Overlay>>10, u.Messages, u.Bytes>>10, u.Generations, u.Stalls)
+	j.w.story.logf(h.name, "log %d KB, disk %d KB, retained %d KB, overlay %d KB, %d messages of %d KB, %d generations, %d stalls",
+		log>>10, all>>10, u.Retained>>10, u.Overlay>>10, u.Messages, u.Bytes>>10, u.Generations, u.Stalls)
 	if most := j.w.limits.LogBytes + j.w.limits.CatchUpBytes + 8<<20; log > most {
 		j.violation("the log of %s has %d bytes, want at most %d", h.name, log, most)
 	}

@@ -67,6 +67,9 @@ func (m *checkedStore) Restore(dir string) error {
 	if err := m.Store.Restore(dir); err != nil {
 		return err
 	}
+	if m.Usage().Retained > 0 {
+		m.l.h.w.story.count(WordSegmentSnapshots)
+	}
 	m.begin()
 	return nil
 }

@@ -20,10 +20,11 @@ const StorySize = 1 << 30
 //
 //	uint64 bytes of text, uint64 checksum, uint64 virtual time in ns, uint64 violations,
 //	uint64 confirmed operations, uint64 1 when the run is complete,
-//	uint64 seed, uint32 rounds, uint32 1 to store no lines
+//	uint64 seed, uint32 rounds, uint32 1 to store no lines,
+//	uint64 log segments linked into an index, uint64 installed snapshots with such segments
 //
-// in little-endian order. The parent process writes the last three fields. The text follows the
-// header.
+// in little-endian order. The parent process writes the three fields from the seed on. The text
+// follows the header.
 type Story struct {
 	Seed   uint64
 	rounds int
@@ -36,7 +37,7 @@ type Story struct {
 }
 
 // StoryHead is the size of the trace header in bytes.
-const StoryHead = 64
+const StoryHead = 80
 
 // Indexes of the 64-bit words in the trace header.
 const (
@@ -48,6 +49,8 @@ const (
 	WordComplete
 	WordSeed
 	WordRounds
+	WordSegments
+	WordSegmentSnapshots
 )
 
 // OpenStory maps a trace file, which must have at least StorySize bytes.
@@ -64,6 +67,8 @@ func OpenStory(f *os.File) (*Story, error) {
 }
 
 func (s *Story) set(word int, v uint64) { binary.LittleEndian.PutUint64(s.b[word*8:], v) }
+
+func (s *Story) count(word int) { s.set(word, binary.LittleEndian.Uint64(s.b[word*8:])+1) }
 
 func (s *Story) now() time.Duration {
 	if s.began.IsZero() {
