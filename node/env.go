@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/store"
 )
 
 // A World is the environment of a node: its file system, clock and process limits. The zero value
@@ -24,6 +25,8 @@ type World struct {
 	Reload func() (*config.Config, error)
 	// LogLevel is the level of the node's logger. If it is nil, a changed level needs a restart.
 	LogLevel *slog.LevelVar
+	// StoreOptions lets a test change the options of the store before the node opens it. It may be nil.
+	StoreOptions func(*store.Options)
 
 	preferenceTimes preferenceTimes // shortened by tests
 }

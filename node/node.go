@@ -250,11 +250,15 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
-	n.store, err = store.Open(filepath.Join(s.Dir, storedir.State), store.Options{
+	options := store.Options{
 		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 		GenerationBodies: -1, // the log keeps its recent entries in memory
 		RetainedLog:      n.retention.limit,
-	})
+	}
+	if n.env.StoreOptions != nil {
+		n.env.StoreOptions(&options)
+	}
+	n.store, err = store.Open(filepath.Join(s.Dir, storedir.State), options)
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}

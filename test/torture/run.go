@@ -129,6 +129,10 @@ func printResult(o trial.Options, s trial.State, keep bool) bool {
 	for _, f := range slices.Sorted(maps.Keys(s.Back)) {
 		fmt.Printf("  all clients reconnected after %s: %v\n", f, s.Back[f])
 	}
+	if r := s.Segments; o.Retains() || r.Retained > 0 {
+		fmt.Printf("  %d log segments retained, %d of them also sent in snapshots; %d of %d power cuts hit a node with retained segments\n",
+			r.Retained, r.Sent, r.PowerCutsWith, r.PowerCuts)
+	}
 	if o.AllClients {
 		printSurvival(s)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 	"github.com/quorate/quorate/internal/testkit/lab/orders"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/store"
 )
 
 // A World is the disk and the clock of one process.
@@ -46,7 +47,22 @@ func Open() (*World, error) {
 }
 
 // Node returns the disk and the clock in the form that package node expects.
-func (w *World) Node() node.World { return node.World{FS: w.disk, Now: w.clock.Now} }
+func (w *World) Node() node.World {
+	world := node.World{FS: w.disk, Now: w.clock.Now}
+	if os.Getenv(orders.Retain) != "" {
+		world.StoreOptions = retainAlways
+	}
+	return world
+}
+
+// retainAlways makes a store retain the log segments of every generation. Short generations, a low
+// limit and a short wait give a slow workload frequent releases of every kind.
+func retainAlways(o *store.Options) {
+	limit := o.RetainedLog
+	o.RetainedLog = func() int64 { return min(limit(), 16<<20) }
+	o.GenerationLog, o.Table = 512<<10, 1<<10
+	o.RetainMin, o.RetainTime = -1, 5*time.Second
+}
 
 func (w *World) serveCommands(conn net.Conn) {
 	defer conn.Close()

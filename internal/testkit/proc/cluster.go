@@ -24,6 +24,7 @@ type Setup struct {
 	Broker   string // additional attributes of <broker>
 	Elements string // additional elements in <broker>
 	Lab      bool   // run lab nodes, which support Disk, Clock and PowerCut
+	Retain   bool   // make lab nodes retain log segments at any message rate
 	OpenWire bool   // add an OpenWire connector to each node
 	AMQP     bool   // add an AMQP connector to each node
 	MQTT     bool   // add an MQTT connector to each node
@@ -71,7 +72,7 @@ func New(t testing.TB, s Setup) *Cluster {
 			Dir:    filepath.Join(root, fmt.Sprintf("n%d", i+1)),
 			Stomp:  fmt.Sprintf("%s:%d", host.IP, ports[2*i]),
 			Link:   fmt.Sprintf("%s:%d", host.IP, ports[2*i+1]),
-			Prefix: host.Prefix, Lab: s.Lab,
+			Prefix: host.Prefix, Lab: s.Lab, Retain: s.Retain,
 		}
 		if s.OpenWire {
 			port, err := Ports(1)

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/internal/testkit/lab/orders"
 )
 
 // A Node is one node of a cluster, running or not.
@@ -32,8 +34,9 @@ type Node struct {
 	AMQP     string // host:port of its AMQP connector, or empty
 	MQTT     string // host:port of its MQTT connector, or empty
 
-	Lab  bool        // run the lab binary, which supports Disk, Clock and PowerCut
-	Fell func(error) // called when the process exits unexpectedly; may be nil
+	Lab    bool        // run the lab binary, which supports Disk, Clock and PowerCut
+	Retain bool        // make a lab node retain log segments at any message rate
+	Fell   func(error) // called when the process exits unexpectedly; may be nil
 
 	control controlConn // used by lab nodes only
 
@@ -74,6 +77,9 @@ func (n *Node) Start() error {
 			return err
 		}
 		defer childEnd.Close()
+		if n.Retain {
+			cmd.Env = append(cmd.Env, orders.Retain+"=1")
+		}
 	}
 	r, w := io.Pipe()
 	cmd.Stdout, cmd.Stderr = w, w

@@ -30,6 +30,9 @@ func (a *Act) power(nodes ...*proc.Node) {
 	a.Say("power cut of %s", list(nodes))
 	for _, n := range nodes {
 		a.check(n.PowerCut(a.Uint64()))
+		if a.PoweredOff != nil {
+			a.PoweredOff(n)
+		}
 	}
 	for _, n := range nodes {
 		a.wait(time.Millisecond, 3*time.Second)

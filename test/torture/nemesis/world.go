@@ -30,6 +30,8 @@ type World struct {
 	Excuse  func(n *proc.Node, until time.Time) // allows the node to log disk errors until the given time
 	Jumped  func(by time.Duration)              // called before a node's clock is changed
 
+	PoweredOff func(*proc.Node) // called after a power cut, before the node restarts; may be nil
+
 	Replaces   bool // a node on another host may replace a lost member
 	AllClients bool // the nodes have clients="all"
 

@@ -37,6 +37,7 @@ func (r *trial) finish() {
 		dirs = append(dirs, filepath.Join(n.Dir, "leveldb"))
 	}
 	r.witness.checkLeaderSeen()
+	r.checkSegmentsSeen()
 	r.compare(ctx, dirs)
 }
 

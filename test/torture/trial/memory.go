@@ -27,6 +27,7 @@ func watchMemory(r *trial) *memory {
 			select {
 			case <-tick.C:
 				r.measure()
+				r.countSegments()
 			case <-m.stop:
 				return
 			}

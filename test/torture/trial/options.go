@@ -51,6 +51,10 @@ func (o Options) limits() string {
 	return ""
 }
 
+// Retains reports whether the stores retain log segments although the message rate is low. Three
+// of four seeds do, unless the trial measures times.
+func (o Options) Retains() bool { return o.Seed%4 != 0 && o.Survey == 0 && o.Crowd == 0 }
+
 // policies makes the broker find expired messages quickly, so that the checks need not wait for
 // them.
 const policies = `<destinationPolicy><policyMap><policyEntries>
@@ -78,6 +82,7 @@ type State struct {
 	Back       map[string][]time.Duration // with Crowd: the time until all clients have reconnected, by fault
 	Changes    int                        // changes of master
 	Residents  resident.Stats             // with AllClients
+	Segments   SegmentStats
 	Violations []string
 	Done       bool
 	Skipped    string // the reason why the trial was skipped

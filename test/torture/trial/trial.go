@@ -30,14 +30,15 @@ const (
 type trial struct {
 	testing.TB
 	Options
-	ctx     context.Context
-	witness *witness
-	world   *nemesis.World
-	nemesis *nemesis.Nemesis
-	traffic traffic
-	memory  *memory
-	begun   time.Time
-	rnd     *rand.Rand
+	ctx      context.Context
+	witness  *witness
+	world    *nemesis.World
+	nemesis  *nemesis.Nemesis
+	traffic  traffic
+	memory   *memory
+	segments segmentWatch
+	begun    time.Time
+	rnd      *rand.Rand
 
 	residents *resident.Clients // nil without AllClients
 	closings  resident.Log
@@ -51,7 +52,7 @@ type trial struct {
 // of t.
 func Run(ctx context.Context, t testing.TB, o Options, send func(State)) {
 	r := &trial{TB: t, Options: o, ctx: ctx, begun: time.Now(), rnd: rand.New(rand.NewPCG(o.Seed, 1))}
-	r.state = State{Faults: map[string]int{}}
+	r.state, r.segments = State{Faults: map[string]int{}}, segmentWatch{}
 	r.witness = newWitness(r.violation)
 	r.phase("starting")
 	stop := r.report(send)
@@ -94,10 +95,10 @@ func (r *trial) start() {
 	}
 	net := hosts.New(r, places)
 	r.world = &nemesis.World{T: r, Net: net, Master: r.witness.Master, Say: r.logEvent, Excuse: r.witness.excuse, AllClients: r.AllClients,
-		Jumped: func(by time.Duration) { r.traffic.Jumped(by) }}
+		Jumped: func(by time.Duration) { r.traffic.Jumped(by) }, PoweredOff: r.countPowerCut}
 	// Without automatic replacement, the cluster must recognize a moved node at its new address.
 	r.world.Replaces = r.rnd.IntN(2) == 0 || slices.Contains(r.Faults, "replace")
-	setup := proc.Setup{Nodes: nodes, Replicas: r.Nodes, Lab: true, Hosts: r.limitOpenFiles(net.Hosts[:nodes]),
+	setup := proc.Setup{Nodes: nodes, Replicas: r.Nodes, Lab: true, Retain: r.Retains(), Hosts: r.limitOpenFiles(net.Hosts[:nodes]),
 		Extra: r.limits(), Elements: policies, OpenWire: r.OpenWire > 0, AMQP: r.AMQP > 0, MQTT: r.MQTT, AllClients: r.AllClients}
 	if r.world.Replaces {
 		setup.Extra += ` replaceAfter="3s"`

@@ -11,6 +11,9 @@ package orders
 const (
 	// Root is the environment variable that names the root directory for disk faults.
 	Root = "LABORATORY_ROOT"
+	// Retain is the environment variable that makes the store retain log segments at any message
+	// rate, if it is not empty.
+	Retain = "LABORATORY_RETAIN"
 	// Socket is the file descriptor of the control socket in the node's process.
 	Socket = 3
 )
