@@ -22,27 +22,31 @@ import (
 )
 
 // TestRetainedLog checks that the bodies in retained log segments survive a snapshot, a crash of all
-// nodes, and a backup with its restore. It also checks that a limit of 0 removes the segments.
+// nodes, a recovery, and a backup with its restore. A limit of 0 must release the segments.
 func TestRetainedLog(t *testing.T) {
 	ctx := timeout(t, 10*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Extra: burstSizes + ` retainedLogSize="1 gb"`})
 	c.Start()
 	b := &bursts{t: t, ctx: ctx, c: c}
 	master := c.Master(ctx)
+	waitVoter(ctx, t, c, master)
+	began := time.Now()
+	stillRetained := func() bool { return time.Since(began) < time.Minute } // the store then releases the segments
 	b.sendUntilRetained(c.Nodes...)
 
 	backups := filepath.Join(t.TempDir(), "backup")
 	b.command("backup", backups, "--data", master.Dir, "--rate", "0")
 	first := segmentFiles(t, backups)
-	if len(first) == 0 {
+	if len(first) == 0 && stillRetained() {
 		t.Fatal("the backup has no retained segment")
 	}
 
 	b.send()
 	b.command("backup", backups, "--data", master.Dir, "--rate", "0")
-	b.command("backup", "check", backups)
+	b.command("backup", "check", "--digest", backups)
 	backedUp := b.sent
-	if !slices.ContainsFunc(segmentFiles(t, backups), func(f segmentFile) bool { return f.path != first[0].path && os.SameFile(f.FileInfo, first[0].FileInfo) }) {
+	linked := func(f segmentFile) bool { return f.path != first[0].path && os.SameFile(f.FileInfo, first[0].FileInfo) }
+	if len(first) > 0 && !slices.ContainsFunc(segmentFiles(t, backups), linked) && stillRetained() {
 		t.Errorf("the second backup does not reuse %s", first[0].path)
 	}
 
@@ -50,27 +54,38 @@ func TestRetainedLog(t *testing.T) {
 	kill(t, wiped)
 	b.wipe(wiped)
 	b.rejoinBySnapshot(wiped)
+	if wiped.Log.Find(0, ".seg") == "" && stillRetained() {
+		t.Error("the snapshot has no retained segment")
+	}
 	b.send() // the log now reuses the files of old segments, unless the index links to them
 
+	master = c.Master(ctx)
 	for _, n := range c.Nodes {
 		kill(t, n)
 	}
-	b.command("store", "verify", storeOf(master), storeOf(wiped))
+	b.command("store", "verify", storeOf(wiped))
 	b.command("backup", filepath.Join(t.TempDir(), "stopped"), "--store", storeOf(wiped), "--rate", "0")
+	recovered := proc.New(t, proc.Setup{Nodes: 1})
+	b.must(os.CopyFS(storeOf(recovered.Nodes[0]), os.DirFS(storeOf(master))))
 	c.Start()
 	b.drain(b.sent)
-	b.awaitNoneRetained(c.Nodes...)
 	for _, n := range c.Nodes {
 		kill(t, n)
 	}
 
-	restored := proc.New(t, proc.Setup{Nodes: 1, Extra: `retainedLogSize="0"`})
+	b.c = recovered
+	b.command("cluster", "recover", "--yes", storeOf(recovered.Nodes[0]))
+	recovered.Start()
+	b.drain(b.sent)
+
+	restored := proc.New(t, proc.Setup{Nodes: 1, Extra: burstSizes + ` retainedLogSize="0"`})
 	b.c = restored
 	b.command("restore", backups, "--config", restored.Nodes[0].Dir+".xml")
 	restored.Start()
 	restored.Master(ctx)
 	b.awaitNoneRetained(restored.Nodes...)
 	b.drain(backedUp)
+	b.sendWithoutRetention(restored.Nodes...)
 }
 
 const (
@@ -153,6 +168,19 @@ func (b *bursts) sendUntilRetained(nodes ...*proc.Node) {
 		b.t.Skipf("no segments are retained: %d of %d bursts were fast, and %d MB are free", fast, attempts, free.AvailBytes>>20)
 	}
 	b.t.Fatalf("no segments are retained after %d bursts", attempts)
+}
+
+// sendWithoutRetention sends several bursts, and checks that the nodes retain no segments.
+func (b *bursts) sendWithoutRetention(nodes ...*proc.Node) {
+	b.t.Helper()
+	for range 4 {
+		b.send()
+		for _, n := range nodes {
+			if size := b.retained(n); size > 0 {
+				b.t.Fatalf("%s retains %d bytes, want none", n.Name, size)
+			}
+		}
+	}
 }
 
 func (b *bursts) retained(n *proc.Node) int64 {

@@ -36,15 +36,7 @@ func TestUpgradeRetainedLog(t *testing.T) {
 	b := &bursts{t: t, ctx: ctx, c: c}
 	waitVoter(ctx, t, c, upgraded[0])
 	replace(ctx, t, c, old, earlier) // an upgraded node becomes the master
-
-	for range 4 {
-		b.send()
-		for _, n := range upgraded {
-			if size := b.retained(n); size > 0 {
-				t.Fatalf("%s retains %d bytes while a member runs an earlier version", n.Name, size)
-			}
-		}
-	}
+	b.sendWithoutRetention(upgraded...)
 
 	replace(ctx, t, c, old, current)
 	b.sendUntilRetained(c.Nodes...)
