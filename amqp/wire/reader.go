@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	initialBuffer    = 512 // buffer size of an idle connection, in bytes
-	shrinkAfterReads = 64  // consecutive reads of at most a quarter of the buffer before it is halved
+	initialBuffer    = 512      // buffer size of an idle connection, in bytes
+	busyBuffer       = 64 << 10 // buffer size of a busy connection, unless a frame is larger
+	shrinkAfterReads = 64       // consecutive reads of at most a quarter of the buffer before it is halved
 )
 
 // A Reader reads frames from a connection. It is not safe for concurrent use.
@@ -18,7 +19,8 @@ type Reader struct {
 
 	buf        []byte // buf[pos:end] has been read from src but not consumed
 	pos, end   int
-	smallReads int // consecutive reads that left most of buf unused
+	full       bool // the last read filled buf
+	smallReads int  // consecutive reads that left most of buf unused
 }
 
 // NewReader returns a Reader with a frame size limit of MinMaxFrameSize. The buffer is allocated on
@@ -103,7 +105,7 @@ func (r *Reader) fill(n int) error {
 		} else if err != nil {
 			return err
 		}
-		if k > len(r.buf)/4 {
+		if r.full = r.end == len(r.buf); k > len(r.buf)/4 {
 			r.smallReads = 0
 		} else {
 			r.smallReads++
@@ -112,14 +114,14 @@ func (r *Reader) fill(n int) error {
 	return nil
 }
 
-// resize adapts the buffer to the traffic. The buffer doubles when it is full, and halves after a
-// series of small reads.
+// resize adapts the buffer to the traffic. The buffer doubles when a frame or a read has filled it,
+// and halves after a series of small reads.
 func (r *Reader) resize() {
 	size := len(r.buf)
 	switch {
 	case size == 0:
 		size = initialBuffer
-	case r.end == size:
+	case r.end == size, r.full && size < busyBuffer:
 		size *= 2
 	case r.smallReads >= shrinkAfterReads && size > initialBuffer && r.end < size/2:
 		size /= 2
@@ -129,5 +131,5 @@ func (r *Reader) resize() {
 	}
 	buf := make([]byte, size)
 	copy(buf, r.buf[:r.end])
-	r.buf = buf
+	r.buf, r.full = buf, false
 }
