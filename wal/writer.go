@@ -5,6 +5,8 @@ import (
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/platform"
 )
 
 // writer is the writer's view of the newest segment.
@@ -14,6 +16,7 @@ type writer struct {
 	seed      uint32
 	end       int64  // offset after the last byte written
 	size      int64  // file size; the bytes between end and size are meaningless
+	started   int64  // the kernel was asked to write the bytes below this offset
 	synced    int64  // all bytes below this offset are durable
 	markedEnd int64  // durableEnd of the last mark
 	state     State  // last hard state in the segment
@@ -26,7 +29,9 @@ const (
 	writeChunk       = 1 << 20 // buf is written when it reaches this size
 	maxKeptBuf       = 4 << 20 // a larger buf is not reused
 	blockSize        = 4096
-	minWritesPerFill = 8 // zero-fill only if this many writes of the current size fit into the filled range
+	maxFillUnit      = 32 << 10  // the most zeros in one call
+	earlyWriteback   = 512 << 10 // see startWriteback
+	minWritesPerFill = 8         // zero-fill only if this many writes of the current size fit into the filled range
 )
 
 // next returns the offset of the next record.
@@ -34,6 +39,7 @@ func (w *writer) next() int64 { return w.end + int64(len(w.buf)) }
 
 // write writes buf to the file. The file system may modify buf.
 func (w *writer) write(o Options) error {
+	w.startWriteback()
 	if err := w.fillAhead(o); err != nil {
 		return err
 	}
@@ -60,6 +66,20 @@ func (w *writer) write(o Options) error {
 	return nil
 }
 
+// startWriteback starts writing the earlier data of a large group commit to the disk, so that the
+// disk works while the rest is copied to the page cache. It leaves out the last page, in which the
+// next write continues.
+func (w *writer) startWriteback() {
+	from, to := max(w.synced, w.started), w.end&^(blockSize-1)
+	if to-from < earlyWriteback {
+		return
+	}
+	if fd := w.file.Fd(); fd != vfs.InvalidFd {
+		platform.StartWriteback(fd, from, to-from)
+	}
+	w.started = to
+}
+
 // put writes b at an offset of the file.
 func (w *writer) put(b []byte, at int64) error {
 	if len(b) == 0 {
@@ -84,8 +104,8 @@ var zeroBlock [blockSize]byte
 // writes that extend the file.
 //
 // Writing the zeros costs as much as writing data, so it pays off only if many later syncs benefit.
-// fillAhead therefore does nothing before a large write. It writes one page per call, because the
-// kernel caches and dirties the data of one call as a unit.
+// fillAhead therefore does nothing before a large write. The kernel caches and dirties the data of one
+// call as a unit, so a call writes one page, or at most half of the size of the pending write.
 func (w *writer) fillAhead(o Options) error {
 	writeEnd := w.next()
 	if writeEnd <= w.size || int64(len(w.buf)) > o.FillAhead/minWritesPerFill {
@@ -93,11 +113,16 @@ func (w *writer) fillAhead(o Options) error {
 	}
 	to := min((writeEnd+o.FillAhead)&^(blockSize-1), o.SegmentSize)
 	if w.zeros == nil && to > writeEnd {
-		w.zeros = make([]byte, blockSize)
+		w.zeros = make([]byte, maxFillUnit)
+	}
+	unit := int64(blockSize)
+	for unit < maxFillUnit && 4*unit <= int64(len(w.buf)) {
+		unit *= 2
 	}
 	for at := writeEnd; at < to; {
-		clear(w.zeros) // the file system may modify the buffer
-		n, err := w.file.WriteAt(w.zeros[:min(roundUp(at+1, blockSize), to)-at], at)
+		zeros := w.zeros[:min(roundUp(at+1, unit), to)-at]
+		clear(zeros) // the file system may modify the buffer
+		n, err := w.file.WriteAt(zeros, at)
 		if err != nil {
 			return fmt.Errorf("fill with zeros at offset %d: %w", at, err)
 		}

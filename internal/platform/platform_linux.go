@@ -43,6 +43,12 @@ func DropCache(fd uintptr) {
 	_ = unix.Fadvise(int(fd), 0, 0, unix.FADV_DONTNEED) // only advice
 }
 
+// StartWriteback advises the kernel to start writing a range of a file to the disk. It does not wait,
+// and it leaves any write error for the next sync to report.
+func StartWriteback(fd uintptr, offset, length int64) {
+	_ = unix.SyncFileRange(int(fd), offset, length, unix.SYNC_FILE_RANGE_WRITE) // only advice
+}
+
 // SetUserTimeout makes the kernel close a connection whose peer acknowledges no data for d.
 func SetUserTimeout(c syscall.RawConn, d time.Duration) error {
 	return setOption(c, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(d.Milliseconds()))

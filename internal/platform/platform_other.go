@@ -13,6 +13,9 @@ import (
 // DropCache does nothing.
 func DropCache(uintptr) {}
 
+// StartWriteback does nothing.
+func StartWriteback(uintptr, int64, int64) {}
+
 // Unresponsive always reports false. On these systems, keep-alive probes and the retransmission
 // timeout close the connection to an unresponsive peer.
 func Unresponsive(syscall.RawConn, time.Duration) bool { return false }
