@@ -20,6 +20,9 @@ func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
 	r.ProposeIn(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
 }
 
+// CopiesBatches implements store.CopyingLog: the replica copies each batch into a log entry.
+func (storeLog) CopiesBatches() {}
+
 // Entry reads a committed entry.
 func (r storeLog) Entry(i wal.Index) ([]byte, error) { return r.Node.Entry(i) }
 

@@ -25,7 +25,8 @@ type Enqueue struct {
 // Batch is not safe for concurrent use and must not be used after Propose.
 type Batch struct {
 	buf         []byte
-	ends        []int // end offset of each operation in buf
+	pooled      *[]byte // the first buffer of buf, if it can be reused
+	ends        []int   // end offset of each operation in buf
 	uploads     []pendingUpload
 	bytes       int          // total size, including uploaded bodies
 	unstageable bool         // contains an operation that cannot be staged
@@ -38,7 +39,7 @@ type Batch struct {
 // Grow reserves capacity for about n more bytes, so that a large batch is not copied as it grows.
 func (b *Batch) Grow(n int) {
 	if b.buf == nil {
-		b.buf = make([]byte, batchHeadSize, batchHeadSize+n)
+		b.allocate(n)
 		return
 	}
 	b.buf = slices.Grow(b.buf, n)
@@ -66,7 +67,7 @@ func (b *Batch) begin(t opType, n int) {
 	b.unstageable = b.unstageable || t == opTermRecord || t == opLimits || t == opLimitIDs || t == opLevel || t == opBin || t >= opPrepare && t <= opForgetBranch
 	b.version = max(b.version, t.since())
 	if b.buf == nil {
-		b.buf = make([]byte, batchHeadSize, batchHeadSize+6+n)
+		b.allocate(6 + n)
 	}
 	b.buf = append(b.buf, byte(t))
 	b.buf = binary.AppendUvarint(b.buf, uint64(n))

@@ -46,7 +46,7 @@ func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) erro
 	if err := f.writeBodies(); err != nil {
 		return fmt.Errorf("bodies: %w", err)
 	}
-	f.b = ix.db.NewBatch()
+	f.b = ix.db.NewBatchWithSize(int(sl.gen.memory - sl.gen.bodies)) // about the size of the new entries
 	f.records.part, f.entries.part, f.bodies.part = keyQueue, inEntries, inBodies
 	for i := range sl.gen.deltas {
 		if err := f.queue(i); err != nil {

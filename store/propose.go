@@ -55,7 +55,13 @@ func (s *Store) propose(l Log, b *Batch, done func(Result, error)) {
 	if len(b.ends) == 0 {
 		b.buf = make([]byte, batchHeadSize)
 	}
-	l.Propose(frame(b.buf, b.version, len(b.ends)), func(r any, err error) { finish(r, err, done) })
+	pooled := b.takePooled(l)
+	l.Propose(frame(b.buf, b.version, len(b.ends)), func(r any, err error) {
+		if pooled != nil && err == nil {
+			recycle(pooled)
+		}
+		finish(r, err, done)
+	})
 }
 
 func (s *Store) check(b *Batch) error {

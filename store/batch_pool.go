@@ -1,0 +1,63 @@
+package store
+
+import (
+	"math/bits"
+	"sync"
+)
+
+// A CopyingLog is a Log that no longer uses a batch after it has called done without an error. The
+// store then reuses the batch's memory, which saves an allocation of the size of each message.
+type CopyingLog interface {
+	Log
+	// CopiesBatches marks the implementation. It is never called.
+	CopiesBatches()
+}
+
+// Buffers from minPooled to maxPooled bytes are reused. Smaller ones are cheap to allocate.
+const (
+	minPooledBits = 9
+	maxPooledBits = 19
+	minPooled     = 1 << minPooledBits
+	maxPooled     = 1 << maxPooledBits
+	classBits     = 2 // four size classes per doubling waste at most a fifth of a buffer
+)
+
+// batchPools holds the idle buffers of each size class.
+var batchPools [(maxPooledBits - minPooledBits) << classBits]sync.Pool
+
+// sizeClass returns the smallest class whose buffers hold n bytes, and the size of those buffers. n
+// must be above minPooled and at most maxPooled.
+func sizeClass(n int) (class, size int) {
+	top := bits.Len(uint(n-1)) - 1
+	step := (n - 1) >> (top - classBits)
+	return (top-minPooledBits-1)<<classBits + step, (step + 1) << (top - classBits)
+}
+
+// allocate gives an empty batch a buffer with space for n bytes of operations.
+func (b *Batch) allocate(n int) {
+	if n += batchHeadSize; n <= minPooled || n > maxPooled {
+		b.buf = make([]byte, batchHeadSize, n)
+		return
+	}
+	class, size := sizeClass(n)
+	if b.pooled, _ = batchPools[class].Get().(*[]byte); b.pooled == nil {
+		b.pooled = new(make([]byte, batchHeadSize, size))
+	}
+	b.buf = *b.pooled
+}
+
+// takePooled returns the buffer that can be reused after l has applied the batch, or nil.
+func (b *Batch) takePooled(l Log) *[]byte {
+	if _, copies := l.(CopyingLog); !copies {
+		return nil
+	}
+	buf := b.pooled
+	b.pooled = nil
+	return buf
+}
+
+// recycle returns a buffer from takePooled to its pool.
+func recycle(buf *[]byte) {
+	class, _ := sizeClass(cap(*buf))
+	batchPools[class].Put(buf)
+}
