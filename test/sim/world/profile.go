@@ -93,6 +93,10 @@ func randomProfile(r *rand.Rand) profile {
 func (c *profile) retainSegments(r *rand.Rand) {
 	limit := int64(256) << (10 + r.IntN(7))
 	c.retainedLog = limit
+	// The writes during an installation must still fit into the log. Each generation now ends a
+	// segment, whose zero fill counts as log, and a snapshot has more small files to read.
+	c.limits.CatchUpBytes *= 4
+	c.fileReadTime /= 4
 	o := &c.options
 	o.RetainedLog = func() int64 { return limit }
 	o.GenerationBodies, o.Table = -1, 1<<r.IntN(13)
