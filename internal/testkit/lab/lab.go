@@ -60,7 +60,7 @@ func (w *World) Node() node.World {
 func retainAlways(o *store.Options) {
 	limit := o.RetainedLog
 	o.RetainedLog = func() int64 { return min(limit(), 16<<20) }
-	o.GenerationLog, o.Table = 512<<10, 1<<10
+	o.GenerationLog, o.Table = 96<<10, 256
 	o.RetainMin, o.RetainTime = -1, 5*time.Second
 }
 
