@@ -220,6 +220,9 @@ func (l *loop) snapshotSent(to ID, c *checkpoint, err error) {
 	c.users--
 	c.delivered = c.users == 0 && err == nil
 	c.idle = link.Now()
+	if errors.Is(err, errRefused) && c.segments && c == l.checkpoints.current {
+		l.checkpoints.discard() // a checkpoint without the segments may fit on the slave's disk
+	}
 	l.checkpoints.expire()
 	if l.rn == nil {
 		return
