@@ -92,26 +92,37 @@ func ratioRows(all []result, columns []string) [][]string {
 }
 
 // roundRatios divides a figure of one system by that of another, round by round, so that drift in the
-// machine's speed cancels out. It returns the median and the range.
+// machine's speed cancels out. It returns the median and the range, and the number of rounds that it
+// left out because the divisor failed. One failure of the dividend replaces the result.
 func roundRatios(all []result, work, of, to string, figure func(result) float64) string {
 	var quotients []float64
+	failed := 0
 	for _, a := range all {
 		for _, b := range all {
 			if a.id != of || b.id != to || a.work != work || b.work != work || a.round != b.round {
 				continue
 			}
-			if a.absent != "" || b.absent != "" {
+			switch {
+			case a.absent != "":
 				return "failed"
-			}
-			if figure(b) > 0 {
+			case b.absent != "":
+				failed++
+			case figure(b) > 0:
 				quotients = append(quotients, figure(a)/figure(b))
 			}
 		}
 	}
-	if len(quotients) == 0 {
+	switch {
+	case len(quotients) == 0 && failed > 0:
+		return "failed"
+	case len(quotients) == 0:
 		return "—"
 	}
-	return fmt.Sprintf("%.2f (%.2f–%.2f)", middle(quotients), slices.Min(quotients), slices.Max(quotients))
+	text := fmt.Sprintf("%.2f (%.2f–%.2f)", middle(quotients), slices.Min(quotients), slices.Max(quotients))
+	if failed > 0 {
+		text += fmt.Sprintf(", reference failed in %d of %d rounds", failed, failed+len(quotients))
+	}
+	return text
 }
 
 // diskShares prints the rates of workload k as shares of the disk's rate, if that workload ran.

@@ -61,6 +61,10 @@ func TestRatiosPairTheRounds(t *testing.T) {
 	if got, want := roundRatios(all, "a", "quorate", "nats", rateOf), "2.00 (1.00–3.00)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+	all[5].absent = "failed the verification"
+	if got, want := roundRatios(all, "a", "quorate", "nats", rateOf), "2.50 (2.00–3.00), reference failed in 1 of 3 rounds"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
 	all[0].absent = "failed the verification"
 	if got := roundRatios(all, "a", "quorate", "nats", rateOf); got != "failed" {
 		t.Errorf("with a failed round: got %s, want failed", got)
