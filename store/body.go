@@ -8,7 +8,7 @@ import (
 )
 
 // Body returns the body of a message found by Load. The caller must not modify the result. If the
-// message has been removed in the meantime, Body returns ErrNotFound.
+// message has been removed in the meantime, Body returns either the body or ErrNotFound.
 func (s *Store) Body(q QueueID, st *Stored) ([]byte, error) {
 	if st.body != nil {
 		return st.body, nil

@@ -23,6 +23,10 @@ const burstTime = 4 * time.Second
 // find space for them beside the receiver's own segments.
 const freeSpaceShare = 8
 
+// linkRetry is the time without retention after a link has failed, for example because the log is on
+// another file system. Each attempt ends the log's active segment.
+const linkRetry = time.Hour
+
 // A retention is the plan to write a generation without copying some of its bodies.
 type retention struct {
 	gen    retainedGeneration
@@ -47,7 +51,7 @@ func (f *flush) retainBodies() error {
 		return nil
 	}
 	w.lastBurst = time.Now()
-	if w.cannotLink || !f.hasSpaceToRetain() {
+	if time.Now().Before(w.nextLink) || !f.hasSpaceToRetain() {
 		return nil
 	}
 	r := f.planRetention()
@@ -55,8 +59,9 @@ func (f *flush) retainBodies() error {
 		return nil
 	}
 	if err := r.link(log, f.ix); err != nil {
-		if w.cannotLink = !isNoSpace(err); w.cannotLink && f.ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {
-			f.s.log.Warn("cannot retain log segments; bodies are copied to the index until the next start", "error", err)
+		if !isNoSpace(err) && f.ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {
+			w.nextLink = time.Now().Add(linkRetry)
+			f.s.log.Warn("cannot retain log segments; bodies are copied to the index", "error", err, "retry", linkRetry)
 		}
 		f.s.removeUnusedSegments(f.ix)
 		return f.s.Failed()

@@ -15,8 +15,8 @@ type writer struct {
 	jobs chan flushJob
 	stop func() // stops the writer and waits for it, unless the index has failed; may be called more than once
 
-	lastBurst  time.Time // when the last generation of a burst was written, or the writer started
-	cannotLink bool      // linking a log segment has failed
+	lastBurst time.Time // when the last generation of a burst was written, or the writer started
+	nextLink  time.Time // no log segment is linked before this time; see linkRetry
 }
 
 // A flushJob is a closed generation to write, with an optional function to call afterward.
