@@ -311,7 +311,7 @@ record-screenshots: build ## take the screenshots for docs/monitoring.md (ten mi
 record-profile: build ## record the CPU profile for profile-guided optimization (two minutes)
 	rm -rf .cache/profiles
 	$(GO) -C bench run . -systems quorate,openwire,amqp -workloads a,b,c,h -rounds 1 -time 2s -profiles ../.cache/profiles
-	$(GO) -C bench run . -systems quorate -workloads d,e,i -rounds 1 -time 2s -profiles ../.cache/profiles -pgo ../cmd/quorate/cpu.pgo
+	$(GO) -C bench run . -systems quorate -workloads d,e,i,k -rounds 1 -time 2s -profiles ../.cache/profiles -pgo ../cmd/quorate/cpu.pgo
 
 ##@ Release
 .PHONY: dist
