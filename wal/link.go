@@ -9,8 +9,8 @@ import (
 // LinkExt is the extension of the files that Link creates.
 const LinkExt = ".seg"
 
-// A LinkedSegment is a hard link to a segment file. The file never changes. Two links with the same
-// name have the same contents, even if they come from different logs.
+// A LinkedSegment is a hard link to a segment file. The file never changes. Its name contains the
+// segment's random salt, so it differs from the names in other logs, except in copies of this one.
 type LinkedSegment struct {
 	Name  string // file name within the directory that was passed to Link
 	First Index  // first entry of the segment; the next segment supersedes the entries from its First on

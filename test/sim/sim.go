@@ -176,6 +176,10 @@ func read(f *os.File) (*Outcome, error) {
 		return nil, err
 	}
 	word := func(i int) uint64 { return binary.LittleEndian.Uint64(head[8*i:]) }
+	trailer := make([]byte, world.StorySize-8*world.WordSegments)
+	if _, err := f.ReadAt(trailer, 8*world.WordSegments); err != nil {
+		return nil, err
+	}
 	text := make([]byte, word(world.WordText))
 	if _, err := f.ReadAt(text, world.StoryHead); err != nil {
 		return nil, err
@@ -183,6 +187,6 @@ func read(f *os.File) (*Outcome, error) {
 	return &Outcome{
 		Sum: word(world.WordSum), Simulated: time.Duration(word(world.WordTime)),
 		Violations: word(world.WordViolations), Confirmed: word(world.WordConfirmed), Lines: string(text),
-		Segments: word(world.WordSegments), SegmentSnapshots: word(world.WordSegmentSnapshots),
+		Segments: binary.LittleEndian.Uint64(trailer), SegmentSnapshots: binary.LittleEndian.Uint64(trailer[8:]),
 	}, nil
 }

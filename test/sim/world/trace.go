@@ -20,11 +20,12 @@ const StorySize = 1 << 30
 //
 //	uint64 bytes of text, uint64 checksum, uint64 virtual time in ns, uint64 violations,
 //	uint64 confirmed operations, uint64 1 when the run is complete,
-//	uint64 seed, uint32 rounds, uint32 1 to store no lines,
-//	uint64 log segments linked into an index, uint64 installed snapshots with such segments
+//	uint64 seed, uint32 rounds, uint32 1 to store no lines
 //
-// in little-endian order. The parent process writes the three fields from the seed on. The text
-// follows the header.
+// in little-endian order. The parent process writes the last three fields. The text follows the
+// header. The file ends with a trailer of two more words:
+//
+//	uint64 log segments linked into an index, uint64 installed snapshots with such segments
 type Story struct {
 	Seed   uint64
 	rounds int
@@ -37,7 +38,7 @@ type Story struct {
 }
 
 // StoryHead is the size of the trace header in bytes.
-const StoryHead = 80
+const StoryHead = 64
 
 // Indexes of the 64-bit words in the trace header.
 const (
@@ -49,7 +50,11 @@ const (
 	WordComplete
 	WordSeed
 	WordRounds
-	WordSegments
+)
+
+// Indexes of the 64-bit words in the trailer, counted from the start of the file.
+const (
+	WordSegments = StorySize/8 - 2 + iota
 	WordSegmentSnapshots
 )
 
@@ -103,7 +108,7 @@ func (s *Story) line(source string, text []byte) {
 	now := s.now()
 	s.event('l', checksum(text))
 	line := fmt.Appendf(nil, "%12.6f %-5s %s\n", now.Seconds(), source, text)
-	if s.quiet || StoryHead+s.n+len(line) > len(s.b) {
+	if s.quiet || StoryHead+s.n+len(line) > 8*WordSegments {
 		return
 	}
 	s.n += copy(s.b[StoryHead+s.n:], line)
