@@ -47,7 +47,7 @@ type page struct {
 	last    queue.Place // all messages up to this place were scanned
 	end     bool        // no messages follow last
 	err     error
-	skipped error // why a message is missing from a page that is otherwise valid; see Query.SkipUnreadable
+	skipped error // why a message is missing from a page that is otherwise valid; see Query.SkipUnreadable and Query.StopAfter
 	bytes   int
 	scanned int
 	lost    int64 // messages that the spill could not read back
@@ -105,7 +105,9 @@ func (l *loader) serve(q *request) {
 	case q.query.Source != queue.Stored:
 		p.err = l.spilled(p)
 	default:
-		p.err = l.stored(p)
+		if p.err = l.stored(p); p.err != nil && q.query.StopAfter(p.last) {
+			p.skipped, p.err = p.err, nil
+		}
 	}
 	l.s.inbox.post(event{kind: evLoaded, box: p.box, page: p})
 }
@@ -165,7 +167,9 @@ func (l *loader) stored(p *page) error {
 			return nil
 		}
 		for i := range list {
+			before := p.last
 			if err := l.consider(p, &list[i], &scratch); err != nil {
+				p.last = before
 				return err
 			}
 			if p.full() {

@@ -2,9 +2,12 @@ package broker
 
 import (
 	"errors"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/store"
 )
@@ -46,4 +49,56 @@ func TestUnreadableBodyStopsOnlyItsSelectors(t *testing.T) {
 		held.nothing(q.rig)
 		free.nothing(q.rig)
 	})
+}
+
+// A badHeader is a Store in which the header of one message is damaged.
+type badHeader struct {
+	Store
+	seq      atomic.Uint64 // 0 if every header is readable
+	failRead bool          // the read fails, instead of returning a header that cannot be decoded
+}
+
+func (s *badHeader) Load(q store.QueueID, after store.Pos, n, maxBytes int) ([]store.Stored, error) {
+	list, err := s.Store.Load(q, after, n, maxBytes)
+	i := slices.IndexFunc(list, func(st store.Stored) bool { return uint64(st.Pos.Seq) == s.seq.Load() })
+	switch {
+	case i < 0:
+	case s.failRead:
+		return nil, errors.New("input/output error")
+	default:
+		list[i].Header = list[i].Header[:1]
+	}
+	return list, err
+}
+
+// A header that cannot be read stops a consumer after the messages that precede the failed read. It
+// does not delay a consumer that has passed the header. No message is skipped.
+func TestUnreadableHeaderStopsOnlyConsumersBehindIt(t *testing.T) {
+	for name, failRead := range map[string]bool{"damaged header": false, "failed read": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newScanRig(t, queueNamed("deep"), nil)
+				bad := &badHeader{Store: r.cfg.Store, failRead: failRead}
+				r.cfg.Store = bad
+				r.fill(nil)
+				ahead := r.consumer("n >= 1000", 1)
+				bad.seq.Store(702) // the message with n = 701
+				behind := r.consumer("n = 1 OR n = 701 OR n = 801", 10)
+				if len(behind.got) != 1 {
+					t.Errorf("%d messages before the header are delivered, want 1", len(behind.got))
+				}
+
+				began := time.Now()
+				for n := 1000; n < scanDepth; n++ {
+					ack(t, ahead.expect(strconv.Itoa(n))[0], false)
+				}
+				if delay := time.Since(began); delay > 0 {
+					t.Errorf("the consumer that has passed the header is delayed by %v", delay)
+				}
+
+				bad.seq.Store(0)
+				r.only(behind, 1, 701, 801)
+			})
+		})
+	}
 }

@@ -493,6 +493,10 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 		if len(page) == limit || q.Satisfied() || q.Match != nil && looks == 0 {
 			return page, at, false
 		}
+		if w.rnd.IntN(20) == 0 && q.StopAfter(at) {
+			w.skipped = true
+			return page, at, false
+		}
 		at = n.at
 		looks--
 		e := n.entry()

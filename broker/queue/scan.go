@@ -36,10 +36,9 @@ type share struct {
 	left  int   // messages that the scan may still find for the view
 	ahead bool  // the view is not waiting for a message, and only reads ahead
 
-	unreadable Place // the message at which the view has left the scan, or zero; see Query.SkipUnreadable
+	stopped bool  // the view has left the scan at an unreadable message; see Query.SkipUnreadable and Query.StopAfter
+	upTo    Place // if stopped, the last place that the view has examined
 }
-
-func (sh *share) stopped() bool { return sh.unreadable != Place{} }
 
 func byStart(a, b share) int { return a.after.Compare(b.after) }
 
@@ -51,7 +50,7 @@ func (sc *scan) match(e *Entry) bool {
 		if !sh.after.Less(e.Place) {
 			break
 		}
-		if sh.stopped() {
+		if sh.stopped {
 			continue
 		}
 		if sc.tests++; !sh.view.match(e) {
@@ -107,14 +106,30 @@ func (q *Query) SkipUnreadable(e *Entry) bool {
 	all := true
 	for i := range sc.shares {
 		sh := &sc.shares[i]
-		if !sh.stopped() && sh.after.Less(e.Place) {
+		if !sh.stopped && sh.after.Less(e.Place) {
 			if sc.tests++; sh.view.match(e) {
-				sh.unreadable = e.Place
+				sh.stopped, sh.upTo = true, e.Place.Before()
 			}
 		}
-		all = all && sh.stopped()
+		all = all && sh.stopped
 	}
 	sc.full = sc.full || all
+	return true
+}
+
+// StopAfter records that the source cannot be read beyond last. It reports whether the caller may
+// pass the messages up to last to Loaded, instead of calling LoadFailed. If so, the consumers that have
+// not passed last stop there, and the caller must call Machine.ResumeScans some time after Loaded. Only
+// the goroutine that calls Match may call StopAfter.
+func (q *Query) StopAfter(last Place) bool {
+	if q.scan == nil || q.Source != Stored {
+		return false
+	}
+	for i := range q.scan.shares {
+		if sh := &q.scan.shares[i]; !sh.stopped && !last.Less(sh.after) {
+			sh.stopped, sh.upTo = true, last
+		}
+	}
 	return true
 }
 
@@ -187,8 +202,10 @@ func (m *Machine) startScan(s Source) {
 	r.wanted = len(sc.shares) < len(waiting)
 	sc.shares[0].view.advanced[s] = r.started // even if the read fails, so that the next fair turn goes to another view
 
+	bytes := m.scanBytes(s)
 	if s == Stored { // a message from the spill cannot be evicted, so it is read only on demand
 		m.addReadAhead(sc)
+		bytes /= 2 // if the page is for a slow consumer, the other half remains for the scans of the others
 	}
 	n := 0
 	for _, sh := range sc.shares {
@@ -198,7 +215,7 @@ func (m *Machine) startScan(s Source) {
 		n += sh.left
 	}
 	m.request(&Query{
-		Source: s, After: sc.shares[0].after, N: min(n, maxPage), Bytes: max(m.scanBytes(s), 1), Look: scanLimit,
+		Source: s, After: sc.shares[0].after, N: min(n, maxPage), Bytes: max(bytes, 1), Look: scanLimit,
 		Match: sc.match, Transient: true, scan: sc,
 	})
 }
@@ -262,8 +279,8 @@ func (m *Machine) scanned(q *Query, page []*Entry, last Place, end bool) {
 		m.merge(q, e)
 	}
 	for _, sh := range q.scan.shares {
-		if sh.stopped() {
-			sh.view.seen[q.Source].loaded(sh.after, sh.unreadable.Before(), false)
+		if sh.stopped {
+			sh.view.seen[q.Source].loaded(sh.after, sh.upTo, false)
 			sh.view.stopped = true
 		} else {
 			sh.view.seen[q.Source].loaded(sh.after, last, end)

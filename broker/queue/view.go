@@ -32,7 +32,7 @@ type view struct {
 	waits    [2]bool   // waiting for a scan of the source
 	advanced [2]uint64 // scanner.started when a scan last advanced the view, or when the view was created
 	islands  int       // Ready islands that belong to the view
-	stopped  bool      // the view selects a stored message that could not be read; see ResumeScans
+	stopped  bool      // the view has reached a stored message that could not be read; see ResumeScans
 
 	members []*Consumer // in order of arrival
 	turn    int         // index at which the round-robin search starts
