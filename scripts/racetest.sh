@@ -6,7 +6,8 @@ set -uo pipefail
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 "$@" 2>&1 | tee "$log" && exit 0
-if grep -q '^goroutine 0 .*\[idle, synctest bubble' "$log" && grep -q '^SIGSEGV' "$log" && ! grep -q '^ *--- FAIL' "$log"; then
+in_timer='^goroutine 0 .*\[idle, synctest bubble|\^ <runtime\.\(\*timer\)\.unlockAndRun'
+if grep -Eq "$in_timer" "$log" && grep -q '^SIGSEGV' "$log" && ! grep -q '^ *--- FAIL' "$log"; then
 	echo "The race detector has crashed in the Go runtime. The failed packages run again."
 	"$@"
 else
