@@ -219,12 +219,20 @@ func (j *jmsChecker) end() {
 }
 
 // checkDeadLetters checks the dead-lettered messages. After a failover, ActiveMQ's client rejects
-// messages that it has already seen, and the broker dead-letters them. At most one transaction or
-// one batch of acknowledgements is affected per failover.
+// messages that it has already seen, and the broker dead-letters them. At most one transaction is
+// affected per failover. Other acknowledgements are asynchronous, so a failover can lose any number
+// of the latest ones. These messages are consecutive, except for one that the client acknowledges
+// again on the new connection.
 func (j *jmsChecker) checkDeadLetters(numbers []int, failovers int) {
 	const open = 7 // see Failover.java
-	if len(numbers) > open*failovers {
-		j.t.Errorf("%s: %d dead letters after %d failovers in which the client may reject messages", j.mode, len(numbers), failovers)
+	runs := 0
+	for _, n := range numbers {
+		if !slices.Contains(numbers, n-1) {
+			runs++
+		}
+	}
+	if len(numbers) > open*failovers && (j.mode == "transacted" || runs > 2*failovers) {
+		j.t.Errorf("%s: %d dead letters in %d runs after %d failovers in which the client may reject messages", j.mode, len(numbers), runs, failovers)
 	}
 	for _, n := range numbers {
 		if !j.got[n] {
