@@ -15,6 +15,12 @@ type storeLog struct {
 	term uint64 // proposals are accepted only in this term; 0 means any term
 }
 
+// The store detects these optional interfaces at run time, and is only slower without them.
+var (
+	_ store.SegmentLog = storeLog{}
+	_ store.CopyingLog = storeLog{}
+)
+
 // Propose submits a batch to the log.
 func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
 	r.ProposeIn(r.term, batch, func(result any, err error) { done(result, storeError(err)) })
