@@ -73,7 +73,7 @@ func selectorValue(m *wire.Message, name string) any {
 }
 
 // lacks reports whether the subscription would receive the message at the new broker although the
-// message is not pending for it.
+// message is not in the stream's buffer.
 func (s *stream) lacks(d *wire.MessageDispatch) bool {
 	if !s.filter.matches(d) {
 		return false
@@ -98,21 +98,6 @@ func (g *merger) checkRecipients(d *wire.MessageDispatch, leading []*stream, bys
 		}
 	}
 	return nil
-}
-
-// premature reports whether publishing d now would create a subscription at the new broker too
-// early. That subscription would then also receive the next message of another stream, although
-// that message is not pending for the subscription.
-func (g *merger) premature(d *wire.MessageDispatch) bool {
-	for _, s := range g.streams {
-		if s.exists || s.head() == nil || messageKey(s.head()) != messageKey(d) {
-			continue
-		}
-		if slices.ContainsFunc(g.streams, func(other *stream) bool { return other.head() != nil && s.lacks(other.head()) }) {
-			return true
-		}
-	}
-	return false
 }
 
 // groupByTopic returns the sets of subscriptions whose topics overlap, directly or through other

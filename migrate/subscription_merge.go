@@ -29,7 +29,8 @@ type stream struct {
 	exists  bool        // the subscription exists at the new broker
 	removed bool        // removeIfEmpty has removed the subscription at the new broker
 	pending []*wire.MessageDispatch
-	taken   int // the number of messages in pending that belong to the current batch
+	taken   int  // the number of messages in pending that belong to the current batch
+	whole   bool // pending holds the whole backlog; valid only while exists is false
 }
 
 // head returns the next message of the stream, or nil.
@@ -202,74 +203,55 @@ func (s *stream) create(ctx context.Context) error {
 // fill reads the next messages of each stream, and reports whether any stream has messages.
 func (m *mover) fill(ctx context.Context, streams []*stream) (more bool, err error) {
 	for _, s := range streams {
-		for d := s.source.poll(); d != nil; d = s.source.poll() {
-			s.pending = append(s.pending, d)
+		read := s.readAhead
+		if s.exists {
+			read = s.read
 		}
-		if len(s.pending) == 0 {
-			b, err := s.source.nextBatch(ctx)
-			if err != nil {
-				return false, err
-			}
-			s.pending = b.messages
+		if err := read(ctx); err != nil {
+			return false, err
 		}
 		more = more || len(s.pending) > 0
 	}
 	return more, nil
 }
 
-// A merger merges the messages of several streams into one order that is consistent with each
-// stream.
-type merger struct {
-	streams    []*stream
-	laterCount map[string]int // by message key, the number of streams that have the message behind their next message
+// read buffers the messages that have arrived. It waits for a batch if the buffer is empty.
+func (s *stream) read(ctx context.Context) error {
+	for d := s.source.poll(); d != nil; d = s.source.poll() {
+		s.pending = append(s.pending, d)
+	}
+	if len(s.pending) > 0 {
+		return nil
+	}
+	b, err := s.source.nextBatch(ctx)
+	if err == nil {
+		s.pending = b.messages
+	}
+	return err
 }
 
-func newMerger(streams []*stream) *merger {
-	g := &merger{streams, map[string]int{}}
-	for _, s := range streams {
-		for _, d := range s.pending[min(1, len(s.pending)):] {
-			g.laterCount[messageKey(d)]++
-		}
-	}
-	return g
-}
+// maxReadAhead is the number of messages that readAhead buffers.
+const maxReadAhead = 100
 
-// next returns the message to publish next, and the streams that have it as their next message. No
-// stream has that message at a later position, unless priorities have ordered the streams
-// differently. If several messages qualify, next chooses the oldest.
-func (g *merger) next() (first *wire.MessageDispatch, leading []*stream) {
-	var heads []*wire.MessageDispatch
-	for _, s := range g.streams {
-		if d := s.head(); d != nil {
-			heads = append(heads, d)
+// readAhead buffers the first messages of a subscription that does not exist at the new broker yet.
+// These messages decide when the subscription is created. They are pulled one by one, because only
+// a pull distinguishes the end of the backlog from a message that is still on its way.
+func (s *stream) readAhead(ctx context.Context) error {
+	b := &batch{}
+	for _, d := range s.pending {
+		b.add(d)
+	}
+	for s.whole = false; !s.whole && !b.full() && len(b.messages) < maxReadAhead; {
+		d, err := s.source.pullOne(ctx)
+		if err != nil {
+			return err
+		}
+		if s.whole = d == nil; !s.whole {
+			b.add(d)
 		}
 	}
-	if len(heads) == 0 {
-		return nil, nil
-	}
-	slices.SortStableFunc(heads, func(a, b *wire.MessageDispatch) int {
-		return cmp.Or(cmp.Compare(g.laterCount[messageKey(a)], g.laterCount[messageKey(b)]), cmp.Compare(a.Message.Timestamp, b.Message.Timestamp))
-	})
-	first = heads[max(slices.IndexFunc(heads, func(d *wire.MessageDispatch) bool { return !g.premature(d) }), 0)]
-	for _, s := range g.streams {
-		if d := s.head(); d != nil && messageKey(d) == messageKey(first) {
-			leading = append(leading, s)
-		}
-	}
-	return first, leading
-}
-
-// advance moves the given streams past their next message, and reports whether any of them has run
-// out of buffered messages.
-func (g *merger) advance(leading []*stream) (exhausted bool) {
-	for _, s := range leading {
-		if s.taken++; s.taken == len(s.pending) {
-			exhausted = true
-		} else {
-			g.laterCount[messageKey(s.pending[s.taken])]--
-		}
-	}
-	return exhausted
+	s.pending = b.messages
+	return nil
 }
 
 // merge moves one batch of the streams' messages. The batch ends when a stream runs out of buffered

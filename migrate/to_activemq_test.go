@@ -2,6 +2,8 @@ package migrate
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -45,6 +47,73 @@ func TestSubscriptionsOfOneClient(t *testing.T) {
 	to.expectPending("c", "early", "t.a", "2")
 	to.expectPending("c", "other", "t.b", "1", "3")
 	to.expectPending("c", "all", "t.>", "2", "3")
+}
+
+// The order of the move does not depend on whether a shared message is already buffered.
+func TestSharedMessageBehindLongBacklog(t *testing.T) {
+	for name, c := range map[string]struct {
+		started bool  // the subscriptions share their first message
+		skew    int64 // of the clock that stamps the last message
+	}{"before the subscriptions exist": {}, "from a slow clock": {started: true, skew: -900}} {
+		t.Run(name, func(t *testing.T) {
+			from, to, o := startBrokers(t)
+			o.asActiveMQ = true
+			from.pending("c", "all", "t.>")
+			from.pending("c", "one", "t.b")
+			var messages []*wire.Message
+			var all, one []string
+			if c.started {
+				messages, all, one = append(messages, text(topic("t.b"), "first")), []string{"first"}, []string{"first"}
+			}
+			for _, body := range numbers(maxPrefetch + 500) {
+				messages, all = append(messages, text(topic("t.a"), body)), append(all, body)
+			}
+			last := text(topic("t.b"), "last")
+			last.Timestamp += c.skew
+			from.send(append(messages, last)...)
+			if p := move(t, o); len(p.Left) > 0 {
+				t.Fatalf("Plan.Left = %v", p.Left)
+			}
+			to.expectPending("c", "one", "t.b", append(one, "last")...)
+			to.expectPending("c", "all", "t.>", append(all, "last")...)
+		})
+	}
+}
+
+// Subscriptions with overlapping topics start at different messages of one producer.
+func TestRandomSubscriptionsTogether(t *testing.T) {
+	for round := range uint64(6) {
+		random := rand.New(rand.NewPCG(round, 0))
+		from, to, o := startBrokers(t)
+		o.asActiveMQ = true
+		producer := from.client("")
+		topics, want := map[string]string{}, map[string][]string{}
+		for i := range 5 {
+			name := fmt.Sprint("s", i)
+			topics[name] = []string{"t.a", "t.b", "t.>"}[random.IntN(3)]
+			from.pending("c", name, topics[name])
+			for run := range 2 {
+				on := []string{"t.a", "t.b"}[random.IntN(2)]
+				for n := range []int{1, 2, maxReadAhead + 20}[random.IntN(3)] {
+					body := fmt.Sprint(i, run, n)
+					if err := producer.Ask(testContext(t), producer.assignID(text(topic(on), body))); err != nil {
+						t.Fatal(err)
+					}
+					for name, pattern := range topics {
+						if pattern == on || pattern == "t.>" {
+							want[name] = append(want[name], body)
+						}
+					}
+				}
+			}
+		}
+		if p := move(t, o); len(p.Left) > 0 {
+			t.Fatalf("round %d: Plan.Left = %v", round, p.Left)
+		}
+		for name, pattern := range topics {
+			to.expectPending("c", name, pattern, want[name]...)
+		}
+	}
 }
 
 // A subscription that is in use blocks only the subscriptions that share messages with it.

@@ -1,0 +1,122 @@
+package migrate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A merger merges the messages of several streams into one order that is consistent with each
+// stream.
+//
+// A stream buffers only the start of its backlog. A message that is missing from a buffer may
+// therefore still be pending. The merger orders messages by their arrival time, and departs from
+// that order only if the buffers or the subscriptions show that it is wrong.
+type merger struct {
+	streams    []*stream
+	laterCount map[string]int // by message key, the number of streams that have the message behind their next message
+}
+
+func newMerger(streams []*stream) *merger {
+	g := &merger{streams, map[string]int{}}
+	for _, s := range streams {
+		for _, d := range s.pending[min(1, len(s.pending)):] {
+			g.laterCount[messageKey(d)]++
+		}
+	}
+	return g
+}
+
+// A candidate is a message that is the next message of some streams.
+type candidate struct {
+	*wire.MessageDispatch
+	key     string
+	leading []*stream // those streams
+}
+
+// next returns the message to publish next, and the streams that have it as their next message. No
+// stream has that message at a later position, unless priorities have ordered the streams
+// differently.
+func (g *merger) next() (first *wire.MessageDispatch, leading []*stream) {
+	all := g.candidates()
+	if len(all) == 0 {
+		return nil, nil
+	}
+	i := 0
+	if len(all) > 1 {
+		i = slices.IndexFunc(all, func(c *candidate) bool { return g.laterCount[c.key] == 0 && !g.expectedLater(c) && !g.premature(c) })
+	}
+	if i < 0 {
+		i = max(slices.IndexFunc(all, func(c *candidate) bool { return !g.premature(c) }), 0)
+	}
+	return all[i].MessageDispatch, all[i].leading
+}
+
+// candidates returns the next messages of the streams, sorted by laterCount and then by age.
+func (g *merger) candidates() (all []*candidate) {
+	byKey := map[string]*candidate{}
+	for _, s := range g.streams {
+		d := s.head()
+		if d == nil {
+			continue
+		}
+		key := messageKey(d)
+		if byKey[key] == nil {
+			byKey[key] = &candidate{MessageDispatch: d, key: key}
+			all = append(all, byKey[key])
+		}
+		byKey[key].leading = append(byKey[key].leading, s)
+	}
+	arrival := func(m *wire.Message) int64 { return cmp.Or(m.BrokerInTime, m.Timestamp) }
+	slices.SortStableFunc(all, func(a, b *candidate) int {
+		return cmp.Or(cmp.Compare(g.laterCount[a.key], g.laterCount[b.key]), cmp.Compare(arrival(a.Message), arrival(b.Message)),
+			cmp.Compare(a.Message.MessageID.ProducerSequenceID, b.Message.MessageID.ProducerSequenceID))
+	})
+	return all
+}
+
+// expectedLater reports whether a subscription that exists at the new broker would receive c ahead
+// of its own next message.
+func (g *merger) expectedLater(c *candidate) bool {
+	return slices.ContainsFunc(g.streams, func(s *stream) bool {
+		return s.exists && s.head() != nil && !slices.Contains(c.leading, s) && s.filter.matches(c.MessageDispatch)
+	})
+}
+
+// premature reports whether publishing c now would create a subscription at the new broker too
+// early. That subscription would then also receive the next message of another stream, although
+// that message is not pending for the subscription.
+func (g *merger) premature(c *candidate) bool {
+	return slices.ContainsFunc(c.leading, func(s *stream) bool { return !s.exists && slices.ContainsFunc(g.streams, s.startsAfter) })
+}
+
+// startsAfter reports whether the buffers prove that the backlog of s starts after the next message
+// of other. The message must match s and be missing from its buffer. That buffer must also hold the
+// whole backlog, or a message that follows in other.
+func (s *stream) startsAfter(other *stream) bool {
+	if other.head() == nil || !s.lacks(other.head()) {
+		return false
+	}
+	if s.whole {
+		return true
+	}
+	buffered := map[string]bool{}
+	for _, d := range s.pending {
+		buffered[messageKey(d)] = true
+	}
+	return slices.ContainsFunc(other.pending[other.taken:], func(d *wire.MessageDispatch) bool { return buffered[messageKey(d)] })
+}
+
+// advance moves the given streams past their next message, and reports whether any of them has run
+// out of buffered messages.
+func (g *merger) advance(leading []*stream) (exhausted bool) {
+	for _, s := range leading {
+		if s.taken++; s.taken == len(s.pending) {
+			exhausted = true
+		} else {
+			g.laterCount[messageKey(s.pending[s.taken])]--
+		}
+	}
+	return exhausted
+}
