@@ -31,6 +31,10 @@ type stream struct {
 	pending []*wire.MessageDispatch
 	taken   int  // the number of messages in pending that belong to the current batch
 	whole   bool // pending holds the whole backlog; valid only while exists is false
+
+	// missed holds the record lines of the messages in writer.published that were published before
+	// the subscription existed at the new broker.
+	missed map[string]bool
 }
 
 // head returns the next message of the stream, or nil.
@@ -97,6 +101,9 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 	}
 	arrived, left := m.records.ids(func(place string) bool { return strings.HasPrefix(place, groupPrefix) })
 	w.resume(arrived)
+	for _, s := range streams {
+		s.resumeMissed(left)
+	}
 	for {
 		more, err := m.fill(ctx, streams)
 		if err != nil {
@@ -164,7 +171,7 @@ func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[s
 		clients[sub.Client] = conns
 	}
 	r, err := sub.open(ctx, conns[0])
-	return &stream{sub: sub, filter: newFilter(sub), source: r, to: conns[1]}, err
+	return &stream{sub: sub, filter: newFilter(sub), source: r, to: conns[1], missed: map[string]bool{}}, err
 }
 
 // removeIfEmpty removes the subscription at the new broker unless it has pending messages. existing
@@ -264,7 +271,8 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		if d == nil {
 			break
 		}
-		if arrived[messageKey(d)] == nil && len(w.published[messageKey(d)]) == 0 && !m.opt.AllowCopies {
+		missed := w.forgetMissed(leading)
+		if arrived[messageKey(d)] == nil && (missed || len(w.published[messageKey(d)]) == 0) && !m.opt.AllowCopies {
 			if err := g.checkRecipients(d, leading, w.otherSubscriptions); err != nil && w.recheckedID == messageKey(d) {
 				return err
 			} else if err != nil { // a new message may not have reached all streams yet, so fill them and check again
@@ -272,11 +280,11 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 				break
 			}
 		}
-		if slices.ContainsFunc(leading, func(s *stream) bool { return !s.exists }) {
+		if absent := g.toCreate(leading); len(absent) > 0 {
 			if len(b.messages) > 0 {
 				break // the new subscription must not receive the earlier messages of the batch
 			}
-			for _, s := range leading {
+			for _, s := range absent {
 				if err := s.create(ctx); err != nil {
 					return err
 				}
@@ -292,10 +300,16 @@ func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place s
 		} else if entry := w.unpublished(d, leading, g.laterCount[messageKey(d)] > 0); entry != nil {
 			b.add(entry)
 			lines.WriteString(recordLines(entry))
+			if len(w.published[messageKey(d)]) > 0 {
+				markMissed(streams, recordLines(entry))
+			}
+		}
+		for _, s := range leading {
+			s.clearMissed()
 		}
 		exhausted = g.advance(leading)
 	}
-	return m.deliver(ctx, w, streams, b, &record{name: newBatchName(), from: m.from.String(), place: place, messages: len(b.messages), ids: lines.String()})
+	return m.deliver(ctx, w, streams, b, &record{name: newBatchName(), from: m.from.String(), place: place, messages: len(b.messages), ids: lines.String() + absentLines(streams)})
 }
 
 // deliver publishes a batch, and acknowledges it at the old broker.
@@ -320,15 +334,47 @@ func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *ba
 			return err
 		}
 	}
-	if len(b.messages) == 0 {
-		return nil
+	if len(b.messages) > 0 {
+		w.kept = append(w.kept, sent)
 	}
-	return m.records.deleteNew(ctx, sent.name)
+	return m.deleteAcknowledged(ctx, w, streams)
+}
+
+// deleteAcknowledged deletes the records in w.kept, except those that list a message which a stream
+// still buffers. The next run would publish such a message again if its record were missing.
+func (m *mover) deleteAcknowledged(ctx context.Context, w *writer, streams []*stream) error {
+	buffered := map[string]bool{}
+	for _, s := range streams {
+		for _, d := range s.pending {
+			if len(w.published) > 0 && len(w.published[messageKey(d)]) > 0 {
+				buffered[messageKey(d)] = true
+			}
+		}
+	}
+	listsBuffered := func(line string) bool {
+		key, _, _ := strings.Cut(line, topicSeparator)
+		return buffered[key]
+	}
+	all := w.kept
+	w.kept = nil
+	for _, r := range all {
+		if slices.ContainsFunc(strings.Split(r.ids, "\n"), listsBuffered) {
+			w.kept = append(w.kept, r)
+		} else if err := m.records.deleteNew(ctx, r.name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // topicSeparator separates a message key from a topic in a line of a record. A line without it
 // applies to all topics.
 const topicSeparator = "\x1f"
+
+// recordLine returns the line that records the publication of a message to one topic.
+func recordLine(d *wire.MessageDispatch, topic string) string {
+	return messageKey(d) + topicSeparator + topic + "\n"
+}
 
 // recordLines returns one line for each topic that a message is published to.
 func recordLines(d *wire.MessageDispatch) (lines string) {
@@ -337,7 +383,7 @@ func recordLines(d *wire.MessageDispatch) (lines string) {
 		return messageKey(d) + "\n"
 	}
 	for name := range strings.SplitSeq(to.Name, ",") {
-		lines += messageKey(d) + topicSeparator + name + "\n"
+		lines += recordLine(d, name)
 	}
 	return lines
 }

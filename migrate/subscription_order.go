@@ -68,11 +68,32 @@ func (g *merger) candidates() (all []*candidate) {
 		}
 		byKey[key].leading = append(byKey[key].leading, s)
 	}
-	arrival := func(m *wire.Message) int64 { return cmp.Or(m.BrokerInTime, m.Timestamp) }
 	slices.SortStableFunc(all, func(a, b *candidate) int {
 		return cmp.Or(cmp.Compare(g.laterCount[a.key], g.laterCount[b.key]), cmp.Compare(arrival(a.Message), arrival(b.Message)),
 			cmp.Compare(a.Message.MessageID.ProducerSequenceID, b.Message.MessageID.ProducerSequenceID))
 	})
+	return all
+}
+
+// arrival returns the time that orders a message among the messages of other subscriptions. A
+// migration or an import fills one subscription after the other. The arrival times of its messages
+// therefore do not show the order of publication, and their timestamps are used instead.
+func arrival(m *wire.Message) int64 {
+	if m.MessageID.Untagged() != m.MessageID {
+		return m.Timestamp
+	}
+	return cmp.Or(m.BrokerInTime, m.Timestamp)
+}
+
+// toCreate returns the subscriptions that must be created before the next message of the leading
+// streams is published. They include those that have the message at a later position.
+func (g *merger) toCreate(leading []*stream) (all []*stream) {
+	for _, s := range g.streams {
+		buffers := func(other *stream) bool { return s.filter.matches(other.head()) && !s.lacks(other.head()) }
+		if !s.exists && (slices.Contains(leading, s) || g.laterCount[messageKey(leading[0].head())] > 0 && slices.ContainsFunc(leading, buffers)) {
+			all = append(all, s)
+		}
+	}
 	return all
 }
 
