@@ -98,11 +98,10 @@ type writer struct {
 	target *consumer         // at a Quorate broker: a consumer of the queue or subscription that receives the messages
 	path   []*wire.BrokerID  // the messages' broker path, which keeps bridges from forwarding them
 
-	published          map[string][]string // by message key, the topics to which a message was already published; only for messages that a subscription may deliver again
-	kept               []*record           // the records of the published batches that have not been deleted yet
-	otherSubscriptions []filter            // the new broker's subscriptions that are on the same topics but are not part of the move
-	recheckedID        string              // the key of the message that last failed checkRecipients
-	copies             []string            // the queues into which the new broker's virtual destinations copy the batch
+	kept               []*record // the records of the published batches that have not been deleted yet
+	otherSubscriptions []filter  // the new broker's subscriptions that are on the same topics but are not part of the move
+	recheckedID        string    // the key of the message that last failed checkRecipients
+	copies             []string  // the queues into which the new broker's virtual destinations copy the batch
 
 	// setMessageID uses the following fields to decide whether the new broker's duplicate detection
 	// may already have the id of a message.

@@ -75,24 +75,20 @@ func selectorValue(m *wire.Message, name string) any {
 // lacks reports whether the subscription would receive the message at the new broker although the
 // message is not in the stream's buffer.
 func (s *stream) lacks(d *wire.MessageDispatch) bool {
-	if !s.filter.matches(d) {
-		return false
-	}
-	key := messageKey(d)
-	return !slices.ContainsFunc(s.pending[s.taken:], func(own *wire.MessageDispatch) bool { return messageKey(own) == key })
+	return len(s.buffered[messageKey(d)]) == 0 && s.filter.matches(d)
 }
 
-// checkRecipients returns errCopies if publishing d would deliver it to a durable subscription for
-// which it is not pending. leading lists the streams whose next message is d. bystanders are the
-// new broker's subscriptions that are not part of the move.
-func (g *merger) checkRecipients(d *wire.MessageDispatch, leading []*stream, bystanders []filter) error {
+// checkRecipients returns errCopies if publishing the copies of a message would deliver it to a
+// durable subscription other than the receivers. bystanders are the new broker's subscriptions that
+// are not part of the move.
+func (g *merger) checkRecipients(copies []*wire.MessageDispatch, receivers []*stream, bystanders []filter) error {
 	for _, s := range g.streams {
-		if s.exists && !slices.Contains(leading, s) && s.lacks(d) {
-			return fmt.Errorf("%w: the subscription %s would get message %s, which is not pending for that subscription; let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.sub, d.Message.MessageID)
+		if s.exists && !slices.Contains(receivers, s) && slices.ContainsFunc(copies, s.filter.matches) {
+			return fmt.Errorf("%w: the subscription %s would get message %s, which is not pending for that subscription; let its application consume its messages at the new broker, stop the application, and run this again", errCopies, s.sub, copies[0].Message.MessageID)
 		}
 	}
 	for _, f := range bystanders {
-		if f.matches(d) {
+		if slices.ContainsFunc(copies, f.matches) {
 			return fmt.Errorf("%w: its subscription %s of topic://%s is not part of this move and would get them too; "+
 				"include that topic in the move, or remove the subscription at the new broker, and run this again", errCopies, f.sub, f.sub.Topic)
 		}

@@ -32,9 +32,32 @@ type stream struct {
 	taken   int  // the number of messages in pending that belong to the current batch
 	whole   bool // pending holds the whole backlog; valid only while exists is false
 
-	// missed holds the record lines of the messages in writer.published that were published before
-	// the subscription existed at the new broker.
-	missed map[string]bool
+	// buffered holds the messages of pending by key. A message that was sent to several topics can
+	// have several copies.
+	buffered map[string][]*wire.MessageDispatch
+	receipts map[string][]receipt // by message key
+}
+
+func newStream(sub *Subscription) *stream {
+	return &stream{sub: sub, filter: newFilter(sub), buffered: map[string][]*wire.MessageDispatch{}, receipts: map[string][]receipt{}}
+}
+
+// streamOf returns the stream with the client id and the name of a subscription, or nil.
+func streamOf(streams []*stream, k *Subscription) *stream {
+	for _, s := range streams {
+		if s.sub.Client == k.Client && s.sub.Name == k.Name {
+			return s
+		}
+	}
+	return nil
+}
+
+// add appends messages to the buffer.
+func (s *stream) add(all ...*wire.MessageDispatch) {
+	for _, d := range all {
+		key := messageKey(d)
+		s.pending, s.buffered[key] = append(s.pending, d), append(s.buffered[key], d)
+	}
 }
 
 // head returns the next message of the stream, or nil.
@@ -99,10 +122,9 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 	if err != nil {
 		return err
 	}
-	arrived, left := m.records.ids(func(place string) bool { return strings.HasPrefix(place, groupPrefix) })
-	w.resume(arrived)
+	restored := m.records.filter(func(place string) bool { return strings.HasPrefix(place, groupPrefix) })
 	for _, s := range streams {
-		s.resumeMissed(left)
+		s.restoreReceipts(restored)
 	}
 	for {
 		more, err := m.fill(ctx, streams)
@@ -112,7 +134,7 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 		if !more {
 			break
 		}
-		if err := m.merge(ctx, w, streams, place, arrived); err != nil {
+		if err := m.merge(ctx, w, streams, place); err != nil {
 			return err
 		}
 	}
@@ -121,7 +143,7 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 			return err
 		}
 	}
-	return m.records.deleteFinished(ctx, m.from, slices.DeleteFunc(left, func(r *record) bool { return r.place != place && r.place != groupPrefix }))
+	return m.deleteRestored(ctx, restored, streams, place)
 }
 
 // newPublisher removes the streams' empty subscriptions at the new broker, and returns the writer
@@ -131,14 +153,14 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	if err != nil {
 		return nil, err
 	}
-	w := &writer{conn: m.to, path: m.from.brokerPath(), unmarked: m.plan.unmarked, published: map[string][]string{}}
+	w := &writer{conn: m.to, path: m.from.brokerPath(), unmarked: m.plan.unmarked}
 	for i := range existing {
 		k := &existing[i]
-		if n := slices.IndexFunc(streams, func(s *stream) bool { return s.sub.Client == k.Client && s.sub.Name == k.Name }); n >= 0 {
-			if err := streams[n].removeIfEmpty(ctx, k); err != nil {
+		if s := streamOf(streams, k); s != nil {
+			if err := s.removeIfEmpty(ctx, k); err != nil {
 				return nil, err
 			}
-			w.subscribed = w.subscribed || streams[n].exists
+			w.subscribed = w.subscribed || s.exists
 		} else if slices.ContainsFunc(streams, func(s *stream) bool { return wildcard.Overlap(k.Topic, s.sub.Topic) }) {
 			if w.subscribed = true; !k.isBridge() { // the broker path prevents a bridge from forwarding the messages
 				w.otherSubscriptions = append(w.otherSubscriptions, newFilter(k))
@@ -171,7 +193,9 @@ func (m *mover) openStream(ctx context.Context, sub *Subscription, clients map[s
 		clients[sub.Client] = conns
 	}
 	r, err := sub.open(ctx, conns[0])
-	return &stream{sub: sub, filter: newFilter(sub), source: r, to: conns[1], missed: map[string]bool{}}, err
+	s := newStream(sub)
+	s.source, s.to = r, conns[1]
+	return s, err
 }
 
 // removeIfEmpty removes the subscription at the new broker unless it has pending messages. existing
@@ -225,14 +249,14 @@ func (m *mover) fill(ctx context.Context, streams []*stream) (more bool, err err
 // read buffers the messages that have arrived. It waits for a batch if the buffer is empty.
 func (s *stream) read(ctx context.Context) error {
 	for d := s.source.poll(); d != nil; d = s.source.poll() {
-		s.pending = append(s.pending, d)
+		s.add(d)
 	}
 	if len(s.pending) > 0 {
 		return nil
 	}
 	b, err := s.source.nextBatch(ctx)
 	if err == nil {
-		s.pending = b.messages
+		s.add(b.messages...)
 	}
 	return err
 }
@@ -255,61 +279,78 @@ func (s *stream) readAhead(ctx context.Context) error {
 		}
 		if s.whole = d == nil; !s.whole {
 			b.add(d)
+			s.add(d)
 		}
 	}
-	s.pending = b.messages
 	return nil
 }
 
 // merge moves one batch of the streams' messages. The batch ends when a stream runs out of buffered
 // messages or a subscription must be created.
-func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place string, arrived map[string]*record) error {
+func (m *mover) merge(ctx context.Context, w *writer, streams []*stream, place string) error {
 	b, g := &batch{}, newMerger(streams)
+	sent := &record{name: newBatchName(), from: m.from.String(), place: place}
 	var lines strings.Builder
 	for exhausted := false; !exhausted && !b.full(); {
 		d, leading := g.next()
 		if d == nil {
 			break
 		}
-		missed := w.forgetMissed(leading)
-		if arrived[messageKey(d)] == nil && (missed || len(w.published[messageKey(d)]) == 0) && !m.opt.AllowCopies {
-			if err := g.checkRecipients(d, leading, w.otherSubscriptions); err != nil && w.recheckedID == messageKey(d) {
+		key := messageKey(d)
+		if !slices.ContainsFunc(leading, func(s *stream) bool { return s.needs(s.head()) }) {
+			exhausted = g.advance(leading)
+			continue
+		}
+		receivers, copies := g.receivers(key)
+		extra := g.checkRecipients(copies, receivers, w.otherSubscriptions)
+		if extra != nil && !m.opt.AllowCopies {
+			if w.recheckedID == key {
+				return extra
+			}
+			w.recheckedID = key
+			break // a new message may not have reached all streams yet, so fill them and check again
+		}
+		if len(b.messages) > 0 && slices.ContainsFunc(receivers, func(s *stream) bool { return !s.exists }) {
+			break // the new subscription must not receive the earlier messages of the batch
+		}
+		entry := toAllTopics(copies)
+		for _, s := range receivers {
+			if err := s.create(ctx); err != nil {
 				return err
-			} else if err != nil { // a new message may not have reached all streams yet, so fill them and check again
-				w.recheckedID = messageKey(d)
-				break
 			}
+			s.addReceipts(entry, sent)
 		}
-		if absent := g.toCreate(leading); len(absent) > 0 {
-			if len(b.messages) > 0 {
-				break // the new subscription must not receive the earlier messages of the batch
-			}
-			for _, s := range absent {
-				if err := s.create(ctx); err != nil {
-					return err
-				}
-			}
+		lines.WriteString(recordLines(entry))
+		if extra != nil {
+			// The extra recipient may have the message from an earlier batch. ActiveMQ would then
+			// discard the message as a duplicate, also for the receivers.
+			w.renewIdentity(entry.Message)
 		}
-		for _, name := range w.published[messageKey(d)] {
-			if entry := arrived[messageKey(d)+topicSeparator+name]; entry != nil {
-				entry.matched = true
-			}
-		}
-		if entry := arrived[messageKey(d)]; entry != nil {
-			entry.matched = true
-		} else if entry := w.unpublished(d, leading, g.laterCount[messageKey(d)] > 0); entry != nil {
-			b.add(entry)
-			lines.WriteString(recordLines(entry))
-			if len(w.published[messageKey(d)]) > 0 {
-				markMissed(streams, recordLines(entry))
-			}
-		}
-		for _, s := range leading {
-			s.clearMissed()
-		}
+		b.add(entry)
 		exhausted = g.advance(leading)
 	}
-	return m.deliver(ctx, w, streams, b, &record{name: newBatchName(), from: m.from.String(), place: place, messages: len(b.messages), ids: lines.String() + absentLines(streams)})
+	sent.messages, sent.ids = len(b.messages), lines.String()+receiverLines(streams)
+	return m.deliver(ctx, w, streams, b, sent)
+}
+
+// toAllTopics returns one message that is addressed to the topics of all its copies. A subscription
+// that matches several of these topics receives that message once.
+func toAllTopics(copies []*wire.MessageDispatch) *wire.MessageDispatch {
+	dispatch, m := *copies[0], *copies[0].Message
+	dispatch.Message = &m
+	var topics []string
+	for _, d := range copies {
+		for _, name := range topicsOf(d) {
+			if !slices.Contains(topics, name) {
+				topics = append(topics, name)
+			}
+		}
+	}
+	if slices.Contains(topics, "") {
+		return &dispatch
+	}
+	m.Destination = &wire.Destination{Kind: wire.TypeTopic, Name: strings.Join(topics, ",")}
+	return &dispatch
 }
 
 // deliver publishes a batch, and acknowledges it at the old broker.
@@ -340,93 +381,6 @@ func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *ba
 	return m.deleteAcknowledged(ctx, w, streams)
 }
 
-// deleteAcknowledged deletes the records in w.kept, except those that list a message which a stream
-// still buffers. The next run would publish such a message again if its record were missing.
-func (m *mover) deleteAcknowledged(ctx context.Context, w *writer, streams []*stream) error {
-	buffered := map[string]bool{}
-	for _, s := range streams {
-		for _, d := range s.pending {
-			if len(w.published) > 0 && len(w.published[messageKey(d)]) > 0 {
-				buffered[messageKey(d)] = true
-			}
-		}
-	}
-	listsBuffered := func(line string) bool {
-		key, _, _ := strings.Cut(line, topicSeparator)
-		return buffered[key]
-	}
-	all := w.kept
-	w.kept = nil
-	for _, r := range all {
-		if slices.ContainsFunc(strings.Split(r.ids, "\n"), listsBuffered) {
-			w.kept = append(w.kept, r)
-		} else if err := m.records.deleteNew(ctx, r.name); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// topicSeparator separates a message key from a topic in a line of a record. A line without it
-// applies to all topics.
-const topicSeparator = "\x1f"
-
-// recordLine returns the line that records the publication of a message to one topic.
-func recordLine(d *wire.MessageDispatch, topic string) string {
-	return messageKey(d) + topicSeparator + topic + "\n"
-}
-
-// recordLines returns one line for each topic that a message is published to.
-func recordLines(d *wire.MessageDispatch) (lines string) {
-	to := d.Message.Destination
-	if to == nil || to.Kind != wire.TypeTopic {
-		return messageKey(d) + "\n"
-	}
-	for name := range strings.SplitSeq(to.Name, ",") {
-		lines += recordLine(d, name)
-	}
-	return lines
-}
-
-// resume records the topics to which an interrupted migration has published its messages.
-func (w *writer) resume(arrived map[string]*record) {
-	for line := range arrived {
-		if id, name, ok := strings.Cut(line, topicSeparator); ok {
-			w.published[id] = append(w.published[id], name)
-		}
-	}
-}
-
-// unpublished returns a copy of d that is addressed to the topics on which the leading streams
-// received it, except the topics to which d was already published. It returns nil if no topic is
-// left. The topics are tracked because the copies of a message that was sent to several topics
-// share one identity. repeated means that a stream has the message again at a later position.
-func (w *writer) unpublished(d *wire.MessageDispatch, leading []*stream, repeated bool) *wire.MessageDispatch {
-	all := w.published[messageKey(d)]
-	before := len(all)
-	for _, s := range leading {
-		dispatch := s.pending[s.taken]
-		to := cmp.Or(dispatch.Message.Destination, dispatch.Destination)
-		if to == nil || to.Kind != wire.TypeTopic {
-			return d
-		}
-		for name := range strings.SplitSeq(to.Name, ",") {
-			if !slices.Contains(all, name) {
-				all = append(all, name)
-			}
-		}
-	}
-	if repeated || before > 0 {
-		w.published[messageKey(d)] = all
-	}
-	if len(all) == before {
-		return nil
-	}
-	dispatch, m := *d, *d.Message
-	dispatch.Message, m.Destination = &m, &wire.Destination{Kind: wire.TypeTopic, Name: strings.Join(all[before:], ",")}
-	return &dispatch
-}
-
 // acknowledgeStream acknowledges the stream's messages of the current batch at the old broker.
 func (m *mover) acknowledgeStream(ctx context.Context, s *stream) error {
 	if s.taken == 0 {
@@ -439,7 +393,7 @@ func (m *mover) acknowledgeStream(ctx context.Context, s *stream) error {
 	if err := s.source.commitAck(ctx, b.messages); err != nil {
 		return err
 	}
-	s.pending, s.taken = s.pending[s.taken:], 0
+	s.dropTaken()
 	m.count(s.sub.place(), len(b.messages), b.bytes)
 	return m.afterStep("committed")
 }

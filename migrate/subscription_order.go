@@ -85,16 +85,15 @@ func arrival(m *wire.Message) int64 {
 	return cmp.Or(m.BrokerInTime, m.Timestamp)
 }
 
-// toCreate returns the subscriptions that must be created before the next message of the leading
-// streams is published. They include those that have the message at a later position.
-func (g *merger) toCreate(leading []*stream) (all []*stream) {
+// receivers returns the streams that need a message, and the first copy that each of them needs.
+// They include the streams that have the message at a later position.
+func (g *merger) receivers(key string) (all []*stream, copies []*wire.MessageDispatch) {
 	for _, s := range g.streams {
-		buffers := func(other *stream) bool { return s.filter.matches(other.head()) && !s.lacks(other.head()) }
-		if !s.exists && (slices.Contains(leading, s) || g.laterCount[messageKey(leading[0].head())] > 0 && slices.ContainsFunc(leading, buffers)) {
-			all = append(all, s)
+		if i := slices.IndexFunc(s.buffered[key], s.needs); i >= 0 {
+			all, copies = append(all, s), append(copies, s.buffered[key][i])
 		}
 	}
-	return all
+	return all, copies
 }
 
 // expectedLater reports whether a subscription that exists at the new broker would receive c ahead
@@ -119,14 +118,7 @@ func (s *stream) startsAfter(other *stream) bool {
 	if other.head() == nil || !s.lacks(other.head()) {
 		return false
 	}
-	if s.whole {
-		return true
-	}
-	buffered := map[string]bool{}
-	for _, d := range s.pending {
-		buffered[messageKey(d)] = true
-	}
-	return slices.ContainsFunc(other.pending[other.taken:], func(d *wire.MessageDispatch) bool { return buffered[messageKey(d)] })
+	return s.whole || slices.ContainsFunc(other.pending[other.taken:], func(d *wire.MessageDispatch) bool { return len(s.buffered[messageKey(d)]) > 0 })
 }
 
 // advance moves the given streams past their next message, and reports whether any of them has run

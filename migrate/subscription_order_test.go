@@ -109,7 +109,5 @@ func TestInterruptionAfterMessageWasPublishedEarly(t *testing.T) {
 	to.expectPending("c", "arrival", "t.>", "1", "2")
 	to.expectPending("c", "priority", "t.a", "1", "2")
 	from.expectPending("c", "priority", "t.a")
-	if records := to.drain(Records); len(records) > 0 {
-		t.Errorf("records are left: %q", records)
-	}
+	to.expectNoRecords()
 }
