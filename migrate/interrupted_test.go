@@ -210,3 +210,16 @@ func TestStampingBroker(t *testing.T) {
 		t.Errorf("the timestamp is %d, want %d: %v", j.listed.Timestamp, m.Timestamp, err)
 	}
 }
+
+// A run that is interrupted in records.refresh leaves its marker. The marker would make the new
+// broker look like the target of an unfinished migration.
+func TestMarkerOfInterruptedRunIsDeleted(t *testing.T) {
+	_, to, o := startBrokers(t)
+	marker, err := (&record{name: newBatchName(), from: to.client("").String()}).message()
+	if err != nil {
+		t.Fatal(err)
+	}
+	to.send(marker)
+	move(t, o)
+	to.expectNoRecords()
+}

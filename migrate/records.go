@@ -100,10 +100,13 @@ func (rs *records) refresh(ctx context.Context) error {
 	if err == nil {
 		err = rs.conn.Ask(ctx, rs.conn.assignID(m))
 	}
+	if err == nil {
+		err = rs.deleteNew(ctx, last.name)
+	}
 	if err != nil {
 		return err
 	}
-	return rs.deleteNew(ctx, last.name)
+	return rs.delete(ctx, rs.filter(func(place string) bool { return place == "" })...) // the markers of interrupted runs
 }
 
 // pull reads the next record and reports whether there was one. The record stays in the queue until
