@@ -84,7 +84,7 @@ func (m *mover) retrySmaller(move func() error) error {
 
 // adjustPrefetch sets the prefetch according to the average message size of the batch.
 func (r *consumer) adjustPrefetch(ctx context.Context, b *batch) error {
-	n := int32(min(max(prefetchBytes/(b.bytes/len(b.messages)), 1), maxPrefetch))
+	n := int32(min(max(cmp.Or(r.prefetchLimit, prefetchBytes)/(b.bytes/len(b.messages)), 1), maxPrefetch))
 	if n/2 < r.info.PrefetchSize && r.info.PrefetchSize <= n {
 		return nil
 	}
@@ -143,38 +143,40 @@ func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *reco
 	if err := conn.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
-	send := func(m *wire.Message) error {
-		m.TransactionID = tx
-		if err := conn.Room(); err != nil {
-			return err
-		}
-		err := conn.Send(m, nil)
-		if errors.Is(err, wire.ErrTooBig) {
-			err = fmt.Errorf("message %s %w", m.MessageID, errTooLong)
-			return errors.Join(&peer.Refused{Message: err.Error()}, conn.step(ctx, tx, wire.Rollback))
-		}
-		return err
-	}
 	for _, d := range all {
 		m, err := w.convert(d)
 		if err != nil {
 			return errors.Join(&peer.Refused{Message: err.Error()}, conn.step(ctx, tx, wire.Rollback))
 		}
-		if err := send(m); err != nil {
+		if err := conn.sendIn(ctx, tx, m); err != nil {
 			return err
 		}
 	}
 	if r.copies = w.copiesRecord(tx, r.from); r.copies != nil {
 		m, err := r.copies.message()
 		if err == nil {
-			err = send(conn.assignID(m))
+			err = conn.sendIn(ctx, tx, conn.assignID(m))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if err := send(conn.assignID(last)); err != nil {
+	if err := conn.sendIn(ctx, tx, conn.assignID(last)); err != nil {
 		return err
 	}
 	return conn.step(ctx, tx, wire.CommitOnePhase)
+}
+
+// sendIn sends a message in a transaction. If the message is too long, sendIn rolls the transaction back.
+func (conn *connection) sendIn(ctx context.Context, tx *wire.LocalTransactionID, m *wire.Message) error {
+	m.TransactionID = tx
+	if err := conn.Room(); err != nil {
+		return err
+	}
+	err := conn.Send(m, nil)
+	if errors.Is(err, wire.ErrTooBig) {
+		err = fmt.Errorf("message %s %w", m.MessageID, errTooLong)
+		return errors.Join(&peer.Refused{Message: err.Error()}, conn.step(ctx, tx, wire.Rollback))
+	}
+	return err
 }

@@ -73,11 +73,11 @@ func (conn *connection) assignID(m *wire.Message) *wire.Message {
 	return m
 }
 
-// createTempQueue creates a temporary queue.
-func (conn *connection) createTempQueue(ctx context.Context) (*wire.Destination, error) {
-	d := &wire.Destination{Kind: wire.TypeTempQueue, Name: fmt.Sprintf("%s:%d", conn.ID().Value, conn.nextNumber())}
+// createTemp creates a temporary queue or topic.
+func (conn *connection) createTemp(ctx context.Context, kind wire.Type) (*wire.Destination, error) {
+	d := &wire.Destination{Kind: kind, Name: fmt.Sprintf("%s:%d", conn.ID().Value, conn.nextNumber())}
 	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: d}); err != nil {
-		return nil, fmt.Errorf("create a temporary queue at %s: %w", conn, err)
+		return nil, fmt.Errorf("create a temporary destination at %s: %w", conn, err)
 	}
 	return d, nil
 }

@@ -12,7 +12,8 @@ type consumer struct {
 	info  *wire.ConsumerInfo
 	inbox []*wire.MessageDispatch // deliveries that have not been read yet; guarded by conn.mu
 
-	batchLimit int // see batch.limit
+	batchLimit    int // see batch.limit
+	prefetchLimit int // in bytes; 0 means prefetchBytes
 }
 
 // subscribe starts a consumer.

@@ -60,6 +60,7 @@ type mover struct {
 	busy       map[[2]string]bool          // durable subscriptions that are in use at the new broker
 	listedJobs map[string]bool             // the ids in the old broker's latest list of jobs
 	defined    map[[2]string]*Subscription // durable subscriptions of the new broker
+	emptied    map[[2]string]bool          // durable subscriptions that need no record of an interrupted run any more
 	prober     prober
 	plan       *Plan
 	history    history

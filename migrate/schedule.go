@@ -143,7 +143,7 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 
 // eachJob calls f for each message that a broker has scheduled.
 func (conn *connection) eachJob(ctx context.Context, f func(*job)) error {
-	reply, err := conn.createTempQueue(ctx)
+	reply, err := conn.createTemp(ctx, wire.TypeTempQueue)
 	if err != nil {
 		return err
 	}

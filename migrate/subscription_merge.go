@@ -68,6 +68,9 @@ func (s *stream) head() *wire.MessageDispatch {
 	return s.pending[s.taken]
 }
 
+// groupPrefetchBytes limits the prefetched messages of all subscriptions that move together.
+const groupPrefetchBytes = 4 * prefetchBytes
+
 // moveTogether moves subscriptions that may have messages in common. If one subscription cannot
 // move, none is moved, because that subscription would receive the messages of the others at the
 // new broker.
@@ -88,6 +91,7 @@ func (m *mover) moveTogether(ctx context.Context, all []*Subscription) error {
 		if err != nil {
 			return m.recordGroupRefusal(all, sub, err)
 		}
+		s.source.prefetchLimit = min(prefetchBytes, groupPrefetchBytes/len(all))
 		streams = append(streams, s)
 	}
 	err := m.publish(ctx, streams, groupPlace(all))
@@ -143,7 +147,7 @@ func (m *mover) publish(ctx context.Context, streams []*stream, place string) er
 			return err
 		}
 	}
-	return m.deleteRestored(ctx, restored, streams, place)
+	return m.deleteRestored(ctx, restored, streams)
 }
 
 // newPublisher removes the streams' empty subscriptions at the new broker, and returns the writer
@@ -357,6 +361,9 @@ func toAllTopics(copies []*wire.MessageDispatch) *wire.MessageDispatch {
 func (m *mover) deliver(ctx context.Context, w *writer, streams []*stream, b *batch, sent *record) error {
 	if len(b.messages) > 0 {
 		if err := m.checkFanOut(ctx, w, b.messages); err != nil {
+			return err
+		}
+		if err := m.checkSelectors(ctx, w, streams, b.messages, sent); err != nil {
 			return err
 		}
 		if err := w.write(ctx, b.messages, sent); err != nil {

@@ -81,7 +81,7 @@ func receiverLines(streams []*stream) string {
 }
 
 // namesReceivers reports whether the record lists subscriptions. The records of version 0.2 do not,
-// and apply to all subscriptions.
+// and apply to all subscriptions that the new broker has.
 func (r *record) namesReceivers() bool { return strings.Contains(r.ids, "\n"+receiverPrefix) }
 
 // names reports whether the record lists the subscription.
@@ -90,7 +90,11 @@ func (r *record) names(s *Subscription) bool { return strings.Contains(r.ids, "\
 // restoreReceipts fills s.receipts from the records of interrupted runs.
 func (s *stream) restoreReceipts(records []*record) {
 	for _, r := range records {
-		if r.namesReceivers() && !r.names(s.sub) {
+		applies := s.exists || s.removed
+		if r.namesReceivers() {
+			applies = r.names(s.sub)
+		}
+		if !applies {
 			continue
 		}
 		for line := range strings.Lines(r.ids) {
@@ -140,22 +144,37 @@ func (m *mover) deleteAcknowledged(ctx context.Context, w *writer, streams []*st
 	return nil
 }
 
+// mayConcern reports whether the record may hold receipts for the subscription. A record of version
+// 0.2 has at most a topic. Without one, it belongs to the set in which its messages were found.
+func (r *record) mayConcern(s *Subscription) bool {
+	if r.namesReceivers() {
+		return r.names(s)
+	}
+	if topic, ok := strings.CutPrefix(r.place, groupPrefix+" "); ok {
+		return s.Topic == topic
+	}
+	return !r.matched && !s.isBridge() && !s.isShared()
+}
+
 // deleteRestored deletes the records of interrupted runs after the streams have been emptied. An
-// interrupted run may have moved a different set of subscriptions, so a record stays if it names
-// another subscription of the old broker.
-func (m *mover) deleteRestored(ctx context.Context, records []*record, streams []*stream, place string) error {
+// interrupted run may have moved a different set of subscriptions, so a record stays if it may
+// concern a subscription of the old broker that this run has not emptied.
+func (m *mover) deleteRestored(ctx context.Context, records []*record, streams []*stream) error {
 	if len(records) == 0 {
 		return nil
+	}
+	if m.emptied == nil {
+		m.emptied = map[[2]string]bool{}
+	}
+	for _, s := range streams {
+		m.emptied[[2]string{s.sub.Client, s.sub.Name}] = true
 	}
 	others, err := (&Options{From: m.opt.From}).listDurables(ctx, &brokerState{})
 	if err != nil {
 		return err
 	}
-	others = slices.DeleteFunc(others, func(k Subscription) bool { return streamOf(streams, &k) != nil })
+	others = slices.DeleteFunc(others, func(k Subscription) bool { return m.emptied[[2]string{k.Client, k.Name}] })
 	return m.records.deleteFinished(ctx, m.from, slices.DeleteFunc(records, func(r *record) bool {
-		if !r.namesReceivers() {
-			return r.place != place && r.place != groupPrefix
-		}
-		return slices.ContainsFunc(others, func(k Subscription) bool { return r.names(&k) })
+		return slices.ContainsFunc(others, func(k Subscription) bool { return r.mayConcern(&k) })
 	}))
 }

@@ -103,20 +103,45 @@ func TestSecondPublicationHasNewID(t *testing.T) {
 	}
 }
 
-// The records of version 0.2 name no subscription and no topic.
+// sendUnnamedRecord stores the record that version 0.2 writes for a message. It names no
+// subscription and no topic.
+func (s *testBroker) sendUnnamedRecord(from *testBroker, place string, arrived *wire.Message) {
+	s.t.Helper()
+	m, err := (&record{name: newBatchName(), from: from.client("").String(), place: place, messages: 1, ids: arrived.MessageID.Identity() + "\n"}).message()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.send(m)
+}
+
+// A record of version 0.2 stays while the subscriptions of other topics move.
 func TestRecordWithoutReceivers(t *testing.T) {
 	from, to, o := startBrokers(t)
 	o.asActiveMQ = true
+	from.pending("c", "earlier", "other")
 	from.pending("c", "s", "t")
 	arrived := text(topic("t"), "1")
 	from.send(arrived, text(topic("t"), "2"))
-	earlier, err := (&record{name: newBatchName(), place: groupPrefix, messages: 1, ids: arrived.MessageID.Identity() + "\n"}).message()
-	if err != nil {
-		t.Fatal(err)
-	}
 	to.pending("c", "s", "t")
-	to.send(text(topic("t"), "1"), earlier)
+	to.send(text(topic("t"), "1"))
+	to.sendUnnamedRecord(from, groupPrefix, arrived)
 	move(t, o)
 	to.expectPending("c", "s", "t", "1", "2")
+	to.expectNoRecords()
+}
+
+// A record of version 0.2 does not apply to a subscription that the new broker does not have.
+func TestRecordWithoutReceiversAndMoreSubscriptions(t *testing.T) {
+	from, to, o := startBrokers(t)
+	o.asActiveMQ, o.AllowCopies = true, true
+	from.pending("c", "one", "t.a")
+	from.pending("c", "all", "t.>")
+	arrived := text(topic("t.a"), "1")
+	from.send(arrived)
+	to.pending("c", "one", "t.a")
+	to.send(text(topic("t.a"), "1"))
+	to.sendUnnamedRecord(from, groupPrefix+" t.a", arrived)
+	move(t, o)
+	to.expectPending("c", "all", "t.>", "1")
 	to.expectNoRecords()
 }

@@ -168,7 +168,7 @@ func (conn *connection) readAdvisories(ctx context.Context) (*brokerState, error
 	if err != nil {
 		return nil, fmt.Errorf("subscribe to the advisories of %s: %w", conn, err)
 	}
-	last, err := conn.createTempQueue(ctx)
+	last, err := conn.createTemp(ctx, wire.TypeTempQueue)
 	if err != nil {
 		return nil, err
 	}

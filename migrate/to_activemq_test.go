@@ -270,3 +270,18 @@ func TestSharedSubscriptionsDoNotMoveToActiveMQ(t *testing.T) {
 		t.Errorf("%v move, %v stay", got, m.plan.Left)
 	}
 }
+
+// Subscriptions that move together share one limit for their prefetched messages.
+func TestPrefetchLimitOfConsumer(t *testing.T) {
+	from := start(t, broker.Config{Name: "old"})
+	r, err := (&Subscription{Name: "s", Topic: "t"}).open(testContext(t), from.client("c"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := text(topic("t"), "1")
+	from.send(m)
+	r.prefetchLimit = 50 * approxSize(m)
+	if _, err := r.nextBatch(testContext(t)); err != nil || r.info.PrefetchSize > 50 {
+		t.Errorf("the prefetch is %d, want at most 50: %v", r.info.PrefetchSize, err)
+	}
+}
