@@ -51,9 +51,13 @@ func (w *writer) run(ctx context.Context) {
 	t := idleCompactor{s: w.s}
 	defer t.wait()
 	var release <-chan time.Time // fires when the next step is due; nil if none is scheduled
+	// A closed channel replaces an expired timer. With Go 1.26, the race detector can crash if two
+	// timers of a synctest bubble fire at once, and this one would fire right after each tick.
+	immediately := make(chan time.Time)
+	close(immediately)
 	scheduleRelease := func() {
 		if release == nil {
-			release = time.After(0)
+			release = immediately
 		}
 	}
 	tombstones := true // an earlier run may have left tombstones
@@ -83,8 +87,10 @@ func (w *writer) run(ctx context.Context) {
 			scheduleRelease()
 		case <-release:
 			release = nil
-			if more, delay := w.releaseStep(ctx, t.quiet.Load()); more {
+			if more, delay := w.releaseStep(ctx, t.quiet.Load()); more && delay > 0 {
 				release = time.After(delay)
+			} else if more {
+				release = immediately
 			}
 		}
 	}
