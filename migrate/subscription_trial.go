@@ -88,8 +88,8 @@ func (w *writer) trial(ctx context.Context, filters []filter, all []*wire.Messag
 	return accepted, w.conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: w.conn.ID(), Destination: to, OperationType: wire.RemoveDestination})
 }
 
-// sendTrial sends copies of the messages and an end marker to a temporary topic. It uses a
-// transaction, as the batch does. It returns the positions in all by the sequence number of the copy.
+// sendTrial sends copies of the messages and an end marker to a temporary topic. It uses
+// transactions, as the batch does. It returns the positions in all by the sequence number of the copy.
 func (w *writer) sendTrial(ctx context.Context, to *wire.Destination, all []*wire.MessageDispatch, withBodies bool) (positions map[int64]int, err error) {
 	var copies []*wire.Message
 	positions = map[int64]int{}
@@ -104,17 +104,37 @@ func (w *writer) sendTrial(ctx context.Context, to *wire.Destination, all []*wir
 	if marker.Properties, err = wire.AppendMap(nil, []wire.Property{{Name: probeProperty, Value: true}}); err != nil {
 		return nil, err
 	}
-	tx := w.conn.newTransaction()
-	if err := w.conn.step(ctx, tx, wire.Begin); err != nil {
-		return nil, err
-	}
-	for _, m := range append(copies, marker) {
-		m.Destination = to
-		if err := w.conn.sendIn(ctx, tx, m); err != nil {
+	for rest := append(copies, marker); len(rest) > 0; {
+		if rest, err = w.conn.sendTrialPart(ctx, to, rest); err != nil {
 			return nil, err
 		}
 	}
-	return positions, w.conn.step(ctx, tx, wire.CommitOnePhase)
+	return positions, nil
+}
+
+// ActiveMQ keeps the messages of a transaction in memory until the commit. Producer flow control
+// therefore blocks a transaction forever if it exceeds the free memory. The policies of ordinary
+// topics do not apply to a temporary topic, so a trial uses small transactions.
+const (
+	trialPartBytes    = 128 << 10 // the size at which a transaction of a trial is full
+	trialPartMessages = 100       // ActiveMQ adds 1 KiB to the size of each message
+)
+
+// sendTrialPart sends the first messages in one transaction, and returns the others.
+func (conn *connection) sendTrialPart(ctx context.Context, to *wire.Destination, all []*wire.Message) (rest []*wire.Message, err error) {
+	tx := conn.newTransaction()
+	if err := conn.step(ctx, tx, wire.Begin); err != nil {
+		return nil, err
+	}
+	n := 0
+	for size := 0; n < min(len(all), trialPartMessages) && size < trialPartBytes; n++ {
+		all[n].Destination = to
+		size += approxSize(all[n])
+		if err := conn.sendIn(ctx, tx, all[n]); err != nil {
+			return nil, err
+		}
+	}
+	return all[n:], conn.step(ctx, tx, wire.CommitOnePhase)
 }
 
 // trialCopy returns a message with a new identity that looks to a selector like the published message.

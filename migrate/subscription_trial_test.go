@@ -62,3 +62,22 @@ func TestSelectorWithAnotherResultAtNewBroker(t *testing.T) {
 		})
 	}
 }
+
+// ActiveMQ's producer flow control blocks a large transaction to a temporary topic. Here, the new
+// broker refuses one instead.
+func TestTrialUsesSmallTransactions(t *testing.T) {
+	cfg := broker.Config{Name: "new"}
+	cfg.Limits.MessageSize, cfg.Limits.Transaction = 256<<10, 1<<20
+	to := start(t, cfg)
+	app, w := to.client(""), &writer{conn: to.client("")}
+	var all []*wire.MessageDispatch
+	var want []bool
+	for i := range 200 {
+		m := text(topic("t"), "", wire.Property{Name: "odd", Value: i%2 == 1}, wire.Property{Name: "padding", Value: strings.Repeat("x", 16<<10)})
+		all, want = append(all, &wire.MessageDispatch{Message: app.assignID(m)}), append(want, i%2 == 1)
+	}
+	accepted, err := w.trial(testContext(t), []filter{newFilter(&Subscription{Selector: "odd"})}, all)
+	if err != nil || !slices.Equal(accepted["odd"], want) {
+		t.Errorf("trial = %v, %v, want every second message", accepted, err)
+	}
+}
