@@ -158,10 +158,16 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 		return nil, err
 	}
 	w := &writer{conn: m.to, path: m.from.brokerPath(), unmarked: m.plan.unmarked}
+	idle, err := m.nothingPending(ctx, streams)
+	if err != nil {
+		return nil, err
+	}
 	for i := range existing {
 		k := &existing[i]
 		if s := streamOf(streams, k); s != nil {
-			if err := s.removeIfEmpty(ctx, k); err != nil {
+			if idle && s.sub.checkSameDefinition(k) == nil {
+				s.exists = true
+			} else if err := s.removeIfEmpty(ctx, k); err != nil {
 				return nil, err
 			}
 			w.subscribed = w.subscribed || s.exists
@@ -172,6 +178,26 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 		}
 	}
 	return w, nil
+}
+
+// nothingPending reports whether the old broker is Quorate and has no message for any stream. Such a
+// pass, which ends every run, must not look into the subscriptions at the new broker. ActiveMQ's
+// duplicate detection forgets a message that a consumer returns. If the backlog exceeds its cache,
+// ActiveMQ can then deliver that message twice and hold back the last message.
+func (m *mover) nothingPending(ctx context.Context, streams []*stream) (bool, error) {
+	if !m.from.isQuorate() {
+		return false, nil
+	}
+	for _, s := range streams {
+		d, err := s.source.pullOne(ctx)
+		if err != nil {
+			return false, err
+		}
+		if d != nil {
+			return false, s.source.reopen(ctx) // returns the message
+		}
+	}
+	return true, nil
 }
 
 // groupPrefix is the prefix of record.place for subscriptions that move together.
