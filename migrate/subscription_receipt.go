@@ -20,8 +20,9 @@ import (
 
 // A receipt proves that a message was published to one topic while the subscription existed.
 type receipt struct {
-	topic  string // "" means all topics
-	record *record
+	topic    string // "" means all topics
+	record   *record
+	restored bool // the record is from an interrupted run
 }
 
 // topicsOf returns the topics of a message, or one empty name if it is not addressed to topics.
@@ -37,7 +38,7 @@ func topicsOf(d *wire.MessageDispatch) []string {
 func (s *stream) addReceipts(d *wire.MessageDispatch, r *record) {
 	key := messageKey(d)
 	for _, topic := range topicsOf(d) {
-		s.receipts[key] = append(s.receipts[key], receipt{topic, r})
+		s.receipts[key] = append(s.receipts[key], receipt{topic: topic, record: r})
 	}
 }
 
@@ -100,14 +101,15 @@ func (s *stream) restoreReceipts(records []*record) {
 		for line := range strings.Lines(r.ids) {
 			if !strings.HasPrefix(line, receiverPrefix) {
 				key, topic, _ := strings.Cut(strings.TrimSuffix(line, "\n"), topicSeparator)
-				s.receipts[key] = append(s.receipts[key], receipt{topic, r})
+				s.receipts[key] = append(s.receipts[key], receipt{topic: topic, record: r, restored: true})
 			}
 		}
 	}
 }
 
 // dropTaken removes the acknowledged messages from the buffer, together with their receipts. A
-// receipt stays while the buffer has another copy of the message.
+// receipt stays while the buffer has another copy of the message. A restored receipt always stays,
+// because it may be for a copy that has not been buffered yet.
 func (s *stream) dropTaken() {
 	for _, d := range s.pending[:s.taken] {
 		key := messageKey(d)
@@ -116,7 +118,9 @@ func (s *stream) dropTaken() {
 		}
 		if s.buffered[key] = s.buffered[key][1:]; len(s.buffered[key]) == 0 {
 			delete(s.buffered, key)
-			delete(s.receipts, key)
+			if s.receipts[key] = slices.DeleteFunc(s.receipts[key], func(r receipt) bool { return !r.restored }); len(s.receipts[key]) == 0 {
+				delete(s.receipts, key)
+			}
 		}
 	}
 	s.pending, s.taken = s.pending[s.taken:], 0

@@ -145,3 +145,19 @@ func TestRecordWithoutReceiversAndMoreSubscriptions(t *testing.T) {
 	to.expectPending("c", "all", "t.>", "1")
 	to.expectNoRecords()
 }
+
+// An interrupted run has published two copies of a message. The next run acknowledges the first copy
+// before the second one arrives.
+func TestReceiptOutlastsAnotherCopy(t *testing.T) {
+	id := &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:c"}, ProducerSequenceID: 1}
+	first := &wire.MessageDispatch{Message: &wire.Message{MessageID: id, Destination: topic("u.a")}}
+	second := &wire.MessageDispatch{Message: &wire.Message{MessageID: id, Destination: topic("u.b")}}
+	s := &stream{sub: &Subscription{Client: "c", Name: "s", Topic: "u.>"}, buffered: map[string][]*wire.MessageDispatch{}, receipts: map[string][]receipt{}}
+	s.restoreReceipts([]*record{{ids: recordLines(first) + recordLines(second) + s.sub.receiverLine()}})
+	s.add(first)
+	s.taken = 1
+	s.dropTaken()
+	if s.needs(second) {
+		t.Error("the second copy would be published again")
+	}
+}
