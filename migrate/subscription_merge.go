@@ -19,10 +19,6 @@ import (
 // on, the subscription needs the same messages as the other subscriptions, except those that its
 // selector rejects at both brokers.
 
-func newStream(sub *Subscription) *stream {
-	return &stream{sub: sub, filter: newFilter(sub), buffered: map[string][]*wire.MessageDispatch{}, receipts: map[string][]receipt{}}
-}
-
 // groupPrefetchBytes limits the prefetched messages of all subscriptions that move together.
 const groupPrefetchBytes = 4 * prefetchBytes
 
@@ -135,8 +131,8 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 	return w, nil
 }
 
-// nothingPending reports whether the old broker is Quorate and has no message for any stream. Such a
-// pass, which ends every run, must not look into the subscriptions at the new broker. ActiveMQ's
+// nothingPending reports whether the old broker is Quorate and has no message for any stream. This
+// is so in the last pass of every run, which must not receive messages at the new broker. ActiveMQ's
 // duplicate detection forgets a message that a consumer returns. If the backlog exceeds its cache,
 // ActiveMQ can then deliver that message twice and hold back the last message.
 func (m *mover) nothingPending(ctx context.Context, streams []*stream) (bool, error) {

@@ -32,7 +32,7 @@ func newMerger(streams []*stream) *merger {
 type candidate struct {
 	*wire.MessageDispatch
 	key     string
-	leading []*stream // those streams
+	leading []*stream // the streams whose next message it is
 }
 
 // next returns the message to publish next, and the streams that have it as their next message. No

@@ -152,7 +152,7 @@ func TestReceiptOutlastsAnotherCopy(t *testing.T) {
 	id := &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:c"}, ProducerSequenceID: 1}
 	first := &wire.MessageDispatch{Message: &wire.Message{MessageID: id, Destination: topic("u.a")}}
 	second := &wire.MessageDispatch{Message: &wire.Message{MessageID: id, Destination: topic("u.b")}}
-	s := &stream{sub: &Subscription{Client: "c", Name: "s", Topic: "u.>"}, buffered: map[string][]*wire.MessageDispatch{}, receipts: map[string][]receipt{}}
+	s := newStream(&Subscription{Client: "c", Name: "s", Topic: "u.>"})
 	s.restoreReceipts([]*record{{ids: recordLines(first) + recordLines(second) + s.sub.receiverLine()}})
 	s.add(first)
 	s.taken = 1

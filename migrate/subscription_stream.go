@@ -26,6 +26,10 @@ type stream struct {
 	receipts map[string][]receipt // by message key
 }
 
+func newStream(sub *Subscription) *stream {
+	return &stream{sub: sub, filter: newFilter(sub), buffered: map[string][]*wire.MessageDispatch{}, receipts: map[string][]receipt{}}
+}
+
 // streamOf returns the stream with the client id and the name of a subscription, or nil.
 func streamOf(streams []*stream, k *Subscription) *stream {
 	for _, s := range streams {

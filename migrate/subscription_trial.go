@@ -16,8 +16,8 @@ import (
 
 // The new broker applies the selector of a subscription again to each moved message, and its result
 // can differ from that of the old broker. The move changes some values, such as JMSXUserID, and the
-// brokers interpret some expressions differently. Only the new broker can tell the result. A trial
-// therefore publishes each batch to a temporary topic first, which has a consumer for each selector.
+// brokers interpret some expressions differently. The new broker must therefore evaluate the
+// selectors. A trial publishes each batch to a temporary topic that has a consumer for each selector.
 
 // checkSelectors returns an error unless the selectors at the new broker accept the messages of a
 // batch for exactly the subscriptions that need them. sent is the record of the batch.
