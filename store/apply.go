@@ -54,6 +54,7 @@ func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) an
 		r.Ops = append(r.Ops, s.applyOp(index, offset, o))
 	}
 	s.mu.active.log += int64(len(batch))
+	s.totals.Store(nil)
 	s.mu.Unlock()
 	s.report(r.Ops)
 	return r

@@ -80,21 +80,20 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// queueTotals holds the sums over all queues as of one applied log entry.
+// queueTotals holds the sums over all queues.
 type queueTotals struct {
-	applied         wal.Index
 	messages, bytes uint64
 	bins            int   // number of queues in the bin, which are counted separately
 	binned          int64 // bytes in those queues
 }
 
 // totalsLocked returns the sums over all queues. There may be 100,000 queues, so the sums are
-// cached until the next entry is applied.
+// cached until the next batch is applied.
 func (s *Store) totalsLocked() *queueTotals {
-	if p := s.totals.Load(); p != nil && p.applied == s.mu.applied {
+	if p := s.totals.Load(); p != nil {
 		return p
 	}
-	p := &queueTotals{applied: s.mu.applied}
+	p := &queueTotals{}
 	for _, q := range s.mu.queues {
 		if q.binned != nil {
 			p.bins++

@@ -255,3 +255,18 @@ func TestIndexFitsItsDisk(t *testing.T) {
 		}
 	}
 }
+
+// A client gets its confirmation between Apply and Settle, and may then ask for the totals.
+func TestUsageIncludesUnsettledBatches(t *testing.T) {
+	s, q := benchStore(t, vfs.NewMem(), "store", Options{})
+	var b Batch
+	b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Header: []byte("h"), Body: []byte("body")})
+	at, _, _ := s.Applied()
+	for want := range uint64(3) {
+		if got := s.Usage().Messages; got != want {
+			t.Errorf("%d messages, want %d", got, want)
+		}
+		s.Apply(at+1, 1, 16, frame(b.buf, 1, 1))
+	}
+	s.Settle(at+1, 1, nil)
+}
