@@ -107,7 +107,7 @@ func (r *master) browse(ctx context.Context, op string, box *mailbox, q Question
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		v.browser.start()
 		if box.machine != nil {
-			v.page.UpTo = placeOf(box.machine.Mark())
+			v.page.UpTo = placeOf(box.mark())
 		}
 	}})
 	select {

@@ -203,7 +203,7 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		box.shard.releaseHeld(box)
 		if s.UpTo == "" { // exclude messages that the operation itself sends to this queue
-			z.mark = box.open().Mark()
+			z.mark = box.mark()
 		}
 		z.step()
 	}})
@@ -218,6 +218,17 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	case <-r.ctx.Done():
 		return Change{}, &Error{Kind: KindNotMaster, Op: op, Detail: "the broker is stopping"}
 	}
+}
+
+// mark returns a marker for the messages that are in the queue now; see queue.Place.Since. It
+// includes stored messages whose arrival event has not reached the shard, because statistics,
+// browsers and consumers can already see them. Only the shard calls it.
+func (b *mailbox) mark() queue.Place {
+	mark := b.open().Mark()
+	if info, ok := b.shard.r.cfg.Store.Queue(b.id); ok {
+		mark.Seq = max(mark.Seq, uint64(info.Last))
+	}
+	return mark
 }
 
 // interrupt cancels the operation and returns its progress.

@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // bodies returns the bodies of a queue's messages that match q, in queue order.
@@ -271,4 +274,59 @@ func TestOperationsOnALongQueue(t *testing.T) {
 		}
 	}
 	r.untilDepth("q", func(n uint64) bool { return n == 0 })
+}
+
+// A lateStore delays the result of a proposal after the store has applied it.
+type lateStore struct {
+	Store
+	delay atomic.Pointer[func()]
+}
+
+func (s *lateStore) Propose(b *store.Batch, done func(store.Result, error)) {
+	delay := s.delay.Swap(nil)
+	s.Store.Propose(b, func(r store.Result, err error) {
+		if delay != nil {
+			(*delay)()
+		}
+		done(r, err)
+	})
+}
+
+// The store applies a send before the shard gets the arrival event. A removal that starts in
+// between includes the message, because the queue's depth already does.
+func TestRemovalIncludesAppliedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var late *lateStore
+		r := newRig(t, func(c *Config) {
+			late = &lateStore{Store: c.Store}
+			c.Store = late
+		})
+		a := r.connect("")
+		a.sends(queueNamed("q"), 1, 1)
+		a.subscribe(Spec{Destination: queueNamed("q"), Selector: "false"}) // keeps the queue's machine open
+		synctest.Wait()
+		resume := make(chan struct{})
+		late.delay.Store(new(func() { <-resume }))
+		if err := a.c.Send(persistent(queueNamed("q"), "2"), nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		removed := make(chan int, 1)
+		go func() {
+			c, err := r.b.Remove(t.Context(), "q", Selection{})
+			if err != nil {
+				t.Error(err)
+			}
+			removed <- c.Done
+		}()
+		synctest.Wait()
+		close(resume)
+		if n := await(t, removed); n != 2 || r.depth(queueNamed("q")) != 0 {
+			t.Errorf("removed %d messages and left %d, want 2 and 0", n, r.depth(queueNamed("q")))
+		}
+		r.quiet()
+		a.subscribe(Spec{Destination: queueNamed("q")})
+		a.sends(queueNamed("q"), 3, 3)
+		a.expect("3")
+	})
 }

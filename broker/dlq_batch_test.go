@@ -124,8 +124,10 @@ func TestLargeDeadLettersGoInSmallBatches(t *testing.T) {
 				a.send(m, nil)
 			}
 			resume := r.log.pause() // until all moves are pending
-			c.advance(time.Minute)
-			r.until("all moves are pending", func() bool { return r.pendingMoves("q") == n })
+			r.until("all moves are pending", func() bool {
+				c.advance(time.Minute) // a scan that was running schedules the next one from the new time
+				return r.pendingMoves("q") == n
+			})
 			resume()
 			r.untilDepth(dlq, func(exists uint64) bool { return exists == n })
 			r.retry(dlq, n)

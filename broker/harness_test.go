@@ -286,13 +286,15 @@ func (r *rig) until(desc string, cond func() bool) {
 	}
 }
 
-// untilDepth waits until the function enough returns true for the depth of a queue.
+// untilDepth waits until the function enough returns true for the depth of a queue, and until the
+// shards know of that depth. The store changes before the shards get the events.
 func (r *rig) untilDepth(name string, enough func(n uint64) bool) {
 	r.t.Helper()
 	r.until(name+" has the expected depth", func() bool {
 		r.quiet()
 		return enough(r.depth(queueNamed(name)))
 	})
+	r.quiet()
 }
 
 // wait starts a request and returns the error that its callback receives.
