@@ -150,17 +150,15 @@ func (c *connection) resume(p *wire.Connect) error {
 			return err
 		}
 	}
-	notes = c.storeLifetime(notes)
+	if notes, err = c.storeLifetime(notes); err != nil {
+		return err
+	}
 	if c.cleanStart && len(old) > 0 {
 		// The deletion takes several steps, so first mark the session as expired. If the deletion
 		// is interrupted, the next connection then finds an expired session instead of a partial
 		// one.
-		ended := c.disconnectNote(0)
-		if err := c.logNote(ended); err != nil {
+		if notes, err = c.markExpired(notes); err != nil {
 			return err
-		}
-		if !slices.Contains(notes, ended) {
-			notes = append(notes, ended)
 		}
 	}
 	ack := &wire.Connack{Present: !c.cleanStart && (known || len(old) > 0)}
@@ -276,12 +274,19 @@ func (c *connection) disconnectNote(seconds uint32) string {
 	return fmt.Sprintf("%s%d %d", disconnectedNote, c.opt.Now().UnixMilli(), seconds)
 }
 
-// logNote adds a note to the session and waits until the note is committed to the log.
-func (c *connection) logNote(note string) error {
-	if err := c.bc.Note(c.clientID, note, nil); err != nil {
-		return err
+// markExpired stores that the session has expired, waits for the log, and returns the new notes. It
+// deletes the earlier disconnect notes, which may have the same time or the time of a faster clock.
+func (c *connection) markExpired(notes []string) ([]string, error) {
+	ended := c.disconnectNote(0)
+	if err := c.bc.Note(c.clientID, ended, nil); err != nil {
+		return nil, err
 	}
-	return c.awaitResult(c.bc.After)
+	_, earlier := expiryOf(notes)
+	notes = slices.DeleteFunc(notes, func(n string) bool { return slices.Contains(earlier, n) })
+	if earlier = slices.DeleteFunc(earlier, func(n string) bool { return n == ended }); len(earlier) > 0 {
+		c.bc.Forget(c.clientID, earlier, nil)
+	}
+	return append(notes, ended), c.awaitResult(c.bc.After)
 }
 
 // deleteSession deletes the subscriptions and notes of the session. If the deletion fails part of

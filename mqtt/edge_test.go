@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -311,6 +312,28 @@ func TestLateDisconnectNote(t *testing.T) {
 		if left := c.notes("device", disconnectedNote); len(left) > 0 {
 			c.t.Errorf("a connected client has the notes %q", left)
 		}
+	})
+}
+
+// A session keeps the expiry interval that the last CONNACK confirmed.
+func TestChangedExpiryIsLoggedBeforeConnack(t *testing.T) {
+	inCluster(t, "edge", broker.Config{}, func(c *cluster) {
+		c.login(c.a, "device", mqtt5(60)).disconnect()
+		synctest.Wait()
+		c.Hold(true, false)
+		var committer sync.WaitGroup
+		committer.Go(func() {
+			for range 20 { // one batch per second
+				time.Sleep(time.Second)
+				c.CommitHeld(min(c.Held(), 1))
+			}
+			c.Hold(false, false)
+		})
+		c.begin(c.a, "device", mqtt5(3600)).accepted()
+		if got := c.Broker.Noted(lifetimeNote)["device"]; !slices.Equal(got, []string{lifetimeNote + "3600"}) {
+			c.t.Errorf("the notes at the CONNACK are %q", got)
+		}
+		committer.Wait()
 	})
 }
 

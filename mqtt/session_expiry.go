@@ -233,8 +233,9 @@ func expiryOf(notes []string) (end int64, from []string) {
 }
 
 // storeLifetime stores the session's expiry interval, which applies if the master fails while the
-// client is connected. It returns the other notes.
-func (c *connection) storeLifetime(notes []string) []string {
+// client is connected. It returns the other notes. If the interval changes, storeLifetime waits
+// for the log. Otherwise a failover after the CONNACK could restore the earlier interval.
+func (c *connection) storeLifetime(notes []string) (others []string, err error) {
 	old, now := findLifetimeNote(notes), ""
 	if c.persistent || old != "" && !c.cleanStart {
 		now = fmt.Sprint(lifetimeNote, c.expiry)
@@ -247,5 +248,8 @@ func (c *connection) storeLifetime(notes []string) []string {
 			c.opt.Logger.Debug("Cannot store the expiry interval of an MQTT session", "client", c.clientID, "error", err)
 		}
 	}
-	return slices.DeleteFunc(notes, func(n string) bool { return n == old })
+	if old != now && old != "" {
+		err = c.awaitResult(c.bc.After)
+	}
+	return slices.DeleteFunc(notes, func(n string) bool { return n == old }), err
 }

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -49,11 +50,12 @@ func TestEndedSessionIsNotPresent(t *testing.T) {
 }
 
 // TestInterruptedCleanStart checks that nothing remains of the old session if a failover interrupts
-// a clean start.
+// a clean start. The clock is stopped, so the disconnection and the clean start have the same time.
 func TestInterruptedCleanStart(t *testing.T) {
 	t.Parallel()
+	now := time.Now()
 	for _, v := range versions {
-		s := newFixture(t, v, Options{})
+		s := newFixture(t, v, Options{Now: func() time.Time { return now }})
 		p := s.client("c", persistent)
 		p.subscribe(1, numbers(100)...)
 		p.disconnect()
