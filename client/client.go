@@ -136,9 +136,11 @@ type Client struct {
 	dialer   tcp.Dialer
 	tls      *tls.Config // nil without TLS
 	protocol protocol
-	cancel   context.CancelFunc
 	window   chan struct{} // holds one token for each unconfirmed send
 	ended    chan struct{} // closed when the client has shut down
+
+	stopReconnecting context.CancelFunc
+	cancel           context.CancelFunc // stops reconnecting, and closes the current connection
 
 	mu struct {
 		sync.Mutex
@@ -185,20 +187,22 @@ func Dial(ctx context.Context, url string, o Options) (*Client, error) {
 		return nil, err
 	}
 	runCtx, cancel := context.WithCancel(context.Background())
-	c.cancel = cancel
+	reconnectCtx, stopReconnecting := context.WithCancel(runCtx)
+	c.cancel, c.stopReconnecting = cancel, stopReconnecting
 	c.activate(l)
-	go c.run(runCtx, l)
+	go c.run(reconnectCtx, runCtx.Done(), l)
 	return c, nil
 }
 
-// run reconnects after each lost connection until the client shuts down.
-func (c *Client) run(ctx context.Context, l *connection) {
+// run reconnects after each lost connection until ctx is done. It closes the current connection
+// when cancelled is closed.
+func (c *Client) run(ctx context.Context, cancelled <-chan struct{}, l *connection) {
 	defer close(c.ended)
 	delay := c.target.InitialDelay
 	for {
 		select {
 		case <-l.broken:
-		case <-ctx.Done():
+		case <-cancelled:
 			l.fail(ErrClosed)
 		}
 		l.work.Wait()
@@ -340,15 +344,22 @@ func (c *Client) current(ctx context.Context) (*connection, error) {
 // Close disconnects from the broker and ends all subscriptions. It waits up to two seconds for the
 // broker to confirm the disconnect. Sends that are still unconfirmed fail with [ErrClosed].
 func (c *Client) Close() error {
+	c.disconnect()
+	c.cancel()
+	<-c.ended
+	return nil
+}
+
+// disconnect ends the current connection cleanly. It first prevents a reconnect, which would
+// restore the subscriptions and thereby mark their messages as redelivered.
+func (c *Client) disconnect() {
+	c.stopReconnecting()
 	c.mu.Lock()
 	l := c.mu.conn
 	c.mu.Unlock()
 	if l != nil {
 		l.disconnect()
 	}
-	c.cancel()
-	<-c.ended
-	return nil
 }
 
 // newReceipt returns an unused receipt number. mu is held.

@@ -3,7 +3,9 @@ package client
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/stomp/frame"
 )
@@ -63,6 +65,23 @@ func TestUnsubscribeWithoutAConnection(t *testing.T) {
 	<-lost
 	w = p.accept()
 	end(t, c, w) // end fails on any frame before DISCONNECT
+}
+
+// TestNoReconnectWhileClosing pauses Close after the disconnect. A new connection would restore
+// the subscription, and the broker would then mark its prefetched messages as redelivered.
+func TestNoReconnectWhileClosing(t *testing.T) {
+	p := listen(t)
+	c, w := dial(t, p, Options{})
+	subscribe(t, c, w)
+	var closing sync.WaitGroup
+	closing.Go(c.disconnect)
+	w.receipt(w.expect(frame.Disconnect))
+	closing.Wait()
+	select {
+	case <-c.ended:
+	case <-time.After(time.Minute):
+		t.Error("the client is still running")
+	}
 }
 
 // TestRefusedOnTheNextConnection checks a subscription that the broker refuses after a reconnect.
