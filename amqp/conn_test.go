@@ -287,6 +287,7 @@ func TestResendDeduplication(t *testing.T) {
 		for range 2 {
 			p := open(t, address, "a")
 			p.write(&wire.Attach{Name: name, Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some(name)}, InitialDeliveryCount: wire.Some[uint32](0)})
+			want[*wire.Flow](p)
 			m := &wire.Message{Header: &wire.Header{Durable: wire.Some(true)}, Properties: &wire.Properties{MessageID: producer + "-7"}, Body: wire.Value{Value: "x"}}
 			p.send(0, wire.AppendMessage(nil, m), 512, nil)
 			if d := want[*wire.Disposition](p); d.State.Type() != wire.TypeAccepted {

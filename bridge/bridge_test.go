@@ -32,8 +32,16 @@ func TestNoLossOrDuplicates(t *testing.T) {
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	here := near.client()
-	sub := far.consume(far.client(), client.Spec{Destination: "/queue/q", Prefetch: 1000})
-	for round, fail := range []func(){near.Failover, far.Failover, far.Cut, near.Failover, far.Failover} {
+	there := far.client()
+	sub := far.consume(there, client.Spec{Destination: "/queue/q", Prefetch: 1000})
+	reconnecting := func(fail func()) func() { // an acknowledgement on the old connection would fail
+		return func() {
+			before := there.Stats().Connects
+			fail()
+			far.await("the consumer's reconnect", func() bool { return there.Stats().Connects > before })
+		}
+	}
+	for round, fail := range []func(){near.Failover, reconnecting(far.Failover), reconnecting(far.Cut), near.Failover, reconnecting(far.Failover)} {
 		first := round*100 + 1
 		near.send(here, "/queue/q", numbers(first, first+49)...)
 		fail()

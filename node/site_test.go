@@ -8,6 +8,7 @@ import (
 	"io"
 	"log"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -81,9 +82,12 @@ func TestPrimaryCheckWithUnknownState(t *testing.T) {
 	strange := httptest.NewTLSServer(http.NotFoundHandler())
 	strange.Config.ErrorLog = log.New(io.Discard, "", 0)
 	defer strange.Close()
-	stopped := httptest.NewServer(http.NotFoundHandler())
-	stopped.Close()
-	for _, c := range []struct{ url, want string }{{refusing.URL, "401"}, {strange.URL, "certificate"}, {stopped.URL, ""}} {
+	stopped, err := net.Dial("tcp", refusing.Listener.Addr().String()) // no process can listen on the port of an open connection
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stopped.Close()
+	for _, c := range []struct{ url, want string }{{refusing.URL, "401"}, {strange.URL, "certificate"}, {"http://" + stopped.LocalAddr().String(), ""}} {
 		f := &standby{leaders: []site.Leader{{Name: "first", Source: &backup.Remote{Client: &http.Client{}, URL: c.url}}}}
 		if err := f.checkPrimaryStopped(t.Context()); (err != nil) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("got %v, want %q", err, c.want)

@@ -53,8 +53,9 @@ func TestCopyIsRefusedWithoutTheOriginal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		id := ID(twin.ID)
+		c.eventually("the first link is down", func() bool { return !l.node.up()[id] })
 		original.start()
-		id := original.node.Status().ID
 		c.eventually("the original is back", func() bool { return l.node.up()[id] })
 		hello := original.node.hello()
 		original.close()
