@@ -143,7 +143,7 @@ func TestShortenedSession(t *testing.T) {
 	login(t, address, "other", keepSession) // the login waits until the stored sessions are loaded
 	sweepAfter(t, n.Broker, Options{}, time.Hour)
 	if durables(n, "device") != 0 {
-		t.Error("the session outlived its connection")
+		t.Errorf("the session outlived its connection, with the notes %q", n.Broker.Noted(""))
 	}
 }
 
