@@ -290,7 +290,7 @@ func (c *connection) markExpired(notes []string) ([]string, error) {
 }
 
 // deleteSession deletes the subscriptions and notes of the session. If the deletion fails part of
-// the way, the next clean start removes the remainder.
+// the way, the notes stay, so that the sweeper finds the session and removes the remainder.
 func (c *connection) deleteSession() {
 	notes, err := c.bc.Notes(c.clientID)
 	if err != nil {
@@ -317,13 +317,18 @@ func (c *connection) deleteSession() {
 			return
 		}
 	}
+	complete := true
 	for _, s := range all {
-		if err := c.deleteSubscription(s); broker.KindOf(err) == broker.KindSecurity {
+		switch err := c.deleteSubscription(s); {
+		case err == nil || broker.KindOf(err) == broker.KindNotFound:
+		case broker.KindOf(err) == broker.KindSecurity:
 			c.opt.Logger.Warn("Keeping a subscription of an ended MQTT session: the user lacks the permission to delete it", "client", c.clientID, "filter", s.filter, "error", err)
 			notes = slices.DeleteFunc(notes, broker.IsOwnerNote)
+		default:
+			complete = false
 		}
 	}
-	if len(notes) > 0 {
+	if complete && len(notes) > 0 {
 		c.bc.Forget(c.clientID, notes, nil)
 	}
 }
