@@ -109,10 +109,16 @@ func (c *Conn) fail(err error) {
 	}
 }
 
+// closedError is the error of a request on a connection that has ended, or whose context is done.
+// When the master stops, the context is done before usable reports an error.
+func closedError(op string) error {
+	return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection is closed"}
+}
+
 // usable returns an error if the connection has ended.
 func (c *Conn) usable(op string) error {
 	if c.ended.Load() {
-		return &Error{Kind: KindNotMaster, Op: op, Detail: "the connection is closed"}
+		return closedError(op)
 	}
 	if c.r.handover.sealed.Load() {
 		return transferError(op)

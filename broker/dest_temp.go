@@ -59,7 +59,7 @@ func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destinat
 	}
 	if !own(c, &c.mu.temps, d) {
 		reg.resources.release(&taken)
-		return d, c.usable(op)
+		return d, closedError(op)
 	}
 	c.r.addTempLocked(d, c.main, taken)
 	c.r.observe(Event{Kind: DestinationAdded, Destination: d, Conn: c.main})

@@ -177,7 +177,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	}
 	if !own(c, &c.mu.subs, s) {
 		s.end(queue.Seen)
-		return nil, c.usable(op)
+		return nil, closedError(op)
 	}
 	if c.principal.Load() != by {
 		if err := s.recheckAccess(); err != nil {

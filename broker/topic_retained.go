@@ -352,7 +352,7 @@ func (c *Conn) Retained(d message.Destination) iter.Seq2[Retained, error] {
 	select {
 	case <-ret.loaded:
 	case <-c.ctx.Done():
-		return func(yield func(Retained, error) bool) { yield(Retained{}, c.usable("read retained messages")) }
+		return func(yield func(Retained, error) bool) { yield(Retained{}, closedError("read retained messages")) }
 	}
 	names, last := ret.topicsOf(d.Name)
 	if len(names) == 0 {

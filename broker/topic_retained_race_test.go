@@ -33,3 +33,32 @@ func TestRetainedIsReplacedDuringRead(t *testing.T) {
 	}))
 	r.wantRetained(map[string]string{"A": "2"})
 }
+
+// A stopping master cancels the contexts of its connections before it closes them. A read in
+// between returns the stored state or an error, never an empty result.
+func TestSessionStateWhileTheMasterStops(t *testing.T) {
+	r := newRig(t, nil)
+	a := r.connect("device")
+	if err := wait(t, func(done func(error)) {
+		if err := a.c.Note("device", "note", done); err != nil {
+			t.Fatal(err)
+		}
+	}); err != nil {
+		t.Fatal(err)
+	}
+	a.c.cancel()
+	for range 100 { // select chooses at random
+		if notes, err := a.c.Notes("device"); err == nil && len(notes) != 1 {
+			t.Fatalf("got the notes %q and no error", notes)
+		}
+		all := a.c.Retained(topicNamed("t"))
+		if all == nil {
+			continue
+		}
+		for m, err := range all {
+			if err == nil && m.Message == nil {
+				t.Fatal("got neither a retained message nor an error")
+			}
+		}
+	}
+}

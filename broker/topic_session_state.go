@@ -64,7 +64,7 @@ func (ret *retainedStore) claim(c *Conn, owner, name string) (exists bool, err e
 		select {
 		case <-under:
 		case <-c.ctx.Done():
-			return false, c.usable("send")
+			return false, closedError("send")
 		}
 	}
 }
@@ -186,7 +186,7 @@ func (c *Conn) Notes(owner string) ([]string, error) {
 	select {
 	case <-ret.loaded:
 	case <-c.ctx.Done():
-		return nil, c.usable("read notes")
+		return nil, closedError("read notes")
 	}
 	ret.mu.Lock()
 	defer ret.mu.Unlock()

@@ -42,7 +42,7 @@ func (c *Conn) Begin() (*Tx, error) {
 	}
 	tx := &Tx{c: c, principal: c.principal.Load()}
 	if !own(c, &c.mu.txs, tx) {
-		return nil, c.usable("begin")
+		return nil, closedError("begin")
 	}
 	return tx, nil
 }

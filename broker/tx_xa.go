@@ -171,7 +171,7 @@ func (c *Conn) Branch(x store.Xid, again bool) (*Tx, error) {
 	}
 	tx = &Tx{c: c, xid: &x, principal: c.principal.Load()}
 	if !own(c, &c.mu.txs, tx) {
-		return nil, c.usable(op)
+		return nil, closedError(op)
 	}
 	bs.set(b, tx, nil)
 	return tx, nil
