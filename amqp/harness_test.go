@@ -121,8 +121,15 @@ func want[T wire.Composite](p *peer) T {
 func (p *peer) produce(handle uint32, address string) *wire.Flow {
 	p.t.Helper()
 	p.write(&wire.Attach{Name: address, Handle: handle, Role: wire.RoleSender, Source: &wire.Source{}, Target: &wire.Target{Address: wire.Some(address)}, InitialDeliveryCount: wire.Some[uint32](0)})
-	want[*wire.Attach](p)
-	return want[*wire.Flow](p)
+	attach := want[*wire.Attach](p)
+	for attach.Name != address { // replies for earlier links may still be unread
+		attach = want[*wire.Attach](p)
+	}
+	for {
+		if f := want[*wire.Flow](p); f.Handle == wire.Some(attach.Handle) {
+			return f
+		}
+	}
 }
 
 // consume attaches a link that receives from an address, and grants credit.

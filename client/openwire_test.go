@@ -38,6 +38,7 @@ func TestTimeout(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer listener.Close() // not earlier, or another process could take the port
 	passed := make(chan net.Conn, 2)
 	go func() { // proxy a single connection
 		defer close(passed)
@@ -45,7 +46,6 @@ func TestTimeout(t *testing.T) {
 		if err != nil {
 			return
 		}
-		listener.Close()
 		out, err := net.Dial("tcp", strings.TrimPrefix(h.urls["tcp"], "tcp://"))
 		if err != nil {
 			in.Close()
