@@ -150,16 +150,16 @@ func (c *connection) resume(p *wire.Connect) error {
 			return err
 		}
 	}
-	if notes, err = c.storeLifetime(notes); err != nil {
-		return err
-	}
-	if c.cleanStart && len(old) > 0 {
+	if c.cleanStart && (known || len(old) > 0) {
 		// The deletion takes several steps, so first mark the session as expired. If the deletion
 		// is interrupted, the next connection then finds an expired session instead of a partial
 		// one.
 		if notes, err = c.markExpired(notes); err != nil {
 			return err
 		}
+	}
+	if notes, err = c.storeLifetime(notes); err != nil {
+		return err
 	}
 	ack := &wire.Connack{Present: !c.cleanStart && (known || len(old) > 0)}
 	if c.version >= wire.V5 {
@@ -177,7 +177,7 @@ func (c *connection) resume(p *wire.Connect) error {
 		c.restoreReceived(notes)
 		old = c.applyNotes(old, notes)
 	}
-	refused := false
+	refused, failed := false, false
 	for _, s := range old {
 		var err error
 		if c.cleanStart {
@@ -199,15 +199,18 @@ func (c *connection) resume(p *wire.Connect) error {
 		if err != nil {
 			c.opt.Logger.Warn("Cannot resume or delete a subscription of an MQTT session", "client", c.clientID, "filter", s.filter, "error", err)
 		}
-		refused = refused || broker.KindOf(err) == broker.KindSecurity
+		refused, failed = refused || broker.KindOf(err) == broker.KindSecurity, failed || mayRetryDeletion(err)
+	}
+	if c.cleanStart && failed && !stored { // the session stays marked as expired, so the sweeper repeats the deletion
+		notes = slices.DeleteFunc(notes, func(n string) bool { return strings.HasPrefix(n, disconnectedNote) })
 	}
 	if c.cleanStart && len(notes) > 0 { // wait, or the client's next message could be mistaken for a duplicate from the old session
 		if err := c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, notes, done) }); err != nil {
 			return err
 		}
 	}
-	if !stored { // keep the owner note if a subscription remains because the user may not delete it
-		return c.storeOwner(owners, refused)
+	if !stored { // keep the owner note if a subscription remains
+		return c.storeOwner(owners, refused || failed)
 	}
 	return nil
 }
@@ -310,7 +313,10 @@ func (c *connection) deleteSession() {
 	if len(all) > 0 {
 		// The next connection may interrupt the deletion. It must then find an expired session
 		// instead of a partial session.
-		if c.startExpiry(0); c.bc.Followed() {
+		if end, _ := expiryOf(notes); end > c.opt.Now().UnixMilli() { // a repeated attempt adds no note
+			c.startExpiry(0)
+		}
+		if c.bc.Followed() {
 			return
 		}
 		if notes, err = c.bc.Notes(c.clientID); err != nil {
@@ -320,17 +326,22 @@ func (c *connection) deleteSession() {
 	complete := true
 	for _, s := range all {
 		switch err := c.deleteSubscription(s); {
-		case err == nil || broker.KindOf(err) == broker.KindNotFound:
+		case mayRetryDeletion(err):
+			c.opt.Logger.Debug("Cannot delete a subscription of an ended MQTT session yet", "client", c.clientID, "filter", s.filter, "error", err)
+			complete = false
 		case broker.KindOf(err) == broker.KindSecurity:
 			c.opt.Logger.Warn("Keeping a subscription of an ended MQTT session: the user lacks the permission to delete it", "client", c.clientID, "filter", s.filter, "error", err)
 			notes = slices.DeleteFunc(notes, broker.IsOwnerNote)
-		default:
-			complete = false
 		}
 	}
 	if complete && len(notes) > 0 {
 		c.bc.Forget(c.clientID, notes, nil)
 	}
+}
+
+// mayRetryDeletion reports whether a later attempt may delete a subscription after this result.
+func mayRetryDeletion(err error) bool {
+	return err != nil && broker.KindOf(err) != broker.KindNotFound && broker.KindOf(err) != broker.KindSecurity
 }
 
 // wait starts a broker operation and waits until the operation completes or the connection ends.

@@ -458,7 +458,7 @@ func TestWillAfterErrorDisconnect(t *testing.T) {
 // TestNewSessionSameMessage checks that the first message of a new session is not mistaken for an
 // unreleased message of the old session with the same packet identifier.
 func TestNewSessionSameMessage(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
+	_, address := serve(t, broker.Config{}, Options{})
 	sub, _ := login(t, address, "sub")
 	sub.subscribe(1, "t")
 	birth := &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("online")}
@@ -468,13 +468,11 @@ func TestNewSessionSameMessage(t *testing.T) {
 	sub.receive("t", "online")
 	device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
 	device.wantEnd()
-	n.Hold(true, false)
 	next, connect := dial(t, address, wire.V5), &wire.Connect{ClientID: "device"}
 	mqtt5(60)(connect)
 	connect.Clean = true
 	next.send(connect, birth)
 	want[*wire.Connack](next)
-	n.Hold(false, false)
 	next.wantAck(wire.TypePubrec)
 	sub.receive("t", "online")
 }

@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -108,23 +109,26 @@ func (s *sweeper) sweep(ctx context.Context) {
 func (s *sweeper) expiryTime(since int64, notes []string) int64 {
 	end, from := expiryOf(notes)
 	if len(from) == 0 { // no disconnection time is stored, because the master failed while the client was connected
-		if n := findLifetimeNote(notes); n != "" {
-			var seconds int64
-			if _, err := fmt.Sscanf(n, lifetimeNote+"%d", &seconds); err == nil {
-				end = since + seconds*1000
-			}
+		if seconds, ok := lifetimeOf(notes); ok {
+			end = since + seconds*1000
 		}
 	}
 	return end
 }
 
-// findLifetimeNote returns the note with the session's expiry interval, or "" if there is none.
-func findLifetimeNote(notes []string) string {
-	i := slices.IndexFunc(notes, func(n string) bool { return strings.HasPrefix(n, lifetimeNote) })
-	if i < 0 {
-		return ""
+// lifetimeOf returns the session's expiry interval in seconds. An interrupted change of the
+// interval leaves two notes, and the longer interval applies.
+func lifetimeOf(notes []string) (longest int64, found bool) {
+	for _, n := range notes {
+		text, ok := strings.CutPrefix(n, lifetimeNote)
+		if !ok {
+			continue
+		}
+		if seconds, err := strconv.ParseInt(text, 10, 64); err == nil {
+			longest, found = max(longest, seconds), true
+		}
 	}
-	return notes[i]
+	return longest, found
 }
 
 // exchangeNotes returns the notes of unfinished QoS 2 exchanges.
@@ -236,20 +240,25 @@ func expiryOf(notes []string) (end int64, from []string) {
 // client is connected. It returns the other notes. If the interval changes, storeLifetime waits
 // for the log. Otherwise a failover after the CONNACK could restore the earlier interval.
 func (c *connection) storeLifetime(notes []string) (others []string, err error) {
-	old, now := findLifetimeNote(notes), ""
-	if c.persistent || old != "" && !c.cleanStart {
+	var old []string
+	for _, n := range notes {
+		if strings.HasPrefix(n, lifetimeNote) {
+			old = append(old, n)
+		} else {
+			others = append(others, n)
+		}
+	}
+	now := ""
+	if c.persistent || len(old) > 0 && !c.cleanStart {
 		now = fmt.Sprint(lifetimeNote, c.expiry)
 	}
-	if old != now && old != "" {
-		c.bc.Forget(c.clientID, []string{old}, nil)
-	}
-	if old != now && now != "" {
+	if now != "" && !slices.Contains(old, now) { // before the deletion, because a session without the note never expires
 		if err := c.bc.Note(c.clientID, now, nil); err != nil {
 			c.opt.Logger.Debug("Cannot store the expiry interval of an MQTT session", "client", c.clientID, "error", err)
 		}
 	}
-	if old != now && old != "" {
-		err = c.awaitResult(c.bc.After)
+	if old = slices.DeleteFunc(old, func(n string) bool { return n == now }); len(old) > 0 {
+		err = c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, old, done) })
 	}
-	return slices.DeleteFunc(notes, func(n string) bool { return n == old }), err
+	return others, err
 }

@@ -111,8 +111,9 @@ func (c *connection) joinShared(s *subscription) error {
 		return err
 	}
 	if c.persistent && !s.member {
-		for owner, note := range c.memberNotes(s) {
-			if err := c.bc.Note(owner, note, nil); err != nil {
+		notes := c.memberNotes(s)
+		for _, owner := range []string{c.clientID, s.filter} { // the client's note leads to the other one
+			if err := c.bc.Note(owner, notes[owner], nil); err != nil {
 				return err
 			}
 		}
@@ -126,27 +127,28 @@ func (c *connection) joinShared(s *subscription) error {
 }
 
 // leaveShared removes the client from a shared subscription, and deletes the subscription if no
-// member remains. It reads the members after the client's own notes are deleted, so if several
-// members leave concurrently, the last finds none.
+// member remains. It deletes the client's note last, so that the end of the session repeats an
+// interrupted call.
 func (c *connection) leaveShared(s *subscription) error {
-	for owner, note := range c.memberNotes(s) {
-		if _, err := c.bc.Notes(owner); err != nil { // Notes waits for uncommitted notes
-			return err
-		}
-		c.wait(func(done func(error)) error {
-			c.bc.Forget(owner, []string{note}, done)
-			return nil
-		})
+	if err := c.forgetCommitted(s.filter, c.clientID); err != nil {
+		return err
 	}
-	members, err := c.bc.Notes(s.filter)
+	members, err := c.bc.Notes(s.filter) // if several members leave concurrently, the last finds none
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(members, func(m string) bool { return m != c.clientID && m != transientMembersNote }) {
-		return nil
+	if !slices.ContainsFunc(members, func(m string) bool { return m != c.clientID && m != transientMembersNote }) {
+		if err := c.deleteShared(s); err != nil && broker.KindOf(err) != broker.KindInUse { // in use: other members are connected
+			return err
+		}
 	}
-	if err := c.deleteShared(s); broker.KindOf(err) != broker.KindInUse {
+	return c.forgetCommitted(c.clientID, c.memberNotes(s)[c.clientID])
+}
+
+// forgetCommitted deletes a note that may not be committed yet, and waits for the log.
+func (c *connection) forgetCommitted(owner, note string) error {
+	if _, err := c.bc.Notes(owner); err != nil { // Notes waits for uncommitted notes
 		return err
 	}
-	return nil // other members are connected
+	return c.awaitResult(func(done func(error)) { c.bc.Forget(owner, []string{note}, done) })
 }
