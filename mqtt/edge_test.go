@@ -323,9 +323,9 @@ func TestChangedExpiryIsLoggedBeforeConnack(t *testing.T) {
 		c.Hold(true, false)
 		var committer sync.WaitGroup
 		committer.Go(func() {
-			for range 20 { // one batch per second
+			for range 20 { // one batch per second of virtual time
 				time.Sleep(time.Second)
-				c.CommitHeld(min(c.Held(), 1))
+				c.CommitHeld(1)
 			}
 			c.Hold(false, false)
 		})

@@ -78,12 +78,7 @@ func TestCleanStartWithoutSubscriptions(t *testing.T) {
 		p.disconnect()
 		synctest.Wait()
 		c.Hold(true, false)
-		var committer sync.WaitGroup
-		committer.Go(func() {
-			time.Sleep(time.Second)
-			c.Hold(false, false)
-		})
-		defer committer.Wait()
+		time.AfterFunc(time.Second, func() { c.Hold(false, false) })
 		start := time.Now()
 		if c.begin(nil, "device", mqtt5(60), startsClean).accepted(); time.Since(start) < time.Second {
 			c.t.Error("CONNACK precedes the end of the old session")
@@ -98,7 +93,7 @@ func TestDeletionOfSessionIsRetried(t *testing.T) {
 	p, _ := login(t, address, "device", mqtt5(60))
 	p.subscribe(1, "t")
 	p.disconnect()
-	other, err := n.Broker.Connect(broker.ConnInfo{}, ignoringOutlet{})
+	other, err := n.Broker.Connect(broker.ConnInfo{}, noOutlet{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,8 +125,3 @@ func TestDeletionOfSessionIsRetried(t *testing.T) {
 		}
 	}
 }
-
-type ignoringOutlet struct{}
-
-func (ignoringOutlet) Deliver(d *broker.Delivery) { d.Written() }
-func (ignoringOutlet) Close(error)                {}

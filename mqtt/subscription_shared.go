@@ -112,7 +112,7 @@ func (c *connection) joinShared(s *subscription) error {
 	}
 	if c.persistent && !s.member {
 		notes := c.memberNotes(s)
-		for _, owner := range []string{c.clientID, s.filter} { // the client's note leads to the other one
+		for _, owner := range []string{c.clientID, s.filter} { // the client's note is first, because the sweeper finds the other note through it
 			if err := c.bc.Note(owner, notes[owner], nil); err != nil {
 				return err
 			}
@@ -130,7 +130,7 @@ func (c *connection) joinShared(s *subscription) error {
 // member remains. It deletes the client's note last, so that the end of the session repeats an
 // interrupted call.
 func (c *connection) leaveShared(s *subscription) error {
-	if err := c.forgetCommitted(s.filter, c.clientID); err != nil {
+	if err := c.forgetAndWait(s.filter, c.clientID); err != nil {
 		return err
 	}
 	members, err := c.bc.Notes(s.filter) // if several members leave concurrently, the last finds none
@@ -142,11 +142,11 @@ func (c *connection) leaveShared(s *subscription) error {
 			return err
 		}
 	}
-	return c.forgetCommitted(c.clientID, c.memberNotes(s)[c.clientID])
+	return c.forgetAndWait(c.clientID, c.memberNotes(s)[c.clientID])
 }
 
-// forgetCommitted deletes a note that may not be committed yet, and waits for the log.
-func (c *connection) forgetCommitted(owner, note string) error {
+// forgetAndWait deletes a note that may not be committed yet, and waits for the log.
+func (c *connection) forgetAndWait(owner, note string) error {
 	if _, err := c.bc.Notes(owner); err != nil { // Notes waits for uncommitted notes
 		return err
 	}
