@@ -245,7 +245,7 @@ func (rl *relay) route(q *relayRequest) {
 	}
 }
 
-var errConnectionClosed = &Error{Kind: KindNotMaster, Op: "request", Detail: "the connection is closed"}
+var errConnectionClosed = closedError("request")
 
 func (rl *relay) connections() []*relayConn {
 	rl.mu.Lock()
