@@ -141,8 +141,8 @@ func (c *connection) resume(p *wire.Connect) error {
 	}
 	owners, notes := splitOwners(notes)
 	old, known := append(c.sessionSubscriptions(), c.memberships(notes)...), len(notes) > 0 // even a session without subscriptions has a lifetime note
-	if notes, err = c.checkExpiry(notes); err != nil {
-		return err
+	if end, _ := expiryOf(notes); c.opt.Now().UnixMilli() >= end {
+		c.cleanStart = true
 	}
 	stored := c.persistent || !c.cleanStart && (known || len(old) > 0)
 	if stored {
@@ -173,6 +173,7 @@ func (c *connection) resume(p *wire.Connect) error {
 		c.mu.Lock()
 		c.mu.window.lastID = uint16(rand.IntN(maxSequentialID)) // start at a random identifier: the client may still hold earlier messages under the lowest ones
 		c.mu.Unlock()
+		c.bc.SortNotes(c.clientID, notes)
 		c.repeatReleases(notes)
 		c.restoreReceived(notes)
 		old = c.applyNotes(old, notes)
@@ -228,19 +229,6 @@ func (c *connection) connackProperties(p *wire.Connect) *wire.Properties {
 		w.Set(wire.ServerKeepAlive)
 	}
 	return w
-}
-
-// checkExpiry forces a clean start if the session has expired, and returns the remaining session
-// notes. If the session continues, the notes that record its earlier disconnections are deleted.
-// After a clean start, those notes stay until the rest of the session is deleted.
-func (c *connection) checkExpiry(notes []string) ([]string, error) {
-	end, expiryNotes := expiryOf(notes)
-	if c.cleanStart = c.cleanStart || c.opt.Now().UnixMilli() >= end; c.cleanStart || len(expiryNotes) == 0 {
-		return notes, nil
-	}
-	// CONNACK waits for the deletion. Otherwise a failover could let the resumed session expire.
-	err := c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, expiryNotes, done) })
-	return slices.DeleteFunc(notes, func(n string) bool { return slices.Contains(expiryNotes, n) }), err
 }
 
 // detachSession detaches the client from its MQTT 5 session. A session with an expiry interval of 0
@@ -299,14 +287,18 @@ func (c *connection) deleteSession() {
 	if err != nil {
 		return
 	}
-	all := map[string]*subscription{}
+	type key struct {
+		filter string
+		qos    byte // stored subscriptions that differ in their QoS may have the same filter
+	}
+	all := map[key]*subscription{}
 	for _, s := range append(c.sessionSubscriptions(), c.memberships(notes)...) {
-		all[s.filter] = s
+		all[key{s.filter, s.qos}] = s
 	}
 	c.mu.Lock()
 	for _, s := range c.mu.subs {
-		if all[s.filter] != nil || s.group != "" {
-			all[s.filter] = s
+		if k := (key{s.filter, s.qos}); all[k] != nil || s.group != "" {
+			all[k] = s
 		}
 	}
 	c.mu.Unlock()

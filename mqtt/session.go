@@ -29,19 +29,26 @@ func (c *connection) note(s *subscription) string {
 }
 
 // storeSubscription stores the note from which the client's next connection resumes a subscription.
-// The note precedes all messages of the subscription in the log.
+// The note precedes all messages of the subscription in the log. The earlier note is deleted last,
+// because a QoS 0 subscription without a note is lost at a failover.
 func (c *connection) storeSubscription(s *subscription) error {
-	old := s.storedNote
-	if s.storedNote = c.note(s); s.storedNote == old {
+	old, now := s.storedNote, c.note(s)
+	if now == old {
 		return nil
 	}
-	if old != "" {
-		c.bc.Forget(c.clientID, []string{old}, nil)
+	if now != "" {
+		if err := c.bc.Note(c.clientID, now, nil); err != nil {
+			return err
+		}
 	}
-	if s.storedNote == "" {
+	if s.storedNote = now; old == "" {
 		return nil
 	}
-	return c.bc.Note(c.clientID, s.storedNote, nil)
+	if err := c.awaitLog(); err != nil { // Forget ignores a note that is not committed yet
+		return err
+	}
+	c.bc.Forget(c.clientID, []string{old}, nil)
+	return nil
 }
 
 // awaitLog waits until all changes to a persistent session are committed, so that they survive a
@@ -61,8 +68,9 @@ func (c *connection) deleteRefusedNotes(s *subscription) {
 	}
 	c.bc.Forget(c.clientID, []string{s.storedNote}, nil)
 	if s.group != "" {
-		for owner, note := range c.memberNotes(s) {
-			c.bc.Forget(owner, []string{note}, nil)
+		notes := c.memberNotes(s)
+		for _, owner := range []string{s.filter, c.clientID} { // the client's note is last, as in leaveShared
+			c.bc.Forget(owner, []string{notes[owner]}, nil)
 		}
 	}
 }
@@ -70,6 +78,9 @@ func (c *connection) deleteRefusedNotes(s *subscription) {
 // applyNotes applies the session notes to the stored subscriptions, and adds the subscriptions that
 // exist only as a note. In the result, subscriptions that own a range of packet identifiers come
 // first.
+//
+// notes is in log order. An interrupted change leaves two notes for one filter. The later note
+// applies, because messages may have been sent with its options, and the other note is deleted.
 func (c *connection) applyNotes(all []*subscription, notes []string) []*subscription {
 	byFilter := make(map[string]*subscription, len(all))
 	for _, s := range slices.Backward(all) { // if two have the same filter, the first wins
@@ -93,9 +104,12 @@ func (c *connection) applyNotes(all []*subscription, notes []string) []*subscrip
 			s.noLocal = noted.noLocal
 			all, byFilter[filter] = append(all, s), s
 		}
-		if s.storedNote != "" || s.group == "" && !storesOffline(s.qos) && storesOffline(noted.qos) { // the note of a replaced subscription
+		if s.group == "" && !storesOffline(s.qos) && storesOffline(noted.qos) { // the note of a replacement that has not started
 			c.bc.Forget(c.clientID, []string{n}, nil)
 			continue
+		}
+		if s.storedNote != "" {
+			c.bc.Forget(c.clientID, []string{s.storedNote}, nil)
 		}
 		s.storedNote, s.currentQoS, s.firstID, s.id, s.asPublished = n, noted.qos, noted.firstID, noted.id, noted.asPublished
 		s.setNoLocal(noted.noLocal)

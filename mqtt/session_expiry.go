@@ -95,7 +95,12 @@ func (s *sweeper) sweep(ctx context.Context) {
 			asClient(ctx, s.b, s.o, owner, asBroker, (*connection).detachSession)
 			continue
 		case now >= s.expiryTime(offlineSince, notes):
-			asClient(ctx, s.b, s.o, owner, asOwner, (*connection).detachSession)
+			asClient(ctx, s.b, s.o, owner, asOwner, func(c *connection) {
+				// Check again, because the client may have started a new session during the sweep.
+				if notes, err := c.bc.Notes(owner); err == nil && now >= s.expiryTime(offlineSince, notes) {
+					c.detachSession()
+				}
+			})
 			continue
 		}
 		offline[owner] = offlineSince
@@ -237,12 +242,13 @@ func expiryOf(notes []string) (end int64, from []string) {
 }
 
 // storeLifetime stores the session's expiry interval, which applies if the master fails while the
-// client is connected. It returns the other notes. If the interval changes, storeLifetime waits
-// for the log. Otherwise a failover after the CONNACK could restore the earlier interval.
+// client is connected. It then deletes the earlier interval and, if the session continues, the
+// disconnect notes. It waits for that deletion, because a failover after the CONNACK could
+// otherwise let the session expire too early. It returns the other notes.
 func (c *connection) storeLifetime(notes []string) (others []string, err error) {
 	var old []string
 	for _, n := range notes {
-		if strings.HasPrefix(n, lifetimeNote) {
+		if strings.HasPrefix(n, lifetimeNote) || strings.HasPrefix(n, disconnectedNote) && !c.cleanStart {
 			old = append(old, n)
 		} else {
 			others = append(others, n)
@@ -253,7 +259,9 @@ func (c *connection) storeLifetime(notes []string) (others []string, err error) 
 		now = fmt.Sprint(lifetimeNote, c.expiry)
 	}
 	if now != "" && !slices.Contains(old, now) { // before the deletion, because a session without the note never expires
-		if err := c.bc.Note(c.clientID, now, nil); err != nil {
+		if err := c.bc.Note(c.clientID, now, nil); err != nil && len(old) > 0 {
+			return nil, err
+		} else if err != nil {
 			c.opt.Logger.Debug("Cannot store the expiry interval of an MQTT session", "client", c.clientID, "error", err)
 		}
 	}

@@ -3,17 +3,63 @@ package mqtt
 import (
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
 func startsClean(c *wire.Connect) { c.Clean = true }
+
+// afterEachBatch runs a test once for each batch of a change. The test holds the log, lets a client
+// request the change, and calls interrupt. That call commits one more batch than in the previous
+// run, and then replaces the master.
+func afterEachBatch(t *testing.T, name string, cfg broker.Config, test func(c *cluster, interrupt func(*peer))) {
+	for batches, more := 0, true; more && !t.Failed(); batches++ {
+		more = false
+		inCluster(t, fmt.Sprint(name, " after ", batches), cfg, func(c *cluster) {
+			test(c, func(p *peer) {
+				var reader sync.WaitGroup
+				defer reader.Wait()
+				reader.Go(func() { _, _ = io.Copy(io.Discard, p.Conn) }) // ends with the connection
+				for range batches {
+					synctest.Wait()
+					c.CommitHeld(1)
+				}
+				synctest.Wait()
+				more = c.Held() > 0
+				c.Failover()
+				c.login(nil, "loader").disconnect() // the login waits until the notes are loaded
+				synctest.Wait()
+			})
+		})
+	}
+}
+
+// sendHeld holds the log and then sends a packet.
+func (c *cluster) sendHeld(p *peer, packet wire.Packet) *peer {
+	synctest.Wait()
+	c.Hold(true, false)
+	p.send(packet)
+	return p
+}
+
+// wantAllExpired checks that nothing remains of the session "device" and of the group "g" after an hour.
+func (c *cluster) wantAllExpired() {
+	c.t.Helper()
+	sweepAfter(c.t, c.Broker, Options{}, time.Hour)
+	synctest.Wait()
+	if notes, n := c.Broker.Noted(""), durables(c.Node, "device")+durables(c.Node, "$share/g"); len(notes) > 0 || n > 0 {
+		c.t.Errorf("%d subscriptions and the notes %q remain", n, notes)
+	}
+}
 
 // A change of a session takes several batches. The master fails after each of them, and the client
 // never returns. The session must then expire completely.
@@ -27,11 +73,7 @@ func TestInterruptedSessionChangeExpires(t *testing.T) {
 		}
 	}
 	sending := func(packet wire.Packet) func(*cluster, *peer) *peer {
-		return func(c *cluster, p *peer) *peer {
-			c.Hold(true, false)
-			p.send(packet)
-			return p
-		}
+		return func(c *cluster, p *peer) *peer { return c.sendHeld(p, packet) }
 	}
 	for name, change := range map[string]func(*cluster, *peer) *peer{
 		"longer expiry":          reconnect(mqtt5(120)),
@@ -40,31 +82,13 @@ func TestInterruptedSessionChangeExpires(t *testing.T) {
 		"end of the session":     sending(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)}),
 		"unsubscribe":            sending(&wire.Unsubscribe{ID: 9, Filters: []string{"$share/g/t"}}),
 	} {
-		for batches, more := 0, true; more && !t.Failed(); batches++ {
-			inCluster(t, fmt.Sprint(name, " after ", batches), broker.Config{}, func(c *cluster) {
-				more = false
-				p := c.login(nil, "device", mqtt5(60))
-				p.subscribe(1, "t", "$share/g/t")
-				synctest.Wait()
-				p = change(c, p)
-				var reader sync.WaitGroup
-				defer reader.Wait()
-				reader.Go(func() { _, _ = io.Copy(io.Discard, p.Conn) }) // ends with the connection
-				for range batches {
-					synctest.Wait()
-					c.CommitHeld(1)
-				}
-				synctest.Wait()
-				more = c.Held() > 0
-				c.Failover()
-				c.login(nil, "loader").disconnect() // the login waits until the notes are loaded
-				sweepAfter(c.t, c.Broker, Options{}, time.Hour)
-				synctest.Wait()
-				if notes, n := c.Broker.Noted(""), durables(c.Node, "device")+durables(c.Node, "$share/g"); len(notes) > 0 || n > 0 {
-					c.t.Errorf("%d subscriptions and the notes %q remain", n, notes)
-				}
-			})
-		}
+		afterEachBatch(t, name, broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+			p := c.login(nil, "device", mqtt5(60))
+			p.subscribe(1, "t", "$share/g/t")
+			synctest.Wait()
+			interrupt(change(c, p))
+			c.wantAllExpired()
+		})
 	}
 }
 
@@ -124,4 +148,214 @@ func TestDeletionOfSessionIsRetried(t *testing.T) {
 			t.Fatal("the queue is not deleted")
 		}
 	}
+}
+
+// subscribeWithID returns a SUBSCRIBE packet with a Subscription Identifier.
+func subscribeWithID(id uint32, filters ...wire.Filter) *wire.Subscribe {
+	return &wire.Subscribe{ID: 1, Filters: filters, Properties: (&wire.Properties{SubscriptionIDs: []uint32{id}}).Set(wire.SubscriptionID)}
+}
+
+// resumeDevice connects the client "device", and waits until its subscriptions have started.
+func (c *cluster) resumeDevice() *peer {
+	c.t.Helper()
+	p := c.login(nil, "device", mqtt5(60))
+	p.sync()
+	return p
+}
+
+// wantOneSubscriptionNote checks that the session "device" has exactly one subscription note.
+func (c *cluster) wantOneSubscriptionNote() {
+	c.t.Helper()
+	synctest.Wait()
+	if notes := c.Broker.Noted(subscriptionNote)["device"]; len(notes) != 1 {
+		c.t.Fatalf("the session has the subscription notes %q", notes)
+	}
+}
+
+// A QoS 0 subscription survives an interrupted change of its options, and the latest stored options apply.
+func TestInterruptedRenewalKeepsSubscription(t *testing.T) {
+	cfg := broker.Config{Limits: broker.Limits{Quotas: &limits.Quotas{UserSubscriptions: limits.PerUser{Default: 2}}}}
+	afterEachBatch(t, "renewal", cfg, func(c *cluster, interrupt func(*peer)) {
+		p := c.login(nil, "device", mqtt5(60))
+		p.subscribe(0, "t")
+		interrupt(c.sendHeld(p, subscribeWithID(7, wire.Filter{Topic: "t"})))
+		renewed := slices.ContainsFunc(c.Broker.Noted(subscriptionNote)["device"], func(n string) bool { return strings.Contains(n, " 7 ") })
+		sender := c.login(nil, "sender")
+		sender.subscribe(0, "other") // the user's quota now allows exactly one more subscription
+		p = c.resumeDevice()
+		c.wantOneSubscriptionNote()
+		sender.publish("t", "1")
+		if got := p.receive("t", "1").Properties.Has(wire.SubscriptionID); got != renewed {
+			c.t.Errorf("the message has a subscription identifier: %t, want %t", got, renewed)
+		}
+	})
+}
+
+// A filter that occurs twice in a SUBSCRIBE leaves one note. A second note would restart the
+// subscription after an UNSUBSCRIBE.
+func TestRenewalOfUncommittedSubscription(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		p := c.login(nil, "device", mqtt5(60))
+		c.sendHeld(p, subscribeWithID(7, wire.Filter{Topic: "t"}, wire.Filter{Topic: "t", AsPublished: true}))
+		synctest.Wait()
+		c.Hold(false, false)
+		want[*wire.Suback](p)
+		c.wantOneSubscriptionNote()
+	})
+}
+
+// A QoS 0 subscription survives an interrupted change to QoS 1, also if a limit refuses the change
+// or does not allow both subscriptions at once.
+func TestInterruptedReplacementKeepsSubscription(t *testing.T) {
+	for name, quotas := range map[string]*limits.Quotas{"no limit": nil, "one at a time": {Consumers: 1}, "refused": {Durables: 1}} {
+		afterEachBatch(t, name, broker.Config{Limits: broker.Limits{Quotas: quotas}}, func(c *cluster, interrupt func(*peer)) {
+			if name == "refused" {
+				c.login(nil, "member", mqtt5(0)).subscribe(1, "$share/other/u")
+			}
+			p := c.login(nil, "device", mqtt5(60))
+			p.subscribe(0, "t")
+			interrupt(c.sendHeld(p, subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1})))
+			p = c.resumeDevice()
+			c.wantOneSubscriptionNote()
+			c.login(nil, "sender").publish("t", "1")
+			p.receive("t", "1")
+		})
+	}
+}
+
+// A subscription that survives an interrupted UNSUBSCRIBE keeps its packet identifiers. Otherwise
+// the client could not detect that a QoS 2 message is a duplicate.
+func TestInterruptedUnsubscribeKeepsPacketIDs(t *testing.T) {
+	afterEachBatch(t, "unsubscribe", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+		p := c.login(nil, "device", mqtt5(60))
+		p.subscribe(2, "first", "t")
+		p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"first"}}) // frees the first range of identifiers
+		want[*wire.Suback](p)
+		sender := c.login(nil, "sender")
+		sender.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("1")})
+		sender.wantAck(wire.TypePubrec)
+		id := p.receive("t", "1").ID
+		interrupt(c.sendHeld(p, &wire.Unsubscribe{ID: 9, Filters: []string{"t"}}))
+		if durables(c.Node, "device") == 0 {
+			return
+		}
+		if again := c.login(nil, "device", mqtt5(60)).receive("t", "1").ID; again != id {
+			c.t.Errorf("the message is resent with identifier %d, want %d", again, id)
+		}
+	})
+}
+
+// A client that repeats an interrupted SUBSCRIBE is a full member of the shared subscription. The
+// subscription keeps its messages for that client when the other members leave.
+func TestInterruptedJoinIsCompleted(t *testing.T) {
+	const filter = "$share/g/t"
+	afterEachBatch(t, "join", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+		interrupt(c.sendHeld(c.login(nil, "device", mqtt5(60)), &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: filter, QoS: 1}}}))
+		p := c.resumeDevice()
+		p.subscribe(1, filter)
+		p.disconnect()
+		other := c.login(nil, "other", mqtt5(0))
+		other.subscribe(1, filter)
+		other.disconnect()
+		synctest.Wait()
+		c.login(nil, "sender").publish("t", "1")
+		c.login(nil, "device", mqtt5(60)).receive("t", "1")
+	})
+}
+
+// A refused member leaves no note in the shared subscription. Such a note would keep the
+// subscription for ever.
+func TestInterruptedRefusalOfMemberExpires(t *testing.T) {
+	afterEachBatch(t, "refusal", broker.Config{Limits: broker.Limits{Quotas: &limits.Quotas{Consumers: 1}}}, func(c *cluster, interrupt func(*peer)) {
+		c.login(nil, "other").subscribe(0, "u")
+		interrupt(c.sendHeld(c.login(nil, "device", mqtt5(60)), &wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "$share/g/t", QoS: 1}}}))
+		c.wantAllExpired()
+	})
+}
+
+// A DISCONNECT extends the expiry interval. An interrupted CONNECT must not restore the shorter
+// interval of the previous CONNECT.
+func TestInterruptedResumeKeepsExtendedExpiry(t *testing.T) {
+	const day = 24 * 60 * 60
+	afterEachBatch(t, "resume", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+		p := c.login(nil, "device", mqtt5(60))
+		p.subscribe(1, "t")
+		p.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: (&wire.Properties{SessionExpiry: day}).Set(wire.SessionExpiry)})
+		p.wantEnd()
+		synctest.Wait()
+		c.Hold(true, false)
+		interrupt(c.begin(nil, "device", mqtt5(day)))
+		sweepAfter(c.t, c.Broker, Options{}, time.Hour)
+		if durables(c.Node, "device") != 1 {
+			c.t.Error("the session has expired within an hour")
+		}
+	})
+}
+
+// A session keeps its expiry interval if the broker refuses the new interval.
+func TestRefusedLifetimeKeepsEarlierLifetime(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		c.login(nil, "device", mqtt5(60)).disconnect()
+		for i := range uint32(32) { // a closed connection is refused only about half of its notes
+			synctest.Wait()
+			asClient(c.t.Context(), c.Broker, Options{}.withDefaults(), "device", asOwner, func(conn *connection) {
+				conn.persistent, conn.expiry = true, 100+i
+				conn.bc.Close()
+				_, _ = conn.storeLifetime(c.Broker.Noted(lifetimeNote)["device"]) // may succeed or fail
+			})
+			synctest.Wait()
+			if len(c.Broker.Noted(lifetimeNote)["device"]) == 0 {
+				c.t.Fatal("the session has no expiry interval")
+			}
+		}
+	})
+}
+
+// A session may have two durable subscriptions with the same filter, for example after a refused
+// deletion. Both end with the session.
+func TestSubscriptionsWithSameFilterExpire(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		p := c.login(nil, "device", mqtt5(60))
+		p.subscribe(1, "t")
+		p.disconnect()
+		synctest.Wait()
+		asClient(c.t.Context(), c.Broker, Options{}.withDefaults(), "device", asOwner, func(conn *connection) {
+			conn.persistent, conn.strategy.virtual = true, false
+			if err := conn.open(conn.newSubscription("t", 2)); err != nil {
+				c.t.Error(err)
+			}
+			conn.bc.Close()
+		})
+		synctest.Wait()
+		c.wantAllExpired()
+	})
+}
+
+// A slowKeeper calls meanwhile after the sweeper has read the notes.
+type slowKeeper struct {
+	Keeper
+	meanwhile func()
+}
+
+func (k slowKeeper) Came() map[string]bool {
+	defer k.meanwhile()
+	return k.Keeper.Came()
+}
+
+// The sweeper keeps a session that has replaced an expired session during the sweep.
+func TestSweepKeepsNewSession(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		visit := func() {
+			p := c.login(nil, "device", mqtt5(60))
+			p.subscribe(1, "t")
+			p.disconnect()
+			synctest.Wait()
+		}
+		visit()
+		pass(2 * time.Minute)
+		newSweeper(slowKeeper{c.Broker, visit}, Options{}).sweep(c.t.Context())
+		if durables(c.Node, "device") != 1 {
+			c.t.Error("the new session is deleted")
+		}
+	})
 }

@@ -36,6 +36,7 @@ func (c *connection) uncountedSubscriptions(notes []string) (n int) {
 	}
 	for _, note := range notes {
 		if filter, ok := notedFilter(note); ok && !stored[filter] {
+			stored[filter] = true // an interrupted change leaves two notes
 			n++
 		}
 	}

@@ -396,7 +396,8 @@ func (c *connection) remove(s *subscription) {
 	c.Room.Broadcast()
 }
 
-// deleteSubscription ends a subscription and deletes its notes and pending messages.
+// deleteSubscription ends a subscription and deletes its pending messages and then its notes. A
+// stored subscription that outlived its notes would resume with other packet identifiers.
 func (c *connection) deleteSubscription(s *subscription) error {
 	c.remove(s)
 	s.calls.Lock()
@@ -404,6 +405,10 @@ func (c *connection) deleteSubscription(s *subscription) error {
 		s.sub.Close(nil)
 	}
 	s.calls.Unlock()
+	err := c.deleteTarget(s)
+	if isFailover(err) {
+		return err
+	}
 	if s.storedNote != "" && c.awaitLog() == nil { // the note may not be committed yet
 		c.bc.Forget(c.clientID, []string{s.storedNote}, nil)
 	}
@@ -412,6 +417,12 @@ func (c *connection) deleteSubscription(s *subscription) error {
 	s.pendingRetained.unacked = 0
 	c.mu.Unlock()
 	c.finishRetained(s)
+	return err
+}
+
+// deleteTarget deletes the durable subscription or queue of a subscription, or its membership of a
+// shared subscription.
+func (c *connection) deleteTarget(s *subscription) error {
 	switch {
 	case s.group != "":
 		return c.leaveShared(s)

@@ -25,19 +25,8 @@ func (c *connection) replace(old, s *subscription) error {
 	old.overlap = s.overlap
 	c.mu.Unlock()
 	err := c.beginNew(s)
-	if broker.KindOf(err) == broker.KindResourceLimit { // a limit may not allow both subscriptions at once, so end old first and retry
-		if err := c.deleteSubscription(old); err != nil {
-			return err
-		}
-		s.storedNote = ""
-		s.closed.Store(false)
-		c.mu.Lock()
-		s.starting = true
-		c.mu.Unlock()
-		if err = c.beginNew(s); broker.KindOf(err) == broker.KindResourceLimit {
-			return cmp.Or(c.restore(old), err)
-		}
-		return err
+	if broker.KindOf(err) == broker.KindResourceLimit { // a limit may not allow both subscriptions at once
+		return c.replaceAtLimit(old, s)
 	}
 	if err != nil {
 		c.mu.Lock()
@@ -58,6 +47,27 @@ func (c *connection) replace(old, s *subscription) error {
 	old.calls.Lock()
 	old.sub.Close(nil)
 	old.calls.Unlock()
+	return nil
+}
+
+// replaceAtLimit ends old and then begins s. If s is refused, old restarts. The note of old stays
+// until s has begun, so that the session has one of the two after a failover.
+func (c *connection) replaceAtLimit(old, s *subscription) error {
+	note := old.storedNote
+	old.storedNote, s.storedNote = "", ""
+	if err := c.deleteSubscription(old); err != nil {
+		return err
+	}
+	s.closed.Store(false)
+	c.mu.Lock()
+	s.starting = true
+	c.mu.Unlock()
+	if err := c.beginNew(s); isFailover(err) {
+		return err
+	} else if err != nil {
+		return cmp.Or(c.restore(old, note), err)
+	}
+	c.bc.Forget(c.clientID, []string{note}, nil)
 	return nil
 }
 
@@ -99,11 +109,11 @@ func (c *connection) overlaps(p *outbound) bool {
 	return true
 }
 
-// restore restarts the subscription old, which was ended for a replacement that then exceeded a
-// resource limit.
-func (c *connection) restore(old *subscription) error {
+// restore restarts the subscription old, which was ended for a replacement that was then refused.
+// note is the stored note of old.
+func (c *connection) restore(old *subscription, note string) error {
 	s := c.newSubscription(old.filter, old.qos)
-	s.noLocal, s.resumed = old.noLocal, true
+	s.noLocal, s.resumed, s.storedNote = old.noLocal, true, note
 	c.mu.Lock()
 	s.currentQoS, s.id, s.asPublished = old.currentQoS, old.id, old.asPublished
 	c.mu.Unlock()

@@ -110,18 +110,18 @@ func (c *connection) joinShared(s *subscription) error {
 	if err := c.bc.MayRead(s.from, true); err != nil { // check before storing the member notes, which determine when the subscription is deleted
 		return err
 	}
-	if c.persistent && !s.member {
-		notes := c.memberNotes(s)
-		for _, owner := range []string{c.clientID, s.filter} { // the client's note is first, because the sweeper finds the other note through it
-			if err := c.bc.Note(owner, notes[owner], nil); err != nil {
-				return err
-			}
-		}
-	}
-	if !c.persistent {
-		if err := c.bc.Note(s.filter, transientMembersNote, nil); err != nil {
+	if c.persistent && !s.member { // the client's note is first, because the sweeper finds the other note through it
+		if err := c.bc.Note(c.clientID, c.memberNotes(s)[c.clientID], nil); err != nil {
 			return err
 		}
+	}
+	member := transientMembersNote
+	if c.persistent {
+		member = c.clientID
+	}
+	// A resumed member also stores this note, because an interrupted join or leave ends without it.
+	if err := c.bc.Note(s.filter, member, nil); err != nil {
+		return err
 	}
 	return c.open(s)
 }

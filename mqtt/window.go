@@ -343,10 +343,9 @@ func (c *connection) markDequeued(p *outbound) {
 }
 
 // repeatReleases sends the PUBREL packets that the client may not have received, in their original
-// order [MQTT-4.4.0-1].
+// order [MQTT-4.4.0-1]. notes is in log order.
 func (c *connection) repeatReleases(notes []string) {
 	notes = slices.DeleteFunc(slices.Clone(notes), func(n string) bool { return !strings.HasPrefix(n, sentNote) })
-	c.bc.SortNotes(c.clientID, notes)
 	var obsolete []string
 	c.mu.Lock()
 	w := &c.mu.window
