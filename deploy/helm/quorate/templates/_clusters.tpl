@@ -51,6 +51,8 @@ Without the value clusters, the template is rendered once with the root context,
 {{- fail (printf "clusters: %s-%s is longer than 52 characters, the limit for a StatefulSet: shorten the name of the cluster or the release" $release .name) }}
 {{- else if ge (int .preferredPod) $replicas }}
 {{- fail (printf "clusters: preferredPod of %s is %d, but its pods are 0 to %d" .name (int .preferredPod) (sub $replicas 1)) }}
+{{- else if or (hasKey ($.Values.env | default dict) "QUORATE_PREFERRED") (hasKey (.env | default dict) "QUORATE_PREFERRED") }}
+{{- fail (printf "clusters: the env of %s has QUORATE_PREFERRED, which the chart sets: use preferredPod" .name) }}
 {{- end }}
 {{- $_ := set $names .name true }}
 {{- $_ := set $brokers $broker .name }}
