@@ -47,7 +47,7 @@ type page struct {
 	last    queue.Place // all messages up to this place were scanned
 	end     bool        // no messages follow last
 	err     error
-	skipped error // why a message is missing from a page that is otherwise valid; see Query.SkipUnreadable and Query.StopAfter
+	skipped error // why a message is missing from a page that is otherwise valid; see takeUnreadable, Query.SkipUnreadable and Query.StopAfter
 	bytes   int
 	scanned int
 	lost    int64 // messages that the spill could not read back
@@ -105,8 +105,12 @@ func (l *loader) serve(q *request) {
 	case q.query.Source != queue.Stored:
 		p.err = l.spilled(p)
 	default:
-		if p.err = l.stored(p); p.err != nil && q.query.StopAfter(p.last) {
+		switch p.err = l.stored(p); {
+		case p.err == nil:
+		case q.query.StopAfter(p.last):
 			p.skipped, p.err = p.err, nil
+		case p.last != q.query.After:
+			p.err = nil // the page ends before the unreadable message, and the next read reports the error
 		}
 	}
 	l.s.inbox.post(event{kind: evLoaded, box: p.box, page: p})
@@ -154,11 +158,10 @@ func (p *page) take(e *queue.Entry) {
 // counts headers only, while the page's limit includes bodies. A scan selects by header, and reads
 // the bodies of the matching messages.
 func (l *loader) stored(p *page) error {
-	st := l.s.r.cfg.Store
 	var scratch scratchEntry
 	for !p.full() {
 		n, bytes := p.next()
-		list, err := st.Load(p.box.id, storePos(p.last), n, bytes)
+		list, err := l.headers(p.box, storePos(p.last), n, bytes)
 		if err != nil {
 			return err
 		}
@@ -180,6 +183,28 @@ func (l *loader) stored(p *page) error {
 			return nil
 		}
 	}
+	return nil
+}
+
+// headers reads up to n headers from the store. One unreadable header fails a whole read, so headers
+// retries with fewer. It returns an error only if the first header cannot be read.
+func (l *loader) headers(box *mailbox, after store.Pos, n, bytes int) ([]store.Stored, error) {
+	for ; ; n /= 2 {
+		if list, err := l.s.r.cfg.Store.Load(box.id, after, n, bytes); err == nil || n <= 1 {
+			return list, err
+		}
+	}
+}
+
+// takeUnreadable adds e, whose read has failed with err, to a page for the machine, so that the
+// other messages of the query are still read. Other requesters need every message, so for them
+// takeUnreadable returns err.
+func (p *page) takeUnreadable(e *queue.Entry, err error) error {
+	if p.then != nil {
+		return err
+	}
+	e.Bare, p.skipped = true, err
+	p.take(e)
 	return nil
 }
 
@@ -257,9 +282,13 @@ func (l *loader) consider(p *page, st *store.Stored, scratch *scratchEntry) erro
 // readAt reads the stored messages at the places of want. Adjacent messages are read together.
 func (l *loader) readAt(p *page, want []*queue.Entry) error {
 	for len(want) > 0 {
-		list, err := l.s.r.cfg.Store.Load(p.box.id, posBefore(want[0].Place), len(want), scanBytes)
+		list, err := l.headers(p.box, posBefore(want[0].Place), len(want), scanBytes)
 		if err != nil {
-			return err
+			if err := p.takeUnreadable(&queue.Entry{Place: want[0].Place}, err); err != nil {
+				return err
+			}
+			want = want[1:]
+			continue
 		}
 		for i := range list {
 			st := &list[i]
@@ -269,20 +298,30 @@ func (l *loader) readAt(p *page, want []*queue.Entry) error {
 			if len(want) == 0 || storePos(want[0].Place) != st.Pos {
 				break
 			}
+			if err := l.readOne(p, want[0].Place, st); err != nil {
+				return err
+			}
 			want = want[1:]
-			e, err := l.entry(p.box, st)
-			if err != nil {
-				return err
-			}
-			if ok, err := l.body(p.box, e, st); err != nil {
-				return err
-			} else if ok {
-				p.take(e)
-			}
 		}
 		if len(list) == 0 {
 			return nil
 		}
+	}
+	return nil
+}
+
+// readOne adds the stored message st to the page, with its body.
+func (l *loader) readOne(p *page, at queue.Place, st *store.Stored) error {
+	e, err := l.entry(p.box, st)
+	if err != nil {
+		return p.takeUnreadable(&queue.Entry{Place: at}, err)
+	}
+	ok, err := l.body(p.box, e, st)
+	if err != nil {
+		return p.takeUnreadable(e, err)
+	}
+	if ok {
+		p.take(e)
 	}
 	return nil
 }

@@ -102,3 +102,106 @@ func TestUnreadableHeaderStopsOnlyConsumersBehindIt(t *testing.T) {
 		})
 	}
 }
+
+// faults has the ways in which one stored message can be unreadable. Each function wraps a store, and
+// returns the variable that holds the Seq of the unreadable message.
+var faults = map[string]func(Store) (Store, *atomic.Uint64){
+	"body":           func(st Store) (Store, *atomic.Uint64) { s := &badBody{Store: st}; return s, &s.seq },
+	"damaged header": func(st Store) (Store, *atomic.Uint64) { s := &badHeader{Store: st}; return s, &s.seq },
+	"failed read":    func(st Store) (Store, *atomic.Uint64) { s := &badHeader{Store: st, failRead: true}; return s, &s.seq },
+}
+
+// testFaults runs a test for each fault, on a queue with the messages 0 to 99 and a window of 20.
+// No message is in memory. Message n has the Seq n+1.
+func testFaults(t *testing.T, test func(t *testing.T, r *scanRig, fault string, seq *atomic.Uint64)) {
+	for fault, wrap := range faults {
+		t.Run(fault, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newScanRig(t, queueNamed("deep"), nil)
+				var seq *atomic.Uint64
+				r.cfg.Store, seq = wrap(r.cfg.Store)
+				sender := r.connect("")
+				for n := range 100 {
+					sender.send(r.message(n), nil)
+				}
+				r.failover()
+				test(t, r, fault, seq)
+			})
+		})
+	}
+}
+
+// afterRetries lets the shard retry its failed reads a few times.
+func afterRetries() {
+	time.Sleep(3 * loadRetry)
+	synctest.Wait()
+}
+
+// A requeued message that cannot be read stops only the consumers that may select it, and only when
+// they reach it. They continue in order when the message is readable again.
+func TestUnreadableRequeuedMessage(t *testing.T) {
+	testFaults(t, func(_ *testing.T, r *scanRig, fault string, seq *atomic.Uint64) {
+		first := r.consumer("n < 6", 10)
+		r.only(first, 0, 1, 2, 3, 4, 5)
+		seq.Store(3)
+		first.c.Close()
+
+		held := r.consumer("n = 0 OR n = 2 OR n = 4 OR n = 90", 10)
+		free := r.consumer("n = 1 OR n = 3 OR n = 91", 10)
+		r.only(held, 0)
+		rest := []int{1, 3, 91}
+		if fault == "body" {
+			r.only(free, rest...)
+			rest = nil
+		} else { // without the header, any selector may match
+			r.only(free, 1)
+			rest = rest[1:]
+		}
+		afterRetries()
+		r.only(held)
+		r.only(free)
+
+		seq.Store(0)
+		r.only(held, 2, 4, 90)
+		r.only(free, rest...)
+	})
+}
+
+// A consumer that waits for a requeued message does not bring the backlog into memory.
+func TestUnreadableRequeuedMessageKeepsWindowSmall(t *testing.T) {
+	testFaults(t, func(t *testing.T, r *scanRig, _ string, seq *atomic.Uint64) {
+		first := r.consumer("", 2)
+		r.only(first, 0, 1)
+		seq.Store(2)
+		first.c.Close()
+		c := r.consumer("", 3)
+		r.only(c, 0)
+		afterRetries()
+		_, box, err := r.b.lookupQueue("test", r.dest.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ready := make(chan int, 1)
+		box.shard.inbox.post(event{kind: evFunc, call: func() { ready <- box.machine.Status().Ready }})
+		if n := await(t, ready); n > 64 { // the smallest page for a waiting consumer
+			t.Errorf("%d messages are in memory, want at most one page", n)
+		}
+		seq.Store(0)
+		r.only(c, 1, 2)
+	})
+}
+
+// The messages that precede an unreadable message in its page are delivered.
+func TestMessagesBeforeUnreadableOne(t *testing.T) {
+	for name, selector := range map[string]string{"page": "", "scan": "n >= 0"} {
+		t.Run(name, func(t *testing.T) {
+			testFaults(t, func(_ *testing.T, r *scanRig, _ string, seq *atomic.Uint64) {
+				seq.Store(4)
+				c := r.consumer(selector, 5)
+				r.only(c, 0, 1, 2)
+				seq.Store(0)
+				r.only(c, 3, 4)
+			})
+		})
+	}
+}

@@ -64,9 +64,10 @@ func (l *loader) entries(p *page) error {
 		}
 		one := &page{request: request{box: p.box, key: p.key, query: &queue.Query{N: 1, Bytes: 1}}, last: e.Place.Before()}
 		if err := l.spilled(one); err != nil {
-			return err
-		}
-		if len(one.entries) > 0 && one.entries[0].Place == e.Place {
+			if err := p.takeUnreadable(&queue.Entry{Place: e.Place}, err); err != nil {
+				return err
+			}
+		} else if len(one.entries) > 0 && one.entries[0].Place == e.Place {
 			p.take(one.entries[0])
 		}
 	}

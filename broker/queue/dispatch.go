@@ -148,7 +148,7 @@ func (m *Machine) deactivate(v *view) {
 			break
 		}
 	}
-	v.wantsMore = !m.reloading && (!m.stalled || m.parkedBeyondReach(v))
+	v.wantsMore = !m.reloading && !v.blocked && (!m.stalled || m.parkedBeyondReach(v))
 	if v.match != nil {
 		m.awaitScans(v)
 	}
@@ -180,6 +180,13 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 		if e.Value == nil {
 			if stuck.groups[e.Group] {
 				continue // e cannot be delivered now, so do not reload it
+			}
+			if m.isUnreadable(e) {
+				if !m.maySelect(v, e) {
+					continue
+				}
+				v.blocked = true
+				break
 			}
 			if v.match != nil && stuck.at < 0 && !m.reloading { // if entries are stuck, the next search restarts at an earlier entry and needs the messages that dropPassed would drop
 				m.dropPassed(i)

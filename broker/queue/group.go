@@ -356,8 +356,11 @@ func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 		return false
 	case e.Expires != 0 && now >= e.Expires:
 		m.deadLetter(e, Expired)
-	case e.Value == nil:
+	case m.needsReload(e):
 		m.reloadParked(c)
+		return false
+	case e.Value == nil:
+		c.view.blocked = true
 		return false
 	default:
 		m.deliver(e, c)
@@ -389,7 +392,7 @@ func (m *Machine) reloadParked(c *Consumer) {
 		for _, g := range c.parked {
 			if round < len(g.parked) {
 				more = true
-				if e := g.parked[round]; e.state == Parked && e.Value == nil && len(want) < minPage {
+				if e := g.parked[round]; e.state == Parked && m.needsReload(e) && len(want) < minPage {
 					want = append(want, e)
 				}
 			}

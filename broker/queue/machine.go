@@ -41,8 +41,9 @@ type Machine struct {
 	spilled     int // messages in the spill
 	offloaded   int // entries that have a copy in the source Offloaded
 
-	scanners  [2]scanner
-	reloading bool
+	scanners   [2]scanner
+	reloading  bool
+	unreadable map[*Entry]any // entries whose reload has failed, with their headers; see markUnreadable
 
 	excess       int // messages above the queue's limit; see Trim
 	excessBytes  int
@@ -378,13 +379,13 @@ func (m *Machine) Purge() (volatile int) {
 	for _, v := range m.views {
 		v.seen[Stored].purge()
 		v.seen[Spilled] = backlog{}
-		v.waits, v.stopped = [2]bool{}, false
+		v.waits, v.stopped, v.blocked = [2]bool{}, false, false
 	}
 	for s := range m.sweeps {
 		m.sweeps[s].purge()
 		m.scanners[s].running = false
 	}
-	m.reloading, m.spilled = false, 0
+	m.reloading, m.unreadable, m.spilled = false, nil, 0
 	m.excess, m.excessBytes = 0, 0
 	m.regroup()
 	m.activateAll()

@@ -457,7 +457,7 @@ func (w *model) read(q *Query) {
 	skipped := w.skipped
 	answer := func() {
 		for _, e := range page {
-			if i, known := w.m.window.find(e.Place); !known || w.m.window.list[i].state.waiting() {
+			if i, known := w.m.window.find(e.Place); !e.Bare && (!known || w.m.window.list[i].state.waiting()) {
 				w.see(e.Value.(*modelMessage))
 			}
 		}
@@ -479,7 +479,7 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 	if q.Entries != nil {
 		for _, e := range q.Entries {
 			if i, ok := slices.BinarySearchFunc(list, &modelMessage{at: e.Place}, byPlace); ok {
-				page = append(page, list[i].entry())
+				page = append(page, w.reread(list[i]))
 			}
 		}
 		return page, at, true
@@ -513,6 +513,19 @@ func (w *model) found(q *Query) (page []*Entry, at Place, end bool) {
 		}
 	}
 	return page, at, true
+}
+
+// reread returns the entry for a message that is requested by its place. Sometimes the body or the
+// header is unreadable.
+func (w *model) reread(n *modelMessage) *Entry {
+	e := n.entry()
+	if w.rnd.IntN(6) == 0 {
+		e.Bare, w.skipped = true, true
+		if w.rnd.IntN(2) == 0 {
+			e.Value = nil
+		}
+	}
+	return e
 }
 
 func (w *model) join() {

@@ -43,7 +43,7 @@ func (m *Machine) dropPassed(i int) {
 			return
 		}
 		e := m.window.list[i]
-		if e.state != Ready || !e.offloaded && (e.Volatile || !e.Redelivered) {
+		if e.state != Ready || !e.offloaded && (e.Volatile || !e.Redelivered) || m.isUnreadable(e) {
 			continue
 		}
 		if e.Value == nil {

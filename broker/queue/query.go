@@ -13,7 +13,9 @@ const (
 // A query requests the messages of Source that follow After, in order: at least one, at most N, and
 // about Bytes in total. If Match is set, only matching messages are returned, and the read may stop
 // after Look messages have been examined or when Satisfied reports true. If Entries is set, the
-// query requests exactly the messages at their places.
+// query requests exactly the messages at their places. The page then has a Bare entry for each
+// message that cannot be read, with the header or nil as its Value, and the caller must call
+// Machine.ResumeScans some time after Loaded.
 //
 // Messages that are returned from the spill are removed from it.
 type Query struct {
@@ -214,7 +216,7 @@ func (m *Machine) reload(i int) {
 	}
 	var want []*Entry
 	for _, e := range m.window.list[i:] {
-		if e.state == Ready && e.Value == nil {
+		if e.state == Ready && m.needsReload(e) {
 			if want = append(want, e); len(want) == minPage {
 				break
 			}
@@ -229,7 +231,7 @@ func (m *Machine) requestEntries(want []*Entry) {
 }
 
 // reloaded restores the Value of the requested entries. Entries whose messages were not found
-// become Gone.
+// become Gone, and entries whose messages are Bare become unreadable.
 func (m *Machine) reloaded(q *Query, page []*Entry) {
 	m.reloading = false
 	for _, e := range q.Entries {
@@ -245,6 +247,10 @@ func (m *Machine) reloaded(q *Query, page []*Entry) {
 			if e.Volatile {
 				m.emit(Effect{Action: Unreadable, Entry: e})
 			}
+			continue
+		}
+		if found.Bare {
+			m.markUnreadable(e, found.Value)
 			continue
 		}
 		e.Value, e.Size = found.Value, found.Size

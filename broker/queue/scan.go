@@ -135,9 +135,10 @@ func (q *Query) StopAfter(last Place) bool {
 
 // ResumeScans lets the consumers that have stopped before an unreadable message read it again.
 func (m *Machine) ResumeScans() {
+	m.unreadable = nil
 	for _, v := range m.views {
-		if v.stopped {
-			v.stopped = false
+		if v.stopped || v.blocked {
+			v.stopped, v.blocked = false, false
 			m.activate(v)
 		}
 	}

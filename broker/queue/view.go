@@ -33,6 +33,7 @@ type view struct {
 	advanced [2]uint64 // scanner.started when a scan last advanced the view, or when the view was created
 	islands  int       // Ready islands that belong to the view
 	stopped  bool      // the view has reached a stored message that could not be read; see ResumeScans
+	blocked  bool      // the view has reached an unreadable entry in the window, so further reads cannot help it
 
 	members []*Consumer // in order of arrival
 	turn    int         // index at which the round-robin search starts

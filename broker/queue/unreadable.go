@@ -1,0 +1,30 @@
+package queue
+
+// A Ready or Parked entry without a Value is read again before it is delivered. If that read fails,
+// the entry is unreadable until ResumeScans. It keeps its place, and it blocks only the views that
+// reach it and may select it.
+
+// markUnreadable records that the message of e cannot be read. header is the message without its
+// body, or nil if the header is unreadable too.
+func (m *Machine) markUnreadable(e *Entry, header any) {
+	if m.unreadable == nil {
+		m.unreadable = map[*Entry]any{}
+	}
+	m.unreadable[e] = header
+}
+
+func (m *Machine) isUnreadable(e *Entry) bool {
+	_, ok := m.unreadable[e]
+	return ok
+}
+
+// needsReload reports whether the message of e is not in memory and may be requested now.
+func (m *Machine) needsReload(e *Entry) bool { return e.Value == nil && !m.isUnreadable(e) }
+
+// maySelect reports whether v may select the unreadable entry e. Without the header, any selector
+// may match.
+func (m *Machine) maySelect(v *view, e *Entry) bool {
+	probe := *e
+	probe.Value = m.unreadable[e]
+	return v.match == nil || probe.Value == nil || v.match(&probe)
+}
