@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"cmp"
 	"strconv"
 	"testing"
 )
@@ -47,10 +48,10 @@ func (r *scanRig) step() (scanned bool) {
 func (r *scanRig) answer(q *Query) {
 	var page []*Entry
 	n, bytes := int(q.After.Seq), 0
-	for stop := min(n+q.Look, r.depth); n < stop && len(page) < q.N && bytes < q.Bytes && !q.Satisfied(); {
+	for stop := min(n+cmp.Or(q.Look, q.N), r.depth); n < stop && len(page) < q.N && bytes < q.Bytes && !q.Satisfied(); {
 		n++
 		r.examined++
-		if e := (&Entry{Place: Place{Seq: uint64(n)}, Size: 1000, Value: n}); q.Match(e) {
+		if e := (&Entry{Place: Place{Seq: uint64(n)}, Size: 1000, Value: n}); q.Match == nil || q.Match(e) {
 			page, bytes = append(page, e), bytes+e.Size
 		}
 	}
@@ -122,5 +123,19 @@ func TestReadAheadIsBounded(t *testing.T) {
 		if m := r.m; m.islands == 0 || m.islands > m.limits.Messages/2 || m.islandBytes > bytes/2 {
 			t.Errorf("%d islands with %d bytes, with the limits %+v", m.islands, m.islandBytes, m.limits)
 		}
+	}
+}
+
+// A pull that ends while a page is being read does not make the machine read the whole backlog.
+func TestReadsEndWithCredit(t *testing.T) {
+	r := newScanRig(t, 400)
+	c := &Consumer{}
+	r.m.Add(c)
+	r.m.Pull(c)
+	r.m.Dispatch(0)
+	r.m.Unpull(c)
+	r.finish()
+	if r.m.ready > r.m.limits.Messages {
+		t.Errorf("%d messages are ready in a window of %d", r.m.ready, r.m.limits.Messages)
 	}
 }
