@@ -92,8 +92,9 @@ func (m *Machine) arrive(e *Entry) bool {
 	m.tail, m.arrived = max(m.tail, e.Seq), true
 	i, known := m.window.find(e.Place)
 	switch {
-	case known:
-		return false // a page has already loaded it
+	case known: // a page has already loaded it
+		m.window.list[i].purged = false // a message that arrives after Purge was not purged
+		return false
 	case b.covers(e.Place):
 		if m.fits(e) {
 			m.insertAt(i, e)
@@ -389,6 +390,7 @@ func (m *Machine) Purge() (volatile int) {
 	m.excess, m.excessBytes = 0, 0
 	m.regroup()
 	m.activateAll()
+	m.window.rebuild(never) // a page may have loaded a message that follows the purge, and its Gone entry would hide it from Arrive
 	m.compactWindow()
 	return volatile
 }

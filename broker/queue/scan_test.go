@@ -139,3 +139,29 @@ func TestReadsEndWithCredit(t *testing.T) {
 		t.Errorf("%d messages are ready in a window of %d", r.m.ready, r.m.limits.Messages)
 	}
 }
+
+// The store applies all batches of a log entry before it confirms them. A scan can therefore return
+// a message that was sent after a purge, before the machine is notified of either.
+func TestScanOvertakesPurge(t *testing.T) {
+	for name, credit := range map[string]int{"waiting": 0, "delivered": 1} {
+		t.Run(name, func(t *testing.T) {
+			r := newScanRig(t, 2)
+			r.add(1, only(1)) // keeps a message at the front of the window
+			r.finish()
+			first := r.add(1, only(3))
+			r.depth = 3
+			r.step()
+			r.m.Grant(first, credit-1)
+			r.finish()
+
+			r.m.Purge()
+			r.m.Arrive(&Entry{Place: Place{Seq: 3}, Size: 1000, Value: 3})
+			second := r.add(1, only(3))
+			r.m.Leave(first, Seen)
+			r.finish()
+			if r.delivered[second] != 1 {
+				t.Errorf("the message that follows the purge is delivered %d times, want 1", r.delivered[second])
+			}
+		})
+	}
+}
