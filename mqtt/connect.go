@@ -192,6 +192,8 @@ func (c *connection) resume(p *wire.Connect) error {
 					defer c.retainedMu.Unlock()
 					c.startDelivery(subscriptionStart{s, c.retained(s)})
 				})
+			} else if err != nil && s.sub == nil {
+				c.addUnresumed(s)
 			}
 		}
 		if errors.Is(err, broker.ErrNotMaster) || errors.Is(err, broker.ErrUnknown) {

@@ -48,13 +48,14 @@ type connection struct {
 	sequence        uint64 // sequence number of the last published message
 	hasProducer     bool   // the producer is registered with the broker
 	lastDestination message.Destination
-	lastTopic       string            // lastDestination as an MQTT topic name
-	received        map[uint16]string // notes of unreleased inbound QoS 2 messages, by packet identifier
-	aliases         map[uint16]string // topic names by topic alias
-	requests        duplex.Line       // requests that may block on flow control or on the log
-	disconnected    bool              // DISCONNECT has been read; used only by the reader
-	detachOnce      sync.Once         // see detachSession
-	retainedMu      sync.Mutex        // held while retained messages are sent
+	lastTopic       string                   // lastDestination as an MQTT topic name
+	received        map[uint16]string        // notes of unreleased inbound QoS 2 messages, by packet identifier
+	aliases         map[uint16]string        // topic names by topic alias
+	unresumed       map[string]*subscription // by filter; see subscription_unresumed.go
+	requests        duplex.Line              // requests that may block on flow control or on the log
+	disconnected    bool                     // DISCONNECT has been read; used only by the reader
+	detachOnce      sync.Once                // see detachSession
+	retainedMu      sync.Mutex               // held while retained messages are sent
 
 	mu struct {
 		sync.Mutex

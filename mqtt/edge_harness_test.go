@@ -17,6 +17,8 @@ type cluster struct {
 	*solo.Node
 	t    *testing.T
 	a, b *solo.Edge
+
+	virtual bool // Options.VirtualTopics of new connections
 }
 
 // inCluster runs a subtest with a new cluster.
@@ -25,7 +27,7 @@ func inCluster(t *testing.T, name string, cfg broker.Config, test func(*cluster)
 		synctest.Test(t, func(t *testing.T) {
 			cfg.NoAdvisories = true
 			n := solo.Start(t, cfg)
-			test(&cluster{n, t, n.AddEdge("a"), n.AddEdge("b")})
+			test(&cluster{Node: n, t: t, a: n.AddEdge("a"), b: n.AddEdge("b")})
 		})
 	})
 }
@@ -66,10 +68,11 @@ func (c *cluster) begin(at *solo.Edge, client string, change ...func(*wire.Conne
 	if at != nil {
 		b = at.Broker()
 	}
+	o := Options{Leased: b.Leased, VirtualTopics: c.virtual}
 	near, far := net.Pipe()
 	c.t.Cleanup(func() { near.Close() })
 	c.Handle(far, func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, conn, b, Options{Leased: b.Leased}) // tests check only the client's view
+		_ = Serve(ctx, conn, b, o) // tests check only the client's view
 	})
 	p := &peer{c.t, near, wire.NewReader(near, 1<<20), connect.Version}
 	p.r.SetVersion(connect.Version)

@@ -59,7 +59,7 @@ func (c *connection) reserveRange(s *subscription) {
 	if s.firstID == 0 && (s.currentQoS < 2 || !c.persistent) {
 		return
 	}
-	c.mu.ranged = slices.DeleteFunc(c.mu.ranged, func(o *subscription) bool { return o == s || c.mu.subs[o.filter] != o })
+	c.mu.ranged = slices.DeleteFunc(c.mu.ranged, func(o *subscription) bool { return o == s || c.mu.subs[o.filter] != o && c.unresumed[o.filter] != o })
 	if s.firstID == 0 {
 		var taken [rangeCount]bool
 		for _, o := range c.mu.ranged {

@@ -3,7 +3,8 @@ package mqtt
 // Retained messages are not stored in any queue of the client, so the broker cannot redeliver them.
 // A persistent session therefore stores a note while the retained messages of a subscription are
 // pending. If the client disconnects before it has acknowledged them, its next connection finds the
-// note and receives them again.
+// note and receives them again. The note is committed before SUBACK, because the client does not
+// repeat a confirmed SUBSCRIBE.
 
 // pendingRetainedNote is the prefix of the session note for a subscription whose retained messages
 // are pending: "owed FILTER".
@@ -16,19 +17,17 @@ type pendingRetained struct {
 	unacked int  // number of retained messages that await an acknowledgement
 }
 
-// storePendingRetained stores the note that retained messages are pending, and waits until it is
-// committed to the log.
-func (c *connection) storePendingRetained(s *subscription) {
+// storePendingRetained stores the note that retained messages are pending. It reports whether the
+// note is new, in which case the caller must wait for the log.
+func (c *connection) storePendingRetained(s *subscription) bool {
 	if !c.persistent || s.qos == 0 {
-		return
+		return false
 	}
 	c.mu.Lock()
 	noted := s.pendingRetained.stored
 	s.pendingRetained.stored, s.pendingRetained.sending = true, true
 	c.mu.Unlock()
-	if !noted {
-		c.wait(func(done func(error)) error { return c.bc.Note(c.clientID, pendingRetainedNote+s.filter, done) })
-	}
+	return !noted && c.bc.Note(c.clientID, pendingRetainedNote+s.filter, nil) == nil
 }
 
 // finishRetained records that no more retained messages follow.

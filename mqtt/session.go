@@ -33,7 +33,7 @@ func (c *connection) note(s *subscription) string {
 // because a QoS 0 subscription without a note is lost at a failover.
 func (c *connection) storeSubscription(s *subscription) error {
 	old, now := s.storedNote, c.note(s)
-	if now == old {
+	if now == old || !c.persistent { // a session that is resumed with an expiry interval of 0 keeps its notes until it is deleted
 		return nil
 	}
 	if now != "" {

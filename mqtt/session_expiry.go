@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"net"
 	"slices"
@@ -66,15 +67,17 @@ type sweeper struct {
 	o            Options
 	limit        int
 	offlineSince map[string]int64 // when each client or shared subscription was first seen offline, in Unix milliseconds
+	came         map[string]bool  // the clients that have connected since the latest sweep began
 }
 
 func newSweeper(b Keeper, o Options) *sweeper {
-	return &sweeper{b: b, o: o.withDefaults(), limit: maxOfflineNotes, offlineSince: map[string]int64{}}
+	return &sweeper{b: b, o: o.withDefaults(), limit: maxOfflineNotes, offlineSince: map[string]int64{}, came: map[string]bool{}}
 }
 
 // sweep deletes expired sessions, and limits the notes of the remaining offline sessions.
 func (s *sweeper) sweep(ctx context.Context) {
-	now, all, offline, reconnected := s.o.Now().UnixMilli(), s.b.Noted(""), map[string]int64{}, s.b.Came()
+	now, all, offline, reconnected := s.o.Now().UnixMilli(), s.b.Noted(""), map[string]int64{}, s.recentClients()
+	s.came = map[string]bool{}
 	for owner, notes := range all {
 		if ctx.Err() != nil {
 			return
@@ -92,7 +95,11 @@ func (s *sweeper) sweep(ctx context.Context) {
 				continue
 			}
 		case s.o.Abandoned > 0 && now >= offlineSince+s.o.Abandoned.Milliseconds():
-			asClient(ctx, s.b, s.o, owner, asBroker, (*connection).detachSession)
+			asClient(ctx, s.b, s.o, owner, asBroker, func(c *connection) {
+				if !s.recentClients()[owner] { // the client may have connected during the sweep
+					c.detachSession()
+				}
+			})
 			continue
 		case now >= s.expiryTime(offlineSince, notes):
 			asClient(ctx, s.b, s.o, owner, asOwner, func(c *connection) {
@@ -108,6 +115,12 @@ func (s *sweeper) sweep(ctx context.Context) {
 	s.offlineSince = offline
 	s.evict(ctx, all, exchangeNotes, "Discarded unfinished QoS 2 exchanges of offline MQTT clients: messages may be duplicated if these clients reconnect")
 	s.evict(ctx, all, emptySessionNotes, "Discarded offline MQTT sessions without subscriptions: these clients may not resend unacknowledged messages when they reconnect")
+}
+
+// recentClients updates and returns s.came. The broker reports each connection only once.
+func (s *sweeper) recentClients() map[string]bool {
+	maps.Copy(s.came, s.b.Came())
+	return s.came
 }
 
 // expiryTime returns when the session of an offline client expires, in Unix milliseconds.
@@ -184,6 +197,10 @@ func (s *sweeper) evict(ctx context.Context, all map[string][]string, kind func(
 		}
 		notes := kind(all[client])
 		asClient(ctx, s.b, s.o, client, asOwner, func(c *connection) {
+			// Check again, because an empty session may have subscribed during the sweep.
+			if current, err := c.bc.Notes(client); err != nil || len(kind(current)) == 0 {
+				return
+			}
 			c.wait(func(done func(error)) error {
 				c.bc.Forget(client, notes, done)
 				return nil

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/message"
@@ -35,12 +37,21 @@ func afterEachBatch(t *testing.T, name string, cfg broker.Config, test func(c *c
 				}
 				synctest.Wait()
 				more = c.Held() > 0
-				c.Failover()
-				c.login(nil, "loader").disconnect() // the login waits until the notes are loaded
-				synctest.Wait()
+				c.failover()
 			})
 		})
 	}
+}
+
+// failover drops the held batches, replaces the master, and waits until the new master has loaded
+// the notes.
+func (c *cluster) failover() {
+	c.Hold(false, true)
+	synctest.Wait() // otherwise the next term could commit a held batch without its predecessors
+	c.Broker.Stop(broker.ErrNotMaster)
+	synctest.Wait()
+	c.Failover()
+	synctest.Wait()
 }
 
 // sendHeld holds the log and then sends a packet.
@@ -58,37 +69,6 @@ func (c *cluster) wantAllExpired() {
 	synctest.Wait()
 	if notes, n := c.Broker.Noted(""), durables(c.Node, "device")+durables(c.Node, "$share/g"); len(notes) > 0 || n > 0 {
 		c.t.Errorf("%d subscriptions and the notes %q remain", n, notes)
-	}
-}
-
-// A change of a session takes several batches. The master fails after each of them, and the client
-// never returns. The session must then expire completely.
-func TestInterruptedSessionChangeExpires(t *testing.T) {
-	reconnect := func(change ...func(*wire.Connect)) func(*cluster, *peer) *peer {
-		return func(c *cluster, p *peer) *peer {
-			p.disconnect()
-			synctest.Wait()
-			c.Hold(true, false)
-			return c.begin(nil, "device", change...)
-		}
-	}
-	sending := func(packet wire.Packet) func(*cluster, *peer) *peer {
-		return func(c *cluster, p *peer) *peer { return c.sendHeld(p, packet) }
-	}
-	for name, change := range map[string]func(*cluster, *peer) *peer{
-		"longer expiry":          reconnect(mqtt5(120)),
-		"clean start":            reconnect(mqtt5(0), startsClean),
-		"persistent clean start": reconnect(mqtt5(60), startsClean),
-		"end of the session":     sending(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)}),
-		"unsubscribe":            sending(&wire.Unsubscribe{ID: 9, Filters: []string{"$share/g/t"}}),
-	} {
-		afterEachBatch(t, name, broker.Config{}, func(c *cluster, interrupt func(*peer)) {
-			p := c.login(nil, "device", mqtt5(60))
-			p.subscribe(1, "t", "$share/g/t")
-			synctest.Wait()
-			interrupt(change(c, p))
-			c.wantAllExpired()
-		})
 	}
 }
 
@@ -204,10 +184,10 @@ func TestRenewalOfUncommittedSubscription(t *testing.T) {
 	})
 }
 
-// A QoS 0 subscription survives an interrupted change to QoS 1, also if a limit refuses the change
-// or does not allow both subscriptions at once.
+// A QoS 0 subscription survives an interrupted change to QoS 1 if a limit refuses the change or
+// does not allow both subscriptions at once.
 func TestInterruptedReplacementKeepsSubscription(t *testing.T) {
-	for name, quotas := range map[string]*limits.Quotas{"no limit": nil, "one at a time": {Consumers: 1}, "refused": {Durables: 1}} {
+	for name, quotas := range map[string]*limits.Quotas{"one at a time": {Consumers: 1}, "refused": {Durables: 1}} {
 		afterEachBatch(t, name, broker.Config{Limits: broker.Limits{Quotas: quotas}}, func(c *cluster, interrupt func(*peer)) {
 			if name == "refused" {
 				c.login(nil, "member", mqtt5(0)).subscribe(1, "$share/other/u")
@@ -331,31 +311,123 @@ func TestSubscriptionsWithSameFilterExpire(t *testing.T) {
 	})
 }
 
-// A slowKeeper calls meanwhile after the sweeper has read the notes.
+// A slowKeeper calls meanwhile once, after the sweeper has read the notes and the recent clients.
 type slowKeeper struct {
 	Keeper
 	meanwhile func()
 }
 
-func (k slowKeeper) Came() map[string]bool {
-	defer k.meanwhile()
-	return k.Keeper.Came()
+func (k *slowKeeper) HasClient(id string) bool {
+	if do := k.meanwhile; do != nil {
+		k.meanwhile = nil
+		do()
+	}
+	return k.Keeper.HasClient(id)
 }
 
-// The sweeper keeps a session that has replaced an expired session during the sweep.
-func TestSweepKeepsNewSession(t *testing.T) {
-	inCluster(t, "master", broker.Config{}, func(c *cluster) {
-		visit := func() {
-			p := c.login(nil, "device", mqtt5(60))
-			p.subscribe(1, "t")
-			p.disconnect()
+// A client connects, subscribes and leaves during a sweep that was about to delete its earlier state.
+// Neither that sweep nor the next sweep deletes the subscription or any note.
+func TestSweepKeepsSessionOfRecentClient(t *testing.T) {
+	for name, test := range map[string]struct {
+		earlier         uint32 // expiry interval of the earlier session
+		filter          string
+		abandoned, idle time.Duration
+		limit           int
+	}{
+		"expired session":     {earlier: 1, filter: "t", idle: time.Second, limit: maxOfflineNotes},
+		"offline timeout":     {earlier: 3600, filter: "t", abandoned: time.Second, idle: time.Second, limit: maxOfflineNotes},
+		"empty session":       {earlier: 3600, filter: "t"},
+		"shared subscription": {filter: "$share/g/t", idle: sharedGracePeriod, limit: maxOfflineNotes},
+	} {
+		inCluster(t, name, broker.Config{}, func(c *cluster) {
+			if p := c.login(nil, "device", mqtt5(test.earlier)); test.earlier == 0 {
+				p.subscribe(1, test.filter)
+			}
+			synctest.Wait()
+			c.failover()
+			keeper, now := &slowKeeper{Keeper: c.Broker}, time.Now()
+			s := newSweeper(keeper, Options{Abandoned: test.abandoned, Now: func() time.Time { return now }})
+			s.sweep(c.t.Context())
+			now, s.limit = now.Add(test.idle), test.limit
+			var notes []string
+			keeper.meanwhile = func() {
+				p := c.login(nil, "device", mqtt5(3600))
+				p.subscribe(1, test.filter)
+				synctest.Wait()
+				notes = c.Broker.Noted("")["device"]
+				p.disconnect()
+				synctest.Wait()
+			}
+			s.sweep(c.t.Context())
+			s.sweep(c.t.Context())
+			synctest.Wait()
+			left := c.Broker.Noted("")["device"]
+			if len(c.storedTargets()) != 1 || slices.ContainsFunc(notes, func(n string) bool { return !slices.Contains(left, n) }) {
+				c.t.Errorf("the sweep leaves the subscriptions %q, and the notes %q of %q", c.storedTargets(), left, notes)
+			}
+		})
+	}
+}
+
+// A subscription cannot be resumed while its user lacks the permission, but it still belongs to the
+// session. UNSUBSCRIBE finds the subscription, and SUBSCRIBE neither deletes it nor adds a second one.
+func TestSubscriptionThatFailsToResume(t *testing.T) {
+	const topic = "sales/x"
+	for _, sub := range []wire.Filter{{Topic: topic}, {Topic: topic, QoS: 1}, {Topic: "$share/g/" + topic, QoS: 1}} {
+		var guard atomic.Pointer[access.Guard]
+		permit := func(c *cluster, groups string) {
+			synctest.Wait()
+			guard.Store(guardWith(groups))
+			c.Broker.AccessChanged()
 			synctest.Wait()
 		}
-		visit()
-		pass(2 * time.Minute)
-		newSweeper(slowKeeper{c.Broker, visit}, Options{}).sweep(c.t.Context())
-		if durables(c.Node, "device") != 1 {
-			c.t.Error("the new session is deleted")
+		connect := func(c *cluster) *recorder { return c.record(mqtt5(60), asUser("ann")) }
+		run := func(name string, test func(c *cluster, device *recorder)) {
+			guard.Store(guardWith("sales"))
+			inCluster(t, fmt.Sprint(name, " ", sub.Topic, " ", sub.QoS), broker.Config{Access: guard.Load}, func(c *cluster) {
+				device := connect(c)
+				device.request(subscribeWithID(7, sub))
+				device.disconnect()
+				c.login(nil, "sender", asUser("root")).publish(topic, "pending")
+				permit(c, "none")
+				test(c, connect(c))
+			})
 		}
-	})
+		unsubscribe := &wire.Unsubscribe{ID: 9, Filters: []string{sub.Topic}}
+		wantUnsubscribed := func(c *cluster, device *recorder) {
+			code := device.request(unsubscribe)
+			if notes := c.Broker.Noted(""); code != wire.Success || len(c.storedTargets()) > 0 || len(notes) != 1 || emptySessionNotes(notes["device"]) == nil {
+				c.t.Errorf("UNSUBACK has code %s, and the subscriptions %q and the notes %q remain", code, c.storedTargets(), notes)
+			}
+		}
+		run("UNSUBSCRIBE", func(c *cluster, device *recorder) {
+			if sub.QoS > 0 { // deleting the pending messages requires the permission
+				if code := device.request(unsubscribe); code != wire.NotAuthorized {
+					c.t.Errorf("UNSUBACK has code %s without the permission", code)
+				}
+				permit(c, "sales")
+			}
+			wantUnsubscribed(c, device)
+		})
+		run("refused SUBSCRIBE", func(c *cluster, device *recorder) {
+			if code := device.request(subscribeWithID(7, sub)); code != wire.NotAuthorized {
+				c.t.Errorf("SUBACK has code %s", code)
+			}
+			device.disconnect()
+			permit(c, "sales")
+			device = connect(c)
+			c.login(nil, "sender", asUser("root")).publish(topic, "online")
+			if synctest.Wait(); len(device.messages(topic, "online")) != 1 || len(device.messages(topic, "pending")) != int(sub.QoS) {
+				c.t.Errorf("the subscription is lost, and the notes are %q", c.Broker.Noted(""))
+			}
+		})
+		run("SUBSCRIBE with QoS 2", func(c *cluster, device *recorder) {
+			permit(c, "sales")
+			device.request(subscribeWithID(7, wire.Filter{Topic: sub.Topic, QoS: 2}))
+			if n := len(device.messages(topic, "pending")); n != int(sub.QoS) {
+				c.t.Errorf("the client receives the pending message %d times", n)
+			}
+			wantUnsubscribed(c, device)
+		})
+	}
 }

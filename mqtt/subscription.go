@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -133,6 +134,7 @@ func (c *connection) subscribe(p *wire.Subscribe) error {
 	}
 	c.mu.Unlock()
 	var now, later []subscriptionStart
+	noted := false
 	for i, f := range p.Filters {
 		s := all[i]
 		if s == nil {
@@ -142,10 +144,18 @@ func (c *connection) subscribe(p *wire.Subscribe) error {
 		if again := known[i] && f.RetainHandling == 1; !again && f.RetainHandling != 2 {
 			in.retained = c.retained(s)
 		}
+		if in.retained != nil && c.storePendingRetained(s) {
+			noted = true
+		}
 		if known[i] || in.retained != nil {
 			later = append(later, in)
 		} else {
 			now = append(now, in)
+		}
+	}
+	if noted {
+		if err := c.awaitLog(); err != nil {
+			return err
 		}
 	}
 	c.push(item{packet: ack, answer: true})
@@ -220,10 +230,12 @@ func (c *connection) sendAllRetained(in subscriptionStart) error {
 		if m.Recent && s.live() || hidden(s.filter, c.strategy.name(m.Destination)) {
 			continue
 		}
-		if first {
-			c.storePendingRetained(s)
-			first = false
+		if first && c.storePendingRetained(s) { // the end of an earlier SUBSCRIBE may have deleted the note
+			if err := c.awaitLog(); err != nil {
+				return err
+			}
 		}
+		first = false
 		if !c.sendRetained(s, m.Message) {
 			return nil
 		}
@@ -270,6 +282,9 @@ func (c *connection) subscribeFilter(f wire.Filter, p *wire.Properties) error {
 		if err := checkShared(f); err != nil {
 			return err
 		}
+	}
+	if err := c.retryResume(f.Topic); err != nil {
+		return err
 	}
 	c.mu.Lock()
 	old := c.mu.subs[f.Topic]
@@ -459,13 +474,14 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 			c.mu.Lock()
 			s := c.mu.subs[key]
 			c.mu.Unlock()
-			if s == nil {
+			if s = cmp.Or(s, c.unresumed[key]); s == nil {
 				continue
 			}
 			err := c.deleteSubscription(s)
 			if isFailover(err) {
 				return err
 			}
+			c.updateUnresumed(s, err)
 			if code = codeIn(wire.TypeUnsuback, err); err != nil {
 				c.opt.Logger.Warn("Cannot delete the stored state of an MQTT subscription", "client", c.clientID, "filter", filter, "error", err)
 			}

@@ -38,10 +38,13 @@ func noPersistentMembers(notes []string) bool {
 	return !slices.ContainsFunc(notes, func(n string) bool { return n != transientMembersNote })
 }
 
-// deleteShared deletes a shared subscription unless members are connected. It reports whether the
-// subscription is deleted.
+// deleteShared deletes a shared subscription unless members are connected or a persistent session
+// has joined during the sweep. It reports whether the subscription is deleted.
 func (s *sweeper) deleteShared(ctx context.Context, filter string) (deleted bool) {
-	asClient(ctx, s.b, s.o, "", asBroker, func(c *connection) { deleted = c.deleteShared(c.newShared(filter, 0)) == nil })
+	asClient(ctx, s.b, s.o, "", asBroker, func(c *connection) {
+		members, err := c.bc.Notes(filter)
+		deleted = err == nil && noPersistentMembers(members) && c.deleteShared(c.newShared(filter, 0)) == nil
+	})
 	return deleted
 }
 
