@@ -91,6 +91,11 @@ func (m *Machine) arrive(e *Entry) bool {
 	}
 	m.tail, m.arrived = max(m.tail, e.Seq), true
 	i, known := m.window.find(e.Place)
+	if known && m.window.list[i].purged && m.window.list[i].state == Gone { // its consumer has returned it since Purge, but it is still in the store
+		m.window.gone--
+		m.window.remove(i)
+		known = false
+	}
 	switch {
 	case known: // a page has already loaded it
 		m.window.list[i].purged = false // a message that arrives after Purge was not purged

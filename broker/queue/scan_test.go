@@ -165,3 +165,22 @@ func TestScanOvertakesPurge(t *testing.T) {
 		})
 	}
 }
+
+// A message that follows a purge is not lost if its consumer returns it between Purge and Arrive.
+func TestReturnBetweenPurgeAndArrival(t *testing.T) {
+	r := newScanRig(t, 2)
+	r.add(1, only(1)) // keeps a message at the front of the window
+	r.finish()
+	r.depth = 3
+	first := r.add(1, only(3))
+	r.finish()
+
+	r.m.Purge()
+	second := r.add(1, only(3))
+	r.m.Leave(first, Seen)
+	r.m.Arrive(&Entry{Place: Place{Seq: 3}, Size: 1000, Value: 3})
+	r.finish()
+	if r.delivered[first] != 1 || r.delivered[second] != 1 {
+		t.Errorf("the consumers have %d and %d deliveries, want 1 each", r.delivered[first], r.delivered[second])
+	}
+}
