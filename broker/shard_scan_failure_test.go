@@ -205,3 +205,83 @@ func TestMessagesBeforeUnreadableOne(t *testing.T) {
 		})
 	}
 }
+
+// A badDisk is a Store in which no header can be read while failing is set.
+type badDisk struct {
+	Store
+	failing atomic.Bool
+	failed  atomic.Int64 // number of failed reads
+}
+
+func (s *badDisk) Load(q store.QueueID, after store.Pos, n, maxBytes int) ([]store.Stored, error) {
+	if s.failing.Load() {
+		s.failed.Add(1)
+		return nil, errors.New("input/output error")
+	}
+	return s.Store.Load(q, after, n, maxBytes)
+}
+
+// While the whole store is unreadable, a retry costs one read, however many messages are requeued.
+func TestUnreadableStoreIsReadOncePerRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newScanRig(t, queueNamed("deep"), nil)
+		disk := &badDisk{Store: r.cfg.Store}
+		r.cfg.Store = disk
+		r.failover()
+		first, sender := r.consumer("", 100), r.connect("")
+		var numbers []int
+		for n := range 100 {
+			sender.send(r.message(n), nil)
+			numbers = append(numbers, n)
+		}
+		r.only(first, numbers...)
+		disk.failing.Store(true)
+		first.c.Close()
+		c := r.consumer("", 100)
+
+		disk.failed.Store(0)
+		afterRetries()
+		if n := disk.failed.Load(); n > 4 {
+			t.Errorf("%d reads have failed in at most 4 retries", n)
+		}
+		disk.failing.Store(false)
+		r.only(c, numbers...)
+	})
+}
+
+// A badSpill is a Spill that cannot be read while failing is set.
+type badSpill struct {
+	Spill
+	failing atomic.Bool
+}
+
+func (s *badSpill) Load(key uint64, after store.SpillPlace, n, maxBytes int) ([]store.Spilled, error) {
+	if s.failing.Load() {
+		return nil, errors.New("input/output error")
+	}
+	return s.Spill.Load(key, after, n, maxBytes)
+}
+
+// Offloaded messages that cannot be read are kept. They are redelivered in order when the spill is
+// readable again.
+func TestUnreadableOffloadedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bad := &badSpill{}
+		r, _ := spillRig(t, offloadPending, func(c *Config) { bad.Spill, c.Spill = c.Spill, bad })
+		q := queueNamed("q")
+		first, _, bodies := receiveWithoutAck(r, q, true)
+		synctest.Wait()
+		bad.failing.Store(true)
+		first.c.Close()
+		c := r.connect("reader")
+		c.subscribe(Spec{Destination: q, Prefetch: offloadCount})
+		afterRetries()
+		if n := len(c.got); n == 0 || n == offloadCount {
+			t.Errorf("%d messages are delivered, want only those that precede the first offloaded message", n)
+		}
+
+		bad.failing.Store(false)
+		afterRetries()
+		wantBodies(t, c.drain(r), bodies)
+	})
+}

@@ -185,7 +185,7 @@ func (m *Machine) serve(v *view, c *Consumer, now int64) bool {
 				if !m.maySelect(v, e) {
 					continue
 				}
-				v.blocked = true
+				v.blockAt(e)
 				break
 			}
 			if v.match != nil && stuck.at < 0 && !m.reloading { // if entries are stuck, the next search restarts at an earlier entry and needs the messages that dropPassed would drop

@@ -125,6 +125,7 @@ type Entry struct {
 	creditReturned bool // Held: the acknowledgement returned the delivery's credit to the consumer
 
 	offloaded bool // volatile, and has a copy in the source Offloaded
+	blocking  bool // unreadable when a view reached it, and not reloaded since; see view.blockAt
 
 	Count    uint32 // failed deliveries; a delayed redelivery sets it to Attempts
 	Attempts uint32 // delayed redeliveries by the queue, excluding retries by clients

@@ -357,10 +357,10 @@ func (m *Machine) catchUpWith(c *Consumer, g *group, now int64) bool {
 	case e.Expires != 0 && now >= e.Expires:
 		m.deadLetter(e, Expired)
 	case m.needsReload(e):
-		m.reloadParked(c)
+		m.reloadParked(c, e)
 		return false
 	case e.Value == nil:
-		c.view.blocked = true
+		c.view.blockAt(e)
 		return false
 	default:
 		m.deliver(e, c)
@@ -381,9 +381,9 @@ func (m *Machine) parkedBeyondReach(v *view) bool {
 }
 
 // reloadParked requests the messages of the entries that are parked for c and whose Value was
-// dropped from memory.
-func (m *Machine) reloadParked(c *Consumer) {
-	if m.reloading {
+// dropped from memory. next is the entry for which c is waiting.
+func (m *Machine) reloadParked(c *Consumer, next *Entry) {
+	if m.reloading || m.retryAlone(next) {
 		return
 	}
 	var want []*Entry

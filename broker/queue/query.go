@@ -211,7 +211,7 @@ func (m *Machine) merge(q *Query, e *Entry) {
 // reload requests the messages of Ready entries, from window index i onward, whose Value was
 // dropped from memory.
 func (m *Machine) reload(i int) {
-	if m.reloading {
+	if m.reloading || m.retryAlone(m.window.list[i]) {
 		return
 	}
 	var want []*Entry
@@ -253,7 +253,7 @@ func (m *Machine) reloaded(q *Query, page []*Entry) {
 			m.markUnreadable(e, found.Value)
 			continue
 		}
-		e.Value, e.Size = found.Value, found.Size
+		e.Value, e.Size, e.blocking = found.Value, found.Size, false
 		m.count(e)
 	}
 	m.activateAll()

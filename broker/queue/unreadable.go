@@ -28,3 +28,15 @@ func (m *Machine) maySelect(v *view, e *Entry) bool {
 	probe.Value = m.unreadable[e]
 	return v.match == nil || probe.Value == nil || v.match(&probe)
 }
+
+// blockAt stops v at the unreadable entry e until ResumeScans.
+func (v *view) blockAt(e *Entry) { v.blocked, e.blocking = true, true }
+
+// retryAlone requests only the message of e if e has blocked a view, and reports whether it did. In
+// a batch, every retry would bring more messages into memory that cannot be delivered before e.
+func (m *Machine) retryAlone(e *Entry) bool {
+	if e.blocking {
+		m.requestEntries([]*Entry{e})
+	}
+	return e.blocking
+}
