@@ -144,8 +144,9 @@ func (n *Node) handleReport(id ID, r report) {
 	n.mu.Lock()
 	q := n.peerLocked(id)
 	old := q.report
+	first := q.reportedAt < q.since // Status omits some fields until the first report on a new connection
 	q.report, q.reportedAt = r, link.Now()
-	if old.Role != r.Role || old.Leader != r.Leader || old.Unfit != r.Unfit || old.Founded != r.Founded || old.Term != r.Term || old.Serving != r.Serving || old.Edge.flags() != r.Edge.flags() {
+	if first || old.Role != r.Role || old.Leader != r.Leader || old.Unfit != r.Unfit || old.Founded != r.Founded || old.Term != r.Term || old.Serving != r.Serving || old.Edge.flags() != r.Edge.flags() {
 		n.notifyLocked()
 	}
 	n.mu.Unlock()

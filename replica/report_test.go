@@ -2,6 +2,7 @@ package replica
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -29,6 +30,36 @@ func TestReports(t *testing.T) {
 		<-time.After(6 * time.Second)
 		if u := l.node.Status().Unfit; u != "" {
 			t.Errorf("still not eligible for election: %s", u)
+		}
+	})
+}
+
+// After a reconnect, Status omits the peer's edge state until the next report. That report must wake
+// the readers of Changed even if it equals the previous report. Otherwise an edge never attaches again.
+func TestFirstReportAfterReconnectNotifies(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		c.converge()
+		<-time.After(time.Second)
+		n, leader := others(c, l)[0].node, l.node.Status().ID
+		synctest.Wait()
+		n.mu.Lock()
+		q := n.peerLocked(leader)
+		q.reportedAt = q.since - 1
+		same := q.report
+		n.mu.Unlock()
+		for _, want := range []bool{true, false} {
+			changed := n.Changed()
+			n.handleReport(leader, same)
+			notified := false
+			select {
+			case <-changed:
+				notified = true
+			default:
+			}
+			if notified != want {
+				t.Errorf("notified: %t, want %t", notified, want)
+			}
+			synctest.Wait()
 		}
 	})
 }
