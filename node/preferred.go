@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
 )
 
 // followPreference transfers leadership to the preferred node whenever the preferenceRule says so.
@@ -68,10 +69,22 @@ func (n *Node) addPreference(s *console.Status, st *replica.Status) {
 	if len(preferred) > 1 {
 		s.Notes = append(s.Notes, fmt.Sprintf("several nodes are preferred as master (%s): any of them keeps leadership", strings.Join(preferred, ", ")))
 	}
+	if name := n.cfg.Store.Preferred; namesNoMember(name, st.Table) {
+		s.Notes = append(s.Notes, fmt.Sprintf("the preferred master %s is not a member of the cluster: set store.preferred to the name of a member", name))
+	}
 	for _, name := range suspended {
 		s.Notes = append(s.Notes, fmt.Sprintf("an operator has transferred leadership away from the preferred master: to return it, run 'quorate cluster transfer %s'", name))
 	}
 	if delay := n.preferenceDelay.Load(); delay != nil && *delay != "" {
 		s.Notes = append(s.Notes, "waiting to transfer leadership to the preferred master "+*delay)
 	}
+}
+
+// namesNoMember reports whether the setting store.preferred is a name that the membership table
+// lacks. With ZooKeeper, the configuration does not list the members, so its check cannot tell.
+func namesNoMember(preferred string, table *seat.Table) bool {
+	if table == nil || !strings.Contains(preferred, ":") { // the values true and false have no port
+		return false
+	}
+	return !slices.ContainsFunc(table.Seats, func(s seat.Seat) bool { return s.Name == preferred })
 }

@@ -7,8 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
 )
 
 // Leadership returns to the preferred node, except after an operator has transferred it away.
@@ -67,4 +70,16 @@ func TestPreferredMaster(t *testing.T) {
 		}
 		return st.Master == preferred && !isSuspended(st)
 	})
+}
+
+func TestPreferredNameIsNoMember(t *testing.T) {
+	st := replica.Status{Table: &seat.Table{Seats: []seat.Seat{{Name: "127.0.0.1:61619"}}}}
+	for preferred, want := range map[string]int{"true": 0, "false": 0, "127.0.0.1:61619": 0, "localhost:61619": 1} {
+		n := &Node{cfg: &config.Config{}}
+		n.cfg.Store.Preferred = preferred
+		var s console.Status
+		if n.addPreference(&s, &st); len(s.Notes) != want || want == 1 && !strings.Contains(s.Notes[0], preferred+" is not a member") {
+			t.Errorf("preferred=%s: notes %q, want %d", preferred, s.Notes, want)
+		}
+	}
 }
