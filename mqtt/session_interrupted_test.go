@@ -46,10 +46,6 @@ func afterEachBatch(t *testing.T, name string, cfg broker.Config, test func(c *c
 // failover drops the held batches, replaces the master, and waits until the new master has loaded
 // the notes.
 func (c *cluster) failover() {
-	c.Hold(false, true)
-	synctest.Wait() // otherwise the next term could commit a held batch without its predecessors
-	c.Broker.Stop(broker.ErrNotMaster)
-	synctest.Wait()
 	c.Failover()
 	synctest.Wait()
 }

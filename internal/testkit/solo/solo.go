@@ -132,11 +132,22 @@ func (n *Node) Failover() {
 		n.clientEdge.Detach()
 	}
 	n.stopHandlers()
-	n.Hold(false, false)
+	n.stopDropping()
 	n.Reign()
 	if n.clientEdge != nil {
 		<-n.clientEdge.Attach()
 	}
+}
+
+// stopDropping waits until the queued proposals have been dropped, and then lets new proposals
+// commit. Otherwise a batch of the old term could commit without its predecessors.
+func (n *Node) stopDropping() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for len(n.mu.waiting) > 0 && !n.mu.closed {
+		n.wake.Wait()
+	}
+	n.mu.lost = false
 }
 
 // stopHandlers closes all connections and waits for their handlers, as a real node does when it
@@ -243,6 +254,7 @@ func (n *Node) apply() {
 		p, lost, term := n.mu.waiting[0], n.mu.lost, max(n.mu.term, 1)
 		n.mu.waiting, n.mu.allowed = n.mu.waiting[1:], max(n.mu.allowed-1, 0)
 		if lost {
+			n.wake.Broadcast() // stopDropping waits for an empty queue
 			n.mu.Unlock()
 			p.done(nil, store.ErrUnknown)
 			continue
