@@ -145,6 +145,7 @@ func (c *connection) resume(p *wire.Connect) error {
 		c.cleanStart = true
 	}
 	stored := c.persistent || !c.cleanStart && (known || len(old) > 0)
+	c.resumedTransient = stored && !c.persistent
 	if stored {
 		if err := c.storeOwner(owners, true); err != nil {
 			return err

@@ -45,6 +45,8 @@ type connection struct {
 	bc            *broker.Conn // nil before the login
 	userID        string       // JMSXUserID of the client's messages
 
+	resumedTransient bool // a stored session was resumed with an expiry interval of 0, and is not marked as expired yet
+
 	sequence        uint64 // sequence number of the last published message
 	hasProducer     bool   // the producer is registered with the broker
 	lastDestination message.Destination

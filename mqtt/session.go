@@ -36,19 +36,35 @@ func (c *connection) storeSubscription(s *subscription) error {
 	if now == old || !c.persistent { // a session that is resumed with an expiry interval of 0 keeps its notes until it is deleted
 		return nil
 	}
-	if now != "" {
-		if err := c.bc.Note(c.clientID, now, nil); err != nil {
+	if s.notesInFlight.Load() > 0 { // Forget ignores a note that is not committed yet
+		if err := c.awaitLog(); err != nil {
 			return err
 		}
 	}
-	if s.storedNote = now; old == "" {
+	if now != "" {
+		if err := c.bc.Note(c.clientID, now, func(error) { s.notesInFlight.Add(-1) }); err != nil {
+			return err
+		}
+		s.notesInFlight.Add(1)
+	}
+	if s.storedNote = now; old != "" {
+		c.bc.Forget(c.clientID, []string{old}, nil)
+	}
+	return nil
+}
+
+// expireIncompleteSession marks a session that was resumed with an expiry interval of 0 as expired.
+// Such a session stores no new subscription, so after a failover it must not count as present.
+func (c *connection) expireIncompleteSession() error {
+	if !c.resumedTransient {
 		return nil
 	}
-	if err := c.awaitLog(); err != nil { // Forget ignores a note that is not committed yet
-		return err
-	}
-	c.bc.Forget(c.clientID, []string{old}, nil)
-	return nil
+	c.resumedTransient = false
+	return c.awaitResult(func(done func(error)) {
+		if err := c.bc.NoteUnlessFollowed(c.disconnectNote(0), done); err != nil {
+			done(err)
+		}
+	})
 }
 
 // awaitLog waits until all changes to a persistent session are committed, so that they survive a
@@ -67,6 +83,7 @@ func (c *connection) deleteRefusedNotes(s *subscription) {
 		return
 	}
 	c.bc.Forget(c.clientID, []string{s.storedNote}, nil)
+	c.finishRetained(s)
 	if s.group != "" {
 		notes := c.memberNotes(s)
 		for _, owner := range []string{s.filter, c.clientID} { // the client's note is last, as in leaveShared

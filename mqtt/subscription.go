@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -26,6 +25,8 @@ type subscription struct {
 	member          bool        // the membership of a shared subscription is stored
 	resumed         bool        // the subscription comes from the stored session
 	closed          atomic.Bool // no more messages are written
+
+	notesInFlight atomic.Int32 // number of notes from storeSubscription that are not committed yet
 
 	// Guarded by connection.mu.
 	currentQoS  byte   // the QoS of the latest SUBSCRIBE
@@ -307,7 +308,13 @@ func (c *connection) subscribeFilter(f wire.Filter, p *wire.Properties) error {
 	if err := c.mayStore(s); err != nil {
 		return err
 	}
-	return c.beginNew(s)
+	if f.RetainHandling == 1 && c.persistent && c.retained(s) != nil {
+		c.storePendingRetained(s) // before the subscription, because a repeated SUBSCRIBE requests no retained messages
+	}
+	if err := c.beginNew(s); err != nil {
+		return err
+	}
+	return c.expireIncompleteSession()
 }
 
 // beginNew is like begin, for a subscription that the client has just requested. If the
@@ -424,6 +431,12 @@ func (c *connection) deleteSubscription(s *subscription) error {
 	if isFailover(err) {
 		return err
 	}
+	c.deleteNotes(s)
+	return err
+}
+
+// deleteNotes deletes the session notes of a subscription that has ended.
+func (c *connection) deleteNotes(s *subscription) {
 	if s.storedNote != "" && c.awaitLog() == nil { // the note may not be committed yet
 		c.bc.Forget(c.clientID, []string{s.storedNote}, nil)
 	}
@@ -432,7 +445,6 @@ func (c *connection) deleteSubscription(s *subscription) error {
 	s.pendingRetained.unacked = 0
 	c.mu.Unlock()
 	c.finishRetained(s)
-	return err
 }
 
 // deleteTarget deletes the durable subscription or queue of a subscription, or its membership of a
@@ -474,14 +486,18 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 			c.mu.Lock()
 			s := c.mu.subs[key]
 			c.mu.Unlock()
-			if s = cmp.Or(s, c.unresumed[key]); s == nil {
+			var err error
+			switch {
+			case s != nil:
+				err = c.deleteSubscription(s)
+			case c.unresumed[key] != nil:
+				err = c.deleteUnresumed(c.unresumed[key])
+			default:
 				continue
 			}
-			err := c.deleteSubscription(s)
 			if isFailover(err) {
 				return err
 			}
-			c.updateUnresumed(s, err)
 			if code = codeIn(wire.TypeUnsuback, err); err != nil {
 				c.opt.Logger.Warn("Cannot delete the stored state of an MQTT subscription", "client", c.clientID, "filter", filter, "error", err)
 			}

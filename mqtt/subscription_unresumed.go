@@ -30,14 +30,13 @@ func (c *connection) retryResume(filter string) error {
 	return err
 }
 
-// updateUnresumed applies the result of deleteSubscription. An unresumed subscription whose deletion
-// was refused has lost only its note, and the client may repeat the UNSUBSCRIBE.
-func (c *connection) updateUnresumed(s *subscription, result error) {
-	switch {
-	case c.unresumed[s.filter] != s:
-	case result == nil || broker.KindOf(result) == broker.KindNotFound:
+// deleteUnresumed deletes an unresumed subscription. If the deletion is refused, the subscription
+// keeps its notes, so that it can resume with the same options and packet identifiers.
+func (c *connection) deleteUnresumed(s *subscription) error {
+	err := c.deleteTarget(s)
+	if err == nil || broker.KindOf(err) == broker.KindNotFound {
+		c.deleteNotes(s)
 		delete(c.unresumed, s.filter)
-	default:
-		s.storedNote = ""
 	}
+	return err
 }

@@ -1,0 +1,127 @@
+package mqtt
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/mqtt/wire"
+)
+
+// A SUBSCRIBE that changes the options of many subscriptions waits for the log only once.
+func TestRenewalsShareOneWait(t *testing.T) {
+	inCluster(t, "master and edge", broker.Config{}, func(c *cluster) {
+		var filters []wire.Filter
+		for i := range 20 {
+			filters = append(filters, wire.Filter{Topic: fmt.Sprint("t/", i), QoS: byte(i % 3)})
+		}
+		for i, at := range []*solo.Edge{nil, c.a} {
+			client := fmt.Sprint("device", i)
+			p := c.login(at, client, mqtt5(60))
+			p.send(subscribeWithID(1, filters...))
+			want[*wire.Suback](p)
+			c.sendHeld(p, subscribeWithID(2, filters...))
+			waits := 0
+			for synctest.Wait(); c.Held() > 0; synctest.Wait() {
+				c.CommitHeld(c.Held())
+				waits++
+			}
+			c.Hold(false, false)
+			want[*wire.Suback](p)
+			if notes := c.Broker.Noted(subscriptionNote)[client]; waits != 1 || len(notes) != len(filters) {
+				c.t.Errorf("%s: %d waits for the log and %d notes, want 1 and %d", client, waits, len(notes), len(filters))
+			}
+		}
+	})
+}
+
+// A subscription that survives a refused UNSUBSCRIBE keeps its options and packet identifiers.
+// Otherwise the client could not detect that a QoS 2 message is a duplicate.
+func TestRefusedUnsubscribeKeepsPacketIDs(t *testing.T) {
+	const topic = "sales/x"
+	var guard atomic.Pointer[access.Guard]
+	guard.Store(guardWith("sales"))
+	inCluster(t, "master", broker.Config{Access: guard.Load}, func(c *cluster) {
+		connectIn := func(groups string) *recorder {
+			guard.Store(guardWith(groups))
+			c.Broker.AccessChanged()
+			synctest.Wait()
+			return c.record(mqtt5(60), asUser("ann"))
+		}
+		device := connectIn("sales")
+		device.request(subscribeWithID(7, wire.Filter{Topic: "sales/first", QoS: 2}, wire.Filter{Topic: topic, QoS: 2}))
+		device.request(&wire.Unsubscribe{ID: 9, Filters: []string{"sales/first"}}) // frees the first range of identifiers
+		sender := c.login(nil, "sender", asUser("root"))
+		sender.send(&wire.Publish{Topic: topic, QoS: 2, ID: 1, Payload: []byte("1")})
+		sender.wantAck(wire.TypePubrec)
+		synctest.Wait()
+		id := device.messages(topic, "1")[0].ID
+		device.disconnect()
+
+		device = connectIn("none")
+		if code := device.request(&wire.Unsubscribe{ID: 9, Filters: []string{topic}}); code != wire.NotAuthorized {
+			c.t.Fatalf("UNSUBACK has code %s without the permission", code)
+		}
+		device.disconnect()
+
+		again := connectIn("sales").messages(topic, "1")[0]
+		if hasID := again.Properties.Has(wire.SubscriptionID); again.ID != id || !hasID {
+			c.t.Errorf("message %d is resent as %d; it has its subscription identifier: %t", id, again.ID, hasID)
+		}
+	})
+}
+
+// A session that was resumed with an expiry interval of 0 does not store new subscriptions. After a
+// failover, CONNACK must not report a session that lacks a confirmed subscription.
+func TestSessionWithUnstoredSubscriptionEnds(t *testing.T) {
+	for filter, wantPresent := range map[string]bool{"old": true, "new": false} {
+		afterEachBatch(t, filter, broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+			device := c.record(mqtt5(60))
+			device.request(subscribeWithID(7, wire.Filter{Topic: "old", QoS: 1}))
+			device.disconnect()
+			device, idle := c.record(mqtt5(0)), c.login(nil, "idle")
+			c.sendHeld(device.peer, subscribeWithID(7, wire.Filter{Topic: filter, QoS: 1}))
+			interrupt(idle) // the recorder reads the device's packets itself
+			confirmed := len(device.subacks()) > 0
+			if present := c.record(mqtt5(0)).packets()[0].(*wire.Connack).Present; confirmed && present != wantPresent {
+				c.t.Errorf("Session Present is %t", present)
+			}
+		})
+	}
+}
+
+// A client that repeats an interrupted SUBSCRIBE with Retain Handling 1 receives the retained
+// message, even if the subscription already exists.
+func TestRepeatedSubscribeGetsRetainedMessage(t *testing.T) {
+	subscribe := subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1, RetainHandling: 1})
+	afterEachBatch(t, "subscribe", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+		sender := c.login(nil, "sender")
+		sender.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("retained")})
+		sender.wantAck(wire.TypePuback)
+		interrupt(c.sendHeld(c.login(nil, "device", mqtt5(60)), subscribe))
+		device := c.record(mqtt5(60))
+		device.request(subscribe)
+		if n := len(device.messages("t", "retained")); n != 1 {
+			c.t.Errorf("the client receives the retained message %d times", n)
+		}
+	})
+}
+
+// A refused SUBSCRIBE with Retain Handling 1 leaves no note for its retained messages.
+func TestRefusedSubscribeOwesNoRetainedMessage(t *testing.T) {
+	guard := guardWith("none")
+	inCluster(t, "master", broker.Config{Access: func() *access.Guard { return guard }}, func(c *cluster) {
+		sender := c.login(nil, "sender", asUser("root"))
+		sender.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Retain: true, Payload: []byte("retained")})
+		sender.wantAck(wire.TypePuback)
+		device := c.record(mqtt5(60), asUser("ann"))
+		code := device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1, RetainHandling: 1}))
+		if notes := c.Broker.Noted("")["device"]; code != wire.NotAuthorized || emptySessionNotes(notes) == nil {
+			c.t.Errorf("SUBACK has code %s, and the session has the notes %q", code, notes)
+		}
+	})
+}
