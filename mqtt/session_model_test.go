@@ -211,7 +211,6 @@ func (r *modelRun) interrupt(device *recorder, entries int) (lost bool) {
 		device = r.record(mqtt5(modelExpiry))
 	}
 	var sweeping sync.WaitGroup
-	defer sweeping.Wait()
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
 	answered := func() bool { return false }
@@ -239,6 +238,9 @@ func (r *modelRun) interrupt(device *recorder, entries int) (lost bool) {
 	}
 	lost = r.Held() > 0
 	r.acknowledged = !lost || answered()
+	r.Hold(false, true)
+	cancel()
+	sweeping.Wait() // failover stops only connections, and the sweeper must not write to the next term's log
 	r.failover()
 	return lost
 }
