@@ -58,7 +58,21 @@ func (s *fixture) trio() (*proc.Cluster, *proc.Node) {
 			Extra: `securityToken="first token" zkPassword="known to few"`})
 	}
 	s.shared.trio.T = s.T
-	return s.shared.trio, s.waitHealthy(s.shared.trio)
+	m := s.waitHealthy(s.shared.trio)
+	s.showLogsOnFailure(s.shared.trio)
+	return s.shared.trio, m
+}
+
+// showLogsOnFailure prints the latest log lines of a shared cluster if the scenario fails. The
+// cluster's own cleanup runs after all scenarios, and shows the lines of the last one.
+func (s *fixture) showLogsOnFailure(c *proc.Cluster) {
+	s.Cleanup(func() {
+		if s.Failed() {
+			for _, n := range c.Nodes {
+				s.Logf("--- log lines of %s at the end of the scenario\n%s", n.Name, n.Log.Tail(15))
+			}
+		}
+	})
 }
 
 // waitHealthy starts or resumes all nodes, waits until every node has the whole log, and returns
@@ -79,11 +93,20 @@ func (s *fixture) waitHealthy(c *proc.Cluster) *proc.Node {
 			m = s.master(c)
 			return false
 		}
-		return err == nil && !slices.ContainsFunc(st.Members, func(o console.Member) bool {
+		return err == nil && s.allInTerm(c, st.Term) && !slices.ContainsFunc(st.Members, func(o console.Member) bool {
 			return !o.Up || o.Learning || o.Vacant || o.Lag > 0
 		})
 	})
 	return m
+}
+
+// allInTerm reports whether every node is in the given term. The status of one node is not
+// sufficient, because a resumed master reports its old status until it has noticed the pause.
+func (s *fixture) allInTerm(c *proc.Cluster, term uint64) bool {
+	return !slices.ContainsFunc(c.Nodes, func(n *proc.Node) bool {
+		st, err := s.status(n)
+		return err != nil || st.Term != term
+	})
 }
 
 // master waits until a node reports that it is the master and ready. Connecting to the client port
