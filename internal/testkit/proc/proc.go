@@ -45,6 +45,7 @@ type Node struct {
 	done          chan struct{}
 	err           error
 	exitRequested bool // SIGKILL or SIGTERM was sent
+	startMark     int  // position in Log at the latest start
 
 	unbalanced error // the wrong balances that were found so far
 }
@@ -67,6 +68,7 @@ func (n *Node) Start() error {
 	if n.Log == nil {
 		n.Log = newLines()
 	}
+	n.startMark = n.Log.Mark()
 	argv := append(append(append([]string{}, n.Prefix...), bin), n.Args...)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	// Kill the node when the test process exits for any reason.
@@ -197,10 +199,24 @@ func (n *Node) Stop(ctx context.Context) error {
 	case <-n.done:
 		n.mu.Lock()
 		defer n.mu.Unlock()
+		if n.terminatedDuringStartup() {
+			return nil
+		}
 		return n.err
 	case <-ctx.Done():
 		return fmt.Errorf("%s did not stop: %w", n.Name, ctx.Err())
 	}
+}
+
+// terminatedDuringStartup reports whether SIGTERM ended the process before it had installed its
+// signal handler. The node opens its store only after that. The caller holds n.mu.
+func (n *Node) terminatedDuringStartup() bool {
+	if n.cmd.ProcessState == nil {
+		return false
+	}
+	status, ok := n.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	return ok && status.Signaled() && status.Signal() == syscall.SIGTERM &&
+		n.Log.Find(n.startMark, "Using Persistence Adapter") == ""
 }
 
 // Accepts reports whether the node's STOMP port accepts connections.
