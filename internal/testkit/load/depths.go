@@ -48,26 +48,25 @@ func (s *Streams) checkIdleDepths(ctx context.Context) []string {
 }
 
 // pollDepths polls the master's queue depths until check finds no violation or the timeout expires.
-// It returns the violations of the last poll.
+// It returns the violations of the last poll that the timeout did not interrupt.
 func (s *Streams) pollDepths(ctx context.Context, check func(map[string]uint64) []string) []string {
 	if s.traffic.Depths == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(depthTimeout, s.traffic.Patience))
 	defer cancel()
+	var bad []string
 	for {
 		pending, err := s.traffic.Depths(ctx)
-		var bad []string
-		if err == nil {
+		switch {
+		case err == nil:
 			if bad = check(pending); len(bad) == 0 {
 				return nil
 			}
+		case bad == nil || ctx.Err() == nil:
+			bad = []string{fmt.Sprintf("depth: cannot get the queue depths from the master: %v", err)}
 		}
-		pause(ctx, depthInterval)
-		if ctx.Err() != nil {
-			if err != nil {
-				bad = append(bad, fmt.Sprintf("depth: cannot get the queue depths from the master: %v", err))
-			}
+		if pause(ctx, depthInterval); ctx.Err() != nil {
 			return bad
 		}
 	}
