@@ -130,7 +130,7 @@ func rejectedSlaveRetries(s *fixture) {
 	s.must(slave.Start())
 	s.waitLog(m, at, "Rejected a replication connection")
 	s.kill(other)
-	s.waitLog(m, at, "Demoted to slave")
+	s.waitLog(m, at, "Master stopped") // logged after the client ports are closed
 	s.wantNoMaster(m, slave)
 	s.kill(m)
 	pid := slave.Pid()

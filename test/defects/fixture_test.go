@@ -59,17 +59,20 @@ func (s *fixture) trio() (*proc.Cluster, *proc.Node) {
 	}
 	s.shared.trio.T = s.T
 	m := s.waitHealthy(s.shared.trio)
-	s.showLogsOnFailure(s.shared.trio)
+	s.resetOnFailure(s.shared.trio)
 	return s.shared.trio, m
 }
 
-// showLogsOnFailure prints the latest log lines of a shared cluster if the scenario fails. The
-// cluster's own cleanup runs after all scenarios, and shows the lines of the last one.
-func (s *fixture) showLogsOnFailure(c *proc.Cluster) {
+// resetOnFailure prints the latest log lines of a shared cluster and kills its nodes if the scenario
+// fails. The next scenario then starts all nodes with their current configuration files.
+func (s *fixture) resetOnFailure(c *proc.Cluster) {
 	s.Cleanup(func() {
 		if s.Failed() {
 			for _, n := range c.Nodes {
 				s.Logf("--- log lines of %s at the end of the scenario\n%s", n.Name, n.Log.Tail(15))
+				if err := n.Kill(); err != nil {
+					s.Error(err)
+				}
 			}
 		}
 	})
