@@ -80,6 +80,10 @@ func (a *advisor) run() {
 }
 
 func (a *advisor) handle(e *Event) {
+	if e.dispatched != nil {
+		a.passBarrier(e)
+		return
+	}
 	if e.virtual != nil && a.r.recreated(e) {
 		return
 	}
@@ -200,12 +204,7 @@ func (a *advisor) signalReplayDone(s *Subscription) {
 		close(s.replayDone)
 		return
 	}
-	inbox := &box.shard.inbox
-	inbox.post(event{kind: evFunc, box: box, call: func() {
-		// The shard dispatches between two rounds of events, so this second event runs after the
-		// dispatch.
-		inbox.post(event{kind: evFunc, box: box, call: func() { close(s.replayDone) }})
-	}})
+	afterDispatch(box, func() { close(s.replayDone) })
 }
 
 // emitExisting emits an event for each existing object of the given advisory subjects. Objects of

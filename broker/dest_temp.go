@@ -19,11 +19,22 @@ func (c *Conn) countTemps() int {
 // from it. An empty name is replaced with a unique one. If the connection already owns the name,
 // the existing destination is returned. A client that has reconnected takes over its detached
 // destination; see ExpectReconnect.
+//
+// TempDestination returns after the advisory for the destination is dispatched. A Java client sends
+// only to announced temporary destinations, so the advisory must precede a request that names one.
 func (c *Conn) TempDestination(kind message.Kind, name string) (message.Destination, error) {
-	const op = "create temporary destination"
 	if c.edge != nil {
 		return c.edgeTempDestination(kind, name)
 	}
+	d, err := c.createTemp(kind, name)
+	if err == nil {
+		c.r.advisor.awaitDispatch(c.ctx, Event{Kind: DestinationAdded, Destination: d})
+	}
+	return d, err
+}
+
+func (c *Conn) createTemp(kind message.Kind, name string) (message.Destination, error) {
+	const op = "create temporary destination"
 	if err := c.usable(op); err != nil {
 		return message.Destination{}, err
 	}

@@ -67,7 +67,8 @@ type Event struct {
 	Limit       string
 	Used        int64
 
-	virtual *virtualConsumer // in place of Consumer, if Destination is a virtual destination
+	virtual    *virtualConsumer // in place of Consumer, if Destination is a virtual destination
+	dispatched chan struct{}    // not nil in a barrier, which publishes nothing; see advisor.awaitDispatch
 }
 
 // observe passes an event to Config.Observe and to the advisor.
