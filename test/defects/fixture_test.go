@@ -58,21 +58,21 @@ func (s *fixture) trio() (*proc.Cluster, *proc.Node) {
 			Extra: `securityToken="first token" zkPassword="known to few"`})
 	}
 	s.shared.trio.T = s.T
-	m := s.waitHealthy(s.shared.trio)
 	s.resetOnFailure(s.shared.trio)
-	return s.shared.trio, m
+	return s.shared.trio, s.waitHealthy(s.shared.trio)
 }
 
 // resetOnFailure prints the latest log lines of a shared cluster and kills its nodes if the scenario
 // fails. The next scenario then starts all nodes with their current configuration files.
 func (s *fixture) resetOnFailure(c *proc.Cluster) {
 	s.Cleanup(func() {
-		if s.Failed() {
-			for _, n := range c.Nodes {
-				s.Logf("--- log lines of %s at the end of the scenario\n%s", n.Name, n.Log.Tail(15))
-				if err := n.Kill(); err != nil {
-					s.Error(err)
-				}
+		for _, n := range c.Nodes {
+			if !s.Failed() || n.Log == nil { // a node that never started has no log
+				continue
+			}
+			s.Logf("--- log lines of %s at the end of the scenario\n%s", n.Name, n.Log.Tail(15))
+			if err := n.Kill(); err != nil {
+				s.Error(err)
 			}
 		}
 	})
