@@ -110,6 +110,9 @@ func (n *installation) log() string {
 // waitForLog waits until the log contains all lines, in order, after the offset from. Each line has
 // the form "MESSAGE | LOGGER", where MESSAGE is a regular expression and LOGGER is the end of the
 // logger's name.
+//
+// One goroutine logs role changes and another logs replication progress. Their relative order is
+// undefined, so one call must not mix the two kinds of lines.
 func (n *installation) waitForLog(from int, lines ...string) {
 	n.Helper()
 	var order []string
@@ -148,20 +151,25 @@ func TestArticleAsWritten(t *testing.T) {
 	}
 	master, slaves := waitElected(ctx, t, nodes, serves)
 	const id = `[0-9a-f-]{16,36}`
-	master.waitForLog(0, serves(master), "Slave has connected: "+id+" | "+store, "Slave has now caught up: "+id+" | "+store)
+	master.waitForLog(0, "Slave has connected: "+id+" | "+store, "Slave has now caught up: "+id+" | "+store)
 	for _, slave := range slaves {
+		slave.waitForLog(0, "Slave started | "+elector)
 		// A slave that receives a snapshot before the master's first report has no log file to
 		// skip, so either line may appear.
-		slave.waitForLog(0, "Slave started | "+elector, `Slave (skipping download of: log/[0-9a-f]{16}\.log|requested: log/[0-9a-f-]+) | leveldb.replicated.SlaveLevelDBStore`,
+		slave.waitForLog(0, `Slave (skipping download of: log/[0-9a-f]{16}\.log|requested: log/[0-9a-f-]+) | leveldb.replicated.SlaveLevelDBStore`,
 			"Attached | leveldb.replicated.SlaveLevelDBStore")
 	}
 
 	master.task("stop")
 	next, rest := waitElected(ctx, t, slaves, serves)
+	// An interrupted promotion has no connector to stop.
+	next.waitForLog(0, "Connector openwire started | broker.TransportConnector")
+	next.waitForLog(0, "Slave has now caught up: "+id+" | "+store)
 	from := len(next.log())
 	rest[0].task("stop")
 	few := `Not enough cluster members connected to elect a master\. | ` + elector
-	next.waitForLog(from, "Slave has disconnected: "+id+" | "+store, few, "Demoted to slave | "+elector,
+	next.waitForLog(from, "Slave has disconnected: "+id+" | "+store)
+	next.waitForLog(from, few, "Demoted to slave | "+elector,
 		`Apache ActiveMQ 5\.15\.3\S* .*\(ganinfo_mq, ID:\S+\) is shutting down | broker.BrokerService`, "Connector openwire stopped | broker.TransportConnector",
 		`Stopped LevelDB\[`+regexp.QuoteMeta(next.home)+`/data/leveldb\] | leveldb.LevelDBStore`, "Master stopped | "+elector, few)
 	next.waitForLog(from, few, few, few)
