@@ -6,12 +6,26 @@ import (
 )
 
 // awaitDispatch waits until the advisories that are already queued for the advisory topic of e have
-// been dispatched. A subscriber whose prefetch window is full does not delay it. The caller must
-// hold no lock.
+// been dispatched. It does not wait for a full prefetch window or for the renewal of a lapsed lease.
+// The caller must hold no lock.
 func (a *advisor) awaitDispatch(ctx context.Context, e Event) {
 	if a.off || a.watchers[subject(&e)].Load() == 0 {
 		return
 	}
+	a.awaitBarrier(ctx, e)
+}
+
+// awaitQueued waits until the queued events are published, if s will receive a replay of existing
+// objects. Otherwise s would receive an advisory from such an event and another from the replay. The
+// caller must hold no lock.
+func (a *advisor) awaitQueued(ctx context.Context, s *Subscription) {
+	if a.waiting.Load() > 0 && s.matchingSubjects().replayed() {
+		a.awaitBarrier(ctx, Event{})
+	}
+}
+
+// awaitBarrier queues e as a barrier and waits for passBarrier.
+func (a *advisor) awaitBarrier(ctx context.Context, e Event) {
 	e.dispatched = make(chan struct{})
 	a.waiting.Add(1)
 	a.inbox.post(e)
@@ -23,8 +37,12 @@ func (a *advisor) awaitDispatch(ctx context.Context, e Event) {
 }
 
 // passBarrier closes e.dispatched after each shard with a subscriber has dispatched the earlier
-// advisories.
+// advisories. A barrier without an event kind waits for no shard.
 func (a *advisor) passBarrier(e *Event) {
+	if e.Kind == 0 {
+		close(e.dispatched)
+		return
+	}
 	t, watchers := a.subscribers(advisoryTopic(e))
 	boxes := map[*shard]*mailbox{}
 	for _, l := range append(t.listeners(), watchers...) {

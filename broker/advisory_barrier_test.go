@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/message"
@@ -45,5 +47,34 @@ func TestStalledAdvisorySubscriberDoesNotBlockCreation(t *testing.T) {
 	}
 	if len(w.got) != 1 {
 		t.Errorf("the subscriber has %d advisories, want 1", len(w.got))
+	}
+}
+
+// A new advisory subscriber receives one advisory for each consumer, whether the consumer was
+// created just before or just after the subscription.
+func TestReplayAnnouncesEachConsumerOnce(t *testing.T) {
+	r := newRig(t, nil)
+	r.connect("").subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Consumer.Queue.other"), Prefetch: 1})
+	consumers, w := r.connect(""), r.connect("")
+	for round := range 20 {
+		name := fmt.Sprintf("q%d", round)
+		var want []string
+		for range 10 {
+			want = append(want, consumers.subscribe(Spec{Destination: queueNamed(name), Prefetch: 1}).ID())
+		}
+		w.subscribe(Spec{Destination: topicNamed("ActiveMQ.Advisory.Consumer.Queue." + name), Prefetch: 100})
+		if len(w.got) != len(want) {
+			t.Fatalf("the subscriber has %d advisories when Subscribe returns, want %d", len(w.got), len(want))
+		}
+		want = append(want, consumers.subscribe(Spec{Destination: queueNamed(name), Prefetch: 1}).ID())
+		var got []string
+		for range want {
+			id, _ := await(t, w.got).Message.Property("consumerId")
+			got = append(got, fmt.Sprint(id))
+		}
+		slices.Sort(got)
+		if slices.Sort(want); !slices.Equal(got, want) {
+			t.Fatalf("advisories for the consumers %v, want %v", got, want)
+		}
 	}
 }

@@ -183,12 +183,12 @@ func (a *advisor) replay(s *Subscription) {
 }
 
 // newReplayDone returns the channel on which Subscribe waits until the advisories of existing
-// objects are replayed, or nil if Subscribe need not wait. A subscriber to destination advisories
-// must have received the existing destinations when Subscribe returns, for two reasons. A Java
-// client sends only to temporary destinations that an advisory has announced, and applications
-// query the client's list of queues right after connecting.
+// objects are replayed, or nil if Subscribe need not wait. There are three reasons for the wait. A
+// Java client sends only to temporary destinations that an advisory has announced. Applications
+// query the client's list of queues right after connecting. A later replay would announce an object
+// that was created after Subscribe returned a second time.
 func (a *advisor) newReplayDone(s *Subscription) chan struct{} {
-	if !slices.ContainsFunc(advisorySubjects[:4], s.advised.has) {
+	if !s.advised.replayed() {
 		return nil
 	}
 	return make(chan struct{})
@@ -205,6 +205,11 @@ func (a *advisor) signalReplayDone(s *Subscription) {
 		return
 	}
 	afterDispatch(box, func() { close(s.replayDone) })
+}
+
+// replayed reports whether emitExisting emits events for one of the subjects.
+func (of subjects) replayed() bool {
+	return slices.ContainsFunc([]string{"Queue", "Topic", "TempQueue", "TempTopic", "Connection", "Consumer", "Producer", virtualSubject}, of.has)
 }
 
 // emitExisting emits an event for each existing object of the given advisory subjects. Objects of

@@ -169,6 +169,7 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 			s.recoverDurable(all)
 		}
 	default:
+		c.r.advisor.awaitQueued(c.ctx, s)
 		err = s.openRecorded(all)
 	}
 	if err != nil {
