@@ -57,6 +57,13 @@ func (c *compactionScheduler) pause() {
 	c.mu.until = time.Now().Add(noSpacePause)
 }
 
+// paused reports whether a compaction has recently run out of disk space.
+func (c *compactionScheduler) paused() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Before(c.mu.until)
+}
+
 func (c *compactionScheduler) run() {
 	defer close(c.done)
 	t := time.NewTicker(compactionsTick)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,9 @@ import (
 // formatVersion pins Pebble's on-disk format, so that updating the library does not change the
 // format by accident.
 const formatVersion = pebble.FormatValueSeparation
+
+// maxSublevels is the number of sublevels in level 0 at which writes wait for compactions.
+const maxSublevels = 24
 
 // An index wraps the Pebble database. All access to Pebble goes through it.
 type index struct {
@@ -95,6 +99,16 @@ func (ix *index) open(dir string, po *pebble.Options) error {
 
 var errIndexFailed = errors.New("the index has failed")
 
+// isAborted reports whether Pebble has failed permanently.
+func (ix *index) isAborted() bool {
+	select {
+	case <-ix.aborted:
+		return true
+	default:
+		return false
+	}
+}
+
 // unlessAborted runs f and waits until f returns or Pebble calls Fatalf. After Fatalf, f may never
 // return: Fatalf blocks forever, and the blocked goroutine may be the one that runs f or may hold a
 // lock that f needs.
@@ -116,14 +130,17 @@ func indexOptions(fs vfs.FS, o Options, l *pebbleLogger) *pebble.Options {
 		DisableWAL:                  true,
 		FormatMajorVersion:          formatVersion,
 		MemTableSize:                uint64(o.MemTable),
-		MemTableStopWritesThreshold: o.memTables,
+		MemTableStopWritesThreshold: 2,
 		MaxOpenFiles:                o.OpenTables,
 		L0CompactionThreshold:       4,
-		L0StopWritesThreshold:       24,
+		L0StopWritesThreshold:       maxSublevels,
 		LBaseMaxBytes:               64 << 20,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
 		Logger:                      l,
 		EventListener:               l.events(o.tableDeleted),
+	}
+	if o.noWriteStall {
+		po.MemTableStopWritesThreshold, po.L0StopWritesThreshold = math.MaxInt16, math.MaxInt16
 	}
 	po.FlushSplitBytes = 8 << 20
 	// Disable ingestion as a flushable, because the store would then rely on an ingested table
@@ -150,9 +167,7 @@ func fitDisk(po *pebble.Options, fs vfs.FS, dir string) uint64 {
 func (ix *index) close() error {
 	var err error
 	ix.once.Do(func() {
-		select {
-		case <-ix.aborted:
-		default:
+		if !ix.isAborted() {
 			err = ix.unlessAborted(func() error {
 				ix.users.Wait()
 				ix.retained.open.closeAll()

@@ -55,7 +55,7 @@ type Options struct {
 	Fatal func(error)
 
 	tableDeleted  func() // test hook, called when a table file is deleted
-	memTables     int    // number of memtables at which writes stall; default 2
+	noWriteStall  bool   // the caller limits unflushed data itself; see Spill.throttle
 	reserveAlways bool   // memtable flushes also respect the reserved space
 }
 
@@ -95,9 +95,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Spare == nil {
 		o.Spare = func() int64 { return 0 }
-	}
-	if o.memTables == 0 {
-		o.memTables = 2
 	}
 	if o.FS == nil {
 		o.FS = vfs.Default

@@ -28,6 +28,7 @@ type SpillOptions struct {
 
 	compacted    func() // test hook, called when reclaim has finished
 	tableDeleted func() // test hook, called when a table file is deleted
+	throttled    func() // test hook, called while Append waits for a flush or compaction
 }
 
 // A Spill stores non-persistent messages that do not fit in memory. It has one list for each key,
@@ -47,8 +48,9 @@ type Spill struct {
 	cancel     context.CancelFunc
 	background sync.WaitGroup
 
-	failed atomic.Pointer[error] // the error with which the index failed
-	mu     struct {
+	unchecked atomic.Int64          // bytes appended since throttle last found the index within its limits
+	failed    atomic.Pointer[error] // the error with which the index failed
+	mu        struct {
 		sync.Mutex
 		ix         *index
 		opened     uint64 // number of indexes opened so far; each has its own directory
@@ -139,7 +141,7 @@ func (s *Spill) useLocked() (*index, error) {
 		return nil, ErrClosed
 	}
 	if s.mu.ix == nil {
-		o := Options{FS: s.o.FS, Logger: s.o.Logger, Cache: 1 << 20, MemTable: 4 << 20, OpenTables: s.o.OpenTables, tableDeleted: s.o.tableDeleted, memTables: 4, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
+		o := Options{FS: s.o.FS, Logger: s.o.Logger, Cache: 1 << 20, MemTable: spillMemTable, OpenTables: s.o.OpenTables, tableDeleted: s.o.tableDeleted, noWriteStall: true, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
 		dir := s.o.FS.PathJoin(s.dir, strconv.FormatUint(s.mu.opened, 10))
 		if err := errors.Join(s.o.FS.RemoveAll(dir), s.o.FS.MkdirAll(dir, 0o750)); err != nil {
 			return nil, err
@@ -161,6 +163,9 @@ func (s *Spill) useLocked() (*index, error) {
 func (s *Spill) Append(key uint64, p SpillPlace, header, body []byte) error {
 	v := make([]byte, 0, stringLen(len(header))+len(body))
 	v = append(append(binary.AppendUvarint(v, uint64(len(header))), header...), body...)
+	if err := s.throttle(int64(len(v))); err != nil {
+		return fmt.Errorf("spill: %w", err)
+	}
 	ix, l, err := s.reserve(key, p, int64(len(v)))
 	if err != nil {
 		return fmt.Errorf("spill: %w", err)
@@ -182,7 +187,7 @@ func (s *Spill) reserve(key uint64, p SpillPlace, size int64) (*index, *spillLis
 		return nil, nil, fmt.Errorf("%w: %d bytes of %d", ErrSpillFull, s.mu.bytes, s.o.Limit)
 	}
 	if s.mu.ix != nil && s.mu.ix.full.Load() {
-		return nil, nil, fmt.Errorf("%w: the disk is full", ErrSpillFull)
+		return nil, nil, errSpillDiskFull
 	}
 	ix, err := s.useLocked()
 	if err != nil {
