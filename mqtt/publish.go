@@ -230,7 +230,7 @@ func (c *connection) release(id uint16) {
 	}
 	note := c.received[id]
 	delete(c.received, id)
-	if c.persistent {
+	if c.resumable() {
 		c.bc.Forget(c.clientID, []string{note}, done)
 		return
 	}

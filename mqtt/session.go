@@ -53,6 +53,10 @@ func (c *connection) storeSubscription(s *subscription) error {
 	return nil
 }
 
+// resumable reports whether the client's next connection may find the session. Only request handlers
+// may call it.
+func (c *connection) resumable() bool { return c.persistent || c.resumedTransient }
+
 // expireIncompleteSession marks a session that was resumed with an expiry interval of 0 as expired.
 // Such a session stores no new subscription, so after a failover it must not count as present.
 func (c *connection) expireIncompleteSession() error {

@@ -1,0 +1,36 @@
+package mqtt
+
+import (
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/mqtt/wire"
+)
+
+// A connection with an expiry interval of 0 completes a stored QoS 2 exchange. If the session
+// survives, a new message with the same identifier and payload must not be dropped as a duplicate.
+func TestReleaseInSessionResumedWithoutExpiry(t *testing.T) {
+	for name, end := range map[string]func(*cluster){"failover": (*cluster).failover, "takeover": func(*cluster) {}} {
+		inCluster(t, name, broker.Config{}, func(c *cluster) {
+			device := c.record(mqtt5(60))
+			device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1}))
+			device.disconnect()
+			publish := &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("on")}
+			p := c.login(nil, "sender", mqtt5(60))
+			p.send(publish)
+			p.wantAck(wire.TypePubrec)
+			p.disconnect()
+			p = c.login(nil, "sender", mqtt5(0))
+			p.send(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
+			p.wantAck(wire.TypePubcomp)
+			end(c)
+
+			p = c.login(nil, "sender", mqtt5(60))
+			p.send(publish)
+			p.wantAck(wire.TypePubrec)
+			if n := len(c.record(mqtt5(60)).messages("t", "on")); n != 2 {
+				c.t.Errorf("the subscriber receives %d of the 2 messages", n)
+			}
+		})
+	}
+}
