@@ -107,6 +107,9 @@ func (c *connection) send(p *wire.Publish, done func(error)) error {
 	if old == note && !c.persistent {
 		return c.answerInOrder(done, nil)
 	}
+	if err := c.expireIncompleteSession(); err != nil {
+		return err
+	}
 	if c.received == nil {
 		c.received = make(map[uint16]string)
 	}

@@ -58,7 +58,8 @@ func (c *connection) storeSubscription(s *subscription) error {
 func (c *connection) resumable() bool { return c.persistent || c.resumedTransient }
 
 // expireIncompleteSession marks a session that was resumed with an expiry interval of 0 as expired.
-// Such a session stores no new subscription, so after a failover it must not count as present.
+// Such a session stores no new subscription and no new inbound QoS 2 exchange, so after a failover it
+// must not count as present.
 func (c *connection) expireIncompleteSession() error {
 	if !c.resumedTransient {
 		return nil

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/mqtt/wire"
@@ -33,4 +34,27 @@ func TestReleaseInSessionResumedWithoutExpiry(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A client with an expiry interval of 0 repeats a QoS 2 message if it finds its session after a
+// failover. The message must not be delivered twice.
+func TestPublishInSessionResumedWithoutExpiry(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		device := c.record(mqtt5(60))
+		device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: 1}))
+		device.disconnect()
+		c.login(nil, "sender", mqtt5(60)).disconnect()
+		publish := &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("once")}
+		p := c.login(nil, "sender", mqtt5(0))
+		p.send(publish) // the client does not read the PUBREC
+		synctest.Wait()
+		c.failover()
+		if p = c.begin(nil, "sender", mqtt5(0)); want[*wire.Connack](p).Present {
+			p.send(publish)
+			p.wantAck(wire.TypePubrec)
+		}
+		if n := len(c.record(mqtt5(60)).messages("t", "once")); n != 1 {
+			c.t.Errorf("the subscriber receives the message %d times", n)
+		}
+	})
 }
