@@ -58,3 +58,24 @@ func TestPublishInSessionResumedWithoutExpiry(t *testing.T) {
 		}
 	})
 }
+
+// A confirmed UNSUBSCRIBE survives a failover, also in a session that was resumed with an expiry
+// interval of 0.
+func TestUnsubscribeInSessionResumedWithoutExpiry(t *testing.T) {
+	for name, qos := range map[string]byte{"QoS 0": 0, "QoS 1": 1} {
+		afterEachBatch(t, name, broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+			device := c.record(mqtt5(60))
+			device.request(subscribeWithID(7, wire.Filter{Topic: "t", QoS: qos}))
+			device.disconnect()
+			device, idle := c.record(mqtt5(0)), c.login(nil, "idle")
+			c.sendHeld(device.peer, &wire.Unsubscribe{ID: 9, Filters: []string{"t"}})
+			interrupt(idle) // the recorder reads the device's packets itself
+			confirmed := len(device.subacks()) > 0
+			device = c.record(mqtt5(60))
+			c.login(nil, "sender").publish("t", "1")
+			if synctest.Wait(); confirmed && len(device.messages("t", "1")) > 0 {
+				c.t.Error("the subscription has resumed")
+			}
+		})
+	}
+}

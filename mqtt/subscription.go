@@ -504,8 +504,10 @@ func (c *connection) unsubscribe(p *wire.Unsubscribe) error {
 		}
 		ack.Codes = append(ack.Codes, code)
 	}
-	if err := c.awaitLog(); err != nil {
-		return err
+	if c.resumable() {
+		if err := c.awaitResult(c.bc.After); err != nil {
+			return err
+		}
 	}
 	c.push(item{packet: ack, answer: true})
 	return nil
