@@ -20,7 +20,7 @@ type pendingRetained struct {
 // storePendingRetained stores the note that retained messages are pending. It reports whether the
 // note is new, in which case the caller must wait for the log.
 func (c *connection) storePendingRetained(s *subscription) bool {
-	if !c.persistent || s.qos == 0 {
+	if !c.persistent || s.qos == 0 || s.closed.Load() {
 		return false
 	}
 	c.mu.Lock()
