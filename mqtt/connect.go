@@ -286,6 +286,7 @@ func (c *connection) markExpired(notes []string) ([]string, error) {
 // deleteSession deletes the subscriptions and notes of the session. If the deletion fails part of
 // the way, the notes stay, so that the sweeper finds the session and removes the remainder.
 func (c *connection) deleteSession() {
+	_ = c.awaitLog() // Notes does not wait for the note of a QoS 2 message that is in flight
 	notes, err := c.bc.Notes(c.clientID)
 	if err != nil {
 		return

@@ -154,3 +154,19 @@ func TestEndedSubscriptionOwesNoRetainedMessage(t *testing.T) {
 		t.Errorf("the session has the notes %q", notes)
 	}
 }
+
+// A session that ends right after a QoS 2 PUBLISH leaves no note.
+func TestSessionEndsDuringPublish(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		device := c.record(mqtt5(60))
+		other := c.login(nil, "other", mqtt5(60))
+		other.subscribe(1, "t")
+		other.disconnect()
+		c.sendHeld(device.peer, &wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("1")})
+		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)})
+		synctest.Wait()
+		c.Hold(false, false)
+		synctest.Wait()
+		c.wantAllExpired()
+	})
+}
