@@ -191,6 +191,31 @@ func TestReleaseOvertakesBlockedPublish(t *testing.T) {
 	})
 }
 
+// A DISCONNECT with an expiry interval of 0 ends the session, even if flow control has blocked a
+// publish of the client.
+func TestSessionEndOvertakesBlockedPublish(t *testing.T) {
+	for name, filters := range map[string][]string{"empty": nil, "subscribed": {"t", "$share/g/t"}} {
+		inCluster(t, name, blocking(), func(c *cluster) {
+			client := c.login(c.a, "client", mqtt5(60))
+			for _, filter := range filters {
+				client.subscribe(1, filter)
+			}
+			client.publish(fullTopic, "fits")
+			synctest.Wait()
+			client.send(&wire.Publish{Topic: fullTopic, QoS: 2, ID: 1})
+			pass(time.Second)
+			client.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Properties: new(wire.Properties).Set(wire.SessionExpiry)})
+			pass(time.Second)
+			if left := c.Broker.Noted(""); len(left) > 0 {
+				c.t.Errorf("the notes %q remain", left)
+			}
+			if want[*wire.Connack](c.begin(nil, "client", mqtt5(60))).Present {
+				c.t.Error("the session is present")
+			}
+		})
+	}
+}
+
 // A non-persistent session must end if its subscription with QoS 1 or 2 may have lost messages.
 func TestNonPersistentSessionAcrossChangeOfMaster(t *testing.T) {
 	for name, change := range masterChanges {

@@ -73,12 +73,13 @@ func (c *connection) expireIncompleteSession() error {
 }
 
 // awaitLog waits until all changes to a persistent session are committed, so that they survive a
-// failover.
+// failover. A Forget without notes takes no log entry, and completes after the earlier changes. On
+// an edge, After would also wait for a PUBLISH that flow control blocks.
 func (c *connection) awaitLog() error {
 	if !c.persistent {
 		return nil
 	}
-	return c.awaitResult(c.bc.After)
+	return c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, nil, done) })
 }
 
 // deleteRefusedNotes deletes the notes of a refused subscription. Otherwise the client's next
