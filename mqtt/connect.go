@@ -205,6 +205,7 @@ func (c *connection) resume(p *wire.Connect) error {
 		}
 		refused, failed = refused || broker.KindOf(err) == broker.KindSecurity, failed || mayRetryDeletion(err)
 	}
+	c.markOrphaned(old)
 	if c.cleanStart && failed && !stored { // the session stays marked as expired, so the sweeper repeats the deletion
 		notes = slices.DeleteFunc(notes, func(n string) bool { return strings.HasPrefix(n, disconnectedNote) })
 	}

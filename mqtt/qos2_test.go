@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -182,6 +183,31 @@ func TestReleasedMessageStillQueued(t *testing.T) {
 			t.Errorf("received %v over %d connections, want [0 2]", got, connections)
 		}
 	}
+}
+
+// TestExchangeOfEndedSubscriptionCompletes checks that PUBCOMP deletes the note of a QoS 2 exchange
+// that has outlived its subscription.
+func TestExchangeOfEndedSubscriptionCompletes(t *testing.T) {
+	inCluster(t, "master", broker.Config{}, func(c *cluster) {
+		p := c.login(nil, "device", mqtt5(60))
+		p.subscribe(2, "t")
+		sender := c.login(nil, "sender")
+		sender.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("1")})
+		sender.wantAck(wire.TypePubrec)
+		id := p.receive("t", "1").ID
+		p.send(&wire.Ack{Kind: wire.TypePubrec, ID: id})
+		p.wantAck(wire.TypePubrel)
+		p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"t"}})
+		want[*wire.Suback](p)
+		p.disconnect()
+		p = c.login(nil, "device", mqtt5(60))
+		p.send(&wire.Ack{Kind: wire.TypePubcomp, ID: p.wantAck(wire.TypePubrel)})
+		p.sync()
+		synctest.Wait()
+		if notes := c.Broker.Noted(sentNote)["device"]; len(notes) > 0 {
+			c.t.Errorf("the notes %q remain, so every later connection repeats the PUBREL", notes)
+		}
+	})
 }
 
 // TestReconnectBeforeReleaseIsLogged checks that a client gets its PUBREL even if it reconnects

@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -309,7 +310,7 @@ func (c *connection) markRemoved(s *subscription) error {
 	var released []*outbound
 	c.mu.Lock()
 	for at, p := range c.mu.window.released {
-		if p.maybeQueued && s.firstID != 0 && at.id-at.id%rangeSize == s.firstID {
+		if p.maybeQueued && s.mayHold(at) {
 			released = append(released, p)
 		}
 	}
@@ -324,6 +325,19 @@ func (c *connection) markRemoved(s *subscription) error {
 		}
 	}
 	return err
+}
+
+// markOrphaned calls markDequeued for each released QoS 2 message whose subscription has ended. subs
+// are the subscriptions of the session, including those that the broker has refused to resume.
+func (c *connection) markOrphaned(subs []*subscription) {
+	c.mu.Lock()
+	released := slices.Collect(maps.Values(c.mu.window.released))
+	c.mu.Unlock()
+	for _, p := range released {
+		if !slices.ContainsFunc(subs, func(s *subscription) bool { return s.mayHold(p.pos) }) {
+			c.markDequeued(p)
+		}
+	}
 }
 
 // markDequeued records that a released message has left its queue, and deletes its note if PUBCOMP
