@@ -54,7 +54,7 @@ func (s *subscription) positionOf(queue, seq uint64) position {
 
 // mayHold reports whether the message at a position may be in the subscription's queue.
 func (s *subscription) mayHold(at position) bool {
-	return s.firstID != 0 && at.id-at.id%rangeSize == s.firstID
+	return !s.live() && s.firstID != 0 && at.id-at.id%rangeSize == s.firstID
 }
 
 // reserveRange assigns a range of packet identifiers to a subscription that needs one.

@@ -59,6 +59,28 @@ func TestPublishInSessionResumedWithoutExpiry(t *testing.T) {
 	})
 }
 
+// An interrupted UNSUBSCRIBE may leave a subscription without its queue. A connection with an expiry
+// interval of 0 creates no new queue, and must still complete the subscription's QoS 2 exchange.
+func TestExchangeWithoutQueueInSessionResumedWithoutExpiry(t *testing.T) {
+	afterEachBatch(t, "unsubscribe", broker.Config{}, func(c *cluster, interrupt func(*peer)) {
+		p := c.login(nil, "device", mqtt5(60))
+		p.subscribe(2, "t")
+		sender := c.login(nil, "sender")
+		sender.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("1")})
+		sender.wantAck(wire.TypePubrec)
+		p.ack(wire.TypePubrec, p.receive("t", "1").ID)
+		p.wantAck(wire.TypePubrel)
+		interrupt(c.sendHeld(p, &wire.Unsubscribe{ID: 9, Filters: []string{"t"}}))
+		p = c.login(nil, "device", mqtt5(0))
+		p.ack(wire.TypePubcomp, p.wantAck(wire.TypePubrel))
+		p.sync()
+		synctest.Wait()
+		if notes := c.Broker.Noted(sentNote)["device"]; len(notes) > 0 {
+			c.t.Errorf("the notes %q remain", notes)
+		}
+	})
+}
+
 // A confirmed UNSUBSCRIBE survives a failover, also in a session that was resumed with an expiry
 // interval of 0.
 func TestUnsubscribeInSessionResumedWithoutExpiry(t *testing.T) {
