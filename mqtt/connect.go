@@ -205,6 +205,7 @@ func (c *connection) resume(p *wire.Connect) error {
 		}
 		refused, failed = refused || broker.KindOf(err) == broker.KindSecurity, failed || mayRetryDeletion(err)
 	}
+	c.markOrphaned(old)
 	if c.cleanStart && failed && !stored { // the session stays marked as expired, so the sweeper repeats the deletion
 		notes = slices.DeleteFunc(notes, func(n string) bool { return strings.HasPrefix(n, disconnectedNote) })
 	}
@@ -286,6 +287,7 @@ func (c *connection) markExpired(notes []string) ([]string, error) {
 // deleteSession deletes the subscriptions and notes of the session. If the deletion fails part of
 // the way, the notes stay, so that the sweeper finds the session and removes the remainder.
 func (c *connection) deleteSession() {
+	_ = c.awaitLog() // Notes does not wait for the note of a QoS 2 message that is in flight
 	notes, err := c.bc.Notes(c.clientID)
 	if err != nil {
 		return

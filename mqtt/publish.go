@@ -107,6 +107,9 @@ func (c *connection) send(p *wire.Publish, done func(error)) error {
 	if old == note && !c.persistent {
 		return c.answerInOrder(done, nil)
 	}
+	if err := c.expireIncompleteSession(); err != nil {
+		return err
+	}
 	if c.received == nil {
 		c.received = make(map[uint16]string)
 	}
@@ -230,7 +233,7 @@ func (c *connection) release(id uint16) {
 	}
 	note := c.received[id]
 	delete(c.received, id)
-	if c.persistent {
+	if c.resumable() {
 		c.bc.Forget(c.clientID, []string{note}, done)
 		return
 	}

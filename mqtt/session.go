@@ -53,8 +53,13 @@ func (c *connection) storeSubscription(s *subscription) error {
 	return nil
 }
 
+// resumable reports whether the client's next connection may find the session. Only request handlers
+// may call it.
+func (c *connection) resumable() bool { return c.persistent || c.resumedTransient }
+
 // expireIncompleteSession marks a session that was resumed with an expiry interval of 0 as expired.
-// Such a session stores no new subscription, so after a failover it must not count as present.
+// Such a session stores no new subscription and no new inbound QoS 2 exchange, so after a failover it
+// must not count as present.
 func (c *connection) expireIncompleteSession() error {
 	if !c.resumedTransient {
 		return nil
@@ -68,12 +73,13 @@ func (c *connection) expireIncompleteSession() error {
 }
 
 // awaitLog waits until all changes to a persistent session are committed, so that they survive a
-// failover.
+// failover. A Forget without notes takes no log entry, and completes after the earlier changes. On
+// an edge, After would also wait for a PUBLISH that flow control blocks.
 func (c *connection) awaitLog() error {
 	if !c.persistent {
 		return nil
 	}
-	return c.awaitResult(c.bc.After)
+	return c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, nil, done) })
 }
 
 // deleteRefusedNotes deletes the notes of a refused subscription. Otherwise the client's next
