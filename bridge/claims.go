@@ -99,10 +99,26 @@ func (f *flow) serves(info *wire.ConsumerInfo, d message.Destination) bool {
 // releaseClaims passes the matching consumers of this flow to the next claimants. mu must not be
 // held.
 func (f *flow) releaseClaims(match func(*wire.ConsumerInfo) bool) {
-	for _, next := range f.near.claims.release(f, match) {
+	notifyClaimants(f.near.claims.release(f, match))
+}
+
+// releaseUnlisted releases the claims for durable subscribers that the target's latest list has
+// removed. No advisory may follow for such a deletion. mu must not be held.
+func (f *flow) releaseUnlisted() {
+	f.mu.Lock()
+	next := f.near.claims.release(f, f.mu.demands.unlisted)
+	f.mu.Unlock()
+	notifyClaimants(next)
+}
+
+// notifyClaimants makes each claimant serve its consumer.
+func notifyClaimants(all []claimant) {
+	for _, next := range all {
 		next.f.mu.Lock()
-		next.f.mu.demands.add(next.info)
-		next.f.applyChanges()
+		if !next.f.mu.demands.unlisted(next.info) {
+			next.f.mu.demands.add(next.info)
+			next.f.applyChanges()
+		}
 		next.f.mu.Unlock()
 	}
 }

@@ -107,6 +107,11 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 	t.markComplete()
 }
 
+// unlisted reports whether info describes a subscriber from an earlier list that has since been removed.
+func (t *table) unlisted(info *wire.ConsumerInfo) bool {
+	return isListed(info) && t.subscribers[subscriberOf(info)] == nil
+}
+
 // joinTopics merges the entries of a broker's subscription list, which has one entry for each topic
 // of a subscriber. The result has one entry for each subscriber, with a comma-separated list of
 // topics.

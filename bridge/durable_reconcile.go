@@ -61,6 +61,7 @@ func (n *Near) subscriptions() (all []*wire.ConsumerInfo) {
 // onDurableList applies the remote broker's list of durable subscriptions. The first list usually
 // arrives before the flow starts.
 func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
+	defer f.releaseUnlisted()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.haveList = true
@@ -78,6 +79,7 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 // change. A remote ActiveMQ broker is not asked again, because it sends the list only once.
 func (f *flow) refresh() {
 	if f.inward {
+		defer f.releaseUnlisted()
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		f.reconcile()
