@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -152,15 +153,19 @@ func (r *Run) histories(fn func(*history.History)) {
 }
 
 // message sends one message. With Plan.Repeat it sends every tenth message twice, to exercise
-// duplicate detection.
+// duplicate detection. The extra copy also requests a receipt, because a send without one can
+// overtake earlier sends during a planned transfer.
 func (p *producerConn) message(a *request) error {
 	var b []byte
 	seq := a.keys[0].Seq
 	if p.r.plan.Repeat && seq%10 == 0 {
-		b = p.frame(b, a, 0)
+		b = p.frame(b, a, 0, "receipt", extraReceipt+strconv.Itoa(seq))
 	}
 	return p.write(p.frame(b, a, 0, "receipt", p.await(seq, a)))
 }
+
+// extraReceipt is the prefix of the receipt id of an extra copy. The copy takes no slot in the window.
+const extraReceipt = "extra"
 
 // errAbandoned closes a connection that has an open transaction.
 var errAbandoned = errors.New("abandoned")
@@ -272,6 +277,9 @@ func (p *producerConn) receipts() {
 			}
 		}
 		id := f.Headers["receipt-id"]
+		if strings.HasPrefix(id, extraReceipt) {
+			continue
+		}
 		p.mu.Lock()
 		a := p.pending[id]
 		delete(p.pending, id)
