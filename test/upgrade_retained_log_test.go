@@ -14,7 +14,6 @@ import (
 
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/store"
 )
 
 // TestUpgradeRetainedLog checks that a cluster retains log segments only when no node of an earlier
@@ -76,14 +75,14 @@ func (b *bursts) wantRefused(n *proc.Node, binary string) {
 	}
 }
 
-// dataSums returns the checksums of the log segments, retained segments and tables of a stopped node.
-// It leaves out the index's metadata, which Pebble rewrites whenever it opens the index.
+// dataSums returns the checksums of the log segments and retained segments of a stopped node.
+// It leaves out the index's metadata and tables, which Pebble may rewrite when it opens the index.
 func (b *bursts) dataSums(n *proc.Node) map[string][sha256.Size]byte {
 	b.t.Helper()
 	sums := map[string][sha256.Size]byte{}
 	for _, part := range []string{storedir.Log, storedir.State} {
 		b.must(filepath.WalkDir(filepath.Join(storeOf(n), part), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || filepath.Ext(path) != ".wal" && !store.Lasts(d.Name()) {
+			if err != nil || filepath.Ext(path) != ".wal" && filepath.Ext(path) != ".seg" {
 				return err
 			}
 			data, err := os.ReadFile(path)
