@@ -103,7 +103,7 @@ func (f *flow) releaseClaims(match func(*wire.ConsumerInfo) bool) {
 }
 
 // releaseUnlisted releases the claims for durable subscribers that the target's latest list has
-// removed. No advisory may follow for such a deletion. mu must not be held.
+// removed. The flow may never receive an advisory for them. mu must not be held.
 func (f *flow) releaseUnlisted() {
 	f.mu.Lock()
 	next := f.near.claims.release(f, f.mu.demands.unlisted)

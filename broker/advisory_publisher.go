@@ -185,8 +185,8 @@ func (a *advisor) replay(s *Subscription) {
 // newReplayDone returns the channel on which Subscribe waits until the advisories of existing
 // objects are replayed, or nil if Subscribe need not wait. There are three reasons for the wait. A
 // Java client sends only to temporary destinations that an advisory has announced. Applications
-// query the client's list of queues right after connecting. A later replay would announce an object
-// that was created after Subscribe returned a second time.
+// query the client's list of queues right after connecting. Without the wait, an object that is
+// created right after Subscribe could be announced twice.
 func (a *advisor) newReplayDone(s *Subscription) chan struct{} {
 	if !s.advised.replayed() {
 		return nil
