@@ -50,7 +50,7 @@ func (a *attachment) handleReport(l *loop, r report) {
 	}
 	a.known, a.target, a.loggedAt = true, r.LastIndex, link.Now()
 	for _, first := range l.n.wal.Files() {
-		if first <= min(a.from+1, a.target) { // the slave has this file and needs at most its tail
+		if first <= min(a.from, a.target)+1 { // the slave has this file and needs at most its tail
 			l.n.slave.Info(fmt.Sprintf("Slave skipping download of: log/%016x.log", uint64(first)))
 		}
 	}
