@@ -1,6 +1,7 @@
 package defects
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 
@@ -46,7 +47,8 @@ func corruptionIsRepaired(s *fixture) {
 	s.wantContents(m, "/queue/08.after", numbered(5)...)
 }
 
-// flipBit flips one bit in the middle of the data in the first log segment.
+// flipBit flips one bit of a record in the middle of the first log segment. It skips the padding
+// between records, which is shorter than eight bytes and has no checksum.
 func (s *fixture) flipBit(dir string) {
 	s.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.wal"))
@@ -60,6 +62,13 @@ func (s *fixture) flipBit(dir string) {
 	for end > 0 && b[end-1] == 0 {
 		end--
 	}
-	b[end/2] ^= 1
-	s.must(os.WriteFile(files[0], b, 0o600))
+	for at := end / 2; at < end/2+8; at++ {
+		b[at] ^= 1
+		s.must(os.WriteFile(files[0], b, 0o600))
+		if _, err := wal.Verify(vfs.Default, dir); errors.Is(err, wal.ErrCorrupt) {
+			return
+		}
+		b[at] ^= 1
+	}
+	s.Fatalf("no checksum covers the eight bytes at offset %d of %s", end/2, files[0])
 }

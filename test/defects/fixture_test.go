@@ -78,8 +78,9 @@ func (s *fixture) resetOnFailure(c *proc.Cluster) {
 	})
 }
 
-// waitHealthy starts or resumes all nodes, waits until every node has the whole log, and returns
-// the master.
+// waitHealthy starts or resumes all nodes, waits until every node has caught up, and returns the
+// master. The target is the end of the master's log when its term is first seen, because a slave
+// under load almost always lags behind the current end.
 func (s *fixture) waitHealthy(c *proc.Cluster) *proc.Node {
 	s.Helper()
 	for _, n := range c.Nodes {
@@ -90,14 +91,18 @@ func (s *fixture) waitHealthy(c *proc.Cluster) *proc.Node {
 		}
 	}
 	m := s.master(c)
-	s.until("every node is a voter and has the whole log", func() bool {
+	var target console.Status
+	s.until("every node is a voter and has caught up", func() bool {
 		st, err := s.status(m)
 		if err == nil && st.Role != console.Master {
 			m = s.master(c)
 			return false
 		}
+		if err == nil && st.Term != target.Term {
+			target = st
+		}
 		return err == nil && s.allInTerm(c, st.Term) && !slices.ContainsFunc(st.Members, func(o console.Member) bool {
-			return !o.Up || o.Learning || o.Vacant || o.Lag > 0
+			return !o.Up || o.Learning || o.Vacant || o.Position < target.Position
 		})
 	})
 	return m

@@ -29,11 +29,10 @@ func longestIsNotLatest(s *fixture) {
 	p.send("/queue/01", "before")
 	cut, err := net.Partition([]int{index(c, tail)}, others(c, tail))
 	s.must(err)
-	s.until("the master has an uncommitted tail", func() bool {
+	// The loop does not pause, because the master soon notices the partition and closes the connection.
+	for st := s.waitStatus(tail); st.Position <= st.Committed+40; st = s.waitStatus(tail) {
 		p.post("SEND", "tail", "destination", "/queue/01", "persistent", "true")
-		st := s.waitStatus(tail)
-		return st.Position > st.Committed+40
-	})
+	}
 	s.kill(tail)
 	second := s.master(c)
 	s.connect(second).send("/queue/01", "1", "2", "3")
