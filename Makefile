@@ -59,7 +59,7 @@ unit: ## run the package tests with the race detector
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
 	export $(as_built); \
 	nice -n 19 $(GO) test -vet=off -count=1 -timeout 60m ./test/sim & sim=$$!; \
-	$(GO) test -vet=off -count=1 -p 1 -timeout 60m $$($(GO) list ./test/... | grep -v /test/sim$$); e2e=$$?; \
+	./scripts/summarize.sh $(GO) test -vet=off -count=1 -p 1 -timeout 60m $$($(GO) list ./test/... | grep -v /test/sim$$); e2e=$$?; \
 	wait $$sim && exit $$e2e
 
 lint: lint-go lint-static lint-other ## run lint-go, lint-static and lint-other
