@@ -133,3 +133,15 @@ func joining(conf *pb.ConfState) ID {
 	}
 	return 0
 }
+
+// awaitedVersion returns the first version of the seat table whose change this node has not
+// completed. A node completes a joint change when it leaves the joint configuration.
+func (l *loop) awaitedVersion() uint64 {
+	switch {
+	case l.table == nil:
+		return 1
+	case len(l.conf.GetVotersOutgoing()) > 0:
+		return l.table.Version
+	}
+	return l.table.Version + 1
+}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,6 +50,33 @@ func TestWipedAfterRenaming(t *testing.T) {
 		lost.start()
 		c.eventually("the wiped node is a voter again", func() bool { return lost.node.Status().Role == Follower })
 		c.converge()
+	})
+}
+
+// The leader leaves a joint configuration before its followers do. Once it reports no joining and
+// no outdated member, the followers can elect a leader without it.
+func TestLeaderLostAfterReplacement(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		lost := others(c, l)[0]
+		for _, h := range others(c, l) {
+			c.net.Delay(l.name, h.name, 60*time.Millisecond, 60*time.Millisecond) // longer than the polling interval
+		}
+		lost.kill(0)
+		lost.wipe()
+		lost.start()
+		c.eventually("the replacement is complete", func() bool {
+			st := l.node.Status()
+			return c.isVoter(lost) && st.Joining == 0 && !slices.ContainsFunc(st.Peers, func(p PeerStatus) bool { return p.Up && p.Outdated })
+		})
+		for _, h := range others(c, l) {
+			if joining := h.node.Status().Joining; joining != 0 {
+				t.Errorf("%s is still adding %s", h.name, idText(joining))
+			}
+		}
+		l.kill(0)
+		if _, err := c.leader().put(c.batch()); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

@@ -33,6 +33,7 @@ type report struct {
 	Edge          Edge       // see SetEdge
 	Settings      string     // see Config.Settings
 	Preference    Preference // see SetPreference
+	Awaited       uint64     // see awaitedVersion; 0 if the node does not report it
 }
 
 // spaceUnknown is the Disk.Room of a node that does not report its free space.
@@ -60,7 +61,7 @@ func (r *report) encode() []byte {
 	}
 	b = appendText(appendBool(b, r.Settled), r.Serving)
 	b = appendText(appendEdge(b, r.Edge), r.Settings)
-	return binary.AppendUvarint(b, uint64(r.Preference))
+	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(r.Preference)), r.Awaited)
 }
 
 func decodeReport(p []byte) (report, error) {
@@ -108,6 +109,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.b) > 0 {
 		r.Preference = d.preference()
 	}
+	if len(d.b) > 0 {
+		r.Awaited = d.uvarint()
+	}
 	if d.bad {
 		return report{}, errReport
 	}
@@ -121,6 +125,7 @@ func (l *loop) report() {
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
+		Awaited: l.awaitedVersion(),
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()

@@ -94,6 +94,10 @@ type PeerStatus struct {
 	Settings  string // see Config.Settings; empty for earlier versions, and until the first report on this connection
 	Edge      Edge   // see SetEdge; zero for earlier versions, and until the first report on this connection
 
+	// Outdated is true if the peer has not yet completed a membership change that this node has
+	// completed. Until then, the peer needs a majority of the old voters for an election.
+	Outdated bool
+
 	Preference Preference // see SetPreference; NotPreferred until the first report on this connection
 }
 
@@ -107,6 +111,7 @@ type view struct {
 	commit, applied wal.Index
 	table           *seat.Table
 	joining         ID
+	awaited         uint64 // see awaitedVersion
 	founded         bool
 	alone, held     bool
 	chosen, yielded bool
@@ -143,7 +148,9 @@ func (n *Node) Status() Status {
 		s.Role, s.Leader, s.Unfit = Follower, 0, s.Failed.Error()
 	}
 	for pid, q := range n.mu.peers {
-		s.Peers = append(s.Peers, q.status(pid))
+		p := q.status(pid)
+		p.Outdated = q.report.Awaited != 0 && q.report.Awaited < v.awaited
+		s.Peers = append(s.Peers, p)
 	}
 	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return cmp.Compare(a.ID, b.ID) })
 	if n.mesh != nil {
@@ -276,6 +283,7 @@ func (n *Node) failure() error {
 func (l *loop) publish() {
 	n := l.n
 	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waitingToGrow(), held: l.held, chosen: l.chosen, yielded: l.yielded, succeeded: l.fenced(), resizing: l.resizeReason, behind: l.behindReason()}
+	v.awaited = l.awaitedVersion()
 	for _, id := range l.conf.GetLearners() {
 		v.learners = append(v.learners, ID(id))
 	}
