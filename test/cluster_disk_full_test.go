@@ -158,6 +158,16 @@ func waitComplete(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	}
 }
 
+// transferLeadership moves the master role to the node to, and waits until that node accepts clients.
+func transferLeadership(ctx context.Context, t *testing.T, from, to *proc.Node) {
+	t.Helper()
+	wantMasterAfter(ctx, t, to, func() {
+		if out, err := quorate(ctx, "cluster", "transfer", to.Link, "--data", from.Dir); err != nil {
+			t.Fatalf("cluster transfer: %v\n%s", err, out)
+		}
+	})
+}
+
 // TestDiskFull fills the disk of one node, once as a slave and once as the master. The other nodes
 // must continue with all confirmed messages. The node must rejoin after space is freed and it is
 // restarted.
@@ -170,13 +180,11 @@ func TestDiskFull(t *testing.T) {
 			smallDisk(t, small, 96)
 			filler := filepath.Join(small.Dir, "filler")
 			c.Start()
-			master := c.Master(ctx)
-			for (master == small) != (role == "master") {
-				mark := logMarks(c.Others(master))
-				if out, err := quorate(ctx, "cluster", "transfer", "--data", master.Dir); err != nil {
-					t.Fatalf("cluster transfer: %v\n%s", err, out)
-				}
-				master = waitPromoted(ctx, t, mark)
+			waitAllReady(ctx, t, c)
+			if master := c.Master(ctx); role == "master" && master != small {
+				transferLeadership(ctx, t, master, small)
+			} else if role == "slave" && master == small {
+				transferLeadership(ctx, t, master, c.Nodes[1])
 			}
 			if err := send(c.Master(ctx).Stomp, "/queue/a", 0, 2000, 1024); err != nil {
 				t.Fatal(err)
