@@ -51,16 +51,16 @@ func TestThreeHistories(t *testing.T) {
 		start(i)
 	}
 	for _, i := range []int{0, 2} {
-		output := ""
-		for !strings.Contains(output, peers[1]) {
+		// The status also names a node that is still starting, so the name alone does not show the conflict.
+		conflict := regexp.MustCompile(fmt.Sprintf(`%s.* each have their own messages.* This node has %d messages`, regexp.QuoteMeta(peers[1]), 10*(i+1)))
+		var output string
+		eventually(ctx, t, "the status reports the conflict", func() error {
 			output, _ = quorate(ctx, "status", "--data", data(i)) // the socket may not exist yet
-			if ctx.Err() != nil {
-				t.Fatalf("the status does not mention the other nodes: %s", output)
+			if !conflict.MatchString(output) {
+				return fmt.Errorf("want %q in %s", conflict, output)
 			}
-		}
-		if want := fmt.Sprintf("This node has %d messages", 10*(i+1)); !strings.Contains(output, want) {
-			t.Errorf("want %q in %s", want, output)
-		}
+			return nil
+		})
 		if err := runSuggestedCommands(ctx, output); err != nil {
 			t.Fatal(err)
 		}
