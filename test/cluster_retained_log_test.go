@@ -185,7 +185,8 @@ func (b *bursts) sendWithoutRetention(nodes ...*proc.Node) {
 
 func (b *bursts) retained(n *proc.Node) int64 {
 	b.t.Helper()
-	st, err := n.Status(b.ctx)
+	// Node.Status waits for only one second, which may not suffice while all nodes write a generation.
+	st, err := console.NewClient(filepath.Join(n.Dir, "quorate.sock")).Status(b.ctx)
 	b.must(err)
 	return st.Store.RetainedLogBytes
 }
