@@ -200,7 +200,7 @@ func TestPauseMaster(t *testing.T) {
 		for range rounds(shortOrLong(2, 3)) {
 			waitConfirmed(ctx, t, run, 300)
 			master := c.Master(ctx) // on a busy machine, not always the node that was promoted last
-			paused := time.Now()
+			paused, serving := time.Now(), master.Log.Mark()
 			marks := map[*proc.Node]int{}
 			for _, n := range c.Others(master) {
 				marks[n] = n.Log.Mark()
@@ -216,6 +216,10 @@ func TestPauseMaster(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.Attached(ctx, master, mark)
+			// Another goroutine closes the client port. Until then, Cluster.Master can return this node.
+			if _, err := master.Log.Wait(ctx, serving, "Master stopped"); err != nil {
+				t.Fatalf("the old master: %v", err)
+			}
 		}
 		drainAndCheck(ctx, t, run)
 		reportGaps(t, "SIGSTOP", gaps)
