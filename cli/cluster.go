@@ -345,8 +345,11 @@ func requestTransfer(ctx context.Context, clients []*console.Client, to string) 
 	i := slices.IndexFunc(answers, func(s console.Status) bool { return s.Role == console.Master })
 	if i < 0 {
 		master := answers[0].Master
-		if master == "" {
+		switch master {
+		case "":
 			return result, errors.New("cannot transfer leadership: there is no master")
+		case answers[0].Node:
+			return result, fmt.Errorf("cannot transfer leadership: %s is not serving as the master: %s", master, answers[0].Reason)
 		}
 		return result, fmt.Errorf("%s is not the master: run this command on the machine of %s", answers[0].Node, master)
 	}
