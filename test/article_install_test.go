@@ -146,10 +146,8 @@ func TestArticleAsWritten(t *testing.T) {
 		n.task("start", "--wait", "0s")
 	}
 	const elector, store = "leveldb.replicated.MasterElector", "leveldb.replicated.MasterLevelDBStore"
-	serves := func(n *installation) string {
-		return "Master started: tcp://" + regexp.QuoteMeta(n.host.IP) + `:\d+ | ` + elector
-	}
-	master, slaves := waitElected(ctx, t, nodes, serves)
+	master, slaves := waitElected(ctx, t, nodes)
+	master.waitForLog(0, "Master started: tcp://"+regexp.QuoteMeta(master.host.IP)+`:\d+ | `+elector)
 	const id = `[0-9a-f-]{16,36}`
 	master.waitForLog(0, "Slave has connected: "+id+" | "+store, "Slave has now caught up: "+id+" | "+store)
 	for _, slave := range slaves {
@@ -161,8 +159,8 @@ func TestArticleAsWritten(t *testing.T) {
 	}
 
 	master.task("stop")
-	next, rest := waitElected(ctx, t, slaves, serves)
-	// An interrupted promotion has no connector to stop.
+	next, rest := waitElected(ctx, t, slaves)
+	next.waitForLog(0, "Master started: tcp://"+regexp.QuoteMeta(next.host.IP)+`:\d+ | `+elector)
 	next.waitForLog(0, "Connector openwire started | broker.TransportConnector")
 	next.waitForLog(0, "Slave has now caught up: "+id+" | "+store)
 	from := len(next.log())
@@ -175,16 +173,15 @@ func TestArticleAsWritten(t *testing.T) {
 	next.waitForLog(from, few, few, few)
 }
 
-// waitElected waits until one of the nodes is the master. It returns the master and the other
-// nodes.
-func waitElected(ctx context.Context, t *testing.T, nodes []*installation, serves func(*installation) string) (master *installation, others []*installation) {
+// waitElected waits until one of the nodes accepts clients. It returns that node and the other
+// nodes. The line "Master started" is not sufficient, because a promotion can be interrupted.
+func waitElected(ctx context.Context, t *testing.T, nodes []*installation) (master *installation, others []*installation) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		for i, n := range nodes {
-			message, _, _ := strings.Cut(serves(n), " | ")
-			if regexp.MustCompile(message).MatchString(n.log()) {
+			if log := n.log(); strings.LastIndex(log, "Connector openwire started") > strings.LastIndex(log, "Demoted to slave") {
 				return n, append(append(others, nodes[:i]...), nodes[i+1:]...)
 			}
 		}

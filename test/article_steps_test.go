@@ -75,7 +75,7 @@ func TestArticle(t *testing.T) {
 	wait(master, at, "Slave started")
 	wait(master, at, "Slave requested: ")
 	wait(master, at, "Attached")
-	if line := master.Log.Find(at, ".index/"); line != "" {
+	if line := master.Log.Find(at, "Slave requested: MANIFEST"); line != "" {
 		t.Errorf("a whole snapshot was fetched where the log suffices: %s", line)
 	}
 

@@ -89,7 +89,7 @@ func (n *Node) Start() error {
 	if os.Getenv("QUORATE_ECHO") != "" {
 		echo = prefixed{n.Name}
 	}
-	done := make(chan struct{})
+	done, logRead := make(chan struct{}), make(chan struct{})
 	started := make(chan error, 1)
 	go func() {
 		// Pdeathsig fires when the forking thread exits, so keep the thread for the life of the
@@ -103,6 +103,7 @@ func (n *Node) Start() error {
 		}
 		err = cmd.Wait()
 		w.Close()
+		<-logRead // a log mark that is taken after the exit must follow the last line
 		n.mu.Lock()
 		n.err = err
 		onExit := n.Fell
@@ -115,7 +116,10 @@ func (n *Node) Start() error {
 		}
 		close(done)
 	}()
-	go n.Log.read(r, echo)
+	go func(log *Lines) {
+		defer close(logRead)
+		log.read(r, echo)
+	}(n.Log)
 	if err := <-started; err != nil {
 		w.Close()
 		return err
