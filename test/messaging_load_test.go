@@ -37,7 +37,7 @@ func TestMessagingUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	early.Close()
+	early.Leave(ctx) // the subscriptions acknowledge automatically, so they must end before the first send
 	runs := map[string]*load.Run{}
 	ordered := map[string]bool{}
 	begin := func(name string, inOrder bool, change func(p *load.Plan)) {
