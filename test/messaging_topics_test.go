@@ -8,7 +8,7 @@ var topicRules = []rule{
 		<policyEntry topic="retro.count"><subscriptionRecoveryPolicy><fixedCountSubscriptionRecoveryPolicy maximumSize="5"/></subscriptionRecoveryPolicy></policyEntry>
 		<policyEntry topic="retro.last" alwaysRetroactive="true"><subscriptionRecoveryPolicy><lastImageSubscriptionRecoveryPolicy/></subscriptionRecoveryPolicy></policyEntry>`},
 	{name: "a slow subscriber loses the oldest messages beyond its limit", before: evicted,
-		policy: `<policyEntry topic="slow.limit"><pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit="10"/></pendingMessageLimitStrategy></policyEntry>`},
+		policy: `<policyEntry topic="slow.limit" advisoryForDiscardingMessages="true"><pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit="10"/></pendingMessageLimitStrategy></policyEntry>`},
 	{name: "a slow subscriber without a limit loses nothing", before: notEvicted,
 		policy: `<policyEntry topic="slow.spill" memoryLimit="64kb"/>`},
 	{name: "a slow consumer is disconnected, and another gets its messages", before: aborted,
@@ -56,10 +56,14 @@ func evicted(s *fixture) func(*fixture) {
 	const topic = "/topic/slow.limit"
 	round := func(s *fixture, prefix string) {
 		c := s.connect()
+		discarded := c.subscribe("/topic/ActiveMQ.Advisory.MessageDiscarded.Topic.slow.limit")
 		slow := c.subscribe(topic, "activemq.prefetchSize", "1")
 		fast := c.subscribe(topic)
 		c.fill(topic, numbered(prefix, 0, 100), nil)
 		s.equal("fast", fast.take(100), numbered(prefix, 0, 100))
+		// The broker discards asynchronously. An earlier acknowledgement would let it deliver a message
+		// that is beyond the limit.
+		discarded.peek(100 - 11)
 		s.equal("slow", slow.take(11), append([]string{prefix + "0"}, numbered(prefix, 90, 100)...))
 		slow.wantNoMessages()
 	}
