@@ -98,12 +98,12 @@ func repeatedMessage(s *fixture) func(*fixture) {
 	}
 }
 
-// managedJobs browses and removes scheduled messages. It selects only those due in a week, because
-// other rules schedule messages too.
+// managedJobs browses and removes scheduled messages. It selects only those due in 400 days, because
+// other rules schedule messages too. The message of the calendar rule is due within a year.
 func managedJobs(s *fixture) func(*fixture) {
-	const queue, week = "/queue/later.much", 7 * 24 * time.Hour
+	const queue, delay = "/queue/later.much", 400 * 24 * time.Hour
 	at := func(d time.Duration) string { return strconv.FormatInt(time.Now().Add(d).UnixMilli(), 10) }
-	about := []string{"destination", "/topic/ActiveMQ.Scheduler.Management", "ACTION_START_TIME", at(week - time.Hour), "ACTION_END_TIME", at(week + time.Hour)}
+	about := []string{"destination", "/topic/ActiveMQ.Scheduler.Management", "ACTION_START_TIME", at(delay - time.Hour), "ACTION_END_TIME", at(delay + time.Hour)}
 	manage := func(c *client, headers ...string) {
 		c.do("SEND", "", append(slices.Clone(about), headers...)...)
 	}
@@ -114,7 +114,7 @@ func managedJobs(s *fixture) func(*fixture) {
 	}
 	c := s.connect()
 	for i, body := range []string{"a", "b", "c"} {
-		c.send(queue, body, delayHeaders(week+time.Duration(i)*time.Minute)...)
+		c.send(queue, body, delayHeaders(delay+time.Duration(i)*time.Minute)...)
 	}
 	s.equal("jobs", bodies(browse(c, 3)), []string{"a", "b", "c"})
 	return func(s *fixture) {
