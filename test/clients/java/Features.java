@@ -255,7 +255,7 @@ public class Features {
 
     static void failingListener() throws Exception {
         send(queue("listener"), "1", "2");
-        Connection c = connect("jms.redeliveryPolicy.initialRedeliveryDelay=10");
+        Connection c = connect("jms.redeliveryPolicy.initialRedeliveryDelay=0");
         Session s = c.createSession(false, Session.AUTO_ACKNOWLEDGE);
         BlockingQueue<String> heard = new LinkedBlockingQueue<>();
         s.createConsumer(queue("listener")).setMessageListener(m -> {
