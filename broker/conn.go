@@ -73,6 +73,8 @@ type connection struct {
 	producerSet producerSet
 	lastSub     atomic.Uint64 // number of the last subscription
 
+	ending sync.Mutex // held by endSubscriptions; locked before mu
+
 	mu struct {
 		sync.Mutex
 		closed bool
@@ -145,15 +147,13 @@ func (c *Conn) Close() {
 		return
 	}
 	c.mu.closed = true
-	subs, txs, temps := c.mu.subs, c.mu.txs, c.mu.temps
-	c.mu.subs, c.mu.txs, c.mu.temps = nil, nil, nil
+	txs, temps := c.mu.txs, c.mu.temps
+	c.mu.txs, c.mu.temps = nil, nil
 	c.mu.Unlock()
 	for tx := range txs {
 		tx.abandon()
 	}
-	for s := range subs {
-		s.endWithConn()
-	}
+	c.endSubscriptions()
 	for d := range temps {
 		c.endTempWithConn(d)
 	}
@@ -173,11 +173,22 @@ func (c *Conn) Leave() {
 		c.edge.leave()
 		return
 	}
-	for _, s := range c.subscriptions() {
-		disown(c, &c.mu.subs, s)
+	c.endSubscriptions()
+	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
+}
+
+// endSubscriptions ends all subscriptions of the connection. Close and Leave may call it
+// concurrently. The later call waits for the earlier one, because both then release the client id.
+func (c *Conn) endSubscriptions() {
+	c.ending.Lock()
+	defer c.ending.Unlock()
+	c.mu.Lock()
+	subs := c.mu.subs
+	c.mu.subs = nil
+	c.mu.Unlock()
+	for s := range subs {
 		s.endWithConn()
 	}
-	c.ReleaseClientID() // last, so that the next connection with this client id finds the durable subscriptions inactive
 }
 
 // ReleaseClientID lets another connection use the client id. The caller has closed its subscriptions.

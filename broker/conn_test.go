@@ -2,6 +2,8 @@ package broker
 
 import (
 	"fmt"
+	"runtime"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -117,20 +119,61 @@ func TestReconnectDuringLeave(t *testing.T) {
 		return err
 	}
 	var removed atomic.Bool
+	var first *client
 	back := make(chan error, 1)
 	r = newRig(t, func(c *Config) {
 		c.Observe = func(e Event) {
 			if e.Kind == ConsumerRemoved && removed.CompareAndSwap(false, true) {
-				back <- subscribe()
+				go func() { back <- subscribe() }()
+				await(t, first.closed) // the new connection is taking over
 			}
 		}
 	})
-	first := r.connect("c")
+	first = r.connect("c")
 	for _, name := range names {
 		first.subscribe(Spec{Destination: topicNamed("t"), DurableName: name})
 	}
 	first.c.Leave()
 	if err := await(t, back); err != nil {
 		t.Error(err)
+	}
+}
+
+// A protocol may call Leave and Close concurrently. When either returns, the client can reconnect and
+// resume every durable subscription.
+func TestConcurrentLeaveAndClose(t *testing.T) {
+	closing := make(chan struct{}, 1)
+	r := newRig(t, func(c *Config) {
+		c.Observe = func(e Event) {
+			if e.Kind == ConsumerRemoved {
+				select {
+				case closing <- struct{}{}:
+				default:
+				}
+				runtime.Gosched()
+			}
+		}
+	})
+	const subscriptions = 20
+	for round := range 20 {
+		c := r.connect("c")
+		for i := range subscriptions {
+			c.subscribe(Spec{Destination: topicNamed("t"), DurableName: strconv.Itoa(i)})
+		}
+		first, second := c.c.Close, c.c.Leave
+		if round%2 == 1 {
+			first, second = second, first
+		}
+		var running sync.WaitGroup
+		running.Go(first)
+		await(t, closing)
+		second()
+		next := r.connect("c")
+		for i := range subscriptions {
+			next.subscribe(Spec{Destination: topicNamed("t"), DurableName: strconv.Itoa(i)})
+		}
+		running.Wait()
+		next.c.Close()
+		await(t, closing)
 	}
 }
