@@ -23,6 +23,7 @@ type conversation interface {
 // A client is one connection of a scenario.
 type client struct {
 	conversation
+	node   string
 	socket *socket
 	seen   transcript // everything from the broker except messages
 }
@@ -97,7 +98,7 @@ func (r *run) connect(name string, c *call) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	cl := &client{}
+	cl := &client{node: c.node()}
 	if c.options["tls"] != "" {
 		secure := tls.Client(conn, r.fixtures.clientTLS(c.options))
 		if err := secure.HandshakeContext(r.ctx); err != nil {

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/quorate/quorate/console/api"
 )
 
 // quiet is how long a step waits to check that nothing happens. A slow machine cannot make such a
@@ -308,11 +310,20 @@ func (r *run) none(c *call) error {
 
 func (r *run) settle(c *call, accept bool) error { return r.subs[c.arg(0)].last.settle(r.ctx, accept) }
 
-// disconnect closes a connection in the orderly way of its protocol.
+// disconnect closes a connection in the orderly way of its protocol, and waits until the broker has
+// released its client id. The AMQP and MQTT clients do not wait for the broker.
 func (r *run) disconnect(c *call) error {
 	leaving := r.clients[c.arg(0)]
 	leaving.close()
 	leaving.socket.Close()
 	delete(r.clients, c.arg(0))
-	return nil
+	address := leaving.socket.LocalAddr().String()
+	return r.poll(func() error {
+		var open api.List[api.Connection]
+		err := r.nodes[leaving.node].admin.Ask(r.ctx, http.MethodGet, "/api/v1/connections", nil, &open)
+		if slices.ContainsFunc(open.Items, func(c api.Connection) bool { return c.Address == address }) {
+			return fmt.Errorf("the broker still lists the connection from %s", address)
+		}
+		return err
+	})
 }
