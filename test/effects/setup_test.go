@@ -16,6 +16,7 @@ type setup struct {
 	broker  element
 	scheme  string // scheme of the connector under test; if empty, the protocol's scheme
 	options string // URI options of that connector
+	bridges string // attributes of the connector for bridges
 	flags   []string
 	files   map[string]string
 	process bool // the node runs as a separate process
@@ -108,6 +109,8 @@ func parse(lines []string) (setups []*setup, steps []string) {
 			current().scheme = rest
 		case "options":
 			current().options = rest
+		case "bridges":
+			current().bridges = rest
 		case "flags":
 			current().flags = append(current().flags, strings.Fields(rest)...)
 		case "file":
@@ -124,7 +127,7 @@ func parse(lines []string) (setups []*setup, steps []string) {
 func (s *setup) write(dir, protocol string, expand func(string) string) (config.Sources, error) {
 	scheme := strings.Replace(cmp.Or(s.scheme, "*"), "*", strings.Replace(protocol, "openwire", "tcp", 1), 1)
 	s.broker.children[0].children[0].attributes += ` name="test" uri="` + strings.Replace(scheme, "tcp+ssl", "ssl", 1) + "://127.0.0.1:0?" + s.options + `"`
-	s.broker.add("transportConnectors/+transportConnector", `name="bridges" uri="tcp://127.0.0.1:0"`)
+	s.broker.add("transportConnectors/+transportConnector", `name="bridges" uri="tcp://127.0.0.1:0" `+s.bridges)
 	for name, value := range map[string]string{"brokerName": s.name, "dataDirectory": dir} {
 		if !strings.Contains(s.broker.attributes, name+"=") {
 			s.broker.add("broker", name+`="`+value+`"`)
