@@ -148,23 +148,26 @@ func idleConnections(ctx context.Context, t *testing.T, n *proc.Node) {
 			c.Close()
 		}
 	}()
-	for i := range count {
-		c, err := net.DialTimeout("tcp", n.Stomp, patience)
-		if err != nil {
-			t.Fatalf("connection %d: %v", i, err)
+	const batch = 500 // a connector closes the oldest of more than 1,000 pending logins
+	for first := 0; first < count; first += batch {
+		for i := first; i < first+batch; i++ {
+			c, err := net.DialTimeout("tcp", n.Stomp, patience)
+			if err != nil {
+				t.Fatalf("connection %d: %v", i, err)
+			}
+			conns = append(conns, c)
+			if _, err := c.Write([]byte("CONNECT\naccept-version:1.2\nhost:x\n\n\x00")); err != nil {
+				t.Fatalf("connection %d: %v", i, err)
+			}
 		}
-		conns = append(conns, c)
-		if _, err := c.Write([]byte("CONNECT\naccept-version:1.2\nhost:x\n\n\x00")); err != nil {
-			t.Fatalf("connection %d: %v", i, err)
-		}
-	}
-	for i, c := range conns {
-		b := make([]byte, 10)
-		if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Read(b); err != nil || !bytes.HasPrefix(b, []byte("CONNECTED")) {
-			t.Fatalf("connection %d: %q, %v", i, b, err)
+		for i, c := range conns[first:] {
+			b := make([]byte, 10)
+			if err := c.SetReadDeadline(time.Now().Add(patience)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := c.Read(b); err != nil || !bytes.HasPrefix(b, []byte("CONNECTED")) {
+				t.Fatalf("connection %d: %q, %v", first+i, b, err)
+			}
 		}
 	}
 	after, err := n.RSS()
