@@ -57,8 +57,8 @@ func TestDrill(t *testing.T) {
 	defer cancel()
 	c := proc.New(t, proc.Setup{Nodes: 3})
 	c.Start()
-	first := c.Master(ctx)
 	waitAllReady(ctx, t, c)
+	first := c.Master(ctx)
 	history := filepath.Join(t.TempDir(), "drills")
 	common := []string{"--history", history, "--max-gap", "30s", "--broker-url", "failover:(stomp://" + strings.Join(c.Addrs(), ",stomp://") + ")"}
 	for _, n := range c.Nodes {
@@ -69,8 +69,8 @@ func TestDrill(t *testing.T) {
 	if code != 0 || !s.OK || s.Fault != "transfer" || s.MasterBefore != first.Link || s.MasterAfter == first.Link || s.Confirmed != s.Sent || s.Sent < 100 {
 		t.Errorf("transfer drill: exit code %d, %+v", code, s)
 	}
-	second := c.Master(ctx)
 	waitAllReady(ctx, t, c)
+	second := c.Master(ctx)
 	s, code = runDrill(t, ctx, append(common, "--kill", second.Dir)...)
 	if code != 0 || !s.OK || s.Fault != "kill" || s.MasterBefore != second.Link || s.MasterAfter == second.Link || s.Confirmed != s.Sent || s.Gap <= 0 {
 		t.Errorf("kill drill: exit code %d, %+v", code, s)

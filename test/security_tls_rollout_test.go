@@ -46,7 +46,7 @@ func rollOutTLS(t *testing.T, setup proc.Setup, kinds []string) {
 		secure = append(secure, fmt.Sprintf("ssl://127.0.0.1:%d", ports[i]))
 	}
 	c.Start()
-	c.Master(ctx)
+	waitAllReady(ctx, t, c) // the master must keep its quorum when the first slave stops
 	plainFlow := startFlow(ctx, t, "plain", "failover:("+strings.Join(plain, ",")+")")
 	var traffic *load.Streams
 	if kinds != nil {
