@@ -56,16 +56,20 @@ func TestDeadPeer(t *testing.T) {
 
 // TestSlowReader leaves a connection's buffers full for several times the dead-peer timeout. A slow
 // but live client must stay connected.
+//
+// The timeout must exceed 1.3 s. Linux answers at most one window probe in 500 ms, so it ignores the
+// second probe. When the third probe is sent, a live peer briefly has two unanswered probes and has
+// been silent for 1.3 s. Later probes are all answered, and the fourth and fifth are 3.4 s apart.
 func TestSlowReader(t *testing.T) {
 	const size = 16 << 20
-	s := serve(t, Config{KeepAlive: 200 * time.Millisecond, Handler: func(_ context.Context, c net.Conn) {
+	s := serve(t, Config{KeepAlive: 2 * time.Second, Handler: func(_ context.Context, c net.Conn) {
 		c.(*Conn).Established()
 		if _, err := c.Write(make([]byte, size)); err != nil {
 			t.Error(err)
 		}
 	}})
 	c := dial(t, s)
-	time.Sleep(2 * time.Second) // the connection must survive this delay
+	time.Sleep(7 * time.Second) // the connection must survive this delay
 	if n, err := io.Copy(io.Discard, c); n != size || err != nil {
 		t.Errorf("received %d of %d bytes: %v", n, size, err)
 	}
