@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/replica"
 )
 
 // TestBrokenStore transfers leadership to a node whose store has failed. Its log works, so it can
@@ -21,8 +22,16 @@ func TestBrokenStore(t *testing.T) {
 	nodes, clients := runPeers(t, 3, World{})
 	old := awaitRole(t, clients, console.Master)
 	broken := awaitRole(t, clients, console.Slave)
+	term := nodes[old].Status().Term
 	nodes[broken].fail(errors.New("the index is broken"))
-	if _, err := clients[old].Transfer(t.Context(), broken); err != nil && nodes[old].Status().Role == console.Master { // on a busy machine, an election may have intervened
+	// The master refuses the transfer unless it has heard from the slave recently. Transfer also
+	// returns an error if the broken node has passed leadership back already.
+	var err error
+	if !poll(t, func() bool {
+		_, err = clients[old].Transfer(t.Context(), broken)
+		st := nodes[old].replica.Status()
+		return err == nil || st.Role != replica.Leader || st.Term != term
+	}) {
 		t.Fatal(err)
 	}
 	delete(clients, broken)
