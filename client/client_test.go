@@ -10,8 +10,13 @@ import (
 	"github.com/quorate/quorate/stomp/frame"
 )
 
+// loginTimeout replaces the default of one second. After a timeout, the client would abandon the
+// connection that the test's script uses.
+const loginTimeout = 2 * time.Minute
+
 func dial(t *testing.T, p *peer, o Options) (*Client, *socket) {
 	t.Helper()
+	o.DialTimeout = loginTimeout
 	type result struct {
 		c   *Client
 		err error
@@ -182,7 +187,7 @@ func TestDialReportsLoginFailure(t *testing.T) {
 		frame.NewReader(c).Read()
 		c.Write([]byte("ERROR\nmessage:User name [x] or password is invalid.\n\n\x00"))
 	}()
-	_, err := Dial(context.Background(), p.url(), Options{Login: "x"})
+	_, err := Dial(context.Background(), p.url(), Options{Login: "x", DialTimeout: loginTimeout})
 	if err == nil || !strings.Contains(err.Error(), "User name [x]") {
 		t.Fatal(err)
 	}
@@ -195,7 +200,7 @@ func TestHeartBeatTimeout(t *testing.T) {
 	done := make(chan error)
 	go func() {
 		var err error
-		c, err = Dial(context.Background(), p.url(), Options{HeartBeat: [2]time.Duration{-1, 20 * time.Millisecond}, Changed: func(e Event) {
+		c, err = Dial(context.Background(), p.url(), Options{DialTimeout: loginTimeout, HeartBeat: [2]time.Duration{-1, 20 * time.Millisecond}, Changed: func(e Event) {
 			if e.Err != nil {
 				lost <- e.Err
 			}
@@ -227,7 +232,7 @@ func TestPlainURLEndsWithItsConnection(t *testing.T) {
 	done := make(chan error)
 	go func() {
 		var err error
-		c, err = Dial(context.Background(), "stomp://"+p.l.Addr().String(), Options{})
+		c, err = Dial(context.Background(), "stomp://"+p.l.Addr().String(), Options{DialTimeout: loginTimeout})
 		done <- err
 	}()
 	w := p.accept()

@@ -56,7 +56,7 @@ func TestTimeout(t *testing.T) {
 		go func() { _, _ = out.(*net.TCPConn).ReadFrom(in) }()
 		_, _ = in.(*net.TCPConn).ReadFrom(out)
 	}()
-	c, err := client.Dial(t.Context(), "failover:(tcp://"+listener.Addr().String()+")?timeout=50", client.Options{DialTimeout: 20 * time.Second})
+	c, err := client.Dial(t.Context(), "failover:(tcp://"+listener.Addr().String()+")?timeout=50", client.Options{DialTimeout: 20 * time.Second, HeartBeat: [2]time.Duration{-1, -1}})
 	if err != nil {
 		t.Fatal(err)
 	}
