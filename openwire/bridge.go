@@ -26,7 +26,7 @@ func (c *connection) handleBrokerInfo(info *wire.BrokerInfo) {
 		return
 	}
 	if c.bc != nil {
-		c.sendDurables()
+		c.sendDurables(maxRefreshes)
 		return
 	}
 	c.bridge, c.duplex = cmp.Or(info.BrokerName, "?"), info.DuplexConnection

@@ -1,6 +1,7 @@
 package openwire
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/properties"
+	"github.com/quorate/quorate/store"
 )
 
 // With syncDurableSubs, a remote broker requests the list of this broker's durable subscriptions to
@@ -75,14 +77,46 @@ func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo 
 	return list
 }
 
-// sendDurables sends the list of durable subscriptions if the remote broker has requested it.
-func (c *connection) sendDurables() {
+// maxRefreshes limits the lists that answer one repeated request.
+const maxRefreshes = 3
+
+// A demandSource returns the durable subscriptions and the other consumers of topics.
+type demandSource func() ([]store.Subscription, []broker.Spec)
+
+// sendCurrent calls send with the result of read, at most limit times, until the durable
+// subscriptions are unchanged after the call. An advisory can overtake a list that was read before
+// the change, and the receiver would then apply the outdated list last.
+func sendCurrent(limit int, read demandSource, send func([]store.Subscription, []broker.Spec)) {
+	var sent map[store.Subscription]bool
+	for range limit {
+		durables, consumers := read()
+		current := make(map[store.Subscription]bool, len(durables))
+		for _, s := range durables {
+			current[s] = true
+		}
+		if sent != nil && maps.Equal(current, sent) {
+			return
+		}
+		send(durables, consumers)
+		sent = current
+	}
+}
+
+// sendDurables sends the list of durable subscriptions if the remote broker has requested it. It
+// sends up to limit lists if the subscriptions change in the meantime.
+func (c *connection) sendDurables(limit int) {
 	topics, requested := parseDurablesRequest(c.networkProperties)
 	if !requested || c.agreed.Version < 12 {
 		return
 	}
+	sendCurrent(limit, c.bc.TopicDemand, func(durables []store.Subscription, consumers []broker.Spec) {
+		c.sendDurableList(topics, durables, consumers)
+	})
+}
+
+// sendDurableList sends the subscriptions that match the request.
+func (c *connection) sendDurableList(topics durablesRequest, durables []store.Subscription, consumers []broker.Spec) {
 	var list []*wire.ConsumerInfo
-	durables, consumers := c.bc.TopicDemand()
 	if topics.virtual {
 		consumers = append(consumers, c.bc.VirtualTopicDemand()...)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/store"
 )
 
 // A remote broker can request the durable subscriptions to specific topics.
@@ -82,4 +83,37 @@ func TestMessageForOneConsumer(t *testing.T) {
 	m = a.message("q", "for a foreign consumer")
 	m.TargetConsumerID = &wire.ConsumerID{ConnectionID: "b", SessionID: 1, Value: 10}
 	a.mustFail(m)
+}
+
+// A list is sent again if a durable subscription was created or deleted before the list was sent.
+func TestOutdatedListIsRepeated(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit       int
+		reads, want []string // each letter is a subscription
+	}{
+		"unchanged":     {3, []string{"ab", "ba"}, []string{"ab"}},
+		"empty":         {3, []string{"", ""}, []string{""}},
+		"deleted":       {3, []string{"ab", "a", "a"}, []string{"ab", "a"}},
+		"created":       {3, []string{"", "a", "a"}, []string{"", "a"}},
+		"always change": {3, []string{"a", "b", "c"}, []string{"a", "b", "c"}},
+		"login":         {1, []string{"a"}, []string{"a"}},
+	} {
+		var sent []string
+		sendCurrent(c.limit, func() (durables []store.Subscription, _ []broker.Spec) {
+			for _, letter := range c.reads[0] {
+				durables = append(durables, store.Subscription{Name: string(letter)})
+			}
+			c.reads = c.reads[1:]
+			return durables, nil
+		}, func(durables []store.Subscription, _ []broker.Spec) {
+			list := ""
+			for _, s := range durables {
+				list += s.Name
+			}
+			sent = append(sent, list)
+		})
+		if !slices.Equal(sent, c.want) {
+			t.Errorf("%s: sent %q, want %q", name, sent, c.want)
+		}
+	}
 }

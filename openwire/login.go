@@ -62,7 +62,7 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 		c.opt.Cluster.join(c)
 	}
 	c.logBridgeConnected()
-	c.sendDurables()
+	c.sendDurables(1) // ActiveMQ and quorate migrate expect one list
 	return nil
 }
 
