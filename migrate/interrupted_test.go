@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -86,6 +87,37 @@ func TestMergeOfDifferentOrders(t *testing.T) {
 		} else {
 			g.advance(leading)
 		}
+	}
+}
+
+// The old broker may deliver its only scheduled message to a new queue after the first survey.
+func TestJobBecomesDueAfterSurvey(t *testing.T) {
+	from, to, o := startBrokers(t)
+	from.send(text(queue("empty"), "0"))
+	from.drain("empty")
+	conn, ctx := from.client(""), testContext(t)
+	defer conn.disconnect()
+	from.send(text(queue("q"), "0", wire.Property{Name: propDelay, Value: int64(1000)}))
+	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: queue("q"), OperationType: wire.RemoveDestination}); err != nil {
+		t.Fatal(err)
+	}
+	waitDelivered := sync.OnceFunc(func() {
+		for q := (Queue{Name: "q"}); q.Messages == 0; {
+			if err := errors.Join(conn.countQueue(ctx, &q), sleep(ctx, 10*time.Millisecond)); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	o.Takes = func(destination string) bool {
+		if destination == "queue://empty" { // the survey has listed the queues
+			waitDelivered()
+		}
+		return true
+	}
+	move(t, o)
+	if got := to.drain("q"); !slices.Equal(got, numbers(1)) {
+		t.Errorf("%q arrived, want one message", got)
 	}
 }
 

@@ -189,7 +189,7 @@ func (m *mover) run(ctx context.Context) error {
 		return err
 	}
 	m.circular = map[string]bool{}
-	for {
+	for first := true; ; first = false {
 		// Recover the branches before every pass, because the prepare command of a killed run may
 		// have reached the broker late.
 		if err := m.recoverBranches(ctx); err != nil {
@@ -204,6 +204,7 @@ func (m *mover) run(ctx context.Context) error {
 		switch err := m.pass(ctx); {
 		case err != nil:
 			return err
+		case first: // no list of scheduled messages preceded the survey, so dueSoon proves nothing
 		case m.moved == 0 && m.dueSoon == 0 && dueSoon == 0:
 			return m.reportRemaining(ctx)
 		case m.moved == 0:
