@@ -57,13 +57,13 @@ func (n *node) start(t *testing.T) {
 	if n.Log != nil {
 		mark = n.Log.Mark()
 	}
-	n.cluster.Start()
 	if n.Lab {
 		// Bin entries expire and scheduled messages become due over time, so the current binary
 		// runs with its clock set to the time of the recording.
 		n.clock = time.Until(n.observations.Time)
-		ok(t, n.Clock(n.clock))
+		n.InitialClock = n.clock
 	}
+	n.cluster.Start()
 	must(n.Log.Wait(deadline(t), mark, "Clients are accepted"))(t)
 }
 

@@ -4,6 +4,7 @@ package lab
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"net"
 	"os"
@@ -35,7 +36,12 @@ func Open() (*World, error) {
 	if err != nil {
 		return nil, err
 	}
+	offset, err := time.ParseDuration(cmp.Or(os.Getenv(orders.Clock), "0"))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", orders.Clock, err)
+	}
 	w := &World{disk: disk}
+	w.clock.Set(offset)
 	socket := os.NewFile(orders.Socket, "orders")
 	conn, err := net.FileConn(socket)
 	if err != nil {

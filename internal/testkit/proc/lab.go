@@ -22,7 +22,7 @@ const commandTimeout = 30 * time.Second
 func (n *Node) Disk(mode string) error { return n.sendCommand("disk " + mode) }
 
 // Clock sets the offset of a lab node's wall clock from the real time. The offset may be negative.
-// Starting the node resets it to 0.
+// Starting the node resets it to InitialClock.
 func (n *Node) Clock(offset time.Duration) error { return n.sendCommand("clock " + offset.String()) }
 
 // PowerCut simulates a power cut on a lab node and waits for the process to exit. With an even seed

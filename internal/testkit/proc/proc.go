@@ -38,6 +38,8 @@ type Node struct {
 	Retain bool        // make a lab node retain log segments at any message rate
 	Fell   func(error) // called when the process exits unexpectedly; may be nil
 
+	InitialClock time.Duration // offset of a lab node's wall clock when the node starts
+
 	control controlConn // used by lab nodes only
 
 	mu            sync.Mutex
@@ -79,6 +81,7 @@ func (n *Node) Start() error {
 			return err
 		}
 		defer childEnd.Close()
+		cmd.Env = append(cmd.Env, orders.Clock+"="+n.InitialClock.String())
 		if n.Retain {
 			cmd.Env = append(cmd.Env, orders.Retain+"=1")
 		}
