@@ -144,7 +144,7 @@ func members(st replica.Status) []console.Member {
 			}
 			m.Up, m.Encrypted, m.Weight, m.Late = p.Up, p.Encrypted, p.Weight, p.Late.Milliseconds()
 			m.Position = uint64(max(p.LastIndex, p.Match))
-			m.Learning = m.Learning || st.Role == replica.Leader && p.Up && (p.Behind || p.Outdated)
+			m.Learning = m.Learning || p.Up && (p.Outdated || st.Role == replica.Leader && p.Behind)
 			if p.Up {
 				m.Role = memberRole(p.Role, id, st)
 			} else {

@@ -39,6 +39,7 @@ type loop struct {
 
 	electedAt      time.Duration     // link.Now() when this node became leader
 	confProposed   uint64            // lowest possible index of the last configuration change proposed in this term
+	confUnflushed  int               // applied configuration changes whose commit is not durable yet
 	confChanged    bool              // the configuration has changed since the last tick
 	refused        map[uint64]string // by node, the last logged reason for not adding it
 	resizeReason   string            // last logged reason why the voter count differs from the configuration

@@ -75,8 +75,22 @@ func (l *loop) configure(entries []*pb.Entry) map[uint64][]byte {
 		}
 		l.role = l.roleOf(l.rn.BasicStatus().RaftState)
 		l.reportDue = true
+		l.flushChange(l.confIndex)
 	}
 	return members
+}
+
+// flushChange makes the commit of the configuration change at index durable. Otherwise a power
+// failure could return this node to its previous configuration.
+func (l *loop) flushChange(index wal.Index) {
+	l.confUnflushed++
+	l.n.writer.push(writeTask{call: func() error {
+		if err := l.n.writer.flushCommit(index); err != nil {
+			return err
+		}
+		l.n.inbox.call(func(l *loop) { l.confUnflushed, l.reportDue = l.confUnflushed-1, true })
+		return nil
+	}})
 }
 
 // tableAfter returns the seat table after cc, and whether cc applies.
@@ -144,4 +158,13 @@ func (l *loop) awaitedVersion() uint64 {
 		return l.table.Version
 	}
 	return l.table.Version + 1
+}
+
+// durableAwaitedVersion is like awaitedVersion, but a change is complete only when its commit is
+// durable.
+func (l *loop) durableAwaitedVersion() uint64 {
+	if l.confUnflushed > 0 && l.table != nil {
+		return l.table.Version
+	}
+	return l.awaitedVersion()
 }

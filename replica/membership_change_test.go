@@ -54,30 +54,36 @@ func TestWipedAfterRenaming(t *testing.T) {
 }
 
 // The leader leaves a joint configuration before its followers do. Once it reports no joining and
-// no outdated member, the followers can elect a leader without it.
+// no outdated member, the followers can elect a leader without it, even after a power failure.
 func TestLeaderLostAfterReplacement(t *testing.T) {
-	withLeader(t, func(t *testing.T, c *cluster, l *host) {
-		lost := others(c, l)[0]
-		for _, h := range others(c, l) {
-			c.net.Delay(l.name, h.name, 60*time.Millisecond, 60*time.Millisecond) // longer than the polling interval
-		}
-		lost.kill(0)
-		lost.wipe()
-		lost.start()
-		c.eventually("the replacement is complete", func() bool {
-			st := l.node.Status()
-			return c.isVoter(lost) && st.Joining == 0 && !slices.ContainsFunc(st.Peers, func(p PeerStatus) bool { return p.Up && p.Outdated })
+	for name, powerFailure := range map[string]bool{"followers running": false, "power failure": true} {
+		t.Run(name, func(t *testing.T) {
+			withLeader(t, func(t *testing.T, c *cluster, l *host) {
+				followers := others(c, l)
+				for _, h := range followers {
+					c.net.Delay(l.name, h.name, 60*time.Millisecond, 60*time.Millisecond) // longer than the polling interval
+				}
+				lost := followers[0]
+				lost.kill(0)
+				lost.wipe()
+				lost.start()
+				c.eventually("the replacement is complete", func() bool {
+					st := l.node.Status()
+					return c.isVoter(lost) && st.Joining == 0 && !slices.ContainsFunc(st.Peers, func(p PeerStatus) bool { return p.Up && p.Outdated })
+				})
+				l.kill(0)
+				for _, h := range followers {
+					if powerFailure {
+						h.kill(0)
+						h.start()
+					}
+				}
+				if _, err := c.leader().put(c.batch()); err != nil {
+					t.Error(err)
+				}
+			})
 		})
-		for _, h := range others(c, l) {
-			if joining := h.node.Status().Joining; joining != 0 {
-				t.Errorf("%s is still adding %s", h.name, idText(joining))
-			}
-		}
-		l.kill(0)
-		if _, err := c.leader().put(c.batch()); err != nil {
-			t.Error(err)
-		}
-	})
+	}
 }
 
 // The cluster grows from three to five nodes through a rolling restart, and shrinks to three again.

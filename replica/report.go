@@ -33,7 +33,7 @@ type report struct {
 	Edge          Edge       // see SetEdge
 	Settings      string     // see Config.Settings
 	Preference    Preference // see SetPreference
-	Awaited       uint64     // see awaitedVersion; 0 if the node does not report it
+	Awaited       uint64     // see durableAwaitedVersion; 0 if the node does not report it
 }
 
 // spaceUnknown is the Disk.Room of a node that does not report its free space.
@@ -125,7 +125,7 @@ func (l *loop) report() {
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
-		Awaited: l.awaitedVersion(),
+		Awaited: l.durableAwaitedVersion(),
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()

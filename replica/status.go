@@ -95,7 +95,7 @@ type PeerStatus struct {
 	Edge      Edge   // see SetEdge; zero for earlier versions, and until the first report on this connection
 
 	// Outdated is true if the peer has not yet completed a membership change that this node has
-	// completed. Until then, the peer needs a majority of the old voters for an election.
+	// completed. After a replacement, an outdated peer still needs the old voters for an election.
 	Outdated bool
 
 	Preference Preference // see SetPreference; NotPreferred until the first report on this connection

@@ -187,6 +187,18 @@ func (w *writer) flush() error {
 	return nil
 }
 
+// flushCommit makes a commit index of at least index durable. The log must contain that entry.
+func (w *writer) flushCommit(index wal.Index) error {
+	if st := w.node.wal.State(); st.Commit < index {
+		st.Commit = index
+		if err := w.node.wal.Append(&st, nil); err != nil {
+			return err
+		}
+	}
+	w.dirty = true
+	return w.flush()
+}
+
 // runSingle runs a call or installs the snapshot of a message.
 func (w *writer) runSingle(t writeTask) error {
 	if t.call != nil {
