@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,16 +93,26 @@ func TestMergeOfDifferentOrders(t *testing.T) {
 
 // The old broker may deliver its only scheduled message to a new queue after the first survey.
 func TestJobBecomesDueAfterSurvey(t *testing.T) {
-	from, to, o := startBrokers(t)
+	var surveyed atomic.Bool
+	began := time.Now()
+	from := start(t, broker.Config{Name: "old", Now: func() time.Time {
+		if surveyed.Load() {
+			return time.Now()
+		}
+		return began // the job cannot become due yet
+	}})
+	to := start(t, broker.Config{Name: "new"})
+	o := Options{From: from.Broker, To: to.Broker}
 	from.send(text(queue("empty"), "0"))
 	from.drain("empty")
 	conn, ctx := from.client(""), testContext(t)
 	defer conn.disconnect()
-	from.send(text(queue("q"), "0", wire.Property{Name: propDelay, Value: int64(1000)}))
+	from.send(text(queue("q"), "0", wire.Property{Name: propDelay, Value: int64(50)}))
 	if err := conn.Ask(ctx, &wire.DestinationInfo{ConnectionID: conn.ID(), Destination: queue("q"), OperationType: wire.RemoveDestination}); err != nil {
 		t.Fatal(err)
 	}
 	waitDelivered := sync.OnceFunc(func() {
+		surveyed.Store(true)
 		for q := (Queue{Name: "q"}); q.Messages == 0; {
 			if err := errors.Join(conn.countQueue(ctx, &q), sleep(ctx, 10*time.Millisecond)); err != nil {
 				t.Error(err)
