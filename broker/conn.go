@@ -133,7 +133,8 @@ func (c *Conn) usable(op string) error {
 // of a returned message is raised to at least 1, but repeated connection losses do not raise it
 // further. Close also publishes the connection's Will, or starts its delay.
 //
-// Close does not block and may be called more than once. Requests in flight still complete.
+// Close does not wait for the log and may be called more than once. Requests in flight still
+// complete.
 func (c *Conn) Close() {
 	if c.edge != nil {
 		c.edge.close()

@@ -6,5 +6,5 @@ log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 "$@" 2>&1 | tee "$log" && exit 0
 echo "Summary of the failures:"
-grep -a -E -A4 --no-group-separator '^ *--- FAIL|^panic: ' "$log" | cut -c1-300
+grep -a -E -A4 --no-group-separator '^ *--- FAIL|^panic: |^fatal error: |\[(build|setup) failed\]$' "$log" | cut -c1-300
 exit 1
