@@ -51,7 +51,7 @@ type diskLosses struct {
 	rng      *rand.Rand
 	c        *proc.Cluster
 	lostDir  string   // holds the lost stores, by node and round
-	consumed []string // messages consumed in the previous round
+	consumed []string // messages consumed in earlier rounds
 }
 
 // round runs one loss and recovery on the cluster that the previous round left.
@@ -113,7 +113,7 @@ func (l *diskLosses) round(ctx context.Context, round int) {
 	if report.Complete {
 		l.Error("the report claims that nothing was lost")
 	}
-	l.consumed = append(left, "the last")
+	l.consumed = slices.Concat(l.consumed, left, []string{"the last"})
 	l.joinOthers(ctx, best, found, round)
 	waitComplete(ctx, l.T, l.c)
 }

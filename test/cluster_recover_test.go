@@ -177,7 +177,7 @@ func receiveAll(ctx context.Context, t *testing.T, from *proc.Node, n int) []str
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer client.Close()
+	defer client.Leave(ctx) // a close without DISCONNECT can overtake the automatic acknowledgement
 	if err := client.Do(ctx, "SEND", []byte("the last"), "destination", "/queue/recover", "persistent", "true"); err != nil {
 		t.Fatal(err)
 	}
