@@ -204,7 +204,9 @@ func (m *mover) run(ctx context.Context) error {
 		switch err := m.pass(ctx); {
 		case err != nil:
 			return err
-		case first: // no list of scheduled messages preceded the survey, so dueSoon proves nothing
+		case first:
+			// A second pass always follows, because a scheduled message may have been delivered to
+			// a new queue before the first pass listed the jobs.
 		case m.moved == 0 && m.dueSoon == 0 && dueSoon == 0:
 			return m.reportRemaining(ctx)
 		case m.moved == 0:

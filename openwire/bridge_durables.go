@@ -77,7 +77,7 @@ func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo 
 	return list
 }
 
-// maxRefreshes limits the lists that answer one repeated request.
+// maxRefreshes is the maximum number of lists that are sent for one request after the login.
 const maxRefreshes = 3
 
 // A demandSource returns the durable subscriptions and the other consumers of topics.

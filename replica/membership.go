@@ -148,7 +148,7 @@ func joining(conf *pb.ConfState) ID {
 	return 0
 }
 
-// awaitedVersion returns the first version of the seat table whose change this node has not
+// awaitedVersion returns the version of the first membership change that this node has not
 // completed. A node completes a joint change when it leaves the joint configuration.
 func (l *loop) awaitedVersion() uint64 {
 	switch {
