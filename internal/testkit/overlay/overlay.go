@@ -4,7 +4,8 @@
 //
 // A Patch is a small text replacement. It fails unless its text occurs exactly once, so an outdated
 // patch cannot go unnoticed. Simulation holds the patches that make the Go runtime deterministic.
-// Mutants holds the bugs that the simulation and the torture tests must find.
+// Mutants holds the bugs that the simulation and the torture tests must find. Race corrects the
+// runtime for the race detector.
 package overlay
 
 import (

@@ -12,8 +12,10 @@ func TestPatches(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Write(root, t.TempDir(), Simulation...); err != nil {
-		t.Error(err)
+	for _, patches := range [][]Patch{Simulation, Race} {
+		if _, err := Write(root, t.TempDir(), patches...); err != nil {
+			t.Error(err)
+		}
 	}
 	for _, m := range Mutants {
 		if _, err := Write(root, t.TempDir(), m.Patches...); err != nil {

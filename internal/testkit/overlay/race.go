@@ -1,0 +1,12 @@
+package overlay
+
+// Race corrects a fault of Go 1.26 that crashes the race detector in tests with virtual time.
+//
+// The runtime runs all timers of a synctest bubble in one context of the detector, which only one
+// thread may use at a time. But a goroutine that receives from an expired timer runs that timer on
+// its own thread, so two threads can use the context at once. With these patches, the timers of a
+// bubble use the context of the current processor, as all other timers do.
+var Race = []Patch{
+	{"go:runtime/time.go", "tsLocal = &bubble.timers\n", "tsLocal = &gp.m.p.ptr().timers\n"},
+	{"go:runtime/time.go", "gp.racectx = bubble.timers.raceCtx\n", "gp.racectx = gp.m.p.ptr().timers.raceCtx\n"},
+}
