@@ -56,11 +56,11 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestSeeds runs consecutive seeds for the duration in QUORATE_SIM (default 25s). If the variable
-// is "story", it runs only the first seed and logs the whole trace.
+// TestSeeds runs at least minSeeds consecutive seeds, and continues for the duration in QUORATE_SIM.
+// If the variable is "story", it runs only the first seed and logs the whole trace.
 func TestSeeds(t *testing.T) {
 	bin, first := build(t), seed.Of(t)
-	length := 25 * time.Second
+	var length time.Duration
 	switch s := os.Getenv("QUORATE_SIM"); s {
 	case "":
 	case "story":
@@ -87,31 +87,32 @@ func checkOutcome(t *testing.T, o *Outcome) {
 	}
 }
 
-// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
-// segments.
-const coverageSeeds = 60
+const (
+	// minSeeds makes the amount of testing independent of the machine's speed.
+	minSeeds = 12
+	// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
+	// segments.
+	coverageSeeds = 60
+)
 
-// run runs consecutive seeds on all processors. After the time limit, a seed starts only if no
-// snapshot with retained log segments has been installed yet. Running seeds always finish, however
-// busy the machine is.
-func run(t *testing.T, bin string, next uint64, length time.Duration) {
+// run runs consecutive seeds on all processors. After minSeeds and the time limit, a seed starts
+// only if no snapshot with retained log segments has been installed yet.
+func run(t *testing.T, bin string, first uint64, length time.Duration) {
 	began := time.Now()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	var seeds, confirmed, segments, snapshots uint64
+	var started, seeds, confirmed, segments, snapshots uint64
 	var simulated, cpu, lastReport time.Duration
-	more := func() bool {
+	next := func() (seed uint64, ok bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		return time.Since(began) < length || snapshots == 0 && seeds < coverageSeeds && !t.Failed()
+		seed = first + started
+		started++
+		return seed, started <= minSeeds || time.Since(began) < length || snapshots == 0 && seeds < coverageSeeds && !t.Failed()
 	}
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for more() {
-				mu.Lock()
-				seed := next
-				next++
-				mu.Unlock()
+			for seed, ok := next(); ok; seed, ok = next() {
 				o, err := Run(t.Context(), bin, seed, How{})
 				if err != nil {
 					t.Error(err)
