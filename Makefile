@@ -3,206 +3,255 @@ GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X github.com/quorate/quorate/cli.Version=$(VERSION)
 # The latest release. The Go API must stay compatible with it.
-LAST_RELEASE := 5d22405
+LAST_RELEASE := 82c30656
 
-# The build cache holds a package once for each set of compiler settings. Linters and tests without
-# the race detector use the settings of `build`, so that the dependencies are compiled only once.
-as_built = CGO_ENABLED=0 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
+# The build cache holds a package once for each set of compiler settings. All targets use these
+# settings, so that the dependencies are compiled only once, and once more for the race detector.
+export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
 # The CPU profile for profile-guided optimization. A profile makes Go compile every dependency again,
-# so `test` and `e2e` build without it. For the same reason it is not named default.pgo.
+# so the tests build without it. For the same reason it is not named default.pgo.
 PGO ?= cmd/quorate/cpu.pgo
-test e2e record-profile: export PGO = off
+test e2e torture-recovery record-profile: export PGO = off
+test-%: export PGO = off
+# Maven runs only briefly, so the JVM's optimizing compiler costs more time than it saves.
+export MAVEN_OPTS += -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
+# `lint` runs go vet. A cached result would hide an intermittent failure.
+gotest = $(GO) test -vet=off -count=1
 
 .DEFAULT_GOAL := help
+MAKEFLAGS += --no-print-directory
 
 ##@ Everyday work
-.PHONY: help build run test unit e2e lint lint-go lint-static lint-other lint-systems api fmt deps clean build-and-lint-go
+.PHONY: help help-all build run test test-all unit e2e lint fmt dist clean
 
-help: ## print this list
-	@awk -F':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help help-all: list = awk -F':.*\#\# ' '/^\#\#@ /{if (n++ && "$@" == "help") exit; printf "\n%s\n", substr($$0, 5)} \
+	/^[a-z0-9-]+:.*\#\# /{printf "  make %-20s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help:
+	@$(list)
 
 build: ## build the static binary bin/quorate
-	CGO_ENABLED=0 $(GO) build -trimpath -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
+	$(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
 	ln -sf quorate bin/activemq
 
 run: ## build and run a three-node cluster on loopback; Ctrl-C stops it
 	@test -e bin/quorate || echo "Building bin/quorate. The first build takes several minutes and prints little."
-	@$(MAKE) --no-print-directory build
+	@$(MAKE) build
 	./bin/quorate demo
 
-# deps and e2e mostly wait, so steps that need only the processor run alongside.
-test: ## install the test dependencies, and run lint, unit and e2e
-	@$(MAKE) --no-print-directory -j2 deps build-and-lint-go
-	@$(MAKE) --no-print-directory -j1 lint-other unit
-	@$(MAKE) --no-print-directory -j2 e2e lint-static
+# $(call stages,JOBS,TARGETS) runs JOBS targets at a time, continues after a failure, and prints a summary.
+stages = ./scripts/stage.sh .cache/$@ begin && \
+	$(MAKE) -k -j$(1) LOGS=.cache/$@ $(addprefix stage-,$(2)); \
+	./scripts/stage.sh .cache/$@ summary $(2)
+# -o keeps a stage from repeating the stages deps and build.
+stage-%:
+	@./scripts/stage.sh $(LOGS) run $* $(MAKE) $(addprefix -o ,$(filter-out $*,deps build)) $* $(modest.$*)
 
-build-and-lint-go: build
-	@$(MAKE) --no-print-directory lint-go
+# e2e mostly waits, so the stages that need only the processor run beside it, at a lower priority.
+test: ## install the test dependencies, lint, and run the tests (about ten minutes)
+	+@$(call stages,2,deps build e2e unit simulation lint)
+stage-e2e stage-unit stage-simulation stage-lint: stage-deps stage-build
+
+test-all: ## run every long suite at a modest size, or only those in SUITES
+	+@$(call stages,1,deps build $(SUITES))
 
 # Randomized tests use a fixed seed. Set QUORATE_SEED to try another.
-unit e2e: export QUORATE_SEED ?= 1
+unit e2e simulation: export QUORATE_SEED ?= 1
 
+# $(call packages,FIRST,FILTER) lists the packages that pass a filter. The slowest packages start first.
+packages = $(1) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | $(2))
 # cluster/zookeeper runs without the race detector, because the ZooKeeper client library
 # has a data race when it restores its watches after a reconnect (conn.go, lastZxid).
-# The detector needs a C compiler, which not every user can install.
-unit: race = $(if $(shell command -v cc),-race)
-# By default, the detector delays the exit of each test binary by one second.
+e2e_packages = -e /quorate/test -e /cluster/zookeeper$$
+
+# By default, the race detector delays the exit of each test binary by one second.
 unit: export GORACE ?= atexit_sleep_ms=10
-unit: ## run the package tests with the race detector
-	@test -n "$(race)" || echo "There is no C compiler, so the race detector is off."
-	./scripts/racetest.sh $(GO) test -vet=off $(race) -timeout 30m $$($(GO) list ./... | grep -v -e /quorate/test -e /cluster/zookeeper$$)
-	$(as_built) $(GO) test -vet=off -timeout 15m ./cluster/zookeeper
-	$(as_built) $(GO) -C bench test -vet=off .
+unit: PACKAGES ?= $(call packages,./node ./broker ./store,grep -v $(e2e_packages))
+unit: ## run the package tests with the race detector, or only those of PACKAGES
+	@if command -v cc >/dev/null; then race=$$($(GO) run ./internal/testkit/overlay/raceflags) || exit; CGO_ENABLED=1; \
+	else echo "deps: there is no C compiler, so the race detector is off"; fi; \
+	nice $(gotest) $$race -parallel 4 -timeout 30m $(PACKAGES)
 
-# The packages run one at a time, because a cluster that is starved of CPU holds spurious
-# elections. The simulation uses virtual time, so it runs alongside at the lowest priority.
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
-	export $(as_built); \
-	nice -n 19 $(GO) test -vet=off -count=1 -timeout 60m ./test/sim & sim=$$!; \
-	./scripts/summarize.sh $(GO) test -vet=off -count=1 -p 1 -timeout 60m $$($(GO) list ./test/... | grep -v /test/sim$$); e2e=$$?; \
-	wait $$sim && exit $$e2e
+	@$(gotest) -p 2 -parallel 4 -timeout 30m $(call packages,./test,grep $(e2e_packages) | grep -v /test/sim$$)
+	@$(GO) -C bench test -vet=off -count=1 .
 
-lint: lint-go lint-static lint-other ## run lint-go, lint-static and lint-other
+lint: ## run all linters, and check the compatibility of the Go API
+	@nice $(MAKE) -k lint-go lint-static lint-other
+
+fmt: ## format the Go code
+	gofmt -w $$(git ls-files '*.go')
+
+dist: ## build archives, .deb and .rpm for Linux on ARCHS (amd64 arm64), and archives for OTHERS (macOS, Windows)
+	VERSION=$(VERSION) ./scripts/dist.sh
+
+clean: ## remove bin, dist and .cache
+	rm -rf bin dist .cache
+
+help-all: ## list all targets: long suites, benchmarks and generated files
+	@$(list)
+
+##@ Parts of test and lint
+.PHONY: deps simulation lint-go lint-static lint-other lint-systems api
+
+deps: ## install the linters and the programs that `make test` uses (Debian)
+	./scripts/deps.sh
+
+simulation: ## simulate clusters in virtual time with a fixed number of seeds
+	nice $(gotest) -timeout 30m ./test/sim
 
 # go mod tidy also needs modules that no build uses. If it cannot fetch them, it prints
 # an error and no diff, and the check passes.
 lint-go: api lint-systems ## run gofmt, go mod tidy, go vet, api and lint-systems
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "these files need gofmt:"; echo "$$out"; exit 1; }
 	@for dir in . bench tools; do diff=$$($(GO) -C $$dir mod tidy -diff) || test -z "$$diff" || { echo "$$diff"; echo "$$dir/go.mod is not tidy: run go -C $$dir mod tidy"; exit 1; }; done
-	$(as_built) $(GO) vet ./...
-	$(as_built) $(GO) -C bench vet ./...
+	$(GO) vet ./...
+	$(GO) -C bench vet ./...
 
-lint-static: ## run staticcheck, at the lowest priority
-	$(as_built) nice -n 19 $(GO) tool -modfile=tools/go.mod staticcheck ./...
+lint-static: ## run staticcheck
+	$(GO) tool -modfile=tools/go.mod staticcheck ./...
 
 lint-other: ## lint and type-check new JavaScript, shell, Python and Java files
 	./scripts/lint.sh
 
 lint-systems: ## type-check the program for macOS and Windows
-	$(as_built) $(GO) -C tools run ./crosscheck ../cmd/quorate darwin/arm64 windows/amd64
+	$(GO) -C tools run ./crosscheck ../cmd/quorate darwin/arm64 windows/amd64
 
 api: ## check with apidiff that the Go API is compatible with the latest release
-	$(as_built) GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
-
-fmt: ## format the Go code
-	gofmt -w $$(git ls-files '*.go')
-
-deps: ## install the linters and the programs that the tests use (Debian)
-	./scripts/deps.sh
-
-clean: ## remove bin, dist and .cache
-	rm -rf bin dist .cache
+	GO=$(GO) ./scripts/api.sh $(LAST_RELEASE)
 
 ##@ Long tests
-.PHONY: test-e2e-long test-store test-replica test-sim test-mutants test-models test-combinations test-limits
-.PHONY: test-compat test-activemq test-consoles test-monitoring test-network test-article test-backup test-standby
-.PHONY: test-reload test-tls-rollout test-upgrade test-migration test-import test-packages fuzz torture torture-connections
-.PHONY: torture-disks torture-recovery torture-hours test-any-node test-failover
+long_suites := test-e2e-long test-store test-replica test-sim test-mutants test-reload test-models test-combinations \
+	test-any-node test-failover test-limits test-compat test-activemq test-consoles test-monitoring test-network \
+	test-article test-backup test-standby test-tls-rollout test-upgrade test-migration test-import test-packages \
+	fuzz torture torture-connections torture-disks torture-recovery
+SUITES ?= $(long_suites)
+.PHONY: $(long_suites) torture-hours
+
+# The sizes in test-all.
+modest.test-replica        = SEARCH=10
+modest.test-sim            = SIM_TIME=1m
+modest.test-reload         = RELOADS=20
+modest.test-combinations   = TIME=1m
+modest.test-any-node       = TIME=1m
+modest.test-failover       = KILLS=3 RESTARTS=1
+modest.test-network        = NETWORK_TIME=1m RATE=1000
+modest.test-article        = KILLS=3
+modest.test-backup         = MESSAGES=200000
+modest.test-standby        = LINE_TIME=30s
+modest.test-migration      = MESSAGES=10000
+modest.fuzz                = FUZZTIME=2000x
+modest.torture             = TORTURE_TIME=1m
+modest.torture-connections = TORTURE_TIME=1m
+modest.torture-disks       = TORTURE_TIME=1m
+modest.torture-recovery    = ROUNDS=2
 
 test-e2e-long: build ## run e2e with more rounds of faults, and repeat every messaging test with ZooKeeper
-	QUORATE_E2E=long $(GO) test -count=1 -p 1 -timeout 60m ./test/...
+	QUORATE_E2E=long $(gotest) -p 1 -timeout 60m ./test/...
 
 test-store: ## run the randomized and large store tests (several minutes)
-	QUORATE_STORE_TESTS=1 $(GO) test -count=1 -timeout 60m ./store
+	QUORATE_STORE_TESTS=1 $(gotest) -timeout 60m ./store
 
 SEARCH ?= 200
 test-replica: ## run each randomized replication test with SEARCH (200) seeds
-	QUORATE_SEARCH=$(SEARCH) $(GO) test -count=1 -timeout 60m ./replica
+	QUORATE_SEARCH=$(SEARCH) $(gotest) -timeout 60m ./replica
 
 SIM_TIME ?= 10m
 test-sim: ## simulate clusters in virtual time for SIM_TIME (10m); SEED=n prints the full trace of one run
-	QUORATE_SIM=$(if $(SEED),story QUORATE_SEED=$(SEED),$(SIM_TIME)) $(GO) test -count=1 -timeout 0 -run TestSeeds -v ./test/sim
+	QUORATE_SIM=$(if $(SEED),story QUORATE_SEED=$(SEED),$(SIM_TIME)) $(gotest) -timeout 0 -run TestSeeds -v ./test/sim
 
 MUTANT_TIME ?= 10m
 test-mutants: ## plant bugs one at a time; the simulation must find each within MUTANT_TIME (10m)
-	QUORATE_MUTANTS=$(MUTANT_TIME) MUTANT=$(MUTANT) $(GO) test -count=1 -timeout 0 -run TestMutants -v ./test/sim
+	QUORATE_MUTANTS=$(MUTANT_TIME) MUTANT=$(MUTANT) $(gotest) -timeout 0 -run TestMutants -v ./test/sim
 
 RELOADS ?= 100
 test-reload: ## reload a cluster's configuration RELOADS times under load, with failovers in between
-	QUORATE_RELOADS=$(RELOADS) $(GO) test -count=1 -timeout 30m -run TestReloadsUnderLoad -v ./node
+	QUORATE_RELOADS=$(RELOADS) $(gotest) -timeout 30m -run TestReloadsUnderLoad -v ./node
 
 test-models: ## check the bootstrap, election, lease and resume models and their mutants with Spin
 	./scripts/model.sh
 
 # Options: SEED=n, BINARY=path, ACTIVEMQ=version, SCENARIO='text', SHRINK=n (the number of failures to shrink)
 test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature combinations for TIME (10m); see docs/dev/combinations.md
-	QUORATE_SEED=$(SEED) QUORATE_BINARY=$(abspath $(or $(BINARY),bin/quorate)) $(GO) test -count=1 -timeout 0 -v ./test/combinations \
+	QUORATE_SEED=$(SEED) QUORATE_BINARY=$(abspath $(or $(BINARY),bin/quorate)) $(gotest) -timeout 0 -v ./test/combinations \
 		-time $(or $(TIME),10m) -shrink $(or $(SHRINK),5) $(if $(ACTIVEMQ),-activemq) $(if $(SCENARIO),-scenario '$(SCENARIO)')
 
 test-any-node: build ## run the protocol tests, JORAM and TIME (3m) of combinations through a slave
-	QUORATE_RANDOM_EDGES=1 $(GO) test -count=1 -timeout 30m -run TestEdgesRandom ./broker
-	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m ./stomp ./openwire ./amqp ./mqtt
-	QUORATE_EDGE=1 $(GO) test -count=1 -timeout 30m -run 'TestJMSConformance$$|TestJMSFeatures$$|TestMessaging$$' -v ./test
-	QUORATE_EDGE=1 $(MAKE) --no-print-directory test-combinations TIME=$(or $(TIME),3m)
+	QUORATE_RANDOM_EDGES=1 $(gotest) -timeout 30m -run TestEdgesRandom ./broker
+	QUORATE_EDGE=1 $(gotest) -timeout 30m ./stomp ./openwire ./amqp ./mqtt
+	QUORATE_EDGE=1 $(gotest) -timeout 30m -run 'TestJMSConformance$$|TestJMSFeatures$$|TestMessaging$$' -v ./test
+	QUORATE_EDGE=1 $(MAKE) test-combinations TIME=$(or $(TIME),3m)
 
 test-failover: deps build ## with clients on every node, kill the master KILLS (20) times; restart all nodes behind HAProxy RESTARTS (3) times
 	./scripts/mqtt.sh >/dev/null
-	QUORATE_FAILOVER_KILLS=$(KILLS) QUORATE_FAILOVER_RESTARTS=$(or $(RESTARTS),3) $(GO) test -count=1 -timeout 0 -run 'TestAnyNode(Kills|Restarts)' -v ./test
+	QUORATE_FAILOVER_KILLS=$(KILLS) QUORATE_FAILOVER_RESTARTS=$(or $(RESTARTS),3) $(gotest) -timeout 0 -run 'TestAnyNode(Kills|Restarts)' -v ./test
 
 test-limits: build ## check the refusal at each limit; measure how time and memory grow with the input
-	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(GO) test -count=1 -timeout 60m -v ./test/limits
+	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(gotest) -timeout 60m -v ./test/limits
 
 # CLIENTS defaults to 5.15.3, 5.19.12 and 6.4.0; the results are printed as a table for each
 # protocol version. The target also tests the resource adapter and ActiveMQ-CPP (if installed),
 # and compares behaviour with a real ActiveMQ.
 test-compat: build ## test ActiveMQ client versions (CLIENTS), AMQP and MQTT clients, and every console page
-	QUORATE_COMPAT="$(or $(CLIENTS),all)" $(GO) test -count=1 -timeout 120m -run 'Compatibility$$|TestBesideActiveMQ|TestAMQPClients|TestMQTTClients|TestQpid' -v ./test
-	QUORATE_PAGES=1 $(GO) test -count=1 -timeout 20m -run TestPages -v ./console/web ./test
+	-./scripts/debian.sh tshark
+	$(gotest) -run TestWireshark -v ./openwire/wire
+	QUORATE_COMPAT="$(or $(CLIENTS),all)" $(gotest) -timeout 120m -run 'Compatibility$$|TestBesideActiveMQ|TestAMQPClients|TestMQTTClients|TestQpid' -v ./test
+	QUORATE_PAGES=1 $(gotest) -timeout 20m -run TestPages -v ./console/web ./test
 
 test-activemq: build ## compare behaviour with a real ActiveMQ; docs/differences.md must list each difference
-	QUORATE_BESIDE=1 $(GO) test -count=1 -timeout 20m -v ./test/beside
+	QUORATE_BESIDE=1 $(gotest) -timeout 20m -v ./test/beside
 
 CONSOLES ?= 5.15.16
 test-consoles: build ## compare the refusals on port 8161 with stock ActiveMQ versions (CONSOLES)
-	QUORATE_CONSOLES=$$(./scripts/consoles.sh $(CONSOLES)) $(GO) test -count=1 -timeout 30m -v ./test/consoles
+	QUORATE_CONSOLES=$$(./scripts/consoles.sh $(CONSOLES)) $(gotest) -timeout 30m -v ./test/consoles
 
 # The target uses a real Prometheus, a real Kubernetes API server, Zabbix, Telegraf, Datadog's check and JMX clients.
 test-monitoring: build ## test the files in deploy/monitoring, JMX clients and the Helm chart
 	tools=$$(./scripts/monitors.sh) && \
 	$$tools/promtool test rules deploy/monitoring/alerts_test.yml && \
 	$$tools/helm lint --strict deploy/helm/quorate && \
-	QUORATE_MONITORS=$$tools $(GO) test -count=1 -timeout 30m -run 'TestPrometheus$$|TestChart|TestProxies$$|TestJMXClient$$|TestZabbix$$|TestDatadog$$' -v ./test && \
+	QUORATE_MONITORS=$$tools $(gotest) -timeout 30m -run 'TestPrometheus$$|TestChart|TestProxies$$|TestJMXClient$$|TestZabbix$$|TestDatadog$$' -v ./test && \
 	QUORATE_BINARY=$(CURDIR)/bin/quorate $(GO) -C test/monitors test -count=1 .
 
 # The cluster has NODES (3) nodes and forwards RATE (4000) messages per second.
 NETWORK_TIME ?= 10m
 test-network: build ## bridge a cluster to ActiveMQ for NETWORK_TIME (10m) while both are killed repeatedly
-	QUORATE_NETWORK=$(NETWORK_TIME) QUORATE_NETWORK_NODES=$(NODES) QUORATE_NETWORK_RATE=$(RATE) $(GO) test -count=1 -timeout 0 -run 'TestNetwork$$|TestNetworkReplay|TestLongNetwork' -v ./test
+	QUORATE_NETWORK=$(NETWORK_TIME) QUORATE_NETWORK_NODES=$(NODES) QUORATE_NETWORK_RATE=$(RATE) $(gotest) -timeout 0 -run 'TestNetwork$$|TestNetworkReplay|TestLongNetwork' -v ./test
 
 # The clients are Java programs, and a bridge leads to ActiveMQ. The test accounts for every message.
 KILLS ?= 20
 test-article: deps build ## kill the master of a ZooKeeper cluster KILLS (20) times under load (needs root)
-	QUORATE_ARTICLE=$(KILLS) $(GO) test -count=1 -timeout 0 -run TestArticleAccounting -v ./test
+	QUORATE_ARTICLE=$(KILLS) $(gotest) -timeout 0 -run TestArticleAccounting -v ./test
 
 test-backup: build ## back up MESSAGES (10000000) of SIZE (500) bytes under load, then restore and compare
-	QUORATE_BACKUP=$(or $(MESSAGES),10000000) QUORATE_BACKUP_SIZE=$(or $(SIZE),500) $(GO) test -count=1 -timeout 0 -run TestBackupUnderLoad -v ./test
+	QUORATE_BACKUP=$(or $(MESSAGES),10000000) QUORATE_BACKUP_SIZE=$(or $(SIZE),500) $(gotest) -timeout 0 -run TestBackupUnderLoad -v ./test
 
 LINE_TIME ?= 60m
 test-standby: build ## disconnect a standby site for LINE_TIME (60m) under load; then catch up, fail over and fail back
-	QUORATE_LINE=$(LINE_TIME) $(GO) test -count=1 -timeout 0 -run TestBrokenLine -v ./test
+	QUORATE_LINE=$(LINE_TIME) $(gotest) -timeout 0 -run TestBrokenLine -v ./test
 
 test-tls-rollout: build ## enable authentication and TLS node by node under load
-	QUORATE_PROTECTION=1 $(GO) test -count=1 -timeout 30m -run TestProtectedWhileItServes -v ./test
+	QUORATE_PROTECTION=1 $(gotest) -timeout 30m -run TestProtectedWhileItServes -v ./test
 
 # The releases that clusters may still run.
-RELEASED ?= fa9011f $(LAST_RELEASE)
+RELEASED ?= fa9011f 5d22405 $(LAST_RELEASE)
 test-upgrade: build ## upgrade a cluster from each commit in RELEASED under load, then downgrade it
 	for commit in $(RELEASED); do \
 		binary=$$(./scripts/released.sh $$commit) && \
-		QUORATE_RELEASED=$$binary QUORATE_RELEASED_COMMIT=$$commit $(GO) test -count=1 -timeout 60m -run TestUpgrade -v ./test || exit; \
+		QUORATE_RELEASED=$$binary QUORATE_RELEASED_COMMIT=$$commit $(gotest) -timeout 60m -run TestUpgrade -v ./test || exit; \
 	done
 
 # Applications keep running, and the processes are killed during the migration. The target
 # also runs the commands of docs/importing.md for a single broker.
 test-migration: build ## migrate MESSAGES (100000) from a real ActiveMQ to a cluster and back
-	QUORATE_MIGRATION=$(or $(MESSAGES),100000) $(GO) test -count=1 -timeout 60m -run 'TestMigration|TestInPlace' -v ./test
+	QUORATE_MIGRATION=$(or $(MESSAGES),100000) $(gotest) -timeout 60m -run 'TestMigration|TestInPlace' -v ./test
 
 # The target also follows docs/importing.md with a real cluster.
 test-import: ## import stores written by ActiveMQ 5.15, 5.18 and 6; RECORD=1 updates the recorded stores
-	$(GO) test -count=1 -timeout 60m -v ./test/imports -activemq $(if $(RECORD),-record -run TestStores)
+	$(gotest) -timeout 60m -v ./test/imports -activemq $(if $(RECORD),-record -run TestStores)
 
-# The target needs root, systemd-container and debootstrap.
 test-packages: ## install, use, upgrade and remove the .deb in a minimal Debian container (needs root)
+	./scripts/debian.sh systemd-container debootstrap
 	ARCHS=$$(dpkg --print-architecture) OTHERS= VERSION=$(VERSION) ./scripts/dist.sh
 	./test/packages/run.sh
 
@@ -224,12 +273,12 @@ torture-connections: deps ## run 10,000 connections on 1,000 queues for TORTURE_
 	$(GO) run ./test/torture -crowd 10000 -driver peers -memory 1000000000 -for $(TORTURE_TIME) $(torture)
 
 torture-disks: ## inject power, disk and clock faults under load for TORTURE_TIME (10m)
-	QUORATE_DISKS=$(TORTURE_TIME) $(GO) test -count=1 -timeout 0 -run TestLong -v ./test/disks
+	QUORATE_DISKS=$(TORTURE_TIME) $(gotest) -timeout 0 -run TestLong -v ./test/disks
 
 # The lost disks reappear after each recovery. The test checks the messages that remain.
 ROUNDS ?= 5
 torture-recovery: build ## lose a majority of the disks under load and recover, ROUNDS (5) times
-	QUORATE_RECOVERIES=$(ROUNDS) $(GO) test -count=1 -timeout 0 -run TestRecoveries -v ./test
+	QUORATE_RECOVERIES=$(ROUNDS) $(gotest) -timeout 0 -run TestRecoveries -v ./test
 
 torture-hours: ## print the hours of torture testing for each revision
 	$(GO) run ./test/torture ledger
@@ -275,20 +324,20 @@ bench-monitors: build ## measure the effect of ten open consoles and metrics scr
 	$(GO) -C bench run . -mode monitors -rounds 12 -time 10s
 
 bench-backlog: build ## measure memory, restart time and new traffic with backlogs of ten million messages and 5 GB
-	QUORATE_BACKLOG=10000000 QUORATE_BACKLOG_SIZE=100 $(GO) test -count=1 -timeout 40m -run TestBacklog/queues=1$$ -v ./test
-	QUORATE_BACKLOG=5000000 $(GO) test -count=1 -timeout 40m -run TestBacklog/queues=100$$ -v ./test
+	QUORATE_BACKLOG=10000000 QUORATE_BACKLOG_SIZE=100 $(gotest) -timeout 40m -run TestBacklog/queues=1$$ -v ./test
+	QUORATE_BACKLOG=5000000 $(gotest) -timeout 40m -run TestBacklog/queues=100$$ -v ./test
 
 bench-availability: deps ## measure the longest time without a confirmed send for each fault, in ROUNDS (5) rounds
 	$(GO) run ./test/torture -survey $(ROUNDS) $(torture)
 
 bench-standby: build ## measure the lag of a standby site behind NODES (3) nodes at full load for SITE_TIME (2m)
-	QUORATE_SITE_NODES=$(or $(NODES),3) QUORATE_SITE_TIME=$(or $(SITE_TIME),2m) $(GO) test -count=1 -timeout 0 -run TestSiteUnderLoad -v ./test
+	QUORATE_SITE_NODES=$(or $(NODES),3) QUORATE_SITE_TIME=$(or $(SITE_TIME),2m) $(gotest) -timeout 0 -run TestSiteUnderLoad -v ./test
 
 bench-dead-letters: ## group and retry one million dead letters
-	QUORATE_DEAD_LETTERS=1000000 $(GO) test -count=1 -run TestDeadLettersWithUniqueCauses -v ./console/api
+	QUORATE_DEAD_LETTERS=1000000 $(gotest) -run TestDeadLettersWithUniqueCauses -v ./console/api
 
 bench-import: ## import MESSAGES (1000000) of 1 KiB from LevelDB and KahaDB; STORES=dir keeps the stores
-	$(GO) test -count=1 -timeout 60m -v ./test/imports -run TestSpeed -messages $(or $(MESSAGES),1000000) -stores '$(abspath $(STORES))'
+	$(gotest) -timeout 60m -v ./test/imports -run TestSpeed -messages $(or $(MESSAGES),1000000) -stores '$(abspath $(STORES))'
 
 ##@ Generated files
 .PHONY: record-openwire record-translation record-release record-screenshots record-profile
@@ -299,34 +348,29 @@ record-openwire: ## record ActiveMQ's client and broker traffic for the tests of
 	java --add-opens java.base/java.lang=ALL-UNNAMED -cp "$$path" record/Sessions.java .
 
 record-translation: ## record how ActiveMQ converts messages between protocols, and what AMQP clients send
-	$(GO) test -count=1 -run TestRecorded ./test/translation -record
+	$(gotest) -run TestRecorded ./test/translation -record
 
 RELEASE ?= $(LAST_RELEASE)
 record-release: ## record a store and a backup in test/released/testdata with RELEASE (the latest)
-	binary=$$(./scripts/released.sh $(RELEASE)) && $(GO) test -count=1 -run TestRecord ./test/released -record $(RELEASE) -binary $$binary
+	binary=$$(./scripts/released.sh $(RELEASE)) && $(gotest) -run TestRecord ./test/released -record $(RELEASE) -binary $$binary
 
 record-screenshots: build ## take the screenshots for docs/monitoring.md (ten minutes)
-	QUORATE_SCREENSHOTS=$(CURDIR)/docs/pictures $(GO) test -count=1 -timeout 20m -run TestScreenshots -v ./test
+	QUORATE_SCREENSHOTS=$(CURDIR)/docs/pictures $(gotest) -timeout 20m -run TestScreenshots -v ./test
 
 record-profile: build ## record the CPU profile for profile-guided optimization (two minutes)
 	rm -rf .cache/profiles
 	$(GO) -C bench run . -systems quorate,openwire,amqp -workloads a,b,c,h -rounds 1 -time 2s -profiles ../.cache/profiles
 	$(GO) -C bench run . -systems quorate -workloads d,e,i,k -rounds 1 -time 2s -profiles ../.cache/profiles -pgo ../cmd/quorate/cpu.pgo
 
-##@ Release
-.PHONY: dist
-
-dist: ## build archives, .deb and .rpm for Linux on ARCHS (amd64 arm64), and archives for OTHERS (macOS, Windows)
-	VERSION=$(VERSION) ./scripts/dist.sh
-
 # Older target names. They still work, but the help does not list them.
 .PHONY: availability backup beside compat consoles crowd disks e2e-long import-bench import-stores limits migration
 .PHONY: model monitors mutants network openwire-recordings packages protection recoveries replica-long screenshots sim
-.PHONY: site site-load store-long translation upgrade
+.PHONY: site site-load store-long translation upgrade build-and-lint-go
 
 availability: bench-availability
 backup: test-backup
 beside: test-activemq
+build-and-lint-go: build lint-go
 compat: test-compat
 consoles: test-consoles
 crowd: torture-connections

@@ -8,10 +8,7 @@ cache=$PWD/.cache
 artemis=${ARTEMIS:-2.40.0}
 
 debian() {
-	if [ "$(id -u)" = 0 ]; then
-		DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=600 install -y --no-install-recommends "$@" >/dev/null && return
-	fi
-	echo "$1 is left out. Root can install it: apt-get install --no-install-recommends $*"
+	./scripts/debian.sh "$@" || echo "$1 is left out."
 }
 
 [ -x /usr/sbin/mosquitto ] || debian mosquitto

@@ -14,7 +14,7 @@ trap 'rm -rf "$tmp"' EXIT
 
 new_files() {
 	commit=$(./scripts/commit.sh $exempt)
-	git -c core.quotePath=false diff --name-only --find-renames --diff-filter=A "$commit"
+	git -c core.quotePath=false diff --name-only --find-renames -l0 --diff-filter=A "$commit"
 	git -c core.quotePath=false ls-files --others --exclude-standard
 }
 

@@ -49,11 +49,7 @@ if [ "${1-}" = --one ]; then
 fi
 
 if ! command -v spin >/dev/null 2>&1 || ! command -v cc >/dev/null 2>&1; then
-	sudo=
-	[ "$(id -u)" = 0 ] || sudo=sudo
-	echo "installing: spin gcc libc6-dev"
-	$sudo apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq --no-install-recommends spin gcc libc6-dev >/dev/null
+	./scripts/debian.sh spin gcc libc6-dev
 fi
 rm -rf "$out"
 mkdir -p "$out"

@@ -6,13 +6,7 @@ cd "$(dirname "$0")/.."
 dir=$PWD/.cache/mqtt
 mkdir -p "$dir"
 
-missing=
-[ -e /usr/lib/python3/dist-packages/paho/mqtt ] || missing="$missing python3-paho-mqtt"
-command -v mosquitto_sub >/dev/null 2>&1 || missing="$missing mosquitto-clients"
-if [ -n "$missing" ]; then
-	# shellcheck disable=SC2086
-	DEBIAN_FRONTEND=noninteractive apt-get -qq install -y --no-install-recommends $missing >&2 || echo "Left out:$missing" >&2
-fi
+./scripts/debian.sh python3-paho-mqtt mosquitto-clients || echo "Left out: Paho and Mosquitto" >&2
 
 [ -d "$dir/node_modules/mqtt" ] || npm install --silent --no-audit --no-fund --prefix "$dir" mqtt@5.17.0 >&2 || echo "Left out: MQTT.js" >&2
 
