@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/framing"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/varint"
 )
 
@@ -71,7 +72,7 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 		<-ctx.Done()
 		stream.Close()
 	})
-	in := framing.NewReader(stream, admissionTimeout)
+	in := framing.NewReader(stream, liveness.Timeout(admissionTimeout))
 	hello, err := readValue[helloFrame](in, frameHello)
 	if err != nil {
 		return fmt.Errorf("relay stream to the master: %w", err)
@@ -94,7 +95,7 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 	for {
 		typ, payload, err := in.Next()
 		if err == nil && typ == frameAdmitted {
-			in.Silence = relaySilence
+			in.Silence = liveness.Timeout(relaySilence)
 			attached()
 		} else if err == nil {
 			err = e.receive(typ, payload, in.Keep)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/message"
 )
 
@@ -184,7 +185,7 @@ func (ec *edgeConn) release(q *edgeRequest) {
 	if !attached {
 		return
 	}
-	timeout := time.NewTimer(releaseTimeout)
+	timeout := time.NewTimer(liveness.Timeout(releaseTimeout))
 	defer timeout.Stop()
 	select {
 	case <-started:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/framing"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/store"
 )
 
@@ -93,7 +94,7 @@ func (e *Edge) awaitTermRecordOn(ctx context.Context, in *framing.Reader, master
 // No earlier request can enter the log after that record, so the tags that the edge has seen by then
 // are complete. An edge that has nothing to resume does not wait.
 func (e *Edge) awaitTermRecord(ctx context.Context, master uint64) error {
-	timeout := time.NewTimer(termRecordTimeout)
+	timeout := time.NewTimer(liveness.Timeout(termRecordTimeout))
 	defer timeout.Stop()
 	for {
 		e.mu.Lock()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/store"
 )
 
@@ -124,7 +125,7 @@ func (b *Broker) AwaitEdges(ctx context.Context, expected func() []string) error
 
 // collectEdges waits until the expected edges have joined, or until gateTimeout has passed.
 func (r *master) collectEdges(ctx context.Context, expected func() []string) error {
-	timeout, poll := time.NewTimer(gateTimeout), time.NewTicker(gatePoll)
+	timeout, poll := time.NewTimer(liveness.Timeout(gateTimeout)), time.NewTicker(gatePoll)
 	defer timeout.Stop()
 	defer poll.Stop()
 	for {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/framing"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/store"
 )
 
@@ -140,7 +141,7 @@ func (rl *relay) awaitLease() error {
 // serve admits the edge and then reads its requests. admitted is true if the log may record the
 // admission.
 func (rl *relay) serve() (admitted bool, err error) {
-	in := framing.NewReader(rl.stream, relaySilence)
+	in := framing.NewReader(rl.stream, liveness.Timeout(relaySilence))
 	rl.out.Add(frameHello, nil, encodeValue(helloFrame{Version: relayVersion, MasterID: rl.r.cfg.MasterID}))
 	join, err := readValue[joinFrame](in, frameJoin)
 	if err != nil {
@@ -186,7 +187,7 @@ func (rl *relay) admit(resumes bool) (admitted bool, err error) {
 		select {
 		case <-rl.out.Flushed():
 		case <-rl.ctx.Done():
-		case <-time.After(relaySilence):
+		case <-time.After(liveness.Timeout(relaySilence)):
 		}
 		return false, errTooLate
 	}

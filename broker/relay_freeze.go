@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/quorate/quorate/internal/liveness"
 )
 
 const (
@@ -68,7 +70,7 @@ func (rl *relay) freeze(ctx context.Context) {
 	rl.mu.Unlock()
 	select { // an edge that learns of the next master first would abandon the unread rest of the stream
 	case <-rl.informed:
-	case <-time.After(freezeReply):
+	case <-time.After(liveness.Timeout(freezeReply)):
 	case <-ctx.Done():
 	case <-rl.ctx.Done():
 	}

@@ -3,6 +3,8 @@ package broker
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/liveness"
 )
 
 // drainTimeout limits the wait for an edge's response to noticeDrain.
@@ -65,7 +67,7 @@ func (rc *relayConn) Drain(stop <-chan struct{}) (ended bool) {
 	default:
 	}
 	rc.rl.notify(notice{Kind: noticeDrain, Conn: rc.number})
-	timeout, poll := time.NewTimer(drainTimeout), time.NewTicker(freezeGrace)
+	timeout, poll := time.NewTimer(liveness.Timeout(drainTimeout)), time.NewTicker(freezeGrace)
 	defer timeout.Stop()
 	defer poll.Stop()
 	for {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -146,9 +147,9 @@ func (e *Elector) setLeader(by replica.ID) {
 // checkLeader returns the time until the leader times out, or the reason why it is considered lost.
 func checkLeader(st *replica.Status, gone bool) (left time.Duration, reason string) {
 	i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == st.Leader })
-	limit := leaderTimeout
+	limit := liveness.Timeout(leaderTimeout)
 	if gone {
-		limit = hintedTimeout
+		limit = liveness.Timeout(hintedTimeout)
 	}
 	switch {
 	case i < 0 || !st.Peers[i].Up || st.Peers[i].Heard > time.Hour: // for a connection that has just broken, Heard is the maximum duration

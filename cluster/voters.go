@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -43,7 +44,7 @@ func leaderlessVoters(st *replica.Status) (n int, all bool) {
 }
 
 // reachable reports whether a peer is connected and has sent something within leaderTimeout.
-func reachable(p *replica.PeerStatus) bool { return p.Up && p.Heard < leaderTimeout }
+func reachable(p *replica.PeerStatus) bool { return p.Up && p.Heard < liveness.Timeout(leaderTimeout) }
 
 func isVoter(st *replica.Status, id replica.ID) bool {
 	for _, s := range st.Table.Seats {

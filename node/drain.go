@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -45,7 +46,7 @@ func (n *Node) Drain(ctx context.Context, member string, undo bool) error {
 	if !st.Peers[i].Edge.Runs {
 		return errNoEdge(member)
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainRequestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(drainRequestTimeout))
 	defer cancel()
 	var response drainResponse
 	stream, err := n.replica.OpenStream(ctx, st.Peers[i].ID, streamDrain)
@@ -67,7 +68,7 @@ func (n *Node) Drain(ctx context.Context, member string, undo bool) error {
 // has checked the operator's role and has written the audit record.
 func (n *Node) serveDrain(member string, stream net.Conn) {
 	var request drainRequest
-	err := errors.Join(stream.SetDeadline(time.Now().Add(drainRequestTimeout)), readDrainMessage(stream, &request))
+	err := errors.Join(stream.SetDeadline(time.Now().Add(liveness.Timeout(drainRequestTimeout))), readDrainMessage(stream, &request))
 	if err == nil {
 		var response drainResponse
 		if err := n.drainOwn(request.Undo); err != nil {

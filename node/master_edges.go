@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -60,7 +61,7 @@ func expectedEdges(st *replica.Status, own bool) (members []string) {
 		members = append(members, st.Seat)
 	}
 	for _, p := range st.Peers {
-		if p.Up && p.Heard < edgeSilence && p.Edge.Admitted {
+		if p.Up && p.Heard < liveness.Timeout(edgeSilence) && p.Edge.Admitted {
 			members = append(members, p.Seat)
 		}
 	}
@@ -134,7 +135,7 @@ var (
 // awaitRelayBroker returns the broker of the current term. An edge learns of a new leader before
 // the leader has started its broker, so awaitRelayBroker waits for the start.
 func (n *Node) awaitRelayBroker(ctx context.Context) (*broker.Broker, error) {
-	late := time.NewTimer(brokerStartTimeout)
+	late := time.NewTimer(liveness.Timeout(brokerStartTimeout))
 	defer late.Stop()
 	for {
 		changed := n.replica.Changed()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 )
@@ -67,7 +68,7 @@ func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(transferTimeout))
 	defer cancel()
 	return n.awaitSuccessor(ctx)
 }
@@ -83,7 +84,7 @@ func (n *Node) awaitCandidate(ctx context.Context, to string) (replica.ID, error
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(transferTimeout))
 	defer cancel()
 	err = n.replica.CanTransfer(target)
 	for errors.Is(err, replica.ErrCatchingUp) && wait(ctx, 100*time.Millisecond) {
@@ -196,7 +197,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 		step(dismissTimeout, 6, r.connectors.dismissAll)
 	}
 	n.setServing(nil) // an operator's command would not affect the exported messages
-	step(exportTimeout, 3, func(ctx context.Context) {
+	step(liveness.Timeout(exportTimeout), 3, func(ctx context.Context) {
 		passed, err := r.broker.HandOver(ctx)
 		report = console.Handover{Messages: passed.Messages, Bytes: passed.Bytes, Temporary: passed.Temporary, Subscriptions: passed.Subscriptions, Discarded: passed.Discarded}
 		if err != nil {
@@ -226,7 +227,7 @@ func (r *master) withoutHandover(why error) console.Handover {
 
 // awaitHandoverSupport returns an error if a reachable node cannot import a handover.
 func (n *Node) awaitHandoverSupport(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(versionTimeout))
 	defer cancel()
 	for {
 		peers := n.replica.Status().Peers

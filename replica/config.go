@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/wal"
 )
@@ -90,8 +91,8 @@ func (l Limits) withDefaults() Limits {
 	set(&l.LogBytes, 256<<20)
 	set(&l.CatchUpBytes, 1<<30)
 	set(&l.InFlightBytes, 32<<20)
-	set((*int64)(&l.AppendSlow), int64(2*time.Second))
-	set((*int64)(&l.AppendDead), int64(10*time.Second))
+	set((*int64)(&l.AppendSlow), int64(liveness.Timeout(2*time.Second)))
+	set((*int64)(&l.AppendDead), int64(liveness.Timeout(10*time.Second)))
 	set((*int64)(&l.Unfit), int64(30*time.Second))
 	set((*int64)(&l.Surplus), int64(10*time.Minute))
 	return l

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/wal"
@@ -117,7 +118,7 @@ func (l *loop) join(applied wal.Index) error {
 	}
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                        uint64(l.id),
-		ElectionTick:              electionTick,
+		ElectionTick:              electionTick * liveness.Factor(),
 		HeartbeatTick:             1,
 		Storage:                   l.st,
 		Applied:                   uint64(applied),
@@ -208,7 +209,7 @@ func (l *loop) turn(tick bool) {
 // requests must not enter the log after the resent ones. checkPause returns false if the leader
 // stepped down.
 func (l *loop) checkPause() bool {
-	if l.leaderTerm == nil || link.Now()-l.lastTurn < maxPause || len(l.voters()) < 2 {
+	if l.leaderTerm == nil || link.Now()-l.lastTurn < liveness.Timeout(maxPause) || len(l.voters()) < 2 {
 		return true
 	}
 	l.n.log.Warn("Stepping down as master: the process was paused for too long", "for", (link.Now() - l.lastTurn).Round(tickInterval))
@@ -250,8 +251,7 @@ func (l *loop) checkRolledBack(m *pb.Message) error {
 func (l *loop) tick() {
 	l.ticks++
 	if l.rn != nil && l.leaderTerm != nil {
-		l.rn.Tick()
-		l.ready()
+		l.tickRaft()
 		l.probe()
 	}
 	if l.ticks%reportEvery == 0 {
@@ -270,6 +270,29 @@ func (l *loop) tick() {
 	}
 	l.attach.progress(l)
 	l.n.expireUnfit()
+}
+
+// tickRaft advances the leader's raft clock. An extended timeout applies to silent voters only, so a
+// leader without connections to a majority steps down after the normal time.
+func (l *loop) tickRaft() {
+	ticks := liveness.Factor()
+	if ticks > 1 && l.majorityConnected() {
+		ticks = 1
+	}
+	for ; ticks > 0 && l.leaderTerm != nil; ticks-- {
+		l.rn.Tick()
+		l.ready()
+	}
+}
+
+func (l *loop) majorityConnected() bool {
+	voters, up, connected := l.voters(), l.n.up(), 0
+	for id := range voters {
+		if ID(id) == l.id || up[ID(id)] {
+			connected++
+		}
+	}
+	return connected > len(voters)/2
 }
 
 func (l *loop) housekeeping() {

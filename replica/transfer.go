@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/wal"
 )
@@ -80,7 +81,7 @@ func (n *Node) CanTransfer(to ID) error {
 }
 
 func (n *Node) transferLeadership(ctx context.Context, choose func(*loop) (ID, error)) error {
-	deadline := link.Now() + transferTimeout
+	deadline := link.Now() + liveness.Timeout(transferTimeout)
 	if t, ok := ctx.Deadline(); ok {
 		deadline = min(deadline, link.Now()+time.Until(t))
 	}
@@ -196,7 +197,7 @@ func (l *loop) resignNow() {
 // responsive reports whether a node is connected and has sent data recently. A node that has been
 // silent for longer may be frozen.
 func (l *loop) responsive(id ID) bool {
-	return l.n.up()[id] && l.n.mesh.Heard(id) < maxPause/2
+	return l.n.up()[id] && l.n.mesh.Heard(id) < liveness.Timeout(maxPause/2)
 }
 
 func (l *loop) match(id ID) wal.Index { return wal.Index(l.progress(id).Match) }

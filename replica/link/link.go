@@ -14,6 +14,8 @@ import (
 	"log/slog"
 	"net"
 	"time"
+
+	"github.com/quorate/quorate/internal/liveness"
 )
 
 // ID identifies a node. It is created with the node's directory and is never zero.
@@ -112,8 +114,8 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	duration(&c.KeepAlive, 100*time.Millisecond)
-	duration(&c.Silence, 3*time.Second)
-	duration(&c.HandshakeTime, 5*time.Second)
+	duration(&c.Silence, liveness.Timeout(3*time.Second))
+	duration(&c.HandshakeTime, liveness.Timeout(5*time.Second))
 	duration(&c.Retry[0], 50*time.Millisecond)
 	duration(&c.Retry[1], time.Second)
 	number(&c.QueueBytes[Urgent], 1<<20)

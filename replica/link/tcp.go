@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/tcp"
 )
@@ -51,5 +52,5 @@ func setUserTimeout(c net.Conn) error {
 	if err != nil {
 		return err
 	}
-	return platform.SetUserTimeout(raw, userTimeout)
+	return platform.SetUserTimeout(raw, liveness.Timeout(userTimeout))
 }

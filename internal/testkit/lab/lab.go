@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 	"github.com/quorate/quorate/internal/testkit/lab/orders"
 	"github.com/quorate/quorate/node"
@@ -39,6 +40,9 @@ func Open() (*World, error) {
 	offset, err := time.ParseDuration(cmp.Or(os.Getenv(orders.Clock), "0"))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", orders.Clock, err)
+	}
+	if os.Getenv(orders.LongTimeouts) != "" {
+		liveness.Extend()
 	}
 	w := &World{disk: disk}
 	w.clock.Set(offset)

@@ -50,7 +50,7 @@ var Mutants = []Mutant{
 		"store/flush.go", "	return s.flushIndex(ctx, ix)\n", "	return nil\n",
 	}}},
 	{"sleeper", "a master keeps serving after its process was paused", []Patch{{
-		"replica/loop.go", "link.Now()-l.lastTurn < maxPause", "link.Now()-l.lastTurn < 1000*maxPause",
+		"replica/loop.go", "link.Now()-l.lastTurn < liveness.Timeout(maxPause)", "link.Now()-l.lastTurn < 1000*maxPause",
 	}}},
 	{"forgetful", "a vote is sent before it is flushed", []Patch{{
 		"replica/writer.go", "		w.dirty = w.dirty || st.Term != old.Term || st.Vote != old.Vote\n", "		_ = old\n",

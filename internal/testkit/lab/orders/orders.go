@@ -14,6 +14,9 @@ const (
 	// Retain is the environment variable that makes the store retain log segments at any message
 	// rate, if it is not empty.
 	Retain = "LABORATORY_RETAIN"
+	// LongTimeouts is the environment variable that extends the timeouts for silent nodes and disks,
+	// if it is not empty. See package liveness.
+	LongTimeouts = "LABORATORY_LONG_TIMEOUTS"
 	// Clock is the environment variable that holds the initial offset of the clock, such as "-1h".
 	Clock = "LABORATORY_CLOCK"
 	// Socket is the file descriptor of the control socket in the node's process.
