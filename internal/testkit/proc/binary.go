@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 )
 
-// Binary returns the path of the quorate binary. It builds the binary once per test process.
+// Binary returns the path of the quorate binary. It brings bin/test/quorate up to date once per test
+// process. Several processes may call it at the same time.
 //
 // These environment variables affect the result:
 //
@@ -38,16 +40,23 @@ func binary(variable, name, pkg string) (string, error) {
 	args, env := []string{"build", "-trimpath"}, "CGO_ENABLED=0"
 	if os.Getenv("QUORATE_RACE") != "" {
 		args, env = []string{"build", "-race"}, "CGO_ENABLED=1"
+		name += "-race"
 	}
 	// Ignore the machine's /etc/default/activemq, which can make the program switch to another user.
-	args = append(args, "-ldflags", "-X github.com/quorate/quorate/cli.defaultsDir=/nonexistent")
+	args = append(args, "-ldflags", "-s -w -X github.com/quorate/quorate/cli.defaultsDir=/nonexistent")
 	if overlay := os.Getenv("QUORATE_OVERLAY"); overlay != "" {
 		args = append(args, "-overlay", overlay)
 		h := fnv.New32()
 		h.Write([]byte(overlay))
 		name += fmt.Sprintf("-%08x", h.Sum32()) // do not overwrite the unmodified binary
 	}
-	bin := filepath.Join(root, "bin", name)
+	bin := filepath.Join(root, "bin", "test", name)
+	// The first process links the binary. The others then find it up to date, and leave it in place.
+	lock, err := lockFile(bin+".lock", syscall.LOCK_EX)
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
 	cmd := exec.Command("go", append(args, "-o", bin, pkg)...)
 	cmd.Dir, cmd.Env = root, append(os.Environ(), env)
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -48,6 +48,9 @@ func Ports(n int) ([]int, error) {
 
 // free reports whether a port is unused on all local addresses.
 func free(port int) bool {
+	// A child that is forked meanwhile would keep the listener open until it executes its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
 	if err != nil {
 		return false
@@ -59,26 +62,34 @@ func free(port int) bool {
 // process exits.
 func claimBlock() error {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("quorate-ports-%d", os.Getuid()))
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
 	for i := range blocks {
 		block := (os.Getpid() + i) % blocks
-		f, err := os.OpenFile(filepath.Join(dir, fmt.Sprint(block)), os.O_CREATE|os.O_RDWR, 0o644)
-		if err != nil {
-			return err
-		}
-		err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		f, err := lockFile(filepath.Join(dir, fmt.Sprint(block)), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil {
 			ports.locks = append(ports.locks, f)
 			ports.next = firstPort + block*blockSize
 			ports.end = ports.next + blockSize
 			return nil
 		}
-		f.Close()
 		if !errors.Is(err, syscall.EWOULDBLOCK) {
-			return fmt.Errorf("lock %s: %w", f.Name(), err)
+			return err
 		}
 	}
 	return fmt.Errorf("all test ports are reserved: see %s", dir)
+}
+
+// lockFile creates a file and locks it as flock(2) does. Closing the file releases the lock.
+func lockFile(path string, how int) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), how); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	return f, nil
 }
