@@ -29,7 +29,13 @@ type World struct {
 // Open creates the World that the environment describes and starts serving commands on the control
 // socket.
 func Open() (*World, error) {
+	if os.Getenv(orders.LongTimeouts) != "" {
+		liveness.Extend()
+	}
 	root := os.Getenv(orders.Root)
+	if root == "" {
+		return new(World), nil
+	}
 	if err := os.MkdirAll(root, 0o755); err != nil {
 		return nil, fmt.Errorf("%s: %w", orders.Root, err)
 	}
@@ -40,9 +46,6 @@ func Open() (*World, error) {
 	offset, err := time.ParseDuration(cmp.Or(os.Getenv(orders.Clock), "0"))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", orders.Clock, err)
-	}
-	if os.Getenv(orders.LongTimeouts) != "" {
-		liveness.Extend()
 	}
 	w := &World{disk: disk}
 	w.clock.Set(offset)
@@ -58,7 +61,13 @@ func Open() (*World, error) {
 
 // Node returns the disk and the clock in the form that package node expects.
 func (w *World) Node() node.World {
-	world := node.World{FS: w.disk, Now: w.clock.Now}
+	var world node.World
+	if w.disk != nil {
+		world.FS, world.Now = w.disk, w.clock.Now
+	}
+	if os.Getenv(orders.KeepRetained) != "" {
+		world.StoreOptions = func(o *store.Options) { o.RetainMin, o.RetainTime = -1, 24*time.Hour }
+	}
 	if os.Getenv(orders.Retain) != "" {
 		world.StoreOptions = retainAlways
 	}

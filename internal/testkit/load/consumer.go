@@ -25,7 +25,7 @@ func (r *Run) consume(ctx context.Context, i int) {
 				return
 			}
 		}
-		c, addr := connect(ctx, r.plan.endpoint(fmt.Sprint(r.plan.Name, i), n), r.plan.firstNode(i), r.plan.Connect...)
+		c, addr := r.plan.connect(ctx, r.plan.endpoint(fmt.Sprint(r.plan.Name, i), n), r.plan.firstNode(i), r.plan.Connect...)
 		if c == nil {
 			return
 		}

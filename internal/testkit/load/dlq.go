@@ -31,7 +31,7 @@ func startDLQConsumer(ctx context.Context, s *Streams) *dlqConsumer {
 	u.wg.Go(func() {
 		p := Plan{Addrs: s.traffic.Addrs, OpenWire: s.traffic.OpenWire}
 		for n := 0; ctx.Err() == nil; n++ {
-			c, addr := connect(ctx, p.endpoint("undertaker", n), 0)
+			c, addr := p.connect(ctx, p.endpoint("undertaker", n), 0)
 			if c == nil {
 				return
 			}

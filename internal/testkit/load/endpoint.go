@@ -56,7 +56,10 @@ func (p *Plan) firstNode(usual int) int {
 
 // connect tries the addresses in turn until a node accepts the connection, and returns the
 // connection and the address. It returns nil if ctx ends first.
-func connect(ctx context.Context, d endpoint, start int, headers ...string) (*wire.Conn, string) {
+func (p *Plan) connect(ctx context.Context, d endpoint, start int, headers ...string) (*wire.Conn, string) {
+	if p.NoHeartBeats {
+		headers = append([]string{"heart-beat", wire.NoHeartBeats}, headers...)
+	}
 	for n := start; ctx.Err() == nil; n++ {
 		addr := d.addrs[n%len(d.addrs)]
 		c, err := d.dial(addr, 500*time.Millisecond, headers...)

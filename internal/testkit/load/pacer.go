@@ -5,13 +5,15 @@ import (
 	"time"
 )
 
-// A pacer limits the rate of a group of producers. It catches up by at most 100 ms, so that no
+// A pacer limits the rate of a group of producers. It catches up by at most maxCatchUp, so that no
 // burst follows an outage.
 type pacer struct {
 	mu       sync.Mutex
 	interval time.Duration // time between two messages; 0 means no limit
 	next     time.Time
 }
+
+const maxCatchUp = 100 * time.Millisecond
 
 func newPacer(rate float64) *pacer {
 	if rate <= 0 {
@@ -28,7 +30,7 @@ func (p *pacer) wait(n int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if late := now.Add(-100 * time.Millisecond); p.next.Before(late) {
+	if late := now.Add(-maxCatchUp); p.next.Before(late) {
 		p.next = late
 	}
 	at := p.next

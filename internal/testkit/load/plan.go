@@ -22,9 +22,11 @@ type Plan struct {
 	Volatile  bool // non-persistent
 	Prefetch  int
 
-	AllClients bool // see Traffic.AllClients
+	AllClients   bool // see Traffic.AllClients
+	NoHeartBeats bool // never give up a silent connection; for tests in which no node hangs
 
 	Rate  float64            // total messages per second; 0 means limited only by Window
+	Burst bool               // send the messages of Rate in ten bursts per second, which fill the window and share flushes
 	Rules history.Rules      // rules for the history that Start creates
 	Watch []*history.History // additional histories that record the sends, such as those of other subscribers
 

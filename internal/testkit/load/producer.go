@@ -54,7 +54,7 @@ func (l *producer) run(ctx context.Context) {
 		return
 	}
 	for ; ctx.Err() == nil; l.connections++ {
-		c, addr := connect(ctx, l.endpoint(), l.r.plan.firstNode(l.number))
+		c, addr := l.r.plan.connect(ctx, l.endpoint(), l.r.plan.firstNode(l.number))
 		if c == nil {
 			return
 		}
@@ -110,7 +110,11 @@ func (p *producerConn) slot(ctx context.Context) bool {
 
 // due waits until the rate allows the next request.
 func (p *producerConn) due(ctx context.Context) bool {
-	t := time.NewTimer(p.r.pacer.wait(max(p.r.plan.Tx, 1)))
+	wait := p.r.pacer.wait(max(p.r.plan.Tx, 1))
+	if wait > 0 && p.r.plan.Burst {
+		wait = max(wait, maxCatchUp)
+	}
+	t := time.NewTimer(wait)
 	defer t.Stop()
 	select {
 	case <-t.C:

@@ -33,6 +33,11 @@ type Setup struct {
 	// AllClients makes every node accept clients. It sets clients="all", a securityToken, and a
 	// drainDelay of 0. An attribute that Extra contains is not set again.
 	AllClients bool
+
+	// LongTimeouts keeps a busy machine from causing elections; see package liveness. The nodes still
+	// detect a killed or stopped node at once. They run the lab binary, with the real disk and clock
+	// unless Lab is set. A binary named by Node.Binary or QUORATE_BINARY keeps its default timeouts.
+	LongTimeouts bool
 }
 
 // A Host is the real or simulated machine on which a node runs.
@@ -72,7 +77,7 @@ func New(t testing.TB, s Setup) *Cluster {
 			Dir:    filepath.Join(root, fmt.Sprintf("n%d", i+1)),
 			Stomp:  fmt.Sprintf("%s:%d", host.IP, ports[2*i]),
 			Link:   fmt.Sprintf("%s:%d", host.IP, ports[2*i+1]),
-			Prefix: host.Prefix, Lab: s.Lab, Retain: s.Retain,
+			Prefix: host.Prefix, Lab: s.Lab, Retain: s.Retain, LongTimeouts: s.LongTimeouts,
 		}
 		if s.OpenWire {
 			port, err := Ports(1)

@@ -64,7 +64,7 @@ func (l *controlConn) connect(cmd *exec.Cmd, root string) (childEnd *os.File, er
 	}
 	l.conn, l.replies = conn, bufio.NewScanner(conn)
 	cmd.ExtraFiles = []*os.File{childEnd} // the first extra file becomes descriptor orders.Socket
-	cmd.Env = append(os.Environ(), orders.Root+"="+root)
+	cmd.Env = append(cmd.Env, orders.Root+"="+root)
 	return childEnd, nil
 }
 

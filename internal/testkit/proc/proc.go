@@ -39,6 +39,8 @@ type Node struct {
 	Fell   func(error) // called when the process exits unexpectedly; may be nil
 
 	InitialClock time.Duration // offset of a lab node's wall clock when the node starts
+	LongTimeouts bool          // see Setup.LongTimeouts
+	Env          []string      // additional environment variables, as NAME=VALUE
 
 	control controlConn // used by lab nodes only
 
@@ -55,7 +57,7 @@ type Node struct {
 // Start starts the process. Its output goes to n.Log.
 func (n *Node) Start() error {
 	build := Binary
-	if n.Lab {
+	if n.Lab || n.LongTimeouts && os.Getenv("QUORATE_BINARY") == "" {
 		build = LabBinary
 	}
 	if n.Binary != "" {
@@ -75,6 +77,10 @@ func (n *Node) Start() error {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	// Kill the node when the test process exits for any reason.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	cmd.Env = append(os.Environ(), n.Env...)
+	if n.LongTimeouts {
+		cmd.Env = append(cmd.Env, orders.LongTimeouts+"=1")
+	}
 	if n.Lab {
 		childEnd, err := n.control.connect(cmd, n.Dir)
 		if err != nil {

@@ -37,6 +37,7 @@ func (s *server) startLocked() error {
 	}
 	defer log.Close()
 	argv := append(slices.Clone(s.host.Prefix), "java", "-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto",
+		"-XX:-UsePerfData", "-Dzookeeper.jmx.log4j.disable=true",
 		"-cp", classes, main, filepath.Join(s.dir, "zoo.cfg"))
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.dir, log, log

@@ -110,6 +110,8 @@ func (e *Ensemble) configure(s *server) error {
 	var cfg strings.Builder
 	fmt.Fprintf(&cfg, "tickTime=%d\ninitLimit=10\nsyncLimit=5\ndataDir=%s\n", e.o.TickTime.Milliseconds(), data)
 	fmt.Fprintf(&cfg, "clientPort=%d\nclientPortAddress=%s\nadmin.enableServer=false\n4lw.commands.whitelist=srvr,cons\n", s.client, s.host.IP)
+	// No server loses power, and a slow flush would expire sessions.
+	cfg.WriteString("forceSync=no\nmaxSessionTimeout=600000\n")
 	if e.o.Config != "" {
 		cfg.Reset()
 		fmt.Fprintf(&cfg, e.o.Config, data)
