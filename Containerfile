@@ -2,7 +2,8 @@
 #
 #   docker build -f Containerfile -t quorate .
 FROM docker.io/library/golang:1.26 AS build
-ARG VERSION=dev
+# The build context has no .git, so the default version is the number without the commit.
+ARG VERSION
 WORKDIR /src
 COPY . .
 RUN make build VERSION="$VERSION" && deploy/container/rootfs.sh bin/quorate /rootfs && mkdir /data

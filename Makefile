@@ -1,6 +1,8 @@
 # The entry point for building, testing and releasing. `make` without a target prints the help.
 GO      ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+# The number from the source and the commit, as in 1.2.0+0123abcd.
+VERSION ?= $(shell sed -n 's/^const versionNumber = "\(.*\)"/\1/p' cli/version.go)$(addprefix +,$(shell \
+	git describe --always --exclude '*' --abbrev=8 --dirty=.dirty 2>/dev/null))
 LDFLAGS := -s -w -X github.com/quorate/quorate/cli.Version=$(VERSION)
 # The latest release. The Go API must stay compatible with it.
 LAST_RELEASE := 82c30656

@@ -13,7 +13,6 @@ import (
 	"io"
 	"io/fs"
 	"runtime"
-	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,24 +20,6 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/node"
 )
-
-// Version is the version of the program. The Makefile sets it at link time. After "go install" it
-// is the module version.
-var Version = "dev"
-
-func init() {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		Version = versionOf(Version, info)
-	}
-}
-
-// versionOf returns the version that the linker set, or else the module version.
-func versionOf(set string, info *debug.BuildInfo) string {
-	if v := info.Main.Version; set == "dev" && v != "" && v != "(devel)" {
-		return v
-	}
-	return set
-}
 
 // An exit is an error that only sets the exit status. The command has already printed its result.
 type exit int

@@ -21,14 +21,18 @@ licenses() {
 	chmod -R u+w "$1"
 }
 
-# A package's version begins with a digit; a commit without a tag counts as older than all.
+# The label names the archives and the chart's image, whose tag cannot contain "+". The label of a
+# release has no commit. A package's version begins with a digit. Development packages are ordered
+# by the time of their commits, and "~" makes them older than the release.
+label=${VERSION%%+*}
+committed=$(date -u -d "@$epoch" +%Y%m%d%H%M%S)
 case $VERSION in
-v[0-9]*) packaged=${VERSION#v} ;;
-[0-9]*.*) packaged=$VERSION ;;
-*) packaged=0.0.0~$(date -u -d "@$epoch" +%Y%m%d%H%M%S)+$VERSION ;;
+[0-9]*-dev+* | [0-9]*+*.dirty) packaged=${label%-dev}~dev.$committed+${VERSION#*+} label=$label-${VERSION#*+} ;;
+v[0-9]* | [0-9]*.*) packaged=${label#v} ;;
+*) packaged=0.0.0~$committed+$VERSION ;;
 esac
 
-name=quorate-$VERSION
+name=quorate-$label
 STAGE=dist/stage/$name
 
 # archive fills STAGE for one system and architecture, and packs it.
@@ -46,7 +50,7 @@ archive() {
 	cp conf/*.xml "$STAGE/conf/samples/"
 	sed -i 's|](\.\./conf/|](../conf/samples/|g' "$STAGE"/docs/*.md
 	cp -R deploy/helm deploy/monitoring "$STAGE/deploy/"
-	sed -i "s/^appVersion:.*/appVersion: \"$VERSION\"/" "$STAGE/deploy/helm/quorate/Chart.yaml"
+	sed -i "s/^appVersion:.*/appVersion: \"$label\"/" "$STAGE/deploy/helm/quorate/Chart.yaml"
 	licenses "$STAGE/licenses"
 	find "$STAGE" -exec touch -h -d "@$epoch" {} +
 	scripts/archive.sh dist/stage "$name" "dist/$name-$system-$ARCH.tar.gz"
