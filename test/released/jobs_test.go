@@ -1,6 +1,8 @@
 package released
 
 import (
+	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -18,7 +20,10 @@ func writeJobs(s *scene) {
 	c, delay := s.stomp(), strconv.FormatInt(jobDelay.Milliseconds(), 10)
 	c.send(s.queue("jobs.delayed"), "delayed", "AMQ_SCHEDULED_DELAY", delay)
 	c.send(s.queue("jobs.repeating"), "repeating", "AMQ_SCHEDULED_DELAY", delay, "AMQ_SCHEDULED_PERIOD", "10", "AMQ_SCHEDULED_REPEAT", "2")
-	c.send(s.queue("jobs.cron"), "cron", "AMQ_SCHEDULED_CRON", "0 0 1 1 *")
+	// The job must not become due during the recording or the checks, so its month is half a year away.
+	cron := fmt.Sprintf("0 0 1 %d *", time.Now().AddDate(0, 6, 0).Month())
+	c.send(s.queue("jobs.cron"), "cron", "AMQ_SCHEDULED_CRON", cron)
+	s.observe("jobs", map[string]string{"cron": cron})
 }
 
 func checkJobs(s *scene) {
@@ -38,7 +43,8 @@ func checkJobs(s *scene) {
 		}
 		s.operator("job", "move", job.Name, time.Now().Add(s.node.clock).Format(time.RFC3339Nano))
 	}
-	s.equal("jobs", schedules, map[string]schedule{"delayed": {}, "repeating": {Period: "10ms", Left: 2}, "cron": {Cron: "0 0 1 1 *", Left: -1}})
+	cron := cmp.Or(s.node.observations.Values[s.name("jobs")]["cron"], "0 0 1 1 *") // the entry in the archives before 0.3
+	s.equal("jobs", schedules, map[string]schedule{"delayed": {}, "repeating": {Period: "10ms", Left: 2}, "cron": {Cron: cron, Left: -1}})
 
 	c := s.stomp()
 	c.drain(s.queue("jobs.delayed"), "delayed")

@@ -20,13 +20,19 @@ type mqttClient struct {
 // mqtt connects a client with a persistent session.
 func (s *scene) mqtt(id string, version wire.Version) *mqttClient {
 	s.Helper()
+	return s.mqttAs(&wire.Connect{Version: version, ClientID: s.name(id)})
+}
+
+func (s *scene) mqttAs(connect *wire.Connect) *mqttClient {
+	s.Helper()
 	conn := must(net.Dial("tcp", s.node.MQTT))(s)
 	s.Cleanup(func() { conn.Close() })
 	ok(s, conn.SetDeadline(time.Now().Add(patience)))
-	c := &mqttClient{s: s, conn: conn, reader: wire.NewReader(conn, 1<<20), version: version}
-	c.reader.SetVersion(version)
+	c := &mqttClient{s: s, conn: conn, reader: wire.NewReader(conn, 1<<20), version: connect.Version}
+	c.reader.SetVersion(c.version)
 	const decades = 50 * 365 * 24 * 60 * 60
-	c.write(&wire.Connect{Version: version, ClientID: s.name(id), Properties: (&wire.Properties{SessionExpiry: decades}).Set(wire.SessionExpiry)})
+	connect.Properties = (&wire.Properties{SessionExpiry: decades}).Set(wire.SessionExpiry)
+	c.write(connect)
 	connack := expect[*wire.Connack](c)
 	s.equal("CONNACK", connack.Code, wire.Accepted)
 	c.present = connack.Present
@@ -75,10 +81,12 @@ func (c *mqttClient) receive(payload string) *wire.Publish {
 	return p
 }
 
-// leave disconnects and waits until the broker has closed the connection.
-func (c *mqttClient) leave() {
+func (c *mqttClient) leave() { c.disconnect(0) }
+
+// disconnect sends DISCONNECT and waits until the broker has closed the connection.
+func (c *mqttClient) disconnect(reason wire.Code) {
 	c.s.Helper()
-	c.write(&wire.Disconnect{Kind: wire.TypeDisconnect})
+	c.write(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: reason})
 	must(io.Copy(io.Discard, c.conn))(c.s)
 }
 

@@ -20,8 +20,14 @@ const patience = time.Minute
 const policies = `<destinationPolicy><policyMap><policyEntries>
 	<policyEntry queue="*.priorities" prioritizedMessages="true"/>
 	<policyEntry queue="*.redelivered" initialRedeliveryDelay="1"/>
+	<policyEntry queue="*.delayed" initialRedeliveryDelay="86400000"/>
 	<policyEntry queue="*.rejected"><deadLetterStrategy><individualDeadLetterStrategy queuePrefix="DLQ."/></deadLetterStrategy></policyEntry>
 </policyEntries></policyMap></destinationPolicy>`
+
+const selectorCache = `<plugins><virtualSelectorCacheBrokerPlugin/></plugins>
+<destinationInterceptors><virtualDestinationInterceptor><virtualDestinations>
+	<virtualTopic name="*.virtual" selectorAware="true"/>
+</virtualDestinations></virtualDestinationInterceptor></destinationInterceptors>`
 
 // A node is a cluster of one node whose data comes from a release.
 type node struct {
@@ -32,14 +38,22 @@ type node struct {
 	clock        time.Duration // the offset of the node's clock from the real time
 }
 
-func newNode(t *testing.T, release, binary string) *node {
+func newNode(t *testing.T, release, binary string) *node { return newCluster(t, release, binary, 1) }
+
+// newCluster returns the first node of a new cluster.
+func newCluster(t *testing.T, release, binary string, size int) *node {
 	t.Helper()
-	setup := proc.Setup{Nodes: 1, OpenWire: true, Elements: policies, Lab: binary == ""}
-	if has(release, "5d22405") {
+	setup := proc.Setup{Nodes: size, OpenWire: true, Elements: policies, Lab: binary == ""}
+	if has(release, version02) {
 		setup.AMQP, setup.MQTT = true, true
 	}
+	if has(release, version03) {
+		setup.Elements += selectorCache
+	}
 	c := proc.New(t, setup)
-	c.Nodes[0].Binary = binary
+	for _, n := range c.Nodes {
+		n.Binary = binary
+	}
 	return &node{Node: c.Nodes[0], cluster: c, release: release, observations: observations{Values: map[string]map[string]string{}}}
 }
 
@@ -92,7 +106,7 @@ func (n *node) command(t *testing.T, args ...string) string {
 func (n *node) each(t *testing.T, place string, do func(feature, *scene)) {
 	for _, f := range features {
 		if has(n.release, f.since) {
-			t.Run(place+"/"+f.name, func(t *testing.T) { do(f, &scene{T: t, node: n, place: place, ctx: deadline(t)}) })
+			t.Run(place+"/"+f.name, func(t *testing.T) { do(f, n.scene(t, place)) })
 		}
 	}
 }
@@ -102,8 +116,12 @@ func (n *node) each(t *testing.T, place string, do func(feature, *scene)) {
 type scene struct {
 	*testing.T
 	node  *node
-	place string // inIndex or inLog
+	place string // inIndex, inLog or inHandover
 	ctx   context.Context
+}
+
+func (n *node) scene(t *testing.T, place string) *scene {
+	return &scene{T: t, node: n, place: place, ctx: deadline(t)}
 }
 
 // name returns a name that is unique to this copy of the feature.

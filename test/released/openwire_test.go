@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// An openWireClient has one producer and at most one consumer.
+// An openWireClient has one producer. The deliveries of all its consumers share one channel.
 type openWireClient struct {
 	*peer.Peer
 	s          *scene
@@ -18,7 +18,9 @@ type openWireClient struct {
 	deliveries chan *wire.MessageDispatch
 }
 
-func (s *scene) openWire() *openWireClient {
+func (s *scene) openWire() *openWireClient { return s.openWireAs(wire.ConnectionInfo{}) }
+
+func (s *scene) openWireAs(login wire.ConnectionInfo) *openWireClient {
 	s.Helper()
 	c := &openWireClient{s: s, deliveries: make(chan *wire.MessageDispatch, 100)}
 	handle := func(d wire.Data) {
@@ -26,7 +28,7 @@ func (s *scene) openWire() *openWireClient {
 			c.deliveries <- d
 		}
 	}
-	c.Peer = must(peer.Open(s.ctx, must(net.Dial("tcp", s.node.OpenWire))(s), peer.Options{Handle: handle}))(s)
+	c.Peer = must(peer.Open(s.ctx, must(net.Dial("tcp", s.node.OpenWire))(s), peer.Options{Login: login, Handle: handle}))(s)
 	s.Cleanup(c.Close)
 	ok(s, c.Ask(s.ctx, &wire.ProducerInfo{ProducerID: c.Producer(1)}))
 	return c
@@ -34,6 +36,14 @@ func (s *scene) openWire() *openWireClient {
 
 func queueNamed(name string) *wire.Destination {
 	return &wire.Destination{Kind: wire.TypeQueue, Name: name}
+}
+
+func (c *openWireClient) send(m *wire.Message) {
+	c.s.Helper()
+	c.sent++
+	m.ProducerID, m.Priority = c.Producer(1), 4
+	m.MessageID = &wire.MessageID{ProducerID: m.ProducerID, ProducerSequenceID: c.sent}
+	ok(c.s, c.Ask(c.s.ctx, m))
 }
 
 func (c *openWireClient) subscribe(queue string) {
@@ -67,10 +77,8 @@ func (c *openWireClient) prepare(name string) {
 	d := c.next()
 	ok(c.s, c.Ask(c.s.ctx, &wire.MessageAck{ConsumerID: d.ConsumerID, Destination: d.Destination, AckType: wire.AckIndividual,
 		FirstMessageID: d.Message.MessageID, LastMessageID: d.Message.MessageID, MessageCount: 1, TransactionID: c.xid(name)}))
-	c.sent++
-	ok(c.s, c.Ask(c.s.ctx, &wire.Message{Kind: wire.TypeBytesMessage, ProducerID: c.Producer(1), Persistent: true, Priority: 4,
-		MessageID: &wire.MessageID{ProducerID: c.Producer(1), ProducerSequenceID: c.sent}, Destination: queueNamed(c.s.name("xa.out")),
-		Content: []byte(name), TransactionID: c.xid(name)}))
+	c.send(&wire.Message{Kind: wire.TypeBytesMessage, Destination: queueNamed(c.s.name("xa.out")), Persistent: true,
+		Content: []byte(name), TransactionID: c.xid(name)})
 	ok(c.s, c.step(name, wire.End))
 	ok(c.s, c.step(name, wire.Prepare))
 }

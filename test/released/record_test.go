@@ -46,9 +46,14 @@ func TestRecord(t *testing.T) {
 	write := func(f feature, s *scene) { f.write(s) }
 
 	n.start(t)
+	if has(release, version03) {
+		t.Run("retained segments", func(t *testing.T) { writeBurst(n.scene(t, inIndex)) })
+		n.stop(t)
+		n.start(t)
+	}
 	n.each(t, inIndex, write)
 	if release == releases[0] {
-		t.Run("fill the log", func(t *testing.T) { fillLog(&scene{T: t, node: n, ctx: deadline(t)}) })
+		t.Run("fill the log", func(t *testing.T) { fillLog(n.scene(t, inIndex)) })
 	}
 	n.stop(t) // writes the index
 	n.start(t)
@@ -56,17 +61,18 @@ func TestRecord(t *testing.T) {
 	n.each(t, inLog, write)
 	backup("--log")
 	ok(t, n.Kill())
-	n.observations.Time = time.Now()
 	if t.Failed() {
 		return
 	}
 
-	ok(t, os.CopyFS(filepath.Join(dir, "store"), os.DirFS(n.store())))
-	ok(t, os.RemoveAll(filepath.Join(dir, "store", "BALLAST"))) // reserved disk space, which a node allocates again
-	ok(t, os.WriteFile(filepath.Join(dir, observationsFile), must(json.MarshalIndent(n.observations, "", " "))(t), 0o644))
+	n.save(t, dir)
 	index := n.command(t, "store", "dump", "--index", n.store())
 	if !strings.Contains(index, inIndex+".queue") || strings.Contains(index, inLog+".queue") {
 		t.Fatalf("the index must hold the first copy only; record again on an idle machine:\n%s", index)
+	}
+	if has(release, version03) {
+		wantRetainedSegments(t, os.DirFS(dir))
+		recordHandover(t, release, *recordBinary, filepath.Join(dir, inHandover))
 	}
 
 	var packed bytes.Buffer
@@ -77,6 +83,14 @@ func TestRecord(t *testing.T) {
 	if release != releases[0] {
 		checkArchive(t, release, *recordBinary)
 	}
+}
+
+// save copies the store of the stopped node and the observations to dir.
+func (n *node) save(t *testing.T, dir string) {
+	n.observations.Time = time.Now()
+	ok(t, os.CopyFS(filepath.Join(dir, "store"), os.DirFS(n.store())))
+	ok(t, os.RemoveAll(filepath.Join(dir, "store", "BALLAST"))) // reserved disk space, which a node allocates again
+	ok(t, os.WriteFile(filepath.Join(dir, observationsFile), must(json.MarshalIndent(n.observations, "", " "))(t), 0o644))
 }
 
 // fillLog makes the first release write its index. That release writes the index only after 48 MiB
