@@ -1,4 +1,4 @@
-# An image that replaces apache/activemq-classic. See docs/installation.md.
+# An image that replaces apache/activemq-classic. See docs/kubernetes.md.
 #
 #   docker build -f Containerfile -t quorate .
 FROM docker.io/library/golang:1.26 AS build

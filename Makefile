@@ -290,7 +290,7 @@ torture-hours: ## print the hours of torture testing for each revision
 .PHONY: bench-availability bench-standby bench-import bench-dead-letters bench-ratios bench-java bench-serial
 
 # The runs of the brokers are interleaved.
-bench: build ## compare with other brokers: all workloads, the Java client, OpenWire, MQTT, AMQP; see docs/benchmarks.md
+bench: build ## compare with other brokers: all workloads, the Java client, OpenWire, MQTT, AMQP; see docs/dev/benchmarks.md
 	$(GO) -C bench run . -rounds 3
 	$(GO) -C bench run . -mode protocols -workloads a,b,c -rounds 5
 	$(MAKE) bench-java bench-mqtt bench-amqp

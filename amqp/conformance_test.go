@@ -16,7 +16,7 @@ func TestConformanceTable(t *testing.T) {
 	for _, file := range must[[]string](t)(filepath.Glob("*_test.go")) {
 		source += contents(file)
 	}
-	manual := contents("../docs/differences.md")
+	manual := contents("../docs/reference/deviations.md")
 	line := regexp.MustCompile(`^(\d[\d.]+)-\d+ +\| [^|]+ \| (client|test:(?: Test\w+)+|(n/a|deviation): .+)$`)
 	seen := map[string]bool{}
 	for text := range strings.Lines(contents("testdata/conformance.txt")) {
@@ -36,7 +36,7 @@ func TestConformanceTable(t *testing.T) {
 			}
 		}
 		if m[3] == "deviation" && !regexp.MustCompile(`(?m)^\| [^|]*\bAMQP [^|]*\b`+regexp.QuoteMeta(m[1])+`\b`).MatchString(manual) {
-			t.Errorf("docs/differences.md does not explain the deviation %s", number)
+			t.Errorf("docs/reference/deviations.md does not explain the deviation %s", number)
 		}
 	}
 	if len(seen) == 0 {

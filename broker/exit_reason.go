@@ -6,7 +6,7 @@ import (
 )
 
 // A Reason says why a message left a queue or a subscription, or why a confirmed message
-// was not enqueued. The zero value is no reason. docs/guarantees.md lists all reasons.
+// was not enqueued. The zero value is no reason. docs/reference/reasons.md lists all reasons.
 type Reason uint8
 
 // The reasons. Metrics and the JSON API use their names, see String.

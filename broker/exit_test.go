@@ -82,15 +82,15 @@ func isNotABatch(receiver ast.Expr) bool {
 	return false
 }
 
-// TestReasonsAreDocumented checks that docs/guarantees.md has a table row for every Reason.
+// TestReasonsAreDocumented checks that docs/reference/reasons.md has a table row for every Reason.
 func TestReasonsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/guarantees.md")
+	page, err := os.ReadFile("../docs/reference/reasons.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for r := range Reasons() {
 		if row := "| `" + r.String() + "` | " + r.Description(); r.String() == "" || !bytes.Contains(page, []byte(row)) {
-			t.Errorf("docs/guarantees.md has no row %q", row)
+			t.Errorf("docs/reference/reasons.md has no row %q", row)
 		}
 	}
 }

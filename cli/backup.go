@@ -53,7 +53,9 @@ needs no login.
   quorate backup - --data data | ssh vault 'cat > orders.tar'
   quorate backup /backup/orders --store data/leveldb                 back up a stopped node
   quorate backup check /backup/orders
-  quorate restore /backup/orders --config conf/activemq.xml`,
+  quorate restore /backup/orders --config conf/activemq.xml
+
+A backup copies damaged data without an error. Run 'quorate backup check' after each backup.`,
 		Args: cobra.ExactArgs(1),
 	}
 	o := &backupRun{sockets: socketsOf(c)}

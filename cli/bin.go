@@ -17,7 +17,13 @@ func binCommand() *cobra.Command {
 		Use: "bin", Short: "Restore messages that were purged, removed or deleted",
 		Long: `The bin is a recycle bin for messages that an operator purges, removes or deletes. It keeps
 them for 24 hours, or for the time set in binTime. It drops them earlier if the disk space
-is needed. Messages that applications have consumed are not kept in the bin.`,
+is needed. Messages that applications have consumed are not kept in the bin.
+
+The bin becomes active when messages are first deleted while all nodes are up. Until then, a
+deletion while a node is down destroys the messages.
+
+A purge or deletion keeps only the first 10,000 non-persistent messages, in a separate entry.
+An entry that is larger than binLimit is not kept.`,
 	}
 	c.AddCommand(binListCommand(), binRestoreCommand(), binDeleteCommand())
 	return c

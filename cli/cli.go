@@ -2,7 +2,7 @@
 //
 // Each command or group of commands has its own files. The commands that start and stop a node have
 // the same names as ActiveMQ's. The other commands manage a cluster, send and receive messages, or
-// inspect a configuration or the store of a stopped node. docs/cli.md is generated from the command
+// inspect a configuration or the store of a stopped node. docs/reference/cli.md is generated from the command
 // tree.
 package cli
 

@@ -161,12 +161,12 @@ func TestExplain(t *testing.T) {
 
 func TestReference(t *testing.T) {
 	stdout, _, code := quorate(t, "config", "reference")
-	page, err := os.ReadFile("../docs/configuration.md")
+	page, err := os.ReadFile("../docs/reference/configuration.md")
 	if err != nil || code != 0 {
 		t.Fatal(code, err)
 	}
 	if stdout != string(page) {
-		t.Error("docs/configuration.md differs from the output of config reference")
+		t.Error("docs/reference/configuration.md differs from the output of config reference")
 	}
 }
 

@@ -299,7 +299,17 @@ clients, which have to reconnect. It passes the non-persistent messages on, up t
 usage.handoverLimit. It also passes on the temporary destinations and non-durable
 subscriptions of OpenWire clients with failover. The command prints how many messages were
 passed on, and how many were discarded. Nothing is passed on while a node runs an earlier
-version.`,
+version.
+
+With clients="all", connections and their open transactions stay open instead.
+
+The owners of message groups, the messages kept for retroactive subscribers, statistics and
+traces are not passed on. These messages are lost, and the report does not count them:
+  - unconfirmed sends that flow control blocks, or that arrive after the disconnect
+  - non-persistent messages that a prepared XA transaction has acknowledged
+  - the messages that were passed on, if the next master fails before it accepts clients
+
+A running purge, removal, move or retry fails. Repeat it at the next master.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	s := socketsOf(c)

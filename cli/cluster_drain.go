@@ -25,7 +25,11 @@ Write NODE as 'quorate cluster status' shows it. The command works on any machin
 
 The node fails /readyz, waits for the load balancers, and closes its client ports. If it is the
 master, it transfers leadership. It then disconnects its clients gradually. The node remains
-a member of the cluster, and accepts no clients until --undo or a restart.`,
+a member of the cluster, and accepts no clients until --undo or a restart.
+
+Each client gets up to two seconds to acknowledge its messages. Open transactions are rolled
+back. Only ActiveMQ's client with failover keeps its temporary destinations and non-durable
+subscriptions. A drained node can still become master.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	s := socketsOf(c)

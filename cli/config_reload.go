@@ -49,7 +49,15 @@ the local node. No client is disconnected. Run the command on every node of a cl
 
 A node applies all changes or none. If a file is invalid or a change needs a restart, the
 running configuration remains in effect, and the exit status is 1. With several --data flags,
-the command checks all nodes before it reloads the first.`,
+the command checks all nodes before it reloads the first.
+
+A lower limit with overflow="dropOldest", or a lower pending message limit, removes the excess
+messages at once. Prefetch limits and alwaysRetroactive apply to new consumers. Redelivery
+settings apply at a message's next failure, and its earlier failures count.
+
+A message takes the route that is in effect at its commit, or when its schedule is due. Pending
+messages stay in their queues. After a virtual topic is added or removed, consumers of a name
+such as Consumer.A.VirtualTopic.> must subscribe again.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)

@@ -58,7 +58,7 @@ a node is restarted or killed. The command then prints a score: the longest inte
 the numbers of lost, duplicated and reordered messages. It deletes the queue at the end, even
 after Ctrl-C. The exit status is 1 if the drill fails.
 
-As in any failover, all clients reconnect and non-persistent messages are lost. Run the command
+A drill affects all clients, and killing the master loses non-persistent messages. Run the command
 on the master's machine. It refuses to run while a node is missing.
 
   quorate drill --data DIR                               transfer leadership (the default)

@@ -19,7 +19,11 @@ func drillHistoryCommand() *cobra.Command {
 		Short: "Show the scores of earlier drills and their trend",
 		Long: `Shows the most recent drills, oldest first. TREND compares a drill's longest confirmation gap
 with the median of up to five earlier drills with the same fault. For example, 2.0x means that
-the gap was twice as long.`,
+the gap was twice as long.
+
+If the gap grows, read the new master's log. Time before "Starting an election" points to a
+network that drops packets. Time until "Clients are accepted" points to slow disks, and time
+after that line to the reconnect delays of the clients.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)

@@ -43,7 +43,14 @@ is 0 only if the stores are intact and the broker has confirmed every message.
 
   quorate import /opt/activemq/data --dry-run     list the contents
   quorate import /opt/activemq/data               into the node of this machine
-  quorate import mq1/data mq2/data mq3/data --to 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)'`,
+  quorate import mq1/data mq2/data mq3/data --to 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)'
+
+If Quorate was started in ActiveMQ's store directory, do not delete that directory afterwards.
+LOCK, log and store belong to Quorate. Only these entries belong to ActiveMQ:
+  LevelDB    store-version.txt, nodeid.txt, lock, stash, *.index, 0*.log, 0*.log.crc32
+  KahaDB     db.data, db.redo, db.free, db-*.log, lock
+  mKahaDB    txStore, lock, and each directory that contains a db.data
+  Scheduler  BROKERNAME/scheduler in the data directory`,
 		Args: cobra.MinimumNArgs(1),
 	}
 	im := &storeImport{migration: &migration{from: &traffic{}, to: &traffic{}, sockets: socketsOf(c), moved: map[string]int{}}}

@@ -33,7 +33,9 @@ message are stored now. ID is the JMSMessageID, or the message-id of an AMQP mes
 If the message has a W3C traceparent, the command also shows its trace context. ID can be a W3C
 trace id or a traceparent, which selects the messages of that distributed trace.
 
-The history has a limited size and is kept in the master's memory. A failover erases it.
+The history has a limited size and is kept in the master's memory. Every change of master
+erases it, so an empty trace does not prove that a message never arrived. The search for stored
+copies stops after 5 seconds or 1,000 copies.
 
 Exit status:
   0  an event or a stored copy was found

@@ -37,8 +37,8 @@ func migrateCommand() *cobra.Command {
 		Use:   "migrate URL",
 		Short: "Move messages from a running ActiveMQ to Quorate, or back",
 		Long: `Moves all queues, the pending messages of durable subscriptions, and scheduled messages from
-the source broker at URL to a target broker. Applications can use both brokers meanwhile. No
-message is lost or duplicated. After any interruption, run the same command again to continue.
+the source broker at URL to a target broker. Applications can use both brokers meanwhile. See
+docs/migrating.md for the precautions. After any interruption, run the same command again to continue.
 The command ends when the source broker has no messages left. The exit status is 1 if some
 messages could not be moved.
 
@@ -49,7 +49,18 @@ ActiveMQ.Advisory.> and on temporary queues.
   quorate migrate tcp://old:61616 --dry-run                list the contents of the source broker
   quorate migrate tcp://old:61616                          move them to the local node's cluster
   quorate migrate tcp://old:61616 --to 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)'
-  quorate migrate 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)' --to tcp://old:61616`,
+  quorate migrate 'failover:(tcp://a:61616,tcp://b:61616,tcp://c:61616)' --to tcp://old:61616
+
+Scheduled messages that are due within five seconds are delivered by the source. A scheduled
+message loses its JMSType when it leaves an ActiveMQ, and its JMSTimestamp when it enters one.
+
+If the target is an ActiveMQ:
+  - The command detects extra copies with probes, which ActiveMQ counts as expired messages.
+    A dead letter queue can keep a probe, which has the property QuorateMigrationProbe. Probes
+    try the first 32 values of each property, and miss a filter that matches only other values.
+  - A resumed run can make ActiveMQ deliver the first message of a durable subscription twice
+    and hold back the last one, if the backlog exceeds ActiveMQ's memory cache.
+  - Connected non-durable subscribers also receive the messages of durable subscriptions.`,
 		Args: cobra.ExactArgs(1),
 	}
 	m := &migration{from: &traffic{}, to: &traffic{}, sockets: socketsOf(c), moved: map[string]int{}}

@@ -25,7 +25,9 @@ func restartCommand() *cobra.Command {
 		Short: "Restart a node, or start it if it is not running",
 		Long: `Stops a node gracefully and starts it again. If no configuration file is given, the node is
 started with its previous command line, so 'quorate restart --data DIR' is enough. Flags that
-are given here override the previous values.`,
+are given here override the previous values.
+
+Run 'quorate config check' first. An invalid configuration can leave the node stopped.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration

@@ -60,8 +60,8 @@ func stopCommand() *cobra.Command {
 		Use:   "stop [xbean:file:FILE]",
 		Short: "Stop a node",
 		Long: `Stops a node gracefully: a master transfers leadership to a slave, disconnects its clients and
-exits. A node that is still running after --stop-timeout is killed. No confirmed message is
-lost in either case.`,
+exits. A node that is still running after --stop-timeout is killed. No confirmed persistent
+message is lost in either case.`,
 	}
 	s := settingsOf(c)
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -24,7 +24,7 @@ func queueCommand() *cobra.Command {
 		queueListCommand(),
 		showCommand("queue"),
 		queueGroupsCommand(),
-		queueOperation("purge", "purged", "Remove all pending messages from a queue", "Messages that are in flight to consumers are kept.\nA purge is fast regardless of the size of the queue. 'quorate bin' can restore the messages."),
+		queueOperation("purge", "purged", "Remove all pending messages from a queue", "Messages that are in flight to consumers are kept.\nA purge is fast regardless of the size of the queue. 'quorate bin --help' explains when the\nmessages can be restored."),
 		queueOperation("pause", "paused", "Stop deliveries from a queue until it is resumed", "Producers can still send to the queue.\nThe queue stays paused after a failover."),
 		queueOperation("resume", "resumed", "Resume deliveries from a paused queue", ""),
 		queueOperation("delete", "deleted", "Delete a queue and all its messages", "A queue that has consumers cannot be deleted."),

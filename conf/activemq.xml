@@ -5,7 +5,7 @@
 
       quorate config check conf/activemq.xml     checks each line; start the node with: quorate start xbean:file:conf/activemq.xml
 
-  docs/configuration.md explains every key.
+  docs/reference/configuration.md explains every key.
 -->
 <beans
   xmlns="http://www.springframework.org/schema/beans"

@@ -6,7 +6,7 @@
       quorate config check conf/messaging.xml                            checks each line
       quorate explain queue orders.eu -c conf/messaging.xml              shows a queue's settings and their source lines
 
-  docs/configuration.md describes every attribute.
+  docs/reference/configuration.md describes every attribute.
 -->
 <broker xmlns="http://activemq.apache.org/schema/core" brokerName="messaging" dataDirectory="${activemq.data}"
         schedulePeriodForDestinationPurge="60000">

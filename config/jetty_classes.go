@@ -20,7 +20,7 @@ type jettyClass struct {
 
 const (
 	builtInServer = "the built-in web server replaces it"
-	ownLimits     = "the console port has its own limits: see docs/limits.md"
+	ownLimits     = "the console port has its own limits: see docs/reference/limits.md"
 	handlerCalls  = "handler handlers addHandler insertHandler server "
 )
 

@@ -100,7 +100,7 @@ var nodeKeys = []Key{
 		Type: "address", Without: "this node's entry in `peers`; otherwise `tcp://0.0.0.0:61619`", Since: version01,
 		set: setReplicationBind,
 		Doc: "Listen address for replication connections. Port 0 selects a free port and publishes it in ZooKeeper. Every node keeps this port open, not only the master. " +
-			"`ssl://host:port` encrypts replication with the certificates of the [`<sslContext>`](#tls). See [access.md](access.md#tls-between-nodes)."},
+			"`ssl://host:port` encrypts replication with the certificates of the [`<sslContext>`](#tls). See [access.md](../access.md#tls-between-nodes)."},
 	{Name: "store.plainLinks", Flag: "plain-links", Env: "QUORATE_PLAIN_LINKS", XML: []string{pathReplicated + "@plainLinks"},
 		Type: "true or false", Default: "false", Since: version02, set: boolean(func(t *target) *bool { return &t.cfg.Store.PlainLinks }),
 		Doc: "Whether a node with `bind=\"ssl://…\"` also replicates with nodes that do not use TLS. Use this setting while you enable TLS one node at a time. Quorate only."},
@@ -145,8 +145,8 @@ var nodeKeys = []Key{
 		Doc: "Amount of log after which the pending messages are written to the index. A message that is consumed before then is never written to the index. A higher value speeds up bursts of large messages, but lengthens restarts and the pauses under sustained load. The default is smaller on disks below 4 GB. Quorate only."},
 	{Name: "store.retainedLogSize", Flag: "retained-log-size", Env: "QUORATE_RETAINED_LOG_SIZE", XML: []string{pathReplicated + "@retainedLogSize"},
 		Type: "size", Default: "8 gb", Since: version03, set: size(func(t *target) *int64 { return &t.cfg.Store.RetainedLogSize }, 0, tib),
-		Doc: "Disk space for [retained log segments](installation.md#retained-log-segments). During a burst of messages, the store leaves their bodies in the log's segment files instead of writing them again to the index. " +
-			"The limit never exceeds an eighth of `usage.store` or of the free disk space. With 0, no segments are retained, which a [downgrade](upgrading.md#retained-log-segments) requires. Quorate only."},
+		Doc: "Disk space for [retained log segments](../installation.md#disks). During a burst of messages, the store leaves their bodies in the log's segment files instead of writing them again to the index. " +
+			"The limit never exceeds an eighth of `usage.store` or of the free disk space. With 0, no segments are retained, which a [downgrade](../operations.md#downgrade) requires. Quorate only."},
 }
 
 var usageKeys = []Key{
@@ -200,7 +200,7 @@ var logKeys = []Key{
 		Doc: "Format of the log. `text` is ActiveMQ's pattern, `date | LEVEL | message | component | thread`. `json` writes one object per line."},
 	{Name: "log.level", Flag: "log-level", Env: "QUORATE_LOG_LEVEL", XML: []string{pathBroker + "@logLevel"},
 		Type: "debug, info, warn or error", Default: "info", Since: version01, set: words(func(t *target) *string { return &t.cfg.Log.Level }, "debug", "info", "warn", "error"),
-		Doc: "Lowest level that is logged. A [reload](reloading.md) applies a changed attribute. The attribute is Quorate only."},
+		Doc: "Lowest level that is logged. A [reload](../reloading.md) applies a changed attribute. The attribute is Quorate only."},
 	{Name: "log.file", Flag: "log-file", Env: "QUORATE_LOG_FILE",
 		Type: "path", Without: "standard output; for a background node, `activemq.log` in the data directory, or `quorate.log` without an `activemq.xml`", Since: version01, set: path(func(t *target) *string { return &t.cfg.Log.File }),
 		Doc: "File that the log is appended to."},

@@ -9,7 +9,7 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-const perUserSyntax = " The value is a number for every user, exceptions, or both: `100, orders=5000, admin=0`. 0 means no limit. See [limits.md](limits.md#limits-per-user). Quorate only."
+const perUserSyntax = " The value is a number for every user, exceptions, or both: `100, orders=5000, admin=0`. 0 means no limit. See [access.md](../access.md#limits-per-user). Quorate only."
 
 // quotaKeys limit the objects that clients create.
 var quotaKeys = []Key{

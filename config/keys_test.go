@@ -65,7 +65,7 @@ func TestReferenceIsUpToDate(t *testing.T) {
 	if strings.Contains(Reference(), "## \n") {
 		t.Error("a section has no title")
 	}
-	golden(t, "../docs/configuration.md", Reference())
+	golden(t, "../docs/reference/configuration.md", Reference())
 }
 
 func TestValues(t *testing.T) {

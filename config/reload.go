@@ -11,7 +11,7 @@ const pathReload = pathPlugins + "/runtimeConfigurationPlugin"
 var reloadKeys = []Key{
 	{Name: "broker.checkPeriod", XML: []string{pathReload + "@checkPeriod"},
 		Type: "duration", Default: "0", Since: version03, set: minusOneAsZero(duration(func(t *target) *time.Duration { return &t.cfg.CheckPeriod }, 0, maxPolicyDuration)),
-		Doc: "Interval at which the node checks its configuration files, and [reloads](reloading.md) them if they have changed. With 0, the node reloads only on request."},
+		Doc: "Interval at which the node checks its configuration files, and [reloads](../reloading.md) them if they have changed. With 0, the node reloads only on request."},
 }
 
 // Report returns the report that Load returned with c. It is empty if c is not from Load.

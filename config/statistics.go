@@ -6,5 +6,5 @@ var statisticsKeys = []Key{
 			t.cfg.Messaging.Statistics = true
 			return "", nil
 		},
-		Doc: "Answers messages to `ActiveMQ.Statistics.Broker`, `ActiveMQ.Statistics.Destination.NAME` and `ActiveMQ.Statistics.Subscription` with [statistics](management.md#statistics-by-message)."},
+		Doc: "Answers messages to `ActiveMQ.Statistics.Broker`, `ActiveMQ.Statistics.Destination.NAME` and `ActiveMQ.Statistics.Subscription` with [statistics](../management.md#statistics-by-message)."},
 }

@@ -65,7 +65,7 @@ func testNames(t *testing.T, v wire.Version) map[string]bool {
 func TestConformanceTables(t *testing.T) {
 	line := regexp.MustCompile(`^(\S+) +\| [^|]+ \| (client|test:(?: [\w.]*Test\S+)+|(?:n/a|deviation): .+)$`)
 	testName := regexp.MustCompile(`(\w+\.)?Test\w+(/[\w-]+)?`)
-	manual, err := os.ReadFile("../docs/differences.md")
+	manual, err := os.ReadFile("../docs/reference/deviations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestConformanceTables(t *testing.T) {
 			missing = slices.DeleteFunc(missing, func(n string) bool { return n == m[1] })
 			explained := regexp.MustCompile(`MQTT ` + regexp.QuoteMeta(v.String()) + `: [^|;]*\b` + regexp.QuoteMeta(m[1]) + `\b`)
 			if strings.HasPrefix(m[2], "deviation") && !explained.Match(manual) {
-				t.Errorf("%s: docs/differences.md does not explain the deviation from %s", file, m[1])
+				t.Errorf("%s: docs/reference/deviations.md does not explain the deviation from %s", file, m[1])
 			}
 			for _, name := range testName.FindAllString(m[2], -1) {
 				if !exists[name] {

@@ -45,7 +45,7 @@ func TestAnyNodeRestartsBehindHAProxy(t *testing.T) {
 // startBehindHAProxy starts the nodes, and HAProxy with the configuration in the manual. It changes
 // only the addresses, and returns HAProxy's.
 func startBehindHAProxy(ctx context.Context, t *testing.T, c *proc.Cluster) string {
-	page, err := os.ReadFile("../docs/any-node.md")
+	page, err := os.ReadFile("../docs/installation.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func startBehindHAProxy(ctx context.Context, t *testing.T, c *proc.Cluster) stri
 	conf := string(regexp.MustCompile(`(?m)^    listen openwire\n(        .*\n)+`).Find(page))
 	replace := func(old, with string) {
 		if !strings.Contains(conf, old) {
-			t.Fatalf("the HAProxy configuration in docs/any-node.md lacks %q", old)
+			t.Fatalf("the HAProxy configuration in docs/installation.md lacks %q", old)
 		}
 		conf = strings.Replace(conf, old, with, 1)
 	}

@@ -50,7 +50,7 @@ func TestUpgradeRetainedLog(t *testing.T) {
 
 	replace(ctx, t, c, old, current)
 	b.sendUntilRetained(c.Nodes...)
-	for _, n := range c.Nodes { // the procedure in docs/upgrading.md
+	for _, n := range c.Nodes { // the procedure in docs/operations.md
 		args := n.Args
 		n.Args = append(slices.Clip(args), "--retained-log-size=0")
 		replace(ctx, t, c, n, current)

@@ -1,4 +1,4 @@
-// Command quorate is the message broker and its command-line tools. docs/cli.md describes all
+// Command quorate is the message broker and its command-line tools. docs/reference/cli.md describes all
 // commands.
 package main
 

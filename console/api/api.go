@@ -2,7 +2,7 @@
 // this API.
 //
 // The route table in routes.go drives the server, the role checks, the OpenAPI document at
-// /api/v1/openapi.json, and the reference in docs/http-api.md.
+// /api/v1/openapi.json, and the reference in docs/reference/http-api.md.
 package api
 
 import (

@@ -38,11 +38,22 @@ func document() any {
 		paths[r.path].(dict)[strings.ToLower(r.method)] = o
 	}
 	return dict{
-		"openapi": "3.1.0", "info": dict{"title": "Quorate", "version": "1", "description": "Manages a node and its cluster. A slave answers requests about the cluster. For all other requests, it returns status 503 and names the master."},
+		"openapi": "3.1.0", "info": dict{"title": "Quorate", "version": "1", "description": conventions},
 		"servers": []any{dict{"url": prefix}}, "paths": paths, "security": []any{dict{"login": []any{}}},
 		"components": dict{"schemas": d.all, "securitySchemes": dict{"login": dict{"type": "http", "scheme": "basic"}}},
 	}
 }
+
+// conventions describes what the routes have in common.
+const conventions = `Manages a node and its cluster. A slave answers requests about the cluster. For all other requests, it returns status 503 and names the master.
+
+Log in with basic authentication or a bearer token. Percent-encode names in paths. A body needs the content type application/json, and unknown fields are an error. In a paged list, "total" counts the items on all pages.
+
+A Selection needs "places" (the "place" of browsed messages), "id", "selector", "deadLetterGroup" or "all". A message must match every given field. "upTo", from an earlier browse or count, excludes later messages. "most" limits the number of messages. "to" is queue://NAME or topic://NAME. The response counts the messages that were processed ("done"), that consumers hold ("busy"), and that had no target ("left").
+
+A request for dead letter groups reads one section of a queue. Repeat it with "next" as "after" and the same "upTo", and add up "messages" for each "id". The sums are lower bounds if a section had more groups than "limit". An "id" stays valid after a change of master.
+
+A failure has the status 400 (invalid request), 401 (wrong login), 403 (not permitted), 404 (not found), 409 (in use, or another failure), 410 (log entries no longer available), 503 (not the master, unknown outcome, or too many connections) or 507 (resource limit). If an operation on messages fails, "done" has its result up to the failure.`
 
 func response(description string, schema any) dict {
 	return dict{"description": description, "content": dict{"application/json": dict{"schema": schema}}}

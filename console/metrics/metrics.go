@@ -6,7 +6,7 @@
 //
 // The names follow the exporter proposed for ActiveMQ, except where they break Prometheus
 // conventions, such as milliseconds instead of seconds. Those names, and the names from the JMX
-// exporter's sample configuration, are available as aliases. docs/metrics.md lists all metrics.
+// exporter's sample configuration, are available as aliases. docs/reference/metrics.md lists all metrics.
 package metrics
 
 import (

@@ -26,11 +26,11 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-var update = flag.Bool("update", false, "regenerate docs/metrics.md")
+var update = flag.Bool("update", false, "regenerate docs/reference/metrics.md")
 
-const referencePath = "../../docs/metrics.md"
+const referencePath = "../../docs/reference/metrics.md"
 
-// TestReferenceIsCurrent compares docs/metrics.md with the scrapes of a slave, a standby site and a master.
+// TestReferenceIsCurrent compares docs/reference/metrics.md with the scrapes of a slave, a standby site and a master.
 func TestReferenceIsCurrent(t *testing.T) {
 	template, err := os.ReadFile("testdata/metrics.md")
 	if err != nil {
@@ -65,7 +65,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 		}
 	}
 	if got, err := os.ReadFile(referencePath); err != nil || string(got) != want {
-		t.Fatalf("docs/metrics.md is out of date (%v): run go test ./console/metrics -run TestReferenceIsCurrent -update", err)
+		t.Fatalf("docs/reference/metrics.md is out of date (%v): run go test ./console/metrics -run TestReferenceIsCurrent -update", err)
 	}
 }
 

@@ -1,4 +1,4 @@
-# A cluster of three nodes. See docs/installation.md.
+# A cluster of three nodes. See docs/kubernetes.md.
 #
 # Set the variables below in the shell or in an .env file in this directory, then run: docker compose up --build --wait
 # Clients use failover:(tcp://localhost:61616,tcp://localhost:61617,tcp://localhost:61618).

@@ -1,5 +1,13 @@
 # Configuration of the Datadog Agent's OpenMetrics check. It reports the metrics of Datadog's
-# integrations activemq and activemq_xml under the same names. See docs/existing-monitors.md.
+# integrations activemq and activemq_xml under the same names. See docs/monitoring.md.
+#
+# Datadog can bill these metrics as custom metrics. The file is tested with datadog-checks-base, not with a whole Agent.
+# Differences from the integrations:
+# - The counts of enqueued, dequeued, dispatched and expired queue messages are rates; queue.in_flight_count is not.
+# - topic.consumer_count omits inactive durable subscriptions.
+# - There are no jvm.* metrics. Add the go_* and process_* metrics instead.
+# - The service check activemq.openmetrics.health replaces activemq.can_connect.
+# - The tag destinationName replaces queue and topic. Subscribers lack the tags connectionId, selector and active.
 #
 # Copy this file to /etc/datadog-agent/conf.d/openmetrics.d/quorate.yaml on every node. Only the
 # master reports the activemq metrics, and any node can become the master.

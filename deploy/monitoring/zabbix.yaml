@@ -1,5 +1,8 @@
 # Template for Zabbix 6.0 and later. It has the figures of Zabbix's template "Apache ActiveMQ by JMX".
-# Link it to one host that stands for the whole cluster. See docs/existing-monitors.md.
+# Link it to one host that stands for the whole cluster. See docs/monitoring.md.
+#
+# A node that hangs makes some polls time out. Each poll begins with the next node, so at least one in three succeeds.
+# Each poll reads all queues and topics. If there are thousands, restrict {$QUORATE.DESTINATION.PATTERN}.
 zabbix_export:
   version: '6.0'
   groups:

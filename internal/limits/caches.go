@@ -20,7 +20,7 @@ var caches = []Limit{
 	{Resource: "Response of a token issuer", Scope: "request", Source: "internal/oauth.maxDocument", Unit: Bytes,
 		Beyond: "The response is refused, and the cached keys stay in use."},
 	{Resource: "Queues with a history for the console's charts", Scope: "node", Source: "console/internal/history.MaxQueues",
-		Beyond: "The queues with the [lowest load](monitoring.md#limits-of-the-history) have no history."},
+		Beyond: "The queues with the fewest pending, arriving and leaving messages have no history."},
 	{Resource: "History of all queues for the console's charts", Scope: "node", Source: "console/internal/history.maxQueueBytes", Unit: Bytes,
 		Beyond: "The queues with the lowest load lose their history."},
 	{Resource: "History for `quorate message trace`", Scope: "broker", Key: "usage.traceLimit",
@@ -37,7 +37,7 @@ var logs = []Limit{
 	{Resource: "Lines in a burst", Scope: "kind of line", Value: LogBurst,
 		Beyond: "The interval in the next row applies."},
 	{Resource: "Shortest interval after a burst", Scope: "kind of line", Value: int64(LogLineEvery), Unit: Duration,
-		Beyond: "Lines are [suppressed and counted](#log-output)."},
+		Beyond: "Lines are suppressed and counted, except debug lines, the lines that ActiveMQ also has, and the totals of discarded messages."},
 	{Resource: "Audit log", Scope: "file", Key: "log.auditSize",
 		Beyond: "The file is rotated."},
 }

@@ -1,4 +1,4 @@
-// Package limits lists the limit on every resource that clients can consume. docs/limits.md is
+// Package limits lists the limit on every resource that clients can consume. docs/reference/limits.md is
 // generated from Table.
 //
 // To add a limit, add a row to the file of its area and run

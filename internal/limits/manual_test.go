@@ -15,9 +15,9 @@ import (
 	"github.com/quorate/quorate/internal/limits"
 )
 
-var update = flag.Bool("update", false, "regenerate docs/limits.md")
+var update = flag.Bool("update", false, "regenerate docs/reference/limits.md")
 
-const manual = "../../docs/limits.md"
+const manual = "../../docs/reference/limits.md"
 
 func TestManualIsCurrent(t *testing.T) {
 	template, err := os.ReadFile("testdata/limits.md")
@@ -42,7 +42,7 @@ func TestManualIsCurrent(t *testing.T) {
 		}
 	}
 	if got, err := os.ReadFile(manual); err != nil || string(got) != want {
-		t.Fatalf("docs/limits.md is out of date (%v): run go test ./internal/limits -update", err)
+		t.Fatalf("docs/reference/limits.md is out of date (%v): run go test ./internal/limits -update", err)
 	}
 }
 
@@ -51,15 +51,11 @@ func row(l limits.Limit) (string, error) {
 		return "", errors.New("the row needs Resource, Scope and Beyond")
 	}
 	figure, err := defaultOf(l)
-	link := ""
+	key := ""
 	if l.Key != "" {
-		target := "configuration.md"
-		if strings.Contains(config.Reference(), "### `"+l.Key+"`") { // other keys are rows of a table
-			target += "#" + strings.ToLower(strings.ReplaceAll(l.Key, ".", ""))
-		}
-		link = fmt.Sprintf("[`%s`](%s)", l.Key, target)
+		key = "`" + l.Key + "`"
 	}
-	return strings.Join([]string{l.Resource, figure, l.Scope, link, l.Beyond}, " | "), err
+	return strings.Join([]string{l.Resource, figure, l.Scope, key, l.Beyond}, " | "), err
 }
 
 func defaultOf(l limits.Limit) (string, error) {

@@ -15,8 +15,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// examples maps the language of each code block in docs/clients.md to the source file of that
-// program.
+// examples maps each language to the source file of its example program.
 var examples = map[string]string{
 	"java":   "test/clients/examples/Orders.java",
 	"python": "test/clients/examples/orders.py",
@@ -26,15 +25,6 @@ var examples = map[string]string{
 
 // javaClient is the version of ActiveMQ's client in test/clients/examples/pom.xml.
 const javaClient = "6.4.0"
-
-func TestPageShowsExamples(t *testing.T) {
-	blocks := parseFile("docs/clients.md").blocks
-	for language, file := range examples {
-		if !slices.ContainsFunc(blocks, func(b block) bool { return b.language == language && b.text() == read(file) }) {
-			t.Errorf("docs/clients.md has no %s block that equals %s", language, file)
-		}
-	}
-}
 
 // exampleCommands builds the examples and returns their command lines without the queue name. It
 // omits an example whose library is not installed.

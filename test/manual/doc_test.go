@@ -2,5 +2,6 @@
 //
 // The reference tests check that the links, commands, flags, make targets and Go files that the
 // Markdown files name exist. The other tests run the commands of docs/getting-started.md and
-// docs/installation.md, and the programs of docs/clients.md, against real nodes.
+// docs/installation.md, and the example programs, against real nodes. The package also generates
+// three pages of docs/reference.
 package manual

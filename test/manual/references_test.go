@@ -2,6 +2,7 @@ package manual
 
 import (
 	"fmt"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -60,17 +61,34 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestLinksInGoFiles checks the pages that messages, help texts and comments refer to.
-func TestLinksInGoFiles(t *testing.T) {
+// TestLinksInOtherFiles checks the pages that messages, help texts, comments, the console, scripts
+// and deployment files refer to.
+func TestLinksInOtherFiles(t *testing.T) {
 	reference := regexp.MustCompile(`\b(docs/[a-z0-9/-]+\.md)(?:#([\w-]+))?`)
 	links := linkChecker{}
-	for _, name := range tracked(t, "*.go") {
+	for _, name := range tracked(t, ":!*.md") {
+		if !must(os.Stat(path.Join(root, name))).Mode().IsRegular() {
+			continue
+		}
 		for i, text := range strings.Split(read(name), "\n") {
+			if !strings.Contains(text, "docs/") { // far cheaper than the expression
+				continue
+			}
 			for _, m := range reference.FindAllStringSubmatch(text, -1) {
 				if err := links.check(m[1], m[2]); err != nil {
 					t.Errorf("%s:%d: %v", name, i+1, err)
 				}
 			}
+		}
+	}
+}
+
+func TestIndexListsEveryPage(t *testing.T) {
+	index := read("docs/README.md")
+	for _, name := range tracked(t, "docs/*.md") {
+		name = strings.TrimPrefix(name, "docs/")
+		if name != "README.md" && !strings.HasPrefix(name, "dev/") && !strings.Contains(index, "]("+name+")") {
+			t.Errorf("docs/README.md has no link to %s", name)
 		}
 	}
 }
@@ -189,6 +207,9 @@ func TestGoFileNames(t *testing.T) {
 	files := tracked(t, "*.go")
 	for _, name := range currentPages(t) {
 		for i, text := range strings.Split(read(name), "\n") {
+			if !strings.Contains(text, ".go") {
+				continue
+			}
 			for _, m := range goFile.FindAllStringSubmatch(text, -1) {
 				dir := ""
 				if path.Base(name) == "DESIGN.md" && !strings.Contains(m[1], "/") {

@@ -17,7 +17,7 @@ image:
 imagePullSecrets: []
 
 # Nodes that accept clients. master: the Service selects the master by a label that a sidecar container sets.
-# all: every node accepts clients, the Service selects all ready pods, and there is no sidecar. See docs/any-node.md.
+# all: every node accepts clients, the Service selects all ready pods, and there is no sidecar. See docs/installation.md.
 clients: master
 
 # Name of the broker, as clients and monitors see it. Defaults to the name of the release.
@@ -34,7 +34,7 @@ groups: {} # admins: [ann]    operators and monitors are also console roles
 # Alternatively, the name of an existing Secret that contains users.properties and groups.properties.
 usersSecret: ""
 
-# Additional XML for the <broker> element of activemq.xml, such as <destinationPolicy>. See docs/configuration.md.
+# Additional XML for the <broker> element of activemq.xml, such as <destinationPolicy>. See docs/reference/configuration.md.
 broker: ""
 
 # Additional environment variables, such as QUORATE_LOG_FORMAT: json

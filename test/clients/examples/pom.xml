@@ -1,5 +1,5 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
-  <!-- The libraries of Orders.java, the Java example in docs/clients.md. -->
+  <!-- The libraries of Orders.java, the Java example in docs/reference/examples.md. -->
   <modelVersion>4.0.0</modelVersion>
   <groupId>quorate</groupId>
   <artifactId>examples</artifactId>
