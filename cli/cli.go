@@ -112,7 +112,7 @@ Quorate reads ActiveMQ's activemq.xml, or can be configured with flags alone.
   quorate demo                                    run three nodes on this machine
   quorate start --config conf/activemq.xml        start a node in the background
   quorate cluster status                          show the master and the state of each node
-  quorate drill                                   test a failover and measure its effect`,
+  quorate drill                                   change the master and measure the effect`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Version:       Version,

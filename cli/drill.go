@@ -52,7 +52,7 @@ type drillRun struct {
 func drillCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drill",
-		Short: "Test the failover of a live cluster and measure its effect on clients",
+		Short: "Change the master of a live cluster and measure the effect on clients",
 		Long: `Sends and receives test messages on a separate queue while leadership is transferred, or while
 a node is restarted or killed. The command then prints a score: the longest interruptions, and
 the numbers of lost, duplicated and reordered messages. It deletes the queue at the end, even
