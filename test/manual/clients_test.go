@@ -67,7 +67,7 @@ func exampleCommands(t *testing.T, c *proc.Cluster) map[string][]string {
 // master is killed.
 func TestExamplesSurviveFailover(t *testing.T) {
 	t.Parallel()
-	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
+	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true, LongTimeouts: true})
 	commands := exampleCommands(t, c)
 	for _, n := range c.Nodes {
 		n.Args = append(n.Args, "--console=off")

@@ -33,7 +33,7 @@ func TestClusterSetup(t *testing.T) {
 	// A node finds its installation by the real path of the program, so each directory gets a copy.
 	// The copies are written before other tests run, because a concurrent fork would inherit the
 	// open file and cause "text file busy".
-	program := must(os.ReadFile(must(proc.Binary())))
+	program := must(os.ReadFile(must(proc.LabBinary())))
 	var machines []shell
 	for n := 1; n <= 3; n++ {
 		dir := t.TempDir()
@@ -60,6 +60,7 @@ func TestClusterSetup(t *testing.T) {
 	}
 	t.Cleanup(func() { onAll(context.Background(), "bin/quorate stop") })
 	ctx := testContext(t)
+	startNode = strings.Replace(startNode, "quorate start", "quorate start --wait 2m", 1) // for a busy machine
 	if onAll(ctx, "export QUORATE_CONSOLE=off\n"+startNode); t.Failed() {
 		return
 	}

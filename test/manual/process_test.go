@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/testkit/lab/orders"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -38,7 +39,8 @@ func eventually(ctx context.Context, t *testing.T, try func() error) {
 
 func freeAddress() string { return fmt.Sprint("127.0.0.1:", must(proc.Ports(1))[0]) }
 
-// A shell runs scripts in a directory, with a minimal environment.
+// A shell runs scripts in a directory, with a minimal environment. Nodes of the lab binary get long
+// timeouts, so that a busy machine causes no election.
 type shell struct {
 	dir    string
 	prefix []string // enters a network namespace; may be empty
@@ -47,7 +49,7 @@ type shell struct {
 func (s shell) command(ctx context.Context, script string) *exec.Cmd {
 	argv := append(append([]string{}, s.prefix...), "sh", "-ec", script)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Dir, cmd.Env = s.dir, []string{"HOME=" + s.dir, "PATH=/usr/bin:/bin"}
+	cmd.Dir, cmd.Env = s.dir, []string{"HOME=" + s.dir, "PATH=/usr/bin:/bin", orders.LongTimeouts + "=1"}
 	cmd.WaitDelay = 10 * time.Second // a child of the shell may keep the output open
 	return cmd
 }

@@ -22,8 +22,7 @@ var variable = regexp.MustCompile(strings.Join([]string{
 	`(term|process) \d+`,
 	`(\d+m)?[\d.]+[mµ]?s\b`, // a duration
 	`\d+ per second`,
-	`\d+ redelivered`, // an overloaded machine can cause an additional election
-	`\d+ +(\d+|-) +`,  // the columns POSITION and LAG
+	`\d+ +(\d+|-) +`, // the columns POSITION and LAG
 }, "|"))
 
 func stable(text string) string {
@@ -76,7 +75,7 @@ func TestTutorial(t *testing.T) {
 	t.Parallel()
 	network := hosts.New(t, 1)
 	sh := shell{dir: t.TempDir(), prefix: network.Hosts[0].Prefix}
-	binary := must(proc.Binary())
+	binary := must(proc.LabBinary())
 	ctx := testContext(t)
 	must(sh.run(ctx, "mkdir bin; ln -s '"+binary+"' bin/quorate"))
 
