@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"reflect"
 	"testing"
+	"time"
 )
 
 // schemaFields returns the properties of each schema in the OpenAPI document, by schema name.
@@ -30,6 +31,9 @@ func TestSchemaNamesAreUnique(t *testing.T) {
 		case reflect.Pointer, reflect.Slice, reflect.Map:
 			visit(typ.Elem())
 		case reflect.Struct:
+			if typ == reflect.TypeFor[time.Time]() { // a string without a schema
+				return
+			}
 			name := cmp.Or(schemaNames[typ], typ.Name())
 			if other := seen[name]; other != nil {
 				if other != typ {
