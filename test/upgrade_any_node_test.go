@@ -16,23 +16,14 @@ import (
 // earlier node still applies, and close again when that node is the master.
 func TestUpgradeToAllClients(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
-	if earlier == "" {
-		t.Skip("make test-upgrade runs this")
+	if earlier == "" || !releasedBefore03() {
+		t.Skip("make test-upgrade runs this for versions before 0.3")
 	}
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `securityToken="test"`})
 	for _, n := range c.Nodes {
 		n.Binary = earlier
 		n.Fell = func(err error) { t.Errorf("%s exited unexpectedly: %v", n.Name, err) }
-	}
-	transfer := func(from, to *proc.Node) {
-		t.Helper()
-		awaitStatus(ctx, t, to, "it is the master", func(st console.Status) bool {
-			if st.Role != console.Master {
-				_, _ = quorate(ctx, "cluster", "transfer", to.Link, "--data", from.Dir) // repeated until the target has caught up
-			}
-			return st.Role == console.Master
-		})
 	}
 	closed := func(st console.Status) bool {
 		return st.Ready && !st.InService() && slices.ContainsFunc(st.Notes, func(n string) bool { return strings.Contains(n, "runs an earlier version, which accepts clients only") })
@@ -51,12 +42,12 @@ func TestUpgradeToAllClients(t *testing.T) {
 			t.Errorf("%s accepts clients under the earlier master", n.Name)
 		}
 	}
-	transfer(old, upgraded[0])
+	handOverTo(ctx, t, old, upgraded[0])
 	c.Accepting(ctx, upgraded...)
 	if err := send(upgraded[1].Stomp, "/queue/a", 0, 100, 10); err != nil {
 		t.Fatal(err)
 	}
-	transfer(upgraded[0], old)
+	handOverTo(ctx, t, upgraded[0], old)
 	for _, n := range upgraded {
 		awaitStatus(ctx, t, n, "its ports are closed again", closed)
 	}

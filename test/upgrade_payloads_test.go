@@ -20,8 +20,8 @@ import (
 // form only when no node of an earlier version is left, and that a downgrade is possible after they are consumed.
 func TestUpgradePayloads(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
-	if earlier == "" || os.Getenv("QUORATE_RELEASED_COMMIT") == firstRelease {
-		t.Skip("make test-upgrade runs this for releases that speak OpenWire")
+	if earlier == "" || os.Getenv("QUORATE_RELEASED_COMMIT") != secondRelease {
+		t.Skip("make test-upgrade runs this for version 0.2")
 	}
 	current, err := proc.Binary()
 	if err != nil {
@@ -62,9 +62,7 @@ func TestUpgradePayloads(t *testing.T) {
 	replace(ctx, t, c, c.Master(ctx), current) // the next master reads the messages from its store
 	p.wantText("released", false)
 	p.wantText("upgraded", true)
-	if m := p.receive("blob"); m.Kind != openwire.TypeBlobMessage || m.RemoteBlobURL != blobURL {
-		t.Errorf("the blob message arrives as %v with the URL %q", m.Kind, m.RemoteBlobURL)
-	}
+	p.wantBlob("blob")
 
 	for _, n := range c.Nodes {
 		replace(ctx, t, c, n, earlier)
@@ -118,13 +116,13 @@ func queueNamed(name string) *openwire.Destination {
 }
 
 func blobMessage(queue string) *openwire.Message {
-	return &openwire.Message{Kind: openwire.TypeBlobMessage, Destination: queueNamed(queue), RemoteBlobURL: blobURL}
+	return &openwire.Message{Kind: openwire.TypeBlobMessage, Destination: queueNamed(queue), Persistent: true, RemoteBlobURL: blobURL}
 }
 
 func (p payloads) send(m *openwire.Message) error {
 	client := p.connect(nil)
 	defer client.Close()
-	m.ProducerID, m.Persistent = client.Producer(1), true
+	m.ProducerID = client.Producer(1)
 	m.MessageID = &openwire.MessageID{ProducerID: m.ProducerID, ProducerSequenceID: 1}
 	return client.Ask(p.ctx, m)
 }
@@ -141,7 +139,14 @@ func (p payloads) compressed() []byte {
 func (p payloads) sendCompressed(queues ...string) {
 	p.t.Helper()
 	for _, queue := range queues {
-		p.must(p.send(&openwire.Message{Kind: openwire.TypeTextMessage, Destination: queueNamed(queue), Compressed: true, Content: p.compressed()}))
+		p.must(p.send(&openwire.Message{Kind: openwire.TypeTextMessage, Destination: queueNamed(queue), Persistent: true, Compressed: true, Content: p.compressed()}))
+	}
+}
+
+func (p payloads) wantBlob(queue string) {
+	p.t.Helper()
+	if m := p.receive(queue); m.Kind != openwire.TypeBlobMessage || m.RemoteBlobURL != blobURL {
+		p.t.Errorf("the blob message arrives as %v with the URL %q", m.Kind, m.RemoteBlobURL)
 	}
 }
 

@@ -20,8 +20,8 @@ import (
 // version is left, that such a node still gets a snapshot, and that the downgrade procedure works.
 func TestUpgradeRetainedLog(t *testing.T) {
 	earlier := os.Getenv("QUORATE_RELEASED")
-	if earlier == "" {
-		t.Skip("make test-upgrade runs this")
+	if earlier == "" || !releasedBefore03() {
+		t.Skip("make test-upgrade runs this for versions before 0.3")
 	}
 	current, err := proc.Binary()
 	if err != nil {

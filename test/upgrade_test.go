@@ -41,8 +41,17 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
-// firstRelease is the commit of the release that speaks only STOMP.
-const firstRelease = "fa9011f"
+// The commits of the releases that lack features which these tests use.
+const (
+	firstRelease  = "fa9011f" // version 0.1, which speaks only STOMP
+	secondRelease = "5d22405" // version 0.2
+)
+
+// releasedBefore03 reports whether the earlier release is version 0.1 or 0.2.
+func releasedBefore03() bool {
+	commit := os.Getenv("QUORATE_RELEASED_COMMIT")
+	return commit == firstRelease || commit == secondRelease
+}
 
 // upgradeTraffic returns the traffic for a cluster. Later releases get every kind of traffic over all four protocols.
 func upgradeTraffic(c *proc.Cluster, setup proc.Setup) load.Traffic {
