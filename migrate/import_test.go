@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/amqstore"
@@ -92,6 +93,7 @@ func TestImportKeepsTheTimesOfJobs(t *testing.T) {
 	const decades = 50 * 365 * 86_400_000 // the workload's delay and period
 	for _, name := range []string{"kahadb-6.1.8-stop", "kahadb-5.15.3-kill"} {
 		o, _, _ := openRecorded(t, name)
+		o.To.URL = oldstore.Target(t, broker.Config{Now: time.Now}) // the import computes the delays from the real time
 		mustImport(t, o)
 		c := oldstore.Connect(t, o.To.URL, "")
 		var got []string

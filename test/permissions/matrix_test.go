@@ -1,8 +1,10 @@
 package permissions
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -116,7 +118,7 @@ var paths = []path{
 	{"transaction", deferrable, inTransaction},
 	{"delay", deferrable, bySchedule("AMQ_SCHEDULED_DELAY", "3600000")},
 	{"repetition", deferrable, bySchedule("AMQ_SCHEDULED_DELAY", "3600000", "AMQ_SCHEDULED_PERIOD", "3600000", "AMQ_SCHEDULED_REPEAT", "3")},
-	{"cron", deferrable, bySchedule("AMQ_SCHEDULED_CRON", "0 0 29 2 *")},
+	{"cron", deferrable, bySchedule("AMQ_SCHEDULED_CRON", fmt.Sprintf("0 0 1 %d *", time.Now().AddDate(0, 6, 0).Month()))}, // never due during the test
 	{"retry", deferrable, byRetry},
 }
 
