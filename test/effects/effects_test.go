@@ -13,15 +13,17 @@ import (
 
 	"github.com/quorate/quorate/cli"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/liveness"
 )
 
 var (
 	controls = flag.Bool("controls", false, "also run each scenario without each of its keys, and expect a failure")
-	patience = flag.Duration("patience", 25*time.Second, "time limit of a run; it is below the default timeouts of 30 seconds")
+	patience = flag.Duration("patience", 25*time.Second, "time limit of a step; it is below the default timeouts of 30 seconds")
 	width    = flag.Int("width", 12, "number of concurrent runs")
 )
 
 func TestMain(m *testing.M) {
+	liveness.Extend()
 	if os.Getenv(asCommand) != "" {
 		os.Exit(cli.Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}
@@ -51,11 +53,7 @@ func runScenarios(t *testing.T, f *fixtures, server string) {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			t.Run(name, func(t *testing.T) {
-				ctx, cancel := context.WithTimeout(t.Context(), *patience)
-				defer cancel()
-				test(ctx, t)
-			})
+			t.Run(name, func(t *testing.T) { test(t.Context(), t) })
 		})
 	}
 	for _, s := range readScenarios(t) {

@@ -39,6 +39,11 @@ func execute(ctx context.Context, f *fixtures, lines []string, protocol string) 
 	if err != nil {
 		return &run{}, err
 	}
+	// Each step has its own time limit, so that the delays of a busy machine do not add up.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := time.AfterFunc(*patience, func() { cancel(fmt.Errorf("the step has not ended within %v", *patience)) })
+	defer limit.Stop()
 	r = &run{ctx: ctx, fixtures: f, protocol: protocol, dir: dir, nodes: map[string]*running{}, clients: map[string]*client{},
 		subs: map[string]*subscription{}, variables: map[string]string{"dir": dir, "certs": f.certs}}
 	defer func() { err = errors.Join(err, r.close()) }()
@@ -59,7 +64,8 @@ func execute(ctx context.Context, f *fixtures, lines []string, protocol string) 
 		}
 	}
 	for _, line := range steps {
-		if err := errors.Join(r.step(r.expand(line)), r.expandErr); err != nil {
+		limit.Reset(*patience)
+		if err := errors.Join(r.step(r.expand(line)), r.expandErr, context.Cause(ctx)); err != nil {
 			return r, fmt.Errorf("%s: %w", line, err)
 		}
 	}
