@@ -12,6 +12,7 @@ func TestLoginsStayHidden(t *testing.T) {
 	store := func(attribute string) string {
 		return `<persistenceAdapter><replicatedLevelDB ` + attribute + `/></persistenceAdapter>`
 	}
+	plain := loadBroker(t, "", "")
 	for name, form := range map[string]string{
 		"transport": `<transportConnectors><transportConnector uri="tcp://u:%s@a:1"/></transportConnectors>`,
 		"discovery": `<transportConnectors><transportConnector uri="tcp://a:1" discoveryUri="http://u:%s@a:1"/></transportConnectors>`,
@@ -45,7 +46,7 @@ func TestLoginsStayHidden(t *testing.T) {
 			cfg, report, err := Load(src)
 			text := fmt.Sprint(err, report.Findings, report.Effective())
 			if err == nil {
-				text += diffText(loadBroker(t, "", ""), cfg)
+				text += diffText(plain, cfg)
 			}
 			if at := strings.Index(text, "hunter"); at >= 0 {
 				leaks = append(leaks, fmt.Sprintf("%q: %s", password, text[max(at-40, 0):at+6]))

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -52,7 +53,9 @@ func TestModes(t *testing.T) {
 	}
 }
 
-func TestHangEnds(t *testing.T) {
+func TestHangEnds(t *testing.T) { synctest.Test(t, hangEnds) }
+
+func hangEnds(t *testing.T) {
 	f, root := newFS(t)
 	file, err := f.Create(filepath.Join(root, "a"), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -67,7 +70,7 @@ func TestHangEnds(t *testing.T) {
 	select {
 	case err := <-done:
 		t.Fatalf("a write returned while the disk was hanging: %v", err)
-	case <-time.After(20 * time.Millisecond):
+	case <-time.After(time.Hour):
 	}
 	if err := f.Set("slow:1ms"); err != nil {
 		t.Fatal(err)

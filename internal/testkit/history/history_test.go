@@ -280,7 +280,7 @@ func TestDepth(t *testing.T) {
 // Finished messages are compacted and are still recognized afterwards.
 func TestCompact(t *testing.T) {
 	h := New()
-	const n = 100_000
+	const n = 5000 // enough events for several periodic compactions
 	for i := 1; i <= n; i++ {
 		sent(h, k(i))
 		consume(h, Delivery{Key: k(i)})
