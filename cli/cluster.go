@@ -17,6 +17,7 @@ import (
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/liveness"
 )
 
 func clusterCommand() *cobra.Command {
@@ -87,7 +88,7 @@ func (s *sockets) sources() (config.Sources, error) {
 // queryStatus returns the status and the client of each node that responds, and the errors of the
 // other nodes.
 func queryStatus(ctx context.Context, clients []*console.Client) (answers []console.Status, responders []*console.Client, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
 	var errs []error
 	for _, c := range clients {

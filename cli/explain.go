@@ -16,6 +16,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/node"
 )
@@ -85,7 +86,7 @@ func explain(ctx context.Context, s *settings, d message.Destination) (x console
 		return x, nil, err
 	}
 	if s.file == "" && os.Getenv(config.FileVariable) == "" && !s.configures() {
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 		defer cancel()
 		node := console.NewClient(cfg.AdminSocket)
 		if x, err = node.Explain(ctx, d); !errors.Is(err, console.ErrNotRunning) {

@@ -21,6 +21,7 @@ import (
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/amqstore"
 	"github.com/quorate/quorate/internal/daemon"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/platform"
 )
 
@@ -96,7 +97,7 @@ has caught up with the master.`,
 }
 
 func status(ctx context.Context, out io.Writer, cfg *config.Config, asJSON, ready bool) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
 	st, err := console.NewClient(cfg.AdminSocket).Status(ctx)
 	pid, running := daemon.RunningPID(cfg.PIDFile)
@@ -317,7 +318,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 	watch, endWatch := context.WithCancel(ctx)
 	defer endWatch()
 	report := console.NewClient(cfg.AdminSocket).WatchStop(watch, time.Second)
-	ask, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ask, cancel := context.WithTimeout(ctx, liveness.Timeout(2*time.Second))
 	err = console.NewClient(cfg.AdminSocket).Stop(ask)
 	cancel()
 	switch {

@@ -43,6 +43,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/tcp"
 )
 
@@ -110,7 +111,7 @@ type Event struct {
 }
 
 func (o Options) withDefaults() Options {
-	for i, d := range []time.Duration{5 * time.Second, 500 * time.Millisecond} {
+	for i, d := range []time.Duration{5 * time.Second, liveness.Timeout(500 * time.Millisecond)} {
 		if o.HeartBeat[i] == 0 {
 			o.HeartBeat[i] = d
 		}
@@ -121,7 +122,7 @@ func (o Options) withDefaults() Options {
 	}
 	o.Window = min(o.Window, 2000)
 	if o.DialTimeout <= 0 {
-		o.DialTimeout = time.Second
+		o.DialTimeout = liveness.Timeout(time.Second)
 	}
 	if o.Changed == nil {
 		o.Changed = func(Event) {}

@@ -227,7 +227,7 @@ func (e *Elector) decideCampaign(in Input, d *Decision) {
 			d.Waits = now < at
 		}
 		if e.superseded || leaderReported(st) {
-			at = max(at, e.since+heartbeatWait)
+			at = max(at, e.since+liveness.Timeout(heartbeatWait))
 		}
 	}
 	at = max(at, e.voteDeadline)

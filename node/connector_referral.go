@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/mqtt"
 	"github.com/quorate/quorate/replica"
 )
@@ -112,7 +113,7 @@ func (s *connectorSet) untilClosing(ctx context.Context) (context.Context, func(
 // awaitSuccessorURLs waits until the next master accepts clients and returns its published URLs. It
 // returns "" after referralTimeout, or if the next master runs a version that publishes none.
 func (r *master) awaitSuccessorURLs() string {
-	late := time.NewTimer(referralTimeout)
+	late := time.NewTimer(liveness.Timeout(referralTimeout))
 	defer late.Stop()
 	for {
 		changed := r.n.replica.Changed()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/replica"
 )
@@ -129,7 +130,7 @@ func (f *roleLoop) stepDown(ctx context.Context, err error) {
 	if f.master == nil && n.replica.Status().Role != replica.Leader {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
 	if err := n.replica.Resign(ctx); err != nil && ctx.Err() == nil {
 		n.log.Warn("Cannot transfer leadership", "error", err)

@@ -251,7 +251,8 @@ func (l *loop) checkRolledBack(m *pb.Message) error {
 func (l *loop) tick() {
 	l.ticks++
 	if l.rn != nil && l.leaderTerm != nil {
-		l.tickRaft()
+		l.rn.Tick()
+		l.ready()
 		l.probe()
 	}
 	if l.ticks%reportEvery == 0 {
@@ -270,29 +271,6 @@ func (l *loop) tick() {
 	}
 	l.attach.progress(l)
 	l.n.expireUnfit()
-}
-
-// tickRaft advances the leader's raft clock. An extended timeout applies to silent voters only, so a
-// leader without connections to a majority steps down after the normal time.
-func (l *loop) tickRaft() {
-	ticks := liveness.Factor()
-	if ticks > 1 && l.majorityConnected() {
-		ticks = 1
-	}
-	for ; ticks > 0 && l.leaderTerm != nil; ticks-- {
-		l.rn.Tick()
-		l.ready()
-	}
-}
-
-func (l *loop) majorityConnected() bool {
-	voters, up, connected := l.voters(), l.n.up(), 0
-	for id := range voters {
-		if ID(id) == l.id || up[ID(id)] {
-			connected++
-		}
-	}
-	return connected > len(voters)/2
 }
 
 func (l *loop) housekeeping() {
