@@ -120,6 +120,10 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 		return
 	}
 	report, handedOver := f.master.handOver(ctx, request.deadline)
+	if request.byOperator {
+		// The successor must know of the suspension when it first sees this node as its slave.
+		n.suspendPreference()
+	}
 	var err error
 	if request.to == 0 {
 		err = n.replica.HandOver(ctx)
@@ -135,8 +139,8 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 		n.log.Warn("The transfer of leadership has failed after the clients were disconnected", "error", err, "discarded", report.Discarded)
 		err = fmt.Errorf("%w; the clients were disconnected and can reconnect, and %d non-persistent messages were discarded", err, report.Discarded)
 	}
-	if request.byOperator && (err == nil || handedOver) {
-		n.suspendPreference() // ends with the next promotion if this node remains the leader
+	if request.byOperator && err != nil && !handedOver {
+		n.announcePreference() // after a handover, the next promotion does so
 	}
 	request.done <- err
 	if handedOver {
