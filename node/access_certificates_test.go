@@ -35,7 +35,9 @@ certificates { org.apache.activemq.jaas.TextFileCertificateLoginModule required
 // Over OpenWire and STOMP, the client certificate determines the user, the permissions, and the
 // user name in messages and advisories. The connection closes when the certificate is mapped to
 // another user.
-func TestLoginsByCertificate(t *testing.T) {
+func TestLoginsByCertificate(t *testing.T) { directAndThroughEdge(t, testLoginsByCertificate) }
+
+func testLoginsByCertificate(t *testing.T, clients string) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	for name, text := range map[string]string{
 		"login.config": certifiedLogins, "users.properties": "bob=b\n", "subjects.properties": "ann=CN=ann\ncarl=/CN=carl.*/\n", "groups.properties": "writers=ann,carl\nreaders=bob\n",
@@ -44,7 +46,7 @@ func TestLoginsByCertificate(t *testing.T) {
 	}
 	ca.File(t, dir, "broker.pem", root.Issue(t, "broker").PEM(t))
 	trust := ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
-	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, certifiedFile, dir)))
+	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, certifiedFile, dir)), clients)
 	urls := map[string]string{}
 	for _, c := range n.Status().Connectors {
 		urls[c.Name] = c.Address

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,7 +17,6 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/internal/testkit/issuer"
 	"github.com/quorate/quorate/stomp/frame"
@@ -53,8 +51,7 @@ const loginTimeout = 2 * time.Minute
 
 // A tokenNode is a node whose users log in with tokens, and bob with a password.
 type tokenNode struct {
-	*Node
-	t      *testing.T
+	*testNode
 	dir    string
 	issuer *issuer.Issuer
 	addrs  map[string]string // addresses by connector name; the key "console" has the console's address
@@ -63,31 +60,19 @@ type tokenNode struct {
 
 // startTokenNode starts a node. The query is appended to the URI of each connector.
 func startTokenNode(t *testing.T, query string, environ ...string) *tokenNode {
-	n := &tokenNode{t: t, dir: t.TempDir(), issuer: issuer.New(t), addrs: map[string]string{}, tls: &tls.Config{InsecureSkipVerify: true}}
+	n := &tokenNode{dir: t.TempDir(), issuer: issuer.New(t), addrs: map[string]string{}, tls: &tls.Config{InsecureSkipVerify: true}}
 	for name, text := range map[string]string{"login.config": fmt.Sprintf(tokenLogins, n.issuer.URL), "users.properties": "bob=b", "groups.properties": "staff=bob"} {
 		ca.File(t, n.dir, name, []byte(text))
 	}
 	ca.File(t, n.dir, "broker.pem", ca.New(t, "root").Issue(t, "broker").PEM(t))
-	log, err := os.Create(filepath.Join(n.dir, "node.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { log.Close() })
 	file := ca.File(t, n.dir, "activemq.xml", fmt.Appendf(nil, tokenFile, n.dir, query))
-	n.Node = runStandaloneFrom(t, config.Sources{File: file, Environ: append(environ, "QUORATE_CONSOLE=127.0.0.1:0")}, slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})))
-	n.await("the console", func() bool { return n.Status().Console != "" })
+	n.testNode = runStandalone(t, file, append(environ, "QUORATE_CONSOLE=127.0.0.1:0")...)
+	eventually(t, "the console is open", func() bool { return n.Status().Console != "" })
 	n.addrs["console"] = strings.TrimPrefix(n.Status().Console, "http://")
 	for _, c := range n.Status().Connectors {
 		n.addrs[c.Name] = c.Address
 	}
 	return n
-}
-
-func (n *tokenNode) await(description string, done func() bool) {
-	n.t.Helper()
-	if !poll(n.t, done) {
-		n.t.Fatalf("still waiting for %s\n%s", description, n.file("node.log"))
-	}
 }
 
 func (n *tokenNode) file(name string) string {
@@ -185,9 +170,11 @@ func (n *tokenNode) receive(destination string) func() {
 // A 16 KiB token authenticates its user on every protocol. The node fetches the issuer's signing
 // keys before the first login, so logins work while the issuer is down. No token appears in a log
 // or a response.
-func TestTokensOnEveryProtocol(t *testing.T) {
-	n := startTokenNode(t, "")
-	n.await("the stored keys", func() bool {
+func TestTokensOnEveryProtocol(t *testing.T) { directAndThroughEdge(t, testTokensOnEveryProtocol) }
+
+func testTokensOnEveryProtocol(t *testing.T, clients string) {
+	n := startTokenNode(t, "", clients)
+	eventually(t, "the keys are stored", func() bool {
 		files, _ := filepath.Glob(filepath.Join(n.dir, "token-keys-*.json"))
 		return len(files) == 1
 	})
@@ -231,53 +218,47 @@ func TestTokensOnEveryProtocol(t *testing.T) {
 			t.Errorf("%s %s: got %d %s, want %d", c.method, c.path, status, body, c.want)
 		}
 	}
-	n.await("the audit log", func() bool { return strings.Contains(n.file("audit.log"), `"(token)"`) })
-	if shown += n.file("node.log") + n.file("audit.log"); strings.Contains(shown, valid[:30]) || !strings.Contains(shown, "the token expired at") {
+	eventually(t, "the login is audited", func() bool { return strings.Contains(n.file("audit.log"), `"(token)"`) })
+	if shown += n.logged() + n.file("audit.log"); strings.Contains(shown, valid[:30]) || !strings.Contains(shown, "the token expired at") {
 		t.Errorf("want the reason of the refusal, and no token:\n%s", shown)
 	}
 }
 
 // Connections and cached logins end when the token expires. A will and a scheduled message that
 // were accepted before the expiry are still sent.
-func TestTokenExpiry(t *testing.T) {
-	n := startTokenNode(t, "")
+func TestTokenExpiry(t *testing.T) { directAndThroughEdge(t, testTokenExpiry) }
+
+func testTokenExpiry(t *testing.T, clients string) {
+	n := startTokenNode(t, "", clients)
 	will, scheduled := n.receive("/topic/will"), n.receive("/queue/later")
-	var token string
-	var lost chan error // events of an OpenWire connection
-	use := func(expires time.Time) error {
-		token = n.token(expires, 0, "staff", "monitors")
-		events := make(chan error, 10)
-		lost = events
-		watched, err := client.Dial(t.Context(), "tcp://"+n.addrs["tcp"], client.Options{Passcode: token, DialTimeout: loginTimeout,
-			HeartBeat: [2]time.Duration{-1, -1}, Changed: func(e client.Event) { events <- e.Err }})
-		if err != nil {
-			return err
-		}
-		t.Cleanup(func() { watched.Close() })
-		for name, login := range n.logins("ann", token) {
-			if err := login(); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-		}
-		if status, body := n.request("GET", "/api/v1/queues", token); status != http.StatusOK {
-			return fmt.Errorf("status %d: %s", status, body)
-		}
-		c, err := n.dial("stomp://"+n.addrs["auto"], "", token)
-		if err != nil {
-			return err
-		}
-		delay := fmt.Sprint(max(time.Until(expires).Milliseconds(), 0) + 100)
-		return c.Send(t.Context(), &client.Message{Destination: "/queue/later", Persistent: true, Headers: []frame.Header{{Name: "AMQ_SCHEDULED_DELAY", Value: delay}}})
+	// Tokens expire in real time. Each login gets a new token, so that it has the whole lifetime to complete.
+	const lifetime = 10 * time.Second
+	newToken := func() string { return n.token(time.Now().Add(lifetime), 0, "staff", "monitors") }
+	token := newToken()
+	if status, body := n.request("GET", "/api/v1/queues", token); status != http.StatusOK {
+		t.Fatalf("status %d: %s", status, body)
 	}
-	for life := 2 * time.Second; ; life *= 2 { // a busy machine may need a longer token lifetime
-		expires := time.Now().Add(life).Truncate(time.Second)
-		if err := use(expires); err == nil {
-			break
-		} else if time.Now().Before(expires) {
-			t.Fatal(err)
+	lost := make(chan error, 10)
+	watched, err := client.Dial(t.Context(), "tcp://"+n.addrs["tcp"], client.Options{Passcode: newToken(), DialTimeout: loginTimeout,
+		HeartBeat: [2]time.Duration{-1, -1}, Changed: func(e client.Event) { lost <- e.Err }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer watched.Close()
+	for name := range n.logins("", "") {
+		if err := n.logins("ann", newToken())[name](); err != nil {
+			t.Fatalf("%s: %v", name, err)
 		}
 	}
-	n.await("the end of ann's connections", func() bool {
+	c, err := n.dial("stomp://"+n.addrs["auto"], "", newToken())
+	if err == nil {
+		delay := frame.Header{Name: "AMQ_SCHEDULED_DELAY", Value: fmt.Sprint(lifetime.Milliseconds() + 100)}
+		err = c.Send(t.Context(), &client.Message{Destination: "/queue/later", Persistent: true, Headers: []frame.Header{delay}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "ann's connections have ended", func() bool {
 		return !slices.ContainsFunc(n.connections(), func(c broker.ConnStats) bool { return c.User == "ann" })
 	})
 	var reason error
@@ -296,6 +277,7 @@ func TestTokenExpiry(t *testing.T) {
 
 // A network connector logs in at the remote broker with a token of 16 KiB.
 func TestTokenOfABridge(t *testing.T) {
+	t.Parallel()
 	far := startTokenNode(t, "")
 	near := runXML(t, fmt.Sprintf(`<broker brokerName="near" dataDirectory="%s">
 		<networkConnectors><networkConnector password="%s" uri="static:(tcp://%s)"/></networkConnectors>

@@ -63,7 +63,7 @@ func behindHAProxy(n *tokenNode, send string) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	n.await("the health check", func() bool {
+	eventually(t, "the health check succeeds", func() bool {
 		resp, err := (&http.Client{Timeout: loginTimeout}).Get("http://" + stats + "/;csv")
 		if err != nil {
 			t.Fatal(err)
@@ -75,13 +75,15 @@ func behindHAProxy(n *tokenNode, send string) {
 }
 
 // Behind HAProxy, every transport and the console see the address of the client.
-func TestHAProxy(t *testing.T) {
+func TestHAProxy(t *testing.T) { directAndThroughEdge(t, testHAProxy) }
+
+func testHAProxy(t *testing.T, clients string) {
 	if _, err := os.Stat(haproxy); err != nil {
 		t.Skipf("%v (make deps installs it)", err)
 	}
 	for _, send := range []string{"send-proxy", "send-proxy-v2 proxy-v2-options crc32c"} {
 		t.Run(send, func(t *testing.T) {
-			n := startTokenNode(t, "?proxyProtocolFrom="+haproxyAddress, "QUORATE_CONSOLE_PROXY_PROTOCOL_FROM="+haproxyAddress+"/32")
+			n := startTokenNode(t, "?proxyProtocolFrom="+haproxyAddress, "QUORATE_CONSOLE_PROXY_PROTOCOL_FROM="+haproxyAddress+"/32", clients)
 			if _, err := n.dial("stomp://"+n.addrs["auto"], "bob", "b"); err != nil {
 				t.Errorf("a direct connection: %v", err)
 			}
@@ -98,7 +100,7 @@ func TestHAProxy(t *testing.T) {
 			if status != http.StatusOK || !strings.Contains(connections, "127.0.0.1:") {
 				t.Errorf("the list of connections: %d %s", status, connections)
 			}
-			n.await("the audit log", func() bool { return strings.Contains(n.file("audit.log"), `"on":"console"`) })
+			eventually(t, "the login is audited", func() bool { return strings.Contains(n.file("audit.log"), `"on":"console"`) })
 			if shown := connections + n.file("audit.log"); strings.Contains(shown, haproxyAddress) || !strings.Contains(shown, "login refused") {
 				t.Errorf("want only the addresses of clients:\n%s", shown)
 			}

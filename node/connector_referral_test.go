@@ -1,20 +1,15 @@
 package node
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"os"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/mqtt/wire"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
@@ -23,84 +18,57 @@ import (
 
 // On a leadership transfer, an MQTT 5 client receives the address of the new master.
 func TestMQTTReferral(t *testing.T) {
-	ports, err := proc.Ports(6)
+	t.Parallel()
+	all := runPeers(t, 3, World{}, nil)
+	all[0].expectElections(2)
+	for range 2 {
+		device := dialMQTT5(all[0])
+		if err := all[0].replica.HandOver(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		all = byRole(all)
+		expectReferral(t, device, all[0].sources.Flags["mqtt"])
+	}
+}
+
+// expectReferral checks that an MQTT 5 client is referred to one of the addresses.
+func expectReferral(t *testing.T, device *wire.Reader, addresses ...string) {
+	t.Helper()
+	p, err := device.Read()
+	if d, ok := p.(*wire.Disconnect); !ok || d.Code != wire.UseAnotherServer || d.Properties == nil || !slices.Contains(addresses, d.Properties.ServerReference) {
+		t.Errorf("the MQTT 5 client received %+v, %v, want a referral to one of %v", p, err, addresses)
+	}
+}
+
+func dialTCP(t *testing.T, address string) net.Conn {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var names, mqttAddrs []string
-	for i, p := range ports {
-		if address := fmt.Sprintf("127.0.0.1:%d", p); i < 3 {
-			names = append(names, address)
-		} else {
-			mqttAddrs = append(mqttAddrs, address)
-		}
-	}
-	nodes, clients := map[string]*Node{}, map[string]*console.Client{}
-	for i, name := range names {
-		nodes[name], clients[name] = runFlags(t, World{}, map[string]string{"data": t.TempDir(), "mqtt": mqttAddrs[i], "stomp": "off", "bind": name, "peers": strings.Join(names, ","), "replicas": "3"})
-	}
-	for referred, limit := 0, time.Now().Add(3*time.Minute); referred < 2; {
-		late := time.Now().After(limit)
-		master := awaitRole(t, clients, console.Master)
-		address, term := mqttAddrs[slices.Index(names, master)], nodes[master].Status().Term
-		conn, r, err := dialMQTT5(t, address)
-		if err == nil {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			if err = nodes[master].replica.HandOver(ctx); err != nil {
-				conn.Close()
-			}
-			cancel()
-		}
-		if err != nil && !late && (errors.Is(err, replica.ErrNobody) || errors.Is(err, replica.ErrCatchingUp) || !leadsIn(nodes[master], term)) {
-			continue // the slaves are not ready, or a busy machine has caused an election
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		p, err := r.Read()
-		d, ok := p.(*wire.Disconnect)
-		if err != nil || !ok || d.Code != wire.UseAnotherServer {
-			t.Fatalf("%+v, %v", p, err)
-		}
-		conn.Close()
-		switch {
-		case d.Properties == nil && !late: // a busy machine: the next master took more than a second
-		case d.Properties == nil || d.Properties.ServerReference == address || !slices.Contains(mqttAddrs, d.Properties.ServerReference):
-			t.Fatalf("a client of %s was referred with %+v, want another of %v", address, d.Properties, mqttAddrs)
-		default:
-			referred++
-		}
-	}
-}
-
-// leadsIn reports whether n is the master in the given term.
-func leadsIn(n *Node, term uint64) bool {
-	st := n.Status()
-	return st.Role == console.Master && st.Term == term
+	t.Cleanup(func() { conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(pollTimeout))
+	return conn
 }
 
 // dialMQTT5 connects an MQTT 5 client.
-func dialMQTT5(t testing.TB, address string) (net.Conn, *wire.Reader, error) {
-	return dialMQTT5As(t, address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true})
+func dialMQTT5(n *testNode) *wire.Reader {
+	return dialMQTT5As(n.t, n.sources.Flags["mqtt"], &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true})
 }
 
-func dialMQTT5As(t testing.TB, address string, connect *wire.Connect) (net.Conn, *wire.Reader, error) {
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		return nil, nil, err
-	}
-	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+func dialMQTT5As(t *testing.T, address string, connect *wire.Connect) *wire.Reader {
+	t.Helper()
+	conn := dialTCP(t, address)
 	if _, err := conn.Write(connect.Append(nil, wire.V5)); err != nil {
-		return nil, nil, err
+		t.Fatal(err)
 	}
 	r := wire.NewReader(conn, 1<<20)
 	r.SetVersion(wire.V5)
 	p, err := r.Read()
 	if ack, ok := p.(*wire.Connack); !ok || ack.Code != wire.Accepted {
-		return nil, nil, fmt.Errorf("the response to CONNECT is %+v, %v", p, err)
+		t.Fatalf("the response to CONNECT is %+v, %v", p, err)
 	}
-	return conn, r, nil
+	return r
 }
 
 // A node publishes an address only if the address is also valid for clients on other machines.

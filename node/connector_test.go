@@ -27,7 +27,7 @@ func TestOptionalPortIsTaken(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(context.Background()) }()
-	awaitRole(t, map[string]*console.Client{"alone": console.NewClient(cfg.AdminSocket)}, console.Master)
+	(&testNode{t: t, admin: console.NewClient(cfg.AdminSocket)}).awaitReady()
 	if c := n.Status().Connectors; len(c) != 2 || !c[0].Open || c[1].Open {
 		t.Errorf("%+v", c)
 	}

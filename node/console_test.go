@@ -9,20 +9,17 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
 
 // consoleAddress starts a node with the beans in its jetty.xml, and returns the address of its console.
-func consoleAddress(t *testing.T, dir, beans string) (*Node, string) {
+func consoleAddress(t *testing.T, dir, beans string) (*testNode, string) {
 	t.Helper()
 	ca.File(t, dir, "jetty.xml", []byte("<beans>"+beans+"</beans>"))
 	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, `<beans><broker dataDirectory=%q><transportConnectors>
 		<transportConnector uri="tcp://127.0.0.1:0"/></transportConnectors></broker><import resource="jetty.xml"/></beans>`, dir)))
-	for tick := time.Tick(5 * time.Millisecond); n.Status().Console == ""; {
-		<-tick
-	}
+	eventually(t, "the console is open", func() bool { return n.Status().Console != "" })
 	_, address, _ := strings.Cut(n.Status().Console, "://")
 	return n, address
 }

@@ -17,6 +17,7 @@ import (
 // When a full disk has free space again, the node requests a restart, unless the node is being
 // stopped at that moment.
 func TestAgain(t *testing.T) {
+	t.Parallel()
 	for name, stopped := range map[string]bool{"running": false, "stopped": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

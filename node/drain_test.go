@@ -19,45 +19,37 @@ import (
 // The clients of other nodes stay connected.
 func TestDrainMaster(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		all := byRole(startEdges(t, nil, "all", "all", "all"))
-		drained, other := all[0], all[1]
-		expect := other.dial("stomp").subscribe("/queue/a")
-		leaving := []*plainClient{drained.dial("stomp"), drained.dial("tcp")}
-		leaving[0].send("/queue/a", "before")
-		_, device, err := dialMQTT5As(t, drained.address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true, HasUser: true, User: "ann", HasPass: true, Password: []byte("secret")})
-		if err != nil {
-			t.Fatal(err)
-		}
+	all := startEdges(t, nil, "all", "all", "all")
+	drained, other := all[0], all[1]
+	other.expectElections(1)
+	expect := other.dial("stomp").subscribe("/queue/a")
+	leaving := []*plainClient{drained.dial("stomp"), drained.dial("tcp")}
+	leaving[0].send("/queue/a", "before")
+	device := dialMQTT5As(t, drained.address, &wire.Connect{Version: wire.V5, ClientID: "device", Clean: true, HasUser: true, User: "ann", HasPass: true, Password: []byte("secret")})
 
-		if err := other.admin.Ask(t.Context(), http.MethodPost, "/api/v1/cluster/drain", api.Drain{Node: drained.name}, nil); err != nil {
-			t.Fatal(err)
-		}
-		for _, c := range leaving {
-			c.awaitLoss()
-		}
-		p, err := device.Read()
-		if d, ok := p.(*wire.Disconnect); !ok || d.Code != wire.UseAnotherServer || d.Properties == nil ||
-			d.Properties.ServerReference != all[1].address && d.Properties.ServerReference != all[2].address {
-			t.Errorf("the MQTT 5 client received %+v, %v", p, err)
-		}
-		st := drained.awaitClosed(console.EdgeDrained)
-		if st.Role == console.Master && !strings.Contains(drained.logged(), "Demoted") { // a busy machine may elect it again
-			t.Error("the drained node is still the master")
-		}
-		other.dial("tcp").send("/queue/a", "after")
-		expect("before", "after")
+	if err := other.admin.Ask(t.Context(), http.MethodPost, "/api/v1/cluster/drain", api.Drain{Node: drained.name}, nil); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range leaving {
+		c.awaitLoss()
+	}
+	expectReferral(t, device, all[1].address, all[2].address)
+	st := drained.awaitClosed(console.EdgeDrained)
+	if st.Role == console.Master {
+		t.Error("the drained node is still the master")
+	}
+	other.dial("tcp").send("/queue/a", "after")
+	expect("before", "after")
 
-		if err := other.admin.Ask(t.Context(), http.MethodDelete, "/api/v1/cluster/drain?node="+drained.name, nil, nil); err != nil {
-			t.Fatal(err)
-		}
-		drained.awaitEdge(console.EdgeAccepting)
-		drained.dial("stomp").send("/queue/a", "undone")
-		expect("undone")
-		other.await("the audit log has both requests", func(console.Status) bool {
-			text, _ := os.ReadFile(other.cfg.Audit.File) // the file may not exist yet
-			return bytes.Contains(text, []byte(`"drain"`)) && bytes.Contains(text, []byte(`"undo drain"`))
-		})
+	if err := other.admin.Ask(t.Context(), http.MethodDelete, "/api/v1/cluster/drain?node="+drained.name, nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	drained.awaitEdge(console.EdgeAccepting)
+	drained.dial("stomp").send("/queue/a", "undone")
+	expect("undone")
+	other.await("the audit log has both requests", func(console.Status) bool {
+		text, _ := os.ReadFile(other.cfg.Audit.File) // the file may not exist yet
+		return bytes.Contains(text, []byte(`"drain"`)) && bytes.Contains(text, []byte(`"undo drain"`))
 	})
 }
 
@@ -65,35 +57,34 @@ func TestDrainMaster(t *testing.T) {
 // A node without clients does not wait. The last node that accepts clients cannot be drained.
 func TestDrainWaitsForBalancers(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		all := byRole(startEdges(t, map[string]string{"drain-delay": "1h"}, "all", "all", "all"))
-		busy := all[0]
-		c := busy.dial("stomp")
-		if err := busy.Drain(t.Context(), "", false); err != nil {
-			t.Fatal(err)
+	all := startEdges(t, map[string]string{"drain-delay": "1h"}, "all", "all", "all")
+	busy := all[0]
+	busy.expectElections(0)
+	c := busy.dial("stomp")
+	if err := busy.Drain(t.Context(), "", false); err != nil {
+		t.Fatal(err)
+	}
+	if st := busy.Status(); st.InService() {
+		t.Error("the node is still in service")
+	}
+	for _, m := range all[1:] {
+		m.await("it knows of the drain", func(st console.Status) bool { return edgeOf(st, busy.name) == console.EdgeDraining })
+	}
+	if err := all[1].Drain(t.Context(), "", false); err != nil {
+		t.Fatal(err)
+	}
+	all[2].await("the idle node is drained", func(st console.Status) bool { return edgeOf(st, all[1].name) == console.EdgeDrained })
+	for member, want := range map[string]string{"": "no other node can accept its clients", "nobody:1": `unknown node "nobody:1"`} {
+		if err := all[2].Drain(t.Context(), member, false); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("drain of %q: got %v, want %s", member, err, want)
 		}
-		if st := busy.Status(); st.InService() {
-			t.Error("the node is still in service")
-		}
-		for _, m := range all[1:] {
-			m.await("it knows of the drain", func(st console.Status) bool { return edgeOf(st, busy.name) == console.EdgeDraining })
-		}
-		if err := all[1].Drain(t.Context(), "", false); err != nil {
-			t.Fatal(err)
-		}
-		all[2].await("the idle node is drained", func(st console.Status) bool { return edgeOf(st, all[1].name) == console.EdgeDrained })
-		for member, want := range map[string]string{"": "no other node can accept its clients", "nobody:1": `unknown node "nobody:1"`} {
-			if err := all[2].Drain(t.Context(), member, false); err == nil || !strings.Contains(err.Error(), want) {
-				t.Errorf("drain of %q: got %v, want %s", member, err, want)
-			}
-		}
-		busy.dial("stomp").send("/queue/a", "during the delay")
-		if err := busy.Drain(t.Context(), "", true); err != nil {
-			t.Fatal(err)
-		}
-		busy.awaitEdge(console.EdgeAccepting)
-		c.send("/queue/a", "after the undo")
-	})
+	}
+	busy.dial("stomp").send("/queue/a", "during the delay")
+	if err := busy.Drain(t.Context(), "", true); err != nil {
+		t.Fatal(err)
+	}
+	busy.awaitEdge(console.EdgeAccepting)
+	c.send("/queue/a", "after the undo")
 }
 
 func edgeOf(st console.Status, member string) console.EdgeState {
@@ -108,24 +99,23 @@ func edgeOf(st console.Status, member string) console.EdgeState {
 // A master that stops drains itself first, and the clients of the other nodes stay connected.
 func TestStopDrains(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		all := byRole(startEdges(t, nil, "all", "all", "all"))
-		leaving, staying := all[0].dial("tcp"), all[1].dial("stomp")
-		expect := staying.subscribe("/queue/a")
-		leaving.send("/queue/a", "before")
-		all[0].Stop()
-		leaving.awaitLoss()
-		select {
-		case <-all[0].Done():
-		case <-time.After(edgeTimeout):
-			t.Fatal("the node has not stopped")
-		}
-		if !strings.Contains(all[0].logged(), "Drained: this node has no clients") {
-			t.Error("the node has stopped without a drain")
-		}
-		staying.send("/queue/a", "after")
-		expect("before", "after")
-	})
+	all := startEdges(t, nil, "all", "all", "all")
+	all[1].expectElections(1)
+	leaving, staying := all[0].dial("tcp"), all[1].dial("stomp")
+	expect := staying.subscribe("/queue/a")
+	leaving.send("/queue/a", "before")
+	all[0].Stop()
+	leaving.awaitLoss()
+	select {
+	case <-all[0].Done():
+	case <-time.After(pollTimeout):
+		t.Fatal("the node has not stopped")
+	}
+	if !strings.Contains(all[0].logged(), "Drained: this node has no clients") {
+		t.Error("the node has stopped without a drain")
+	}
+	staying.send("/queue/a", "after")
+	expect("before", "after")
 }
 
 func TestDrainFitsStopTimeout(t *testing.T) {

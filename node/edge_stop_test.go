@@ -23,23 +23,21 @@ func TestStopEndsWaitForPermissions(t *testing.T) {
 // A stop ends the wait for the transfer of an operator's drain, because it has a shorter time limit.
 func TestStopInterruptsTransferOfDrain(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		master := byRole(startEdges(t, map[string]string{"drain-delay": "1h", "stop-timeout": "1h"}, "all", "all", "all"))[0]
-		master.dial("stomp") // the stop waits for the load balancers because of this client
-		blocker := transferRequest{to: 1 << 40, done: make(chan error)}
-		master.transfers <- blocker // the role loop blocks until its refusal is received
-		defer func() { <-blocker.done }()
-		ended := make(chan struct{})
-		go func() {
-			defer close(ended)
-			d := drainer{edge: master.edge.Load(), plan: drainPlan{transfer: time.Hour}}
-			d.transferLeadership(t.Context())
-		}()
-		master.Stop()
-		select {
-		case <-ended:
-		case <-time.After(edgeTimeout):
-			t.Error("the drain still waits for its transfer")
-		}
-	})
+	master := startEdges(t, map[string]string{"drain-delay": "1h", "stop-timeout": "1h"}, "all", "all", "all")[0]
+	master.dial("stomp") // the stop waits for the load balancers because of this client
+	blocker := transferRequest{to: 1 << 40, done: make(chan error)}
+	master.transfers <- blocker // the role loop blocks until its refusal is received
+	defer func() { <-blocker.done }()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		d := drainer{edge: master.edge.Load(), plan: drainPlan{transfer: time.Hour}}
+		d.transferLeadership(t.Context())
+	}()
+	master.Stop()
+	select {
+	case <-ended:
+	case <-time.After(pollTimeout):
+		t.Error("the drain still waits for its transfer")
+	}
 }

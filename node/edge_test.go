@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica"
 )
 
@@ -25,177 +25,160 @@ import (
 // connection checks and audits its login, and the master shows that node.
 func TestEveryProtocolThroughSlaves(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		all := byRole(startEdges(t, map[string]string{"clients": "all"}, "all", "all", "all"))
-		in, out := all[1], all[2]
-		ctx, cancel := context.WithTimeout(t.Context(), edgeTimeout)
-		defer cancel()
+	all := startEdges(t, map[string]string{"clients": "all"}, "all", "all", "all")
+	in, out := all[1], all[2]
+	in.expectElections(0)
+	ctx, cancel := context.WithTimeout(t.Context(), pollTimeout)
+	defer cancel()
 
-		expect := out.dial("stomp").subscribe("/topic/news")
-		device := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + in.address).SetClientID("device").SetUsername("ann").SetPassword("secret").
-			SetAutoReconnect(false).SetConnectTimeout(edgeTimeout))
-		complete := func(token paho.Token) {
-			t.Helper()
-			if !token.WaitTimeout(edgeTimeout) || token.Error() != nil {
-				t.Fatalf("MQTT: %v", token.Error())
-			}
+	expect := out.dial("stomp").subscribe("/topic/news")
+	device := paho.NewClient(paho.NewClientOptions().AddBroker("tcp://" + in.address).SetClientID("device").SetUsername("ann").SetPassword("secret").
+		SetAutoReconnect(false).SetConnectTimeout(pollTimeout))
+	complete := func(token paho.Token) {
+		t.Helper()
+		if !token.WaitTimeout(pollTimeout) || token.Error() != nil {
+			t.Fatalf("MQTT: %v", token.Error())
 		}
-		complete(device.Connect())
-		defer device.Disconnect(0)
-		complete(device.Publish("news", 1, false, "mqtt"))
-		expect("mqtt")
-		atDevice := make(chan string, 4)
-		complete(device.Subscribe("news", 1, func(_ paho.Client, m paho.Message) { atDevice <- string(m.Payload()) }))
-
-		conn, err := amqp.Dial(ctx, "amqp://"+in.address, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("ann", "secret")})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		session, err := conn.NewSession(ctx, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		sender, err := session.NewSender(ctx, "topic://news", nil)
-		if err == nil {
-			err = sender.Send(ctx, amqp.NewMessage([]byte("amqp")), nil)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		expect("amqp")
-		eventually(t, "the MQTT client has received a message", func() bool { return len(atDevice) > 0 })
-		if got := <-atDevice; got != "amqp" {
-			t.Errorf("the MQTT client received %q", got)
-		}
-		in.dial("tcp").send("/topic/news", "openwire")
-		expect("openwire")
-
-		all[0].await("the master shows the node of each connection", func(st console.Status) bool {
-			var list api.List[api.Connection]
-			if err := byRole(all)[0].admin.Ask(ctx, http.MethodGet, "/api/v1/connections", nil, &list); err != nil {
-				return false
-			}
-			held := map[string]int{}
-			for _, c := range list.Items {
-				held[c.Node]++
-			}
-			return held[in.name] == 3 && held[out.name] == 1 && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Connections != held[m.Seat] })
-		})
-		if c, err := client.Dial(ctx, "stomp://"+out.address, client.Options{Login: "ann", Passcode: "wrong", DialTimeout: edgeTimeout}); err == nil {
-			c.Close()
-			t.Error("a slave accepted a wrong password")
-		}
-		out.await("the audit log has the refused login", func(console.Status) bool {
-			text, _ := os.ReadFile(out.cfg.Audit.File) // the file may not exist yet
-			return strings.Contains(string(text), "login refused")
-		})
-	})
-}
-
-// The tests of logins also pass if an edge holds the connections.
-func TestLoginsThroughEdge(t *testing.T) {
-	t.Setenv("QUORATE_CLIENTS", "all")
-	var tests sync.WaitGroup // t.Setenv rules out t.Parallel, and the tests mostly wait for changed files
-	for name, test := range map[string]func(*testing.T){
-		"TLS": TestClientsOverTLS, "certificates": TestLoginsByCertificate,
-		"tokens": TestTokensOnEveryProtocol, "token expiry": TestTokenExpiry, "PROXY protocol": TestHAProxy,
-	} {
-		tests.Go(func() { t.Run(name, test) })
 	}
-	tests.Wait()
+	complete(device.Connect())
+	defer device.Disconnect(0)
+	complete(device.Publish("news", 1, false, "mqtt"))
+	expect("mqtt")
+	atDevice := make(chan string, 4)
+	complete(device.Subscribe("news", 1, func(_ paho.Client, m paho.Message) { atDevice <- string(m.Payload()) }))
+
+	conn, err := amqp.Dial(ctx, "amqp://"+in.address, &amqp.ConnOptions{SASLType: amqp.SASLTypePlain("ann", "secret")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	session, err := conn.NewSession(ctx, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sender, err := session.NewSender(ctx, "topic://news", nil)
+	if err == nil {
+		err = sender.Send(ctx, amqp.NewMessage([]byte("amqp")), nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect("amqp")
+	eventually(t, "the MQTT client has received a message", func() bool { return len(atDevice) > 0 })
+	if got := <-atDevice; got != "amqp" {
+		t.Errorf("the MQTT client received %q", got)
+	}
+	in.dial("tcp").send("/topic/news", "openwire")
+	expect("openwire")
+
+	all[0].await("the master shows the node of each connection", func(st console.Status) bool {
+		var list api.List[api.Connection]
+		if err := all[0].admin.Ask(ctx, http.MethodGet, "/api/v1/connections", nil, &list); err != nil {
+			return false
+		}
+		held := map[string]int{}
+		for _, c := range list.Items {
+			held[c.Node]++
+		}
+		return held[in.name] == 3 && held[out.name] == 1 && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return m.Connections != held[m.Seat] })
+	})
+	if c, err := client.Dial(ctx, "stomp://"+out.address, client.Options{Login: "ann", Passcode: "wrong", DialTimeout: pollTimeout}); err == nil {
+		c.Close()
+		t.Error("a slave accepted a wrong password")
+	}
+	out.await("the audit log has the refused login", func(console.Status) bool {
+		text, _ := os.ReadFile(out.cfg.Audit.File) // the file may not exist yet
+		return strings.Contains(string(text), "login refused")
+	})
 }
 
 // A node in a minority keeps its clients for holdClients. It then closes them and its port, and
 // opens the port again when it has a master.
 func TestMinorityClosesClients(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		const hold = 2 * time.Second
-		all := byRole(startEdges(t, map[string]string{"hold-clients": hold.String()}, "all", "all", "all"))
-		alone := all[1]
-		c := alone.dial("stomp")
-		began := time.Now()
-		c.send("/queue/a", "first") // the node still had a master after began
-		all[2].crash()
-		all[0].crash()
-		c.awaitLoss()
-		if held := time.Since(began); held < hold {
-			t.Errorf("the client was closed after %v", held)
-		}
-		alone.awaitClosed(console.EdgeClosed)
-		if log := alone.logged(); !strings.Contains(log, "Closing the client ports and connections") || !strings.Contains(log, "holdClients=2s") {
-			t.Error("the log does not say why the clients were closed")
-		}
-		all[0].start()
-		alone.awaitEdge(console.EdgeAccepting)
-		alone.dial("stomp").send("/queue/a", "again")
-	})
+	const hold = 2 * time.Second
+	all := startEdges(t, map[string]string{"hold-clients": hold.String()}, "all", "all", "all")
+	alone := all[1]
+	c := alone.dial("stomp")
+	began := time.Now()
+	c.send("/queue/a", "first") // the node still had a master after began
+	all[2].crash()
+	all[0].crash()
+	c.awaitLoss()
+	if held := time.Since(began); held < hold {
+		t.Errorf("the client was closed after %v", held)
+	}
+	alone.awaitClosed(console.EdgeClosed)
+	if log := alone.logged(); !strings.Contains(log, "Closing the client ports and connections") || !strings.Contains(log, "holdClients=2s") {
+		t.Error("the log does not say why the clients were closed")
+	}
+	all[0].start()
+	alone.awaitEdge(console.EdgeAccepting)
+	alone.dial("stomp").send("/queue/a", "again")
 }
 
 // A node whose store has failed does not wait for holdClients.
 func TestFailedNodeClosesClients(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		slave := byRole(startEdges(t, nil, "all", "all", "all"))[1]
-		c := slave.dial("tcp")
-		slave.fail(errors.New("the index is broken"))
-		c.awaitLoss()
-		slave.awaitClosed(console.EdgeClosed)
-	})
+	slave := startEdges(t, nil, "all", "all", "all")[1]
+	slave.expectElections(0)
+	c := slave.dial("tcp")
+	slave.fail(errors.New("the index is broken"))
+	c.awaitLoss()
+	slave.awaitClosed(console.EdgeClosed)
 }
 
 // A master with clients="master" serves the edges of the other nodes and its own port. Their
 // clients survive the transfers to and from that master.
 func TestMixedClientsSettings(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		all := startEdges(t, nil, "master", "all", "all")
-		plain := all[0]
-		all[1].lead(all)
-		producer := all[1].dial("tcp")
-		expect := all[2].dial("stomp").subscribe("/queue/a")
-		plain.lead(all)
-		direct := plain.dial("stomp")
-		direct.send("/queue/a", "direct")
-		producer.send("/queue/a", "relayed")
-		expect("direct", "relayed")
-		all[2].lead(all)
-		direct.awaitLoss()
-		producer.send("/queue/a", "later")
-		expect("later")
-		plain.await("its port is closed", func(console.Status) bool { return !plain.acceptsTCP() })
-		if err := all[1].Drain(t.Context(), plain.name, false); err == nil || !strings.Contains(err.Error(), `does not run with clients="all"`) {
-			t.Errorf("drain of a node without an edge: %v", err)
-		}
-	})
+	all := startEdges(t, nil, "master", "all", "all")
+	i := slices.IndexFunc(all, func(m *edgeMember) bool { return m.edge.Load() == nil })
+	if i == 0 {
+		promote(all[1], all)
+	}
+	all[0], all[i] = all[i], all[0]
+	plain := all[0]
+	producer := all[1].dial("tcp")
+	expect := all[2].dial("stomp").subscribe("/queue/a")
+	promote(plain, all)
+	direct := plain.dial("stomp")
+	direct.send("/queue/a", "direct")
+	producer.send("/queue/a", "relayed")
+	expect("direct", "relayed")
+	promote(all[2], all)
+	direct.awaitLoss()
+	producer.send("/queue/a", "later")
+	expect("later")
+	plain.await("its port is closed", func(console.Status) bool { return !plain.acceptsTCP() })
+	if err := all[1].Drain(t.Context(), plain.name, false); err == nil || !strings.Contains(err.Error(), `does not run with clients="all"`) {
+		t.Errorf("drain of a node without an edge: %v", err)
+	}
 }
 
 // A node reports a client port that another program holds, and opens the port once it is free.
 func TestEdgePortInUse(t *testing.T) {
 	t.Parallel()
-	repeatIfStalled(t, func(t testing.TB) {
-		m := startEdges(t, nil, "all")[0]
-		m.crash()
-		other, err := net.Listen("tcp", m.address)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer other.Close()
-		m.start()
-		if st := m.await("it reports the port", func(st console.Status) bool { return st.Fault && strings.Contains(st.Reason, "in use") }); st.InService() {
-			t.Error("the node is in service without its port")
-		}
-		other.Close()
-		m.await("it is in service", func(st console.Status) bool { return st.InService() })
-	})
+	m := startEdges(t, nil, "all")[0]
+	m.crash()
+	other, err := net.Listen("tcp", m.address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer other.Close()
+	m.start()
+	if st := m.await("it reports the port", func(st console.Status) bool { return st.Fault && strings.Contains(st.Reason, "in use") }); st.InService() {
+		t.Error("the node is in service without its port")
+	}
+	other.Close()
+	m.await("it is in service", func(st console.Status) bool { return st.InService() })
 }
 
 func TestExpectedEdges(t *testing.T) {
 	holding := replica.Edge{Runs: true, Admitted: true}
 	st := &replica.Status{Seat: "own", Peers: []replica.PeerStatus{
 		{Seat: "holding", Up: true, Edge: holding},
-		{Seat: "silent", Up: true, Heard: edgeSilence, Edge: holding},
+		{Seat: "silent", Up: true, Heard: liveness.Timeout(edgeSilence), Edge: holding},
 		{Seat: "down", Edge: holding},
 		{Seat: "closed", Up: true, Edge: replica.Edge{Runs: true}},
 		{Seat: "earlier version", Up: true},

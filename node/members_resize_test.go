@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -13,7 +12,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 )
@@ -46,11 +44,12 @@ func TestReplaceAfter(t *testing.T) {
 // A cluster member refuses to start standalone, because it would wait forever for peers that it
 // cannot find. After the recovery that the error recommends, it starts with its own data.
 func TestClusterStoreIsNotStartedAlone(t *testing.T) {
-	nodes, clients := runPeers(t, 3, World{})
-	n := nodes[awaitRole(t, clients, console.Slave)] // the third node may not have joined yet
+	t.Parallel()
+	n := runPeers(t, 3, World{}, nil)[1]
 	n.Stop()
 	<-n.Done()
-	cfg, report := readFlags(t, map[string]string{"data": filepath.Dir(n.cfg.Store.Dir), "stomp": "127.0.0.1:0"})
+	flags := map[string]string{"data": filepath.Dir(n.cfg.Store.Dir), "stomp": "127.0.0.1:0"}
+	cfg, report := readFlags(t, flags)
 	alone, err := New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test")
 	if err != nil {
 		t.Fatal(err)
@@ -68,13 +67,7 @@ func TestClusterStoreIsNotStartedAlone(t *testing.T) {
 	if err := replica.Refound(vfs.Default, cfg.Store.Dir, identity.Cluster); err != nil {
 		t.Fatal(err)
 	}
-	if alone, err = New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test"); err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = alone.Run(context.Background()) }()
-	awaitRole(t, map[string]*console.Client{"alone": console.NewClient(cfg.AdminSocket)}, console.Master)
-	alone.Stop()
-	<-alone.Done()
+	runNode(t, World{}, config.Sources{Flags: flags}).awaitReady()
 }
 
 // After a data loss, nodes that started empty may have elected a master. In that case the advice

@@ -1,16 +1,13 @@
 package node
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/client"
-	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/ca"
 )
@@ -27,35 +24,18 @@ const securedBrokerXML = `<broker brokerName="%s" dataDirectory="%s">
 </broker>`
 
 // runXML starts a node with the given configuration, and returns it once it is master.
-func runXML(t *testing.T, xml string) *Node {
+func runXML(t *testing.T, xml string) *testNode {
 	t.Helper()
-	cfg, report, err := config.Load(config.Sources{File: ca.File(t, t.TempDir(), "activemq.xml", []byte(xml))})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := New(World{}, cfg, report, slog.New(slog.DiscardHandler), "test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(context.Background()) }()
-	t.Cleanup(func() {
-		checkBalances(t, cfg)
-		n.Stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
-	awaitRole(t, map[string]*console.Client{"alone": console.NewClient(cfg.AdminSocket)}, console.Master)
-	return n
+	return runStandalone(t, ca.File(t, t.TempDir(), "activemq.xml", []byte(xml)))
 }
 
 // A network connector authenticates at both brokers, and the status reports its state.
 func TestNetworkWithLogins(t *testing.T) {
+	t.Parallel()
 	root, dir := ca.New(t, "root"), t.TempDir()
 	trust := ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
 	key := ca.File(t, dir, "broker.pem", root.Issue(t, "broker").PEM(t))
-	address := func(n *Node, name string) string {
+	address := func(n *testNode, name string) string {
 		all := n.Status().Connectors
 		return all[slices.IndexFunc(all, func(c console.Connector) bool { return c.Name == name })].Address
 	}
@@ -64,7 +44,7 @@ func TestNetworkWithLogins(t *testing.T) {
 		<networkConnector name="good" userName="net" password="ours" remoteUserName="net" remotePassword="theirs" uri="static:(ssl://`+address(far, "ssl")+`)"/>
 		<networkConnector name="bad" userName="net" password="ours" uri="static:(ssl://`+address(far, "ssl")+`)"/>
 	</networkConnectors>`))
-	dial := func(n *Node) *client.Client {
+	dial := func(n *testNode) *client.Client {
 		c, err := client.Dial(t.Context(), "tcp://"+address(n, "openwire"), client.Options{Login: "ann", Passcode: "a", DialTimeout: 2 * time.Minute, HeartBeat: [2]time.Duration{-1, -1}})
 		if err != nil {
 			t.Fatal(err)
@@ -82,13 +62,8 @@ func TestNetworkWithLogins(t *testing.T) {
 	if d, err := sub.Receive(t.Context()); err != nil || string(d.Body) != "1" {
 		t.Fatalf("got %+v, %v", d, err)
 	}
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for all := near.Status().Bridges; all[0].Forwarded != 1 || all[0].Broker != "far" || !all[0].Connected || all[1].Connected || !strings.Contains(all[1].Trouble, "password is invalid"); all = near.Status().Bridges {
-		select {
-		case <-tick.C:
-		case <-t.Context().Done():
-			t.Fatalf("%+v", all)
-		}
-	}
+	near.await("the status shows both bridges", func(st console.Status) bool {
+		good, bad := st.Bridges[0], st.Bridges[1]
+		return good.Forwarded == 1 && good.Broker == "far" && good.Connected && !bad.Connected && strings.Contains(bad.Trouble, "password is invalid")
+	})
 }

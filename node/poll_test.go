@@ -7,15 +7,14 @@ import (
 )
 
 // pollTimeout limits each wait for a condition. Only a failing test reaches it.
-const pollTimeout = 3 * time.Minute
+const pollTimeout = 2 * time.Minute
 
-// poll calls done until it returns true. It returns false after pollTimeout, or earlier if the
-// scenario should be repeated.
+// poll calls done until it returns true. It returns false after pollTimeout.
 func poll(t testing.TB, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(t.Context(), pollTimeout)
 	defer cancel()
-	for began := time.Now(); !done(); {
-		if shouldRepeat(t, began) || !wait(ctx, 5*time.Millisecond) {
+	for pause := 2 * time.Millisecond; !done(); pause = min(2*pause, 50*time.Millisecond) {
+		if !wait(ctx, pause) {
 			return false
 		}
 	}

@@ -105,8 +105,8 @@ func clientConnections(n *reloadedNode) (all []string) {
 
 // Reloads under load, with failovers between them, lose no message and close no connection.
 // QUORATE_RELOADS sets the number of reloads; see "make test-reload".
-// The test is not parallel, because its load would cause elections in the clusters of other tests.
 func TestReloadsUnderLoad(t *testing.T) {
+	t.Parallel()
 	reloads := 6
 	if text := os.Getenv("QUORATE_RELOADS"); text != "" {
 		var err error
@@ -148,14 +148,13 @@ func TestReloadsUnderLoad(t *testing.T) {
 		}
 	}
 
-	compared, failovers := 0, 0
+	failovers := 0
+	all[0].expectElections(uint64(reloads / 3))
 	for i := 1; i <= reloads; i++ {
-		var master *reloadedNode
-		var term uint64
+		master := all[failovers%len(all)]
 		var before []string
 		eventually(t, "all clients are connected", func() bool {
-			master = awaitMaster(t, all)
-			term, before = master.Status().Term, clientConnections(master)
+			before = clientConnections(master)
 			return len(before) == clients
 		})
 		for _, n := range all {
@@ -163,15 +162,12 @@ func TestReloadsUnderLoad(t *testing.T) {
 		}
 		sent := x.sent()
 		eventually(t, "more messages are confirmed", func() bool { return x.sent() > sent+300 })
-		after := clientConnections(master)
-		if st := master.Status(); st.Term == term && st.Ready && st.Master == st.Node { // a busy machine causes occasional elections
-			if compared++; !slices.Equal(before, after) {
-				t.Fatalf("reload %d changed the connections from %q to %q", i, before, after)
-			}
+		if after := clientConnections(master); !slices.Equal(before, after) {
+			t.Fatalf("reload %d changed the connections from %q to %q", i, before, after)
 		}
 		if i%3 == 0 {
-			eventually(t, "leadership is transferred", func() bool { return awaitMaster(t, all).Transfer(t.Context(), "") == nil })
 			failovers++
+			promote(all[failovers%len(all)], all)
 		}
 	}
 	for _, n := range all {
@@ -185,5 +181,5 @@ func TestReloadsUnderLoad(t *testing.T) {
 	if len(x.unflagged) > 0 {
 		t.Errorf("%d messages were duplicated without the redelivered flag, first %q", len(x.unflagged), x.unflagged[0])
 	}
-	t.Logf("%d reloads of each node, %d with unchanged leadership, %d failovers, %d confirmed messages", reloads, compared, failovers, len(x.confirmed))
+	t.Logf("%d reloads of each node, %d failovers, %d confirmed messages", reloads, failovers, len(x.confirmed))
 }

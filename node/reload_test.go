@@ -1,12 +1,10 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,26 +13,28 @@ import (
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
-	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/message"
 )
 
 // A reloadedNode is a node whose configuration file a test rewrites.
 type reloadedNode struct {
-	*Node
-	t     *testing.T
-	file  string
-	name  string // of the broker
-	port  int    // for OpenWire and STOMP
-	admin *console.Client
+	*testNode
+	file       string
+	brokerName string
+	address    string // for OpenWire and STOMP
 }
 
-// write replaces the file. attributes and elements are added to <broker>.
+// xml returns a configuration file. attributes and elements are added to <broker>.
+func (n *reloadedNode) xml(attributes, elements string) []byte {
+	return fmt.Appendf(nil, `<broker brokerName=%q %s>%s<transportConnectors><transportConnector name="all" uri="auto://%s"/></transportConnectors></broker>`,
+		n.brokerName, attributes, elements, n.address)
+}
+
+// write replaces the file.
 func (n *reloadedNode) write(attributes, elements string) {
 	n.t.Helper()
-	xml := fmt.Sprintf(`<broker brokerName=%q %s>%s<transportConnectors><transportConnector name="all" uri="auto://127.0.0.1:%d"/></transportConnectors></broker>`,
-		n.name, attributes, elements, n.port)
-	if err := os.WriteFile(n.file+".new", []byte(xml), 0o600); err != nil {
+	if err := os.WriteFile(n.file+".new", n.xml(attributes, elements), 0o600); err != nil {
 		n.t.Fatal(err)
 	}
 	if err := os.Rename(n.file+".new", n.file); err != nil {
@@ -55,70 +55,29 @@ func (n *reloadedNode) reloadWith(elements string) {
 	}
 }
 
-// runReloaded starts the nodes of one broker with the given elements, and waits for a master.
+// runReloaded starts the nodes of one broker with the given elements. The first is the master.
 func runReloaded(t *testing.T, name string, replicas int, elements string) []*reloadedNode {
 	t.Helper()
-	ports, err := proc.Ports(2 * replicas)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var peers []string
-	for _, p := range ports[replicas:] {
-		peers = append(peers, fmt.Sprint("127.0.0.1:", p))
-	}
+	peers := freeAddresses(t, replicas)
 	var all []*reloadedNode
-	for i := range replicas {
-		n := &reloadedNode{t: t, file: filepath.Join(t.TempDir(), "broker.xml"), name: name, port: ports[i]}
-		n.write("", elements)
+	for i, address := range freeAddresses(t, replicas) {
+		n := &reloadedNode{brokerName: name, address: address}
+		n.file = ca.File(t, t.TempDir(), "broker.xml", n.xml("", elements))
 		sources := config.Sources{File: n.file, Flags: map[string]string{"data": t.TempDir(), "console": "off"}}
 		if replicas > 1 {
 			sources.Flags["bind"], sources.Flags["peers"] = peers[i], strings.Join(peers, ",")
 		}
-		cfg, report, err := config.Load(sources)
-		if err != nil {
-			t.Fatal(err)
-		}
-		world := World{LogLevel: new(slog.LevelVar), Reload: func() (*config.Config, error) {
-			cfg, _, err := config.Load(sources)
-			return cfg, err
-		}}
-		if n.Node, err = New(world, cfg, report, slog.New(slog.DiscardHandler), "test"); err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan error, 1)
-		go func() { ended <- n.Run(ctx) }()
-		t.Cleanup(func() {
-			checkBalances(t, cfg)
-			cancel()
-			if err := <-ended; err != nil {
-				t.Error(err)
-			}
-		})
-		n.admin = console.NewClient(cfg.AdminSocket)
+		n.testNode = runNode(t, World{}, sources)
 		all = append(all, n)
 	}
-	for _, n := range all {
-		eventually(t, "the node is ready", func() bool { st, err := n.admin.Status(t.Context()); return err == nil && st.Ready })
-	}
-	return all
-}
-
-func awaitMaster(t *testing.T, all []*reloadedNode) (master *reloadedNode) {
-	t.Helper()
-	eventually(t, "there is a master", func() bool {
-		i := slices.IndexFunc(all, func(n *reloadedNode) bool { return n.Status().Role == console.Master })
-		master = all[max(i, 0)]
-		return i >= 0
-	})
-	return master
+	return byRole(all)
 }
 
 func dialReloaded(t *testing.T, scheme string, all []*reloadedNode, id string) *client.Client {
 	t.Helper()
 	var urls []string
 	for _, n := range all {
-		urls = append(urls, fmt.Sprintf("%s://127.0.0.1:%d", scheme, n.port))
+		urls = append(urls, fmt.Sprintf("%s://%s", scheme, n.address))
 	}
 	c, err := client.Dial(t.Context(), "failover:("+strings.Join(urls, ",")+")?maxReconnectDelay=20",
 		client.Options{ClientID: id, DialTimeout: 2 * time.Minute, HeartBeat: [2]time.Duration{-1, -1}})
@@ -135,8 +94,8 @@ func policyXML(attributes string) string {
 
 // bridgeXML returns a networkConnector to far that always forwards the given destination element.
 func bridgeXML(name string, far *reloadedNode, attributes, destination string) string {
-	return fmt.Sprintf(`<networkConnector name=%q uri="static:(tcp://127.0.0.1:%d)?initialReconnectDelay=10&amp;maxReconnectDelay=50" staticBridge="true" %s>
-		<staticallyIncludedDestinations>%s</staticallyIncludedDestinations></networkConnector>`, name, far.port, attributes, destination)
+	return fmt.Sprintf(`<networkConnector name=%q uri="static:(tcp://%s)?initialReconnectDelay=10&amp;maxReconnectDelay=50" staticBridge="true" %s>
+		<staticallyIncludedDestinations>%s</staticallyIncludedDestinations></networkConnector>`, name, far.address, attributes, destination)
 }
 
 func networksXML(connectors ...string) string {
@@ -211,8 +170,7 @@ func TestReloadByRuntimeConfigurationPlugin(t *testing.T) {
 func TestReloadedSlaveAndMismatch(t *testing.T) {
 	t.Parallel()
 	all := runReloaded(t, "a", 3, startupQueue)
-	master := awaitMaster(t, all)
-	slave := all[(slices.Index(all, master)+1)%3]
+	master, slave := all[0], all[1]
 	changed := startupQueue + policyXML(`maxQueueMessages="7"`)
 	slave.reloadWith(changed)
 	eventually(t, "the master warns about the slave alone", func() bool {
@@ -220,12 +178,8 @@ func TestReloadedSlaveAndMismatch(t *testing.T) {
 		return fmt.Sprint(st.ConfigMismatches) == fmt.Sprintf("[{%s [destination policies]}]", slave.Status().Node) &&
 			slices.ContainsFunc(st.Notes, func(note string) bool { return strings.HasSuffix(note, "behaviour: destination policies") })
 	})
-	eventually(t, "the promoted slave uses its new policy", func() bool {
-		if m := awaitMaster(t, all); m != slave {
-			_ = m.Transfer(t.Context(), slave.Status().Node) // retried until it has succeeded
-		}
-		return slave.queueLimit() == 7
-	})
+	promote(slave, all)
+	eventually(t, "the promoted slave uses its new policy", func() bool { return slave.queueLimit() == 7 })
 	for _, n := range all {
 		n.reloadWith(changed)
 	}

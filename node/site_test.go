@@ -36,6 +36,7 @@ func (f fullFS) MkdirAll(dir string, perm os.FileMode) error {
 
 // Like any other node, a standby node waits on a full disk and restarts when space is available.
 func TestFollowOnFullDisk(t *testing.T) {
+	t.Parallel()
 	first := httptest.NewServer(http.NotFoundHandler())
 	defer first.Close()
 	cfg, report, err := config.Load(config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": "127.0.0.1:0", "follow": first.URL}})
@@ -53,6 +54,7 @@ func TestFollowOnFullDisk(t *testing.T) {
 
 // An unresponsive node of the primary site does not hide a master that other nodes report.
 func TestPrimaryCheckWithSilentNode(t *testing.T) {
+	t.Parallel()
 	over := make(chan struct{})
 	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		select {

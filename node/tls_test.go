@@ -1,19 +1,15 @@
 package node
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"log/slog"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/ca"
 	"github.com/quorate/quorate/sslcontext"
 )
@@ -28,13 +24,15 @@ const secureFile = `<broker dataDirectory="%s">
 
 // TestClientsOverTLS sends a message over OpenWire and receives it over STOMP. A replaced
 // certificate applies to new connections and does not close existing ones.
-func TestClientsOverTLS(t *testing.T) {
+func TestClientsOverTLS(t *testing.T) { directAndThroughEdge(t, testClientsOverTLS) }
+
+func testClientsOverTLS(t *testing.T, clients string) {
 	root, dir := ca.New(t, "root"), t.TempDir()
 	ca.File(t, dir, "broker.pem", root.Issue(t, "first").PEM(t))
 	trust := ca.File(t, dir, "trust.pem", ca.Certificates(root.Cert))
 	ann := ca.File(t, dir, "ann.pem", root.Issue(t, "ann").PEM(t))
 	other := ca.File(t, dir, "other.pem", ca.Certificates(ca.New(t, "other").Cert))
-	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, secureFile, dir)))
+	n := runStandalone(t, ca.File(t, dir, "activemq.xml", fmt.Appendf(nil, secureFile, dir)), clients)
 	stomp, openwire := n.Status().Connectors[0].Address, n.Status().Connectors[1].Address
 
 	dial := func(url string) (*client.Client, error) {
@@ -89,45 +87,6 @@ func TestClientsOverTLS(t *testing.T) {
 	if a, b := in.Stats().Connects, out.Stats().Connects; a != 1 || b != 1 {
 		t.Errorf("the clients connected %d and %d times", a, b)
 	}
-}
-
-// runStandalone runs a standalone node from a configuration file until the test ends. It returns
-// once the node is master.
-func runStandalone(t *testing.T, file string) *Node {
-	t.Helper()
-	return runStandaloneFrom(t, config.Sources{File: file}, slog.New(slog.DiscardHandler))
-}
-
-// runStandaloneFrom is like runStandalone, but takes configuration sources and a logger.
-func runStandaloneFrom(t *testing.T, sources config.Sources, log *slog.Logger) *Node {
-	t.Helper()
-	if clients := os.Getenv("QUORATE_CLIENTS"); clients != "" { // see TestLoginsThroughEdge
-		sources.Environ = append(sources.Environ, "QUORATE_CLIENTS="+clients)
-	}
-	load := func() (*config.Config, *config.Report, error) { return config.Load(sources) }
-	cfg, report, err := load()
-	if err != nil {
-		t.Fatal(err)
-	}
-	reload := func() (*config.Config, error) {
-		cfg, _, err := load()
-		return cfg, err
-	}
-	n, err := New(World{Reload: reload}, cfg, report, log, "test")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(context.Background()) }()
-	t.Cleanup(func() {
-		checkBalances(t, cfg)
-		n.Stop()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	})
-	awaitRole(t, map[string]*console.Client{"alone": console.NewClient(cfg.AdminSocket)}, console.Master)
-	return n
 }
 
 // A client that connected over TLS never receives a URL without TLS.

@@ -15,21 +15,34 @@ import (
 	"github.com/quorate/quorate/replica"
 )
 
+// A hangingDisk is a disk whose flushes a test can block.
+type hangingDisk struct{ flushes sync.RWMutex }
+
+func (d *hangingDisk) world() World {
+	return World{FS: errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if slices.Contains([]errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo}, op.Kind) {
+			d.flushes.RLock()
+			defer d.flushes.RUnlock()
+		}
+		return nil
+	}))}
+}
+
+// hang blocks all flushes until release is called or the test ends.
+func (d *hangingDisk) hang(t *testing.T) (release func()) {
+	d.flushes.Lock()
+	release = sync.OnceFunc(d.flushes.Unlock)
+	t.Cleanup(release)
+	return release
+}
+
 // Stopping a node aborts its promotion to master if the term record cannot be committed, for
 // example because the slaves' disks hang. Otherwise the process would have to be killed.
 func TestStopDuringPromotion(t *testing.T) {
-	var hangs sync.RWMutex // while locked for writing, every flush hangs
-	disk := errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if slices.Contains([]errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpFileSyncTo}, op.Kind) {
-			hangs.RLock()
-			defer hangs.RUnlock()
-		}
-		return nil
-	}))
-	nodes, clients := runPeers(t, 3, World{FS: disk})
-	n := nodes[awaitRole(t, clients, console.Master)]
-	hangs.Lock()
-	defer hangs.Unlock()
+	t.Parallel()
+	var disk hangingDisk
+	n := runPeers(t, 3, disk.world(), nil)[0]
+	disk.hang(t)
 	ended := make(chan error, 1)
 	go func() { ended <- n.commitTermRecord(context.Background(), n.replica.Status(), edgePlan{}) }()
 	n.Stop()
@@ -41,63 +54,36 @@ func TestStopDuringPromotion(t *testing.T) {
 // A leadership transfer without an eligible target fails, and the master continues in the same
 // term.
 func TestTransferWithoutCandidate(t *testing.T) {
-	for name, c := range map[string]struct {
-		replicas int
-		self     bool // transfer to the master itself
-		want     string
-	}{
-		"standalone node":   {1, false, replica.ErrNobody.Error()},
-		"to itself":         {3, true, "is already the master"},
-		"ineligible slaves": {3, false, replica.ErrNobody.Error()},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			nodes, clients := runPeers(t, c.replicas, World{})
-			for tries := 1; ; tries++ {
-				master, to := awaitRole(t, clients, console.Master), ""
-				before := nodes[master].Status()
-				for member, n := range nodes {
-					if member != master {
-						n.replica.SetUnfit("set by the test", ineligibleFor)
-					}
-				}
-				if c.self {
-					to = before.Node
-				}
-				awaitUnfit(t, nodes[master], c.replicas-1)
-				_, err := clients[master].Transfer(t.Context(), to)
-				st := nodes[master].Status()
-				if st.Role == console.Master && st.Term == before.Term {
-					if err == nil || !strings.Contains(err.Error(), c.want) {
-						t.Errorf("transfer to %q: %v", to, err)
-					}
-					return
-				}
-				if tries == 5 { // a busy machine causes occasional elections
-					t.Fatalf("%s in term %d, it was %s in term %d", st.Role, st.Term, before.Role, before.Term)
-				}
+	t.Parallel()
+	for _, replicas := range []int{1, 3} {
+		all := runPeers(t, replicas, World{}, nil)
+		master := all[0]
+		master.expectElections(0)
+		makeSlavesUnfit(all)
+		for to, want := range map[string]string{"": replica.ErrNobody.Error(), master.Status().Node: "is already the master"} {
+			_, err := master.admin.Transfer(t.Context(), to)
+			if role := master.Status().Role; err == nil || !strings.Contains(err.Error(), want) || role != console.Master {
+				t.Errorf("%d nodes, transfer to %q: %v, and the node is %s", replicas, to, err, role)
 			}
-		})
+		}
 	}
 }
 
-// awaitUnfit waits until n sees the given number of ineligible peers.
-func awaitUnfit(t *testing.T, n *Node, others int) {
+// makeSlavesUnfit makes the slaves ineligible, and waits until the master, all[0], has their reports.
+func makeSlavesUnfit(all []*testNode) {
+	for _, slave := range all[1:] {
+		slave.replica.SetUnfit("set by the test", forever)
+	}
+	eventually(all[0].t, "the slaves are ineligible", func() bool {
+		return !slices.ContainsFunc(all[0].replica.Status().Peers, func(p replica.PeerStatus) bool { return !p.Unfit })
+	})
+}
+
+// expectTransfer checks the result of a transfer to a node that passes leadership on by itself.
+// Leadership may then be back before the transfer returns.
+func expectTransfer(t *testing.T, err error) {
 	t.Helper()
-	for {
-		changed, unfit := n.replica.Changed(), 0
-		for _, p := range n.replica.Status().Peers {
-			if p.Unfit {
-				unfit++
-			}
-		}
-		if unfit == others {
-			return
-		}
-		select {
-		case <-changed:
-		case <-t.Context().Done():
-			t.Fatal("the peers were not reported as ineligible")
-		}
+	if err != nil && !strings.Contains(err.Error(), "this node was elected again") {
+		t.Fatal(err)
 	}
 }
