@@ -8,9 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/node"
 )
 
@@ -22,6 +24,7 @@ const asBinary = "TEST_AS_QUORATE"
 
 func TestMain(m *testing.M) {
 	defaultsDir = "/nonexistent" // Debian's ActiveMQ package may be installed, and its settings would switch the user
+	liveness.Extend()
 	if os.Getenv(asBinary) != "" {
 		os.Exit(Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}
@@ -37,14 +40,19 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// quorate runs a command in a child process, and returns its output and its exit status.
+// quorate runs a command, and returns its output and its exit status. Only a command that starts or
+// stops a node runs in a child process.
 func quorate(t *testing.T, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
+	var out, errs bytes.Buffer
+	if len(args) > 0 && !slices.Contains([]string{"console", "start", "restart", "stop", "demo"}, args[0]) {
+		code = Main(t.Context(), args, &out, &errs)
+		return out.String(), errs.String(), code
+	}
 	bin, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out, errs bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), bin, args...)
 	cmd.Env = append(os.Environ(), asBinary+"=1")
 	cmd.Stdout, cmd.Stderr = &out, &errs

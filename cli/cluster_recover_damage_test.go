@@ -40,7 +40,7 @@ func TestDamagedLogOfSingleNode(t *testing.T) {
 	must(t, "stop", "--data", data)
 	corruptLog(t, filepath.Join(data, "store"), "the second")
 
-	quorate(t, append(start, "--wait", "1s")...)
+	quorate(t, append(start, "--wait", "1ms")...)
 	reported := func() bool {
 		out, _, _ := quorate(t, "status", "--data", data)
 		return strings.Contains(out, "quorate cluster recover")

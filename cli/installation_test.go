@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -148,6 +150,14 @@ func TestMistyped(t *testing.T) {
 	}
 }
 
+// A lineFunc is a writer that passes each write to a function.
+type lineFunc func(string)
+
+func (f lineFunc) Write(p []byte) (int, error) {
+	f(string(p))
+	return len(p), nil
+}
+
 // TestPortInUse checks that start prints why the node cannot serve, and exits with status 1.
 func TestPortInUse(t *testing.T) {
 	a := newAMQ(t)
@@ -158,18 +168,20 @@ func TestPortInUse(t *testing.T) {
 	defer ln.Close()
 	a.write("conf/activemq.xml", fmt.Sprintf(`<broker><transportConnectors><transportConnector name="openwire" uri="tcp://%s"/></transportConnectors></broker>`, ln.Addr()))
 	taken := fmt.Sprintf("connector openwire: port %d on 127.0.0.1 is in use by another process", ln.Addr().(*net.TCPAddr).Port)
-	for wait := time.Second; ; wait *= 2 { // a slow machine needs longer to start the node
-		out, code := a.run("bin/activemq", "start", "--wait", wait.String())
-		if strings.Contains(out, taken) {
-			if code != 1 {
-				t.Errorf("code %d: %s", code, out)
-			}
-			break
+	a.want(0, "is not ready yet", "bin/activemq", "start", "--wait", "1ms")
+	// The test repeats the wait of start, so that the wait can end at the message instead of a deadline.
+	t.Setenv("INVOCATION_ID", "")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	printed := errors.New("the reason was printed")
+	out := lineFunc(func(line string) {
+		if strings.Contains(line, taken) {
+			cancel(printed)
 		}
-		if wait > time.Minute {
-			t.Fatalf("want %q, got %s", taken, out)
-		}
-		a.run("bin/activemq", "stop")
+	})
+	err = awaitReady(ctx, out, &config.Config{AdminSocket: a.root + "/data/quorate.sock"}, nil, 2*time.Minute, nil)
+	if result := startResult(err, false); result != exit(1) || context.Cause(ctx) != printed {
+		t.Errorf("start returns %v after %v, want exit status 1 and %q", result, err, taken)
 	}
 	a.want(0, taken, "bin/activemq", "status")
 	a.want(1, taken, "bin/activemq", "status", "--ready")
