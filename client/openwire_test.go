@@ -13,7 +13,7 @@ import (
 // TestWrongPort connects with OpenWire to a STOMP port.
 func TestWrongPort(t *testing.T) {
 	url := strings.Replace(open(t).urls["stomp"], "stomp://", "tcp://", 1)
-	if _, err := client.Dial(t.Context(), url, client.Options{}); err == nil || !strings.Contains(err.Error(), "check that this is an OpenWire port") {
+	if _, err := client.Dial(t.Context(), url, client.Options{DialTimeout: time.Minute}); err == nil || !strings.Contains(err.Error(), "check that this is an OpenWire port") {
 		t.Errorf("Dial returns %v", err)
 	}
 }

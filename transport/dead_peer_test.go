@@ -13,6 +13,7 @@ import (
 // TestDeadPeer disconnects a client's host from the network. The server must close the connection
 // soon, whether or not data was in flight.
 func TestDeadPeer(t *testing.T) {
+	t.Parallel()
 	for name, word := range map[string]string{"idle": "", "with data in flight": "more"} {
 		t.Run(name, func(t *testing.T) {
 			host := hosts.New(t, 1)
@@ -61,6 +62,7 @@ func TestDeadPeer(t *testing.T) {
 // second probe. When the third probe is sent, a live peer briefly has two unanswered probes and has
 // been silent for 1.3 s. Later probes are all answered, and the fourth and fifth are 3.4 s apart.
 func TestSlowReader(t *testing.T) {
+	t.Parallel()
 	const size = 16 << 20
 	s := serve(t, Config{KeepAlive: 2 * time.Second, Handler: func(_ context.Context, c net.Conn) {
 		c.(*Conn).Established()
@@ -69,7 +71,7 @@ func TestSlowReader(t *testing.T) {
 		}
 	}})
 	c := dial(t, s)
-	time.Sleep(7 * time.Second) // the connection must survive this delay
+	time.Sleep(7 * time.Second) // real time, because the kernel's probes are the subject
 	if n, err := io.Copy(io.Discard, c); n != size || err != nil {
 		t.Errorf("received %d of %d bytes: %v", n, size, err)
 	}

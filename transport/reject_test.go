@@ -29,16 +29,12 @@ func expectRejection(t *testing.T, c net.Conn, reason string) {
 
 // TestSharedConnectionLimit reaches a shared limit with connections to two ports.
 func TestSharedConnectionLimit(t *testing.T) {
-	room := NewRoom(2, 4, "there are 2 places")
+	room := NewRoom(2, 32, "there are 2 places")
 	a := serve(t, Config{Handler: echo, Refusal: refusal, Room: room})
 	b := serve(t, Config{Handler: echo, Refusal: refusal, Room: room})
 	first, unauthenticated := dial(t, a), dial(t, b)
 	roundTrip(t, first)
-	for {
-		if _, half := b.Connections(); half == 1 {
-			break
-		}
-	}
+	awaitConnections(t, b, 1, 1)
 
 	// A connection that has not logged in is evicted, even for a client of another port.
 	second := dial(t, a)
@@ -57,25 +53,29 @@ func TestSharedConnectionLimit(t *testing.T) {
 	roundTrip(t, second)
 
 	first.Close()
-	for {
-		if open, _ := a.Connections(); open == 1 {
-			break
-		}
-	}
+	awaitConnections(t, a, 1, 0)
 	roundTrip(t, dial(t, b))
 }
 
 // TestRejectedClientsThatStayConnected uses rejected clients that neither read nor close. They may
 // delay other clients only briefly.
 func TestRejectedClientsThatStayConnected(t *testing.T) {
-	s := serve(t, Config{Handler: echo, MaxConnections: 1, Refusal: refusal, Room: NewRoom(0, 2, "")})
-	in := dial(t, s)
-	roundTrip(t, in)
-	for range 6 {
-		dial(t, s)
-	}
-	expectRejection(t, dial(t, s), "at most 1 connections at a time (maximumConnections)")
-	roundTrip(t, in)
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Config{Handler: echo, MaxConnections: 1, Refusal: refusal, Room: NewRoom(0, 2, "")})
+		defer s.Close()
+		in, began := dialPipe(t, s), time.Now()
+		roundTrip(t, in)
+		for range 6 {
+			dialPipe(t, s)
+			synctest.Wait()
+			s.waitForRejections()
+		}
+		expectRejection(t, dialPipe(t, s), "at most 1 connections at a time (maximumConnections)")
+		if waited := time.Since(began); waited >= rejectTimeout {
+			t.Errorf("the last client has waited for %v", waited)
+		}
+		roundTrip(t, in)
+	})
 }
 
 // A failingListener fails the first calls of Accept.

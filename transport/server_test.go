@@ -7,11 +7,11 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"runtime"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -47,6 +47,39 @@ func dial(t *testing.T, s *Server) net.Conn {
 	}
 	t.Cleanup(func() { c.Close() })
 	return c
+}
+
+// A pipeEnd reports a read after Close with the error of a socket.
+type pipeEnd struct{ net.Conn }
+
+func (p pipeEnd) Read(b []byte) (int, error) {
+	n, err := p.Conn.Read(b)
+	if errors.Is(err, io.ErrClosedPipe) {
+		err = net.ErrClosed
+	}
+	return n, err
+}
+
+// dialPipe connects without a socket, so that a test can run in virtual time.
+func dialPipe(t *testing.T, s *Server) net.Conn {
+	client, server := net.Pipe()
+	t.Cleanup(func() { client.Close() })
+	s.start(pipeEnd{server})
+	return client
+}
+
+// awaitConnections waits until the server has the given numbers of connections.
+func awaitConnections(t *testing.T, s *Server, wantOpen, wantHalfOpen int) {
+	t.Helper()
+	for tick, end := time.Tick(time.Millisecond), time.Now().Add(time.Minute); ; <-tick {
+		open, halfOpen := s.Connections()
+		if open == wantOpen && halfOpen == wantHalfOpen {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("%d connections are open and %d half-open, want %d and %d", open, halfOpen, wantOpen, wantHalfOpen)
+		}
+	}
 }
 
 // echo treats the first byte as the login and echoes all input.
@@ -94,9 +127,7 @@ func TestOldestHalfOpenIsEvicted(t *testing.T) {
 	roundTrip(t, second)
 	roundTrip(t, third)
 	roundTrip(t, in)
-	for open, half := s.Connections(); open != 3 || half != 0; open, half = s.Connections() {
-		runtime.Gosched() // wait until the first connection is unregistered
-	}
+	awaitConnections(t, s, 3, 0)
 }
 
 // TestLoginInProgressIsEvicted checks that eviction also ends a handler that is blocked on
@@ -118,16 +149,15 @@ func TestMaxConnections(t *testing.T) {
 }
 
 func TestLoginDeadline(t *testing.T) {
-	s := serve(t, Config{Handler: echo, LoginTimeout: 100 * time.Millisecond})
-	in := dial(t, s)
-	for one := make([]byte, 1); ; in = dial(t, s) { // a busy machine may take longer
-		_, _ = in.Write(one)
-		if _, err := io.ReadFull(in, one); err == nil {
-			break
-		}
-	}
-	expectClosed(t, dial(t, s))
-	roundTrip(t, in)
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Config{Handler: echo, LoginTimeout: time.Second})
+		defer s.Close()
+		in := dialPipe(t, s)
+		roundTrip(t, in)
+		expectClosed(t, dialPipe(t, s))
+		synctest.Wait()
+		roundTrip(t, in)
+	})
 }
 
 func TestDrainWaitsThenCloses(t *testing.T) {

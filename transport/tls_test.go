@@ -2,11 +2,9 @@ package transport
 
 import (
 	"crypto/tls"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
-	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -45,9 +43,9 @@ func TestFailedHandshakes(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, _ = io.Copy(io.Discard, bad) // wait until the server closes the connection
-			for open, _ := s.Connections(); open > 0; open, _ = s.Connections() {
-				runtime.Gosched() // the connection is unregistered after the failure is logged
-			}
+
+			// The connection is unregistered after the failure is logged.
+			awaitConnections(t, s, 0, 0)
 			s.Close()
 			if got := log.String(); strings.Count(got, "TLS handshake failed") != 1 || !strings.Contains(got, c.want) {
 				t.Errorf("want %q once, got %s", c.want, got)
@@ -58,22 +56,20 @@ func TestFailedHandshakes(t *testing.T) {
 
 // TestHandshakeTakesTooLong checks that a handshake that stalls is logged.
 func TestHandshakeTakesTooLong(t *testing.T) {
-	for limit := 50 * time.Millisecond; ; limit *= 2 { // on a busy machine, a short limit may expire before the first read
+	synctest.Test(t, func(t *testing.T) {
 		var log buffer
-		s, _ := serveTLS(t, Config{LoginTimeout: limit, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
-		bad := dial(t, s)
-		_, _ = io.WriteString(bad, recordHeader+"\x01") // the connection may be closed already
+		s := New(Config{TLS: &tls.Config{}, LoginTimeout: time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
+		bad := dialPipe(t, s)
+		if _, err := io.WriteString(bad, recordHeader+"\x01"); err != nil {
+			t.Error(err)
+		}
 		_, _ = io.Copy(io.Discard, bad)
-		for open, _ := s.Connections(); open > 0; open, _ = s.Connections() {
-			runtime.Gosched() // the connection is unregistered after the failure is logged
-		}
+		awaitConnections(t, s, 0, 0)
 		s.Close()
-		if got := log.String(); strings.Contains(got, fmt.Sprintf("did not complete within %v", limit)) {
-			return
-		} else if got != "" || limit > time.Minute {
-			t.Fatalf("with a limit of %v: got %q", limit, got)
+		if got := log.String(); !strings.Contains(got, "did not complete within 1s") {
+			t.Errorf("got %q", got)
 		}
-	}
+	})
 }
 
 // TestStalledHandshakeBlocksNoOther checks that a stalled handshake does not delay other clients.
@@ -90,9 +86,10 @@ func TestStalledHandshakeBlocksNoOther(t *testing.T) {
 func TestPortProbeIsNotLogged(t *testing.T) {
 	var log buffer
 	s, _ := serveTLS(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Handler: echo})
-	dial(t, s).Close()
-	for open, _ := s.Connections(); open > 0; open, _ = s.Connections() {
-	}
+	probe := dial(t, s)
+	awaitConnections(t, s, 1, 1)
+	probe.Close()
+	awaitConnections(t, s, 0, 0)
 	s.Close()
 	if got := log.String(); got != "" {
 		t.Errorf("got %s", got)
