@@ -1,10 +1,10 @@
 package amqp
 
 import (
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
@@ -30,8 +30,8 @@ func endWhileLogPaused(t *testing.T, n *solo.Node, p *peer, frames []wire.Compos
 		p.write(f)
 	}
 	if frames[len(frames)-1].Type() == wire.TypeClose {
-		for ctx := testContext(t); n.Broker.HasClient("a"); runtime.Gosched() {
-			check(t, ctx.Err())
+		if synctest.Wait(); n.Broker.HasClient("a") {
+			t.Fatal("the client is still connected after its Close")
 		}
 		return
 	}
@@ -67,7 +67,7 @@ func TestCloseRepliesFollowEarlierOutcomes(t *testing.T) {
 		},
 	} {
 		for name, frames := range endings {
-			t.Run(work+"/"+name, func(t *testing.T) {
+			solo.Run(t, work+"/"+name, func(t *testing.T) {
 				n, address := serve(t, broker.Config{}, withoutSASL)
 				fill(t, address, "q", text("x"))
 				p := open(t, address, "a")
@@ -98,7 +98,7 @@ func TestCloseRepliesFollowEarlierOutcomes(t *testing.T) {
 func TestNoCloseReplyAfterUnknownOutcome(t *testing.T) {
 	for _, transaction := range []bool{false, true} {
 		for name, frames := range endings {
-			t.Run(name+map[bool]string{true: " beside a transaction"}[transaction], func(t *testing.T) {
+			solo.Run(t, name+map[bool]string{true: " beside a transaction"}[transaction], func(t *testing.T) {
 				n, address := serve(t, broker.Config{}, withoutSASL)
 				fill(t, address, "q", text("1"), text("2"))
 				p := open(t, address, "a")
@@ -122,37 +122,41 @@ func TestNoCloseReplyAfterUnknownOutcome(t *testing.T) {
 }
 
 func TestDetachWithErrorFollowsEarlierOutcomes(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
-	fill(t, address, "q", text("x"))
-	p := open(t, address, "a")
-	p.produce(0, "q")
-	n.Hold(true, false)
-	p.send(0, text("x"), 512, nil)
-	p.send(0, text(strings.Repeat("x", 2000)), 512, nil)
-	endWhileLogPaused(t, n, p, []wire.Composite{&wire.Flow{}})
-	n.Hold(false, false)
-	p.wantAccepted(0)
-	if d := want[*wire.Detach](p); !d.Closed || d.Error.Condition != wire.MessageSizeExceeded {
-		t.Errorf("got %+v", d)
-	}
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{WithoutSASL: true, MaxMessage: 1000})
+		fill(t, address, "q", text("x"))
+		p := open(t, address, "a")
+		p.produce(0, "q")
+		n.Hold(true, false)
+		p.send(0, text("x"), 512, nil)
+		p.send(0, text(strings.Repeat("x", 2000)), 512, nil)
+		endWhileLogPaused(t, n, p, []wire.Composite{&wire.Flow{}})
+		n.Hold(false, false)
+		p.wantAccepted(0)
+		if d := want[*wire.Detach](p); !d.Closed || d.Error.Condition != wire.MessageSizeExceeded {
+			t.Errorf("got %+v", d)
+		}
+	})
 }
 
 func TestDetachIsAnsweredInKind(t *testing.T) {
-	_, address := serve(t, broker.Config{}, withoutSASL)
-	p := open(t, address, "a")
-	for _, closed := range []bool{false, true} {
-		p.consume(0, "q", 0)
-		p.write(&wire.Detach{Closed: closed})
-		if d := want[*wire.Detach](p); d.Closed != closed || d.Error != nil {
-			t.Errorf("a Detach with closed=%t is answered by %+v", closed, d)
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		for _, closed := range []bool{false, true} {
+			p.consume(0, "q", 0)
+			p.write(&wire.Detach{Closed: closed})
+			if d := want[*wire.Detach](p); d.Closed != closed || d.Error != nil {
+				t.Errorf("a Detach with closed=%t is answered by %+v", closed, d)
+			}
 		}
-	}
+	})
 }
 
 func TestTemporaryDestinationEndsWithItsLink(t *testing.T) {
 	for _, kind := range []wire.Symbol{"temporary-queue", "temporary-topic"} {
 		for _, ending := range []string{"detach", "end"} {
-			t.Run(string(kind)+"/"+ending, func(t *testing.T) {
+			solo.Run(t, string(kind)+"/"+ending, func(t *testing.T) {
 				_, address := serve(t, broker.Config{}, withoutSASL)
 				p := open(t, address, "a")
 				p.write(&wire.Attach{Name: "creator", Role: wire.RoleSender, Target: &wire.Target{Dynamic: true, Capabilities: []wire.Symbol{kind}}})
@@ -188,7 +192,7 @@ func TestSettlementWithoutOutcome(t *testing.T) {
 		outcome wire.State
 		left    int
 	}{"no default": {nil, 1}, "default accepted": {accepted, 0}} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			n, address := serve(t, broker.Config{}, withoutSASL)
 			fill(t, address, "q", text("x"))
 			p := open(t, address, "a")
@@ -207,17 +211,19 @@ func TestSettlementWithoutOutcome(t *testing.T) {
 
 // Neither a presettled nor an aborted message gets a disposition, and only the presettled one is stored.
 func TestPresettledAndAbortedTransfers(t *testing.T) {
-	n, address := serve(t, broker.Config{}, withoutSASL)
-	p := open(t, address, "a")
-	p.produce(0, "q")
-	p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{DeliveryID: wire.Some[uint32](0), DeliveryTag: []byte{1}, Settled: wire.Some(true)}, text("x")))
-	p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{DeliveryID: wire.Some[uint32](1), DeliveryTag: []byte{2}, More: true}, text("y")))
-	p.write(&wire.Transfer{Aborted: true})
-	p.write(&wire.Close{})
-	for f := p.next(); f.Body.Type() != wire.TypeClose; f = p.next() {
-		if f.Body.Type() == wire.TypeDisposition {
-			t.Errorf("got %+v", f.Body)
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		p.produce(0, "q")
+		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{DeliveryID: wire.Some[uint32](0), DeliveryTag: []byte{1}, Settled: wire.Some(true)}, text("x")))
+		p.raw(wire.AppendFrame(nil, 0, &wire.Transfer{DeliveryID: wire.Some[uint32](1), DeliveryTag: []byte{2}, More: true}, text("y")))
+		p.write(&wire.Transfer{Aborted: true})
+		p.write(&wire.Close{})
+		for f := p.next(); f.Body.Type() != wire.TypeClose; f = p.next() {
+			if f.Body.Type() == wire.TypeDisposition {
+				t.Errorf("got %+v", f.Body)
+			}
 		}
-	}
-	wantMessages(t, n, "q", 1)
+		wantMessages(t, n, "q", 1)
+	})
 }

@@ -26,14 +26,15 @@ func (c connWithCert) TLS() *tls.ConnectionState {
 
 // TestExternal checks that SASL EXTERNAL is accepted only from a client with a certificate.
 func TestExternal(t *testing.T) {
-	n, cert := solo.Start(t, broker.Config{}), ca.New(t, "ann").Cert
+	cert := ca.New(t, "ann").Cert
 	for name, wrap := range map[string]func(net.Conn) net.Conn{
 		"with a certificate":    func(c net.Conn) net.Conn { return connWithCert{c, cert} },
 		"without a certificate": func(c net.Conn) net.Conn { return c },
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
+			n := solo.Start(t, broker.Config{})
 			address := n.Serve(func(ctx context.Context, conn net.Conn) { _ = Serve(ctx, wrap(conn), n.Clients(), Options{}) })
-			conn, err := client.Dial(testContext(t), "amqp://"+address, &client.ConnOptions{SASLType: client.SASLTypeExternal("")})
+			conn, err := client.NewConn(testContext(t), solo.Dial(t, address), &client.ConnOptions{SASLType: client.SASLTypeExternal("")})
 			if err == nil {
 				conn.Close()
 			}

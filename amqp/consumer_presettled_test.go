@@ -7,13 +7,14 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // A link may end while the broker encodes a presettled delivery. The message then reaches this consumer or the next, never both.
 func TestPresettledDeliveryRacesTheEndOfItsLink(t *testing.T) {
 	const messages = 300
 	for _, name := range []string{"detach", "end", "close"} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, withoutSASL)
 			var backlog [][]byte
 			for i := range messages {

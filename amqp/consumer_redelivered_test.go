@@ -5,41 +5,44 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // TestRefusedRedeliveryAfterFailover refuses messages that were flagged as redelivered by a failover,
 // as Qpid JMS does with maxRedeliveries=0. The messages must be redelivered without the flag. A
 // message that is refused again is dead-lettered.
 func TestRefusedRedeliveryAfterFailover(t *testing.T) {
-	n, address := serve(t, broker.Config{}, withoutSASL)
-	p := open(t, address, "sender")
-	p.produce(0, "q")
-	for _, s := range []string{"1", "2"} {
-		p.send(0, text(s), 512, nil)
-		want[*wire.Disposition](p)
-	}
-	n.Failover()
-	p = open(t, address, "receiver")
-	p.consume(0, "q", 10)
-	refused := &wire.Modified{DeliveryFailed: true, UndeliverableHere: true}
-	expectDelivery := func(body string, count uint32) (id uint32) {
-		t.Helper()
-		f := p.next()
-		for ; f.Body.Type() != wire.TypeTransfer; f = p.next() {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "sender")
+		p.produce(0, "q")
+		for _, s := range []string{"1", "2"} {
+			p.send(0, text(s), 512, nil)
+			want[*wire.Disposition](p)
 		}
-		m := must[*wire.Message](t)(wire.DecodeMessage(f.Payload))
-		if got := read(t, f.Payload); got != body || m.Header.DeliveryCount != count {
-			t.Fatalf("got %s with delivery-count %d, want %s with %d", got, m.Header.DeliveryCount, body, count)
+		n.Failover()
+		p = open(t, address, "receiver")
+		p.consume(0, "q", 10)
+		refused := &wire.Modified{DeliveryFailed: true, UndeliverableHere: true}
+		expectDelivery := func(body string, count uint32) (id uint32) {
+			t.Helper()
+			f := p.next()
+			for ; f.Body.Type() != wire.TypeTransfer; f = p.next() {
+			}
+			m := must[*wire.Message](t)(wire.DecodeMessage(f.Payload))
+			if got := read(t, f.Payload); got != body || m.Header.DeliveryCount != count {
+				t.Fatalf("got %s with delivery-count %d, want %s with %d", got, m.Header.DeliveryCount, body, count)
+			}
+			return f.Body.(*wire.Transfer).DeliveryID.Value
 		}
-		return f.Body.(*wire.Transfer).DeliveryID.Value
-	}
-	first, last := expectDelivery("1", 1), expectDelivery("2", 1)
-	p.settle(first, last, refused)
-	first, last = expectDelivery("1", 0), expectDelivery("2", 0)
-	p.settle(first, first, refused)
-	p.settle(last, last, accepted)
-	p.consume(1, "ActiveMQ.DLQ", 10)
-	if _, body := p.transfer(); body != "1" {
-		t.Errorf("message %s was dead-lettered, want message 1", body)
-	}
+		first, last := expectDelivery("1", 1), expectDelivery("2", 1)
+		p.settle(first, last, refused)
+		first, last = expectDelivery("1", 0), expectDelivery("2", 0)
+		p.settle(first, first, refused)
+		p.settle(last, last, accepted)
+		p.consume(1, "ActiveMQ.DLQ", 10)
+		if _, body := p.transfer(); body != "1" {
+			t.Errorf("message %s was dead-lettered, want message 1", body)
+		}
+	})
 }

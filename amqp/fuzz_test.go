@@ -3,18 +3,17 @@ package amqp
 import (
 	"errors"
 	"io"
-	"net"
 	"os"
 	"testing"
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // FuzzConnection sends arbitrary bytes after login, and checks that the broker closes the connection
 // when the client disconnects.
 func FuzzConnection(f *testing.F) {
-	_, address := serve(f, broker.Config{}, withoutSASL)
 	frames := func(all ...wire.Composite) (b []byte) {
 		for _, x := range all {
 			b = wire.AppendFrame(b, 0, x, nil)
@@ -31,14 +30,17 @@ func FuzzConnection(f *testing.F) {
 	f.Add(frames(&wire.Attach{Name: "t", Role: wire.RoleSender, Coordinator: &wire.Coordinator{}}, &wire.End{}, &wire.Begin{}, &wire.Close{}))
 	f.Add(frames(&wire.Attach{Name: "d", Role: wire.RoleReceiver, Source: &wire.Source{Dynamic: true}}, &wire.Attach{Name: "n", Handle: 2, Role: wire.RoleReceiver}))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		p := dial(t, address)
-		p.raw([]byte(wire.ProtocolAMQP))
-		p.write(&wire.Open{ContainerID: t.Name()})
-		p.write(&wire.Begin{IncomingWindow: 10})
-		_, _ = p.conn.Write(data)
-		_ = p.conn.(*net.TCPConn).CloseWrite()
-		if _, err := io.Copy(io.Discard, p.conn); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Error("the broker kept the connection open after the client disconnected")
-		}
+		solo.Test(t, func(t *testing.T) {
+			_, address := serve(t, broker.Config{}, withoutSASL)
+			p := dial(t, address)
+			p.raw([]byte(wire.ProtocolAMQP))
+			p.write(&wire.Open{ContainerID: "c"})
+			p.write(&wire.Begin{IncomingWindow: 10})
+			_, _ = p.conn.Write(data)
+			_ = p.conn.CloseWrite()
+			if _, err := io.Copy(io.Discard, p.conn); errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Error("the broker kept the connection open after the client disconnected")
+			}
+		})
 	})
 }

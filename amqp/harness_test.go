@@ -27,7 +27,7 @@ func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
 // A peer is a scripted AMQP client that works at the frame level.
 type peer struct {
 	t    testing.TB
-	conn net.Conn
+	conn solo.Conn
 	r    *wire.Reader
 	id   uint32 // next delivery id
 
@@ -37,11 +37,7 @@ type peer struct {
 // dial connects without a SASL exchange.
 func dial(t testing.TB, address string) *peer {
 	t.Helper()
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
+	conn := solo.Dial(t, address)
 	_ = conn.SetDeadline(time.Now().Add(testTimeout))
 	p := &peer{t: t, conn: conn, r: wire.NewReader(conn)}
 	p.r.SetLimit(64 << 20)

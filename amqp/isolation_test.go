@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // nonPersistent returns a non-persistent text message.
@@ -69,19 +70,21 @@ func (p *peer) drain(handle, count, credit uint32) (n int) {
 }
 
 func TestBrowserWithoutCreditStopsNoOtherLink(t *testing.T) {
-	_, address := serve(t, broker.Config{}, withoutSASL)
-	large := strings.Repeat("x", 100<<10)
-	fill(t, address, "backlog", repeated(30, text(large))...)
-	fill(t, address, "other", text("order"))
-	p := open(t, address, "a")
-	p.write(receiver(0, wire.Source{Address: wire.Some("backlog"), DistributionMode: wire.DistributionCopy}))
-	p.credit(0, 0, 1, false)
-	p.expect(large)
-	p.consume(1, "other", 1)
-	p.expect("order")
-	if n := p.drain(0, 1, 100); n != 29 {
-		t.Errorf("the browser gets %d further messages, want 29", n)
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		large := strings.Repeat("x", 100<<10)
+		fill(t, address, "backlog", repeated(30, text(large))...)
+		fill(t, address, "other", text("order"))
+		p := open(t, address, "a")
+		p.write(receiver(0, wire.Source{Address: wire.Some("backlog"), DistributionMode: wire.DistributionCopy}))
+		p.credit(0, 0, 1, false)
+		p.expect(large)
+		p.consume(1, "other", 1)
+		p.expect("order")
+		if n := p.drain(0, 1, 100); n != 29 {
+			t.Errorf("the browser gets %d further messages, want 29", n)
+		}
+	})
 }
 
 // A session whose incoming window closes in the middle of a message does not block other sessions.
@@ -95,7 +98,7 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 		"topic":    {Address: wire.Some("topic://backlog")},
 		"durable":  {Address: wire.Some("topic://backlog"), Durable: wire.DurableUnsettled},
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, withoutSASL)
 			var backlog [][]byte
 			for i := range messages {
@@ -143,15 +146,17 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 
 // A link takes no message from its queue while the incoming window of its session is closed.
 func TestClosedWindowLeavesMessagesToOthers(t *testing.T) {
-	_, address := serve(t, broker.Config{}, withoutSASL)
-	p := open(t, address, "a")
-	p.writeOn(1, &wire.Begin{})
-	p.writeOn(1, receiver(0, wire.Source{Address: wire.Some("q")}))
-	want[*wire.Attach](p)
-	p.writeOn(1, &wire.Flow{Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](10)})
-	p.consume(0, "q", 10)
-	fill(t, address, "q", text("1"), text("2"), text("3"))
-	p.expect("1", "2", "3")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		p.writeOn(1, &wire.Begin{})
+		p.writeOn(1, receiver(0, wire.Source{Address: wire.Some("q")}))
+		want[*wire.Attach](p)
+		p.writeOn(1, &wire.Flow{Handle: wire.Some[uint32](0), LinkCredit: wire.Some[uint32](10)})
+		p.consume(0, "q", 10)
+		fill(t, address, "q", text("1"), text("2"), text("3"))
+		p.expect("1", "2", "3")
+	})
 }
 
 // A message above a link's max-message-size stays in the queue for other consumers. Delivery ids
@@ -170,7 +175,7 @@ func TestMaxMessageSize(t *testing.T) {
 		"durable":        {"topic://t", wire.Source{Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled}, text, true},
 		"topic":          {"topic://t", wire.Source{Address: wire.Some("topic://t")}, text, false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			small := receiver(0, c.source)
@@ -208,7 +213,7 @@ func TestMaxMessageSize(t *testing.T) {
 
 func TestUnsettledLinkStopsNoOtherLink(t *testing.T) {
 	for name, o := range map[string]Options{"count": {Unsettled: 4}, "bytes": {UnsettledBytes: 1000}} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			o.WithoutSASL = true
 			_, address := serve(t, broker.Config{}, o)
 			fill(t, address, "hoarded", repeated(4, nonPersistent("x"))...)
@@ -228,69 +233,75 @@ func TestUnsettledLinkStopsNoOtherLink(t *testing.T) {
 // Only non-persistent messages stay in memory while they are unsettled, so only they count toward
 // the limit on unsettled bytes.
 func TestUnsettledBytes(t *testing.T) {
-	const messages = 20
-	large := strings.Repeat("x", 256<<10)
-	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 1 << 20})
-	fill(t, address, "stored", repeated(messages, text(large))...)
-	fill(t, address, "q", repeated(messages, nonPersistent(large))...)
-	p := open(t, address, "a")
-	p.consume(0, "stored", 0)
-	if n := p.drain(0, 0, 100); n != messages {
-		t.Errorf("%d persistent messages arrive, want %d", n, messages)
-	}
-	p.consume(1, "q", 0)
-	first := p.drain(1, 0, 100)
-	if first < 4 || first > 12 {
-		t.Fatalf("%d non-persistent messages of 256 KiB arrive with a limit of 1 MiB", first)
-	}
-	p.credit(1, 100, 100, false)
-	p.settle(1, uint32(messages+first), accepted)
-	for range messages - first {
-		id := p.expect(large)
-		p.settle(id, id, accepted)
-	}
+	solo.Test(t, func(t *testing.T) {
+		const messages = 20
+		large := strings.Repeat("x", 256<<10)
+		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 1 << 20})
+		fill(t, address, "stored", repeated(messages, text(large))...)
+		fill(t, address, "q", repeated(messages, nonPersistent(large))...)
+		p := open(t, address, "a")
+		p.consume(0, "stored", 0)
+		if n := p.drain(0, 0, 100); n != messages {
+			t.Errorf("%d persistent messages arrive, want %d", n, messages)
+		}
+		p.consume(1, "q", 0)
+		first := p.drain(1, 0, 100)
+		if first < 4 || first > 12 {
+			t.Fatalf("%d non-persistent messages of 256 KiB arrive with a limit of 1 MiB", first)
+		}
+		p.credit(1, 100, 100, false)
+		p.settle(1, uint32(messages+first), accepted)
+		for range messages - first {
+			id := p.expect(large)
+			p.settle(id, id, accepted)
+		}
+	})
 }
 
 // A transaction may consume more messages than the limits on unsettled deliveries allow, even if
 // the client settles nothing before the commit.
 func TestUnsettledLimitsDoNotStopTransaction(t *testing.T) {
-	const messages = 12
-	body := strings.Repeat("x", 10_000)
-	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Unsettled: 4, UnsettledBytes: 40_000})
-	fill(t, address, "q", repeated(messages, nonPersistent(body))...)
-	p := open(t, address, "a")
-	tx := p.declare(9)
-	p.consume(0, "q", 100)
-	for range messages {
-		p.retire(p.expect(body), tx, accepted, false)
-	}
-	p.wantAccepted(p.discharge(tx, false))
-	if n := p.drain(0, messages, 100); n != 0 {
-		t.Errorf("%d messages arrive again", n)
-	}
+	solo.Test(t, func(t *testing.T) {
+		const messages = 12
+		body := strings.Repeat("x", 10_000)
+		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, Unsettled: 4, UnsettledBytes: 40_000})
+		fill(t, address, "q", repeated(messages, nonPersistent(body))...)
+		p := open(t, address, "a")
+		tx := p.declare(9)
+		p.consume(0, "q", 100)
+		for range messages {
+			p.retire(p.expect(body), tx, accepted, false)
+		}
+		p.wantAccepted(p.discharge(tx, false))
+		if n := p.drain(0, messages, 100); n != 0 {
+			t.Errorf("%d messages arrive again", n)
+		}
+	})
 }
 
 func TestTransactionRetainsBoundedBytes(t *testing.T) {
-	const messages = 8
-	body := strings.Repeat("x", 10_000)
-	_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 10_000})
-	fill(t, address, "q", repeated(messages, nonPersistent(body))...)
-	p := open(t, address, "a")
-	tx := p.declare(9)
-	p.consume(0, "q", 100)
-	for range transactionShare + 1 {
-		p.retire(p.expect(body), tx, accepted, true)
-	}
-	if d := want[*wire.Detach](p); d.Error == nil || d.Error.Condition != wire.ResourceLimitExceeded {
-		t.Errorf("the link ends with %v", d.Error)
-	}
-	if state := p.outcomeOf(p.discharge(tx, false)); state.Type() != wire.TypeRejected {
-		t.Errorf("the commit is answered by %+v", state)
-	}
-	q := open(t, address, "b")
-	q.consume(0, "q", 100)
-	for range messages {
-		id := q.expect(body)
-		q.settle(id, id, accepted)
-	}
+	solo.Test(t, func(t *testing.T) {
+		const messages = 8
+		body := strings.Repeat("x", 10_000)
+		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 10_000})
+		fill(t, address, "q", repeated(messages, nonPersistent(body))...)
+		p := open(t, address, "a")
+		tx := p.declare(9)
+		p.consume(0, "q", 100)
+		for range transactionShare + 1 {
+			p.retire(p.expect(body), tx, accepted, true)
+		}
+		if d := want[*wire.Detach](p); d.Error == nil || d.Error.Condition != wire.ResourceLimitExceeded {
+			t.Errorf("the link ends with %v", d.Error)
+		}
+		if state := p.outcomeOf(p.discharge(tx, false)); state.Type() != wire.TypeRejected {
+			t.Errorf("the commit is answered by %+v", state)
+		}
+		q := open(t, address, "b")
+		q.consume(0, "q", 100)
+		for range messages {
+			id := q.expect(body)
+			q.settle(id, id, accepted)
+		}
+	})
 }

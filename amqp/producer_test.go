@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // TestBeyondCredit checks that a transfer beyond the link credit is refused.
@@ -23,24 +24,28 @@ func TestBeyondCredit(t *testing.T) {
 }
 
 func TestSenderCreatesItsQueue(t *testing.T) {
-	n, address := serve(t, broker.Config{}, withoutSASL)
-	open(t, address, "a").produce(0, "q")
-	wantMessages(t, n, "q", 0) // fails if the queue does not exist
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, withoutSASL)
+		open(t, address, "a").produce(0, "q")
+		wantMessages(t, n, "q", 0) // fails if the queue does not exist
+	})
 }
 
 // A sending link that waits for the creation of its queue does not block other links. The broker
 // replies to the link's Attach before it replies to the Detach.
 func TestSenderDetachBeforeAttachReply(t *testing.T) {
-	n, address := serve(t, broker.Config{}, withoutSASL)
-	p := open(t, address, "a")
-	n.Hold(true, false)
-	p.write(&wire.Attach{Name: "s", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some("q")}})
-	p.write(&wire.Flow{Handle: wire.Some[uint32](0), Echo: true})
-	endWhileLogPaused(t, n, p, endings["detach"])
-	n.Hold(false, false)
-	for _, want := range []wire.Type{wire.TypeAttach, wire.TypeDetach} {
-		if got := p.next().Body.Type(); got != want {
-			t.Fatalf("got a %v, want a %v", got, want)
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		n.Hold(true, false)
+		p.write(&wire.Attach{Name: "s", Role: wire.RoleSender, Target: &wire.Target{Address: wire.Some("q")}})
+		p.write(&wire.Flow{Handle: wire.Some[uint32](0), Echo: true})
+		endWhileLogPaused(t, n, p, endings["detach"])
+		n.Hold(false, false)
+		for _, want := range []wire.Type{wire.TypeAttach, wire.TypeDetach} {
+			if got := p.next().Body.Type(); got != want {
+				t.Fatalf("got a %v, want a %v", got, want)
+			}
 		}
-	}
+	})
 }

@@ -5,44 +5,47 @@ import (
 
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // TestHandleAndChannelReuse reuses a handle and a channel while the broker's Detach and End still wait
 // for acknowledgements to be logged. The broker must pick other numbers, so that the client can
 // distinguish the replies.
 func TestHandleAndChannelReuse(t *testing.T) {
-	n, address := serve(t, broker.Config{}, withoutSASL)
-	p := open(t, address, "a")
-	p.produce(0, "q")
-	for range 2 {
-		p.send(0, text("x"), 512, nil)
-		want[*wire.Disposition](p)
-	}
-	receiver := &wire.Attach{Name: "second", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}}
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, withoutSASL)
+		p := open(t, address, "a")
+		p.produce(0, "q")
+		for range 2 {
+			p.send(0, text("x"), 512, nil)
+			want[*wire.Disposition](p)
+		}
+		receiver := &wire.Attach{Name: "second", Handle: 1, Role: wire.RoleReceiver, Source: &wire.Source{Address: wire.Some("q")}, Target: &wire.Target{}}
 
-	p.consume(1, "q", 1)
-	id, _ := p.transfer()
-	n.Hold(true, false)
-	p.settle(id, id, accepted)
-	p.write(&wire.Detach{Handle: 1, Closed: true})
-	p.write(receiver)
-	second := want[*wire.Attach](p).Handle
-	n.Hold(false, false)
-	if first := want[*wire.Detach](p).Handle; first != 1 || second == first {
-		t.Errorf("the first link was detached with handle %d, and the second was attached with handle %d", first, second)
-	}
+		p.consume(1, "q", 1)
+		id, _ := p.transfer()
+		n.Hold(true, false)
+		p.settle(id, id, accepted)
+		p.write(&wire.Detach{Handle: 1, Closed: true})
+		p.write(receiver)
+		second := want[*wire.Attach](p).Handle
+		n.Hold(false, false)
+		if first := want[*wire.Detach](p).Handle; first != 1 || second == first {
+			t.Errorf("the first link was detached with handle %d, and the second was attached with handle %d", first, second)
+		}
 
-	p.credit(1, 0, 1, false)
-	id, _ = p.transfer()
-	n.Hold(true, false)
-	p.settle(id, id, accepted)
-	p.write(&wire.End{})
-	p.write(&wire.Begin{IncomingWindow: 100})
-	begin := p.next()
-	n.Hold(false, false)
-	end := p.next()
-	if begin.Body.Type() != wire.TypeBegin || end.Body.Type() != wire.TypeEnd || begin.Channel == end.Channel {
-		t.Errorf("got %v on channel %d, then %v on channel %d", begin.Body.Type(), begin.Channel, end.Body.Type(), end.Channel)
-	}
-	p.produce(0, "q")
+		p.credit(1, 0, 1, false)
+		id, _ = p.transfer()
+		n.Hold(true, false)
+		p.settle(id, id, accepted)
+		p.write(&wire.End{})
+		p.write(&wire.Begin{IncomingWindow: 100})
+		begin := p.next()
+		n.Hold(false, false)
+		end := p.next()
+		if begin.Body.Type() != wire.TypeBegin || end.Body.Type() != wire.TypeEnd || begin.Channel == end.Channel {
+			t.Errorf("got %v on channel %d, then %v on channel %d", begin.Body.Type(), begin.Channel, end.Body.Type(), end.Channel)
+		}
+		p.produce(0, "q")
+	})
 }

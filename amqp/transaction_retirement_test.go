@@ -71,7 +71,7 @@ func TestSettlementInSecondFrame(t *testing.T) {
 				if end == "rollback" && when != "before" && with == "the bare outcome" {
 					continue // this would be a new outcome outside the transaction
 				}
-				t.Run(end+"/"+when+"/"+with, func(t *testing.T) {
+				solo.Run(t, end+"/"+when+"/"+with, func(t *testing.T) {
 					n, p, tx, id := inTransaction(t)
 					state := map[string]wire.State{"the same state": &wire.TransactionalState{TxnID: tx, Outcome: accepted}, "the bare outcome": accepted}[with]
 					settleIf := func(now string) {
@@ -115,7 +115,7 @@ func (p *peer) awaitEcho() {
 
 func TestCommitSettlesWithTheClientsOutcome(t *testing.T) {
 	for _, outcome := range []wire.State{accepted, &wire.Released{}, &wire.Rejected{}, &wire.Modified{DeliveryFailed: true}} {
-		t.Run(outcome.Type().String(), func(t *testing.T) {
+		solo.Run(t, outcome.Type().String(), func(t *testing.T) {
 			_, p, tx, id := inTransaction(t)
 			p.retire(id, tx, outcome, false)
 			p.discharge(tx, false)
@@ -131,15 +131,17 @@ func TestCommitSettlesWithTheClientsOutcome(t *testing.T) {
 }
 
 func TestOutcomeInTwoTransactions(t *testing.T) {
-	n, p, tx, id := inTransaction(t)
-	second := p.outcomeOf(p.control(&wire.Declare{})).(*wire.Declared).TxnID
-	p.retire(id, tx, accepted, false)
-	p.retire(id, second, accepted, false)
-	if state := p.outcomeOf(p.discharge(second, false)); state.Type() != wire.TypeRejected {
-		t.Errorf("the second transaction is answered by %+v", state)
-	}
-	p.wantAccepted(p.discharge(tx, false))
-	wantMessages(t, n, "q", 0)
+	solo.Test(t, func(t *testing.T) {
+		n, p, tx, id := inTransaction(t)
+		second := p.outcomeOf(p.control(&wire.Declare{})).(*wire.Declared).TxnID
+		p.retire(id, tx, accepted, false)
+		p.retire(id, second, accepted, false)
+		if state := p.outcomeOf(p.discharge(second, false)); state.Type() != wire.TypeRejected {
+			t.Errorf("the second transaction is answered by %+v", state)
+		}
+		p.wantAccepted(p.discharge(tx, false))
+		wantMessages(t, n, "q", 0)
+	})
 }
 
 // When a link ends during an open transaction, messages without an outcome in the transaction
@@ -158,7 +160,7 @@ func TestDetachWithinTransaction(t *testing.T) {
 			"queue":   {Address: wire.Some("q")},
 			"durable": {Address: wire.Some("topic://t"), Durable: wire.DurableUnsettled},
 		} {
-			t.Run(name+"/"+kind, func(t *testing.T) {
+			solo.Run(t, name+"/"+kind, func(t *testing.T) {
 				_, address := serve(t, broker.Config{}, withoutSASL)
 				p := open(t, address, "a")
 				tx := p.declare(9)
@@ -189,7 +191,7 @@ func TestDetachWithinTransaction(t *testing.T) {
 // A transaction commits even if the subscription that it consumed from has been deleted.
 func TestCommitAfterSubscriptionHasEnded(t *testing.T) {
 	for name, durable := range map[string]uint32{"durable": wire.DurableUnsettled, "not durable": wire.DurableNone} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			n, address := serve(t, broker.Config{}, withoutSASL)
 			p := open(t, address, "a")
 			tx := p.declare(9)
@@ -225,7 +227,7 @@ func TestIncompleteMessageFailsTransaction(t *testing.T) {
 			p.send(2, text("x"), 512, &wire.TransactionalState{TxnID: tx})
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			n, p, tx, id := inTransaction(t)
 			p.retire(id, tx, accepted, true)
 			p.produce(1, "result")
@@ -244,29 +246,33 @@ func TestIncompleteMessageFailsTransaction(t *testing.T) {
 }
 
 func TestCoordinatorErrors(t *testing.T) {
-	_, p, tx, _ := inTransaction(t)
-	rejected := func(id uint32, want wire.Symbol) {
-		t.Helper()
-		if r, ok := p.outcomeOf(id).(*wire.Rejected); !ok || r.Error.Condition != want {
-			t.Errorf("got %+v, want %s", r, want)
+	solo.Test(t, func(t *testing.T) {
+		_, p, tx, _ := inTransaction(t)
+		rejected := func(id uint32, want wire.Symbol) {
+			t.Helper()
+			if r, ok := p.outcomeOf(id).(*wire.Rejected); !ok || r.Error.Condition != want {
+				t.Errorf("got %+v, want %s", r, want)
+			}
 		}
-	}
-	rejected(p.control(&wire.Declare{GlobalID: "xid"}), wire.NotImplemented)
-	p.wantAccepted(p.discharge(tx, true))
-	rejected(p.discharge(tx, false), wire.UnknownTransaction)
-	p.produce(1, "q")
-	p.send(1, text("late"), 512, &wire.TransactionalState{TxnID: tx})
-	rejected(p.id-1, wire.UnknownTransaction)
+		rejected(p.control(&wire.Declare{GlobalID: "xid"}), wire.NotImplemented)
+		p.wantAccepted(p.discharge(tx, true))
+		rejected(p.discharge(tx, false), wire.UnknownTransaction)
+		p.produce(1, "q")
+		p.send(1, text("late"), 512, &wire.TransactionalState{TxnID: tx})
+		rejected(p.id-1, wire.UnknownTransaction)
+	})
 }
 
 func TestPostedMessageHasTransactionalOutcome(t *testing.T) {
-	n, p, tx, _ := inTransaction(t)
-	p.produce(1, "q")
-	p.send(1, text("x"), 512, &wire.TransactionalState{TxnID: tx})
-	if s, ok := p.outcomeOf(p.id - 1).(*wire.TransactionalState); !ok || string(s.TxnID) != string(tx) || s.Outcome.Type() != wire.TypeAccepted {
-		t.Errorf("the message is answered by %+v", s)
-	}
-	wantMessages(t, n, "q", 1)
-	p.wantAccepted(p.discharge(tx, false))
-	wantMessages(t, n, "q", 2)
+	solo.Test(t, func(t *testing.T) {
+		n, p, tx, _ := inTransaction(t)
+		p.produce(1, "q")
+		p.send(1, text("x"), 512, &wire.TransactionalState{TxnID: tx})
+		if s, ok := p.outcomeOf(p.id - 1).(*wire.TransactionalState); !ok || string(s.TxnID) != string(tx) || s.Outcome.Type() != wire.TypeAccepted {
+			t.Errorf("the message is answered by %+v", s)
+		}
+		wantMessages(t, n, "q", 1)
+		p.wantAccepted(p.discharge(tx, false))
+		wantMessages(t, n, "q", 2)
+	})
 }

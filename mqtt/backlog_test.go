@@ -30,23 +30,25 @@ func watchDeadLetters(t *testing.T, n *solo.Node) deadLetters {
 }
 
 func TestUndeliverableMessagesAreDeadLetters(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	dead := watchDeadLetters(t, n)
-	sub, _ := login(t, address, "sub", mqtt5(60), func(c *wire.Connect) {
-		c.Properties.MaximumPacketSize = 200
-		c.Properties.Set(wire.MaximumPacketSize)
-	})
-	sub.subscribe(1, "t")
-	pub, _ := login(t, address, "pub")
-	large := strings.Repeat("x", 300)
-	pub.publish("t", large)
-	pub.publish("t", "refused")
-	sub.send(&wire.Ack{Kind: wire.TypePuback, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
-	for _, body := range []string{large, "refused"} {
-		if got := <-dead; got != body {
-			t.Errorf("dead-lettered message = %.20q, want %.20q", got, body)
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		dead := watchDeadLetters(t, n)
+		sub, _ := login(t, address, "sub", mqtt5(60), func(c *wire.Connect) {
+			c.Properties.MaximumPacketSize = 200
+			c.Properties.Set(wire.MaximumPacketSize)
+		})
+		sub.subscribe(1, "t")
+		pub, _ := login(t, address, "pub")
+		large := strings.Repeat("x", 300)
+		pub.publish("t", large)
+		pub.publish("t", "refused")
+		sub.send(&wire.Ack{Kind: wire.TypePuback, ID: want[*wire.Publish](sub).ID, Code: wire.InvalidPayload})
+		for _, body := range []string{large, "refused"} {
+			if got := <-dead; got != body {
+				t.Errorf("dead-lettered message = %.20q, want %.20q", got, body)
+			}
 		}
-	}
+	})
 }
 
 func TestSubscribeAgainKeepsTheBacklog(t *testing.T) {
@@ -58,7 +60,7 @@ func TestSubscribeAgainKeepsTheBacklog(t *testing.T) {
 		"No Local":                    {Options{}, wire.Filter{QoS: 1}, wire.Filter{QoS: 1, NoLocal: true}},
 		"No Local on a virtual topic": {Options{VirtualTopics: true}, wire.Filter{QoS: 1, NoLocal: true}, wire.Filter{QoS: 1, NoLocal: true}},
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			c.options.Prefetch, c.before.Topic, c.after.Topic = 1, "t", "t"
 			n, address := serve(t, broker.Config{}, c.options)
 			sub, _ := login(t, address, "sub", mqtt5(3600))
@@ -81,42 +83,46 @@ func TestSubscribeAgainKeepsTheBacklog(t *testing.T) {
 }
 
 func TestChangedNoLocalSurvivesAFailover(t *testing.T) {
-	for _, noLocal := range []bool{true, false} {
-		n, address := serve(t, broker.Config{}, Options{})
-		sub, _ := login(t, address, "sub", mqtt5(3600))
-		for _, on := range []bool{!noLocal, noLocal} {
-			sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 1, NoLocal: on}}})
-			want[*wire.Suback](sub)
-		}
-		for range 2 {
-			sub.send(&wire.Publish{Topic: "t", Payload: []byte("own")})
-			if !noLocal {
-				sub.receive("t", "own")
+	solo.Test(t, func(t *testing.T) {
+		for _, noLocal := range []bool{true, false} {
+			n, address := serve(t, broker.Config{}, Options{})
+			sub, _ := login(t, address, "sub", mqtt5(3600))
+			for _, on := range []bool{!noLocal, noLocal} {
+				sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: "t", QoS: 1, NoLocal: on}}})
+				want[*wire.Suback](sub)
 			}
-			sub.sync()
-			pub, _ := login(t, address, "pub")
-			pub.publish("t", "other")
-			sub.receive("t", "other")
-			sub.sync()
-			n.Failover()
-			sub, _ = login(t, address, "sub", mqtt5(3600))
+			for range 2 {
+				sub.send(&wire.Publish{Topic: "t", Payload: []byte("own")})
+				if !noLocal {
+					sub.receive("t", "own")
+				}
+				sub.sync()
+				pub, _ := login(t, address, "pub")
+				pub.publish("t", "other")
+				sub.receive("t", "other")
+				sub.sync()
+				n.Failover()
+				sub, _ = login(t, address, "sub", mqtt5(3600))
+			}
 		}
-	}
+	})
 }
 
 func TestRefusedPublishMayBeSentAgain(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", keepSession) // so that the message is stored
-	sub.subscribe(1, "t")
-	pub, _ := login(t, address, "pub", mqtt5(0))
-	tooLarge := (&wire.Properties{}).Set(wire.User)
-	for i := range 20 {
-		tooLarge.User = append(tooLarge.User, wire.UserProperty{Name: strings.Repeat("k", i+1), Value: strings.Repeat("v", 60_000)})
-	}
-	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x"), Properties: tooLarge})
-	if a := want[*wire.Ack](pub); !a.Code.Failed() {
-		t.Fatalf("the answer is %+v, want an error", a)
-	}
-	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
-	sub.receive("t", "x")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		sub, _ := login(t, address, "sub", keepSession) // so that the message is stored
+		sub.subscribe(1, "t")
+		pub, _ := login(t, address, "pub", mqtt5(0))
+		tooLarge := (&wire.Properties{}).Set(wire.User)
+		for i := range 20 {
+			tooLarge.User = append(tooLarge.User, wire.UserProperty{Name: strings.Repeat("k", i+1), Value: strings.Repeat("v", 60_000)})
+		}
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x"), Properties: tooLarge})
+		if a := want[*wire.Ack](pub); !a.Code.Failed() {
+			t.Fatalf("the answer is %+v, want an error", a)
+		}
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
+		sub.receive("t", "x")
+	})
 }

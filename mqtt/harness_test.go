@@ -13,7 +13,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// testTimeout limits the wait for an expected event. It is long enough for an overloaded machine.
+// testTimeout limits the wait for an expected event.
 const testTimeout = 2 * time.Minute
 
 // serve starts a node with an MQTT listener, and returns the node and its address.
@@ -35,11 +35,7 @@ type peer struct {
 
 func dial(t testing.TB, address string, v wire.Version) *peer {
 	t.Helper()
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
+	conn := solo.Dial(t, address)
 	p := &peer{t, conn, wire.NewReader(conn, 1<<20), v}
 	p.r.SetVersion(v)
 	return p

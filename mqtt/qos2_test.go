@@ -8,137 +8,69 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
 // TestQoS2FromClientAcrossFailover checks that an inbound QoS 2 exchange continues if the master
 // changes between its steps.
 func TestQoS2FromClientAcrossFailover(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", keepSession)
-	sub.subscribe(1, "t")
-	pub, _ := login(t, address, "pub", keepSession)
-	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("one")})
-	pub.wantAck(wire.TypePubrec)
-	n.Failover()
-	pub, ack := login(t, address, "pub", keepSession)
-	if !ack.Present {
-		t.Error("Session Present is false, want true")
-	}
-	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: true, Payload: []byte("one")}) // the PUBREC was lost
-	pub.wantAck(wire.TypePubrec)
-	pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 5})
-	pub.wantAck(wire.TypePubcomp)
-	n.Failover()
-	pub, _ = login(t, address, "pub", keepSession)
-	pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 5}) // the PUBCOMP was lost
-	pub.wantAck(wire.TypePubcomp)
-	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("two")}) // a new message with the same identifier
-	pub.wantAck(wire.TypePubrec)
-	sub, _ = login(t, address, "sub", keepSession)
-	sub.receive("t", "one")
-	sub.receive("t", "two")
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		sub, _ := login(t, address, "sub", keepSession)
+		sub.subscribe(1, "t")
+		pub, _ := login(t, address, "pub", keepSession)
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("one")})
+		pub.wantAck(wire.TypePubrec)
+		n.Failover()
+		pub, ack := login(t, address, "pub", keepSession)
+		if !ack.Present {
+			t.Error("Session Present is false, want true")
+		}
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: true, Payload: []byte("one")}) // the PUBREC was lost
+		pub.wantAck(wire.TypePubrec)
+		pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 5})
+		pub.wantAck(wire.TypePubcomp)
+		n.Failover()
+		pub, _ = login(t, address, "pub", keepSession)
+		pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 5}) // the PUBCOMP was lost
+		pub.wantAck(wire.TypePubcomp)
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Payload: []byte("two")}) // a new message with the same identifier
+		pub.wantAck(wire.TypePubrec)
+		sub, _ = login(t, address, "sub", keepSession)
+		sub.receive("t", "one")
+		sub.receive("t", "two")
+	})
 }
 
 // TestRestartedClient checks a client that loses its state during a QoS 2 exchange and reuses the
 // packet identifier. Its next message must not be dropped as a duplicate.
 func TestRestartedClient(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub")
-	sub.subscribe(1, "t")
-	for _, payload := range []string{"one", "two"} {
-		pub, _ := login(t, address, "pub", keepSession)
-		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte(payload)})
-		pub.wantAck(wire.TypePubrec)
-		sub.receive("t", payload)
-		if payload == "two" {
-			pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
-			pub.wantAck(wire.TypePubcomp)
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		sub, _ := login(t, address, "sub")
+		sub.subscribe(1, "t")
+		for _, payload := range []string{"one", "two"} {
+			pub, _ := login(t, address, "pub", keepSession)
+			pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte(payload)})
+			pub.wantAck(wire.TypePubrec)
+			sub.receive("t", payload)
+			if payload == "two" {
+				pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
+				pub.wantAck(wire.TypePubcomp)
+			}
 		}
-	}
-	if left := n.Broker.Noted(receivedNote); len(left) > 0 {
-		t.Errorf("notes %v remain after the exchanges", left)
-	}
+		if left := n.Broker.Noted(receivedNote); len(left) > 0 {
+			t.Errorf("notes %v remain after the exchanges", left)
+		}
+	})
 }
 
 // TestQoS2ToClientAcrossFailover checks that an outbound QoS 2 exchange continues if the master
 // changes between its steps.
 func TestQoS2ToClientAcrossFailover(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", keepSession)
-	sub.subscribe(2, "t")
-	pub, _ := login(t, address, "pub")
-	for i := range 3 {
-		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: uint16(i + 1), Payload: []byte(fmt.Sprint(i))})
-		pub.wantAck(wire.TypePubrec)
-	}
-	var ids []uint16
-	for i := range 3 {
-		ids = append(ids, sub.receive("t", fmt.Sprint(i)).ID)
-	}
-	sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: ids[0]})
-	if id := sub.wantAck(wire.TypePubrel); id != ids[0] {
-		t.Fatalf("PUBREL for %d, want %d", id, ids[0])
-	}
-	n.Failover()
-	sub, _ = login(t, address, "sub", keepSession)
-	if id := sub.wantAck(wire.TypePubrel); id != ids[0] {
-		t.Errorf("repeated PUBREL for %d, want %d", id, ids[0])
-	}
-	for i, want := range ids[1:] {
-		m := sub.receive("t", fmt.Sprint(i+1))
-		if m.ID != want || !m.Dup {
-			t.Errorf("message %d was redelivered with identifier %d, want %d; DUP %v", i+1, m.ID, want, m.Dup)
-		}
-	}
-	for _, id := range ids {
-		sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: id})
-		sub.wantAck(wire.TypePubrel)
-		sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: id})
-	}
-	sub.sync()
-	n.Failover()
-	sub, _ = login(t, address, "sub", keepSession)
-	sub.sync() // nothing is redelivered
-}
-
-// TestUnhandledPacketsAreDropped checks that the unhandled packets of a replaced connection do not
-// duplicate the packets that the client resends.
-func TestUnhandledPacketsAreDropped(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub")
-	sub.subscribe(1, "t")
-	publish := func(p *peer, id uint16, payload string) {
-		p.send(&wire.Publish{Topic: "t", QoS: 2, ID: id, Payload: []byte(payload)})
-		p.wantAck(wire.TypePubrec)
-		p.send(&wire.Ack{Kind: wire.TypePubrel, ID: id})
-		p.wantAck(wire.TypePubcomp)
-	}
-	pub, _ := login(t, address, "pub", keepSession)
-	publish(pub, 1, "first")
-	n.Hold(true, false)
-	pub.send(&wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "x", QoS: 1}}}, // waits for the log
-		&wire.Publish{Topic: "t", QoS: 2, ID: 3, Payload: []byte("second")})
-	next := dial(t, address, wire.V311)
-	next.send(&wire.Connect{Version: wire.V311, ClientID: "pub"})
-	pub.wantEnd()
-	n.Hold(false, false)
-	want[*wire.Connack](next)
-	pub = next
-	publish(pub, 3, "second")
-	publish(pub, 3, "third")
-	sub.receive("t", "first")
-	sub.receive("t", "second")
-	sub.receive("t", "third")
-	sub.sync()
-}
-
-// TestReleasedMessageStillQueued covers a connection that ended after the broker had recorded a
-// PUBREC in the log, but before the message was removed from its queue. The message must not be
-// redelivered, even if delivery reaches its position in the queue only on a later connection.
-func TestReleasedMessageStillQueued(t *testing.T) {
-	for _, connections := range []int{1, 2} {
-		n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
 		sub, _ := login(t, address, "sub", keepSession)
 		sub.subscribe(2, "t")
 		pub, _ := login(t, address, "pub")
@@ -146,43 +78,122 @@ func TestReleasedMessageStillQueued(t *testing.T) {
 			pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: uint16(i + 1), Payload: []byte(fmt.Sprint(i))})
 			pub.wantAck(wire.TypePubrec)
 		}
-		first := position{id: sub.receive("t", "0").ID}
-		for _, q := range n.Store.Queues() {
-			if s := q.Subscription; s != nil && s.Client == "sub" {
-				first.queue, first.seq = uint64(q.ID), uint64(q.Last)-2
-			}
+		var ids []uint16
+		for i := range 3 {
+			ids = append(ids, sub.receive("t", fmt.Sprint(i)).ID)
+		}
+		sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: ids[0]})
+		if id := sub.wantAck(wire.TypePubrel); id != ids[0] {
+			t.Fatalf("PUBREL for %d, want %d", id, ids[0])
 		}
 		n.Failover()
-		second := outbound{pos: position{first.queue, first.seq + 1, first.id + 1}}
-		asClient(t.Context(), n.Broker, Options{}.withDefaults(), "sub", asOwner, func(c *connection) {
-			c.wait(func(done func(error)) error { return c.bc.Note("sub", second.note(), done) })
-		})
-		var got []string
-		for i := range connections {
-			sub, _ = login(t, address, "sub", keepSession)
-			_ = sub.SetReadDeadline(time.Now().Add(testTimeout))
-			for pubcompSent := false; !slices.Contains(got, "2") && !pubcompSent; {
-				p, err := sub.r.Read()
-				if err != nil {
-					t.Fatal(err)
-				}
-				switch p := p.(type) {
-				case *wire.Publish:
-					if i+1 == connections { // on earlier connections, withhold the acknowledgement to block the next message
-						got = append(got, string(p.Payload))
-						sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
-					}
-				case *wire.Ack:
-					sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: p.ID}, &wire.Ping{Kind: wire.TypePingreq})
-				case *wire.Ping:
-					pubcompSent = i+1 < connections // the server has read the PUBCOMP
-				}
+		sub, _ = login(t, address, "sub", keepSession)
+		if id := sub.wantAck(wire.TypePubrel); id != ids[0] {
+			t.Errorf("repeated PUBREL for %d, want %d", id, ids[0])
+		}
+		for i, want := range ids[1:] {
+			m := sub.receive("t", fmt.Sprint(i+1))
+			if m.ID != want || !m.Dup {
+				t.Errorf("message %d was redelivered with identifier %d, want %d; DUP %v", i+1, m.ID, want, m.Dup)
 			}
 		}
-		if !slices.Equal(got, []string{"0", "2"}) {
-			t.Errorf("received %v over %d connections, want [0 2]", got, connections)
+		for _, id := range ids {
+			sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: id})
+			sub.wantAck(wire.TypePubrel)
+			sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: id})
 		}
-	}
+		sub.sync()
+		n.Failover()
+		sub, _ = login(t, address, "sub", keepSession)
+		sub.sync() // nothing is redelivered
+	})
+}
+
+// TestUnhandledPacketsAreDropped checks that the unhandled packets of a replaced connection do not
+// duplicate the packets that the client resends.
+func TestUnhandledPacketsAreDropped(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		sub, _ := login(t, address, "sub")
+		sub.subscribe(1, "t")
+		publish := func(p *peer, id uint16, payload string) {
+			p.send(&wire.Publish{Topic: "t", QoS: 2, ID: id, Payload: []byte(payload)})
+			p.wantAck(wire.TypePubrec)
+			p.send(&wire.Ack{Kind: wire.TypePubrel, ID: id})
+			p.wantAck(wire.TypePubcomp)
+		}
+		pub, _ := login(t, address, "pub", keepSession)
+		publish(pub, 1, "first")
+		n.Hold(true, false)
+		pub.send(&wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "x", QoS: 1}}}, // waits for the log
+			&wire.Publish{Topic: "t", QoS: 2, ID: 3, Payload: []byte("second")})
+		next := dial(t, address, wire.V311)
+		next.send(&wire.Connect{Version: wire.V311, ClientID: "pub"})
+		pub.wantEnd()
+		n.Hold(false, false)
+		want[*wire.Connack](next)
+		pub = next
+		publish(pub, 3, "second")
+		publish(pub, 3, "third")
+		sub.receive("t", "first")
+		sub.receive("t", "second")
+		sub.receive("t", "third")
+		sub.sync()
+	})
+}
+
+// TestReleasedMessageStillQueued covers a connection that ended after the broker had recorded a
+// PUBREC in the log, but before the message was removed from its queue. The message must not be
+// redelivered, even if delivery reaches its position in the queue only on a later connection.
+func TestReleasedMessageStillQueued(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		for _, connections := range []int{1, 2} {
+			n, address := serve(t, broker.Config{}, Options{Prefetch: 1})
+			sub, _ := login(t, address, "sub", keepSession)
+			sub.subscribe(2, "t")
+			pub, _ := login(t, address, "pub")
+			for i := range 3 {
+				pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: uint16(i + 1), Payload: []byte(fmt.Sprint(i))})
+				pub.wantAck(wire.TypePubrec)
+			}
+			first := position{id: sub.receive("t", "0").ID}
+			for _, q := range n.Store.Queues() {
+				if s := q.Subscription; s != nil && s.Client == "sub" {
+					first.queue, first.seq = uint64(q.ID), uint64(q.Last)-2
+				}
+			}
+			n.Failover()
+			second := outbound{pos: position{first.queue, first.seq + 1, first.id + 1}}
+			asClient(t.Context(), n.Broker, Options{}.withDefaults(), "sub", asOwner, func(c *connection) {
+				c.wait(func(done func(error)) error { return c.bc.Note("sub", second.note(), done) })
+			})
+			var got []string
+			for i := range connections {
+				sub, _ = login(t, address, "sub", keepSession)
+				_ = sub.SetReadDeadline(time.Now().Add(testTimeout))
+				for pubcompSent := false; !slices.Contains(got, "2") && !pubcompSent; {
+					p, err := sub.r.Read()
+					if err != nil {
+						t.Fatal(err)
+					}
+					switch p := p.(type) {
+					case *wire.Publish:
+						if i+1 == connections { // on earlier connections, withhold the acknowledgement to block the next message
+							got = append(got, string(p.Payload))
+							sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: p.ID})
+						}
+					case *wire.Ack:
+						sub.send(&wire.Ack{Kind: wire.TypePubcomp, ID: p.ID}, &wire.Ping{Kind: wire.TypePingreq})
+					case *wire.Ping:
+						pubcompSent = i+1 < connections // the server has read the PUBCOMP
+					}
+				}
+			}
+			if !slices.Equal(got, []string{"0", "2"}) {
+				t.Errorf("received %v over %d connections, want [0 2]", got, connections)
+			}
+		}
+	})
 }
 
 // TestExchangeOfEndedSubscriptionCompletes checks that PUBCOMP deletes the note of a QoS 2 exchange
@@ -213,137 +224,147 @@ func TestExchangeOfEndedSubscriptionCompletes(t *testing.T) {
 // TestReconnectBeforeReleaseIsLogged checks that a client gets its PUBREL even if it reconnects
 // before the release is committed.
 func TestReconnectBeforeReleaseIsLogged(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", keepSession)
-	sub.subscribe(2, "t")
-	pub, _ := login(t, address, "pub")
-	pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
-	id := sub.receive("t", "x").ID
-	n.Hold(true, false)
-	sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: id}, &wire.Ping{Kind: wire.TypePingreq})
-	want[*wire.Ping](sub)
-	next := dial(t, address, wire.V311)
-	next.send(&wire.Connect{Version: wire.V311, ClientID: "sub"})
-	sub.wantEnd()
-	n.Hold(false, false)
-	want[*wire.Connack](next)
-	if released := next.wantAck(wire.TypePubrel); released != id {
-		t.Errorf("PUBREL for %d, want %d", released, id)
-	}
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		sub, _ := login(t, address, "sub", keepSession)
+		sub.subscribe(2, "t")
+		pub, _ := login(t, address, "pub")
+		pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 1, Payload: []byte("x")})
+		id := sub.receive("t", "x").ID
+		n.Hold(true, false)
+		sub.send(&wire.Ack{Kind: wire.TypePubrec, ID: id}, &wire.Ping{Kind: wire.TypePingreq})
+		want[*wire.Ping](sub)
+		next := dial(t, address, wire.V311)
+		next.send(&wire.Connect{Version: wire.V311, ClientID: "sub"})
+		sub.wantEnd()
+		n.Hold(false, false)
+		want[*wire.Connack](next)
+		if released := next.wantAck(wire.TypePubrel); released != id {
+			t.Errorf("PUBREL for %d, want %d", released, id)
+		}
+	})
 }
 
 // TestQoS2IdentifierRanges checks that each subscription has its own range of packet identifiers
 // and keeps it across a failover.
 func TestQoS2IdentifierRanges(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	sub, _ := login(t, address, "sub", keepSession)
-	sub.subscribe(2, "a", "b", "c")
-	pub, _ := login(t, address, "pub")
-	publish := func(topic string) {
-		pub.send(&wire.Publish{Topic: topic, QoS: 2, ID: 1, Payload: []byte(topic)})
-		pub.wantAck(wire.TypePubrec)
-		pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
-		pub.wantAck(wire.TypePubcomp)
-	}
-	given, owners := map[string]uint16{}, map[uint16]string{}
-	receive := func() {
-		m := want[*wire.Publish](sub)
-		if id, again := given[m.Topic]; again && id != m.ID {
-			t.Errorf("the message on %s had identifier %d, but was redelivered with %d", m.Topic, id, m.ID)
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		sub, _ := login(t, address, "sub", keepSession)
+		sub.subscribe(2, "a", "b", "c")
+		pub, _ := login(t, address, "pub")
+		publish := func(topic string) {
+			pub.send(&wire.Publish{Topic: topic, QoS: 2, ID: 1, Payload: []byte(topic)})
+			pub.wantAck(wire.TypePubrec)
+			pub.send(&wire.Ack{Kind: wire.TypePubrel, ID: 1})
+			pub.wantAck(wire.TypePubcomp)
 		}
-		if o := owners[m.ID/rangeSize]; o != "" && o != m.Topic {
-			t.Errorf("%s and %s share identifiers", o, m.Topic)
+		given, owners := map[string]uint16{}, map[uint16]string{}
+		receive := func() {
+			m := want[*wire.Publish](sub)
+			if id, again := given[m.Topic]; again && id != m.ID {
+				t.Errorf("the message on %s had identifier %d, but was redelivered with %d", m.Topic, id, m.ID)
+			}
+			if o := owners[m.ID/rangeSize]; o != "" && o != m.Topic {
+				t.Errorf("%s and %s share identifiers", o, m.Topic)
+			}
+			given[m.Topic], owners[m.ID/rangeSize] = m.ID, m.Topic
 		}
-		given[m.Topic], owners[m.ID/rangeSize] = m.ID, m.Topic
-	}
-	for _, topic := range []string{"a", "b", "c"} {
-		publish(topic)
+		for _, topic := range []string{"a", "b", "c"} {
+			publish(topic)
+			receive()
+		}
+		sub.send(&wire.Unsubscribe{ID: 3, Filters: []string{"a"}})
+		want[*wire.Suback](sub)
+		delete(owners, given["a"]/rangeSize) // the range may be reassigned
+		n.Failover()
+		sub, _ = login(t, address, "sub", keepSession)
 		receive()
-	}
-	sub.send(&wire.Unsubscribe{ID: 3, Filters: []string{"a"}})
-	want[*wire.Suback](sub)
-	delete(owners, given["a"]/rangeSize) // the range may be reassigned
-	n.Failover()
-	sub, _ = login(t, address, "sub", keepSession)
-	receive()
-	receive()
-	sub.subscribe(2, "d")
-	pub, _ = login(t, address, "pub")
-	publish("d")
-	receive()
+		receive()
+		sub.subscribe(2, "d")
+		pub, _ = login(t, address, "pub")
+		publish("d")
+		receive()
+	})
 }
 
 func TestRetained(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	pub, _ := login(t, address, "pub")
-	retain := func(topic, payload string, qos byte) {
-		pub.send(&wire.Publish{Topic: topic, Retain: true, QoS: qos, ID: uint16(qos), Payload: []byte(payload)})
-		if qos == 1 {
-			pub.wantAck(wire.TypePuback)
-		}
-	}
-	expect := func(qos byte, want ...string) {
-		t.Helper()
-		sub, _ := login(t, address, "sub")
-		sub.subscribe(qos, "home/#")
-		for _, w := range want {
-			if m := sub.receive("home/"+w[:1], w); !m.Retain {
-				t.Errorf("%s is not marked as retained", w)
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		pub, _ := login(t, address, "pub")
+		retain := func(topic, payload string, qos byte) {
+			pub.send(&wire.Publish{Topic: topic, Retain: true, QoS: qos, ID: uint16(qos), Payload: []byte(payload)})
+			if qos == 1 {
+				pub.wantAck(wire.TypePuback)
 			}
 		}
-		sub.sync()
-	}
-	retain("home/a", "a1", 1)
-	retain("home/a", "a2", 1)
-	retain("home/b", "b1", 0)
-	retain("home/c", "c1", 1)
-	retain("home/c", "", 1)
-	pub.sync()
-	expect(1, "a2", "b1")
-	n.Failover()
-	expect(0, "a2", "b1")
-	pub, _ = login(t, address, "pub")
-	retain("home/b", "", 0)
-	retain("home/d", "d1", 1)
-	expect(1, "a2", "d1")
-	live, _ := login(t, address, "live")
-	live.subscribe(1, "home/+")
-	live.receive("home/a", "a2")
-	live.receive("home/d", "d1")
-	retain("home/d", "d2", 1)
-	if live.receive("home/d", "d2").Retain {
-		t.Error("a message published after the subscription has RETAIN set")
-	}
+		expect := func(qos byte, want ...string) {
+			t.Helper()
+			sub, _ := login(t, address, "sub")
+			sub.subscribe(qos, "home/#")
+			for _, w := range want {
+				if m := sub.receive("home/"+w[:1], w); !m.Retain {
+					t.Errorf("%s is not marked as retained", w)
+				}
+			}
+			sub.sync()
+		}
+		retain("home/a", "a1", 1)
+		retain("home/a", "a2", 1)
+		retain("home/b", "b1", 0)
+		retain("home/c", "c1", 1)
+		retain("home/c", "", 1)
+		pub.sync()
+		expect(1, "a2", "b1")
+		n.Failover()
+		expect(0, "a2", "b1")
+		pub, _ = login(t, address, "pub")
+		retain("home/b", "", 0)
+		retain("home/d", "d1", 1)
+		expect(1, "a2", "d1")
+		live, _ := login(t, address, "live")
+		live.subscribe(1, "home/+")
+		live.receive("home/a", "a2")
+		live.receive("home/d", "d1")
+		retain("home/d", "d2", 1)
+		if live.receive("home/d", "d2").Retain {
+			t.Error("a message published after the subscription has RETAIN set")
+		}
+	})
 }
 
 // A PUBLISH that is confirmed and dropped appears in the broker's totals.
 func TestDroppedPublishIsCounted(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	pub, _ := login(t, address, "pub")
-	pub.publish("$reserved", "1")
-	pub.publish("$reserved", "2")
-	if got := n.Broker.Totals().Count(broker.ReasonRefused); got != 2 {
-		t.Errorf("%d refused messages, want 2", got)
-	}
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		pub, _ := login(t, address, "pub")
+		pub.publish("$reserved", "1")
+		pub.publish("$reserved", "2")
+		if got := n.Broker.Totals().Count(broker.ReasonRefused); got != 2 {
+			t.Errorf("%d refused messages, want 2", got)
+		}
+	})
 }
 
 // TestDollarTopics checks that only filters that begin with $ match topics that begin with $
 // [MQTT-4.7.2-1].
 func TestDollarTopics(t *testing.T) {
-	_, address := serve(t, broker.Config{NoAdvisories: true}, Options{DollarTopics: true})
-	pub, _ := login(t, address, "pub")
-	pub.send(&wire.Publish{Topic: "$own/x", Retain: true, QoS: 1, ID: 1, Payload: []byte("kept")})
-	pub.wantAck(wire.TypePuback)
-	for qos := range byte(2) {
-		all, _ := login(t, address, "all", keepSession)
-		all.subscribe(qos, "#", "+/x")
-		own, _ := login(t, address, "own")
-		own.subscribe(qos, "$own/+")
-		own.receive("$own/x", "kept")
-		pub.publish("$own/x", "1")
-		pub.publish("plain", "2")
-		own.receive("$own/x", "1")
-		all.receive("plain", "2")
-		all.sync()
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{NoAdvisories: true}, Options{DollarTopics: true})
+		pub, _ := login(t, address, "pub")
+		pub.send(&wire.Publish{Topic: "$own/x", Retain: true, QoS: 1, ID: 1, Payload: []byte("kept")})
+		pub.wantAck(wire.TypePuback)
+		for qos := range byte(2) {
+			all, _ := login(t, address, "all", keepSession)
+			all.subscribe(qos, "#", "+/x")
+			own, _ := login(t, address, "own")
+			own.subscribe(qos, "$own/+")
+			own.receive("$own/x", "kept")
+			pub.publish("$own/x", "1")
+			pub.publish("plain", "2")
+			own.receive("$own/x", "1")
+			all.receive("plain", "2")
+			all.sync()
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -460,7 +461,7 @@ var scenarios = map[string]scenario{
 				for i := range 40 {
 					if i == 20 {
 						// The stored subscription cannot be created yet. Through an edge, every PUBACK needs the log.
-						s.Hold(id == "persistent" && round == 0 && !solo.ThroughEdge, false)
+						s.Hold(id == "persistent" && round == 0 && !s.ThroughEdge(), false)
 						sub.send(&wire.Subscribe{ID: 1, Filters: []wire.Filter{{Topic: id, QoS: qos}}})
 					}
 					pub.publish(id, fmt.Sprint(round*40+i))
@@ -647,7 +648,8 @@ var scenarios = map[string]scenario{
 		slow.ack(wire.TypePuback, first.ID)
 		slow.receive("t", "last")
 		s.client("away", persistent).receive("t", "last")
-		eventually(s.T, "five expired messages are discarded", func() bool { return s.Broker.Totals().Count(broker.ReasonExpiredDiscarded) == 5 })
+		synctest.Wait()
+		s.equal("discarded messages", s.Broker.Totals().Count(broker.ReasonExpiredDiscarded), 5)
 	}},
 	"expiry-after-sending": {wire.V5, func(s *fixture) {
 		sub := s.subscriber("sub", 2, "t", persistent)
@@ -684,27 +686,13 @@ var scenarios = map[string]scenario{
 }
 
 func TestScenarios(t *testing.T) {
-	t.Parallel()
 	for name, c := range scenarios {
 		for _, v := range versions {
 			if c.only == 0 || c.only == v {
-				t.Run(name+"/"+v.String(), func(t *testing.T) {
-					t.Parallel()
+				solo.Run(t, name+"/"+v.String(), func(t *testing.T) {
 					c.run(newFixture(t, v, Options{}))
 				})
 			}
-		}
-	}
-}
-
-// eventually polls until reached returns true.
-func eventually(t *testing.T, description string, reached func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(testTimeout); !reached(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("timeout: %s", description)
 		}
 	}
 }

@@ -131,28 +131,30 @@ func TestRefusedSubscribeOwesNoRetainedMessage(t *testing.T) {
 // A subscription ends while its retained messages wait behind those of another subscription. It
 // leaves no note.
 func TestEndedSubscriptionOwesNoRetainedMessage(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	large := strings.Repeat("x", maxRetainedBytes*2/3)
-	topics := []string{"large/1", "large/2", "large/3", "large/4"}
-	sender, _ := login(t, address, "sender")
-	for _, topic := range append(topics, "ended", "last") {
-		sender.send(&wire.Publish{Topic: topic, QoS: 1, ID: 1, Retain: true, Payload: []byte(large)})
-		sender.wantAck(wire.TypePuback)
-	}
-	p, _ := login(t, address, "device", mqtt5(60), receiveMaximum(1))
-	p.subscribe(1, "large/+")
-	first := want[*wire.Publish](p) // the other messages wait for its acknowledgement
-	p.subscribe(1, "ended", "last")
-	p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"ended"}})
-	want[*wire.Suback](p)
-	p.send(&wire.Ack{Kind: wire.TypePuback, ID: first.ID})
-	for _, topic := range append(topics[1:], "last") {
-		p.receive(topic, large)
-	}
-	p.sync()
-	if notes := n.Broker.Noted(pendingRetainedNote)["device"]; slices.Contains(notes, pendingRetainedNote+"ended") {
-		t.Errorf("the session has the notes %q", notes)
-	}
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		large := strings.Repeat("x", maxRetainedBytes*2/3)
+		topics := []string{"large/1", "large/2", "large/3", "large/4"}
+		sender, _ := login(t, address, "sender")
+		for _, topic := range append(topics, "ended", "last") {
+			sender.send(&wire.Publish{Topic: topic, QoS: 1, ID: 1, Retain: true, Payload: []byte(large)})
+			sender.wantAck(wire.TypePuback)
+		}
+		p, _ := login(t, address, "device", mqtt5(60), receiveMaximum(1))
+		p.subscribe(1, "large/+")
+		first := want[*wire.Publish](p) // the other messages wait for its acknowledgement
+		p.subscribe(1, "ended", "last")
+		p.send(&wire.Unsubscribe{ID: 9, Filters: []string{"ended"}})
+		want[*wire.Suback](p)
+		p.send(&wire.Ack{Kind: wire.TypePuback, ID: first.ID})
+		for _, topic := range append(topics[1:], "last") {
+			p.receive(topic, large)
+		}
+		p.sync()
+		if notes := n.Broker.Noted(pendingRetainedNote)["device"]; slices.Contains(notes, pendingRetainedNote+"ended") {
+			t.Errorf("the session has the notes %q", notes)
+		}
+	})
 }
 
 // A session that ends right after a QoS 2 PUBLISH leaves no note.

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/limits"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -89,41 +90,43 @@ func TestCleanStartWithoutSubscriptions(t *testing.T) {
 // The queue of an expired session cannot be deleted while another client consumes from it. The
 // session's notes stay without growing, also after a clean start, until the deletion succeeds.
 func TestDeletionOfSessionIsRetried(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
-	p, _ := login(t, address, "device", mqtt5(60))
-	p.subscribe(1, "t")
-	p.disconnect()
-	other, err := n.Broker.Connect(broker.ConnInfo{}, noOutlet{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer other.Close()
-	queue := other.QueuesWith(queuePrefix("device"))[0]
-	sub, err := other.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: queue}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, _ = login(t, address, "device")
-	p.sync()
-	p.disconnect()
-	now := time.Now()
-	s := newSweeper(n.Broker, Options{Now: func() time.Time { return now }})
-	sweep := func() {
-		now = now.Add(time.Hour)
-		s.sweep(t.Context())
-	}
-	for range 10 {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
+		p, _ := login(t, address, "device", mqtt5(60))
+		p.subscribe(1, "t")
+		p.disconnect()
+		other, err := n.Broker.Connect(broker.ConnInfo{}, noOutlet{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer other.Close()
+		queue := other.QueuesWith(queuePrefix("device"))[0]
+		sub, err := other.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Queue, Name: queue}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, _ = login(t, address, "device")
+		p.sync()
+		p.disconnect()
+		now := time.Now()
+		s := newSweeper(n.Broker, Options{Now: func() time.Time { return now }})
+		sweep := func() {
+			now = now.Add(time.Hour)
+			s.sweep(t.Context())
+		}
+		for range 10 {
+			sweep()
+		}
+		if notes := n.Broker.Noted(disconnectedNote)["device"]; len(notes) == 0 || len(notes) > 2 {
+			t.Errorf("the session has the disconnect notes %q", notes)
+		}
+		sub.Close(nil)
+		synctest.Wait()
 		sweep()
-	}
-	if notes := n.Broker.Noted(disconnectedNote)["device"]; len(notes) == 0 || len(notes) > 2 {
-		t.Errorf("the session has the disconnect notes %q", notes)
-	}
-	sub.Close(nil)
-	for deadline := time.Now().Add(time.Minute); len(other.QueuesWith(queue)) > 0; sweep() {
-		if time.Now().After(deadline) {
+		if synctest.Wait(); len(other.QueuesWith(queue)) > 0 {
 			t.Fatal("the queue is not deleted")
 		}
-	}
+	})
 }
 
 // subscribeWithID returns a SUBSCRIBE packet with a Subscription Identifier.

@@ -117,7 +117,7 @@ func TestSessionOwner(t *testing.T) {
 		"virtual topic": {qos: 1, filter: "sales/x", options: Options{VirtualTopics: true}},
 		"no owner":      {qos: 1, filter: "sales/#", ownerless: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			g := serveGuarded(t, c.options)
 			g.visit("ann", 7200, c.qos, c.filter)
 			if c.ownerless { // an earlier version stores sessions without an owner
@@ -146,62 +146,68 @@ func TestSessionOwner(t *testing.T) {
 // TestSessionChangesOwner checks that a user who may read a session's topics can resume the
 // session, and then owns it.
 func TestSessionChangesOwner(t *testing.T) {
-	g := serveGuarded(t, Options{})
-	g.visit("ann", 60, 1, "sales/#")
-	g.setGroupsOfAnn("none")
-	if !g.visit("ann", 60, 1).Present {
-		t.Fatal("the owner cannot resume the session without the permission to read")
-	}
-	if !g.visit("bob", 60, 1).Present {
-		t.Fatal("a user who may read the topics cannot resume the session")
-	}
-	g.failover()
-	g.refuses("ann")
+	solo.Test(t, func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		g.visit("ann", 60, 1, "sales/#")
+		g.setGroupsOfAnn("none")
+		if !g.visit("ann", 60, 1).Present {
+			t.Fatal("the owner cannot resume the session without the permission to read")
+		}
+		if !g.visit("bob", 60, 1).Present {
+			t.Fatal("a user who may read the topics cannot resume the session")
+		}
+		g.failover()
+		g.refuses("ann")
+	})
 }
 
 // TestExpiryHasCurrentPermissions checks that the expiry of a session deletes only the
 // subscriptions that the session's owner may delete at that time.
 func TestExpiryHasCurrentPermissions(t *testing.T) {
-	for _, o := range []Options{{}, {VirtualTopics: true}} {
-		for groups, kept := range map[string]int{"sales": 0, "none": 1, "": 1} {
-			g := serveGuarded(t, o)
-			g.visit("ann", 60, 1, "sales/x")
-			g.failover()
-			g.setGroupsOfAnn(groups)
-			sweepAfter(t, g.Broker, o, time.Hour)
-			if got := g.stored(); got != kept {
-				t.Errorf("virtual topics %t, groups %q: %d subscriptions are kept, want %d", o.VirtualTopics, groups, got, kept)
-			}
-			o := o
-			o.Abandoned = time.Minute
-			if sweepAfter(t, g.Broker, o, time.Hour); g.stored() != 0 {
-				t.Errorf("virtual topics %t, groups %q: offlineDurableSubscriberTimeout does not delete the session", o.VirtualTopics, groups)
+	solo.Test(t, func(t *testing.T) {
+		for _, o := range []Options{{}, {VirtualTopics: true}} {
+			for groups, kept := range map[string]int{"sales": 0, "none": 1, "": 1} {
+				g := serveGuarded(t, o)
+				g.visit("ann", 60, 1, "sales/x")
+				g.failover()
+				g.setGroupsOfAnn(groups)
+				sweepAfter(t, g.Broker, o, time.Hour)
+				if got := g.stored(); got != kept {
+					t.Errorf("virtual topics %t, groups %q: %d subscriptions are kept, want %d", o.VirtualTopics, groups, got, kept)
+				}
+				o := o
+				o.Abandoned = time.Minute
+				if sweepAfter(t, g.Broker, o, time.Hour); g.stored() != 0 {
+					t.Errorf("virtual topics %t, groups %q: offlineDurableSubscriberTimeout does not delete the session", o.VirtualTopics, groups)
+				}
 			}
 		}
-	}
+	})
 }
 
 // TestWillHasCurrentPermissions checks that a will is published only if its user may still write to
 // the topic.
 func TestWillHasCurrentPermissions(t *testing.T) {
-	for groups, published := range map[string]bool{"sales": true, "none": false, "": false} {
-		g := serveGuarded(t, Options{})
-		watcher, _ := login(t, g.address, "watcher", asUser("root"))
-		watcher.subscribe(1, "sales/#")
-		device, _ := login(t, g.address, "till", mqtt5(7200), asUser("ann"), func(c *wire.Connect) {
-			c.Will = &wire.Publish{Topic: "sales/will", QoS: 1, Payload: []byte("gone"), Properties: (&wire.Properties{WillDelay: 3600}).Set(wire.WillDelay)}
-		})
-		device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // reason code 4 requests the will
-		device.wantEnd()
-		g.refuses("eve") // eve's connection would cancel the will or publish it early
-		g.setGroupsOfAnn(groups)
-		next, _ := login(t, g.address, "till", asUser("bob")) // a clean start publishes the will first
-		next.publish("sales/x", "next")
-		if published {
-			watcher.receive("sales/will", "gone")
+	solo.Test(t, func(t *testing.T) {
+		for groups, published := range map[string]bool{"sales": true, "none": false, "": false} {
+			g := serveGuarded(t, Options{})
+			watcher, _ := login(t, g.address, "watcher", asUser("root"))
+			watcher.subscribe(1, "sales/#")
+			device, _ := login(t, g.address, "till", mqtt5(7200), asUser("ann"), func(c *wire.Connect) {
+				c.Will = &wire.Publish{Topic: "sales/will", QoS: 1, Payload: []byte("gone"), Properties: (&wire.Properties{WillDelay: 3600}).Set(wire.WillDelay)}
+			})
+			device.send(&wire.Disconnect{Kind: wire.TypeDisconnect, Code: 4}) // reason code 4 requests the will
+			device.wantEnd()
+			g.refuses("eve") // eve's connection would cancel the will or publish it early
+			g.setGroupsOfAnn(groups)
+			next, _ := login(t, g.address, "till", asUser("bob")) // a clean start publishes the will first
+			next.publish("sales/x", "next")
+			if published {
+				watcher.receive("sales/will", "gone")
+			}
+			watcher.receive("sales/x", "next")
 		}
-		watcher.receive("sales/x", "next")
-	}
+	})
 }
 
 type noOutlet struct{}
@@ -212,43 +218,47 @@ func (noOutlet) Close(error)              {}
 // TestSessionOwnerOnOtherProtocols checks that a user cannot bypass the ownership of an MQTT
 // session by connecting with another protocol.
 func TestSessionOwnerOnOtherProtocols(t *testing.T) {
-	g := serveGuarded(t, Options{})
-	connect := func(user string) (*broker.Conn, error) {
-		return g.Broker.Connect(broker.ConnInfo{Protocol: "stomp", ClientID: "till", User: user, Password: "pw"}, noOutlet{})
-	}
-	g.visit("ann", 60, 1, "sales/#")
-	if _, err := connect("eve"); broker.KindOf(err) != broker.KindSecurity {
-		t.Errorf("a user without permissions uses the client id: %v", err)
-	}
-	c, err := connect("bob")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	_, err = c.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Topic, Name: "sales.x"}, DurableName: "AT_LEAST_ONCE:sales/x"})
-	if broker.KindOf(err) != broker.KindSecurity {
-		t.Errorf("another user adds a subscription to the session: %v", err)
-	}
+	solo.Test(t, func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		connect := func(user string) (*broker.Conn, error) {
+			return g.Broker.Connect(broker.ConnInfo{Protocol: "stomp", ClientID: "till", User: user, Password: "pw"}, noOutlet{})
+		}
+		g.visit("ann", 60, 1, "sales/#")
+		if _, err := connect("eve"); broker.KindOf(err) != broker.KindSecurity {
+			t.Errorf("a user without permissions uses the client id: %v", err)
+		}
+		c, err := connect("bob")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		_, err = c.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Topic, Name: "sales.x"}, DurableName: "AT_LEAST_ONCE:sales/x"})
+		if broker.KindOf(err) != broker.KindSecurity {
+			t.Errorf("another user adds a subscription to the session: %v", err)
+		}
+	})
 }
 
 // TestSharedSubscriptionNotes checks that the stored state (broker notes) of a shared subscription
 // cannot be changed by a refused SUBSCRIBE, or by a client whose ID equals the subscription's
 // filter.
 func TestSharedSubscriptionNotes(t *testing.T) {
-	g := serveGuarded(t, Options{})
-	eve, _ := login(t, g.address, "eve", mqtt5(0), asUser("eve"))
-	if code := eve.subscribe(1, "$share/g/sales/#")[0]; code != wire.NotAuthorized {
-		t.Fatalf("SUBACK %s", code)
-	}
-	eve.sync()
-	if notes := g.Broker.Noted(""); len(notes) > 0 {
-		t.Errorf("a refused subscription left notes: %q", notes)
-	}
-	c := &wire.Connect{Version: wire.V311, ClientID: "$share/g/sales/#", Clean: true}
-	asUser("eve")(c)
-	p := dial(t, g.address, c.Version)
-	p.send(c)
-	if code := want[*wire.Connack](p).Code; code != wire.RefusedIdentifier {
-		t.Errorf("a client id that names a shared subscription: code %s", code)
-	}
+	solo.Test(t, func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		eve, _ := login(t, g.address, "eve", mqtt5(0), asUser("eve"))
+		if code := eve.subscribe(1, "$share/g/sales/#")[0]; code != wire.NotAuthorized {
+			t.Fatalf("SUBACK %s", code)
+		}
+		eve.sync()
+		if notes := g.Broker.Noted(""); len(notes) > 0 {
+			t.Errorf("a refused subscription left notes: %q", notes)
+		}
+		c := &wire.Connect{Version: wire.V311, ClientID: "$share/g/sales/#", Clean: true}
+		asUser("eve")(c)
+		p := dial(t, g.address, c.Version)
+		p.send(c)
+		if code := want[*wire.Connack](p).Code; code != wire.RefusedIdentifier {
+			t.Errorf("a client id that names a shared subscription: code %s", code)
+		}
+	})
 }

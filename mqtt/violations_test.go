@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -85,14 +86,13 @@ func rawPacket(v wire.Version, first byte, rest string) []byte {
 }
 
 func TestViolations(t *testing.T) {
-	t.Parallel()
-	_, address := serve(t, broker.Config{}, Options{})
 	for name, c := range violations {
 		for _, v := range versions {
 			if c.only != 0 && c.only != v {
 				continue
 			}
-			t.Run(name+"/"+v.String(), func(t *testing.T) {
+			solo.Run(t, name+"/"+v.String(), func(t *testing.T) {
+				_, address := serve(t, broker.Config{}, Options{})
 				p := dial(t, address, v)
 				if c.code != 0 {
 					p.send(&wire.Connect{Version: v, Clean: true})

@@ -4,67 +4,80 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
 func TestOldCopyWithoutConfirmation(t *testing.T) {
-	p, old := reconnected(t, "1", "2", "3", "4")
-	id := p.consume("q", 1, 10)
-	p.receive("1+", "2+", "3+", "4+")
-	a := ack(wire.AckStandard, old[:2]...)
-	a.TransactionID = p.transaction(1)
-	p.mustSucceed(a)
-	p.finish(1, wire.CommitOnePhase)
-	p.mustSucceed(ack(wire.AckPoison, old[2]))
-	p.consume("ActiveMQ.DLQ", 3, 10)
-	p.receive("3")
-	p.closeAndExpect(id, "4+")
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1", "2", "3", "4")
+		id := p.consume("q", 1, 10)
+		p.receive("1+", "2+", "3+", "4+")
+		a := ack(wire.AckStandard, old[:2]...)
+		a.TransactionID = p.transaction(1)
+		p.mustSucceed(a)
+		p.finish(1, wire.CommitOnePhase)
+		p.mustSucceed(ack(wire.AckPoison, old[2]))
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("3")
+		p.closeAndExpect(id, "4+")
+	})
 }
 
 func TestRolledBackSuspectsStayWithTheClient(t *testing.T) {
-	p, old := reconnected(t, "1", "2")
-	id := p.consume("q", 1, 10)
-	p.ackEach(1, p.receive("1+", "2+")...)
-	p.finish(1, wire.Rollback)
-	p.mustSucceed(ack(wire.AckRedelivered, old...))
-	p.ackEach(2, old[1], old[0]) // sorted by priority
-	p.finish(2, wire.CommitOnePhase)
-	p.closeAndExpect(id)
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1", "2")
+		id := p.consume("q", 1, 10)
+		p.ackEach(1, p.receive("1+", "2+")...)
+		p.finish(1, wire.Rollback)
+		p.mustSucceed(ack(wire.AckRedelivered, old...))
+		p.ackEach(2, old[1], old[0]) // sorted by priority
+		p.finish(2, wire.CommitOnePhase)
+		p.closeAndExpect(id)
+	})
 }
 
 func TestSuspectsThatTheClientDroppedComeAgain(t *testing.T) {
-	p, _ := reconnected(t, "1", "2")
-	id := p.consume("q", 1, 10)
-	p.ackEach(1, p.receive("1+", "2+")...)
-	p.finish(1, wire.Rollback)
-	p.ackEach(2, p.receive("1+", "2+")...)
-	p.finish(2, wire.CommitOnePhase)
-	p.closeAndExpect(id)
+	solo.Test(t, func(t *testing.T) {
+		p, _ := reconnected(t, "1", "2")
+		id := p.consume("q", 1, 10)
+		p.ackEach(1, p.receive("1+", "2+")...)
+		p.finish(1, wire.Rollback)
+		p.ackEach(2, p.receive("1+", "2+")...)
+		p.finish(2, wire.CommitOnePhase)
+		p.closeAndExpect(id)
+	})
 }
 
 func TestPoisonInOrderSparesLaterMessages(t *testing.T) {
-	p, id, pick := prefetched(t, 4, 0, 4, 9)
-	p.mustSucceed(ack(wire.AckPoison, pick(1, 2, 3)...))
-	p.consume("ActiveMQ.DLQ", 3, 10)
-	p.receive("1", "2", "3")
-	p.closeAndExpect(id, "4")
+	solo.Test(t, func(t *testing.T) {
+		p, id, pick := prefetched(t, 4, 0, 4, 9)
+		p.mustSucceed(ack(wire.AckPoison, pick(1, 2, 3)...))
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("1", "2", "3")
+		p.closeAndExpect(id, "4")
+	})
 }
 
 func TestClientIDIsFreeAfterClose(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	same := func(info *wire.ConnectionInfo) { info.ClientID = "same" }
-	p := login(t, address, "c", same)
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
-	login(t, address, "d", same)
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		same := func(info *wire.ConnectionInfo) { info.ClientID = "same" }
+		p := login(t, address, "c", same)
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
+		login(t, address, "d", same)
+	})
 }
 
 func TestConfirmationRepeatsThePull(t *testing.T) {
-	p, _ := reconnected(t, "1", "2")
-	id := p.consume("q", 1, 0)
-	p.write(&wire.MessagePull{ConsumerID: id})
-	got := p.receive("1+")
-	a := ack(wire.AckIndividual, got...)
-	a.FirstMessageID, a.TransactionID = nil, p.transaction(1)
-	p.write(a)
-	p.receive("2+")
+	solo.Test(t, func(t *testing.T) {
+		p, _ := reconnected(t, "1", "2")
+		id := p.consume("q", 1, 0)
+		p.write(&wire.MessagePull{ConsumerID: id})
+		got := p.receive("1+")
+		a := ack(wire.AckIndividual, got...)
+		a.FirstMessageID, a.TransactionID = nil, p.transaction(1)
+		p.write(a)
+		p.receive("2+")
+	})
 }

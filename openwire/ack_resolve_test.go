@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -73,7 +74,7 @@ func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
 		{"includes a redelivery that was not reported", []uint8{4, 4, 4, 4}, nil, [][]int{{2, 1, 3}}, []string{"4"}},
 		{"ends with a redelivered message", []uint8{4, 4, 4}, []int{1}, [][]int{{2, 1}}, []string{"3"}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		solo.Run(t, c.name, func(t *testing.T) {
 			p, id, pick := prefetched(t, c.priorities...)
 			if c.redelivers != nil {
 				p.mustSucceed(ack(wire.AckRedelivered, pick(c.redelivers...)...))
@@ -87,45 +88,53 @@ func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
 }
 
 func TestDeliveredByPriorityOpensTheWindow(t *testing.T) {
-	p, _, pick := prefetched(t, 4, 9)
-	p.send("q", "3", "4")
-	p.mustSucceed(ack(wire.AckDelivered, pick(2, 1)...))
-	p.receive("3", "4")
+	solo.Test(t, func(t *testing.T) {
+		p, _, pick := prefetched(t, 4, 9)
+		p.send("q", "3", "4")
+		p.mustSucceed(ack(wire.AckDelivered, pick(2, 1)...))
+		p.receive("3", "4")
+	})
 }
 
 func TestPoisonAfterIndividualAcknowledgements(t *testing.T) {
-	p, id, pick := prefetched(t, 4, 0, 4, 9)
-	p.ackEach(1, pick(1, 4, 3)...)
-	p.finish(1, wire.Rollback)
-	p.mustSucceed(ack(wire.AckPoison, pick(1, 4, 3)...))
-	p.consume("ActiveMQ.DLQ", 3, 10)
-	p.receive("1", "3", "4")
-	p.closeAndExpect(id, "2")
+	solo.Test(t, func(t *testing.T) {
+		p, id, pick := prefetched(t, 4, 0, 4, 9)
+		p.ackEach(1, pick(1, 4, 3)...)
+		p.finish(1, wire.Rollback)
+		p.mustSucceed(ack(wire.AckPoison, pick(1, 4, 3)...))
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("1", "3", "4")
+		p.closeAndExpect(id, "2")
+	})
 }
 
 func TestCloseMarksWhatWasSeenOutOfOrder(t *testing.T) {
-	p, id, pick := prefetched(t, 4, 4, 9) // the application sees 3 and 1
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: pick(1)[0].Message.MessageID.BrokerSequenceID})
-	p.consume("q", 2, 10)
-	p.receive("1+1", "2", "3+1")
+	solo.Test(t, func(t *testing.T) {
+		p, id, pick := prefetched(t, 4, 4, 9) // the application sees 3 and 1
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: pick(1)[0].Message.MessageID.BrokerSequenceID})
+		p.consume("q", 2, 10)
+		p.receive("1+1", "2", "3+1")
+	})
 }
 
 func TestExpiredAfterIndividualAcknowledgement(t *testing.T) {
-	for _, step := range []wire.TransactionStep{wire.CommitOnePhase, wire.Rollback} {
-		_, address := serve(t, broker.Config{}, Options{})
-		p := login(t, address, "c")
-		m := p.message("q", "1")
-		m.Expiration = time.Now().Add(time.Hour).UnixMilli()
-		p.mustSucceed(m)
-		id := p.consume("q", 1, 10)
-		got := p.receive("1")
-		p.ackEach(1, got...)
-		p.mustSucceed(ack(wire.AckExpired, got...))
-		p.finish(1, step)
-		p.consume("ActiveMQ.DLQ", 3, 10)
-		p.receive("1")
-		p.closeAndExpect(id)
-	}
+	solo.Test(t, func(t *testing.T) {
+		for _, step := range []wire.TransactionStep{wire.CommitOnePhase, wire.Rollback} {
+			_, address := serve(t, broker.Config{}, Options{})
+			p := login(t, address, "c")
+			m := p.message("q", "1")
+			m.Expiration = time.Now().Add(time.Hour).UnixMilli()
+			p.mustSucceed(m)
+			id := p.consume("q", 1, 10)
+			got := p.receive("1")
+			p.ackEach(1, got...)
+			p.mustSucceed(ack(wire.AckExpired, got...))
+			p.finish(1, step)
+			p.consume("ActiveMQ.DLQ", 3, 10)
+			p.receive("1")
+			p.closeAndExpect(id)
+		}
+	})
 }
 
 // reconnected returns a client that has received the messages and then reconnected after a
@@ -145,16 +154,18 @@ func reconnected(t *testing.T, texts ...string) (p *peer, old []*wire.MessageDis
 }
 
 func TestResentAndConfirmedIndividually(t *testing.T) {
-	p, old := reconnected(t, "1", "2", "3")
-	id := p.consume("q", 1, 10)
-	p.ackEach(1, p.receive("1+", "2+", "3+")[:2]...)
-	p.finish(1, wire.Rollback)
-	p.ackEach(2, old[0])
-	p.finish(2, wire.CommitOnePhase)
-	p.mustSucceed(ack(wire.AckPoison, old[1]))
-	p.consume("ActiveMQ.DLQ", 3, 10)
-	p.receive("2")
-	p.closeAndExpect(id, "3+")
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1", "2", "3")
+		id := p.consume("q", 1, 10)
+		p.ackEach(1, p.receive("1+", "2+", "3+")[:2]...)
+		p.finish(1, wire.Rollback)
+		p.ackEach(2, old[0])
+		p.finish(2, wire.CommitOnePhase)
+		p.mustSucceed(ack(wire.AckPoison, old[1]))
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("2")
+		p.closeAndExpect(id, "3+")
+	})
 }
 
 // strayAck acknowledges the copy of "2" from before the failover in a transaction, and rolls back.
@@ -174,7 +185,7 @@ func TestStrayConfirmation(t *testing.T) {
 	commit := func(p *peer) wire.Command {
 		return &wire.TransactionInfo{TransactionID: p.transaction(2), Step: wire.CommitOnePhase}
 	}
-	t.Run("the client has dropped the message", func(t *testing.T) {
+	solo.Run(t, "the client has dropped the message", func(t *testing.T) {
 		p, id, _, now := strayAck(t)
 		p.ackEach(2, now[0])
 		p.mustFail(commit(p))
@@ -189,7 +200,7 @@ func TestStrayConfirmation(t *testing.T) {
 		p.finish(4, wire.CommitOnePhase)
 		p.closeAndExpect(id)
 	})
-	t.Run("the application has both messages", func(t *testing.T) {
+	solo.Run(t, "the application has both messages", func(t *testing.T) {
 		p, id, _, now := strayAck(t)
 		p.ackEach(2, now[0])
 		p.mustFail(commit(p))
@@ -197,14 +208,14 @@ func TestStrayConfirmation(t *testing.T) {
 		p.finish(3, wire.CommitOnePhase)
 		p.closeAndExpect(id)
 	})
-	t.Run("the transaction has only that message", func(t *testing.T) {
+	solo.Run(t, "the transaction has only that message", func(t *testing.T) {
 		p, id, _, now := strayAck(t)
 		p.mustFail(commit(p))
 		p.ackEach(3, now[1])
 		p.finish(3, wire.CommitOnePhase)
 		p.closeAndExpect(id, "1+")
 	})
-	t.Run("it lands in a transaction that never ends", func(t *testing.T) {
+	solo.Run(t, "it lands in a transaction that never ends", func(t *testing.T) {
 		p, id, old, _ := strayAck(t)
 		p.ackEach(3, old[1])
 		p.finish(3, wire.CommitOnePhase)
@@ -214,7 +225,7 @@ func TestStrayConfirmation(t *testing.T) {
 
 func TestCommitOfMessageThatAnotherConsumerTook(t *testing.T) {
 	for name, order := range map[string][]int{"first": {0, 1}, "in the middle": {1, 0, 2}, "last": {1, 0}} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			p, all := reconnected(t, "1")
 			other := p.consume("q", 5, 10)
 			p.mustSucceed(ack(wire.AckIndividual, p.receive("1+")...))

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -34,60 +35,62 @@ func (p *peer) watch(topic string) func() wire.Data {
 }
 
 func TestAdvisoriesHaveBodies(t *testing.T) {
-	all := broker.Policies{Default: &broker.Entry{Policy: broker.DefaultPolicy()}}
-	all.Default.Policy.Advise = broker.Advise{Delivery: true, Dispatched: true, IncludeBody: true}
-	_, address := serve(t, broker.Config{Policies: all}, Options{})
-	queue := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}
-	check := func(got wire.Data, ok bool) {
-		t.Helper()
-		if !ok {
-			t.Errorf("unexpected advisory structure %+v", got)
+	solo.Test(t, func(t *testing.T) {
+		all := broker.Policies{Default: &broker.Entry{Policy: broker.DefaultPolicy()}}
+		all.Default.Policy.Advise = broker.Advise{Delivery: true, Dispatched: true, IncludeBody: true}
+		_, address := serve(t, broker.Config{Policies: all}, Options{})
+		queue := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}
+		check := func(got wire.Data, ok bool) {
+			t.Helper()
+			if !ok {
+				t.Errorf("unexpected advisory structure %+v", got)
+			}
 		}
-	}
 
-	w := login(t, address, "w")
-	next := w.watch("Connection")
-	got, ok := next().(*wire.ConnectionInfo)
-	check(got, ok && got.ConnectionID.Value == "w" && got.ClientID == "w" && got.UserName == "user" && got.Password == "" && got.ClientIP != "")
-	c := login(t, address, "c")
-	got, ok = next().(*wire.ConnectionInfo)
-	check(got, ok && got.ConnectionID.Value == "c")
+		w := login(t, address, "w")
+		next := w.watch("Connection")
+		got, ok := next().(*wire.ConnectionInfo)
+		check(got, ok && got.ConnectionID.Value == "w" && got.ClientID == "w" && got.UserName == "user" && got.Password == "" && got.ClientIP != "")
+		c := login(t, address, "c")
+		got, ok = next().(*wire.ConnectionInfo)
+		check(got, ok && got.ConnectionID.Value == "c")
 
-	w2 := login(t, address, "w2")
-	next2 := w2.watch("Consumer.Queue.q")
-	consumer := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 7}
-	c.mustSucceed(&wire.ConsumerInfo{ConsumerID: consumer, Destination: queue, PrefetchSize: 3, Selector: "a = 1", Exclusive: true, Priority: 5})
-	info, ok := next2().(*wire.ConsumerInfo)
-	check(info, ok && *info.ConsumerID == *consumer && *info.Destination == *queue && info.PrefetchSize == 3 && info.Selector == "a = 1" && info.Exclusive && info.Priority == 5 && !info.Browser)
-	c.mustSucceed(&wire.RemoveInfo{ObjectID: consumer})
-	removed, ok := next2().(*wire.RemoveInfo)
-	check(removed, ok && fmt.Sprint(removed.ObjectID) == "c:1:7")
+		w2 := login(t, address, "w2")
+		next2 := w2.watch("Consumer.Queue.q")
+		consumer := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 7}
+		c.mustSucceed(&wire.ConsumerInfo{ConsumerID: consumer, Destination: queue, PrefetchSize: 3, Selector: "a = 1", Exclusive: true, Priority: 5})
+		info, ok := next2().(*wire.ConsumerInfo)
+		check(info, ok && *info.ConsumerID == *consumer && *info.Destination == *queue && info.PrefetchSize == 3 && info.Selector == "a = 1" && info.Exclusive && info.Priority == 5 && !info.Browser)
+		c.mustSucceed(&wire.RemoveInfo{ObjectID: consumer})
+		removed, ok := next2().(*wire.RemoveInfo)
+		check(removed, ok && fmt.Sprint(removed.ObjectID) == "c:1:7")
 
-	w3 := login(t, address, "w3")
-	next3 := w3.watch("Producer.Queue.q")
-	producer := &wire.ProducerID{ConnectionID: "c", SessionID: 1, Value: 9}
-	c.mustSucceed(&wire.ProducerInfo{ProducerID: producer, Destination: queue})
-	added, ok := next3().(*wire.ProducerInfo)
-	check(added, ok && *added.ProducerID == *producer && *added.Destination == *queue)
-	c.mustSucceed(&wire.RemoveInfo{ObjectID: producer})
-	removed, ok = next3().(*wire.RemoveInfo)
-	check(removed, ok && fmt.Sprint(removed.ObjectID) == "c:1:9")
+		w3 := login(t, address, "w3")
+		next3 := w3.watch("Producer.Queue.q")
+		producer := &wire.ProducerID{ConnectionID: "c", SessionID: 1, Value: 9}
+		c.mustSucceed(&wire.ProducerInfo{ProducerID: producer, Destination: queue})
+		added, ok := next3().(*wire.ProducerInfo)
+		check(added, ok && *added.ProducerID == *producer && *added.Destination == *queue)
+		c.mustSucceed(&wire.RemoveInfo{ObjectID: producer})
+		removed, ok = next3().(*wire.RemoveInfo)
+		check(removed, ok && fmt.Sprint(removed.ObjectID) == "c:1:9")
 
-	w4 := login(t, address, "w4")
-	next4 := w4.watch("MessageDelivered.Queue.q")
-	sent := c.message("q", "hello")
-	c.mustSucceed(sent)
-	m, ok := next4().(*wire.Message)
-	check(m, ok && m.MessageID.String() == sent.MessageID.String() && *m.Destination == *queue && m.Kind == wire.TypeTextMessage && string(m.Content) == string(sent.Content))
+		w4 := login(t, address, "w4")
+		next4 := w4.watch("MessageDelivered.Queue.q")
+		sent := c.message("q", "hello")
+		c.mustSucceed(sent)
+		m, ok := next4().(*wire.Message)
+		check(m, ok && m.MessageID.String() == sent.MessageID.String() && *m.Destination == *queue && m.Kind == wire.TypeTextMessage && string(m.Content) == string(sent.Content))
 
-	c.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
-	c.conn.Close()
-	for {
-		if removed, ok := next().(*wire.RemoveInfo); ok {
-			check(removed, fmt.Sprint(removed.ObjectID) == "c")
-			break
+		c.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+		c.conn.Close()
+		for {
+			if removed, ok := next().(*wire.RemoveInfo); ok {
+				check(removed, fmt.Sprint(removed.ObjectID) == "c")
+				break
+			}
 		}
-	}
+	})
 }
 
 // An advisory that was read from disk has no attached event, but it still gets a data structure.

@@ -5,28 +5,31 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/store"
 )
 
 // A remote broker can request the durable subscriptions to specific topics.
 func TestBrokerAsksForSubscriptions(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "c")
-	for i, name := range []string{"news.eu", "other"} {
-		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: name, Selector: "a = 1",
-			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}})
-	}
-	b := dial(t, address, wire.Options{})
-	b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true, NetworkProperties: "#comment\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[queue\\://x, topic\\://news.>]\n"})
-	b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
-	list := b.expect(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo)
-	if len(list.SubscriptionInfos) != 1 {
-		t.Fatalf("%+v", list)
-	}
-	if s := list.SubscriptionInfos[0]; s.ClientID != "c" || s.SubscriptionName != "news.eu" || s.Selector != "a = 1" || s.Destination.Name != "news.eu" {
-		t.Errorf("%+v", s)
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		for i, name := range []string{"news.eu", "other"} {
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: name, Selector: "a = 1",
+				Destination: &wire.Destination{Kind: wire.TypeTopic, Name: name}})
+		}
+		b := dial(t, address, wire.Options{})
+		b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true, NetworkProperties: "#comment\nsyncDurableSubs=true\ndynamicallyIncludedDestinations=[queue\\://x, topic\\://news.>]\n"})
+		b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+		list := b.expect(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo)
+		if len(list.SubscriptionInfos) != 1 {
+			t.Fatalf("%+v", list)
+		}
+		if s := list.SubscriptionInfos[0]; s.ClientID != "c" || s.SubscriptionName != "news.eu" || s.Selector != "a = 1" || s.Destination.Name != "news.eu" {
+			t.Errorf("%+v", s)
+		}
+	})
 }
 
 // A bridged ActiveMQ broker deletes its own durable subscription, with the backlog, if the
@@ -34,55 +37,59 @@ func TestBrokerAsksForSubscriptions(t *testing.T) {
 // include subscriptions to several topics, subscriptions to topics with options, and plain
 // consumers of forceDurable topics.
 func TestListOfSubscriptionsIsComplete(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "c")
-	for i, s := range [][2]string{{"news,other", "two"}, {"forced", "durable"}, {"forced", ""}, {"news", ""}} {
-		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: s[1],
-			Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s[0]}})
-	}
-	b := dial(t, address, wire.Options{})
-	b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
-		NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://news,topic\\://forced?forceDurable\\=true]\n"})
-	b.write(&wire.BrokerSubscriptionInfo{BrokerName: "amq"}) // ActiveMQ sends this before its login
-	b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
-	var got []string
-	ids := map[wire.ConsumerID]bool{}
-	for _, s := range b.expect(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo).SubscriptionInfos {
-		got, ids[*s.ConsumerID] = append(got, s.Destination.Name+"/"+s.SubscriptionName), true
-	}
-	slices.Sort(got)
-	if want := []string{"forced/", "forced/durable", "news/two"}; !slices.Equal(got, want) || len(ids) != len(want) {
-		t.Errorf("got %q with %d consumer ids, want %q", got, len(ids), want)
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		for i, s := range [][2]string{{"news,other", "two"}, {"forced", "durable"}, {"forced", ""}, {"news", ""}} {
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i)}, SubscriptionName: s[1],
+				Destination: &wire.Destination{Kind: wire.TypeTopic, Name: s[0]}})
+		}
+		b := dial(t, address, wire.Options{})
+		b.write(&wire.BrokerInfo{BrokerName: "amq", NetworkConnection: true,
+			NetworkProperties: "syncDurableSubs=true\ndynamicallyIncludedDestinations=[topic\\://news,topic\\://forced?forceDurable\\=true]\n"})
+		b.write(&wire.BrokerSubscriptionInfo{BrokerName: "amq"}) // ActiveMQ sends this before its login
+		b.write(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "b"}, ClientID: "b"})
+		var got []string
+		ids := map[wire.ConsumerID]bool{}
+		for _, s := range b.expect(wire.TypeBrokerSubscriptionInfo).(*wire.BrokerSubscriptionInfo).SubscriptionInfos {
+			got, ids[*s.ConsumerID] = append(got, s.Destination.Name+"/"+s.SubscriptionName), true
+		}
+		slices.Sort(got)
+		if want := []string{"forced/", "forced/durable", "news/two"}; !slices.Equal(got, want) || len(ids) != len(want) {
+			t.Errorf("got %q with %d consumer ids, want %q", got, len(ids), want)
+		}
+	})
 }
 
 // A message with a target consumer goes only to that consumer's subscription, and keeps its
 // redelivery count.
 func TestMessageForOneConsumer(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
-	subscribe := func(p *peer, prefetch int32) *wire.ConsumerID {
-		id := &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: int64(prefetch)}
-		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: topic, SubscriptionName: "s", PrefetchSize: prefetch})
-		return id
-	}
-	a, b := login(t, address, "a"), login(t, address, "b")
-	target := subscribe(a, 0)
-	subscribe(b, 10)
-	m := a.message("", "for a")
-	m.Destination, m.TargetConsumerID, m.RedeliveryCounter = topic, target, 3
-	a.mustSucceed(m)
-	m = a.message("", "for both")
-	m.Destination = topic
-	a.mustSucceed(m)
-	b.receive("for both")
-	a.mustSucceed(&wire.RemoveInfo{ObjectID: target})
-	subscribe(a, 10)
-	a.receive("for a+3", "for both")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		topic := &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
+		subscribe := func(p *peer, prefetch int32) *wire.ConsumerID {
+			id := &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: int64(prefetch)}
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: id, Destination: topic, SubscriptionName: "s", PrefetchSize: prefetch})
+			return id
+		}
+		a, b := login(t, address, "a"), login(t, address, "b")
+		target := subscribe(a, 0)
+		subscribe(b, 10)
+		m := a.message("", "for a")
+		m.Destination, m.TargetConsumerID, m.RedeliveryCounter = topic, target, 3
+		a.mustSucceed(m)
+		m = a.message("", "for both")
+		m.Destination = topic
+		a.mustSucceed(m)
+		b.receive("for both")
+		a.mustSucceed(&wire.RemoveInfo{ObjectID: target})
+		subscribe(a, 10)
+		a.receive("for a+3", "for both")
 
-	m = a.message("q", "for a foreign consumer")
-	m.TargetConsumerID = &wire.ConsumerID{ConnectionID: "b", SessionID: 1, Value: 10}
-	a.mustFail(m)
+		m = a.message("q", "for a foreign consumer")
+		m.TargetConsumerID = &wire.ConsumerID{ConnectionID: "b", SessionID: 1, Value: 10}
+		a.mustFail(m)
+	})
 }
 
 // A list is sent again if a durable subscription was created or deleted before the list was sent.

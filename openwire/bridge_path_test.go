@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/selector"
 )
@@ -47,21 +48,23 @@ func TestBridgeFilter(t *testing.T) {
 // A message keeps its broker path, and the advisory for a network consumer includes the consumer's
 // broker path.
 func TestBrokerPath(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "p")
-	listener := &wire.ConsumerID{ConnectionID: "p", SessionID: 1, Value: 9}
-	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: listener, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.Consumer.Queue.q"}, PrefetchSize: 10})
-	m := p.message("q", "1")
-	m.BrokerPath = pathOf("a", "b")
-	p.mustSucceed(m)
-	c := login(t, address, "c")
-	c.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10,
-		BrokerPath: pathOf("x"), Selector: "JMSActiveMQBrokerPath = '[a, b]'"})
-	got := c.receive("1")[0].Message
-	if formatPath(got.BrokerPath) != "[a, b]" || got.Properties != nil {
-		t.Errorf("the message has broker path %s and properties %q", formatPath(got.BrokerPath), got.Properties)
-	}
-	if info, ok := p.next().Message.DataStructure.(*wire.ConsumerInfo); !ok || formatPath(info.BrokerPath) != "[x]" || !info.NetworkSubscription {
-		t.Errorf("unexpected advisory structure %+v", info)
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "p")
+		listener := &wire.ConsumerID{ConnectionID: "p", SessionID: 1, Value: 9}
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: listener, Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.Consumer.Queue.q"}, PrefetchSize: 10})
+		m := p.message("q", "1")
+		m.BrokerPath = pathOf("a", "b")
+		p.mustSucceed(m)
+		c := login(t, address, "c")
+		c.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10,
+			BrokerPath: pathOf("x"), Selector: "JMSActiveMQBrokerPath = '[a, b]'"})
+		got := c.receive("1")[0].Message
+		if formatPath(got.BrokerPath) != "[a, b]" || got.Properties != nil {
+			t.Errorf("the message has broker path %s and properties %q", formatPath(got.BrokerPath), got.Properties)
+		}
+		if info, ok := p.next().Message.DataStructure.(*wire.ConsumerInfo); !ok || formatPath(info.BrokerPath) != "[x]" || !info.NetworkSubscription {
+			t.Errorf("unexpected advisory structure %+v", info)
+		}
+	})
 }

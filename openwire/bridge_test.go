@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -20,46 +21,50 @@ func bridge(t *testing.T, address, id string) *peer {
 // A bridge forwards the messages of many producers through a single producer. A message that it
 // resends after a lost connection is stored only once in each queue.
 func TestBridgeSendsAgain(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{Steal: true})
-	forward := func(p *peer, queue string, number int64, text string) {
-		t.Helper()
-		m := p.message(queue, text)
-		m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:far-1", SessionID: 1, Value: 1}, ProducerSequenceID: number}
-		p.mustSucceed(m)
-	}
-	p := bridge(t, address, "n1")
-	forward(p, "q", 5, "5")
-	forward(p, "q", 2, "2") // from another queue on the remote broker
-	forward(p, "other", 5, "5")
-	resent := bridge(t, address, "n2") // before the broker notices that the first connection is lost
-	forward(resent, "q", 5, "5")
-	forward(resent, "q", 2, "2")
-	forward(resent, "q", 6, "6")
-	c := login(t, address, "c")
-	c.consume("q", 1, 10)
-	c.receive("5", "2", "6")
-	c.consume("other", 2, 10)
-	c.receive("5")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{Steal: true})
+		forward := func(p *peer, queue string, number int64, text string) {
+			t.Helper()
+			m := p.message(queue, text)
+			m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:far-1", SessionID: 1, Value: 1}, ProducerSequenceID: number}
+			p.mustSucceed(m)
+		}
+		p := bridge(t, address, "n1")
+		forward(p, "q", 5, "5")
+		forward(p, "q", 2, "2") // from another queue on the remote broker
+		forward(p, "other", 5, "5")
+		resent := bridge(t, address, "n2") // before the broker notices that the first connection is lost
+		forward(resent, "q", 5, "5")
+		forward(resent, "q", 2, "2")
+		forward(resent, "q", 6, "6")
+		c := login(t, address, "c")
+		c.consume("q", 1, 10)
+		c.receive("5", "2", "6")
+		c.consume("other", 2, 10)
+		c.receive("5")
+	})
 }
 
 // A message that returns from another broker is not a duplicate of its first arrival.
 func TestBridgeReturns(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p, c := bridge(t, address, "n1"), login(t, address, "c")
-	c.consume("q", 1, 10)
-	for _, id := range []*wire.MessageID{
-		{ProducerID: &wire.ProducerID{ConnectionID: "ID:far-1", SessionID: 1, Value: 1}, ProducerSequenceID: 5},
-		{ProducerID: &wire.ProducerID{}, TextView: "of STOMP"},
-	} {
-		for _, path := range [][]*wire.BrokerID{pathOf("a"), pathOf("a", "localhost", "a"), pathOf("a", "localhost", "a", "localhost", "a")} {
-			for range 2 { // the second send is a resend
-				m := p.message("q", formatPath(path))
-				m.MessageID, m.BrokerPath = id, path
-				p.mustSucceed(m)
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p, c := bridge(t, address, "n1"), login(t, address, "c")
+		c.consume("q", 1, 10)
+		for _, id := range []*wire.MessageID{
+			{ProducerID: &wire.ProducerID{ConnectionID: "ID:far-1", SessionID: 1, Value: 1}, ProducerSequenceID: 5},
+			{ProducerID: &wire.ProducerID{}, TextView: "of STOMP"},
+		} {
+			for _, path := range [][]*wire.BrokerID{pathOf("a"), pathOf("a", "localhost", "a"), pathOf("a", "localhost", "a", "localhost", "a")} {
+				for range 2 { // the second send is a resend
+					m := p.message("q", formatPath(path))
+					m.MessageID, m.BrokerPath = id, path
+					p.mustSucceed(m)
+				}
+				c.receive(formatPath(path))
 			}
-			c.receive(formatPath(path))
 		}
-	}
-	p.send("q", "last")
-	c.receive("last")
+		p.send("q", "last")
+		c.receive("last")
+	})
 }

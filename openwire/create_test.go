@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -21,7 +22,7 @@ var creators = map[string]func(p *peer, queue string) wire.Command{
 
 func TestCreatedQueueExists(t *testing.T) {
 	for name, create := range creators {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, Options{})
 			p := login(t, address, "c")
 			p.mustSucceed(create(p, "Consumer.A.VirtualTopic.t,Consumer.B.VirtualTopic.t,wild.>"))
@@ -42,7 +43,7 @@ func TestCreationNeedsThePermission(t *testing.T) {
 	g := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
 		{Kind: access.Queue, Pattern: ">", Read: []string{"*"}, Write: []string{"*"}, Admin: []string{"bosses"}}}}}
 	for name, create := range creators {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{Access: func() *access.Guard { return g }}, Options{})
 			guest, boss := login(t, address, "g", credentials("guest", "guest", "g")), login(t, address, "b", credentials("boss", "boss", "b"))
 			guest.mustFail(create(guest, "q"))

@@ -63,15 +63,13 @@ func failover(resent bool) func(*wire.ConnectionInfo) {
 // a new producer, session or connection for each message. Resent messages must be dropped and new
 // messages stored. The test scales the rate and the deduplication memory to a tenth.
 func TestDedupAfterLongDisconnect(t *testing.T) {
-	t.Parallel()
 	const messages, remembered = 60 * 500, 100_000 / 10
 	for name, id := range map[string]func(connection, n int64) *wire.MessageID{
 		"producers":   func(c, n int64) *wire.MessageID { return messageID(c, 1, n, 1) },
 		"sessions":    func(c, n int64) *wire.MessageID { return messageID(c, n, 1, 1) },
 		"connections": func(c, n int64) *wire.MessageID { return messageID(c+n, 1, 1, 1) },
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		solo.Run(t, name, func(t *testing.T) {
 			node, address := serve(t, broker.Config{}, Options{})
 			send := func(from, to int64, resent bool) (p *peer) {
 				for n := from; n <= to; n++ {
@@ -130,21 +128,23 @@ func enqueueFromOthers(t *testing.T, node *solo.Node, remembered uint64, message
 // TestUsedIdentifiers has a new client reuse the message IDs of an earlier client, and use one ID
 // for two queues. Its messages are not treated as duplicates until it reports a reconnect.
 func TestUsedIdentifiers(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	for range 2 {
-		p := login(t, address, "c", failover(false))
-		p.send("q", "1", "2")
-		m := p.message("other", "2")
-		m.MessageID.ProducerSequenceID = 2
-		p.mustSucceed(m)
-		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
-	}
-	p := login(t, address, "c", failover(true))
-	p.send("q", "1", "2", "3")
-	p.consume("q", 1, 100)
-	p.receive("1", "2", "1", "2", "3")
-	p.consume("other", 2, 100)
-	p.receive("2", "2")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		for range 2 {
+			p := login(t, address, "c", failover(false))
+			p.send("q", "1", "2")
+			m := p.message("other", "2")
+			m.MessageID.ProducerSequenceID = 2
+			p.mustSucceed(m)
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}})
+		}
+		p := login(t, address, "c", failover(true))
+		p.send("q", "1", "2", "3")
+		p.consume("q", 1, 100)
+		p.receive("1", "2", "1", "2", "3")
+		p.consume("other", 2, 100)
+		p.receive("2", "2")
+	})
 }
 
 func BenchmarkNumbered(b *testing.B) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -20,7 +21,7 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 		"DUPS_OK":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, 3, 0},
 		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, 1, 3},
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			cluster := new(Cluster)
 			_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
 			p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.Manageable, info.ClientID = true, "c" })

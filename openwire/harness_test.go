@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,11 @@ import (
 func serve(t testing.TB, cfg broker.Config, o Options) (*solo.Node, string) {
 	t.Helper()
 	n := solo.Start(t, cfg)
+	if o.Now == nil {
+		// Broker sequences start at the login time, so the clock must advance between two logins.
+		var readings atomic.Int64
+		o.Now = func() time.Time { return time.Now().Add(time.Duration(readings.Add(1)) * time.Microsecond) }
+	}
 	return n, n.Serve(func(ctx context.Context, conn net.Conn) {
 		_ = Serve(ctx, conn, n.Clients(), o) // tests observe errors through the client
 	})
@@ -37,11 +43,7 @@ type peer struct {
 // dial connects and negotiates.
 func dial(t testing.TB, address string, o wire.Options) *peer {
 	t.Helper()
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
+	conn := solo.Dial(t, address)
 	p := &peer{t: t, conn: conn, r: wire.NewReader(conn), e: wire.NewEncoder()}
 	if o.Version == 0 {
 		o = wire.Options{Version: wire.Newest, Tight: true, Cache: true, CacheSize: 1024, StackTrace: true}

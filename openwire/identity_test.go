@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -32,85 +33,93 @@ func (c *copies) check(all ...*wire.MessageDispatch) {
 }
 
 func TestDeadLettersHaveTheirOwnIdentity(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "ID:c")
-	m := p.message("a,b,c", "order")
-	p.mustSucceed(m)
-	seen := copiesOf(t, m)
-	for i, queue := range []string{"a", "b", "c"} {
-		p.consume(queue, int64(i+1), 10)
-		p.mustSucceed(ack(wire.AckPoison, p.next()))
-	}
-	p.consume("ActiveMQ.DLQ", 4, 10)
-	before := []*wire.MessageDispatch{p.next(), p.next(), p.next()}
-	seen.check(before...)
-
-	n.Failover()
-	p = login(t, address, "ID:d")
-	p.consume("ActiveMQ.DLQ", 1, 10)
-	for _, d := range before {
-		if got, want := p.next().Message.MessageID, d.Message.MessageID; got.Identity() != want.Identity() || got.String() != want.String() {
-			t.Errorf("%s (%s) is %s (%s) after a failover", want, want.Identity(), got, got.Identity())
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "ID:c")
+		m := p.message("a,b,c", "order")
+		p.mustSucceed(m)
+		seen := copiesOf(t, m)
+		for i, queue := range []string{"a", "b", "c"} {
+			p.consume(queue, int64(i+1), 10)
+			p.mustSucceed(ack(wire.AckPoison, p.next()))
 		}
-	}
+		p.consume("ActiveMQ.DLQ", 4, 10)
+		before := []*wire.MessageDispatch{p.next(), p.next(), p.next()}
+		seen.check(before...)
+
+		n.Failover()
+		p = login(t, address, "ID:d")
+		p.consume("ActiveMQ.DLQ", 1, 10)
+		for _, d := range before {
+			if got, want := p.next().Message.MessageID, d.Message.MessageID; got.Identity() != want.Identity() || got.String() != want.String() {
+				t.Errorf("%s (%s) is %s (%s) after a failover", want, want.Identity(), got, got.Identity())
+			}
+		}
+	})
 }
 
 func TestOperatorCopiesHaveTheirOwnIdentity(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "ID:c")
-	m := p.message("archive", "order")
-	p.mustSucceed(m)
-	seen, work := copiesOf(t, m), message.Destination{Kind: message.Queue, Name: "work"}
-	seen.seen[m.MessageID.Identity()] = true
-	p.consume("work", 1, 10)
-	for range 2 {
-		if done, err := n.Broker.Copy(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); done != 1 || err != nil {
-			t.Fatalf("copied %d, %v", done, err)
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "ID:c")
+		m := p.message("archive", "order")
+		p.mustSucceed(m)
+		seen, work := copiesOf(t, m), message.Destination{Kind: message.Queue, Name: "work"}
+		seen.seen[m.MessageID.Identity()] = true
+		p.consume("work", 1, 10)
+		for range 2 {
+			if done, err := n.Broker.Copy(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); done != 1 || err != nil {
+				t.Fatalf("copied %d, %v", done, err)
+			}
+			seen.check(p.next())
+		}
+		if c, err := n.Broker.Move(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); c.Done != 1 || err != nil {
+			t.Fatalf("moved %+v, %v", c, err)
+		}
+		moved := p.next()
+		seen.check(moved)
+
+		dlq := p.consume("ActiveMQ.DLQ", 2, 10)
+		p.mustSucceed(ack(wire.AckPoison, moved))
+		seen.check(p.next())
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: dlq, LastDeliveredSequenceID: wire.NothingDelivered})
+		if done, err := n.Broker.Retry(t.Context(), "ActiveMQ.DLQ"); done != 1 || err != nil {
+			t.Fatalf("retried %d, %v", done, err)
 		}
 		seen.check(p.next())
-	}
-	if c, err := n.Broker.Move(t.Context(), "archive", broker.Selection{ID: seen.shown}, work); c.Done != 1 || err != nil {
-		t.Fatalf("moved %+v, %v", c, err)
-	}
-	moved := p.next()
-	seen.check(moved)
-
-	dlq := p.consume("ActiveMQ.DLQ", 2, 10)
-	p.mustSucceed(ack(wire.AckPoison, moved))
-	seen.check(p.next())
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: dlq, LastDeliveredSequenceID: wire.NothingDelivered})
-	if done, err := n.Broker.Retry(t.Context(), "ActiveMQ.DLQ"); done != 1 || err != nil {
-		t.Fatalf("retried %d, %v", done, err)
-	}
-	seen.check(p.next())
+	})
 }
 
 func TestFanOutToOneConsumer(t *testing.T) {
-	for _, kind := range []wire.Type{wire.TypeQueue, wire.TypeTopic} {
-		_, address := serve(t, broker.Config{}, Options{})
-		p := login(t, address, "ID:c")
-		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: kind, Name: "to.*"}, PrefetchSize: 10})
-		m := p.message("to.a,to.b", "order")
-		m.Destination.Kind = kind
-		p.mustSucceed(m)
-		copiesOf(t, m).check(p.next(), p.next())
-	}
+	solo.Test(t, func(t *testing.T) {
+		for _, kind := range []wire.Type{wire.TypeQueue, wire.TypeTopic} {
+			_, address := serve(t, broker.Config{}, Options{})
+			p := login(t, address, "ID:c")
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: kind, Name: "to.*"}, PrefetchSize: 10})
+			m := p.message("to.a,to.b", "order")
+			m.Destination.Kind = kind
+			p.mustSucceed(m)
+			copiesOf(t, m).check(p.next(), p.next())
+		}
+	})
 }
 
 // If a new client reuses the message IDs of an earlier client, the broker gives its messages
 // distinct identities, so that downstream brokers do not discard them as duplicates.
 func TestReusedProducerID(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	var m *wire.Message
-	for range 2 {
-		p := login(t, address, "ID:c", func(i *wire.ConnectionInfo) { i.FaultTolerant = true })
-		m = p.message("q", "order")
-		p.mustSucceed(m)
-		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
-	}
-	p := login(t, address, "ID:reader")
-	p.consume("q", 1, 10)
-	copiesOf(t, m).check(p.next(), p.next())
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		var m *wire.Message
+		for range 2 {
+			p := login(t, address, "ID:c", func(i *wire.ConnectionInfo) { i.FaultTolerant = true })
+			m = p.message("q", "order")
+			p.mustSucceed(m)
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: p.id}})
+		}
+		p := login(t, address, "ID:reader")
+		p.consume("q", 1, 10)
+		copiesOf(t, m).check(p.next(), p.next())
+	})
 }
 
 func TestDeadLettersOfThePreviousRelease(t *testing.T) {

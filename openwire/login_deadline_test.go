@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -19,13 +20,15 @@ func (c *stagedConn) Negotiated()  { c.negotiated.Store(true) }
 func (c *stagedConn) Established() { c.established.Store(true) }
 
 func TestLoginDeadlineEndsWithNegotiation(t *testing.T) {
-	n, _ := serve(t, broker.Config{}, Options{})
-	var c stagedConn
-	dial(t, n.Serve(func(ctx context.Context, conn net.Conn) {
-		c.Conn = conn
-		_ = Serve(ctx, &c, n.Clients(), Options{}) // the test ends the connection
-	}), wire.Options{})
-	if !c.negotiated.Load() || c.established.Load() {
-		t.Errorf("before the login: negotiated %t, established %t", c.negotiated.Load(), c.established.Load())
-	}
+	solo.Test(t, func(t *testing.T) {
+		n, _ := serve(t, broker.Config{}, Options{})
+		var c stagedConn
+		dial(t, n.Serve(func(ctx context.Context, conn net.Conn) {
+			c.Conn = conn
+			_ = Serve(ctx, &c, n.Clients(), Options{}) // the test ends the connection
+		}), wire.Options{})
+		if !c.negotiated.Load() || c.established.Load() {
+			t.Errorf("before the login: negotiated %t, established %t", c.negotiated.Load(), c.established.Load())
+		}
+	})
 }

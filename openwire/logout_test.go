@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -40,87 +41,93 @@ func (p *peer) removeInfo() *wire.RemoveInfo {
 // TestSecondLogin checks that a user who logs in on a socket after a logout inherits nothing from
 // the previous user.
 func TestSecondLogin(t *testing.T) {
-	b, address := serveTwoUsers(t)
-	p := login(t, address, "c", credentials("boss", "boss", "first"))
-	p.send("salaries", "secret")
-	p.consume("salaries", 1, 10)
-	p.receive("secret")
-	p.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: p.id}, Destination: &wire.Destination{Kind: wire.TypeTempQueue, Name: "c:1"}})
-	tx := &wire.LocalTransactionID{ConnectionID: wire.ConnectionID{Value: p.id}, Value: 1}
-	uncommitted := p.message("salaries", "uncommitted")
-	uncommitted.TransactionID = tx
-	p.mustSucceed(uncommitted)
+	solo.Test(t, func(t *testing.T) {
+		b, address := serveTwoUsers(t)
+		p := login(t, address, "c", credentials("boss", "boss", "first"))
+		p.send("salaries", "secret")
+		p.consume("salaries", 1, 10)
+		p.receive("secret")
+		p.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: p.id}, Destination: &wire.Destination{Kind: wire.TypeTempQueue, Name: "c:1"}})
+		tx := &wire.LocalTransactionID{ConnectionID: wire.ConnectionID{Value: p.id}, Value: 1}
+		uncommitted := p.message("salaries", "uncommitted")
+		uncommitted.TransactionID = tx
+		p.mustSucceed(uncommitted)
 
-	p.mustSucceed(p.removeInfo())
-	if b.HasClient("first") || len(b.Consumers()) > 0 {
-		t.Errorf("the client id or a consumer remains: %+v", b.Consumers())
-	}
-	for _, d := range b.Destinations() {
-		if d.Destination.Kind.IsTemp() {
-			t.Errorf("%s remains", d.Destination)
+		p.mustSucceed(p.removeInfo())
+		if b.HasClient("first") || len(b.Consumers()) > 0 {
+			t.Errorf("the client id or a consumer remains: %+v", b.Consumers())
 		}
-	}
-	if e := p.mustFail(p.message("salaries", "between")); !strings.Contains(e.Message, "after the connection was removed") {
-		t.Errorf("a message between two logins: %+v", e)
-	}
+		for _, d := range b.Destinations() {
+			if d.Destination.Kind.IsTemp() {
+				t.Errorf("%s remains", d.Destination)
+			}
+		}
+		if e := p.mustFail(p.message("salaries", "between")); !strings.Contains(e.Message, "after the connection was removed") {
+			t.Errorf("a message between two logins: %+v", e)
+		}
 
-	p.mustSucceed(p.connectionInfo("guest", "guest", "second"))
-	if e := p.mustFail(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
-		t.Errorf("a message of the second user: %+v", e)
-	}
-	p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
-	p.send("open", "hello")
-	p.consume("open", 1, 10) // the same consumer id as before
-	if user := p.receive("hello")[0].Message.UserID; user != "guest" || !b.HasClient("second") {
-		t.Errorf("JMSXUserID %q, client id registered: %t", user, b.HasClient("second"))
-	}
+		p.mustSucceed(p.connectionInfo("guest", "guest", "second"))
+		if e := p.mustFail(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
+			t.Errorf("a message of the second user: %+v", e)
+		}
+		p.request(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
+		p.send("open", "hello")
+		p.consume("open", 1, 10) // the same consumer id as before
+		if user := p.receive("hello")[0].Message.UserID; user != "guest" || !b.HasClient("second") {
+			t.Errorf("JMSXUserID %q, client id registered: %t", user, b.HasClient("second"))
+		}
 
-	boss := login(t, address, "d", credentials("boss", "boss", "first"))
-	boss.send("salaries", "last")
-	boss.consume("salaries", 1, 10)
-	boss.next() // "secret"; its redelivery count does not matter here
-	boss.receive("last")
+		boss := login(t, address, "d", credentials("boss", "boss", "first"))
+		boss.send("salaries", "last")
+		boss.consume("salaries", 1, 10)
+		boss.next() // "secret"; its redelivery count does not matter here
+		boss.receive("last")
+	})
 }
 
 // TestSecondLoginIsChecked checks that a second ConnectionInfo succeeds only if it repeats the
 // current login, or if it follows a logout (RemoveInfo) and has valid credentials.
 func TestSecondLoginIsChecked(t *testing.T) {
-	_, address := serveTwoUsers(t)
-	for name, c := range map[string]struct {
-		logout                 bool
-		user, password, client string
-	}{
-		"wrong password":   {true, "guest", "wrong", "a"},
-		"another user":     {false, "guest", "guest", "another user"},
-		"another password": {false, "boss", "wrong", "another password"},
-		"another client":   {false, "boss", "boss", "b"},
-	} {
-		p := login(t, address, name, credentials("boss", "boss", name))
-		p.mustSucceed(p.connectionInfo("boss", "boss", name))
-		if c.logout {
-			p.mustSucceed(p.removeInfo())
+	solo.Test(t, func(t *testing.T) {
+		_, address := serveTwoUsers(t)
+		for name, c := range map[string]struct {
+			logout                 bool
+			user, password, client string
+		}{
+			"wrong password":   {true, "guest", "wrong", "a"},
+			"another user":     {false, "guest", "guest", "another user"},
+			"another password": {false, "boss", "wrong", "another password"},
+			"another client":   {false, "boss", "boss", "b"},
+		} {
+			p := login(t, address, name, credentials("boss", "boss", name))
+			p.mustSucceed(p.connectionInfo("boss", "boss", name))
+			if c.logout {
+				p.mustSucceed(p.removeInfo())
+			}
+			p.mustFail(p.connectionInfo(c.user, c.password, c.client))
+			if d, err := p.read(); err == nil {
+				t.Errorf("%s: the socket stays open, and carries %+v", name, d)
+			}
 		}
-		p.mustFail(p.connectionInfo(c.user, c.password, c.client))
-		if d, err := p.read(); err == nil {
-			t.Errorf("%s: the socket stays open, and carries %+v", name, d)
-		}
-	}
+	})
 }
 
 // TestPipelinedLogins checks that a client may log in repeatedly on one socket without waiting for
 // the responses.
 func TestPipelinedLogins(t *testing.T) {
-	_, address := serveTwoUsers(t)
-	p := login(t, address, "c", credentials("boss", "boss", "c"))
-	for range 20 {
-		p.write(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "open"}, PrefetchSize: 10})
-		p.write(p.message("open", "x"))
-		p.write(p.removeInfo())
-		p.write(p.connectionInfo("guest", "guest", "c"))
-	}
-	if e := p.mustFail(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
-		t.Errorf("a message of the last user: %+v", e)
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := serveTwoUsers(t)
+		p := login(t, address, "c", credentials("boss", "boss", "c"))
+		for range 20 {
+			p.write(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: p.id, SessionID: 1, Value: 1}, Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "open"}, PrefetchSize: 10})
+			p.write(p.message("open", "x"))
+			p.write(p.removeInfo())
+			p.write(p.connectionInfo("guest", "guest", "c"))
+		}
+		if e := p.mustFail(p.message("salaries", "forbidden")); !strings.Contains(e.Message, "guest is not authorized") {
+			t.Errorf("a message of the last user: %+v", e)
+		}
+	})
 }
 
 // TestSecondLoginHasNoReplayedBranches checks that an XA branch that one login has replayed does

@@ -3,6 +3,7 @@ package openwire
 import (
 	"testing"
 
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -10,10 +11,12 @@ import (
 // the redeliveryDelay property. Without the property, a Java client whose policy allows no
 // redelivery dead-letters the message.
 func TestRedeliveryDelayAfterFailover(t *testing.T) {
-	_, p := sendAndReconnect(t, "1")
-	p.consume("q", 1, 1)
-	all, err := wire.DecodeMap(p.receive("1+1")[0].Message.Properties)
-	if err != nil || len(all) != 1 || all[0].Name != "redeliveryDelay" {
-		t.Errorf("got properties %v, %v, want only redeliveryDelay", all, err)
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, p := sendAndReconnect(t, "1")
+		p.consume("q", 1, 1)
+		all, err := wire.DecodeMap(p.receive("1+1")[0].Message.Properties)
+		if err != nil || len(all) != 1 || all[0].Name != "redeliveryDelay" {
+			t.Errorf("got properties %v, %v, want only redeliveryDelay", all, err)
+		}
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -100,7 +101,7 @@ func deflate(t *testing.T, kind wire.Type, content []byte) []byte {
 // when it is dead-lettered.
 func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 	for seed := range uint64(3) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+		solo.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			_, address := serve(t, broker.Config{}, Options{})
 			p := login(t, address, "c")
@@ -136,67 +137,71 @@ func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 }
 
 func TestCompressedBodyIsInflatedWhileANodeIsOlder(t *testing.T) {
-	var upgraded atomic.Bool
-	_, address := serve(t, broker.Config{Limits: broker.Limits{InflatedSize: 100}, OlderPayloads: func(bool) error {
-		if upgraded.Load() {
-			return nil
+	solo.Test(t, func(t *testing.T) {
+		var upgraded atomic.Bool
+		_, address := serve(t, broker.Config{Limits: broker.Limits{InflatedSize: 100}, OlderPayloads: func(bool) error {
+			if upgraded.Load() {
+				return nil
+			}
+			return errors.New("node b runs an earlier version")
+		}}, Options{})
+		p := login(t, address, "c")
+		compressed := func(text string) *wire.Message {
+			m := p.message("q", text)
+			m.Compressed, m.Content = true, deflate(t, m.Kind, m.Content)
+			return m
 		}
-		return errors.New("node b runs an earlier version")
-	}}, Options{})
-	p := login(t, address, "c")
-	compressed := func(text string) *wire.Message {
-		m := p.message("q", text)
-		m.Compressed, m.Content = true, deflate(t, m.Kind, m.Content)
-		return m
-	}
-	blob := p.message("q", "")
-	blob.Kind, blob.Content, blob.RemoteBlobURL, blob.MimeType = wire.TypeBlobMessage, nil, "http://files.example/a", "text/csv"
-	long := compressed(strings.Repeat("x", 101))
-	for _, m := range []*wire.Message{blob, long} {
-		if e := p.mustFail(m); !strings.Contains(e.Message, "node b runs an earlier version") {
-			t.Errorf("%v is refused with %q", m.Kind, e.Message)
+		blob := p.message("q", "")
+		blob.Kind, blob.Content, blob.RemoteBlobURL, blob.MimeType = wire.TypeBlobMessage, nil, "http://files.example/a", "text/csv"
+		long := compressed(strings.Repeat("x", 101))
+		for _, m := range []*wire.Message{blob, long} {
+			if e := p.mustFail(m); !strings.Contains(e.Message, "node b runs an earlier version") {
+				t.Errorf("%v is refused with %q", m.Kind, e.Message)
+			}
 		}
-	}
-	p.mustSucceed(compressed("short"))
-	upgraded.Store(true)
-	p.mustSucceed(long)
-	p.mustSucceed(blob)
-	p.consume("q", 1, 10)
-	if p.receive("short")[0].Message.Compressed {
-		t.Error("the first message is still compressed, so an earlier version could not deliver it")
-	}
-	if m := p.next().Message; !m.Compressed || !bytes.Equal(m.Content, long.Content) {
-		t.Errorf("the second message has the content %q", m.Content)
-	}
-	if m := p.next().Message; m.Kind != blob.Kind || m.RemoteBlobURL != blob.RemoteBlobURL || m.MimeType != blob.MimeType {
-		t.Errorf("the blob message is %+v", m)
-	}
+		p.mustSucceed(compressed("short"))
+		upgraded.Store(true)
+		p.mustSucceed(long)
+		p.mustSucceed(blob)
+		p.consume("q", 1, 10)
+		if p.receive("short")[0].Message.Compressed {
+			t.Error("the first message is still compressed, so an earlier version could not deliver it")
+		}
+		if m := p.next().Message; !m.Compressed || !bytes.Equal(m.Content, long.Content) {
+			t.Errorf("the second message has the content %q", m.Content)
+		}
+		if m := p.next().Message; m.Kind != blob.Kind || m.RemoteBlobURL != blob.RemoteBlobURL || m.MimeType != blob.MimeType {
+			t.Errorf("the blob message is %+v", m)
+		}
+	})
 }
 
 func TestBrokerTimesAndProducerTransaction(t *testing.T) {
-	var now atomic.Int64
-	now.Store(5000)
-	_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.UnixMilli(now.Load()) }})
-	p := login(t, address, "c")
-	tx := &wire.LocalTransactionID{Value: 7, ConnectionID: wire.ConnectionID{Value: "c"}}
-	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
-	m := p.message("q", "a")
-	m.TransactionID = tx
-	p.mustSucceed(m)
-	p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
-	p.send("q", "b")
-	now.Store(9000)
-	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: m.Destination, PrefetchSize: 9, Browser: true})
-	all := p.receive("a", "b")
-	if got := all[0].Message; got.BrokerInTime != 5000 || got.BrokerOutTime != 9000 {
-		t.Errorf("in at %d and out at %d, want 5000 and 9000", got.BrokerInTime, got.BrokerOutTime)
-	}
-	if got, _ := all[0].Message.OriginalTransactionID.(*wire.LocalTransactionID); got == nil || *got != *tx {
-		t.Errorf("the producer's transaction is %v, want %v", got, tx)
-	}
-	if got := all[1].Message.OriginalTransactionID; got != nil {
-		t.Errorf("a message without a transaction has %v", got)
-	}
+	solo.Test(t, func(t *testing.T) {
+		var now atomic.Int64
+		now.Store(5000)
+		_, address := serve(t, broker.Config{}, Options{Now: func() time.Time { return time.UnixMilli(now.Load()) }})
+		p := login(t, address, "c")
+		tx := &wire.LocalTransactionID{Value: 7, ConnectionID: wire.ConnectionID{Value: "c"}}
+		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Begin})
+		m := p.message("q", "a")
+		m.TransactionID = tx
+		p.mustSucceed(m)
+		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase})
+		p.send("q", "b")
+		now.Store(9000)
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, Destination: m.Destination, PrefetchSize: 9, Browser: true})
+		all := p.receive("a", "b")
+		if got := all[0].Message; got.BrokerInTime != 5000 || got.BrokerOutTime != 9000 {
+			t.Errorf("in at %d and out at %d, want 5000 and 9000", got.BrokerInTime, got.BrokerOutTime)
+		}
+		if got, _ := all[0].Message.OriginalTransactionID.(*wire.LocalTransactionID); got == nil || *got != *tx {
+			t.Errorf("the producer's transaction is %v, want %v", got, tx)
+		}
+		if got := all[1].Message.OriginalTransactionID; got != nil {
+			t.Errorf("a message without a transaction has %v", got)
+		}
+	})
 }
 
 // An ordinary message needs neither a message.Wire nor an extension of its stored header.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -20,8 +21,7 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 		"durable":             {wire.ConsumerInfo{Destination: topic, PrefetchSize: 100, SubscriptionName: "d"}, 50, false},
 		"topic":               {wire.ConsumerInfo{Destination: topic, PrefetchSize: 32767}, 3, true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		solo.Run(t, name, func(t *testing.T) {
 			_, address := servePrefetch(t, 2)
 			p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -50,7 +51,7 @@ func TestPolicyPrefetchReplacesTheClientsDefault(t *testing.T) {
 		"optimized": {wire.ConsumerInfo{Destination: topic, PrefetchSize: 1000, SubscriptionName: "d"}, 4},
 		"browser":   {wire.ConsumerInfo{Destination: queue, PrefetchSize: 500, Browser: true}, 5},
 	} {
-		t.Run(name, func(t *testing.T) {
+		solo.Run(t, name, func(t *testing.T) {
 			b, address := servePrefetch(t, 2)
 			p := login(t, address, "c")
 			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
@@ -78,32 +79,36 @@ func TestPolicyPrefetchReplacesTheClientsDefault(t *testing.T) {
 }
 
 func TestExplicitPrefetchIsKept(t *testing.T) {
-	_, address := servePrefetch(t, 1)
-	p := login(t, address, "c")
-	p.send("q", "a", "b", "c")
-	p.consume("q", 1, 999)
-	p.receive("a", "b", "c")
+	solo.Test(t, func(t *testing.T) {
+		_, address := servePrefetch(t, 1)
+		p := login(t, address, "c")
+		p.send("q", "a", "b", "c")
+		p.consume("q", 1, 999)
+		p.receive("a", "b", "c")
+	})
 }
 
 func TestPolicyPrefetchAppliesAfterFailover(t *testing.T) {
-	_, address := servePrefetch(t, 2)
-	p := login(t, address, "c")
-	p.send("q", "a", "b", "c")
-	if got := p.requestControl(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000}); got != 2 {
-		t.Errorf("the client was sent prefetch %d, want 2", got)
-	}
-	p.receive("a", "b")
-	p.consume("q", 2, 1)
-	if d := p.receive("c")[0]; d.ConsumerID.Value != 2 {
-		t.Error("the first consumer got a third message")
-	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := servePrefetch(t, 2)
+		p := login(t, address, "c")
+		p.send("q", "a", "b", "c")
+		if got := p.requestControl(&wire.ConsumerControl{ConsumerID: p.consume("q", 1, 0), Prefetch: 1000}); got != 2 {
+			t.Errorf("the client was sent prefetch %d, want 2", got)
+		}
+		p.receive("a", "b")
+		p.consume("q", 2, 1)
+		if d := p.receive("c")[0]; d.ConsumerID.Value != 2 {
+			t.Error("the first consumer got a third message")
+		}
+	})
 }
 
 // A Java consumer that has reached the policy's prefetch limit without acknowledging pulls further
 // messages, and receives one message for each pull.
 func TestJavaConsumerPullsBeyondPolicyPrefetch(t *testing.T) {
 	for _, limit := range []int{0, 1, 2} {
-		t.Run(fmt.Sprint(limit), func(t *testing.T) {
+		solo.Run(t, fmt.Sprint(limit), func(t *testing.T) {
 			_, address := servePrefetch(t, limit)
 			p := loginAs(t, address, "c", "ActiveMQ")
 			texts := []string{"a", "b", "c", "d"}

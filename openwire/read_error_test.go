@@ -18,7 +18,7 @@ import (
 
 // A faultRecorder is a connection that records the errors reported to the operator.
 type faultRecorder struct {
-	*net.TCPConn
+	solo.Conn
 	faults chan<- string
 }
 
@@ -30,7 +30,7 @@ func serveWithFaults(t *testing.T, o Options) (address string, faults <-chan str
 	reported := make(chan string, 100)
 	n := solo.Start(t, broker.Config{})
 	return n.Serve(func(ctx context.Context, conn net.Conn) {
-		_ = Serve(ctx, faultRecorder{conn.(*net.TCPConn), reported}, n.Clients(), o)
+		_ = Serve(ctx, faultRecorder{conn.(solo.Conn), reported}, n.Clients(), o)
 		reported <- ""
 	}), reported
 }
@@ -43,121 +43,125 @@ func (p *peer) ignoreFrameLimit() {
 // TestFaults checks that a misbehaving client is disconnected and causes exactly one report to the
 // operator. A clean disconnect causes none.
 func TestFaults(t *testing.T) {
-	address, faults := serveWithFaults(t, Options{Oldest: 3, MaxFrame: 1000, WarnOnClose: true})
-	raw := func(b ...byte) func(*peer) {
-		return func(p *peer) { _, _ = p.conn.Write(b) }
-	}
-	size := func(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
-	partial := &wire.PartialCommand{Part: make([]byte, 2000)}
-	for name, c := range map[string]struct {
-		in   bool // after the login
-		do   func(*peer)
-		want string
-	}{
-		"a frame of 2 GB":                   {do: raw(size(1<<31 - 1)...), want: "the limit is 32768"},
-		"a frame without a size":            {do: raw(size(0)...), want: "invalid frame size 0"},
-		"an unknown command":                {do: raw(append(size(2), 99, 0)...), want: "type 99 is unknown"},
-		"half a command":                    {do: func(p *peer) { raw(append(size(9), 3)...)(p); p.conn.Close() }, want: "in the middle of a command"},
-		"a second negotiation":              {do: func(p *peer) { p.write(&wire.WireFormatInfo{Version: 12}) }, want: "a second WireFormatInfo"},
-		"a session before a login":          {do: func(p *peer) { p.write(&wire.SessionInfo{}) }, want: "received SessionInfo before the ConnectionInfo"},
-		"a structure that is not a command": {in: true, do: func(p *peer) { p.write(&wire.BrokerID{}) }, want: "where a command is expected"},
-		"a long command":                    {in: true, do: func(p *peer) { p.write(partial) }, want: "the limit is 1000"},
-		"no ShutdownInfo":                   {in: true, do: func(p *peer) { p.conn.Close() }, want: "without a clean disconnect"},
-		"a ShutdownInfo":                    {in: true, do: func(p *peer) { p.write(&wire.ShutdownInfo{}) }},
-	} {
-		p := dial(t, address, wire.Options{})
-		p.ignoreFrameLimit()
-		if c.in {
-			p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
+	solo.Test(t, func(t *testing.T) {
+		address, faults := serveWithFaults(t, Options{Oldest: 3, MaxFrame: 1000, WarnOnClose: true})
+		raw := func(b ...byte) func(*peer) {
+			return func(p *peer) { _, _ = p.conn.Write(b) }
 		}
-		c.do(p)
-		got := <-faults
-		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-			t.Errorf("%s: reported fault %q, want %q", name, got, c.want)
-		}
-		_, _ = io.Copy(io.Discard, p.conn)
-		p.conn.Close()
-		for ; got != ""; got = <-faults {
-			if c.want == "" {
-				t.Errorf("%s: unexpected additional fault %q", name, got)
+		size := func(n int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
+		partial := &wire.PartialCommand{Part: make([]byte, 2000)}
+		for name, c := range map[string]struct {
+			in   bool // after the login
+			do   func(*peer)
+			want string
+		}{
+			"a frame of 2 GB":                   {do: raw(size(1<<31 - 1)...), want: "the limit is 32768"},
+			"a frame without a size":            {do: raw(size(0)...), want: "invalid frame size 0"},
+			"an unknown command":                {do: raw(append(size(2), 99, 0)...), want: "type 99 is unknown"},
+			"half a command":                    {do: func(p *peer) { raw(append(size(9), 3)...)(p); p.conn.Close() }, want: "in the middle of a command"},
+			"a second negotiation":              {do: func(p *peer) { p.write(&wire.WireFormatInfo{Version: 12}) }, want: "a second WireFormatInfo"},
+			"a session before a login":          {do: func(p *peer) { p.write(&wire.SessionInfo{}) }, want: "received SessionInfo before the ConnectionInfo"},
+			"a structure that is not a command": {in: true, do: func(p *peer) { p.write(&wire.BrokerID{}) }, want: "where a command is expected"},
+			"a long command":                    {in: true, do: func(p *peer) { p.write(partial) }, want: "the limit is 1000"},
+			"no ShutdownInfo":                   {in: true, do: func(p *peer) { p.conn.Close() }, want: "without a clean disconnect"},
+			"a ShutdownInfo":                    {in: true, do: func(p *peer) { p.write(&wire.ShutdownInfo{}) }},
+		} {
+			p := dial(t, address, wire.Options{})
+			p.ignoreFrameLimit()
+			if c.in {
+				p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "c"}})
 			}
-			c.want = ""
+			c.do(p)
+			got := <-faults
+			if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+				t.Errorf("%s: reported fault %q, want %q", name, got, c.want)
+			}
+			_, _ = io.Copy(io.Discard, p.conn)
+			p.conn.Close()
+			for ; got != ""; got = <-faults {
+				if c.want == "" {
+					t.Errorf("%s: unexpected additional fault %q", name, got)
+				}
+				c.want = ""
+			}
 		}
-	}
+	})
 }
 
 // TestOldVersion checks that a client with a protocol version below the minimum is refused.
 func TestOldVersion(t *testing.T) {
-	address, faults := serveWithFaults(t, Options{Oldest: 9})
-	conn, err := net.Dial("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	info, err := wire.Options{Version: 8}.Info()
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := wire.NewEncoder().Append(nil, info)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := conn.Write(b); err != nil {
-		t.Fatal(err)
-	}
-	if got := <-faults; !strings.Contains(got, "version 8") || !strings.Contains(got, "the minimum is 9") {
-		t.Errorf("reported fault %q, want the version and the minimum", got)
-	}
+	solo.Test(t, func(t *testing.T) {
+		address, faults := serveWithFaults(t, Options{Oldest: 9})
+		conn := solo.Dial(t, address)
+		info, err := wire.Options{Version: 8}.Info()
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := wire.NewEncoder().Append(nil, info)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := conn.Write(b); err != nil {
+			t.Fatal(err)
+		}
+		if got := <-faults; !strings.Contains(got, "version 8") || !strings.Contains(got, "the minimum is 9") {
+			t.Errorf("reported fault %q, want the version and the minimum", got)
+		}
+	})
 }
 
 // TestSlowReader checks that the connection is closed if the client does not read within the write
 // timeout.
 func TestSlowReader(t *testing.T) {
-	address, faults := serveWithFaults(t, Options{WriteTimeout: 50 * time.Millisecond})
-	p := login(t, address, "c")
-	p.consume("q", 1, 1000)
-	sender := login(t, address, "sender")
-	for range 100 {
-		sender.send("q", strings.Repeat("x", 200_000))
-		select {
-		case got := <-faults:
-			if !strings.Contains(got, "soWriteTimeout") {
-				t.Errorf("reported fault %q, want soWriteTimeout", got)
+	solo.Test(t, func(t *testing.T) {
+		address, faults := serveWithFaults(t, Options{WriteTimeout: 50 * time.Millisecond})
+		p := login(t, address, "c")
+		p.consume("q", 1, 1000)
+		sender := login(t, address, "sender")
+		for range 100 {
+			sender.send("q", strings.Repeat("x", 200_000))
+			select {
+			case got := <-faults:
+				if !strings.Contains(got, "soWriteTimeout") {
+					t.Errorf("reported fault %q, want soWriteTimeout", got)
+				}
+				return
+			default:
 			}
-			return
-		default:
 		}
-	}
-	if got := <-faults; !strings.Contains(got, "soWriteTimeout") {
-		t.Errorf("reported fault %q, want soWriteTimeout", got)
-	}
+		if got := <-faults; !strings.Contains(got, "soWriteTimeout") {
+			t.Errorf("reported fault %q, want soWriteTimeout", got)
+		}
+	})
 }
 
 // TestOversized sends messages that exceed the connector's frame size. The client receives an error
 // and stays connected. If the connection were closed, the client would resend the message.
 func TestOversized(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{MaxFrame: 100 << 10})
-	p := login(t, address, "c")
-	p.ignoreFrameLimit()
-	long := strings.Repeat("x", 1<<20)
-	if e := p.mustFail(p.message("q", long)); e.Class != "javax.jms.ResourceAllocationException" || !strings.Contains(e.Message, "102400") {
-		t.Errorf("%+v", e)
-	}
-	p.send("q", "1")
-	tx := &wire.LocalTransactionID{Value: 1}
-	m := p.message("q", long)
-	m.TransactionID = tx
-	p.write(m) // asynchronous send
-	if e := p.mustFail(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" || !strings.Contains(e.Message, "maxFrameSize") {
-		t.Errorf("%+v", e)
-	}
-	p.write(p.message("q", long))
-	if e := p.expect(wire.TypeConnectionError).(*wire.ConnectionError); !strings.Contains(e.Exception.Message, "maxFrameSize") {
-		t.Errorf("%+v", e.Exception)
-	}
-	p.send("q", "2")
-	p.consume("q", 1, 10)
-	p.receive("1", "2")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{MaxFrame: 100 << 10})
+		p := login(t, address, "c")
+		p.ignoreFrameLimit()
+		long := strings.Repeat("x", 1<<20)
+		if e := p.mustFail(p.message("q", long)); e.Class != "javax.jms.ResourceAllocationException" || !strings.Contains(e.Message, "102400") {
+			t.Errorf("%+v", e)
+		}
+		p.send("q", "1")
+		tx := &wire.LocalTransactionID{Value: 1}
+		m := p.message("q", long)
+		m.TransactionID = tx
+		p.write(m) // asynchronous send
+		if e := p.mustFail(&wire.TransactionInfo{TransactionID: tx, Step: wire.CommitOnePhase}); e.Class != "javax.jms.TransactionRolledBackException" || !strings.Contains(e.Message, "maxFrameSize") {
+			t.Errorf("%+v", e)
+		}
+		p.write(p.message("q", long))
+		if e := p.expect(wire.TypeConnectionError).(*wire.ConnectionError); !strings.Contains(e.Exception.Message, "maxFrameSize") {
+			t.Errorf("%+v", e.Exception)
+		}
+		p.send("q", "2")
+		p.consume("q", 1, 10)
+		p.receive("1", "2")
+	})
 }
 
 // TestAnswersBeforeTheLogin sends requests without logging in or reading the responses. The broker

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -63,7 +64,7 @@ func TestRefusedByAnother(t *testing.T) {
 		{"one individually", wire.AckIndividual, false, []string{"1+1", "3+1"}},
 		{"all", wire.AckStandard, true, []string{"1+1"}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		solo.Run(t, c.name, func(t *testing.T) {
 			address, p, _, now := deliveredTwice(t)
 			p.mustSucceed(duplicateAck(now[0]))
 			if c.all {
@@ -82,138 +83,154 @@ func TestRefusedByAnother(t *testing.T) {
 // before or after consumer 2 rejects the redelivery as a duplicate. The message is consumed in both
 // cases.
 func TestRefusedAndAcknowledged(t *testing.T) {
-	for _, kind := range []wire.AckType{wire.AckStandard, wire.AckIndividual} {
-		for _, first := range []bool{false, true} {
-			address, p, old, now := deliveredTwice(t)
-			if first {
-				p.mustSucceed(ack(kind, old...))
+	solo.Test(t, func(t *testing.T) {
+		for _, kind := range []wire.AckType{wire.AckStandard, wire.AckIndividual} {
+			for _, first := range []bool{false, true} {
+				address, p, old, now := deliveredTwice(t)
+				if first {
+					p.mustSucceed(ack(kind, old...))
+				}
+				p.mustSucceed(duplicateAck(now[0]))
+				if !first {
+					p.mustSucceed(ack(kind, old...))
+				}
+				p.crashAndExpect(address, "2+1", "3+1")
 			}
-			p.mustSucceed(duplicateAck(now[0]))
-			if !first {
-				p.mustSucceed(ack(kind, old...))
-			}
-			p.crashAndExpect(address, "2+1", "3+1")
 		}
-	}
+	})
 }
 
 // TestRefusedAfterProgress has both consumers acknowledge messages that were delivered after the
 // failover. The rejected duplicate then leaves the queue.
 func TestRefusedAfterProgress(t *testing.T) {
-	address, p, _, now := deliveredTwice(t)
-	p.mustSucceed(&wire.MessagePull{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}})
-	p.send("q", "4")
-	p.mustSucceed(ack(wire.AckStandard, p.receive("4")...))
-	p.mustSucceed(duplicateAck(now[0]))
-	p.mustSucceed(ack(wire.AckStandard, now[1]))
-	p.crashAndExpect(address, "3+1")
+	solo.Test(t, func(t *testing.T) {
+		address, p, _, now := deliveredTwice(t)
+		p.mustSucceed(&wire.MessagePull{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}})
+		p.send("q", "4")
+		p.mustSucceed(ack(wire.AckStandard, p.receive("4")...))
+		p.mustSucceed(duplicateAck(now[0]))
+		p.mustSucceed(ack(wire.AckStandard, now[1]))
+		p.crashAndExpect(address, "3+1")
+	})
 }
 
 // TestRefusedAndClosed closes consumer 1 after consumer 2 has rejected the redelivery of its
 // message as a duplicate. Consumer 1 may not have finished processing the message, so the message
 // is dead-lettered.
 func TestRefusedAndClosed(t *testing.T) {
-	address, p, old, now := deliveredTwice(t)
-	p.mustSucceed(duplicateAck(now[0]))
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
-	p.mustSucceed(ack(wire.AckStandard, now[1]))
-	p.consume("ActiveMQ.DLQ", 3, 10)
-	p.receive("1")
-	p.crashAndExpect(address, "3+1")
+	solo.Test(t, func(t *testing.T) {
+		address, p, old, now := deliveredTwice(t)
+		p.mustSucceed(duplicateAck(now[0]))
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
+		p.mustSucceed(ack(wire.AckStandard, now[1]))
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("1")
+		p.crashAndExpect(address, "3+1")
+	})
 }
 
 // TestRefusedAndClosedElsewhere closes a consumer of another queue, which may have left a message
 // of that queue unfinished. The rejected duplicate in the queue "q" must not be affected.
 func TestRefusedAndClosedElsewhere(t *testing.T) {
-	address, p, old, now := deliveredTwice(t)
-	p.mustSucceed(ack(wire.AckStandard, old...))
-	p.mustSucceed(duplicateAck(now[0]))
-	p.send("other", "5")
-	p.consume("other", 3, 1)
-	five := p.receive("5")
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 3}, LastDeliveredSequenceID: five[0].Message.MessageID.BrokerSequenceID})
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.NothingDelivered})
-	p.mustSucceed(ack(wire.AckStandard, now[1]))
-	p.mustSucceed(duplicateAck(now[2]))
-	p.crashAndExpect(address)
+	solo.Test(t, func(t *testing.T) {
+		address, p, old, now := deliveredTwice(t)
+		p.mustSucceed(ack(wire.AckStandard, old...))
+		p.mustSucceed(duplicateAck(now[0]))
+		p.send("other", "5")
+		p.consume("other", 3, 1)
+		five := p.receive("5")
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 3}, LastDeliveredSequenceID: five[0].Message.MessageID.BrokerSequenceID})
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.NothingDelivered})
+		p.mustSucceed(ack(wire.AckStandard, now[1]))
+		p.mustSucceed(duplicateAck(now[2]))
+		p.crashAndExpect(address)
+	})
 }
 
 // TestRefusedTwice has two successive consumers reject the same message as a duplicate, so that no
 // consumer makes progress. The second rejection dead-letters the message, which would otherwise be
 // redelivered to every new consumer.
 func TestRefusedTwice(t *testing.T) {
-	_, p := sendAndReconnect(t, "1")
-	for i := range int64(2) {
-		id := p.consume("q", i, 1)
-		p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
-		p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
-	}
-	p.consume("ActiveMQ.DLQ", 3, 10)
-	p.receive("1")
+	solo.Test(t, func(t *testing.T) {
+		_, p := sendAndReconnect(t, "1")
+		for i := range int64(2) {
+			id := p.consume("q", i, 1)
+			p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
+			p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+		}
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("1")
+	})
 }
 
 // TestRefusedCopies has the client reject a message as a duplicate in both queues that the message
 // was sent to. Each copy is settled when the consumers of its own queue make progress. An
 // acknowledgement of one copy does not affect the other.
 func TestRefusedCopies(t *testing.T) {
-	for _, named := range []bool{false, true} {
-		n, address := serve(t, broker.Config{}, Options{})
-		p := login(t, address, "c", failover(false))
-		p.send("q,other", "1")
-		p.consume("other", 1, 1)
-		old := p.receive("1")
-		n.Failover()
-		p = login(t, address, "c", failover(true))
-		p.sent = 1
-		p.consume("other", 1, 0)
-		if named {
-			p.mustSucceed(ack(wire.AckStandard, old...))
+	solo.Test(t, func(t *testing.T) {
+		for _, named := range []bool{false, true} {
+			n, address := serve(t, broker.Config{}, Options{})
+			p := login(t, address, "c", failover(false))
+			p.send("q,other", "1")
+			p.consume("other", 1, 1)
+			old := p.receive("1")
+			n.Failover()
+			p = login(t, address, "c", failover(true))
+			p.sent = 1
+			p.consume("other", 1, 0)
+			if named {
+				p.mustSucceed(ack(wire.AckStandard, old...))
+			}
+			p.consume("q", 2, 10)
+			p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
+			if named {
+				p.crashAndExpect(address, "1+1")
+				continue
+			}
+			p.consume("other", 3, 10)
+			p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
+			p.send("q", "2")
+			p.mustSucceed(ack(wire.AckStandard, p.receive("2")...))
+			p.crashAndExpect(address)
 		}
-		p.consume("q", 2, 10)
-		p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
-		if named {
-			p.crashAndExpect(address, "1+1")
-			continue
-		}
-		p.consume("other", 3, 10)
-		p.mustSucceed(duplicateAck(p.receive("1+1")[0]))
-		p.send("q", "2")
-		p.mustSucceed(ack(wire.AckStandard, p.receive("2")...))
-		p.crashAndExpect(address)
-	}
+	})
 }
 
 // TestRefusedAfterRetry has a client dead-letter a message, and reject it as a duplicate after an
 // operator moves it back. The message must be dead-lettered again, not treated as consumed.
 func TestRefusedAfterRetry(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "c", failover(false))
-	p.send("q", "1", "2")
-	p.consume("q", 1, 10)
-	got := p.receive("1", "2")
-	p.mustSucceed(ack(wire.AckPoison, got[0]))
-	dead := p.consume("ActiveMQ.DLQ", 2, 1)
-	p.receive("1")
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: dead, LastDeliveredSequenceID: wire.NothingDelivered})
-	if back, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); back.Done != 1 || err != nil {
-		t.Fatalf("SendBack: %+v, %v", back, err)
-	}
-	p.mustSucceed(duplicateAck(p.receive("1")[0]))
-	p.mustSucceed(ack(wire.AckStandard, got[1]))
-	p.consume("ActiveMQ.DLQ", 3, 10)
-	p.receive("1")
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c", failover(false))
+		p.send("q", "1", "2")
+		p.consume("q", 1, 10)
+		got := p.receive("1", "2")
+		p.mustSucceed(ack(wire.AckPoison, got[0]))
+		dead := p.consume("ActiveMQ.DLQ", 2, 1)
+		p.receive("1")
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: dead, LastDeliveredSequenceID: wire.NothingDelivered})
+		if back, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); back.Done != 1 || err != nil {
+			t.Fatalf("SendBack: %+v, %v", back, err)
+		}
+		p.mustSucceed(duplicateAck(p.receive("1")[0]))
+		p.mustSucceed(ack(wire.AckStandard, got[1]))
+		p.consume("ActiveMQ.DLQ", 3, 10)
+		p.receive("1")
+	})
 }
 
 // TestRefusedInServerSession uses a consumer that the sessions of an application server share.
 // Progress in one session says nothing about another session, which may still be processing the
 // message.
 func TestRefusedInServerSession(t *testing.T) {
-	address, p := sendAndReconnect(t, "1")
-	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1},
-		Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10})
-	got := p.receive("1+1")
-	p.send("q", "2")
-	p.mustSucceed(duplicateAck(got[0]))
-	p.mustSucceed(ack(wire.AckStandard, p.receive("2")...))
-	p.crashAndExpect(address, "1+1")
+	solo.Test(t, func(t *testing.T) {
+		address, p := sendAndReconnect(t, "1")
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: -1, Value: 1},
+			Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, PrefetchSize: 10})
+		got := p.receive("1+1")
+		p.send("q", "2")
+		p.mustSucceed(duplicateAck(got[0]))
+		p.mustSucceed(ack(wire.AckStandard, p.receive("2")...))
+		p.crashAndExpect(address, "1+1")
+	})
 }

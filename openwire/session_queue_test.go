@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -12,58 +13,62 @@ import (
 // TestBlockedSession blocks one session on a full queue, which another session of the same
 // connection then drains.
 func TestBlockedSession(t *testing.T) {
-	full := broker.DefaultPolicy()
-	full.QueueMessages = 1
-	_, address := serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{
-		{Kind: message.Queue, Pattern: "small", Policy: full}}}}, Options{})
-	p := login(t, address, "c")
-	p.send("small", "1")
-	for _, text := range []string{"2", "3"} {
-		m := p.message("small", text)
-		p.command++
-		m.Head = wire.Head{CommandID: p.command, ResponseRequired: true}
-		p.write(m)
-	}
-	p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}, // answered before the blocked sends
-		Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "small"}, PrefetchSize: 1})
-	messages := len(p.queued)
-	for _, d := range p.queued {
-		p.write(ack(wire.AckStandard, d))
-	}
-	for responses := 0; messages < 3 || responses < 2; {
-		d, err := p.read()
-		switch d := d.(type) {
-		case *wire.MessageDispatch:
-			messages++
-			p.write(ack(wire.AckStandard, d))
-		case *wire.Response:
-			responses++
-		default:
-			t.Fatalf("%d messages, %d responses, then %+v, %v", messages, responses, d, err)
+	solo.Test(t, func(t *testing.T) {
+		full := broker.DefaultPolicy()
+		full.QueueMessages = 1
+		_, address := serve(t, broker.Config{Policies: broker.Policies{Entries: []broker.Entry{
+			{Kind: message.Queue, Pattern: "small", Policy: full}}}}, Options{})
+		p := login(t, address, "c")
+		p.send("small", "1")
+		for _, text := range []string{"2", "3"} {
+			m := p.message("small", text)
+			p.command++
+			m.Head = wire.Head{CommandID: p.command, ResponseRequired: true}
+			p.write(m)
 		}
-	}
+		p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1}, // answered before the blocked sends
+			Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "small"}, PrefetchSize: 1})
+		messages := len(p.queued)
+		for _, d := range p.queued {
+			p.write(ack(wire.AckStandard, d))
+		}
+		for responses := 0; messages < 3 || responses < 2; {
+			d, err := p.read()
+			switch d := d.(type) {
+			case *wire.MessageDispatch:
+				messages++
+				p.write(ack(wire.AckStandard, d))
+			case *wire.Response:
+				responses++
+			default:
+				t.Fatalf("%d messages, %d responses, then %+v, %v", messages, responses, d, err)
+			}
+		}
+	})
 }
 
 // TestConsumerThatWaits imitates the failover transport: it creates consumers with a prefetch of 0,
 // and requests messages without waiting for the responses. The first consumer is blocked while its
 // queue is created, so the second consumer does not exist yet.
 func TestConsumerThatWaits(t *testing.T) {
-	second := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 2}
-	for _, requested := range []wire.Data{&wire.ConsumerControl{ConsumerID: second, Prefetch: 10}, &wire.MessagePull{ConsumerID: second}} {
-		n, address := serve(t, broker.Config{}, Options{})
-		p := login(t, address, "c")
-		p.send("q", "1")
-		n.Hold(true, false)
-		for i, queue := range []string{"new", "q"} {
-			p.write(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i + 1)},
-				Destination: &wire.Destination{Kind: wire.TypeQueue, Name: queue}})
+	solo.Test(t, func(t *testing.T) {
+		second := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 2}
+		for _, requested := range []wire.Data{&wire.ConsumerControl{ConsumerID: second, Prefetch: 10}, &wire.MessagePull{ConsumerID: second}} {
+			n, address := serve(t, broker.Config{}, Options{})
+			p := login(t, address, "c")
+			p.send("q", "1")
+			n.Hold(true, false)
+			for i, queue := range []string{"new", "q"} {
+				p.write(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: int64(i + 1)},
+					Destination: &wire.Destination{Kind: wire.TypeQueue, Name: queue}})
+			}
+			p.write(requested)
+			p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
+			p.expect(wire.TypeKeepAliveInfo) // the broker has read all commands
+			n.Hold(false, false)
+			p.receive("1")
 		}
-		p.write(requested)
-		p.write(&wire.KeepAliveInfo{Head: wire.Head{ResponseRequired: true}})
-		p.expect(wire.TypeKeepAliveInfo) // the broker has read all commands
-		n.Hold(false, false)
-		p.receive("1")
-	}
+	})
 }
 
 // TestBranchesThatEndElsewhere has a connection join XA branches that another connection prepares

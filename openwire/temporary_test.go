@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -23,7 +24,7 @@ func (p *peer) messageTo(d *wire.Destination, text string) *wire.Message {
 
 func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
 	for _, kind := range []wire.Type{wire.TypeTempQueue, wire.TypeTempTopic} {
-		t.Run(kind.String(), func(t *testing.T) {
+		solo.Run(t, kind.String(), func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, Options{})
 			p, other := login(t, address, "c"), login(t, address, "other")
 			d, id := p.consumeTemporary(kind)
@@ -42,15 +43,17 @@ func TestDeleteTemporaryDestinationWithConsumer(t *testing.T) {
 }
 
 func TestPersistentMessageOfTemporaryQueueBecomesDeadLetter(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "c")
-	d, _ := p.consumeTemporary(wire.TypeTempQueue)
-	for _, text := range []string{"non-persistent", "persistent"} {
-		m := p.messageTo(d, text)
-		m.Persistent = text == "persistent"
-		p.mustSucceed(m)
-		p.mustSucceed(ack(wire.AckPoison, p.receive(text)...))
-	}
-	p.consume("ActiveMQ.DLQ", 2, 10)
-	p.receive("persistent")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		d, _ := p.consumeTemporary(wire.TypeTempQueue)
+		for _, text := range []string{"non-persistent", "persistent"} {
+			m := p.messageTo(d, text)
+			m.Persistent = text == "persistent"
+			p.mustSucceed(m)
+			p.mustSucceed(ack(wire.AckPoison, p.receive(text)...))
+		}
+		p.consume("ActiveMQ.DLQ", 2, 10)
+		p.receive("persistent")
+	})
 }

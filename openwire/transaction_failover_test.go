@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -57,36 +58,44 @@ func (p *peer) closeAndExpect(id *wire.ConsumerID, texts ...string) {
 // TestReplayAmongOthers commits a transaction that was open during a failover. Another consumer's
 // message, which lies between the transaction's messages, stays in the queue.
 func TestReplayAmongOthers(t *testing.T) {
-	p, id, old, _ := txAcrossFailover(t, Options{})
-	p.ackAndFinish(1, wire.CommitOnePhase, old...)
-	p.closeAndExpect(id, "2+1")
+	solo.Test(t, func(t *testing.T) {
+		p, id, old, _ := txAcrossFailover(t, Options{})
+		p.ackAndFinish(1, wire.CommitOnePhase, old...)
+		p.closeAndExpect(id, "2+1")
+	})
 }
 
 // TestReplayWithNewMessage consumes an additional message in a transaction that was open during a
 // failover. The new message was delivered before one of the resent messages.
 func TestReplayWithNewMessage(t *testing.T) {
-	p, id, old, now := txAcrossFailover(t, Options{})
-	p.ackAndFinish(1, wire.CommitOnePhase, old[0], old[1], now[1])
-	p.closeAndExpect(id)
+	solo.Test(t, func(t *testing.T) {
+		p, id, old, now := txAcrossFailover(t, Options{})
+		p.ackAndFinish(1, wire.CommitOnePhase, old[0], old[1], now[1])
+		p.closeAndExpect(id)
+	})
 }
 
 // TestReplayRolledBack rolls back a transaction that was open during a failover. The client keeps
 // the messages and commits them in the next transaction.
 func TestReplayRolledBack(t *testing.T) {
-	p, id, old, _ := txAcrossFailover(t, Options{})
-	p.ackAndFinish(1, wire.Rollback, old...)
-	p.ackAndFinish(2, wire.CommitOnePhase, old...)
-	p.closeAndExpect(id, "2+1")
+	solo.Test(t, func(t *testing.T) {
+		p, id, old, _ := txAcrossFailover(t, Options{})
+		p.ackAndFinish(1, wire.Rollback, old...)
+		p.ackAndFinish(2, wire.CommitOnePhase, old...)
+		p.closeAndExpect(id, "2+1")
+	})
 }
 
 // TestReplayFromClockAhead commits a transaction after a failover to a node whose clock is an hour
 // behind the previous master's.
 func TestReplayFromClockAhead(t *testing.T) {
-	var logins atomic.Int64
-	behind := func() time.Time { return time.Unix(1e9-3600*logins.Add(1), 0) }
-	p, id, old, _ := txAcrossFailover(t, Options{Now: behind})
-	p.ackAndFinish(1, wire.CommitOnePhase, old...)
-	p.closeAndExpect(id, "2+1")
+	solo.Test(t, func(t *testing.T) {
+		var logins atomic.Int64
+		behind := func() time.Time { return time.Unix(1e9-3600*logins.Add(1), 0) }
+		p, id, old, _ := txAcrossFailover(t, Options{Now: behind})
+		p.ackAndFinish(1, wire.CommitOnePhase, old...)
+		p.closeAndExpect(id, "2+1")
+	})
 }
 
 // laggingClock returns a clock that moves back by the given duration on each call.
@@ -99,39 +108,43 @@ func laggingClock(behind time.Duration) func() time.Time {
 // a node whose clock was slightly ahead. Broker sequence numbers derive from the clock, but the
 // acknowledgement must not match a delivery on the new connection.
 func TestSequencesDoNotOverlap(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{Now: laggingClock(2 * time.Microsecond)})
-	p := login(t, address, "c", failover(false))
-	p.send("q", "1")
-	p.consume("q", 1, 1)
-	old := p.receive("1")
-	n.Failover()
-	p = login(t, address, "c", failover(true))
-	p.sent = 1
-	p.send("q", "2", "3")
-	id := p.consume("q", 1, 10)
-	p.receive("1+1", "2", "3")
-	p.mustSucceed(ack(wire.AckIndividual, old...))
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
-	p.consume("q", 2, 10)
-	p.receive("1+1", "2", "3")
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{Now: laggingClock(2 * time.Microsecond)})
+		p := login(t, address, "c", failover(false))
+		p.send("q", "1")
+		p.consume("q", 1, 1)
+		old := p.receive("1")
+		n.Failover()
+		p = login(t, address, "c", failover(true))
+		p.sent = 1
+		p.send("q", "2", "3")
+		id := p.consume("q", 1, 10)
+		p.receive("1+1", "2", "3")
+		p.mustSucceed(ack(wire.AckIndividual, old...))
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: id, LastDeliveredSequenceID: wire.NothingDelivered})
+		p.consume("q", 2, 10)
+		p.receive("1+1", "2", "3")
+	})
 }
 
 // TestSeenAfterClockAhead closes a client that reports a broker sequence from a node whose clock
 // was ahead. The messages that the client may have seen are redelivered with the redelivered flag.
 func TestSeenAfterClockAhead(t *testing.T) {
-	n, address := serve(t, broker.Config{}, Options{Now: laggingClock(time.Hour)})
-	p := login(t, address, "c", failover(false))
-	p.send("q", "1")
-	p.consume("q", 1, 1)
-	old := p.receive("1")
-	n.Failover()
-	p = login(t, address, "c", failover(true))
-	p.sent = 1
-	p.send("q", "2")
-	p.consume("q", 1, 10)
-	p.receive("1+1", "2")
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
-	p = login(t, address, "d")
-	p.consume("q", 1, 10)
-	p.receive("1+1", "2+1")
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{Now: laggingClock(time.Hour)})
+		p := login(t, address, "c", failover(false))
+		p.send("q", "1")
+		p.consume("q", 1, 1)
+		old := p.receive("1")
+		n.Failover()
+		p = login(t, address, "c", failover(true))
+		p.sent = 1
+		p.send("q", "2")
+		p.consume("q", 1, 10)
+		p.receive("1+1", "2")
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConnectionID{Value: "c"}, LastDeliveredSequenceID: old[0].Message.MessageID.BrokerSequenceID})
+		p = login(t, address, "d")
+		p.consume("q", 1, 10)
+		p.receive("1+1", "2+1")
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -56,13 +57,15 @@ func TestXAReplayDetection(t *testing.T) {
 // branches. For its whole lifetime, a client replays every branch that another of its connections
 // has completed.
 func TestManyRepeatedBranches(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "c", failover(true))
-	for i := range 10_001 {
-		p.write(&wire.TransactionInfo{TransactionID: branchID(fmt.Sprint(i)), Step: wire.Begin})
-	}
-	p.consume("out", 1, 10) // ends the replay
-	p.sendInBranch(branchID("new"), "1")
-	p.steps(branchID("new"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
-	p.receive("1")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c", failover(true))
+		for i := range 10_001 {
+			p.write(&wire.TransactionInfo{TransactionID: branchID(fmt.Sprint(i)), Step: wire.Begin})
+		}
+		p.consume("out", 1, 10) // ends the replay
+		p.sendInBranch(branchID("new"), "1")
+		p.steps(branchID("new"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
+		p.receive("1")
+	})
 }

@@ -53,111 +53,117 @@ func (p *peer) steps(id *wire.XATransactionID, steps ...any) {
 // After a failover, the client acknowledges redelivered messages automatically. If their XA branch
 // has ended, these acknowledgements have no transaction id.
 func TestConfirmationOutsideBranch(t *testing.T) {
-	p, old := reconnected(t, "1", "2")
-	id := p.consume("q", 1, 10)
-	x, y := branchID("x"), branchID("y")
-	p.steps(x, wire.Begin, "done", wire.End, "done")
-	for _, d := range p.receive("1+1", "2+1") {
-		p.mustSucceed(ack(wire.AckIndividual, d))
-	}
-	p.steps(x, wire.Rollback, "done")
-	p.steps(y, wire.Begin, "done")
-	handled := ack(wire.AckIndividual, old[0])
-	handled.TransactionID = y
-	p.mustSucceed(handled)
-	p.steps(y, wire.End, "done", wire.CommitOnePhase, "done")
-	p.closeAndExpect(id, "2+1")
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1", "2")
+		id := p.consume("q", 1, 10)
+		x, y := branchID("x"), branchID("y")
+		p.steps(x, wire.Begin, "done", wire.End, "done")
+		for _, d := range p.receive("1+1", "2+1") {
+			p.mustSucceed(ack(wire.AckIndividual, d))
+		}
+		p.steps(x, wire.Rollback, "done")
+		p.steps(y, wire.Begin, "done")
+		handled := ack(wire.AckIndividual, old[0])
+		handled.TransactionID = y
+		p.mustSucceed(handled)
+		p.steps(y, wire.End, "done", wire.CommitOnePhase, "done")
+		p.closeAndExpect(id, "2+1")
+	})
 }
 
 // TestBranchSteps sends the operations of a transaction manager in valid and invalid orders.
 func TestBranchSteps(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "c")
-	p.send("in", "1")
-	p.consume("in", 1, 10)
-	work := func(id *wire.XATransactionID, a *wire.MessageAck) {
-		t.Helper()
-		p.steps(id, wire.Begin, "done")
-		if a != nil {
-			a.TransactionID = id
-			p.mustSucceed(a)
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		p.send("in", "1")
+		p.consume("in", 1, 10)
+		work := func(id *wire.XATransactionID, a *wire.MessageAck) {
+			t.Helper()
+			p.steps(id, wire.Begin, "done")
+			if a != nil {
+				a.TransactionID = id
+				p.mustSucceed(a)
+			}
+			m := p.message("out", id.GlobalTransactionID)
+			m.TransactionID = id
+			p.mustSucceed(m)
+			p.steps(id, wire.End, "done")
 		}
-		m := p.message("out", id.GlobalTransactionID)
-		m.TransactionID = id
-		p.mustSucceed(m)
-		p.steps(id, wire.End, "done")
-	}
-	got := p.receive("1")
-	x := branchID("x")
-	work(x, ack(wire.AckStandard, got...))
-	p.steps(x, wire.Prepare, "vote 0", wire.Recover, "1 branches", wire.Forget, "-6", wire.Rollback, "done", wire.Rollback, "-4")
-	p.mustSucceed(ack(wire.AckRedelivered, got...)) // the client redelivers the message locally
-	y := branchID("y")
-	work(y, ack(wire.AckStandard, got...))
-	p.steps(y, wire.CommitTwoPhase, "-6", wire.Prepare, "vote 0", wire.Prepare, "vote 0", wire.CommitTwoPhase, "done", wire.CommitTwoPhase, "done",
-		wire.Rollback, "-6", wire.Recover, "0 branches")
-	forgotten := branchID("forgotten")
-	work(forgotten, nil)
-	p.steps(forgotten, wire.Forget, "done", wire.CommitOnePhase, "-4", wire.Forget, "-4")
-	z := branchID("z")
-	work(z, nil)
-	p.steps(z, wire.CommitOnePhase, "done", wire.CommitTwoPhase, "-4")
-	p.steps(branchID("empty"), wire.Begin, "done", wire.End, "done", wire.Prepare, "vote 3", wire.Prepare, "-4")
-	p.consume("out", 2, 10)
-	p.receive("y", "z")
-	p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.DeliveredUnknown})
-	p.send("in", "2")
-	p.consume("in", 3, 10)
-	p.receive("2")
+		got := p.receive("1")
+		x := branchID("x")
+		work(x, ack(wire.AckStandard, got...))
+		p.steps(x, wire.Prepare, "vote 0", wire.Recover, "1 branches", wire.Forget, "-6", wire.Rollback, "done", wire.Rollback, "-4")
+		p.mustSucceed(ack(wire.AckRedelivered, got...)) // the client redelivers the message locally
+		y := branchID("y")
+		work(y, ack(wire.AckStandard, got...))
+		p.steps(y, wire.CommitTwoPhase, "-6", wire.Prepare, "vote 0", wire.Prepare, "vote 0", wire.CommitTwoPhase, "done", wire.CommitTwoPhase, "done",
+			wire.Rollback, "-6", wire.Recover, "0 branches")
+		forgotten := branchID("forgotten")
+		work(forgotten, nil)
+		p.steps(forgotten, wire.Forget, "done", wire.CommitOnePhase, "-4", wire.Forget, "-4")
+		z := branchID("z")
+		work(z, nil)
+		p.steps(z, wire.CommitOnePhase, "done", wire.CommitTwoPhase, "-4")
+		p.steps(branchID("empty"), wire.Begin, "done", wire.End, "done", wire.Prepare, "vote 3", wire.Prepare, "-4")
+		p.consume("out", 2, 10)
+		p.receive("y", "z")
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, LastDeliveredSequenceID: wire.DeliveredUnknown})
+		p.send("in", "2")
+		p.consume("in", 3, 10)
+		p.receive("2")
+	})
 }
 
 // TestRepeatedBranch replays the commands of XA branches without their acknowledgements, as a
 // client does after a failover. A prepared branch stays prepared and returns the same vote. An
 // unprepared branch is incomplete and is rolled back.
 func TestRepeatedBranch(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	p := login(t, address, "c")
-	p.send("in", "1", "2")
-	p.consume("in", 1, 10)
-	got := p.receive("1", "2")
-	began := p.command
-	work := func(p *peer, name string, take *wire.MessageDispatch) *wire.XATransactionID {
-		t.Helper()
-		id := branchID(name)
-		p.steps(id, wire.Begin, "done")
-		if take != nil {
-			a := ack(wire.AckIndividual, take)
-			a.TransactionID = id
-			p.mustSucceed(a)
-		} else {
-			p.command++ // the client does not replay the acknowledgement
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		p.send("in", "1", "2")
+		p.consume("in", 1, 10)
+		got := p.receive("1", "2")
+		began := p.command
+		work := func(p *peer, name string, take *wire.MessageDispatch) *wire.XATransactionID {
+			t.Helper()
+			id := branchID(name)
+			p.steps(id, wire.Begin, "done")
+			if take != nil {
+				a := ack(wire.AckIndividual, take)
+				a.TransactionID = id
+				p.mustSucceed(a)
+			} else {
+				p.command++ // the client does not replay the acknowledgement
+			}
+			m := p.message("out", name)
+			m.TransactionID = id
+			p.mustSucceed(m)
+			return id
 		}
-		m := p.message("out", name)
+		work(p, "prepared", got[0])
+		p.steps(branchID("prepared"), wire.Prepare, "vote 0")
+		work(p, "open", got[1])
+		p.conn.Close()
+
+		p = login(t, address, "c", func(i *wire.ConnectionInfo) { i.FailoverReconnect = true })
+		p.command = began
+		id := work(p, "prepared", nil)
+		p.steps(id, wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
+		id = work(p, "open", nil)
+		p.steps(id, wire.Prepare, "100", wire.Rollback, "done")
+		id = branchID("new")
+		p.steps(id, wire.Begin, "done")
+		m := p.message("out", "new")
 		m.TransactionID = id
 		p.mustSucceed(m)
-		return id
-	}
-	work(p, "prepared", got[0])
-	p.steps(branchID("prepared"), wire.Prepare, "vote 0")
-	work(p, "open", got[1])
-	p.conn.Close()
-
-	p = login(t, address, "c", func(i *wire.ConnectionInfo) { i.FailoverReconnect = true })
-	p.command = began
-	id := work(p, "prepared", nil)
-	p.steps(id, wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
-	id = work(p, "open", nil)
-	p.steps(id, wire.Prepare, "100", wire.Rollback, "done")
-	id = branchID("new")
-	p.steps(id, wire.Begin, "done")
-	m := p.message("out", "new")
-	m.TransactionID = id
-	p.mustSucceed(m)
-	p.steps(id, wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
-	p.consume("out", 2, 10)
-	p.receive("prepared", "new")
-	p.consume("in", 3, 10)
-	p.receive("2+1")
+		p.steps(id, wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
+		p.consume("out", 2, 10)
+		p.receive("prepared", "new")
+		p.consume("in", 3, 10)
+		p.receive("2+1")
+	})
 }
 
 // sendInBranch begins a branch, sends a message in it and ends the branch.
@@ -180,7 +186,7 @@ func TestSharedBranch(t *testing.T) {
 		"failover":              func(n *solo.Node, _, _ *peer) { n.Failover() },
 	} {
 		for _, step := range []wire.TransactionStep{wire.Prepare, wire.CommitOnePhase} {
-			t.Run(fmt.Sprint(name, step), func(t *testing.T) {
+			solo.Run(t, fmt.Sprint(name, step), func(t *testing.T) {
 				n, address := serve(t, broker.Config{}, Options{})
 				c, d, x := login(t, address, "c", failover(false)), login(t, address, "d", failover(false)), branchID("x")
 				began := c.command
@@ -208,25 +214,27 @@ func TestSharedBranch(t *testing.T) {
 // but it cannot prepare the incomplete branch. It still holds the message that it acknowledged in
 // the branch.
 func TestAbandonedBranch(t *testing.T) {
-	_, address := serve(t, broker.Config{}, Options{})
-	c, d, x := login(t, address, "c"), login(t, address, "d"), branchID("x")
-	d.send("in", "1")
-	d.consume("in", 1, 10)
-	got := d.receive("1")
-	c.sendInBranch(x, "out 1")
-	take := func(id *wire.XATransactionID) {
-		t.Helper()
-		a := ack(wire.AckStandard, got...)
-		a.TransactionID = id
-		d.mustSucceed(a)
-	}
-	take(x)
-	login(t, address, "c") // the takeover ends the first connection
-	d.sendInBranch(x, "out 2")
-	d.steps(x, wire.Prepare, "100")
-	d.mustSucceed(ack(wire.AckRedelivered, got...))
-	take(branchID("y"))
-	d.steps(branchID("y"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
-	d.send("in", "last")
-	d.receive("last")
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		c, d, x := login(t, address, "c"), login(t, address, "d"), branchID("x")
+		d.send("in", "1")
+		d.consume("in", 1, 10)
+		got := d.receive("1")
+		c.sendInBranch(x, "out 1")
+		take := func(id *wire.XATransactionID) {
+			t.Helper()
+			a := ack(wire.AckStandard, got...)
+			a.TransactionID = id
+			d.mustSucceed(a)
+		}
+		take(x)
+		login(t, address, "c") // the takeover ends the first connection
+		d.sendInBranch(x, "out 2")
+		d.steps(x, wire.Prepare, "100")
+		d.mustSucceed(ack(wire.AckRedelivered, got...))
+		take(branchID("y"))
+		d.steps(branchID("y"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
+		d.send("in", "last")
+		d.receive("last")
+	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/foreign"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // An event is one line of output from a program in test/clients.
@@ -78,29 +79,31 @@ func TestForeignClients(t *testing.T) {
 	for name, program := range foreign.Clients(t) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := newTestServer(t, broker.Limits{}, nil)
-			at := h.port.Addr().String()
-			confirmed := 0
-			sent := drive(t, program, func(e event) {
-				if e.Event == "confirmed" {
-					if confirmed++; confirmed == 5 {
-						h.cut()
+			solo.TestOverTCP(t, func(t *testing.T) {
+				h := newTestServer(t, broker.Limits{}, nil)
+				at := h.address
+				confirmed := 0
+				sent := drive(t, program, func(e event) {
+					if e.Event == "confirmed" {
+						if confirmed++; confirmed == 5 {
+							h.log.Cut()
+						}
+					}
+				}, "send", at, "/queue/q", "10", "k", "20")
+				if got := keysOf(sent, "confirmed"); got != names("k", 10) {
+					t.Errorf("confirmed %s", got)
+				}
+				got := keysOf(drive(t, program, nil, "receive", at, "/queue/q", "10", "k"), "received")
+				for key := range strings.FieldsSeq(names("k", 10)) {
+					if !strings.Contains(got+" ", key+" ") {
+						t.Errorf("received %s, without %s", got, key)
 					}
 				}
-			}, "send", at, "/queue/q", "10", "k", "20")
-			if got := keysOf(sent, "confirmed"); got != names("k", 10) {
-				t.Errorf("confirmed %s", got)
-			}
-			got := keysOf(drive(t, program, nil, "receive", at, "/queue/q", "10", "k"), "received")
-			for key := range strings.FieldsSeq(names("k", 10)) {
-				if !strings.Contains(got+" ", key+" ") {
-					t.Errorf("received %s, without %s", got, key)
+				drive(t, program, nil, "tx", at, "/queue/tx", "3", "k")
+				if got := keysOf(drive(t, program, nil, "receive", at, "/queue/tx", "3", "k"), "received"); got != names("k-c", 3) {
+					t.Errorf("received %s after one committed and one aborted transaction", got)
 				}
-			}
-			drive(t, program, nil, "tx", at, "/queue/tx", "3", "k")
-			if got := keysOf(drive(t, program, nil, "receive", at, "/queue/tx", "3", "k"), "received"); got != names("k-c", 3) {
-				t.Errorf("received %s after one committed and one aborted transaction", got)
-			}
+			})
 		})
 	}
 }

@@ -6,78 +6,42 @@ import (
 	"net"
 	"regexp"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/stomp/frame"
 )
+
+func TestMain(m *testing.M) {
+	liveness.Extend() // for the tests over TCP
+	m.Run()
+}
 
 // A testServer is a broker with an in-memory store and a STOMP listener.
 type testServer struct {
 	t       testing.TB
 	log     *solo.Node
-	broker  *broker.Broker
 	opt     Options
-	port    net.Listener
-	serving sync.WaitGroup
-	ended   chan error // receives the result of each Serve call
-	mu      sync.Mutex
-	open    []net.Conn
+	address string
+	ended   atomic.Int64 // number of Serve calls that have returned
 }
 
 func newTestServer(t testing.TB, limits broker.Limits, change func(*Options)) *testServer {
 	t.Helper()
-	h := newUnlistenedServer(t, limits, change)
-	ctx, cancel := context.WithCancel(context.Background())
-	var err error
-	if h.port, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-		t.Fatal(err)
-	}
-	h.serving.Go(func() {
-		for {
-			c, err := h.port.Accept()
-			if err != nil {
-				return
-			}
-			h.mu.Lock()
-			h.open = append(h.open, c)
-			h.mu.Unlock()
-			h.serving.Go(func() { h.ended <- Serve(ctx, c, h.log.Clients(), h.opt) })
-		}
-	})
-	t.Cleanup(func() {
-		h.port.Close()
-		h.log.Hold(false, true)
-		cancel()
-	})
-	return h
-}
-
-// newUnlistenedServer is like newTestServer without the listener. Clients connect with the serve
-// method.
-func newUnlistenedServer(t testing.TB, limits broker.Limits, change func(*Options)) *testServer {
-	t.Helper()
-	h := &testServer{t: t, opt: Options{Server: "Quorate/test", IDPrefix: "ID:test"}, ended: make(chan error, 100000)}
+	h := &testServer{t: t, opt: Options{Server: "Quorate/test", IDPrefix: "ID:test"}}
 	if change != nil {
 		change(&h.opt)
 	}
-	t.Cleanup(h.serving.Wait) // after the node has stopped
 	h.log = solo.Start(t, broker.Config{Limits: limits})
-	h.broker = h.log.Broker
+	h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
+		_ = Serve(ctx, conn, h.log.Clients(), h.opt) // tests check only the client's view
+		h.ended.Add(1)
+	})
 	return h
-}
-
-// cut closes every connection.
-func (h *testServer) cut() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, c := range h.open {
-		c.Close()
-	}
-	h.open = nil
 }
 
 // A peer is a raw client connection that records the identifiers in received messages.
@@ -92,11 +56,7 @@ type peer struct {
 
 func (h *testServer) dial() *peer {
 	h.t.Helper()
-	c, err := net.Dial("tcp", h.port.Addr().String())
-	if err != nil {
-		h.t.Fatal(err)
-	}
-	h.t.Cleanup(func() { c.Close() })
+	c := solo.Dial(h.t, h.address)
 	return &peer{t: h.t, Conn: c, r: frame.NewReader(c)}
 }
 
@@ -164,7 +124,7 @@ func (c *peer) want(command string) *frame.Frame {
 
 var (
 	idPattern = regexp.MustCompile(`ID:test-([0-9a-z]{11,}-)?\d+`)
-	port      = regexp.MustCompile(`127.0.0.1:\d+`)
+	port      = regexp.MustCompile(solo.Host + `:\d+`)
 	clock     = regexp.MustCompile(`timestamp="\d+"`)
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 )
 
 // TestScenarios runs the scripts in testdata/scenarios against a broker. The commands are:
@@ -23,33 +24,35 @@ import (
 //	login USER=PASSCODE         require these credentials from now on
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
-		users := map[string]string{}
-		h := newTestServer(t, broker.Limits{}, func(o *Options) {
-			o.Login = func(login, passcode, _ string) (string, error) {
-				if len(users) > 0 && users[login] != passcode {
-					return "", errors.New("wrong passcode")
+		solo.Test(t, func(t *testing.T) {
+			users := map[string]string{}
+			h := newTestServer(t, broker.Limits{}, func(o *Options) {
+				o.Login = func(login, passcode, _ string) (string, error) {
+					if len(users) > 0 && users[login] != passcode {
+						return "", errors.New("wrong passcode")
+					}
+					return login, nil
 				}
-				return login, nil
-			}
-		})
-		clients := map[string]*peer{}
-		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			name := d.CmdArgs[0].Key
-			if d.Cmd == "log" {
-				h.log.Hold(name == "hold", name == "lose")
-				return ""
-			}
-			if d.Cmd == "login" {
-				users[name] = d.CmdArgs[0].Vals[0]
-				return ""
-			}
-			c := clients[name]
-			if c == nil {
-				c = h.dial()
-				clients[name] = c
-			}
-			c.t = t
-			return play(c, d)
+			})
+			clients := map[string]*peer{}
+			datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+				name := d.CmdArgs[0].Key
+				if d.Cmd == "log" {
+					h.log.Hold(name == "hold", name == "lose")
+					return ""
+				}
+				if d.Cmd == "login" {
+					users[name] = d.CmdArgs[0].Vals[0]
+					return ""
+				}
+				c := clients[name]
+				if c == nil {
+					c = h.dial()
+					clients[name] = c
+				}
+				c.t = t
+				return play(c, d)
+			})
 		})
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"runtime"
 	"strings"
 	"sync/atomic"
@@ -14,50 +13,53 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/stomp/frame"
 )
 
 // [M8] Without the lease, the server sends heart-beats but no messages and no receipts.
 func TestNothingLeavesWithoutTheLease(t *testing.T) {
-	var leased atomic.Bool
-	leased.Store(true)
-	h := newTestServer(t, broker.Limits{}, func(o *Options) { o.Leased = leased.Load })
-	c := h.login("heart-beat:0,100")
-	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
-	c.want(frame.Receipt)
-	leased.Store(false)
-	c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:r\n\nx^@")
-	beats := 0
-	buf := make([]byte, 1)
-	for beats < 3 {
-		c.SetReadDeadline(time.Now().Add(2 * time.Minute))
-		if _, err := c.Read(buf); err != nil {
-			t.Fatal(err)
+	solo.Test(t, func(t *testing.T) {
+		var leased atomic.Bool
+		leased.Store(true)
+		h := newTestServer(t, broker.Limits{}, func(o *Options) { o.Leased = leased.Load })
+		c := h.login("heart-beat:0,100")
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\nreceipt:s\n\n^@")
+		c.want(frame.Receipt)
+		leased.Store(false)
+		c.send("SEND\ndestination:/queue/q\npersistent:true\nreceipt:r\n\nx^@")
+		beats := 0
+		buf := make([]byte, 1)
+		for beats < 3 {
+			c.SetReadDeadline(time.Now().Add(2 * time.Minute))
+			if _, err := c.Read(buf); err != nil {
+				t.Fatal(err)
+			}
+			if buf[0] != '\n' {
+				t.Fatalf("%q was written without the lease", buf)
+			}
+			beats++
 		}
-		if buf[0] != '\n' {
-			t.Fatalf("%q was written without the lease", buf)
+		leased.Store(true)
+		got := []string{}
+		for range 2 {
+			f, err := c.read()
+			if err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, f.Command)
 		}
-		beats++
-	}
-	leased.Store(true)
-	got := []string{}
-	for range 2 {
-		f, err := c.read()
-		if err != nil {
-			t.Fatal(err)
+		if s := strings.Join(got, " "); s != "RECEIPT MESSAGE" && s != "MESSAGE RECEIPT" {
+			t.Errorf("after the lease is back: %s", s)
 		}
-		got = append(got, f.Command)
-	}
-	if s := strings.Join(got, " "); s != "RECEIPT MESSAGE" && s != "MESSAGE RECEIPT" {
-		t.Errorf("after the lease is back: %s", s)
-	}
+	})
 }
 
 // A client that misses its heart-beats is disconnected. Any byte counts as a heart-beat [STOMP 1.2
 // Heart-beating].
 func TestHeartBeats(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, s := newUnlistenedServer(t, broker.Limits{}, nil).serve()
+	solo.Test(t, func(t *testing.T) {
+		c, s := newTestServer(t, broker.Limits{}, nil).serve()
 		c.send("CONNECT\naccept-version:1.2\nheart-beat:100,0\n\n^@")
 		c.want(frame.Connected)
 		for range 5 { // each heart-beat is in time, but the total exceeds the timeout
@@ -77,195 +79,211 @@ func TestHeartBeats(t *testing.T) {
 // [S4] A connection whose SEND is blocked still acknowledges, and its other
 // frames are handled in order afterwards.
 func TestAcksOvertakeABlockedSend(t *testing.T) {
-	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
-	c := h.login()
-	c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client-individual\nactivemq.prefetchSize:1\n\n^@")
-	for i := range 2 {
-		c.send(fmt.Sprintf("SEND\ndestination:/queue/a\n\n%d^@", i))
-	}
-	c.want(frame.Message)
-	h.log.Hold(true, false) // persistent messages stay in flight
-	body := strings.Repeat("x", 3000)
-	c.send("SEND\ndestination:/queue/b\npersistent:true\nreceipt:1\n\n" + body + "^@" +
-		"SEND\ndestination:/queue/b\npersistent:true\nreceipt:2\n\n" + body + "^@" +
-		"BEGIN\ntransaction:t\nreceipt:3\n\n^@ACK\nid:${ack1}\n\n^@")
-	if f := c.want(frame.Message); string(f.Body) != "1" {
-		t.Fatalf("%s", print(f)) // the ACK freed the prefetch for this message
-	}
-	c.send("SEND\ndestination:/queue/a\ntransaction:t\n\nlast^@COMMIT\ntransaction:t\nreceipt:4\n\n^@")
-	h.log.Hold(false, false)
-	for i := 1; i <= 4; i++ {
-		if f := c.want(frame.Receipt); f.Value("receipt-id") != fmt.Sprint(i) {
-			t.Fatalf("receipt %d: %s", i, print(f))
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		c := h.login()
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client-individual\nactivemq.prefetchSize:1\n\n^@")
+		for i := range 2 {
+			c.send(fmt.Sprintf("SEND\ndestination:/queue/a\n\n%d^@", i))
 		}
-	}
-	c.send("ACK\nid:${ack2}\n\n^@")
-	if f := c.want(frame.Message); string(f.Body) != "last" {
-		t.Fatalf("%s", print(f))
-	}
+		c.want(frame.Message)
+		h.log.Hold(true, false) // persistent messages stay in flight
+		body := strings.Repeat("x", 3000)
+		c.send("SEND\ndestination:/queue/b\npersistent:true\nreceipt:1\n\n" + body + "^@" +
+			"SEND\ndestination:/queue/b\npersistent:true\nreceipt:2\n\n" + body + "^@" +
+			"BEGIN\ntransaction:t\nreceipt:3\n\n^@ACK\nid:${ack1}\n\n^@")
+		if f := c.want(frame.Message); string(f.Body) != "1" {
+			t.Fatalf("%s", print(f)) // the ACK freed the prefetch for this message
+		}
+		c.send("SEND\ndestination:/queue/a\ntransaction:t\n\nlast^@COMMIT\ntransaction:t\nreceipt:4\n\n^@")
+		h.log.Hold(false, false)
+		for i := 1; i <= 4; i++ {
+			if f := c.want(frame.Receipt); f.Value("receipt-id") != fmt.Sprint(i) {
+				t.Fatalf("receipt %d: %s", i, print(f))
+			}
+		}
+		c.send("ACK\nid:${ack2}\n\n^@")
+		if f := c.want(frame.Message); string(f.Body) != "last" {
+			t.Fatalf("%s", print(f))
+		}
+	})
 }
 
 // Refused ACKs overtake a blocked SEND, so they may run concurrently with the BEGIN and ABORT
 // frames that are queued after the SEND.
 func TestRefusedAcksBesideTransactions(t *testing.T) {
-	const many = 1000
-	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
-	c := h.login()
-	h.log.Hold(true, false) // persistent messages stay in flight
-	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) +
-		strings.Repeat("BEGIN\ntransaction:t\n\n^@ABORT\ntransaction:t\n\n^@", many) + "ACK\nid:none\n\n^@")
-	c.want(frame.Error) // all earlier frames have been read
-	h.log.Hold(false, false)
-	c.send(strings.Repeat("ACK\nid:none\n\n^@", many) + "SEND\ndestination:/queue/b\nreceipt:last\n\n^@")
-	for range many {
-		c.want(frame.Error)
-	}
-	c.want(frame.Receipt)
+	solo.Test(t, func(t *testing.T) {
+		const many = 1000
+		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		c := h.login()
+		h.log.Hold(true, false) // persistent messages stay in flight
+		c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 2) +
+			strings.Repeat("BEGIN\ntransaction:t\n\n^@ABORT\ntransaction:t\n\n^@", many) + "ACK\nid:none\n\n^@")
+		c.want(frame.Error) // all earlier frames have been read
+		h.log.Hold(false, false)
+		c.send(strings.Repeat("ACK\nid:none\n\n^@", many) + "SEND\ndestination:/queue/b\nreceipt:last\n\n^@")
+		for range many {
+			c.want(frame.Error)
+		}
+		c.want(frame.Receipt)
+	})
 }
 
 // [S4] If a client disconnects while its SEND is blocked, its unacknowledged messages are
 // redelivered immediately, because other consumers may need them to free space. The blocked
 // messages are enqueued afterwards.
 func TestDisconnectDuringBlockedSend(t *testing.T) {
-	h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
-	c := h.login()
-	c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SEND\ndestination:/queue/a\n\nx^@")
-	c.want(frame.Message)
-	h.log.Hold(true, false) // persistent messages stay in flight
-	body := strings.Repeat("x", 3000)
-	c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+body+"^@", 3))
-	c.Close()
-	other := h.login()
-	other.send("SUBSCRIBE\nid:s\ndestination:/queue/a\n\n^@")
-	if f := other.want(frame.Message); string(f.Body) != "x" {
-		t.Errorf("%s", print(f))
-	}
-	h.log.Hold(false, false)
-	other.send("SUBSCRIBE\nid:b\ndestination:/queue/b\n\n^@")
-	for range 3 {
-		if f := other.want(frame.Message); string(f.Body) != body {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		c := h.login()
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SEND\ndestination:/queue/a\n\nx^@")
+		c.want(frame.Message)
+		h.log.Hold(true, false) // persistent messages stay in flight
+		body := strings.Repeat("x", 3000)
+		c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+body+"^@", 3))
+		c.Close()
+		other := h.login()
+		other.send("SUBSCRIBE\nid:s\ndestination:/queue/a\n\n^@")
+		if f := other.want(frame.Message); string(f.Body) != "x" {
 			t.Errorf("%s", print(f))
 		}
-	}
+		h.log.Hold(false, false)
+		other.send("SUBSCRIBE\nid:b\ndestination:/queue/b\n\n^@")
+		for range 3 {
+			if f := other.want(frame.Message); string(f.Body) != body {
+				t.Errorf("%s", print(f))
+			}
+		}
+	})
 }
 
 // A client that never reads does not delay other clients, and its connection ends cleanly.
 func TestSlowReaderBlocksOnlyItself(t *testing.T) {
-	h := newTestServer(t, broker.Limits{}, nil)
-	slow, good := h.login(), h.login()
-	slow.send("SUBSCRIBE\nid:s\ndestination:/topic/t\n\n^@")
-	good.send("SUBSCRIBE\nid:s\ndestination:/topic/t\nreceipt:s\n\n^@")
-	good.want(frame.Receipt)
-	body := bytes.Repeat([]byte("x"), 64<<10)
-	wire := (&frame.Frame{Command: frame.Send, Body: body, Headers: []frame.Header{{Name: "destination", Value: "/topic/t"}}}).Append(nil, frame.V12)
-	for range 200 { // more than the socket buffers hold
-		good.send(string(wire))
-		if f := good.want(frame.Message); len(f.Body) != len(body) {
-			t.Fatalf("a body of %d bytes", len(f.Body))
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		slow, good := h.login(), h.login()
+		slow.send("SUBSCRIBE\nid:s\ndestination:/topic/t\n\n^@")
+		good.send("SUBSCRIBE\nid:s\ndestination:/topic/t\nreceipt:s\n\n^@")
+		good.want(frame.Receipt)
+		body := bytes.Repeat([]byte("x"), 64<<10)
+		wire := (&frame.Frame{Command: frame.Send, Body: body, Headers: []frame.Header{{Name: "destination", Value: "/topic/t"}}}).Append(nil, frame.V12)
+		for range 64 { // more than the network and the connection's buffers hold
+			good.send(string(wire))
+			if f := good.want(frame.Message); len(f.Body) != len(body) {
+				t.Fatalf("a body of %d bytes", len(f.Body))
+			}
 		}
-	}
-	slow.Close()
-	if err := <-h.ended; err == nil {
-		t.Log("the slow client's connection ended without an error")
-	}
+		slow.Close()
+		if synctest.Wait(); h.ended.Load() != 1 {
+			t.Errorf("%d connections have ended, want only the slow one", h.ended.Load())
+		}
+	})
 }
 
 // The broker sends an ERROR frame and closes the connection if a frame is unreadable, or if it
 // refuses a frame without which later frames must not take effect. The scenario files cover the
 // errors that keep the connection open.
 func TestRefusedFrames(t *testing.T) {
-	h := newTestServer(t, broker.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
-	for in, want := range map[string]string{
-		"SEND\ndestination:/queue/q\nreceipt:r\n\n" + strings.Repeat("x", 200) + "^@": "Resource limit reached.",
-		"SEND\ndestination:/queue/q\ncontent-length:2147483648\n\n":                   "Malformed frame.",
-		"SEND\ndestination:/queue/q\n\n" + strings.Repeat("x", 5000):                  "Malformed frame.",
-		"FLY\n\n^@": "Unknown STOMP action: FLY",
-	} {
-		c := h.login()
-		c.send(in)
-		f, err := c.read()
-		if err != nil {
-			t.Errorf("%.60q: %v", in, err)
-			continue
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{MessageSize: 100}, func(o *Options) { o.MaxBody = 1000 })
+		for in, want := range map[string]string{
+			"SEND\ndestination:/queue/q\nreceipt:r\n\n" + strings.Repeat("x", 200) + "^@": "Resource limit reached.",
+			"SEND\ndestination:/queue/q\ncontent-length:2147483648\n\n":                   "Malformed frame.",
+			"SEND\ndestination:/queue/q\n\n" + strings.Repeat("x", 5000):                  "Malformed frame.",
+			"FLY\n\n^@": "Unknown STOMP action: FLY",
+		} {
+			c := h.login()
+			c.send(in)
+			f, err := c.read()
+			if err != nil {
+				t.Errorf("%.60q: %v", in, err)
+				continue
+			}
+			if f.Command != frame.Error || f.Value("message") != want {
+				t.Errorf("%.60q: %s", in, print(f))
+			}
+			if f, err := c.read(); err != io.EOF {
+				t.Errorf("%.60q: afterwards %v, %v", in, f, err)
+			}
 		}
-		if f.Command != frame.Error || f.Value("message") != want {
-			t.Errorf("%.60q: %s", in, print(f))
-		}
-		if f, err := c.read(); err != io.EOF {
-			t.Errorf("%.60q: afterwards %v, %v", in, f, err)
-		}
-	}
+	})
 }
 
 // A message that is resent with the same sequence number is confirmed but not stored again [M16].
 func TestSentTwiceIsKeptOnce(t *testing.T) {
-	h := newTestServer(t, broker.Limits{}, nil)
-	c := h.login()
-	for i := range 3 {
-		c.send(fmt.Sprintf("SEND\ndestination:/queue/q\npersistent:true\nreceipt:%d\nquorate-producer:p\nquorate-sequence:%d\n\n%d^@", i, i/2+1, i))
-		c.want(frame.Receipt)
-	}
-	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@")
-	for _, want := range []string{"0", "2"} {
-		if f := c.want(frame.Message); string(f.Body) != want || f.Value("quorate-producer") != "" {
-			t.Errorf("%s, want %s", print(f), want)
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		c := h.login()
+		for i := range 3 {
+			c.send(fmt.Sprintf("SEND\ndestination:/queue/q\npersistent:true\nreceipt:%d\nquorate-producer:p\nquorate-sequence:%d\n\n%d^@", i, i/2+1, i))
+			c.want(frame.Receipt)
 		}
-	}
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@")
+		for _, want := range []string{"0", "2"} {
+			if f := c.want(frame.Message); string(f.Body) != want || f.Value("quorate-producer") != "" {
+				t.Errorf("%s, want %s", print(f), want)
+			}
+		}
+	})
 }
 
 // A client without sequence numbers can use the duplicate-id header instead.
 func TestSentTwiceUnderOneID(t *testing.T) {
-	h := newTestServer(t, broker.Limits{}, nil)
-	c := h.login()
-	for i, where := range []string{"/queue/q", "/queue/q", "/queue/other", "/queue/q"} {
-		id := "id"
-		if i == 3 {
-			id = "another"
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		c := h.login()
+		for i, where := range []string{"/queue/q", "/queue/q", "/queue/other", "/queue/q"} {
+			id := "id"
+			if i == 3 {
+				id = "another"
+			}
+			c.send(fmt.Sprintf("SEND\ndestination:%s\npersistent:true\nreceipt:%d\nduplicate-id:%s\n\n%d^@", where, i, id, i))
+			c.want(frame.Receipt)
 		}
-		c.send(fmt.Sprintf("SEND\ndestination:%s\npersistent:true\nreceipt:%d\nduplicate-id:%s\n\n%d^@", where, i, id, i))
-		c.want(frame.Receipt)
-	}
-	c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@SUBSCRIBE\nid:o\ndestination:/queue/other\n\n^@")
-	got := map[string]string{}
-	for range 3 {
-		f := c.want(frame.Message)
-		got[string(f.Body)] = f.Value("duplicate-id")
-	}
-	if want := map[string]string{"0": "id", "2": "id", "3": "another"}; !maps.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
-	c.send("SEND\ndestination:/queue/q\nduplicate-id:" + strings.Repeat("x", broker.MaxDuplicateID+1) + "\n\n^@")
-	c.want(frame.Error)
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/q\n\n^@SUBSCRIBE\nid:o\ndestination:/queue/other\n\n^@")
+		got := map[string]string{}
+		for range 3 {
+			f := c.want(frame.Message)
+			got[string(f.Body)] = f.Value("duplicate-id")
+		}
+		if want := map[string]string{"0": "id", "2": "id", "3": "another"}; !maps.Equal(got, want) {
+			t.Errorf("%v, want %v", got, want)
+		}
+		c.send("SEND\ndestination:/queue/q\nduplicate-id:" + strings.Repeat("x", broker.MaxDuplicateID+1) + "\n\n^@")
+		c.want(frame.Error)
+	})
 }
 
 // An idle connection must use so little memory that ten thousand of them are affordable.
 func TestIdleConnectionsAreSmall(t *testing.T) {
-	const n = 500
-	h := newTestServer(t, broker.Limits{}, nil)
-	conns := make([]*peer, n)
-	for i := range conns {
-		conns[i] = h.dial()
-	}
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
-	for _, c := range conns {
-		c.send("CONNECT\naccept-version:1.2\n\n^@")
-		if _, err := io.ReadFull(c, make([]byte, 60)); err != nil {
-			t.Fatal(err)
+	solo.Test(t, func(t *testing.T) {
+		const n = 500
+		h := newTestServer(t, broker.Limits{}, nil)
+		conns := make([]*peer, n)
+		for i := range conns {
+			conns[i] = h.dial()
 		}
-	}
-	runtime.GC()
-	runtime.GC()
-	runtime.ReadMemStats(&after)
-	each := (int64(after.HeapAlloc+after.StackInuse) - int64(before.HeapAlloc+before.StackInuse)) / n
-	t.Logf("%d bytes for an idle connection", each)
-	if each > 10<<10 {
-		t.Errorf("%d bytes for an idle connection", each)
-	}
-	if g := runtime.NumGoroutine(); g > n+100 {
-		t.Errorf("%d goroutines for %d connections", g, n)
-	}
+		var before, after runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&before)
+		for _, c := range conns {
+			c.send("CONNECT\naccept-version:1.2\n\n^@")
+			if _, err := io.ReadFull(c, make([]byte, 60)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		runtime.GC()
+		runtime.GC()
+		runtime.ReadMemStats(&after)
+		each := (int64(after.HeapAlloc+after.StackInuse) - int64(before.HeapAlloc+before.StackInuse)) / n
+		t.Logf("%d bytes for an idle connection", each)
+		if each > 10<<10 {
+			t.Errorf("%d bytes for an idle connection", each)
+		}
+		if g := runtime.NumGoroutine(); g > n+100 {
+			t.Errorf("%d goroutines for %d connections", g, n)
+		}
+	})
 }
 
 func BenchmarkSendAndReceive(b *testing.B) {
@@ -302,21 +320,20 @@ func FuzzConversation(f *testing.F) {
 	} {
 		f.Add([]byte(s))
 	}
-	h := newTestServer(f, broker.Limits{}, nil)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		clientEnd, serverEnd := net.Pipe()
-		done := make(chan error, 1)
-		go func() { done <- Serve(t.Context(), serverEnd, h.log.Clients(), h.opt) }()
-		go io.Copy(io.Discard, clientEnd)
-		clientEnd.Write([]byte("CONNECT\naccept-version:1.2\n\n\x00"))
-		clientEnd.SetWriteDeadline(time.Now().Add(time.Minute))
-		clientEnd.Write(b)
-		clientEnd.Close()
-		select {
-		case <-done:
-		case <-time.After(time.Minute):
-			stacks := make([]byte, 1<<20)
-			t.Fatalf("the session does not end:\n%s", stacks[:runtime.Stack(stacks, true)])
-		}
+		solo.Test(t, func(t *testing.T) {
+			h := newTestServer(t, broker.Limits{}, nil)
+			c := h.login()
+			go io.Copy(io.Discard, c)
+			c.Write(b)
+			c.Close()
+			deadline := time.Now().Add(time.Minute)
+			for synctest.Wait(); h.ended.Load() == 0; time.Sleep(time.Second) {
+				if time.Now().After(deadline) {
+					t.Fatal("the session does not end")
+				}
+			}
+			h.login()
+		})
 	})
 }

@@ -3,7 +3,6 @@ package solo
 import (
 	"context"
 	"net"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -11,10 +10,6 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/store"
 )
-
-// ThroughEdge is true if the protocol tests must connect through an edge, as the clients of a slave
-// do. The variable QUORATE_EDGE selects that.
-var ThroughEdge = os.Getenv("QUORATE_EDGE") != ""
 
 // An Edge is an edge that sees the node's log and attaches itself to the node's broker.
 type Edge struct {
@@ -32,7 +27,10 @@ type Edge struct {
 	unseen  []store.Observation // the log that a lagging edge has not seen
 }
 
-// Clients returns the broker that protocol handlers must use; see ThroughEdge.
+// ThroughEdge reports whether the clients connect through an edge; see Test.
+func (n *Node) ThroughEdge() bool { return n.clientEdge != nil }
+
+// Clients returns the broker that protocol handlers must use; see Test.
 func (n *Node) Clients() *broker.Broker {
 	if n.clientEdge != nil {
 		return n.clientEdge.Broker()

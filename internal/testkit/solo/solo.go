@@ -1,5 +1,6 @@
 // Package solo runs a broker with an in-memory store and a single-node log, for protocol tests. A
-// test can delay proposals or make them fail.
+// test can delay proposals or make them fail. [Test] runs a test in virtual time, both directly and
+// through an edge.
 package solo
 
 import (
@@ -12,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
@@ -23,7 +25,7 @@ type Node struct {
 
 	t          testing.TB
 	cfg        broker.Config
-	clientEdge *Edge // set with ThroughEdge
+	clientEdge *Edge // nil if the clients connect directly
 	ctx        context.Context
 	cancel     context.CancelFunc
 	serving    sync.WaitGroup
@@ -77,7 +79,7 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 	n.cfg, n.Broker = cfg, broker.New(cfg)
 	st.SetObserver(n.observe)
 	n.Reign()
-	if ThroughEdge {
+	if settingOf(t).throughEdge {
 		n.clientEdge = n.addEdge("edge", true)
 	}
 	t.Cleanup(func() {
@@ -182,10 +184,10 @@ func (n *Node) Handle(c net.Conn, handler func(context.Context, net.Conn)) {
 }
 
 // Serve listens on a local port and runs handler for each connection in a new goroutine. It returns
-// the address.
+// the address. Within Test, only Dial can reach the port.
 func (n *Node) Serve(handler func(context.Context, net.Conn)) string {
 	n.t.Helper()
-	port, err := net.Listen("tcp", "127.0.0.1:0")
+	port, err := listen(n.t)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -199,7 +201,7 @@ func (n *Node) Serve(handler func(context.Context, net.Conn)) string {
 			n.open.Lock()
 			n.open.conns = append(n.open.conns, c)
 			n.open.Unlock()
-			n.Handle(c, handler)
+			n.Handle(memnet.LikeTCP(c), handler)
 		}
 	})
 	return port.Addr().String()
