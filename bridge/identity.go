@@ -47,9 +47,16 @@ func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.t
 
 // identify sets the identifier that a message has at the target broker.
 func (f *flow) identify(m *wire.Message, d *demand) error {
+	if f.toActiveMQ() || !isQuorate(f.from) {
+		m.SetFormerIdentity("") // ActiveMQ would pass it on to copies of the message
+	}
 	if !f.toActiveMQ() {
 		if f.returns(m) {
-			m.MessageID = m.MessageID.Tagged("back " + strconv.Itoa(len(m.BrokerPath)))
+			route := "back " + strconv.Itoa(len(m.BrokerPath))
+			m.MessageID = m.MessageID.Tagged(route)
+			if former := m.FormerID(); former != nil {
+				m.SetFormerIdentity(former.Tagged(route).Identity())
+			}
 		}
 		return nil
 	}

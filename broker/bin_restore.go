@@ -124,7 +124,7 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 		if st.Index < b.r.cfg.Store.ReignIndex() {
 			failed = max(failed, 1) // an earlier master may have delivered the message
 		}
-		m, header := b.r.storedAsCopy(m, st.Header)
+		m, header := b.r.storedAsCopy(m, st.Header, b.to)
 		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, header)
 		on = append(on, restoredMessage{m, st.BodySize > 0, failed})
 		if st.BodySize <= store.PartSize {

@@ -96,7 +96,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 	}
 	if b.logs() {
 		if b.letter != nil {
-			b.header = b.letter.AppendHeader(nil)
+			b.letter, b.header = successor(b.letter, b.msg, b.box, b.to.boxes...)
 		}
 		if len(b.header) > store.MaxHeader {
 			b.letter = minimalDeadLetter(b.letter)

@@ -41,12 +41,30 @@ func (r *master) asCopy(m *message.Message) *message.Message {
 	return m.WithIdentity(message.CopyPrefix + r.identities.name + ":1:1:" + n)
 }
 
-// storedAsCopy is asCopy for a stored message, and also returns the new header. A message whose
-// header has no space for an identity stays as it is.
-func (r *master) storedAsCopy(m *message.Message, header []byte) (*message.Message, []byte) {
-	c := r.asCopy(m)
-	if h := c.AppendHeader(nil); len(h) <= store.MaxHeader {
+// storedAsCopy is asCopy for a stored message that returns to box, and also returns the new header.
+// A message whose header has no space for an identity stays as it is.
+func (r *master) storedAsCopy(m *message.Message, header []byte, box *mailbox) (*message.Message, []byte) {
+	if c, h := successor(r.asCopy(m), m, box, box); len(h) <= store.MaxHeader {
 		return c, h
 	}
 	return m, header
+}
+
+// successor returns c, which replaces old, with the header to store. A bridge may have forwarded old
+// without a logged acknowledgement. c therefore records the key of old, and the bridge's target
+// detects the duplicate if c returns to the same queue.
+//
+// The record is omitted wherever the target could drop a message that it needs.
+func successor(c, old *message.Message, from *mailbox, to ...*mailbox) (*message.Message, []byte) {
+	switch {
+	case len(to) != 1 || from.dest.Kind.IsTopic() || to[0].dest.Kind.IsTopic(): // several copies would have the same record
+	case old.Expiration != 0 && c.Expiration != old.Expiration: // the target's copy may have expired
+	case old.Identity == "" && isDeadLetter(old): // such dead letters may share one key
+	default:
+		next := c.Succeeding(old, from.dest)
+		if h := next.AppendHeader(nil); len(h) <= store.MaxHeader {
+			return next, h
+		}
+	}
+	return c, c.AppendHeader(nil)
 }

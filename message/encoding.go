@@ -1,6 +1,7 @@
 package message
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -76,7 +77,7 @@ func (m *Message) AppendHeader(b []byte) []byte {
 	b = append(b, headerVersion)
 	b = binary.AppendUvarint(b, present)
 	b = appendDestination(b, m.Destination)
-	b = appendString(b, m.Key())
+	b = appendString(b, cmp.Or(m.Identity, m.ID))
 	b = binary.AppendVarint(b, m.Timestamp)
 	b = append(b, byte(m.Format)<<4|byte(m.Encoding))
 	prio := m.Priority & 0x7f

@@ -126,6 +126,9 @@ const maxProducerName = 512
 // producerOf returns the identity that the broker uses to detect a resend of w.
 func (c *connection) producerOf(w *wire.Message) broker.Producer {
 	id, returned := w.MessageID, ""
+	if former := w.FormerID(); former != nil && c.bridge != "" && c.wireCache.quorateClient {
+		id = former
+	}
 	if n := c.returnCount(w); n > 0 { // not a resend: the message has left this broker and is returning
 		returned = fmt.Sprintf(" returned %d", n)
 	}

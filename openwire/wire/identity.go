@@ -101,3 +101,25 @@ func (x *Message) ShowIdentity() error {
 	x.MessageID = &id
 	return nil
 }
+
+// SetFormerIdentity records the identity under which a bridge may already have forwarded the message
+// to its destination. An empty string removes the record. Only Quorate brokers exchange the record.
+// It uses the field Cluster, which earlier releases ignore.
+func (x *Message) SetFormerIdentity(identity string) {
+	if x.Cluster = nil; identity != "" {
+		x.Cluster = []*BrokerID{{Value: identity}}
+	}
+}
+
+// FormerID returns the identity that SetFormerIdentity recorded. It returns nil if there is none, or
+// if the identity has no sequence number.
+func (x *Message) FormerID() *MessageID {
+	if len(x.Cluster) != 1 || x.Cluster[0] == nil {
+		return nil
+	}
+	producer, sequence, ok := ParseMessageID(x.Cluster[0].Value)
+	if !ok || sequence <= 0 {
+		return nil
+	}
+	return &MessageID{ProducerID: &producer, ProducerSequenceID: sequence}
+}

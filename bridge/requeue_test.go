@@ -1,0 +1,127 @@
+package bridge
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/message"
+)
+
+// changed fails the test unless an operator's command has processed a message.
+func (s *testBroker) changed(c broker.Change, err error) {
+	s.t.Helper()
+	if c.Done == 0 || err != nil {
+		s.t.Fatalf("the command returned %+v, %v", c, err)
+	}
+}
+
+// move moves all messages along a path of queues.
+func (s *testBroker) move(path ...string) {
+	s.t.Helper()
+	for i, to := range path[1:] {
+		s.changed(s.Broker.Move(s.ctx(), path[i], broker.Selection{}, queue(to)))
+	}
+}
+
+func (s *testBroker) restore() {
+	s.t.Helper()
+	s.changed(s.Broker.BringBack(s.ctx(), s.Broker.InBin()[0].ID))
+}
+
+// rejectAndRetry dead-letters the message in q and retries it.
+func (s *testBroker) rejectAndRetry() {
+	s.t.Helper()
+	sub := s.consume(s.client(), client.Spec{Destination: "/queue/q"})
+	d, err := sub.Receive(s.ctx())
+	if err == nil {
+		err = d.Nack(s.ctx())
+	}
+	if err == nil {
+		err = sub.Unsubscribe(s.ctx())
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.awaitConsumers("queue://q", 0)
+	s.await("the dead letter", func() bool {
+		n, _ := s.Broker.Retry(s.ctx(), "ActiveMQ.DLQ") // the queue may not exist yet
+		return n == 1
+	})
+}
+
+// The target has stored a message, and a failover of the source loses the acknowledgement. The
+// message then leaves its queue and returns. Only intended copies arrive at the target.
+func TestForwardedMessageIsEnqueuedAgain(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		operate func(*testBroker)
+		expires bool
+		copies  int
+	}{
+		"move":        {operate: func(s *testBroker) { s.move("q", "a", "q") }},
+		"move often":  {operate: func(s *testBroker) { s.move("q", "a", "q", "b", "c", "d", "e", "f", "g", "h", "q") }},
+		"failover":    {operate: func(s *testBroker) { s.move("q", "a"); s.Failover(); s.move("a", "q"); s.Failover() }},
+		"dead letter": {operate: (*testBroker).rejectAndRetry},
+		"remove": {operate: func(s *testBroker) {
+			s.changed(s.Broker.Remove(s.ctx(), "q", broker.Selection{}))
+			s.restore()
+		}},
+		"purge": {operate: func(s *testBroker) {
+			if err := s.Broker.Purge(s.ctx(), "q"); err != nil {
+				s.t.Fatal(err)
+			}
+			s.restore()
+		}},
+		"copy":                     {copies: 1, operate: func(s *testBroker) { s.move("q", "a"); s.copyAll("a", "q"); s.move("a", "q") }},
+		"move to two queues":       {copies: 2, operate: func(s *testBroker) { s.move("q", "a,b"); s.move("a", "q"); s.move("b", "q") }},
+		"retry without the expiry": {copies: 1, expires: true, operate: (*testBroker).rejectAndRetry},
+	} {
+		for _, direction := range []string{"forwarded", "fetched"} {
+			t.Run(name+"/"+direction, func(t *testing.T) {
+				source, target := startWith(t, broker.Config{Name: "source", Bin: broker.Bin{Keep: time.Hour, Bytes: 1 << 20}}, 0), start(t, "target")
+				near, far := source, target
+				if direction == "fetched" {
+					near, far = target, source
+				}
+				m := &message.Message{Destination: queue("q"), Persistent: true, Format: message.Text, Body: []byte("m")}
+				if c.expires {
+					m.Expiration = time.Now().Add(time.Hour).UnixMilli()
+				}
+				if _, err := source.Broker.Post(source.ctx(), m); err != nil {
+					t.Fatal(err)
+				}
+				sub := target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+				target.Hold(true, false)
+				near.connect(far, duplex)
+				near.await("the message in flight", func() bool { return near.network.Bridges()[0].UnderWay == 1 })
+				source.Hold(true, false)
+				target.Hold(false, false)
+				target.receive(sub, "m")
+				if err := sub.Unsubscribe(target.ctx()); err != nil {
+					t.Fatal(err)
+				}
+				target.awaitConsumers("queue://q", 0)
+				source.Failover()
+
+				c.operate(source)
+				source.post(queue("q"), "", "last")
+				sub = target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+				target.receive(sub, append(slices.Repeat([]string{"m"}, c.copies), "last")...)
+			})
+		}
+	}
+}
+
+// The copies of a fan-out share one key. Both arrive after an operator has merged them.
+func TestMergedFanOutIsForwarded(t *testing.T) {
+	t.Parallel()
+	near, far := start(t, "near"), start(t, "far")
+	near.post(queue("q,other"), "", "m")
+	near.move("q", "other", "q")
+	near.post(queue("q"), "", "last")
+	near.connect(far)
+	far.receive(far.consume(far.client(), client.Spec{Destination: "/queue/q"}), "m", "m", "last")
+}
