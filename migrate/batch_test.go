@@ -34,14 +34,8 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 		for _, body := range want {
 			from.send(text(info.Destination, body, properties...))
 		}
-		for wait := testContext(t); ; { // the broker may not have noticed yet that the subscriber has disconnected
-			plan := move(t, Options{From: from.Broker, To: to.Broker})
-			if len(plan.Left) == 0 {
-				break
-			}
-			if !strings.Contains(plan.Left[0].Why, errInUse.Error()) || wait.Err() != nil {
-				t.Fatalf("%s: not moved: %+v", kind, plan.Left)
-			}
+		if plan := move(t, Options{From: from.Broker, To: to.Broker}); len(plan.Left) > 0 {
+			t.Fatalf("%s: not moved: %+v", kind, plan.Left)
 		}
 		if kind != "schedule" {
 			if got := to.texts(to.client("app"), &info); !slices.Equal(got, want) {

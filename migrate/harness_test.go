@@ -77,6 +77,12 @@ func (s *testBroker) send(all ...*wire.Message) {
 	s.t.Helper()
 	conn := s.client("")
 	defer conn.disconnect()
+	s.sendOn(conn, all...)
+}
+
+// sendOn is like send, but uses an open connection.
+func (s *testBroker) sendOn(conn *connection, all ...*wire.Message) {
+	s.t.Helper()
 	for i, m := range all {
 		err := conn.Room()
 		if i < len(all)-1 && err == nil {

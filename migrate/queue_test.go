@@ -1,45 +1,30 @@
 package migrate
 
 import (
-	"context"
-	"sync"
+	"errors"
 	"testing"
 	"time"
-
-	"github.com/quorate/quorate/openwire/wire"
 )
 
 // A queue with continuous producers does not prevent other queues from moving.
 func TestBusyQueue(t *testing.T) {
+	t.Parallel()
 	from, to, o := startBrokers(t)
-	o.timeSlice = time.Millisecond
-	from.fill(queue("a.live"), 2000)
+	o.timeSlice = time.Nanosecond
+	from.fill(queue("a.live"), 10)
 	from.fill(queue("stock"), 10)
-	ctx, stop := context.WithCancel(testContext(t))
-	defer stop()
-	var work sync.WaitGroup
-	defer work.Wait()
-	for range 3 { // three producers are faster than the command's one consumer
-		producer := from.client("")
-		work.Go(func() {
-			for range 30_000 {
-				if ctx.Err() != nil || producer.Room() != nil || producer.Send(producer.assignID(text(queue("a.live"), "more")), nil) != nil {
-					return
-				}
-			}
-		})
-	}
-	work.Go(func() {
-		_, _ = Run(ctx, o) // ends when the test cancels ctx
-	})
-	r, err := to.client("").subscribe(ctx, &wire.ConsumerInfo{Destination: queue("stock"), PrefetchSize: 100})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range 10 {
-		if _, err := r.next(ctx); err != nil {
-			t.Fatal(err)
+	batches, moved := 0, 0
+	o.interrupt = func(step string) error {
+		if step != "committed" {
+			return nil
 		}
+		if batches, moved = batches+1, moved+len(to.drain("stock")); moved >= 10 || batches == 50 {
+			return errKilled
+		}
+		from.fill(queue("a.live"), 10) // the next batch does not find the queue empty
+		return nil
 	}
-	stop()
+	if _, err := Run(testContext(t), o); !errors.Is(err, errKilled) || moved != 10 {
+		t.Errorf("%d of the other queue's 10 messages have moved after %d batches: %v", moved, batches, err)
+	}
 }

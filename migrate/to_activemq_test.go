@@ -94,17 +94,17 @@ func TestRandomSubscriptionsTogether(t *testing.T) {
 			from.pending("c", name, topics[name])
 			for run := range 2 {
 				on := []string{"t.a", "t.b"}[random.IntN(2)]
+				var messages []*wire.Message
 				for n := range []int{1, 2, maxReadAhead + 20}[random.IntN(3)] {
 					body := fmt.Sprint(i, run, n)
-					if err := producer.Ask(testContext(t), producer.assignID(text(topic(on), body))); err != nil {
-						t.Fatal(err)
-					}
+					messages = append(messages, text(topic(on), body))
 					for name, pattern := range topics {
 						if pattern == on || pattern == "t.>" {
 							want[name] = append(want[name], body)
 						}
 					}
 				}
+				from.sendOn(producer, messages...)
 			}
 		}
 		if p := move(t, o); len(p.Left) > 0 {
