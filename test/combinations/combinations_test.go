@@ -2,6 +2,7 @@
 package combinations
 
 import (
+	_ "embed"
 	"errors"
 	"flag"
 	"math"
@@ -26,6 +27,9 @@ var (
 	shrinks  = flag.Int("shrink", 0, "how many failures to shrink")
 )
 
+//go:embed testdata/regressions.txt
+var regressions string
+
 func startRunner(t *testing.T) *combination.Runner {
 	t.Helper()
 	r := &combination.Runner{ActiveMQ: *activeMQ, ThroughSlave: proc.ThroughSlave}
@@ -49,14 +53,25 @@ func startRunner(t *testing.T) *combination.Runner {
 }
 
 func TestCombinations(t *testing.T) {
+	if *duration == 0 {
+		// Hundreds of short-lived nodes inherit these settings. Idle threads and garbage collection
+		// would otherwise take much of their processor time.
+		t.Setenv("GOMAXPROCS", "1")
+		t.Setenv("GOGC", "400")
+	}
 	runner := startRunner(t)
+	var runs sync.WaitGroup
+	defer runs.Wait()
 	if *scenario != "" {
-		var runs sync.WaitGroup
 		for text := range strings.SplitSeq(*scenario, "|") {
 			runs.Go(func() { runScenario(t, runner, text) })
 		}
-		runs.Wait()
 		return
+	}
+	for line := range strings.Lines(regressions) {
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			runs.Go(func() { runScenario(t, runner, line) })
+		}
 	}
 	generator := combination.NewGenerator(seed.Of(t))
 	search := &combination.Search{
@@ -83,7 +98,9 @@ func runScenario(t *testing.T, runner *combination.Runner, text string) {
 	}
 	f := combination.Failure{Scenario: s, Result: runner.Run(t.Context(), s, *patience), Like: -1}
 	if len(f.Result.Findings) == 0 {
-		t.Logf("no findings in %v\n| %s", s, strings.Join(f.Result.Trace, "\n| "))
+		if *scenario != "" {
+			t.Logf("no findings in %v\n| %s", s, strings.Join(f.Result.Trace, "\n| "))
+		}
 		return
 	}
 	if *shrinks > 0 {

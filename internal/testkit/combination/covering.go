@@ -25,25 +25,24 @@ func validPairs() (pairs []pair) {
 }
 
 // coveringArray returns rows that together contain every valid pair. Each row starts from an
-// uncovered pair, and each further feature gets the value that covers the most new pairs.
+// uncovered pair. Two features with many values need the most rows, so their pairs come first and
+// weigh more.
 func coveringArray(rng *rand.Rand) (rows []Settings) {
 	pairs := shuffled(rng, validPairs())
-	uncovered := map[pair]bool{}
+	uncovered := weights{}
 	for _, p := range pairs {
-		uncovered[p] = true
+		f, _ := featureNamed(p.feature1)
+		g, _ := featureNamed(p.feature2)
+		uncovered[p] = len(f.values) * len(g.values)
 	}
+	slices.SortStableFunc(pairs, func(a, b pair) int { return uncovered[b] - uncovered[a] })
 	for _, p := range pairs {
-		if !uncovered[p] {
+		if uncovered[p] == 0 {
 			continue
 		}
-		row := Settings{p.feature1: p.value1, p.feature2: p.value2}
-		fill(rng, row, func(f feature) []string {
-			values := shuffled(rng, f.values)
-			slices.SortStableFunc(values, func(a, b string) int {
-				return gain(uncovered, row, f.name, b) - gain(uncovered, row, f.name, a)
-			})
-			return values
-		})
+		row, order := Settings{p.feature1: p.value1, p.feature2: p.value2}, shuffled(rng, features)
+		slices.SortStableFunc(order, func(f, g feature) int { return len(g.values) - len(f.values) })
+		fill(row, order, func(f feature) []string { return uncovered.ranked(rng, row, f) })
 		for f, v := range row {
 			for g, w := range row {
 				delete(uncovered, pair{f, v, g, w})
@@ -54,13 +53,25 @@ func coveringArray(rng *rand.Rand) (rows []Settings) {
 	return rows
 }
 
-func gain(uncovered map[pair]bool, row Settings, name, value string) (n int) {
-	for g, w := range row {
-		if uncovered[pair{name, value, g, w}] || uncovered[pair{g, w, name, value}] {
-			n++
+// weights holds the weight of each uncovered pair.
+type weights map[pair]int
+
+// costly lists the values that need much processor time. They lose a tie.
+var costly = map[string][]string{"network": {"two-hops", "hub"}, "oldBroker": {"activemq"}, "payload": {"large"}}
+
+// ranked returns the values of a feature, ordered by the weight that they add to a row.
+func (u weights) ranked(rng *rand.Rand, row Settings, f feature) []string {
+	values, gain := shuffled(rng, f.values), map[string]int{}
+	for _, v := range values {
+		for g, w := range row {
+			gain[v] += u[pair{f.name, v, g, w}] + u[pair{g, w, f.name, v}]
 		}
 	}
-	return n
+	for _, v := range costly[f.name] {
+		gain[v]--
+	}
+	slices.SortStableFunc(values, func(a, b string) int { return gain[b] - gain[a] })
+	return values
 }
 
 // randomRow returns a valid row. The share of defaults varies between rows, because one feature can
@@ -71,7 +82,7 @@ func randomRow(rng *rand.Rand) Settings {
 	// force most rows to use OpenWire.
 	row := Settings{"consumer": pick(rng, "stomp", "openwire", "openwire", "openwire", "amqp", "mqtt")}
 	row["producer"] = pick(rng, "stomp", "stomp", "openwire", "openwire", "amqp", "amqp", "mqtt")
-	fill(rng, row, func(f feature) []string {
+	fill(row, shuffled(rng, features), func(f feature) []string {
 		values := shuffled(rng, f.values)
 		if rng.Float64() < defaults {
 			return append([]string{f.values[0]}, values...)
@@ -82,8 +93,8 @@ func randomRow(rng *rand.Rand) Settings {
 }
 
 // fill assigns to each absent feature the first candidate value that keeps the row valid.
-func fill(rng *rand.Rand, row Settings, candidates func(feature) []string) {
-	for _, f := range shuffled(rng, features) {
+func fill(row Settings, order []feature, candidates func(feature) []string) {
+	for _, f := range order {
 		if _, ok := row[f.name]; ok {
 			continue
 		}

@@ -202,7 +202,7 @@ func (d *drainer) until(done func() bool) error {
 		if d.lastDelivery.Sub(began) > 10*d.drainTimeout {
 			return errors.New("messages keep arriving and the drain does not finish")
 		}
-		wait := min(10*time.Millisecond+time.Since(d.lastDelivery)/8, 250*time.Millisecond)
+		wait := min(10*time.Millisecond+time.Since(d.lastDelivery)/2, 250*time.Millisecond)
 		if err := errors.Join(d.ctx.Err(), d.pollConsumers(wait), d.pollBrokers()); err != nil {
 			return err
 		}

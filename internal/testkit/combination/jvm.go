@@ -46,13 +46,14 @@ func startJVM(dir, program, script string, args ...string) (*jvm, error) {
 	}
 	sources, classes := filepath.Join(root, "test", "clients", "combinations"), filepath.Join(dir, program)
 	libraries := strings.TrimSpace(string(out))
-	compile := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-proc:none", "-cp", libraries, "-d", classes,
+	compile := exec.Command("javac", "-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-J-XX:CompileThresholdScaling=5", "-proc:none", "-cp", libraries, "-d", classes,
 		filepath.Join(sources, program+".java"), filepath.Join(sources, "Requests.java"))
 	if out, err := compile.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("compile %s: %w\n%s", program, err, out)
 	}
 	j := &jvm{exited: make(chan struct{})}
-	j.cmd = exec.Command("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-cp", classes+":"+libraries, program)
+	j.cmd = exec.Command("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx512m", "-Xmn32m",
+		"-XX:-UsePerfData", "-XX:CompileThresholdScaling=5", "-cp", classes+":"+libraries, program)
 	if os.Getenv("QUORATE_ECHO") != "" {
 		j.cmd.Stderr = os.Stderr
 	}
