@@ -43,7 +43,7 @@ func newNode(t *testing.T, release, binary string) *node { return newCluster(t, 
 // newCluster returns the first node of a new cluster.
 func newCluster(t *testing.T, release, binary string, size int) *node {
 	t.Helper()
-	setup := proc.Setup{Nodes: size, OpenWire: true, Elements: policies, Lab: binary == ""}
+	setup := proc.Setup{Nodes: size, OpenWire: true, Elements: policies, Lab: binary == "", LongTimeouts: binary == ""}
 	if has(release, version02) {
 		setup.AMQP, setup.MQTT = true, true
 	}
