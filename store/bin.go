@@ -86,6 +86,10 @@ func (q *queueRecord) describeBin() string {
 // restores messages from that queue, and DeleteQueue deletes it. wall is the time in milliseconds
 // since 1970.
 func (b *Batch) Bin(q QueueID, how How, user string, wall int64) {
+	if how != HowPurged && how != HowDeleted && how != HowRemoved {
+		b.invalid("unknown reason %d for the bin", how)
+		return
+	}
 	b.checkName(user)
 	w := zigzag(wall)
 	b.begin(opBin, uvarintLen(uint64(q))+1+stringLen(len(user))+uvarintLen(w))
