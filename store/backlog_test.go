@@ -3,67 +3,41 @@ package store
 import (
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
 // TestDrainFreesDiskSpace checks that most of a backlog's disk space is freed after the backlog has
 // been consumed.
 func TestDrainFreesDiskSpace(t *testing.T) {
 	t.Parallel()
-	deleted := make(chan struct{}, 1)
-	o := Options{tableDeleted: func() {
-		select {
-		case deleted <- struct{}{}:
-		default:
-		}
-	}}
-	s, q := benchStore(t, vfs.NewMem(), "store", o)
-	n, size := large(1500, 50_000), large(16<<10, 1024)
-	fill(t, s, q, n, size)
+	s, q := benchStore(t, memdisk.New(), "store", spaceOptions())
+	n, size := large(600, 50_000), large(16<<10, 1024)
+	fillRandom(t, s, n, size, q)
 	settle(t, s)
 	full := s.Usage().Disk
 	if got := drain(t, s, q, false); got != n {
 		t.Fatalf("%d messages of %d", got, n)
 	}
 	settle(t, s)
-	deadline := time.After(2 * time.Minute)
-	for s.Usage().Disk > full/4 {
-		select {
-		case <-deleted:
-		case <-deadline:
-			t.Fatalf("%d bytes of %d are left", s.Usage().Disk, full)
-		}
-	}
+	untilShrunk(t, s, full/4)
 }
 
 // TestDrainNeedsNoTraffic checks that the disk space of a drained backlog is freed even if nothing
 // else is written.
 func TestDrainNeedsNoTraffic(t *testing.T) {
 	t.Parallel()
-	deleted := make(chan struct{}, 1)
-	s, q := benchStore(t, vfs.NewMem(), "store", Options{tableDeleted: func() {
-		select {
-		case deleted <- struct{}{}:
-		default:
-		}
-	}})
-	n, size := large(2000, 80_000), large(16<<10, 1024)
-	fill(t, s, q, n, size)
+	s, q := benchStore(t, memdisk.New(), "store", spaceOptions())
+	n, size := large(300, 80_000), large(16<<10, 1024)
+	fillRandom(t, s, n, size, q)
 	settle(t, s)
 	if got := drain(t, s, q, false); got != n {
 		t.Fatalf("%d messages of %d", got, n)
 	}
-	deadline := time.After(2 * time.Minute)
-	for s.Usage().Disk > 20<<20 {
-		select {
-		case <-deleted:
-		case <-deadline:
-			t.Fatalf("%d bytes are still on disk after the drain", s.Usage().Disk)
-		}
-	}
+	untilShrunk(t, s, s.o.minGarbage*5/4)
 }
 
 // settle flushes the store's in-memory changes (the overlay) to the on-disk index.
@@ -138,13 +112,7 @@ func TestSlowIndex(t *testing.T) {
 		defer close(done)
 		fill(t, s, q, 500, 300)
 	}()
-	for s.Usage().Stalls == 0 { // the active memtable generation fills up while the index writer is blocked
-		select {
-		case <-done:
-			t.Fatal("Apply never stalled")
-		default:
-		}
-	}
+	until(t, "the active generation is full and Apply waits", func() bool { return s.Usage().Stalls > 0 })
 	if u := s.Usage(); u.Overlay < 20_000 {
 		t.Errorf("%+v", u)
 	}

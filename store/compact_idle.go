@@ -98,7 +98,7 @@ func (t *idleCompactor) step(ctx context.Context) (more bool) {
 	u.Used += u.Bin
 	u.Disk -= max(u.Retained-ix.retained.live.Load(), 0) // compactions do not free retained segments
 	busy := !t.quiet.Load() && u.Disk-u.Used < min(t.s.garbageLimit.Load(), busyGarbage+u.Used/4)
-	if busy || !hasGarbage(u.Disk, u.Used) {
+	if busy || !hasGarbage(u.Disk, u.Used, t.s.o.minGarbage) {
 		return false
 	}
 	more, err := ix.compactStep(ctx)
@@ -112,7 +112,7 @@ func (t *idleCompactor) poll(ctx context.Context) {
 	s := t.s
 	s.mu.RLock()
 	t.quiet.Store(s.mu.applied == t.seen)
-	idle := t.quiet.Load() && s.mu.active.freed >= minGarbage/4 && s.mu.closing == nil
+	idle := t.quiet.Load() && s.mu.active.freed >= s.o.minGarbage/4 && s.mu.closing == nil
 	t.seen = s.mu.applied
 	s.mu.RUnlock()
 	if idle && s.applying.TryLock() { // do not block on the lock: its holder may be waiting for this goroutine, the writer
@@ -146,7 +146,7 @@ func (t *idleCompactor) garbageLimit() int64 {
 }
 
 // hasGarbage reports whether the size of the files substantially exceeds the bytes in use.
-func hasGarbage(files, used int64) bool { return files > used+max(used/8, minGarbage) }
+func hasGarbage(files, used, tolerated int64) bool { return files > used+max(used/8, tolerated) }
 
 // compactStep compacts the table whose Pebble tombstones free the most space. It reports whether
 // there was such a table. The deletions of a cleanup are flushed first, because they free no space

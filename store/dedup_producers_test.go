@@ -18,10 +18,10 @@ import (
 func windowRecord(last, use uint64, seen map[uint64]bool) []byte {
 	var words [32]uint64
 	n := 0
-	for back := range min(last, 2048) {
-		if seen[last-back] {
+	for seq := range seen {
+		if back := last - seq; back < 2048 {
 			words[back/64] |= 1 << (back % 64)
-			n = int(back/64) + 1
+			n = max(n, int(back/64)+1)
 		}
 	}
 	b := binary.AppendUvarint(binary.AppendUvarint([]byte{1}, last), use)

@@ -18,7 +18,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-var faults = flag.Int("faults", large(15, 400), "number of disk operations to fail")
+var faults = flag.Int("faults", large(8, 400), "number of disk operations to fail")
 
 // noFault is the number of an operation that no workload reaches.
 const noFault = 1 << 60

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
 // removeFS calls the function in its field before just ahead of each file removal.
@@ -99,5 +101,46 @@ func crashAfterTables(t *testing.T, kept int) {
 	}
 	if bodies != n/2 || mark != 0 {
 		t.Errorf("%d bodies of %d messages, %d marks", bodies, n/2, mark)
+	}
+}
+
+// Bodies that exceed the size of a table continue in the next table.
+func TestBodiesSpanTables(t *testing.T) {
+	s, log, q := newRig(t, vfs.NewMem(), Options{Table: 1})
+	if _, err := s.atState(func(ix *index, _ metaRecord) error { ix.tableSize = 1; return nil }); err != nil {
+		t.Fatal(err)
+	}
+	fillQueues(log, []QueueID{q}, 3, []byte("body"))
+	settle(t, s)
+	if err := log.model.check(s); err != nil {
+		t.Error(err)
+	}
+}
+
+// A crash after the ingestion of an upload's new part must keep the earlier parts.
+func TestCrashAfterTablesOfUpload(t *testing.T) {
+	disk := memdisk.New()
+	var image *memdisk.FS
+	x := newRetainRig(t, removeFS{disk, func(name string) {
+		if strings.HasPrefix(name, tablePrefix) {
+			image = disk.Kill()
+		}
+	}})
+	x.limit.Store(0)
+	for n := range uint64(2) {
+		x.part(n)
+		x.expect(0)
+	}
+	if err := x.s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if image == nil {
+		t.Fatal("no table was ingested")
+	}
+	log := x.log.inherit()
+	log.minApplied = 0
+	x.s = log.open(t, image, "store", retainAll(x.limit))
+	if n := x.indexedBodies(); n != 2 {
+		t.Errorf("the index has %d parts, want 2", n)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -22,6 +23,37 @@ func large(everyTime, sometimes int) int {
 		return sometimes
 	}
 	return everyTime
+}
+
+// spaceScale divides the amounts of data and the limits in the tests that reclaim disk space.
+var spaceScale = large(8, 1)
+
+// spaceOptions returns the default limits, divided by spaceScale.
+func spaceOptions() Options {
+	o := Options{}.withDefaults()
+	for _, limit := range []*int64{&o.GenerationMemory, &o.GenerationLog, &o.GenerationFreed, &o.MemTable, &o.Table, &o.minGarbage} {
+		*limit /= int64(spaceScale)
+	}
+	o.RetainedLog = nil
+	return o
+}
+
+// until polls cond, and fails the test after two minutes.
+func until(t *testing.T, what string, cond func() bool) {
+	t.Helper()
+	poll := time.NewTicker(10 * time.Millisecond)
+	defer poll.Stop()
+	for deadline := time.Now().Add(2 * time.Minute); !cond(); <-poll.C {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+// untilShrunk waits until the files of the store have at most limit bytes.
+func untilShrunk(t *testing.T, s *Store, limit int64) {
+	t.Helper()
+	until(t, fmt.Sprintf("the files shrink from %d to %d bytes", s.Usage().Disk, limit), func() bool { return s.Usage().Disk <= limit })
 }
 
 // memLog is an in-memory log that commits immediately. An entry is a 16-byte header followed by one

@@ -137,7 +137,7 @@ func indexOptions(fs vfs.FS, o Options, l *pebbleLogger) *pebble.Options {
 		LBaseMaxBytes:               64 << 20,
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
 		Logger:                      l,
-		EventListener:               l.events(o.tableDeleted),
+		EventListener:               l.events(),
 	}
 	if o.noWriteStall {
 		po.MemTableStopWritesThreshold, po.L0StopWritesThreshold = math.MaxInt16, math.MaxInt16
@@ -308,8 +308,8 @@ func (l *pebbleLogger) abort(err error) {
 	l.abortOnce.Do(func() { close(l.aborted) })
 }
 
-func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
-	ev := &pebble.EventListener{
+func (l *pebbleLogger) events() *pebble.EventListener {
+	return &pebble.EventListener{
 		// Pebble retries a failed flush in a tight loop. This callback cannot stop the loop by
 		// blocking, because Pebble holds a lock here and existing data must stay readable. Instead,
 		// indexFS blocks the flush when the flush next creates a file.
@@ -331,10 +331,6 @@ func (l *pebbleLogger) events(tableDeleted func()) *pebble.EventListener {
 		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { l.log.Debug("index: write stall began: " + i.String()) },
 		WriteStallEnd:   func() { l.log.Debug("index: write stall ended") },
 	}
-	if tableDeleted != nil {
-		ev.TableDeleted = func(pebble.TableDeleteInfo) { tableDeleted() }
-	}
-	return ev
 }
 
 // isNoSpace reports whether err indicates a full disk or an exceeded quota.

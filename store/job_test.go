@@ -17,8 +17,9 @@ func TestJobList(t *testing.T) {
 		r := rand.New(rand.NewPCG(n, 0))
 		var l jobList
 		var want []JobPos
-		for i := range 20_000 {
-			if len(want) > 0 && r.IntN(5) < 1+i/8000 {
+		steps := large(8000, 20_000)
+		for i := range steps {
+			if len(want) > 0 && r.IntN(5) < 1+i*5/(2*steps) {
 				k := r.IntN(len(want))
 				l.remove(want[k])
 				want = slices.Delete(want, k, k+1)

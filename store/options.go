@@ -54,9 +54,9 @@ type Options struct {
 	// afterward. If Fatal is nil, the error is only logged.
 	Fatal func(error)
 
-	tableDeleted  func() // test hook, called when a table file is deleted
-	noWriteStall  bool   // the caller limits unflushed data itself; see Spill.throttle
-	reserveAlways bool   // memtable flushes also respect the reserved space
+	minGarbage    int64 // default minGarbage; tests lower it
+	noWriteStall  bool  // the caller limits unflushed data itself; see Spill.throttle
+	reserveAlways bool  // memtable flushes also respect the reserved space
 }
 
 // maxUnwritten returns the bytes of pending bodies at which a generation closes. By default that is
@@ -81,6 +81,7 @@ func (o Options) withDefaults() Options {
 	}
 	def(&o.Cache, 16<<20)
 	def(&o.MemTable, 16<<20)
+	def(&o.minGarbage, minGarbage)
 	def(&o.Table, 1<<20)
 	def(&o.MaxBody, 100<<20)
 	def(&o.MaxTransaction, 256<<20)

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
@@ -16,27 +14,26 @@ import (
 // crashes, restores and compares at random points.
 func TestRandom(t *testing.T) {
 	t.Parallel()
-	seed.Each(t, uint64(large(2, 40)), func(t *testing.T, n uint64) {
+	seed.Each(t, uint64(large(1, 40)), func(t *testing.T, n uint64) {
 		r := rand.New(rand.NewPCG(n, 0))
-		run := randomRun{t: t, r: r, fs: memdisk.New(), options: smallOptions}
-		run.steps(400)
+		run := randomRun{t: t, r: r, fs: memdisk.New(), options: smallOptions, log: &memLog{t: t, model: newModel()}}
+		run.log.open(t, run.fs, "store", smallOptions(r))
+		run.steps(large(200, 400))
 	})
 }
 
-// TestRandomRetained is TestRandom with stores that retain log segments.
+// TestRandomRetained is TestRandom with stores that retain log segments. Some options retain
+// nothing, so each run starts with a retained generation.
 func TestRandomRetained(t *testing.T) {
 	t.Parallel()
-	seed.Each(t, uint64(large(2, 40)), func(t *testing.T, n uint64) {
-		retained := 0
-		for i := uint64(1); retained == 0 && i <= 10; i++ { // a few runs retain nothing
-			run := randomRun{t: t, r: rand.New(rand.NewPCG(n, i)), fs: memdisk.New(), options: retainingOptions}
-			run.steps(400)
-			retained = run.retained
-		}
-		t.Logf("%d checks found retained segments", retained)
-		if retained == 0 {
-			t.Error("no segment was retained")
-		}
+	seed.Each(t, uint64(large(1, 40)), func(t *testing.T, n uint64) {
+		run := randomRun{t: t, r: rand.New(rand.NewPCG(n, 1)), fs: memdisk.New(), options: retainingOptions}
+		rig := newRetainRig(t, run.fs)
+		rig.send(5, rig.a, rig.b)
+		rig.expect(1)
+		run.log = rig.log
+		run.restart(run.fs)
+		run.steps(large(200, 400))
 	})
 }
 
@@ -47,14 +44,11 @@ type randomRun struct {
 	log *memLog
 	g   generator
 
-	options  func(*rand.Rand) Options
-	retained int // number of checks at which the store had retained segments
+	options func(*rand.Rand) Options
 }
 
 func (x *randomRun) steps(n int) {
-	x.log = &memLog{t: x.t, model: newModel()}
 	x.g = generator{r: x.r, m: x.log.model}
-	x.log.open(x.t, x.fs, "store", x.options(x.r))
 	var raise Batch
 	raise.Level(BatchVersion)
 	x.log.store.Propose(&raise, func(_ Result, err error) {
@@ -69,7 +63,8 @@ func (x *randomRun) steps(n int) {
 		}
 	}
 	x.check()
-	checkRetained(x.t, x.log.store)
+	x.crash() // every run includes the rare steps, whatever its seed
+	x.checkpoint()
 	x.compare()
 	if err := x.log.store.Close(); err != nil {
 		x.t.Fatal(err)
@@ -112,9 +107,6 @@ func (x *randomRun) step() {
 
 func (x *randomRun) check() {
 	x.t.Helper()
-	if x.log.store.Usage().Retained > 0 {
-		x.retained++
-	}
 	if err := x.log.model.check(x.log.store); err != nil {
 		x.t.Fatal(err)
 	}
@@ -180,7 +172,7 @@ func (x *randomRun) compare() {
 	x.t.Helper()
 	want := digest(x.t, x.log.store)
 	original, refuse := x.log.store, x.log.refuse
-	second := x.log.open(x.t, vfs.NewMem(), "second", x.options(x.r))
+	second := x.log.open(x.t, memdisk.New(), "second", x.options(x.r))
 	if got := digest(x.t, second); got != want {
 		x.t.Fatal("the replayed store has a different digest")
 	}

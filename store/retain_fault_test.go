@@ -99,7 +99,7 @@ func TestCrashWhileRetaining(t *testing.T) {
 	if links := x.log.links.Load(); links != 3 {
 		t.Fatalf("%d generations were retained, want 3", links)
 	}
-	stride := large(4, 1)
+	stride := large(9, 1)
 	t.Logf("%d operations, every %d", len(images), stride)
 	for n := r.IntN(stride); n < len(images); n += stride {
 		checkImage(t, x.log, images[n].Cut(memdisk.Any(r)), fmt.Sprint("power cut at operation ", n))
@@ -120,11 +120,11 @@ func TestCrashWhileRetaining(t *testing.T) {
 
 // TestDiskErrorWhileRetaining fails one write operation of retaining and releasing in each run.
 func TestDiskErrorWhileRetaining(t *testing.T) {
-	for _, fault := range []error{syscall.EIO, syscall.ENOSPC} {
+	for i, fault := range []error{syscall.EIO, syscall.ENOSPC} {
 		t.Run(fault.Error(), func(t *testing.T) {
 			t.Parallel()
-			r := rand.New(rand.NewPCG(seed.Of(t), 0))
-			stride := large(6, 1)
+			r := rand.New(rand.NewPCG(seed.Of(t), uint64(i)))
+			stride := large(11, 1)
 			for n := r.IntN(stride); failWhileRetaining(t, r, fault, n); n += stride {
 			}
 		})

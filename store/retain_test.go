@@ -233,13 +233,7 @@ func TestReleaseAfterBurst(t *testing.T) {
 	o := retainAll(x.limit)
 	o.RetainTime = time.Millisecond
 	x.s = x.log.open(t, disk, "store", o)
-	poll := time.NewTicker(time.Millisecond)
-	defer poll.Stop()
-	for deadline := time.Now().Add(time.Minute); x.s.Usage().Retained > 0; <-poll.C {
-		if time.Now().After(deadline) {
-			t.Fatal("the segments were not released")
-		}
-	}
+	until(t, "the segments are released", func() bool { return x.s.Usage().Retained == 0 })
 	x.expect(0)
 }
 

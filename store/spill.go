@@ -26,8 +26,8 @@ type SpillOptions struct {
 
 	OpenTables int // as in Options
 
+	reclaimBytes int64  // default spillReclaimBytes; tests lower it
 	compacted    func() // test hook, called when reclaim has finished
-	tableDeleted func() // test hook, called when a table file is deleted
 	throttled    func() // test hook, called while Append waits for a flush or compaction
 }
 
@@ -141,7 +141,7 @@ func (s *Spill) useLocked() (*index, error) {
 		return nil, ErrClosed
 	}
 	if s.mu.ix == nil {
-		o := Options{FS: s.o.FS, Logger: s.o.Logger, Cache: 1 << 20, MemTable: spillMemTable, OpenTables: s.o.OpenTables, tableDeleted: s.o.tableDeleted, noWriteStall: true, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
+		o := Options{FS: s.o.FS, Logger: s.o.Logger, Cache: 1 << 20, MemTable: spillMemTable, OpenTables: s.o.OpenTables, noWriteStall: true, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
 		dir := s.o.FS.PathJoin(s.dir, strconv.FormatUint(s.mu.opened, 10))
 		if err := errors.Join(s.o.FS.RemoveAll(dir), s.o.FS.MkdirAll(dir, 0o750)); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 )
@@ -8,13 +9,15 @@ import (
 // spillReclaimBytes is the number of removed bytes after which disk space is reclaimed explicitly.
 // Pebble frees space only as a side effect of further writes, and there may be none after a backlog
 // has been drained.
-const spillReclaimBytes = 16 << 20
+const spillReclaimBytes = minGarbage
+
+func (s *Spill) reclaimBytes() int64 { return cmp.Or(s.o.reclaimBytes, spillReclaimBytes) }
 
 // freeLocked accounts for removed bytes and starts reclaim once they reach spillReclaimBytes.
 func (s *Spill) freeLocked(bytes int64) {
 	s.mu.bytes -= bytes
 	s.mu.freed += bytes
-	if s.mu.freed < spillReclaimBytes || s.mu.compacting || s.mu.closed || s.mu.ix == nil {
+	if s.mu.freed < s.reclaimBytes() || s.mu.compacting || s.mu.closed || s.mu.ix == nil {
 		return
 	}
 	s.mu.freed, s.mu.compacting = 0, true
@@ -42,6 +45,7 @@ func (s *Spill) reclaim() {
 	}
 	s.mu.Lock()
 	s.mu.compacting = false
+	s.freeLocked(0) // removals in the meantime may need another round
 	s.mu.Unlock()
 	if s.o.compacted != nil {
 		s.o.compacted()
@@ -74,7 +78,7 @@ func (s *Spill) compact(ix *index, live int64) error {
 	case <-s.ctx.Done():
 		return s.ctx.Err()
 	}
-	for more := true; more && err == nil && hasGarbage(ix.diskUsage(), live); {
+	for more := true; more && err == nil && hasGarbage(ix.diskUsage(), live, s.reclaimBytes()); {
 		more, err = ix.compactStep(s.ctx)
 	}
 	return err

@@ -69,13 +69,7 @@ func TestSpillOnAFullDisk(t *testing.T) {
 		t.Errorf("%d of %d messages can be read: %v", got, n, err)
 	}
 	disk.repair()
-	for deadline := time.Now().Add(2 * time.Minute); ; {
-		if err = s.Append(1, SpillPlace{Seq: 2}, nil, nil); err == nil {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+	until(t, "the spill accepts a message", func() bool { return s.Append(1, SpillPlace{Seq: 2}, nil, nil) == nil })
 	if got, err := s.count(2); got != n || err != nil {
 		t.Errorf("%d of %d messages are left: %v", got, n, err)
 	}

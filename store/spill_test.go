@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
@@ -176,21 +179,16 @@ func (x *spillRun) check(key uint64, list []SpillPlace) {
 // TestSpillDisk drains a spill partly and then completely, and checks that its files shrink.
 func TestSpillDisk(t *testing.T) {
 	t.Parallel()
-	fs := vfs.NewMem()
-	compacted, deleted := make(chan struct{}, 100), make(chan struct{}, 1)
-	s := openTestSpill(t, SpillOptions{FS: fs, compacted: func() { compacted <- struct{}{} }, tableDeleted: func() {
-		select {
-		case deleted <- struct{}{}:
-		default:
-		}
-	}})
+	fs := memdisk.New()
+	compacted := make(chan struct{}, 100)
+	s := openTestSpill(t, SpillOptions{FS: fs, reclaimBytes: int64(spillReclaimBytes / spaceScale), compacted: func() { compacted <- struct{}{} }})
 	r := rand.NewChaCha8([32]byte{1})
-	body := make([]byte, 64<<10)
-	const n = 1000 // 62 MiB
+	body := make([]byte, 64<<10/spaceScale)
+	if _, err := r.Read(body); err != nil {
+		t.Fatal(err)
+	}
+	const n = 1000
 	for i := range uint64(n) {
-		if _, err := r.Read(body); err != nil {
-			t.Fatal(err)
-		}
 		if err := s.Append(1, SpillPlace{Seq: i + 1}, nil, body); err != nil {
 			t.Fatal(err)
 		}
@@ -203,14 +201,7 @@ func TestSpillDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-compacted
-	deadline := time.After(2 * time.Minute)
-	for spillFiles(t, fs) > 32<<20 { // files are deleted after the compaction
-		select {
-		case <-deleted:
-		case <-deadline:
-			t.Fatalf("%d MiB of files for %d MiB of messages", spillFiles(t, fs)>>20, s.Usage()>>20)
-		}
-	}
+	until(t, "the compacted files are deleted", func() bool { return spillFiles(t, fs) <= int64(n*len(body)/2) })
 	for i := range uint64(n / 2) {
 		if err := s.Append(2, SpillPlace{Seq: i + 1}, nil, body); err != nil {
 			t.Fatal(err)
@@ -231,6 +222,35 @@ func TestSpillDisk(t *testing.T) {
 	}
 	if got, err := s.Load(2, SpillPlace{}, 1, 1); err != nil || len(got) != 1 {
 		t.Fatal(got, err)
+	}
+}
+
+// A spill that is drained while it reclaims space must reclaim again, because no removal may follow.
+func TestSpillDrainedDuringReclaim(t *testing.T) {
+	flushing, resume := make(chan struct{}), make(chan struct{})
+	pause := sync.OnceFunc(func() {
+		close(flushing)
+		<-resume
+	})
+	fs := memdisk.New().WithFaults(errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+			pause()
+		}
+		return nil
+	}))
+	s := openTestSpill(t, SpillOptions{FS: fs, reclaimBytes: 1000})
+	first, body := SpillPlace{Seq: 1}, make([]byte, 1000)
+	if err := errors.Join(s.Append(1, first, nil, body), s.Append(2, first, nil, body), s.Drop(1)); err != nil {
+		t.Fatal(err)
+	}
+	<-flushing
+	if err := s.Drop(2); err != nil {
+		t.Error(err)
+	}
+	close(resume)
+	s.background.Wait()
+	if got := spillFiles(t, fs); got != 0 {
+		t.Errorf("an empty spill has %d bytes of files", got)
 	}
 }
 

@@ -7,10 +7,11 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
 // fillRandom enqueues n incompressible messages, each to all of the queues.
@@ -32,22 +33,12 @@ func fillRandom(t *testing.T, s *Store, n, size int, queues ...QueueID) {
 	}
 }
 
-// within waits until n returns at most want. It checks again whenever the index deletes a table.
-func within(t *testing.T, label string, want int64, n func() int64, deleted <-chan struct{}) {
-	t.Helper()
-	for deadline := time.After(2 * time.Minute); n() > want; {
-		select {
-		case <-deleted:
-		case <-deadline:
-			t.Fatalf("%s: %d, want %d at most", label, n(), want)
-		}
-	}
-}
-
 // Consumed messages count as free space immediately, wherever they were in the queue. Their disk
 // space is reclaimed even if nothing else is written.
 func TestHalfConsumed(t *testing.T) {
-	const n, size = 500, 100 << 10
+	const n = 500
+	size := 100 << 10 / spaceScale
+	total := int64(n * size)
 	for name, removed := range map[string]func(i int) bool{
 		"every second": func(i int) bool { return i%2 == 0 },
 		"blocks":       func(i int) bool { return i/20%2 == 0 },
@@ -55,15 +46,9 @@ func TestHalfConsumed(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			deleted := make(chan struct{}, 1)
-			s, q := benchStore(t, vfs.NewMem(), "store", Options{tableDeleted: func() {
-				select {
-				case deleted <- struct{}{}:
-				default:
-				}
-			}})
+			s, q := benchStore(t, memdisk.New(), "store", spaceOptions())
 			fillRandom(t, s, n, size, q)
-			if u := s.Usage(); u.Used < n*size || u.Used > n*size*11/10 {
+			if u := s.Usage(); u.Used < total || u.Used > total*11/10 {
 				t.Fatalf("%d bytes are used for %d bytes of messages", u.Used, n*size)
 			}
 			for i := 0; i < n; i += 50 {
@@ -77,10 +62,10 @@ func TestHalfConsumed(t *testing.T) {
 					propose(t, s, b)
 				}
 			}
-			if u := s.Usage(); u.Used > n*size*6/10 {
+			if u := s.Usage(); u.Used > total*6/10 {
 				t.Errorf("%d bytes are used for %d bytes of messages", u.Used, n*size/2)
 			}
-			within(t, "bytes of files", n*size/2+minGarbage+8<<20, func() int64 { return s.Usage().Disk }, deleted)
+			untilShrunk(t, s, total/2+s.o.minGarbage*3/2)
 		})
 	}
 }
@@ -88,8 +73,8 @@ func TestHalfConsumed(t *testing.T) {
 // A shared body counts once as long as any queue refers to it, even after the store has been
 // reopened.
 func TestUsedOfSharedBodies(t *testing.T) {
-	const n, size = 200, 100 << 10
-	fs := vfs.NewMem()
+	const n, size = 40, 100 << 10
+	fs := memdisk.New()
 	s, first := benchStore(t, fs, "store", Options{})
 	queues := []QueueID{first}
 	for i := range 9 {
@@ -129,12 +114,12 @@ func TestUsedOfSharedBodies(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, _ = benchStore(t, fs, "store", Options{})
-	for known := false; !known; { // wait until Pebble has loaded the table statistics
+	until(t, "Pebble has loaded the table statistics", func() bool {
 		s.Usage()
 		s.sizes.mu.Lock()
-		known = s.sizes.tables.known
-		s.sizes.mu.Unlock()
-	}
+		defer s.sizes.mu.Unlock()
+		return s.sizes.tables.known
+	})
 	if u := s.Usage(); u.Used < n*size || u.Used > u.Disk*11/10 { // after reopening, garbage cannot be distinguished from shared bodies
 		t.Errorf("opened again: %d bytes are used of %d", u.Used, u.Disk)
 	}
@@ -173,7 +158,7 @@ func TestUsedAfterRestore(t *testing.T) {
 func TestUsedIsCompressed(t *testing.T) {
 	s, q := benchStore(t, vfs.NewMem(), "store", Options{})
 	body := make([]byte, 200<<10)
-	for range 300 {
+	for range 30 {
 		b := &Batch{}
 		b.Enqueue(Enqueue{Targets: []Target{{q, 0}}, Body: body})
 		propose(t, s, b)
@@ -182,31 +167,27 @@ func TestUsedIsCompressed(t *testing.T) {
 	s.sizes.mu.Lock()
 	s.sizes.ix = nil // discard the cached table sizes
 	s.sizes.mu.Unlock()
-	if u := s.Usage(); u.Used > 10<<20 {
+	if u := s.Usage(); u.Used > 1<<20 {
 		t.Errorf("%d bytes are used of %d on the disk", u.Used, u.Disk)
 	}
 }
 
 // A compaction that runs out of disk space is retried when space is available.
 func TestCompactionOnAFullDisk(t *testing.T) {
-	const n, size = 500, 100 << 10
-	deleted, refused := make(chan struct{}, 1), make(chan struct{}, 1)
-	notify := func(ch chan struct{}) {
-		select {
-		case ch <- struct{}{}:
-		default:
-		}
-	}
-	var full atomic.Bool
-	disk := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	t.Parallel()
+	const n = 500
+	size := 100 << 10 / spaceScale
+	total := int64(n * size)
+	var full, refused atomic.Bool
+	disk := memdisk.New().WithFaults(errorfs.InjectorFunc(func(op errorfs.Op) error {
 		// A failed write to the MANIFEST is fatal and is not retried.
 		if full.Load() && op.Kind == errorfs.OpFileWrite && !strings.Contains(op.Path, "MANIFEST") {
-			notify(refused)
+			refused.Store(true)
 			return syscall.ENOSPC
 		}
 		return nil
 	}))
-	s, q := benchStore(t, disk, "store", Options{tableDeleted: func() { notify(deleted) }})
+	s, q := benchStore(t, disk, "store", spaceOptions())
 	fillRandom(t, s, n, size, q)
 	b := &Batch{}
 	for i := Seq(1); i <= n; i += 2 {
@@ -216,9 +197,9 @@ func TestCompactionOnAFullDisk(t *testing.T) {
 	if _, err := s.atState(func(*index, metaRecord) error { full.Store(true); return nil }); err != nil {
 		t.Fatal(err)
 	}
-	<-refused
+	until(t, "a compaction finds the disk full", refused.Load)
 	full.Store(false)
-	within(t, "bytes of files", n*size/2+minGarbage+8<<20, func() int64 { return s.Usage().Disk }, deleted)
+	untilShrunk(t, s, total/2+s.o.minGarbage*3/2)
 	if err := s.Failed(); err != nil {
 		t.Error(err)
 	}

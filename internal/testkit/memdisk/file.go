@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -34,7 +35,7 @@ func (n *inode) write(b []byte, at int) {
 			copy(grown, n.data)
 			n.data = grown
 		}
-		clear(n.data[len(n.data):end])
+		clear(n.data[len(n.data):max(at, len(n.data))])
 		n.data = n.data[:end]
 	}
 	n.touch(at, at+len(b))
@@ -53,6 +54,7 @@ func (n *inode) touch(from, to int) {
 // flush makes the dirty pages durable. If failed is true, it marks them clean without writing them.
 func (n *inode) flush(failed bool) {
 	if !failed {
+		n.flushed = slices.Grow(n.flushed, max(cap(n.data)-len(n.flushed), 0))
 		for p := range n.dirty {
 			n.flushed = put(n.flushed, n.data, p*page, (p+1)*page)
 		}
