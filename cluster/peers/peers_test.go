@@ -10,16 +10,23 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/internal/testkit/memdisk"
+	"github.com/quorate/quorate/internal/testkit/memnet"
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/wal"
 )
+
+// TestMain makes link.Now follow virtual time.
+func TestMain(m *testing.M) {
+	link.SetClock(func() time.Duration { return time.Duration(time.Now().UnixNano()) })
+	m.Run()
+}
 
 // counter is a Machine that only counts applied entries. It persists nothing, so the whole log is
 // replayed into it.
@@ -76,12 +83,13 @@ func (l *logBuffer) String() string {
 	return l.b.String()
 }
 
-// member is a node with real loopback connections and an in-memory disk.
+// member is a node with an in-memory network and disk.
 type member struct {
 	t            *testing.T
 	addr         string
 	list         []string
-	disk         *vfs.MemFS
+	disk         *memdisk.FS
+	network      link.Network
 	initialIndex wal.Index // applied index of a state that survived the loss of the log and the node ID
 	log          *logBuffer
 	node         *replica.Node
@@ -92,17 +100,14 @@ type member struct {
 // members returns a list of n nodes that are not started.
 func members(t *testing.T, n int) []*member {
 	t.Helper()
-	ports, err := proc.Ports(n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	network := memnet.New(seed.Of(t))
 	var list []string
-	for _, p := range ports {
-		list = append(list, fmt.Sprintf("127.0.0.1:%d", p))
+	for i := range n {
+		list = append(list, fmt.Sprintf("h%d:1", i))
 	}
 	var all []*member
 	for _, addr := range list {
-		m := &member{t: t, addr: addr, list: list, disk: vfs.NewMem(), log: &logBuffer{}}
+		m := &member{t: t, addr: addr, list: list, network: network.Host(strings.TrimSuffix(addr, ":1")), disk: memdisk.New(), log: &logBuffer{}}
 		all = append(all, m)
 		t.Cleanup(func() {
 			m.stop()
@@ -119,7 +124,7 @@ func (m *member) start() {
 	log := slog.New(slog.NewTextHandler(m.log, nil))
 	node, err := replica.Open(replica.Config{
 		Dir: "node", FS: m.disk, Seat: m.addr, Replicas: len(m.list), Bind: m.addr, Advertise: m.addr,
-		Network: link.TCP{}, Machine: &counter{initialIndex: m.initialIndex}, Logger: log,
+		Network: m.network, Machine: &counter{initialIndex: m.initialIndex}, Logger: log,
 	})
 	if err != nil {
 		m.t.Fatal(err)
@@ -161,139 +166,139 @@ func (m *member) waitFor(condition string, ok func(replica.Status) bool) {
 	}
 }
 
-// waitForLeader waits until every node has a leader, and returns the leader.
+// waitForLeader waits until all nodes have the same leader, and returns the leader.
 func waitForLeader(all ...*member) *member {
 	var id replica.ID
-	all[0].waitFor("a leader", func(st replica.Status) bool { id = st.Leader; return id != 0 })
-	for _, m := range all {
-		m.waitFor("the same leader", func(st replica.Status) bool { return st.Leader != 0 })
-		id = m.node.Status().Leader
-	}
-	for _, m := range all {
-		if m.node.Status().ID == id {
-			return m
-		}
-	}
-	return nil
+	all[0].waitFor("a common leader", func(st replica.Status) bool {
+		id = st.Leader
+		return id != 0 && !slices.ContainsFunc(all, func(m *member) bool { return m.node.Status().Leader != id })
+	})
+	return all[slices.IndexFunc(all, func(m *member) bool { return m.node.Status().ID == id })]
 }
 
 func TestBootstrapNeedsAllNodes(t *testing.T) {
-	all := members(t, 3)
-	all[0].start()
-	all[1].start()
-	want := "Waiting for 1 of 3 nodes to bootstrap the cluster: " + all[2].addr
-	all[0].waitFor("the missing node is logged", func(replica.Status) bool { return strings.Contains(all[0].log.String(), want) })
-	if all[0].node.Status().Founded || all[1].node.Status().Founded {
-		t.Fatal("bootstrapped without the third node")
-	}
-	all[2].start()
-	for _, m := range all {
-		m.waitFor("bootstrap", func(st replica.Status) bool { return st.Founded })
-	}
-	cluster := all[0].node.Status().Table.Cluster
-	for _, m := range all {
-		if got := m.node.Status().Table.Cluster; got != cluster {
-			t.Errorf("%s is in cluster %x, not %x", m.addr, got, cluster)
+	synctest.Test(t, func(t *testing.T) {
+		all := members(t, 3)
+		all[0].start()
+		all[1].start()
+		want := "Waiting for 1 of 3 nodes to bootstrap the cluster: " + all[2].addr
+		all[0].waitFor("the missing node is logged", func(replica.Status) bool { return strings.Contains(all[0].log.String(), want) })
+		if all[0].node.Status().Founded || all[1].node.Status().Founded {
+			t.Fatal("bootstrapped without the third node")
 		}
-	}
-	waitForLeader(all...)
+		all[2].start()
+		for _, m := range all {
+			m.waitFor("bootstrap", func(st replica.Status) bool { return st.Founded })
+		}
+		cluster := all[0].node.Status().Table.Cluster
+		for _, m := range all {
+			if got := m.node.Status().Table.Cluster; got != cluster {
+				t.Errorf("%s is in cluster %x, not %x", m.addr, got, cluster)
+			}
+		}
+		waitForLeader(all...)
+	})
 }
 
 // TestEachListsItselfFirst gives every node the same list in a different order.
 func TestEachListsItselfFirst(t *testing.T) {
-	all := members(t, 3)
-	for i, m := range all {
-		m.list = append(slices.Clone(m.list[i:]), m.list[:i]...)
-		m.start()
-	}
-	clusters := map[[16]byte]bool{}
-	for _, m := range all {
-		m.waitFor("bootstrap", func(st replica.Status) bool { return st.Founded && st.Table != nil })
-		clusters[m.node.Status().Table.Cluster] = true
-	}
-	if len(clusters) != 1 {
-		t.Errorf("%d clusters were bootstrapped", len(clusters))
-	}
-	waitForLeader(all...)
+	synctest.Test(t, func(t *testing.T) {
+		all := members(t, 3)
+		for i, m := range all {
+			m.list = append(slices.Clone(m.list[i:]), m.list[:i]...)
+			m.start()
+		}
+		clusters := map[[16]byte]bool{}
+		for _, m := range all {
+			m.waitFor("bootstrap", func(st replica.Status) bool { return st.Founded && st.Table != nil })
+			clusters[m.node.Status().Table.Cluster] = true
+		}
+		if len(clusters) != 1 {
+			t.Errorf("%d clusters were bootstrapped", len(clusters))
+		}
+		waitForLeader(all...)
+	})
 }
 
 // TestOrphanIsNotEmpty starts a cluster in which one node has lost its log but kept its state.
 // Bootstrapping would erase that state.
 func TestOrphanIsNotEmpty(t *testing.T) {
-	all := members(t, 3)
-	all[1].initialIndex = 7
-	for _, m := range all {
-		m.start()
-	}
-	want := all[1].addr + " has a store but belongs to no cluster: an operator must inspect it"
-	all[0].waitFor("the orphaned store is logged", func(st replica.Status) bool {
-		return st.Founded || strings.Contains(all[0].log.String(), want)
-	})
-	for _, m := range all {
-		if m.node.Status().Founded {
-			t.Errorf("%s bootstrapped although a node has an orphaned store", m.addr)
+	synctest.Test(t, func(t *testing.T) {
+		all := members(t, 3)
+		all[1].initialIndex = 7
+		for _, m := range all {
+			m.start()
 		}
-	}
+		want := all[1].addr + " has a store but belongs to no cluster: an operator must inspect it"
+		all[0].waitFor("the orphaned store is logged", func(st replica.Status) bool {
+			return st.Founded || strings.Contains(all[0].log.String(), want)
+		})
+		for _, m := range all {
+			if m.node.Status().Founded {
+				t.Errorf("%s bootstrapped although a node has an orphaned store", m.addr)
+			}
+		}
+	})
 }
 
-// TestFailover kills the leader and measures the time until there is a new one.
+// TestFailover kills the leader. The other nodes must not wait for the leader timeout of one second.
 func TestFailover(t *testing.T) {
-	all := members(t, 3)
-	for _, m := range all {
-		m.start()
-	}
-	var took []time.Duration
-	// A busy machine slows down only some failovers, so the test checks the fastest. If the nodes
-	// waited for the one-second leader timeout, every failover would take longer than a second.
-	for len(took) < 5 || slices.Min(took) > time.Second && len(took) < 50 {
-		old := waitForLeader(all...)
-		rest := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == old })
-		began := time.Now()
-		old.kill()
-		for _, m := range rest {
-			id := old.node.Status().ID
-			m.waitFor("another leader", func(st replica.Status) bool { return st.Leader != 0 && st.Leader != id })
+	synctest.Test(t, func(t *testing.T) {
+		all := members(t, 3)
+		for _, m := range all {
+			m.start()
 		}
-		took = append(took, time.Since(began))
-		old.stop()
-		old.start()
-	}
-	slices.Sort(took)
-	t.Logf("time without a leader, including the shutdown of the old one: %v", took)
-	if took[0] > time.Second {
-		t.Errorf("a failover takes %v", took[0])
-	}
+		for range 5 {
+			old := waitForLeader(all...)
+			rest := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == old })
+			began := time.Now()
+			old.kill()
+			for _, m := range rest {
+				id := old.node.Status().ID
+				m.waitFor("another leader", func(st replica.Status) bool { return st.Leader != 0 && st.Leader != id })
+			}
+			if took := time.Since(began); took >= time.Second {
+				t.Errorf("a failover takes %v", took)
+			}
+			old.stop()
+			old.start()
+		}
+	})
 }
 
 // TestAlone runs a node whose list contains only itself.
 func TestAlone(t *testing.T) {
-	m := members(t, 1)[0]
-	m.start()
-	m.waitFor("leadership", func(st replica.Status) bool { return st.Role == replica.Leader })
+	synctest.Test(t, func(t *testing.T) {
+		m := members(t, 1)[0]
+		m.start()
+		m.waitFor("leadership", func(st replica.Status) bool { return st.Role == replica.Leader })
+	})
 }
 
 // TestAllNodesUnfit marks all three nodes as unfit to be master, as happens after a shared disk
 // hangs. One node must still become master soon. Waiting for the mark to expire would take half a
 // minute in production.
 func TestAllNodesUnfit(t *testing.T) {
-	all := members(t, 3)
-	for _, m := range all {
-		m.start()
-	}
-	old := waitForLeader(all...)
-	for _, m := range all {
-		m.node.SetUnfit("its disk was slow", time.Hour)
-	}
-	old.waitFor("the leader sees that all peers are unfit", func(st replica.Status) bool {
-		return !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return !p.Unfit })
+	synctest.Test(t, func(t *testing.T) {
+		all := members(t, 3)
+		for _, m := range all {
+			m.start()
+		}
+		old := waitForLeader(all...)
+		for _, m := range all {
+			m.node.SetUnfit("its disk was slow", time.Hour)
+		}
+		old.waitFor("the leader sees that all peers are unfit", func(st replica.Status) bool {
+			return !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return !p.Unfit })
+		})
+		term := old.node.Status().Term
+		if err := old.node.Resign(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range all {
+			m.waitFor("a leader although all nodes are unfit", func(st replica.Status) bool { return st.Leader != 0 && st.Term > term })
+		}
 	})
-	term := old.node.Status().Term
-	if err := old.node.Resign(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range all {
-		m.waitFor("a leader although all nodes are unfit", func(st replica.Status) bool { return st.Leader != 0 && st.Term > term })
-	}
 }
 
 // After Init, a majority bootstraps the cluster, and the log names the missing nodes.
