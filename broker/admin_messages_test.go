@@ -41,85 +41,89 @@ func (r *rig) wantBodies(name string, want ...string) {
 // TestBrowseInPages browses a queue with persistent, non-persistent and delivered messages, page by
 // page.
 func TestBrowseInPages(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.connect("")
-	q := queueNamed("q")
-	c.sends(q, 1, 5)
-	c.send(volatileMessage(q, "6"), nil)
-	c.sends(q, 7, 8)
-	sub := c.subscribe(Spec{Destination: q, Prefetch: 2})
-	c.expect("1", "2")
-	want := []string{"1", "2", "3", "4", "5", "6", "7", "8"}
-	for maximum := 1; maximum <= 9; maximum++ {
-		if got := r.bodies("q", Question{Most: maximum}); !slices.Equal(got, want) {
-			t.Errorf("with pages of %d: got %q", maximum, got)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		c := r.connect("")
+		q := queueNamed("q")
+		c.sends(q, 1, 5)
+		c.send(volatileMessage(q, "6"), nil)
+		c.sends(q, 7, 8)
+		sub := c.subscribe(Spec{Destination: q, Prefetch: 2})
+		c.expect("1", "2")
+		want := []string{"1", "2", "3", "4", "5", "6", "7", "8"}
+		for maximum := 1; maximum <= 9; maximum++ {
+			if got := r.bodies("q", Question{Most: maximum}); !slices.Equal(got, want) {
+				t.Errorf("with pages of %d: got %q", maximum, got)
+			}
 		}
-	}
-	c.sends(queueNamed("ids"), 1, 12)
-	for _, id := range []string{"ID:1", "ID:12"} { // "ID:1" is also a substring of other headers
-		if got := r.bodies("ids", Question{ID: id}); len(got) != 1 || "ID:"+got[0] != id {
-			t.Errorf("with the id %s: %q", id, got)
+		c.sends(queueNamed("ids"), 1, 12)
+		for _, id := range []string{"ID:1", "ID:12"} { // "ID:1" is also a substring of other headers
+			if got := r.bodies("ids", Question{ID: id}); len(got) != 1 || "ID:"+got[0] != id {
+				t.Errorf("with the id %s: %q", id, got)
+			}
+			if n, err := r.b.Copy(t.Context(), "ids", Selection{ID: id}, queueNamed("copies")); n != 1 || err != nil {
+				t.Errorf("%d copies of %s, %v", n, id, err)
+			}
 		}
-		if n, err := r.b.Copy(t.Context(), "ids", Selection{ID: id}, queueNamed("copies")); n != 1 || err != nil {
-			t.Errorf("%d copies of %s, %v", n, id, err)
+		r.wantBodies("copies", "1", "12")
+		page, err := r.b.Browse(t.Context(), "q", Question{Most: 3})
+		if err != nil || page.Messages[1].Consumer != sub || page.Messages[2].Consumer != nil {
+			t.Errorf("error %v, or wrong consumers in %+v", err, page.Messages)
 		}
-	}
-	r.wantBodies("copies", "1", "12")
-	page, err := r.b.Browse(t.Context(), "q", Question{Most: 3})
-	if err != nil || page.Messages[1].Consumer != sub || page.Messages[2].Consumer != nil {
-		t.Errorf("error %v, or wrong consumers in %+v", err, page.Messages)
-	}
-	if page, err := r.b.Browse(t.Context(), "q", Question{Most: 1, Bare: true}); err != nil || len(page.Messages) != 1 || page.Messages[0].Message.ID != "ID:1" || page.Messages[0].Message.Body != nil {
-		t.Errorf("without bodies: %+v, %v", page.Messages, err)
-	}
-	if got := r.bodies("q", Question{Selector: "JMSMessageID = 'ID:6' OR JMSMessageID = 'ID:7'"}); !slices.Equal(got, []string{"6", "7"}) {
-		t.Errorf("with a selector: %q", got)
-	}
-	if got := r.bodies("q", Question{Match: func(m *message.Message) bool { return string(m.Body) > "6" }}); !slices.Equal(got, []string{"7", "8"}) {
-		t.Errorf("by body: %q", got)
-	}
-	if n, _, err := r.b.Count(t.Context(), "q", Question{Selector: "JMSDeliveryMode = 'PERSISTENT'"}); n != 7 || err != nil {
-		t.Errorf("counted %d, %v", n, err)
-	}
+		if page, err := r.b.Browse(t.Context(), "q", Question{Most: 1, Bare: true}); err != nil || len(page.Messages) != 1 || page.Messages[0].Message.ID != "ID:1" || page.Messages[0].Message.Body != nil {
+			t.Errorf("without bodies: %+v, %v", page.Messages, err)
+		}
+		if got := r.bodies("q", Question{Selector: "JMSMessageID = 'ID:6' OR JMSMessageID = 'ID:7'"}); !slices.Equal(got, []string{"6", "7"}) {
+			t.Errorf("with a selector: %q", got)
+		}
+		if got := r.bodies("q", Question{Match: func(m *message.Message) bool { return string(m.Body) > "6" }}); !slices.Equal(got, []string{"7", "8"}) {
+			t.Errorf("by body: %q", got)
+		}
+		if n, _, err := r.b.Count(t.Context(), "q", Question{Selector: "JMSDeliveryMode = 'PERSISTENT'"}); n != 7 || err != nil {
+			t.Errorf("counted %d, %v", n, err)
+		}
+	})
 }
 
 // TestRemoveMessages removes messages by selector, place and id from a paused queue. Messages that
 // a consumer holds stay.
 func TestRemoveMessages(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.connect("")
-	q := queueNamed("q")
-	c.sends(q, 1, 6)
-	c.send(volatileMessage(q, "7"), nil)
-	c.subscribe(Spec{Destination: q, Prefetch: 1})
-	c.expect("1")
-	if err := r.b.Pause(t.Context(), "q"); err != nil {
-		t.Fatal(err)
-	}
-	remove := func(s Selection, want Change) {
-		t.Helper()
-		if got, err := r.b.Remove(t.Context(), "q", s); got != want || err != nil {
-			t.Errorf("%+v: %+v, %v, want %+v", s, got, err, want)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		c := r.connect("")
+		q := queueNamed("q")
+		c.sends(q, 1, 6)
+		c.send(volatileMessage(q, "7"), nil)
+		c.subscribe(Spec{Destination: q, Prefetch: 1})
+		c.expect("1")
+		if err := r.b.Pause(t.Context(), "q"); err != nil {
+			t.Fatal(err)
 		}
-	}
-	remove(Selection{Selector: "JMSMessageID IN ('ID:1', 'ID:3', 'ID:7')"}, Change{Done: 2, Busy: 1})
-	r.wantBodies("q", "1", "2", "4", "5", "6")
-	page, err := r.b.Browse(t.Context(), "q", Question{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.sends(q, 8, 8)
-	remove(Selection{Places: []Place{page.Messages[3].Place, page.Messages[1].Place}}, Change{Done: 2})
-	remove(Selection{ID: "ID:6", Most: 1}, Change{Done: 1})
-	remove(Selection{ID: "ID:6"}, Change{})
-	remove(Selection{Places: []Place{}}, Change{})
-	remove(Selection{UpTo: page.UpTo}, Change{Done: 1, Busy: 1})
-	r.wantBodies("q", "1", "8")
-	if err := r.b.Resume(t.Context(), "q"); err != nil {
-		t.Fatal(err)
-	}
-	r.failover()
-	r.wantBodies("q", "1", "8")
+		remove := func(s Selection, want Change) {
+			t.Helper()
+			if got, err := r.b.Remove(t.Context(), "q", s); got != want || err != nil {
+				t.Errorf("%+v: %+v, %v, want %+v", s, got, err, want)
+			}
+		}
+		remove(Selection{Selector: "JMSMessageID IN ('ID:1', 'ID:3', 'ID:7')"}, Change{Done: 2, Busy: 1})
+		r.wantBodies("q", "1", "2", "4", "5", "6")
+		page, err := r.b.Browse(t.Context(), "q", Question{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.sends(q, 8, 8)
+		remove(Selection{Places: []Place{page.Messages[3].Place, page.Messages[1].Place}}, Change{Done: 2})
+		remove(Selection{ID: "ID:6", Most: 1}, Change{Done: 1})
+		remove(Selection{ID: "ID:6"}, Change{})
+		remove(Selection{Places: []Place{}}, Change{})
+		remove(Selection{UpTo: page.UpTo}, Change{Done: 1, Busy: 1})
+		r.wantBodies("q", "1", "8")
+		if err := r.b.Resume(t.Context(), "q"); err != nil {
+			t.Fatal(err)
+		}
+		r.failover()
+		r.wantBodies("q", "1", "8")
+	})
 }
 
 // TestMoveMessages moves messages to a queue and to a topic. Messages stay if the topic has no
@@ -161,27 +165,29 @@ func TestMoveMessages(t *testing.T) {
 // An operation with UpTo ignores the messages that arrived after that position, whether or not they
 // are persistent. Copy does not copy its own copies.
 func TestOperationsLeaveLaterMessages(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.connect("")
-	q := queueNamed("q")
-	c.send(volatileMessage(q, "1"), nil)
-	_, page, err := r.b.Count(t.Context(), "q", Question{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.send(volatileMessage(q, "2"), nil)
-	c.sends(q, 3, 3)
-	r.wantBodies("q", "1", "2", "3")
-	if got, err := r.b.Remove(t.Context(), "q", Selection{UpTo: page.UpTo}); got != (Change{Done: 1}) || err != nil {
-		t.Errorf("%+v, %v", got, err)
-	}
-	r.wantBodies("q", "2", "3")
-	for range 2 * browsePage {
-		c.send(volatileMessage(q, "more"), nil)
-	}
-	if n, err := r.b.Copy(t.Context(), "q", Selection{Most: 5 * browsePage}, q); n != 2*browsePage+2 || err != nil {
-		t.Errorf("copied %d, %v", n, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		c := r.connect("")
+		q := queueNamed("q")
+		c.send(volatileMessage(q, "1"), nil)
+		_, page, err := r.b.Count(t.Context(), "q", Question{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.send(volatileMessage(q, "2"), nil)
+		c.sends(q, 3, 3)
+		r.wantBodies("q", "1", "2", "3")
+		if got, err := r.b.Remove(t.Context(), "q", Selection{UpTo: page.UpTo}); got != (Change{Done: 1}) || err != nil {
+			t.Errorf("%+v, %v", got, err)
+		}
+		r.wantBodies("q", "2", "3")
+		for range 2 * browsePage {
+			c.send(volatileMessage(q, "more"), nil)
+		}
+		if n, err := r.b.Copy(t.Context(), "q", Selection{Most: 5 * browsePage}, q); n != 2*browsePage+2 || err != nil {
+			t.Errorf("copied %d, %v", n, err)
+		}
+	})
 }
 
 // Move examines each message once and then returns, even if the queue holds many non-persistent

@@ -3,6 +3,7 @@ package broker
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -40,26 +41,28 @@ func TestJobOfEarlierVersion(t *testing.T) {
 // A scheduled message is neither delivered nor refused until the permissions are loaded from the
 // LDAP server.
 func TestJobWaitsForDirectory(t *testing.T) {
-	var guard atomic.Pointer[access.Guard]
-	var asked atomic.Int64
-	r := newRig(t, func(c *Config) {
-		withPermissions(c)
-		guard.Store(c.Access())
-		c.Access = func() *access.Guard { asked.Add(1); return guard.Load() }
+	synctest.Test(t, func(t *testing.T) {
+		var guard atomic.Pointer[access.Guard]
+		var asked atomic.Int64
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			guard.Store(c.Access())
+			c.Access = func() *access.Guard { asked.Add(1); return guard.Load() }
+		})
+		r.login("wa").send(scheduledTo(queueNamed("t.q"), "x"), nil)
+		jobs, err := r.b.Jobs(store.JobPos{}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		known := guard.Swap(access.AskingDirectory(guard.Load().Login, &access.DirectoryMap{}))
+		before := asked.Load()
+		if err := r.b.Reschedule(t.Context(), jobs[0].ID, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		r.until("the scheduler asks for the permissions", func() bool { return asked.Load() > before })
+		guard.Store(known)
+		r.untilDepth("t.q", func(n uint64) bool { return n == 1 })
 	})
-	r.login("wa").send(scheduledTo(queueNamed("t.q"), "x"), nil)
-	jobs, err := r.b.Jobs(store.JobPos{}, 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	known := guard.Swap(access.AskingDirectory(guard.Load().Login, &access.DirectoryMap{}))
-	before := asked.Load()
-	if err := r.b.Reschedule(t.Context(), jobs[0].ID, time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	r.until("the scheduler asks for the permissions", func() bool { return asked.Load() > before })
-	guard.Store(known)
-	r.untilDepth("t.q", func(n uint64) bool { return n == 1 })
 }
 
 // After a failover, the topic of a scheduled message may not exist on the new master. The message

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/store"
@@ -156,23 +157,25 @@ func TestRemovedAfterForgotten(t *testing.T) {
 
 // TestBringBackSubscription restores a durable subscription that an operator has deleted.
 func TestBringBackSubscription(t *testing.T) {
-	r := newRig(t, withBin)
-	want := store.Subscription{Client: "c", Name: "s", Topic: "t", Selector: "JMSPriority = 4"}
-	if err := r.b.CreateDurable(t.Context(), want); err != nil {
-		t.Fatal(err)
-	}
-	c := r.connect("")
-	c.sends(topicNamed("t"), 1, 2)
-	if err := r.b.DeleteDurable(t.Context(), "c", "s"); err != nil {
-		t.Fatal(err)
-	}
-	c.sends(topicNamed("t"), 3, 3)
-	r.restoreAll(Change{Done: 2})
-	c.sends(topicNamed("t"), 4, 4)
-	page, err := r.b.BrowseDurable(t.Context(), "c", "s", Question{})
-	if err != nil || len(page.Messages) != 3 {
-		t.Errorf("%d messages, %v", len(page.Messages), err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		want := store.Subscription{Client: "c", Name: "s", Topic: "t", Selector: "JMSPriority = 4"}
+		if err := r.b.CreateDurable(t.Context(), want); err != nil {
+			t.Fatal(err)
+		}
+		c := r.connect("")
+		c.sends(topicNamed("t"), 1, 2)
+		if err := r.b.DeleteDurable(t.Context(), "c", "s"); err != nil {
+			t.Fatal(err)
+		}
+		c.sends(topicNamed("t"), 3, 3)
+		r.restoreAll(Change{Done: 2})
+		c.sends(topicNamed("t"), 4, 4)
+		page, err := r.b.BrowseDurable(t.Context(), "c", "s", Question{})
+		if err != nil || len(page.Messages) != 3 {
+			t.Errorf("%d messages, %v", len(page.Messages), err)
+		}
+	})
 }
 
 // A purged message that a prepared transaction has acknowledged is restored after a rollback, but

@@ -3,48 +3,51 @@ package broker
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/store"
 )
 
 // A send or commit to a queue that is being deleted creates the queue again.
 func TestSendToAQueueThatIsBeingDeleted(t *testing.T) {
-	for _, inTx := range []bool{false, true} {
-		r := newRig(t, nil)
-		a := r.connect("")
-		q := queueNamed("q")
-		a.sends(q, 1, 1)
-		old := r.queueBox("q").id
-		sent := make(chan error, 1)
-		r.duringDelete("q", func() {
-			go func() {
-				if !inTx {
-					sent <- a.trySend(persistent(q, "2"), nil)
-					return
+	synctest.Test(t, func(t *testing.T) {
+		for _, inTx := range []bool{false, true} {
+			r := newRig(t, nil)
+			a := r.connect("")
+			q := queueNamed("q")
+			a.sends(q, 1, 1)
+			old := r.queueBox("q").id
+			sent := make(chan error, 1)
+			r.duringDelete("q", func() {
+				go func() {
+					if !inTx {
+						sent <- a.trySend(persistent(q, "2"), nil)
+						return
+					}
+					tx, err := a.c.Begin()
+					if err == nil {
+						err = a.trySend(persistent(q, "2"), tx)
+					}
+					if err == nil {
+						err = wait(t, tx.Commit)
+					}
+					sent <- err
+				}()
+				if err := r.b.Delete(t.Context(), "q"); KindOf(err) != KindInUse {
+					t.Errorf("deleted twice: %v", err)
 				}
-				tx, err := a.c.Begin()
-				if err == nil {
-					err = a.trySend(persistent(q, "2"), tx)
-				}
-				if err == nil {
-					err = wait(t, tx.Commit)
-				}
-				sent <- err
-			}()
-			if err := r.b.Delete(t.Context(), "q"); KindOf(err) != KindInUse {
-				t.Errorf("deleted twice: %v", err)
+			})
+			if err := await(t, sent); err != nil {
+				t.Fatal(err)
 			}
-		})
-		if err := await(t, sent); err != nil {
-			t.Fatal(err)
+			b := r.connect("")
+			b.subscribe(Spec{Destination: q})
+			b.expect("2")
+			if r.queueBox("q").id == old {
+				t.Error("the queue was not created again")
+			}
 		}
-		b := r.connect("")
-		b.subscribe(Spec{Destination: q})
-		b.expect("2")
-		if r.queueBox("q").id == old {
-			t.Error("the queue was not created again")
-		}
-	}
+	})
 }
 
 // If a queue is deleted directly in the store, the commit's error names the lost message.

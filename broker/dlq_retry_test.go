@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -133,30 +134,32 @@ func TestRetryBesideConsumers(t *testing.T) {
 }
 
 func TestRetryThatIsInterrupted(t *testing.T) {
-	r := newRig(t, nil)
-	a := r.connect("a")
-	a.sends(queueNamed("q"), 1, 3)
-	r.makeDeadLetters(Spec{Destination: queueNamed("q")}, "", 3)
-	resume := r.log.pause()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	back, err := r.b.SendBack(ctx, dlq, Selection{})
-	if back.Done != 0 || !errors.Is(err, context.DeadlineExceeded) {
-		t.Fatalf("%+v: %v", back, err)
-	}
-	resume()
-	r.quiet()
-	b := r.connect("")
-	b.subscribe(Spec{Destination: queueNamed("q")})
-	b.subscribe(Spec{Destination: queueNamed(dlq)})
-	seen := map[string]bool{}
-	for range 3 {
-		seen[string(await(t, b.got).Message.Body)] = true
-	}
-	b.nothing(r)
-	if len(seen) != 3 {
-		t.Fatalf("got %v", fmt.Sprint(seen))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a := r.connect("a")
+		a.sends(queueNamed("q"), 1, 3)
+		r.makeDeadLetters(Spec{Destination: queueNamed("q")}, "", 3)
+		resume := r.log.pause()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		back, err := r.b.SendBack(ctx, dlq, Selection{})
+		if back.Done != 0 || !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("%+v: %v", back, err)
+		}
+		resume()
+		r.quiet()
+		b := r.connect("")
+		b.subscribe(Spec{Destination: queueNamed("q")})
+		b.subscribe(Spec{Destination: queueNamed(dlq)})
+		seen := map[string]bool{}
+		for range 3 {
+			seen[string(await(t, b.got).Message.Body)] = true
+		}
+		b.nothing(r)
+		if len(seen) != 3 {
+			t.Fatalf("got %v", fmt.Sprint(seen))
+		}
+	})
 }
 
 // A dead letter stays in its queue if no subscription would store it.

@@ -153,3 +153,21 @@ func TestBranchThroughEdges(t *testing.T) {
 		}
 	})
 }
+
+// A pull that has timed out on an edge leaves no credit, not even at the next master.
+func TestEmptyPullOnAnEdge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c, empty := k.connect(k.a, ""), make(chan struct{})
+		s := c.subscribe(broker.Spec{Destination: queue("q"), Pull: true})
+		check(t, s.Flow(1, time.Second, func() { close(empty) }))
+		await(t, empty)
+		c.send(nil, stored(queue("q"), "m"))
+		k.Crash()
+		if synctest.Wait(); len(c.got) > 0 {
+			t.Fatal("a message was delivered without credit")
+		}
+		check(t, s.Flow(1, -1, nil))
+		c.expect("m")
+	})
+}

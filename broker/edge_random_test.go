@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -26,10 +25,7 @@ import (
 //   - A connection is closed only if its edge was lost, or for a reason that the run has caused.
 //   - In the end, all credit and byte budgets are restored, and neither end has any state left.
 func TestEdgesRandom(t *testing.T) {
-	if os.Getenv("QUORATE_RANDOM_EDGES") == "" { // a fixed seed does not make the result repeatable
-		t.Skip("set QUORATE_RANDOM_EDGES=1 or run make test-any-node")
-	}
-	seed.Each(t, 8, func(t *testing.T, n uint64) {
+	seed.Each(t, 3, func(t *testing.T, n uint64) { // one seed in three has only transfers
 		synctest.Test(t, func(t *testing.T) { newWorld(t, n).run(8) })
 	})
 }

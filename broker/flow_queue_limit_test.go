@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -83,84 +84,83 @@ func TestAFullQueueRejects(t *testing.T) {
 
 // A sender that is blocked by a full queue resumes when a message leaves. Both events are logged.
 func TestFullQueueBlocksItsSender(t *testing.T) {
-	var log logBuffer
-	r := newRig(t, func(c *Config) {
-		c.Logger = log.logger()
-		c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
+	synctest.Test(t, func(t *testing.T) {
+		var log logBuffer
+		r := newRig(t, func(c *Config) {
+			c.Logger = log.logger()
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
+		})
+		a, b := r.connect("a"), r.connect("b")
+		a.sends(queueNamed("q"), 1, 1)
+		b.subscribe(Spec{Destination: queueNamed("q")})
+		d := b.expect("1")[0]
+		res := make(chan error, 1)
+		go func() { res <- a.trySend(persistent(queueNamed("q"), "2"), nil) }()
+		r.until("the sender is blocked", func() bool { return r.b.Usage().Blocked != 0 })
+		ack(t, d, false)
+		if err := await(t, res); err != nil {
+			t.Fatal(err)
+		}
+		b.expect("2")
+		if n := log.count("level=WARN", "queue://q is Full, 100% of 1 messages. Stopping producer (a) to prevent flooding queue://q"); n != 1 {
+			t.Fatalf("%d warnings, want 1", n)
+		}
+		if n := log.count("level=INFO", "Producer (a) to queue://q resumed"); n != 1 {
+			t.Fatalf("%d lines about the resumed producer, want 1", n)
+		}
 	})
-	a, b := r.connect("a"), r.connect("b")
-	a.sends(queueNamed("q"), 1, 1)
-	b.subscribe(Spec{Destination: queueNamed("q")})
-	d := b.expect("1")[0]
-	res := make(chan error, 1)
-	go func() { res <- a.trySend(persistent(queueNamed("q"), "2"), nil) }()
-	r.until("the sender is blocked", func() bool { return r.b.Usage().Blocked != 0 })
-	ack(t, d, false)
-	if err := await(t, res); err != nil {
-		t.Fatal(err)
-	}
-	b.expect("2")
-	if n := log.count("level=WARN", "queue://q is Full, 100% of 1 messages. Stopping producer (a) to prevent flooding queue://q"); n != 1 {
-		t.Fatalf("%d warnings, want 1", n)
-	}
-	if n := log.count("level=INFO", "Producer (a) to queue://q resumed"); n != 1 {
-		t.Fatalf("%d lines about the resumed producer, want 1", n)
-	}
 }
 
 // The error for a full store names the largest destinations, and the warning is logged once.
 func TestAFullDiskNamesItsHolders(t *testing.T) {
-	var log logBuffer
-	var used atomic.Int64
-	r := newRig(t, func(c *Config) {
-		c.Logger = log.logger()
-		c.Limits = Limits{Store: 100, SendTimeout: time.Nanosecond}
-		c.Store = usedStore{c.Store, &used}
-	})
-	a := r.connect("a")
-	a.sends(queueNamed("little"), 1, 1)
-	a.sends(queueNamed("much"), 1, 30)
-	a.sends(queueNamed("more"), 1, 20)
-	b := r.connect("b")
-	b.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
-	a.sends(topicNamed("t"), 1, 10)
-	used.Store(120)
-	r.b.current().usage.refresh()
-	for range 3 {
-		err := a.trySend(persistent(queueNamed("little"), "2"), nil)
-		wantKind(t, err, KindResourceLimit)
-		text := err.Error()
-		if !strings.Contains(text, "Persistent store is Full, 120% of 100.") || !strings.Contains(text, "120 bytes are used, most by queue://much (") ||
-			!strings.Contains(text, `queue://more (`) || !strings.Contains(text, `the durable subscription "s" of client "b" (`) ||
-			strings.Contains(text, "little (") || !strings.HasSuffix(text, "; timed out after 1ns") {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		var log logBuffer
+		var used atomic.Int64
+		r := newRig(t, func(c *Config) {
+			c.Logger = log.logger()
+			c.Limits = Limits{Store: 100, SendTimeout: time.Nanosecond}
+			c.Store = usedStore{c.Store, &used}
+		})
+		a := r.connect("a")
+		a.sends(queueNamed("little"), 1, 1)
+		a.sends(queueNamed("much"), 1, 30)
+		a.sends(queueNamed("more"), 1, 20)
+		b := r.connect("b")
+		b.subscribe(Spec{Destination: topicNamed("t"), DurableName: "s"})
+		a.sends(topicNamed("t"), 1, 10)
+		used.Store(120)
+		r.b.current().usage.refresh()
+		for range 3 {
+			err := a.trySend(persistent(queueNamed("little"), "2"), nil)
+			wantKind(t, err, KindResourceLimit)
+			text := err.Error()
+			if !strings.Contains(text, "Persistent store is Full, 120% of 100.") || !strings.Contains(text, "120 bytes are used, most by queue://much (") ||
+				!strings.Contains(text, `queue://more (`) || !strings.Contains(text, `the durable subscription "s" of client "b" (`) ||
+				strings.Contains(text, "little (") || !strings.HasSuffix(text, "; timed out after 1ns") {
+				t.Fatal(err)
+			}
 		}
-	}
-	if n := log.count("Persistent store is Full"); n != 1 {
-		t.Fatalf("%d warnings, want 1", n)
-	}
+		if n := log.count("Persistent store is Full"); n != 1 {
+			t.Fatalf("%d warnings, want 1", n)
+		}
+	})
 }
 
 // The broker detects freed store space even if senders retry continuously.
 func TestRetryingSendersSeeFreedSpace(t *testing.T) {
-	var used atomic.Int64
-	r := newRig(t, func(c *Config) {
-		c.Limits = Limits{Store: 100, SendTimeout: -1}
-		c.Store = usedStore{c.Store, &used}
+	synctest.Test(t, func(t *testing.T) {
+		var used atomic.Int64
+		r := newRig(t, func(c *Config) {
+			c.Limits = Limits{Store: 100, SendTimeout: -1}
+			c.Store = usedStore{c.Store, &used}
+		})
+		a := r.connect("a")
+		used.Store(120)
+		r.b.current().usage.refresh()
+		wantKind(t, a.trySend(persistent(queueNamed("q"), "1"), nil), KindResourceLimit)
+		used.Store(0)
+		r.until("a send succeeds", func() bool { return a.trySend(persistent(queueNamed("q"), "1"), nil) == nil })
 	})
-	a := r.connect("a")
-	used.Store(120)
-	r.b.current().usage.refresh()
-	wantKind(t, a.trySend(persistent(queueNamed("q"), "1"), nil), KindResourceLimit)
-	used.Store(0)
-	late := time.After(testTimeout)
-	for a.trySend(persistent(queueNamed("q"), "1"), nil) != nil {
-		select {
-		case <-late:
-			t.Fatal("sends still fail although the store has space")
-		default:
-		}
-	}
 }
 
 type usedStore struct {
@@ -173,27 +173,29 @@ func (s usedStore) Usage() store.Usage { return store.Usage{Used: s.used.Load()}
 // As the store fills up, a warning is logged once at each usage threshold, before the limit blocks
 // senders.
 func TestDisksThatFillUp(t *testing.T) {
-	var log logBuffer
-	var used atomic.Int64
-	r := newRig(t, func(c *Config) {
-		c.Logger = log.logger()
-		c.Limits.Store = 100
-		c.Store = usedStore{c.Store, &used}
-	})
-	a := r.connect("a")
-	a.sends(queueNamed("q"), 1, 1)
-	for _, n := range []int64{50, 70, 75, 69, 71, 86, 99, 80, 86, 50, 70} {
-		used.Store(n)
-		r.b.current().usage.refresh()
-	}
-	for text, want := range map[string]int{"is at 70%": 2, "is at 71%": 0, "is at 86%": 2, "is at 99%": 1, "level=WARN": 5} {
-		if n := log.count(text); n != want {
-			t.Errorf("%d lines with %q, want %d", n, text, want)
+	synctest.Test(t, func(t *testing.T) {
+		var log logBuffer
+		var used atomic.Int64
+		r := newRig(t, func(c *Config) {
+			c.Logger = log.logger()
+			c.Limits.Store = 100
+			c.Store = usedStore{c.Store, &used}
+		})
+		a := r.connect("a")
+		a.sends(queueNamed("q"), 1, 1)
+		for _, n := range []int64{50, 70, 75, 69, 71, 86, 99, 80, 86, 50, 70} {
+			used.Store(n)
+			r.b.current().usage.refresh()
 		}
-	}
-	if log.count("Persistent store is at 70% of 100: 70 bytes are used, most by queue://q (") != 2 {
-		t.Error("the warning does not name the largest queue")
-	}
+		for text, want := range map[string]int{"is at 70%": 2, "is at 71%": 0, "is at 86%": 2, "is at 99%": 1, "level=WARN": 5} {
+			if n := log.count(text); n != want {
+				t.Errorf("%d lines with %q, want %d", n, text, want)
+			}
+		}
+		if log.count("Persistent store is at 70% of 100: 70 bytes are used, most by queue://q (") != 2 {
+			t.Error("the warning does not name the largest queue")
+		}
+	})
 }
 
 func TestAFullSpillNamesItsHolders(t *testing.T) {

@@ -7,8 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -17,7 +16,7 @@ import (
 // has taken messages from the middle of the spill, and has acknowledged some of them.
 func TestHandoverOfMixedBacklog(t *testing.T) {
 	for _, prioritized := range []bool{false, true} {
-		spill, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
+		spill, err := store.OpenSpill("spill", store.SpillOptions{FS: memdisk.New()})
 		if err != nil {
 			t.Fatal(err)
 		}

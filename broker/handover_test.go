@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -103,7 +103,7 @@ func TestHandoverOfSpilledAndOffloadedMessages(t *testing.T) {
 	const n, size = 120, 8 << 10
 	body := func(i int) string { return fmt.Sprint(i, strings.Repeat(".", size)) }
 	for _, limit := range []int64{0, n / 2 * size} {
-		spill, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
+		spill, err := store.OpenSpill("spill", store.SpillOptions{FS: memdisk.New()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -301,23 +301,25 @@ func TestHandoverOfAnEarlierMasterIsNotImported(t *testing.T) {
 }
 
 func TestBeginHandoverStopsDeliveriesAndLogins(t *testing.T) {
-	r := newRig(t, nil)
-	q, a := queueNamed("q"), r.connect("")
-	a.sends(q, 1, 2)
-	a.subscribe(Spec{Destination: q, Prefetch: 1})
-	d := a.expect("1")[0]
-	r.b.BeginHandover(context.Background()) // returns although the delivery is outstanding
-	ack(t, d, false)
-	a.sendVolatile(q, "reply")
-	a.nothing(r)
-	_, err := r.b.Connect(ConnInfo{}, a)
-	wantKind(t, err, KindNotMaster)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		q, a := queueNamed("q"), r.connect("")
+		a.sends(q, 1, 2)
+		a.subscribe(Spec{Destination: q, Prefetch: 1})
+		d := a.expect("1")[0]
+		r.b.BeginHandover(context.Background()) // returns although the delivery is outstanding
+		ack(t, d, false)
+		a.sendVolatile(q, "reply")
+		a.nothing(r)
+		_, err := r.b.Connect(ConnInfo{}, a)
+		wantKind(t, err, KindNotMaster)
 
-	r.log.failWith(store.ErrUnknown)
-	if report, err := r.b.HandOver(context.Background()); err == nil || report.Messages != 0 || report.Discarded != 1 {
-		t.Errorf("without a log: got %+v, %v", report, err)
-	}
-	wantKind(t, a.trySend(volatileMessage(q, "late"), nil), KindNotMaster)
+		r.log.failWith(store.ErrUnknown)
+		if report, err := r.b.HandOver(context.Background()); err == nil || report.Messages != 0 || report.Discarded != 1 {
+			t.Errorf("without a log: got %+v, %v", report, err)
+		}
+		wantKind(t, a.trySend(volatileMessage(q, "late"), nil), KindNotMaster)
+	})
 }
 
 func FuzzHandoverRecord(f *testing.F) {

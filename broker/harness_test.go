@@ -6,16 +6,15 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -140,7 +139,7 @@ type rig struct {
 
 func newRig(t testing.TB, change func(*Config)) *rig {
 	t.Helper()
-	st, err := store.Open("store", store.Options{FS: vfs.NewMem(), GenerationBodies: -1})
+	st, err := store.Open("store", store.Options{FS: memdisk.New(), GenerationBodies: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,6 +215,9 @@ func (r *rig) failover() {
 	r.startMaster()
 }
 
+// maxUnread is the number of deliveries that a client can hold before the test reads them.
+const maxUnread = 4096
+
 // A client is an Outlet that collects its deliveries.
 type client struct {
 	t      testing.TB
@@ -229,7 +231,7 @@ type client struct {
 
 func (r *rig) connect(id string) *client {
 	r.t.Helper()
-	o := &client{t: r.t, got: make(chan *Delivery, 100000), closed: make(chan error, 1)}
+	o := &client{t: r.t, got: make(chan *Delivery, maxUnread), closed: make(chan error, 1)}
 	c, err := r.b.Connect(ConnInfo{Protocol: "test", ClientID: id, Remote: "r"}, o)
 	if err != nil {
 		r.t.Fatal(err)
@@ -242,11 +244,21 @@ func (o *client) Deliver(d *Delivery) {
 	if !o.stuck.Load() {
 		d.Written()
 	}
-	o.got <- d
+	select {
+	case o.got <- d:
+	default:
+		o.t.Errorf("a client has more than %d unread deliveries", cap(o.got))
+	}
 }
 func (o *client) Close(err error) { o.closed <- err }
 
 const testTimeout = 2 * time.Minute
+
+// simulate runs a subtest in virtual time. A test needs virtual time if its result depends on a
+// time limit of the broker, because a stalled process would exceed the limit.
+func simulate(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
 
 func await[T any](t testing.TB, ch <-chan T) T {
 	t.Helper()
@@ -279,7 +291,9 @@ func volatileMessage(d message.Destination, body string) *message.Message {
 // until polls cond, and fails the test after testTimeout.
 func (r *rig) until(desc string, cond func() bool) {
 	r.t.Helper()
-	for end := time.Now().Add(testTimeout); !cond(); runtime.Gosched() {
+	poll := time.NewTicker(time.Millisecond)
+	defer poll.Stop()
+	for end := time.Now().Add(testTimeout); !cond(); <-poll.C {
 		if time.Now().After(end) {
 			r.t.Fatalf("timed out waiting until %s", desc)
 		}

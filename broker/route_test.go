@@ -11,8 +11,9 @@ import (
 func TestRoutesAreBounded(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
-	for i := range 1 << 15 {
-		name := strings.NewReplacer("0", "a,", "1", "b,").Replace(fmt.Sprintf("%015b", i)) + "a"
+	names := strings.NewReplacer("0", "a,", "1", "b,")
+	for i := range maxRoutes/3 + 100 { // each route weighs at least 3
+		name := names.Replace(fmt.Sprintf("%015b", i)) + "a"
 		if err := a.c.Send(volatileMessage(queueNamed(name), ""), nil, nil); err != nil {
 			t.Fatal(err)
 		}

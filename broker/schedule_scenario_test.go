@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,6 +24,7 @@ import (
 //	send DESTINATION BODY [NAME=VALUE …] [volatile] [ttl=SECONDS] [reply=DESTINATION] [tx]
 //	commit                      commit the messages that were sent with tx
 //	run SECONDS                 advance the clock
+//	skip SECONDS                set the wall clock forward, which runs no timers
 //	jobs   remove JOB   move JOB SECONDS-FROM-NOW
 //	failover [SECONDS]          start a new master after this long without one
 //
@@ -33,7 +35,7 @@ func TestSchedules(t *testing.T) {
 			x := &scheduleScenario{t: t}
 			x.deliveries.init()
 			x.r = newRig(t, func(c *Config) {
-				c.Now = func() time.Time { return time.Now().UTC() }
+				c.Now = x.clock
 				c.MaxRepeat = 100
 			})
 			x.sender = x.r.connect("")
@@ -65,6 +67,7 @@ type scheduleScenario struct {
 	listening  []message.Destination
 	deliveries inbox[scenarioDelivery]
 	out        *strings.Builder
+	skipped    atomic.Int64 // a time.Duration
 }
 
 // A scenarioDelivery is one delivery in a scenario. Deliveries are sorted for printing, because the
@@ -94,13 +97,17 @@ func (x *scheduleScenario) Deliver(d *Delivery) {
 	if !m.Original.IsZero() {
 		line += " original=" + m.Original.String()
 	}
-	x.deliveries.post(scenarioDelivery{time.Now().UnixMilli(), m.Destination.String(), line})
+	x.deliveries.post(scenarioDelivery{x.clock().UnixMilli(), m.Destination.String(), line})
 	d.Sub.Ack(d, false, nil, nil)
 }
 
 func (x *scheduleScenario) Close(error) {}
 
-func (x *scheduleScenario) now() string { return x.at(time.Now().UnixMilli()) }
+func (x *scheduleScenario) clock() time.Time {
+	return time.Now().UTC().Add(time.Duration(x.skipped.Load()))
+}
+
+func (x *scheduleScenario) now() string { return x.at(x.clock().UnixMilli()) }
 
 func (x *scheduleScenario) at(ms int64) string {
 	return strings.TrimPrefix(time.UnixMilli(ms).UTC().Format("02 15:04:05.000"), "01 ")
@@ -144,12 +151,14 @@ func (x *scheduleScenario) do(words []string) {
 		x.tx = nil
 	case "run":
 		time.Sleep(seconds(1))
+	case "skip":
+		x.skipped.Add(int64(seconds(1)))
 	case "jobs":
 		x.jobs()
 	case "remove":
 		x.printError(x.r.b.RemoveJob(context.Background(), words[1]))
 	case "move":
-		x.printError(x.r.b.Reschedule(context.Background(), words[1], time.Now().Add(seconds(2))))
+		x.printError(x.r.b.Reschedule(context.Background(), words[1], x.clock().Add(seconds(2))))
 	case "failover":
 		x.failover(words)
 	default:
@@ -191,7 +200,7 @@ func (x *scheduleScenario) printError(err error) {
 
 func (x *scheduleScenario) send(words []string) {
 	m := persistent(x.dest(words[0]), words[1])
-	m.Timestamp = time.Now().UnixMilli()
+	m.Timestamp = x.clock().UnixMilli()
 	var tx *Tx
 	for _, w := range words[2:] {
 		name, value, _ := strings.Cut(w, "=")

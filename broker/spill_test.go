@@ -6,8 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -29,7 +28,7 @@ func (s *fillableSpill) Append(key uint64, p store.SpillPlace, header, body []by
 // non-persistent messages in memory.
 func spillRig(t *testing.T, pending int, change func(*Config)) (*rig, *fillableSpill) {
 	t.Helper()
-	disk, err := store.OpenSpill("spill", store.SpillOptions{FS: vfs.NewMem()})
+	disk, err := store.OpenSpill("spill", store.SpillOptions{FS: memdisk.New()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +68,7 @@ func numbered(d message.Destination, n int) *message.Message {
 // messages and to a later persistent message.
 func TestSpillIsFullForAWhile(t *testing.T) {
 	for name, freed := range map[string]bool{"space is freed": true, "the spill stays full": false} {
-		t.Run(name, func(t *testing.T) {
+		simulate(t, name, func(t *testing.T) {
 			r, spill := spillRig(t, 4000, nil)
 			a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
 			for i := range 60 {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -152,29 +153,31 @@ func TestGroups(t *testing.T) {
 
 // A failed message is redelivered after its delay, and does not block other messages.
 func TestRedeliveryDelay(t *testing.T) {
-	r := policyRig(t, func(p *Policy) { p.RedeliveryDelay, p.RedeliveryBackOff, p.MaxRedeliveries = 30*time.Millisecond, 2, 2 })
-	d := queueNamed("q")
-	a := r.connect("a")
-	a.sends(d, 1, 2)
-	s := a.subscribe(Spec{Destination: d, Prefetch: 1})
-	one := a.expect("1")[0]
-	for _, delay := range []time.Duration{30, 60} {
-		began := time.Now()
-		if err := wait(t, func(done func(error)) { s.Nack(one, false, nil, done) }); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		r := policyRig(t, func(p *Policy) { p.RedeliveryDelay, p.RedeliveryBackOff, p.MaxRedeliveries = 30*time.Millisecond, 2, 2 })
+		d := queueNamed("q")
+		a := r.connect("a")
+		a.sends(d, 1, 2)
+		s := a.subscribe(Spec{Destination: d, Prefetch: 1})
+		one := a.expect("1")[0]
+		for _, delay := range []time.Duration{30, 60} {
+			began := time.Now()
+			if err := wait(t, func(done func(error)) { s.Nack(one, false, nil, done) }); err != nil {
+				t.Fatal(err)
+			}
+			if delay == 30 {
+				ack(t, a.expect("2")[0], false)
+			}
+			one = a.expect("1")[0]
+			if took := time.Since(began); took < delay*time.Millisecond-2*time.Millisecond {
+				t.Fatalf("redelivered after %v, want at least %v", took, delay*time.Millisecond)
+			}
 		}
-		if delay == 30 {
-			ack(t, a.expect("2")[0], false)
+		s.Nack(one, false, nil, nil)
+		if m := r.take(queueNamed("ActiveMQ.DLQ")); string(m.Body) != "1" {
+			t.Fatalf("got %q", m.Body)
 		}
-		one = a.expect("1")[0]
-		if took := time.Since(began); took < delay*time.Millisecond-2*time.Millisecond {
-			t.Fatalf("redelivered after %v, want at least %v", took, delay*time.Millisecond)
-		}
-	}
-	s.Nack(one, false, nil, nil)
-	if m := r.take(queueNamed("ActiveMQ.DLQ")); string(m.Body) != "1" {
-		t.Fatalf("got %q", m.Body)
-	}
+	})
 }
 
 // A paused queue stays paused across a failover.
@@ -247,18 +250,20 @@ func TestPendingLimit(t *testing.T) {
 
 // Messages beyond the window expire even if the queue has no consumer.
 func TestExpiryBeyondTheWindow(t *testing.T) {
-	r := policyRig(t, func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 5, 20*time.Millisecond })
-	d := queueNamed("q")
-	a := r.connect("a")
-	for i := range 100 {
-		m := persistent(d, fmt.Sprint(i))
-		if i%2 == 1 {
-			m.Expiration = time.Now().UnixMilli() + 50
+	synctest.Test(t, func(t *testing.T) {
+		r := policyRig(t, func(p *Policy) { p.WindowMessages, p.ExpirePeriod = 5, 20*time.Millisecond })
+		d := queueNamed("q")
+		a := r.connect("a")
+		for i := range 100 {
+			m := persistent(d, fmt.Sprint(i))
+			if i%2 == 1 {
+				m.Expiration = time.Now().UnixMilli() + 50
+			}
+			a.send(m, nil)
 		}
-		a.send(m, nil)
-	}
-	r.untilDepth(d.Name, func(n uint64) bool { return n <= 50 })
-	r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n >= 50 })
+		r.untilDepth(d.Name, func(n uint64) bool { return n <= 50 })
+		r.untilDepth("ActiveMQ.DLQ", func(n uint64) bool { return n >= 50 })
+	})
 }
 
 // Strict priority order applies to messages in the store, in memory and in the spill.

@@ -12,10 +12,13 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// delayRig returns a broker that redelivers twice, after one hour and after two hours.
+// firstDelay exceeds testTimeout, so that a wait for a delivery cannot outlast the delay.
+const firstDelay = testTimeout + time.Minute
+
+// delayRig returns a broker that redelivers twice, after firstDelay and after twice that time.
 func delayRig(t *testing.T, change func(*Policy)) *rig {
 	return newRig(t, func(c *Config) {
-		c.Policies.DefaultRedelivery = &Redelivery{Max: 2, Delay: time.Hour, BackOff: 2}
+		c.Policies.DefaultRedelivery = &Redelivery{Max: 2, Delay: firstDelay, BackOff: 2}
 		if change != nil {
 			c.Policies.Default = &Entry{Policy: policyWith(change)}
 		}
@@ -63,7 +66,7 @@ func TestRedeliveryDelaySurvivesFailovers(t *testing.T) {
 				c.subscribe(spec)
 				c.send(persistent(spec.Destination, "x"), nil)
 				d := c.expect("x")[0]
-				for i, delay := range []time.Duration{time.Hour, 2 * time.Hour} {
+				for i, delay := range []time.Duration{firstDelay, 2 * firstDelay} {
 					rejectDelivery(t, d) // the confirmation alone guarantees that the delay is stored
 					r.consumeAfterFailover(spec)
 					advance(delay - time.Minute)
@@ -100,7 +103,7 @@ func TestBrokerAndClientCountAttemptsSeparately(t *testing.T) {
 				s.Settle(d.ID, d.ID, Outcome{Result: Retrying}, nil, nil)
 			}
 			rejectDelivery(t, d)
-			advance(2 * time.Hour)
+			advance(2 * firstDelay)
 		}
 		if !slices.Equal(counts, []uint32{0, 1, 2}) || r.depth(queueNamed("ActiveMQ.DLQ")) != 1 {
 			t.Fatalf("counts %v, %d dead letters", counts, r.depth(queueNamed("ActiveMQ.DLQ")))
@@ -130,7 +133,7 @@ func TestDelayKeepsOrderAcrossFailover(t *testing.T) {
 					c.expect("b1")
 				}
 				c.nothing(r)
-				advance(time.Hour)
+				advance(firstDelay)
 				c.expect("a1", "a2")
 			})
 		})

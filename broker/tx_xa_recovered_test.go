@@ -111,7 +111,7 @@ func TestRecoveredBranchDeletesTheDelayRecord(t *testing.T) {
 			a.subscribe(Spec{Destination: q})
 			a.sends(q, 1, 1)
 			rejectDelivery(t, a.expect("1")[0])
-			advance(time.Hour)
+			advance(firstDelay)
 			d := a.expect("1")[0]
 			r.must(wait(t, func(done func(error)) { d.Sub.Ack(d, false, tx, done) }))
 		})

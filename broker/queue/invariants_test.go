@@ -2,9 +2,9 @@ package queue
 
 import "testing"
 
-// check verifies the invariants of a machine: its totals, delays, views and groups.
+// check verifies the invariants of a machine: its totals, delays, views and groups. It runs after
+// every step of a model, so it omits t.Helper, which is slower than the checks.
 func check(t testing.TB, m *Machine) {
-	t.Helper()
 	var n Machine // holds the recomputed totals
 	gone, islands := 0, map[*view]int{}
 	var before *Entry
@@ -48,7 +48,6 @@ func check(t testing.TB, m *Machine) {
 
 // checkScans verifies the scan state of the views. islands has the number of Ready islands of each.
 func checkScans(t testing.TB, m *Machine, islands map[*view]int) {
-	t.Helper()
 	for _, v := range m.views {
 		if v.islands != islands[v] {
 			t.Fatalf("view %q counts %d islands, but has %d", v.selector, v.islands, islands[v])
@@ -62,7 +61,6 @@ func checkScans(t testing.TB, m *Machine, islands map[*view]int) {
 }
 
 func checkDelays(t testing.TB, m *Machine) {
-	t.Helper()
 	h := m.delays.heap
 	for i, e := range h {
 		if e.state != Delayed || e.heapIndex != i+1 || h.Less(i, max(0, (i-1)/2)) {
@@ -72,7 +70,6 @@ func checkDelays(t testing.TB, m *Machine) {
 }
 
 func checkCursors(t testing.TB, m *Machine, e *Entry) {
-	t.Helper()
 	for _, v := range m.views {
 		if e.Place.Less(v.cursor) && e.Value != nil && (v.match == nil || v.match(e)) {
 			t.Fatalf("%v is ready before the cursor %v of view %q", e.Place, v.cursor, v.selector)
@@ -81,7 +78,6 @@ func checkCursors(t testing.TB, m *Machine, e *Entry) {
 }
 
 func checkViews(t testing.TB, m *Machine) {
-	t.Helper()
 	members := 0
 	for _, v := range m.views {
 		members += len(v.members)
@@ -109,7 +105,6 @@ func checkViews(t testing.TB, m *Machine) {
 }
 
 func checkGroups(t testing.TB, m *Machine) {
-	t.Helper()
 	out, delayed, owned := map[string]int{}, map[string]int{}, map[*Consumer]int{}
 	for _, e := range m.window.live() {
 		if e.joined {
