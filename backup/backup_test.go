@@ -18,6 +18,7 @@ import (
 
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/lone"
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
@@ -128,7 +129,7 @@ func TestKilledRestore(t *testing.T) {
 	fs := vfs.NewMem()
 	made := makeCopy(t, open(t, fs), h)
 	for killed := int64(1); ; killed++ {
-		disk, ops := vfs.NewMem(), atomic.Int64{}
+		disk, ops := memdisk.New(), atomic.Int64{}
 		dying := errorfs.Wrap(splitFS{disk, fs}, errorfs.InjectorFunc(func(errorfs.Op) error {
 			if ops.Add(1) >= killed {
 				return errorfs.ErrInjected
@@ -246,7 +247,7 @@ func TestStoppedWhileInstalling(t *testing.T) {
 
 // splitFS reads /backup from one file system and uses another for everything else.
 type splitFS struct {
-	*vfs.MemFS
+	vfs.FS
 	backup vfs.FS
 }
 
@@ -254,7 +255,7 @@ func (b splitFS) of(name string) vfs.FS {
 	if strings.HasPrefix(name, "/backup") {
 		return b.backup
 	}
-	return b.MemFS
+	return b.FS
 }
 func (b splitFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	return b.of(name).Open(name, o...)

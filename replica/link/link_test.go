@@ -45,7 +45,7 @@ type node struct {
 func start(t *testing.T, id ID, token string) *node {
 	t.Helper()
 	n := &node{chanHandler: newChanHandler()}
-	n.Mesh = New(Config{Token: token, Network: TCP{}, Bind: "127.0.0.1:0", Handler: n.chanHandler,
+	n.Mesh = New(Config{Token: token, Network: TCP{}, Bind: "127.0.0.1:0", Handler: n.chanHandler, Silence: time.Minute, HandshakeTime: time.Minute,
 		Self: func() Hello { return Hello{ID: id, Seat: "s", Incarnation: 1, Replicas: 3, Address: n.addr} }})
 	a, err := n.Listen()
 	if err != nil {
