@@ -7,8 +7,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/testkit/lone"
 )
+
+func TestMain(m *testing.M) {
+	liveness.Extend()
+	m.Run()
+}
 
 // A host is a test node that serves backups.
 type host struct {

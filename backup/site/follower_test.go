@@ -17,10 +17,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/testkit/lone"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
+
+func TestMain(m *testing.M) {
+	liveness.Extend()
+	m.Run()
+}
 
 // A testLink is a connection to a primary site. It can simulate a network failure and a truncated
 // log.

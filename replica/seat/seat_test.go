@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -193,8 +194,8 @@ func (w *world) do(a Action) {
 // TestDecideAtRandom connects, disconnects and wipes nodes at random, and checks the invariants:
 // there is one voter per seat, the voters are distinct, and no connected member loses its seat.
 func TestDecideAtRandom(t *testing.T) {
-	rnd := rand.New(rand.NewPCG(seed.Of(t), 1))
-	for range 300 {
+	seed.Each(t, 100, func(t *testing.T, n uint64) {
+		rnd := rand.New(rand.NewPCG(n, 1))
 		w := &world{t: table(3), linked: map[uint64]Peer{}, gone: map[uint64]time.Duration{}}
 		next := uint64(100)
 		for range 200 {
@@ -210,16 +211,17 @@ func TestDecideAtRandom(t *testing.T) {
 				next++
 				w.linked[next] = Peer{ID: next, Seat: fmt.Sprintf("h%d:1", 1+rnd.IntN(5))}
 			case 2: // a node catches up or disconnects
-				for id, p := range w.linked {
+				if ids := slices.Sorted(maps.Keys(w.linked)); len(ids) > 0 {
+					id := ids[rnd.IntN(len(ids))]
+					p := w.linked[id]
 					p.CaughtUp = true
 					w.linked[id] = p
 					if id >= 100 && rnd.IntN(3) == 0 {
 						delete(w.linked, id)
 					}
-					break
 				}
 			case 3:
-				for id := range w.gone {
+				for _, id := range slices.Sorted(maps.Keys(w.gone)) {
 					w.gone[id] += time.Duration(rnd.IntN(20)) * time.Minute
 				}
 				w.gone[w.t.Seats[rnd.IntN(3)].ID] += time.Minute
@@ -242,7 +244,7 @@ func TestDecideAtRandom(t *testing.T) {
 				t.Fatalf("after %+v: %+v", a, w.t.Seats)
 			}
 		}
-	}
+	})
 }
 
 func TestDecide(t *testing.T) {
