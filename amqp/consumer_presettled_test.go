@@ -36,7 +36,7 @@ func TestPresettledDeliveryRacesTheEndOfItsLink(t *testing.T) {
 						p.write(ending)
 						ended = true
 					}
-					got := strings.TrimSpace(read(t, f.Payload))
+					got, _, _ := strings.Cut(read(t, f.Payload), " ")
 					if seen[got] {
 						t.Fatalf("message %s arrives twice", got)
 					}

@@ -91,6 +91,7 @@ func TestBrowserWithoutCreditStopsNoOtherLink(t *testing.T) {
 // The session later receives all its messages in order.
 func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 	const messages, window = 12, 10
+	padding := strings.Repeat(" ", 300<<10)
 	for name, source := range map[string]wire.Source{
 		"queue":    {Address: wire.Some("backlog")},
 		"browser":  {Address: wire.Some("backlog"), DistributionMode: wire.DistributionCopy},
@@ -102,7 +103,7 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 			_, address := serve(t, broker.Config{}, withoutSASL)
 			var backlog [][]byte
 			for i := range messages {
-				backlog = append(backlog, text(strconv.Itoa(i)+strings.Repeat(" ", 300<<10)))
+				backlog = append(backlog, text(strconv.Itoa(i)+padding))
 			}
 			topic := strings.HasPrefix(source.Address.Value, "topic:")
 			if !topic {
@@ -134,8 +135,8 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 				if payload = append(payload, f.Payload...); f.Body.(*wire.Transfer).More {
 					continue
 				}
-				if got := strings.TrimSpace(read(t, payload)); got != strconv.Itoa(i) {
-					t.Fatalf("got message %s, want %d", got, i)
+				if got := read(t, payload); got != strconv.Itoa(i)+padding {
+					t.Fatalf("got message %.10q, want %d", got, i)
 				}
 				payload = nil
 				i++

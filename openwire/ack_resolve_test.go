@@ -206,6 +206,7 @@ func TestStrayConfirmation(t *testing.T) {
 		p.mustFail(commit(p))
 		p.ackEach(3, now[1], now[0])
 		p.finish(3, wire.CommitOnePhase)
+		time.Sleep(3 * strayWait) // the sweep must not return a consumed message
 		p.closeAndExpect(id)
 	})
 	solo.Run(t, "the transaction has only that message", func(t *testing.T) {

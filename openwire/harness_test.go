@@ -77,15 +77,18 @@ func login(t testing.TB, address, id string, change ...func(*wire.ConnectionInfo
 	return p
 }
 
-func (p *peer) write(d wire.Data) {
+func (p *peer) write(all ...wire.Data) {
 	p.t.Helper()
-	b, err := p.e.Append(nil, d)
-	if err != nil {
-		p.t.Fatal(err)
+	var b []byte
+	for _, d := range all {
+		var err error
+		if b, err = p.e.Append(b, d); err != nil {
+			p.t.Fatal(err)
+		}
 	}
 	_ = p.conn.SetWriteDeadline(time.Now().Add(2 * time.Minute))
 	if _, err := p.conn.Write(b); err != nil {
-		p.t.Fatalf("write %v: %v", d.Type(), err)
+		p.t.Fatalf("write %v: %v", all[0].Type(), err)
 	}
 }
 

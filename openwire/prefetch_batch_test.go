@@ -3,6 +3,7 @@ package openwire
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
@@ -48,6 +49,28 @@ func TestBatchingListenerUnderPolicyPrefetch(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The broker probes neither a consumer that is below its limit nor one that has closed.
+func TestNoProbeWithoutStall(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := servePrefetch(t, 2)
+		p, sender := loginAs(t, address, "c", "ActiveMQ"), login(t, address, "sender")
+		id, topic := &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
+		p.requestControl(&wire.ConsumerInfo{ConsumerID: id, Destination: topic, PrefetchSize: 32767})
+		deliver := func(text string) {
+			m := sender.message("", text)
+			m.Destination = topic
+			sender.mustSucceed(m)
+			p.receive(text)
+		}
+		deliver("1")
+		time.Sleep(2 * probeAfter * probePeriod)
+		deliver("2") // a probe would arrive first
+		p.mustSucceed(&wire.RemoveInfo{ObjectID: id})
+		time.Sleep(2 * probeAfter * probePeriod)
+		p.send("q", "last")
+	})
 }
 
 // nextDispatch reads one command, and reports whether it is a delivery.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/memnet"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -118,17 +119,7 @@ func TestSlowReader(t *testing.T) {
 		p := login(t, address, "c")
 		p.consume("q", 1, 1000)
 		sender := login(t, address, "sender")
-		for range 100 {
-			sender.send("q", strings.Repeat("x", 200_000))
-			select {
-			case got := <-faults:
-				if !strings.Contains(got, "soWriteTimeout") {
-					t.Errorf("reported fault %q, want soWriteTimeout", got)
-				}
-				return
-			default:
-			}
-		}
+		sender.send("q", strings.Repeat("x", 2*memnet.Window))
 		if got := <-faults; !strings.Contains(got, "soWriteTimeout") {
 			t.Errorf("reported fault %q, want soWriteTimeout", got)
 		}

@@ -60,9 +60,11 @@ func TestManyRepeatedBranches(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		_, address := serve(t, broker.Config{}, Options{})
 		p := login(t, address, "c", failover(true))
+		var replay []wire.Data
 		for i := range 10_001 {
-			p.write(&wire.TransactionInfo{TransactionID: branchID(fmt.Sprint(i)), Step: wire.Begin})
+			replay = append(replay, &wire.TransactionInfo{TransactionID: branchID(fmt.Sprint(i)), Step: wire.Begin})
 		}
+		p.write(replay...)
 		p.consume("out", 1, 10) // ends the replay
 		p.sendInBranch(branchID("new"), "1")
 		p.steps(branchID("new"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")

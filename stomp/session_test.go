@@ -254,6 +254,28 @@ func TestSentTwiceUnderOneID(t *testing.T) {
 	})
 }
 
+// The advisories about a connection describe it in a JSON body.
+func TestConnectionAdvisories(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{}, nil)
+		watcher := h.login()
+		watcher.send("SUBSCRIBE\nid:s\ndestination:/topic/ActiveMQ.Advisory.Connection\n\n^@")
+		synctest.Wait()
+		h.login("client-id:visitor").Close()
+		f := watcher.want(frame.Message)
+		for f.Value("clientId") != "visitor" { // skip the watcher's own connection
+			f = watcher.want(frame.Message)
+		}
+		if !bytes.HasPrefix(f.Body, []byte(`{"ConnectionInfo":{"clientId":"visitor",`)) {
+			t.Errorf("after the login: %s", print(f))
+		}
+		want := fmt.Sprintf(`{"RemoveInfo":{"objectId":{"@class":"ConnectionId","value":%q}}}`, f.Value("connectionId"))
+		if f := watcher.want(frame.Message); string(f.Body) != want {
+			t.Errorf("after the disconnect: %s, want %s", f.Body, want)
+		}
+	})
+}
+
 // An idle connection must use so little memory that ten thousand of them are affordable.
 func TestIdleConnectionsAreSmall(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
@@ -264,6 +286,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 			conns[i] = h.dial()
 		}
 		var before, after runtime.MemStats
+		synctest.Wait()
 		runtime.GC()
 		runtime.ReadMemStats(&before)
 		for _, c := range conns {
@@ -272,6 +295,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+		synctest.Wait()
 		runtime.GC()
 		runtime.GC()
 		runtime.ReadMemStats(&after)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -127,6 +128,28 @@ func TestDialWaitsForAHold(t *testing.T) {
 		defer cancel()
 		if _, err := n.Host("a").Dial(ctx, "b:1"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Error(err)
+		}
+	})
+}
+
+func TestLikeTCP(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, b := connPair(t, New(1))
+		b = LikeTCP(b)
+		if err := LikeTCP(a).(*socket).CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := b.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("Read after the peer's CloseWrite returned %v, want EOF", err)
+		}
+		if _, err := b.Write([]byte("x")); err != nil || read(t, a, 1) != "x" {
+			t.Errorf("the other direction is broken: %v", err)
+		}
+		_ = a.Close()
+		for _, want := range []error{nil, syscall.ECONNRESET} {
+			if _, err := b.Write([]byte("x")); !errors.Is(err, want) {
+				t.Errorf("Write after the peer closed returned %v, want %v", err, want)
+			}
 		}
 	})
 }
