@@ -13,6 +13,7 @@ import (
 // Consumers at each broker receive the messages of the other broker. Messages without a remote
 // consumer are not forwarded.
 func TestDemandBothWays(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
 	here, there := near.client(), far.client()
@@ -29,6 +30,7 @@ func TestDemandBothWays(t *testing.T) {
 // Messages in flight during a failover of either broker, or during a network failure, arrive
 // exactly once and in order.
 func TestNoLossOrDuplicates(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	here := near.client()
@@ -55,6 +57,7 @@ func TestNoLossOrDuplicates(t *testing.T) {
 
 // No message is lost when a consumer closes, and the next consumer continues in order.
 func TestConsumersComeAndGo(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.Prefetch = 5 })
 	here, there := near.client(), far.client()
@@ -71,6 +74,7 @@ func TestConsumersComeAndGo(t *testing.T) {
 
 // Overlapping remote topic subscriptions, including wildcards, receive each message once.
 func TestTopicsOnce(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	near.connect(far, func(t *Terms) { t.Name = "second" })
@@ -91,6 +95,7 @@ func TestTopicsOnce(t *testing.T) {
 // A durable subscriber receives the messages published while it was offline and while the bridge
 // was down.
 func TestDurableSubscriber(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	withID := func(o *client.Options) { o.ClientID = "ann" }
@@ -116,6 +121,7 @@ func TestDurableSubscriber(t *testing.T) {
 // The bridge's durable subscription is deleted when the last remote durable subscriber that it
 // serves is deleted.
 func TestDurableSubscriberLeaves(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	ann := far.client(func(o *client.Options) { o.ClientID = "ann" })
@@ -135,6 +141,7 @@ func TestDurableSubscriberLeaves(t *testing.T) {
 // If a subscriber is deleted while the bridge is down, the bridge's subscription is deleted after
 // the reconnect.
 func TestDurableSubscriberLeavesUnseen(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
 	ann := near.client(func(o *client.Options) { o.ClientID = "ann" })
@@ -152,6 +159,7 @@ func TestDurableSubscriberLeavesUnseen(t *testing.T) {
 // backlog, even if the other connector sees the subscriber first. The message order is not checked,
 // because it depends on which in-flight messages the old master had stored.
 func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.InitialDelay, t.MaxDelay = 300*time.Millisecond, 300*time.Millisecond })
 	withID := func(o *client.Options) { o.ClientID = "ann" }
@@ -183,6 +191,7 @@ func TestDurableSubscriberOfTwoConnectors(t *testing.T) {
 // When a wildcard consumer closes, the bridge stops consuming the queues that no remaining consumer
 // reads.
 func TestWildcardLeaves(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	here, there := near.client(), far.client()
@@ -202,6 +211,7 @@ func TestWildcardLeaves(t *testing.T) {
 
 // If the target refuses a topic message, the subscribers still receive the following messages.
 func TestRefusedTopicMessage(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), startSmall(t, "far", 0, 5)
 	near.connect(far)
 	sub := far.consume(far.client(), client.Spec{Destination: "/topic/t"})
@@ -216,6 +226,7 @@ func TestRefusedTopicMessage(t *testing.T) {
 // A message that the target broker refuses does not count as a failed delivery. Otherwise a Java
 // client would dead-letter the message after several refusals.
 func TestRefused(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), startSmall(t, "far", 0, 5)
 	near.connect(far, func(t *Terms) { t.Static = []message.Destination{queue("q")} })
 	here := near.client()
@@ -229,6 +240,7 @@ func TestRefused(t *testing.T) {
 
 // The reply to a forwarded request reaches the temporary queue at the remote broker.
 func TestRequestReply(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
 	asking, answering := far.client(), near.client()
@@ -252,6 +264,7 @@ func TestRequestReply(t *testing.T) {
 
 // Two brokers that each have a connector to the other do not send a message back and forth.
 func TestNoLoop(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	far.connect(near)
@@ -272,6 +285,7 @@ func TestNoLoop(t *testing.T) {
 // Two brokers with a duplex connector to each other forward each message once. If one connector
 // stops, the other continues.
 func TestTwoDuplexConnectors(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, duplex)
 	far.connect(near, duplex)
@@ -296,6 +310,7 @@ func TestTwoDuplexConnectors(t *testing.T) {
 
 // The connector's excluded, included and static destinations take effect.
 func TestDestinations(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) {
 		t.Excluded = []message.Destination{queue("orders.secret")}
@@ -324,6 +339,7 @@ func TestDestinations(t *testing.T) {
 
 // A message that is too large for the target does not block the following messages.
 func TestTooLong(t *testing.T) {
+	t.Parallel()
 	near := start(t, "near")
 	far := startSmall(t, "far", 10_000, 0)
 	near.connect(far)
@@ -339,6 +355,7 @@ func TestTooLong(t *testing.T) {
 // If the target broker confirms no messages, the bridge sends it no more than the prefetch limit.
 // The remaining messages stay at the source broker.
 func TestSilentBroker(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far, func(t *Terms) { t.Prefetch = 10; t.Static = []message.Destination{queue("q")} })
 	near.awaitConsumers("queue://q", 1)
@@ -351,6 +368,7 @@ func TestSilentBroker(t *testing.T) {
 
 // A remote broker with the same name is refused, and the status gives the reason.
 func TestSameName(t *testing.T) {
+	t.Parallel()
 	near, other := start(t, "same"), start(t, "same")
 	near.connect(other)
 	near.await("the reason", func() bool { return near.network.Bridges()[0].Trouble == errSelf.Error() })

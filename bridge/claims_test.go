@@ -10,6 +10,7 @@ import (
 // A subscriber that is deleted before the bridge has subscribed to the advisories is only missing
 // from the next list. Its claim must be released too.
 func TestClaimOfUnlistedSubscriberIsReleased(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	far.consume(far.client(), client.Spec{Destination: "/topic/other"})

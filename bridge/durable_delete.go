@@ -8,15 +8,14 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-const (
-	// probeInterval is the delay before each check of whether an unneeded durable subscription is
-	// empty. If a subscriber is deleted and created again before the first check, the bridge keeps
-	// its subscription.
-	probeInterval = time.Second
-	// consumerWait is how long the backlog of a forceDurable topic waits for a consumer after a reconnect. After a restart
-	// of the target broker, the bridge is often connected before the consumers are.
-	consumerWait = 3 * time.Second
-)
+// probeInterval is the delay before each check of whether an unneeded durable subscription is
+// empty. If a subscriber is deleted and created again before the first check, the bridge keeps
+// its subscription. Only tests change it.
+var probeInterval = time.Second
+
+// consumerWait is how long the backlog of a forceDurable topic waits for a consumer after a reconnect. After a restart
+// of the target broker, the bridge is often connected before the consumers are.
+const consumerWait = 3 * time.Second
 
 // stepDurable is like step, for a demand with a durable subscription. mu is held.
 func (f *flow) stepDurable(d *demand) {

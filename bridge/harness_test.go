@@ -22,6 +22,11 @@ import (
 // timeout limits every wait in a test.
 const timeout = 5 * time.Minute
 
+func TestMain(m *testing.M) {
+	probeInterval = 100 * time.Millisecond
+	m.Run()
+}
+
 // A testBroker is a broker with an OpenWire port and bridges to other brokers.
 type testBroker struct {
 	*solo.Node
@@ -187,7 +192,7 @@ func (s *testBroker) awaitConsumers(d string, consumers int) {
 // await polls until cond returns true.
 func (s *testBroker) await(description string, cond func() bool) {
 	s.t.Helper()
-	t := time.NewTicker(time.Millisecond)
+	t := time.NewTicker(5 * time.Millisecond)
 	defer t.Stop()
 	for ctx := s.ctx(); !cond(); {
 		select {

@@ -58,6 +58,7 @@ func (s *testBroker) receiveID(sub *client.Subscription, text, id string) {
 func twoHops(t *Terms) { t.MessageTTL, t.ConsumerTTL = 2, 2 }
 
 func TestChosenIDsAndCopiesOverTwoHops(t *testing.T) {
+	t.Parallel()
 	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
 	a.connect(b, twoHops)
 	b.connect(c, twoHops)
@@ -75,6 +76,7 @@ func TestChosenIDsAndCopiesOverTwoHops(t *testing.T) {
 }
 
 func TestChosenIDsWithOverlappingSubscriptions(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), start(t, "far")
 	near.connect(far)
 	there := far.client()
@@ -97,6 +99,7 @@ func (s *testBroker) asActiveMQ() {
 // A STOMP client of ActiveMQ can acknowledge a message only if its JMSMessageID equals the id by
 // which ActiveMQ identifies the message internally.
 func TestIDsAtActiveMQ(t *testing.T) {
+	t.Parallel()
 	near, far := startWithReplay(t, "near", 0), start(t, "far")
 	far.asActiveMQ()
 	near.connect(far, duplex, func(t *Terms) { t.Static = []message.Destination{queue("static")} })

@@ -21,6 +21,7 @@ func startWithReplay(t *testing.T, name string, delay time.Duration) *testBroker
 // A consumer that moves between brokers receives each message exactly once, including those already
 // forwarded to its previous broker.
 func TestReplay(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		reads  string
 		static []message.Destination
@@ -59,6 +60,7 @@ func TestReplay(t *testing.T) {
 
 // Without replayWhenNoConsumers, a forwarded message does not return to its origin.
 func TestNoReplay(t *testing.T) {
+	t.Parallel()
 	near, far := startWithReplay(t, "near", 0), start(t, "far")
 	near.connect(far, duplex)
 	here, there := near.client(), far.client()

@@ -9,6 +9,7 @@ import (
 )
 
 func TestTraceContextCrossesABridge(t *testing.T) {
+	t.Parallel()
 	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
 	headers := []frame.Header{{Name: "traceparent", Value: "00-" + traceID + "-00f067aa0ba902b7-01"}, {Name: "tracestate", Value: "a=1,b=2"}}
 	east, west := start(t, "east"), start(t, "west")

@@ -10,6 +10,7 @@ import (
 
 // A duplex connector is changed, removed and added again while both directions carry messages.
 func TestUpdateWithMessagesInFlight(t *testing.T) {
+	t.Parallel()
 	for _, conduit := range []bool{true, false} {
 		t.Run(fmt.Sprint("conduit=", conduit), func(t *testing.T) {
 			near, far := start(t, "near"), start(t, "far")

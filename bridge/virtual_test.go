@@ -24,6 +24,7 @@ func startVirtual(t *testing.T, onCreation bool) *testBroker {
 }
 
 func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), startVirtual(t, false)
 	here, there := near.client(), far.client()
 	near.send(here, "/topic/VirtualTopic.T", "without demand")
@@ -54,6 +55,7 @@ func TestVirtualDestinationsAreForwardedForConsumers(t *testing.T) {
 }
 
 func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), startVirtual(t, true)
 	here := near.client()
 	far.send(far.client(), "/queue/target", "1")
@@ -75,6 +77,7 @@ func TestVirtualDestinationsAreForwardedForQueues(t *testing.T) {
 }
 
 func TestVirtualTopicWithForceDurableKeepsMessages(t *testing.T) {
+	t.Parallel()
 	near, far := start(t, "near"), startVirtual(t, true)
 	forced := func(t *Terms) {
 		t.Included = []message.Destination{{Kind: message.Topic, Name: "VirtualTopic.>"}}
