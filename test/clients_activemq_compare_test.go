@@ -57,7 +57,7 @@ func TestBesideActiveMQ(t *testing.T) {
 		}
 		got, want := p.diff(ours[i]), linesOf(expected, p.name)
 		if !slices.Equal(got, want) {
-			t.Errorf("== %s\n%s", p.name, strings.Join(got, "\n"))
+			t.Errorf("== %s\n%s\nlisted differences: %q\noutput with ActiveMQ: %q", p.name, strings.Join(got, "\n"), want, p.lines)
 		}
 		listed += len(want)
 	}

@@ -44,6 +44,7 @@ class Acknowledging {
         ActiveMQConnection c = connect();
         Session s = mode(c, mode);
         MessageConsumer k = s.createConsumer(queue());
+        prefetched(k, 4);
         take("seen", k, 2);
         switch (what) {
             case 0 -> k.close();
@@ -51,19 +52,28 @@ class Acknowledging {
             default -> c.close();
         }
         if (what == 0) {
-            all("the same session", s.createConsumer(queue()), 2);
+            all("the same session", s.createConsumer(queue()), unacknowledged(mode));
             c.close();
         }
-        left(queue(), 2);
+        left(queue(), unacknowledged(mode));
+    }
+
+    /** Returns how many of four messages remain after two were seen. */
+    private static int unacknowledged(int mode) {
+        return mode == Session.AUTO_ACKNOWLEDGE || mode == Session.DUPS_OK_ACKNOWLEDGE ? 2 : 4;
     }
 
     private static void breaking(int mode) throws Exception {
         send(queue(), "1", "2", "3", "4");
         ActiveMQConnection c = connect();
-        MessageConsumer k = mode(c, mode).createConsumer(queue());
+        Session s = mode(c, mode);
+        MessageConsumer k = s.createConsumer(queue());
+        prefetched(k, 4);
         take("seen", k, 2);
+        sync(s);
+        abandon(c);
         c.getTransport().narrow(org.apache.activemq.transport.tcp.TcpTransport.class).stop();
-        left(queue(), 3);
+        left(queue(), unacknowledged(mode));
     }
 
     private static void recover(int mode) throws Exception {
@@ -121,6 +131,7 @@ class Acknowledging {
         ActiveMQConnection c = connect();
         Session s = mode(c, Session.CLIENT_ACKNOWLEDGE);
         MessageConsumer a = s.createConsumer(queue(".a"));
+        prefetched(a, 2);
         MessageConsumer b = s.createConsumer(queue(".b"));
         Message first = take("a", a, 1).get(0);
         take("b", b, 2);

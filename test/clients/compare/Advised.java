@@ -29,7 +29,7 @@ class Advised {
     /** Says the next advisories of a topic. */
     private static void next(String what, MessageConsumer k, int n) throws Exception {
         for (int i = 0; i <= n; i++) {
-            ActiveMQMessage m = (ActiveMQMessage) k.receive(i < n ? PATIENCE : MOMENT);
+            ActiveMQMessage m = (ActiveMQMessage) (i < n ? k.receive(PATIENCE) : more(k));
             if (m == null) {
                 if (i < n) {
                     say(what, "nothing");
@@ -96,7 +96,7 @@ class Advised {
     private static void destinations() throws Exception {
         Session s = session();
         MessageConsumer k = listen(s, new ActiveMQTopic("ActiveMQ.Advisory.Topic"));
-        while (k.receive(MOMENT) != null) {
+        while (more(k) != null) {
             // what is there already
         }
         ActiveMQConnection c = connect();

@@ -58,6 +58,7 @@ class Browsing {
         take("taken", k, 1);
         s.rollback();
         s.close();
+        sync(s);
         say("given back", look(session().createBrowser(queue())));
     }
 
@@ -84,8 +85,8 @@ class Browsing {
         send(queue(".a"), "a");
         send(queue(".b"), "b");
         Session s = session();
-        asks("wildcards", () -> look(s.createBrowser(queue(".*"))));
-        asks("several", () -> look(s.createBrowser(new ActiveMQQueue(queue(".a").getPhysicalName() + "," + queue(".b").getPhysicalName()))));
+        asks("wildcards", () -> sorted(look(s.createBrowser(queue(".*")))));
+        asks("several", () -> sorted(look(s.createBrowser(new ActiveMQQueue(queue(".a").getPhysicalName() + "," + queue(".b").getPhysicalName())))));
         Queue mine = s.createTemporaryQueue();
         send(s, mine, "mine");
         asks("a temporary queue", () -> look(s.createBrowser(mine)));

@@ -9,11 +9,12 @@ import java.nio.charset.StandardCharsets;
 
 /** Does what applications do, odd things among it, and prints what comes of it: once with ActiveMQ behind it, once with another broker. */
 public class Compare {
-    public static void main(String[] args) {
+    public static void main(String[] args) throws Exception {
         System.setOut(new PrintStream(new FileOutputStream(FileDescriptor.out), true, StandardCharsets.UTF_8));
         Stage.url = args[0];
         Limited.url = args[1];
         Stage.only = args[2];
+        Stage.begin();
         Acknowledging.play();
         Redelivering.play();
         Selecting.play();

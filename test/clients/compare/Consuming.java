@@ -59,7 +59,7 @@ class Consuming {
         sendGroup(s, "h", 1, 3);
         List<String> got = new ArrayList<>();
         for (MessageConsumer k : List.of(a, b)) {
-            for (Message m = k.receive(PATIENCE); m != null; m = k.receive(MOMENT)) {
+            for (Message m = k.receive(PATIENCE); m != null; m = more(k)) {
                 got.add(show(m) + " seq " + m.getObjectProperty("JMSXGroupSeq") + " first " + m.getObjectProperty("JMSXGroupFirstForConsumer") + " " + m.getStringProperty("JMSXGroupID"));
             }
         }
@@ -112,7 +112,7 @@ class Consuming {
             tries("send " + i, () -> p.send(s.createTextMessage("" + i), DeliveryMode.PERSISTENT, i, 0));
         }
         MessageConsumer k = s.createConsumer(queue());
-        for (Message m = k.receive(PATIENCE); m != null; m = k.receive(MOMENT)) {
+        for (Message m = k.receive(PATIENCE); m != null; m = more(k)) {
             say(show(m), m.getJMSPriority());
         }
     }
@@ -128,7 +128,7 @@ class Consuming {
         p.send(s.createTextMessage("short"), DeliveryMode.PERSISTENT, 4, 1);
         Thread.sleep(20);
         MessageConsumer k = s.createConsumer(queue());
-        for (m = k.receive(PATIENCE); m != null; m = k.receive(MOMENT)) {
+        for (m = k.receive(PATIENCE); m != null; m = more(k)) {
             say(show(m), m.getJMSExpiration() == 0 ? "never" : m.getJMSExpiration() - m.getJMSTimestamp());
         }
     }
@@ -185,6 +185,7 @@ class Consuming {
         send(queue(), "1", "2", "3");
         MessageConsumer a = mode(connect(), Session.CLIENT_ACKNOWLEDGE).createConsumer(queue("?consumer.prefetchSize=1"));
         take("a", a, 1);
+        prefetched(a, 1);
         MessageConsumer b = session().createConsumer(queue());
         all("b", b, 1);
         all("a goes on", a, 1);
@@ -204,12 +205,12 @@ class Consuming {
         ActiveMQConnection c = idle("");
         MessageConsumer k = auto(c).createConsumer(queue());
         send(queue(), "1");
-        say("before the start", show(k.receive(MOMENT)));
+        say("before the start", show(more(k)));
         c.start();
         say("after it", show(k.receive(PATIENCE)));
         c.stop();
         send(queue(), "2");
-        say("stopped", show(k.receive(MOMENT)));
+        say("stopped", show(more(k)));
         c.start();
         say("started", show(k.receive(PATIENCE)));
     }
@@ -235,11 +236,11 @@ class Consuming {
         MessageConsumer k = s.createConsumer(both);
         send(queue(".a"), "a");
         send(queue(".b"), "b");
-        for (Message m : all("got", k, 2)) {
+        for (Message m : unordered("got", k, 2)) {
             say("its destination", m.getJMSDestination());
         }
         send(both, "to both");
-        for (Message m : all("got", k, 2)) {
+        for (Message m : unordered("got", k, 2)) {
             say("its destination", m.getJMSDestination() + " " + ((ActiveMQMessage) m).getOriginalDestination());
         }
     }
@@ -265,7 +266,7 @@ class Consuming {
             });
         }
         tries("for a producer", () -> send(queue("?consumer.prefetchSize=1"), "2"));
-        all("without the options", s.createConsumer(queue()), 1);
+        all("without the options", s.createConsumer(queue()), 2);
     }
 
     private static void noLocal() throws Exception {

@@ -7,7 +7,10 @@ import javax.jms.Connection;
 import javax.jms.JMSException;
 import javax.jms.MessageConsumer;
 import javax.jms.MessageProducer;
+import javax.jms.ResourceAllocationException;
 import javax.jms.Session;
+import javax.jms.TransactionRolledBackException;
+import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
 
 /** A port with limits: 100,000 bytes a message, and for each connection 3 consumers and 2 producers. */
@@ -53,10 +56,25 @@ class Limited {
     /** Closes a connection that may be broken. */
     private static void leave(Connection c) {
         try {
+            ((ActiveMQConnection) c).getTransport().stop(); // ends the resends of the failover transport
             c.close();
-        } catch (JMSException e) {
+        } catch (Exception e) {
             // It is: what was sent tells more.
         }
+    }
+
+    /** Like tries, for a call that may break the connection. The client's exception then depends on timing. */
+    private static void risks(String what, Action a) {
+        asks(what, () -> {
+            try {
+                a.run();
+                return "done";
+            } catch (ResourceAllocationException | TransactionRolledBackException e) {
+                throw e;
+            } catch (JMSException e) {
+                return "no reply from the broker";
+            }
+        });
     }
 
     private static BytesMessage longMessage(Session s) throws Exception {
@@ -66,11 +84,11 @@ class Limited {
     }
 
     private static void tooLong(String how) throws Exception {
-        Connection c = limited(how.isEmpty() ? url : "failover:(" + url + ")?maxReconnectAttempts=3&initialReconnectDelay=10&timeout=2000");
+        Connection c = limited(how.isEmpty() ? url : "failover:(" + url + ")?maxReconnectAttempts=3&initialReconnectDelay=200&timeout=2000&jms.sendTimeout=" + PATIENCE);
         Session s = auto(c);
         MessageProducer p = s.createProducer(queue());
-        tries("send", () -> p.send(longMessage(s)));
-        tries("a short one after it", () -> p.send(s.createTextMessage("short")));
+        risks("send", () -> p.send(longMessage(s)));
+        risks("a short one after it", () -> p.send(s.createTextMessage("short")));
         leave(c);
         left(queue(), 1);
     }
@@ -80,14 +98,16 @@ class Limited {
         Session s = mode(c, Session.SESSION_TRANSACTED);
         MessageProducer p = s.createProducer(queue());
         tries("a short one", () -> p.send(s.createTextMessage("short")));
-        tries("send", () -> p.send(longMessage(s)));
-        tries("commit", s::commit);
+        risks("commit", () -> {
+            p.send(longMessage(s));
+            s.commit();
+        });
         leave(c);
         left(queue(), 0);
     }
 
     private static void old() throws Exception {
-        tries("version 2", () -> limited(url + "?wireFormat.version=2&wireFormat.maxInactivityDuration=2000").close());
+        risks("version 2", () -> limited(url + "?wireFormat.version=2").close());
         tries("version 3", () -> {
             Connection c = limited(url + "?wireFormat.version=3");
             MessageConsumer k = auto(c).createConsumer(queue());

@@ -7,6 +7,7 @@ import java.net.Socket;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import javax.jms.Message;
@@ -16,6 +17,9 @@ import javax.jms.Session;
 import javax.jms.TemporaryQueue;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.advisory.AdvisorySupport;
+import org.apache.activemq.command.ActiveMQMessage;
+import org.apache.activemq.command.RemoveInfo;
 import org.apache.activemq.transport.DefaultTransportListener;
 
 /** Connections that get lost. The broker stays as it is. */
@@ -68,16 +72,32 @@ class Reconnecting {
     }
 
     private static void lose(ActiveMQConnection c) throws Exception {
+        sync(auto(c));
+        abandon(c);
         c.getTransport().narrow(Socket.class).close();
     }
 
-    /** Breaks a connection, and waits until it is there again. */
+    /** Breaks a connection, and waits until it is restored. It reconnects only after the broker has removed it. */
     private static void renew(ActiveMQConnection c) throws Exception {
+        MessageConsumer advisories = session().createConsumer(AdvisorySupport.getConnectionAdvisoryTopic());
+        CompletableFuture<Void> removed = new CompletableFuture<>();
+        c.addTransportListener(new DefaultTransportListener() {
+            @Override
+            public void transportInterupted() {
+                removed.join();
+            }
+        });
         BlockingQueue<String> heard = listen(c);
         lose(c);
-        while (!"resumed".equals(heard.poll(PATIENCE, TimeUnit.MILLISECONDS))) {
+        Object id = c.getConnectionInfo().getConnectionId();
+        while (!(((ActiveMQMessage) advisories.receive()).getDataStructure() instanceof RemoveInfo r && r.getObjectId().equals(id))) {
+            // another connection
+        }
+        removed.complete(null);
+        while (!"resumed".equals(heard.take())) {
             // interrupted
         }
+        sync(auto(c));
     }
 
     private static void lost() throws Exception {
@@ -103,7 +123,7 @@ class Reconnecting {
         Session s = auto(c);
         MessageConsumer k = s.createConsumer(queue());
         MessageProducer p = s.createProducer(queue());
-        lose(c);
+        renew(c);
         say("heard", heard.poll(PATIENCE, TimeUnit.MILLISECONDS) + " " + heard.poll(PATIENCE, TimeUnit.MILLISECONDS));
         p.send(s.createTextMessage("1"));
         all("got", k, 1);
@@ -117,6 +137,7 @@ class Reconnecting {
         MessageConsumer b = session().createConsumer(queue("?consumer.exclusive=true"));
         send(queue(), "1", "2", "3");
         take("first", a, 1);
+        prefetched(a, 2);
         all("second", b, 0);
         if (comesBack) {
             renew(first);
@@ -137,10 +158,16 @@ class Reconnecting {
         ActiveMQConnection c = lasting(null, "&jms.redeliveryPolicy.initialRedeliveryDelay=0");
         Session s = mode(c, Session.SESSION_TRANSACTED);
         MessageConsumer k = s.createConsumer(queue());
+        prefetched(k, 3);
         take("got", k, 2);
         send(s, queue(".b"), "b1");
         renew(c);
-        tries("commit", s::commit);
+        try {
+            s.commit();
+            say("commit", "done");
+        } catch (javax.jms.TransactionRolledBackException e) {
+            say("commit", "rolled back"); // the client's reason depends on a race between its threads
+        }
         all("then", k, 3);
         send(s, queue(".b"), "b2");
         tries("commit", s::commit);
@@ -169,8 +196,11 @@ class Reconnecting {
         ActiveMQConnection c = lasting(null, "");
         Session s = mode(c, mode);
         MessageConsumer k = s.createConsumer(queue());
+        prefetched(k, 3);
         Message m = take("got", k, 2).get(1);
         renew(c);
+        prefetched(k, 1);
+        roundTrip();
         tries("acknowledge", m::acknowledge);
         List<Message> all = all("then", k, 3);
         tries("acknowledge", all.get(all.size() - 1)::acknowledge);
@@ -183,7 +213,7 @@ class Reconnecting {
         Session s = auto(c);
         TemporaryQueue replies = s.createTemporaryQueue();
         MessageConsumer k = s.createConsumer(replies);
-        Session service = session();
+        Session service = auto(connect("jms.watchTopicAdvisories=false"));
         send(service, replies, "before");
         take("reply", k, 1);
         renew(c);
@@ -211,9 +241,10 @@ class Reconnecting {
         MessageConsumer k = auto(c).createConsumer(queue());
         say("none", show(k.receive(10)));
         renew(c);
+        prefetched(k, 1); // the client repeats its last pull, and gets an empty answer
         send(queue(), "1", "2");
         say("got", show(k.receive(PATIENCE)));
-        say("got", show(k.receiveNoWait()));
+        take("then", k, 2);
         c.close();
         left(queue(), 0);
     }

@@ -61,7 +61,7 @@ class Redelivering {
         Session s = session();
         MessageConsumer k = s.createConsumer(new ActiveMQQueue("DLQ." + queue().getPhysicalName()));
         for (int i = 0; i <= n; i++) {
-            ActiveMQMessage m = (ActiveMQMessage) k.receive(i < n ? PATIENCE : MOMENT);
+            ActiveMQMessage m = (ActiveMQMessage) (i < n ? k.receive(PATIENCE) : more(k));
             say("dead", show(m));
             if (m != null) {
                 say("    cause", m.getStringProperty("dlqDeliveryFailureCause"));
@@ -130,6 +130,7 @@ class Redelivering {
         Session s = mode(connect("jms.nonBlockingRedelivery=true&jms.redeliveryPolicy.initialRedeliveryDelay=400"), Session.SESSION_TRANSACTED);
         MessageConsumer k = s.createConsumer(queue());
         take("got", k, 1);
+        prefetched(k, 2);
         s.rollback();
         take("then", k, 3);
         s.commit();
@@ -141,7 +142,7 @@ class Redelivering {
         Session s = mode(connect("jms.redeliveryPolicy.maximumRedeliveries=0"), Session.SESSION_TRANSACTED);
         MessageConsumer k = s.createConsumer(queue());
         for (int i = 0; i < 5; i++) {
-            Message m = k.receive(i < 4 ? PATIENCE : MOMENT);
+            Message m = i < 4 ? k.receive(PATIENCE) : more(k);
             say("got", show(m));
             if (m == null) {
                 break;
@@ -161,7 +162,8 @@ class Redelivering {
         for (int i = 0; i < 9; i++) {
             ActiveMQConnection c = connect(AT_ONCE);
             Session s = mode(c, Session.SESSION_TRANSACTED);
-            Message m = s.createConsumer(queue()).receive(i < 7 ? PATIENCE : MOMENT);
+            MessageConsumer k = s.createConsumer(queue());
+            Message m = i < 7 ? k.receive(PATIENCE) : more(k);
             say("got", show(m));
             if (m != null && i % 2 == 0) {
                 s.rollback();

@@ -50,7 +50,7 @@ class Refused {
         tries("*", () -> send(s, queue(".*"), "2"));
         tries(">", () -> send(s, queue(".>"), "3"));
         tries("a topic", () -> send(s, topic(".*"), "4"));
-        all("a", s.createConsumer(queue(".a")), 1);
+        unordered("a", s.createConsumer(queue(".a")), 1);
     }
 
     private static void clientIDs() throws Exception {
@@ -129,7 +129,7 @@ class Refused {
         Session s = auto(c);
         MessageProducer p = s.createProducer(null);
         tries("an asynchronous send", () -> p.send(queue(".*"), s.createTextMessage("1")));
-        say("heard", heard.poll(2 * MOMENT, java.util.concurrent.TimeUnit.MILLISECONDS));
+        say("heard", heard.poll(PATIENCE, java.util.concurrent.TimeUnit.MILLISECONDS));
         tries("and then", () -> send(s, queue(), "1"));
     }
 

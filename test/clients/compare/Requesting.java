@@ -47,6 +47,7 @@ class Requesting {
             Message m = all.get(i);
             TextMessage reply = s.createTextMessage("re: " + ((TextMessage) m).getText());
             reply.setJMSCorrelationID(m.getJMSCorrelationID() == null ? m.getJMSMessageID() : m.getJMSCorrelationID());
+            advised(s, true, m.getJMSReplyTo());
             s.createProducer(null).send(m.getJMSReplyTo(), reply);
         }
         s.close();
@@ -108,6 +109,7 @@ class Requesting {
     private static void serve(Session s, Destination d) throws Exception {
         s.createConsumer(d).setMessageListener(m -> {
             try {
+                advised(s, true, m.getJMSReplyTo());
                 s.createProducer(null).send(m.getJMSReplyTo(), s.createTextMessage("re: " + ((TextMessage) m).getText()));
             } catch (Exception e) {
                 say("service", thrown(e));
@@ -141,6 +143,7 @@ class Requesting {
         MessageConsumer requests = service.createConsumer(queue());
         for (int i = 1; i <= 2; i++) {
             Destination to = take("asked", requests, 1).get(0).getJMSReplyTo();
+            advised(service, true, to);
             send(service, to, "reply " + i);
             all("before its end", k, 0);
             if (i == 1) {

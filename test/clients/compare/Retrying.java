@@ -78,7 +78,7 @@ class Retrying {
 
     /** A listener in each of two sessions. */
     private static void others() throws Exception {
-        ActiveMQConnection c = connect("jms.redeliveryPolicy.initialRedeliveryDelay=1000&jms.prefetchPolicy.all=1");
+        ActiveMQConnection c = connect("jms.redeliveryPolicy.initialRedeliveryDelay=3000&jms.prefetchPolicy.all=1");
         BlockingQueue<String> heard = new LinkedBlockingQueue<>();
         for (int i = 0; i < 2; i++) {
             Session s = mode(c, Session.SESSION_TRANSACTED);
@@ -91,7 +91,8 @@ class Retrying {
         for (int i = 0; i < 4; i++) {
             all.add(heard.poll(PATIENCE, TimeUnit.MILLISECONDS));
         }
-        say("heard", all);
+        say("another message comes first", !all.get(0).startsWith("bad"));
+        say("heard", sorted(all));
     }
 
     /** It takes more messages than the prefetch. */
@@ -139,7 +140,7 @@ class Retrying {
         all("second", s.createConsumer(queue()), 1);
         s.commit();
         s.close();
-        Message m = session().createConsumer(dead()).receive(2 * MOMENT);
+        Message m = session().createConsumer(dead()).receive(PATIENCE);
         if (m != null) {
             say("dead", ((TextMessage) m).getText());
         }
@@ -215,7 +216,7 @@ class Retrying {
         s.rollback();
         take("got", k, 3);
         s.rollback();
-        all("got", k, 2);
+        all("got", k, 4);
         s.commit();
         left(dead(), 2);
     }
@@ -230,7 +231,7 @@ class Retrying {
         }
         Session t = mode(connect(SOON + "maximumRedeliveries=1"), Session.SESSION_TRANSACTED);
         MessageConsumer k = t.createConsumer(queue());
-        for (Message m = k.receive(PATIENCE); m != null; m = k.receive(MOMENT)) {
+        for (Message m = k.receive(PATIENCE); m != null; m = more(k)) {
             say("got", show(m) + " " + m.getIntProperty("JMSXGroupSeq"));
             if (show(m).startsWith("bad")) {
                 t.rollback();

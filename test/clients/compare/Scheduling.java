@@ -18,7 +18,7 @@ import org.apache.activemq.command.ActiveMQMessage;
 
 /** Messages for later, and the list of them. */
 class Scheduling {
-    private static final long SOON = 200;
+    private static final long SOON = 1500; // ActiveMQ counts a delay from the last full second
     private static final long HOUR = 3600000;
 
     static void play() {
@@ -93,8 +93,8 @@ class Scheduling {
         Session s = session();
         MessageProducer p = s.createProducer(queue());
         p.send(later(s, "short", 2 * SOON), DeliveryMode.PERSISTENT, 4, SOON);
-        p.send(later(s, "long", 3 * SOON), DeliveryMode.PERSISTENT, 4, HOUR);
-        all("got", s.createConsumer(queue()), 1);
+        p.send(later(s, "long", 2 * SOON + 500), DeliveryMode.PERSISTENT, 4, HOUR);
+        all("got", s.createConsumer(queue()), 2);
     }
 
     private static void selected() throws Exception {

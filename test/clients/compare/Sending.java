@@ -102,7 +102,7 @@ class Sending {
             tries(name, () -> send(s, s.createQueue(name), name));
         }
         MessageConsumer k = s.createConsumer(new ActiveMQQueue(a));
-        for (Message m = k.receive(PATIENCE); m != null; m = k.receive(MOMENT)) {
+        for (Message m = k.receive(PATIENCE); m != null; m = more(k)) {
             say("got", show(m));
         }
     }
@@ -151,18 +151,21 @@ class Sending {
         MessageConsumer k = s.createConsumer(queue());
         for (Object[] p : all) {
             Message m = s.createTextMessage("1");
-            m.setObjectProperty((String) p[0], p[1]);
-            tries(p[0] + "=" + p[1], () -> s.createProducer(queue()).send(m));
-            say("    got", show(k.receive(2 * MOMENT)));
+            tries(p[0] + "=" + p[1], () -> {
+                m.setObjectProperty((String) p[0], p[1]);
+                s.createProducer(queue()).send(m);
+                take("    got", k, 1);
+            });
         }
     }
 
     private static void transacted() throws Exception {
         Session s = mode(connect(), Session.SESSION_TRANSACTED);
         send(s, queue(), "1");
-        all("before the commit", session().createConsumer(queue()), 0);
+        MessageConsumer k = session().createConsumer(queue());
+        all("before the commit", k, 0);
         s.commit();
-        ActiveMQMessage m = (ActiveMQMessage) session().createConsumer(queue()).receive(PATIENCE);
+        ActiveMQMessage m = (ActiveMQMessage) k.receive(PATIENCE);
         say("after it", show(m));
         if (m != null) {
             say("its transaction", m.getTransactionId() + " " + m.getOriginalTransactionId() + " " + m.getObjectProperty("JMSXProducerTXID"));

@@ -1,7 +1,9 @@
 package compare;
 
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
+import java.util.function.BooleanSupplier;
 import javax.jms.Connection;
 import javax.jms.Destination;
 import javax.jms.JMSException;
@@ -12,6 +14,10 @@ import javax.jms.Session;
 import javax.jms.TextMessage;
 import org.apache.activemq.ActiveMQConnection;
 import org.apache.activemq.ActiveMQConnectionFactory;
+import org.apache.activemq.ActiveMQMessageConsumer;
+import org.apache.activemq.ActiveMQSession;
+import org.apache.activemq.command.ActiveMQDestination;
+import org.apache.activemq.command.ActiveMQMessage;
 import org.apache.activemq.command.ActiveMQQueue;
 import org.apache.activemq.command.ActiveMQTopic;
 
@@ -24,6 +30,8 @@ class Stage {
     static String url;
     static String only;
     private static String name;
+    private static MessageProducer ping;
+    private static MessageConsumer pong;
     private static final List<Connection> open = new ArrayList<>();
     private static volatile Thread hangs; // what it says later belongs to no part
 
@@ -33,6 +41,54 @@ class Stage {
 
     interface Question {
         Object ask() throws Exception;
+    }
+
+    /** Opens the connection for roundTrip, which outlives the parts. */
+    static void begin() throws JMSException {
+        Session s = auto(connect("jms.watchTopicAdvisories=false"));
+        open.clear();
+        Destination d = s.createQueue("round.trip");
+        ping = s.createProducer(d);
+        pong = s.createConsumer(d);
+    }
+
+    /** Passes a persistent message through the broker. That takes longer when the broker is slow. */
+    static void roundTrip() throws JMSException {
+        ping.send(new ActiveMQMessage());
+        pong.receive(LONGEST);
+    }
+
+    /** Waits until the broker has read the earlier commands of a session's connection. */
+    static void sync(Session s) throws JMSException {
+        Session other = auto(((ActiveMQSession) s).getConnection());
+        other.createConsumer(topic(".sync"));
+        other.close();
+    }
+
+    /** Waits for a state of the client library, which offers no event for it. */
+    private static void until(BooleanSupplier done) throws InterruptedException {
+        while (!done.getAsBoolean()) {
+            Thread.sleep(5);
+        }
+    }
+
+    /** Waits until n messages are in a consumer's prefetch buffer. */
+    static void prefetched(MessageConsumer k, int n) throws InterruptedException {
+        until(() -> ((ActiveMQMessageConsumer) k).getMessageSize() >= n);
+    }
+
+    /** Waits until advisories have told a connection that temporary destinations exist, or are deleted. */
+    static void advised(Session s, boolean exist, Destination... all) throws InterruptedException {
+        ActiveMQConnection c = ((ActiveMQSession) s).getConnection();
+        for (Destination d : all) {
+            ActiveMQDestination a = (ActiveMQDestination) d;
+            until(() -> !a.isTemporary() || !c.isWatchTopicAdvisories() || c.isDeleted(a) != exist);
+        }
+    }
+
+    /** Excludes a connection that a part breaks from the cleanup, whose result would depend on timing. */
+    static void abandon(Connection c) {
+        open.remove(c);
     }
 
     /** Runs a part and ends what it leaves open. */
@@ -208,10 +264,37 @@ class Stage {
         return all;
     }
 
+    /** Returns a further message, or null. The wait grows with the load of the machine. */
+    static Message more(MessageConsumer k) throws JMSException {
+        Message m = null;
+        for (int i = 0; i < 3 && m == null; i++) {
+            roundTrip();
+            m = k.receive(MOMENT / 3);
+        }
+        return m;
+    }
+
+    /** Receives at least n messages whose order is undefined, and returns them sorted by destination. */
+    static List<Message> unordered(String what, MessageConsumer k, int n) throws JMSException {
+        List<Message> all = new ArrayList<>();
+        List<String> texts = new ArrayList<>();
+        for (Message m = k.receive(PATIENCE); m != null; m = all.size() < n ? k.receive(PATIENCE) : more(k)) {
+            all.add(m);
+            texts.add(show(m));
+        }
+        all.sort(Comparator.comparing(m -> ((ActiveMQMessage) m).getDestination()));
+        say(what, sorted(texts));
+        return all;
+    }
+
+    static List<String> sorted(List<String> texts) {
+        return texts.stream().map(String::valueOf).sorted().toList();
+    }
+
     /** Receives n messages and sees that nothing follows. */
     static List<Message> all(String what, MessageConsumer k, int n) throws JMSException {
         List<Message> all = take(what, k, n);
-        Message more = k.receive(MOMENT);
+        Message more = more(k);
         if (more != null) {
             say(what + ", and then", show(more));
         }

@@ -66,7 +66,7 @@ class Subscribing {
         all("kept", k, 0);
         sendNumbers(from);
         sendNumbers(to);
-        for (Message m = k.receive(PATIENCE); m != null; m = k.receive(MOMENT)) {
+        for (Message m = k.receive(PATIENCE); m != null; m = more(k)) {
             say("new", show(m));
         }
         k.close();
@@ -140,7 +140,7 @@ class Subscribing {
         send(topic(".b"), "b");
         send(topic(".a.b"), "ab");
         MessageConsumer k = s.createDurableSubscriber(topic(".*"), "x");
-        for (Message m : all("got", k, 2)) {
+        for (Message m : unordered("got", k, 2)) {
             say("from", m.getJMSDestination());
         }
         k.close();
@@ -152,6 +152,7 @@ class Subscribing {
         Session s = mode(c, Session.CLIENT_ACKNOWLEDGE);
         MessageConsumer k = s.createDurableSubscriber(topic(), "x");
         send(topic(), "1", "2", "3", "4");
+        prefetched(k, 4);
         take("seen", k, 2);
         c.close();
         c = client("unacknowledged");
@@ -175,7 +176,7 @@ class Subscribing {
             MessageConsumer k = s.createDurableSubscriber(new ActiveMQTopic(topic(".a").getPhysicalName() + "," + topic(".b").getPhysicalName()), "y");
             send(topic(".a"), "a");
             send(topic(".b"), "b");
-            all("    got", k, 2);
+            unordered("    got", k, 2);
             k.close();
             s.unsubscribe("y");
         });

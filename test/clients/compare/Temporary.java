@@ -32,6 +32,7 @@ class Temporary {
         MessageConsumer k = s.createConsumer(q);
         MessageConsumer l = s.createConsumer(t);
         Session other = session();
+        advised(other, true, q, t);
         send(other, q, "1");
         send(other, t, "2");
         say("from", all("queue", k, 1).get(0).getJMSDestination());
@@ -43,10 +44,11 @@ class Temporary {
         ActiveMQConnection owner = connect();
         Destination q = auto(owner).createTemporaryQueue();
         Destination t = auto(owner).createTemporaryTopic();
+        advised(s, true, q, t);
         send(s, q, "before");
         MessageProducer p = s.createProducer(q);
         owner.close();
-        Thread.sleep(MOMENT); // for the advisory, which nothing tells of
+        advised(s, false, q, t);
         tries("a producer from before", () -> p.send(s.createTextMessage("x")));
         tries("a new producer", () -> send(s, q, "x"));
         tries("to the topic", () -> send(s, t, "x"));
@@ -59,6 +61,7 @@ class Temporary {
         TemporaryQueue q = owner.createTemporaryQueue();
         TemporaryTopic t = owner.createTemporaryTopic();
         Session s = auto(connect(options));
+        advised(s, true, q, t);
         tries("consume", () -> s.createConsumer(q));
         tries("subscribe", () -> s.createConsumer(t));
         tries("browse", () -> s.createBrowser(q).getEnumeration().hasMoreElements());
@@ -75,7 +78,7 @@ class Temporary {
         send(s, q, "1");
         tries("with a message", q::delete);
         tries("twice", q::delete);
-        Thread.sleep(MOMENT);
+        advised(s, true, session().createTemporaryQueue()); // follows the advisories about q
         tries("send", () -> send(s, q, "2"));
         tries("consume", () -> all("    got", s.createConsumer(q), 0));
         TemporaryTopic t = s.createTemporaryTopic();
@@ -95,7 +98,7 @@ class Temporary {
         Session service = mode(connect(), Session.SESSION_TRANSACTED);
         MessageConsumer k = service.createConsumer(queue());
         Destination to = take("asked", k, 1).get(0).getJMSReplyTo();
-        Thread.sleep(MOMENT);
+        advised(service, false, to);
         tries("answer", () -> send(service, to, "answer"));
         tries("commit", service::commit);
         service.close();

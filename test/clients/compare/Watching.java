@@ -68,8 +68,9 @@ class Watching {
         for (int i = 1; i <= 3; i++) {
             p.send(s.createTextMessage("" + i), callback(heard, "" + i));
         }
+        hear(heard, 3);
         p.send(s.createTextMessage("4"), DeliveryMode.NON_PERSISTENT, 9, 0, callback(heard, "4"));
-        hear(heard, 4);
+        hear(heard, 1);
         ActiveMQConnection c = connect();
         javax.jms.TemporaryQueue gone = auto(c).createTemporaryQueue();
         ActiveMQMessageProducer any = (ActiveMQMessageProducer) auto(connect("jms.watchTopicAdvisories=false")).createProducer(null);
