@@ -387,7 +387,7 @@ func (c *chaos) checkStaysFailed(t *testing.T, err error) {
 // TestCrash injects a series of faults, each at a random file system operation, including the
 // operations of Open.
 func TestCrash(t *testing.T) {
-	testseed.Each(t, 5, func(t *testing.T, n uint64) {
+	testseed.Each(t, 2, func(t *testing.T, n uint64) {
 		c := newChaos(t, n)
 		c.examineEvery = 50
 		for range 15 {

@@ -35,9 +35,7 @@ func makeEntries(first Index, n int, term uint64, size int) []Entry {
 	for k := range es {
 		i := first + Index(k)
 		data := fmt.Appendf(nil, "entry %d of term %d ", i, term)
-		for len(data) < size {
-			data = append(data, byte(i))
-		}
+		data = append(data, bytes.Repeat([]byte{byte(i)}, max(size-len(data), 0))...)
 		es[k] = Entry{Index: i, Term: term, Kind: uint8(i % 3), Data: data}
 	}
 	return es
