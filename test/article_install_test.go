@@ -135,6 +135,7 @@ func (n *installation) waitForLog(from int, lines ...string) {
 // TestArticleAsWritten installs three hosts as the reference article describes and starts them with
 // bin/activemq start. Each log line in the article must appear when its event happens.
 func TestArticleAsWritten(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 2*time.Minute)
 	net := hosts.New(t, 3)
 	zk := zookeeper.New(t, zookeeper.Options{Hosts: net.Hosts, Config: articleZoo})

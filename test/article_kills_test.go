@@ -27,7 +27,7 @@ const articleBridge = `<networkConnectors>
     <persistenceAdapter>`
 
 // smallJVM lets several JVMs share a small machine with the cluster.
-var smallJVM = []string{"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dlog4j.defaultInitOverride=true"}
+var smallJVM = append([]string{"-Xmx512m"}, quickJVM...)
 
 // TestArticleAccounting runs the article's cluster from the article's files, with a bridge to a real
 // ActiveMQ and Java clients on both sides. It kills the master QUORATE_ARTICLE times. The clients'

@@ -9,14 +9,16 @@ import (
 
 	"github.com/quorate/quorate/internal/testkit/load"
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/internal/testkit/zookeeper"
 )
 
-// TestArticle follows the reference article step by step with a real ZooKeeper ensemble. It starts
+// TestArticle follows the reference article step by step with a real ZooKeeper. It starts
 // the cluster, checks the log lines of master and slaves, stops the master, stops a second node,
 // and restarts both.
 func TestArticle(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Zk: zookeeper.New(t, zookeeper.Options{Servers: shortOrLong(1, 3)}).Connect()})
 	c.Start()
 	master := c.Master(ctx)
 	wait := func(n *proc.Node, mark int, text string) {
@@ -35,7 +37,7 @@ func TestArticle(t *testing.T) {
 		wantRefused(t, slave)
 	}
 
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/article"},
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/article"},
 		Producers: 1, Window: 10, Size: 100})
 	defer run.Stop()
 	waitConfirmed(ctx, t, run, 200)
@@ -115,12 +117,13 @@ func wantRefused(t *testing.T, n *proc.Node) {
 
 // TestEveryOrder stops and starts the three nodes in every order.
 func TestEveryOrder(t *testing.T) {
+	t.Parallel()
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 8*time.Minute)
 		c := proc.New(t, setup)
 		c.Start()
 		c.Master(ctx)
-		run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/order"},
+		run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/order"},
 			Producers: 1, Consumers: 1, Window: 10, Size: 100, Prefetch: 10})
 		defer run.Stop()
 		orders := [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
@@ -144,6 +147,7 @@ func TestEveryOrder(t *testing.T) {
 
 // TestAllKilled kills all three nodes at once, under load, and restarts them.
 func TestAllKilled(t *testing.T) {
+	t.Parallel()
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
 		c := proc.New(t, setup)
@@ -152,7 +156,7 @@ func TestAllKilled(t *testing.T) {
 		run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
 			Producers: 2, Consumers: 2, Window: 50, Size: 300, Prefetch: 20})
 		defer run.Stop()
-		for i := range rounds(3) {
+		for i := range rounds(shortOrLong(1, 3)) {
 			waitConfirmed(ctx, t, run, 300)
 			for _, n := range c.Nodes {
 				if err := n.Kill(); err != nil {

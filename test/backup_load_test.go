@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
@@ -90,7 +89,7 @@ func inBatches(ctx context.Context, c *proc.Cluster, n int, do func(addr string,
 
 // sendBatch sends n messages and waits for the receipt of the last, which confirms all of them.
 func sendBatch(addr, queue string, n, size int) error {
-	c, err := wire.Dial(addr, patience)
+	c, err := wire.Dial(addr, patience, "heart-beat", wire.NoHeartBeats)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func TestBackup(t *testing.T) {
 		t.Skip("see make test-e2e-long")
 	}
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
 	c.Start()
 	master := c.Master(ctx)
 	const kept = 500

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // jmsClients are the tested versions of ActiveMQ's Java client, one per release line.
@@ -39,9 +41,18 @@ func jmsClient(t *testing.T, version string, project ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// TestJMSConformance runs the public conformance suite of JMS through the newest client.
+// TestJMSConformance runs the public conformance suite of JMS through the newest client. The client
+// connects to a single node, and to a slave of a cluster.
 func TestJMSConformance(t *testing.T) {
-	testConformance(t, jmsClient(t, jmsClients[len(jmsClients)-1]))
+	t.Parallel()
+	classes := jmsClient(t, jmsClients[len(jmsClients)-1])
+	for name, nodes := range map[string]int{"alone": 1, "through a slave": 3} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx := timeout(t, 5*time.Minute)
+			runConformance(ctx, t, classes, jmsEntryOf(ctx, t, proc.Setup{Nodes: nodes, AllClients: nodes > 1}))
+		})
+	}
 }
 
 func testConformance(t *testing.T, classes string) {

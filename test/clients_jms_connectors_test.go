@@ -18,14 +18,13 @@ import (
 // java returns the command that runs a program in test/clients/java.
 func java(ctx context.Context, t *testing.T, program string, args ...string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.CommandContext(ctx, "java", append([]string{"-Xmx256m", "-XX:TieredStopAtLevel=1", "-Dlog4j.defaultInitOverride=true", "-cp", activemq(t), program}, args...)...)
-	cmd.Stderr = os.Stderr
-	return cmd
+	return jmsProgram(ctx, activemq(t), append([]string{"-Xmx256m", program}, args...)...)
 }
 
 // TestJMSAdvisories consumes advisories with the advisory classes of ActiveMQ's client. The output
 // must equal the output with ActiveMQ 5.15.3.
 func TestJMSAdvisories(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
 	c, url := jms(t, 1)
 	c.Master(ctx)
@@ -49,8 +48,9 @@ func TestJMSAdvisories(t *testing.T) {
 // contains only the master, so the client must find the next master from the addresses that the
 // broker advertised.
 func TestClientsLearnTheNodes(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
 	ports, err := proc.Ports(len(c.Nodes))
 	if err != nil {
 		t.Fatal(err)
@@ -62,8 +62,7 @@ func TestClientsLearnTheNodes(t *testing.T) {
 	for i, n := range c.Nodes {
 		n.Args = append(n.Args, "--openwire", all[i], "--openwire-addresses", strings.Join(all, ","))
 	}
-	c.Start()
-	master := c.Master(ctx)
+	master := startComplete(ctx, t, c)
 	cmd := java(ctx, t, "Sender", "failover:(tcp://"+all[slices.Index(c.Nodes, master)]+")")
 	in, out := startPiped(t, cmd)
 	const before, after = 50, 300
@@ -108,6 +107,7 @@ func TestClientsLearnTheNodes(t *testing.T) {
 // TestBridge kills the master while an ActiveMQ broker forwards its queues to the cluster. Every
 // message must arrive, and any duplicate must have the redelivered flag.
 func TestBridge(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
 	c, url := jms(t, 3)
 	master := c.Master(ctx)

@@ -105,6 +105,7 @@ func (m *mutingProxy) connect(node string) {
 //
 // QUORATE_OTHERS is the number of messages that the other clients send.
 func TestJMSResendAfterDisconnect(t *testing.T) {
+	t.Parallel()
 	classes := activemq(t)
 	ctx := timeout(t, 10*time.Minute)
 	c, url := jms(t, 3)

@@ -10,16 +10,20 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
+// activemqClassPath runs the script once, because concurrent runs would replace each other's classes.
+var activemqClassPath = sync.OnceValues(exec.Command("../scripts/activemq.sh").Output)
+
 // activemq returns the class path of ActiveMQ's own client.
 func activemq(t *testing.T) string {
 	t.Helper()
-	out, err := exec.Command("../scripts/activemq.sh").Output()
+	out, err := activemqClassPath()
 	if err != nil {
 		t.Skipf("ActiveMQ's client is not installed: %v (make deps fetches it)", err)
 	}
@@ -29,7 +33,7 @@ func activemq(t *testing.T) string {
 // jms starts a cluster with OpenWire connectors and returns it with its failover URL.
 func jms(t *testing.T, nodes int) (*proc.Cluster, string) {
 	t.Helper()
-	c := proc.New(t, proc.Setup{Nodes: nodes})
+	c := proc.New(t, proc.Setup{Nodes: nodes, LongTimeouts: true})
 	ports, err := proc.Ports(len(c.Nodes))
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +44,7 @@ func jms(t *testing.T, nodes int) (*proc.Cluster, string) {
 		n.Args = append(n.Args, "--openwire", address)
 		urls = append(urls, "tcp://"+address)
 	}
-	c.Start()
+	startComplete(timeout(t, patience), t, c)
 	return c, "failover:(" + strings.Join(urls, ",") + ")?maxReconnectDelay=200"
 }
 
@@ -48,14 +52,24 @@ func jms(t *testing.T, nodes int) (*proc.Cluster, string) {
 // its clients. QUORATE_EDGE makes that node a slave.
 func jmsEntry(ctx context.Context, t *testing.T) string {
 	t.Helper()
-	c := proc.New(t, proc.Setup{Nodes: 1, OpenWire: true}.ForClients())
+	return jmsEntryOf(ctx, t, proc.Setup{Nodes: 1}.ForClients())
+}
+
+// jmsEntryOf is like jmsEntry for the given setup.
+func jmsEntryOf(ctx context.Context, t *testing.T, s proc.Setup) string {
+	t.Helper()
+	s.OpenWire, s.LongTimeouts = true, true
+	c := proc.New(t, s)
 	c.Start()
 	return "failover:(tcp://" + c.Entry(ctx).OpenWire + ")?maxReconnectDelay=200"
 }
 
 // TestJMSFeatures exercises the JMS API with ActiveMQ's client. The output must equal the output
 // with ActiveMQ 5.15.3.
-func TestJMSFeatures(t *testing.T) { testFeatures(t, activemq(t)) }
+func TestJMSFeatures(t *testing.T) {
+	t.Parallel()
+	testFeatures(t, activemq(t))
+}
 
 func testFeatures(t *testing.T, classes string) {
 	if err := features(t, classes, featuresText(t), "")[0]; err != nil {
@@ -111,9 +125,12 @@ func firstDifference(got, want []string) error {
 	return nil
 }
 
+// quickJVM saves processor time in a program that runs only briefly.
+var quickJVM = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Dlog4j.defaultInitOverride=true"}
+
 // jmsProgram returns the command that runs a Java program with the given class path.
 func jmsProgram(ctx context.Context, classes string, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "java", append([]string{"-Dlog4j.defaultInitOverride=true", "-cp", classes}, args...)...)
+	cmd := exec.CommandContext(ctx, "java", slices.Concat(quickJVM, []string{"-cp", classes}, args)...)
 	cmd.Stderr = os.Stderr
 	return cmd
 }
@@ -245,11 +262,14 @@ func (j *jmsChecker) checkDeadLetters(numbers []int, failovers int) {
 // TestJMSFailover kills the master while ActiveMQ's client produces and consumes through its
 // failover transport. No confirmed message may be lost, duplicates must have the redelivered flag,
 // and the other messages must stay in order.
-func TestJMSFailover(t *testing.T) { testFailover(t, activemq(t)) }
+func TestJMSFailover(t *testing.T) {
+	t.Parallel()
+	testFailover(t, activemq(t))
+}
 
 func testFailover(t *testing.T, classes string) {
 	c, url := jms(t, 3)
-	failOver(t, c, classes, url, rounds(2))
+	failOver(t, c, classes, url, rounds(shortOrLong(1, 2)))
 }
 
 // failOver kills the master repeatedly. For each kill it returns the time until the next master

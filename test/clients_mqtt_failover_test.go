@@ -12,9 +12,10 @@ import (
 // TestMQTTFailover kills the master repeatedly while MQTT clients publish and subscribe. Confirmed
 // messages must arrive in order, and exactly once with QoS 2.
 func TestMQTTFailover(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 10*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, MQTT: true})
-	c.Start()
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, MQTT: true})
+	startComplete(ctx, t, c)
 	var runs []*load.Run
 	for qos := byte(1); qos <= 2; qos++ {
 		run := load.Start(ctx, load.Plan{MQTT: c.MQTT(), QoS: qos, Name: fmt.Sprintf("qos%d.", qos), Queues: []string{fmt.Sprintf("home/%d", qos), fmt.Sprintf("work/%d", qos)},
@@ -27,7 +28,7 @@ func TestMQTTFailover(t *testing.T) {
 			waitConfirmed(ctx, t, run, 300)
 		}
 	}
-	for range rounds(2) {
+	for range rounds(shortOrLong(1, 2)) {
 		progress()
 		master := c.Master(ctx)
 		kill(t, master)

@@ -27,15 +27,17 @@ type event struct {
 // TestForeignClients runs each third-party STOMP client. The client sends while the master is
 // killed, receives the messages, and commits and aborts transactions.
 func TestForeignClients(t *testing.T) {
-	ctx := timeout(t, 4*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3})
-	c.Start()
+	t.Parallel()
+	count := shortOrLong(90, 300)
 	for name, argv := range foreign.Clients(t) {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx := timeout(t, 4*time.Minute)
+			c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
 			queue := "/queue/" + strings.ToLower(strings.ReplaceAll(name, "::", "-"))
-			master := c.Master(ctx)
-			sent := runClient(ctx, t, c, argv, "send", queue, 300, name, 5, func(n int) {
-				if n == 100 {
+			master := startComplete(ctx, t, c)
+			sent := runClient(ctx, t, c, argv, "send", queue, count, name, 5, func(n int) {
+				if n == count/3 {
 					kill(t, master)
 				}
 			})
@@ -45,12 +47,12 @@ func TestForeignClients(t *testing.T) {
 					confirmed[e.Key] = true
 				}
 			}
-			if len(confirmed) != 300 {
-				t.Fatalf("%d of 300 sends were confirmed", len(confirmed))
+			if len(confirmed) != count {
+				t.Fatalf("%d of %d sends were confirmed", len(confirmed), count)
 			}
 			c.Start(master)
 			received := map[string]bool{}
-			for _, e := range runClient(ctx, t, c, argv, "receive", queue, 300, name, 0, nil) {
+			for _, e := range runClient(ctx, t, c, argv, "receive", queue, count, name, 0, nil) {
 				if e.Event == "received" {
 					received[e.Key] = true
 				}
@@ -87,10 +89,9 @@ func routed(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string, b
 	t.Helper()
 	const n = 20
 	consumers := "/queue/Consumer.F.VirtualTopic." + base
-	t.Setenv("STOMP_HEADERS", "{}")
 	runClient(ctx, t, c, argv, "send", consumers, 1, name+"-first", 0, nil) // creates the queue
 	for _, kind := range []string{"red", "blue"} {
-		t.Setenv("STOMP_HEADERS", `{"kind":"`+kind+`","JMSXGroupID":"`+kind+`"}`)
+		argv := withEnv(argv, "STOMP_HEADERS", `{"kind":"`+kind+`","JMSXGroupID":"`+kind+`"}`)
 		runClient(ctx, t, c, argv, "send", "/queue/all."+base+".1,/topic/VirtualTopic."+base, n, name+"-"+kind, 0, nil)
 	}
 	for _, take := range []struct{ from, headers, prefix string }{
@@ -99,7 +100,7 @@ func routed(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string, b
 		{"/queue/all." + base + ".*", `{"selector":"kind IN ('red')"}`, name + "-red-"},
 		{"/queue/all." + base + ".>", `{"activemq.exclusive":"true"}`, name + "-blue-"},
 	} {
-		t.Setenv("STOMP_HEADERS", take.headers)
+		argv := withEnv(argv, "STOMP_HEADERS", take.headers)
 		next := 0
 		for _, e := range runClient(ctx, t, c, argv, "receive", take.from, n, name, 0, nil) {
 			if e.Event != "received" {
@@ -111,6 +112,11 @@ func routed(ctx context.Context, t *testing.T, c *proc.Cluster, argv []string, b
 			next++
 		}
 	}
+}
+
+// withEnv returns a command line that runs argv with an additional environment variable.
+func withEnv(argv []string, name, value string) []string {
+	return append([]string{"env", name + "=" + value}, argv...)
 }
 
 // runClient runs a client to completion and returns the events that it printed. If progress is not
@@ -142,7 +148,7 @@ func runProgram(ctx context.Context, t *testing.T, argv []string, progress func(
 	for s := bufio.NewScanner(out); s.Scan(); {
 		var e event
 		if err := json.Unmarshal(s.Bytes(), &e); err != nil {
-			t.Fatalf("%s printed %q: %v", argv[1], s.Text(), err)
+			t.Fatalf("%s printed %q: %v", cmd, s.Text(), err)
 		}
 		events = append(events, e)
 		if e.Event == "confirmed" {
@@ -153,7 +159,7 @@ func runProgram(ctx context.Context, t *testing.T, argv []string, progress func(
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("%s %s: %v\n%v\n%s", argv[1], argv[2], err, events[max(0, len(events)-3):], stderr.String())
+		t.Fatalf("%s: %v\n%v\n%s", cmd, err, events[max(0, len(events)-3):], stderr.String())
 	}
 	return events
 }
@@ -168,19 +174,20 @@ func kill(t *testing.T, n *proc.Node) {
 // TestWebSocket uses STOMP over WebSocket, as a browser does. The node is killed and restarted
 // while the client sends, and the client reconnects.
 func TestWebSocket(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, time.Minute)
 	ports, err := proc.Ports(1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	address := "127.0.0.1:" + strconv.Itoa(ports[0])
-	c := proc.New(t, proc.Setup{Nodes: 1, Elements: `<transportConnectors><transportConnector name="ws" uri="ws://` + address + `"/></transportConnectors>`})
+	c := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true, Elements: `<transportConnectors><transportConnector name="ws" uri="ws://` + address + `"/></transportConnectors>`})
 	c.Start()
 	argv := foreign.Clients(t)["stompjs"]
 	if argv == nil {
 		t.Skip("make deps installs the client")
 	}
-	t.Setenv("STOMP_URL", "ws://"+address)
+	argv = withEnv(argv, "STOMP_URL", "ws://"+address)
 	confirmed := 0
 	runClient(ctx, t, c, argv, "send", "/queue/pages", 50, "page", 2, func(n int) {
 		if confirmed = n; n == 20 {

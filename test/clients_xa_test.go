@@ -13,8 +13,7 @@ import (
 // startXAClient starts Branches.java, a client that uses XA transactions.
 func startXAClient(t *testing.T, args ...string) (*exec.Cmd, io.WriteCloser, *bufio.Scanner) {
 	t.Helper()
-	cmd := exec.CommandContext(timeout(t, 2*time.Minute), "java", append([]string{"-Dlog4j.defaultInitOverride=true", "-cp", activemq(t), "Branches"}, args...)...)
-	cmd.Stderr = os.Stderr
+	cmd := java(timeout(t, 2*time.Minute), t, "Branches", args...)
 	in, out := startPiped(t, cmd)
 	return cmd, in, bufio.NewScanner(out)
 }
@@ -22,6 +21,7 @@ func startXAClient(t *testing.T, args ...string) (*exec.Cmd, io.WriteCloser, *bu
 // TestXABranches takes XA branches through their life cycle with ActiveMQ's client. The output must
 // equal the output with ActiveMQ 5.15.3, except where branches.txt notes a difference.
 func TestXABranches(t *testing.T) {
+	t.Parallel()
 	activemq(t)
 	c, url := jms(t, 1)
 	c.Master(timeout(t, time.Minute))
@@ -46,6 +46,7 @@ func TestXABranches(t *testing.T) {
 // commits or rolls them back. A branch whose acknowledgement was lost with the master must fail to
 // prepare.
 func TestXABranchesSurviveFailover(t *testing.T) {
+	t.Parallel()
 	activemq(t)
 	ctx := timeout(t, time.Minute)
 	c, url := jms(t, 3)

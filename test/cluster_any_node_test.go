@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,37 +16,21 @@ import (
 
 // Clients without reconnect logic are connected to the two slaves while the master is killed. They
 // keep their connections, and receive every message once and in order.
-//
-// A node that is stalled beyond a time limit of the relay has to close its clients. A round is
-// repeated only if a slave has logged that reason. A wrong message always fails the test.
 func TestClientsOnSlavesSurviveKill(t *testing.T) {
-	const maxStalls = 2
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true, AllClients: true, Secure: true, Extra: `holdClients="5m"`})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, OpenWire: true, AllClients: true, Secure: true, Extra: `holdClients="5m"`})
 	c.Start()
-	for round, stalls := 0, 0; round-stalls < rounds(1); round++ {
+	for round := range rounds(1) {
 		c.Accepting(ctx)
 		master := c.Master(ctx)
 		slaves := c.Others(master)
-		marks := []int{slaves[0].Log.Mark(), slaves[1].Log.Mark()}
 		if err := passMessagesDuringKill(ctx, t, master, slaves, fmt.Sprint("/queue/round", round)); err != nil {
-			stalled := func() bool {
-				return slices.ContainsFunc(append(slaves[0].Log.Since(marks[0]), slaves[1].Log.Since(marks[1])...), relayLimitLine.MatchString)
-			}
-			if stalls++; stalls > maxStalls || !pollUntil(ctx, stalled) {
-				t.Fatalf("round %d: %v", round, err)
-			}
-			t.Logf("round %d is repeated, because a slave has missed a time limit of the relay: %v", round, err)
+			t.Fatalf("round %d: %v", round, err)
 		}
-		if !master.Running() {
-			c.Start(master)
-		}
+		c.Start(master)
 	}
 }
-
-// relayLimitLine matches the log line of a node that closes its clients because it has reached a new
-// master too late, or because its relay stream was silent.
-var relayLimitLine = regexp.MustCompile(`Closing client connections.*(began to serve before this node|has served without them|the master was interrupted)`)
 
 // passMessagesDuringKill sends messages through one slave and receives them through the other, and
 // kills the master in between. It returns the first error of a client.
@@ -104,8 +87,9 @@ func passMessagesDuringKill(ctx context.Context, t *testing.T, master *proc.Node
 
 // The commands drain a remote node, show the result, and undo it.
 func TestDrainCommand(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, AllClients: true, Extra: `holdClients="5m"`})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, AllClients: true, Extra: `holdClients="5m"`})
 	c.Start()
 	c.Accepting(ctx)
 	local, remote := c.Nodes[0], c.Nodes[1]

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
-	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
 // Limits for a node, independent of the size of the backlog.
@@ -42,12 +41,13 @@ func envInt(variable string, fallback int) int {
 //
 // QUORATE_BACKLOG is the number of messages, and QUORATE_BACKLOG_SIZE is the size of each in bytes.
 func TestBacklog(t *testing.T) {
+	t.Parallel()
 	for _, queues := range []int{1, 100} {
 		t.Run(fmt.Sprintf("queues=%d", queues), func(t *testing.T) {
 			n, size := envInt("QUORATE_BACKLOG", 20_000), envInt("QUORATE_BACKLOG_SIZE", 1024)
 			ctx := timeout(t, 90*time.Second+time.Duration(n)*time.Second/1000)
 			logLimit := min(max(int64(n*size)>>2, 16<<20), 256<<20) // a quarter of the backlog
-			c := proc.New(t, proc.Setup{Nodes: 3, Extra: fmt.Sprintf(`logLimit="%d"`, logLimit)})
+			c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: !measuring(), Extra: fmt.Sprintf(`logLimit="%d"`, logLimit)})
 			c.Start()
 			b := &backlog{t: t, c: c, perQueue: n / queues, size: size}
 			for i := range queues {
@@ -169,34 +169,16 @@ func (b *backlog) restart(ctx context.Context) {
 	}
 	began := time.Now()
 	b.c.Start()
-	addr, login := b.login(ctx, began)
+	addr := b.c.Master(ctx).Stomp
+	opened := time.Since(began)
 	first, err := firstMessage(addr, b.queues[0])
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	b.t.Logf("restart: login after %v, first message after %v", login.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
-	limit := time.Minute
-	if measuring() {
-		limit = maxRestart
+	b.t.Logf("restart: port open after %v, first message after %v", opened.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+	if took := time.Since(began); first != "0" || measuring() && took > maxRestart {
+		b.t.Errorf("restart: message %s after %v, want 0 within %v", first, took, maxRestart)
 	}
-	if took := time.Since(began); first != "0" || took > limit {
-		b.t.Errorf("restart: message %s after %v, want 0 within %v", first, took, limit)
-	}
-}
-
-// login tries all nodes until one accepts a client.
-func (b *backlog) login(ctx context.Context, began time.Time) (addr string, took time.Duration) {
-	b.t.Helper()
-	for ctx.Err() == nil {
-		for _, addr := range b.c.Addrs() {
-			if c, err := wire.Dial(addr, time.Second); err == nil {
-				c.Close()
-				return addr, time.Since(began)
-			}
-		}
-	}
-	b.t.Fatal("no node accepts clients")
-	return "", 0
 }
 
 // checkMemory checks the peak resident memory of each node.

@@ -2,6 +2,7 @@ package test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 // them as one cluster. No node may serve clients. Each node prints the commands that keep the
 // messages of one node, and the test runs those commands verbatim.
 func TestThreeHistories(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 2*time.Minute)
 	ports, err := proc.Ports(6)
 	if err != nil {
@@ -67,9 +69,12 @@ func TestThreeHistories(t *testing.T) {
 		start(i)
 	}
 	do("20 messages received", "consumer", "--broker-url", "failover:("+strings.Join(stomps, ",")+")", "--destination", "/queue/a", "--count", "20")
-	for out := ""; !strings.Contains(out, "quorum 2 of 3"); {
-		out = do("master "+peers[1], "cluster", "status", "--data", data(1))
-	}
+	eventually(ctx, t, "the cluster has three members", func() error {
+		if out := do("master "+peers[1], "cluster", "status", "--data", data(1)); !strings.Contains(out, "quorum 2 of 3") {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
 
 // runSuggestedCommands runs the shell commands that a node's status output suggests.

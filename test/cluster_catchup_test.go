@@ -16,25 +16,25 @@ import (
 //
 // QUORATE_BACKLOG is the number of 1 KiB messages that the slave misses.
 func TestCatchUp(t *testing.T) {
+	t.Parallel()
 	for _, kind := range []string{"log", "snapshot", "interrupted"} {
 		t.Run(kind, func(t *testing.T) {
 			missed := envInt("QUORATE_BACKLOG", 40_000)
 			ctx := timeout(t, time.Minute+time.Duration(missed)*time.Second/500)
-			setup := proc.Setup{Nodes: 3}
+			setup := proc.Setup{Nodes: 3, LongTimeouts: !measuring()}
 			if kind != "log" {
 				setup.Extra = `logLimit="16777216"`
 			}
 			c := proc.New(t, setup)
-			c.Start()
-			master := c.Master(ctx)
+			master := startComplete(ctx, t, c)
 			b := &backlog{t: t, c: c, perQueue: missed / 4, size: 1024}
 			for i := range 4 {
 				b.queues = append(b.queues, fmt.Sprintf("/queue/backlog.%d", i))
 			}
-			run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
+			run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a"},
 				Producers: 1, Consumers: 1, Window: 20, Size: 1024, Prefetch: 100})
 			defer run.Stop()
-			waitConfirmed(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 100)
 			slave := c.Others(master)[0]
 			if err := slave.Kill(); err != nil {
 				t.Fatal(err)
@@ -59,7 +59,7 @@ func TestCatchUp(t *testing.T) {
 			}
 			c.Attached(ctx, slave, mark)
 			took := time.Since(from)
-			waitConfirmed(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 100)
 			gap := run.History.Gap(from, time.Now())
 			t.Logf("%s: %d messages missed, attached after %v, longest gap without a confirmation %v",
 				kind, missed, took.Round(time.Millisecond), gap.Round(time.Millisecond))

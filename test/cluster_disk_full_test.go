@@ -21,22 +21,32 @@ import (
 // permitted.
 func smallDisk(t *testing.T, n *proc.Node, megabytes int) {
 	t.Helper()
+	if err := mountTmpfs(t, n, megabytes); err != nil {
+		t.Skip(err)
+	}
+}
+
+// mountTmpfs mounts a tmpfs on a node's data directory until the test ends.
+func mountTmpfs(t *testing.T, n *proc.Node, megabytes int) error {
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", megabytes), "tmpfs", n.Dir).CombinedOutput(); err != nil {
-		t.Skipf("cannot mount a tmpfs: %v: %s", err, out)
+		return fmt.Errorf("mount a tmpfs: %w: %s", err, out)
 	}
 	t.Cleanup(func() {
-		_ = n.Kill() // the process may have exited
-		if out, err := exec.Command("umount", n.Dir).CombinedOutput(); err != nil {
+		if err := n.CheckBalances(context.Background()); err != nil { // the unmount removes the node's socket
+			t.Error(err)
+		}
+		if out, err := exec.Command("umount", "--lazy", n.Dir).CombinedOutput(); err != nil {
 			t.Errorf("umount: %v: %s", err, out)
 		}
 	})
+	return nil
 }
 
 // fillUp sends messages, numbered from n, until the broker reports that the store is full. It
 // returns the number of the first rejected message.
 func fillUp(t *testing.T, addr, queue string, n int) int {
 	t.Helper()
-	c, err := wire.Dial(addr, patience)
+	c, err := wire.Dial(addr, patience, "heart-beat", wire.NoHeartBeats)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,22 +98,20 @@ func consumeRange(ctx context.Context, t *testing.T, addr, queue string, from, t
 // stopped: consumers free space, and producers can then continue. Consumers must also be served
 // after the nodes restart on disks that another program has filled completely.
 func TestBacklogFillsAllDisks(t *testing.T) {
-	c := proc.New(t, proc.Setup{Nodes: 3, Elements: `<systemUsage><systemUsage sendFailIfNoSpace="true"/></systemUsage>`})
+	t.Parallel()
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Elements: `<systemUsage><systemUsage sendFailIfNoSpace="true"/></systemUsage>`})
 	for _, n := range c.Nodes {
 		smallDisk(t, n, 64)
 	}
-	c.Start()
 	ctx := timeout(t, time.Minute)
+	startComplete(ctx, t, c)
 	const queue = "/queue/a"
 	sent := fillUp(t, c.Master(ctx).Stomp, queue, 0)
 	consumeRange(ctx, t, c.Master(ctx).Stomp, queue, 0, sent/2)
 	more := sent
-	for late := ctx.Done(); more == sent; more = fillUp(t, c.Master(ctx).Stomp, queue, sent) {
-		select {
-		case <-late:
-			t.Fatalf("half of %d messages were consumed, but the store is still full", sent)
-		default:
-		}
+	accepts := func() bool { more = fillUp(t, c.Master(ctx).Stomp, queue, sent); return more > sent }
+	if !pollUntil(ctx, accepts) {
+		t.Fatalf("half of %d messages were consumed, but the store is still full", sent)
 	}
 	for _, n := range c.Nodes {
 		if err := n.Kill(); err != nil {
@@ -122,20 +130,8 @@ func TestBacklogFillsAllDisks(t *testing.T) {
 // waitAllReady waits until every node is ready, as master or as slave.
 func waitAllReady(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
 	for _, n := range c.Nodes {
-		for {
-			st, err := console.NewClient(filepath.Join(n.Dir, "quorate.sock")).Status(ctx)
-			if err == nil && st.Ready {
-				break
-			}
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
-				t.Fatalf("%s is %s: %s, %v", n.Name, st.Role, st.Reason, err)
-			}
-		}
+		awaitStatus(ctx, t, n, "the node is ready", func(st console.Status) bool { return st.Ready })
 	}
 	waitComplete(ctx, t, c)
 }
@@ -147,15 +143,7 @@ func waitComplete(ctx context.Context, t *testing.T, c *proc.Cluster) {
 	for _, n := range c.Nodes {
 		args = append(args, "--data", n.Dir)
 	}
-	for {
-		out, err := quorate(ctx, args...)
-		if err == nil {
-			return
-		}
-		if ctx.Err() != nil {
-			t.Fatalf("the cluster is not complete: %v\n%s", err, out)
-		}
-	}
+	eventually(ctx, t, "the cluster is complete", func() error { return succeeds(ctx, args...) })
 }
 
 // transferLeadership moves the master role to the node to, and waits until that node accepts clients.
@@ -172,10 +160,11 @@ func transferLeadership(ctx context.Context, t *testing.T, from, to *proc.Node) 
 // must continue with all confirmed messages. The node must rejoin after space is freed and it is
 // restarted.
 func TestDiskFull(t *testing.T) {
+	t.Parallel()
 	for _, role := range []string{"slave", "master"} {
 		t.Run(role, func(t *testing.T) {
 			ctx := timeout(t, 2*time.Minute)
-			c := proc.New(t, proc.Setup{Nodes: 3})
+			c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
 			small := c.Nodes[0]
 			smallDisk(t, small, 96)
 			filler := filepath.Join(small.Dir, "filler")

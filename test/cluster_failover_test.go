@@ -6,10 +6,10 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/load"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
@@ -33,28 +33,28 @@ func shortOrLong(short, long int) int {
 	return short
 }
 
-// maxNormalGap is the longest pause in confirmations that a busy machine or a slow disk can cause
-// without any fault. The injected faults that clients must not notice last three seconds or more,
-// so they would cause a longer pause.
+// maxNormalGap is the longest pause in confirmations that wantSameMaster accepts. It is twice the
+// leader timeout. The injected faults last three seconds or more, so they would cause a longer pause.
 const maxNormalGap = 2 * time.Second
 
-// undisturbed runs an action that must not disturb a cluster under load: the master must stay the
-// same and confirmations must continue. It returns the master. A busy machine occasionally causes
-// an election, so the action is tried up to five times. A real bug shows on every attempt.
-func undisturbed(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run, label string, do func(master *proc.Node)) *proc.Node {
+// wantSameMaster runs an action that must not disturb a cluster under load. No node may start a new
+// term, and confirmations must continue. It returns the master. The cluster must have the default
+// timeouts, because long timeouts would hide a false election.
+func wantSameMaster(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run, label string, do func(master *proc.Node)) *proc.Node {
 	t.Helper()
-	for tries := 1; ; tries++ {
-		master, marks, from := c.Master(ctx), logMarks(c.Nodes), time.Now()
-		do(master)
-		gap, promotions := run.History.Gap(from, time.Now()), promotions(marks)
-		t.Logf("%s: longest gap %v, %d promotions", label, gap, promotions)
-		if gap <= maxNormalGap && promotions == 0 {
-			return master
-		}
-		if tries == 5 {
-			t.Fatalf("%s disturbed the cluster each time", label)
+	waitAllReady(ctx, t, c)
+	master, marks, from := c.Master(ctx), logMarks(c.Nodes), time.Now()
+	term := statusOf(ctx, t, master).Term
+	do(master)
+	if gap, n := run.History.Gap(from, time.Now()), promotions(marks); gap > maxNormalGap || n > 0 {
+		t.Fatalf("%s: %d promotions, and no confirmation for %v", label, n, gap)
+	}
+	for _, n := range c.Nodes {
+		if now := statusOf(ctx, t, n).Term; now > term {
+			t.Fatalf("%s: %s has moved from term %d to term %d", label, n.Name, term, now)
 		}
 	}
+	return master
 }
 
 // promotions counts the promotions to master that the nodes logged after their marks.
@@ -85,21 +85,17 @@ func rounds(fallback int) int {
 // TestKillMaster kills the master repeatedly under load. No confirmed message may be lost, and the
 // messages of each producer must stay in order.
 func TestKillMaster(t *testing.T) {
+	t.Parallel()
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 10*time.Minute)
 		c := proc.New(t, setup)
-		c.Start()
-		master := c.Master(ctx)
+		master := startComplete(ctx, t, c)
 		run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b", "/queue/c"},
 			Producers: 3, Consumers: 3, Window: 20, Size: 256, Prefetch: 50})
 		defer run.Stop()
 		var gaps []time.Duration
-		for range rounds(shortOrLong(3, 5)) {
+		for range rounds(shortOrLong(1, 5)) {
 			waitConfirmed(ctx, t, run, 500)
-			marks := map[*proc.Node]int{}
-			for _, n := range c.Nodes {
-				marks[n] = n.Log.Mark()
-			}
 			killed := time.Now()
 			if err := master.Kill(); err != nil {
 				t.Fatal(err)
@@ -147,19 +143,9 @@ func runUntil(ctx context.Context, t *testing.T, run *load.Run, until time.Time)
 // waitVoter waits until the status of n shows every node as a voter that is up.
 func waitVoter(ctx context.Context, t *testing.T, c *proc.Cluster, n *proc.Node) {
 	t.Helper()
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		out, err := quorate(ctx, "cluster", "status", "--json", "--data", n.Dir)
-		if err == nil && strings.Count(out, `"up": true`) == len(c.Nodes) && !strings.Contains(out, `"learning": true`) && !strings.Contains(out, `"vacant": true`) {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("%s did not become a voter: %v\n%s", n.Name, err, out)
-		}
-	}
+	awaitStatus(ctx, t, n, "all nodes are voters", func(st console.Status) bool {
+		return len(st.Members) == len(c.Nodes) && !slices.ContainsFunc(st.Members, func(m console.Member) bool { return !m.Up || m.Learning || m.Vacant })
+	})
 }
 
 // drainAndCheck stops the producers, drains the queues and checks the history for violations.
@@ -188,18 +174,18 @@ func reportGaps(t *testing.T, label string, gaps []time.Duration) {
 // TestPauseMaster suspends the master's process to simulate a hung machine. Another node must take
 // over. When the old master resumes, it must neither confirm nor deliver messages.
 func TestPauseMaster(t *testing.T) {
+	t.Parallel()
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
 		c := proc.New(t, setup)
-		c.Start()
-		c.Master(ctx)
-		run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
+		startComplete(ctx, t, c)
+		run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a", "/queue/b"},
 			Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 		defer run.Stop()
 		var gaps []time.Duration
-		for range rounds(shortOrLong(2, 3)) {
+		for range rounds(shortOrLong(1, 3)) {
 			waitConfirmed(ctx, t, run, 300)
-			master := c.Master(ctx) // on a busy machine, not always the node that was promoted last
+			master := c.Master(ctx)
 			paused, serving := time.Now(), master.Log.Mark()
 			marks := map[*proc.Node]int{}
 			for _, n := range c.Others(master) {

@@ -15,13 +15,13 @@ import (
 // that fit are served, and the others are rejected with an explanation. No node may run out of file
 // descriptors for its log or its replication connections.
 func TestMoreClientsThanFiles(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 4*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `logSize="1mb"`})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Extra: `logSize="1mb"`})
 	for _, n := range c.Nodes {
 		n.Prefix = []string{"sh", "-c", `ulimit -n 1024 && exec "$@"`, "sh"}
 	}
-	c.Start()
-	master := c.Master(ctx)
+	master := startComplete(ctx, t, c)
 	sender, err := wire.DialClient(master.Stomp)
 	if err != nil {
 		t.Fatal(err)

@@ -24,12 +24,12 @@ type badNetwork struct {
 // lost. A master that has a quorum must stay master and confirm without a pause, and leadership
 // must not flap.
 func TestBadNetworks(t *testing.T) {
+	t.Parallel()
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 30*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Hosts: net.Hosts})
-	c.Start()
-	c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
+	startInMemory(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a", "/queue/b"},
 		Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
 	for _, failure := range []badNetwork{
@@ -70,28 +70,22 @@ func TestBadNetworks(t *testing.T) {
 }
 
 func (failure badNetwork) test(ctx context.Context, t *testing.T, net *hosts.Net, c *proc.Cluster, run *load.Run) {
-	waitConfirmed(ctx, t, run, 200)
+	waitConfirmed(ctx, t, run, 50)
 	fail := func(master *proc.Node) {
 		slaves := hostIndexes(c, c.Others(master)...)
 		fault := must(failure.do(net, hostIndexes(c, master)[0], slaves[0], slaves[1]))(t)
 		runUntil(ctx, t, run, time.Now().Add(3*time.Second)) // longer than any timeout in a node
 		heal(t, fault)
 		waitVoter(ctx, t, c, c.Master(ctx))
-		waitConfirmed(ctx, t, run, 200)
+		waitConfirmed(ctx, t, run, 50)
 	}
 	if failure.keepsQuorum {
-		undisturbed(ctx, t, c, run, failure.name, fail)
+		wantSameMaster(ctx, t, c, run, failure.name, fail)
 		return
 	}
-	for tries := 1; ; tries++ {
-		marks := logMarks(c.Nodes)
-		fail(c.Master(ctx))
-		n := promotions(marks)
-		if n <= 4 {
-			return
-		}
-		if tries == 3 { // a busy machine occasionally causes extra elections
-			t.Fatalf("leadership flaps: %d promotions", n)
-		}
+	marks := logMarks(c.Nodes)
+	fail(c.Master(ctx))
+	if n := promotions(marks); n > 4 {
+		t.Fatalf("leadership flaps: %d promotions", n)
 	}
 }

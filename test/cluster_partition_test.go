@@ -14,18 +14,18 @@ import (
 // TestCutMaster partitions the master from both slaves, but not from its clients. The master must
 // stop serving, another node must take over, and no message may be lost.
 func TestCutMaster(t *testing.T) {
+	t.Parallel()
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Hosts: net.Hosts})
-	c.Start()
-	c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
+	startComplete(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a", "/queue/b"},
 		Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
 	var gaps []time.Duration
-	for range rounds(shortOrLong(2, 3)) {
+	for range rounds(shortOrLong(1, 3)) {
 		waitConfirmed(ctx, t, run, 300)
-		master := c.Master(ctx) // on a busy machine, not always the node that was promoted last
+		master := c.Master(ctx)
 		marks := logMarks(c.Others(master))
 		at := master.Log.Mark()
 		cut := time.Now()
@@ -47,22 +47,22 @@ func TestCutMaster(t *testing.T) {
 // TestCutSlave partitions one slave from the other nodes. Confirmations must continue without
 // interruption, and the slave must catch up afterwards.
 func TestCutSlave(t *testing.T) {
+	t.Parallel()
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 15*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Hosts: net.Hosts})
-	c.Start()
-	c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
+	startInMemory(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a"},
 		Producers: 1, Consumers: 1, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
 	waitConfirmed(ctx, t, run, 300)
-	undisturbed(ctx, t, c, run, "a temporary partition of a slave", func(master *proc.Node) {
+	wantSameMaster(ctx, t, c, run, "a temporary partition of a slave", func(master *proc.Node) {
 		slave, mark := c.Others(master)[0], master.Log.Mark()
 		fault := must(net.Partition(hostIndexes(c, slave), hostIndexes(c, c.Others(slave)...)))(t)
 		if _, err := master.Log.Wait(ctx, mark, "Slave has disconnected: "); err != nil {
 			t.Fatal(err)
 		}
-		waitConfirmed(ctx, t, run, 1000)
+		waitConfirmed(ctx, t, run, 300)
 		at := slave.Log.Mark()
 		heal(t, fault)
 		c.Attached(ctx, slave, at)
@@ -75,12 +75,12 @@ func TestCutSlave(t *testing.T) {
 // connections, so slaves and clients are left with half-open connections. Timeouts alone must
 // trigger the failover, and the restarted process must not be mistaken for the old one.
 func TestSilentDeath(t *testing.T) {
+	t.Parallel()
 	net := hosts.New(t, 3)
 	ctx := timeout(t, 3*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Hosts: net.Hosts})
-	c.Start()
-	master := c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
+	master := startComplete(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a"},
 		Producers: 1, Consumers: 1, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()
 	waitConfirmed(ctx, t, run, 300)

@@ -12,8 +12,10 @@ import (
 // TestFailedPromotion occupies the client ports of two nodes. If one of them is elected, its
 // promotion fails, and the third node must become master.
 func TestFailedPromotion(t *testing.T) {
+	t.Parallel()
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 2*time.Minute)
+		setup.LongTimeouts = true
 		c := proc.New(t, setup)
 		for _, n := range c.Nodes[:2] {
 			l, err := net.Listen("tcp", n.Stomp)

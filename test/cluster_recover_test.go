@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
@@ -19,11 +20,11 @@ import (
 // cluster recover, the remaining messages must match the command's report. One of the lost disks
 // then reappears. Its node must be rejected until the old store is moved away.
 func TestRecoverAfterLostMajority(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `generationSize="1 gb"`}) // keeps all data in the log only
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Extra: `generationSize="1 gb"`}) // keeps all data in the log only
 	kept, found, lost := c.Nodes[0], c.Nodes[1], c.Nodes[2]
-	c.Start()
-	c.Master(ctx)
+	startComplete(ctx, t, c)
 	stop(ctx, t, found) // the quorum now needs both other nodes, so the surviving disk gets every message
 	large := sendLarge(ctx, t, c)
 	sent := sendConfirmed(ctx, t, c, 0, 100)
@@ -61,8 +62,9 @@ func TestRecoverAfterLostMajority(t *testing.T) {
 // TestReplaceOneOfTwo loses one disk of a two-node cluster. The other node has all data and resumes
 // service after an operator runs cluster replace. The lost node then rejoins with an empty store.
 func TestReplaceOneOfTwo(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 2})
+	c := proc.New(t, proc.Setup{Nodes: 2, LongTimeouts: true})
 	kept, lost := c.Nodes[0], c.Nodes[1]
 	c.Start()
 	sent := sendConfirmed(ctx, t, c, 0, 100)
@@ -73,14 +75,9 @@ func TestReplaceOneOfTwo(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantMasterAfter(ctx, t, kept, func() {
-		for { // retry until the node has detected the loss
-			out, err := quorate(ctx, "cluster", "replace", lost.Link, "--data", kept.Dir, "--yes")
-			if err == nil {
-				return
-			}
-			if ctx.Err() != nil {
-				t.Fatalf("cluster replace: %v\n%s", err, out)
-			}
+		awaitStatus(ctx, t, kept, "the node has detected the loss", func(st console.Status) bool { return st.Role == console.Electing })
+		if err := succeeds(ctx, "cluster", "replace", lost.Link, "--data", kept.Dir, "--yes"); err != nil {
+			t.Fatal(err)
 		}
 	})
 	s := &fixture{T: t, addr: kept.Stomp}
@@ -148,23 +145,14 @@ func sendLarge(ctx context.Context, t *testing.T, c *proc.Cluster) int {
 	return 5
 }
 
-// sendConfirmed sends messages, retrying each until it is confirmed, and returns their bodies. If
-// the master changes on a busy machine, a message may be stored twice.
+// sendConfirmed sends messages, waits for the confirmation of each, and returns their bodies.
 func sendConfirmed(ctx context.Context, t *testing.T, c *proc.Cluster, from, until int) []string {
 	t.Helper()
 	bodies := numbered("m", from, until)
-	for left := bodies; len(left) > 0; {
-		client, err := wire.DialClient(c.Master(ctx).Stomp)
-		if err != nil {
-			continue // Cluster.Master fails the test when the context expires
-		}
-		for len(left) > 0 && err == nil {
-			err = client.Do(ctx, "SEND", []byte(left[0]), "destination", "/queue/recover", "persistent", "true")
-			if err == nil {
-				left = left[1:]
-			}
-		}
-		client.Close()
+	s := &fixture{T: t, addr: c.Master(ctx).Stomp, checker: newDeliveryChecker(), connOwner: t}
+	producer := s.connect()
+	for _, body := range bodies {
+		producer.send("/queue/recover", body)
 	}
 	return bodies
 }

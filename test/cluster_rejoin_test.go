@@ -13,13 +13,14 @@ import (
 // receive a snapshot, log its progress, and become a voter. The cluster must then survive the loss
 // of another node.
 func TestDeletedDirectory(t *testing.T) {
+	t.Parallel()
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) {
 		ctx := timeout(t, 5*time.Minute)
+		setup.LongTimeouts = true
 		c := proc.New(t, setup)
-		c.Start()
-		master := c.Master(ctx)
-		run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
-			Producers: 2, Consumers: 1, Window: 50, Size: 1024, Prefetch: 20}) // queue b builds up a backlog
+		master := startComplete(ctx, t, c)
+		run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a", "/queue/b"},
+			Producers: 2, Consumers: 1, Rate: 3000, Window: 50, Size: 1024, Prefetch: 20}) // queue b builds up a backlog
 		defer run.Stop()
 		waitConfirmed(ctx, t, run, 3000)
 		slaves := c.Others(master)
@@ -53,10 +54,10 @@ func TestDeletedDirectory(t *testing.T) {
 
 // TestTransfer transfers leadership repeatedly under load.
 func TestTransfer(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 3*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3})
-	c.Start()
-	master := c.Master(ctx)
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
+	master := startComplete(ctx, t, c)
 	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
 		Producers: 2, Consumers: 2, Window: 20, Size: 256, Prefetch: 50})
 	defer run.Stop()

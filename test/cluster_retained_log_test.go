@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/durable"
+	laborders "github.com/quorate/quorate/internal/testkit/lab/orders"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/wire"
 )
@@ -24,20 +24,23 @@ import (
 // TestRetainedLog checks that the bodies in retained log segments survive a snapshot, a crash of all
 // nodes, a recovery, and a backup with its restore. A limit of 0 must release the segments.
 func TestRetainedLog(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 10*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, Extra: burstSizes + ` retainedLogSize="1 gb"`})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Extra: burstSizes + ` retainedLogSize="1 gb"`})
+	keepRetained(c)
 	c.Start()
 	b := &bursts{t: t, ctx: ctx, c: c}
 	master := c.Master(ctx)
 	waitVoter(ctx, t, c, master)
-	began := time.Now()
-	stillRetained := func() bool { return time.Since(began) < time.Minute } // the store then releases the segments
-	b.sendUntilRetained(c.Nodes...)
+	b.send()
+	for _, n := range c.Nodes {
+		awaitStatus(ctx, t, n, "segments are retained", func(st console.Status) bool { return st.Store.RetainedLogBytes > 0 })
+	}
 
 	backups := filepath.Join(t.TempDir(), "backup")
 	b.command("backup", backups, "--data", master.Dir, "--rate", "0")
 	first := segmentFiles(t, backups)
-	if len(first) == 0 && stillRetained() {
+	if len(first) == 0 {
 		t.Fatal("the backup has no retained segment")
 	}
 
@@ -46,7 +49,7 @@ func TestRetainedLog(t *testing.T) {
 	b.command("backup", "check", "--digest", backups)
 	backedUp := b.sent
 	linked := func(f segmentFile) bool { return f.path != first[0].path && os.SameFile(f.FileInfo, first[0].FileInfo) }
-	if len(first) > 0 && !slices.ContainsFunc(segmentFiles(t, backups), linked) && stillRetained() {
+	if !slices.ContainsFunc(segmentFiles(t, backups), linked) {
 		t.Errorf("the second backup does not reuse %s", first[0].path)
 	}
 
@@ -54,7 +57,7 @@ func TestRetainedLog(t *testing.T) {
 	kill(t, wiped)
 	b.wipe(wiped)
 	b.rejoinBySnapshot(wiped)
-	if wiped.Log.Find(0, ".seg") == "" && stillRetained() {
+	if wiped.Log.Find(0, ".seg") == "" {
 		t.Error("the snapshot has no retained segment")
 	}
 	b.send() // the log now reuses the files of old segments, unless the index links to them
@@ -65,7 +68,7 @@ func TestRetainedLog(t *testing.T) {
 	}
 	b.command("store", "verify", storeOf(wiped))
 	b.command("backup", filepath.Join(t.TempDir(), "stopped"), "--store", storeOf(wiped), "--rate", "0")
-	recovered := proc.New(t, proc.Setup{Nodes: 1})
+	recovered := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true})
 	b.must(os.CopyFS(storeOf(recovered.Nodes[0]), os.DirFS(storeOf(master))))
 	c.Start()
 	b.drain(b.sent)
@@ -78,14 +81,22 @@ func TestRetainedLog(t *testing.T) {
 	recovered.Start()
 	b.drain(b.sent)
 
-	restored := proc.New(t, proc.Setup{Nodes: 1, Extra: burstSizes + ` retainedLogSize="0"`})
+	restored := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true, Extra: burstSizes + ` retainedLogSize="0"`})
 	b.c = restored
 	b.command("restore", backups, "--config", restored.Nodes[0].Dir+".xml")
+	keepRetained(restored)
 	restored.Start()
 	restored.Master(ctx)
 	b.awaitNoneRetained(restored.Nodes...)
 	b.drain(backedUp)
 	b.sendWithoutRetention(restored.Nodes...)
+}
+
+// keepRetained makes retention independent of the speed of the machine.
+func keepRetained(c *proc.Cluster) {
+	for _, n := range c.Nodes {
+		n.Env = append(n.Env, laborders.KeepRetained+"=1")
+	}
 }
 
 const (
@@ -185,10 +196,7 @@ func (b *bursts) sendWithoutRetention(nodes ...*proc.Node) {
 
 func (b *bursts) retained(n *proc.Node) int64 {
 	b.t.Helper()
-	// Node.Status waits for only one second, which may not suffice while all nodes write a generation.
-	st, err := console.NewClient(filepath.Join(n.Dir, "quorate.sock")).Status(b.ctx)
-	b.must(err)
-	return st.Store.RetainedLogBytes
+	return statusOf(b.ctx, b.t, n).Store.RetainedLogBytes
 }
 
 // awaitNoneRetained waits until the nodes report no retained segments.

@@ -1,6 +1,7 @@
 package test
 
 import (
+	"context"
 	"os"
 	"strconv"
 	"strings"
@@ -12,25 +13,28 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-// pause suspends the master long enough for another node to take over, and then lets it run
-// briefly.
-func pause(t *testing.T, master *proc.Node) {
+// pause suspends the master until another node has taken over, and then waits until it is a slave.
+func pause(ctx context.Context, t *testing.T, c *proc.Cluster, master *proc.Node) {
 	t.Helper()
-	for _, do := range []func() error{master.Pause, master.Resume} {
-		if err := do(); err != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(2 * time.Second) // first suspended, then running alongside the new master
+	marks, mark := logMarks(c.Others(master)), master.Log.Mark()
+	if err := master.Pause(); err != nil {
+		t.Fatal(err)
 	}
+	waitPromoted(ctx, t, marks)
+	if err := master.Resume(); err != nil {
+		t.Fatal(err)
+	}
+	c.Attached(ctx, master, mark)
 }
 
 // TestTraffic runs all kinds of traffic while masters are killed, and checks the history at least
-// twice. QUORATE_TRAFFIC is the duration (10s by default), QUORATE_KINDS is a comma-separated list
+// twice. QUORATE_TRAFFIC is the duration (two rounds by default), QUORATE_KINDS is a comma-separated list
 // of kinds, and QUORATE_RATE is the number of messages per second.
 func TestTraffic(t *testing.T) {
+	t.Parallel()
 	d, err := time.ParseDuration(os.Getenv("QUORATE_TRAFFIC"))
 	if err != nil {
-		d = 10 * time.Second
+		d = time.Duration(shortOrLong(0, 30)) * time.Second
 	}
 	var kinds []string
 	if only := os.Getenv("QUORATE_KINDS"); only != "" {
@@ -39,7 +43,7 @@ func TestTraffic(t *testing.T) {
 	rate, _ := strconv.ParseFloat(os.Getenv("QUORATE_RATE"), 64) // 0: the default
 	ctx := timeout(t, d+4*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3})
-	c.Start()
+	startComplete(ctx, t, c)
 	s := load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), Rate: rate, Seed: seed.Of(t), Kinds: kinds, Depths: c.Depths})
 	defer s.Stop()
 	check := func() {
@@ -54,8 +58,8 @@ func TestTraffic(t *testing.T) {
 			t.Fatal(err)
 		}
 		master := c.Master(ctx)
-		if round%3 == 2 {
-			pause(t, master)
+		if round%3 == 1 {
+			pause(ctx, t, c, master)
 		}
 		kill(t, master)
 		mark := master.Log.Mark()
@@ -77,8 +81,9 @@ func TestTraffic(t *testing.T) {
 // TestCheckerDetectsLoss purges a queue during the traffic. The checker must report the purged
 // messages as lost.
 func TestCheckerDetectsLoss(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 3*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 1})
+	c := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true})
 	c.Start()
 	s := load.StartAll(ctx, load.Traffic{Addrs: c.Addrs(), Kinds: []string{"kept"}, Depths: c.Depths, Patience: 10 * time.Second})
 	defer s.Stop()

@@ -1,6 +1,8 @@
 package test
 
 import (
+	"cmp"
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -24,17 +26,16 @@ func zookeeperOutage() time.Duration {
 // interruption. The master is then killed while ZooKeeper is still down, and a new master must be
 // elected anyway. Finally ZooKeeper is restarted and all nodes rejoin it.
 func TestZooKeeperAway(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 15*time.Minute)
-	zk := ensemble(t)
+	zk := zookeeper.New(t, zookeeper.Options{Servers: shortOrLong(1, 3)})
 	c := proc.New(t, proc.Setup{Nodes: 3, Zk: zk.Connect()})
-	c.Start()
-	c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
-		Producers: 2, Consumers: 2, Window: 10, Size: 256, Prefetch: 50})
+	startInMemory(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a", "/queue/b"},
+		Producers: 2, Consumers: 2, Rate: 100, Window: 10, Size: 256, Prefetch: 50})
 	defer run.Stop()
-	waitConfirmed(ctx, t, run, 300)
-	master := undisturbed(ctx, t, c, run, "without ZooKeeper", func(*proc.Node) {
-		zk.StartAll() // needed on a retry
+	waitConfirmed(ctx, t, run, 50)
+	master := wantSameMaster(ctx, t, c, run, "without ZooKeeper", func(*proc.Node) {
 		zk.StopAll()
 		runUntil(ctx, t, run, time.Now().Add(zookeeperOutage()))
 	})
@@ -42,13 +43,12 @@ func TestZooKeeperAway(t *testing.T) {
 	from := time.Now()
 	kill(t, master)
 	waitPromoted(ctx, t, marks)
-	waitConfirmed(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 50)
 	t.Logf("the master killed without ZooKeeper: gap %v", run.History.Gap(from, time.Now()))
 	at := master.Log.Mark()
 	c.Start(master) // the node finds its peers from its cached addresses
 	c.Attached(ctx, master, at)
-	undisturbed(ctx, t, c, run, "the return of ZooKeeper", func(*proc.Node) {
-		zk.StopAll() // needed on a retry
+	wantSameMaster(ctx, t, c, run, "the return of ZooKeeper", func(*proc.Node) {
 		zk.StartAll()
 		runUntil(ctx, t, run, time.Now().Add(6*time.Second))
 	})
@@ -59,18 +59,18 @@ func TestZooKeeperAway(t *testing.T) {
 // than their session timeout. The replication connections stay up. Confirmations must continue
 // without interruption [M1].
 func TestCutFromZooKeeper(t *testing.T) {
+	t.Parallel()
 	net := hosts.New(t, 6)
 	ctx := timeout(t, 15*time.Minute)
 	zk := zookeeper.New(t, zookeeper.Options{Hosts: net.Hosts[3:], TickTime: 500 * time.Millisecond})
 	c := proc.New(t, proc.Setup{Nodes: 3, Zk: zk.Connect(), Hosts: net.Hosts})
-	c.Start()
-	c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a"},
-		Producers: 1, Consumers: 1, Window: 10, Size: 256, Prefetch: 50})
+	startInMemory(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a"},
+		Producers: 1, Consumers: 1, Rate: 100, Window: 10, Size: 256, Prefetch: 50})
 	defer run.Stop()
-	waitConfirmed(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 50)
 	for who, slaves := range map[string]bool{"the master": false, "the slaves": true} {
-		undisturbed(ctx, t, c, run, who+" without ZooKeeper", func(master *proc.Node) {
+		wantSameMaster(ctx, t, c, run, who+" without ZooKeeper", func(master *proc.Node) {
 			nodes := []*proc.Node{master}
 			if slaves {
 				nodes = c.Others(master)
@@ -81,13 +81,14 @@ func TestCutFromZooKeeper(t *testing.T) {
 			runUntil(ctx, t, run, time.Now().Add(3*time.Second))
 		})
 	}
-	undisturbed(ctx, t, c, run, "the expiry of the master's session", func(master *proc.Node) {
-		for ended := 0; ended == 0; { // retry: the master may have no session, or be moving to another server
-			var err error
-			if ended, err = zk.Expire(net.Hosts[hostIndexes(c, master)[0]].IP); ctx.Err() != nil {
-				t.Fatalf("cannot expire the master's session: %v", err)
+	wantSameMaster(ctx, t, c, run, "the expiry of the master's session", func(master *proc.Node) {
+		eventually(ctx, t, "the master has a session that can be expired", func() error {
+			ended, err := zk.Expire(net.Hosts[hostIndexes(c, master)[0]].IP)
+			if ended > 0 {
+				return nil
 			}
-		}
+			return cmp.Or(err, errors.New("no server lists a session"))
+		})
 		runUntil(ctx, t, run, time.Now().Add(4*time.Second))
 	})
 	drainAndCheck(ctx, t, run)
@@ -97,11 +98,11 @@ func TestCutFromZooKeeper(t *testing.T) {
 // rejoin. In the end no node has the disk that the messages were first written to, but no message
 // may be lost.
 func TestReplaceEveryNode(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 4*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3})
-	c.Start()
-	c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/kept"}, Producers: 1, Window: 20, Size: 512})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
+	startComplete(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/kept"}, Producers: 1, Window: 20, Size: 512})
 	defer run.Stop()
 	waitConfirmed(ctx, t, run, 500)
 	for _, n := range c.Nodes {

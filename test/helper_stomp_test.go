@@ -13,7 +13,7 @@ import (
 // send sends the messages numbered from..to-1 to a queue, with a bounded window of unconfirmed
 // sends.
 func send(addr, queue string, from, to, size int) error {
-	c, err := wire.Dial(addr, patience)
+	c, err := wire.Dial(addr, patience, "heart-beat", wire.NoHeartBeats)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func send(addr, queue string, from, to, size int) error {
 // receive consumes and acknowledges the messages numbered from..to-1, which must arrive in order.
 // It waits for the receipt of the last acknowledgement.
 func receive(addr, queue string, from, to int) error {
-	c, err := wire.Dial(addr, patience)
+	c, err := wire.Dial(addr, patience, "heart-beat", wire.NoHeartBeats)
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func receive(addr, queue string, from, to int) error {
 
 // firstMessage returns the number of the first message in a queue and leaves the message there.
 func firstMessage(addr, queue string) (string, error) {
-	c, err := wire.Dial(addr, patience)
+	c, err := wire.Dial(addr, patience, "heart-beat", wire.NoHeartBeats)
 	if err != nil {
 		return "", err
 	}

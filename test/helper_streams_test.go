@@ -52,7 +52,7 @@ func (ss *streamSet) start(cmd *exec.Cmd, names ...string) {
 }
 
 func (ss *streamSet) startJMS(ctx context.Context, producerURL, consumerURL string, names ...string) {
-	ss.start(jmsProgram(ctx, activemq(ss.t), append([]string{"-XX:TieredStopAtLevel=1", "Streams", producerURL, consumerURL}, names...)...), names...)
+	ss.start(jmsProgram(ctx, activemq(ss.t), append([]string{"Streams", producerURL, consumerURL}, names...)...), names...)
 }
 
 func (ss *streamSet) record(name, event, value string) {

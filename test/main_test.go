@@ -3,11 +3,16 @@
 //
 // File names start with their subject, such as cluster_, clients_, messaging_, ops_ or security_.
 // The helper_ files contain shared fixtures.
+//
+// The tests run in parallel. They set proc.Setup.LongTimeouts, unless their subject is failure
+// detection or the shipped binary.
 package test
 
 import (
 	"context"
+	"fmt"
 	"os/exec"
+	"strings"
 	"time"
 
 	quorateclient "github.com/quorate/quorate/client"
@@ -25,4 +30,12 @@ func quorate(ctx context.Context, args ...string) (string, error) {
 	}
 	out, err := exec.CommandContext(ctx, bin, args...).CombinedOutput()
 	return string(out), err
+}
+
+// succeeds runs the binary. If the command fails, the error contains its output.
+func succeeds(ctx context.Context, args ...string) error {
+	if out, err := quorate(ctx, args...); err != nil {
+		return fmt.Errorf("quorate %s: %w\n%s", strings.Join(args, " "), err, out)
+	}
+	return nil
 }

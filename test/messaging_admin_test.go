@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/quorate/quorate/console"
 )
 
 var adminRules = []rule{
@@ -142,18 +143,22 @@ func collected(s *fixture) func(*fixture) {
 	s.equal("taken", sub.take(1), []string{"goes"})
 	sub.unsubscribe()
 	return func(s *fixture) {
-		for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-			out := s.admin("queue", "list", "inactive.>")
-			if !strings.Contains(out, "inactive.used") {
-				s.Fatalf("a queue with a message is gone:\n%s", out)
-			}
-			if !strings.Contains(out, "inactive.unused") {
-				break
-			}
-			if time.Now().After(deadline) {
-				s.Fatalf("an unused queue is still there:\n%s", out)
-			}
+		eventually(s.wait(), s.T, "the unused queue is deleted", func() error { return s.checkDeleted("inactive.unused") })
+		if s.checkDeleted("inactive.used") == nil {
+			s.Fatal("a queue with a message is gone")
 		}
 		s.equal("used", s.connect().subscribe(used).take(1), []string{"stays"})
 	}
+}
+
+// checkDeleted returns an error if the master lists the queue.
+func (s *fixture) checkDeleted(queue string) error {
+	s.Helper()
+	ctx := s.wait()
+	var all []console.Destination
+	s.must(socketOf(s.c.Master(ctx)).Ask(ctx, "GET", "/api/v1/destinations", nil, &all))
+	if slices.ContainsFunc(all, func(d console.Destination) bool { return d.Name == "queue://"+queue }) {
+		return fmt.Errorf("the master lists %s", queue)
+	}
+	return nil
 }

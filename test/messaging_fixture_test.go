@@ -84,12 +84,12 @@ type client struct {
 // between the halves, the client instead stays connected until the master is killed.
 func (s *fixture) connect(headers ...string) *client {
 	s.Helper()
-	c, err := wire.DialClient(s.addr, headers...)
-	for wait := s.wait(); err != nil && strings.Contains(err.Error(), "client id") && wait.Err() == nil; {
-		// The broker has not yet noticed that the client's previous connection is closed.
-		time.Sleep(10 * time.Millisecond)
+	var c *wire.Client
+	var err error
+	pollUntil(s.wait(), func() bool { // the client id is in use until the broker notices that its previous connection is closed
 		c, err = wire.DialClient(s.addr, headers...)
-	}
+		return err == nil || !strings.Contains(err.Error(), "client id")
+	})
 	s.must(err)
 	s.connOwner.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -308,11 +308,7 @@ func (c *client) browseFrames(queue string, headers ...string) []*wire.Frame {
 // of an acknowledgement, such as dead-lettering.
 func (c *client) waitContents(queue string, want []string) {
 	c.s.Helper()
-	deadline := time.Now().Add(patience)
-	got := c.browse(queue)
-	for !slices.Equal(got, want) && time.Now().Before(deadline) {
-		time.Sleep(20 * time.Millisecond) // poll, because the broker does not signal the change
-		got = c.browse(queue)
-	}
+	var got []string
+	pollUntil(c.s.wait(), func() bool { got = c.browse(queue); return slices.Equal(got, want) })
 	c.s.equal(queue, got, want)
 }

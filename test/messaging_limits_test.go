@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 )
 
 var limitRules = []rule{
@@ -113,28 +111,31 @@ func duplicateSends(s *fixture) func(*fixture) {
 	}
 }
 
-// inactive uses queues just as they are about to be deleted for inactivity.
+// inactive uses queues just as they are about to be deleted for inactivity. The queues stay idle for
+// different times around the limit. A witness queue shows that the broker deletes queues meanwhile.
 func inactive(s *fixture) func(*fixture) {
-	const queues, rounds = 8, 6
+	const queues, deletions = 8, 4
 	play := func(s *fixture) {
-		var wg sync.WaitGroup
-		for q := range queues {
-			c := s.connect()
-			wg.Go(func() {
-				queue := fmt.Sprintf("/queue/inactive.%d", q)
-				for r := range rounds {
-					body := fmt.Sprintf("%d/%d", q, r)
-					c.send(queue, body)
-					sub := c.subscribe(queue)
-					if got := sub.take(1); got[0] != body {
-						s.Errorf("%s: received %s, want %s", queue, got[0], body)
+		c, polls := s.connect(), 0
+		use := func(name string) {
+			body := fmt.Sprint(name, "/", polls)
+			c.send("/queue/"+name, body)
+			sub := c.subscribe("/queue/" + name)
+			s.equal(name, sub.take(1), []string{body})
+			sub.unsubscribe()
+		}
+		for range deletions {
+			use("inactive.witness")
+			eventually(s.wait(), s.T, "the witness queue is deleted", func() error {
+				for q := range queues {
+					if polls%(3+q) == 0 {
+						use(fmt.Sprint("inactive.", q))
 					}
-					sub.unsubscribe()
-					time.Sleep(time.Duration(60+17*q) * time.Millisecond) // about as long as a queue may be idle
 				}
+				polls++
+				return s.checkDeleted("inactive.witness")
 			})
 		}
-		wg.Wait()
 	}
 	play(s)
 	s.connect().send("/queue/inactive.0", "stays")

@@ -16,12 +16,12 @@ import (
 // be kept per producer and per message group wherever it is guaranteed, even if consumers
 // disconnect.
 func TestMessagingUnderLoad(t *testing.T) {
+	t.Parallel()
 	const virtualQueue = "/queue/Consumer.L.VirtualTopic.Load"
 	ctx := timeout(t, 10*time.Minute)
-	c := proc.New(t, setup(proc.Setup{Nodes: 3}))
-	c.Start()
-	master := c.Master(ctx)
-	plan := load.Plan{Addrs: c.Addrs(), Producers: 2, Consumers: 2, Window: 2, Size: 200, Prefetch: 20}
+	c := proc.New(t, setup(proc.Setup{Nodes: 3, LongTimeouts: true}))
+	master := startComplete(ctx, t, c)
+	plan := load.Plan{Addrs: c.Addrs(), Producers: 2, Consumers: 2, Window: 2, Size: 200, Prefetch: 20, Rate: 200, Burst: true, NoHeartBeats: true}
 	durable := []string{"activemq.subscriptionName", "load", "selector", "JMSPriority = 4"}
 	early, err := wire.DialClient(master.Stomp, "client-id", "load")
 	if err != nil {
@@ -77,22 +77,31 @@ func TestMessagingUnderLoad(t *testing.T) {
 		p.Queues, p.Tx = []string{"/queue/priority.load"}, 5
 		p.Headers = func(k history.Key) []string { return []string{"priority", fmt.Sprint(k.Seq % 10)} }
 	})
-	for range rounds(2) {
+	progress := func() { // long enough for consumers with Hasty to reconnect
+		targets := map[*load.Run]int{}
 		for _, run := range runs {
-			waitConfirmed(ctx, t, run, 100)
+			_, confirmed, _ := run.History.Counts()
+			targets[run] = confirmed + 400
 		}
+		for run, target := range targets {
+			_, confirmed, _ := run.History.Counts()
+			waitConfirmed(ctx, t, run, target-confirmed)
+		}
+	}
+	for range rounds(shortOrLong(1, 2)) {
+		progress()
 		kill(t, master)
 		dead := master
 		master = c.Master(ctx)
-		for _, run := range runs {
-			waitConfirmed(ctx, t, run, 100)
-		}
+		progress()
 		mark := dead.Log.Mark()
 		c.Start(dead)
 		c.Attached(ctx, dead, mark)
 	}
-	for name, run := range runs {
+	for _, run := range runs {
 		run.StopProducers()
+	}
+	for name, run := range runs {
 		if err := run.Drain(ctx); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -1,6 +1,7 @@
 package test
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -162,8 +163,9 @@ func manyDelayed(s *fixture) func(*fixture) {
 
 func calendar(s *fixture) func(*fixture) {
 	const queue = "/queue/later.cron"
+	entry := fmt.Sprintf("0 0 1 %d *", time.Now().AddDate(0, 6, 0).Month()) // months away on any date
 	c := s.connect()
-	c.send(queue, "new year", "AMQ_SCHEDULED_CRON", "0 0 1 1 *")
+	c.send(queue, "yearly", "AMQ_SCHEDULED_CRON", entry)
 	s.connect().wantError([]string{"AMQ_SCHEDULED_", "61 * * * *", "0 to 60"}, "SEND", "bad", "destination", queue, "AMQ_SCHEDULED_CRON", "61 * * * *")
 	return func(s *fixture) {
 		c := s.connect()
@@ -172,8 +174,8 @@ func calendar(s *fixture) func(*fixture) {
 		for {
 			f, err := c.Next(s.wait(), replies.id) // includes scheduled messages of other rules
 			s.must(err)
-			if string(f.Body) == "new year" {
-				s.equal("entry", []string{f.Headers["AMQ_SCHEDULED_CRON"]}, []string{"0 0 1 1 *"})
+			if string(f.Body) == "yearly" {
+				s.equal("entry", []string{f.Headers["AMQ_SCHEDULED_CRON"]}, []string{entry})
 				return
 			}
 		}

@@ -46,14 +46,27 @@ func setup(s proc.Setup) proc.Setup {
 // between the halves, and on three nodes whose master is killed. The election driver does not
 // affect messaging, so ZooKeeper is tested only if QUORATE_E2E is "long".
 func TestMessaging(t *testing.T) {
-	t.Run("alone", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, nil) })
+	t.Parallel()
+	t.Run("alone", func(t *testing.T) {
+		t.Parallel()
+		runRules(t, proc.Setup{Nodes: 1}, nil)
+	})
 	if proc.ThroughSlave {
 		return // the other runs expect that the fault closes all connections
 	}
-	t.Run("restart", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 1}, restartNode) })
-	t.Run("peers", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 3}, killCurrentMaster) })
+	t.Run("restart", func(t *testing.T) {
+		t.Parallel()
+		runRules(t, proc.Setup{Nodes: 1}, restartNode)
+	})
+	t.Run("peers", func(t *testing.T) {
+		t.Parallel()
+		runRules(t, proc.Setup{Nodes: 3}, killCurrentMaster)
+	})
 	if os.Getenv("QUORATE_E2E") == "long" {
-		t.Run("zookeeper", func(t *testing.T) { runRules(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}, killCurrentMaster) })
+		t.Run("zookeeper", func(t *testing.T) {
+			t.Parallel()
+			runRules(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}, killCurrentMaster)
+		})
 	}
 }
 
@@ -72,9 +85,10 @@ func killCurrentMaster(t *testing.T, c *proc.Cluster) {
 // the two halves of each rule run consecutively.
 func runRules(parent *testing.T, s proc.Setup, fault func(*testing.T, *proc.Cluster)) {
 	t := parent
+	s.LongTimeouts = true
 	c := proc.New(t, setup(s.ForClients()))
-	c.Start()
-	ctx := timeout(t, 5*time.Minute)
+	ctx := timeout(t, 10*time.Minute)
+	startComplete(ctx, t, c)
 	entry := c.Entry(ctx).Stomp
 	var rest []func(t *testing.T)
 	for _, r := range rules() {

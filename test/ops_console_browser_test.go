@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
-
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/window"
 	"github.com/quorate/quorate/openwire/peer"
@@ -18,7 +17,8 @@ import (
 
 // TestBrowser uses the web console in a browser: on the master, on a slave, and during a failover.
 func TestBrowser(t *testing.T) {
-	c, consoles := withConsoles(t)
+	t.Parallel()
+	c, consoles := withConsoles(t, proc.Setup{LongTimeouts: true})
 	ctx := timeout(t, 15*time.Minute)
 	page := window.Open(ctx, t)
 	master := c.Master(ctx)
@@ -125,10 +125,12 @@ func TestBrowser(t *testing.T) {
 	page.See(".preview", body)
 }
 
-// withConsoles starts three nodes with a console each.
-func withConsoles(t *testing.T) (*proc.Cluster, map[*proc.Node]string) {
+// withConsoles starts three nodes and waits until the cluster is complete. It returns the address of
+// each node's console.
+func withConsoles(t *testing.T, s proc.Setup) (*proc.Cluster, map[*proc.Node]string) {
 	t.Helper()
-	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
+	s.Nodes, s.OpenWire = 3, true
+	c := proc.New(t, s)
 	ports, err := proc.Ports(len(c.Nodes))
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +140,11 @@ func withConsoles(t *testing.T) (*proc.Cluster, map[*proc.Node]string) {
 		consoles[n] = fmt.Sprintf("127.0.0.1:%d", ports[i])
 		n.Args = append(n.Args, "--console", consoles[n])
 	}
-	c.Start()
+	ctx := timeout(t, patience)
+	startComplete(ctx, t, c)
+	for _, n := range c.Nodes {
+		awaitConsole(ctx, t, n)
+	}
 	return c, consoles
 }
 

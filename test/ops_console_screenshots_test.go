@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
-
+	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/window"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -26,7 +26,7 @@ func TestScreenshots(t *testing.T) {
 	if dir == "" {
 		t.Skip("make record-screenshots runs this")
 	}
-	c, consoles := withConsoles(t)
+	c, consoles := withConsoles(t, proc.Setup{LongTimeouts: true})
 	ctx := timeout(t, 15*time.Minute)
 	master := c.Master(ctx)
 	before := startShop(ctx, t, master.OpenWire)

@@ -33,7 +33,7 @@ type datadogSample struct {
 // and against the master, before and after a failover.
 func TestDatadog(t *testing.T) {
 	tools, ctx := monitoringTools(t), timeout(t, 5*time.Minute)
-	c, consoles := monitoredCluster(t)
+	c, consoles := withConsoles(t, proc.Setup{})
 	master := c.Master(ctx)
 	options := patientOptions
 	options.ClientID = "app"

@@ -53,9 +53,10 @@ func runDrill(t *testing.T, ctx context.Context, args ...string) (drillScore, in
 // TestDrill runs a drill with a leadership transfer and a drill that kills the master. The drills
 // must leave nothing behind except their history entries.
 func TestDrill(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	c := proc.New(t, proc.Setup{Nodes: 3})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
 	c.Start()
 	waitAllReady(ctx, t, c)
 	first := c.Master(ctx)
@@ -92,9 +93,10 @@ func TestDrill(t *testing.T) {
 // TestDrillIsInterrupted runs a drill in watch mode on a single node, which cannot transfer
 // leadership. Ctrl-C must end the drill with a report and delete its queue.
 func TestDrillIsInterrupted(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	c := proc.New(t, proc.Setup{Nodes: 1})
+	c := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true})
 	c.Start()
 	n := c.Master(ctx)
 	bin, err := proc.Binary()

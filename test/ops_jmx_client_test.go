@@ -4,41 +4,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// monitoredCluster starts three nodes and waits until the cluster is complete. It returns the address
-// of each node's console.
-func monitoredCluster(t *testing.T) (*proc.Cluster, map[*proc.Node]string) {
-	t.Helper()
-	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
-	ports, err := proc.Ports(len(c.Nodes))
-	if err != nil {
-		t.Fatal(err)
-	}
-	consoles := map[*proc.Node]string{}
-	for i, n := range c.Nodes {
-		consoles[n] = "127.0.0.1:" + strconv.Itoa(ports[i])
-		n.Args = append(n.Args, "--console", consoles[n])
-	}
-	c.Start()
-	ctx := timeout(t, 5*time.Minute)
-	waitAllReady(ctx, t, c)
-	for _, n := range c.Nodes {
-		awaitConsole(ctx, t, n)
-	}
-	return c, consoles
-}
-
 // TestJMXClient reads a master and a slave with the JDK's JMX API and with JConsole's client code,
 // over Jolokia's JMX connector.
 func TestJMXClient(t *testing.T) {
 	tools, ctx := monitoringTools(t), timeout(t, 5*time.Minute)
-	c, consoles := monitoredCluster(t)
+	c, consoles := withConsoles(t, proc.Setup{})
 	master := c.Master(ctx)
 	traffic(ctx, t, c) // adds the MBeans of connections, consumers and producers
 	const internals = "jdk.jconsole/sun.tools.jconsole=ALL-UNNAMED"

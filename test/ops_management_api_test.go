@@ -17,8 +17,9 @@ import (
 // TestManagement asks the HTTP API of each node for the master, transfers leadership through the
 // API, and creates a queue on the new master.
 func TestManagement(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 10*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3})
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
 	ports, err := proc.Ports(3)
 	if err != nil {
 		t.Fatal(err)
@@ -74,19 +75,13 @@ func TestManagement(t *testing.T) {
 			return ready == http.StatusOK && reported, fmt.Sprint(n.Name, " ", ready, " ", leader, " ", queues, " ", text)
 		})
 	}
-	// A busy machine occasionally causes an election, before or soon after the transfer. In that
-	// case the test starts over.
-	var first, next *proc.Node
-	var handed time.Time
-	until("cannot transfer leadership and use the new master", func() (bool, string) {
-		if time.Since(handed) > patience {
-			first = c.Master(ctx)
-			next = c.Others(first)[0]
-			if code, text := ask(first, "POST", "/api/v1/cluster/transfer", fmt.Sprintf(`{"to":%q}`, next.Link)); code != http.StatusOK {
-				return false, fmt.Sprintf("transfer: %d %s", code, text)
-			}
-			handed = time.Now()
-		}
+	waitAllReady(ctx, t, c)
+	first := c.Master(ctx)
+	next := c.Others(first)[0]
+	if code, text := ask(first, "POST", "/api/v1/cluster/transfer", fmt.Sprintf(`{"to":%q}`, next.Link)); code != http.StatusOK {
+		t.Fatalf("transfer: %d %s", code, text)
+	}
+	until("the new master does not serve", func() (bool, string) {
 		if code, text := ask(next, "POST", "/api/v1/queues", `{"name":"orders"}`); code != http.StatusNoContent {
 			return false, fmt.Sprintf("create: %d %s", code, text)
 		}

@@ -13,6 +13,7 @@ import (
 // TestSingleNode runs one node without a configuration file: start in the background, send,
 // restart, receive, stop and verify.
 func TestSingleNode(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 2*time.Minute)
 	ports, err := proc.Ports(1)
 	if err != nil {

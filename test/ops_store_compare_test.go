@@ -14,6 +14,7 @@ import (
 // TestCompare runs store verify --compare on two copies of a store. The copies must be equal until
 // they are written to, and must differ after each has received a slightly different message.
 func TestCompare(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 2*time.Minute)
 	ports, err := proc.Ports(1)
 	if err != nil {

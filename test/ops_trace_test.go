@@ -13,7 +13,6 @@ import (
 	"time"
 
 	goamqp "github.com/Azure/go-amqp"
-
 	quorateclient "github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/internal/testkit/proc"
@@ -23,8 +22,9 @@ import (
 // lookup must return the same trace for the producer's message id, for the id in `message list`,
 // and for the id that the consumer sees.
 func TestTraceIDs(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 2*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 1, OpenWire: true, AMQP: true})
+	c := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true, OpenWire: true, AMQP: true})
 	ports, err := proc.Ports(1)
 	if err != nil {
 		t.Fatal(err)

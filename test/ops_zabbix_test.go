@@ -10,6 +10,7 @@ import (
 	"time"
 
 	quorateclient "github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // TestZabbix imports deploy/monitoring/zabbix.yaml into a real Zabbix. Every item must get a value
@@ -18,7 +19,7 @@ func TestZabbix(t *testing.T) {
 	monitoringTools(t)
 	ctx := timeout(t, 5*time.Minute)
 	z := startZabbix(ctx, t)
-	c, consoles := monitoredCluster(t)
+	c, consoles := withConsoles(t, proc.Setup{})
 	master := c.Master(ctx)
 	client, err := quorateclient.Dial(ctx, "stomp://"+c.Addrs()[slices.Index(c.Nodes, master)], patientOptions)
 	if err != nil {

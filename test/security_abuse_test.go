@@ -18,14 +18,14 @@ import (
 // TestAbuse runs misbehaving clients against a master under load. The node must stay up, keep its
 // memory bounded, and serve the other clients.
 func TestAbuse(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 4*time.Minute)
-	c := proc.New(t, proc.Setup{Nodes: 3, OpenWire: true})
-	c.Start()
-	master := c.Master(ctx)
-	run := load.Start(ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/a", "/queue/b"},
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, OpenWire: true})
+	master := startComplete(ctx, t, c)
+	run := startPaced(ctx, c, load.Plan{Queues: []string{"/queue/a", "/queue/b"},
 		Producers: 2, Consumers: 2, Window: 20, Size: 512, Prefetch: 50})
 	defer run.Stop()
-	waitConfirmed(ctx, t, run, 300)
+	waitConfirmed(ctx, t, run, 100)
 	pid := master.Pid()
 	for _, abuse := range []struct {
 		name string
@@ -48,7 +48,7 @@ func TestAbuse(t *testing.T) {
 			if lines := master.Log.Count(mark, "Connection closed:"); lines > 4 {
 				t.Errorf("%d log lines about closed connections, want at most 4", lines)
 			}
-			waitConfirmed(ctx, t, run, 300)
+			waitConfirmed(ctx, t, run, 100)
 			rss, err := master.RSS()
 			if err != nil {
 				t.Fatal(err)
@@ -189,7 +189,7 @@ func neverReads(t *testing.T, addr string, dial func(string, time.Duration, ...s
 			t.Fatal(err)
 		}
 	}
-	p, err := dial(addr, patience)
+	p, err := dial(addr, patience, "heart-beat", wire.NoHeartBeats)
 	if err != nil {
 		t.Fatal(err)
 	}

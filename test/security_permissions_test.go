@@ -12,6 +12,7 @@ import (
 // TestPermissions tries every operation as users with each set of permissions, with ActiveMQ's
 // client and over STOMP. The expected results were recorded from ActiveMQ.
 func TestPermissions(t *testing.T) {
+	t.Parallel()
 	classes := activemq(t)
 	ctx := timeout(t, 3*time.Minute)
 	elements, err := os.ReadFile("clients/java/rights.xml")
@@ -22,7 +23,7 @@ func TestPermissions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := proc.New(t, proc.Setup{Nodes: 1, OpenWire: true, Elements: string(elements), Broker: `schedulerSupport="true"`})
+	c := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true, OpenWire: true, Elements: string(elements), Broker: `schedulerSupport="true"`})
 	c.Start()
 	n := c.Master(ctx)
 	out, err := jmsProgram(ctx, classes, "Rights", "tcp://"+n.OpenWire, n.Stomp).Output()

@@ -20,8 +20,9 @@ import (
 // one node at a time, while failover clients keep running. make test-tls-rollout runs it with many
 // kinds of traffic.
 func TestProtectedWhileItServes(t *testing.T) {
+	t.Parallel()
 	if os.Getenv("QUORATE_PROTECTION") == "" {
-		rollOutTLS(t, proc.Setup{Nodes: 3}, nil)
+		rollOutTLS(t, proc.Setup{Nodes: 3, LongTimeouts: true}, nil)
 		return
 	}
 	forEachDriver(t, func(t *testing.T, setup proc.Setup) { rollOutTLS(t, setup, firstReleaseKinds) })

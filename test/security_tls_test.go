@@ -16,6 +16,7 @@ import (
 // TestJavaOverTLS kills the master while a Java client sends over TLS with a required client
 // certificate.
 func TestJavaOverTLS(t *testing.T) {
+	t.Parallel()
 	ctx := timeout(t, 5*time.Minute)
 	root, dir := ca.New(t, "root"), t.TempDir()
 	broker := ca.File(t, dir, "broker.pem", root.Issue(t, "broker").PEM(t))
@@ -25,10 +26,9 @@ func TestJavaOverTLS(t *testing.T) {
 		t.Fatal(err)
 	}
 	address := fmt.Sprintf("127.0.0.1:%d", ports[0])
-	c := proc.New(t, proc.Setup{Nodes: 3, Elements: fmt.Sprintf(`<sslContext><sslContext keyStore="%s" trustStore="%s"/></sslContext>
+	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Elements: fmt.Sprintf(`<sslContext><sslContext keyStore="%s" trustStore="%s"/></sslContext>
 		<transportConnectors><transportConnector uri="ssl://%s?needClientAuth=true"/></transportConnectors>`, broker, trust, address)})
-	c.Start()
-	master := c.Master(ctx)
+	master := startComplete(ctx, t, c)
 
 	cmd := java(ctx, t, "Sender", "failover:(ssl://"+address+")?maxReconnectDelay=200")
 	cmd.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS="+strings.Join([]string{
