@@ -142,9 +142,10 @@ type jmsChecker struct {
 	mode                                 string
 	skipsAcks                            bool // the client may commit without acknowledging delivered messages; see TestQpidFailover
 	sent, inDoubt, got, done, rolledBack map[int]bool
-	open                                 int  // confirmed but not yet received
-	ended                                bool // the producer has finished
-	last                                 int  // highest number received
+	open                                 int              // confirmed but not yet received
+	ended                                bool             // the producer has finished
+	last                                 int              // highest number received
+	events                               map[int][]string // by number, for the report of a failure
 
 	// These fields are used only with skipsAcks. The messages that the client held at a rollback
 	// are redelivered before any message that is sent after its next commit. From then on, its
@@ -160,7 +161,7 @@ type jmsChecker struct {
 }
 
 func newJMSChecker(t *testing.T, mode string) *jmsChecker {
-	return &jmsChecker{t: t, mode: mode, sent: map[int]bool{}, inDoubt: map[int]bool{}, got: map[int]bool{}, done: map[int]bool{}, rolledBack: map[int]bool{}}
+	return &jmsChecker{t: t, mode: mode, events: map[int][]string{}, sent: map[int]bool{}, inDoubt: map[int]bool{}, got: map[int]bool{}, done: map[int]bool{}, rolledBack: map[int]bool{}}
 }
 
 // mark starts a new measurement.
@@ -172,6 +173,7 @@ func (j *jmsChecker) mark() {
 }
 
 func (j *jmsChecker) record(label string, n int) {
+	j.events[n] = append(j.events[n], label)
 	switch label {
 	case "sent":
 		if j.newest, j.sent[n] = n, true; !j.got[n] {
@@ -269,7 +271,7 @@ func TestJMSFailover(t *testing.T) {
 
 func testFailover(t *testing.T, classes string) {
 	c, url := jms(t, 3)
-	failOver(t, c, classes, url, rounds(shortOrLong(1, 2)))
+	failOver(t, c, classes, url, rounds(2))
 }
 
 // failOver kills the master repeatedly. For each kill it returns the time until the next master
@@ -337,6 +339,12 @@ func failOver(t *testing.T, c *proc.Cluster, classes, url string, kills int) (al
 	for mode, j := range checkers {
 		j.end()
 		j.checkDeadLetters(dead["jms."+mode], refusals)
+		for _, left := range drainNumbers(ctx, t, c, "jms."+mode) {
+			t.Errorf("%s: %d is left in the queue", mode, left)
+			for n := left - 10; n <= left+10; n++ {
+				t.Logf("%s %d: %v", mode, n, j.events[n])
+			}
+		}
 	}
 	wantEmptyQueues(ctx, t, c)
 	return alone, gaps

@@ -1,6 +1,7 @@
 package test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
+	"github.com/quorate/quorate/wal"
 )
 
 // TestCompare runs store verify --compare on two copies of a store. The copies must be equal until
@@ -46,10 +48,31 @@ func TestCompare(t *testing.T) {
 	}
 	send(a, "second")
 	send(b, "zecond")
+	padLog(t, a)
+	padLog(t, b)
 	if out, err := compare(); err == nil || !strings.Contains(out, "the stores differ") {
 		t.Errorf("after different messages: %v\n%s", err, out)
 	}
 	if left, _ := filepath.Glob(filepath.Join(a, "store", "compare-*")); len(left) > 0 {
 		t.Errorf("left behind: %v", left)
+	}
+}
+
+// padLog extends the log of a stopped node to a fixed length with empty entries. Stores are compared
+// at a common entry, but the number of entries that a node writes depends on timing.
+func padLog(t *testing.T, data string) {
+	t.Helper()
+	const length = 100
+	l, err := wal.Open(filepath.Join(data, "store", "log"), wal.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	state := l.State()
+	var empty []wal.Entry
+	for i := l.LastIndex() + 1; i <= length; i++ {
+		empty = append(empty, wal.Entry{Index: i, Term: state.Term})
+	}
+	if err := errors.Join(l.Append(&state, empty), l.Sync(), l.Close()); err != nil {
+		t.Fatal(err)
 	}
 }
