@@ -3,10 +3,8 @@ package zookeeper
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/go-zookeeper/zk"
-
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 )
@@ -85,8 +83,8 @@ func duplicateNodeID(t *testing.T, e testEnsemble) {
 	await(t, "member", waitTimeout, func() bool { return len(a.Members()) == 1 })
 	b := start(t, e, 1, nil)
 	await(t, "the first node logs its removal", waitTimeout, func() bool { return a.log.count("removed by another client") > 0 })
-	began := time.Now()
-	await(t, "a few rounds", waitTimeout, func() bool { return time.Since(began) > 3*time.Second })
+	c := observer(t, e)
+	await(t, "both nodes are registered", waitTimeout, func() bool { return len(children(t, c, e.path)) == 2 })
 	if n := a.log.count("removed by another client") + b.log.count("removed by another client"); n > 12 {
 		t.Errorf("they removed each other %d times", n)
 	}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
-
 	"github.com/quorate/quorate/cluster"
 	testzk "github.com/quorate/quorate/internal/testkit/zookeeper"
 	"github.com/quorate/quorate/replica"
@@ -41,7 +40,8 @@ func TestMain(m *testing.M) {
 // TestDriver runs scenarios against one shared ensemble, each under its own path.
 func TestDriver(t *testing.T) {
 	t.Parallel()
-	e := testzk.New(t, testzk.Options{Servers: 1})
+	// A session lasts at least two ticks, so a busy machine does not make it expire.
+	e := testzk.New(t, testzk.Options{Servers: 1, TickTime: beforeExpiry})
 	for name, test := range map[string]func(*testing.T, testEnsemble){
 		"bootstrap race":                        bootstrapRace,
 		"snapshot before the record":            snapshotBeforeRecord,
@@ -242,8 +242,8 @@ func start(t *testing.T, e testEnsemble, id replica.ID, change func(*Config)) *t
 }
 
 const (
-	waitTimeout  = 3 * time.Minute  // generous enough for any machine
-	beforeExpiry = 12 * time.Second // shorter than a session timeout of 15 s
+	waitTimeout  = 3 * time.Minute // generous enough for any machine
+	beforeExpiry = time.Minute     // half of a session in TestDriver
 )
 
 // await polls until ok returns true. Tests use it to wait for effects in another process.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
-
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/replica/seat"
@@ -277,15 +276,16 @@ func unreadablePath(t *testing.T, e testEnsemble) {
 	if _, err := c.SetACL(e.path, zk.DigestACL(zk.PermAll, "somebody", "else"), -1); err != nil {
 		t.Fatal(err)
 	}
-	a, b := start(t, e, 1, nil), start(t, e, 2, nil)
-	await(t, "the log line", waitTimeout, func() bool { return a.log.count("not authenticated") > 0 })
+	// The gate opens after two session timeouts: soon for a, and not during this test for b.
+	a, b := start(t, e, 1, nil), start(t, e, 2, func(c *Config) { c.SessionTimeout = waitTimeout })
+	await(t, "the log line", waitTimeout, func() bool { return b.log.count("not authenticated") > 0 })
 	connect(a.r, b.r)
 	for _, g := range []*testNode{a, b} {
 		g.r.set(func(st *replica.Status) {
 			st.Founded, st.Empty, st.Role, st.Table = true, false, replica.Follower, threeSeats()
 		})
 	}
-	if a.Gate().Shut == "" {
+	if b.Gate().Shut == "" {
 		t.Error("the gate is open before the members are known")
 	}
 	await(t, "a node starts an election", waitTimeout, func() bool { n, _, _ := a.r.calls(); return n > 0 })

@@ -48,7 +48,8 @@ func TestUnknownName(t *testing.T) {
 			c.Close()
 		}
 	}()
-	e := ensemble{servers: []string{"nowhere.invalid:2181", l.Addr().String()}, timeout: time.Second, log: slog.New(slog.DiscardHandler)}
+	// The name has an empty label, so the lookup fails without a DNS server.
+	e := ensemble{servers: []string{"nowhere..invalid:2181", l.Addr().String()}, timeout: time.Second, log: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() {

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
 // TestRetryForever checks that the delay grows to its limit while sessions fail immediately, and
@@ -55,9 +58,15 @@ func TestRetryForever(t *testing.T) {
 // TestConnectTimesOut connects to a closed port. The attempt and its goroutines must end within the
 // timeout.
 func TestConnectTimesOut(t *testing.T) {
-	e := ensemble{servers: []string{"127.0.0.1:1"}, timeout: 2 * time.Second, log: slog.New(slog.DiscardHandler)}
-	s, err := e.connect(t.Context(), 50*time.Millisecond)
-	if s != nil || !errors.Is(err, errUnreachable) || !strings.Contains(err.Error(), "127.0.0.1:1: connect: connection refused") {
+	t.Parallel()
+	ports, err := proc.Ports(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed := fmt.Sprint("127.0.0.1:", ports[0])
+	e := ensemble{servers: []string{closed}, timeout: 2 * time.Second, log: slog.New(slog.DiscardHandler)}
+	s, err := e.connect(t.Context(), connectTimeout)
+	if s != nil || !errors.Is(err, errUnreachable) || !strings.Contains(err.Error(), closed+": connect: connection refused") {
 		t.Errorf("session %v, error %v", s, err)
 	}
 	if e.contact.at.Load() != 0 {

@@ -23,7 +23,8 @@ func oldestMemberMayFail(s *fixture) {
 			}
 		}
 		if oldest == m {
-			_, _ = s.console(m).Transfer(s.ctx, "")
+			_, err := s.console(m).Transfer(s.ctx, "")
+			s.must(err)
 			m = s.waitHealthy(c)
 		}
 		return oldest != nil && oldest != m
@@ -78,6 +79,7 @@ func sessionIsRetried(s *fixture) {
 	s.kill(slave)
 	names := filepath.Join(s.TempDir(), "hosts")
 	s.must(os.WriteFile(names, []byte("127.0.0.1 localhost\n"), 0o600))
+	s.must(os.WriteFile(names+".nss", []byte("hosts: files\n"), 0o600)) // no DNS server is asked
 	file := slave.Dir + ".xml"
 	text, err := os.ReadFile(file)
 	s.must(err)
@@ -86,7 +88,7 @@ func sessionIsRetried(s *fixture) {
 	byName := strings.Replace(address, "127.0.0.1", "zookeeper.test", 1)
 	s.must(os.WriteFile(file, []byte(strings.Replace(string(text), address, byName, 1)), 0o600))
 	mark := slave.Log.Mark()
-	slave.Prefix = []string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, names}
+	slave.Prefix = []string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /etc/hosts && mount --bind "$0.nss" /etc/nsswitch.conf && exec "$@"`, names}
 	err = slave.Start()
 	slave.Prefix = nil
 	s.must(err)

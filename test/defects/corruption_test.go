@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/internal/testkit/load"
 	"github.com/quorate/quorate/wal"
 )
@@ -17,7 +16,8 @@ import (
 // corrupt node keeps using its data.
 func corruptionIsRepaired(s *fixture) {
 	c, m := s.trio()
-	run := load.Start(s.ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/08"}, Producers: 1, Consumers: 1, Window: 20, Size: 1024, Prefetch: 20})
+	run := load.Start(s.ctx, load.Plan{Addrs: c.Addrs(), Queues: []string{"/queue/08"}, Producers: 1, Consumers: 1, Window: 20, Size: 1024, Prefetch: 20,
+		Rate: 500, Burst: true, NoHeartBeats: true})
 	defer run.Stop()
 	for range 3 {
 		_, from, _ := run.History.Counts()

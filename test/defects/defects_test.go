@@ -12,57 +12,79 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// scenarios lists the defects by number. They run sequentially, because a master that is starved of
-// CPU time loses its leadership.
+// A group is a series of scenarios that share their clusters. The groups run concurrently.
+type group int
+
+const (
+	common      group = iota // long timeouts, and short ZooKeeper sessions
+	suspensions              // the shipped binary, which detects a suspended node, and sessions that do not expire
+	backlog                  // the busy cluster
+	separate                 // no shared cluster
+	groups
+)
+
+// scenarios lists the defects by number.
 var scenarios = []struct {
-	name string
-	play func(*fixture)
+	name  string
+	play  func(*fixture)
+	group group
 }{
-	{"a longer but older log wins the election", longestIsNotLatest},
-	{"a replication acknowledgement omits the commit", commitIsCovered},
-	{"log replay stops at a removal", replayContinuesAfterRemovals},
-	{"journals are no longer purged", logIsTruncatedAfterSnapshot},
-	{"a snapshot has the wrong log position", snapshotPositionIsExact},
-	{"a partly synchronized node can be elected", halfAttachedNeverServes},
-	{"confirmed messages are not flushed", confirmedIsFlushed},
-	{"failovers corrupt the store", corruptionIsRepaired},
-	{"an unreplicated message is delivered", onlyCommittedIsDelivered},
-	{"acknowledged messages are redelivered", acknowledgedIsNotRedelivered},
-	{"schedules and subscriptions are not replicated", durableStateIsReplicated},
-	{"a suspended master keeps serving", suspendedMasterIsFenced},
-	{"a wrong number of nodes is accepted", spareNodeIsNotCounted},
-	{"stale members count toward the quorum", staleMembersDoNotCount},
-	{"two machines share one identity", cloneIsRefused},
-	{"the loss of a slave stops the master", oldestMemberMayFail},
-	{"a short ZooKeeper outage stops the service", zookeeperMayFail},
-	{"a lost ZooKeeper session is not retried", sessionIsRetried},
-	{"a failed promotion blocks the cluster", failedPromotionPassesOn},
-	{"a rejected slave does not retry", rejectedSlaveRetries},
-	{"a store with many files cannot be synchronized", tenThousandFilesAttach},
-	{"failover and rejoin are slow", rejoinTransfersOnlyMissedEntries},
-	{"writes block indefinitely", writesDoNotHang},
-	{"a demotion rebuilds the broker", rolesChangeInOneProcess},
-	{"election tests are disabled", noTestIsDisabled},
-	{"one message prevents disk cleanup", diskUsageFollowsLiveData},
-	{"startup depends on the machine", emptyMachineSuffices},
-	{"the replication port needs no authentication", unauthenticatedPeersGetNothing},
-	{"nodes do not report their state", everyNodeReportsItsState},
-	{"the data cannot be read without the broker", dataCanBeRead},
+	{"a longer but older log wins the election", longestIsNotLatest, separate},
+	{"a replication acknowledgement omits the commit", commitIsCovered, suspensions},
+	{"log replay stops at a removal", replayContinuesAfterRemovals, common},
+	{"journals are no longer purged", logIsTruncatedAfterSnapshot, backlog},
+	{"a snapshot has the wrong log position", snapshotPositionIsExact, backlog},
+	{"a partly synchronized node can be elected", halfAttachedNeverServes, backlog},
+	{"confirmed messages are not flushed", confirmedIsFlushed, separate},
+	{"failovers corrupt the store", corruptionIsRepaired, common},
+	{"an unreplicated message is delivered", onlyCommittedIsDelivered, suspensions},
+	{"acknowledged messages are redelivered", acknowledgedIsNotRedelivered, common},
+	{"schedules and subscriptions are not replicated", durableStateIsReplicated, common},
+	{"a suspended master keeps serving", suspendedMasterIsFenced, suspensions},
+	{"a wrong number of nodes is accepted", spareNodeIsNotCounted, common},
+	{"stale members count toward the quorum", staleMembersDoNotCount, suspensions},
+	{"two machines share one identity", cloneIsRefused, common},
+	{"the loss of a slave stops the master", oldestMemberMayFail, common},
+	{"a short ZooKeeper outage stops the service", zookeeperMayFail, common},
+	{"a lost ZooKeeper session is not retried", sessionIsRetried, common},
+	{"a failed promotion blocks the cluster", failedPromotionPassesOn, common},
+	{"a rejected slave does not retry", rejectedSlaveRetries, common},
+	{"a store with many files cannot be synchronized", tenThousandFilesAttach, separate},
+	{"failover and rejoin are slow", rejoinTransfersOnlyMissedEntries, common},
+	{"writes block indefinitely", writesDoNotHang, suspensions},
+	{"a demotion rebuilds the broker", rolesChangeInOneProcess, common},
+	{"election tests are disabled", noTestIsDisabled, separate},
+	{"one message prevents disk cleanup", diskUsageFollowsLiveData, backlog},
+	{"startup depends on the machine", emptyMachineSuffices, separate},
+	{"the replication port needs no authentication", unauthenticatedPeersGetNothing, common},
+	{"nodes do not report their state", everyNodeReportsItsState, common},
+	{"the data cannot be read without the broker", dataCanBeRead, separate},
 }
 
 func TestDefects(t *testing.T) {
 	if _, err := proc.Binary(); err != nil { // build first, so that the build does not count against a scenario's timeout
 		t.Fatal(err)
 	}
-	h := &shared{t: t}
-	for i, s := range scenarios {
-		t.Run(fmt.Sprintf("%02d %s", i+1, s.name), func(t *testing.T) { s.play(h.fixture(t)) })
+	liveness.Extend() // for the nodes that run in this process
+	var running sync.WaitGroup
+	for g := range groups {
+		running.Go(func() {
+			h := &shared{t: t, group: g}
+			for i, s := range scenarios {
+				if s.group == g {
+					t.Run(fmt.Sprintf("%02d %s", i+1, s.name), func(t *testing.T) { s.play(h.fixture(t)) })
+				}
+			}
+		})
 	}
+	running.Wait()
 }
 
 // TestDocument checks that docs/dev/defects.md has a table row for each scenario.

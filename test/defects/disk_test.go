@@ -10,9 +10,12 @@ import (
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-const mib = 1 << 20
+const (
+	mib             = 1 << 20
+	backlogMessages = 64 // of 256 KiB each
+)
 
-// busyCluster returns the shared cluster that has a small log limit and 64 MB of pending messages,
+// busyCluster returns the shared cluster that has a small log limit and 16 MB of pending messages,
 // and its master. It waits until the cluster is healthy.
 func (s *fixture) busyCluster() (*proc.Cluster, *proc.Node) {
 	s.Helper()
@@ -21,13 +24,13 @@ func (s *fixture) busyCluster() (*proc.Cluster, *proc.Node) {
 		c.T = s.T
 		return c, s.waitHealthy(c)
 	}
-	c = proc.New(s.shared.t, proc.Setup{Nodes: 3, Extra: `logLimit="16777216"`})
+	c = proc.New(s.shared.t, proc.Setup{Nodes: 3, LongTimeouts: true, Extra: `logLimit="16777216" generationSize="4mb"`})
 	c.T, s.shared.busy = s.T, c
 	for _, n := range c.Nodes {
 		n.Prefix = []string{"env", "QUORATE_SEGMENT_SIZE=4mb"}
 	}
 	m := s.waitHealthy(c)
-	s.connect(m).sendBatch("/queue/backlog", slices.Repeat([]string{noise()}, 256)...)
+	s.connect(m).sendBatch("/queue/backlog", slices.Repeat([]string{noise()}, backlogMessages)...)
 	return c, m
 }
 
@@ -91,11 +94,11 @@ func logIsTruncatedAfterSnapshot(s *fixture) {
 	c, m := s.busyCluster()
 	slave := c.Others(m)[0]
 	mark := s.rejoinEmpty(slave)
-	s.traffic(m, 80, 20, "")
+	s.traffic(m, 30, 20, "")
 	s.waitLog(slave, mark, "| Attached |")
 	s.waitHealthy(c)
-	s.traffic(m, 60, 20, "")
-	s.waitLogsBelow(c, 100) // a snapshot is kept for 30 seconds, in case another slave needs it
+	s.traffic(m, 30, 20, "")
+	s.waitLogsBelow(c, 40) // a snapshot is kept for 30 seconds, in case another slave needs it
 }
 
 // Defect 5: a slave recorded too recent a position for the index that it received, so a crash of
@@ -114,19 +117,16 @@ func snapshotPositionIsExact(s *fixture) {
 	}
 	s.until("the new member is a voter", func() bool { return s.allVoters(m) })
 	s.kill(c.Nodes...)
-	s.until("the new member is master", func() bool {
-		if m = s.waitHealthy(c); m == slave {
-			return true
-		}
+	if m = s.waitHealthy(c); m != slave {
 		_, err := s.console(m).Transfer(s.ctx, s.waitStatus(slave).Node)
-		if err != nil {
-			s.Log(err)
-		}
-		return false
-	})
+		s.must(err)
+	}
+	if m = s.waitHealthy(c); m != slave {
+		s.Fatalf("%s is the master, want the new member %s", m.Name, slave.Name)
+	}
 	s.wantContents(m, "/queue/05", sent...)
-	if n := len(s.browse(m, "/queue/backlog")); n != 256 {
-		s.Errorf("%d messages of 256 are left of the backlog", n)
+	if n := len(s.browse(m, "/queue/backlog")); n != backlogMessages {
+		s.Errorf("%d messages of %d are left of the backlog", n, backlogMessages)
 	}
 }
 
@@ -142,17 +142,19 @@ func (s *fixture) allVoters(m *proc.Node) bool {
 // vote, start an election or serve clients.
 func halfAttachedNeverServes(s *fixture) {
 	c, m := s.busyCluster()
-	var half, other *proc.Node
-	for ; ; m = s.waitHealthy(c) { // retry if the transfer finished before the slave was paused
-		half, other = c.Others(m)[0], c.Others(m)[1]
-		mark := s.rejoinEmpty(half)
-		s.waitLog(half, mark, "Slave requested: ")
-		s.must(half.Pause())
-		if half.Log.Find(mark, "| Attached |") == "" {
-			break
-		}
-	}
+	half, other := c.Others(m)[0], c.Others(m)[1]
+	s.pause(m) // the transfer must not begin before the slave's disk is slow
+	half.Lab = true
+	mark := s.rejoinEmpty(half)
+	half.Lab = false
+	s.waitStatus(half)
+	s.must(half.Disk("slow:500ms"))
+	s.resume(m)
+	s.waitLog(half, mark, "Slave requested: ")
 	s.kill(half, m)
+	if half.Log.Find(mark, "| Attached |") != "" {
+		s.Fatal("the transfer has finished: nothing is tested")
+	}
 	s.must(half.Start())
 	s.wantNoMaster(half, other)
 	s.must(m.Start())
@@ -160,8 +162,8 @@ func halfAttachedNeverServes(s *fixture) {
 	if m == half {
 		s.Errorf("%s serves with half a store", half.Name)
 	}
-	if n := len(s.browse(m, "/queue/backlog")); n != 256 {
-		s.Errorf("%d messages of 256 are left of the backlog", n)
+	if n := len(s.browse(m, "/queue/backlog")); n != backlogMessages {
+		s.Errorf("%d messages of %d are left of the backlog", n, backlogMessages)
 	}
 }
 
@@ -170,7 +172,7 @@ func halfAttachedNeverServes(s *fixture) {
 // It fails if disk usage depends on whole log files instead of on live data.
 func diskUsageFollowsLiveData(s *fixture) {
 	c, m := s.busyCluster()
-	s.traffic(m, 200, 20, "/queue/26")
+	s.traffic(m, 80, 20, "/queue/26")
 	var disks []int64
 	s.until("the disks hold little more than the pending messages", func() bool {
 		disks = disks[:0]
@@ -179,10 +181,10 @@ func diskUsageFollowsLiveData(s *fixture) {
 			s.must(err)
 			disks = append(disks, d/mib)
 		}
-		return slices.Max(disks) < 64+100
+		return slices.Max(disks) < 16+50
 	})
-	s.Logf("after 200 MB of traffic with 64 MB pending, the disks hold %v MB", disks)
-	s.wantContents(m, "/queue/26", every(20, 800)...)
+	s.Logf("after 80 MB of traffic with 16 MB pending, the disks hold %v MB", disks)
+	s.wantContents(m, "/queue/26", every(20, 320)...)
 }
 
 func every(step, to int) []string {

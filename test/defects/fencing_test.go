@@ -1,7 +1,6 @@
 package defects
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
-
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -38,7 +36,7 @@ func (s *fixture) extraNode(like *proc.Node, dir string, changes ...string) *pro
 	ports, err := proc.Ports(2)
 	s.must(err)
 	addr := func(port int) string { return "127.0.0.1:" + itoa(port) }
-	n := &proc.Node{Name: "guest", Dir: dir, Stomp: addr(ports[0]), Link: addr(ports[1])}
+	n := &proc.Node{Name: "guest", Dir: dir, Stomp: addr(ports[0]), Link: addr(ports[1]), LongTimeouts: like.LongTimeouts}
 	text, err := os.ReadFile(like.Dir + ".xml")
 	s.must(err)
 	changes = append([]string{like.Dir, n.Dir, like.Stomp, n.Stomp, like.Link, n.Link}, changes...)
@@ -108,7 +106,7 @@ func (s *fixture) members() (names []string, data map[string]string) {
 // anonymousZK connects to ZooKeeper without a password.
 func (s *fixture) anonymousZK() *zk.Conn {
 	s.Helper()
-	conn, _, err := zk.Connect(s.zookeeper().Addrs(), 5*time.Second, zk.WithLogInfo(false))
+	conn, _, err := zk.Connect(s.zookeeper().Addrs(), patience, zk.WithLogInfo(false))
 	s.must(err)
 	s.Cleanup(conn.Close)
 	return conn
@@ -120,12 +118,11 @@ func (s *fixture) anonymousZK() *zk.Conn {
 // form a quorum.
 func staleMembersDoNotCount(s *fixture) {
 	c, m := s.trio()
-	for left := 0; left < 2; { // any two entries would look like a quorum; retry if they expired on a slow machine
-		m = s.waitHealthy(c)
-		s.kill(c.Nodes...)
-		s.must(m.Start())
-		names, _ := s.members()
-		left = len(names)
+	s.until("all nodes are registered", func() bool { names, _ := s.members(); return len(names) == len(c.Nodes) })
+	s.kill(c.Nodes...)
+	s.must(m.Start())
+	if names, _ := s.members(); len(names) < 2 {
+		s.Fatalf("ZooKeeper lists only %v, which does not look like a quorum: nothing is tested", names)
 	}
 	s.wantNoMaster(m)
 	begin := time.Now()
@@ -157,7 +154,5 @@ func cloneIsRefused(s *fixture) {
 	if st, err := s.status(clone); err == nil && st.Role != console.Electing {
 		s.Errorf("the clone is %s", st.Role)
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second)
-	defer cancel()
-	_ = clone.Stop(ctx)
+	s.must(clone.Stop(s.ctx))
 }

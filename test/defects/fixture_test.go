@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
-
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 	"github.com/quorate/quorate/internal/testkit/zookeeper"
@@ -17,13 +16,14 @@ import (
 // patience is the timeout for one scenario.
 const patience = 5 * time.Minute
 
-// shared holds the resources that the scenarios share. Each is created on first use and lasts until
+// shared holds the resources of one group of scenarios. Each is created on first use and lasts until
 // all scenarios have ended.
 type shared struct {
-	t    *testing.T
-	zk   *zookeeper.Ensemble
-	trio *proc.Cluster // uses ZooKeeper for elections
-	busy *proc.Cluster // uses peers, and has small limits and a backlog
+	group group
+	t     *testing.T
+	zk    *zookeeper.Ensemble
+	trio  *proc.Cluster // uses ZooKeeper for elections
+	busy  *proc.Cluster // uses peers, and has small limits and a backlog
 }
 
 // A fixture is the environment of one scenario.
@@ -54,8 +54,13 @@ func (s *fixture) zookeeper() *zookeeper.Ensemble {
 func (s *fixture) trio() (*proc.Cluster, *proc.Node) {
 	s.Helper()
 	if s.shared.trio == nil {
-		s.shared.trio = proc.New(s.shared.t, proc.Setup{Nodes: 3, Zk: s.zookeeper().Connect(),
-			Extra: `securityToken="first token" zkPassword="known to few"`})
+		setup := proc.Setup{Nodes: 3, Zk: s.zookeeper().Connect(), LongTimeouts: true,
+			Extra: `securityToken="first token" zkPassword="known to few"`}
+		if s.shared.group == suspensions {
+			setup.LongTimeouts = false
+			setup.Extra += ` zkSessionTimeout="10m"`
+		}
+		s.shared.trio = proc.New(s.shared.t, setup)
 	}
 	s.shared.trio.T = s.T
 	s.resetOnFailure(s.shared.trio)
@@ -183,7 +188,7 @@ func (s *fixture) waitStatus(n *proc.Node) (st console.Status) {
 // until polls cond until it is true.
 func (s *fixture) until(label string, cond func() bool) {
 	s.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
+	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
 	for !cond() {
 		select {

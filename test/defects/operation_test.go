@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
-
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
@@ -68,11 +67,10 @@ func (s *fixture) chrootNode() *proc.Node {
 	s.needs("chroot", "/", "true")
 	bin, err := proc.Binary()
 	s.must(err)
-	text, err := os.ReadFile(bin)
-	s.must(err)
 	root := s.TempDir()
 	s.must(os.MkdirAll(filepath.Join(root, filepath.Dir(bin)), 0o755))
-	s.must(os.WriteFile(filepath.Join(root, bin), text, 0o755))
+	// If this process wrote the file, a child forked meanwhile would hold it open and cause ETXTBSY.
+	s.must(run("cp", bin, filepath.Join(root, bin)))
 	ports, err := proc.Ports(1)
 	s.must(err)
 	n := &proc.Node{Name: "alone", Dir: filepath.Join(root, "data"), Stomp: "127.0.0.1:" + itoa(ports[0]), Prefix: []string{"chroot", root}}

@@ -76,7 +76,7 @@ func (s *fixture) disk(n *proc.Node) disk {
 // after the last confirmation. It fails if a receipt is sent before the log, or the directory entry
 // of a new file, is flushed.
 func confirmedIsFlushed(s *fixture) {
-	c := proc.New(s.T, proc.Setup{Nodes: 3})
+	c := proc.New(s.T, proc.Setup{Nodes: 3, LongTimeouts: true})
 	var disks []disk
 	for _, n := range c.Nodes {
 		disks = append(disks, s.disk(n))

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/hosts"
 	"github.com/quorate/quorate/internal/testkit/proc"
@@ -22,18 +21,20 @@ import (
 // fails if ranking or voting uses the log position without the term.
 func longestIsNotLatest(s *fixture) {
 	net := hosts.New(s.T, 3)
-	c := proc.New(s.T, proc.Setup{Nodes: 3, Hosts: net.Hosts})
+	c := proc.New(s.T, proc.Setup{Nodes: 3, Hosts: net.Hosts, LongTimeouts: true})
 	c.Start()
 	tail := s.waitHealthy(c)
 	p := s.connect(tail)
 	p.send("/queue/01", "before")
 	cut, err := net.Partition([]int{index(c, tail)}, others(c, tail))
 	s.must(err)
-	// The loop does not pause, because the master soon notices the partition and closes the connection.
-	for st := s.waitStatus(tail); st.Position <= st.Committed+40; st = s.waitStatus(tail) {
+	s.until("the master has a long tail", func() bool {
 		p.post("SEND", "tail", "destination", "/queue/01", "persistent", "true")
-	}
-	s.kill(tail)
+		st := s.waitStatus(tail)
+		return st.Position > st.Committed+40
+	})
+	s.kill(c.Nodes...) // restarted slaves do not wait for the long leader timeout
+	c.Start(c.Others(tail)...)
 	second := s.master(c)
 	s.connect(second).send("/queue/01", "1", "2", "3")
 	s.kill(c.Others(tail)...)

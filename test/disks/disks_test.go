@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -30,7 +31,7 @@ type bench struct {
 // newBench starts a cluster and puts it under load.
 func newBench(t testing.TB, limit time.Duration, seed uint64) *bench {
 	b := newIdle(t, limit, seed)
-	b.c.Master(b.ctx)
+	b.awaitAllReady() // a node that is not attached yet has nothing to write, and cannot take over
 	b.load()
 	return b
 }
@@ -52,13 +53,17 @@ func newIdle(t testing.TB, limit time.Duration, seed uint64) *bench {
 func (b *bench) load() {
 	start := func(p load.Plan) {
 		p.Addrs, p.Prefetch = b.c.Addrs(), 50
+		p.Burst = true
+		if os.Getenv("QUORATE_DISKS") != "" { // the long run has the machine to itself
+			p.Rate = 0
+		}
 		r := load.Start(b.ctx, p)
 		b.Cleanup(r.Stop)
 		b.loads = append(b.loads, r)
 	}
-	start(load.Plan{Queues: []string{"/queue/a", "/queue/b"}, Producers: 2, Consumers: 2, Window: 20, Size: 300, Name: "plain"})
-	start(load.Plan{Queues: []string{"/queue/tx"}, Producers: 1, Consumers: 1, Window: 4, Size: 2000, Tx: 5, Name: "tx"})
-	start(load.Plan{Queues: []string{"/queue/big"}, Producers: 1, Consumers: 1, Window: 2, Size: 400 << 10, Name: "big"})
+	start(load.Plan{Queues: []string{"/queue/a", "/queue/b"}, Producers: 2, Consumers: 2, Window: 20, Size: 300, Rate: 400, Name: "plain"})
+	start(load.Plan{Queues: []string{"/queue/tx"}, Producers: 1, Consumers: 1, Window: 4, Size: 2000, Tx: 5, Rate: 100, Name: "tx"})
+	start(load.Plan{Queues: []string{"/queue/big"}, Producers: 1, Consumers: 1, Window: 2, Size: 400 << 10, Rate: 6, Name: "big"})
 }
 
 func (b *bench) check(err error) {
@@ -107,7 +112,7 @@ func (b *bench) status(n *proc.Node) (console.Status, error) {
 // until polls a condition, because a node has no notification for changes of its state.
 func (b *bench) until(condition string, done func() bool) {
 	b.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
+	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
 	defer cancel()

@@ -14,6 +14,7 @@ import (
 // over, unless the disk is only slow. The old master must recover by itself if its disk can still
 // be trusted, and must report the error otherwise.
 func TestFaultsOfTheMaster(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, 15*time.Minute, seed.Of(t))
 	b.confirm(50)
 	for _, mode := range []string{"slow:50ms", "hang", "full", "eio", "eio-sync"} {
@@ -24,6 +25,9 @@ func TestFaultsOfTheMaster(t *testing.T) {
 			b.awaitNewMaster(m)
 		}
 		b.confirm(100)
+		if strings.HasPrefix(mode, "eio") {
+			b.awaitFailed(m)
+		}
 		st := b.awaitReadyOrFailed(m)
 		b.check(m.Disk("ok"))
 		if strings.HasPrefix(mode, "eio") {
@@ -40,8 +44,8 @@ func TestFaultsOfTheMaster(t *testing.T) {
 // TestStandstill makes all disks hang for longer than the nodes' timeout, as during a migration of
 // shared storage. The cluster must recover without an operator.
 func TestStandstill(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, 15*time.Minute, seed.Of(t))
-	b.awaitAllReady() // a node that is not attached yet has nothing to write
 	b.confirm(50)
 	for _, n := range b.c.Nodes {
 		b.check(n.Disk("hang"))

@@ -33,6 +33,7 @@ func (b *bench) powerCut(nodes ...*proc.Node) {
 // TestPowerCut cuts the power of the master, of all nodes, and of nodes that have just begun to
 // recover. No confirmed message may be lost.
 func TestPowerCut(t *testing.T) {
+	t.Parallel()
 	b := newBench(t, 15*time.Minute, seed.Of(t))
 	b.confirm(50)
 	b.powerCut(b.c.Nodes...)
@@ -51,6 +52,7 @@ func TestPowerCut(t *testing.T) {
 // TestPowerCutAtFounding cuts the power during bootstrap, when only some nodes may have written
 // their first records. The nodes must still form one cluster without an operator.
 func TestPowerCutAtFounding(t *testing.T) {
+	t.Parallel()
 	seed.Each(t, *foundings, func(t *testing.T, n uint64) {
 		b := newIdle(t, 15*time.Minute, n)
 		for range 1 + b.rng.IntN(3) {

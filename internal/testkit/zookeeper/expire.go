@@ -28,7 +28,7 @@ func (e *Ensemble) Expire(ip string) (int, error) {
 	ended, answered := 0, 0
 	var errs []error
 	for _, s := range e.servers {
-		list, err := e.ask(s, "cons")
+		list, err := e.ask(s, "cons", time.Second)
 		if err != nil {
 			errs = append(errs, err)
 			continue

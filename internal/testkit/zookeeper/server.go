@@ -118,18 +118,18 @@ func (s *server) runsLocked() bool {
 
 // serves reports whether a server is part of a quorum. Only then does it report a mode.
 func (e *Ensemble) serves(s *server) bool {
-	answer, err := e.ask(s, "srvr")
+	answer, err := e.ask(s, "srvr", 10*time.Second)
 	return err == nil && strings.Contains(answer, "Mode: ")
 }
 
 // ask sends one of ZooKeeper's four-letter commands and returns the reply.
-func (e *Ensemble) ask(s *server, word string) (string, error) {
+func (e *Ensemble) ask(s *server, word string, limit time.Duration) (string, error) {
 	c, err := net.DialTimeout("tcp", e.addr(s), time.Second)
 	if err != nil {
 		return "", err
 	}
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(time.Second)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(limit)); err != nil {
 		return "", err
 	}
 	if _, err := io.WriteString(c, word); err != nil {

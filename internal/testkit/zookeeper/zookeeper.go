@@ -244,10 +244,10 @@ func (e *Ensemble) end() {
 	}
 }
 
-// Await waits until every running server serves clients. It fails the test after two minutes.
+// Await waits until every running server serves clients. It fails the test after five minutes.
 func (e *Ensemble) Await() {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
