@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -137,9 +136,7 @@ func (b *bursts) must(err error) {
 
 func (b *bursts) command(args ...string) {
 	b.t.Helper()
-	if out, err := quorate(b.ctx, args...); err != nil {
-		b.t.Fatalf("quorate %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
+	b.must(succeeds(b.ctx, args...))
 }
 
 // send sends one burst and waits for its confirmation.

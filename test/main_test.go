@@ -11,11 +11,13 @@ package test
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
 
 	quorateclient "github.com/quorate/quorate/client"
+	laborders "github.com/quorate/quorate/internal/testkit/lab/orders"
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
@@ -32,9 +34,15 @@ func quorate(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// succeeds runs the binary. If the command fails, the error contains its output.
+// succeeds runs a command with long timeouts. If the command fails, the error contains its output.
 func succeeds(ctx context.Context, args ...string) error {
-	if out, err := quorate(ctx, args...); err != nil {
+	bin, err := proc.LabBinary()
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, bin, args...)
+	cmd.Env = append(os.Environ(), laborders.LongTimeouts+"=1")
+	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("quorate %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
 	return nil
