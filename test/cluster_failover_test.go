@@ -68,6 +68,7 @@ func promotions(marks map[*proc.Node]int) (n int) {
 // timeout returns a context for a whole test. Only a test that hangs uses all of its time, so the
 // timeout is at least ten minutes.
 func timeout(t *testing.T, d time.Duration) context.Context {
+	proc.Build(t)
 	ctx, cancel := context.WithTimeout(context.Background(), max(d, 10*time.Minute))
 	t.Cleanup(cancel)
 	return ctx

@@ -69,9 +69,7 @@ var scenarios = []struct {
 }
 
 func TestDefects(t *testing.T) {
-	if _, err := proc.Binary(); err != nil { // build first, so that the build does not count against a scenario's timeout
-		t.Fatal(err)
-	}
+	proc.Build(t)
 	liveness.Extend() // for the nodes that run in this process
 	var running sync.WaitGroup
 	for g := range groups {

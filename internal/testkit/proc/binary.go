@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"testing"
 )
 
 // Binary returns the path of the quorate binary. It brings bin/test/quorate up to date once per test
@@ -82,3 +83,13 @@ var Root = sync.OnceValues(func() (string, error) {
 		}
 	}
 })
+
+// Build builds both binaries in advance, so that the build does not count against a test's timeout.
+func Build(t testing.TB) {
+	t.Helper()
+	for _, build := range []func() (string, error){Binary, LabBinary} {
+		if _, err := build(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
