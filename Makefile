@@ -151,12 +151,14 @@ modest.torture-recovery    = ROUNDS=2
 test-e2e-long: build ## run e2e with more rounds of faults, and repeat every messaging test with ZooKeeper
 	QUORATE_E2E=long $(gotest) -p 1 -timeout 60m ./test/...
 
-test-store: ## run the randomized and large store tests (several minutes)
+test-store: ## run the randomized and large tests of the store, the log and the queue
 	QUORATE_STORE_TESTS=1 $(gotest) -timeout 60m ./store
+	QUORATE_EFFORT=5 $(gotest) -timeout 60m ./wal ./broker/queue
 
 SEARCH ?= 200
 test-replica: ## run each randomized replication test with SEARCH (200) seeds
 	QUORATE_SEARCH=$(SEARCH) $(gotest) -timeout 60m ./replica
+	QUORATE_EFFORT=5 $(gotest) -timeout 60m ./replica/seat
 
 SIM_TIME ?= 10m
 test-sim: ## simulate clusters in virtual time for SIM_TIME (10m); SEED=n prints the full trace of one run
@@ -178,9 +180,8 @@ test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature c
 	QUORATE_SEED=$(SEED) QUORATE_BINARY=$(abspath $(or $(BINARY),bin/quorate)) $(gotest) -timeout 0 -v ./test/combinations \
 		-time $(or $(TIME),10m) -shrink $(or $(SHRINK),5) $(if $(ACTIVEMQ),-activemq) $(if $(SCENARIO),-scenario '$(SCENARIO)')
 
-test-any-node: build ## run the protocol tests, JORAM and TIME (3m) of combinations through a slave
-	QUORATE_RANDOM_EDGES=1 $(gotest) -timeout 30m -run TestEdgesRandom ./broker
-	QUORATE_EDGE=1 $(gotest) -timeout 30m ./stomp ./openwire ./amqp ./mqtt
+test-any-node: build ## run random clients, the JMS and messaging tests, and TIME (3m) of combinations through a slave
+	QUORATE_EFFORT=20 $(gotest) -timeout 30m -run TestEdgesRandom ./broker
 	QUORATE_EDGE=1 $(gotest) -timeout 30m -run 'TestJMSConformance$$|TestJMSFeatures$$|TestMessaging$$' -v ./test
 	QUORATE_EDGE=1 $(MAKE) test-combinations TIME=$(or $(TIME),3m)
 
