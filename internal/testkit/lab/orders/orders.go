@@ -10,13 +10,13 @@ package orders
 
 const (
 	// Root is the environment variable that names the root directory for disk faults. If it is empty,
-// the node uses the real disk and clock, and has no control socket.
+	// the node uses the real disk and clock, and has no control socket.
 	Root = "LABORATORY_ROOT"
 	// Retain is the environment variable that makes the store retain log segments at any message
 	// rate, if it is not empty.
 	Retain = "LABORATORY_RETAIN"
-// KeepRetained is like Retain, but leaves the sizes unchanged and never releases a segment because of its age.
-KeepRetained = "LABORATORY_KEEP_RETAINED"
+	// KeepRetained is like Retain, but leaves the sizes unchanged and never releases a segment because of its age.
+	KeepRetained = "LABORATORY_KEEP_RETAINED"
 	// LongTimeouts is the environment variable that extends the timeouts for silent nodes and disks,
 	// if it is not empty. See package liveness.
 	LongTimeouts = "LABORATORY_LONG_TIMEOUTS"
