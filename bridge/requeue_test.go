@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -124,4 +125,58 @@ func TestMergedFanOutIsForwarded(t *testing.T) {
 	near.post(queue("q"), "", "last")
 	near.connect(far)
 	far.receive(far.consume(far.client(), client.Spec{Destination: "/queue/q"}), "m", "m", "last")
+}
+
+// The producer has sent so many later messages that the target's window no longer covers the first
+// key of a moved message. The target must still detect a resend.
+func TestResendOfOldMovedMessage(t *testing.T) {
+	t.Parallel()
+	source, target := start(t, "source"), start(t, "target")
+	post := func(sequence int, text string) {
+		m := &message.Message{ID: fmt.Sprint("ID:app:1:1:1:", sequence), Destination: queue("q"), Persistent: true, Format: message.Text, Body: []byte(text)}
+		if _, err := source.Broker.Post(source.ctx(), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	post(100, "old")
+	source.move("q", "parked")
+	post(100+1<<20, "recent")
+	sub := target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+	source.connect(target)
+	target.receive(sub, "recent")
+	source.await("the confirmation", func() bool { return source.network.Bridges()[0].Forwarded == 1 })
+
+	target.Hold(true, false)
+	source.move("parked", "q")
+	source.await("the message in flight", func() bool { return source.network.Bridges()[0].UnderWay == 1 })
+	source.Hold(true, false)
+	target.Hold(false, false)
+	target.receive(sub, "old")
+	source.Failover()
+	source.post(queue("q"), "", "last")
+	target.receive(sub, "last")
+}
+
+// A message that moves at each broker is not taken for a duplicate when it returns over a bridge.
+func TestMovedMessageIsReplayed(t *testing.T) {
+	t.Parallel()
+	near, far := startWithReplay(t, "near", 0), startWithReplay(t, "far", 0)
+	near.connect(far, duplex)
+	near.post(queue("q"), "", "m")
+	for _, s := range []*testBroker{far, near, far, near} {
+		sub := s.consume(s.client(), client.Spec{Destination: "/queue/q"})
+		if _, err := sub.Receive(s.ctx()); err != nil {
+			t.Fatal(err)
+		}
+		if err := sub.Unsubscribe(s.ctx()); err != nil {
+			t.Fatal(err)
+		}
+		near.awaitConsumers("queue://q", 0)
+		far.awaitConsumers("queue://q", 0)
+		s.await("the move", func() bool {
+			c, err := s.Broker.Move(s.ctx(), "q", broker.Selection{}, queue("parked"))
+			return c.Done == 1 && err == nil
+		})
+		s.move("parked", "q")
+	}
 }

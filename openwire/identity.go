@@ -35,8 +35,8 @@ func textOnly(id *wire.MessageID) bool {
 }
 
 // unnumberedKey returns the key that the store uses to detect a resend of a bridged message that
-// has no sequence number. The key starts with a zero byte, which keeps it distinct from the values
-// of duplicate-id headers.
+// has no usable sequence number. The key starts with a zero byte, which keeps it distinct from the
+// values of duplicate-id headers.
 //
 // unnumberedKey returns "" for a message ID that an AMQP sender chose. The sender may reuse such an
 // ID, and earlier releases stored it without a separate identity, so it cannot identify a resend.

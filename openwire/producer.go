@@ -126,15 +126,16 @@ const maxProducerName = 512
 // producerOf returns the identity that the broker uses to detect a resend of w.
 func (c *connection) producerOf(w *wire.Message) broker.Producer {
 	id, returned := w.MessageID, ""
+	byID := id.ProducerSequenceID <= 0 && id.TextView != "" // the message comes from a protocol without sequence numbers
 	if former := w.FormerID(); former != nil && c.bridge != "" && c.wireCache.quorateClient {
-		id = former
+		id, byID = former, true // the former number may be too old for its producer's window
 	}
 	if n := c.returnCount(w); n > 0 { // not a resend: the message has left this broker and is returning
 		returned = fmt.Sprintf(" returned %d", n)
 	}
 	p := broker.Producer{Forwarded: c.bridge != ""}
-	if c.bridge != "" && id.ProducerSequenceID <= 0 && id.TextView != "" { // the message comes from a protocol without sequence numbers
-		if key := unnumberedKey(id); key != "" && len(key)+len(returned) <= broker.MaxDuplicateID {
+	if c.bridge != "" && byID {
+		if key := unnumberedKey(w.MessageID); key != "" && len(key)+len(returned) <= broker.MaxDuplicateID {
 			p.ID = key + returned
 		}
 	}
