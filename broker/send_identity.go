@@ -56,6 +56,9 @@ func (r *master) storedAsCopy(m *message.Message, header []byte, box *mailbox) (
 //
 // The record is omitted wherever the target could drop a message that it needs.
 func successor(c, old *message.Message, from *mailbox, to ...*mailbox) (*message.Message, []byte) {
+	if c.Identity != "" && c.Identity != c.Key() { // an earlier attempt of the move had other targets
+		c = c.WithIdentity(c.Key())
+	}
 	switch {
 	case len(to) != 1 || from.dest.Kind.IsTopic() || to[0].dest.Kind.IsTopic(): // several copies would have the same record
 	case old.Expiration != 0 && c.Expiration != old.Expiration: // the target's copy may have expired
