@@ -65,7 +65,6 @@ type entry struct {
 	expiresOnce bool
 	copies      map[string]*copies // by target: a queue or a subscription
 	dead        int                // dead letters that were read
-	revived     int                // duplicates of each copy that a retry may have created; see reviveExpired
 }
 
 // copies counts the copies of one message for one target.
@@ -156,17 +155,6 @@ func (l *ledger) allow(target string) {
 	}
 }
 
-// reviveExpired records a retry in a network whose bridges may have lost acknowledgements. The source
-// of each bridge may have dead-lettered a forwarded message when it expired. The target must accept
-// the retry, because its own copy may have expired too.
-func (l *ledger) reviveExpired(bridges int) {
-	for _, e := range l.entries {
-		if e.expiring {
-			e.revived = bridges
-		}
-	}
-}
-
 // missing returns the targets that still lack a copy of a message, unless dead letters account for them.
 func (l *ledger) missing(e *entry) (targets []string) {
 	if e.sent != confirmed || e.expiring && (l.discards || e.expiresOnce && e.dead > 0) {
@@ -208,7 +196,7 @@ func (l *ledger) violation(e *entry) string {
 		if c.delivered > 0 && (c.max == 0 || e.sent == refused) {
 			return unexpected
 		}
-		if c.committed > c.max*(1+e.revived) && !l.atLeastOnce {
+		if c.committed > c.max && !l.atLeastOnce {
 			return duplicated
 		}
 		total.max += c.max

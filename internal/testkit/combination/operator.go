@@ -160,9 +160,6 @@ func (r *run) retryDeadLetters(Step) error {
 			return err
 		}
 		for _, queue := range deadLetterQueues(pending) {
-			if r.is(networked) && r.uses("link-cut", "restart", "crash", "failover") {
-				r.ledger.reviveExpired(len(r.links))
-			}
 			if err := r.repeatable(q, queue, "retry", ""); err != nil {
 				return err
 			}
