@@ -35,6 +35,10 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		c.answer(r, invalid("TransactionInfo of type %d is valid only for an XA transaction", info.Step))
 		return
 	}
+	// ActiveMQ's client begins a transaction with its first send or receive, and replays only the
+	// sends. A replayed transaction without any work has therefore lost its acknowledgements.
+	// Quorate's client can begin an empty transaction.
+	lostAcks := c.reconnected && c.xaReplay.takeLocal(id) && l.txs[*id] == nil && !c.out.outgoing.quorateClient
 	tx, err := c.transaction(l, id)
 	if err != nil {
 		c.answer(r, err)
@@ -43,9 +47,12 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 	delete(l.txs, *id)
 	if info.Step == wire.Rollback {
 		tx.Rollback(c.callback(r))
-	} else {
-		c.blocking(l, func() { tx.Commit(c.callback(r)) })
+		return
 	}
+	if lostAcks {
+		tx.Fail(invalid("the acknowledgements of the transaction were lost in a reconnect"))
+	}
+	c.blocking(l, func() { tx.Commit(c.callback(r)) })
 }
 
 // transaction returns the transaction that a command belongs to. It begins the transaction if

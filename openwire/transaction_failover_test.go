@@ -148,3 +148,28 @@ func TestSeenAfterClockAhead(t *testing.T) {
 		p.receive("1+1", "2+1")
 	})
 }
+
+// TestReplayWithoutAcknowledgements loses the connection between an acknowledgement and its commit.
+// The commit must fail, or the client would discard messages that are still assigned to it.
+func TestReplayWithoutAcknowledgements(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, old := reconnected(t, "1")
+		id := p.consume("q", 1, 10)
+		p.finish(1, wire.Begin)
+		p.finish(2, wire.Begin) // a producer's transaction, whose replay is complete
+		m := p.message("other", "2")
+		m.TransactionID = p.transaction(2)
+		p.mustSucceed(m)
+		p.mustSucceed(ack(wire.AckDelivered, p.receive("1+")...))
+
+		got := p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
+		if want := "javax.jms.TransactionRolledBackException"; got.Class != want {
+			t.Errorf("the commit failed with %s, want %s", got.Class, want)
+		}
+		p.finish(2, wire.CommitOnePhase)
+		p.finish(3, wire.Begin) // empty, but not replayed
+		p.finish(3, wire.CommitOnePhase)
+		p.ackAndFinish(4, wire.CommitOnePhase, old...)
+		p.closeAndExpect(id)
+	})
+}

@@ -20,6 +20,8 @@ const replayWindow = 5 * time.Second
 // New work follows. Any command that belongs after the open transactions therefore shows that the
 // replay of branches is over. A new branch that begins before such a command is mistaken for a
 // replay and rolled back unnecessarily.
+//
+// xaReplay also records replayed local transactions, which lack their acknowledgements too.
 type xaReplay struct {
 	// Only the reading goroutine uses these fields.
 	until          time.Time // end of the replay window; zero once the replay is over
@@ -28,6 +30,8 @@ type xaReplay struct {
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]struct{} // replayed branches whose Begin is not yet handled
 	failedPrepare wire.XATransactionID              // the last branch whose prepare failed
+
+	local map[wire.LocalTransactionID]struct{} // replayed local transactions that have not ended
 }
 
 // reset discards the state of the previous login. Only the reading goroutine calls it.
@@ -35,7 +39,7 @@ func (s *xaReplay) reset() {
 	s.until, s.inTransactions = time.Time{}, false
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.replayed, s.failedPrepare = nil, wire.XATransactionID{}
+	s.replayed, s.local, s.failedPrepare = nil, nil, wire.XATransactionID{}
 }
 
 // note inspects a command. The reading goroutine calls it for every command.
@@ -52,9 +56,20 @@ func (s *xaReplay) note(d wire.Data) {
 		return
 	}
 	s.inTransactions = true
-	if id, ok := t.TransactionID.(*wire.XATransactionID); ok && t.Step == wire.Begin {
-		s.mu.Lock()
-		defer s.mu.Unlock()
+	if t.Step != wire.Begin {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch id := t.TransactionID.(type) {
+	case *wire.LocalTransactionID:
+		if s.local == nil {
+			s.local = make(map[wire.LocalTransactionID]struct{})
+		}
+		if len(s.local) < maxTracked {
+			s.local[*id] = struct{}{}
+		}
+	case *wire.XATransactionID:
 		if s.replayed == nil {
 			s.replayed = make(map[wire.XATransactionID]struct{})
 		}
@@ -108,5 +123,14 @@ func (s *xaReplay) take(id *wire.XATransactionID) bool {
 	defer s.mu.Unlock()
 	_, replayed := s.replayed[*id]
 	delete(s.replayed, *id)
+	return replayed
+}
+
+// takeLocal reports whether a local transaction was replayed, and removes it from the set.
+func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, replayed := s.local[*id]
+	delete(s.local, *id)
 	return replayed
 }
