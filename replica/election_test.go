@@ -2,8 +2,12 @@ package replica
 
 import (
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 func TestElectReplicateFailOver(t *testing.T) {
@@ -53,5 +57,33 @@ func TestReturnOfTheIsolated(t *testing.T) {
 		if st := old.node.Status(); st.Role != Leader || st.Term != term {
 			t.Errorf("deposed by a node that came back: %v in term %d, was %d", st.Role, st.Term, term)
 		}
+	})
+}
+
+// A restarted node wins its election although reading the unapplied log takes longer than the
+// driver waits between campaigns.
+func TestElectionDuringSlowReplay(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, c *cluster) {
+		c.bootstrap()
+		h := c.leader()
+		for range 4 {
+			if _, err := h.put(c.batch() + strings.Repeat(".", maxRead*3/4)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		h.close()
+		var slow atomic.Bool
+		defer slow.Store(false)
+		h.tweak = func(cfg *Config) {
+			cfg.FS = h.mem.WithFaults(errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if op.Kind == errorfs.OpFileReadAt && slow.Load() {
+					<-time.After(time.Second)
+				}
+				return nil
+			}))
+		}
+		h.start()
+		slow.Store(true)
+		c.leader()
 	})
 }

@@ -53,6 +53,7 @@ type Node struct {
 	flushes, commits histogram.Histogram // see Latencies
 
 	probation atomic.Bool // an operator chose this node for a recovery, and it has not served yet
+	standing  atomic.Bool // a call of Stand is queued or running on the loop
 
 	mu struct {
 		sync.Mutex
@@ -259,7 +260,18 @@ func (n *Node) Forget() { n.inbox.call(func(l *loop) { l.forget() }) }
 
 // Stand makes the node forget its leader and start an election. An unnecessary call is harmless,
 // because the election begins with a pre-vote.
-func (n *Node) Stand() { n.inbox.call(func(l *loop) { l.campaign() }) }
+//
+// Stand has no effect while an earlier call is pending. Raft reads all unapplied entries before each
+// campaign, so retries that accumulate during a slow read would keep the loop from applying them.
+func (n *Node) Stand() {
+	if n.standing.Swap(true) {
+		return
+	}
+	n.inbox.call(func(l *loop) {
+		defer n.standing.Store(false)
+		l.campaign()
+	})
+}
 
 // Table returns the applied seat table, or nil if the node belongs to no cluster.
 func (n *Node) Table() *seat.Table { return n.Status().Table }
