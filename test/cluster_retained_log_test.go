@@ -26,15 +26,12 @@ func TestRetainedLog(t *testing.T) {
 	t.Parallel()
 	ctx := timeout(t, 10*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Extra: burstSizes + ` retainedLogSize="1 gb"`})
-	keepRetained(c)
+	keepRetained(c.Nodes...)
 	c.Start()
 	b := &bursts{t: t, ctx: ctx, c: c}
 	master := c.Master(ctx)
 	waitVoter(ctx, t, c, master)
-	b.send()
-	for _, n := range c.Nodes {
-		awaitStatus(ctx, t, n, "segments are retained", func(st console.Status) bool { return st.Store.RetainedLogBytes > 0 })
-	}
+	b.sendRetained(c.Nodes...)
 
 	backups := filepath.Join(t.TempDir(), "backup")
 	b.command("backup", backups, "--data", master.Dir, "--rate", "0")
@@ -83,7 +80,7 @@ func TestRetainedLog(t *testing.T) {
 	restored := proc.New(t, proc.Setup{Nodes: 1, LongTimeouts: true, Extra: burstSizes + ` retainedLogSize="0"`})
 	b.c = restored
 	b.command("restore", backups, "--config", restored.Nodes[0].Dir+".xml")
-	keepRetained(restored)
+	keepRetained(restored.Nodes...)
 	restored.Start()
 	restored.Master(ctx)
 	b.awaitNoneRetained(restored.Nodes...)
@@ -91,9 +88,9 @@ func TestRetainedLog(t *testing.T) {
 	b.sendWithoutRetention(restored.Nodes...)
 }
 
-// keepRetained makes retention independent of the speed of the machine.
-func keepRetained(c *proc.Cluster) {
-	for _, n := range c.Nodes {
+// keepRetained makes retention independent of the speed of the machine. It affects only the lab binary.
+func keepRetained(nodes ...*proc.Node) {
+	for _, n := range nodes {
 		n.Env = append(n.Env, laborders.KeepRetained+"=1")
 	}
 }
@@ -153,8 +150,17 @@ func (b *bursts) send() {
 	b.sent++
 }
 
-// sendUntilRetained sends bursts until each of the nodes retains segments. It skips the test on a
-// machine that is too slow or has too little disk space for the store to retain any.
+// sendRetained sends one burst, and waits until the nodes retain segments. See keepRetained.
+func (b *bursts) sendRetained(nodes ...*proc.Node) {
+	b.t.Helper()
+	b.send()
+	for _, n := range nodes {
+		awaitStatus(b.ctx, b.t, n, "segments are retained", func(st console.Status) bool { return st.Store.RetainedLogBytes > 0 })
+	}
+}
+
+// sendUntilRetained replaces sendRetained for a released binary, which retains only a fast burst.
+// It skips the test on a machine that is too slow or has too little disk space for that.
 func (b *bursts) sendUntilRetained(nodes ...*proc.Node) {
 	b.t.Helper()
 	const attempts = 12

@@ -70,12 +70,17 @@ func TestUpgradeMixedRetainedLog(t *testing.T) {
 	c, old, upgraded := startMixed(ctx, t, proc.Setup{Nodes: 3, Extra: burstSizes})
 	b := &bursts{t: t, ctx: ctx, c: c}
 	earlier, current := old.Binary, upgraded.Binary
+	lab, err := proc.LabBinary()
+	b.must(err)
+	keepRetained(upgraded)
+	replace(ctx, t, c, upgraded, lab)
 	for _, step := range []struct {
 		node   *proc.Node
+		send   func(...*proc.Node)
 		binary string
-	}{{upgraded, earlier}, {old, current}} {
+	}{{upgraded, b.sendRetained, earlier}, {old, b.sendUntilRetained, current}} {
 		b.sent = 0
-		b.sendUntilRetained(step.node)
+		step.send(step.node)
 		b.must(step.node.Stop(ctx))
 		// The check precedes the restart, because a member releases segments until it knows the other members' versions.
 		if len(segmentFiles(t, storeOf(step.node))) == 0 {

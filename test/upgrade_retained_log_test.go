@@ -23,14 +23,15 @@ func TestUpgradeRetainedLog(t *testing.T) {
 	if earlier == "" || !releasedBefore03() {
 		t.Skip("make test-upgrade runs this for versions before 0.3")
 	}
-	current, err := proc.Binary()
+	current, err := proc.LabBinary()
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx := timeout(t, 10*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, Extra: burstSizes})
+	keepRetained(c.Nodes...)
 	old, upgraded := c.Nodes[0], c.Nodes[1:]
-	old.Binary = earlier
+	old.Binary, upgraded[0].Binary, upgraded[1].Binary = earlier, current, current
 	c.Start()
 	b := &bursts{t: t, ctx: ctx, c: c}
 	waitVoter(ctx, t, c, upgraded[0])
@@ -38,7 +39,7 @@ func TestUpgradeRetainedLog(t *testing.T) {
 	b.sendWithoutRetention(upgraded...)
 
 	replace(ctx, t, c, old, current)
-	b.sendUntilRetained(c.Nodes...)
+	b.sendRetained(c.Nodes...)
 	b.must(old.Stop(ctx))
 	b.wantRefused(old, earlier)
 
@@ -49,7 +50,7 @@ func TestUpgradeRetainedLog(t *testing.T) {
 	b.awaitNoneRetained(upgraded...)
 
 	replace(ctx, t, c, old, current)
-	b.sendUntilRetained(c.Nodes...)
+	b.sendRetained(c.Nodes...)
 	for _, n := range c.Nodes { // the procedure in docs/operations.md
 		args := n.Args
 		n.Args = append(slices.Clip(args), "--retained-log-size=0")
