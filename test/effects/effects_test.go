@@ -23,7 +23,9 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	liveness.Extend()
+	if len(os.Args) < 2 || os.Args[1] != "stop" { // the command stop must detect a suspended node
+		liveness.Extend()
+	}
 	if os.Getenv(asCommand) != "" {
 		os.Exit(cli.Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}

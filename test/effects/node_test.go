@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -126,6 +127,15 @@ func (n *running) startCommand(cmd *exec.Cmd) error {
 		return nil
 	}
 	return nil
+}
+
+// suspend freezes the node's process, and waits until all its threads have stopped.
+func (n *running) suspend() error {
+	if err := n.process.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	_, err := syscall.Wait4(n.process.Pid, nil, syscall.WUNTRACED, nil)
+	return err
 }
 
 // address waits until a connector is open on the named node, and returns its address. The name

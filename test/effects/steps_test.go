@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/console/api"
@@ -185,7 +184,7 @@ var verbs = map[string]func(*run, *call) error{
 		return r.start(r.setups[slices.IndexFunc(r.setups, func(s *setup) bool { return s.name == c.arg(0) })])
 	},
 	"stop":    func(r *run, c *call) error { return r.nodes[c.arg(0)].stop() },
-	"suspend": func(r *run, c *call) error { return r.nodes[c.arg(0)].process.Signal(syscall.SIGSTOP) },
+	"suspend": func(r *run, c *call) error { return r.nodes[c.arg(0)].suspend() },
 	"quorate": func(r *run, c *call) error {
 		cmd := command(c.args...)
 		var out transcript
