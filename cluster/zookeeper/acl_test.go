@@ -3,6 +3,7 @@ package zookeeper
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/go-zookeeper/zk"
 	"github.com/quorate/quorate/replica"
@@ -77,14 +78,20 @@ func anotherClustersRecord(t *testing.T, e testEnsemble) {
 }
 
 // duplicateNodeID runs two nodes with the same ID. The displaced node logs a warning, and the nodes
-// do not remove each other in a tight loop.
+// do not remove each other in a tight loop. If both register at the same moment, neither sees the
+// other and both stay. Otherwise they take turns, with growing pauses.
 func duplicateNodeID(t *testing.T, e testEnsemble) {
 	a := start(t, e, 1, nil)
 	await(t, "member", waitTimeout, func() bool { return len(a.Members()) == 1 })
+	began := time.Now()
 	b := start(t, e, 1, nil)
 	await(t, "the first node logs its removal", waitTimeout, func() bool { return a.log.count("removed by another client") > 0 })
 	c := observer(t, e)
-	await(t, "both nodes are registered", waitTimeout, func() bool { return len(children(t, c, e.path)) == 2 })
+	paused := func() bool { return a.log.count("after=2s") > 0 } // follows a pause of rejoinMin
+	await(t, "both nodes are registered, or they take turns", waitTimeout, func() bool { return paused() || len(children(t, c, e.path)) >= 2 })
+	if paused() && time.Since(began) < rejoinMin {
+		t.Error("the first node registered again without a pause")
+	}
 	if n := a.log.count("removed by another client") + b.log.count("removed by another client"); n > 12 {
 		t.Errorf("they removed each other %d times", n)
 	}

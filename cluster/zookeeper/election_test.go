@@ -211,11 +211,19 @@ func memberRemoved(t *testing.T, e testEnsemble) {
 func staleSelf(t *testing.T, e testEnsemble) {
 	g := start(t, e, 1, nil)
 	await(t, "member", waitTimeout, func() bool { return len(g.Members()) == 1 })
-	old := g.Members()[0].sequence
-	restarted := start(t, e, 1, nil) // as after kill -9, the first session is still open
+	c := observer(t, e)
+	data := children(t, c, e.path)["0"+g.Members()[0].sequence]
+	g.stop()
+	// As after kill -9, the member belongs to a session that is still open but does nothing.
+	stale, err := c.Create(e.path+"/0", []byte(data), zk.FlagEphemeral|zk.FlagSequence, zk.WorldACL(zk.PermAll))
+	if err != nil {
+		t.Fatal(err)
+	}
+	restarted := start(t, e, 1, nil)
 	await(t, "the new session has replaced the member", waitTimeout, func() bool {
 		m := restarted.Members()
-		return len(m) == 1 && m[0].sequence != old
+		exists, _, err := c.Exists(stale)
+		return err == nil && !exists && len(m) == 1 && e.path+"/0"+m[0].sequence != stale
 	})
 }
 
