@@ -41,7 +41,7 @@ func (r *run) drain() error {
 	if err := d.prepare(); err != nil {
 		return err
 	}
-	if err := d.until(func() bool { return len(d.awaitedByAll()) == 0 }); err != nil {
+	if err := d.receiveAwaited(); err != nil {
 		return err
 	}
 	undelivered := d.awaitedByAll()
@@ -126,8 +126,8 @@ func (d *drainer) prepare() error {
 	return nil
 }
 
-// awaited returns the messages that a consumer must still receive without reconnecting.
-func (r *run) awaited(c *consumer) (entries []*entry) {
+// mayWithhold reports whether a consumer's copy of a message may stay assigned to it until it disconnects.
+func (r *run) mayWithhold(c *consumer, e *entry) bool {
 	// The Java client rejects a message that it delivered before a failover. Outside a transaction,
 	// the broker cannot determine whether the application has processed the message, so it waits
 	// for the client to disconnect.
@@ -135,15 +135,38 @@ func (r *run) awaited(c *consumer) (entries []*entry) {
 	// With nonBlockingRedelivery, the Java client does not report a message that it finds expired
 	// between two XA branches.
 	hidesExpiry := c.options.is("ack=xa") && c.options.on("nonBlockingRedelivery")
-	// A purged message that the consumer holds, and then finds expired, stays in the bin until the next restore.
-	binned := len(r.operator.discarded) > 0
+	return (refuses || hidesExpiry && e.expiring) && e.copies[c.target] != nil && e.copies[c.target].delivered > 0
+}
+
+// awaited returns the messages that a consumer must still receive without reconnecting.
+func (r *run) awaited(c *consumer) (entries []*entry) {
 	for _, e := range r.ledger.entries {
+		var withheld []string
+		for _, holder := range r.consumers {
+			if r.mayWithhold(holder, e) {
+				withheld = append(withheld, holder.target)
+			}
+		}
 		filtered := e.blue && !c.from.topic && (r.Settings.on("selector") || r.uses("change"))
-		if slices.Contains(r.ledger.missing(e), c.target) && !filtered && !e.maybeAtOldBroker && !((refuses || (hidesExpiry || binned) && e.expiring) && e.at(c.target).delivered > 0) {
+		if slices.Contains(r.ledger.missing(e, withheld...), c.target) && !filtered && !e.maybeAtOldBroker {
 			entries = append(entries, e)
 		}
 	}
 	return entries
+}
+
+// receiveAwaited polls until the scenario's consumers have all their messages, or nothing has arrived for too long.
+func (d *drainer) receiveAwaited() error {
+	var restoreErr error
+	err := d.until(func() bool {
+		awaited := d.awaitedByAll()
+		// A purged message that a consumer holds, and then finds expired, stays in the bin until the next restore.
+		if d.idlePolls > 0 && slices.ContainsFunc(awaited, func(e *entry) bool { return e.expiring }) {
+			restoreErr = d.restore(nil, Step{})
+		}
+		return len(awaited) == 0 || restoreErr != nil
+	})
+	return errors.Join(err, restoreErr)
 }
 
 func (d *drainer) awaitedByAll() (entries []*entry) {

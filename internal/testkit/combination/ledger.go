@@ -156,14 +156,16 @@ func (l *ledger) allow(target string) {
 }
 
 // missing returns the targets that still lack a copy of a message, unless dead letters account for them.
-func (l *ledger) missing(e *entry) (targets []string) {
+// The ledger does not know the target of a dead letter, so one absent dead letter makes all of them
+// lack a copy. The excused targets need neither a copy nor a dead letter.
+func (l *ledger) missing(e *entry, excused ...string) (targets []string) {
 	if e.sent != confirmed || e.expiring && (l.discards || e.expiresOnce && e.dead > 0) {
 		return nil
 	}
 	lacking := 0
 	for _, target := range slices.Sorted(maps.Keys(e.copies)) {
 		c := e.copies[target]
-		if n := c.min - c.committed - c.unconfirmed; n > 0 && !(l.discards && c.failed > 0) {
+		if n := c.min - c.committed - c.unconfirmed; n > 0 && !(l.discards && c.failed > 0) && !slices.Contains(excused, target) {
 			lacking += n
 			targets = append(targets, target)
 		}
