@@ -10,7 +10,10 @@ LAST_RELEASE := 82c30656
 # The build cache holds a package once for each set of compiler settings. All targets use these
 # settings, so that the dependencies are compiled only once, and once more for the race detector.
 export CGO_ENABLED := 0
-export GOFLAGS := $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath
+settings := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(filter-out $(settings),$(shell $(GO) env GOFLAGS)) $(settings)
+# The compiler and the linters are a fifth faster with fewer garbage collections.
+fast_gc := env GOGC=400
 # The CPU profile for profile-guided optimization. A profile makes Go compile every dependency again,
 # so the tests build without it. For the same reason it is not named default.pgo.
 PGO ?= cmd/quorate/cpu.pgo
@@ -19,7 +22,7 @@ test-%: export PGO = off
 # Maven runs only briefly, so the JVM's optimizing compiler costs more time than it saves.
 export MAVEN_OPTS += -XX:TieredStopAtLevel=1 -XX:+UseSerialGC
 # `lint` runs go vet. A cached result would hide an intermittent failure.
-gotest = $(GO) test -vet=off -count=1
+gotest = $(fast_gc) $(GO) test -vet=off -count=1 -exec 'env -u GOGC'
 
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
@@ -33,7 +36,7 @@ help:
 	@$(list)
 
 build: ## build the static binary bin/quorate
-	$(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
+	$(fast_gc) $(GO) build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o bin/quorate ./cmd/quorate
 	ln -sf quorate bin/activemq
 
 run: ## build and run a three-node cluster on loopback; Ctrl-C stops it
@@ -72,14 +75,14 @@ unit: PACKAGES ?= $(call packages,./node ./broker ./store,grep -v $(e2e_packages
 unit: ## run the package tests with the race detector, or only those of PACKAGES
 	@if command -v cc >/dev/null; then race=$$($(GO) run ./internal/testkit/overlay/raceflags) || exit; CGO_ENABLED=1; \
 	else echo "deps: there is no C compiler, so the race detector is off"; fi; \
-	nice $(gotest) $$race -parallel 4 -timeout 30m $(PACKAGES)
+	nice $(gotest) $$race -p 3 -parallel 4 -timeout 30m $(PACKAGES)
 
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
 	@$(gotest) -p 2 -parallel 4 -timeout 30m $(call packages,./test,grep $(e2e_packages) | grep -v /test/sim$$)
 	@$(GO) -C bench test -vet=off -count=1 .
 
 lint: ## run all linters, and check the compatibility of the Go API
-	@nice $(MAKE) -k lint-go lint-static lint-other
+	@nice $(fast_gc) $(MAKE) -k lint-go lint-static lint-other
 
 fmt: ## format the Go code
 	gofmt -w $$(git ls-files '*.go')

@@ -40,7 +40,7 @@ func Build(root, name string, patches ...overlay.Patch) (string, error) {
 	// the same way.
 	args := append([]string{"build", "-trimpath", "-buildvcs=false", "-tags", overlay.SimulationTags, "-o", bin}, flags...)
 	cmd := exec.Command("go", append(args, "./test/sim/simulator")...)
-	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0")
+	cmd.Dir, cmd.Env = root, append(os.Environ(), "CGO_ENABLED=0", "GOGC=400") // the compiler is faster with fewer collections
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the simulator: %w\n%s", err, out)
 	}

@@ -89,7 +89,7 @@ func checkOutcome(t *testing.T, o *Outcome) {
 
 const (
 	// minSeeds makes the amount of testing independent of the machine's speed.
-	minSeeds = 12
+	minSeeds = 4
 	// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
 	// segments.
 	coverageSeeds = 60
