@@ -173,3 +173,30 @@ func TestReplayWithoutAcknowledgements(t *testing.T) {
 		p.closeAndExpect(id)
 	})
 }
+
+// TestEmptyTransactionAfterReconnect commits an empty transaction directly after a login. Only a
+// transaction that may have lost its acknowledgements is refused.
+func TestEmptyTransactionAfterReconnect(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		for _, c := range []struct {
+			id, provider       string
+			reconnect, refused bool
+		}{
+			{"replay", "ActiveMQ", true, true},
+			{"first-login", "ActiveMQ", false, false},
+			{"own-client", "Quorate", true, false},
+		} {
+			t.Log(c.id)
+			p := dial(t, address, wire.Options{Version: wire.Newest, ProviderName: c.provider})
+			p.id = c.id
+			p.mustSucceed(&wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: c.id}, ClientID: c.id, FaultTolerant: true, FailoverReconnect: c.reconnect})
+			p.finish(1, wire.Begin)
+			if c.refused {
+				p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
+			} else {
+				p.finish(1, wire.CommitOnePhase)
+			}
+		}
+	})
+}
