@@ -2,7 +2,6 @@ package wal
 
 import (
 	"bytes"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -14,7 +13,6 @@ import (
 // entries after it if the caller already has the corrupt entry.
 func TestSalvage(t *testing.T) {
 	files, all, _ := buildSampleLog(t, true)
-	rng := rand.New(rand.NewPCG(testseed.Of(t), 0))
 	salvaged := func(fs *vfs.MemFS, after Index) []Entry {
 		t.Helper()
 		must(t, fs.RemoveAll("new"))
@@ -48,30 +46,29 @@ func TestSalvage(t *testing.T) {
 	if got := salvaged(newDisk(t, files), 0); len(got) != len(all) || !same(got, all) {
 		t.Errorf("intact log with %d entries: salvaged %d", len(all), len(got))
 	}
-	whole, partly := 0, 0
-	for name := range files {
-		for range 10 {
-			corrupted := map[string][]byte{}
-			for n, b := range files {
-				corrupted[n] = bytes.Clone(b)
-			}
-			corrupted[name][rng.IntN(len(corrupted[name]))] ^= 1
-			fs := newDisk(t, corrupted)
+	const stride = 59 // shorter than an entry, so that every seed corrupts each entry
+	first, lost := int(testseed.Of(t)%stride), map[Index]bool{}
+	for name, b := range files {
+		for at := first; at < len(b); at += stride {
+			b[at] ^= 1
+			fs := newDisk(t, files)
+			b[at] ^= 1
 			got := salvaged(fs, 0)
 			if !same(got, all) {
-				t.Fatalf("the %d salvaged entries differ from the written ones", len(got))
+				t.Fatalf("flip at %d of %s: the %d salvaged entries differ from the written ones", at, name, len(got))
 			}
-			if missing := Index(len(got) + 1); int(missing) <= len(all) { // the corrupt entry
-				partly++
-				if rest := salvaged(fs, missing); len(rest) != 0 && !same(rest, all[missing:]) {
-					t.Fatalf("the entries salvaged after entry %d differ from the written ones", missing)
-				} else if len(rest) == len(all)-int(missing) {
-					whole++
-				}
+			if len(got) == len(all) {
+				continue
+			}
+			missing := Index(len(got) + 1)
+			lost[missing] = true
+			// A corrupt header makes the whole segment unreadable.
+			if rest, want := salvaged(fs, missing), all[missing:]; !same(rest, want) || at >= headerLen && len(rest) != len(want) {
+				t.Fatalf("flip at %d of %s: the %d entries salvaged after entry %d differ from the %d written ones", at, name, len(rest), missing, len(want))
 			}
 		}
 	}
-	if partly == 0 || whole < partly/2 {
-		t.Errorf("only %d of %d logs were salvaged past the corruption", whole, partly)
+	if len(lost) != len(all) {
+		t.Errorf("only %d of %d entries were corrupted", len(lost), len(all))
 	}
 }
