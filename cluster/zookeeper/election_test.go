@@ -141,12 +141,26 @@ func gateAndMembers(t *testing.T, e testEnsemble) {
 	})
 }
 
+// awaitTooFew waits until a lack of members shuts the election gate. The gate reopens after a few
+// seconds, which a stalled test could miss, so each poll restarts that period.
+func (g *testNode) awaitTooFew(t *testing.T) {
+	t.Helper()
+	await(t, "the gate is shut", waitTimeout, func() bool {
+		g.mu.Lock()
+		if g.mu.tooFewSince != 0 {
+			g.mu.tooFewSince = link.Now()
+		}
+		g.mu.Unlock()
+		return g.Gate().Few
+	})
+}
+
 func ensembleDown(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, nil)
 	g[1].stop()
 	g[2].stop()
 	connect(g[0].r, g[1].r)
-	await(t, "the gate is shut", waitTimeout, func() bool { shut := g[0].Gate().Shut; return shut != "" })
+	g[0].awaitTooFew(t)
 	before, _, _ := g[0].r.calls()
 	e.StopAll()
 	took := await(t, "a node connected to a quorum starts an election", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
@@ -170,7 +184,7 @@ func linkedButNoMember(t *testing.T, e testEnsemble) {
 	g := startCluster(t, e, nil)
 	g[1].stop()
 	g[2].stop()
-	await(t, "the gate is shut", waitTimeout, func() bool { return g[0].Gate().Few })
+	g[0].awaitTooFew(t)
 	before, _, _ := g[0].r.calls()
 	connect(g[0].r, g[1].r)
 	took := await(t, "the connected node starts an election", waitTimeout, func() bool { n, _, _ := g[0].r.calls(); return n > before })
