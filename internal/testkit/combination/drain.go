@@ -143,7 +143,8 @@ func (r *run) awaited(c *consumer) (entries []*entry) {
 	for _, e := range r.ledger.entries {
 		var withheld []string
 		for _, holder := range r.consumers {
-			if r.mayWithhold(holder, e) {
+			// A copy that expires can become a dead letter without any delivery.
+			if (holder.target == c.target || e.expiring) && r.mayWithhold(holder, e) {
 				withheld = append(withheld, holder.target)
 			}
 		}
