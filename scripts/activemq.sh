@@ -6,6 +6,8 @@ set -eu
 cd "$(dirname "$0")/.."
 version=${ACTIVEMQ:-5.15.3}
 dir=$PWD/.cache/activemq
+. ./scripts/lock.sh
+lock "$dir"
 path=
 for name in activemq-all activemq-openwire-legacy; do
 	jar=$dir/$name-$version.jar

@@ -5,8 +5,9 @@ set -eu
 cd "$(dirname "$0")/.."
 version=${ACTIVEMQ:-5.15.3}
 dir=$PWD/.cache/beside/$version
+. ./scripts/lock.sh
+lock "$dir"
 if [ ! -d "$dir/jars" ] || [ test/beside/pom.xml -nt "$dir/jars" ]; then
-	mkdir -p "$dir"
 	new=$(mktemp -d "$dir/new.XXXXXX")
 	mvn -q -B -f test/beside/pom.xml "-Dactivemq=$version" "-DoutputDirectory=$new" \
 		org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies >&2

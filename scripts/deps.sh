@@ -42,3 +42,4 @@ done
 for project in jms examples; do
 	./scripts/jms.sh 6.4.0 $project >/dev/null || unavailable "the libraries of test/clients/$project"
 done
+./scripts/jms.sh 5.19.12 >/dev/null || unavailable "the client of test/combinations"

@@ -10,6 +10,8 @@ set -eu
 cd "$(dirname "$0")/.."
 version=$1 project=${2:-jms}
 dir=$PWD/.cache/$project/$version
+. ./scripts/lock.sh
+lock "$dir"
 api=javax legacy=5.15.3 suite=
 case $version in
 [6-9].*)
@@ -25,7 +27,6 @@ jms)
 *) sources=$(ls "test/clients/$project"/*.java) ;;
 esac
 if [ ! -d "$dir/jars" ]; then
-	mkdir -p "$dir"
 	new=$(mktemp -d "$dir/new.XXXXXX")
 	# shellcheck disable=SC2086
 	mvn -q -B -f "test/clients/$project/pom.xml" "-Dactivemq=$version" "-Dlegacy=$legacy" "-Dapi=$api" $suite "-DoutputDirectory=$new" \

@@ -4,7 +4,8 @@
 set -eu
 cd "$(dirname "$0")/.."
 dir=$PWD/.cache/mqtt
-mkdir -p "$dir"
+. ./scripts/lock.sh
+lock "$dir"
 
 ./scripts/debian.sh python3-paho-mqtt mosquitto-clients || echo "Left out: Paho and Mosquitto" >&2
 

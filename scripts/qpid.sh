@@ -8,6 +8,8 @@ set -eu
 cd "$(dirname "$0")/.."
 version=$1
 dir=$PWD/.cache/qpid/$version
+. ./scripts/lock.sh
+lock "$dir"
 api=javax slf4j=1.7.36 suite=
 case $version in
 [2-9].*)
@@ -16,7 +18,6 @@ case $version in
 	;;
 esac
 if [ ! -d "$dir/jars" ] || [ test/clients/qpid/pom.xml -nt "$dir/jars" ]; then
-	mkdir -p "$dir"
 	new=$(mktemp -d "$dir/new.XXXXXX")
 	# shellcheck disable=SC2086
 	mvn -q -B -f test/clients/qpid/pom.xml "-Dqpid=$version" "-Dslf4j=$slf4j" $suite "-DoutputDirectory=$new" \

@@ -10,20 +10,16 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
 )
 
-// activemqClassPath runs the script once, because concurrent runs would replace each other's classes.
-var activemqClassPath = sync.OnceValues(exec.Command("../scripts/activemq.sh").Output)
-
 // activemq returns the class path of ActiveMQ's own client.
 func activemq(t *testing.T) string {
 	t.Helper()
-	out, err := activemqClassPath()
+	out, err := exec.Command("../scripts/activemq.sh").Output()
 	if err != nil {
 		t.Skipf("ActiveMQ's client is not installed: %v (make deps fetches it)", err)
 	}
