@@ -10,15 +10,18 @@ import (
 func Reference() string {
 	var b strings.Builder
 	b.WriteString(referenceHead)
-	for rest := keys; len(rest) > 0; {
-		section, _, _ := strings.Cut(rest[0].Name, ".")
-		n := 1
-		for n < len(rest) && strings.HasPrefix(rest[n].Name, section+".") {
-			n++
+	var order []string
+	sections := map[string][]Key{}
+	for _, k := range keys {
+		section, _, _ := strings.Cut(k.Name, ".")
+		if sections[section] == nil {
+			order = append(order, section)
 		}
+		sections[section] = append(sections[section], k)
+	}
+	for _, section := range order {
 		fmt.Fprintf(&b, "\n## %s\n\n%s\n", sectionTitles[section][0], sectionTitles[section][1])
-		writeSection(&b, rest[:n])
-		rest = rest[n:]
+		writeSection(&b, sections[section])
 	}
 	return b.String()
 }
@@ -27,7 +30,7 @@ func Reference() string {
 func writeSection(b *strings.Builder, keys []Key) {
 	b.WriteString("\n| key | set with | type | default | description |\n| --- | --- | --- | --- | --- |\n")
 	for _, k := range keys {
-		def, doc := k.Without, k.Doc
+		def, doc := k.Without, strings.ReplaceAll(k.Doc, "|", `\|`)
 		if k.Default != "" {
 			def = "`" + k.Default + "`"
 		}
