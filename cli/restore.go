@@ -40,10 +40,10 @@ that still has its old store cannot join.
   quorate restore /backup/orders --config conf/activemq.xml --until '2026-12-24 11:59'
   quorate restore /backup/orders --store data/leveldb --until 90m
 
-Restore on one node only. If several restored nodes start together, none accepts clients: move
-the stores of all but one away. A later restore that starts while the first node is down takes
-precedence. Times have a resolution of one second, and a node that restarts loses the times of
-the entries that it has written since the last backup run.`,
+If several restored nodes start together, none accepts clients: move the stores of all but one
+away. A later restore that starts while the first node is down takes precedence. Times have a
+resolution of one second, and a node that restarts loses the times of the entries that it has
+written since the last backup run.`,
 		Args: cobra.ExactArgs(1),
 	}
 	s := socketsOf(c)
