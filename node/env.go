@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 )
 
@@ -27,6 +28,8 @@ type World struct {
 	LogLevel *slog.LevelVar
 	// StoreOptions lets a test change the options of the store before the node opens it. It may be nil.
 	StoreOptions func(*store.Options)
+	// OpenReplica replaces replica.Open, so that a test can configure and observe the log. It may be nil.
+	OpenReplica func(replica.Config) (*replica.Node, error)
 
 	preferenceTimes preferenceTimes // shortened by tests
 }
@@ -37,6 +40,9 @@ func (w World) withDefaults() World {
 	}
 	if w.Now == nil {
 		w.Now = time.Now
+	}
+	if w.OpenReplica == nil {
+		w.OpenReplica = replica.Open
 	}
 	if w.OpenFiles == 0 {
 		w.OpenFiles = maxOpenFiles()

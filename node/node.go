@@ -268,7 +268,7 @@ func (n *Node) open() error {
 	if err != nil {
 		return fmt.Errorf("open the temporary store in %s: %w", s.Dir, err)
 	}
-	n.replica, err = replica.Open(replica.Config{
+	n.replica, err = n.env.OpenReplica(replica.Config{
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
