@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // An admission limits the bytes in flight: proposals that the log has not applied, and messages
@@ -10,6 +11,8 @@ import (
 // requests one message at a time, so no connection can starve the others.
 type admission struct {
 	limit int64
+
+	unspilled atomic.Int64 // the part of used that the spill has refused
 
 	mu      sync.Mutex
 	used    int64
@@ -60,7 +63,21 @@ func (a *admission) take(n int64) {
 	a.used += n
 }
 
-func (a *admission) fits(n int64) bool { return a.used == 0 || a.used+n <= a.limit }
+// fits reports whether n bytes can be admitted. The messages that the spill has refused have a second
+// allowance of the same size, so that a failed spill does not block persistent messages.
+func (a *admission) fits(n int64) bool {
+	used := a.used - min(a.unspilled.Load(), a.limit)
+	return used <= 0 || used+n <= a.limit
+}
+
+// addUnspilled changes the number of reserved bytes that the spill has refused.
+func (a *admission) addUnspilled(n int64) {
+	a.unspilled.Add(n)
+	a.release(0)
+}
+
+// spillStuck reports whether the spill has refused so much that non-persistent sends must wait.
+func (a *admission) spillStuck() bool { return a.unspilled.Load() > a.limit/4 }
 
 func (a *admission) release(n int64) {
 	a.mu.Lock()

@@ -204,6 +204,11 @@ func (u *usage) full(stored bool, size int64) *limit {
 		if u.temp.refuses(size) {
 			return u.tempLimit()
 		}
+		if u.r.admission.spillStuck() {
+			l := u.tempLimit()
+			l.max, l.why = l.used, "the temporary store cannot be written"
+			return l
+		}
 	}
 	return nil
 }

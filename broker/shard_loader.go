@@ -60,7 +60,7 @@ type page struct {
 func (l *loader) init(s *shard) {
 	l.s = s
 	l.inbox.init()
-	l.unwritten.init()
+	l.unwritten.init(&s.r.admission)
 }
 
 func (l *loader) run() {

@@ -49,7 +49,7 @@ func (l *loader) write(q *request) {
 			return
 		}
 		if l.s.r.usage.shouldLog("spill") {
-			l.s.r.cfg.Logger.Error("Cannot spill non-persistent messages; they stay in memory until the disk has space", "destination", q.box.dest.String(), "err", err)
+			l.s.r.cfg.Logger.Error("Cannot spill non-persistent messages; they stay in memory until the temporary store can be written", "destination", q.box.dest.String(), "err", err)
 		}
 	}
 	l.unwritten.add(q.box, q.key, q.spill)

@@ -13,11 +13,13 @@ const spillRetry = 200 * time.Millisecond
 
 // unwrittenMessages holds the messages that the spill has refused, usually because its disk is
 // full. They are already confirmed, so they stay in memory until they are written or consumed.
-// Until then they count as in flight, which throttles the senders. Each list is sorted by place.
-// Only the loader uses the lists.
+// Until then they count as in flight, and block non-persistent sends if there are many. Each list is
+// sorted by place. Only the loader uses the lists.
 type unwrittenMessages struct {
 	lists map[spillKey][]unwrittenMessage
 	timer *time.Timer // runs while any list is non-empty
+
+	admission *admission
 }
 
 // An unwrittenMessage is one message that the spill has refused.
@@ -26,7 +28,8 @@ type unwrittenMessage struct {
 	entry *queue.Entry
 }
 
-func (w *unwrittenMessages) init() {
+func (w *unwrittenMessages) init(a *admission) {
+	w.admission = a
 	w.lists = map[spillKey][]unwrittenMessage{}
 	w.timer = time.NewTimer(spillRetry)
 	w.timer.Stop()
@@ -45,6 +48,7 @@ func (w *unwrittenMessages) add(box *mailbox, k spillKey, e *queue.Entry) {
 	}
 	i, _ := w.find(k, e.Place)
 	w.lists[k] = slices.Insert(w.lists[k], i, unwrittenMessage{box, e})
+	w.admission.addUnspilled(int64(e.Size))
 }
 
 // find returns the index at which a place is or would be in a list, and reports whether it is
@@ -76,20 +80,20 @@ func (w *unwrittenMessages) remove(k spillKey, p queue.Place) bool {
 	return found
 }
 
-func (w *unwrittenMessages) cut(k spillKey, from, to int) {
+// cut removes a part of a list and returns its size in bytes.
+func (w *unwrittenMessages) cut(k spillKey, from, to int) (bytes int64) {
+	for _, h := range w.lists[k][from:to] {
+		bytes += int64(h.entry.Size)
+	}
+	w.admission.addUnspilled(-bytes)
 	if w.lists[k] = slices.Delete(w.lists[k], from, to); len(w.lists[k]) == 0 {
 		delete(w.lists, k)
 	}
+	return bytes
 }
 
 // drop removes a list and returns its size in bytes.
-func (w *unwrittenMessages) drop(k spillKey) (bytes int64) {
-	for _, h := range w.lists[k] {
-		bytes += int64(h.entry.Size)
-	}
-	delete(w.lists, k)
-	return bytes
-}
+func (w *unwrittenMessages) drop(k spillKey) int64 { return w.cut(k, 0, len(w.lists[k])) }
 
 // retrySpill tries again to write the unwritten messages to the spill.
 func (l *loader) retrySpill() {
@@ -101,6 +105,6 @@ func (l *loader) retrySpill() {
 				return
 			}
 		}
-		delete(l.unwritten.lists, k)
+		l.unwritten.drop(k)
 	}
 }

@@ -103,8 +103,8 @@ func TestSpillIsFullForAWhile(t *testing.T) {
 	}
 }
 
-// Messages that the spill refuses block the senders. A consumer's commits free space, and are not
-// queued behind the blocked senders.
+// Messages that the spill refuses block only the senders of non-persistent messages. A consumer's
+// commits free space, and are not queued behind the blocked senders.
 func TestCommitUnblocksSenders(t *testing.T) {
 	r, spill := spillRig(t, 4000, func(c *Config) { c.Limits.InFlight = 20_000 })
 	a, b, q := r.connect("a"), r.connect("b"), queueNamed("q")
@@ -118,12 +118,8 @@ func TestCommitUnblocksSenders(t *testing.T) {
 			}
 		}
 	}()
-	r.until("a sender waits", func() bool {
-		adm := &r.b.current().admission
-		adm.mu.Lock()
-		defer adm.mu.Unlock()
-		return len(adm.waiters) > 0
-	})
+	r.until("a sender waits", func() bool { return r.b.current().usage.blockedCount.Load() > 0 })
+	b.send(persistent(queueNamed("other"), strings.Repeat("x", 5000)), nil)
 	s := b.subscribe(Spec{Destination: q, Prefetch: 1})
 	for range n {
 		d := await(t, b.got)

@@ -159,7 +159,7 @@ func (ix *index) compactStep(ctx context.Context) (bool, error) {
 	if lo == nil || err != nil {
 		return false, err
 	}
-	return true, ix.db.Compact(ctx, lo, hi, false)
+	return true, ix.unlessAborted(func() error { return ix.db.Compact(ctx, lo, hi, false) })
 }
 
 // flushMemtable writes the memtable to a table and waits for the result.

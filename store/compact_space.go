@@ -10,7 +10,7 @@ import (
 // A compaction writes its new tables before it removes the old ones, and Pebble does not limit the
 // space that this takes. To keep compactions from using the last free space, which the log needs, a
 // write to a compaction's file fails with ENOSPC when only the reserved space is left. The same
-// applies to all files of a Spill.
+// applies to all tables of a Spill.
 
 // compactionCategory is Pebble's write category for the output of compactions.
 const compactionCategory vfs.DiskWriteCategory = "pebble-compaction"

@@ -34,6 +34,7 @@ type index struct {
 	tableSize   uint64                // approximate maximum size of such a table
 	db          *pebble.DB
 	retained    retainedLog
+	catalog     catalog
 	compactions *compactionScheduler
 	users       sync.WaitGroup // active readers; incremented under Store.mu while this is the current index
 	once        sync.Once
@@ -55,7 +56,8 @@ func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, erro
 func newIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, *pebble.Options) {
 	ix := &index{dir: dir, aborted: make(chan struct{}), compactions: newCompactionScheduler()}
 	ix.retained.fs, ix.retained.corrupt = fs, fail
-	return ix, indexOptions(fs, o, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions})
+	ix.catalog.dir = dir
+	return ix, indexOptions(fs, o, &ix.catalog, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions})
 }
 
 // openIndexNoCompaction opens an index with compactions still disabled.
@@ -67,7 +69,7 @@ func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (
 	}
 	ix.fs, ix.table = po.FS, po.MakeWriterOptions(0, ix.db.TableFormat())
 	ix.table.BlockSize = tableBlock
-	err := ix.retained.checkFiles()
+	err := errors.Join(ix.catalog.load(fs), ix.retained.checkFiles())
 	if err == nil {
 		err = ix.sweep()
 	}
@@ -123,10 +125,10 @@ func (ix *index) unlessAborted(f func() error) error {
 	}
 }
 
-func indexOptions(fs vfs.FS, o Options, l *pebbleLogger) *pebble.Options {
+func indexOptions(fs vfs.FS, o Options, c *catalog, l *pebbleLogger) *pebble.Options {
 	po := &pebble.Options{
 		CacheSize:                   o.Cache,
-		FS:                          &indexFS{fs, l.Fatalf, l.aborted, l.full, o.Spare, o.reserveAlways},
+		FS:                          &indexFS{fs, l.Fatalf, l.aborted, l.full, o.Spare, o.reserveAlways, c},
 		DisableWAL:                  true,
 		FormatMajorVersion:          formatVersion,
 		MemTableSize:                uint64(o.MemTable),

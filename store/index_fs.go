@@ -30,6 +30,7 @@ type indexFS struct {
 	full          *atomic.Bool                     // see index.full
 	reserved      func() int64                     // see Options.Spare
 	reserveAlways bool                             // all files respect the reserved space, not only those of compactions
+	catalog       *catalog
 }
 
 // fullPause is the delay before a flush that ran out of disk space is retried.
@@ -54,12 +55,24 @@ func (f *indexFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error)
 	if f.full.Load() {
 		time.Sleep(fullPause)
 	}
-	if !strings.HasPrefix(f.PathBase(name), "marker.") {
-		file, err := f.FS.Create(name, c)
-		if err != nil {
-			return nil, err
+	file, err := f.create(name, c)
+	if base := f.PathBase(name); catalogKind(base) >= 0 && name == f.PathJoin(f.catalog.dir, base) {
+		recorded := &catalogFile{file, f, catalogEntry{name: base}}
+		if recorded.abortOn(err) == nil {
+			f.catalog.set(recorded.written)
+			return recorded, nil
 		}
-		return f.limitSpace(file, name, c), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f.limitSpace(file, name, c), nil
+}
+
+// create creates a file, and syncs the directory before and after it creates a marker.
+func (f *indexFS) create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if !strings.HasPrefix(f.PathBase(name), "marker.") {
+		return f.FS.Create(name, c)
 	}
 	dir := f.PathDir(name)
 	if err := durable.SyncDir(f, dir); err != nil {

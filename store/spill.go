@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/atomicfile"
 )
 
 // ErrSpillFull is returned by Spill.Append if the spill is at its limit or the disk is full.
@@ -48,12 +50,12 @@ type Spill struct {
 	cancel     context.CancelFunc
 	background sync.WaitGroup
 
-	unchecked atomic.Int64          // bytes appended since throttle last found the index within its limits
-	failed    atomic.Pointer[error] // the error with which the index failed
+	unchecked atomic.Int64 // bytes appended since throttle last found the index within its limits
 	mu        struct {
 		sync.Mutex
 		ix         *index
-		opened     uint64 // number of indexes opened so far; each has its own directory
+		failed     *atomic.Pointer[error] // the error with which ix failed
+		opened     uint64                 // number of indexes opened so far; each has its own directory
 		lists      map[uint64]*spillList
 		lost       map[uint64]*SpillLostError // lists lost with a failed index; each is reported once
 		bytes      int64
@@ -124,7 +126,7 @@ func OpenSpill(dir string, o SpillOptions) (*Spill, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if err := o.FS.RemoveAll(dir); err != nil {
-		return nil, fmt.Errorf("open spill store: %w", err)
+		o.Logger.Warn("cannot remove the spilled messages of an earlier run", "err", err) // persistent messages do not need the spill
 	}
 	s := &Spill{dir: dir, o: o}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -132,7 +134,32 @@ func OpenSpill(dir string, o SpillOptions) (*Spill, error) {
 	return s, nil
 }
 
-func (s *Spill) fail(err error) { s.failed.CompareAndSwap(nil, &err) }
+// openLocked opens an empty index in a new directory.
+func (s *Spill) openLocked() error {
+	fs := s.o.FS
+	if info, err := fs.Stat(s.dir); err == nil && !info.IsDir() {
+		if err := fs.Remove(s.dir); err != nil {
+			return err
+		}
+	}
+	dir := fs.PathJoin(s.dir, strconv.FormatUint(s.mu.opened, 10))
+	s.mu.opened++ // an aborted index keeps the lock of its directory
+	err := errors.Join(fs.RemoveAll(dir), fs.MkdirAll(dir, 0o750))
+	if err == nil {
+		// An index that fails while it opens cannot release its resources, and the caller keeps retrying.
+		err = atomicfile.Replace(fs, dir, "PROBE", []byte{0}, vfs.WriteCategoryUnspecified)
+	}
+	failed := new(atomic.Pointer[error])
+	if err == nil {
+		o := Options{FS: fs, Logger: s.o.Logger, Cache: 1 << 20, MemTable: spillMemTable, OpenTables: s.o.OpenTables, noWriteStall: true, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
+		s.mu.ix, err = openIndex(fs, dir, o, func(err error) { failed.CompareAndSwap(nil, &err) })
+	}
+	if err != nil {
+		return errors.Join(err, fs.RemoveAll(dir))
+	}
+	s.mu.ix.name, s.mu.failed = dir, failed
+	return nil
+}
 
 // useLocked returns the index, opening it if necessary. The caller must call users.Done on the
 // index.
@@ -141,18 +168,9 @@ func (s *Spill) useLocked() (*index, error) {
 		return nil, ErrClosed
 	}
 	if s.mu.ix == nil {
-		o := Options{FS: s.o.FS, Logger: s.o.Logger, Cache: 1 << 20, MemTable: spillMemTable, OpenTables: s.o.OpenTables, noWriteStall: true, Spare: s.o.Spare, reserveAlways: true}.withDefaults()
-		dir := s.o.FS.PathJoin(s.dir, strconv.FormatUint(s.mu.opened, 10))
-		if err := errors.Join(s.o.FS.RemoveAll(dir), s.o.FS.MkdirAll(dir, 0o750)); err != nil {
+		if err := s.openLocked(); err != nil {
 			return nil, err
 		}
-		ix, err := openIndex(s.o.FS, dir, o, s.fail)
-		if err != nil {
-			return nil, err
-		}
-		ix.name = dir
-		s.mu.ix = ix
-		s.mu.opened++
 	}
 	s.mu.ix.users.Add(1)
 	return s.mu.ix, nil

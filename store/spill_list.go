@@ -59,7 +59,10 @@ func (s *Spill) Load(key uint64, after SpillPlace, n, maxBytes int) ([]Spilled, 
 		return err
 	})
 	if err != nil && !errors.Is(err, errStopScan) {
-		s.fail(err) // discard the spill, because the error would recur and block all later messages
+		s.discard(ix, err)
+		if lost := s.takeLost(key); lost != nil {
+			return nil, lost
+		}
 		return nil, fmt.Errorf("spill: %w", err)
 	}
 	return out, nil
@@ -89,17 +92,15 @@ func (s *Spill) Remove(key uint64, places ...SpillPlace) error {
 	if err != nil {
 		return fmt.Errorf("spill: %w", err)
 	}
-	if ix == nil {
-		return nil
-	}
-	slices.SortFunc(places, comparePlaces)
 	c := spillRemoval{key: key, head: l.head}
-	err = c.remove(ix, places)
-	ix.users.Done()
-	if err != nil {
-		return fmt.Errorf("spill: %w", err)
+	if ix != nil {
+		slices.SortFunc(places, comparePlaces)
+		if err := c.remove(ix, places); err != nil {
+			s.discard(ix, err)
+		}
+		ix.users.Done()
 	}
-	s.removed(key, &c)
+	s.removed(key, &c, uint64(len(places)))
 	return nil
 }
 
@@ -113,11 +114,14 @@ func comparePlaces(a, b SpillPlace) int {
 	return 0
 }
 
-func (s *Spill) removed(key uint64, c *spillRemoval) {
+func (s *Spill) removed(key uint64, c *spillRemoval, requested uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.mu.lists[key]
 	if l == nil {
+		if lost := s.mu.lost[key]; lost != nil { // the caller had read these messages before the failure
+			lost.Messages -= min(lost.Messages, requested)
+		}
 		return
 	}
 	l.head = c.head

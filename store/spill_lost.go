@@ -26,22 +26,34 @@ func (s *Spill) takeLost(key uint64) *SpillLostError {
 	return lost
 }
 
+// discard drops ix after an error, which would recur and block all later messages.
+func (s *Spill) discard(ix *index, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.ix == ix {
+		s.mu.failed.CompareAndSwap(nil, &err)
+		s.resetIfFailedLocked()
+	}
+}
+
 // resetIfFailedLocked discards the index if it has failed. The next message opens a new index.
 func (s *Spill) resetIfFailedLocked() {
-	cause := s.failed.Swap(nil)
-	if cause == nil || s.mu.closed {
+	ix := s.mu.ix
+	if ix == nil || s.mu.closed || s.mu.failed.Load() == nil {
 		return
 	}
+	cause := *s.mu.failed.Load()
+	s.o.Logger.Error("The temporary store failed: its non-persistent messages are lost", "directory", ix.name, "error", cause)
 	for key, l := range s.mu.lists {
-		s.mu.lost[key] = &SpillLostError{Messages: l.n, Bytes: l.bytes, Cause: *cause}
+		if s.mu.lost[key] == nil {
+			s.mu.lost[key] = &SpillLostError{Cause: cause}
+		}
+		s.mu.lost[key].Messages += l.n
+		s.mu.lost[key].Bytes += l.bytes
 	}
 	clear(s.mu.lists)
 	s.mu.bytes, s.mu.freed = 0, 0
-	ix := s.mu.ix
 	s.mu.ix = nil
-	if ix == nil {
-		return
-	}
 	s.background.Go(func() {
 		if err := ix.close(); err != nil {
 			s.o.Logger.Warn("cannot close the failed index of spilled messages", "err", err)
