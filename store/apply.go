@@ -27,6 +27,7 @@ type queuePos struct {
 func (s *Store) Apply(index wal.Index, term uint64, offset int, batch []byte) any {
 	s.applying.Lock()
 	defer s.applying.Unlock()
+	s.awaitRelease(index)
 	if s.failed.Load() != nil {
 		return nil
 	}

@@ -31,7 +31,16 @@ const (
 // Apply is blocked only until the generation has been passed to the writer. dir has no
 // subdirectories, and its files never change.
 func (s *Store) Checkpoint(dir string) (applied wal.Index, term uint64, membership []byte, err error) {
-	meta, err := s.atState(func(ix *index, m metaRecord) error {
+	meta, err := s.atState(s.checkpointTo(dir))
+	if err != nil {
+		return 0, 0, nil, fmt.Errorf("checkpoint: %w", err)
+	}
+	return meta.applied, meta.term, meta.membership, nil
+}
+
+// checkpointTo returns the function for atState that writes a checkpoint.
+func (s *Store) checkpointTo(dir string) func(*index, metaRecord) error {
+	return func(ix *index, m metaRecord) error {
 		if err := ix.db.Checkpoint(dir); err != nil {
 			return err
 		}
@@ -39,11 +48,7 @@ func (s *Store) Checkpoint(dir string) (applied wal.Index, term uint64, membersh
 			return err
 		}
 		return writeCheckpointMeta(s.fs, dir, &m)
-	})
-	if err != nil {
-		return 0, 0, nil, fmt.Errorf("checkpoint: %w", err)
 	}
-	return meta.applied, meta.term, meta.membership, nil
 }
 
 // errReplaced indicates that a snapshot replaced the state before the state was written to the
@@ -53,12 +58,17 @@ var errReplaced = errors.New("the state was replaced by a snapshot from the mast
 // atState closes the active generation. It then calls f on the writer goroutine, at the point when
 // the index durably holds exactly the state that Apply had reached at the time of the call.
 func (s *Store) atState(f func(*index, metaRecord) error) (metaRecord, error) {
+	s.applying.Lock()
+	return s.atStateAndUnlock(f)
+}
+
+// atStateAndUnlock is atState for a caller that holds Store.applying.
+func (s *Store) atStateAndUnlock(f func(*index, metaRecord) error) (metaRecord, error) {
 	type result struct {
 		meta metaRecord
 		err  error
 	}
 	done := make(chan result, 1)
-	s.applying.Lock()
 	for s.inEntry && s.failed.Load() == nil {
 		s.settled.Wait()
 	}

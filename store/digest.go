@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/quorate/quorate/internal/scrub"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -43,11 +44,42 @@ func (s *Store) Digest() (at wal.Index, sum [sha256.Size]byte, err error) {
 	return meta.applied, [sha256.Size]byte(d.h.Sum(nil)), nil
 }
 
+// DigestVersion changes whenever the same state gets another digest.
+const DigestVersion = 1
+
+// DigestCheckpoint returns the Digest of the state in a checkpoint of this store. It reads at the rate
+// of p, with a small cache of its own.
+func (s *Store) DigestCheckpoint(dir string, p *scrub.Pass) (sum [sha256.Size]byte, err error) {
+	ix, po := newIndex(s.fs, dir, Options{FS: s.fs, Cache: 4 << 20, OpenTables: 16}.withDefaults(), func(error) {})
+	po.ReadOnly = true
+	if err := ix.open(dir, po); err != nil {
+		return sum, fmt.Errorf("digest: %w", err)
+	}
+	d := digester{ix: ix, r: ix.db, h: sha256.New(), pass: p}
+	if err := errors.Join(d.run(), ix.close()); err != nil {
+		return sum, fmt.Errorf("digest: %w", err)
+	}
+	return [sha256.Size]byte(d.h.Sum(nil)), nil
+}
+
 type digester struct {
 	ix *index
 	r  pebble.Reader
 	h  hash.Hash
 	b  []byte
+
+	pass *scrub.Pass // limits the rate; may be nil
+}
+
+// lookupCost is the work of finding a message, expressed in hashed bytes.
+const lookupCost = 2 << 10
+
+// pace accounts for one message of the given size.
+func (d *digester) pace(size int) error {
+	if d.pass == nil {
+		return nil
+	}
+	return d.pass.Pace(lookupCost + size)
 }
 
 func (d *digester) numbers(v ...uint64) {
@@ -108,6 +140,9 @@ func (d *digester) jobs() error {
 			return fmt.Errorf("%w: job key %x", ErrCorrupt, k)
 		}
 		j, err := decodeJob(p, v)
+		if err == nil {
+			err = d.pace(len(v) + int(j.BodySize))
+		}
 		if err != nil {
 			return err
 		}
@@ -132,6 +167,9 @@ func (d *digester) queue(q *queue) error {
 			return nil
 		}
 		e, err := decodeEntry(v)
+		if err == nil {
+			err = d.pace(len(v) + int(e.size))
+		}
 		if err != nil {
 			return err
 		}

@@ -53,6 +53,7 @@ type overlayUsage struct {
 func (s *Store) Settle(index wal.Index, term uint64, membership []byte) {
 	s.applying.Lock()
 	defer s.applying.Unlock()
+	s.awaitRelease(index)
 	s.inEntry = false
 	defer s.settled.Broadcast()
 	if s.failed.Load() != nil {

@@ -42,6 +42,7 @@ type Store struct {
 	applying sync.Mutex        // held while an entry's batch is applied or a generation closes
 	settled  *sync.Cond        // uses applying; signaled between two log entries
 	inEntry  bool              // guarded by applying
+	holdAt   wal.Index         // guarded by applying; the entry that must wait for CheckpointAt, or 0
 	scratch  scratch           // guarded by applying
 	observer func(Observation) // guarded by applying; may be nil
 
