@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/backup"
@@ -21,6 +23,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/console/web"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/sslcontext"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -214,7 +217,7 @@ func (f *standby) Promote(ctx context.Context, force bool) error {
 func (f *standby) checkPrimaryStopped(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(siteTimeout))
 	defer cancel()
 	type answer struct {
 		master string
@@ -224,10 +227,14 @@ func (f *standby) checkPrimaryStopped(ctx context.Context) error {
 	for _, l := range f.leaders {
 		wg.Go(func() {
 			var st console.Status
-			err := l.Source.(*backup.Remote).Ask(ctx, http.MethodGet, "/cluster", &st)
+			var connected atomic.Bool // a node that accepts a new connection may only be slow
+			trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }}
+			remote := l.Source.(*backup.Remote)
+			remote.Client.CloseIdleConnections()
+			err := remote.Ask(httptrace.WithClientTrace(ctx, trace), http.MethodGet, "/cluster", &st)
 			switch {
 			case err == nil:
-			case isUnreachable(err):
+			case isUnreachable(err) && !(connected.Load() && os.IsTimeout(err)):
 				err = nil
 			default:
 				err = fmt.Errorf("%s is running, but it is unknown whether it serves clients (%w)", l.Name, err)

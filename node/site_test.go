@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -72,6 +73,12 @@ func TestPrimaryCheckWithSilentNode(t *testing.T) {
 	}
 	if err := f.checkPrimaryStopped(t.Context()); err == nil || !strings.Contains(err.Error(), "node3 still serves") {
 		t.Errorf("got %v, want an error that names node3", err)
+	}
+	// The silent node accepts connections, so it may be a slow master.
+	impatient := &http.Client{Transport: &http.Transport{ResponseHeaderTimeout: time.Millisecond}}
+	f.leaders = []site.Leader{{Source: &backup.Remote{Client: impatient, URL: silent.URL}}}
+	if err := f.checkPrimaryStopped(t.Context()); err == nil || !strings.Contains(err.Error(), "it is unknown") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
 
