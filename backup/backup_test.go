@@ -37,7 +37,12 @@ func open(t *testing.T, fs vfs.FS) *Repository {
 
 func makeCopy(t *testing.T, r *Repository, src Source) Made {
 	t.Helper()
-	made, err := r.Make(t.Context(), src, Options{Reader: "test"})
+	return makeWith(t, r, src, Options{Reader: "test"})
+}
+
+func makeWith(t *testing.T, r *Repository, src Source, o Options) Made {
+	t.Helper()
+	made, err := r.Make(t.Context(), src, o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -18,21 +19,60 @@ import (
 
 // Check verifies a backup completely: every file matches its checksum, every record of the state is
 // consistent, and the archived log continues from the state without a gap. It writes one line per
-// problem to w.
+// problem to w. The records of an encrypted backup were verified when it was made, so the checksums
+// suffice. If c has Identities, Check also decrypts the files of the state.
 func (c *Copy) Check(ctx context.Context, disk vfs.FS, w io.Writer) error {
 	for _, f := range c.Files {
-		if err := c.read(ctx, disk, f, ""); err != nil {
+		err := f.checkStored(ctx, disk, c.path(disk, f))
+		if err == nil && len(c.Recipients) > 0 && len(c.Identities) > 0 {
+			err = c.read(ctx, disk, f, io.Discard)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	summary, err := store.Summarize(ctx, disk, disk.PathJoin(c.dir, stateDir), true, w)
+	if len(c.Recipients) == 0 {
+		if err := c.checkState(ctx, disk, disk.PathJoin(c.dir, stateDir), w); err != nil {
+			return fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
+	}
+	return c.checkLog(disk)
+}
+
+func (c *Copy) path(disk vfs.FS, f File) string { return disk.PathJoin(c.dir, stateDir, f.Name) }
+
+// checkStored compares the file at path with its checksum. It needs no private key.
+func (f File) checkStored(ctx context.Context, disk vfs.FS, path string) error {
+	from, err := disk.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if c.Holds = &summary; summary.Applied != c.Position || summary.Term != c.Term {
-		return fmt.Errorf("%w: the state is at entry %d, expected %d", ErrDamaged, summary.Applied, c.Position)
+	defer from.Close()
+	return errors.Join(copyChecked(io.Discard, from, path, cmp.Or(f.EncryptedSHA256, f.SHA256)), ctx.Err())
+}
+
+// copyChecked copies the contents of the file at path from r to w, and compares their checksum.
+func copyChecked(w io.Writer, r io.Reader, path, want string) error {
+	sum := sha256.New()
+	if _, err := io.Copy(io.MultiWriter(sum, w), r); err != nil {
+		return fmt.Errorf("copy %s: %w", path, err)
 	}
-	return c.checkLog(disk)
+	if fmt.Sprintf("%x", sum.Sum(nil)) != want {
+		return fmt.Errorf("%w: %s does not match its checksum", ErrDamaged, path)
+	}
+	return nil
+}
+
+// checkState verifies every record of c's state, whose decrypted files are in dir.
+func (c *Copy) checkState(ctx context.Context, disk vfs.FS, dir string, w io.Writer) error {
+	summary, err := store.Summarize(ctx, disk, dir, true, w)
+	if err != nil {
+		return err
+	}
+	if c.Holds = &summary; summary.Applied != c.Position || summary.Term != c.Term {
+		return fmt.Errorf("the state is at entry %d, expected %d", summary.Applied, c.Position)
+	}
+	return nil
 }
 
 func (c *Copy) checkLog(disk vfs.FS) error {

@@ -13,10 +13,10 @@
 //	20261223T203000.456Z.partial/ a backup that is in progress or was interrupted
 //	    FILES                     the files that are already in state/
 //
-// A backup gets its final name when it is complete and durable. Index tables are immutable, so
-// tables that the previous backup also has are hard-linked instead of transferred. Each backup is
-// self-contained, and removing one does not affect the others. The archived log of the newest
-// backup grows until the next backup starts, so there is no gap between the two.
+// A backup gets its final name when it is complete, verified and durable. Index tables are
+// immutable, so tables that the previous backup also has are hard-linked instead of transferred.
+// Each backup is self-contained, and removing one does not affect the others. The archived log of
+// the newest backup grows until the next backup starts, so there is no gap between the two.
 //
 // A Keeper serves backups on the node, and a Repository manages the directory. The Source interface
 // connects them.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/durable"
@@ -68,6 +69,9 @@ type archiver struct {
 
 // extend opens the archived log of c, calls f to append to it, and saves the new commit times.
 func (r *Repository) extend(c *Copy, src Source, o Options, f func(*archiver) error) error {
+	if !slices.Equal(c.Recipients, o.recipients()) {
+		return errOtherKeys
+	}
 	l, err := r.openLog(c)
 	if err != nil {
 		return fmt.Errorf("log of %s: %w", c.Name, err)
@@ -177,7 +181,7 @@ func (r *Repository) closeGap(ctx context.Context, src Source, c *Copy, next *Sh
 		return err
 	})
 	// As in readable, a damaged backup must not prevent a new one.
-	if errors.Is(err, ErrCut) || errors.Is(err, wal.ErrCorrupt) {
+	if errors.Is(err, ErrCut) || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, errOtherKeys) {
 		return true, nil
 	}
 	return false, err
@@ -229,6 +233,9 @@ func (t *archiver) pull(ctx context.Context, upTo wal.Index) (end bool, err erro
 	}
 	if len(es) > 0 {
 		last := es[len(es)-1]
+		if es, err = t.copy.encryptEntries(es); err != nil {
+			return false, err
+		}
 		if err := t.log.Append(&wal.State{Term: last.Term, Commit: last.Index}, es); err != nil {
 			return false, err
 		}

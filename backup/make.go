@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,7 +17,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
-	"github.com/quorate/quorate/store"
 )
 
 // Options configures a backup.
@@ -26,6 +26,8 @@ type Options struct {
 	Keep   int                   // number of newest backups to keep while this one is created; 0 keeps all
 	Shared bool                  // the node's store and the backup are on the same disk
 	Tell   func(done, all int64) // progress callback, in bytes; may be nil
+
+	Recipients []string // age public keys to which the backup and its log are encrypted
 }
 
 // Made is the result of Make.
@@ -39,20 +41,33 @@ type Made struct {
 	// OtherCluster reports that the previous backup belongs to another cluster, as it does after a
 	// restore or a recovery. Gap is then set too.
 	OtherCluster bool
+	// OtherKeys reports that the previous backup has other Recipients. Its log is not extended, so
+	// Gap is set too.
+	OtherKeys bool
 }
 
 const extraSpace = 64 << 20 // for the log after the checkpoint and for file system overhead
 
-// Make creates a backup of a node. Files that earlier backups already have are hard-linked. After
-// an error, the partial backup is never listed or restored, and the next run reuses the files that
-// were transferred.
+// Make creates and verifies a backup of a node. Files that earlier backups already have are
+// hard-linked. After an error, the partial backup is never listed or restored, and the next run
+// reuses the files that were transferred.
 func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made, err error) {
-	if o.Keep > 0 {
-		if made.Gone, err = r.Prune(o.Keep); err != nil {
+	if r.justMade = ""; o.Keep > 0 {
+		if made.Gone, err = r.prune(ctx, o.Keep); err != nil {
 			return made, err
 		}
 	}
 	all, err := r.readable()
+	if err != nil {
+		return made, err
+	}
+	keys := o.recipients()
+	made.OtherKeys = len(all) > 0 && !slices.Equal(all[len(all)-1].Recipients, keys)
+	if made.OtherKeys && len(keys) == 0 {
+		return made, fmt.Errorf("the latest backup in %s is encrypted: specify --recipient, or use another directory for backups without encryption", r.dir)
+	}
+	m := &maker{r: r, src: src, o: o, made: &made}
+	existing, err := m.findExisting(ctx, all)
 	if err != nil {
 		return made, err
 	}
@@ -64,6 +79,11 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 		return made, fmt.Errorf("start the backup: %w", err)
 	}
 	defer endCheckpoint(ctx, src, s.ID)
+	if len(keys) > 0 {
+		if m.verifier = verifierOf(src, &s); m.verifier == nil {
+			return made, fmt.Errorf("%s has version %s, which cannot verify an encrypted backup: upgrade the node first", s.Node, s.Version)
+		}
+	}
 	if len(all) > 0 {
 		made.OtherCluster = all[len(all)-1].Cluster != s.Cluster
 		made.Gap, err = r.closeGap(ctx, src, all[len(all)-1], &s, o)
@@ -74,32 +94,39 @@ func (r *Repository) Make(ctx context.Context, src Source, o Options) (made Made
 			return made, err
 		}
 	}
-	c := &Copy{}
+	c := &Copy{Manifest: newManifest(s, keys)}
 	if c.Name, err = r.nameOf(s.Time); err != nil {
 		return made, err
 	}
 	c.dir = r.fs.PathJoin(r.dir, c.Name+partial)
-	c.Manifest = Manifest{Format: format, Shot: s}
-	c.ID = ""
-	m := &maker{r: r, src: src, shot: s.ID, copy: c, o: o, made: &made}
+	m.shot, m.copy = s.ID, c
 	if len(all) > 0 && !made.Gap {
 		m.previous = all[len(all)-1]
 	}
-	if err := m.run(ctx, all); err != nil {
-		if o.Shared { // free the shared disk for the node's clients: the backup may have filled it
+	if err := m.run(ctx, existing, len(all)); err != nil {
+		if o.Shared || errors.Is(err, ErrDamaged) { // the node's clients may need the space, and damaged files must not be reused
 			err = errors.Join(err, r.fs.RemoveAll(c.dir))
 		}
 		return made, err
 	}
-	made.Copy = c
+	made.Copy, r.justMade = c, c.Name
 	sendReceipt(ctx, src, c, o)
 	return made, nil
+}
+
+func newManifest(s Shot, keys recipients) Manifest {
+	s.ID, s.Verifiable = "", false
+	for i, f := range s.Files {
+		s.Files[i] = File{Name: f.Name, Size: f.Size, Origin: keys.origin(f.Origin)}
+	}
+	return Manifest{Format: keys.format(), Shot: s, Recipients: keys}
 }
 
 // A maker creates one backup.
 type maker struct {
 	r         *Repository
 	src       Source
+	verifier  Verifier // set only for an encrypted backup
 	shot      string
 	copy      *Copy
 	o         Options
@@ -118,16 +145,12 @@ type existingFile struct {
 	path string
 }
 
-func (m *maker) run(ctx context.Context, all []*Copy) error {
+func (m *maker) run(ctx context.Context, existing existingFiles, copies int) (err error) {
 	fs, c := m.r.fs, m.copy
-	existing, err := m.findExisting(all)
-	if err != nil {
-		return err
-	}
 	if err := m.clear(existing); err != nil {
 		return fmt.Errorf("remove the files of an interrupted backup: %w", err)
 	}
-	if err := m.checkSpace(existing, len(all)); err != nil {
+	if err := m.checkSpace(existing, copies); err != nil {
 		return err
 	}
 	state := fs.PathJoin(c.dir, stateDir)
@@ -143,12 +166,19 @@ func (m *maker) run(ctx context.Context, all []*Copy) error {
 	if err = errors.Join(err, m.fileList.Close()); err != nil {
 		return err
 	}
-	summary, err := store.Summarize(ctx, fs, state, false, io.Discard)
-	if err != nil {
-		return fmt.Errorf("%w: the new backup cannot be read: %w", ErrDamaged, err)
+	if err := c.checkLog(fs); err != nil {
+		return err
 	}
-	c.Holds = &summary
+	c.Verified, c.LogEnd = true, c.End().Position
 	return m.finish()
+}
+
+// verify checks every record of the transferred files.
+func (m *maker) verify(ctx context.Context, state string) error {
+	if m.verifier == nil {
+		return sourceDamage(ctx, m.copy.checkState(ctx, m.r.fs, state, io.Discard))
+	}
+	return m.copy.verifyAt(ctx, m.verifier, m.shot)
 }
 
 // link hard-links the existing files into the new backup and removes the directories of earlier
@@ -157,16 +187,12 @@ func (m *maker) link(state string, existing existingFiles) error {
 	fs := m.r.fs
 	for i := range m.copy.Files {
 		f := &m.copy.Files[i]
-		f.SHA256 = ""
 		k, ok := existing[f.Origin]
 		if !ok || k.Size != f.Size {
 			continue
 		}
-		if info, err := fs.Stat(k.path); err != nil || info.Size() != f.Size {
-			continue // the file is missing or truncated
-		}
 		if fs.Link(k.path, fs.PathJoin(state, f.Name)) == nil {
-			f.SHA256 = k.SHA256
+			f.SHA256, f.EncryptedSHA256 = k.SHA256, k.EncryptedSHA256
 			m.made.Linked += f.Size
 			if err := m.recordFile(f); err != nil {
 				return err
@@ -184,8 +210,8 @@ func (m *maker) link(state string, existing existingFiles) error {
 	return nil
 }
 
-// files transfers the remaining files of the checkpoint. It archives the log concurrently, because
-// a busy node may truncate the log before the transfer is complete.
+// files transfers the remaining files of the checkpoint and verifies the state. It archives the log
+// concurrently, because a busy node may truncate the log in the meantime.
 func (m *maker) files(ctx context.Context, state string) error {
 	logged := make(chan error, 1)
 	over := make(chan struct{})
@@ -196,6 +222,9 @@ func (m *maker) files(ctx context.Context, state string) error {
 	go func() { logged <- m.r.follow(ctx, m.src, m.copy, m.o, over) }()
 	wg.Go(func() { m.growPrevious(ctx, over) })
 	err := m.copyFiles(ctx, state)
+	if err == nil {
+		err = m.verify(ctx, state)
+	}
 	close(over)
 	if err != nil {
 		cancel()
@@ -235,11 +264,9 @@ func (m *maker) copyFiles(ctx context.Context, state string) error {
 	for i := range m.copy.Files {
 		f := &m.copy.Files[i]
 		if f.SHA256 == "" {
-			sum, err := m.copyFile(ctx, f, fs.PathJoin(state, f.Name), p)
-			if err != nil {
+			if err := m.copyFile(ctx, f, fs.PathJoin(state, f.Name), p); err != nil {
 				return fmt.Errorf("copy %s: %w", f.Name, err)
 			}
-			f.SHA256 = sum
 			m.made.Sent += f.Size
 			if err := m.recordFile(f); err != nil {
 				return err
@@ -251,26 +278,34 @@ func (m *maker) copyFiles(ctx context.Context, state string) error {
 	return durable.SyncDir(fs, state)
 }
 
-// copyFile copies one file, syncs it and returns its SHA-256 checksum.
-func (m *maker) copyFile(ctx context.Context, f *File, path string, p *rateLimiter) (string, error) {
-	from, err := m.src.Read(ctx, m.shot, f.Name)
+// copyFile copies one file, sets its checksums, and reads it back.
+func (m *maker) copyFile(ctx context.Context, f *File, path string, p *rateLimiter) error {
+	keys, stored := recipients(m.copy.Recipients), sha256.New()
+	err := writeFile(m.r.fs, path, func(w io.Writer) error {
+		return keys.encrypt(io.MultiWriter(stored, w), func(w io.Writer) (err error) {
+			f.SHA256, err = send(ctx, m.src, m.shot, f, w, p)
+			return err
+		})
+	})
 	if err != nil {
-		return "", err
+		return err
 	}
-	defer from.Close()
-	to, err := m.r.fs.Create(path, category)
+	if len(keys) > 0 {
+		f.EncryptedSHA256 = fmt.Sprintf("%x", stored.Sum(nil))
+	}
+	return f.checkStored(ctx, m.r.fs, path)
+}
+
+// writeFile creates a file with the output of write, and syncs it.
+func writeFile(disk vfs.FS, path string, write func(io.Writer) error) error {
+	to, err := disk.Create(path, category)
 	if err != nil {
-		return "", err
+		return err
 	}
-	sum := sha256.New()
-	n, err := io.Copy(io.MultiWriter(sum, &syncingFile{File: to}), p.reader(ctx, from))
-	if err == nil && n != f.Size {
-		err = fmt.Errorf("received %d of %d bytes", n, f.Size)
-	}
-	if err == nil {
+	if err = write(&syncingFile{File: to}); err == nil {
 		err = to.Sync()
 	}
-	return fmt.Sprintf("%x", sum.Sum(nil)), errors.Join(err, to.Close())
+	return errors.Join(err, to.Close())
 }
 
 // A syncingFile syncs a file incrementally while it is written, because one large sync would delay
@@ -301,12 +336,13 @@ func (m *maker) recordFile(f *File) error {
 	return err
 }
 
-// findExisting collects the files of the newest backup and of interrupted attempts.
-func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
+// findExisting collects the intact files of the newest backup and of interrupted attempts.
+func (m *maker) findExisting(ctx context.Context, all []*Copy) (existingFiles, error) {
 	existing := existingFiles{}
 	add := func(f File, dir string) {
-		if f.Origin != "" && f.SHA256 != "" && plainName(f.Name) {
-			existing[f.Origin] = existingFile{f, m.r.fs.PathJoin(dir, stateDir, f.Name)}
+		path := m.r.fs.PathJoin(dir, stateDir, f.Name)
+		if ctx.Err() == nil && f.Origin != "" && plainName(f.Name) && f.checkStored(ctx, m.r.fs, path) == nil {
+			existing[f.Origin] = existingFile{f, path}
 		}
 	}
 	names, err := m.r.fs.List(m.r.dir)
@@ -314,7 +350,7 @@ func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		if !strings.HasSuffix(name, partial) || name == m.copy.Name+partial {
+		if !strings.HasSuffix(name, partial) {
 			continue
 		}
 		m.leftovers = append(m.leftovers, name)
@@ -334,13 +370,16 @@ func (m *maker) findExisting(all []*Copy) (existingFiles, error) {
 			return nil, err
 		}
 	}
-	if len(all) > 0 {
-		newest := all[len(all)-1]
+	if len(all) == 0 {
+		return existing, ctx.Err()
+	}
+	// The checksums of an unverified backup may be those of damaged files.
+	if newest := all[len(all)-1]; newest.Verified || newest.Check(ctx, m.r.fs, io.Discard) == nil {
 		for _, f := range newest.Files {
 			add(f, newest.dir)
 		}
 	}
-	return existing, nil
+	return existing, ctx.Err()
 }
 
 // clear removes the files of earlier attempts that this backup cannot reuse, because those files

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
@@ -28,7 +30,9 @@ const (
 	lockFile     = "LOCK"
 	partial      = ".partial"
 	nameLayout   = "20060102T150405.000Z"
-	format       = 1
+
+	format          = 1
+	encryptedFormat = 2
 )
 
 // A Repository is a directory that contains backups.
@@ -38,19 +42,28 @@ type Repository struct {
 	lock         io.Closer
 	growInterval time.Duration // how often the previous backup's log is extended while a new backup is created
 	partLimit    partLimit     // size of one part of an archived log
+	justMade     string        // the backup that Make has verified since the last pruning
 }
 
-// A Manifest describes the checkpoint of a backup. It does not cover the archived log.
+// A Manifest describes the checkpoint of a backup. The archived log grows after it is written.
 type Manifest struct {
 	Format int `json:"format"`
 	Shot
-	Holds *store.Summary `json:"holds,omitempty"` // nil for a backup created by Stream
+	Holds *store.Summary `json:"holds,omitempty"` // may be nil if Verified is false
+
+	Verified   bool      `json:"verified,omitempty"`   // every record was intact when the backup was made
+	LogEnd     wal.Index `json:"logEnd,omitempty"`     // the last archived entry at that time
+	Recipients []string  `json:"recipients,omitempty"` // public keys to which the files are encrypted
 }
 
 // A Copy is one backup of a store.
 type Copy struct {
 	Manifest
-	Name         string
+	Name string
+
+	Identities  []age.Identity // private keys, which the caller sets to read an encrypted backup
+	AllowDamage bool           // lets Restore accept records that were already damaged on the node
+
 	dir          string
 	part         int    // number of the last part of the archived log, counted from 0
 	times        []Mark // commit times of the archived entries; loadTimes may load only those of the last parts
@@ -75,7 +88,7 @@ func Open(disk vfs.FS, dir string) (*Repository, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s %w (%w)", dir, ErrBusy, err)
 	}
-	return &Repository{disk, dir, lock, time.Minute, defaultPartLimit}, nil
+	return &Repository{fs: disk, dir: dir, lock: lock, growInterval: time.Minute, partLimit: defaultPartLimit}, nil
 }
 
 // Close unlocks the directory.
@@ -193,6 +206,7 @@ func load(disk vfs.FS, dir string) (*Copy, error) {
 // to find the end of the log.
 func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	var parts [][]Mark
+	c.earlierMarks = 0
 	for n, found := c.part, false; n >= 0 && (all || !found); n-- {
 		name := partName(timesFile, n)
 		text, err := readMetaFile(disk, c.dir, name)
@@ -212,6 +226,9 @@ func (c *Copy) loadTimes(disk vfs.FS, all bool) error {
 	}
 	slices.Reverse(parts)
 	c.times = slices.Concat(parts...)
+	if end := c.End().Position; end < c.LogEnd {
+		return fmt.Errorf("%w: %s: the commit times end at entry %d, expected %d", ErrDamaged, c.dir, end, c.LogEnd)
+	}
 	return nil
 }
 
@@ -229,8 +246,8 @@ func decodeManifest(text []byte) (Manifest, error) {
 	if err := json.Unmarshal(text, &m); err != nil {
 		return m, fmt.Errorf("%w: %s: %w", ErrDamaged, manifestFile, err)
 	}
-	if m.Format != format {
-		return m, fmt.Errorf("the backup has format %d, but this version supports only format %d", m.Format, format)
+	if m.Format != format && m.Format != encryptedFormat {
+		return m, fmt.Errorf("the backup has format %d, but this version supports only formats %d and %d", m.Format, format, encryptedFormat)
 	}
 	for _, f := range m.Files {
 		if !plainName(f.Name) || f.Size < 0 {
@@ -286,16 +303,36 @@ func (r *Repository) remove(name string) error {
 // Prune removes the oldest backups until keep are left, and returns the names of the removed
 // backups.
 //
-// Prune does not remove the last backup of a cluster unless a later backup comes from a descendant
-// of that cluster. The cluster may have lost its disks, in which case the later backups come from a
-// new, empty cluster and lack its messages.
+// Prune removes a backup only if a later backup is intact and comes from the same cluster or a
+// descendant. The cluster may have lost its disks, in which case the later backups come from a new,
+// empty cluster and lack its messages.
 func (r *Repository) Prune(keep int) (removed []string, err error) {
+	return r.prune(context.Background(), keep)
+}
+
+func (r *Repository) prune(ctx context.Context, keep int) (removed []string, err error) {
 	all, err := r.readable()
 	if err != nil {
 		return nil, err
 	}
+	intact := map[string]bool{r.justMade: true}
+	r.justMade = ""
+	replaced := func(i int) bool {
+		for _, later := range slices.Backward(all[i+1:]) {
+			if !CameOutOf(later.Cluster, all[i].Cluster) {
+				continue
+			}
+			if _, checked := intact[later.Name]; !checked {
+				intact[later.Name] = later.loadTimes(r.fs, true) == nil && later.Check(ctx, r.fs, io.Discard) == nil
+			}
+			if intact[later.Name] {
+				return true
+			}
+		}
+		return false
+	}
 	for i, c := range all[:max(len(all)-max(keep, 1), 0)] {
-		if !slices.ContainsFunc(all[i+1:], func(later *Copy) bool { return CameOutOf(later.Cluster, c.Cluster) }) {
+		if !replaced(i) {
 			continue
 		}
 		if err := r.remove(c.Name); err != nil {

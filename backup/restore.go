@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -88,7 +87,7 @@ const restoringDir = replica.Restoring
 var restoredNames = []string{storedir.Log, storedir.State, "RESCUE", "RESCUE" + atomicfile.TempSuffix, "IDENTITY" + atomicfile.TempSuffix}
 
 // Restore creates a store in the empty node directory dir from the backup, up to entry upTo. The
-// store belongs to a new cluster. All checksums are verified while copying. A node refuses to start
+// store belongs to a new cluster. The checksums and every record are verified. A node refuses to start
 // from an interrupted restore.
 func (c *Copy) Restore(ctx context.Context, disk vfs.FS, dir string, upTo wal.Index) error {
 	old, err := hex.DecodeString(c.Cluster)
@@ -191,7 +190,7 @@ func (c *Copy) checkSpace(disk vfs.FS, dir string) error {
 }
 
 // assemble builds the state and the log of a store in dir. If link is set, tables are hard-linked
-// instead of copied where possible, and their checksums are not verified.
+// instead of copied where possible, and the caller must have verified the backup.
 func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.Index, link bool) error {
 	index := store.Place(disk, disk.PathJoin(dir, storedir.State))
 	if err := durable.MakeDir(disk, index, 0o750); err != nil {
@@ -199,11 +198,16 @@ func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.I
 	}
 	for _, f := range c.Files {
 		to := disk.PathJoin(index, f.Name)
-		if link && f.Origin != "" && disk.Link(disk.PathJoin(c.dir, stateDir, f.Name), to) == nil {
+		if link && f.Origin != "" && len(c.Recipients) == 0 && disk.Link(c.path(disk, f), to) == nil {
 			continue
 		}
-		if err := c.read(ctx, disk, f, to); err != nil {
+		if err := writeFile(disk, to, func(w io.Writer) error { return c.read(ctx, disk, f, w) }); err != nil {
 			return err
+		}
+	}
+	if !link && !c.AllowDamage {
+		if err := c.checkState(ctx, disk, index, io.Discard); err != nil {
+			return cmp.Or(ctx.Err(), fmt.Errorf("%w: %w\nrestore an earlier backup, or add --allow-damage to restore this one with its damage", ErrDamaged, err))
 		}
 	}
 	if err := store.Settled(disk, disk.PathJoin(dir, storedir.State)); err != nil {
@@ -212,35 +216,20 @@ func (c *Copy) assemble(ctx context.Context, disk vfs.FS, dir string, upTo wal.I
 	return c.copyLog(ctx, disk, disk.PathJoin(dir, storedir.Log), upTo)
 }
 
-// read verifies the checksum of a file. If to is not empty, it also copies the file to that path.
-func (c *Copy) read(ctx context.Context, disk vfs.FS, f File, to string) error {
-	path := disk.PathJoin(c.dir, stateDir, f.Name)
+// read copies the decrypted contents of a file to w, and verifies their checksum.
+func (c *Copy) read(ctx context.Context, disk vfs.FS, f File, w io.Writer) error {
+	path := c.path(disk, f)
 	from, err := disk.Open(path, vfs.SequentialReadsOption)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	defer from.Close()
-	sum := sha256.New()
-	out := io.Writer(sum)
-	var copied vfs.File
-	if to != "" {
-		if copied, err = disk.Create(to, category); err != nil {
-			return err
-		}
-		out = io.MultiWriter(sum, copied)
+	plain, err := c.decrypt(from)
+	if err == nil {
+		err = copyChecked(w, plain, path, f.SHA256)
 	}
-	n, err := io.Copy(out, (&rateLimiter{}).reader(ctx, from))
-	if copied != nil {
-		if err == nil {
-			err = copied.Sync()
-		}
-		err = errors.Join(err, copied.Close())
-	}
-	if err != nil {
-		return err
-	}
-	if n != f.Size || fmt.Sprintf("%x", sum.Sum(nil)) != f.SHA256 {
-		return fmt.Errorf("%w: %s does not match its checksum", ErrDamaged, path)
+	if err != nil { // damage can look like a wrong key
+		return cmp.Or(f.checkStored(ctx, disk, path), err)
 	}
 	return ctx.Err()
 }
@@ -252,10 +241,10 @@ func (c *Copy) copyLog(ctx context.Context, disk vfs.FS, dir string, upTo wal.In
 		return err
 	}
 	if err = l.Reset(c.Position, c.Term); err == nil && upTo > c.Position {
-		err = c.entries(disk, dir+".read", upTo, func(es []wal.Entry) error {
+		err = c.entries(disk, dir+".read", upTo, c.decryptEntries(func(es []wal.Entry) error {
 			last := es[len(es)-1]
 			return errors.Join(l.Append(&wal.State{Term: last.Term, Commit: last.Index}, es), ctx.Err())
-		})
+		}))
 	}
 	return errors.Join(err, l.Close())
 }

@@ -36,6 +36,8 @@ type Shot struct {
 	Term     uint64    `json:"term"`
 	Time     time.Time `json:"time"`
 	Files    []File    `json:"files"`
+
+	Verifiable bool `json:"verifiable,omitempty"` // the node is a Verifier
 }
 
 // A File describes one file of a checkpoint.
@@ -46,6 +48,9 @@ type File struct {
 	// contents. It is empty for a mutable file.
 	Origin string `json:"origin,omitempty"`
 	SHA256 string `json:"sha256,omitempty"` // set only in a backup's manifest
+	// EncryptedSHA256 is the checksum of the stored file in an encrypted backup. Size and SHA256
+	// describe the decrypted file.
+	EncryptedSHA256 string `json:"encryptedSha256,omitempty"`
 }
 
 // A Part is a run of consecutive entries from a node's log.

@@ -204,7 +204,7 @@ func (k *Keeper) Begin(ctx context.Context) (Shot, error) {
 		delete(k.checkpoints, id)
 		return Shot{}, errors.Join(err, k.cfg.FS.RemoveAll(s.dir))
 	}
-	made.ID = id
+	made.ID, made.Verifiable = id, true
 	return made, nil
 }
 
@@ -258,43 +258,51 @@ func list(fs vfs.FS, dir, node string) ([]File, error) {
 	return files, nil
 }
 
-// Read implements Source.
-func (k *Keeper) Read(_ context.Context, id, file string) (io.ReadCloser, error) {
+// use keeps a checkpoint from expiring until release is called.
+func (k *Keeper) use(id string) (s *checkpoint, release func(), err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s := k.checkpoints[id]
-	if s == nil {
-		return nil, ErrNoShot
+	if s = k.checkpoints[id]; s == nil || s.files == nil {
+		return nil, nil, ErrNoShot
+	}
+	s.users++
+	return s, sync.OnceFunc(func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		s.users--
+		s.used = k.cfg.Now()
+	}), nil
+}
+
+// Read implements Source.
+func (k *Keeper) Read(_ context.Context, id, file string) (io.ReadCloser, error) {
+	s, release, err := k.use(id)
+	if err != nil {
+		return nil, err
 	}
 	size, ok := s.files[file]
 	if !ok {
+		release()
 		return nil, fmt.Errorf("%w: it has no file %q", ErrNoShot, file)
 	}
 	f, err := k.cfg.FS.Open(k.cfg.FS.PathJoin(s.dir, file), vfs.SequentialReadsOption)
 	if err != nil {
+		release()
 		return nil, err
 	}
-	s.users++
-	return &checkpointReader{Reader: io.LimitReader(f, size), file: f, k: k, s: s}, nil
+	return &checkpointReader{io.LimitReader(f, size), f, release}, nil
 }
 
 // A checkpointReader keeps its checkpoint from expiring until it is closed.
 type checkpointReader struct {
 	io.Reader
-	file io.Closer
-	k    *Keeper
-	s    *checkpoint
-	once sync.Once
+	file    io.Closer
+	release func()
 }
 
 // Close implements io.Closer.
 func (r *checkpointReader) Close() error {
-	r.once.Do(func() {
-		r.k.mu.Lock()
-		defer r.k.mu.Unlock()
-		r.s.users--
-		r.s.used = r.k.cfg.Now()
-	})
+	r.release()
 	return r.file.Close()
 }
 

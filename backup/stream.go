@@ -17,17 +17,24 @@ import (
 
 // A streamed backup is a tar archive of a backup directory. BACKUP is the last file, so an
 // interrupted stream has no manifest. A stream has no archived log and contains only the state at
-// its start.
+// its start. An encrypted stream is one age file that contains the archive.
 
-// Stream writes a backup of a node to w.
+// Stream writes a backup of a node to w. The backup is verified if the node is a Verifier.
 func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, err error) {
 	s, err := src.Begin(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("start the backup: %w", err)
 	}
 	defer endCheckpoint(ctx, src, s.ID)
-	c = &Copy{Name: s.Time.UTC().Format(nameLayout), Manifest: Manifest{Format: format, Shot: s}}
-	c.ID = ""
+	c = &Copy{Name: s.Time.UTC().Format(nameLayout), Manifest: newManifest(s, nil)}
+	if err := o.recipients().encrypt(w, func(w io.Writer) error { return c.stream(ctx, src, &s, w, o) }); err != nil {
+		return nil, err
+	}
+	sendReceipt(ctx, src, c, o)
+	return c, nil
+}
+
+func (c *Copy) stream(ctx context.Context, src Source, s *Shot, w io.Writer, o Options) (err error) {
 	out := tar.NewWriter(w)
 	head := func(name string, size int64) error {
 		return out.WriteHeader(&tar.Header{Name: path.Join(c.Name, name), Size: size, Mode: 0o640, ModTime: s.Time, Format: tar.FormatPAX})
@@ -36,28 +43,31 @@ func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, e
 	for i := range c.Files {
 		f := &c.Files[i]
 		if err := head(path.Join(stateDir, f.Name), f.Size); err != nil {
-			return nil, err
+			return err
 		}
 		if f.SHA256, err = send(ctx, src, s.ID, f, out, p); err != nil {
-			return nil, fmt.Errorf("copy %s: %w", f.Name, err)
+			return fmt.Errorf("copy %s: %w", f.Name, err)
+		}
+	}
+	if node := verifierOf(src, s); node != nil {
+		if err := c.verifyAt(ctx, node, s.ID); err != nil {
+			return err
 		}
 	}
 	text, err := json.MarshalIndent(&c.Manifest, "", " ")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	text = append(text, '\n')
 	text = fmt.Appendf(text, sumLine, sha256.Sum256(text))
 	if err := head(manifestFile, int64(len(text))); err != nil {
-		return nil, err
+		return err
 	}
 	_, err = out.Write(text)
-	if err = errors.Join(err, out.Close()); err == nil {
-		sendReceipt(ctx, src, c, o)
-	}
-	return c, err
+	return errors.Join(err, out.Close())
 }
 
+// send copies a file of a checkpoint to w, and returns its SHA-256 checksum.
 func send(ctx context.Context, src Source, checkpointID string, f *File, w io.Writer, p *rateLimiter) (string, error) {
 	from, err := src.Read(ctx, checkpointID, f.Name)
 	if err != nil {

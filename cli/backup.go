@@ -24,12 +24,13 @@ import (
 // A backupRun holds the flags and the state of one run of backup or export.
 type backupRun struct {
 	*sockets
-	store    string
-	keep     int
-	rate     int
-	logOnly  bool
-	archive  string // for export: the file that receives the archive
-	storeDir string // store directory of the source node
+	store      string
+	keep       int
+	rate       int
+	logOnly    bool
+	recipients []string
+	archive    string // for export: the file that receives the archive
+	storeDir   string // store directory of the source node
 }
 
 func backupCommand() *cobra.Command {
@@ -55,7 +56,8 @@ needs no login.
   quorate backup check /backup/orders
   quorate restore /backup/orders --config conf/activemq.xml
 
-A backup copies damaged data without an error. Run 'quorate backup check' after each backup.`,
+The command verifies every record, and fails if the node's store is damaged. --keep deletes
+a backup only if a later one is intact.`,
 		Args: cobra.ExactArgs(1),
 	}
 	o := &backupRun{sockets: socketsOf(c)}
@@ -63,6 +65,7 @@ A backup copies damaged data without an error. Run 'quorate backup check' after 
 	numberVar(c.Flags(), &o.keep, "keep", 0, "keep this many backups in DIR and delete older ones; 0 keeps all")
 	bytesVar(c.Flags(), &o.rate, "rate", 20<<20, "maximum number of bytes read per second; 0 means no limit")
 	c.Flags().BoolVar(&o.logOnly, "log", false, "only append new log entries to the latest backup in DIR, for point-in-time restore")
+	c.Flags().StringArrayVar(&o.recipients, "recipient", nil, "encrypt to this age public `key`, or to the keys in this file; can be repeated")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
@@ -74,6 +77,10 @@ A backup copies damaged data without an error. Run 'quorate backup check' after 
 }
 
 func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err error) {
+	keys, err := publicKeys(o.recipients)
+	if err != nil {
+		return err
+	}
 	from, end, err := o.source(ctx, c.ErrOrStderr(), backup.CopiedFrom(vfs.Default, to))
 	if err != nil {
 		return err
@@ -88,7 +95,7 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 			return err
 		}
 	}
-	opts := backup.Options{Rate: int64(o.rate)}
+	opts := backup.Options{Rate: int64(o.rate), Recipients: keys}
 	if f, ok := c.ErrOrStderr().(*os.File); ok && isTerminal(f) {
 		opts.Tell = backupProgress(f, time.Now)
 	}
@@ -99,6 +106,9 @@ func (o *backupRun) run(ctx context.Context, c *cobra.Command, to string) (err e
 		made, err := backup.Stream(ctx, from, c.OutOrStdout(), opts)
 		if err == nil {
 			fmt.Fprintf(c.ErrOrStderr(), "backed up the state at log entry %d\n", made.Position)
+		}
+		if err == nil && !made.Verified {
+			fmt.Fprintf(c.ErrOrStderr(), "quorate: the archive is not verified, because the node has version %s: unpack it, and run 'quorate backup check'\n", printable(made.Version))
 		}
 		return err
 	}
@@ -152,6 +162,8 @@ func (o *backupRun) reportAndPrune(out io.Writer, r *backup.Repository, made *ba
 	switch {
 	case made.OtherCluster:
 		fmt.Fprintln(out, "the previous backup belongs to another cluster, so no point in time between the two backups can be restored; this is expected after a restore or a recovery")
+	case made.OtherKeys:
+		fmt.Fprintln(out, "the previous backup is not encrypted to the same keys, so its archived log was not extended to this backup")
 	case made.Gap:
 		fmt.Fprintln(out, "the log entries between the previous backup and this backup are no longer available, so no point in time between them can be restored; run backup --log more often")
 	}
@@ -264,6 +276,9 @@ func describeCopy(c *backup.Copy) string {
 	if end.Position > c.Position {
 		text += fmt.Sprintf("; the archived log extends to entry %d, %s", end.Position, formatTime(end.Time))
 	}
+	if len(c.Recipients) > 0 {
+		text += "; encrypted"
+	}
 	return text
 }
 
@@ -273,7 +288,8 @@ func backupCheckCommand() *cobra.Command {
 		Short: "Verify the checksums of backups and show their contents",
 		Long: `Reads every backup in DIR, and shows its contents and the latest point in time that it can
 restore. DIR may also be the directory of a single backup. The command changes nothing.
-The exit status is 1 if a file is damaged or missing, or if there is no backup.
+The exit status is 1 if a file is damaged or missing, or if there is no backup. An encrypted
+backup is checked without its key; --identity also proves that the key fits.
 
 With --digest, the command also assembles the latest backup and prints a digest of its
 contents at its last log entry. The digest equals that of 'quorate store verify --compare'
@@ -281,7 +297,12 @@ at the same entry.`,
 		Args: cobra.ExactArgs(1),
 	}
 	digest := c.Flags().Bool("digest", false, "print a digest of the contents at the last log entry")
+	identities := identityFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
+		keys, err := identities()
+		if err != nil {
+			return err
+		}
 		lowerPriority()
 		all, err := backup.Copies(vfs.Default, args[0])
 		if err == nil && len(all) == 0 {
@@ -290,6 +311,7 @@ at the same entry.`,
 		out := c.OutOrStdout()
 		errs := []error{err}
 		for _, b := range all {
+			b.Identities = keys
 			if err := b.Check(c.Context(), vfs.Default, prefixWriter{out, b.Name + ": "}); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", b.Name, err))
 				continue
@@ -299,16 +321,28 @@ at the same entry.`,
 		if err := errors.Join(errs...); err != nil || !*digest {
 			return err
 		}
-		newest := all[len(all)-1]
-		at := newest.End().Position
-		sum, err := newest.Digest(c.Context(), vfs.Default, filepath.Join(args[0], "digest"), at)
-		if err != nil {
-			return err
-		}
-		_, err = fmt.Fprintf(out, "%s: at entry %d: %x\n", newest.Name, at, sum)
-		return err
+		return printBackupDigest(c.Context(), out, all[len(all)-1], args[0])
 	}
 	return c
+}
+
+// printBackupDigest assembles a backup below dir, and prints the digest of its contents.
+func printBackupDigest(ctx context.Context, out io.Writer, b *backup.Copy, dir string) (err error) {
+	if len(b.Recipients) > 0 { // decrypted messages must not reach the disk of the backups
+		if dir, err = os.MkdirTemp("", "quorate-"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	}
+	ctx, stop := interruptible(ctx)
+	defer stop()
+	at := b.End().Position
+	sum, err := b.Digest(ctx, vfs.Default, filepath.Join(dir, "digest"), at)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(out, "%s: at entry %d: %x\n", b.Name, at, sum)
+	return err
 }
 
 // lowerPriority lowers the priority of this process. It is a variable so that tests, which run

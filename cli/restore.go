@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"filippo.io/age"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
@@ -22,13 +23,19 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
+// A restoreRun holds the options that apply to every kind of backup.
+type restoreRun struct {
+	keys        []age.Identity
+	allowDamage bool
+}
+
 func restoreCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore BACKUP",
 		Short: "Create a new cluster from a backup",
 		Long: `Creates the store of this node from a backup. BACKUP is a directory that 'quorate backup' has
 written, an archive file, or - for an archive on standard input. The node must be stopped, and
-its store directory must be empty.
+its store directory must be empty. The command verifies every record.
 
 Run the command on one node only. When that node starts, it is the first node of a new cluster
 with all data of the backup. Start the other nodes with empty stores, and they catch up. A node
@@ -50,10 +57,16 @@ written since the last backup run.`,
 	store := c.Flags().String("store", "", "store directory to create; the default is the store directory in the configuration")
 	until := c.Flags().String("until", "", "restore up to this point: a time, a duration before now such as 90m, or the number of a log entry")
 	broker := c.Flags().String("broker", "", "`name` of the broker whose backup is restored; the default is the brokerName in the configuration")
+	var o restoreRun
+	c.Flags().BoolVar(&o.allowDamage, "allow-damage", false, "restore a backup that an earlier version has made of a damaged store")
+	identities := identityFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		u, err := parseUntil(*until, time.Now())
 		if err != nil {
 			return usageError{err}
+		}
+		if o.keys, err = identities(); err != nil {
+			return err
 		}
 		dir := *store
 		if dir == "" {
@@ -83,9 +96,9 @@ written since the last backup run.`,
 			if *until != "" {
 				return usageError{errors.New("--until requires a backup directory: an archive holds a single point in time and no log")}
 			}
-			err = restoreArchive(c, args[0], *broker, dir)
+			err = o.restoreArchive(c, args[0], *broker, dir)
 		} else {
-			err = restoreDirectory(c, args[0], *broker, u, dir)
+			err = o.restoreDirectory(c, args[0], *broker, u, dir)
 		}
 		if err != nil {
 			return err
@@ -96,7 +109,7 @@ written since the last backup run.`,
 }
 
 // restoreArchive restores an archive from a file, or from the standard input if the name is "-".
-func restoreArchive(c *cobra.Command, name, broker, dir string) error {
+func (o restoreRun) restoreArchive(c *cobra.Command, name, broker, dir string) error {
 	in := c.InOrStdin()
 	if name != "-" {
 		f, err := os.Open(name)
@@ -108,11 +121,11 @@ func restoreArchive(c *cobra.Command, name, broker, dir string) error {
 	}
 	ctx, stop := interruptible(c.Context())
 	defer stop()
-	return restoreStream(ctx, c.OutOrStdout(), in, broker, dir)
+	return o.restoreStream(ctx, c.OutOrStdout(), in, broker, dir)
 }
 
 // restoreDirectory restores the broker's backup that covers the point u.
-func restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir string) error {
+func (o restoreRun) restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir string) error {
 	all, err := backup.Copies(vfs.Default, name)
 	if n := len(all); err != nil && n > 0 {
 		err = fmt.Errorf("%w\nto restore another backup, name its own directory; the newest is %s", err, filepath.Join(name, all[n-1].Name))
@@ -131,7 +144,7 @@ func restoreDirectory(c *cobra.Command, name, broker string, u backup.Until, dir
 	if other := earlierUnrelatedCopy(all, from); other != nil {
 		fmt.Fprintf(c.OutOrStdout(), "%s is a backup of an earlier cluster, whose messages are not in the selected backup: %s\nto restore it instead, name %s\n", other.Name, describeCopy(other), filepath.Join(name, other.Name))
 	}
-	return restore(c.Context(), c.OutOrStdout(), from, at, dir)
+	return o.restore(c.Context(), c.OutOrStdout(), from, at, dir)
 }
 
 // earlierUnrelatedCopy returns the latest backup that is older than from and belongs to a cluster
@@ -146,7 +159,8 @@ func earlierUnrelatedCopy(all []*backup.Copy, from *backup.Copy) *backup.Copy {
 	return nil
 }
 
-func restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index, dir string) error {
+func (o restoreRun) restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index, dir string) error {
+	from.Identities, from.AllowDamage = o.keys, o.allowDamage
 	if err := from.Restore(ctx, vfs.Default, dir, at); err != nil {
 		return err
 	}
@@ -156,7 +170,7 @@ func restore(ctx context.Context, out io.Writer, from *backup.Copy, at wal.Index
 }
 
 // restoreStream restores an archive. It unpacks the archive next to the store directory.
-func restoreStream(ctx context.Context, out io.Writer, in io.Reader, broker, dir string) (err error) {
+func (o restoreRun) restoreStream(ctx context.Context, out io.Writer, in io.Reader, broker, dir string) (err error) {
 	if err := backup.Vacant(vfs.Default, dir); err != nil { // fail before reading the whole archive
 		return err
 	}
@@ -172,14 +186,18 @@ func restoreStream(ctx context.Context, out io.Writer, in io.Reader, broker, dir
 	}()
 	defer context.AfterFunc(ctx, func() { _ = w.CloseWithError(ctx.Err()) })()
 	defer pipe.Close()
-	from, err := backup.Unpack(ctx, vfs.Default, tmp, pipe)
+	archive, err := decryptArchive(pipe, o.keys)
+	if err != nil {
+		return err
+	}
+	from, err := backup.Unpack(ctx, vfs.Default, tmp, archive)
 	if err == nil {
 		_, err = copiesOf([]*backup.Copy{from}, broker)
 	}
 	if err != nil {
 		return err
 	}
-	return restore(ctx, out, from, from.Position, dir)
+	return o.restore(ctx, out, from, from.Position, dir)
 }
 
 // parseUntil parses a time in the past, a duration before now, or the number of a log entry.

@@ -109,14 +109,14 @@ func TestNoArchive(t *testing.T) {
 	if _, err := backup.Unpack(t.Context(), vfs.Default, dir+".unpacked", &archive); err != nil {
 		t.Fatal(err)
 	}
-	if err := restoreStream(t.Context(), io.Discard, strings.NewReader(""), "", dir); !errors.Is(err, backup.ErrDamaged) {
+	if err := (restoreRun{}).restoreStream(t.Context(), io.Discard, strings.NewReader(""), "", dir); !errors.Is(err, backup.ErrDamaged) {
 		t.Errorf("empty input: %v", err)
 	}
 	ctx, interrupt := context.WithCancel(t.Context())
 	silent, w := io.Pipe()
 	defer w.Close()
 	time.AfterFunc(time.Millisecond, interrupt)
-	if err := restoreStream(ctx, io.Discard, silent, "", dir); err == nil || exists(dir+".unpacked") {
+	if err := (restoreRun{}).restoreStream(ctx, io.Discard, silent, "", dir); err == nil || exists(dir+".unpacked") {
 		t.Errorf("interrupted: %v", err)
 	}
 }

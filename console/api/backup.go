@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -19,6 +20,7 @@ var rawBody any = new(struct{ _ int })
 var backupRoutes = []route{
 	{"POST", "/copies", "create a backup checkpoint, which is kept until it is deleted or has not been read for a minute", model.Admin, nil, nil, backup.Shot{}, beginCopy},
 	{"GET", "/copies/{id}/{file}", "download a file of a checkpoint", model.Admin, nil, nil, rawBody, readCopy},
+	{"POST", "/copies/{id}/verify", "verify every record of a checkpoint", model.Admin, nil, nil, backup.Verification{}, verifyCopy},
 	{"DELETE", "/copies/{id}", "delete a checkpoint", model.Admin, nil, nil, nil, endCopy},
 	{"GET", "/log", "read committed log entries", model.Admin, []parameter{{"from", "integer", "Index of the first entry."}, {"reader", "string", "Name of the reader. The node keeps the following entries for this reader for a day, within the size limit of the log."}}, nil, rawBody, readLog},
 }
@@ -50,6 +52,22 @@ func readerResult(r io.ReadCloser, err error) (any, error) {
 		return nil, err
 	}
 	return r, nil
+}
+
+func verifyCopy(c *call) (any, error) {
+	from, err := c.s.Copies()
+	if err != nil {
+		return nil, err
+	}
+	node, ok := from.(backup.Verifier)
+	if !ok {
+		return nil, errors.New("this node cannot verify a checkpoint")
+	}
+	v, err := node.Verify(c.Context(), c.PathValue("id"))
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
 }
 
 func endCopy(c *call) (any, error) {

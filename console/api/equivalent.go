@@ -64,6 +64,7 @@ var equivalents = map[string]Equivalent{
 	"POST /site/promote":         {Do: "promote the site", Own: true},
 	"POST /copies":               {Do: "copy the store", Own: true},
 	"GET /copies/{id}/{file}":    {Do: "copy the store", Own: true},
+	"POST /copies/{id}/verify":   {Do: "copy the store", Own: true},
 	"DELETE /copies/{id}":        {Do: "copy the store", Own: true},
 	"PUT /backups/latest":        {Do: "complete a backup", Own: true},
 	"GET /configuration":         {Do: "read the configuration", Own: true},

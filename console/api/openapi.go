@@ -87,8 +87,9 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[Destination](): "QueueOrTopic",
 	reflect.TypeFor[Site]():        "SiteRelation",
 
-	reflect.TypeFor[audit.Record]():   "AuditRecord",
-	reflect.TypeFor[backup.Receipt](): "BackupReceipt",
+	reflect.TypeFor[audit.Record]():        "AuditRecord",
+	reflect.TypeFor[backup.Verification](): "BackupVerification",
+	reflect.TypeFor[backup.Receipt]():      "BackupReceipt",
 }
 
 // schemas collects the schemas of the types that the API uses.
