@@ -22,7 +22,7 @@ import (
 
 func clusterCommand() *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Show the state of a cluster, transfer leadership, or recover from lost nodes"}
-	c.AddCommand(clusterStatusCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
+	c.AddCommand(clusterStatusCommand(), clusterVerifyCommand(), clusterTransferCommand(), clusterDrainCommand(), clusterRecoverCommand(), clusterReplaceCommand(), clusterInitCommand(), podCommand())
 	return c
 }
 
@@ -110,7 +110,8 @@ func clusterStatusCommand() *cobra.Command {
 
 The exit status is 1 if no node responds or there is no master. With --complete, it is also 1
 if a configured node is not a member, is missing, is catching up, or is not eligible for
-election. In those cases one more failure could interrupt service.
+election. In those cases one more failure could interrupt service. Unrepaired damage and
+replicas that differed at the last verification count too.
 
 On a standby site, the exit status is 1 if the primary site does not respond. With --complete,
 it is 0 only if the primary site confirms, while the command runs, that the standby site has
@@ -173,6 +174,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 		}
 	}
 	fmt.Fprintf(out, "%s\n", st.Guarantee)
+	printIntegrity(out, &st.Integrity)
 	if encrypted(st) {
 		fmt.Fprintf(out, "the replication connections of %s are encrypted\n", st.Node)
 	}

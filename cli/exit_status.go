@@ -46,6 +46,9 @@ func incompleteReasons(st console.Status) (reasons []string) {
 
 // unhealthyMembers describes each configured node that could not take over as master.
 func unhealthyMembers(st console.Status) (reasons []string) {
+	if st.Integrity.Differs() {
+		reasons = append(reasons, "the replicas differ")
+	}
 	if st.Replicas < st.ConfiguredReplicas {
 		reasons = append(reasons, fmt.Sprintf("%d of %d configured nodes are members", st.Replicas, st.ConfiguredReplicas))
 	}

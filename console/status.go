@@ -65,6 +65,8 @@ type Status struct {
 	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator
 	Site       *Site       `json:"site,omitempty"`      // set if the role is Following
 
+	Integrity Integrity `json:"integrity,omitzero"`
+
 	LastTransfer *Handover `json:"lastTransfer,omitempty"` // the last planned transfer from this node to another
 
 	ConfigMismatches []ConfigMismatch `json:"configMismatches,omitempty"` // connected nodes whose configurations differ from this node's

@@ -28,6 +28,8 @@ type World struct {
 	LogLevel *slog.LevelVar
 	// StoreOptions lets a test change the options of the store before the node opens it. It may be nil.
 	StoreOptions func(*store.Options)
+	// ScrubPause lets a test set the pause before each pass of the scrubber. 0 selects the default.
+	ScrubPause time.Duration
 	// OpenReplica replaces replica.Open, so that a test can configure and observe the log. It may be nil.
 	OpenReplica func(replica.Config) (*replica.Node, error)
 

@@ -33,10 +33,11 @@ func (n *Node) acceptsEdges() bool {
 
 // streamHandlers returns the handlers for the streams that other nodes open.
 func (n *Node) streamHandlers() map[string]replica.StreamHandler {
-	if !n.acceptsEdges() {
-		return nil
+	handlers := map[string]replica.StreamHandler{streamVerify: n.serveVerify}
+	if n.acceptsEdges() {
+		handlers[streamRelay], handlers[streamDrain] = n.serveRelay, n.serveDrain
 	}
-	return map[string]replica.StreamHandler{streamRelay: n.serveRelay, streamDrain: n.serveDrain}
+	return handlers
 }
 
 // An edgePlan says how one term as master treats edges.

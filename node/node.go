@@ -65,6 +65,9 @@ type Node struct {
 
 	fingerprint fingerprint
 
+	checks    checkResults
+	verifying atomic.Pointer[verifyJob] // nil unless this node takes part in a verification
+
 	tokenKeys *oauth.Cache // signing keys of token issuers
 
 	splitBrainNote atomic.Pointer[string] // set by watchOtherSite
@@ -162,6 +165,7 @@ func (n *Node) Run(ctx context.Context) error {
 		endpoint.Close()
 		return err
 	}
+	n.loadCheckResults()
 	runPorts := n.preparePorts()
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -186,6 +190,8 @@ func (n *Node) Run(ctx context.Context) error {
 	run("history", n.recordHistory)
 	run("disk", n.retryDisk)
 	run("disk space", n.watchDiskSpace)
+	run("scrubber", func(ctx context.Context) error { return n.runScrubber(ctx, n) })
+	run("daily verification", n.verifyDaily)
 	run("member versions", n.watchMemberVersions)
 	run("copies", n.backups.Run)
 	run("logins and permissions", n.watchAccess)

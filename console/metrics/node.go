@@ -39,6 +39,7 @@ func (p *page) node(s *model.Session) {
 		p.single("quorate_site_behind_entries", "Log entries by which this standby site lags behind the primary cluster; NaN if unknown.", behind)
 		p.single("quorate_site_behind_seconds", "Time since the primary cluster committed the last entry that this standby site has.", float64(st.Site.BehindMillis)/1000)
 	}
+	p.integrity(&st)
 	p.members(st)
 	p.edges(st)
 	p.connectors(st)

@@ -65,6 +65,9 @@ func (w *World) Node() node.World {
 	if w.disk != nil {
 		world.FS, world.Now = w.disk, w.clock.Now
 	}
+	if os.Getenv(orders.ScrubOften) != "" {
+		world.ScrubPause = 2 * time.Second
+	}
 	if os.Getenv(orders.KeepRetained) != "" {
 		world.StoreOptions = func(o *store.Options) { o.RetainMin, o.RetainTime = -1, 24*time.Hour }
 	}

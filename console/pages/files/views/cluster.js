@@ -15,6 +15,7 @@ export default function cluster() {
   const words = el("ul", { class: "warnings" });
   const picture = el("div", { class: "picture" });
   const facts = el("p", { class: "facts" });
+  const checks = el("p", { class: "facts" });
   let here = ""; // the seat of the node that answers
   const members = table([
     { label: "Node", value: (m) => m.seat },
@@ -33,7 +34,7 @@ export default function cluster() {
   const charts = historySection("History", ["cluster", "history"], [...messageCharts.slice(0, 2), ...clusterCharts]);
   const root = el("section", {},
     el("h1", {}, "Cluster"), words, tiles,
-    el("div", { class: "two" }, picture, el("div", {}, facts, members.root,
+    el("div", { class: "two" }, picture, el("div", {}, facts, members.root, checks,
       el("p", {}, button("Transfer leadership …", () => handOver(root), { role: "admin" })))),
     charts.root, el("h2", {}, "Recent failovers"), failovers.root);
 
@@ -44,6 +45,7 @@ export default function cluster() {
       throw e;
     });
     facts.textContent = `Node ${s.node} of broker ${s.broker} has the role ${s.role} in term ${s.term}. ${s.guarantee}. Uptime ${age(s.started)}, version ${s.version}.`;
+    checks.textContent = integrity(s.integrity ?? {});
     here = s.node;
     members.fill(s.members ?? []);
     failovers.fill(s.failovers ?? []);
@@ -66,6 +68,13 @@ function clients(m) {
   if (m.edge === "closed" || m.edge === "drained") return m.edge;
   if (m.edge === "draining") return `${count(m.connections ?? 0)}, draining`;
   return m.edge || m.connections ? count(m.connections ?? 0) : "";
+}
+
+/** Describes the last scrub of this node and the last verification of the cluster. */
+function integrity({ scrubbed, scrubDamaged, verification, attempt }) {
+  const scrub = scrubbed ? `${age(scrubbed)} ago, ${scrubDamaged ? "found damage in " + scrubDamaged.join(", ") : "intact"}` : "none yet";
+  const result = (v) => (v ? `${age(v.time)} ago, ${v.result}` : "none yet");
+  return `Last scrub of this node: ${scrub}. Last verification of the replicas: ${result(verification)}.` + (attempt ? ` Last attempt: ${result(attempt)}.` : "");
 }
 
 async function handOver(root) {

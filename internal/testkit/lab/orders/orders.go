@@ -25,3 +25,6 @@ const (
 	// Socket is the file descriptor of the control socket in the node's process.
 	Socket = 3
 )
+
+// ScrubOften names the environment variable that shortens the pauses of the scrubber.
+const ScrubOften = "QUORATE_LAB_SCRUB_OFTEN"

@@ -1,0 +1,129 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/internal/atomicfile"
+	"github.com/quorate/quorate/internal/scrub"
+	"github.com/quorate/quorate/internal/storedir"
+)
+
+const (
+	// The rates at which a node reads its data, in bytes per second.
+	backgroundRate = 4 << 20
+	requestedRate  = 64 << 20 // while an operator waits
+
+	// The scrubber pauses before each pass, for scrubPauseFactor times the duration of the previous one.
+	scrubPauseFactor = 10
+	minScrubPause    = 20 * time.Second
+	maxScrubPause    = 6 * time.Hour
+
+	// checksFile holds the console.Integrity as JSON. It is in the directory of the state that it describes.
+	checksFile = "CHECKS"
+	// maxScrubDamaged limits console.Integrity.ScrubDamaged.
+	maxScrubDamaged = 10
+)
+
+// checkResults holds the results of the scrubber and of verifications.
+type checkResults struct {
+	saving  sync.Mutex
+	current atomic.Pointer[console.Integrity]
+}
+
+func (c *checkResults) get() console.Integrity {
+	return *cmp.Or(c.current.Load(), &console.Integrity{})
+}
+
+// loadCheckResults reads the results of earlier runs. If they are unreadable, the checks are repeated.
+func (n *Node) loadCheckResults() {
+	var i console.Integrity
+	f, err := n.env.FS.Open(filepath.Join(n.cfg.Store.Dir, storedir.State, checksFile))
+	if err == nil {
+		err = errors.Join(json.NewDecoder(io.LimitReader(f, maxVerifyBytes)).Decode(&i), f.Close())
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		n.log.Warn("Cannot read the results of earlier checks", "file", checksFile, "error", err)
+	}
+	if err != nil || i.Since.IsZero() {
+		i = console.Integrity{Since: n.env.Now()}
+	}
+	n.checks.current.Store(&i)
+}
+
+// recordCheck changes the results and saves them.
+func (n *Node) recordCheck(change func(*console.Integrity)) {
+	n.checks.saving.Lock()
+	defer n.checks.saving.Unlock()
+	i := n.checks.get()
+	change(&i)
+	n.checks.current.Store(&i)
+	b, err := json.Marshal(i)
+	if err == nil {
+		err = atomicfile.Replace(n.env.FS, filepath.Join(n.cfg.Store.Dir, storedir.State), checksFile, b, vfs.DiskWriteCategory("node"))
+	}
+	if err != nil { // the store and the log report a failing disk
+		n.log.Debug("Cannot save the results of the checks", "error", err)
+	}
+}
+
+// A scrubTarget is the stored data of a member or of a standby node.
+type scrubTarget interface {
+	scrubFiles(context.Context, *scrub.Pass) error
+}
+
+func (n *Node) scrubFiles(ctx context.Context, p *scrub.Pass) error {
+	return errors.Join(n.store.Scrub(ctx, p), n.replica.Scrub(p))
+}
+
+// runScrubber reads all stored data again and again, until ctx is done.
+func (n *Node) runScrubber(ctx context.Context, target scrubTarget) error {
+	lastProblem := ""
+	for pause := minScrubPause; wait(ctx, cmp.Or(n.env.ScrubPause, pause)); {
+		began := time.Now()
+		_, err := n.scrub(ctx, target, backgroundRate)
+		pause = min(max(scrubPauseFactor*time.Since(began), minScrubPause), maxScrubPause)
+		if err != nil && ctx.Err() == nil && err.Error() != lastProblem {
+			lastProblem = err.Error()
+			n.log.Info("The scrubber did not complete its pass, and will start again", "reason", err)
+		}
+	}
+	return nil
+}
+
+// scrub reads all stored data once, and starts the repair of each damaged file. It returns the first of
+// their names.
+func (n *Node) scrub(ctx context.Context, target scrubTarget, rate int64) (damaged []string, err error) {
+	known := n.checks.get().ScrubDamaged
+	err = target.scrubFiles(ctx, scrub.NewPass(ctx, rate, func(path string, err error) {
+		if !slices.Contains(known, path) {
+			n.log.Error("The scrubber found a damaged file", "file", path, "error", err)
+		}
+		if len(damaged) < maxScrubDamaged && !slices.Contains(damaged, path) {
+			damaged = append(damaged, path)
+		}
+	}))
+	if err == nil {
+		n.recordCheck(func(i *console.Integrity) { i.Scrubbed, i.ScrubDamaged = n.env.Now(), damaged })
+	}
+	return damaged, err
+}
+
+// addIntegrity adds the results of the checks to a status.
+func (n *Node) addIntegrity(s *console.Status) {
+	if s.Integrity = n.checks.get(); s.Integrity.Differs() {
+		s.Notes = append(s.Notes, s.Integrity.Verification.String())
+	}
+}

@@ -1,0 +1,29 @@
+package replica
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/internal/scrub"
+	"github.com/quorate/quorate/replica/seat"
+)
+
+// Scrub reads the identity, the metadata files and the log, and reports the damaged files to p.
+func (n *Node) Scrub(p *scrub.Pass) error {
+	if err := n.failure(); err != nil {
+		return err
+	}
+	err := p.Check(n.fs, n.path("IDENTITY"), func() bool { return true }, func(f *scrub.File) error {
+		_, err := seat.LoadIdentity(f.FS(), n.cfg.Dir)
+		return err
+	})
+	for _, name := range slices.Sorted(maps.Keys(metaMagic)) {
+		exists := func() bool { _, err := n.fs.Stat(n.path(name)); return err == nil } // each file is optional
+		err = errors.Join(err, p.Check(n.fs, n.path(name), exists, func(f *scrub.File) error {
+			_, err := (&Node{fs: f.FS(), cfg: Config{Dir: n.cfg.Dir}}).readMeta(name)
+			return err
+		}))
+	}
+	return errors.Join(err, n.wal.Scrub(p))
+}
