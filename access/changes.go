@@ -3,6 +3,7 @@ package access
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -23,6 +24,15 @@ func (g *Guard) Changes(before *Guard) []string {
 	add("added users", added)
 	add("removed users", removed)
 	add("changed the password or groups of", users)
+	sameTokens := func(a, b *tokens) bool {
+		return a.settings == b.settings && a.keepOpen == b.keepOpen && reflect.DeepEqual(a.verifier.Keys, b.verifier.Keys)
+	}
+	if !slices.EqualFunc(before.tokenModules(), g.tokenModules(), sameTokens) {
+		all = append(all, "changed the settings or keys for tokens")
+	}
+	if before.Open() != g.Open() {
+		all = append(all, "changed whether a password is required")
+	}
 	switch had, has := before.Permissions != nil, g.Permissions != nil; {
 	case had && !has:
 		return append(all, "disabled authorization: every authenticated user may do everything")

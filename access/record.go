@@ -171,6 +171,17 @@ func (g *Guard) RecordOfName(user string) string {
 	return r.String()
 }
 
+// RecordOfClaim returns an identity record for a name that a client gave while there were no logins.
+// The record is that of the listed user with this name, or else that of a guest.
+func (g *Guard) RecordOfClaim(user string) string {
+	for _, r := range []record{{User: user}, {User: user, Certified: true}} {
+		if g.Resume(r.String()) != nil {
+			return r.String()
+		}
+	}
+	return record{User: user, Guest: true}.String()
+}
+
 // Pending reports whether the permissions come from an LDAP server that has not answered yet.
 func (g *Guard) Pending() bool {
 	return g.Directory != nil && g.Permissions != nil && !g.Permissions.fromLDAP && len(g.Permissions.Entries) == 0

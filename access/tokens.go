@@ -52,8 +52,8 @@ func (t *tokens) check(a *Attempt) answer {
 func (t *tokens) user(verified *oauth.Token) (string, error) {
 	for _, claim := range t.userClaims {
 		switch name, _ := verified.Claim(claim).(string); {
-		case len(name) > maxTokenUser || strings.ContainsFunc(name, unicode.IsControl):
-			return "", fmt.Errorf("the token's claim %s is not a valid user name: it must have at most %d bytes and no control characters", claim, maxTokenUser)
+		case len(name) > maxTokenUser || strings.ContainsFunc(name, unicode.IsControl) || strings.ContainsRune(name, unicode.ReplacementChar):
+			return "", fmt.Errorf("the token's claim %s is not a valid user name: it must have at most %d bytes and no control or invalid characters", claim, maxTokenUser)
 		case name != "":
 			return name, nil
 		}
@@ -147,10 +147,13 @@ func (g *Guard) tokenModules() (all []*tokens) {
 }
 
 // WithoutToken returns the user name that a client gave, or a placeholder if the client sent a
-// token as its user name. This keeps tokens out of logs, errors and connection lists, where user
+// token in its user name. This keeps tokens out of logs, errors and connection lists, where user
 // names appear.
 func WithoutToken(user string) string {
-	if oauth.IsToken(user) {
+	separates := func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)
+	}
+	if slices.ContainsFunc(strings.FieldsFunc(user, separates), oauth.IsToken) {
 		return "(token)"
 	}
 	return user

@@ -31,7 +31,7 @@ const (
 var tokenOptionNames = []string{
 	"issuer", "audience", "provider", "jwksUrl", "jwksFile", "usernameClaim", "identityPaths", "groupsClaim", "rolesPaths", "roleMapping",
 	"requiredClaims", "maxClockSkew", "closeOnExpiry", "requireOAuth2MTLS", "cacheKeysSeconds", "metadataRetrySeconds", "httpTimeout",
-	"caCertificate", "tlsVersion", "allowPlainJWT", "userPrincipalClass", "rolePrincipalClass",
+	"caCertificate", "tlsVersion", "allowPlainJWT", "userPrincipalClass", "rolePrincipalClass", "tokenType", "rsaAlgorithm",
 }
 
 // tokenOptions reads the options of a token module, and keeps the first error.
@@ -66,7 +66,7 @@ func (c *Configured) tokens(from Reading) (Checker, []Remark, error) {
 		t.groupClaims = []string{"groups"}
 	}
 	v := &t.verifier
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %q %q %q %t", v.Issuer, v.Audiences, v.Required, v.Bound, t.userClaims, t.groupClaims, t.mapping, t.spaceSeparated))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %t %q %q %q %t%s%s", v.Issuer, v.Audiences, v.Required, v.Bound, t.userClaims, t.groupClaims, t.mapping, t.spaceSeparated, v.Type, v.RSA))
 	t.settings = hex.EncodeToString(sum[:8])
 	remarks := o.keys(v)
 	return t, remarks, o.err
@@ -112,8 +112,12 @@ func (o *tokenOptions) verifier() oauth.Verifier {
 		Late:      o.duration("maxClockSkew", time.Second, 0, 0, time.Hour),
 		Required:  Groups(o.text("requiredClaims")),
 		Bound:     o.boolean("requireOAuth2MTLS", false),
+		Type:      o.text("tokenType"),
+		RSA:       o.text("rsaAlgorithm"),
 	}
 	switch {
+	case !slices.Contains([]string{"", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512"}, v.RSA):
+		o.fail("rsaAlgorithm=%.40q: must be RS256, RS384, RS512, PS256, PS384 or PS512", v.RSA)
 	case v.Issuer == "":
 		o.fail(`the module has no issuer: set it to the iss claim of the tokens, as in oauth2.issuer="https://login.example.com"`)
 	case o.boolean("allowPlainJWT", false):
@@ -154,6 +158,8 @@ func (o *tokenOptions) keys(v *oauth.Verifier) []Remark {
 		var err error
 		if v.Keys, err = oauth.ParseKeys(o.file("jwksFile")); err != nil {
 			o.fail("jwksFile: %w", err)
+		} else if len(v.Keys) == 0 {
+			return []Remark{{"login.config", o.Line, "jwksFile has no signing key: all tokens of this issuer are refused"}}
 		}
 		return nil
 	}

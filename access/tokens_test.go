@@ -120,3 +120,12 @@ func TestTokenOptions(t *testing.T) {
 		t.Errorf("reading the configuration sent %d requests", n)
 	}
 }
+
+func TestTokenInAUserName(t *testing.T) {
+	token := issuer.New(t).Token("ann", nil)
+	for name, want := range map[string]string{"Bearer " + token: "(token)", `token="` + token + `"`: "(token)", "ann.b.c@example.com": "ann.b.c@example.com"} {
+		if got := WithoutToken(name); got != want {
+			t.Errorf("%q is shown as %q, want %q", name, got, want)
+		}
+	}
+}

@@ -134,6 +134,7 @@ func Serve(ctx context.Context, conn net.Conn, b Broker, o Options) error {
 	}
 	<-c.Over
 	c.CleanUp()
+	c.login.Decide(nil) // for a client that has left between SASL and its open frame
 	err := c.Cause()
 	if err != nil {
 		c.opt.Logger.Debug("AMQP connection ended", "remote", c.remote, "client", c.clientID, "error", err)

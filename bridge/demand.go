@@ -289,7 +289,7 @@ func (t *table) permits(d message.Destination) bool {
 	switch {
 	case d.Kind.IsTemp():
 		return c.Temporary
-	case among(c.Excluded), broker.IsMigrationQueue(d):
+	case among(c.Excluded), broker.IsMigrationQueue(d), broker.IsRequest(d):
 		return false
 	case among(c.Static):
 		return true

@@ -151,7 +151,7 @@ func TestPermits(t *testing.T) {
 
 func TestMigrationQueuesAreNotForwarded(t *testing.T) {
 	s := newScenario(func(t *Terms) { t.Static = []message.Destination{queue(">")} })
-	for name, want := range map[string]bool{"Quorate.Migration": false, "Quorate.Migration.Imported": false, "Quorate.Migrations": true} {
+	for name, want := range map[string]bool{"Quorate.Migration": false, "Quorate.Migration.Imported": false, "Quorate.Migrations": true, "ActiveMQ.Statistics.Broker": false, "activemq.scheduler.management": false} {
 		if got := s.table.permits(queue(name)); got != want {
 			t.Errorf("permits(%s) = %v, want %v", name, got, want)
 		}

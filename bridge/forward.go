@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -51,7 +52,9 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	}
 	var via *peer.Peer
 	err := errDuplicate
-	if f.mayForward(p.demand, in) {
+	if broker.IsRequest(destination(in.Destination)) { // a wildcard has matched it
+		err = errRequest
+	} else if f.mayForward(p.demand, in) {
 		via, err = f.prepare(in.Message, p.demand)
 	}
 	switch {
@@ -71,6 +74,8 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 		p.settle(err)
 	}
 }
+
+var errRequest = errors.New("scheduler and statistics requests are not forwarded, because they would run with the permissions of the bridge's user")
 
 // sendLater forwards a message after returnDelay.
 func (f *flow) sendLater(via *peer.Peer, p *transfer, in *wire.MessageDispatch) {
@@ -213,7 +218,7 @@ func (f *flow) consume(p *transfer) {
 // OpenWire version cannot encode it, or its temporary destination has refused it.
 func isPermanent(d *wire.Destination, err error) bool {
 	var refused *peer.Refused
-	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) {
+	if errors.Is(err, wire.ErrTooBig) || errors.Is(err, wire.ErrVersion) || errors.Is(err, errRequest) {
 		return true
 	}
 	temporary := d.Kind == wire.TypeTempQueue || d.Kind == wire.TypeTempTopic

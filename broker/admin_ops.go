@@ -135,6 +135,7 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	}
 	c := r.internalConn("")
 	defer c.Close()
+	c.operator, _ = ctx.Value(operatorKey{}).(string)
 	o := *m
 	if o.ID == "" {
 		o.ID = c.ID() + ":1:1:1"

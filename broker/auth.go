@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -32,24 +33,43 @@ const maxLoggedName = 200
 type Login struct {
 	principal *principal
 	user      string
+	report    func(refused error) // nil if no credentials were checked
+	decided   sync.Once
 }
 
 // LogIn authenticates a user. It is for protocols that receive the password before the client id.
-// Pass the result to Connect as ConnInfo.Login.
+// Pass the result to Connect as ConnInfo.Login, or call Decide if the client does not get that far.
 func (b *Broker) LogIn(info ConnInfo) (*Login, error) {
-	r := b.current()
-	if b.edge != nil {
-		r = b.edge.local
-	}
+	r := b.authenticator()
 	if r == nil {
 		return nil, notServing()
 	}
-	p, err := b.authenticate(r, &info)
-	if err != nil {
-		return nil, err
-	}
-	return &Login{p, info.User}, nil
+	return b.authenticate(r, &info)
 }
+
+// Decide reports the outcome of the login to Config.LoggedIn, unless it has been reported. refused is
+// nil if the client was admitted. A login that a change of master interrupts has no outcome. l may be nil.
+func (l *Login) Decide(refused error) {
+	if l == nil || l.report == nil {
+		return
+	}
+	l.decided.Do(func() {
+		if refused == nil || !endsConnection(refused) {
+			l.report(refused)
+		}
+	})
+}
+
+// authenticator returns the state with which this node checks credentials, or nil if it accepts no clients.
+func (b *Broker) authenticator() *master {
+	if b.edge != nil {
+		return b.edge.local
+	}
+	return b.current()
+}
+
+// ErrNeedsLogins is the error of Edge.Attach if the master would refuse all clients of the edge.
+var ErrNeedsLogins = errors.New("the master requires logins, and this node checks none: restart it with the master's authentication plugin")
 
 func notServing() error {
 	return &Error{Kind: KindNotMaster, Op: "connect", Detail: "this node is not the master"}
@@ -57,26 +77,27 @@ func notServing() error {
 
 // authenticate checks the credentials in info and clears the password. A refusal has the same text
 // and the same delay whether or not the user exists.
-func (b *Broker) authenticate(r *master, info *ConnInfo) (*principal, error) {
+func (b *Broker) authenticate(r *master, info *ConnInfo) (*Login, error) {
 	a := access.Attempt{Password: info.Password, TLS: info.TLS, Remote: info.Remote, Gone: info.Gone}
 	info.User, info.Password, info.TLS = access.WithoutToken(info.User), "", nil
 	if l := info.Login; l != nil {
 		info.Login, info.User = nil, l.user
-		return l.principal, nil
+		return l, nil
 	}
 	if b.cfg.Access == nil || info.Trusted {
-		return nil, nil
+		return &Login{user: info.User}, nil
 	}
 	if info.AsOwner {
-		return r.ownerPrincipal(info.ClientID)
+		p, err := r.ownerPrincipal(info.ClientID)
+		return &Login{principal: p, user: info.User}, err
 	}
 	guard, start := b.cfg.Access(), time.Now()
 	a.User, a.Suspect = info.User, b.failures.Suspect(info.Remote, start)
 	id, err := guard.Enter(a)
 	if err == nil {
 		info.User = id.User
-		b.cfg.LoggedIn(*info, nil)
-		return &principal{guard: guard, user: id}, nil
+		client := *info
+		return &Login{principal: &principal{guard: guard, user: id}, user: id.User, report: func(refused error) { b.cfg.LoggedIn(client, refused) }}, nil
 	}
 	select {
 	case <-info.Gone: // the client may have disconnected before its password was checked

@@ -104,3 +104,36 @@ func TestInMemoryBranchOfAnotherUser(t *testing.T) {
 		t.Errorf("a user who may write to the topic cannot commit: %v", err)
 	}
 }
+
+func TestJobFromBeforeTheLogins(t *testing.T) {
+	for claimed, to := range map[string]string{"w": "t.q", "r": "ActiveMQ.DLQ", "stranger": "ActiveMQ.DLQ"} {
+		r := newRig(t, func(*Config) {})
+		r.login(claimed).send(scheduledTo(queueNamed("t.q"), "x").With(propOwner, []byte(byOperator)), nil)
+		withPermissions(&r.cfg)
+		r.failover()
+		r.fireFirstJob()
+		r.untilDepth(to, func(n uint64) bool { return n == 1 })
+	}
+}
+
+func TestJobOfAConsoleUser(t *testing.T) {
+	for record, to := range map[string]string{"": "q", "operator": "q", "removed": "ActiveMQ.DLQ"} {
+		r := newRig(t, func(c *Config) { c.OperatorMaySend = func(record string) bool { return record == "operator" } })
+		if _, err := r.b.Post(WithOperator(t.Context(), record), scheduledTo(queueNamed("q"), "x")); err != nil {
+			t.Fatal(err)
+		}
+		r.fireFirstJob()
+		r.untilDepth(to, func(n uint64) bool { return n == 1 })
+	}
+}
+
+func (r *rig) fireFirstJob() {
+	r.t.Helper()
+	jobs, err := r.b.Jobs(store.JobPos{}, 1)
+	if err == nil {
+		err = r.b.Reschedule(r.t.Context(), jobs[0].ID, time.Now())
+	}
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}

@@ -1,6 +1,12 @@
 package broker
 
-import "github.com/quorate/quorate/message"
+import (
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/message"
+)
 
 // This file keeps a user from doing indirectly what the permissions forbid. The same checks for
 // scheduled messages are in auth_schedule.go, for XA transactions in auth_xa.go, and for advisories
@@ -41,4 +47,34 @@ func (c *Conn) stripForgedOrigin(m *message.Message) *message.Message {
 	o := *m
 	o.Original = original
 	return &o
+}
+
+// mayImport checks that the user may store a message for d without routing it. That skips the copies
+// which the configuration demands, so it needs the permissions of a migration. The admin permission
+// alone is not enough, because applications have it to create their destinations.
+func (c *Conn) mayImport(d message.Destination) error {
+	if err := c.may(access.Write, message.Destination{Kind: message.Queue, Name: "Quorate.Migration"}); err != nil {
+		return err
+	}
+	return c.mayAll(access.Create, d)
+}
+
+// ignoresRequest confirms a scheduler or statistics request without executing it, if another broker has
+// forwarded it. Its sender is unknown, and must not get the permissions of the bridge's user. An error
+// would stop the bridge, and with it the messages of other senders.
+func (c *Conn) ignoresRequest(m *message.Message, done func(error)) bool {
+	if !c.authEnabled() || local(m, c) {
+		return false
+	}
+	if c.r.usage.shouldLog("forwarded request") {
+		c.r.cfg.Logger.Warn("Ignoring a request that another broker has forwarded: send it directly to this broker", "destination", clip(m.Destination.String()), "remote", c.info.Remote)
+	}
+	c.submit(&op{name: "send", done: done})
+	return true
+}
+
+// IsRequest reports whether a broker may execute the messages to d as scheduler or statistics requests.
+func IsRequest(d message.Destination) bool {
+	hasPrefix := func(p string) bool { return len(d.Name) >= len(p) && strings.EqualFold(d.Name[:len(p)], p) }
+	return slices.ContainsFunc([]string{jobDestination, destinationStatistics, brokerStatistics, subscriptionStatistics}, hasPrefix)
 }

@@ -55,3 +55,40 @@ func TestStatisticsNeedOnlyTheWritePermission(t *testing.T) {
 	wantSecurity(t, o.trySend(persistent(queueNamed(brokerStatistics), "x"), nil))
 	wantSecurity(t, o.trySend(persistent(queueNamed(brokerStatistics), "x").With(propDelay, int64(60_000)), nil))
 }
+
+func TestStatisticsHideUnreadableNames(t *testing.T) {
+	r := newRig(t, withStatisticsUsers)
+	if err := r.b.Create(t.Context(), queueNamed("hidden")); err != nil {
+		t.Fatal(err)
+	}
+	o := r.login("monitor")
+	o.subscribe(Spec{Destination: queueNamed("replies"), Prefetch: 10})
+	all := o.askStatistics(t, queueNamed(destinationStatistics+".>"), 2, propEndOfList)
+	wantFields(t, all[0], 19, map[string]any{"destinationName": "queue://replies"})
+	wantFields(t, all[1], 0, nil)
+}
+
+func TestForwardedRequestIsIgnored(t *testing.T) {
+	r := newRig(t, withPermissions)
+	bridge := r.login("root")
+	bridge.send(scheduledTo(queueNamed("t.q"), "x"), nil)
+	bridge.send(volatileMessage(topicNamed(jobDestination), "").With(propAction, actionRemoveAll).With(message.BrokerPath, "other"), nil)
+	if n := r.b.Usage().Jobs; n != 1 {
+		t.Errorf("%d scheduled messages are left, want 1", n)
+	}
+}
+
+func TestUnroutedSendNeedsThePermissionsOfAMigration(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		p := c.Access().Permissions
+		p.Entries = append(p.Entries, access.Entry{Kind: access.Queue, Pattern: "Quorate.Migration.>", Write: []string{"root"}})
+	})
+	send := func(o *client) error {
+		return o.c.SendTo(o.subscribe(Spec{Destination: queueNamed("t.q")}), persistent(queueNamed("t.q"), "x"), 0, nil, nil)
+	}
+	wantSecurity(t, send(r.login("rwa")))
+	if err := send(r.login("root")); err != nil {
+		t.Error(err)
+	}
+}

@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"context"
 	"errors"
+	"strings"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
@@ -12,7 +14,23 @@ import (
 // scheduled message has the property twice: first with the user's name, which is empty for a guest,
 // and then with the user's record (access.Identity.Record). This form is compatible with earlier
 // versions of the broker, which read the first value and remove both values before a delivery.
+//
+// If the sender has not logged in at the broker, the property appears once, as bytes that begin with
+// one of the prefixes below. Earlier versions treat that as no owner.
 const propOwner = "quorate-scheduled-by"
+
+const (
+	byOperator = "operator " // followed by the record of a console user, or by nothing for the node's own user
+	byClaim    = "claim "    // followed by the name that a client gave while the broker had no logins
+)
+
+type operatorKey struct{}
+
+// WithOperator returns a context for Post that identifies a console user. If the message is scheduled,
+// Config.OperatorMaySend receives the record before each delivery.
+func WithOperator(ctx context.Context, record string) context.Context {
+	return context.WithValue(ctx, operatorKey{}, record)
+}
 
 // withOwner returns a message for scheduling whose propOwner identifies the connection's user. A
 // value that the client supplied is removed.
@@ -26,10 +44,10 @@ func (c *Conn) withOwner(m *message.Message) *message.Message {
 		m.Properties = append(m.Properties, message.Property{Name: propOwner, Value: user.Record()})
 		return m
 	}
-	if _, forged := m.Property(propOwner); forged {
-		return m.Without(propOwner)
+	if c.info.Protocol == internalProtocol {
+		return m.With(propOwner, []byte(byOperator+c.operator))
 	}
-	return m
+	return m.With(propOwner, []byte(byClaim+clip(c.info.User)))
 }
 
 // jobOwner returns the two values of propOwner. Each is empty if the job lacks it.
@@ -68,18 +86,30 @@ type jobSender struct {
 // errPermissionsPending postpones deferred work until the permissions are known.
 var errPermissionsPending = errors.New("the permissions have not been loaded from the LDAP server yet")
 
-// maySend returns an error if the owner of a job may no longer send its message. A job without an
-// owner was scheduled by an operator, or while the broker had no logins.
+// maySend returns an error if the owner of a job may no longer send its message.
 func (s *jobSender) maySend(r *master, m *message.Message) error {
+	value, _ := m.Property(propOwner)
+	sender, _ := value.([]byte)
+	if record, ok := strings.CutPrefix(string(sender), byOperator); ok {
+		if may := r.cfg.OperatorMaySend; record != "" && may != nil && !may(record) {
+			return errorf(KindSecurity, "", "The console user who scheduled the message may no longer send messages.")
+		}
+		return nil
+	}
 	if r.cfg.Access == nil {
 		return nil
 	}
 	guard := r.cfg.Access()
 	name, record := jobOwner(m)
-	if record == "" && name != "" {
+	if claimed, ok := strings.CutPrefix(string(sender), byClaim); ok {
+		record = guard.RecordOfClaim(claimed)
+	} else if record == "" && name != "" {
 		record = guard.RecordOfName(name)
 	}
-	if record == "" {
+	if record == "" { // a refusal would stop the operators' schedules at an upgrade
+		if r.usage.shouldLog("job without a user") {
+			r.cfg.Logger.Warn("Delivering a message that an earlier version scheduled without a user: review such messages with quorate job list", "destination", clip(m.Destination.String()))
+		}
 		return nil
 	}
 	if guard.Pending() {

@@ -49,9 +49,12 @@ type Config struct {
 	Shards   int         // number of event loops; default 4
 	Observe  func(Event) // receives every Event; must not block
 
-	// LoggedIn is called for each login that Access accepts or refuses. refused is nil for an
+	// LoggedIn is called once for each login, with its final outcome. refused is nil for an
 	// accepted login. LoggedIn must not block, and may be nil.
 	LoggedIn func(info ConnInfo, refused error)
+	// OperatorMaySend reports whether a console user, as recorded by WithOperator, may still send
+	// messages. nil means that there is no console.
+	OperatorMaySend func(record string) bool
 
 	Destinations  []message.Destination // queues and topics that Start creates
 	Virtual       Virtual
@@ -222,6 +225,10 @@ type ConnInfo struct {
 	// MaxConsumers and MaxProducers limit the connection's concurrent consumers and producers; 0 is
 	// unlimited. Advisory consumers count toward the limit, but are never refused.
 	MaxConsumers, MaxProducers int
+
+	// Provisional means that the protocol may still refuse the client after Connect. It reports its
+	// decision to Conn.Info().Login.
+	Provisional bool
 }
 
 // An Outlet is the broker's view of a protocol connection. Goroutines of the broker and of the log
@@ -242,17 +249,31 @@ type Outlet interface {
 // detected. If ID, client id and user are the same, Connect first closes the old connection and its
 // Outlet, and releases all its resources.
 func (b *Broker) Connect(info ConnInfo, out Outlet) (*Conn, error) {
-	if b.edge != nil {
-		return b.edge.connect(info, out)
-	}
-	r := b.current()
-	if r == nil {
+	r := b.authenticator()
+	if r == nil || b.edge != nil && (info.Trusted || info.AsOwner) {
 		return nil, notServing()
 	}
-	p, err := b.authenticate(r, &info)
+	l, err := b.authenticate(r, &info)
 	if err != nil {
 		return nil, err
 	}
+	if info.Provisional {
+		info.Login = l
+	}
+	var c *Conn
+	if b.edge != nil {
+		c, err = b.edge.connect(info, l.principal, out)
+	} else {
+		c, err = r.connectDirect(info, l.principal, out)
+	}
+	if err != nil || !info.Provisional {
+		l.Decide(err)
+	}
+	return c, err
+}
+
+// connectDirect opens the connection of an authenticated client of the master's own ports.
+func (r *master) connectDirect(info ConnInfo, p *principal, out Outlet) (*Conn, error) {
 	if info.Node = ""; !r.edgeGate.await(r.ctx) {
 		return nil, notServing()
 	}

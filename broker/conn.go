@@ -50,6 +50,7 @@ type connection struct {
 	id        uint64
 	info      ConnInfo
 	principal atomic.Pointer[principal] // nil for an internal connection, or if access control is off
+	operator  string                    // see WithOperator
 	out       Outlet
 	since     time.Time
 	ctx       context.Context

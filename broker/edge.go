@@ -80,6 +80,9 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 	if hello.Version != relayVersion {
 		return fmt.Errorf("the master uses version %d of the relay protocol, and this node version %d", hello.Version, relayVersion)
 	}
+	if hello.Logins && e.local.cfg.Access == nil {
+		return ErrNeedsLogins
+	}
 	if err := e.awaitTermRecordOn(ctx, in, hello.MasterID); err != nil {
 		return err
 	}

@@ -3,6 +3,8 @@ package broker_test
 import (
 	"crypto/tls"
 	"errors"
+	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -86,10 +88,12 @@ func TestMasterRefusesAnEdgeWithoutLogins(t *testing.T) {
 		e := n.AddEdge("open")
 		e.Detach()
 		e.Replace(broker.Config{})
-		await(t, e.Attach())
-		_, err := dial(t, e.Broker(), ann)
-		wantKind(t, err, broker.KindSecurity)
-		_, err = dial(t, e.Broker(), broker.ConnInfo{Trusted: true})
+		near, far := net.Pipe()
+		go n.Broker.ServeEdge(far, e.Name)
+		if err := e.Edge.Attach(t.Context(), near, func() { t.Error("the edge was admitted") }); !errors.Is(err, broker.ErrNeedsLogins) {
+			t.Errorf("got %v, want %v", err, broker.ErrNeedsLogins)
+		}
+		_, err := dial(t, e.Broker(), broker.ConnInfo{Trusted: true})
 		wantKind(t, err, broker.KindNotMaster)
 		eventually(t, func() error { return errors.Join(e.CheckEmpty(), n.Broker.CheckEmpty()) })
 	})
@@ -118,5 +122,32 @@ func TestTokenExpiresAfterAResume(t *testing.T) {
 			t.Fatalf("the connection was closed with %v", err)
 		}
 		lasting.send(nil, stored(q, "m"))
+	})
+}
+
+func TestLoginIsReportedWithItsFinalOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var admitted []bool
+		var atMaster atomic.Pointer[access.Guard]
+		atEdge := guardFor("r")
+		atMaster.Store(atEdge)
+		report := func(_ broker.ConnInfo, refused error) { admitted = append(admitted, refused == nil) }
+		n := solo.Start(t, broker.Config{Access: atMaster.Load, LoggedIn: report})
+		e := n.AddEdge("a")
+		e.Detach()
+		e.Replace(broker.Config{Access: func() *access.Guard { return atEdge }, LoggedIn: report})
+		await(t, e.Attach())
+		info := ann
+		info.ClientID = "taken"
+		_, err := dial(t, e.Broker(), info)
+		check(t, err)
+		_, err = dial(t, n.Broker, info)
+		wantKind(t, err, broker.KindInvalidClientID)
+		atMaster.Store(guardFor(""))
+		_, err = dial(t, e.Broker(), ann)
+		wantKind(t, err, broker.KindSecurity)
+		if want := []bool{true, false, false}; !slices.Equal(admitted, want) {
+			t.Errorf("reported as admitted: %v, want %v", admitted, want)
+		}
 	})
 }

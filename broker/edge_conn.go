@@ -69,15 +69,8 @@ func (e *Edge) newConn(info ConnInfo, p *principal, out Outlet) *Conn {
 	return c
 }
 
-// connect authenticates a client on this node, and opens its connection at the master.
-func (e *Edge) connect(info ConnInfo, out Outlet) (*Conn, error) {
-	if info.Trusted || info.AsOwner {
-		return nil, notServing()
-	}
-	p, err := e.broker.authenticate(e.local, &info)
-	if err != nil {
-		return nil, err
-	}
+// connect opens the connection of an authenticated client at the master.
+func (e *Edge) connect(info ConnInfo, p *principal, out Outlet) (_ *Conn, err error) {
 	info.Node = e.node
 	e.mu.Lock()
 	c := e.newConn(info, p, out)

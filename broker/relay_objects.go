@@ -60,10 +60,11 @@ func (r *master) relayedPrincipal(l wireLogin, node string) (*principal, error) 
 		return nil, nil
 	}
 	guard := r.cfg.Access()
-	if l.Record != "" {
-		if id := guard.Resume(l.Record); id != nil {
-			return &principal{guard: guard, user: id, record: l.Record}, nil
-		}
+	if l.Record == "" { // an edge of an earlier version ignores helloFrame.Logins; its client must try another node
+		return nil, &Error{Kind: KindInternal, Op: "connect", Err: ErrNeedsLogins}
+	}
+	if id := guard.Resume(l.Record); id != nil {
+		return &principal{guard: guard, user: id, record: l.Record}, nil
 	}
 	if r.usage.shouldLog("relayed login") {
 		r.cfg.Logger.Warn("Login refused: another node has accepted a user who cannot log in at the master; give all nodes the same users",

@@ -55,6 +55,7 @@ const (
 type helloFrame struct {
 	Version  int
 	MasterID uint64
+	Logins   bool `cbor:",omitempty"` // the master admits only authenticated clients
 }
 
 type joinFrame struct {

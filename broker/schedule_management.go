@@ -47,6 +47,9 @@ func (b *Broker) ChangesSchedules(m *message.Message) bool {
 // ActiveMQ, a message without a known action is ignored. done is called when the request is
 // complete.
 func (c *Conn) manageJobs(m *message.Message, done func(error)) error {
+	if c.ignoresRequest(m, done) {
+		return nil
+	}
 	action, _ := m.Property(propAction)
 	from, to, err := dueRange(m)
 	if err != nil {

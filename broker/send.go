@@ -99,6 +99,9 @@ func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *T
 	if c.edge != nil {
 		return c.edgeSendTo(to, m, failed, tx, done)
 	}
+	if err := c.mayImport(m.Destination); err != nil {
+		return err
+	}
 	box := to.storedMailbox()
 	switch {
 	case !c.is(to.conn) || box == nil:

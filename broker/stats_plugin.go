@@ -48,6 +48,9 @@ func (b *Broker) ResetsStatistics(m *message.Message) bool {
 // answerStatistics sends the replies to a request, outside any transaction. The replies are sends of the
 // requesting connection, so its permissions and all limits apply to them.
 func (c *Conn) answerStatistics(request *message.Message, done func(error)) error {
+	if c.ignoresRequest(request, done) {
+		return nil
+	}
 	if err := c.maySendAll(c.r.dotted(request.ReplyTo)); err != nil {
 		return err
 	}
@@ -116,6 +119,9 @@ func (c *Conn) replyForDestinations(request *message.Message) error {
 	}
 	_, withTimestamp := request.Property(propFirstTimestamp)
 	for _, s := range c.r.matchingDestinations(patterns) {
+		if !slices.Contains(patterns, s.Destination) && c.may(access.Read, s.Destination) != nil {
+			continue // a wildcard must not reveal the names of unreadable destinations
+		}
 		fields := destinationFields(&s)
 		if withTimestamp && s.Destination.Kind == message.Queue {
 			// A queue that was deleted in the meantime has no first message.
@@ -158,7 +164,7 @@ func (c *Conn) replyForSubscriptions(request *message.Message) error {
 	for _, conn := range c.r.connections() {
 		for _, sub := range conn.subscriptions() {
 			s := sub.stats()
-			if s.Spec.durable() || s.Spec.Destination.Kind.IsTemp() {
+			if s.Spec.durable() || s.Spec.Destination.Kind.IsTemp() || c.mayAll(access.Read, s.Spec.Destination) != nil {
 				continue
 			}
 			if err := c.replyWithStatistics(request, subscriptionFields(&s, conn.name())); err != nil {

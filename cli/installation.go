@@ -29,13 +29,27 @@ type installation struct {
 }
 
 // applyInstallation completes src with the settings of the installation that contains this program.
-// If src names no file, the installation's conf/activemq.xml is used.
+// If src names no file, the installation's conf/activemq.xml is used. A process of root becomes
+// the user in ACTIVEMQ_USER.
 func applyInstallation(src *config.Sources) (*installation, error) {
-	in := &installation{}
 	h, err := home.Find(home.Search{Program: os.Args[0], Environ: src.Environ, Defaults: defaultsDir})
 	if err != nil && !errors.Is(err, home.ErrNoConfiguration) {
 		return nil, err
 	}
+	in, err := completeSources(src, h, err)
+	if err != nil {
+		return nil, err
+	}
+	if asActiveMQ() { // ActiveMQ's script always reads the settings file
+		return in, switchUser(h.User)
+	}
+	return in, switchUser(variable(src.Environ, "ACTIVEMQ_USER"))
+}
+
+// completeSources selects the configuration file and its environment. missing is the error for an
+// installation that is named, but has no activemq.xml.
+func completeSources(src *config.Sources, h *home.Home, missing error) (*installation, error) {
+	in := &installation{}
 	if src.File != "" {
 		if err := in.completeNamed(src, h); err != nil {
 			return nil, err
@@ -51,8 +65,8 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 		}
 		*src = bare
 		return in, nil
-	case err != nil && !hasStore(&bare):
-		return nil, err
+	case missing != nil && !hasStore(&bare):
+		return nil, missing
 	case h.Config == "":
 		*src = bare
 		return in, in.useService(src)
@@ -65,7 +79,7 @@ func applyInstallation(src *config.Sources) (*installation, error) {
 		return in, nil
 	}
 	*src, in.settings = full, h.Settings
-	return in, switchUser(h.Environ)
+	return in, nil
 }
 
 // completeNamed completes src if it names a configuration file. The installation's settings apply
@@ -91,7 +105,7 @@ func (in *installation) completeNamed(src *config.Sources, h *home.Home) error {
 		return nil
 	}
 	*src, in.settings = full, h.Settings
-	return switchUser(h.Environ)
+	return nil
 }
 
 // configuredByFlags reports whether flags or environment variables set the node's addresses, so
@@ -117,13 +131,7 @@ func hasStore(src *config.Sources) bool {
 var switchedUser string
 
 // switchUser changes this process to the user in ACTIVEMQ_USER, if it runs as root.
-func switchUser(environ []string) error {
-	name := ""
-	for _, v := range environ {
-		if value, ok := strings.CutPrefix(v, "ACTIVEMQ_USER="); ok {
-			name = value
-		}
-	}
+func switchUser(name string) error {
 	if name == "" || os.Getuid() != 0 {
 		return nil
 	}

@@ -39,6 +39,7 @@ type Home struct {
 	Settings string   // path of the settings file; empty if there is none
 	Environ  []string // the given environment plus the derived variables
 	Options  []string // JVM options, one per element
+	User     string   // ACTIVEMQ_USER, from the settings file or the environment
 }
 
 // ErrNoConfiguration means that the environment names an installation that has no activemq.xml.
@@ -65,7 +66,7 @@ func Find(s Search) (*Home, error) {
 		return nil, err
 	}
 	v := variables(environ)
-	h := &Home{Settings: settings, Environ: environ, Options: options}
+	h := &Home{Settings: settings, Environ: environ, Options: options, User: v["ACTIVEMQ_USER"]}
 	if file := filepath.Join(v["ACTIVEMQ_CONF"], Configuration); isFile(file) {
 		h.Config = file
 	}

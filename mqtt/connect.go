@@ -58,7 +58,7 @@ func (c *connection) connect(p *wire.Connect) error {
 	}
 	c.strategy.virtual, c.cleanStart = c.opt.VirtualTopics, p.Clean
 	info := broker.ConnInfo{ID: c.id, Protocol: "mqtt+" + c.version.String(), ClientID: c.clientID, User: p.User, Password: string(p.Password), TLS: sslcontext.StateOf(c.conn),
-		Remote: c.remote, Steal: !c.opt.Refuse, StopsAtLimit: c.version < wire.V5, Gone: c.Over, MaxConsumers: c.opt.MaxConsumers}
+		Remote: c.remote, Steal: !c.opt.Refuse, StopsAtLimit: c.version < wire.V5, Gone: c.Over, MaxConsumers: c.opt.MaxConsumers, Provisional: true}
 	bc, err := c.broker.Connect(info, c)
 	if err != nil {
 		if isFailover(err) {
@@ -81,6 +81,7 @@ func (c *connection) connect(p *wire.Connect) error {
 		defer release()
 		err = c.setWill(p.Will)
 	}
+	bc.Info().Login.Decide(err)
 	if err != nil {
 		c.detachOnce.Do(func() {}) // disable detachSession, so that the end of this refused connection does not change the session
 		bc.Close()

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/web"
 	"github.com/quorate/quorate/filewatch"
 )
 
@@ -19,13 +22,17 @@ func (n *Node) watchAccess(ctx context.Context) error {
 	if n.guard.Load() == nil && n.realm.Load() == nil {
 		return nil
 	}
-	w := accessWatch{n: n, paths: accessFiles(n.cfg), ldap: ldapPoller{n: n, ctx: ctx}} // the files may have changed since they were loaded
+	w := &accessWatch{n: n, paths: accessFiles(n.cfg), ldap: ldapPoller{n: n, ctx: ctx}} // the files may have changed since they were loaded
+	n.reload.access.Store(w)
 	t := time.NewTicker(filewatch.Period)
 	defer t.Stop()
 	var pending chan ldapResult // non-nil during an LDAP query, so that a hanging server does not delay file changes
 	for {
 		if pending == nil {
-			if g := w.ldap.due(time.Now()); g != nil {
+			w.mu.Lock()
+			g := w.ldap.due(time.Now())
+			w.mu.Unlock()
+			if g != nil {
 				pending = make(chan ldapResult, 1)
 				go func() { pending <- w.ldap.query(g) }()
 			}
@@ -38,7 +45,9 @@ func (n *Node) watchAccess(ctx context.Context) error {
 			return nil
 		case got := <-pending:
 			pending = nil
+			w.mu.Lock()
 			w.ldap.apply(time.Now(), got)
+			w.mu.Unlock()
 		case <-t.C:
 			if n.env.Reload != nil {
 				w.poll()
@@ -51,7 +60,9 @@ func accessFiles(cfg *config.Config) []string { return append([]string{cfg.File}
 
 // An accessWatch polls the files that define logins and permissions.
 type accessWatch struct {
-	n       *Node
+	n *Node
+
+	mu      sync.Mutex // held from reading the files until they are applied
 	paths   []string
 	files   filewatch.Files
 	lastErr string // last reload error, to log it only once
@@ -63,6 +74,8 @@ type accessWatch struct {
 // on the next poll, because the cause may be a file that is not watched yet, or a file's access
 // mode.
 func (w *accessWatch) poll() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if !w.files.Changed(w.paths) {
 		return
 	}
@@ -71,10 +84,7 @@ func (w *accessWatch) poll() {
 		return // the reload may have seen a partial change
 	}
 	if err == nil {
-		err = w.checkComplete(cfg)
-	}
-	if guard := w.n.guard.Load(); err == nil && guard != nil {
-		cfg.Access, err = w.ldap.carryOver(cfg.Access, guard)
+		_, err = w.apply(cfg)
 	}
 	if err != nil {
 		if text := err.Error(); text != w.lastErr {
@@ -85,17 +95,74 @@ func (w *accessWatch) poll() {
 	}
 	w.files.Take()
 	w.lastErr = ""
-	w.n.useTokenIssuers(cfg)
-	w.n.realm.Store(cfg.Console.Users)
-	if w.n.guard.Load() != nil {
-		if changes := w.n.applyGuard(cfg.Access); len(changes) > 0 {
-			w.n.log.Info("Reloaded logins and permissions: " + strings.Join(changes, "; "))
-		}
-	}
 	if paths := accessFiles(cfg); !slices.Equal(paths, w.paths) {
 		w.paths = paths
 		w.files.Forget() // reload once more, because the new files were not watched during this reload
 	}
+}
+
+// apply puts the logins and permissions of cfg into effect. After an error, nothing has changed.
+func (w *accessWatch) apply(cfg *config.Config) (changes []console.ConfigChange, err error) {
+	if err := w.checkComplete(cfg); err != nil {
+		return nil, err
+	}
+	changes, guard := w.n.accessChanges(cfg), w.n.guard.Load()
+	if guard != nil {
+		if guard, err = w.ldap.carryOver(cfg.Access, guard); err != nil {
+			return nil, err
+		}
+	}
+	w.n.useTokenIssuers(cfg)
+	w.n.realm.Store(cfg.Console.Users)
+	if guard != nil {
+		if texts := w.n.applyGuard(guard); len(texts) > 0 {
+			w.n.log.Info("Reloaded logins and permissions: " + strings.Join(texts, "; "))
+		}
+	}
+	return changes, nil
+}
+
+// reloadAccess applies the files with logins and permissions without waiting for the next poll, and
+// adds their changes to the result of a reload.
+func (n *Node) reloadAccess(diff console.ConfigDiff) (console.ConfigDiff, error) {
+	w := n.reload.access.Load()
+	if w == nil {
+		return diff, nil
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var changes []console.ConfigChange
+	cfg, err := n.readConfig()
+	if err == nil {
+		changes, err = w.apply(cfg)
+	}
+	if err != nil {
+		return diff, fmt.Errorf("the previous logins and permissions remain in effect, and the other settings were reloaded: %w", err)
+	}
+	diff.Changes = append(diff.Changes, changes...)
+	return diff, nil
+}
+
+// accessChanges compares the logins and permissions in the files of cfg with those in effect.
+func (n *Node) accessChanges(cfg *config.Config) (all []console.ConfigChange) {
+	compare := func(element string, old, next *access.Guard) {
+		if old == nil || next == nil {
+			return
+		}
+		if next.Directory != nil { // the permissions are not in the files
+			next = &access.Guard{Login: next.Login, Permissions: old.Permissions, Directory: next.Directory}
+		}
+		for _, text := range next.Changes(old) {
+			all = append(all, console.ConfigChange{Action: string(config.Changed), Element: element, Setting: "(" + text + ")", Effect: string(config.Immediately)})
+		}
+	}
+	compare("logins and permissions", n.guard.Load(), cfg.Access)
+	compare("console users", n.realm.Load(), cfg.Console.Users)
+	return all
+}
+
+func (n *Node) operatorMaySend(record string) bool {
+	return web.MaySend(record, n.guard.Load(), n.realm.Load())
 }
 
 // checkComplete returns an error if cfg lacks logins or files that the running configuration has. A

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 )
 
 // loginFiles is a configuration with one user, ann.
@@ -136,5 +138,15 @@ func TestPropertyFileMissing(t *testing.T) {
 	w.poll()
 	if w.poll(); !w.canLogIn("ann", "new") {
 		t.Error("the restored file was not loaded")
+	}
+}
+
+func TestReloadAppliesLoginsAtOnce(t *testing.T) {
+	w := watch(t, loginFiles)
+	w.n.reload.access.Store(&w.accessWatch)
+	w.write("users.properties", "bob=b\n")
+	diff, err := w.n.reloadAccess(console.ConfigDiff{})
+	if err != nil || w.canLogIn("ann", "a") || !strings.Contains(fmt.Sprint(diff.Changes), "removed users ann") {
+		t.Errorf("the reload reports %v, %v; ann can log in: %v", diff.Changes, err, w.canLogIn("ann", "a"))
 	}
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"time"
 
 	"github.com/quorate/quorate/audit"
@@ -13,6 +14,9 @@ func (n *Node) loggedIn(info broker.ConnInfo, refused error) {
 	r := audit.Record{Time: n.env.Now().UTC().Truncate(time.Millisecond), User: info.User, Source: info.Remote, What: "login", Protocol: info.Protocol}
 	if refused != nil {
 		r.What = "login refused"
+	}
+	if limit, ok := errors.AsType[*broker.Error](refused); ok { // the credentials were valid on this node
+		r.Error = limit.Error()
 	}
 	n.audit.Write(r)
 	n.metrics.recordLogin(info.Protocol, refused != nil)

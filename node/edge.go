@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -110,7 +111,7 @@ func (e *edge) checkMaster() (served bool, due time.Time) {
 	switch {
 	case why == "":
 		return true, time.Time{}
-	case n.hasFailed(&st):
+	case n.hasFailed(&st), e.lacksLogins():
 		n.log.Warn("Closing the client ports and connections: " + why)
 	case time.Since(e.lostAt) < hold:
 		return false, e.lostAt.Add(hold)
@@ -119,6 +120,13 @@ func (e *edge) checkMaster() (served bool, due time.Time) {
 	}
 	e.closePorts(why)
 	return false, time.Time{}
+}
+
+// lacksLogins reports whether the master serves only nodes that authenticate their clients, unlike this one.
+func (e *edge) lacksLogins() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return errors.Is(e.mu.detached, broker.ErrNeedsLogins)
 }
 
 // whyUnserved returns the reason why no master serves the edge's clients, or "".

@@ -48,6 +48,7 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	if n.guard.Load() != nil {
 		c.Access, c.LoggedIn = n.guard.Load, n.loggedIn
 	}
+	c.OperatorMaySend = n.operatorMaySend
 	c.Store, c.Spill, c.Room = n.storeForTerm(term), n.spill, n.spaceForClients
 	c.URL, c.Shards = n.brokerURL(), shardCount(runtime.GOMAXPROCS(0))
 	c.Statistics.BrokerID, c.Statistics.SSL = n.id, n.connectorURL("ssl", "tcp", true)

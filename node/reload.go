@@ -114,6 +114,7 @@ func (n *Node) DiffConfig() (console.ConfigDiff, error) {
 	if err != nil {
 		return console.ConfigDiff{}, fmt.Errorf("cannot load the configuration: %w", err)
 	}
+	c.diff.Changes = append(c.diff.Changes, n.accessChanges(c.cfg)...)
 	return c.diff, nil
 }
 
@@ -124,7 +125,7 @@ func (n *Node) ReloadConfig() (console.ConfigDiff, error) {
 		n.logFailedReload(err)
 		return diff, fmt.Errorf("the running configuration remains in effect: %w", err)
 	}
-	return diff, nil
+	return n.reloadAccess(diff)
 }
 
 func (n *Node) logFailedReload(err error) {

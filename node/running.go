@@ -2,6 +2,7 @@ package node
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
@@ -20,7 +21,8 @@ type reloadState struct {
 	promotion sync.Mutex // held while a reload is applied or the master's services start, so that they miss no reload
 	reading   sync.Mutex // held during World.Reload
 
-	done chan struct{} // wakes watchConfig after a reload
+	access atomic.Pointer[accessWatch] // nil if the node has no logins
+	done   chan struct{}               // wakes watchConfig after a reload
 }
 
 // RunningConfig returns the configuration that is in effect, and the report of its file. A reload

@@ -185,7 +185,7 @@ func (s *Session) post(ctx context.Context, required Role, m *message.Message) (
 				return err
 			}
 		}
-		id, err = b.Post(s.withUser(ctx), m)
+		id, err = b.Post(broker.WithOperator(s.withUser(ctx), s.User.Record), m)
 		return err
 	})
 	return id, err

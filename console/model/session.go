@@ -41,6 +41,8 @@ type User struct {
 	// Foreign is non-nil if the request may be a cross-site request forgery, and gives the reason.
 	// Such a request can read but cannot change anything.
 	Foreign error
+
+	Record string // identifies the login for later checks; empty for the local socket and the default login
 }
 
 // ErrForbidden is returned when the user lacks the required role.

@@ -38,7 +38,10 @@ func newGateway() http.Handler {
 // ServeHTTP implements http.Handler.
 func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s := model.From(r.Context())
-	if err := s.Attempt(messageAction(r), r.URL.Path, func() error { return g.serve(w, r, s) }); err != nil {
+	switch err := s.Attempt(messageAction(r), r.URL.Path, func() error { return g.serve(w, r, s) }); {
+	case errors.Is(err, broker.ErrTokenExpired):
+		challenge(w, r, err)
+	case err != nil:
 		http.Error(w, err.Error(), model.Status(err))
 	}
 }
@@ -127,6 +130,11 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 	if !s.User.OfBroker {
 		return s.SendAsClient(r.Context(), m)
 	}
+	if b, err := s.Serving(); err == nil && b.ResetsStatistics(m) {
+		if err := s.May(model.Operator, "reset statistics"); err != nil {
+			return "", err
+		}
+	}
 	c := newReader()
 	if err := c.connect(s); err != nil {
 		return "", err
@@ -135,7 +143,7 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 	m.ID = c.conn.ID() + ":1:1:1"
 	confirmed := make(chan error, 1)
 	if err := c.conn.Send(m, nil, func(err error) { confirmed <- err }); err != nil {
-		return "", err
+		return "", c.explain(err)
 	}
 	select {
 	case err := <-confirmed:
@@ -222,7 +230,7 @@ func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) 
 		served = true
 		return nil
 	case err != nil:
-		return err
+		return c.explain(err)
 	case d == nil:
 		served = true
 		w.WriteHeader(http.StatusNoContent)

@@ -23,6 +23,7 @@ var errBusy = errors.New("another request is already receiving with this client 
 // id stays open between requests, so that its topic subscriptions keep collecting messages.
 type reader struct {
 	closed chan struct{}
+	cause  error // set before closed is closed
 	once   sync.Once
 
 	mu   sync.Mutex
@@ -56,8 +57,33 @@ func (r *reader) Deliver(d *broker.Delivery) {
 	}
 }
 
-// Close implements broker.Outlet.
-func (r *reader) Close(error) { r.once.Do(func() { close(r.closed) }) }
+// Close implements broker.Outlet. It must not block, so the idle timer closes the connection.
+func (r *reader) Close(cause error) {
+	r.once.Do(func() {
+		r.cause = cause
+		close(r.closed)
+		if r.idle != nil {
+			r.idle.Reset(0)
+		}
+	})
+}
+
+func (r *reader) isClosed() bool {
+	select {
+	case <-r.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+// explain returns the reason why the user has lost the connection, or else err.
+func (r *reader) explain(err error) error {
+	if r.isClosed() && r.cause != nil && broker.KindOf(r.cause) == broker.KindSecurity {
+		return r.cause
+	}
+	return err
+}
 
 func newReader() *reader {
 	return &reader{closed: make(chan struct{}), busy: make(chan struct{}, 1), subs: map[subscriptionKey]*broker.Subscription{}}
@@ -76,14 +102,12 @@ func (r *reader) connect(s *model.Session) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	select {
-	case <-r.closed: // the reader was closed during the login
+	if r.isClosed() { // during the login
 		conn.Close()
-		return broker.ErrNotMaster
-	default:
-		r.conn = conn
-		return nil
+		return r.explain(broker.ErrNotMaster)
 	}
+	r.conn = conn
+	return nil
 }
 
 // receive waits for a message, and returns nil if none arrives in time. The caller must acknowledge
@@ -168,9 +192,7 @@ func (rs *readers) acquire(s *model.Session, client string) (r *reader, release 
 		}
 	}
 	return r, func(keep bool) {
-		if keep {
-			r.idle.Reset(readerIdleTimeout)
-		} else {
+		if r.idle.Reset(readerIdleTimeout); !keep || r.isClosed() {
 			rs.drop(key, r)
 		}
 		<-r.busy
@@ -188,11 +210,10 @@ func (rs *readers) find(key [2]string, grant string) (r *reader, fresh bool, err
 		if r.grant != grant && len(r.busy) == 0 { // a busy reader stays open, and the request is refused below
 			r.Close(nil)
 		}
-		select {
-		case <-r.closed: // closed by a failover, an operator or the check above
+		if r.isClosed() { // by the broker or the check above
+			delete(rs.all, key)
 			r.end()
 			r = nil
-		default:
 		}
 	}
 	if r == nil {
@@ -226,8 +247,8 @@ func (rs *readers) drop(key [2]string, r *reader) {
 }
 
 func (r *reader) end() {
-	r.idle.Stop()
 	r.Close(nil)
+	r.idle.Stop()
 	r.mu.Lock()
 	conn := r.conn
 	r.mu.Unlock()

@@ -2,7 +2,11 @@ package web
 
 import (
 	"errors"
+	"maps"
+	"net/http"
+	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
@@ -28,5 +32,38 @@ func TestSlowLogin(t *testing.T) {
 	rs.unsubscribe("bob", "quick")
 	if len(rs.all) != 0 {
 		t.Errorf("%d readers are left", len(rs.all))
+	}
+}
+
+func TestReaderEndsWithItsToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st, g := station.New(t, broker.Config{}), newGateway().(*gateway)
+		get := func(query string) int {
+			w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Client: true}).Into(t.Context())
+			g.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, messagesPath+"/news?"+query, nil))
+			return w.Code
+		}
+		get("clientId=idle&readTimeout=0")
+		waiting := make(chan int)
+		go func() { waiting <- get("clientId=waiting") }()
+		synctest.Wait()
+		for _, r := range maps.Clone(g.readers.all) {
+			r.Close(&broker.Error{Kind: broker.KindSecurity, Err: broker.ErrTokenExpired})
+		}
+		status := <-waiting
+		if synctest.Wait(); status != http.StatusUnauthorized || st.Broker.ConnectionCount() != 0 {
+			t.Errorf("status %d and %d connections, want 401 and none", status, st.Broker.ConnectionCount())
+		}
+	})
+}
+
+func TestResetOfStatisticsNeedsAnOperator(t *testing.T) {
+	st := station.New(t, broker.Config{Statistics: broker.StatisticsPlugin{Enabled: true}})
+	for role, want := range map[model.Role]int{model.Monitor: http.StatusForbidden, model.Operator: http.StatusOK} {
+		w, ctx := httptest.NewRecorder(), st.Model.With(model.User{Name: "ann", Role: role, Client: true, OfBroker: true}).Into(t.Context())
+		const request = messagesPath + "/ActiveMQ.Statistics.Broker?JMSReplyTo=queue://r&ActiveMQ.Statistics.Broker.Reset=true"
+		if newGateway().ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, request, nil)); w.Code != want {
+			t.Errorf("%v: status %d, want %d", role, w.Code, want)
+		}
 	}
 }

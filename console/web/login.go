@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -163,6 +164,7 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 		id, err := realm.Enter(a)
 		if err == nil && id.Proven() {
 			k.user, k.groups = roleOf(id, realmRoles), id.Groups
+			k.user.Record = ofRealm + id.Record()
 			k.expires, _ = id.Expiry()
 			return k, nil
 		}
@@ -177,8 +179,30 @@ func (s *Server) verifyLogin(r *http.Request, name, password string, guard, real
 	}
 	k.user, k.groups = roleOf(id, groupRoles), id.Groups
 	k.expires, _ = id.Expiry()
-	k.user.Client, k.user.OfBroker = true, true
+	k.user.Client, k.user.OfBroker, k.user.Record = true, true, id.Record()
 	return k, nil
+}
+
+// ofRealm starts the model.User.Record of a user of the console's realm.
+const ofRealm = "realm "
+
+// MaySend reports whether the user of a model.User.Record still has a role that allows sending to any
+// destination. guard has the broker's users and realm the console's. Both may be nil.
+func MaySend(record string, guard, realm *access.Guard) bool {
+	roles := groupRoles
+	record, inRealm := strings.CutPrefix(record, ofRealm)
+	if inRealm {
+		guard, roles = realm, realmRoles
+	}
+	if guard == nil {
+		return false
+	}
+	id := guard.Resume(record)
+	if id == nil {
+		return false
+	}
+	u := roleOf(id, roles)
+	return u.Role >= model.Operator || inRealm && u.Client
 }
 
 // withReason returns err if it carries the reason why a login module refused the login. Otherwise
@@ -214,12 +238,13 @@ func roleOf(id *access.Identity, roles map[string]model.Role) model.User {
 }
 
 // lookup returns a cached login. It ignores an entry that has expired, or that was verified before
-// the users of the broker or the console were reloaded.
+// the users of the broker or the console were reloaded. A token is always verified again, because its
+// key may have been withdrawn.
 func (l *loginCache) lookup(id digest, by, realm *access.Guard, now time.Time) (cachedLogin, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	k := l.entries[id]
-	if k == nil || k.guard != by || k.realm != realm || now.Sub(k.verifiedAt) > loginCacheTTL || !k.expires.IsZero() && !now.Before(k.expires) {
+	if k == nil || k.guard != by || k.realm != realm || now.Sub(k.verifiedAt) > loginCacheTTL || !k.expires.IsZero() {
 		return cachedLogin{}, false
 	}
 	return *k, true

@@ -37,3 +37,18 @@ func TestRefusedTokenIsExplainedInTheLog(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordedUserNeedsACurrentRole(t *testing.T) {
+	with := func(groups string) *access.Guard {
+		users := access.NewUsers()
+		users.Add("ann", "pw", groups)
+		return &access.Guard{Login: users}
+	}
+	record := with("operators").Login.Find("ann").Record()
+	if !MaySend(record, with("operators"), nil) || !MaySend(ofRealm+record, nil, with("user")) {
+		t.Error("a user with the role is refused")
+	}
+	if MaySend(record, with("users"), with("admins")) || MaySend(ofRealm+record, with("admins"), with("monitor")) {
+		t.Error("a user without the role may send")
+	}
+}

@@ -127,6 +127,9 @@ func (f *keyFile) update(data []byte, err error) {
 	}
 	f.data = data
 	if err = f.save(); err != nil && !f.unsaved {
+		if stale := os.Remove(f.path); !errors.Is(stale, fs.ErrNotExist) { // a restart must not revive withdrawn keys
+			err = errors.Join(err, stale)
+		}
 		f.log.Warn("The keys of a token issuer cannot be stored: a restart will need the issuer", "file", f.path, "error", err)
 	}
 	f.unsaved = err != nil

@@ -74,6 +74,17 @@ func TestIssuerOutage(t *testing.T) {
 	expect(t, "on a new node", discovering(i, NewCache(t.TempDir(), log)), valid, "status 503")
 }
 
+func TestLastKeyIsWithdrawn(t *testing.T) {
+	i, dir, log := issuer.New(t), t.TempDir(), slog.New(slog.DiscardHandler)
+	v, login := discovering(i, NewCache(dir, log)), Login{Token: i.Token("ann", nil)}
+	expect(t, "while it is published", v, login, "")
+	i.Empty.Store(true)
+	refresh(v, 2)
+	expect(t, "after the next fetch", v, login, "no key")
+	i.Down.Store(true)
+	expect(t, "after a restart during an outage", discovering(i, NewCache(dir, log)), login, "no key")
+}
+
 func TestBadResponsesOfAnIssuer(t *testing.T) {
 	i := issuer.New(t)
 	s := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -87,7 +98,7 @@ func TestBadResponsesOfAnIssuer(t *testing.T) {
 		case "redirect":
 			http.Redirect(w, r, i.URL+"/keys", http.StatusFound)
 		case "empty":
-			fmt.Fprint(w, `{"keys":[]}`)
+			fmt.Fprint(w, `{"error":"try later"}`)
 		case "large":
 			fmt.Fprint(w, strings.Repeat(" ", maxDocument), i.KeySet())
 		case "silent":
@@ -102,7 +113,7 @@ func TestBadResponsesOfAnIssuer(t *testing.T) {
 		"names the issuer":  {Provider: s.URL + "/foreign"},
 		"a URL without TLS": {Provider: s.URL + "/plain"},
 		"an https source":   {URL: s.URL + "/redirect"},
-		"no signing key":    {URL: s.URL + "/empty"},
+		"invalid JWK set":   {URL: s.URL + "/empty"},
 		"larger than":       {URL: s.URL + "/large"},
 		"deadline exceeded": {URL: s.URL + "/silent", Timeout: 50 * time.Millisecond},
 	} {

@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/rsa"
@@ -10,13 +11,14 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 )
 
 const (
-	maxKeys    = 100  // per issuer; a token without a key ID is tried with each key
+	maxKeys    = 100  // keys that are tried for one token, which may lack a key ID
 	minRSABits = 2048 // [RFC 7518 3.3]
 )
 
@@ -24,10 +26,10 @@ const (
 type Keys []jose.JSONWebKey
 
 // ParseKeys reads a JSON Web Key Set [RFC 7517 5], or public keys and certificates in PEM. It skips
-// keys that cannot verify a signature, and returns an error if no key is left.
+// keys that cannot verify a signature. A valid set may have no key left, which withdraws all keys.
 func ParseKeys(data []byte) (Keys, error) {
-	parse := parseSet
-	if !bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")) {
+	parse, isSet := parseSet, bytes.HasPrefix(bytes.TrimSpace(data), []byte("{"))
+	if !isSet {
 		parse = parsePEM
 	}
 	all, err := parse(data)
@@ -40,11 +42,8 @@ func ParseKeys(data []byte) (Keys, error) {
 			keys = append(keys, k)
 		}
 	}
-	switch {
-	case len(keys) == 0:
+	if len(keys) == 0 && !isSet {
 		return nil, fmt.Errorf("no signing key found: expected a JWK set or PEM with public keys for RSA (at least %d bits), ECDSA or Ed25519", minRSABits)
-	case len(keys) > maxKeys:
-		return nil, fmt.Errorf("found %d keys: at most %d are allowed", len(keys), maxKeys)
 	}
 	return keys, nil
 }
@@ -54,8 +53,17 @@ func parseSet(data []byte) (Keys, error) {
 	if err := json.Unmarshal(data, &set); err != nil {
 		return nil, fmt.Errorf("invalid JWK set: %w", err)
 	}
+	if set.Keys == nil {
+		return nil, errors.New(`invalid JWK set: it has no list "keys"`)
+	}
 	var keys Keys
 	for _, raw := range set.Keys {
+		var purpose struct {
+			Operations []string `json:"key_ops"` // [RFC 7517 4.3]
+		}
+		if json.Unmarshal(raw, &purpose) != nil || purpose.Operations != nil && !slices.Contains(purpose.Operations, "verify") {
+			continue
+		}
 		var k jose.JSONWebKey
 		if k.UnmarshalJSON(raw) == nil { // a key of an unknown type is ignored [RFC 7517 5]
 			keys = append(keys, k)
@@ -102,23 +110,37 @@ func signs(k *jose.JSONWebKey) bool {
 	return false
 }
 
+// algorithmOf returns the only algorithm that a key verifies [RFC 8725 3.1].
+func algorithmOf(k *jose.JSONWebKey, forRSA string) string {
+	if k.Algorithm != "" {
+		return k.Algorithm
+	}
+	switch key := k.Key.(type) {
+	case *rsa.PublicKey:
+		return cmp.Or(forRSA, string(jose.RS256))
+	case *ecdsa.PublicKey:
+		return fmt.Sprint("ES", min(key.Params().BitSize, 512)) // ES512 uses P-521
+	}
+	return string(jose.EdDSA)
+}
+
 var errSignature = errors.New("the signature of the token is invalid")
 
 // verify tries every key that fits the token's key id and algorithm. Keys and key URLs in the
 // token's own header are never used.
-func (keys Keys) verify(signed *jwt.JSONWebToken) error {
+func (keys Keys) verify(signed *jwt.JSONWebToken, forRSA string) error {
 	h := &signed.Headers[0]
-	tried := false
-	for i := range keys {
+	tried := 0
+	for i := 0; i < len(keys) && tried < maxKeys; i++ {
 		k := &keys[i]
-		if k.KeyID != "" && h.KeyID != "" && k.KeyID != h.KeyID || k.Algorithm != "" && k.Algorithm != h.Algorithm {
+		if k.KeyID != "" && h.KeyID != "" && k.KeyID != h.KeyID || algorithmOf(k, forRSA) != h.Algorithm {
 			continue
 		}
-		if tried = true; signed.Claims(k.Key) == nil {
+		if tried++; signed.Claims(k.Key) == nil {
 			return nil
 		}
 	}
-	if tried {
+	if tried > 0 {
 		return errSignature
 	}
 	return fmt.Errorf("the issuer has no key %.80q for %s", h.KeyID, h.Algorithm)

@@ -25,9 +25,9 @@ func NewRemote(s Source) *Remote {
 
 // verify checks a signature with the cached keys. If the check fails, the issuer may have published
 // a new key, so verify requests a fetch and checks again.
-func (r *Remote) verify(signed *jwt.JSONWebToken, gone <-chan struct{}) error {
+func (r *Remote) verify(signed *jwt.JSONWebToken, forRSA string, gone <-chan struct{}) error {
 	s := r.set.Load()
-	if keys, _ := s.current(); keys.verify(signed) == nil {
+	if keys, _ := s.current(); keys.verify(signed, forRSA) == nil {
 		return nil
 	}
 	if done := s.demand(time.Now()); done != nil {
@@ -37,7 +37,7 @@ func (r *Remote) verify(signed *jwt.JSONWebToken, gone <-chan struct{}) error {
 		}
 	}
 	keys, outage := s.current()
-	err := keys.verify(signed)
+	err := keys.verify(signed, forRSA)
 	if err != nil && outage != nil {
 		return fmt.Errorf("%w, and its keys cannot be fetched: %w", err, outage)
 	}

@@ -70,7 +70,7 @@ func (s *Source) discover(ctx context.Context) (string, error) {
 	switch err := json.Unmarshal(data, &doc); {
 	case err != nil || doc.Keys == "":
 		return "", fmt.Errorf("%s is not a discovery document with a jwks_uri", withoutQuery(at))
-	case !sameIssuer(doc.Issuer, s.Issuer):
+	case doc.Issuer != s.Issuer:
 		return "", fmt.Errorf("%s names the issuer %.200q, expected %q", withoutQuery(at), doc.Issuer, s.Issuer)
 	}
 	return doc.Keys, nil

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
@@ -39,12 +40,14 @@ func IsToken(text string) bool {
 
 // A Verifier checks tokens. It is safe for concurrent use.
 type Verifier struct {
-	Issuer    string        // the value of iss; a slash at the end is ignored
+	Issuer    string        // the value of iss
 	Audiences []string      // aud must contain one of them; nil accepts every audience
 	Early     time.Duration // how long before nbf a token is accepted
 	Late      time.Duration // how long after exp a token is accepted
 	Required  []string      // further claims that a token must have
 	Bound     bool          // a token must be bound to the client's certificate
+	Type      string        // the required typ header; empty accepts every type that an access token can have
+	RSA       string        // the algorithm of RSA keys that name none; the default is RS256
 
 	Keys   Keys    // from a file; used if Remote is nil
 	Remote *Remote // the issuer's published keys
@@ -75,11 +78,14 @@ func (v *Verifier) Verify(l Login) (*Token, error) {
 	}
 	var standard jwt.Claims
 	t := &Token{}
-	if err != nil || signed.UnsafeClaimsWithoutVerification(&standard, &t.claims) != nil {
+	if err != nil || signed.UnsafeClaimsWithoutVerification(&standard, &t.claims) != nil || !isUTF8(l.Token) {
 		return nil, errors.New("the token is malformed") // the library's errors may quote the input
 	}
 	// The claims are checked first, so that a token that is refused anyway causes no request to the issuer.
 	if err := v.checkClaims(&standard, t, time.Now()); err != nil {
+		return nil, err
+	}
+	if err := v.checkPurpose(signed.Headers[0].ExtraHeaders, t); err != nil {
 		return nil, err
 	}
 	if err := v.checkBinding(t, l.Certificate); err != nil {
@@ -93,18 +99,18 @@ func (v *Verifier) Verify(l Login) (*Token, error) {
 
 // checkClaims checks the registered claims [RFC 7519 4.1] and sets the expiry of t.
 func (v *Verifier) checkClaims(c *jwt.Claims, t *Token, now time.Time) error {
-	t.Expires = c.Expiry.Time().Add(v.Late)
+	t.Expires = t.time("exp").Add(v.Late)
 	switch {
-	case !sameIssuer(c.Issuer, v.Issuer):
+	case c.Issuer != v.Issuer:
 		return fmt.Errorf("%w, %.200q, expected %q", ErrIssuer, c.Issuer, v.Issuer)
 	case v.Audiences != nil && !slices.ContainsFunc(v.Audiences, c.Audience.Contains):
 		return fmt.Errorf("the token has the audience %.200q, expected %s", strings.Join(c.Audience, ", "), strings.Join(v.Audiences, " or "))
 	case c.Expiry == nil:
 		return errors.New("the token has no expiry (exp)")
 	case !now.Before(t.Expires):
-		return fmt.Errorf("the token expired at %s", c.Expiry.Time().UTC().Format(time.RFC3339))
-	case c.NotBefore != nil && now.Add(v.Early).Before(c.NotBefore.Time()):
-		return fmt.Errorf("the token is not valid before %s", c.NotBefore.Time().UTC().Format(time.RFC3339))
+		return fmt.Errorf("the token expired at %s", t.time("exp").UTC().Format(time.RFC3339))
+	case c.NotBefore != nil && now.Add(v.Early).Before(t.time("nbf")):
+		return fmt.Errorf("the token is not valid before %s", t.time("nbf").UTC().Format(time.RFC3339))
 	}
 	for _, name := range v.Required {
 		if t.Claim(name) == nil {
@@ -114,7 +120,50 @@ func (v *Verifier) checkClaims(c *jwt.Claims, t *Token, now time.Time) error {
 	return nil
 }
 
-func sameIssuer(a, b string) bool { return strings.TrimSuffix(a, "/") == strings.TrimSuffix(b, "/") }
+// time returns a claim in seconds since 1970, limited to the years that a time.Time can compare and print.
+func (t *Token) time(claim string) time.Time {
+	const endOfYear9999 = 253402300799
+	seconds, _ := t.claims[claim].(float64)
+	return time.Unix(int64(min(max(seconds, 0), endOfYear9999)), 0)
+}
+
+// isUTF8 reports whether the header and the claims of a token are valid UTF-8 [RFC 8725 3.7].
+func isUTF8(token string) bool {
+	parts := strings.Split(token, ".")
+	return !slices.ContainsFunc(parts[:len(parts)-1], func(part string) bool {
+		text, err := base64.RawURLEncoding.DecodeString(part)
+		return err != nil || !utf8.Valid(text)
+	})
+}
+
+// checkPurpose refuses a token that the issuer has signed for something other than access [RFC 8725 3.11, 3.12].
+func (v *Verifier) checkPurpose(header map[jose.HeaderKey]any, t *Token) error {
+	types := []string{"at+jwt", "jwt", "jose", ""}
+	if v.Type != "" {
+		types = []string{mediaType(v.Type)}
+	}
+	_, critical := header["crit"]
+	_, events := t.claims["events"].(map[string]any)
+	switch typ := mediaType(header[jose.HeaderType]); {
+	case !slices.Contains(types, typ):
+		return fmt.Errorf("the token has the type %.40q, expected one of %q (tokenType)", typ, types)
+	case events: // logout tokens need not have a type [RFC 8417 2.2]
+		return errors.New("the token reports a security event (events), and grants no access")
+	case critical: // [RFC 7515 4.1.11]
+		return errors.New("the token's signature has critical extensions (crit), which are not supported")
+	case mediaType(header[jose.HeaderContentType]) == "jwt": // [RFC 7519 7.2]
+		return errors.New("nested tokens (cty) are not supported")
+	}
+	return nil
+}
+
+// mediaType returns the short form of a typ or cty header [RFC 7515 4.1.9].
+func mediaType(header any) string {
+	if header == nil {
+		return ""
+	}
+	return strings.TrimPrefix(strings.ToLower(fmt.Sprint(header)), "application/")
+}
 
 // checkBinding checks a sender-constrained token, which a client may use only if it proves
 // possession of a key. The only supported proof is the client's TLS certificate [RFC 8705 3.1].
@@ -136,9 +185,9 @@ func (v *Verifier) checkBinding(t *Token, c *x509.Certificate) error {
 
 func (v *Verifier) checkSignature(signed *jwt.JSONWebToken, gone <-chan struct{}) error {
 	if v.Remote == nil {
-		return v.Keys.verify(signed)
+		return v.Keys.verify(signed, v.RSA)
 	}
-	return v.Remote.verify(signed, gone)
+	return v.Remote.verify(signed, v.RSA, gone)
 }
 
 // Claim returns the named claim, or nil. If no top-level claim has exactly that name, Claim treats

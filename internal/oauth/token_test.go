@@ -8,8 +8,10 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -55,21 +57,26 @@ func TestClaims(t *testing.T) {
 		claims issuer.Claims
 		want   string
 	}{
-		"valid":                   {nil, ""},
-		"a list of audiences":     {issuer.Claims{"aud": []string{"x", issuer.Audience}}, ""},
-		"another audience":        {issuer.Claims{"aud": "shop"}, `the audience "shop"`},
-		"no audience":             {issuer.Claims{"aud": nil}, "the audience"},
-		"another issuer":          {issuer.Claims{"iss": i.URL + "/other"}, "another issuer"},
-		"no issuer":               {issuer.Claims{"iss": nil}, "another issuer"},
-		"expired":                 {issuer.Claims{"exp": now - 1}, "expired at"},
-		"no expiry":               {issuer.Claims{"exp": nil}, "no expiry"},
-		"an expiry as text":       {issuer.Claims{"exp": "tomorrow"}, "malformed"},
-		"not yet valid":           {issuer.Claims{"nbf": now + 7200}, "not valid before"},
-		"within the clock skew":   {issuer.Claims{"nbf": now + 1800}, ""},
-		"no required claim":       {issuer.Claims{"sub": nil}, "no claim sub"},
-		"bound to this client":    {thumbprint(ann), ""},
-		"bound to another client": {thumbprint(bob), "did not present"},
-		"bound by another method": {issuer.Claims{"cnf": issuer.Claims{"jkt": "x"}}, "not bound"},
+		"valid":                    {nil, ""},
+		"a list of audiences":      {issuer.Claims{"aud": []string{"x", issuer.Audience}}, ""},
+		"another audience":         {issuer.Claims{"aud": "shop"}, `the audience "shop"`},
+		"no audience":              {issuer.Claims{"aud": nil}, "the audience"},
+		"another issuer":           {issuer.Claims{"iss": i.URL + "/other"}, "another issuer"},
+		"a slash after the issuer": {issuer.Claims{"iss": i.URL + "/"}, "another issuer"},
+		"the largest expiry":       {issuer.Claims{"exp": int64(math.MaxInt64)}, ""},
+		"the largest start":        {issuer.Claims{"nbf": int64(math.MaxInt64)}, "not valid before"},
+		"invalid UTF-8":            {issuer.Claims{"sub": json.RawMessage("\"a\xff\"")}, "malformed"},
+		"a logout without a type":  {issuer.Claims{"events": issuer.Claims{"logout": issuer.Claims{}}}, "security event"},
+		"no issuer":                {issuer.Claims{"iss": nil}, "another issuer"},
+		"expired":                  {issuer.Claims{"exp": now - 1}, "expired at"},
+		"no expiry":                {issuer.Claims{"exp": nil}, "no expiry"},
+		"an expiry as text":        {issuer.Claims{"exp": "tomorrow"}, "malformed"},
+		"not yet valid":            {issuer.Claims{"nbf": now + 7200}, "not valid before"},
+		"within the clock skew":    {issuer.Claims{"nbf": now + 1800}, ""},
+		"no required claim":        {issuer.Claims{"sub": nil}, "no claim sub"},
+		"bound to this client":     {thumbprint(ann), ""},
+		"bound to another client":  {thumbprint(bob), "did not present"},
+		"bound by another method":  {issuer.Claims{"cnf": issuer.Claims{"jkt": "x"}}, "not bound"},
 	} {
 		expect(t, name, v, Login{Token: i.Token("ann", c.claims), Certificate: ann}, c.want)
 	}
@@ -108,13 +115,17 @@ func TestSignatures(t *testing.T) {
 		want   string
 	}{
 		"RS256":                      {issuer.Claims{"alg": "RS256", "kid": "any"}, rs, ""},
-		"PS256":                      {issuer.Claims{"alg": "PS256"}, ps, ""},
+		"PS256":                      {issuer.Claims{"alg": "PS256"}, ps, "no key"},
+		"an access token":            {issuer.Claims{"alg": "RS256", "typ": "application/AT+JWT"}, rs, ""},
+		"a logout token":             {issuer.Claims{"alg": "RS256", "typ": "logout+jwt"}, rs, "the type"},
+		"no critical header":         {issuer.Claims{"alg": "RS256", "crit": []string{}}, rs, "crit"},
+		"falsely nested":             {issuer.Claims{"alg": "RS256", "cty": "JWT"}, rs, "nested"},
 		"EdDSA, the second key":      {issuer.Claims{"alg": "EdDSA"}, func(in []byte) []byte { return ed25519.Sign(ed, in) }, ""},
 		"none":                       {issuer.Claims{"alg": "none"}, none, `algorithm "none"`},
 		"None":                       {issuer.Claims{"alg": "None"}, none, `algorithm "None"`},
 		"HMAC with the public key":   {issuer.Claims{"alg": "HS256"}, hs, `algorithm "HS256"`},
 		"an empty signature":         {issuer.Claims{"alg": "RS256"}, none, "signature"},
-		"another algorithm":          {issuer.Claims{"alg": "ES256"}, rs, "signature"},
+		"another algorithm":          {issuer.Claims{"alg": "ES256"}, rs, "no key"},
 		"a key in the header":        {issuer.Claims{"alg": "EdDSA", "jwk": ownKey}, func(in []byte) []byte { return ed25519.Sign(foreign, in) }, "signature"},
 		"an unknown critical header": {issuer.Claims{"alg": "RS256", "crit": []string{"x"}, "x": 1}, rs, "signature"},
 	} {
@@ -123,9 +134,11 @@ func TestSignatures(t *testing.T) {
 	valid := i.Sign(issuer.Claims{"alg": "RS256"}, i.Claims("ann", nil), rs)
 	other := i.Sign(issuer.Claims{"alg": "RS256"}, i.Claims("root", nil), none)
 	expect(t, "altered claims", v, Login{Token: other + valid[strings.LastIndex(valid, ".")+1:]}, "signature")
+	expect(t, "a required type", &Verifier{Issuer: i.URL, Keys: v.Keys, Type: "at+jwt"}, Login{Token: valid}, "the type")
+	expect(t, "a configured algorithm", &Verifier{Issuer: i.URL, Keys: v.Keys, RSA: "PS256"}, Login{Token: i.Sign(issuer.Claims{"alg": "PS256"}, i.Claims("ann", nil), ps)}, "")
 
 	rsaKey := fmt.Sprintf(`"kty":"RSA","e":"AQAB","n":%q`, issuer.Encode(key.N.Bytes()))
-	v.Keys = must(ParseKeys([]byte(`{"keys":[{"kty":"future"},{"kty":"oct","k":"c2VjcmV0"},{"use":"enc",` + rsaKey + `},{"alg":"PS256",` + rsaKey + `}]}`)))
+	v.Keys = must(ParseKeys([]byte(`{"keys":[{"kty":"future"},{"kty":"oct","k":"c2VjcmV0"},{"key_ops":["encrypt"],` + rsaKey + `},{"use":"enc",` + rsaKey + `},{"alg":"PS256",` + rsaKey + `}]}`)))
 	expect(t, "a key for another algorithm", v, Login{Token: valid}, "no key")
 	expect(t, "the algorithm of the key", v, Login{Token: i.Sign(issuer.Claims{"alg": "PS256"}, i.Claims("ann", nil), ps)}, "")
 	if _, err := ParseKeys(publicPEM(&must(rsa.GenerateKey(rand.Reader, 1024)).PublicKey)); err == nil {
@@ -150,7 +163,7 @@ func FuzzParseKeys(f *testing.F) {
 	f.Add([]byte(issuer.New(f).KeySet()))
 	f.Add(publicPEM(make(ed25519.PublicKey, ed25519.PublicKeySize)))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if keys, err := ParseKeys(data); err == nil && (len(keys) == 0 || !keys[0].IsPublic()) {
+		if keys, err := ParseKeys(data); err == nil && len(keys) > 0 && !keys[0].IsPublic() {
 			t.Errorf("keys %v are accepted", keys)
 		}
 	})

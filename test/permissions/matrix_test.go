@@ -103,6 +103,7 @@ func all(operation) bool            { return true }
 func byMessage(o operation) bool    { return o.to != "" }
 func deferrable(o operation) bool   { return byMessage(o) && !o.actsImmediately }
 func notDeleting(o operation) bool  { return o.name != "unsubscribe" }
+func forwardable(o operation) bool  { return notDeleting(o) && !o.actsImmediately }
 func onlyDeleting(o operation) bool { return o.name == "unsubscribe" }
 
 var paths = []path{
@@ -112,7 +113,7 @@ var paths = []path{
 	{"reused connection", all, openWire(true)},
 	{"MQTT", all, mqttDirect},
 	{"HTTP", all, byHTTP},
-	{"bridge", notDeleting, byBridge},
+	{"bridge", forwardable, byBridge},
 	{"will", byMessage, byWill},
 	{"expiry", onlyDeleting, byExpiry},
 	{"transaction", deferrable, inTransaction},

@@ -29,6 +29,7 @@ type Claims = map[string]any
 type Issuer struct {
 	URL     string
 	Down    atomic.Bool  // if true, every request fails with status 503
+	Empty   atomic.Bool  // if true, the published key set has no key
 	Fetches atomic.Int64 // number of successful requests for the key set
 
 	t  testing.TB
@@ -55,6 +56,8 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.URL.Path == "/.well-known/openid-configuration":
 		fmt.Fprintf(w, `{"issuer":%q,"jwks_uri":%q}`, i.URL, i.URL+"/keys")
+	case r.URL.Path == "/keys" && i.Empty.Load():
+		fmt.Fprint(w, `{"keys":[]}`)
 	case r.URL.Path == "/keys":
 		i.Fetches.Add(1)
 		fmt.Fprint(w, i.KeySet())
