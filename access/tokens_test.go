@@ -28,7 +28,7 @@ func tokenRealm(i *issuer.Issuer, modules string) (*Guard, []Remark, error) {
 
 const (
 	classicTokens = tokenModule + ` sufficient oauth2.issuer="ISSUER" oauth2.audience="broker" oauth2.jwksUrl="ISSUER/keys" `
-	artemisTokens = oidcModule + ` required provider="ISSUER/" audience="shop,broker" `
+	artemisTokens = oidcModule + ` required provider="ISSUER" audience="shop,broker" `
 	bobsPassword  = filesModule + ` sufficient ` + usersOption + `="users" ` + groupsOption + `="groups";`
 )
 

@@ -76,7 +76,7 @@ func (v *Verifier) Verify(l Login) (*Token, error) {
 	if wrong, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
 		return nil, fmt.Errorf("the token has the algorithm %.20q, expected one of %v", wrong.Got, algorithms)
 	}
-	var standard jwt.Claims
+	var standard registeredClaims
 	t := &Token{}
 	if err != nil || signed.UnsafeClaimsWithoutVerification(&standard, &t.claims) != nil || !isUTF8(l.Token) {
 		return nil, errors.New("the token is malformed") // the library's errors may quote the input
@@ -97,8 +97,16 @@ func (v *Verifier) Verify(l Login) (*Token, error) {
 	return t, nil
 }
 
+// registeredClaims differs from jwt.Claims in that it accepts any number as a time.
+type registeredClaims struct {
+	Issuer    string       `json:"iss"`
+	Audience  jwt.Audience `json:"aud"`
+	Expiry    *float64     `json:"exp"`
+	NotBefore *float64     `json:"nbf"`
+}
+
 // checkClaims checks the registered claims [RFC 7519 4.1] and sets the expiry of t.
-func (v *Verifier) checkClaims(c *jwt.Claims, t *Token, now time.Time) error {
+func (v *Verifier) checkClaims(c *registeredClaims, t *Token, now time.Time) error {
 	t.Expires = t.time("exp").Add(v.Late)
 	switch {
 	case c.Issuer != v.Issuer:
