@@ -31,6 +31,9 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 			c.answer(r, unlessIgnored(err))
 			return
 		}
+		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && c.reconnected && result == broker.Consumed {
+			c.xaReplay.takeLocal(id) // the client acknowledges on this connection
+		}
 	}
 	if k := c.consumer(a.ConsumerID); k == nil || a.LastMessageID == nil || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {
 		// The messages were delivered on an earlier connection and will be redelivered. A

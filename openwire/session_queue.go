@@ -11,8 +11,9 @@ import (
 // Commands without a session use a separate, main queue.
 type sessionQueue struct {
 	duplex.Line
-	conn *broker.Conn // nil before the login
-	txs  map[wire.LocalTransactionID]*broker.Tx
+	conn   *broker.Conn // nil before the login
+	number int64        // of the session
+	txs    map[wire.LocalTransactionID]*broker.Tx
 }
 
 func newSessionQueue(conn *broker.Conn) *sessionQueue {
@@ -96,7 +97,7 @@ func (s *sessionQueues) session(number int64) *sessionQueue {
 	l := s.sessions[number]
 	if l == nil && s.main.conn != nil {
 		l = newSessionQueue(s.main.conn.Session())
-		s.sessions[number] = l
+		l.number, s.sessions[number] = number, l
 	}
 	if l == nil {
 		return s.main

@@ -1,6 +1,8 @@
 package openwire
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -35,10 +37,7 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		c.answer(r, invalid("TransactionInfo of type %d is valid only for an XA transaction", info.Step))
 		return
 	}
-	// ActiveMQ's client begins a transaction with its first send or receive, and replays only the
-	// sends. A replayed transaction without any work has therefore lost its acknowledgements.
-	// Quorate's client can begin an empty transaction.
-	lostAcks := c.reconnected && c.xaReplay.takeLocal(id) && l.txs[*id] == nil && !c.out.outgoing.quorateClient
+	lostAcks := c.mayHaveLostAcks(l, id)
 	tx, err := c.transaction(l, id)
 	if err != nil {
 		c.answer(r, err)
@@ -50,9 +49,21 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 		return
 	}
 	if lostAcks {
-		tx.Fail(invalid("the acknowledgements of the transaction were lost in a reconnect"))
+		tx.Fail(invalid("the acknowledgements of the transaction may have been lost in a reconnect"))
 	}
 	c.blocking(l, func() { tx.Commit(c.callback(r)) })
+}
+
+// mayHaveLostAcks reports whether a transaction was replayed without its acknowledgements. ActiveMQ's
+// client replays only the sends, and can miss a disconnect between its acknowledgements and the
+// commit. It begins a transaction with the first send or receive, so a transaction without any work
+// has received messages. Quorate's client detects the loss itself.
+func (c *connection) mayHaveLostAcks(l *sessionQueue, id *wire.LocalTransactionID) bool {
+	if !c.reconnected || !c.xaReplay.takeLocal(id) || c.out.outgoing.quorateClient {
+		return false
+	}
+	consumers := c.consumersOf(&wire.SessionID{ConnectionID: c.id.Value, Value: l.number})
+	return l.txs[*id] == nil || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser })
 }
 
 // transaction returns the transaction that a command belongs to. It begins the transaction if

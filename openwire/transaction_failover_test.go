@@ -158,14 +158,21 @@ func TestReplayWithoutAcknowledgements(t *testing.T) {
 		p.finish(1, wire.Begin)
 		p.finish(2, wire.Begin) // a producer's transaction, whose replay is complete
 		m := p.message("other", "2")
-		m.TransactionID = p.transaction(2)
+		m.TransactionID, m.ProducerID.SessionID = p.transaction(2), 2
 		p.mustSucceed(m)
+		for _, n := range []int64{4, 5} { // transactions of the consumer's session that also send
+			p.finish(n, wire.Begin)
+			m = p.message("other", "result")
+			m.TransactionID = p.transaction(n)
+			p.mustSucceed(m)
+		}
 		p.mustSucceed(ack(wire.AckDelivered, p.receive("1+")...))
 
 		got := p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
 		if want := "javax.jms.TransactionRolledBackException"; got.Class != want {
 			t.Errorf("the commit failed with %s, want %s", got.Class, want)
 		}
+		p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(5), Step: wire.CommitOnePhase})
 		p.finish(2, wire.CommitOnePhase)
 		p.finish(3, wire.Begin) // empty, but not replayed
 		p.finish(3, wire.CommitOnePhase)

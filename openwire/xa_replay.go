@@ -31,7 +31,7 @@ type xaReplay struct {
 	replayed      map[wire.XATransactionID]struct{} // replayed branches whose Begin is not yet handled
 	failedPrepare wire.XATransactionID              // the last branch whose prepare failed
 
-	local map[wire.LocalTransactionID]struct{} // replayed local transactions that have not ended
+	local map[wire.LocalTransactionID]struct{} // replayed local transactions without an acknowledgement
 }
 
 // reset discards the state of the previous login. Only the reading goroutine calls it.
