@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/wal"
 )
 
 // ErrAgain requests a restart. Run returns it when the node must continue in a new process: its
@@ -56,10 +57,11 @@ func (n *Node) retryDisk(ctx context.Context) error {
 	}
 }
 
-// failedTransiently reports whether the node has failed and all its failures are transient.
+// failedTransiently reports whether the node has failed and all its failures are transient. A damaged
+// log counts as transient, because the next start rebuilds it.
 func (n *Node) failedTransiently() bool {
 	log, store := n.replica.Status().Failed, n.failure()
-	return (log != nil || store != nil) && isTransient(log) && isTransient(store)
+	return errors.Is(log, wal.ErrCorrupt) || (log != nil || store != nil) && isTransient(log) && isTransient(store)
 }
 
 func isTransient(err error) bool {

@@ -96,6 +96,7 @@ func (a *applier) apply(e *pb.Entry, members []byte) error {
 	data := e.GetData()
 	if e.GetType() != pb.EntryNormal || len(data) == 0 {
 		m.Settle(i, term, members)
+		a.node.history.add(span{term, 0, i, i})
 		return nil
 	}
 	a.results = a.results[:0]
@@ -106,6 +107,7 @@ func (a *applier) apply(e *pb.Entry, members []byte) error {
 		return fmt.Errorf("apply entry %d: %w", i, err)
 	}
 	m.Settle(i, term, nil)
+	a.node.history.add(span{term, nonce, i, i})
 	for k, q := range a.node.props.applied(nonce, first, len(data)) {
 		q.done(a.results[k], nil)
 	}

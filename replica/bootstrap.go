@@ -217,7 +217,8 @@ func (l *loop) bootstrapped(t *seat.Table, conf *pb.ConfState, table []byte) {
 func (n *Node) resumeBootstrap() ([]byte, error) {
 	b, err := n.readMeta(fileBootstrap)
 	if errors.Is(err, errDamaged) {
-		return nil, lostLogf("%v", err)
+		n.log.Warn("Moving a damaged file aside", "error", err)
+		return nil, n.moveAside(fileBootstrap) // a node that still needs the record gets a snapshot
 	}
 	if err != nil || b == nil {
 		return nil, err

@@ -263,7 +263,7 @@ func drive(ctx context.Context, n *Node, rng *rand.Rand) {
 		case <-time.After(timeout):
 		}
 		st := n.Status()
-		if !st.Founded || st.Role == Leader || st.Role == Learner || st.Unfit != "" || st.Failed != nil {
+		if !st.Founded || st.Role == Leader || st.Role == Learner || st.Unfit != st.Damage || st.Failed != nil {
 			if st.Role == Learner && st.Leader != 0 && leaderLost(st) {
 				n.Forget()
 			}

@@ -22,6 +22,9 @@ const (
 	kindDowntimes    = 'G' // how long each member has been disconnected from the sender
 	kindList         = 'L' // the sender's configured node names, separated by commas
 	kindGossip       = 'H' // see Gossip
+	kindClaim        = 'C' // see claim
+	kindWantEntries  = 'W' // term and index; see requestEntries
+	kindEntries      = 'w' // the answer, as a raft message
 )
 
 var errMessage = errors.New("malformed raft message")

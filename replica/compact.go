@@ -31,6 +31,7 @@ func (l *loop) compact() {
 	within := func(bytes int64) wal.Index { return l.n.wal.Tail(bytes) - 1 }
 	all = min(all, wal.Index(l.n.retainAbove.Load()))
 	keep := min(low, max(all, within(l.logBytes())), max(catchingUp, within(l.catchUpBytes())))
+	keep = max(keep, min(low, l.damage.discard))
 	if keep+1 <= l.n.wal.FirstIndex() || keep <= l.dropped {
 		return
 	}

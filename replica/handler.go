@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/wal"
 )
 
 // handler implements link.Handler for a Node. Its methods run on the mesh's goroutines.
@@ -46,6 +47,9 @@ func (h *handler) Admit(p link.Hello) error {
 		return fmt.Errorf("the node at %s has leftover data from another cluster, which may be the only copy: to add the node to this cluster, stop it, move its store directory away, and start it again", n.address)
 	case p.Cluster != none && self.Cluster != none && p.Cluster != self.Cluster:
 		n.noteForeign(p)
+		if !p.Empty {
+			n.Fence(p.Cluster)
+		}
 		if n.probation.Load() && seat.Related(self.Cluster, p.Cluster) || p.Empty && seat.Succeeds(p.Cluster, self.Cluster) {
 			return fmt.Errorf("an operator recovered a new cluster from one store, but a node of the former cluster is still running (the nodes are at %s and %s): only one of the two clusters can serve", n.address, p.Address)
 		}
@@ -80,6 +84,7 @@ func (h *handler) Up(p link.Hello) {
 	n.sendGreeting(p.ID)
 	n.inbox.call(func(l *loop) {
 		l.reportDue = true
+		l.sendClaim(p.ID)
 		l.checkSeatName(p)
 		l.slaves.up(l, p.ID)
 	})
@@ -103,6 +108,7 @@ func (l *loop) linkDown(id ID) {
 	}
 	l.unreachable(id)
 	delete(l.catchUp.near, id)
+	delete(l.agreement.differs, id)
 	l.slaves.down(l, id)
 	if l.leaderTerm != nil {
 		l.quorumLost()
@@ -167,6 +173,19 @@ func (h *handler) Receive(peer ID, _ link.Class, payload []byte) {
 		n.inbox.call(func(l *loop) { l.checkPeerList(peer, string(payload[1:])) })
 	case kindGossip:
 		n.handleGossip(peer, payload[1:])
+	case kindClaim:
+		if c, ok := decodeClaim(payload[1:]); ok {
+			n.inbox.call(func(l *loop) { l.handleClaim(peer, c) })
+		}
+	case kindWantEntries:
+		d := decoder{b: payload[1:]}
+		if after := (Position{d.uvarint(), wal.Index(d.uvarint())}); !d.bad {
+			n.inbox.call(func(l *loop) { l.readEntries(peer, after) })
+		}
+	case kindEntries:
+		if m, err := decodeMessage(payload[1:]); err == nil {
+			n.inbox.call(func(l *loop) { l.handleEntries(m) })
+		}
 	case kindRefusal:
 		n.handleRefusal(peer, string(payload[1:]))
 	}
@@ -195,7 +214,7 @@ func (m *incarnations) check(p link.Hello) error {
 	m.n.self.mu.Lock()
 	defer m.n.self.mu.Unlock()
 	if known := m.n.self.seen[p.ID]; !descends(p, known) {
-		return fmt.Errorf("peer %s at %s runs on an outdated copy of a store directory: empty that directory, and the node will resynchronize (its incarnation %d does not follow %d)",
+		return fmt.Errorf("peer %s at %s runs on an outdated copy of a store directory: if another node is master, move that directory away, and the node will resynchronize; never remove the store of the master (its incarnation %d does not follow %d)",
 			idText(p.ID), p.Address, p.Incarnation, known)
 	}
 	return nil

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -99,7 +98,7 @@ func TestPortIsKept(t *testing.T) {
 // peers accept its incarnation number. The node detects the rollback from the leader's heartbeat,
 // which refers to entries that the node had acknowledged and no longer has. Without this check,
 // raft would panic at every start.
-func TestRestoredDirectoryFails(t *testing.T) {
+func TestRestoredDirectoryHeals(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		slave := others(c, l)[0]
 		c.converge()
@@ -113,14 +112,7 @@ func TestRestoredDirectoryFails(t *testing.T) {
 		slave.kill(0)
 		slave.mem = copied
 		slave.start()
-		c.eventually("the node has failed", func() bool { return slave.node.Status().Failed != nil })
-		if err := slave.node.Status().Failed; !strings.Contains(err.Error(), "restored from a copy") {
-			t.Error(err)
-		}
-		slave.close()
-		slave.wipe()
-		slave.start()
-		c.eventually("the node has caught up", func() bool { return slave.node.Status().Role == Follower })
-		c.converge()
+		c.eventually("the node has noticed", func() bool { return slave.lines.has("restored from a copy") })
+		c.healed()
 	})
 }

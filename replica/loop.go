@@ -38,23 +38,21 @@ type loop struct {
 	commit        uint64
 	termCommitted bool // an entry was committed in this term as leader
 
-	electedAt      time.Duration     // link.Now() when this node became leader
-	confProposed   uint64            // lowest possible index of the last configuration change proposed in this term
-	confUnflushed  int               // applied configuration changes whose commit is not durable yet
-	confChanged    bool              // the configuration has changed since the last tick
-	refused        map[uint64]string // by node, the last logged reason for not adding it
-	resizeReason   string            // last logged reason why the voter count differs from the configuration
-	hold           string            // the election driver's reason for not letting the cluster grow
-	held           bool              // the reason in hold is the only obstacle to growing the cluster
-	released       []string          // seats that an operator released in this term
-	chosen         bool              // an operator chose this node's store for a recovery
-	served         bool              // this node was chosen for a recovery and has served clients since
-	yielded        bool              // this node was chosen, but saw another recovered node serve; see yield
-	forced         bool              // an operator chose this node again after it had yielded
-	former         [16]byte          // the cluster that the recovered store came from
-	settled        bool              // the node has had a leader for settledAfter; see recover_fence.go
-	leaderSince    time.Duration     // link.Now() since when the node has had a leader
-	successorSince time.Duration     // link.Now() since when a successor cluster has been visible
+	electedAt     time.Duration     // link.Now() when this node became leader
+	confProposed  uint64            // lowest possible index of the last configuration change proposed in this term
+	confUnflushed int               // applied configuration changes whose commit is not durable yet
+	confChanged   bool              // the configuration has changed since the last tick
+	refused       map[uint64]string // by node, the last logged reason for not adding it
+	resizeReason  string            // last logged reason why the voter count differs from the configuration
+	hold          string            // the election driver's reason for not letting the cluster grow
+	held          bool              // the reason in hold is the only obstacle to growing the cluster
+	released      []string          // seats that an operator released in this term
+	chosen        bool              // an operator chose this node's store for a recovery
+	served        bool              // this node was chosen for a recovery and has served clients since
+	yielded       bool              // this node was chosen, but saw another recovered node serve; see yield
+	forced        bool              // an operator chose this node again after it had yielded
+	former        [16]byte          // the cluster that the recovered store came from
+	hadLeader     bool              // the node has had a leader since it started
 
 	table           *seat.Table
 	conf            *pb.ConfState
@@ -72,6 +70,8 @@ type loop struct {
 	notifier      commitNotifier
 	attach        attachment
 	peerCheck     peerCheck
+	damage        damageState
+	agreement     agreement
 	keep          wal.Index // the leader's retention index: all slaves have the log up to here
 	catchUp       catchUpState
 	dropped       wal.Index         // index of the last truncation that compact requested
@@ -90,6 +90,10 @@ type loop struct {
 
 func newLoop(n *Node, s startState) (*loop, error) {
 	l := &loop{n: n, id: n.self.id(), table: s.table, conf: s.conf, recoveryPending: s.recoveryPending, chosen: s.chosen, served: s.served, yielded: s.yielded, former: s.former, confIndex: s.applied, record: n.record}
+	l.damage.reading, l.agreement.differs = make(map[ID]bool), make(map[ID]bool)
+	if s.termLost { // by then, a leader that this node has helped to replace has stepped down
+		l.damage.deafUntil = link.Now() + 2*maxPause
+	}
 	l.slaves.init()
 	l.notifier.init()
 	l.checkpoints.init(n)
@@ -217,17 +221,46 @@ func (l *loop) checkPause() bool {
 	return false
 }
 
-// step passes one message to raft. It limits how much of the log raft reads for one response from a
-// slave. Reading continues with the next response.
+// step passes one message to raft, unless it comes from a peer and accepts rejects it.
 func (l *loop) step(m *pb.Message) {
-	if l.rn == nil || isVoteRequest(m) && l.fenced() {
-		return
+	if l.rn != nil && (ID(m.GetFrom()) == l.id || raft.IsLocalMsgTarget(m.GetFrom()) || l.accepts(m)) {
+		l.stepRaft(m)
 	}
-	if err := l.checkRolledBack(m); err != nil {
-		l.n.fail(err)
-		l.leave()
-		return
+}
+
+// accepts applies the checks that raft lacks, because raft assumes that no node loses flushed data.
+func (l *loop) accepts(m *pb.Message) bool {
+	if l.agreement.differs[ID(m.GetFrom())] || l.lastTurn < l.damage.deafUntil {
+		return false
 	}
+	switch m.GetType() {
+	case pb.MsgVote, pb.MsgPreVote:
+		// Raft rejects a request of an earlier term, and the candidate learns the term from that.
+		return m.GetTerm() < l.term || l.mayElect(ID(m.GetFrom()), m.GetTerm(), Position{m.GetLogTerm(), wal.Index(m.GetIndex())})
+	case pb.MsgTimeoutNow:
+		return !l.n.mark.get().Damaged
+	case pb.MsgApp:
+		return l.agrees(m)
+	case pb.MsgHeartbeat:
+		if !l.agrees(m) {
+			return false
+		}
+		l.checkHeartbeat(m)
+	case pb.MsgAppResp:
+		if l.leaderTerm == nil || m.GetTerm() != l.term {
+			break
+		}
+		if !m.GetReject() {
+			return !l.acknowledgesTooMuch(m)
+		}
+		l.resetProgress(m)
+	}
+	return true
+}
+
+// stepRaft limits how much of the log raft reads for one response from a slave. Reading continues with
+// the next response.
+func (l *loop) stepRaft(m *pb.Message) {
 	if t := m.GetType(); m.GetFrom() != uint64(l.id) && (t == pb.MsgAppResp || t == pb.MsgHeartbeatResp) {
 		l.st.budget = maxRead
 		defer func() { l.st.budget = -1 }()
@@ -235,17 +268,6 @@ func (l *loop) step(m *pb.Message) {
 	if err := l.rn.Step(m); err != nil {
 		l.n.log.Debug("Raft rejected a message", "type", m.GetType().String(), "from", idText(ID(m.GetFrom())), "error", err)
 	}
-}
-
-// checkRolledBack returns an error if a heartbeat's commit index is beyond the end of this node's
-// log. The commit index in a heartbeat covers only entries that this node has acknowledged, so the
-// node must have lost acknowledged entries.
-func (l *loop) checkRolledBack(m *pb.Message) error {
-	if last := l.n.wal.LastIndex(); m.GetType() == pb.MsgHeartbeat && m.GetCommit() > uint64(last) {
-		return fmt.Errorf("the log ends at entry %d, but this node has acknowledged entry %d: its store directory was restored from a copy; empty the directory, and the node will resynchronize",
-			last, m.GetCommit())
-	}
-	return nil
 }
 
 func (l *loop) tick() {
@@ -270,13 +292,16 @@ func (l *loop) tick() {
 		l.slaves.logChanges(l)
 	}
 	l.attach.progress(l)
+	l.checkHealed()
 	l.n.expireUnfit()
 }
 
 func (l *loop) housekeeping() {
 	l.resendBootstrap()
 	l.checkOneWay()
-	l.checkSuccessor()
+	l.sendClaims()
+	l.requestEntries()
+	l.flushDiscarded()
 	l.sendDowntimes()
 	l.decide()
 	l.compact()
@@ -309,6 +334,9 @@ func (l *loop) dispatch(m *pb.Message) (write bool) {
 	switch {
 	case m.GetTo() == raft.LocalAppendThread:
 		l.installing = l.installing || m.GetSnapshot() != nil
+		if es := m.GetEntries(); len(es) > 0 {
+			l.agreement.appended = es[len(es)-1].GetIndex()
+		}
 		if write = !l.notifier.holdWrite(m); write {
 			l.n.writer.add(writeTask{msg: m})
 		}
@@ -346,6 +374,7 @@ func (l *loop) observe() {
 		l.becomeLeader()
 	}
 	if prev != l.leader {
+		l.hadLeader = true
 		l.attach.reset(l)
 		l.reportDue = true
 		if prev != 0 && prev != l.id {
@@ -370,6 +399,8 @@ func (l *loop) becomeLeader() {
 	l.n.lease.lead(l.term, l.id, l.conf)
 	l.slaves.begin(l)
 	l.notifier.reset()
+	l.agreement.termStart = wal.Index(l.rn.Status().Progress[uint64(l.id)].Next)
+	l.sendClaims()
 	l.n.log.Info("Became raft leader", "term", l.term, "id", idText(l.id))
 }
 
@@ -388,17 +419,21 @@ func (l *loop) endLeadership() {
 	l.endTransfer()
 }
 
-// stepDown makes the leader a follower without a leader in the next term. This is safe, because a
-// node may enter a new term at any time as long as it has not voted in that term. Raft enters a new
-// term when it receives any message with a higher term, so stepDown passes such a message to this
-// node.
+// stepDown makes the leader a follower without a leader in the next term.
 func (l *loop) stepDown() {
-	if l.rn == nil || l.leaderTerm == nil {
-		return
+	if l.rn != nil && l.leaderTerm != nil {
+		l.enterTerm(l.term + 1)
 	}
-	id, term := uint64(l.id), l.term+1
-	l.step(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: &id, To: &id, Term: &term})
-	l.ready()
+}
+
+// enterTerm makes the node a follower without a leader if term is higher than its own. This is safe,
+// because a node may enter a new term at any time as long as it has not voted in that term. Raft enters
+// a new term when it receives any message with a higher term.
+func (l *loop) enterTerm(term uint64) {
+	if id := uint64(l.id); term > l.term {
+		l.step(&pb.Message{Type: pb.MsgHeartbeatResp.Enum(), From: &id, To: &id, Term: &term})
+		l.ready()
+	}
 }
 
 // leave stops this node's participation in raft permanently.
@@ -459,6 +494,12 @@ func (l *loop) campaign() {
 		return
 	}
 	l.forget()
+	if !l.mayElect(l.id, l.term+1, lastPosition(l.n.wal)) {
+		return
+	}
+	if l.ready(); l.logIsFlushed() {
+		l.commitChanges()
+	}
 	if err := l.rn.Campaign(); err != nil {
 		l.n.log.Debug("Cannot start an election", "error", err)
 	}

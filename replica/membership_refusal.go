@@ -48,7 +48,6 @@ func (n *Node) noteForeign(p link.Hello) {
 	n.mu.refusals.foreign[p.ID] = refusal{peer: p, at: link.Now()}
 	if !old.current() {
 		n.notifyLocked()
-		n.inbox.call(func(l *loop) { l.checkSuccessor() })
 	}
 }
 

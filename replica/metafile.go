@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"maps"
+	"slices"
+	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -23,6 +26,11 @@ const (
 	fileSucceeded = "SUCCEEDED" // a recovery replaced this store's cluster; see recover_fence.go
 	filePeers     = "PEERS"     // highest incarnation seen for each peer
 	filePort      = "PORT"      // last replication port, if the configured port is 0
+	fileWatermark = "WATERMARK" // what the log must contain; see watermark.go
+	fileTerms     = "TERMS"     // see history.go
+	fileDiverged  = "DIVERGED"  // the last entry that the store shares with the cluster; see divergence.go
+
+	fileIdentity = "IDENTITY" // has a format of its own; see package seat
 
 	metaVersion  = 1
 	diskCategory = vfs.DiskWriteCategory("replica")
@@ -32,15 +40,24 @@ var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 	errDamaged = errors.New("file is damaged")
 	errNewer   = errors.New("file was written by a newer version")
-	metaMagic  = map[string]string{fileBootstrap: "QFND", fileInstall: "QINS", filePeers: "QPRS", filePort: "QPRT", fileRecovery: "QRSC", fileLoss: "QLSS", fileSucceeded: "QSUC"}
+	metaMagic  = map[string]string{fileBootstrap: "QFND", fileInstall: "QINS", filePeers: "QPRS", filePort: "QPRT", fileRecovery: "QRSC", fileLoss: "QLSS", fileSucceeded: "QSUC",
+		fileWatermark: "QWMK", fileTerms: "QTRM", fileDiverged: "QDIV"}
 )
+
+func metaFiles() []string { return slices.Sorted(maps.Keys(metaMagic)) }
+
+func encodeMeta(name string, payload []byte) []byte {
+	b := append([]byte(metaMagic[name]), metaVersion)
+	b = append(b, payload...)
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// isUnreadable reports whether the device failed to read a file.
+func isUnreadable(err error) bool { return errors.Is(err, syscall.EIO) }
 
 // writeMeta atomically replaces a metadata file. The content is durable when it returns nil.
 func (n *Node) writeMeta(name string, payload []byte) error {
-	b := append([]byte(metaMagic[name]), metaVersion)
-	b = append(b, payload...)
-	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
-	if err := atomicfile.Replace(n.fs, n.cfg.Dir, name, b, diskCategory); err != nil {
+	if err := atomicfile.Replace(n.fs, n.cfg.Dir, name, encodeMeta(name, payload), diskCategory); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
@@ -51,6 +68,9 @@ func (n *Node) readMeta(name string) ([]byte, error) {
 	b, err := readAll(n.fs, n.path(name))
 	if isNotExist(err) {
 		return nil, nil
+	}
+	if isUnreadable(err) {
+		err = fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)

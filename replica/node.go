@@ -35,6 +35,8 @@ type Node struct {
 	lock    io.Closer
 
 	self         self
+	mark         watermarkFile
+	history      committedHistory
 	inbox        inbox
 	props        proposals
 	lease        lease
@@ -53,6 +55,7 @@ type Node struct {
 	flushes, commits histogram.Histogram // see Latencies
 
 	probation atomic.Bool // an operator chose this node for a recovery, and it has not served yet
+	fenced    atomic.Bool // the file SUCCEEDED exists or is being written
 	standing  atomic.Bool // a call of Stand is queued or running on the loop
 
 	mu struct {
@@ -108,6 +111,7 @@ func Open(cfg Config) (*Node, error) {
 	n.mu.bootstrapAcks = make(map[ID]chan struct{})
 	n.mu.incoming.staged = true // an earlier run may have left files
 	n.inbox.init()
+	n.mark.init(n)
 	n.props.init(n)
 	n.disk.Store(&Disk{Room: spaceUnknown})
 	n.serving.Store(new(string))
@@ -145,7 +149,13 @@ func (n *Node) open() error {
 		return err
 	}
 	if b, err := n.readMeta(fileSucceeded); b != nil || err != nil {
+		n.fenced.Store(true)
 		n.fail(errors.Join(n.errSucceeded(), err))
+	}
+	if _, diverged, err := Diverged(n.fs, n.cfg.Dir); err != nil {
+		return err
+	} else if diverged {
+		n.fail(n.errDiverged())
 	}
 	return n.listen()
 }
@@ -163,7 +173,12 @@ func (n *Node) Run(ctx context.Context) error {
 	writer := make(chan struct{})
 	go func() {
 		defer close(writer)
+		var marks sync.WaitGroup
+		marks.Go(func() { n.mark.run(n.stopping) })
 		n.writer.run(n.stopping)
+		marks.Wait()
+		n.saveHistory()
+		n.mark.stop()
 	}()
 	var wg sync.WaitGroup
 	wg.Go(func() { n.applier.run(n.stopping) })
@@ -193,13 +208,13 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// closeAfterWriter waits for the writer goroutine and closes the log. If the node has failed, it
-// waits only briefly, because the writer may be blocked on a hanging disk and the process must be
-// able to exit. Nothing depends on the writes of a failed node.
+// closeAfterWriter waits for the writer goroutine and closes the log. If the disk hangs, it
+// waits only briefly, because the writer may be blocked and the process must be able to
+// exit. Nothing depends on the writes of a failed node.
 func (n *Node) closeAfterWriter(writer <-chan struct{}) {
 	timeout := time.NewTimer(n.cfg.Limits.AppendDead)
 	defer timeout.Stop()
-	if n.failure() != nil {
+	if errors.Is(n.failure(), ErrStalled) {
 		timeout.Reset(tickInterval)
 	}
 	select {
@@ -215,6 +230,7 @@ func (n *Node) closeAfterWriter(writer <-chan struct{}) {
 }
 
 func (n *Node) release() {
+	n.mark.close()
 	if n.wal != nil {
 		if err := n.wal.Close(); err != nil {
 			n.log.Warn("Cannot close the log", "error", err)

@@ -31,6 +31,7 @@ type startState struct {
 	chosen          bool     // an operator chose this node's store for a recovery; see recover_force.go
 	served          bool     // the chosen node has served since the recovery
 	yielded         bool     // the chosen node saw another recovered node serve
+	termLost        bool     // the node may have forgotten its latest term
 	former          [16]byte // the cluster that the recovered store came from
 }
 
@@ -53,43 +54,59 @@ func (s *self) id() ID { return ID(s.get().ID) }
 
 // loadState examines the files of an earlier run. It finds an empty directory, a cluster member, an
 // unfinished bootstrap or snapshot installation, or a node that may have lost acknowledged entries.
-// In the last case the node must never use its old identity again. It keeps its files, takes a new
-// identity, and catches up like an empty node [M4].
+// In the last case the node rebuilds its log if its watermark is intact. Otherwise it must never use
+// its old identity again. It keeps its files, takes a new identity, and catches up like an empty node [M4].
 func (n *Node) loadState() (startState, error) {
 	if err := n.fs.RemoveAll(n.path(storedir.Snapshot)); err != nil {
 		return startState{}, err
 	}
-	if err := n.openIdentity(); err != nil {
+	mark, err := n.openIdentity()
+	if err != nil {
 		return startState{}, err
 	}
 	if err := n.openPeers(); err != nil {
 		return startState{}, err
 	}
+	member := n.self.get().Cluster != [16]byte{}
 	s, err := n.openMember()
 	var lost *lostLogError
+	switch {
+	case !member:
+	case errors.As(err, &lost) && !lost.replaced && mark.ID != 0:
+		s, err = n.rebuildLog(lost, mark.Stopped)
+	case err == nil && mark.ID == 0 && n.self.seen[n.self.id()] != 0:
+		n.log.Error("A damaged or missing file keeps this node from checking that its log is complete", "file", n.path(fileWatermark))
+		s.termLost = n.cfg.Replicas > 1
+		n.mark.update(func(m *watermark) { m.Damaged, m.Unknown = s.termLost, s.termLost })
+	}
 	if errors.As(err, &lost) {
 		n.log.Error("This node may have lost acknowledged entries: it keeps its files, takes a new identity and will resynchronize from the master", "reason", lost.reason, "identity", idText(n.self.id()))
 		s, err = n.resetIdentity()
 	}
-	if err == nil {
-		n.self.mu.Lock()
-		index, _, membership := n.cfg.Machine.Applied()
-		n.self.orphaned = s.table == nil && (index > 0 || LostLog(n.fs, n.cfg.Dir) != "")
-		if n.self.orphaned && index > 0 {
-			n.self.former, _ = ClusterOf(membership) // a damaged membership leaves the cluster unknown
-		}
-		n.self.mu.Unlock()
+	if err != nil {
+		return s, err
 	}
-	return s, err
+	index, term, membership := n.cfg.Machine.Applied()
+	n.self.orphaned = s.table == nil && (index > 0 || n.mark.get().Damaged || LostLog(n.fs, n.cfg.Dir) != "")
+	if n.self.orphaned && index > 0 {
+		n.self.former, _ = ClusterOf(membership) // a damaged membership leaves the cluster unknown
+	}
+	n.history.add(n.readHistory(n.wal, n.mark.get())...)
+	n.history.add(spanAt(Position{term, index}))
+	return s, n.beginWatermark()
 }
 
-// lostLogError explains why a node must not continue under its identity.
-type lostLogError struct{ reason string }
+// lostLogError explains why a node must not continue with its log.
+type lostLogError struct {
+	reason    string
+	logIntact bool // only the Machine's state is lost
+	replaced  bool // the node must not continue under its identity either
+}
 
 func (a *lostLogError) Error() string { return "acknowledged entries may be lost: " + a.reason }
 
 func lostLogf(format string, args ...any) error {
-	return &lostLogError{fmt.Sprintf(format, args...)}
+	return &lostLogError{reason: fmt.Sprintf(format, args...)}
 }
 
 // openMember opens the log and checks it against the identity and the Machine's state.
@@ -102,6 +119,9 @@ func (n *Node) openMember() (startState, error) {
 		return startState{}, err
 	}
 	n.wal = log
+	if err := n.checkWatermark(); err != nil {
+		return startState{}, err
+	}
 	if err := n.finishInstall(); err != nil {
 		return startState{}, err
 	}
@@ -116,6 +136,8 @@ func (n *Node) openMember() (startState, error) {
 			return startState{}, lostLogf("the log has entries up to index %d, but the node belongs to no cluster", last)
 		}
 		return startState{conf: &pb.ConfState{}}, nil
+	case last == 0 && index == 0 && n.mark.get().Damaged:
+		return startState{conf: &pb.ConfState{}}, nil // the node waits for a snapshot
 	case last == 0 || raft.IsEmptyHardState(hardState(log.State())):
 		return startState{}, lostLogf("the log is missing")
 	case index == 0 && initial != nil && log.FirstIndex() <= 2:
@@ -127,8 +149,8 @@ func (n *Node) openMember() (startState, error) {
 
 // checkLog checks that the log continues where the Machine's state ends.
 func (n *Node) checkLog(index wal.Index, term uint64, membership []byte) (startState, error) {
-	if index == 0 {
-		return startState{}, lostLogf("the state is missing")
+	if index == 0 || index+1 < n.wal.FirstIndex() {
+		return startState{}, &lostLogError{reason: "the state is missing, or older than the log", logIntact: true}
 	}
 	if t, err := n.wal.Term(index); err != nil || t != term {
 		return startState{}, lostLogf("the state is at index %d, term %d, but the log (entries %d to %d) does not contain that entry", index, term, n.wal.FirstIndex(), n.wal.LastIndex())
@@ -139,7 +161,7 @@ func (n *Node) checkLog(index wal.Index, term uint64, membership []byte) (startS
 	}
 	s, err := n.applyRecovery(startState{applied: index, table: table, conf: conf})
 	if err == nil && !isMember(s.conf, n.self.id()) {
-		return startState{}, lostLogf("this node was replaced by another member")
+		return startState{}, &lostLogError{reason: "this node was replaced by another member", replaced: true}
 	}
 	return s, err
 }
@@ -166,17 +188,21 @@ func (n *Node) openLog() (*wal.Log, error) {
 	return wal.Open(n.path(storedir.Log), wal.Options{FS: n.fs, SegmentSize: l.SegmentBytes, CacheBytes: entryCacheBytes, Recycle: l.LogBytes >= 4*l.SegmentBytes})
 }
 
-// resetIdentity moves the log aside and creates a new identity. The identity is written last. If
-// the node crashes before that, it restarts under the old identity, finds its log missing, and runs
-// the reset again.
-func (n *Node) resetIdentity() (startState, error) {
+func (n *Node) closeLog() {
 	if n.wal != nil {
 		if err := n.wal.Close(); err != nil {
 			n.log.Warn("Cannot close the log", "error", err)
 		}
 		n.wal = nil // in case the new log cannot be opened
 	}
-	for _, name := range []string{storedir.Log, fileBootstrap, fileInstall, fileRecovery, fileSucceeded} {
+}
+
+// resetIdentity moves the log aside and creates a new identity. The identity is written last. If
+// the node crashes before that, it restarts under the old identity, finds its log missing, and runs
+// the reset again.
+func (n *Node) resetIdentity() (startState, error) {
+	n.closeLog()
+	for _, name := range []string{storedir.Log, fileBootstrap, fileInstall, fileRecovery, dirDamaged} {
 		if err := n.moveAside(name); err != nil {
 			return startState{}, err
 		}
@@ -240,23 +266,25 @@ func listMovedAside(fs vfs.FS, dir, name string) (all []string) {
 func isNotExist(err error) bool { return errors.Is(err, fs.ErrNotExist) }
 
 // openPeers loads the saved incarnations of the peers. The file is optional.
-func (n *Node) openPeers() error {
+func (n *Node) openPeers() (err error) {
 	n.incarnations.n = n
-	n.self.seen = make(map[ID]uint64)
+	if n.self.seen, err = n.readPeers(); errors.Is(err, errDamaged) {
+		n.log.Warn("Rewriting a damaged or missing file", "file", n.path(filePeers))
+		n.self.seen[n.self.id()] = 1 // the node may have had a watermark
+		return n.savePeers()
+	}
+	return err
+}
+
+func (n *Node) readPeers() (map[ID]uint64, error) {
+	seen := make(map[ID]uint64)
 	b, err := n.readMeta(filePeers)
-	if errors.Is(err, errDamaged) {
-		return n.moveAside(filePeers)
-	}
-	if err != nil {
-		return err
-	}
 	for d := (decoder{b: b}); len(d.b) > 0; {
-		id, incarnation := ID(d.uvarint()), d.uvarint()
-		if !d.bad {
-			n.self.seen[id] = incarnation
+		if id, incarnation := ID(d.uvarint()), d.uvarint(); !d.bad {
+			seen[id] = incarnation
 		}
 	}
-	return nil
+	return seen, err
 }
 
 // savePeers saves the incarnations of the peers. A write error does not fail the node, because the

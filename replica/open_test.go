@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/replica/seat"
 )
 
-// [M4] A node that has its state but has lost its log never uses its old identity again. Otherwise
-// the leader's heartbeat would carry a commit index beyond its log, and raft would panic.
+// [M4] A node that has its state but has lost its log and its watermark never uses its old identity
+// again, because it could vote twice.
 func TestLogIsGone(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		for range 60 {
@@ -22,6 +22,7 @@ func TestLogIsGone(t *testing.T) {
 		victim := others(c, l)[0]
 		prev := victim.node.Status().ID
 		victim.close()
+		victim.harmFile(fileWatermark, removeFile)
 		if err := victim.mem.RemoveAll("/node/log"); err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +37,7 @@ func TestLogIsGone(t *testing.T) {
 	})
 }
 
-// [M4] A node whose log is damaged in the flushed part also takes a new identity. The damaged log
+// [M4] A node without a watermark whose log is damaged also takes a new identity. The damaged log
 // is kept, and the damage is not skipped.
 func TestLogIsDamaged(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
@@ -49,6 +50,7 @@ func TestLogIsDamaged(t *testing.T) {
 		prev := victim.node.Status().ID
 		victim.close()
 		damage(t, victim)
+		victim.harmFile(fileWatermark, removeFile)
 		victim.start()
 		if st := victim.node.Status(); st.ID == prev {
 			t.Error("the node kept its old identity")
@@ -70,6 +72,7 @@ func TestOrphanedStateIsNotReplaced(t *testing.T) {
 		}
 		c.closeAll()
 		kept, fresh := l, others(c, l)
+		kept.harmFile(fileWatermark, removeFile)
 		if err := kept.mem.RemoveAll("/node/log"); err != nil {
 			t.Fatal(err)
 		}
@@ -109,6 +112,7 @@ func TestLostLogHasEntries(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.close()
+		l.harmFile(fileWatermark, removeFile)
 		if err := l.mem.Rename("/node/log", "/node/log.lost-1"); err != nil { // the first step of resetIdentity
 			t.Fatal(err)
 		}

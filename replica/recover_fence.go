@@ -5,30 +5,21 @@ import (
 	"fmt"
 	"time"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
-	"github.com/quorate/quorate/replica/link"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica/seat"
 )
 
 // After an operator has recovered a new cluster from one store, the nodes with the other stores may
 // come back. Two of them could elect a master and serve the abandoned data next to the new cluster,
-// which is called the successor. A node that has just started therefore fences itself when it sees
-// a successor of its cluster: it neither starts elections nor votes, and after fenceAfter it leaves
-// raft permanently. Nodes that have had a leader for a long time ignore successors, because their
-// cluster was never lost and the recovery must have been a mistake.
+// which is called the successor. A node therefore leaves raft permanently at its first contact with a
+// successor of its cluster, or with a node that has left for that reason.
 //
 // A recovered node that has not served yet sends a hello with both Empty and a cluster ID. It does
 // not count as a successor until it serves.
 
-const (
-	// fenceAfter is how long a node must see a successor before it leaves raft permanently.
-	fenceAfter = 10 * time.Second
-	// settledAfter is how long a node must have had a leader before it ignores successor clusters.
-	// By then the node has dialed every address, so it would have seen a successor that already
-	// existed.
-	settledAfter = 30 * time.Second
-)
+// successorWait is how long a starting node waits for the answer of an address before it takes part in an
+// election. The time allows for one lost TCP packet.
+const successorWait = 2 * time.Second
 
 // ErrSucceeded means that a node has left raft because a recovery replaced its cluster.
 var ErrSucceeded = errors.New("an operator replaced this node's cluster with a new cluster recovered from one of its stores")
@@ -69,53 +60,27 @@ func (n *Node) seesRelatedCluster() bool {
 	return false
 }
 
-// fenced reports whether this node must stay out of elections because its cluster has a successor.
-func (l *loop) fenced() bool {
-	if l.table == nil || l.settled {
-		return false
-	}
-	l.n.mu.Lock()
-	defer l.n.mu.Unlock()
-	for _, q := range l.n.mu.peers {
-		if q.up && q.report.Settled {
-			return false // this node is restarting in a cluster that is still running
-		}
-	}
-	return l.n.mu.refusals.succeeded(l.table.Cluster)
+// seekingSuccessor reports whether this node has just started and has not yet dialed all addresses. Any of
+// them may belong to a successor.
+func (l *loop) seekingSuccessor() bool {
+	return !l.hadLeader && l.table != nil && l.n.mesh.Dialing(liveness.Timeout(successorWait))
 }
 
-// checkSuccessor steps down when a successor appears, and retires the node permanently if the
-// successor stays for fenceAfter. It also tracks whether the node has settled.
-func (l *loop) checkSuccessor() {
-	now := link.Now()
-	switch {
-	case l.rn == nil || l.settled:
-	case l.fenced():
-		l.leaderSince = 0
-		if l.successorSince == 0 {
-			l.successorSince = now
-			l.stepDown()
-		}
-		if now-l.successorSince >= fenceAfter {
-			l.n.writer.push(writeTask{call: l.n.retire})
-		}
-	case l.leader == 0:
-		l.leaderSince, l.successorSince = 0, 0
-	case l.leaderSince == 0:
-		l.leaderSince, l.successorSince = now, 0
-	default:
-		l.settled = now-l.leaderSince >= settledAfter
+// Fence removes the node from raft, now and at every later start, if the given cluster serves and is a
+// successor of the node's cluster. Fence waits for the disk.
+func (n *Node) Fence(cluster [16]byte) {
+	if seat.Succeeds(cluster, n.self.get().Cluster) {
+		n.retire()
 	}
 }
 
-// retire removes the node from raft, now and at every later start.
-func (n *Node) retire() error {
-	err := n.writeMeta(fileSucceeded, nil)
+func (n *Node) retire() {
 	n.fail(n.errSucceeded())
-	return err
-}
-
-// isVoteRequest reports whether m asks for a vote or pre-vote. A fenced node ignores such messages.
-func isVoteRequest(m *pb.Message) bool {
-	return m.GetType() == pb.MsgVote || m.GetType() == pb.MsgPreVote
+	if n.fenced.Swap(true) {
+		return
+	}
+	if err := n.writeMeta(fileSucceeded, nil); err != nil {
+		n.fenced.Store(false) // the next contact retries
+		n.log.Error("Cannot record that a recovery has replaced this node's cluster", "error", err)
+	}
 }

@@ -94,7 +94,7 @@ func (n *Node) GoOn() error {
 		return fmt.Errorf("%w: it has failed: %w", ErrNoSurvivor, st.Failed)
 	case st.Table == nil || !st.Founded:
 		return fmt.Errorf("%w: it has no store", ErrNoSurvivor)
-	case st.Table.Replicas != 2 || st.Joining != 0 || st.Role == Learner:
+	case st.Table.Replicas != 2 || st.Joining != 0 || st.Role == Learner || st.Damage != "":
 		return fmt.Errorf("%w: confirmed messages may exist only on other nodes", ErrNoSurvivor)
 	}
 	former := st.Table.Cluster
@@ -127,7 +127,12 @@ func (n *Node) Choose() error {
 // this store.
 func (n *Node) applyRecovery(s startState) (startState, error) {
 	r, err := n.readRecovery()
-	if err != nil || r == nil || s.table == nil {
+	if own := n.self.get().Cluster; errors.Is(err, errDamaged) || err == nil && r == nil && seat.Succeeds(own, s.table.Cluster) {
+		n.log.Warn("Rewriting a damaged or missing file", "file", n.path(fileRecovery))
+		r = &recoveryRecord{next: own, former: s.table.Cluster, served: own == s.table.Cluster && s.table.Replicas > 1}
+		err = n.writeRecovery(*r)
+	}
+	if err != nil || r == nil {
 		return s, err
 	}
 	s.former, s.yielded = r.former, r.yielded && r.next == n.self.get().Cluster

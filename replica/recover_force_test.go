@@ -1,12 +1,15 @@
 package replica
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
+	"net"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/memdisk"
+	"github.com/quorate/quorate/replica/link"
 	"github.com/quorate/quorate/replica/seat"
 )
 
@@ -88,17 +91,17 @@ func TestFormerMembersAreFenced(t *testing.T) {
 		c.forceRecover(kept)
 		kept.start()
 		c.eventually("the recovered node serves alone", kept.serves)
-		separate := newChecker() // the former members may elect a leader before they see the new cluster
+		kept.node.SetAddresses(nil) // the former members' own dials must be enough
 		for _, h := range former {
-			h.ownChecker = separate
 			h.start()
 		}
-		for _, h := range former {
-			c.eventually("the former member is fenced", func() bool { return errors.Is(h.node.Status().Failed, ErrSucceeded) })
-		}
+		<-time.After(100 * time.Millisecond)
 		kept.close()
 		for _, h := range former {
-			h.restart()
+			h.kill(0)
+		}
+		for _, h := range former {
+			h.start()
 		}
 		<-time.After(20 * time.Second)
 		for _, h := range former {
@@ -111,12 +114,47 @@ func TestFormerMembersAreFenced(t *testing.T) {
 		for _, h := range former {
 			h.close()
 			h.wipe()
-			h.ownChecker = nil
 			h.start()
 		}
 		c.eventually("three seats", func() bool { return seatsOf(kept) == 3 && kept.node.Status().Joining == 0 })
 		c.converge()
 	})
+}
+
+// Former members must not elect a leader while their first dial to the successor is under way.
+func TestFormerMembersWaitForFirstDial(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, kept *host) {
+		c.converge()
+		c.closeAll()
+		c.forceRecover(kept)
+		kept.start()
+		c.eventually("the recovered node serves alone", kept.serves)
+		kept.node.SetAddresses(nil)
+		for _, h := range others(c, kept) {
+			h.lines = &lines{}
+			h.tweak = func(cfg *Config) { cfg.Network = slowDial{cfg.Network, kept.name + ":1"} }
+			h.start()
+		}
+		for _, h := range others(c, kept) {
+			c.eventually("the former member is fenced", func() bool { return h.node.Status().Succeeded })
+			if h.lines.has("Became raft leader") {
+				t.Errorf("%s was elected", h.name)
+			}
+		}
+	})
+}
+
+// slowDial delays the connections to one address.
+type slowDial struct {
+	link.Network
+	addr string
+}
+
+func (s slowDial) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if addr == s.addr {
+		<-time.After(1500 * time.Millisecond)
+	}
+	return s.Network.Dial(ctx, addr)
 }
 
 // An operator forces a recovery although the cluster is still running. The recovered node finds the
@@ -125,7 +163,6 @@ func TestRecoveryWhileClusterRuns(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
 		recovered := others(c, l)[0]
-		<-time.After(2 * settledAfter)
 		recovered.close()
 		c.forceRecover(recovered)
 		recovered.ownChecker = newChecker()
@@ -146,11 +183,11 @@ func TestRecoveryWhileClusterRuns(t *testing.T) {
 }
 
 // An operator forces a recovery during a network partition, so two clusters serve. After the
-// partition heals, a member of the original cluster can restart without being fenced.
-func TestRunningClusterIsNotFenced(t *testing.T) {
+// partition heals, the original cluster stops, even if only one of its members has contact.
+func TestRunningClusterIsFenced(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
 		c.converge()
-		<-time.After(2 * settledAfter)
+		<-time.After(time.Minute)
 		recovered := others(c, l)[0]
 		recovered.close()
 		c.forceRecover(recovered)
@@ -162,18 +199,9 @@ func TestRunningClusterIsNotFenced(t *testing.T) {
 		recovered.start()
 		defer recovered.close()
 		c.eventually("the recovered node serves alone", recovered.serves)
+		c.net.Cut(others(c, l)[0].name, recovered.name, false)
 		for _, h := range c.hosts {
-			c.net.Cut(h.name, recovered.name, false)
-		}
-		slave := others(c, l)[0]
-		slave.restart()
-		c.eventually("the restarted slave sees the successor", func() bool { return len(slave.node.Status().Strangers) > 0 })
-		<-time.After(2 * fenceAfter)
-		if err := slave.node.Status().Failed; err != nil {
-			t.Error(err)
-		}
-		if _, err := c.leader().put(c.batch()); err != nil {
-			t.Errorf("put on the running cluster: %v", err)
+			c.eventually("the former member is fenced", func() bool { return errors.Is(h.node.Status().Failed, ErrSucceeded) })
 		}
 	})
 }

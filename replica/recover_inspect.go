@@ -45,8 +45,9 @@ type Survivor struct {
 // Survey reads the metadata of the store in dir without modifying it.
 func Survey(fs vfs.FS, dir string) (*Survivor, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
-	ident, err := seat.LoadIdentity(fs, dir)
-	if err != nil {
+	m, _ := n.readWatermark() // only needed for its copy of the identity
+	ident, err := n.loadIdentity(m)
+	if ident.ID == 0 {
 		return nil, err
 	}
 	s := &Survivor{Identity: ident}

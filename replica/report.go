@@ -28,12 +28,45 @@ type report struct {
 	Coming        wal.Index  // leader only: slaves that are catching up need the entries after this index
 	Disk          Disk       // Room is -1 if the node has failed
 	Reads         uint64     // see Config.Reads; 0 if the node does not report it
-	Settled       bool       // see recover_fence.go
+	Settled       bool       // only earlier releases set it
 	Serving       string     // see SetServing
 	Edge          Edge       // see SetEdge
 	Settings      string     // see Config.Settings
 	Preference    Preference // see SetPreference
 	Awaited       uint64     // see durableAwaitedVersion; 0 if the node does not report it
+	Condition     condition
+	Commit        wal.Index
+}
+
+// A condition is the state of a node's store.
+type condition uint64
+
+const (
+	conditionUnknown condition = iota // the node runs an earlier release
+	conditionIntact
+	conditionDamaged
+	conditionDiverged
+	conditionSucceeded
+)
+
+func conditionOf(s *Status) condition {
+	switch {
+	case s.Succeeded:
+		return conditionSucceeded
+	case errors.Is(s.Failed, ErrDiverged):
+		return conditionDiverged
+	case s.Damage != "":
+		return conditionDamaged
+	}
+	return conditionIntact
+}
+
+// isEarlierRelease reports whether a peer is known to run a release without claims and watermarks.
+func (n *Node) isEarlierRelease(id ID) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	q := n.mu.peers[id]
+	return q != nil && q.reportedAt >= q.since && q.report.Address != "" && q.report.Condition == conditionUnknown
 }
 
 // spaceUnknown is the Disk.Room of a node that does not report its free space.
@@ -61,7 +94,10 @@ func (r *report) encode() []byte {
 	}
 	b = appendText(appendBool(b, r.Settled), r.Serving)
 	b = appendText(appendEdge(b, r.Edge), r.Settings)
-	return binary.AppendUvarint(binary.AppendUvarint(b, uint64(r.Preference)), r.Awaited)
+	for _, v := range [...]uint64{uint64(r.Preference), r.Awaited, uint64(r.Condition), uint64(r.Commit)} {
+		b = binary.AppendUvarint(b, v)
+	}
+	return b
 }
 
 func decodeReport(p []byte) (report, error) {
@@ -112,6 +148,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.b) > 0 {
 		r.Awaited = d.uvarint()
 	}
+	if len(d.b) > 0 {
+		r.Condition, r.Commit = condition(d.uvarint()), wal.Index(d.uvarint())
+	}
 	if d.bad {
 		return report{}, errReport
 	}
@@ -124,8 +163,8 @@ func (l *loop) report() {
 	r := report{
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
-		Reads: l.n.cfg.Reads, Settled: l.settled, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
-		Awaited: l.durableAwaitedVersion(),
+		Reads: l.n.cfg.Reads, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
+		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit,
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()
@@ -154,7 +193,11 @@ func (n *Node) handleReport(id ID, r report) {
 	if first || old.Role != r.Role || old.Leader != r.Leader || old.Unfit != r.Unfit || old.Founded != r.Founded || old.Term != r.Term || old.Serving != r.Serving || old.Edge.flags() != r.Edge.flags() {
 		n.notifyLocked()
 	}
+	table := n.mu.view.table
 	n.mu.Unlock()
+	if r.Condition == conditionSucceeded && table != nil && table.Seat(uint64(id)) != nil {
+		n.retire()
+	}
 	n.inbox.call(func(l *loop) { l.handleLeaderReport(id, r) })
 }
 
@@ -167,6 +210,9 @@ func (l *loop) handleLeaderReport(id ID, r report) {
 	}
 	l.keep, l.catchUp.inherited = r.Keep, r.Coming
 	l.attach.handleReport(l, r)
+	if r.Role == Leader && r.Term == l.term && l.damage.target.Term != l.term {
+		l.damage.target = Position{r.Term, max(r.LastIndex, r.Commit)}
+	}
 	if r.Term >= l.term && r.Role != Leader {
 		l.promise.leader = 0
 		l.forget()

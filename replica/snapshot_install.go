@@ -40,6 +40,9 @@ func (l *loop) offer() {
 func (n *Node) install(s *pb.Snapshot) error {
 	index, term := wal.Index(s.GetMetadata().GetIndex()), s.GetMetadata().GetTerm()
 	mark := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(index)), term)
+	if err := n.mark.lower(index, n.wal.State().Commit); err != nil {
+		return err
+	}
 	if err := n.writeMeta(fileInstall, mark); err != nil {
 		return err
 	}
@@ -60,22 +63,28 @@ func (n *Node) install(s *pb.Snapshot) error {
 		return err
 	}
 	n.mesh.UpdateSelf() // the snapshot may have made this node a member
+	if err := n.syncLog(); err != nil {
+		return err
+	}
 	return n.announceInstalled(index)
 }
 
 func (n *Node) announceInstalled(index wal.Index) error {
-	_, _, membership := n.cfg.Machine.Applied()
+	_, term, membership := n.cfg.Machine.Applied()
 	conf, table, err := decodeMembership(membership)
 	if err != nil {
 		return err
 	}
-	n.inbox.call(func(l *loop) { l.installed(index, conf, table) })
+	n.inbox.call(func(l *loop) {
+		l.inheritHistory(Position{term, index})
+		l.installed(index, conf, table)
+	})
 	return nil
 }
 
 func (l *loop) installed(index wal.Index, conf *pb.ConfState, table *seat.Table) {
 	l.unstage()
-	l.attach.near = false
+	l.attach.near, l.installing = false, false
 	if index <= l.confIndex {
 		return
 	}

@@ -46,6 +46,7 @@ type Status struct {
 	Failed    error  // why the node left raft
 	Behind    string // why this node has not yet caught up with the leader; empty if it has
 	Unfit     string // why the node is not eligible for election; empty if it is
+	Damage    string // the node has lost data and has not caught up since; empty otherwise
 	Stuck     bool   // the current disk write has taken longer than Limits.AppendSlow
 	Voting    bool   // this node's vote, for itself or another node, is being flushed
 	Joining   ID     // voter that an unfinished joint change adds; the cluster tolerates no further disk loss until then
@@ -83,6 +84,8 @@ type PeerStatus struct {
 	Weight    int
 	Unfit     bool
 	WhyUnfit  string
+	Damaged   bool   // see Status.Damage
+	Diverged  bool   // the peer has failed with ErrDiverged
 	Disk      Disk   // Room is -1 if the peer has failed
 	Reads     uint64 // the peer's Config.Reads; 0 for earlier versions, and until its first report on this connection
 	Role      Role
@@ -115,7 +118,6 @@ type view struct {
 	founded         bool
 	alone, held     bool
 	chosen, yielded bool
-	succeeded       bool
 	resizing        string
 	learners        []ID
 	behind          string
@@ -130,7 +132,7 @@ func (n *Node) Status() Status {
 	s := Status{
 		ID: ID(ident.ID), Seat: n.cfg.Seat, Role: v.role, Term: v.term, Leader: v.leader,
 		LastIndex: v.last, LastTerm: v.lastTerm, Commit: v.commit, Applied: v.applied,
-		Alone: v.alone, Held: v.held, Chosen: v.chosen, Yielded: v.yielded, Succeeded: v.succeeded, Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(ident.Cluster),
+		Alone: v.alone, Held: v.held, Chosen: v.chosen, Yielded: v.yielded, Succeeded: n.fenced.Load(), Resizing: v.resizing, Learners: v.learners, Strangers: n.mu.refusals.list(ident.Cluster),
 		Table: v.table, Behind: v.behind, Joining: v.joining, Failed: n.mu.failed, Founded: v.founded, Empty: !v.founded && !remains, Remains: !v.founded && remains,
 	}
 	s.Preference = n.mu.preference
@@ -139,6 +141,9 @@ func (n *Node) Status() Status {
 	}
 	if link.Now() < n.mu.unfitUntil {
 		s.Unfit = n.mu.unfit
+	}
+	if s.Damage = n.mark.get().damageText(); s.Damage != "" && v.role != Leader {
+		s.Unfit = s.Damage
 	}
 	if since := n.writer.since.Load(); since != 0 {
 		s.Stuck = link.Now()-time.Duration(since) >= n.cfg.Limits.AppendSlow
@@ -173,6 +178,7 @@ func (q *peer) status(id ID) PeerStatus {
 	if q.reportedAt >= q.since {
 		s.Reads, s.Edge, s.Settings, s.Preference = r.Reads, r.Edge, r.Settings, r.Preference
 	}
+	s.Damaged, s.Diverged = r.Condition == conditionDamaged, r.Condition == conditionDiverged
 	s.Empty = q.hello.Empty && !s.Founded
 	if !s.Reported {
 		s.Disk.Room = spaceUnknown
@@ -282,7 +288,7 @@ func (n *Node) failure() error {
 // publish makes the loop's state visible at the end of a turn.
 func (l *loop) publish() {
 	n := l.n
-	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waitingToGrow(), held: l.held, chosen: l.chosen, yielded: l.yielded, succeeded: l.fenced(), resizing: l.resizeReason, behind: l.behindReason()}
+	v := view{role: l.role, term: l.term, leader: l.leader, commit: wal.Index(l.commit), table: l.table, joining: joining(l.conf), founded: l.table != nil, alone: l.waitingToGrow(), held: l.held, chosen: l.chosen, yielded: l.yielded, resizing: l.resizeReason, behind: l.behindReason()}
 	v.awaited = l.awaitedVersion()
 	for _, id := range l.conf.GetLearners() {
 		v.learners = append(v.learners, ID(id))
@@ -298,7 +304,7 @@ func (l *loop) publish() {
 		v.applied = old.applied
 	}
 	n.mu.view = v
-	if old.role != v.role || old.term != v.term || old.leader != v.leader || old.table != v.table || old.joining != v.joining || old.founded != v.founded || old.alone != v.alone || old.succeeded != v.succeeded || old.held != v.held || old.resizing != v.resizing || old.behind != v.behind {
+	if old.role != v.role || old.term != v.term || old.leader != v.leader || old.table != v.table || old.joining != v.joining || old.founded != v.founded || old.alone != v.alone || old.held != v.held || old.resizing != v.resizing || old.behind != v.behind {
 		n.notifyLocked()
 	}
 	n.mu.Unlock()

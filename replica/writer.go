@@ -171,6 +171,11 @@ func (w *writer) append(m *pb.Message) error {
 	if st == nil && len(w.buf) == 0 {
 		return nil
 	}
+	if len(w.buf) > 0 {
+		if err := w.node.mark.lower(w.buf[0].Index, w.buf[0].Index-1); err != nil {
+			return err
+		}
+	}
 	return w.node.wal.Append(st, w.buf)
 }
 
@@ -179,7 +184,7 @@ func (w *writer) flush() error {
 		return nil
 	}
 	began := link.Now()
-	if err := w.node.wal.Sync(); err != nil {
+	if err := w.node.syncLog(); err != nil {
 		return err
 	}
 	w.node.flushes.Add(link.Now() - began)

@@ -141,7 +141,7 @@ func readHeader(f vfs.File, name string) (*segment, error) {
 	b := make([]byte, headerLen)
 	n, err := f.ReadAt(b, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("segment %s: read header: %w", name, err)
+		return nil, fmt.Errorf("segment %s: read header: %w", name, unreadable(err))
 	}
 	h, err := decodeHeader(name, b[:n])
 	if err != nil {

@@ -130,7 +130,7 @@ var readBuffers = sync.Pool{New: func() any { b := make([]byte, 0, 64<<10); retu
 func (l *Log) readSegment(s *segment, r *readRequest, until Index, off, end int64) error {
 	f, err := l.pool.open(s)
 	if err != nil {
-		return err
+		return unreadable(err)
 	}
 	buf := readBuffers.Get().(*[]byte)
 	sc := newScanner(f, s.salt, off, end, *buf)

@@ -10,6 +10,20 @@ func (l *Log) rotateFull(st State) error {
 	return l.rotate(l.mu.last+1, l.mu.terms.at(l.mu.last), st)
 }
 
+// Abandon starts a new segment, because an existing one is damaged. TruncateFront can then drop all
+// existing segments, and none of them is recycled.
+func (l *Log) Abandon() error {
+	l.w.Lock()
+	defer l.w.Unlock()
+	if err := l.usable(); err != nil {
+		return err
+	}
+	for _, s := range l.mu.segments {
+		s.linked = true
+	}
+	return l.rotateFull(l.mu.state)
+}
+
 // rotate starts a new segment at entry first. prevTerm is the term of the preceding entry. Existing
 // entries from first on are superseded as soon as the new segment has its final name.
 func (l *Log) rotate(first Index, prevTerm uint64, st State) error {

@@ -24,16 +24,70 @@ func Salvage(fs vfs.FS, dir, to string, after Index, term uint64) (last Index, e
 			return 0, err
 		}
 	}
+	var failed error
+	last = after
+	err = readDamaged(fs, dir, after, func(e Entry, before uint64) bool {
+		if e.Index == after+1 && before == unknownTerm && e.Term >= term {
+			before = term // the caller has the unreadable entry
+		}
+		if follows(e, before, last, term) {
+			e.Data, last, term = bytes.Clone(e.Data), e.Index, e.Term
+			failed = l.Append(&State{Term: e.Term}, []Entry{e})
+		}
+		return failed == nil && e.Index <= last
+	})
+	return last, errors.Join(err, failed, l.Sync())
+}
+
+// ReadAfter returns readable entries of the log in dir that are certain to follow the entry with the given
+// index and term, up to maxBytes but at least one. The log may be corrupt or open.
+func ReadAfter(fs vfs.FS, dir string, after Index, term uint64, maxBytes int) (entries []Entry, err error) {
+	err = readDamaged(fs, dir, after, func(e Entry, before uint64) bool {
+		if maxBytes -= len(e.Data) + entryOverhead; !follows(e, before, after, term) || maxBytes < 0 && entries != nil {
+			return false
+		}
+		e.Data, after, term = bytes.Clone(e.Data), e.Index, e.Term
+		entries = append(entries, e)
+		return true
+	})
+	return entries, err
+}
+
+// LastReadable returns the index and the term of the last readable entry of the corrupt log in dir.
+func LastReadable(fs vfs.FS, dir string) (last Index, term uint64, err error) {
+	err = readDamaged(fs, dir, 0, func(e Entry, _ uint64) bool {
+		last, term = e.Index, e.Term
+		return true
+	})
+	return last, term, err
+}
+
+// unknownTerm stands for the term of an unreadable entry.
+const unknownTerm = ^uint64(0)
+
+// follows reports whether e, which was written after an entry of the term before, continues a log that
+// ends with the given entry. The index is not enough: a missing segment uncovers the entries that it
+// had superseded.
+func follows(e Entry, before uint64, last Index, term uint64) bool {
+	return e.Index == last+1 && (e.Term == term || before == term)
+}
+
+// readDamaged calls visit with each readable entry above the index after and with the term of the entry
+// before it, until visit returns false. The entry's data is valid during the call.
+func readDamaged(fs vfs.FS, dir string, after Index, visit func(e Entry, before uint64) bool) error {
 	segments, err := readableSegments(fs, dir)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	for _, s := range segments {
-		if err := s.salvage(fs, dir, l); err != nil {
-			return 0, err
+		if s.until <= after+1 {
+			continue
+		}
+		if more, err := s.read(fs, dir, after, visit); !more {
+			return err
 		}
 	}
-	return l.LastIndex(), l.Sync()
+	return nil
 }
 
 // A salvageSegment is a segment with a readable header.
@@ -74,36 +128,36 @@ func readableSegments(fs vfs.FS, dir string) ([]salvageSegment, error) {
 	return all, nil
 }
 
-// salvage appends to l the entries of the segment that continue l. After an invalid record it
-// searches for the next valid one, because the unreadable entries may precede the point at which l
-// continues.
-func (s salvageSegment) salvage(fs vfs.FS, dir string, l *Log) error {
+// read is readDamaged for one segment. After an invalid record it searches for the next valid one.
+func (s salvageSegment) read(fs vfs.FS, dir string, after Index, visit func(Entry, uint64) bool) (more bool, err error) {
+	const page = 4096
 	f, err := fs.Open(fs.PathJoin(dir, s.name), vfs.SequentialReadsOption)
 	if err != nil {
-		return fmt.Errorf("open segment %s: %w", s.name, err)
+		return false, fmt.Errorf("open segment %s: %w", s.name, err)
 	}
 	defer f.Close()
-	sc := newScanner(f, s.salt, headerLen, s.size, nil)
-	for {
+	sc := newScanner(f, s.salt, headerLen, s.size, make([]byte, page))
+	for next, before := s.first, s.prevTerm; next < s.until; {
 		rec, reason, err := sc.next()
 		switch {
+		case errors.Is(err, ErrCorrupt):
+			sc.off += page - sc.off%page
 		case err != nil:
-			return fmt.Errorf("segment %s: %w", s.name, err)
+			return false, fmt.Errorf("segment %s: %w", s.name, err)
 		case reason == reasonEnd:
-			return nil
+			return true, nil
 		case reason != "":
 			sc.off += recordAlign
-			continue
-		case rec.kind != kindEntry:
-			continue
-		}
-		e := decodeEntry(rec.payload)
-		if e.Index != l.LastIndex()+1 || e.Index >= s.until || e.Term < l.State().Term {
-			continue
-		}
-		e.Data = bytes.Clone(e.Data)
-		if err := l.Append(&State{Term: e.Term}, []Entry{e}); err != nil {
-			return err
+		case rec.kind == kindEntry:
+			e := decodeEntry(rec.payload)
+			if e.Index != next {
+				before = unknownTerm
+			}
+			if e.Index > after && e.Index < s.until && !visit(e, before) {
+				return false, nil
+			}
+			next, before = e.Index+1, e.Term
 		}
 	}
+	return true, nil
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"syscall"
 )
 
 // scanner reads the records of one segment in order.
@@ -98,9 +100,18 @@ func (s *scanner) fill(n int) error {
 	m, err := s.f.ReadAt(s.buf[kept:], s.off+int64(kept))
 	s.buf = s.buf[:kept+m]
 	if err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("read at offset %d: %w", s.off, err)
+		return fmt.Errorf("read at offset %d: %w", s.off, unreadable(err))
 	}
 	return nil
+}
+
+// unreadable makes the error of a read wrap ErrCorrupt if the device cannot read the file, or if the file
+// is gone.
+func unreadable(err error) error {
+	if errors.Is(err, syscall.EIO) || errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return err
 }
 
 // tail describes the bytes after the last valid record of the newest segment.
@@ -118,7 +129,7 @@ func readTail(f io.ReaderAt, salt uint64, from, size int64) (tail, error) {
 	for pos := from; pos < size; {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-pos)], pos)
 		if err != nil && !errors.Is(err, io.EOF) {
-			return t, fmt.Errorf("read at offset %d: %w", pos, err)
+			return t, fmt.Errorf("read at offset %d: %w", pos, unreadable(err))
 		}
 		if n == 0 {
 			return t, nil

@@ -66,8 +66,12 @@ func (d *Driver) replaceRecord(t *tree, st *replica.Status) error {
 	return err
 }
 
-// checkSuperseded records whether the record belongs to a successor of this node's cluster.
+// checkSuperseded records whether the record belongs to a successor of this node's cluster. The
+// replica's fence is durable, so it also holds while ZooKeeper is down.
 func (d *Driver) checkSuperseded(record *seat.Table, st *replica.Status) {
+	if r, ok := d.cfg.Replica.(interface{ Fence(cluster [16]byte) }); ok {
+		r.Fence(record.Cluster)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.succeeded = st.Table != nil && seat.Succeeds(record.Cluster, st.Table.Cluster)

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/tcp"
@@ -18,6 +19,8 @@ type dialer struct {
 	addr         string
 	cancel       context.CancelFunc
 	wake         chan struct{} // cuts the delay before the next attempt short
+	began        time.Duration // start of the first attempt
+	tried        atomic.Bool   // the first attempt has had a result
 	silentCloses int           // consecutive attempts that the peer closed at the start of TLS
 }
 
@@ -47,10 +50,21 @@ func (m *Mesh) dialLocked() {
 			continue
 		}
 		ctx, cancel := context.WithCancel(m.mu.ctx)
-		d := &dialer{addr: addr, cancel: cancel, wake: make(chan struct{}, 1)}
+		d := &dialer{addr: addr, cancel: cancel, wake: make(chan struct{}, 1), began: m.cfg.Clock()}
 		m.mu.dialers[addr] = d
 		m.wg.Go(func() { m.dial(ctx, d) })
 	}
+}
+
+// Dialing reports whether the first attempt to reach some address has had no result yet, and has taken
+// less than limit.
+func (m *Mesh) Dialing(limit time.Duration) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.mu.addrs, func(addr string) bool {
+		d := m.mu.dialers[addr]
+		return d == nil || !d.tried.Load() && m.cfg.Clock()-d.began < limit
+	})
 }
 
 // wakeDialers makes all dialers retry at once, because a peer has just connected.
@@ -124,6 +138,7 @@ var errDuplicate = errors.New("already connected to this peer at another address
 func (m *Mesh) transmit(ctx context.Context, d *dialer) error {
 	helloVersion := m.helloVersion.Load()
 	hello, c, tlsErr, err := m.connectPeer(ctx, d)
+	d.tried.Store(true)
 	if err != nil {
 		return err
 	}

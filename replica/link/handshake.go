@@ -74,6 +74,7 @@ func (m *Mesh) dialHandshake(c net.Conn, kind string) (Hello, error) {
 		return Hello{}, err
 	}
 	if verdict != "" {
+		_ = m.admit(peer) // the handler must see every peer, but the verdict is the better error
 		return peer, refusal{verdict}
 	}
 	return peer, m.finish(c, peer)

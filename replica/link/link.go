@@ -55,7 +55,8 @@ const (
 // Up and Down alternate, and Receive is called only between them. Payloads of one class arrive in
 // the order in which they were sent.
 type Handler interface {
-	// Admit rejects a peer by returning an error. The error text is sent to the peer.
+	// Admit rejects a peer by returning an error. The error text is sent to the peer. Admit is also
+	// called for a peer that has rejected this node.
 	Admit(peer Hello) error
 	Up(peer Hello)
 	Down(peer ID, err error)

@@ -65,7 +65,8 @@ const (
 	maxIdentity     = 64 << 10
 )
 
-// ErrIdentity is returned for a malformed identity file.
+// ErrIdentity is returned for a malformed identity file. The error for an intact file of a later
+// release also wraps errors.ErrUnsupported.
 var ErrIdentity = errors.New("malformed identity")
 
 // LoadIdentity reads the identity of a directory. If there is none, the error wraps fs.ErrNotExist.
@@ -96,7 +97,7 @@ func decodeIdentity(b []byte) (Identity, error) {
 		return Identity{}, fmt.Errorf("%w: wrong checksum", ErrIdentity)
 	}
 	if body[4] == 0 || body[4] > identityVersion {
-		return Identity{}, fmt.Errorf("%w: version %d, but this release supports up to version %d", ErrIdentity, body[4], identityVersion)
+		return Identity{}, fmt.Errorf("%w: version %d, but this release supports up to version %d (%w)", ErrIdentity, body[4], identityVersion, errors.ErrUnsupported)
 	}
 	i := Identity{Cluster: [16]byte(body[5:21])}
 	r := reader{b: body[fixed:]}

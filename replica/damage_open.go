@@ -1,0 +1,166 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/wal"
+)
+
+const (
+	dirRebuilt = "log.new"     // the readable part of a damaged log, while it is being copied
+	dirDamaged = "log.damaged" // damaged logs, until the node has caught up
+)
+
+// checkWatermark checks that the log has not lost its end, and restores its term and vote. The
+// watermark may be ahead of an intact log in these two, because both files are flushed in parallel.
+func (n *Node) checkWatermark() error {
+	m, st := n.mark.get(), n.wal.State()
+	if term, err := n.wal.Term(m.Flushed.Index); !errors.Is(err, wal.ErrCompacted) && (err != nil || term != m.Flushed.Term) {
+		return lostLogf("%v", shortLog(n.wal.LastIndex(), m.Flushed))
+	}
+	if m.Term > st.Term || m.Term == st.Term && st.Vote == 0 {
+		return n.wal.Append(&wal.State{Term: m.Term, Vote: m.Vote}, nil)
+	}
+	return nil
+}
+
+func shortLog(last wal.Index, flushed Position) error {
+	return fmt.Errorf("%w: it ends at entry %d, but entry %d of term %d had been flushed", wal.ErrCorrupt, last, flushed.Index, flushed.Term)
+}
+
+// VerifyLog is like wal.Verify for the log of the store in dir, but also detects that the log has lost
+// its end. No node may have the store open.
+func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
+	n := &Node{cfg: Config{Dir: dir}, fs: fs}
+	r, err := wal.Verify(fs, n.path(storedir.Log))
+	if err != nil {
+		return r, err
+	}
+	m, _ := n.readWatermark() // VerifyFiles reports the error
+	if ident, err := seat.LoadIdentity(fs, dir); err == nil && ident.ID != m.ID {
+		return r, nil
+	}
+	if want := later(m.Flushed, m.Lost); (Position{r.Term, r.Last}).Less(want) {
+		return r, shortLog(r.Last, want)
+	}
+	return r, nil
+}
+
+// VerifyFiles returns an error for each damaged or missing metadata file of the store in dir. A store
+// without an identity and a watermark is valid, because a standby has neither.
+func VerifyFiles(fs vfs.FS, dir string) (problems []error) {
+	n := &Node{cfg: Config{Dir: dir}, fs: fs}
+	m, markErr := n.readWatermark()
+	ident, err := seat.LoadIdentity(fs, dir)
+	if err != nil && (!isNotExist(err) || m.ID != 0) {
+		problems = append(problems, err)
+	}
+	if seen, _ := n.readPeers(); markErr == nil && m.ID == 0 && seen[ID(ident.ID)] != 0 {
+		problems = append(problems, fmt.Errorf("%s is missing", n.path(fileWatermark)))
+	}
+	for _, name := range metaFiles() {
+		if _, err := n.readMeta(name); err != nil {
+			problems = append(problems, err)
+		}
+	}
+	return problems
+}
+
+// rebuildLog replaces the log by its readable entries that follow the Machine's state. The node keeps
+// its identity. stopped is the watermark's field as the last run left it.
+//
+// The damage is recorded first. After a crash at any later step, the next Open rebuilds the log again.
+// A standalone node cannot get entries back, so rebuildLog returns cause if it may have lost any.
+func (n *Node) rebuildLog(cause *lostLogError, stopped bool) (startState, error) {
+	n.closeLog()
+	index, term, _ := n.cfg.Machine.Applied()
+	if index == 0 {
+		if i, t, initial, err := Founding(n.fs, n.cfg.Dir); err == nil && i > 0 {
+			if c, _ := ClusterOf(initial); c == n.self.get().Cluster {
+				index, term = i, t
+			}
+		}
+	}
+	old, fresh := n.path(storedir.Log), n.path(dirRebuilt)
+	if err := n.fs.RemoveAll(fresh); err != nil {
+		return startState{}, err
+	}
+	last, err := wal.Salvage(n.fs, old, fresh, index, term)
+	if err != nil {
+		return startState{}, err
+	}
+	m := n.mark.get()
+	m.Damaged, m.Lost, m.Unknown = true, later(m.Lost, m.Flushed), m.Unknown || !stopped && !cause.logIntact
+	if !stopped {
+		i, t, err := wal.LastReadable(n.fs, old)
+		if err != nil {
+			return startState{}, err
+		}
+		m.Lost = later(m.Lost, Position{t, i})
+	}
+	if n.cfg.Replicas == 1 && (m.Unknown || last < m.Lost.Index) {
+		return startState{}, errors.Join(cause, n.fs.RemoveAll(fresh))
+	}
+	n.log.Error("The store is damaged: this node keeps the readable part of its log and will get the rest from the other nodes",
+		"reason", cause.reason, "readable", last, "flushed", m.Lost.Index)
+	n.mark.update(func(w *watermark) { *w = m })
+	if err := n.mark.save(); err != nil {
+		return startState{}, err
+	}
+	if err := n.swapLog(); err != nil {
+		return startState{}, err
+	}
+	n.mark.update(func(m *watermark) { m.Flushed = Position{} })
+	return n.openMember()
+}
+
+// swapLog moves the log into dirDamaged and puts the rebuilt log in its place.
+func (n *Node) swapLog() error {
+	if err := durable.MakePrivateDir(n.fs, n.path(dirDamaged)); err != nil {
+		return err
+	}
+	aside := n.path(dirDamaged, fmt.Sprint(n.self.get().Incarnation))
+	if err := n.fs.Rename(n.path(storedir.Log), aside); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(n.fs, n.path(dirDamaged)); err != nil {
+		return err
+	}
+	if err := n.fs.Rename(n.path(dirRebuilt), n.path(storedir.Log)); err != nil {
+		return err
+	}
+	return n.removeMeta(fileInstall) // also flushes the directory
+}
+
+// beginWatermark saves the watermark of this run. It then lists this node in its own PEERS file, which
+// distinguishes a lost watermark from a store of an earlier release.
+func (n *Node) beginWatermark() error {
+	st, last := n.wal.State(), lastPosition(n.wal)
+	if err := n.wal.Sync(); err != nil {
+		return err
+	}
+	n.mark.update(func(m *watermark) { m.Term, m.Vote, m.Flushed = st.Term, st.Vote, last })
+	if err := n.mark.save(); err != nil {
+		return err
+	}
+	if !n.mark.get().Damaged {
+		n.removeDamagedLogs()
+	}
+	if id := n.self.id(); n.self.seen[id] == 0 {
+		n.self.seen[id] = 1
+		return n.savePeers()
+	}
+	return nil
+}
+
+func (n *Node) removeDamagedLogs() {
+	if err := n.fs.RemoveAll(n.path(dirDamaged)); err != nil {
+		n.log.Warn("Cannot remove the damaged log", "error", err)
+	}
+}

@@ -1,0 +1,156 @@
+package replica
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"github.com/quorate/quorate/wal"
+)
+
+// A history states which leaders wrote which entries. It is sorted by term. It may have gaps, and it
+// outlasts the entries themselves, so that two nodes can be compared after any absence.
+type history []span
+
+// A span states that the entries from first to last are of one term. The term may have more entries.
+type span struct {
+	term        uint64
+	nonce       uint64 // of the leader, because nodes that have lost their votes can repeat a term; 0 if unknown
+	first, last wal.Index
+}
+
+const maxSpans = 1024
+
+func spanAt(p Position) span { return span{term: p.Term, first: p.Index, last: p.Index} }
+
+// add merges s into h. It reports whether more than the end of a span has changed.
+func (h *history) add(s span) bool {
+	if s.term == 0 || s.first > s.last {
+		return false
+	}
+	i, found := slices.BinarySearchFunc(*h, s.term, func(s span, term uint64) int { return cmp.Compare(s.term, term) })
+	if !found {
+		*h = slices.Insert(*h, i, s)
+		*h = (*h)[max(len(*h)-maxSpans, 0):]
+		return true
+	}
+	old := (*h)[i]
+	(*h)[i] = span{s.term, cmp.Or(old.nonce, s.nonce), min(old.first, s.first), max(old.last, s.last)}
+	return old.nonce == 0 && s.nonce != 0 || s.first < old.first
+}
+
+// historyOf returns the history of the entries of a log up to the index last.
+func historyOf(log *wal.Log, last wal.Index) (h history) {
+	for i := log.FirstIndex() - 1; i <= last; {
+		term, _ := log.Term(i) // 0 for a dropped entry, which add ignores
+		more := sort.Search(int(last-i), func(k int) bool {
+			t, _ := log.Term(i + 1 + wal.Index(k))
+			return t != term
+		})
+		h.add(span{term: term, first: i, last: i + wal.Index(more)})
+		i += wal.Index(more) + 1
+	}
+	return h
+}
+
+// compare reports whether no log can have both histories. common is the last entry that they are known
+// to share.
+func (h history) compare(other history) (common wal.Index, conflict bool) {
+	limit := noIndex // the histories differ at this entry or before
+	for _, a := range h {
+		for _, b := range other {
+			switch {
+			case a.term < b.term && a.last >= b.first:
+				limit = min(limit, b.first)
+			case a.term > b.term && b.last >= a.first:
+				limit = min(limit, a.first)
+			case a.term != b.term:
+			case a.nonce != b.nonce && a.nonce != 0 && b.nonce != 0:
+				limit = min(limit, a.first, b.first)
+			default:
+				common = max(common, min(a.last, b.last))
+			}
+		}
+	}
+	return min(common, max(limit, 1)-1), limit != noIndex
+}
+
+// append encodes the number of spans and their fields as uvarints.
+func (h history) append(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(len(h)))
+	for _, s := range h {
+		for _, v := range [...]uint64{s.term, s.nonce, uint64(s.first), uint64(s.last)} {
+			b = binary.AppendUvarint(b, v)
+		}
+	}
+	return b
+}
+
+func (d *decoder) history() (h history) {
+	count := d.uvarint()
+	for d.bad = d.bad || count > maxSpans; count > 0 && !d.bad; count-- {
+		h.add(span{d.uvarint(), d.uvarint(), wal.Index(d.uvarint()), wal.Index(d.uvarint())})
+	}
+	return h
+}
+
+// committedHistory is the history of the entries that this node knows to be committed. The file TERMS
+// holds the node's ID and the history. An outdated file is incomplete but never wrong.
+type committedHistory struct {
+	mu      sync.Mutex
+	spans   history
+	unsaved atomic.Bool
+}
+
+func (c *committedHistory) add(spans ...span) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range spans {
+		if c.spans.add(s) {
+			c.unsaved.Store(true)
+		}
+	}
+}
+
+func (c *committedHistory) get() history {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.spans)
+}
+
+func (c *committedHistory) last() Position {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.spans) == 0 {
+		return Position{}
+	}
+	s := c.spans[len(c.spans)-1]
+	return Position{s.term, s.last}
+}
+
+// readHistory returns the committed history of a store from its files.
+func (n *Node) readHistory(log *wal.Log, m watermark) history {
+	h := historyOf(log, log.State().Commit)
+	h.add(spanAt(m.Applied))
+	b, _ := n.readMeta(fileTerms) // a damaged file is replaced at the next save
+	if d := (decoder{b: b}); d.uvarint() == m.ID {
+		for _, s := range d.history() {
+			h.add(s)
+		}
+	}
+	return h
+}
+
+// saveHistory writes the file if the history has a new term. A failed write is retried at the next call.
+func (n *Node) saveHistory() {
+	if !n.history.unsaved.Swap(false) {
+		return
+	}
+	if err := n.writeMeta(fileTerms, n.history.get().append(binary.AppendUvarint(nil, uint64(n.self.id())))); err != nil {
+		n.history.unsaved.Store(true)
+		n.log.Debug("Cannot save the history of the terms", "error", err)
+	}
+}
