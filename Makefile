@@ -129,7 +129,7 @@ api: ## check with apidiff that the Go API is compatible with the latest release
 long_suites := test-e2e-long test-store test-replica test-sim test-mutants test-reload test-models test-combinations \
 	test-any-node test-failover test-limits test-compat test-activemq test-consoles test-monitoring test-network \
 	test-article test-backup test-standby test-tls-rollout test-upgrade test-migration test-import test-packages \
-	fuzz torture torture-connections torture-disks torture-recovery
+	fuzz torture torture-connections torture-disks torture-damage torture-recovery
 SUITES ?= $(long_suites)
 .PHONY: $(long_suites) torture-hours
 
@@ -149,6 +149,7 @@ modest.fuzz                = FUZZTIME=2000x
 modest.torture             = TORTURE_TIME=1m
 modest.torture-connections = TORTURE_TIME=1m
 modest.torture-disks       = TORTURE_TIME=1m
+modest.torture-damage      = RUNS=1-24
 modest.torture-recovery    = ROUNDS=2
 
 test-e2e-long: build ## run e2e with more rounds of faults, and repeat every messaging test with ZooKeeper
@@ -280,6 +281,10 @@ torture-connections: deps ## run 10,000 connections on 1,000 queues for TORTURE_
 
 torture-disks: ## inject power, disk and clock faults under load for TORTURE_TIME (10m)
 	QUORATE_DISKS=$(TORTURE_TIME) $(gotest) -timeout 0 -run TestLong -v ./test/disks
+
+RUNS ?= all
+torture-damage: ## damage each kind of file under load; RUNS (all, 1-40, or a name), CLUSTERS (6) at once
+	QUORATE_DAMAGE='$(RUNS)' $(gotest) -timeout 0 -parallel $(or $(CLUSTERS),6) -run TestDamage -v ./test/disks
 
 # The lost disks reappear after each recovery. The test checks the messages that remain.
 ROUNDS ?= 5

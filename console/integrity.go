@@ -7,6 +7,13 @@ import (
 	"time"
 )
 
+// Damage describes the damaged data of a node, and its repair.
+type Damage struct {
+	Problem string `json:"problem,omitempty"` // the damage that is not repaired yet, and any remedy
+	Lost    int    `json:"lost,omitempty"`    // message bodies of which no node has a good copy
+	Repairs uint64 `json:"repairs,omitempty"` // files repaired since the node started
+}
+
 // Integrity holds the results of the checks of a node's stored data. They survive a restart.
 type Integrity struct {
 	Since        time.Time `json:"since"`                  // when the node began to check this store

@@ -65,6 +65,7 @@ type Status struct {
 	Notes      []string    `json:"notes,omitempty"`     // warnings for the operator
 	Site       *Site       `json:"site,omitempty"`      // set if the role is Following
 
+	Damage    Damage    `json:"damage,omitzero"`
 	Integrity Integrity `json:"integrity,omitzero"`
 
 	LastTransfer *Handover `json:"lastTransfer,omitempty"` // the last planned transfer from this node to another

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"path/filepath"
@@ -82,10 +83,22 @@ func (n *Node) recordCheck(change func(*console.Integrity)) {
 // A scrubTarget is the stored data of a member or of a standby node.
 type scrubTarget interface {
 	scrubFiles(context.Context, *scrub.Pass) error
+	repairFile(path string, err error)
 }
 
 func (n *Node) scrubFiles(ctx context.Context, p *scrub.Pass) error {
 	return errors.Join(n.store.Scrub(ctx, p), n.replica.Scrub(p))
+}
+
+func (n *Node) repairFile(path string, err error) {
+}
+
+func (f *standby) scrubFiles(ctx context.Context, p *scrub.Pass) error {
+	return f.follower.Scrub(ctx, p)
+}
+
+func (f *standby) repairFile(path string, err error) {
+	f.follower.Damaged(fmt.Errorf("%s: %w", path, err))
 }
 
 // runScrubber reads all stored data again and again, until ctx is done.
@@ -114,6 +127,7 @@ func (n *Node) scrub(ctx context.Context, target scrubTarget, rate int64) (damag
 		if len(damaged) < maxScrubDamaged && !slices.Contains(damaged, path) {
 			damaged = append(damaged, path)
 		}
+		target.repairFile(path, err)
 	}))
 	if err == nil {
 		n.recordCheck(func(i *console.Integrity) { i.Scrubbed, i.ScrubDamaged = n.env.Now(), damaged })

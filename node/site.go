@@ -71,6 +71,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	n.loadCheckResults()
 	all := model.New(f, n.env.Now)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -81,6 +82,7 @@ func (n *Node) runStandby(ctx context.Context, endpoint net.Listener, err error)
 		}
 	})
 	wg.Go(func() { _ = n.serveConsole(ctx, all) })
+	wg.Go(func() { _ = n.runScrubber(ctx, f) })
 	err = f.run(ctx)
 	cancel()
 	wg.Wait()
@@ -97,6 +99,10 @@ func (f *standby) run(ctx context.Context) error {
 	case err := <-done:
 		if ctx.Err() != nil {
 			err = nil
+		}
+		if errors.Is(err, site.ErrRepaired) {
+			f.log.Info("The damaged data was replaced: restarting this node")
+			err = ErrAgain
 		}
 		if err = errors.Join(err, f.follower.Close()); err != nil && isTransient(err) {
 			return f.awaitSpace(ctx, err)
@@ -279,11 +285,12 @@ func (f *standby) Status() console.Status {
 		Broker: f.cfg.BrokerName, Version: f.version, PID: os.Getpid(), Started: f.started, Node: s.Seat(),
 		Election: string(s.Election), Replicas: s.Replicas, ConfiguredReplicas: s.Replicas, Quorum: s.Quorum(),
 		Guarantee: "this node accepts no clients: it is a standby of " + strings.Join(s.Follow, ", "),
-		Role:      console.Following, Ready: st.Problem == "" && !st.Fetching && !st.Heard.IsZero(), Reason: st.Problem,
+		Role:      console.Following, Ready: st.Problem == "" && st.Damage == "" && !st.Fetching && !st.Heard.IsZero(), Reason: cmp.Or(st.Problem, st.Damage),
 		Position: uint64(st.Position), Committed: uint64(st.Last), Applied: uint64(st.Position),
 		Store: console.Store{Directory: s.Dir, IndexBytes: st.Disk, RetainedLogBytes: st.Retained, Queues: st.Queues, Messages: int64(st.Messages)},
 		Site:  &console.Site{Leader: st.Leader, Last: uint64(st.Last), Behind: entries, BehindMillis: late.Milliseconds(), Fetching: st.Fetching, Problem: st.Problem},
 	}
+	out.Integrity, out.Damage.Problem = f.checks.get(), st.Damage
 	out.Site.Unknown = !out.Ready
 	f.mu.Lock()
 	out.Console = f.Node.mu.console

@@ -8,8 +8,7 @@ import (
 	"github.com/quorate/quorate/internal/scrub"
 )
 
-// Scrub reads every record of the open log, and reports the damaged and missing segments to p. It
-// does not delay the writer.
+// Scrub reads every record of the open log, and reports the damaged and missing segments to p.
 func (l *Log) Scrub(p *scrub.Pass) error {
 	l.mu.RLock()
 	segments := slices.Clone(l.mu.segments)
@@ -19,9 +18,9 @@ func (l *Log) Scrub(p *scrub.Pass) error {
 		end := s.end
 		l.mu.RUnlock()
 		needed := func() bool {
-			l.mu.RLock()
-			defer l.mu.RUnlock()
-			return l.mu.failed == nil && slices.Contains(l.mu.segments, s)
+			l.w.Lock() // the writer may be replacing the file
+			defer l.w.Unlock()
+			return l.usable() == nil && slices.Contains(l.mu.segments, s)
 		}
 		check := func(f *scrub.File) error { return s.checkRecords(pinningReader{l, s, f}, end) }
 		if err := p.Check(l.fs, l.path(s.name), needed, check); err != nil {

@@ -60,6 +60,7 @@ type Follower struct {
 	store          *store.Store // guarded by mu, except for reads by Run
 	log            *wal.Log
 	dropped        wal.Index
+	primary        string          // ID of the replicated cluster; empty if it is unknown
 	mayHavePartial bool            // arrivingDir may contain a partial checkpoint
 	failedFetches  int             // consecutive failed checkpoint transfers; each one costs the leader work
 	warned         map[string]bool // leaders whose current problem has been logged
@@ -78,6 +79,7 @@ type Status struct {
 	Heard    time.Time     // time of the last response; zero if there was none since the start
 	Fetching bool          // a checkpoint is being transferred
 	Problem  string        // why replication is stalled; empty if it is not
+	Damage   string        // why the data has to be replaced; empty if it is intact
 	Messages uint64
 	Queues   int
 	Disk     int64
@@ -103,11 +105,15 @@ func Open(cfg Config) (*Follower, error) {
 	if f.lock, err = cfg.FS.Lock(f.path(lockFile)); err != nil {
 		return nil, fmt.Errorf("%s is in use (%w)", cfg.Dir, err)
 	}
+	f.primary = f.recordedPrimary()
 	err = f.open()
 	if err == nil && f.log == nil {
 		err = f.installPending()
 	}
-	if err != nil {
+	if err == nil && f.log == nil && f.primary != "" {
+		err = fmt.Errorf("%w: the log or the state is missing", store.ErrCorrupt)
+	}
+	if err = f.unlessDamage(err); err != nil {
 		return nil, errors.Join(fmt.Errorf("open the standby site's store: %w", err), f.Close())
 	}
 	return f, nil
@@ -158,7 +164,10 @@ func (f *Follower) open() error {
 	f.mu.Lock()
 	f.store, f.log = s, log
 	f.mu.Unlock()
-	return f.apply()
+	if at, _, _ := s.Applied(); at == 0 || at+1 < log.FirstIndex() || at > log.LastIndex() {
+		return fmt.Errorf("%w: the log or the state has lost entries: the state is at %d, and the log has %d to %d", store.ErrCorrupt, at, log.FirstIndex(), log.LastIndex())
+	}
+	return errors.Join(f.recordPrimary(), f.apply())
 }
 
 // closeStore closes the store and the log.
@@ -201,7 +210,9 @@ func (f *Follower) Run(ctx context.Context) error {
 		var own *localError
 		switch {
 		case errors.As(err, &own):
-			return own.error
+			if f.log == nil || f.unlessDamage(own.error) != nil {
+				return own.error
+			}
 		case err != nil:
 			f.recordProblem(l, err)
 			i++
@@ -219,6 +230,9 @@ type localError struct{ error }
 // step fetches the next part of the log or a checkpoint. It reports whether the follower has caught
 // up.
 func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
+	if f.damage() != "" {
+		return false, f.repair(ctx, l)
+	}
 	if f.log == nil {
 		return false, f.fetchCheckpoint(ctx, l, "this node has no replicated data yet")
 	}
@@ -348,13 +362,16 @@ func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string
 		return err
 	}
 	f.failedFetches = 0
-	if err := f.closeStore(); err != nil {
+	if err := f.closeStore(); err != nil && f.damage() == "" {
 		return &localError{err}
 	}
 	// Ignore cancellation: it may come from a promotion, which needs a complete store.
 	err = made.Replace(context.WithoutCancel(ctx), f.cfg.FS, f.cfg.Dir)
 	if err == nil {
 		err = f.removePartial()
+	}
+	if err == nil && f.damage() != "" {
+		err = ErrRepaired
 	}
 	if err == nil {
 		f.dropped = 0

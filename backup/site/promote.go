@@ -57,6 +57,9 @@ func (f *Follower) Promote() (s Succession, err error) {
 	if err := f.cfg.FS.RemoveAll(f.path(arrivingDir)); err != nil {
 		f.cfg.Logger.Warn("Cannot remove a partially transferred checkpoint", "directory", f.path(arrivingDir), "error", err)
 	}
+	if err := f.cfg.FS.RemoveAll(f.path(primaryFile)); err != nil {
+		return s, err
+	}
 	text, err := json.Marshal(s)
 	if err != nil {
 		return s, err

@@ -57,6 +57,32 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is {{ $value | humanizeDuration }} behind the master of {{ $labels.broker }}"
           description: "The slave's disk or network cannot keep up with the producers. The slave cannot become master until it has caught up."
+      - alert: QuorateStoreDamaged
+        expr: quorate_store_damaged == 1 or quorate_store_lost_bodies > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged data that is not repaired"
+          description: "Run `quorate cluster status` on that node to see the damage and the remedy."
+      - alert: QuorateDiskDamagesData
+        expr: increase(quorate_store_repairs_total[1d]) > 0 or max_over_time(quorate_scrub_damaged_files[1d]) > 0 or max_over_time(quorate_store_damaged[1d]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found damaged data within the last day"
+          description: "The node's log names the files. Check the disk."
+      - alert: QuorateReplicasDiffer
+        expr: max by (broker) (quorate_verification_different) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The replicas of {{ $labels.broker }} differ"
+          description: "Keep every store. `quorate cluster verify` shows which node differs."
+      - alert: QuorateDataUnchecked
+        expr: quorate_scrub_age_seconds > 7 * 86400 or quorate_verification_age_seconds > 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The data of {{ $labels.instance }} has not been checked for {{ $value | humanizeDuration }}"
+          description: "Run `quorate cluster verify`, which checks the data or names the obstacle."
       - alert: QuorateNodeNotReady
         expr: quorate_node_ready == 0
         for: 10m

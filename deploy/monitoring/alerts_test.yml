@@ -163,6 +163,25 @@ tests:
           - {labels: '{alertname="QuorateMessagesWait", destination="forgotten"}', value: 1}
           - {labels: '{alertname="QuorateLoginsFail"}', value: 1}
 
+  - name: damaged, different and unchecked data
+    interval: 1m
+    input_series:
+      - {series: 'up{job="quorate", instance="n1"}', values: '1x90'}
+      - {series: 'quorate_store_damaged{broker="b", instance="n1"}', values: '1x90'}
+      - {series: 'quorate_store_damaged{broker="b", instance="n2"}', values: '0 1 0x88'}
+      - {series: 'quorate_verification_different{broker="b", instance="n1"}', values: '1x90'}
+      - {series: 'quorate_scrub_age_seconds{broker="b", instance="n1"}', values: '0+60x90'}
+      - {series: 'quorate_verification_age_seconds{broker="b", instance="n3"}', values: '700000+60x90'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="QuorateStoreDamaged", instance="n1"}', value: 1}
+          - {labels: '{alertname="QuorateDiskDamagesData", instance="n1"}', value: 1}
+          - {labels: '{alertname="QuorateDiskDamagesData", instance="n2"}', value: 1}
+          - {labels: '{alertname="QuorateReplicasDiffer"}', value: 1}
+          - {labels: '{alertname="QuorateDataUnchecked", instance="n3"}', value: 1}
+
   - name: discarded messages and a wrong balance
     interval: 15s
     input_series:

@@ -1,5 +1,5 @@
-// Package disks injects disk, clock and power faults into clusters of real processes under load,
-// and checks the history that the clients observed.
+// Package disks injects disk, clock and power faults and damaged files into clusters of real
+// processes under load, and checks the history that the clients observed.
 package disks
 
 import (
@@ -26,6 +26,8 @@ type bench struct {
 	c     *proc.Cluster
 	rng   *rand.Rand
 	loads []*load.Run
+
+	patience time.Duration // limits each wait
 }
 
 // newBench starts a cluster and puts it under load.
@@ -45,7 +47,7 @@ func newIdle(t testing.TB, limit time.Duration, seed uint64) *bench {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	t.Cleanup(cancel)
-	b := &bench{TB: t, ctx: ctx, c: proc.New(t, setup), rng: rand.New(rand.NewPCG(seed, 1))}
+	b := &bench{TB: t, ctx: ctx, c: proc.New(t, setup), rng: rand.New(rand.NewPCG(seed, 1)), patience: waitTimeout}
 	b.c.Start()
 	return b
 }
@@ -76,7 +78,7 @@ func (b *bench) check(err error) {
 // confirm waits until n more sends are confirmed.
 func (b *bench) confirm(n int) {
 	b.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	ctx, cancel := context.WithTimeout(b.ctx, b.patience)
 	defer cancel()
 	h := b.loads[0].History
 	_, before, _ := h.Counts()
@@ -112,9 +114,9 @@ func (b *bench) status(n *proc.Node) (console.Status, error) {
 // until polls a condition, because a node has no notification for changes of its state.
 func (b *bench) until(condition string, done func() bool) {
 	b.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	ctx, cancel := context.WithTimeout(b.ctx, b.patience)
 	defer cancel()
 	for !done() {
 		select {
@@ -125,7 +127,7 @@ func (b *bench) until(condition string, done func() bool) {
 				st, err := b.status(n)
 				all = append(all, fmt.Sprintf("%s: %s %v %s %v %v", n.Name, st.Role, st.Ready, st.Reason, st.Notes, err))
 			}
-			b.Fatalf("timed out after %v waiting until %s\n%s", waitTimeout, condition, strings.Join(all, "\n"))
+			b.Fatalf("timed out after %v waiting until %s\n%s", b.patience, condition, strings.Join(all, "\n"))
 		}
 	}
 }
@@ -158,7 +160,7 @@ func (b *bench) checkHistory() {
 	for _, r := range b.loads {
 		r.StopProducers()
 	}
-	ctx, cancel := context.WithTimeout(b.ctx, waitTimeout)
+	ctx, cancel := context.WithTimeout(b.ctx, b.patience)
 	defer cancel()
 	for _, r := range b.loads {
 		if err := r.Drain(ctx); err != nil {
