@@ -75,7 +75,7 @@ unit: PACKAGES ?= $(call packages,./node ./broker ./store,grep -v $(e2e_packages
 unit: ## run the package tests with the race detector, or only those of PACKAGES
 	@if command -v cc >/dev/null; then race=$$($(GO) run ./internal/testkit/overlay/raceflags) || exit; CGO_ENABLED=1; \
 	else echo "deps: there is no C compiler, so the race detector is off"; fi; \
-	nice $(gotest) $$race -p 3 -parallel 4 -timeout 30m $(PACKAGES)
+	nice -n 4 $(gotest) $$race -p 3 -parallel 4 -timeout 30m $(PACKAGES)
 
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
 	@$(gotest) -p 2 -parallel 4 -timeout 30m $(call packages,./test,grep $(e2e_packages) | grep -v /test/sim$$)
@@ -140,6 +140,7 @@ modest.test-reload         = RELOADS=20
 modest.test-combinations   = TIME=1m
 modest.test-any-node       = TIME=1m
 modest.test-failover       = KILLS=3 RESTARTS=1
+modest.test-compat         = CLIENTS=5.19.12 QUORATE_ROUNDS=2
 modest.test-network        = NETWORK_TIME=1m RATE=1000
 modest.test-article        = KILLS=3
 modest.test-backup         = MESSAGES=200000

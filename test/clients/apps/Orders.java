@@ -75,7 +75,12 @@ public class Orders {
         client.getRedeliveryPolicy().setInitialRedeliveryDelay(10);
         client.getRedeliveryPolicy().setRedeliveryDelay(10);
         return switch (pool) {
-            case "caching" -> new CachingConnectionFactory(client);
+            case "caching" -> {
+                // After a failed commit, the cache would keep the listener's old consumer open with its prefetched messages.
+                CachingConnectionFactory caching = new CachingConnectionFactory(client);
+                caching.setCacheConsumers(false);
+                yield caching;
+            }
             case "activemq-pool" -> new PooledConnectionFactory(client);
             case "pooled-jms" -> pooled(new JmsPoolConnectionFactory(), client);
             case "narayana" -> {
