@@ -35,4 +35,29 @@ func TestClaimOfUnlistedSubscriberIsReleased(t *testing.T) {
 	if left := claimants(); len(left) != 1 || isDurable(left[0].info) {
 		t.Errorf("%d claims are left, want only the consumer's", len(left))
 	}
+
+	// ActiveMQ's advisory has no client ID, so only the next list shows the deletion.
+	info := &wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "stomp"}, SubscriptionName: "weekly", Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "news"}}
+	f.applyAdvisory(info)
+	before := len(claimants())
+	f.prune(map[*wire.ConsumerInfo]bool{info: true})
+	if after := len(claimants()); before != 2 || after != 1 {
+		t.Errorf("%d claims before prune and %d after it, want 2 and 1", before, after)
+	}
+}
+
+func TestUnderscoresInBrokerNames(t *testing.T) {
+	table := newTable(&Terms{Name: "to_all"}, "hub", "east", nil)
+	for names, want := range map[[2]string]bool{
+		{"NC_east_inbound_hub", "NC-DS_hub_t"}:     true,
+		{"to_all_east_inbound_hub", "NC-DS_hub_t"}: true,
+		{"NC_dc_east_inbound_hub", "NC-DS_hub_t"}:  false,
+		{"NC_dc_east_inbound", "NC-DS_east_t"}:     true,
+		{"NC_dc_east_inbound", "NC-DS_dc_east_t"}:  false,
+	} {
+		s := &wire.ConsumerInfo{ClientID: names[0], SubscriptionName: names[1], Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "t"}}
+		if got := table.forwardsTo(s, "east"); got != want {
+			t.Errorf("%q forwards to east: %v, want %v", names, got, want)
+		}
+	}
 }

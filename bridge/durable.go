@@ -92,8 +92,8 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 			BlankSubscription: s.SubscriptionName == "", BrokerPath: s.BrokerPath}
 		present[subscriberOf(info)] = true
 		if isBridgeSubscription(s.SubscriptionName) && len(s.BrokerPath) == 0 {
-			if strings.Contains(s.ClientID, "_"+source+inbound) {
-				continue // the subscription belongs to a bridge that forwards back to the source broker
+			if t.forwardsTo(s, source) {
+				continue
 			}
 			info.BrokerPath = []*wire.BrokerID{unknownBroker}
 		}
@@ -105,6 +105,17 @@ func (t *table) list(all []*wire.ConsumerInfo, source string) {
 		}
 	}
 	t.markComplete()
+}
+
+// forwardsTo reports whether the subscription of a bridge certainly forwards to the named broker.
+// The client ID NC_dc_east_inbound can stand for the broker east or dc_east. Such a subscription is
+// served until an advisory shows its path, because unwanted topic messages are harmless.
+func (t *table) forwardsTo(s *wire.ConsumerInfo, broker string) bool {
+	connector, owner, ok := strings.Cut(s.ClientID, "_"+broker+inbound)
+	if ok && owner == "" { // the subscription is named after the broker that fetches its messages
+		return s.SubscriptionName == durablePrefix+broker+"_"+s.Destination.Name
+	}
+	return ok && (!strings.Contains(connector, "_") || connector == t.terms.Name && owner == "_"+t.name)
 }
 
 // unlisted reports whether info describes a subscriber from an earlier list that has since been removed.

@@ -29,11 +29,17 @@ func (f *flow) markUnverified(name string) {
 	if !t.foreign || !f.mu.haveList {
 		return
 	}
+	mark := func(s subscriber, info *wire.ConsumerInfo) {
+		if s.name == name && t.ambiguous(s) && !isListed(info) {
+			f.mu.unverified[info] = true
+		}
+	}
+	for s, info := range t.subscribers { // includes those that another flow serves
+		mark(s, info)
+	}
 	for d := range t.each() {
 		for s, p := range d.durables {
-			if s.name == name && t.ambiguous(s) && !isListed(p.info) {
-				f.mu.unverified[p.info] = true
-			}
+			mark(s, p.info)
 		}
 	}
 	if len(f.mu.unverified) > 0 {
@@ -65,31 +71,40 @@ func (b *Bridge) verifySubscribers(ctx context.Context, f *flow) {
 			continue
 		}
 		f.onDurableList(list)
-		f.mu.Lock()
-		f.mu.demands.prune(unverified, f.mu.remoteDurables)
-		f.applyChanges()
-		f.mu.Unlock()
+		f.prune(unverified)
 	}
 }
 
+// prune is table.prune, and also releases the claims. mu must not be held.
+func (f *flow) prune(unverified map[*wire.ConsumerInfo]bool) {
+	f.mu.Lock()
+	deleted := f.mu.demands.prune(unverified, f.mu.remoteDurables)
+	f.applyChanges()
+	f.mu.Unlock()
+	f.releaseClaims(deleted)
+}
+
 // prune removes each unverified subscriber unless the list has a subscription with its name and
-// topic.
-func (t *table) prune(unverified map[*wire.ConsumerInfo]bool, list []*wire.ConsumerInfo) {
+// topic. The result matches the removed subscribers.
+func (t *table) prune(unverified map[*wire.ConsumerInfo]bool, list []*wire.ConsumerInfo) func(*wire.ConsumerInfo) bool {
 	type named struct{ name, topic string }
 	present := map[named]bool{}
+	deleted := func(info *wire.ConsumerInfo) bool {
+		return unverified[info] && !present[named{info.SubscriptionName, info.Destination.Name}]
+	}
 	for _, s := range list {
 		present[named{s.SubscriptionName, s.Destination.Name}] = true
 	}
+	maps.DeleteFunc(t.subscribers, func(_ subscriber, info *wire.ConsumerInfo) bool { return deleted(info) })
 	for d := range t.each() {
 		for s, p := range d.durables {
-			if unverified[p.info] && !present[named{s.name, p.info.Destination.Name}] {
-				if delete(d.durables, s); t.subscribers[s] == p.info {
-					delete(t.subscribers, s)
-				}
+			if deleted(p.info) {
+				delete(d.durables, s)
 				t.invalidate(d)
 			}
 		}
 	}
+	return deleted
 }
 
 // readList logs in at the remote broker only to get its list of durable subscriptions.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -43,4 +44,25 @@ func TestFanOutToWildcardSubscription(t *testing.T) {
 	if slices.ContainsFunc(far.Broker.Destinations(), func(d broker.DestinationStats) bool { return d.Destination.Kind == message.Queue }) {
 		t.Error("a message reached a queue of the other broker")
 	}
+}
+
+// The copies for two topics share one key. Both arrive after the next broker has merged them.
+func TestMergedTopicsAreForwarded(t *testing.T) {
+	t.Parallel()
+	merge := func(name string) broker.Composite {
+		return broker.Composite{Destination: topics(name)[0], ForwardOnly: true, Forward: []broker.Forward{{Destination: queue("q")}}}
+	}
+	a, c := start(t, "a"), start(t, "c")
+	b := startWith(t, broker.Config{Name: "b", Virtual: broker.Virtual{Composites: []broker.Composite{merge("x"), merge("y")}}}, 0)
+	a.connect(b, func(t *Terms) { t.Static = topics("x", "y") })
+	a.awaitConsumers("topic://x", 1)
+	a.awaitConsumers("topic://y", 1)
+	a.post(topics("x,y")[0], "", "moved")
+	a.await("both copies", func() bool { return a.network.Bridges()[0].Forwarded == 2 })
+	b.move("q", "parked", "q")
+	a.post(topics("x,y")[0], "", "m")
+	a.await("both copies", func() bool { return a.network.Bridges()[0].Forwarded == 4 })
+	b.post(queue("q"), "", "last")
+	b.connect(c, twoHops)
+	c.receive(c.consume(c.client(), client.Spec{Destination: "/queue/q"}), "moved", "moved", "m", "m", "last")
 }

@@ -42,6 +42,7 @@ type flow struct {
 		forwarded      uint64
 		inFlight       int
 		problem        string
+		risks          risks
 		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
 		haveList       bool                        // the remote broker has sent remoteDurables
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
@@ -59,6 +60,7 @@ type flow struct {
 func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
 	f.mu.unverified = map[*wire.ConsumerInfo]bool{}
+	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last = firstDemand - 1
 	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination]struct{}{}, map[wire.Destination]struct{}{}
 	return f
@@ -236,6 +238,7 @@ func (f *flow) close() {
 	f.mu.Lock()
 	if f.mu.ending = true; f.mu.inFlight > 0 {
 		last = wire.DeliveredUnknown
+		f.warnRisk(riskResend)
 	}
 	f.mu.Unlock()
 	var closing sync.WaitGroup

@@ -48,14 +48,14 @@ func (f *flow) returns(m *wire.Message) bool { return contains(m.BrokerPath, f.t
 // identify sets the identifier that a message has at the target broker.
 func (f *flow) identify(m *wire.Message, d *demand) error {
 	if f.toActiveMQ() || !isQuorate(f.from) {
-		m.SetFormerIdentity("") // ActiveMQ would pass it on to copies of the message
+		m.Cluster = nil // ActiveMQ would pass the origin on to copies of the message
 	}
 	if !f.toActiveMQ() {
 		if f.returns(m) {
 			route := "back " + strconv.Itoa(len(m.BrokerPath))
 			m.MessageID = m.MessageID.Tagged(route)
-			if former := m.FormerID(); former != nil {
-				m.SetFormerIdentity(former.Tagged(route).Identity())
+			if id, first, via := m.Origin(); id != nil {
+				m.SetOrigin(id.Tagged(route).Identity(), first, via)
 			}
 		}
 		return nil

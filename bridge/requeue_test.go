@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -61,8 +62,10 @@ func TestForwardedMessageIsEnqueuedAgain(t *testing.T) {
 		operate func(*testBroker)
 		expires bool
 		copies  int
+		ends    string // the last queue of the message, if it is not q
 	}{
 		"move":        {operate: func(s *testBroker) { s.move("q", "a", "q") }},
+		"other queue": {ends: "a", operate: func(s *testBroker) { s.move("q", "a") }},
 		"move often":  {operate: func(s *testBroker) { s.move("q", "a", "q", "b", "c", "d", "e", "f", "g", "h", "q") }},
 		"failover":    {operate: func(s *testBroker) { s.move("q", "a"); s.Failover(); s.move("a", "q"); s.Failover() }},
 		"dead letter": {operate: (*testBroker).rejectAndRetry},
@@ -77,8 +80,8 @@ func TestForwardedMessageIsEnqueuedAgain(t *testing.T) {
 			s.restore()
 		}},
 		"copy":                     {copies: 1, operate: func(s *testBroker) { s.move("q", "a"); s.copyAll("a", "q"); s.move("a", "q") }},
-		"move to two queues":       {copies: 2, operate: func(s *testBroker) { s.move("q", "a,b"); s.move("a", "q"); s.move("b", "q") }},
-		"retry without the expiry": {copies: 1, expires: true, operate: (*testBroker).rejectAndRetry},
+		"move to two queues":       {copies: 1, operate: func(s *testBroker) { s.move("q", "a,b"); s.move("a", "q"); s.move("b", "q") }},
+		"retry without the expiry": {expires: true, operate: (*testBroker).rejectAndRetry},
 	} {
 		for _, direction := range []string{"forwarded", "fetched"} {
 			t.Run(name+"/"+direction, func(t *testing.T) {
@@ -108,8 +111,8 @@ func TestForwardedMessageIsEnqueuedAgain(t *testing.T) {
 				source.Failover()
 
 				c.operate(source)
-				source.post(queue("q"), "", "last")
-				sub = target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+				source.post(queue(cmp.Or(c.ends, "q")), "", "last")
+				sub = target.consume(target.client(), client.Spec{Destination: "/queue/" + cmp.Or(c.ends, "q")})
 				target.receive(sub, append(slices.Repeat([]string{"m"}, c.copies), "last")...)
 			})
 		}
@@ -179,4 +182,32 @@ func TestMovedMessageIsReplayed(t *testing.T) {
 		})
 		s.move("parked", "q")
 	}
+}
+
+// A forwarded message of a durable subscription is dead-lettered after a failover, and retried.
+func TestRetryIntoTheBridgesSubscription(t *testing.T) {
+	t.Parallel()
+	source, target := start(t, "source"), start(t, "target")
+	l := link{source: source, target: target}
+	sub := target.resume("s", "t")
+	l.up()
+	source.awaitBridgeTopics("t")
+	target.Hold(true, false)
+	source.post(topics("t")[0], "", "m")
+	source.await("the message in flight", func() bool { return source.network.Bridges()[0].UnderWay == 1 })
+	source.Hold(true, false)
+	target.Hold(false, false)
+	target.receive(sub, "m")
+	source.network.Cut()
+	source.Failover()
+	l.down()
+
+	l.up(func(t *Terms) { t.Excluded = topics("t") })
+	source.awaitBridgeTopics()
+	l.down()
+	l.up()
+	source.awaitBridgeTopics("t")
+	source.changed(source.Broker.SendBack(source.ctx(), "ActiveMQ.DLQ", broker.Selection{}))
+	source.post(topics("t")[0], "", "last")
+	target.receive(sub, "last")
 }

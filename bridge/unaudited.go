@@ -97,6 +97,7 @@ func (f *flow) outOfSequence(m *wire.Message) bool {
 // send queue is full.
 func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
 	second := f.toActiveMQ() && f.outOfSequence(m)
+	f.watchRisks(m, !second)
 	if err := f.identify(m, d); err != nil || !second {
 		return nil, err
 	}

@@ -71,10 +71,11 @@ func (r *master) exportState(ctx context.Context, wills []*carriedWill) (Handove
 			return HandoverReport{}, err
 		}
 	}
-	if len(x.record.queues)+len(x.record.clients)+len(wills) == 0 {
+	keys := r.forwarded.export()
+	if len(x.record.queues)+len(x.record.clients)+len(wills)+len(keys) == 0 {
 		return x.report, nil
 	}
-	return x.report, r.storeHandover(ctx, x.record.encode(int(x.report.Bytes)))
+	return x.report, r.storeHandover(ctx, x.record.encode(int(x.report.Bytes)), keys...)
 }
 
 // handoverLimit returns the bytes of messages that can be passed on. On nearly full disks, the record
@@ -274,8 +275,9 @@ func (snap *boxSnapshot) readOffloaded(ctx context.Context, list []queue.Carried
 	return slices.DeleteFunc(list, func(c queue.Carried) bool { return c.Value == nil }), nil
 }
 
-// storeHandover writes an encoded record to the log.
-func (r *master) storeHandover(ctx context.Context, record []byte) error {
+// storeHandover writes an encoded record to the log. The exported forwardedKeys follow in the
+// headers of empty parts, which earlier versions ignore.
+func (r *master) storeHandover(ctx context.Context, record []byte, keys ...string) error {
 	var create store.Batch
 	sub := handoverSubscription
 	create.CreateQueue(store.KindSubscription, subscriptionName(subscriber{sub.Client, sub.Name}), &sub)
@@ -284,7 +286,8 @@ func (r *master) storeHandover(ctx context.Context, record []byte) error {
 		return err
 	}
 	// Each part is a valid message, so that a master of an earlier version can list and delete it.
-	header := (&message.Message{Destination: message.Destination{Kind: message.Topic, Name: sub.Topic}, ID: "ID:handover", Persistent: true}).AppendHeader(nil)
+	m := &message.Message{Destination: message.Destination{Kind: message.Topic, Name: sub.Topic}, ID: "ID:handover", Persistent: true}
+	header := m.AppendHeader(nil)
 	var inFlight []pendingStep
 	for part := range slices.Chunk(record, store.PartSize) {
 		if len(inFlight) == handoverInFlight {
@@ -295,6 +298,11 @@ func (r *master) storeHandover(ctx context.Context, record []byte) error {
 		}
 		b := new(store.Batch)
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: header, Body: part})
+		inFlight = append(inFlight, r.proposeBatch(b))
+	}
+	for _, m.CorrelationID = range keys {
+		b := new(store.Batch)
+		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: m.AppendHeader(nil)})
 		inFlight = append(inFlight, r.proposeBatch(b))
 	}
 	for _, p := range inFlight {

@@ -64,6 +64,11 @@ func (r *master) readHandover(q *store.QueueInfo) (*handoverRecord, error) {
 			if err != nil {
 				return nil, err
 			}
+			m, err := message.DecodeHeader(parts[i].Header)
+			if err != nil {
+				return nil, err
+			}
+			r.forwarded.restore(m.CorrelationID)
 			encoded, after = append(encoded, body...), parts[i].Pos
 		}
 	}

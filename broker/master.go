@@ -51,6 +51,7 @@ type master struct {
 	relays      relays
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
+	forwarded   forwardedKeys
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
 

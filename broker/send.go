@@ -321,6 +321,11 @@ func (o *op) sendUnchecked() {
 // has the positions that the store assigned, and is nil if the message was not logged. For an
 // unlogged message, the last shard that receives it releases its in-flight bytes.
 func (c *Conn) publish(s *outgoing, out *store.Outcome) error {
+	if out == nil && c.r.forwarded.resent(s) {
+		c.duplicate(s)
+		c.r.admission.release(s.size)
+		return nil
+	}
 	arrived := 0
 	if out != nil {
 		switch out.Code {

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
+	"strings"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
@@ -33,8 +34,8 @@ type producerKey struct {
 // earlier version has already stored the message under the plain key, the key is not replaced, so
 // that the duplicate is still detected after an upgrade.
 func (c *Conn) separateByUser(p *Producer, to message.Destination) {
-	sender := c.principal.Load()
-	if sender == nil || p.Name == "" && p.ID == "" || p.Forwarded && c.mayDiscard(to) {
+	sender, first := c.principal.Load(), p.cutFirstDestination(to)
+	if sender == nil || p.Name == "" && p.ID == "" || p.Forwarded && c.mayDiscard(to) && c.mayDiscard(first) {
 		return
 	}
 	keys, _ := c.r.cfg.Store.(sentKeys)
@@ -54,6 +55,25 @@ func (c *Conn) separateByUser(p *Producer, to message.Destination) {
 	if !seen {
 		p.Name = last.stored
 	}
+}
+
+// MovedFrom returns p for a forwarded message whose Name includes d, the destination that the
+// message had before a move. The user then needs the permission of Producer.Forwarded for d too.
+func (p Producer) MovedFrom(d message.Destination) Producer {
+	p.Name = "\x00" + d.String() + "\x00" + p.Name // in Name, because the relay format of edges is fixed
+	return p
+}
+
+// cutFirstDestination reverses MovedFrom. It returns to for a message that has not moved.
+func (p *Producer) cutFirstDestination(to message.Destination) message.Destination {
+	if rest, moved := strings.CutPrefix(p.Name, "\x00"); moved && p.Forwarded {
+		text, name, _ := strings.Cut(rest, "\x00")
+		if d, err := message.ParseDestination(text); err == nil && name != "" {
+			p.Name = name
+			return d
+		}
+	}
+	return to
 }
 
 // mayDiscard reports whether the user has a permission to remove the messages of a destination.

@@ -51,23 +51,25 @@ func (r *master) storedAsCopy(m *message.Message, header []byte, box *mailbox) (
 }
 
 // successor returns c, which replaces old, with the header to store. A bridge may have forwarded old
-// without a logged acknowledgement. c therefore records the key of old, and the bridge's target
-// detects the duplicate if c returns to the same queue.
-//
-// The record is omitted wherever the target could drop a message that it needs.
+// without a logged acknowledgement, so c keeps the message.Origin of old.
 func successor(c, old *message.Message, from *mailbox, to ...*mailbox) (*message.Message, []byte) {
-	if c.Identity != "" && c.Identity != c.Key() { // an earlier attempt of the move had other targets
-		c = c.WithIdentity(c.Key())
-	}
-	switch {
-	case len(to) != 1 || from.dest.Kind.IsTopic() || to[0].dest.Kind.IsTopic(): // several copies would have the same record
-	case old.Expiration != 0 && c.Expiration != old.Expiration: // the target's copy may have expired
-	case old.Identity == "" && isDeadLetter(old): // such dead letters may share one key
-	default:
-		next := c.Succeeding(old, from.dest)
+	if old.Identity != "" || !isDeadLetter(old) { // dead letters without an identity may share one key
+		targets := make([]message.Holder, len(to))
+		for i, box := range to {
+			targets[i] = box.holderOf(c)
+		}
+		next := c.Succeeding(old, from.holderOf(old), targets...)
 		if h := next.AppendHeader(nil); len(h) <= store.MaxHeader {
 			return next, h
 		}
 	}
 	return c, c.AppendHeader(nil)
+}
+
+func (b *mailbox) holderOf(m *message.Message) message.Holder {
+	h := message.Holder{Destination: b.destination(m)}
+	if b.durable != nil {
+		h.Subscription = b.name
+	}
+	return h
 }

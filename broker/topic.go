@@ -140,12 +140,7 @@ func (t *topic) publish(m *message.Message, from *Conn, bytes int64, enqueued bo
 	t.stats.accept(m, false)
 	v := t.retroactive.Load()
 	if m.Destination != t.dest && (v != nil || t.subscribers.Load() != nil) {
-		c := *m
-		if c.Original.IsZero() {
-			c.Original = m.Destination
-		}
-		c.Destination = t.dest
-		m = &c
+		m = m.RoutedTo(t.dest)
 	}
 	if v != nil {
 		v.mu.Lock()

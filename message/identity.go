@@ -3,8 +3,8 @@ package message
 // CopyPrefix is the prefix of the Identity that a broker assigns to a copy of a message.
 const CopyPrefix = "ID:copy-"
 
-// Key returns the identifier used for duplicate detection: Identity without its history (see
-// FormerKey) if it is set, and ID otherwise.
+// Key returns the identifier used for duplicate detection: Identity without the record of its
+// Origin if it is set, and ID otherwise.
 func (m *Message) Key() string {
 	if _, key := m.splitIdentity(); key != "" {
 		return key

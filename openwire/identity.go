@@ -22,6 +22,9 @@ func (c *connection) identityOf(w *wire.Message) string {
 		// duplicates.
 		id = id.Tagged(w.Destination.Name)
 	}
+	if c.bridge == "" && !c.wireCache.quorateClient && id.ProducerID.ConnectionID != c.id.Value {
+		id = id.Tagged(c.id.Value) // the next broker would take the message of the ID's owner for a duplicate
+	}
 	if id.TextView == "" || textOnly(id) {
 		return ""
 	}
@@ -84,9 +87,25 @@ func (o *outgoing) separateFanOut(k *consumer, d *broker.Delivery) {
 	if o.quorateClient || o.noTextView || d.Original().IsZero() || !strings.ContainsAny(k.from.Name, "*>,") {
 		return
 	}
+	o.tag(d.Destination.Name)
+}
+
+func (o *outgoing) tag(route string) {
 	sequence := o.id.BrokerSequenceID
-	o.id = *o.id.Tagged(d.Destination.Name)
+	o.id = *o.id.Tagged(route)
 	o.id.BrokerSequenceID = sequence
+}
+
+// setOrigin passes the origin of a message to a bridge, unless the message's ID and destination
+// imply it. Copies that differ only in their route get different identities for every client.
+func (o *outgoing) setOrigin(m *message.Message, d *broker.Delivery) {
+	origin, key := m.OriginIn(d.Destination), m.Key()
+	if origin.Route != "" && origin.Key == key && !o.noTextView {
+		o.tag(origin.Route)
+	}
+	if o.quorateClient && origin != (message.Origin{Key: key, Destination: d.Destination}) {
+		o.message.SetOrigin(origin.Key, origin.Destination.String(), origin.Route)
+	}
 }
 
 // legacyDeadLetterPrefix returns an identity prefix for a dead-lettered message that an earlier

@@ -57,9 +57,7 @@ func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.M
 		UserID: m.UserID, FirstForConsumer: d.First, DataStructure: advisoryStructure(m), Blank: toBlank(m.Blank), BrokerPath: parsePath(stringProperty(m, message.BrokerPath)),
 	}
 	o.message.BrokerInTime, o.message.BrokerOutTime = min(cmp.Or(m.ReceivedAt(), o.now), o.now), o.now
-	if o.quorateClient {
-		o.message.SetFormerIdentity(m.FormerKey(d.Destination))
-	}
+	o.setOrigin(m, d)
 	o.command.Message = &o.message
 	o.setBody(m)
 	o.setProperties(m, d)

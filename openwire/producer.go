@@ -1,7 +1,10 @@
 package openwire
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"strings"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/message"
@@ -125,33 +128,58 @@ const maxProducerName = 512
 
 // producerOf returns the identity that the broker uses to detect a resend of w.
 func (c *connection) producerOf(w *wire.Message) broker.Producer {
-	id, returned := w.MessageID, ""
-	byID := id.ProducerSequenceID <= 0 && id.TextView != "" // the message comes from a protocol without sequence numbers
-	if former := w.FormerID(); former != nil && c.bridge != "" && c.wireCache.quorateClient {
-		id, byID = former, true // the former number may be too old for its producer's window
-	}
+	to := fromDestination(w.Destination)
+	id, first, suffix := c.originOf(w, to)
 	if n := c.returnCount(w); n > 0 { // not a resend: the message has left this broker and is returning
-		returned = fmt.Sprintf(" returned %d", n)
+		suffix += fmt.Sprintf(" returned %d", n)
 	}
 	p := broker.Producer{Forwarded: c.bridge != ""}
-	if c.bridge != "" && byID {
-		if key := unnumberedKey(w.MessageID); key != "" && len(key)+len(returned) <= broker.MaxDuplicateID {
-			p.ID = key + returned
-		}
+	key := ""
+	switch {
+	case !p.Forwarded:
+	case id.ProducerSequenceID <= 0 && id.TextView != "" && first == to: // from a protocol without sequence numbers
+		key = unnumberedKey(id)
+	case id != w.MessageID && id.Untagged().Identity() != w.MessageID.Untagged().Identity():
+		key = unnumberedKey(w.MessageID) // the first number of a moved message may be too old for its producer's window
 	}
-	if id.ProducerSequenceID <= 0 || !c.failover && c.bridge == "" {
+	if key != "" {
+		p.ID = shortened(key+suffix, broker.MaxDuplicateID)
+	}
+	if id.ProducerSequenceID <= 0 || !c.failover && !p.Forwarded {
 		return p
 	}
 	p.Name, p.Sequence = dedupKey(id)
-	if id.ProducerID.ConnectionID == c.id.Value && c.bridge == "" {
+	if id.ProducerID.ConnectionID == c.id.Value && !p.Forwarded {
 		p.New = !c.reconnected
 	} else { // include the destination, because a forwarded message may arrive once for each of several queues
-		p.Name += " " + fromDestination(w.Destination).String() + returned
+		p.Name += " " + first.String() + suffix
 	}
-	if len(p.Name) > maxProducerName {
-		return broker.Producer{}
+	if p.Name = shortened(p.Name, maxProducerName); first != to {
+		return p.MovedFrom(first)
 	}
 	return p
+}
+
+// originOf returns the parts of the message.Origin of w, whose destination is to.
+func (c *connection) originOf(w *wire.Message, to message.Destination) (id *wire.MessageID, first message.Destination, route string) {
+	if id, name, route := w.Origin(); id != nil && c.bridge != "" && c.wireCache.quorateClient {
+		if first, err := message.ParseDestination(name); err == nil && !strings.Contains(name, "\x00") {
+			if route != "" {
+				route = " via " + shortened(route, 0) // a digest cannot imitate the name of another destination
+			}
+			return id, first, route
+		}
+	}
+	return w.MessageID, to, ""
+}
+
+// shortened returns s, or a digest of s if s has more than limit bytes.
+func shortened(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	sum := sha256.Sum256([]byte(s))
+	return hex.EncodeToString(sum[:16])
 }
 
 // returnCount returns how many times a forwarded message has already left this broker.

@@ -102,24 +102,22 @@ func (x *Message) ShowIdentity() error {
 	return nil
 }
 
-// SetFormerIdentity records the identity under which a bridge may already have forwarded the message
-// to its destination. An empty string removes the record. Only Quorate brokers exchange the record.
-// It uses the field Cluster, which earlier releases ignore.
-func (x *Message) SetFormerIdentity(identity string) {
-	if x.Cluster = nil; identity != "" {
-		x.Cluster = []*BrokerID{{Value: identity}}
-	}
+// SetOrigin records the key, the destination and the route by which the target of a bridge detects
+// a resend. Only Quorate brokers exchange the record. It uses the field Cluster, which earlier
+// releases ignore.
+func (x *Message) SetOrigin(key, destination, route string) {
+	x.Cluster = []*BrokerID{{Value: key}, {Value: destination}, {Value: route}}
 }
 
-// FormerID returns the identity that SetFormerIdentity recorded. It returns nil if there is none, or
-// if the identity has no sequence number.
-func (x *Message) FormerID() *MessageID {
-	if len(x.Cluster) != 1 || x.Cluster[0] == nil {
-		return nil
+// Origin returns the values that SetOrigin has recorded. id is nil if there is no record.
+func (x *Message) Origin() (id *MessageID, destination, route string) {
+	if len(x.Cluster) != 3 || slices.Contains(x.Cluster, nil) || x.Cluster[0].Value == "" {
+		return nil, "", ""
 	}
-	producer, sequence, ok := ParseMessageID(x.Cluster[0].Value)
-	if !ok || sequence <= 0 {
-		return nil
+	key := x.Cluster[0].Value
+	producer, sequence, ok := ParseMessageID(key)
+	if !ok {
+		producer.ConnectionID = key
 	}
-	return &MessageID{ProducerID: &producer, ProducerSequenceID: sequence}
+	return &MessageID{TextView: key, ProducerID: &producer, ProducerSequenceID: sequence}, x.Cluster[1].Value, x.Cluster[2].Value
 }

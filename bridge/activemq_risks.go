@@ -1,0 +1,51 @@
+package bridge
+
+import "github.com/quorate/quorate/openwire/wire"
+
+// A bridge cannot read or replace the duplicate detection of an ActiveMQ target. A flow logs each
+// of these risks once.
+const (
+	riskResend   = "the connection ended with unconfirmed messages, and ActiveMQ may not detect their resend"
+	riskReturn   = "ActiveMQ can drop a message that returns to it while a connection fails"
+	riskSequence = `the messages of one producer arrive out of order, so ActiveMQ drops some if it has auditNetworkProducers="true"`
+)
+
+// maxWatchedProducers limits risks.highest.
+const maxWatchedProducers = 1024
+
+// risks holds the state of a flow's warnings.
+type risks struct {
+	logged  map[string]bool
+	highest map[wire.ProducerID]int64 // the highest forwarded sequence number
+}
+
+// warnRisk logs a risk if the target is ActiveMQ. mu is held.
+func (f *flow) warnRisk(text string) {
+	if r := &f.mu.risks; f.toActiveMQ() && !r.logged[text] {
+		r.logged[text] = true
+		f.near.Logger.Warn("A bridge to ActiveMQ can lose or duplicate messages", "connector", f.terms.Name, "broker", f.to.Broker().BrokerName, "reason", text)
+	}
+}
+
+// watchRisks checks a message that is sent to the target. mu must not be held.
+func (f *flow) watchRisks(m *wire.Message, audited bool) {
+	id := m.MessageID
+	if !f.toActiveMQ() || !m.Persistent || id.ProducerID == nil {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	highest := f.mu.risks.highest
+	switch last, known := highest[*id.ProducerID]; {
+	case f.returns(m):
+		f.warnRisk(riskReturn)
+	case !audited:
+	case known && id.ProducerSequenceID <= last:
+		f.warnRisk(riskSequence)
+	default:
+		if len(highest) == maxWatchedProducers {
+			clear(highest)
+		}
+		highest[*id.ProducerID] = id.ProducerSequenceID
+	}
+}
