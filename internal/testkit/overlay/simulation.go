@@ -3,13 +3,16 @@ package overlay
 import _ "embed"
 
 // Simulation makes the Go runtime deterministic for a program that is built with SimulationTags and
-// runs with GOMAXPROCS=1. There is no sysmon thread, so a goroutine yields only when it blocks. All
-// random numbers of the runtime come from one generator that the program seeds. Time is virtual
-// inside a synctest bubble and does not advance outside it (Go's faketime tag).
+// runs with GOMAXPROCS=1. There is no sysmon thread, so a goroutine yields only when it blocks, or
+// at a lock that the seed selects. All random numbers of the runtime come from one generator that
+// the program seeds. Time is virtual inside a synctest bubble and does not advance outside it
+// (Go's faketime tag).
 //
-// The patches also add two features. A goroutine that waits for a lock counts as idle, so virtual
-// time advances while the lock's holder waits for a slow disk. And all goroutines of one host can
-// be paused together, as with SIGSTOP.
+// A goroutine that waits for a lock counts as idle, so virtual time advances while the lock's holder
+// waits for a slow disk. All goroutines of one process can be paused together, as with SIGSTOP.
+//
+// The program also supplies the operating system: sockets, files, the host name and the process ID.
+// The product therefore needs no parameters for them, and cannot reach the real machine.
 var Simulation = []Patch{
 	{"go:runtime/simulation.go", "", runtimeFile},
 
@@ -40,8 +43,71 @@ var Simulation = []Patch{
 	{
 		"go:runtime/runtime2.go", "	waitReasonSleep:                 true,\n",
 		"	waitReasonSleep:                 true,\n	waitReasonSyncMutexLock:         true,\n	waitReasonSyncRWMutexRLock:      true,\n" +
-			"	waitReasonSyncRWMutexLock:       true,\n	waitReasonSyncWaitGroupWait:     true,\n",
+			"	waitReasonSyncRWMutexLock:       true,\n	waitReasonSyncWaitGroupWait:     true,\n" +
+			"	waitReasonChanReceive: true,\n	waitReasonChanSend: true,\n	waitReasonSelect: true,\n", // channels of package variables
 	},
+
+	{"go:sync/simulation.go", "", "package sync\n\nimport _ \"unsafe\"\n\n//go:linkname simYield\nfunc simYield()\n"},
+	prepend("go:sync/mutex.go", "func (m *Mutex) Lock() {", "simYield()"),
+
+	{"go:net/simulation.go", "", `package net
+
+import "context"
+
+var SimDial func(ctx context.Context, network, address string) (Conn, error)
+var SimListen func(network, address string) (Listener, error)
+`},
+	prepend("go:net/dial.go", "func (d *Dialer) DialContext(ctx context.Context, network, address string) (Conn, error) {",
+		"if d.Timeout > 0 { var stop func(); ctx, stop = context.WithTimeout(ctx, d.Timeout); defer stop() }; return SimDial(ctx, network, address)"),
+	prepend("go:net/dial.go", "func (lc *ListenConfig) Listen(ctx context.Context, network, address string) (Listener, error) {", "return SimListen(network, address)"),
+	prepend("go:net/interface.go", "func InterfaceAddrs() ([]Addr, error) {", "return nil, nil"),
+	prepend("go:net/lookup.go", "func (r *Resolver) LookupHost(ctx context.Context, host string) (addrs []string, err error) {", noLookup),
+	prepend("go:net/lookup.go", "func (r *Resolver) lookupIPAddr(ctx context.Context, network, host string) ([]IPAddr, error) {", noLookup),
+
+	{"go:os/simulation.go", "", `package os
+
+var SimHostname = func() string { return "simulator" }
+var SimGetpid = func() int { return 1 }
+var SimOpenFile = func(name string, flag int) (*File, error) { return nil, ErrNotExist }
+`},
+	prepend("go:os/sys.go", "func Hostname() (name string, err error) {", "return SimHostname(), nil"),
+	prepend("go:os/exec.go", "func Getpid() int {", "return SimGetpid()"),
+	prepend("go:os/file.go", "func OpenFile(name string, flag int, perm FileMode) (*File, error) {", "return SimOpenFile(name, flag)"),
+	prepend("go:os/file.go", "func openDir(name string) (*File, error) {", "return nil, ErrNotExist"),
+	prepend("go:os/file.go", "func Mkdir(name string, perm FileMode) error {", "return nil"),
+	prepend("go:os/file.go", "func Rename(oldpath, newpath string) error {", "return ErrNotExist"),
+	prepend("go:os/file_unix.go", "func Remove(name string) error {", "return ErrNotExist"),
+	prepend("go:os/stat.go", "func Stat(name string) (FileInfo, error) {", "return nil, ErrNotExist"),
+	prepend("go:os/stat.go", "func Lstat(name string) (FileInfo, error) {", "return nil, ErrNotExist"),
+
+	{"test/sim/simulator/system.go", "", `package main
+
+import (
+	"net"
+	"os"
+
+	"github.com/quorate/quorate/test/sim/world"
+)
+
+func init() {
+	control.Install = func(s world.System) {
+		net.SimDial, net.SimListen = s.Dial, s.Listen
+		os.SimOpenFile, os.SimHostname, os.SimGetpid = s.OpenFile, s.Hostname, s.Getpid
+	}
+}
+`},
+
+	// These functions of the product bypass the functions above, or cache their results.
+	prepend("console/socket.go", "func Listen(path string) (net.Listener, error) {", `return net.Listen("unix", path)`),
+	prepend("transport/port_check.go", "func Try(name, bind string) error {", "return nil"),
+	prepend("internal/processid/processid.go", "func Prefix() string {", `return "ID:" + os.SimHostname() + "-" + strconv.Itoa(os.Getpid()) + "-1"`),
+}
+
+const noLookup = `if ParseIP(host) == nil { return nil, newDNSError(errNoSuchHost, host, "") }`
+
+// prepend returns a patch that adds statements at the start of a function. Line numbers stay the same.
+func prepend(file, signature, statements string) Patch {
+	return Patch{file, signature, signature + " " + statements + ";"}
 }
 
 // SimulationTags are the build tags that go with Simulation.

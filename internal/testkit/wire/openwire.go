@@ -237,7 +237,10 @@ func (t *openWireAdapter) commandsOf(f *Frame) ([]codec.Data, error) {
 	case "ACK", "NACK":
 		a, err := t.acknowledge(f)
 		return []codec.Data{a}, err
-	case "BEGIN", "COMMIT", "ABORT":
+	case "BEGIN", "PREPARE", "COMMIT", "ABORT":
+		if strings.HasPrefix(h["transaction"], XAPrefix) {
+			return t.transactXA(f), nil
+		}
 		return []codec.Data{t.transact(f)}, nil
 	}
 	return nil, fmt.Errorf("cannot translate the command %s to OpenWire", f.Command)
@@ -260,8 +263,26 @@ func (t *openWireAdapter) transact(f *Frame) codec.Data {
 	return info
 }
 
+// XAPrefix begins the name of a transaction that is an XA branch. Such a transaction needs the command
+// PREPARE before its COMMIT. Any connection can commit or abort it afterwards.
+const XAPrefix = "xa-"
+
+func (t *openWireAdapter) transactXA(f *Frame) (all []codec.Data) {
+	add := func(step codec.TransactionStep, receipt string) {
+		all = append(all, &codec.TransactionInfo{Head: t.head(receipt), ConnectionID: &codec.ConnectionID{Value: t.id}, TransactionID: t.transaction(f.Headers["transaction"]), Step: step})
+	}
+	if f.Command == "PREPARE" {
+		add(codec.End, "")
+	}
+	add(map[string]codec.TransactionStep{"BEGIN": codec.Begin, "PREPARE": codec.Prepare, "COMMIT": codec.CommitTwoPhase, "ABORT": codec.Rollback}[f.Command], f.Headers["receipt"])
+	return all
+}
+
 // transaction returns the id of the named transaction, or nil if it does not exist.
 func (t *openWireAdapter) transaction(name string) codec.TransactionID {
+	if strings.HasPrefix(name, XAPrefix) {
+		return &codec.XATransactionID{FormatID: 1, GlobalTransactionID: name, BranchQualifier: "1"}
+	}
 	n, ok := t.txs[name]
 	if !ok {
 		return nil
@@ -371,6 +392,8 @@ func (t *openWireAdapter) next() ([]byte, error) {
 	}
 	switch d := d.(type) {
 	case *codec.Response:
+		return Append(nil, "RECEIPT", nil, "receipt-id", t.receipt(d.CorrelationID)), nil
+	case *codec.IntegerResponse:
 		return Append(nil, "RECEIPT", nil, "receipt-id", t.receipt(d.CorrelationID)), nil
 	case *codec.ExceptionResponse:
 		return Append(nil, "ERROR", nil, "receipt-id", t.receipt(d.CorrelationID), "message", d.Exception.Class+": "+d.Exception.Message), nil

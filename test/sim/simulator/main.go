@@ -18,6 +18,7 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
+	time.Local = time.UTC
 	run(story.Seed, func() {
 		var key [32]byte
 		key[0] = byte(story.Seed)

@@ -28,4 +28,10 @@ func resume(host int)
 //go:linkname heap runtime.simHeap
 func heap() uint64
 
-var control = world.Control{Wait: wait, Enter: enter, Stop: stop, Continue: resume, Heap: heap}
+//go:linkname current runtime.simCurrent
+func current() int
+
+//go:linkname preempt runtime.simPreempt
+func preempt(n uint64)
+
+var control = world.Control{Wait: wait, Enter: enter, Stop: stop, Continue: resume, Heap: heap, Current: current, Preempt: preempt}

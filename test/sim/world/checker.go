@@ -12,11 +12,13 @@ type checker struct {
 	w         *World
 	chain     []uint64 // running checksum up to each entry, from entry 1, as first applied by any node
 	digests   map[uint64]string
+	digestAt  uint64 // an additional entry at which the stores are compared
 	confirmed uint64 // number of confirmed client operations
 }
 
 // violation logs a violated invariant and ends the run.
 func (j *checker) violation(format string, args ...any) {
+	j.w.Enter(0)
 	for _, h := range j.w.hosts {
 		if h.up() {
 			st := h.process.node.Status()
@@ -30,8 +32,8 @@ func (j *checker) violation(format string, args ...any) {
 	os.Exit(0)
 }
 
-func (j *checker) confirm(operations int) {
-	j.confirmed += uint64(operations)
+func (j *checker) confirm() {
+	j.confirmed++
 	j.w.story.set(WordConfirmed, j.confirmed)
 }
 
@@ -69,17 +71,19 @@ func (j *checker) checkLeases() {
 		if first != "" {
 			j.violation("two masters: %s and %s", first, h.name)
 		}
+		if l := h.process; l.expiredTerm != 0 && !l.stopped && l.node.Status().Term == l.expiredTerm {
+			j.violation("%s still holds the lease of term %d after a long pause", h.name, l.expiredTerm)
+		}
 		first = h.name
 	}
 }
 
 // checkNewMaster checks that a new master's term record follows every entry that any node had
 // applied before the record was proposed.
-func (j *checker) checkNewMaster(l *process, before int) {
+func (j *checker) checkNewMaster(l *process) {
 	at, _, _ := l.store.Applied()
-	j.w.story.logf(l.h.name, "serves in term %d, at entry %d", l.tenure.term, at)
-	if int(at) <= before {
-		j.violation("%s serves at entry %d, but entry %d was applied before its term", l.h.name, at, before)
+	if int(at) <= l.electedAt {
+		j.violation("%s serves at entry %d, but entry %d was applied before its term", l.h.name, at, l.electedAt)
 	}
 }
 

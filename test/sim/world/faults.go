@@ -1,7 +1,6 @@
 package world
 
 import (
-	"context"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -9,10 +8,13 @@ import (
 
 // injectFaults injects random faults for the given time. Each fault ends by itself.
 func (w *World) injectFaults(length time.Duration) {
-	w.story.logf("world", "a fault round of %v begins", length)
+	w.recovering = false
 	end := time.Now().Add(length)
 	for time.Now().Before(end) {
 		sleep(w.rng, w.faultInterval[0], w.faultInterval[1])
+		if w.rng.IntN(3) == 0 {
+			w.hurry()
+		}
 		h := w.hosts[w.rng.IntN(w.nodes)]
 		if m := w.master(); m != nil && w.rng.IntN(3) == 0 {
 			h = m.h
@@ -29,7 +31,7 @@ func (w *World) other(h *host) *host {
 // injectFault injects one random fault into host h, or between h and o.
 func (w *World) injectFault(h, o *host) {
 	r := w.rng
-	switch r.IntN(22) {
+	switch r.IntN(25) {
 	case 0, 1:
 		h.kill(r.IntN(101)) // a power cut
 		w.afterFault(h.start)
@@ -41,16 +43,14 @@ func (w *World) injectFault(h, o *host) {
 		w.net.Cut(h.name, o.name, true)
 		w.afterFault(func() { w.net.Cut(h.name, o.name, false) })
 	case 5, 6:
-		w.story.logf("world", "traffic from %s to %s is blocked", h.name, o.name)
-		w.net.Hold(h.name, o.name, true)
+		w.hold(h, o)
 		w.afterFault(func() { w.net.Hold(h.name, o.name, false) })
 	case 7:
 		w.story.logf("world", "%s is isolated", h.name)
 		w.isolate(h, true)
 		w.afterFault(func() { w.isolate(h, false) })
 	case 8:
-		w.story.logf("world", "the connections between %s and %s are reset", h.name, o.name)
-		w.net.Reset(h.name, o.name)
+		w.resetConnections(h, o)
 	case 9:
 		most := time.Duration(r.Int64N(int64(time.Second)))
 		w.story.logf("world", "latency of up to %v between %s and %s", most, h.name, o.name)
@@ -71,7 +71,9 @@ func (w *World) injectFault(h, o *host) {
 			time.AfterFunc(d+time.Duration(r.Int64N(int64(50*ms))), h.resume)
 		}
 	case 17, 18:
-		w.transferLeadership(h)
+		if h.serves() {
+			go h.transfer()
+		}
 	case 19:
 		w.wipe(h)
 	case 20:
@@ -82,6 +84,34 @@ func (w *World) injectFault(h, o *host) {
 		}
 	case 21:
 		w.provokeDoubleVote()
+	case 22:
+		w.interruptPromotion()
+	case 23:
+		go h.restart()
+	case 24:
+		w.breakBridge(h)
+	}
+}
+
+func (w *World) hold(h, o *host) {
+	w.story.logf("world", "traffic from %s to %s is blocked", h.name, o.name)
+	w.net.Hold(h.name, o.name, true)
+}
+
+func (w *World) resetConnections(h, o *host) {
+	w.story.logf("world", "the connections between %s and %s are reset", h.name, o.name)
+	w.net.Reset(h.name, o.name)
+}
+
+// breakBridge resets the connections between h and the remote broker, or cuts that broker's power.
+func (w *World) breakBridge(h *host) {
+	switch {
+	case w.remote == nil:
+	case w.rng.IntN(2) == 0:
+		w.resetConnections(h, w.remote)
+	default:
+		w.remote.kill(w.rng.IntN(101))
+		w.afterFault(w.remote.start)
 	}
 }
 
@@ -159,21 +189,6 @@ func (w *World) injectDiskFault(h *host) {
 			w.story.logf(h.name, "the disk fault ends")
 			d.heal()
 		}
-	})
-}
-
-// transferLeadership asks a master to resign.
-func (w *World) transferLeadership(h *host) {
-	l := h.process
-	if l == nil || l.node == nil || l.tenure == nil {
-		return
-	}
-	w.story.logf(h.name, "is asked to transfer leadership")
-	go l.do(20*time.Second, func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
-		err := l.node.Resign(ctx)
-		w.story.logf(h.name, "leadership transfer ended: %v", err)
 	})
 }
 

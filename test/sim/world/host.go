@@ -1,17 +1,18 @@
 package world
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
-	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/quorate/quorate/cluster/peers"
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -31,23 +32,33 @@ func newHost(w *World, n int) *host {
 	return &host{w: w, n: n, name: fmt.Sprintf("h%d", n), mem: vfs.NewCrashableMem()}
 }
 
-func (h *host) address() string { return h.name + ":1" }
+// ip returns the host's address, which ends with the host's number. It exists only in the simulation.
+func (h *host) ip() string      { return fmt.Sprint("192.0.2.", 10+h.n) }
+func (h *host) address() string { return h.ip() + ":1" }
+func (h *host) socket() string  { return "/run/" + h.name }
 
 // A process is one run of a node on a host.
 type process struct {
-	h        *host
-	slot     int // identifies the process in calls of Control
-	disk     *disk
-	store    *store.Store
-	node     *replica.Node
-	tenure   *masterTerm // nil unless the process serves as master
-	cancel   context.CancelFunc
-	dead     chan struct{} // closed when the process has ended
-	killed   bool
-	stopped  bool // paused, as by SIGSTOP
-	resumed  time.Time
-	storeErr error
-	failed   chan error // receives the store's fatal error
+	h      *host
+	slot   int // identifies the process in calls of Control
+	disk   *disk
+	app    *node.Node
+	store  *store.Store
+	node   *replica.Node // nil until the log is open
+	cancel context.CancelFunc
+	dead   chan struct{} // closed when the process has ended
+	killed bool
+
+	stopped     bool // paused, as by SIGSTOP
+	stoppedAt   time.Time
+	stoppedTerm uint64
+	expiredTerm uint64 // a term that a long pause has ended for this process
+
+	electedAt int  // number of entries that were applied anywhere at its last election
+	draining  bool // it was asked to move its clients
+	stopping  bool // it was asked to stop
+	installed bool // it has installed a snapshot
+	storeErr  error
 }
 
 // start starts a process on the host's disk, unless one is running.
@@ -58,7 +69,7 @@ func (h *host) start() {
 	}
 	w.processCount++
 	l := &process{
-		h: h, slot: w.processCount % 4096, dead: make(chan struct{}), failed: make(chan error, 1),
+		h: h, slot: 1 + w.processCount%4095, dead: make(chan struct{}),
 		disk: &disk{FS: h.mem, story: w.story, host: uint64(h.n), maxFlushTime: w.flush, fileReadTime: w.fileReadTime, rng: rand.New(rand.NewPCG(w.rng.Uint64(), 2))},
 	}
 	h.process = l
@@ -69,59 +80,86 @@ func (h *host) start() {
 		w.Enter(l.slot)
 		runtime.Gosched()
 		err := l.run(ctx)
-		if !l.killed {
-			w.story.logf(h.name, "has ended: %v", err)
-			l.killed = true
-			close(l.dead)
-			h.mem = h.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: w.rng})
-			if h.process == l {
-				h.process = nil
-			}
-		}
+		time.Sleep(50 * ms) // the last packets arrive
+		w.Enter(0)
+		l.exit(err)
 	}()
 }
 
 func (l *process) run(ctx context.Context) error {
-	if err := l.open(); err != nil {
-		if !l.disk.faulted && !l.killed && ctx.Err() == nil {
-			l.h.w.checker.violation("%s cannot open its data: %v", l.h.name, err)
-		}
+	cfg, report, err := config.Load(l.h.sources())
+	if err != nil {
 		return err
 	}
-	driver := peers.New(peers.Config{
-		Replica: l.node, Peers: l.h.w.addresses(), Self: l.h.address(), Replicas: l.h.w.nodes, Logger: l.h.w.story.logger(l.h.name),
-	})
-	var wg sync.WaitGroup
-	var end error
-	wg.Go(func() { end = l.node.Run(ctx); l.cancel() })
-	wg.Go(func() { _ = driver.Run(ctx) })
-	l.watchRole(ctx)
-	wg.Wait()
-	return errors.Join(end, l.store.Close())
+	env := node.World{FS: l.disk, OpenFiles: 1 << 16, StoreOptions: l.storeOptions, OpenReplica: l.openReplica}
+	if l.app, err = node.New(env, cfg, report, newLogger(l), "simulated"); err != nil {
+		return err
+	}
+	return l.app.Run(ctx)
 }
 
-func (l *process) open() (err error) {
-	h, w := l.h, l.h.w
-	o := w.options
-	o.FS, o.Logger, o.Fatal = l.disk, w.story.logger(h.name), func(err error) { l.storeErr = err; l.failed <- err }
-	if l.store, err = store.Open("/data/store", o); err != nil {
-		return err
+// exit ends a process whose node has returned. It restarts the node on request, as the command does.
+func (l *process) exit(err error) {
+	if l.killed {
+		return
 	}
-	if at, _, _ := l.store.Applied(); at < h.durableIndex {
+	h, again := l.h, errors.Is(err, node.ErrAgain)
+	if h.w.story.logf(h.name, "has ended: %v", err); err != nil && !again && !l.disk.faulted {
+		h.w.checker.violation("%s has ended without a disk fault: %v", h.name, err)
+	}
+	if h.kill(100); again {
+		h.start()
+	}
+}
+
+// storeOptions makes the store small, so that a short run reaches its limits.
+func (l *process) storeOptions(o *store.Options) {
+	w, fatal, allowed := l.h.w, o.Fatal, o.RetainedLog
+	p := &w.options
+	o.GenerationMemory, o.GenerationLog, o.GenerationEntries, o.GenerationBodies = p.GenerationMemory, p.GenerationLog, p.GenerationEntries, p.GenerationBodies
+	o.MemTable, o.Cache, o.Table, o.RetainTime, o.RetainMin = p.MemTable, p.Cache, p.Table, p.RetainTime, p.RetainMin
+	o.RetainedLog = func() int64 { return min(allowed(), w.retainedLog) }
+	o.Fatal = func(err error) { l.storeErr = err; fatal(err) }
+}
+
+// openReplica opens a small log whose applied entries are checked.
+func (l *process) openReplica(cfg replica.Config) (_ *replica.Node, err error) {
+	h, w := l.h, l.h.w
+	l.store, cfg.Limits = cfg.Machine.(*store.Store), w.limits
+	if at, _, _ := l.store.Applied(); at < h.durableIndex && !l.killed {
 		w.checker.violation("%s: the store reopened at entry %d, but entry %d was durable", h.name, at, h.durableIndex)
 	}
-	m := &checkedStore{Store: l.store, l: l, checker: w.checker}
-	m.begin()
-	l.node, err = replica.Open(replica.Config{
-		Dir: "/data", FS: l.disk, Seat: h.address(), Replicas: w.nodes, Token: "secret",
-		Bind: h.address(), Network: network{w.net.Host(h.name), w.story, uint64(h.n)}, Machine: m,
-		Logger: w.story.logger(h.name), Limits: w.limits,
-	})
-	if err != nil {
-		return errors.Join(err, l.store.Close())
+	if h != w.remote {
+		m := &checkedStore{Store: l.store, l: l, checker: w.checker}
+		m.begin()
+		cfg.Machine = m
 	}
-	l.store.SetLog(replicated{l.node, 0})
-	return nil
+	l.node, err = replica.Open(cfg)
+	return l.node, err
+}
+
+// Write adds a line of the node's log to the trace, and reacts to a promotion.
+func (l *process) Write(line []byte) (int, error) {
+	if l.killed {
+		return len(line), nil
+	}
+	w := l.h.w
+	w.story.line(l.h.name, line[:len(line)-1])
+	switch {
+	case bytes.Contains(line, []byte("panicked")):
+		w.checker.violation("%s has recovered from a panic", l.h.name)
+	case l.h == w.remote:
+	case bytes.Contains(line, []byte("Promoted to master")):
+		l.electedAt = len(w.checker.chain)
+		time.AfterFunc(1, func() {
+			if w.onElected != nil {
+				w.onElected(l)
+			}
+		})
+	case bytes.Contains(line, []byte("Clients are accepted")):
+		w.checker.checkNewMaster(l)
+	}
+	return len(line), nil
 }
 
 // kill ends the process as SIGKILL does. keep is the percentage of unflushed data that survives; a
@@ -146,29 +184,49 @@ func (h *host) kill(keep int) {
 // up reports whether a process is running and not paused.
 func (h *host) up() bool { return h.process != nil && !h.process.stopped && h.process.node != nil }
 
-// stop pauses the process. It does nothing if the process was resumed very recently, because a
-// master cannot detect requests that have become stale over a series of short pauses.
+// stop pauses the process.
 func (h *host) stop() {
-	if l := h.process; l != nil && !l.stopped && time.Since(l.resumed) > 2*streamTimeout {
-		h.w.story.logf(h.name, "is paused")
-		l.stopped = true
+	if l := h.process; l != nil && !l.stopped {
+		if h.w.story.logf(h.name, "is paused"); h.serves() {
+			l.stoppedTerm = l.node.Status().Term
+		}
+		l.stopped, l.stoppedAt = true, time.Now()
 		h.w.Stop(l.slot)
 	}
 }
 
+// longPause is the time after which a client gives up a silent connection. A master that was paused for
+// so long must step down, or it would execute old requests after those of the client's next connection.
+const longPause = 1200 * ms
+
 func (h *host) resume() {
 	if l := h.process; l != nil && l.stopped {
 		h.w.story.logf(h.name, "is resumed")
-		l.stopped, l.resumed = false, time.Now()
+		if l.stopped = false; time.Since(l.stoppedAt) >= longPause {
+			l.expiredTerm = l.stoppedTerm
+		}
 		h.w.Continue(l.slot)
 	}
 }
 
-func (w *World) addresses() (all []string) {
-	for _, h := range w.hosts {
-		all = append(all, h.address())
+// serves reports whether the host runs a broker and holds the lease.
+func (h *host) serves() bool {
+	l := h.process
+	if !h.up() {
+		return false
 	}
-	return all
+	_, err := l.app.Serving()
+	return err == nil && l.node.Leased()
+}
+
+// master returns the process that serves as the cluster's master, or nil.
+func (w *World) master() *process {
+	for _, h := range w.hosts {
+		if h.serves() {
+			return h.process
+		}
+	}
+	return nil
 }
 
 // do runs f in the process and waits until f returns, the process ends or the timeout expires. It

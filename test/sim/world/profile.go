@@ -13,13 +13,17 @@ import (
 type profile struct {
 	name           string
 	nodes          int
-	workers        int
+	edges          bool // clients="all"
+	bridge         bridgeKind
+	stealing       bool   // a login replaces the connection that has its client id
+	window         int    // messages that a queue caches
+	preemption     uint64 // a node yields before one in this many locks; 0: never
+	kinds          []roundKind
 	rounds         int
 	length         time.Duration // duration of a fault round
 	faultInterval  [2]time.Duration
 	faultDuration  [2]time.Duration // minimum and maximum
-	pause          [2]time.Duration // between a client's operations
-	maxDepth       int              // number of messages that a client lets accumulate in a queue
+	pause          time.Duration    // longest time between a client's steps
 	latency        [2]time.Duration
 	flush          time.Duration
 	digestInterval uint64        // stores are compared at each multiple of this index; 0: only between rounds
@@ -30,31 +34,40 @@ type profile struct {
 	retainedLog    int64 // limit of the store's retained log segments in bytes
 }
 
+// A bridgeKind says which broker has the connector of a duplex bridge.
+type bridgeKind string
+
+const (
+	noBridge          bridgeKind = "no bridge"
+	bridgeFromCluster bridgeKind = "a bridge from the cluster"
+	bridgeFromRemote  bridgeKind = "a bridge to the cluster"
+)
+
 func (c profile) String() string {
-	return fmt.Sprintf("%s, %d nodes, %d clients, %d rounds of %v, a fault every %v to %v for %v to %v, an operation every %v to %v, up to %d messages, latency %v to %v, flush %v, install %v, file read %v, digests %d, log %+v, retained log %d for %v from %d bytes",
-		c.name, c.nodes, c.workers, c.rounds, c.length, c.faultInterval[0], c.faultInterval[1], c.faultDuration[0], c.faultDuration[1], c.pause[0], c.pause[1], c.maxDepth, c.latency[0], c.latency[1], c.flush, c.installTime, c.fileReadTime, c.digestInterval, c.limits,
+	return fmt.Sprintf("%s, %d nodes, edges %v, %s, link stealing %v, window %d, preemption %d, latency %v, flush %v, install %v, file read %v, digests %d, log %+v, retained log %d for %v from %d bytes",
+		c.name, c.nodes, c.edges, c.bridge, c.stealing, c.window, c.preemption, c.latency, c.flush, c.installTime, c.fileReadTime, c.digestInterval, c.limits,
 		c.retainedLog, c.options.RetainTime, c.options.RetainMin)
 }
 
 const ms = time.Millisecond
 
 func randomProfile(r *rand.Rand) profile {
-	c := profile{nodes: 3, workers: 1 + r.IntN(4), flush: time.Duration(r.Int64N(int64(4 * ms)))}
-	if r.IntN(4) == 0 {
-		c.nodes = 5
+	c := profile{
+		nodes: oneOf(r, 3, 3, 3, 3, 5), edges: oneOf(r, true, true, false), bridge: oneOf(r, noBridge, noBridge, noBridge, noBridge, bridgeFromCluster, bridgeFromRemote),
+		stealing: oneOf(r, true, false), window: oneOf(r, 3, 2000), preemption: oneOf[uint64](r, 0, 4, 32),
+		rounds: 2, kinds: []roundKind{chaos, failovers, maintenance}, flush: time.Duration(r.Int64N(int64(4 * ms))),
 	}
-	switch r.IntN(6) {
-	case 0:
-		c.name, c.rounds, c.length = "quiet", 3, 20*time.Minute
-		c.faultInterval, c.faultDuration, c.pause = span(10*time.Second, 5*time.Minute), span(10*ms, 2*time.Minute), span(50*ms, 5*time.Second)
-	case 1, 2:
-		c.name, c.rounds, c.length = "moderate", 4, 2*time.Minute
-		c.faultInterval, c.faultDuration, c.pause = span(100*ms, 10*time.Second), span(10*ms, 20*time.Second), span(1*ms, 300*ms)
+	switch r.IntN(16) {
+	case 0: // long enough for the timeouts of minutes
+		c.name, c.length, c.pause = "quiet", 4*time.Minute, 10*time.Second
+		c.faultInterval, c.faultDuration = span(time.Second, time.Minute), span(10*ms, 2*time.Minute)
+	case 1, 2, 3, 4, 5:
+		c.name, c.length, c.pause = "moderate", 45*time.Second, 1500*ms
+		c.faultInterval, c.faultDuration = span(100*ms, 8*time.Second), span(10*ms, 15*time.Second)
 	default:
-		c.name, c.rounds, c.length = "intense", 5, 30*time.Second
-		c.faultInterval, c.faultDuration, c.pause = span(1*ms, 1500*ms), span(1*ms, 8*time.Second), span(0, 30*ms)
+		c.name, c.length, c.pause = "intense", 20*time.Second, 500*ms
+		c.faultInterval, c.faultDuration = span(1*ms, 1500*ms), span(1*ms, oneOf(r, time.Second, 3*time.Second, 8*time.Second))
 	}
-	c.maxDepth = 5 << r.IntN(7)
 	c.latency = span(50*time.Microsecond, 2*ms)
 	if r.IntN(4) == 0 {
 		c.latency = span(2*ms, 30*ms)
@@ -75,7 +88,8 @@ func randomProfile(r *rand.Rand) profile {
 	if c.options.GenerationBodies < 32<<10 {
 		c.options.GenerationBodies = -1 // as in a real node
 	}
-	if r.IntN(2) == 0 {
+	if r.IntN(10) == 0 {
+		c.kinds = []roundKind{chaos}
 		most := time.Minute
 		if c.name == "intense" { // the writes during an installation must fit into the log
 			most = 10 * time.Second
@@ -98,7 +112,6 @@ func (c *profile) retainSegments(r *rand.Rand) {
 	c.limits.CatchUpBytes *= 4
 	c.fileReadTime /= 4
 	o := &c.options
-	o.RetainedLog = func() int64 { return limit }
 	o.GenerationBodies, o.Table = -1, 1<<r.IntN(13)
 	o.GenerationLog = min(o.GenerationLog, limit/4)
 	o.RetainTime = 100 * ms << r.IntN(12)
@@ -108,3 +121,5 @@ func (c *profile) retainSegments(r *rand.Rand) {
 }
 
 func span(least, most time.Duration) [2]time.Duration { return [2]time.Duration{least, most} }
+
+func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }

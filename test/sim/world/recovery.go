@@ -13,12 +13,16 @@ const recoveryTimeout = 2 * time.Minute
 // are.
 const maxLeaderless = 30 * time.Second
 
+// operatorDelay is the time that a failed node has to recover by itself.
+const operatorDelay = 5 * time.Second
+
 // recoverCluster ends all faults and waits until a master serves and every node is healthy. It
 // restarts processes whose disk has failed, as an operator would.
 func (w *World) recoverCluster(label string) {
 	w.story.logf("world", "all faults end")
+	w.recovering, w.onElected = true, nil
 	w.resetNetwork()
-	for _, h := range w.hosts {
+	for _, h := range w.allHosts() {
 		h.resume()
 		if l := h.process; l != nil {
 			l.disk.heal()
@@ -39,15 +43,16 @@ func (w *World) recoverCluster(label string) {
 			w.checker.violation("%s: no master for %v", label, maxLeaderless)
 		}
 		time.Sleep(100 * ms)
-		for _, h := range w.hosts {
-			h.restartIfFailed()
+		for _, h := range w.allHosts() {
+			if h.start(); time.Since(began) > operatorDelay {
+				h.restartIfFailed()
+			}
 		}
 	}
 	w.story.logf("world", "the cluster is healthy after %v", time.Since(began))
 }
 
-// restartIfFailed acts as an operator: it starts the process if none is running, and restarts a
-// process that has failed.
+// restartIfFailed acts as an operator: it restarts a process that has failed.
 func (h *host) restartIfFailed() {
 	h.resume()
 	l := h.process
@@ -68,30 +73,22 @@ func (h *host) restartIfFailed() {
 // has caught up.
 func (w *World) healthy() bool {
 	m := w.master()
-	if m == nil {
+	if m == nil || w.remote != nil && !w.remote.serves() {
 		return false
 	}
 	for _, h := range w.hosts {
 		if !h.up() || !w.isVoter(h) {
 			return false
 		}
-		if st := h.process.node.Status(); st.Leader != m.node.Status().ID || st.Failed != nil || st.Behind != "" {
+		if st := h.process.node.Status(); st.Leader != m.node.Status().ID || st.Failed != nil || st.Behind != "" || h.process.storeErr != nil || h.process.stopping {
 			return false
 		}
 	}
 	return true
 }
 
-// compareNodes pauses the clients and compares the state of all nodes at the same log entry.
+// compareNodes compares the state of all nodes at the same log entry.
 func (w *World) compareNodes() {
-	for _, c := range w.clients {
-		c.pauseRequested = true
-	}
-	defer func() {
-		for _, c := range w.clients {
-			c.pauseRequested = false
-		}
-	}()
 	began := time.Now()
 	for !w.converged() {
 		if time.Since(began) > recoveryTimeout {
@@ -108,13 +105,8 @@ func (w *World) compareNodes() {
 	}
 }
 
-// converged reports whether all clients are paused and all nodes have applied the same entries.
+// converged reports whether all nodes have applied the same entries.
 func (w *World) converged() bool {
-	for _, c := range w.clients {
-		if !c.paused {
-			return false
-		}
-	}
 	m := w.master()
 	if m == nil {
 		return false

@@ -2,10 +2,8 @@ package world
 
 import (
 	"context"
-	"errors"
 	"time"
 
-	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
@@ -38,7 +36,7 @@ func (m *checkedStore) Settle(index wal.Index, term uint64, membership []byte) {
 	}
 	m.checker.checkApplied(m.l.h, index, m.sum)
 	m.l.h.durableIndex = max(m.l.h.durableIndex, m.Low())
-	if d := m.l.h.w.digestInterval; d > 0 && uint64(index)%d == 0 {
+	if d := m.l.h.w.digestInterval; d > 0 && uint64(index)%d == 0 || uint64(index) == m.checker.digestAt {
 		m.checker.checkDigest(m.l)
 	}
 }
@@ -70,6 +68,7 @@ func (m *checkedStore) Restore(dir string) error {
 	if m.Usage().Retained > 0 {
 		m.l.h.w.story.count(WordSegmentSnapshots)
 	}
+	m.l.installed = true
 	m.begin()
 	return nil
 }
@@ -81,25 +80,3 @@ func mixed(sum uint64, numbers ...uint64) uint64 {
 	}
 	return sum
 }
-
-// replicated adapts a replica.Node to the store's log interface, as package node does.
-type replicated struct {
-	*replica.Node
-	term uint64 // proposals are accepted only in this term; 0: in any term
-}
-
-// Propose submits a batch to the log.
-func (r replicated) Propose(batch []byte, done func(result any, err error)) {
-	r.ProposeIn(r.term, batch, func(result any, err error) {
-		switch {
-		case errors.Is(err, replica.ErrUnknown):
-			err = store.ErrUnknown
-		case errors.Is(err, replica.ErrRefused):
-			err = store.ErrRefused
-		}
-		done(result, err)
-	})
-}
-
-// Entry reads a committed entry.
-func (r replicated) Entry(i wal.Index) ([]byte, error) { return r.Node.Entry(i) }

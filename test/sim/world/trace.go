@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"log/slog"
 	"os"
 	"time"
@@ -125,23 +126,13 @@ func checksum(b []byte) uint64 {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// logger returns a logger that writes to the trace.
-func (s *Story) logger(source string) *slog.Logger {
+// newLogger returns a logger for lines of the trace, which have their own time.
+func newLogger(w io.Writer) *slog.Logger {
 	drop := func(groups []string, a slog.Attr) slog.Attr {
 		if len(groups) == 0 && (a.Key == slog.TimeKey || a.Key == "component") {
 			return slog.Attr{}
 		}
 		return a
 	}
-	return slog.New(slog.NewTextHandler(traceWriter{s, source}, &slog.HandlerOptions{ReplaceAttr: drop}))
-}
-
-type traceWriter struct {
-	s   *Story
-	who string
-}
-
-func (t traceWriter) Write(b []byte) (int, error) {
-	t.s.line(t.who, b[:len(b)-1])
-	return len(b), nil
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{ReplaceAttr: drop}))
 }

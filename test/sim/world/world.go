@@ -1,17 +1,19 @@
-// Package world simulates a cluster. It runs the product's replicated log, store and election on
+// Package world simulates a cluster. It runs the product's nodes and their clients on
 // hosts with an in-memory network, in-memory disks and virtual time. A run depends only on its seed
 // if the program is built with the runtime patches of internal/testkit/overlay.
 //
-// The package uses no locks: one goroutine runs at a time and yields only when it blocks.
+// The package uses no locks: one goroutine runs at a time and yields only when it blocks. The
+// goroutines of a node may also yield when they take a lock.
 package world
 
 import (
-	"context"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/memnet"
+	"github.com/quorate/quorate/test/sim/internal/workload"
 )
 
 // Control holds the functions that the simulation adds to Go's runtime.
@@ -20,7 +22,10 @@ type Control struct {
 	Enter    func(host int) // assigns the calling goroutine to a host
 	Stop     func(host int) // pauses the goroutines of a host
 	Continue func(host int)
-	Heap     func() uint64 // returns the heap size in bytes
+	Heap     func() uint64  // returns the heap size in bytes
+	Current  func() int     // returns the host of the calling goroutine, or 0
+	Preempt  func(n uint64) // makes the hosts yield before one in n locks
+	Install  func(System)
 }
 
 // A World is one simulated cluster with its clients and faults.
@@ -31,10 +36,12 @@ type World struct {
 	rng          *rand.Rand
 	story        *Story
 	net          *memnet.Net
-	hosts        []*host
+	hosts        []*host // the cluster
+	remote       *host   // the standalone broker at the other end of the bridge, or nil
 	checker      *checker
-	clients      []*client
-	processCount int // number of processes started so far
+	load         *workload.Workload
+	recovering   bool // no fault may begin
+	processCount int  // number of processes started so far
 	wiped        *host
 	onElected    func(*process) // if not nil, called when a node is elected
 }
@@ -52,28 +59,29 @@ func Run(c Control, story *Story) {
 	for i := range w.nodes {
 		w.hosts = append(w.hosts, newHost(w, i))
 	}
+	if w.bridge != noBridge {
+		w.remote = newHost(w, 9)
+	}
+	w.Install(w.system())
+	w.Preempt(w.preemption)
 	w.resetNetwork()
 	go w.collect()
-	for _, h := range w.hosts {
+	for _, h := range w.allHosts() {
+		// With one latency for all clients, the model sees events in the order in which they were sent.
+		w.net.Delay(clientHost, h.name, w.latency[0], w.latency[0])
 		h.start()
 	}
 	w.recoverCluster("bootstrap of the cluster")
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	for i := range w.workers {
-		c := newClient(w, i)
-		w.clients = append(w.clients, c)
-		go c.run(ctx)
-	}
-	s := newStream(w, w.workers)
-	w.clients = append(w.clients, s.client)
-	go s.run(ctx)
 	for round := range w.rounds {
-		w.injectFaults(w.length)
-		w.recoverCluster("recovery after a fault round")
-		w.compareNodes()
-		story.logf("world", "round %d of %d is over: %d operations confirmed, entry %d", round+1, w.rounds, w.checker.confirmed, len(w.checker.chain))
+		w.runRound(round + 1)
 	}
+}
+
+func (w *World) allHosts() []*host {
+	if w.remote == nil {
+		return w.hosts
+	}
+	return append(slices.Clip(w.hosts), w.remote)
 }
 
 // collect runs the garbage collector only while all goroutines are idle, so that its timing also

@@ -1,0 +1,169 @@
+package workload
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/wire"
+)
+
+// A consumer settles the deliveries of one subscription in random ways.
+type consumer struct {
+	*client
+	source  string
+	box     *model.Mailbox
+	headers []string  // of the SUBSCRIBE
+	late    bool      // it starts after the faults, and finds a backlog
+	rejects bool      // it rejects some messages
+	forward *producer // if not nil, each transaction also sends a message
+	xa      bool
+
+	subscribed   bool   // a subscription was confirmed
+	subscription string // id of the current one
+	cumulative   bool
+	held         []delivery
+	received     []*model.Copy // all deliveries of the subscription
+}
+
+// A delivery is a message that a consumer has not settled.
+type delivery struct {
+	*model.Copy
+	id string
+}
+
+func (c *consumer) start() { spawn(c.consuming, c.name, c.run) }
+
+func (c *consumer) run() {
+	if c.late {
+		<-c.finishing
+	}
+	for !closed(c.drained) {
+		if c.connect() {
+			c.subscribe()
+		}
+		if len(c.held) > 0 {
+			c.think()
+			c.step()
+		} else {
+			c.idle()
+		}
+	}
+	c.awaitAnswers(0)
+	c.disconnect()
+}
+
+// idle waits for a frame, the end of the connection or the end of the round.
+func (c *consumer) idle() {
+	if c.conn != nil {
+		select {
+		case <-c.changed:
+		case <-c.drained:
+		}
+	}
+}
+
+func (c *consumer) subscribe() {
+	c.receive, c.held, c.subscription, c.cumulative = c.delivered, nil, c.newID(), !c.rejects && c.chance(3)
+	c.received = nil
+	mode := "client-individual"
+	if c.cumulative {
+		mode = "client"
+	}
+	prefetch := oneOf(c.Workload, 1, 3, 10, 50)
+	if closed(c.finishing) {
+		prefetch = 50
+	}
+	headers := []string{"id", c.subscription, "destination", c.source, "ack", mode, "activemq.prefetchSize", strconv.Itoa(prefetch)}
+	if c.call("SUBSCRIBE", nil, append(headers, c.headers...)...) == nil {
+		c.subscribed = true
+	} else {
+		c.disconnect()
+	}
+}
+
+func (c *consumer) delivered(f *wire.Frame) {
+	again := f.Headers["redelivered"] == "true"
+	d := delivery{c.model.Deliver(c.box, c.source, f.Body, again), f.Headers["ack"]}
+	c.logf("receives %v as %s, redelivered %v", d.Message, d.id, again)
+	if f.Headers["subscription"] == c.subscription {
+		c.held, c.received = append(c.held, d), append(c.received, d.Copy)
+	} else if c.protocol == amqp {
+		d.Release()
+	}
+}
+
+func (c *consumer) step() {
+	switch calm := closed(c.finishing); {
+	case c.conn == nil:
+	case !calm && c.chance(40):
+		if c.disconnect(); c.chance(3) {
+			time.Sleep(c.upTo(3 * time.Second))
+		}
+	case !calm && c.chance(20):
+		c.resubscribe()
+	case c.rejects && !calm && c.chance(3):
+		d := c.held[0]
+		c.held = c.held[1:]
+		c.post(nil, "NACK", nil, "id", d.id)
+	case c.forward != nil || !calm && c.chance(3):
+		c.transact(!calm && c.chance(8))
+	default:
+		c.acknowledge()
+	}
+}
+
+// resubscribe returns the held messages to the broker.
+func (c *consumer) resubscribe() {
+	if c.protocol == amqp { // a detach returns the prefetched messages as unread
+		for _, d := range c.received {
+			d.Release()
+		}
+	}
+	c.post(nil, "UNSUBSCRIBE", nil, "id", c.subscription)
+	c.subscribe()
+}
+
+// take moves one delivery into a request, or several in the cumulative mode. It returns the id to
+// acknowledge.
+func (c *consumer) take(r *model.Request) string {
+	last := c.Rand.IntN(len(c.held))
+	first, id := last, c.held[last].id
+	if c.cumulative {
+		first = 0
+	}
+	for _, d := range c.held[first : last+1] {
+		r.Ack(d.Copy)
+	}
+	c.held = slices.Delete(c.held, first, last+1)
+	return id
+}
+
+func (c *consumer) acknowledge() {
+	for n := 1 + c.Rand.IntN(8); n > 0 && len(c.held) > 0 && c.conn != nil; n-- {
+		r := c.model.Begin()
+		id := c.take(r)
+		c.post(submit(r), "ACK", nil, "id", id)
+	}
+}
+
+func (c *consumer) transact(abort bool) {
+	t := c.begin(c.xa)
+	for n := 1 + c.Rand.IntN(8); n > 0 && len(c.held) > 0; n-- {
+		c.post(nil, "ACK", nil, append([]string{"id", c.take(t.Request)}, t.headers...)...)
+	}
+	if c.forward != nil {
+		body, headers := c.forward.compose(t.Request)
+		c.post(nil, "SEND", body, append(headers, t.headers...)...)
+	}
+	if c.chance(2) {
+		c.think()
+	}
+	if abort {
+		c.post(nil, "ABORT", nil, t.headers...)
+		c.resubscribe()
+	} else if !t.commit() {
+		c.disconnect()
+	}
+}

@@ -1,0 +1,331 @@
+package workload
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/testkit/model"
+)
+
+// A flow is a group of clients that use one feature, with destinations of their own.
+type flow struct {
+	*Workload
+	name    string // prefix of its destinations and clients
+	clients int
+}
+
+var flows = []struct {
+	name  string
+	start func(*flow)
+}{
+	{"single", (*flow).single},
+	{"backlog", (*flow).backlog},
+	{"shared", (*flow).shared},
+	{"selected", (*flow).selected},
+	{"fanout", (*flow).fanout},
+	{"topic", (*flow).topic},
+	{"pipeline", (*flow).pipeline},
+	{"limited", (*flow).limited},
+	{"dead", (*flow).deadLetters},
+	{"scheduled", (*flow).scheduled},
+	{"canceled", (*flow).canceled},
+	{"private", (*flow).private},
+	{"moved", (*flow).moved},
+}
+
+// Policies returns the element of activemq.xml that the flows need. window is the number of messages
+// that a queue caches.
+func Policies(window int) string {
+	return fmt.Sprintf(`<destinationPolicy><policyMap><policyEntries>
+  <policyEntry queue=">" windowMessages="%[1]d"/>
+  <policyEntry queue="limited.>" maxQueueMessages="8" producerFlowControl="false"/>
+  <policyEntry queue="dead.>" windowMessages="%[1]d"><deadLetterStrategy>
+    <individualDeadLetterStrategy queuePrefix="DLQ." processNonPersistent="true"/>
+  </deadLetterStrategy></policyEntry>
+</policyEntries></policyMap></destinationPolicy>`, window)
+}
+
+func (f *flow) clientName(role string) string {
+	f.clients++
+	return fmt.Sprint(f.name, "-", role, f.clients)
+}
+
+func (f *flow) client(role string) *client {
+	return &client{
+		Workload: f.Workload, name: f.clientName(role), site: f.Cluster, protocol: oneOf(f.Workload, stomp, openWire, amqp),
+		waiting: map[string]func(error){}, changed: make(chan struct{}, 1),
+	}
+}
+
+// queue returns the route to a new queue.
+func (f *flow) queue(suffix string, rules model.Mailbox) route {
+	rules.Name = f.name + suffix
+	return route{destination: "/queue/" + rules.Name, boxes: []*model.Mailbox{&rules}}
+}
+
+// producer starts a producer. The caller may change it, because it runs only after Start has returned.
+func (f *flow) producer(to ...route) *producer {
+	p := &producer{client: f.client("p"), routes: to}
+	p.resends = p.protocol != amqp && f.chance(3)
+	p.volatile = !p.resends && !f.chance(3)
+	p.start()
+	return p
+}
+
+// consumer is like producer, for a consumer of the route's first mailbox.
+func (f *flow) consumer(of route, headers ...string) *consumer {
+	c := &consumer{client: f.client("c"), source: of.destination, box: of.boxes[0], headers: headers}
+	c.start()
+	return c
+}
+
+func (r route) with(headers ...string) route {
+	r.headers = headers
+	return r
+}
+
+func (r route) at(destination string) route {
+	r.destination = destination
+	return r
+}
+
+func (f *flow) single() {
+	q := f.queue("", model.Mailbox{Ordered: true})
+	f.producer(q)
+	f.producer(q)
+	f.consumer(q)
+}
+
+func (f *flow) backlog() {
+	q := f.queue("", model.Mailbox{Ordered: true})
+	f.producer(q)
+	f.consumer(q).late = true
+}
+
+func (f *flow) shared() {
+	q := f.queue("", model.Mailbox{})
+	f.producer(q, q, q.with("JMSXGroupID", "g"), q.with("JMSXGroupID", "h"))
+	for range 3 {
+		f.consumer(q)
+	}
+}
+
+func (f *flow) selected() {
+	x, y := f.queue("", model.Mailbox{Ordered: true}), f.queue("", model.Mailbox{Ordered: true})
+	f.producer(x.with("kind", "x"), y.with("kind", "y"))
+	f.consumer(x, "selector", "kind = 'x'")
+	f.consumer(y, "selector", "kind = 'y'")
+}
+
+// fanout sends to two queues at once. A wildcard consumer reads one of them and a third queue.
+func (f *flow) fanout() {
+	a, b := f.queue(".a", model.Mailbox{Ordered: true}), f.queue(".b.x", model.Mailbox{Ordered: true})
+	both := route{destination: a.destination + "," + b.boxes[0].Name, boxes: append(a.boxes, b.boxes...)}
+	f.producer(both, b.at("/queue/"+f.name+".b.y")).protocol = openWire
+	f.consumer(a)
+	f.consumer(b.at("/queue/" + f.name + ".b.*"))
+}
+
+// topic has a durable subscriber and an MQTT session, and publishers of MQTT and another protocol.
+func (f *flow) topic() {
+	t := f.queue("", model.Mailbox{Ordered: true}).at("/topic/" + f.name)
+	durable := f.consumer(t, "activemq.subscriptionName", "durable")
+	newDevice := func(role string) *device {
+		return &device{Workload: f.Workload, name: f.clientName(role), topic: strings.ReplaceAll(f.name, ".", "/"), qos: oneOf[byte](f.Workload, 1, 2, 2)}
+	}
+	sub, pub := newDevice("c"), newDevice("p")
+	sub.box, sub.received = &model.Mailbox{Name: sub.name, Ordered: true}, map[uint16]*model.Request{}
+	t.boxes = append(t.boxes, sub.box)
+	ready := func() bool { return durable.subscribed && sub.subscribed }
+	spawn(f.consuming, sub.name, sub.subscribe)
+	spawn(f.producing, pub.name, func() { pub.publish(ready, t.boxes) })
+	p := f.producer(t)
+	p.ready, p.volatile = ready, false
+}
+
+// pipeline consumes and sends in one transaction, which is local or XA.
+func (f *flow) pipeline() {
+	in, out := f.queue(".in", model.Mailbox{}), f.queue(".out", model.Mailbox{})
+	p := f.producer(in)
+	if p.xa = p.protocol == openWire; p.xa {
+		p.useXA()
+	}
+	for range 2 {
+		c := f.consumer(in)
+		c.forward = &producer{client: c.client, routes: []route{out}}
+		if c.xa = c.protocol == openWire; c.xa {
+			c.useXA()
+			p.volatile = false
+		}
+	}
+	f.consumer(out)
+}
+
+func (c *client) useXA() { c.fragile, c.refusals = true, append(c.refusals, "XAException") }
+
+// limited fills a short queue. STOMP closes the connection at the limit, which keeps the order.
+func (f *flow) limited() {
+	q := f.queue("", model.Mailbox{Ordered: true})
+	p := f.producer(q)
+	if p.fragile, p.refusals = true, []string{"limit", "ResourceAllocation"}; p.resends || f.chance(2) {
+		p.protocol, p.resends, p.volatile = stomp, true, false
+	}
+	f.consumer(q)
+}
+
+// deadLetters rejects messages and lets them expire. An operator may retry them.
+func (f *flow) deadLetters() {
+	retries := f.chance(2)
+	q := f.queue("", model.Mailbox{Moved: retries})
+	expiring := q
+	expiring.lifetime = 2 * time.Second
+	f.producer(q, q, expiring)
+	f.consumer(q).rejects = true
+	f.consumer(q.at("/queue/DLQ." + f.name)).late = retries
+	if retries {
+		f.operator(func() { f.command("/queues/DLQ."+f.name+"/retry", api.Selection{All: true}) })
+	}
+}
+
+func (f *flow) scheduled() {
+	q := f.queue("", model.Mailbox{})
+	q.delay = 3 * time.Second
+	f.producer(q).volatile = false
+	f.consumer(q)
+}
+
+// canceled schedules each message for another day, and cancels it. No job may remain.
+func (f *flow) canceled() {
+	if f.Crashes {
+		return
+	}
+	const day = 24 * time.Hour
+	c := f.client("p")
+	c.protocol = stomp
+	send := func(headers ...string) {
+		c.think()
+		for c.connect(); c.call("SEND", []byte{}, headers...) != nil; {
+			c.connect()
+		}
+	}
+	spawn(f.producing, c.name, func() {
+		for delay := day; !closed(f.finishing) && delay < maxMessages*day; delay += day {
+			due := time.Now().Add(delay)
+			send("destination", "/queue/"+f.name, "persistent", "true", "duplicate-id", c.newID(), "AMQ_SCHEDULED_DELAY", fmt.Sprint(delay.Milliseconds()))
+			send("destination", "/topic/ActiveMQ.Scheduler.Management", "AMQ_SCHEDULER_ACTION", "REMOVEALL",
+				"ACTION_START_TIME", fmt.Sprint(due.Add(-day/2).UnixMilli()), "ACTION_END_TIME", fmt.Sprint(due.Add(day/2).UnixMilli()))
+		}
+		c.disconnect()
+	})
+}
+
+// private sends to the client's own temporary queue or non-durable subscription. The messages must
+// arrive as long as the connection stays open.
+func (f *flow) private() {
+	c := &consumer{client: f.client("c"), box: new(model.Mailbox)}
+	p := &producer{client: c.client, volatile: true}
+	kind := "/topic/"
+	if f.chance(2) {
+		c.protocol, kind = stomp, "/temp-queue/"
+	}
+	spawn(f.consuming, c.name, func() {
+		for !closed(f.drained) {
+			if c.connect() {
+				c.box.Deleted = true
+				q := f.queue("."+c.newID(), model.Mailbox{Ordered: true, Volatile: true})
+				c.box, c.source = q.boxes[0], kind+q.boxes[0].Name
+				p.routes = []route{q.at(c.source)}
+				c.subscribe()
+			}
+			c.think()
+			switch {
+			case !closed(f.finishing) && p.sent < maxMessages && (len(c.held) == 0 || !f.chance(3)):
+				p.send()
+				c.awaitAnswers(12)
+			case len(c.held) > 0:
+				c.acknowledge()
+			default:
+				c.idle()
+			}
+		}
+		c.disconnect()
+	})
+}
+
+// moved lets an operator move messages back and forth between two queues.
+func (f *flow) moved() {
+	q := f.queue(".a", model.Mailbox{Moved: true})
+	f.producer(q)
+	f.consumer(q).late = f.chance(2)
+	f.consumer(q.at("/queue/" + f.name + ".b")).late = f.chance(2)
+	from, to := f.name+".a", f.name+".b"
+	f.operator(func() {
+		f.command("/queues/"+from+"/move", api.Selection{All: true, Most: 20, To: "queue://" + to})
+		from, to = to, from
+	})
+}
+
+// purged lets an operator purge and remove messages, and restore all of them from the bin.
+func (f *flow) purged() {
+	if f.Crashes {
+		return
+	}
+	late := f.chance(2)
+	q := f.queue("", model.Mailbox{Moved: true, Repeats: !late}) // a purge includes the messages that consumers hold
+	f.producer(q).volatile = false
+	c := f.consumer(q)
+	c.late, c.fragile, c.refusals = late, true, []string{""} // a transaction fails if its message was purged
+	restore := func() {
+		var bin api.List[api.Discard]
+		if f.Cluster.Ask("GET", "/bin", nil, &bin) == nil {
+			for _, entry := range bin.Items {
+				f.command("/bin/"+entry.ID+"/restore", nil)
+			}
+		}
+	}
+	f.operator(func() {
+		switch f.Rand.IntN(5) {
+		case 0, 1:
+			f.command("/queues/"+f.name+"/purge", nil)
+		case 2, 3:
+			f.command("/queues/"+f.name+"/remove", api.Selection{All: true, Most: 5})
+		default:
+			restore()
+		}
+	})
+	spawn(f.consuming, f.clientName("o"), func() {
+		for <-f.finishing; !closed(f.drained); time.Sleep(time.Second) {
+			restore()
+		}
+	})
+}
+
+// bridged sends messages across the bridge in both directions.
+func (f *flow) bridged() {
+	out, in := f.queue(".out", model.Mailbox{}), f.queue(".in", model.Mailbox{})
+	f.producer(out).volatile = false
+	f.consumer(out).site = f.Remote
+	p := f.producer(in)
+	p.site, p.volatile = f.Remote, false
+	f.consumer(in)
+}
+
+// operator calls step now and then until the faults have ended.
+func (f *flow) operator(step func()) {
+	spawn(f.producing, f.clientName("o"), func() {
+		for n := 0; !closed(f.finishing) && n < 60; f.think() {
+			if f.chance(3) {
+				n++
+				step()
+			}
+		}
+	})
+}
+
+// command runs an operator's command. No message may be lost, whether it succeeds or fails.
+func (f *flow) command(path string, in any) {
+	f.Logf(f.name, "POST %s", path)
+	f.Logf(f.name, "POST %s has ended: %v", path, f.Cluster.Ask("POST", path, in, nil))
+}

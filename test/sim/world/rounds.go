@@ -1,0 +1,179 @@
+package world
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/quorate/quorate/console"
+	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/testkit/balances"
+	"github.com/quorate/quorate/test/sim/internal/workload"
+)
+
+// A roundKind selects the faults of a round. The fewer the faults, the more the cluster guarantees.
+type roundKind string
+
+const (
+	chaos       roundKind = "overlapping faults"
+	failovers   roundKind = "failovers"
+	maintenance roundKind = "planned operations"
+)
+
+// runRound runs new clients under faults, lets the cluster recover, and checks the result.
+func (w *World) runRound(number int) {
+	kind := w.kinds[w.rng.IntN(len(w.kinds))]
+	w.story.logf("world", "round %d of %d begins: %s", number, w.rounds, kind)
+	cfg := workload.Config{
+		Round: number, Rand: rand.New(rand.NewPCG(w.rng.Uint64(), 3)), Pause: w.pause, Crashes: kind != maintenance,
+		Cluster:   site(w.hosts, w.master),
+		Keeps:     func(ip string) bool { return kind == maintenance && w.keepsClients(ip) },
+		Confirmed: w.checker.confirm, Logf: w.story.logf, Fail: w.checker.violation,
+	}
+	if w.remote != nil {
+		cfg.Remote = site([]*host{w.remote}, func() *process { return w.remote.process })
+	}
+	w.load = workload.Start(cfg)
+	switch kind {
+	case chaos:
+		w.injectFaults(w.length)
+	case failovers:
+		w.repeat(w.failOver)
+	case maintenance:
+		w.repeat(w.maintain)
+	}
+	w.recoverCluster("recovery after a fault round")
+	w.checker.digestAt = uint64(len(w.checker.chain)) + 1 // while the queues have messages
+	w.load.Finish()
+	w.compareNodes()
+	for _, h := range w.allHosts() {
+		if err := balances.Check(context.Background(), h.socket()); err != nil {
+			w.checker.violation("%v", err)
+		}
+	}
+}
+
+func site(hosts []*host, master func() *process) *workload.Site {
+	return &workload.Site{Hosts: each(hosts, (*host).ip), Ask: func(method, path string, in, out any) error {
+		if m := master(); m != nil {
+			return m.h.ask(method, path, in, out)
+		}
+		return errors.New("there is no master")
+	}}
+}
+
+// ask sends a request to the management API of the host's node.
+func (h *host) ask(method, path string, in, out any) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	return console.NewClient(h.socket()).Ask(ctx, method, "/api/v1"+path, in, out)
+}
+
+// keepsClients reports whether planned operations must leave the client connections of a host open.
+func (w *World) keepsClients(ip string) bool {
+	return w.edges && slices.ContainsFunc(w.hosts, func(h *host) bool {
+		return h.ip() == ip && h.up() && !h.process.draining && !h.process.installed
+	})
+}
+
+// repeat applies a fault several times, each time to a healthy cluster with busy clients.
+func (w *World) repeat(fault func(master *host)) {
+	for range 5 {
+		sleep(w.rng, 10*ms, 500*ms)
+		w.hurry()
+		w.recovering = false
+		if m := w.master(); m != nil {
+			fault(m.h)
+		}
+		w.recoverCluster("recovery after a single fault")
+	}
+}
+
+// hurry makes the clients busy for some round trips, and returns during that time.
+func (w *World) hurry() {
+	d := 40*ms + 8*(w.latency[1]+w.flush)
+	w.load.Hurry(d)
+	sleep(w.rng, 1, d/2)
+}
+
+// maintain performs a planned operation, which must lose nothing.
+func (w *World) maintain(master *host) {
+	h := master
+	if w.rng.IntN(3) == 0 {
+		h = w.other(master)
+	}
+	switch n := w.rng.IntN(8); {
+	case n == 0:
+		h.restart()
+	case n == 1 && w.edges:
+		h.drain()
+	default:
+		master.transfer()
+	}
+}
+
+// failOver kills the master, possibly after its last messages were lost or during a transfer.
+func (w *World) failOver(master *host) {
+	switch o := w.other(master); w.rng.IntN(6) {
+	case 0:
+		master.stop()
+	case 1:
+		w.hold(master, o)
+	case 2:
+		w.hold(o, master)
+	case 3:
+		go master.transfer()
+	case 4:
+		w.resetConnections(master, o)
+	}
+	sleep(w.rng, 1, 20*ms+8*(w.latency[1]+w.flush))
+	if w.rng.IntN(3) == 0 {
+		w.interruptPromotion()
+	}
+	master.kill(w.rng.IntN(101))
+	sleep(w.rng, 1, time.Second)
+}
+
+// interruptPromotion kills the next master while it imports a handover or resumes the edges.
+func (w *World) interruptPromotion() {
+	w.onElected = func(l *process) {
+		w.onElected = nil
+		if sleep(w.rng, 1, 6*(w.latency[1]+w.flush)); !l.killed && !w.recovering {
+			l.h.kill(w.rng.IntN(101))
+			l.h.start()
+		}
+	}
+}
+
+func (h *host) transfer() {
+	h.w.story.logf(h.name, "is asked to transfer leadership")
+	h.w.story.logf(h.name, "the transfer has ended: %v", h.ask("POST", "/cluster/transfer", api.Target{}, nil))
+}
+
+// restart stops the node gracefully, and starts it again.
+func (h *host) restart() {
+	if !h.up() {
+		return
+	}
+	l := h.process
+	h.w.story.logf(h.name, "is asked to stop")
+	l.draining, l.stopping = true, true
+	l.app.Stop()
+	select {
+	case <-l.dead:
+		h.start()
+	case <-time.After(recoveryTimeout + h.w.length):
+		h.w.checker.violation("%s does not stop", h.name)
+	}
+}
+
+// drain moves the clients of the host to other nodes for a while.
+func (h *host) drain() {
+	l := h.process
+	l.draining = true
+	h.w.story.logf(h.name, "is drained: %v", h.ask("POST", "/cluster/drain", api.Drain{}, nil))
+	sleep(h.w.rng, 1, 3*time.Second)
+	h.w.story.logf(h.name, "accepts clients again: %v", h.ask("DELETE", "/cluster/drain", nil, nil))
+}
