@@ -270,13 +270,15 @@ func memberRow(m console.Member, st console.Status) []string {
 		state = fmt.Sprintf("missing for %v", (time.Duration(m.SilentFor) * time.Millisecond).Round(time.Second))
 	case !m.Up:
 		state = "missing"
+	case m.Diverged:
+		role, state = "", "diverged"
 	case m.Learning:
 		state = "catching up"
 	case m.Unfit != "":
 		state = "not eligible for election: " + m.Unfit
 	}
 	lag := "-"
-	if st.Role == console.Master && m.Up {
+	if st.Role == console.Master && m.Up && !m.Diverged {
 		lag = strconv.FormatUint(m.Lag, 10)
 	}
 	position := "-"

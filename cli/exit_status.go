@@ -56,6 +56,8 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 		switch {
 		case m.Vacant:
 			reasons = append(reasons, "a member position is vacant")
+		case m.Diverged:
+			reasons = append(reasons, m.Seat+" has diverged")
 		case !m.Up:
 			reasons = append(reasons, m.Seat+" is missing")
 		case m.Learning:

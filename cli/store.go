@@ -13,13 +13,14 @@ import (
 
 	"github.com/quorate/quorate/internal/recovery"
 	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
 
 func storeCommand() *cobra.Command {
-	c := &cobra.Command{Use: "store", Short: "Verify or dump the store of a stopped node"}
-	c.AddCommand(storeVerifyCommand(), storeDumpCommand())
+	c := &cobra.Command{Use: "store", Short: "Verify, dump or salvage the store of a stopped node"}
+	c.AddCommand(storeVerifyCommand(), storeDumpCommand(), storeSalvageCommand())
 	return c
 }
 
@@ -54,6 +55,7 @@ difference was found but a store is behind and could not be compared.`,
 				fmt.Fprintf(out, "%s\n", dir)
 			}
 			errs = append(errs, verifyLog(out, dir), verifyIndex(out, dir))
+			errs = append(errs, replica.VerifyFiles(vfs.Default, dir)...)
 		}
 		if err := errors.Join(errs...); err != nil || !*compare {
 			return err
@@ -64,14 +66,14 @@ difference was found but a store is behind and could not be compared.`,
 }
 
 func verifyLog(out io.Writer, dir string) error {
-	r, err := wal.Verify(vfs.Default, filepath.Join(dir, storedir.Log))
+	r, err := replica.VerifyLog(vfs.Default, dir)
 	fmt.Fprintf(out, "log: %d segments, %d bytes, %d entries from %d to %d, term %d, committed %d\n",
 		r.Segments, r.Bytes, r.Entries, r.First, r.Last, r.State.Term, r.State.Commit)
 	if !r.Clean && err == nil {
 		fmt.Fprintln(out, "log: not closed cleanly")
 	}
-	if r.Torn > 0 {
-		fmt.Fprintf(out, "log: the last %d bytes are incomplete and will be truncated; they contain no confirmed data\n", r.Torn)
+	if r.Torn > 0 && err == nil {
+		fmt.Fprintf(out, "log: the last %d bytes are incomplete and will be truncated, as after an interrupted write\n", r.Torn)
 	}
 	for _, name := range r.Leftover {
 		fmt.Fprintf(out, "log: %s is not needed and will be removed\n", name)

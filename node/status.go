@@ -1,7 +1,9 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -47,6 +49,9 @@ func (n *Node) Status() console.Status {
 	for _, m := range s.Members {
 		if m.Role == console.Master {
 			s.Master = m.Seat
+		}
+		if m.Diverged {
+			s.Notes = append(s.Notes, "the store of "+m.Seat+" has diverged and may have confirmed messages that the cluster lacks: keep it, and see quorate store salvage --help")
 		}
 	}
 	for _, t := range n.cfg.Transports {
@@ -117,7 +122,7 @@ func role(st replica.Status, serving, stopping bool, failure error) (console.Rol
 	case !st.Founded:
 		return console.Founding, false, ""
 	case st.Leader != 0:
-		return console.Slave, st.Behind == "", st.Behind
+		return console.Slave, st.Behind == "" && st.Damage == "", cmp.Or(st.Behind, st.Damage)
 	}
 	return console.Electing, false, ""
 }
@@ -134,6 +139,7 @@ func members(st replica.Status) []console.Member {
 		id := replica.ID(s.ID)
 		if id == st.ID {
 			m.Up, m.Position, m.Unfit = true, uint64(last), st.Unfit
+			m.Diverged = errors.Is(st.Failed, replica.ErrDiverged)
 			m.Role = memberRole(st.Role, id, st)
 			if st.Alone {
 				m.Role = console.Founding
@@ -144,7 +150,7 @@ func members(st replica.Status) []console.Member {
 				continue
 			}
 			m.Up, m.Encrypted, m.Weight, m.Late = p.Up, p.Encrypted, p.Weight, p.Late.Milliseconds()
-			m.Position = uint64(max(p.LastIndex, p.Match))
+			m.Position, m.Diverged = uint64(max(p.LastIndex, p.Match)), p.Diverged
 			m.Learning = m.Learning || p.Up && (p.Outdated || st.Role == replica.Leader && p.Behind)
 			if p.Up {
 				m.Role = memberRole(p.Role, id, st)
@@ -199,7 +205,7 @@ func connectedMembers(st replica.Status) (up int, missing []string) {
 	}
 	linked := map[uint64]bool{uint64(st.ID): true}
 	for _, p := range st.Peers {
-		if p.Up {
+		if p.Up && !p.Diverged {
 			linked[uint64(p.ID)] = true
 		}
 	}

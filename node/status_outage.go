@@ -63,6 +63,8 @@ func (n *Node) whyNoMaster(st *replica.Status) string {
 	switch {
 	case st.Failed != nil:
 		return "this node has failed: " + st.Failed.Error()
+	case st.Damage != "":
+		return st.Damage
 	case st.Refused != "":
 		return "the master refuses to add this node to the cluster: " + st.Refused
 	case !st.Founded && n.needsRecovery(st):
@@ -70,6 +72,9 @@ func (n *Node) whyNoMaster(st *replica.Status) string {
 	case !st.Founded:
 		return whyEmpty(st)
 	case !quorumLost(*st):
+		if i := slices.IndexFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Damaged }); i >= 0 {
+			return st.Peers[i].Seat + " reports: " + st.Peers[i].WhyUnfit
+		}
 		return "an election is in progress"
 	}
 	text := fmt.Sprintf("%d of %d nodes are needed, missing: %s", n.effectiveStoreConfig(st.Table).Quorum(), st.Table.Replicas, missingMembers(*st))

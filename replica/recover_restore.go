@@ -82,6 +82,9 @@ func Founding(fs vfs.FS, dir string) (index wal.Index, term uint64, membership [
 // Committed returns committed entries starting at from, up to maxBytes but at least one. It also
 // returns the last index that this node has applied. It returns no entries beyond that index.
 func (n *Node) Committed(from wal.Index, maxBytes int) (es []wal.Entry, last wal.Index, err error) {
+	if err := n.failure(); errors.Is(err, ErrDiverged) {
+		return nil, 0, err
+	}
 	// Use the applied index, not the commit index. A committed entry may not be in the local log
 	// yet, or the log may still have a conflicting entry at that index.
 	last, _, _ = n.cfg.Machine.Applied()

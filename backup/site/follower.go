@@ -62,6 +62,7 @@ type Follower struct {
 	dropped        wal.Index
 	primary        string          // ID of the replicated cluster; empty if it is unknown
 	mayHavePartial bool            // arrivingDir may contain a partial checkpoint
+	diverged       error           // once set, no checkpoint replaces the data
 	failedFetches  int             // consecutive failed checkpoint transfers; each one costs the leader work
 	warned         map[string]bool // leaders whose current problem has been logged
 
@@ -302,10 +303,37 @@ func (f *Follower) read(ctx context.Context, l *Leader) (backup.Part, error) {
 	}
 	if part.Stale && (err != nil || len(part.Entries) == 0) {
 		err = errStale // even if the node belongs to a different cluster, because that cluster may be abandoned
+	} else if cut == nil && part.Cluster == own && errors.Is(err, backup.ErrCut) {
+		err = f.divergence(ctx, l)
 	} else if err != nil && !backup.CameOutOf(part.Cluster, own) {
 		err = fmt.Errorf("%w, and this node may have the only copy of the original cluster's data. To follow the new cluster, stop this node, save a copy of %s if you need that data, and then empty that directory", errOther, f.cfg.Dir)
 	}
 	return part, err
+}
+
+// divergence returns the error for a primary site that has lost entries which this node has replicated.
+// A checkpoint would overwrite the only copy of them.
+func (f *Follower) divergence(ctx context.Context, l *Leader) error {
+	if f.diverged != nil {
+		return f.diverged
+	}
+	var common wal.Index // 0 unless a common entry is found
+	for lo, hi := f.log.FirstIndex()-1, f.log.LastIndex(); lo < hi; {
+		mid := lo + (hi-lo)/2
+		term, _ := f.log.Term(mid) // mid is in the log
+		switch part, err := l.Log(ctx, mid+1, ""); {
+		case errors.Is(err, backup.ErrCut):
+			lo = mid + 1
+		case err != nil:
+			return err
+		case part.Before == term:
+			common, lo = mid, mid+1
+		default:
+			hi = mid
+		}
+	}
+	f.diverged = fmt.Errorf("this node has diverged and may have confirmed messages that the primary site has lost. Stop it, run quorate store salvage %s --after %d, and then move that directory away", f.cfg.Dir, common)
+	return f.diverged
 }
 
 var (
@@ -347,6 +375,9 @@ func (f *Follower) recordProblem(l *Leader, err error) {
 
 // fetchCheckpoint transfers a checkpoint from l and replaces the local store with it.
 func (f *Follower) fetchCheckpoint(ctx context.Context, l *Leader, reason string) error {
+	if f.diverged != nil {
+		return f.diverged
+	}
 	f.cfg.Logger.Info("Fetching a checkpoint from the primary site", "leader", l.Name, "reason", reason)
 	f.mu.Lock()
 	f.st.Leader, f.st.Fetching = l.Name, f.st.Problem == ""

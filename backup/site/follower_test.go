@@ -257,6 +257,33 @@ func TestFollowRestored(t *testing.T) {
 	follow(t, fs, l).expectSameState(again)
 }
 
+// If the primary site returns to a disk snapshot, the standby site has the only copy of some entries.
+func TestFollowReverted(t *testing.T) {
+	disk := vfs.NewCrashableMem()
+	h := lone.Start(t, disk)
+	h.Send(10)
+	common, _ := h.Digest()
+	snapshot, fs := disk.CrashClone(vfs.CrashCloneCfg{}), vfs.NewMem()
+	follow(t, fs, linkTo(h)).expectSameState(h)
+	h.Send(10)
+	follow(t, fs, linkTo(h)).expectSameState(h)
+	end, _ := h.Digest()
+	h.Stop()
+	h = lone.Start(t, snapshot)
+	for at := common; at <= end; at, _ = h.Digest() {
+		h.Send(10)
+	}
+	s := follow(t, fs, linkTo(h))
+	s.until("divergence reported", func(st Status) bool { return st.Problem != "" })
+	s.stop()
+	if st := s.Status(); st.Position != end || !strings.Contains(st.Problem, fmt.Sprintf("--after %d,", common)) {
+		t.Errorf("%+v, want position %d and the common entry %d", st, end, common)
+	}
+	if err := s.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // If the primary site loses its disks and is bootstrapped again, the standby site keeps its data
 // and can be promoted.
 func TestFollowRebootstrapped(t *testing.T) {

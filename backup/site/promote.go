@@ -12,7 +12,6 @@ import (
 
 	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/replica"
-	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -32,11 +31,8 @@ func Member(disk vfs.FS, dir string) (bool, error) {
 	if _, err := disk.Stat(disk.PathJoin(dir, replica.Leaving)); err == nil {
 		return true, nil
 	}
-	_, err := seat.LoadIdentity(disk, dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return true, err
+	_, err := replica.Survey(disk, dir)
+	return !errors.Is(err, fs.ErrNotExist), nil // opening the member reports or repairs any other error
 }
 
 // Promote turns the replicated data into the store of a new cluster, which this node bootstraps at

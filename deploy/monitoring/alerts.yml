@@ -47,6 +47,12 @@ groups:
         annotations:
           summary: "{{ $labels.member }} is disconnected from the master of {{ $labels.broker }}"
           description: "Check the slave's log. The slave catches up automatically when it reconnects."
+      - alert: QuorateNodeDiverged
+        expr: max by (broker, member) (quorate_member_diverged) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The store of {{ $labels.member }} has diverged from {{ $labels.broker }}"
+          description: "The node may have confirmed messages that the cluster lacks. Keep its store, stop it, and run `quorate store salvage` there."
       - alert: QuorateSlaveLags
         expr: |
           quorate_member_lag_seconds > 30

@@ -74,6 +74,7 @@ tests:
       - {series: 'quorate_member_up{broker="b", instance="n1", member="n3"}', values: '0x60'}
       - {series: 'quorate_member_lag_seconds{broker="b", instance="n1", member="n2"}', values: '90x60'}
       - {series: 'quorate_member_lag_seconds{broker="b", instance="n1", member="n3"}', values: '900x60'}
+      - {series: 'quorate_member_diverged{broker="b", instance="n1", member="n3"}', values: '1x60'}
       - {series: 'quorate_bridge_up{broker="b", instance="n1", connector="east", remote="tcp://east:61616"}', values: '0x60'}
     promql_expr_test:
       - expr: count by (alertname, member) (ALERTS{alertstate="firing"})
@@ -82,6 +83,7 @@ tests:
           - {labels: '{alertname="QuorateQuorumAtEdge"}', value: 1}
           - {labels: '{alertname="QuorateBridgeDown"}', value: 1}
           - {labels: '{alertname="QuorateSlaveAway", member="n3"}', value: 1}
+          - {labels: '{alertname="QuorateNodeDiverged", member="n3"}', value: 1}
           - {labels: '{alertname="QuorateSlaveLags", member="n2"}', value: 1}
 
   - name: one node of three after a restore, a stalled standby site, and no scrape target

@@ -37,7 +37,7 @@ var layers = map[string]int{
 	"stomp": 5, "openwire": 5, "amqp": 5, "mqtt": 5, "transport": 5, "websocket": 5, "bridge": 5, "console": 5,
 	"internal/recovery": 5,
 
-	"node": 6, "internal/daemon": 6, "internal/amqtask": 6,
+	"node": 6, "internal/daemon": 6, "internal/amqtask": 6, "internal/salvage": 6,
 
 	"cli": 7,
 

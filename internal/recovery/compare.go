@@ -44,6 +44,12 @@ func Compare(disk FS, dirs []string) (result Comparison, err error) {
 			return result, fmt.Errorf("%s: %w", dir, err)
 		}
 		clones = append(clones, c)
+		for _, other := range clones[:len(clones)-1] {
+			if common, conflict := replica.CompareLogs(disk, [2]string{other.original, dir}, [2]*wal.Log{other.log, c.log}); conflict {
+				return result, fmt.Errorf("the stores differ: %s and %s have diverged, and each may have confirmed messages that the other lacks. "+
+					"To list them, run: quorate store salvage DIR --after %d", other.original, dir, common)
+			}
+		}
 	}
 	if result.Index, result.Term, err = highestCommitted(clones); err != nil {
 		return result, err
@@ -75,19 +81,35 @@ func highestCommitted(clones []*clone) (index wal.Index, term uint64, err error)
 
 // UsageAt returns the usage of a stopped store at a log entry. It replays the log on a temporary clone.
 func UsageAt(disk FS, dir string, at wal.Index) (store.Usage, error) {
+	s, remove, err := OpenState(disk, dir, at)
+	if err != nil {
+		return store.Usage{}, err
+	}
+	defer remove()
+	return s.Usage(), nil
+}
+
+// OpenState opens a temporary clone of a stopped store, and replays its log up to an entry or to its end.
+// remove discards the clone.
+func OpenState(disk FS, dir string, at wal.Index) (s *store.Store, remove func(), err error) {
 	c, err := newClone(disk, dir)
 	if err != nil {
-		return store.Usage{}, err
+		return nil, nil, err
 	}
-	defer c.remove()
-	s, err := store.Open(filepath.Join(c.dir, storedir.State), backup.OfflineOptions(disk))
-	if err != nil {
-		return store.Usage{}, err
+	if s, err = store.Open(filepath.Join(c.dir, storedir.State), backup.OfflineOptions(disk)); err != nil {
+		c.remove()
+		return nil, nil, err
 	}
-	defer s.Close() // the clone is discarded
+	remove = func() {
+		_ = s.Close() // the clone is discarded
+		c.remove()
+	}
 	s.SetLog(backup.Offline{Log: c.log})
-	err = replica.Replay(c.log, s, at)
-	return s.Usage(), err
+	if err := replica.Replay(c.log, s, min(at, c.log.LastIndex())); err != nil {
+		remove()
+		return nil, nil, err
+	}
+	return s, remove, nil
 }
 
 // A clone is a temporary copy of a stopped node's store. It can be opened without changing the original.

@@ -35,7 +35,7 @@ func inspect(disk FS, dir string) *Store {
 	}
 	s.Node = s.survivor.Identity.Seat
 	path := filepath.Join(dir, storedir.Log)
-	log, err := wal.Verify(disk, path)
+	log, err := replica.VerifyLog(disk, dir)
 	switch lost := replica.LostLog(disk, dir); {
 	case errors.Is(err, wal.ErrCorrupt):
 		s.Damage, s.damagedLog = err.Error(), path

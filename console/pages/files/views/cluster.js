@@ -19,7 +19,7 @@ export default function cluster() {
   let here = ""; // the seat of the node that answers
   const members = table([
     { label: "Node", value: (m) => m.seat },
-    { label: "Role", value: state, cell: (m) => el("span", { class: "badge " + (m.up ? m.role : "missing") }, state(m)) },
+    { label: "Role", value: state, cell: (m) => el("span", { class: "badge " + (m.up && !m.diverged ? m.role : "missing") }, state(m)) },
     { label: "Log position", value: (m) => count(m.position), number: true },
     { label: "Lag (entries)", value: (m) => (m.lag ? count(m.lag) : ""), number: true },
     { label: "Clients", value: clients, number: true },
@@ -58,7 +58,7 @@ export default function cluster() {
 }
 
 const gap = (millis) => (millis < 10000 ? `${count(millis)} ms` : duration(millis / 1000));
-const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.learning ? "catching up" : m.role);
+const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.diverged ? "diverged" : m.learning ? "catching up" : m.role);
 
 /**
  * Describes the client connections of a member.

@@ -1,0 +1,109 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/quorate/quorate/internal/amqstore"
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/internal/salvage"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/wal"
+)
+
+func storeSalvageCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "salvage DIR",
+		Short: "List and re-enqueue the messages that only a diverged store has",
+		Long: `Lists the pending and scheduled messages that a stopped store received after it diverged
+from the cluster. With --to, the command also sends them to their queues and subscriptions
+in the cluster, as quorate import does. Another run creates no duplicates. The store is
+never changed.
+
+A diverged node has recorded the last log entry that it shares with the cluster. For any
+other store, give that entry with --after.
+
+  quorate store salvage /var/lib/quorate/leveldb
+  quorate store salvage /var/lib/quorate/leveldb --to 'failover:(tcp://a:61616,tcp://b:61616)'`,
+		Args: cobra.ExactArgs(1),
+	}
+	im := &storeImport{migration: &migration{from: &traffic{quiet: true}, to: &traffic{}, moved: map[string]int{}}}
+	f := c.Flags()
+	f.StringVar(&im.to.url, "to", "", "OpenWire `URL` of the cluster; without it, the messages are only listed")
+	f.StringVar(&im.to.user, "to-user", "", "user name at the broker")
+	f.StringVar(&im.to.password, "to-password", "", "password at the broker")
+	f.StringVar(&im.to.tokenFile, "to-token-file", "", "`file` with an OAuth 2 token for the broker")
+	after := f.Uint64("after", 0, "last log `entry` that the cluster has too; 0 selects all messages")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		dir := args[0]
+		release, err := recovery.Lock(recovery.Disk, dir)
+		if err != nil {
+			return err
+		}
+		defer release()
+		common, diverged, err := replica.Diverged(recovery.Disk, dir)
+		switch {
+		case err != nil:
+			return err
+		case f.Changed("after"):
+			common = wal.Index(*after)
+		case !diverged:
+			return usagef("%s has not recorded a divergence: give the last log entry that the cluster has too with --after, or --after 0 for all messages", dir)
+		}
+		s, err := salvage.Open(recovery.Disk, dir, common)
+		if err != nil {
+			return err
+		}
+		defer s.Close()
+		return im.salvageFrom(c.Context(), c.OutOrStdout(), s, common)
+	}
+	return c
+}
+
+func (im *storeImport) salvageFrom(ctx context.Context, out io.Writer, s *content.Store, after wal.Index) error {
+	im.from.out, im.from.paint = out, paintFor(out)
+	source, listOnly := &amqstore.Source{Stores: []*content.Store{s}, Warnings: s.Warnings}, im.to.url == ""
+	r := newImportReport(source, time.Now())
+	r.contents = fmt.Sprintf("%s after log entry %d", plural(r.Messages, "message"), after)
+	if err := r.printSource(out); err != nil {
+		return err
+	}
+	if err := printMessageIDs(out, s); err != nil {
+		return err
+	}
+	if listOnly {
+		r.list(source)
+		r.contents += "; nothing was sent, because --to is not given"
+	} else if err := im.send(ctx, source, r); err != nil {
+		r.Error = err.Error()
+	}
+	return r.finish(out, listOnly, false)
+}
+
+func printMessageIDs(out io.Writer, s *content.Store) error {
+	line := func(place string, ref content.Ref) error {
+		m, err := s.Read(ref)
+		if err == nil {
+			_, err = fmt.Fprintf(out, "%s  %s\n", printable(place), printable(m.MessageID.String()))
+		}
+		return err
+	}
+	for _, b := range s.Backlogs {
+		for _, ref := range b.Messages {
+			if err := line(b.String(), ref); err != nil {
+				return err
+			}
+		}
+	}
+	for _, j := range s.Jobs {
+		if err := line("scheduled", j.Message); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/internal/testkit/proc"
+)
+
+// A node and a copy of it receive different messages in the same term.
+func TestDivergedStore(t *testing.T) {
+	ports, err := proc.Ports(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stomp, openwire := fmt.Sprint("127.0.0.1:", ports[0]), fmt.Sprint("127.0.0.1:", ports[1])
+	a, b := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
+	storeA, storeB := filepath.Join(a, "store"), filepath.Join(b, "store")
+	run := func(data string, work func()) {
+		defer quorate(t, "stop", "--data", data)
+		must(t, "start", "--wait", "2m", "--data", data, "--stomp", stomp, "--openwire", openwire, "--console", "off")
+		work()
+	}
+	send := func(text string, flags ...string) {
+		must(t, append([]string{"producer", "-q", "--broker-url", "stomp://" + stomp, "--destination", "/queue/q", "--count", "1", "--message", text}, flags...)...)
+	}
+	expect := func(code int, text string, args ...string) string {
+		t.Helper()
+		out, errs, got := quorate(t, args...)
+		if got != code || !strings.Contains(out+errs, text) {
+			t.Fatalf("%v: status %d, want %d and %q\n%s%s", args, got, code, text, out, errs)
+		}
+		return errs
+	}
+	run(a, func() { send("both") })
+	if err := os.CopyFS(storeB, os.DirFS(storeA)); err != nil {
+		t.Fatal(err)
+	}
+	run(a, func() { send("a1"); send("a2"); send("later", "--header", "AMQ_SCHEDULED_DELAY:3600000") })
+	run(b, func() { send("b1") })
+
+	after := regexp.MustCompile(`--after \d+`).FindString(expect(1, "have diverged", "store", "verify", "--compare", storeA, storeB))
+	expect(2, "--after", "store", "salvage", storeA)
+	salvage := append([]string{"store", "salvage", storeA}, strings.Fields(after)...)
+	expect(0, "3 messages after", salvage...)
+	run(b, func() {
+		expect(0, "3 imported now", append(salvage, "--to", "tcp://"+openwire)...)
+		expect(0, "0 imported now, 3 imported before", append(salvage, "--to", "tcp://"+openwire)...)
+		expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
+	})
+
+	segments, _ := filepath.Glob(filepath.Join(storeA, "log", "*.wal"))
+	if err := errors.Join(os.Truncate(segments[0], 400), os.Truncate(filepath.Join(storeB, "IDENTITY"), 30)); err != nil {
+		t.Fatal(err)
+	}
+	expect(1, "had been flushed", "store", "verify", storeA)
+	expect(1, "IDENTITY", "store", "verify", storeB)
+}

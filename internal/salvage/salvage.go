@@ -1,0 +1,167 @@
+// Package salvage reads the messages that a stopped store received after a given log entry, in the form
+// that migrate.Import sends to a broker.
+package salvage
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/quorate/quorate/broker/schedule"
+	"github.com/quorate/quorate/internal/amqstore/content"
+	"github.com/quorate/quorate/internal/recovery"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+const pageSize, pageBytes = 1000, 1 << 20
+
+// Open lists the pending and scheduled messages that the store in dir received after the given entry. It
+// includes entries that are not marked as committed, because that mark lags the confirmation. The store is
+// not changed. The caller must close the result.
+func Open(disk recovery.FS, dir string, after wal.Index) (*content.Store, error) {
+	state, remove, err := recovery.OpenState(disk, dir, ^wal.Index(0))
+	if err != nil {
+		return nil, err
+	}
+	r := &reader{state: state, remove: remove, after: after}
+	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
+	if err := r.list(s); err != nil {
+		r.Close()
+		return nil, fmt.Errorf("read %s: %w", dir, err)
+	}
+	return s, nil
+}
+
+// A reader implements content.Reader. The position of a content.Ref is an index into places.
+type reader struct {
+	state  *store.Store
+	remove func()
+	after  wal.Index
+	places []place
+}
+
+// A place locates a scheduled message, or the message that follows a position in a queue.
+type place struct {
+	queue  *store.QueueInfo // nil for a scheduled message
+	before store.Pos
+	job    store.JobID
+}
+
+func (r *reader) ref(p place) content.Ref {
+	r.places = append(r.places, p)
+	return content.Ref{Position: int64(len(r.places) - 1)}
+}
+
+func (r *reader) list(s *content.Store) error {
+	for _, q := range r.state.Queues() {
+		refs, err := r.listQueue(&q)
+		switch sub := q.Subscription; {
+		case err != nil:
+			return err
+		case len(refs) == 0:
+		case sub == nil:
+			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: content.Target{Queue: q.Name}, Messages: refs})
+		case sub.Client == "" || strings.ContainsRune(sub.Client, 0):
+			s.Warn("%d records of the broker's own state, such as retained messages, are left out", len(refs))
+		default:
+			target := content.Target{Client: sub.Client, Name: sub.Name, Topic: sub.Topic, Selector: sub.Selector, NoLocal: sub.NoLocal}
+			s.Backlogs = append(s.Backlogs, &content.Backlog{Target: target, Messages: refs})
+		}
+	}
+	for _, b := range r.state.Branches() {
+		if b.Sends > 0 {
+			s.Warn("the %d messages of the prepared XA transaction %v are left out: keep this store unless the cluster has that transaction", b.Sends, b.Xid)
+		}
+	}
+	s.Normalize()
+	return r.listJobs(s)
+}
+
+func (r *reader) listQueue(q *store.QueueInfo) (refs []content.Ref, err error) {
+	for at := (store.Pos{}); ; {
+		page, err := r.state.Load(q.ID, at, pageSize, pageBytes)
+		if err != nil || len(page) == 0 {
+			return refs, err
+		}
+		for _, m := range page {
+			if m.Index > r.after {
+				refs = append(refs, r.ref(place{queue: q, before: at}))
+			}
+			at = m.Pos
+		}
+	}
+}
+
+func (r *reader) listJobs(s *content.Store) error {
+	for at := (store.JobPos{}); ; {
+		page, err := r.state.Jobs(at, pageSize, pageBytes)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, j := range page {
+			if at = j.JobPos; j.Index <= r.after {
+				continue
+			}
+			plan, err := schedule.Decode(j.Spec)
+			if err != nil {
+				return err
+			}
+			repeat := plan.Repeat
+			if plan.Cron == "" {
+				repeat = plan.Left()
+			}
+			// The ID alone is not unique, because the cluster has given it to another job.
+			id := fmt.Sprintf("%v-%x", j.ID, content.NewKey("job", string(j.Header)))
+			s.Jobs = append(s.Jobs, content.Job{ID: id, Cron: plan.Cron, Next: j.Due, Delay: plan.Delay, Period: plan.Period,
+				Repeat: int32(repeat), Message: r.ref(place{job: j.ID})})
+		}
+	}
+}
+
+// Read implements content.Reader.
+func (r *reader) Read(ref content.Ref) (*wire.Message, error) {
+	p := r.places[ref.Position]
+	header, body, err := r.load(p)
+	if err != nil {
+		return nil, err
+	}
+	m, err := message.DecodeHeader(header)
+	if err != nil {
+		return nil, err
+	}
+	m.Body = body
+	to := m.Destination
+	switch q := p.queue; {
+	case q == nil:
+	case q.Subscription == nil:
+		to = message.Destination{Kind: message.Queue, Name: q.Name}
+	case !strings.ContainsAny(q.Subscription.Topic, "*>,"):
+		to = message.Destination{Kind: message.Topic, Name: q.Subscription.Topic}
+	}
+	return openwire.Export(m, to), nil
+}
+
+func (r *reader) load(p place) (header, body []byte, err error) {
+	if p.queue == nil {
+		j, err := r.state.Job(p.job)
+		if err == nil {
+			body, err = r.state.JobBody(&j)
+		}
+		return j.Header, body, err
+	}
+	page, err := r.state.Load(p.queue.ID, p.before, 1, pageBytes)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(page) == 0 {
+		return nil, nil, fmt.Errorf("a listed message of %s cannot be read", p.queue.Name)
+	}
+	body, err = r.state.Body(p.queue.ID, &page[0])
+	return page[0].Header, body, err
+}
+
+// Close implements content.Reader.
+func (r *reader) Close() { r.remove() }
