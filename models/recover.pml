@@ -7,8 +7,8 @@
  *
  *     Recover  replica.Refound
  *     Begin    loop.serveAlone
- *     Heed     loop.checkSuccessor, whose result is durable
- *     Elect    two former members elect a leader, unless they see the successor (loop.fenced)
+ *     Heed     Node.Fence, whose result is durable
+ *     Elect    two former members elect a leader, unless they see the successor (loop.seekingSuccessor)
  *
  * The operator may be mistaken: the former cluster may still be serving when the store is chosen.
  *

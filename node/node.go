@@ -179,7 +179,7 @@ func (n *Node) Run(ctx context.Context) error {
 		})
 	}
 	run("replication", n.replica.Run)
-	run("election", n.driver.Run)
+	run("election", n.runElection)
 	run("management", func(ctx context.Context) error {
 		s := console.New(n, n.log)
 		s.Mount("/members", http.HandlerFunc(n.handleMembers))

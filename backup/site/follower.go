@@ -41,6 +41,17 @@ type Leader struct {
 	backup.Source
 }
 
+// Cluster asks the node for the ID of its cluster.
+func (l Leader) Cluster(ctx context.Context) (id [16]byte, err error) {
+	part, err := l.Log(ctx, unreachableIndex, "")
+	if err != nil {
+		return id, err
+	}
+	b, err := hex.DecodeString(part.Cluster)
+	copy(id[:], b)
+	return id, err
+}
+
 // Config configures a Follower.
 type Config struct {
 	FS      vfs.FS

@@ -41,7 +41,7 @@ func corruptionIsRepaired(s *fixture) {
 	s.flipBit(dir)
 	mark := slave.Log.Mark()
 	s.must(slave.Start())
-	s.waitLog(slave, mark, "This node may have lost acknowledged entries")
+	s.waitLog(slave, mark, "The store is damaged")
 	s.waitLog(slave, mark, "| Attached |")
 	m = s.waitHealthy(c)
 	s.wantContents(m, "/queue/08.after", numbered(5)...)
