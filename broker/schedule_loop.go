@@ -188,7 +188,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 	o := occurrence{s: s, job: j.JobPos}
 	err = o.prepare(j, m, plan)
 	switch {
-	case errors.Is(err, store.ErrNoJob): // removed since the page was read
+	case errors.Is(err, store.ErrNoJob), errors.Is(err, store.ErrLost): // removed since the page was read, or reported by the store
 		s.complete(j.JobPos)
 		return true
 	case err != nil && endsConnection(err) || s.r.ctx.Err() != nil:

@@ -185,7 +185,7 @@ func (c *Conn) browseJobs(from, to int64, ask *message.Message) error {
 	return c.r.eachJob(from, to, func(page []store.Job) error {
 		for i := range page {
 			m, err := c.jobMessage(&page[i], ask)
-			if errors.Is(err, store.ErrNoJob) || KindOf(err) == KindSecurity && err != nil {
+			if errors.Is(err, store.ErrNoJob) || errors.Is(err, store.ErrLost) || KindOf(err) == KindSecurity && err != nil {
 				continue
 			}
 			if err == nil {

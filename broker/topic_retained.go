@@ -428,11 +428,17 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 			return nil, e.pos, storeError("read a retained message", err)
 		}
 		if len(list) == 0 || list[0].Pos != e.pos {
+			if _, err := st.Body(ret.box.id, &store.Stored{Pos: e.pos}); errors.Is(err, store.ErrLost) {
+				return nil, store.Pos{}, nil
+			}
 			continue // a newer message has replaced it
 		}
 		m, err := message.DecodeHeader(list[0].Header)
 		if err == nil {
 			m.Body, err = st.Body(ret.box.id, &list[0])
+		}
+		if errors.Is(err, store.ErrLost) {
+			return nil, store.Pos{}, nil
 		}
 		if errors.Is(err, store.ErrNotFound) {
 			continue // a newer message has replaced it since Load

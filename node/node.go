@@ -7,6 +7,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ type Node struct {
 	ldapQueried chan struct{}                // closed after the first LDAP query for permissions
 	space       diskSpace
 	retention   retention
+	repair      repairState
 	metrics     metrics
 	model       *model.Model // shared by all management interfaces
 	store       *store.Store
@@ -189,6 +191,7 @@ func (n *Node) Run(ctx context.Context) error {
 	run("console", func(ctx context.Context) error { return n.serveConsole(ctx, n.model) })
 	run("history", n.recordHistory)
 	run("disk", n.retryDisk)
+	run("repair", n.runRepair)
 	run("disk space", n.watchDiskSpace)
 	run("scrubber", func(ctx context.Context) error { return n.runScrubber(ctx, n) })
 	run("daily verification", n.verifyDaily)
@@ -209,6 +212,9 @@ func (n *Node) Run(ctx context.Context) error {
 	close(problems)
 	err = n.close()
 	for p := range problems {
+		if errors.Is(p, errReplaceState) {
+			p = cmp.Or(n.setStateAside(), p)
+		}
 		if !errors.Is(p, ErrAgain) || !n.stopRequested() {
 			err = errors.Join(p, err)
 		}
@@ -260,11 +266,12 @@ func (n *Node) open() error {
 		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 		GenerationBodies: -1, // the log keeps its recent entries in memory
 		RetainedLog:      n.retention.limit,
+		Peers:            n.repairPeers, MessageID: messageID,
 	}
 	if n.env.StoreOptions != nil {
 		n.env.StoreOptions(&options)
 	}
-	n.store, err = store.Open(filepath.Join(s.Dir, storedir.State), options)
+	n.store, err = n.openStore(options)
 	if err != nil {
 		return fmt.Errorf("open the store in %s: %w", s.Dir, err)
 	}
@@ -280,6 +287,7 @@ func (n *Node) open() error {
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
 		Streams: n.streamHandlers(), Machine: n.store, Reads: store.RetainVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(), SegmentReads: store.RetainVersion,
+		Suspect: func() { n.repair.suspect.Store(true) },
 	})
 	if err != nil {
 		return fmt.Errorf("open the log in %s: %w%s", s.Dir, err, portOwnerSuffix(s.Bind, err))
@@ -287,6 +295,7 @@ func (n *Node) open() error {
 	if err := n.checkStandalone(); err != nil {
 		return err
 	}
+	n.repair.linked.Store(true)
 	n.announcePreference()
 	n.store.SetLog(storeLog{Node: n.replica})
 	n.backups = n.newBackupKeeper()

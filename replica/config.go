@@ -129,6 +129,10 @@ type Config struct {
 	// An earlier peer waits for a checkpoint that has none.
 	SegmentReads uint64
 
+	// Suspect is called when a snapshot has failed in a way that damaged files of the Machine would
+	// explain. It must not block, and may be nil.
+	Suspect func()
+
 	// Settings returns a short text for each report, which the other nodes see in PeerStatus. The
 	// text is opaque to this package. Settings must not block, and may be nil.
 	Settings func() string

@@ -223,6 +223,12 @@ func (l *loop) snapshotSent(to ID, c *checkpoint, err error) {
 	if errors.Is(err, errRefused) && c.segments && c == l.checkpoints.current {
 		l.checkpoints.discard() // a checkpoint without the segments may fit on the slave's disk
 	}
+	if errors.Is(err, errUnusable) && c == l.checkpoints.current && l.leaderTerm != nil {
+		l.checkpoints.discard() // it keeps a damaged file even after the Machine's repair
+		if l.n.cfg.Suspect != nil {
+			l.n.cfg.Suspect()
+		}
+	}
 	l.checkpoints.expire()
 	if l.rn == nil {
 		return

@@ -43,8 +43,9 @@ const (
 )
 
 var (
-	errStream  = errors.New("malformed snapshot stream")
-	errRefused = errors.New("the slave refused the snapshot")
+	errStream   = errors.New("malformed snapshot stream")
+	errUnusable = errors.New("the snapshot may be damaged")
+	errRefused  = errors.New("the slave refused the snapshot")
 )
 
 type snapshotFile struct {
@@ -144,7 +145,7 @@ func (s stream) receive() ([]byte, error) {
 func (n *Node) streamCheckpoint(ctx context.Context, m *pb.Message, dir string) error {
 	files, err := n.listFiles(dir, "")
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errUnusable, err)
 	}
 	paths := make([]string, len(files))
 	for i, f := range files {
@@ -164,7 +165,7 @@ func (n *Node) streamCheckpoint(ctx context.Context, m *pb.Message, dir string) 
 		for _, f := range files {
 			tail, err := tailHashOf(n.fs, n.fs.PathJoin(dir, f.name), f.size)
 			if err != nil {
-				return err
+				return fmt.Errorf("%w: %w", errUnusable, err)
 			}
 			put(tail[:])
 		}
@@ -182,8 +183,10 @@ func (n *Node) streamCheckpoint(ctx context.Context, m *pb.Message, dir string) 
 			return fmt.Errorf("send %s: %w", f.name, err)
 		}
 	}
-	_, err = s.reply()
-	return err
+	if _, err = s.reply(); err != nil {
+		return fmt.Errorf("%w: %w", errUnusable, err)
+	}
+	return nil
 }
 
 // reply reads the receiver's reply and returns the files that it already has. A refusal is returned
@@ -219,19 +222,30 @@ func (n *Node) streamFile(s stream, path string, f snapshotFile, held map[string
 	}
 	file, err := n.fs.Open(path)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w: %w", errUnusable, err)
 	}
 	defer func() { _ = file.Close() }()
 	sum := sha256.New()
-	k, err := io.CopyBuffer(struct{ io.Writer }{io.MultiWriter(s, sum)}, io.LimitReader(file, f.size), make([]byte, streamBuffer))
+	k, err := io.CopyBuffer(struct{ io.Writer }{io.MultiWriter(s, sum)}, io.LimitReader(checkpointFile{file}, f.size), make([]byte, streamBuffer))
 	if err != nil {
 		return err
 	}
 	if k != f.size {
-		return fmt.Errorf("file has %d bytes, but the manifest lists %d", k, f.size)
+		return fmt.Errorf("%w: file has %d bytes, but the manifest lists %d", errUnusable, k, f.size)
 	}
 	n.fingerprints.remember(n.fs, path, fingerprint(sum.Sum(nil)))
 	return s.send(sum.Sum(nil))
+}
+
+// A checkpointFile distinguishes the errors of the disk from those of the connection.
+type checkpointFile struct{ io.Reader }
+
+func (f checkpointFile) Read(p []byte) (int, error) {
+	n, err := f.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		err = fmt.Errorf("%w: %w", errUnusable, err)
+	}
+	return n, err
 }
 
 // listFiles returns the files below dir, sorted by name.

@@ -66,6 +66,8 @@ func (s *Store) body(id QueueID, st *Stored) (body []byte, epoch uint64, err err
 	switch {
 	case at.size == 0:
 		return []byte{}, epoch, nil
+	case at.isHole():
+		body, err = s.readBody(ix, func() []byte { return appendPosKey(nil, q.home, inBodies, p) }, func() ([]byte, error) { return nil, nil })
 	case at.state&entryMemory != 0:
 		return at.data[at.hlen:], epoch, nil
 	case at.state&entryShared != 0:
@@ -79,9 +81,11 @@ func (s *Store) body(id QueueID, st *Stored) (body []byte, epoch uint64, err err
 func (s *Store) indexedBody(ix *index, q QueueID, st *Stored) ([]byte, error) {
 	rec := entryRecord{size: uint32(st.BodySize), shared: st.shared, body: st.id}
 	if !st.known {
-		var err error
-		if rec, err = ix.entry(q, st.Pos); err != nil {
+		if err := s.untilRepaired(false, func() (err error) { rec, err = ix.entry(q, st.Pos); return err }); err != nil {
 			return nil, err
+		}
+		if rec.lost() {
+			return nil, ErrLost
 		}
 	}
 	if rec.size == 0 {
@@ -90,7 +94,7 @@ func (s *Store) indexedBody(ix *index, q QueueID, st *Stored) ([]byte, error) {
 	if rec.shared {
 		return s.sharedBody(ix, rec.body, rec.size)
 	}
-	b, err := s.ownBody(ix, q, st.Pos)
+	b, err := s.readBody(ix, func() []byte { return appendPosKey(nil, q, inBodies, st.Pos) }, func() ([]byte, error) { return s.ownBody(ix, q, st.Pos) })
 	if err == nil && len(b) != int(rec.size) {
 		err = fmt.Errorf("%w: body of %d bytes, %d expected", ErrCorrupt, len(b), rec.size)
 	}
@@ -101,14 +105,14 @@ func (s *Store) indexedBody(ix *index, q QueueID, st *Stored) ([]byte, error) {
 func (s *Store) sharedBody(ix *index, id bodyID, size uint32) ([]byte, error) {
 	var body []byte
 	for n := uint32(0); uint32(len(body)) < size; n++ {
-		b, err := s.chunk(ix, id, n)
+		b, err := s.readBody(ix, func() []byte { return appendChunkKey(nil, id, n) }, func() ([]byte, error) { return s.chunk(ix, id, n) })
 		if err != nil {
 			return nil, err
 		}
 		if len(b) == int(size) {
 			return b, nil
 		}
-		if len(b) == 0 || len(body)+len(b) > int(size) {
+		if len(body)+len(b) > int(size) {
 			return nil, fmt.Errorf("%w: chunk %d of %d bytes in a body of %d", ErrCorrupt, n, len(b), size)
 		}
 		if body == nil {

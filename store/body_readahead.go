@@ -91,7 +91,9 @@ func (s *Store) ownBody(ix *index, q QueueID, p Pos) ([]byte, error) {
 	run := bodyRun{ix: ix, queue: q, lane: p.Lane, from: p.Seq}
 	var err error
 	if follows {
-		run.bodies, err = ix.ownBodies(q, p)
+		if run.bodies, err = ix.ownBodies(q, p); isDamage(err) {
+			err = nil // the damage may lie ahead
+		}
 	}
 	if err == nil && len(run.bodies) > 0 && run.bodies[0] != nil {
 		body, run.bodies[0] = run.bodies[0], nil
@@ -136,7 +138,9 @@ func (ix *index) scanBodies(q QueueID, p Pos) ([][]byte, error) {
 		if bytes += len(v); bytes > runBytes && at != p {
 			return errStopScan
 		}
-		bodies[at.Seq-p.Seq] = slices.Clone(v)
+		if len(v) > 0 { // a hole may be filled
+			bodies[at.Seq-p.Seq] = slices.Clone(v)
+		}
 		return nil
 	})
 	if errors.Is(err, errStopScan) {

@@ -76,10 +76,10 @@ func (t *idleCompactor) mergeSmallTables(ctx context.Context) {
 	}
 }
 
-// succeeded reports whether a compaction returned no error. An error other than a cancellation or a
-// full disk fails the store.
+// succeeded reports whether a compaction returned no error. An error other than a cancellation, a
+// full disk or a damaged file fails the store.
 func (t *idleCompactor) succeeded(err error) bool {
-	if err != nil && !errors.Is(err, context.Canceled) && !isNoSpace(err) {
+	if err != nil && !errors.Is(err, context.Canceled) && !isNoSpace(err) && !isDamage(err) && !errors.Is(err, pebble.ErrCancelledCompaction) {
 		t.s.fail(fmt.Errorf("compact the index: %w", err))
 	}
 	return err == nil

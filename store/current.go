@@ -83,12 +83,14 @@ func readCurrent(fs vfs.FS, dir string) (string, error) {
 	if !ok {
 		return "", fmt.Errorf("%w: %s is not a Quorate file", ErrCorrupt, currentFile)
 	}
-	if v != strconv.Itoa(currentV) {
+	checksum := func(v string) string {
+		return fmt.Sprintf("%08x", crc32.Checksum([]byte(currentMagic+v+"\n"+lines[1]+"\n"), castagnoli))
+	}
+	if own := strconv.Itoa(currentV); v != own && lines[2] != checksum(own) { // otherwise the version itself is damaged
 		n, _ := strconv.ParseUint(v, 10, 64) // 0 if v is not a number
 		return "", fmt.Errorf("%w: store has version %q, this release supports %d", otherVersion(n, currentV), v, currentV)
 	}
-	body := lines[0] + "\n" + lines[1] + "\n"
-	if lines[2] != fmt.Sprintf("%08x", crc32.Checksum([]byte(body), castagnoli)) {
+	if lines[2] != checksum(v) {
 		return "", fmt.Errorf("%w: checksum mismatch in %s", ErrCorrupt, currentFile)
 	}
 	if !strings.HasPrefix(lines[1], indexPrefix) || strings.ContainsAny(lines[1], `/\`) {

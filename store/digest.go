@@ -100,6 +100,9 @@ func (d *digester) run() error {
 	if err != nil {
 		return err
 	}
+	if n, err := countMissing(d.r); err != nil || n > 0 {
+		return errors.Join(err, errors.New("a repair is in progress"))
+	}
 	d.numbers(uint64(st.applied), st.term, uint64(st.leaderTerm.index), st.leaderTerm.term, st.leaderTerm.node, uint64(st.leaderTerm.wall),
 		uint64(st.lastQueue), st.producers.clock, st.producers.limit,
 		uint64(st.lastJob), st.jobs, st.jobBytes, st.sentIDs.first, st.sentIDs.next, st.sentIDs.limit)
@@ -175,7 +178,7 @@ func (d *digester) queue(q *queue) error {
 		}
 		d.numbers(uint64(p.Lane), uint64(p.Seq), uint64(e.index), uint64(e.count), uint64(e.size))
 		d.bytes(e.header)
-		if e.size == 0 {
+		if e.size == 0 || e.lost() {
 			return nil
 		}
 		if e.shared {
@@ -205,7 +208,7 @@ func (d *digester) chunks(id bodyID, limit uint32, size uint64) error {
 		return nil
 	}
 	n, err := d.ix.visitChunks(d.r, id, limit, d.write)
-	if err == nil && n != size {
+	if err == nil && n != size && !listsHole(d.r, appendBodyID([]byte{keyChunk}, id)) {
 		err = fmt.Errorf("%w: shared body %d/%d has %d of %d bytes", ErrCorrupt, id.index, id.offset, n, size)
 	}
 	return err

@@ -68,7 +68,7 @@ func (ix *index) find(q QueueID, p Pos) (messageInfo, error) {
 }
 
 func (e *entryRecord) found() messageInfo {
-	return messageInfo{body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared}
+	return messageInfo{body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared, missing: e.lost()}
 }
 
 func (c *entryCache) keep(k blockKey, b *block) {

@@ -315,6 +315,9 @@ func (f *flush) added(id QueueID, l *laneDelta, rec *sealedQueue) {
 		if e.state&entryShared != 0 {
 			r.shared, r.body, rec.shared = true, e.body, true
 		}
+		if e.isHole() {
+			f.set(holeKey(f.posKey(id, inBodies, Pos{l.lane, e.seq})), []byte{holeMissing})
+		}
 		f.v = r.append(f.v[:0])
 		f.set(f.posKey(id, inEntries, Pos{l.lane, e.seq}), f.v)
 		return f.err == nil

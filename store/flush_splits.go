@@ -37,14 +37,17 @@ func (ix *index) nextSplit(key []byte) []byte {
 	return nil
 }
 
+// kindSplits returns the split keys that always apply. They keep entries and bodies out of the tables
+// of the other records, so that a damaged message leaves those readable.
+func kindSplits() [][]byte {
+	return [][]byte{{keyChunk}, {keyChunk + 1}, {inEntries}, {inEntries + 1}, {keyLocations}, {inBodies}}
+}
+
 // splitKeys returns, in ascending order, the keys that separate the backlogs of deep queues and
 // the locations of retained bodies from the keys that the generation writes.
 func (f *flush) splitKeys() [][]byte {
 	deep := f.s.deepQueues()
-	if len(deep) == 0 && len(f.ix.retained.generations) == 0 {
-		return nil
-	}
-	keys := [][]byte{{keyChunk}, {keyChunk + 1}, {keyLocations}, {inBodies}}
+	keys := kindSplits()
 	for _, home := range deep {
 		for _, part := range []byte{inEntries, inBodies} {
 			lo, hi := partRange(home, part)

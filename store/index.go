@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -32,9 +33,10 @@ type index struct {
 	dir         string
 	table       sstable.WriterOptions // options for tables that are built outside Pebble and ingested
 	tableSize   uint64                // approximate maximum size of such a table
-	db          *pebble.DB
+	db          *database
 	retained    retainedLog
 	catalog     catalog
+	damage      damageList
 	compactions *compactionScheduler
 	users       sync.WaitGroup // active readers; incremented under Store.mu while this is the current index
 	once        sync.Once
@@ -55,9 +57,12 @@ func openIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, erro
 // newIndex returns an unopened index and the options for opening it.
 func newIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, *pebble.Options) {
 	ix := &index{dir: dir, aborted: make(chan struct{}), compactions: newCompactionScheduler()}
-	ix.retained.fs, ix.retained.corrupt = fs, fail
+	if ix.damage.init(o, fail); o.Peers != nil {
+		fs = watchedFS{fs, &ix.damage}
+	}
+	ix.retained.fs, ix.retained.damage = fs, &ix.damage
 	ix.catalog.dir = dir
-	return ix, indexOptions(fs, o, &ix.catalog, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions})
+	return ix, indexOptions(fs, o, &ix.catalog, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions, damage: &ix.damage})
 }
 
 // openIndexNoCompaction opens an index with compactions still disabled.
@@ -69,7 +74,10 @@ func openIndexNoCompaction(fs vfs.FS, dir string, o Options, fail func(error)) (
 	}
 	ix.fs, ix.table = po.FS, po.MakeWriterOptions(0, ix.db.TableFormat())
 	ix.table.BlockSize = tableBlock
-	err := errors.Join(ix.catalog.load(fs), ix.retained.checkFiles())
+	err := ix.catalog.load(fs)
+	if err == nil && !o.incomplete {
+		err = ix.retained.checkFiles()
+	}
 	if err == nil {
 		err = ix.sweep()
 	}
@@ -87,7 +95,8 @@ func (ix *index) open(dir string, po *pebble.Options) error {
 		// Pebble's default file cache would keep at least 64 files open.
 		po.FileCache = pebble.NewFileCache(1, po.MaxOpenFiles)
 		defer po.FileCache.Unref() // the database holds its own reference
-		if ix.db, err = pebble.Open(dir, po); err != nil {
+		ix.db = &database{aborted: ix.aborted}
+		if ix.db.DB, err = pebble.Open(dir, po); err != nil {
 			return err
 		}
 		c.start()
@@ -129,6 +138,7 @@ func indexOptions(fs vfs.FS, o Options, c *catalog, l *pebbleLogger) *pebble.Opt
 	po := &pebble.Options{
 		CacheSize:                   o.Cache,
 		FS:                          &indexFS{fs, l.Fatalf, l.aborted, l.full, o.Spare, o.reserveAlways, c},
+		DisableConsistencyCheck:     o.incomplete,
 		DisableWAL:                  true,
 		FormatMajorVersion:          formatVersion,
 		MemTableSize:                uint64(o.MemTable),
@@ -243,6 +253,9 @@ type pebbleLogger struct {
 	abortOnce sync.Once
 	full      *atomic.Bool // see index.full
 
+	damage             *damageList
+	damagedCompactions sync.Map // errors between CompactionEnd and BackgroundError
+
 	compactions   *compactionScheduler
 	compactionErr error     // error of the last compaction; Pebble's lock guards this field and the next
 	lastWarned    time.Time // time of the last warning that a compaction ran out of space
@@ -304,6 +317,16 @@ func (l *pebbleLogger) mayRetry(err error) bool {
 	return true
 }
 
+// delayRetry keeps Pebble from reading a damaged table in a tight loop until its repair. The reader
+// is a compaction, or else the collector of table statistics, which holds no lock.
+func (l *pebbleLogger) delayRetry(err error) {
+	if _, ok := l.damagedCompactions.LoadAndDelete(err); ok {
+		l.compactions.pause()
+	} else {
+		time.Sleep(compactionsTick)
+	}
+}
+
 // abort reports err and marks the index as permanently failed.
 func (l *pebbleLogger) abort(err error) {
 	l.fail(err)
@@ -316,22 +339,34 @@ func (l *pebbleLogger) events() *pebble.EventListener {
 		// blocking, because Pebble holds a lock here and existing data must stay readable. Instead,
 		// indexFS blocks the flush when the flush next creates a file.
 		BackgroundError: func(err error) {
-			if !l.mayRetry(err) {
+			if isDamage(err) && l.damage.fail == nil {
+				l.delayRetry(err)
+			} else if !l.mayRetry(err) {
 				l.abort(fmt.Errorf("index: %w", err))
 			}
 		},
-		CompactionEnd: func(i pebble.CompactionInfo) { l.compactionErr = i.Err },
+		CompactionEnd: func(i pebble.CompactionInfo) {
+			if l.compactionErr = i.Err; isDamage(i.Err) {
+				l.damagedCompactions.Store(i.Err, nil)
+			}
+		},
 		FlushEnd: func(i pebble.FlushInfo) {
 			if i.Err == nil {
 				l.full.Store(false)
 			}
 		},
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
-			l.fail(fmt.Errorf("%w: index: %s: %w", ErrCorrupt, i.Path, i.Details))
+			l.damage.noteBlock(i.Path, i.Details)
+			_ = l.damage.report(&fileError{path: i.Path, cause: i.Details})
 		},
-		DiskSlow:        func(i pebble.DiskSlowInfo) { l.log.Warn("index: " + i.String()) },
-		WriteStallBegin: func(i pebble.WriteStallBeginInfo) { l.log.Debug("index: write stall began: " + i.String()) },
-		WriteStallEnd:   func() { l.log.Debug("index: write stall ended") },
+		DiskSlow: func(i pebble.DiskSlowInfo) { l.log.Warn("index: " + i.String()) },
+		WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
+			l.log.Debug("index: write stall began: " + i.String())
+			if paths, _ := l.damage.paths(); len(paths) > 0 && strings.HasPrefix(i.Reason, "L0") { // a stalled writer repairs nothing
+				l.abort(&fileError{path: paths[0], cause: errors.New("the damaged file prevents compactions")})
+			}
+		},
+		WriteStallEnd: func() { l.log.Debug("index: write stall ended") },
 	}
 }
 

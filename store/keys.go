@@ -25,6 +25,7 @@ import (
 //	'x' n:8                               outcome of the n-th completed XA branch
 //	'l' index:8                           retained generation: its log segments and body keys
 //	'y' index:8 key                       locations of its bodies, up to that body key
+//	'h' key                               the value of that key is damaged; see repair_holes.go
 const (
 	keyMeta          = 'm'
 	keyAhead         = 'a'
@@ -41,6 +42,7 @@ const (
 	keyBranchOutcome = 'x'
 	keyRetained      = 'l'
 	keyLocations     = 'y'
+	keyHole          = 'h'
 
 	// Unshared bodies sort after all other keys. Tables with small values therefore do not span
 	// them, and compacting those tables does not rewrite bodies.

@@ -35,15 +35,22 @@ func (s *Store) Load(q QueueID, after Pos, n int, maxBytes int) ([]Stored, error
 	}
 	l := loader{s: s, id: q, n: n, maxBytes: maxBytes}
 	for {
-		done, err := l.pass(after)
+		var done bool
+		err := s.untilRepaired(false, func() (err error) {
+			if k := len(l.out); k > 0 { // resume after a flush or a repair
+				after = l.out[k-1].Pos
+			}
+			done, err = l.pass(after)
+			if l.full() && isDamage(err) {
+				return nil // only the read-ahead has failed
+			}
+			return err
+		})
 		if err != nil {
 			return nil, fmt.Errorf("load queue %d from %s: %w", q, after, err)
 		}
 		if done || l.full() {
 			return l.out, nil
-		}
-		if k := len(l.out); k > 0 { // a generation was flushed; resume after the last message found
-			after = l.out[k-1].Pos
 		}
 	}
 }
@@ -170,7 +177,7 @@ func (l *loader) fromDelta(q *queue, d *delta, lane Lane, from Seq, want int) {
 		if older {
 			m.Count = q.count(p, e.count)
 		}
-		if e.state&entryMemory != 0 {
+		if e.state&entryMemory != 0 && !e.isHole() {
 			m.body = e.data[e.hlen:]
 		}
 		l.recent = appendStored(l.recent, m, want)
@@ -273,7 +280,7 @@ func (l *loader) visible(step *[]Stored, last Pos) (next Pos, ok bool) {
 		if m.Seq > q.flushed {
 			continue // belongs to the generation being written, so the overlay has it
 		}
-		if q.maybeIndexed(m.Pos) {
+		if q.maybeIndexed(m.Pos) && m.Index != 0 { // see entryRecord.lost
 			m.Count, m.Locked = q.count(m.Pos, m.Count), q.locked(m.Pos)
 			keep = append(keep, m)
 		}

@@ -41,7 +41,7 @@ func (s *Store) lockPrefetched(ops []op) error {
 		s.mu.RLock()
 		epoch := s.mu.epoch
 		s.mu.RUnlock()
-		if err := s.prefetch(ops); err != nil {
+		if err := s.untilRepaired(true, func() error { return s.prefetch(ops) }); err != nil {
 			return err
 		}
 		s.mu.Lock()
@@ -161,7 +161,9 @@ func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at queuePos) err
 		if m.data, err = ix.ownBody(at.queue, o.pos); err != nil {
 			return fmt.Errorf("read the body of message %s of queue %d: %w", o.pos, o.queue, err)
 		}
-		m.inMemory = true
+		if m.inMemory = true; len(m.data) == 0 {
+			signal(s.refill) // the hole moves
+		}
 	}
 	s.remember(at, m)
 	return nil

@@ -54,6 +54,13 @@ type Options struct {
 	// afterward. If Fatal is nil, the error is only logged.
 	Fatal func(error)
 
+	// Peers returns the other members, reachable or not, from which the store repairs damaged
+	// messages. It must not block. If Peers is nil, any damage fails the store.
+	Peers func() []Peer
+	// MessageID returns the id under which a lost message with the given header is reported.
+	MessageID func(header []byte) string
+
+	incomplete    bool  // the index opens although tables or retained segments are missing
 	minGarbage    int64 // default minGarbage; tests lower it
 	noWriteStall  bool  // the caller limits unflushed data itself; see Spill.throttle
 	reserveAlways bool  // memtable flushes also respect the reserved space
@@ -102,6 +109,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.MessageID == nil {
+		o.MessageID = func(header []byte) string { return string(header) }
 	}
 	if o.Fatal == nil {
 		o.Fatal = func(error) {}

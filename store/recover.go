@@ -16,7 +16,12 @@ func (ix *index) recover() (state, error) {
 	if err != nil {
 		return st, fmt.Errorf("recover: %w", err)
 	}
-	if err := ix.dropBodiesAhead(&st); err != nil {
+	ix.splits.Store(new(kindSplits()))
+	ix.damage.holes.missing, err = countMissing(ix.db)
+	if err == nil {
+		err = ix.dropBodiesAhead(&st)
+	}
+	if err != nil {
 		return st, fmt.Errorf("recover: %w", err)
 	}
 	return st, nil
@@ -184,7 +189,12 @@ func (ix *index) dropBodiesAhead(st *state) error {
 	cut := func(lo, hi []byte) { err = errors.Join(err, b.DeleteRange(lo, hi, nil)) }
 	for _, id := range queues {
 		if q := homes[id]; q != nil && err == nil {
-			err = ix.bodiesFrom(q, cut)
+			if err = ix.bodiesFrom(q, cut); isDamage(err) {
+				err = nil
+				for lane := range Lane(Lanes) {
+					cut(appendPosKey(nil, id, inBodies, Pos{lane, q.next}), appendPosKey(nil, id, inBodies, Pos{lane + 1, 0}))
+				}
+			}
 		}
 	}
 	lo, _ := partRange(st.lastQueue+1, inBodies)

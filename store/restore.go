@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -73,6 +74,7 @@ func (s *Store) Restore(dir string) error {
 	old := s.swap(next.ix, next.st)
 	next.ix.compactions.allow()
 	s.writer.start(s)
+	signal(s.refill)
 	if s.observer != nil {
 		s.observer(Observation{Snapshot: true})
 	}
@@ -132,6 +134,9 @@ func (s *Store) adopt(ctx context.Context, next *preparedIndex, path string) err
 	}
 	if err == nil {
 		err = next.ix.verify(ctx)
+	}
+	if err == nil {
+		err = s.keepGoodCopies(ctx, next.ix)
 	}
 	if err != nil {
 		return errors.Join(err, next.ix.close())
@@ -239,18 +244,22 @@ func syncFile(fs vfs.FS, name string) error {
 
 // Lasting returns the paths of the index's immutable table files. They may be deleted at any time.
 // A checkpoint of another store that applied the same log may contain identical files.
-func (s *Store) Lasting() ([]string, error) {
-	s.mu.RLock()
-	dir := s.mu.ix.dir
-	s.mu.RUnlock()
-	names, err := s.fs.List(dir)
-	if err != nil {
-		return nil, fmt.Errorf("list the index: %w", err)
+// The result includes the tables of a store that was set aside.
+func (s *Store) Lasting() (paths []string, err error) {
+	dirs := []string{s.currentIndex().dir}
+	aside, _ := s.fs.List(s.dir + storedir.Damaged) // usually there is none
+	for _, name := range aside {
+		dirs = append(dirs, s.fs.PathJoin(s.dir+storedir.Damaged, name))
 	}
-	var paths []string
-	for _, name := range names {
-		if isTable(name) {
-			paths = append(paths, s.fs.PathJoin(dir, name))
+	for i, dir := range dirs {
+		names, err := s.fs.List(dir)
+		if err != nil && i == 0 {
+			return nil, fmt.Errorf("list the index: %w", err)
+		}
+		for _, name := range names {
+			if isTable(name) {
+				paths = append(paths, s.fs.PathJoin(dir, name))
+			}
 		}
 	}
 	return paths, nil

@@ -68,9 +68,9 @@ type retainedSpan struct {
 // retainedLog holds the retained generations of an index. Only the writer changes it, so the writer
 // reads it without the lock.
 type retainedLog struct {
-	fs      vfs.FS
-	dir     string
-	corrupt func(error) // fails the store
+	fs     vfs.FS
+	dir    string
+	damage *damageList
 
 	mu          sync.RWMutex              // readers hold it until they have read the body
 	generations []*retainedGeneration     // oldest first

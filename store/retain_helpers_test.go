@@ -237,7 +237,7 @@ func (x *retainRig) onWriter(f func(*index)) {
 
 // releaseAll performs all releases that are due in an idle store. It runs on the writer's goroutine.
 func (w *writer) releaseAll() {
-	for w.clean() {
+	for w.clean(context.Background()) {
 	}
 	for more := true; more; {
 		more, _ = w.releaseStep(context.Background(), true)

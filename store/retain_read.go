@@ -59,8 +59,7 @@ func (ix *index) locationBlock(s retainedSpan, key []byte) (*locationBlock, erro
 	return b, err
 }
 
-// read reads a body into buf, which has the size of the body, and verifies its checksum. Corruption
-// fails the store, as it does in a table.
+// read reads a body into buf, which has the size of the body, and verifies its checksum.
 func (r *retainedLog) read(g *retainedGeneration, l location, buf []byte) ([]byte, error) {
 	name := g.files[l.file].name
 	n, err := r.open.readAt(r.fs, r.dir, name, buf, int64(l.offset))
@@ -72,9 +71,7 @@ func (r *retainedLog) read(g *retainedGeneration, l location, buf []byte) ([]byt
 	case !errors.Is(err, io.EOF) && !isNotExist(err):
 		return nil, fmt.Errorf("read the retained segment %s: %w", name, err)
 	}
-	err = fmt.Errorf("%w: retained segment %s at offset %d: %v", ErrCorrupt, name, l.offset, err)
-	r.corrupt(err)
-	return nil, err
+	return nil, r.damage.report(&fileError{path: r.fs.PathJoin(r.dir, name), cause: fmt.Errorf("retained segment at offset %d: %w", l.offset, err)})
 }
 
 // cachedBlocks is the number of positions in retained generations that can be read in turns without

@@ -36,10 +36,10 @@ func (w *writer) releaseStep(ctx context.Context, quiet bool) (more bool, delay 
 	more, err := ix.countLive(ctx)
 	if err == nil {
 		chosen := w.chooseRelease(r, quiet, overLimit)
-		more, err = more || len(chosen) > 0, s.releaseGenerations(ctx, ix, chosen)
+		more, err = more || len(chosen) > 0, s.releaseGenerations(ctx, ix, chosen, func(_ []byte, err error) ([]byte, error) { return nil, err })
 	}
 	switch {
-	case errors.Is(err, context.Canceled), isNoSpace(err): // a later poll tries again
+	case errors.Is(err, context.Canceled), isNoSpace(err), isDamage(err): // a later poll tries again
 		return false, 0
 	case err != nil:
 		s.fail(fmt.Errorf("release retained log segments: %w", err))
@@ -142,14 +142,17 @@ func advanceTo(it *pebble.Iterator, prefix []byte) bool {
 	return it.Valid() && bytes.HasPrefix(it.Key(), prefix)
 }
 
+// A substitute returns the value for a retained body whose read has failed with err.
+type substitute func(key []byte, err error) ([]byte, error)
+
 // releaseGenerations copies the pending bodies of the given generations to the index, durably deletes their
 // records, and then removes the segments that no other generation uses.
-func (s *Store) releaseGenerations(ctx context.Context, ix *index, generations []*retainedGeneration) error {
+func (s *Store) releaseGenerations(ctx context.Context, ix *index, generations []*retainedGeneration, unreadable substitute) error {
 	if len(generations) == 0 {
 		return nil
 	}
 	for _, g := range generations {
-		if err := s.copyLive(ctx, ix, g); err != nil {
+		if err := s.copyLive(ctx, ix, g, unreadable); err != nil {
 			return err
 		}
 	}
@@ -168,15 +171,19 @@ func (s *Store) releaseGenerations(ctx context.Context, ix *index, generations [
 
 // copyLive writes the pending bodies of g under their ordinary keys. If none was consumed, the
 // tables equal those of a node that did not retain the generation.
-func (s *Store) copyLive(ctx context.Context, ix *index, g *retainedGeneration) error {
+func (s *Store) copyLive(ctx context.Context, ix *index, g *retainedGeneration, unreadable substitute) error {
 	var buf []byte
 	copyTo := func(set func(k, v []byte) error) error {
 		return ix.eachLive(ctx, g, func(key []byte, l location) error {
 			buf = slices.Grow(buf[:0], int(l.size))[:l.size]
-			if _, err := ix.retained.read(g, l, buf); err != nil {
+			body, err := ix.retained.read(g, l, buf)
+			if err != nil {
+				body, err = unreadable(key, err)
+			}
+			if err != nil {
 				return err
 			}
-			return set(key, buf)
+			return set(key, body)
 		})
 	}
 	if g.live < s.o.Table {

@@ -93,7 +93,7 @@ func (c *scrubber) tableNames() (names []string, err error) {
 		levels, err := c.ix.db.SSTables()
 		for _, level := range levels {
 			for i := range level {
-				names = append(names, level[i].BackingSSTNum.String()+".sst")
+				names = append(names, tableName(&level[i]))
 			}
 		}
 		return err

@@ -26,6 +26,10 @@ func scrubFindings(t *testing.T, s *Store) (paths []string) {
 func TestScrubFindsEachDamagedFile(t *testing.T) {
 	fs := vfs.NewMem()
 	x := newRetainRig(t, fs)
+	c := x.s.mu.ix.compactions
+	c.mu.Lock()
+	c.mu.allowed = false // the files must stay
+	c.mu.Unlock()
 	body := x.body(rigBody)
 	x.do(func(b *Batch) { b.Enqueue(Enqueue{Targets: []Target{{Queue: x.a}}, Header: []byte("h"), Body: body}) })
 	x.expect(1)

@@ -119,7 +119,7 @@ func TestSpillRefusedByTheIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	var err error
-	if ix.db, err = pebble.Open(ix.name, &pebble.Options{FS: fs, ReadOnly: true, Logger: &pebbleLogger{log: s.o.Logger}}); err != nil {
+	if ix.db.DB, err = pebble.Open(ix.name, &pebble.Options{FS: fs, ReadOnly: true, Logger: &pebbleLogger{log: s.o.Logger}}); err != nil {
 		t.Fatal(err)
 	}
 	for key := range uint64(3) {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -70,6 +71,12 @@ type Store struct {
 	removing  sync.WaitGroup // goroutines that remove replaced indexes
 
 	writer writer
+
+	ctx              context.Context // canceled by Close
+	cancel           context.CancelFunc
+	refill           chan struct{} // wakes refillHoles
+	refilling        sync.WaitGroup
+	repairs, fetched atomic.Uint64 // see Damage
 }
 
 // state is the replicated state, except for the contents of queues.
@@ -123,20 +130,33 @@ func Open(dir string, o Options) (*Store, error) {
 	if err := durable.MakeDir(s.fs, dir, 0o750); err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	if err := s.openCurrent(); err != nil {
+	err := s.openCurrent(o)
+	if err != nil && o.Peers != nil {
+		err = s.openDamaged(err)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.refill = make(chan struct{}, 1)
 	s.writer.start(s)
+	if o.Peers != nil {
+		s.refilling.Go(s.refillHoles)
+	}
 	return s, nil
 }
 
 // openCurrent opens the index that CURRENT names and loads the state from it.
-func (s *Store) openCurrent() error {
+func (s *Store) openCurrent(o Options) error {
 	name, err := currentIndex(s.fs, s.dir)
 	if err != nil {
 		return err
 	}
-	ix, err := openIndex(s.fs, s.fs.PathJoin(s.dir, name), s.o, s.fail)
+	dir := s.fs.PathJoin(s.dir, name)
+	if err := checkMarker(s.fs, dir); err != nil {
+		return err
+	}
+	ix, err := openIndex(s.fs, dir, o, s.fail)
 	if err != nil {
 		return errors.Join(err, s.Failed()) // s.Failed() holds the root cause
 	}
@@ -211,6 +231,8 @@ func (s *Store) Close() error {
 	var err error
 	s.once.Do(func() {
 		close(s.closing)
+		s.cancel()
+		s.refilling.Wait()
 		s.restoring.Lock()
 		defer s.restoring.Unlock()
 		err = s.abandon()

@@ -54,10 +54,28 @@ func (f snapshotFS) Lock(name string) (io.Closer, error) {
 	return lock, err
 }
 
-// verify checks the whole index and returns an error if it is inconsistent.
-func (ix *index) verify(ctx context.Context) error { return verifyIndex(ctx, ix, io.Discard) }
+// verify checks the whole index and returns an error if it is inconsistent. It accepts holes.
+func (ix *index) verify(ctx context.Context) error { return checkRecords(ctx, ix, io.Discard) }
 
+// verifyIndex also treats each message with a hole as a problem.
 func verifyIndex(ctx context.Context, ix *index, w io.Writer) error {
+	if err := checkRecords(ctx, ix, w); err != nil {
+		return err
+	}
+	damaged := 0
+	err := ix.eachHole(func(_ []byte, _ bool, owners []bodyOwner) {
+		for _, o := range owners {
+			damaged++
+			fmt.Fprintf(w, "the message in %s is damaged\n", o.place)
+		}
+	})
+	if err == nil && damaged > 0 {
+		err = fmt.Errorf("%w: %d messages are damaged", ErrCorrupt, damaged)
+	}
+	return err
+}
+
+func checkRecords(ctx context.Context, ix *index, w io.Writer) error {
 	st, err := readState(ix.db)
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
@@ -164,7 +182,7 @@ func (v *verifier) entries(q *queue) (depth, bytes uint64, err error) {
 		}
 		depth++
 		bytes += uint64(len(e.header)) + uint64(e.size)
-		if e.size == 0 {
+		if e.size == 0 || e.lost() && listsHole(v.db, k) {
 			return nil
 		}
 		if e.shared {
@@ -194,7 +212,7 @@ func (v *verifier) ownBody(id QueueID, p Pos, e *entryRecord, bodies *pebble.Ite
 		v.report("queue %d: message %s is missing its body of %d bytes", id, p, e.size)
 		return bodies.Error()
 	}
-	if err == nil && len(b) != int(e.size) {
+	if err == nil && len(b) != int(e.size) && !listsHole(v.db, k) {
 		v.report("queue %d: message %s has a body of %d bytes, not %d", id, p, len(b), e.size)
 	}
 	return err
@@ -220,7 +238,7 @@ func (v *verifier) sharedEntry(id QueueID, p Pos, e *entryRecord) error {
 
 func (v *verifier) sharedSize(id bodyID, size uint64) error {
 	n, err := v.ix.visitChunks(v.db, id, math.MaxUint32, func([]byte) {})
-	if err == nil && n != size {
+	if err == nil && n != size && !listsHole(v.db, appendBodyID([]byte{keyChunk}, id)) {
 		v.report("body %d/%d has %d bytes, not %d", id.index, id.offset, n, size)
 	}
 	return err
@@ -230,7 +248,7 @@ func (v *verifier) sharedSize(id bodyID, size uint64) error {
 // belong to a generation that was not written completely.
 func (v *verifier) uploadSize(u uploadState) error {
 	n, err := v.ix.visitChunks(v.db, u.body, u.parts, func([]byte) {})
-	if err == nil && n != u.size {
+	if err == nil && n != u.size && !listsHole(v.db, appendBodyID([]byte{keyChunk}, u.body)) {
 		v.report("upload at %d/%d has %d bytes, not %d", u.body.index, u.body.offset, n, u.size)
 	}
 	return err

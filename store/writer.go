@@ -2,14 +2,13 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 )
 
 // writer is the only goroutine that writes to the index. It writes closed generations. Between them
-// it cleans up tombstones and releases retained log segments. It also starts compactions to reclaim
-// space.
+// it cleans up tombstones, releases retained log segments and replaces damaged files. It also starts
+// compactions to reclaim space.
 type writer struct {
 	s    *Store
 	jobs chan flushJob
@@ -60,7 +59,15 @@ func (w *writer) run(ctx context.Context) {
 			release = immediately
 		}
 	}
+	damage := &w.s.currentIndex().damage
+	var retry <-chan time.Time
 	tombstones := true // an earlier run may have left tombstones
+	repair := func() {
+		retry, tombstones = nil, true
+		if delay := w.repair(ctx); delay > 0 {
+			retry = time.After(delay)
+		}
+	}
 	for {
 		if tombstones {
 			select {
@@ -68,8 +75,10 @@ func (w *writer) run(ctx context.Context) {
 				return
 			case j := <-w.jobs:
 				w.handle(ctx, j)
+			case <-damage.wake:
+				repair()
 			default:
-				if tombstones = w.clean(); !tombstones {
+				if tombstones = w.clean(ctx); !tombstones {
 					t.start(ctx)
 					scheduleRelease()
 				}
@@ -82,6 +91,10 @@ func (w *writer) run(ctx context.Context) {
 		case j := <-w.jobs:
 			w.handle(ctx, j)
 			tombstones = true
+		case <-damage.wake:
+			repair()
+		case <-retry:
+			repair()
 		case <-tick.C:
 			t.poll(ctx)
 			scheduleRelease()
@@ -123,13 +136,13 @@ func (w *writer) handle(ctx context.Context, j flushJob) {
 	s.mu.RUnlock()
 	begin := time.Now()
 	err := s.writeGeneration(ctx, ix, j.sealed)
-	for isNoSpace(err) && s.failed.Load() == nil && time.Since(begin) < noSpaceTimeout && pause(ctx, noSpaceRetryInterval) {
+	for w.repaired(ctx, err) || isNoSpace(err) && s.failed.Load() == nil && time.Since(begin) < noSpaceTimeout && pause(ctx, noSpaceRetryInterval) {
 		j.sealed.overcount = 0
 		s.removeUnusedSegments(ix) // the next attempt may copy the bodies
 		err = s.writeGeneration(ctx, ix, j.sealed)
 	}
 	if err != nil {
-		if !errors.Is(err, context.Canceled) {
+		if ctx.Err() == nil {
 			s.fail(fmt.Errorf("write generation to the index: %w", err))
 		}
 		return
@@ -140,22 +153,27 @@ func (w *writer) handle(ctx context.Context, j flushJob) {
 	}
 }
 
-func (w *writer) clean() bool {
+func (w *writer) clean(ctx context.Context) bool {
 	if w.s.failed.Load() != nil {
 		return false
 	}
-	w.s.mu.RLock()
-	ix := w.s.mu.ix
-	w.s.mu.RUnlock()
-	more, overcount, err := ix.cleanTombstone()
+	more, err := w.s.cleanStep(w.s.currentIndex())
+	if w.repaired(ctx, err) || ctx.Err() != nil {
+		return true
+	}
 	if err != nil {
 		w.s.fail(fmt.Errorf("clean the index: %w", err))
-		return false
 	}
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	if w.s.mu.ix == ix {
-		w.s.mu.overcount = max(w.s.mu.overcount-overcount, 0) // after a restart, the total is an estimate
+	return more && err == nil
+}
+
+// cleanStep performs one step of the cleanup of tombstones, and reports whether more may remain.
+func (s *Store) cleanStep(ix *index) (bool, error) {
+	more, overcount, err := ix.cleanTombstone()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.ix == ix {
+		s.mu.overcount = max(s.mu.overcount-overcount, 0) // after a restart, the total is an estimate
 	}
-	return more
+	return more, err
 }

@@ -9,6 +9,8 @@ const (
 	State = "store"
 	// Snapshot holds snapshots that are ready to be sent to other nodes. It is emptied at startup.
 	Snapshot = "snapshot"
+	// Damaged is the suffix of a directory that was moved aside until its replacement is complete.
+	Damaged = ".damaged"
 	// Spill holds non-persistent messages that did not fit into memory.
 	Spill = "spill"
 )

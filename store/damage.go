@@ -1,0 +1,216 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"log/slog"
+	"maps"
+	"math/bits"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/internal/platform"
+)
+
+// Damage describes the damage that a store has found, and its repairs since it was opened.
+type Damage struct {
+	Problem string // empty if no damage is known
+	Replace bool   // the store cannot repair itself, and needs the state of another node
+	Files   int    // damaged files that are still in use
+	Missing int    // bodies that another node may still supply
+	Lost    int    // pending messages without a good copy
+	Repairs uint64 // damaged files that were replaced
+	Fetched uint64 // bytes received from other nodes
+}
+
+// Damaged reports that a file of the store is damaged or missing. It does not block. A store without
+// Options.Peers fails.
+func (s *Store) Damaged(path string, err error) {
+	ix := s.currentIndex()
+	if dir := s.fs.PathDir(path); dir != ix.dir && dir != s.fs.PathDir(ix.dir) {
+		return // a snapshot has replaced the file
+	}
+	ix.damage.report(&fileError{path: path, cause: err})
+}
+
+// Damage returns the known damage.
+func (s *Store) Damage() Damage {
+	l := &s.currentIndex().damage
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d := Damage{Files: len(l.files), Missing: l.holes.missing, Lost: l.holes.lost, Repairs: s.repairs.Load(), Fetched: s.fetched.Load()}
+	switch err := s.Failed(); {
+	case errors.Is(err, ErrCorrupt) || isDamage(err):
+		d.Problem, d.Replace = err.Error(), true
+	case d.Files > 0:
+		d.Problem, d.Replace = l.files[slices.Min(slices.Collect(maps.Keys(l.files)))].Error(), l.hopeless
+		if l.failure != nil {
+			d.Problem += " (" + l.failure.Error() + ")"
+		}
+	case d.Missing > 0:
+		d.Problem, d.Replace = fmt.Sprintf("%d damaged message bodies await a good copy from another node", d.Missing), l.holes.stalled
+	case d.Lost > 0:
+		d.Problem = fmt.Sprintf("%d messages have no good copy, such as %s", d.Lost, l.holes.example)
+	}
+	return d
+}
+
+func (s *Store) currentIndex() *index {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.mu.ix
+}
+
+// A fileError is the error of a read from a damaged or missing file.
+type fileError struct {
+	path   string
+	cause  error
+	device bool // the read itself has failed, so the data may still exist
+}
+
+func (e *fileError) Error() string { return fmt.Sprintf("%v: %s: %v", ErrCorrupt, e.path, e.cause) }
+
+// Unwrap hides the cause, because io.EOF and a missing file have other meanings for Pebble.
+func (e *fileError) Unwrap() error { return ErrCorrupt }
+
+// isDamage reports whether err comes from a damaged file. The index's damageList then has the file.
+func isDamage(err error) bool {
+	if err == nil {
+		return false
+	}
+	_, ok := errors.AsType[*fileError](err)
+	return ok || pebble.IsCorruptionError(err)
+}
+
+// isEnvironmental reports whether err says nothing about the contents of the disk.
+func isEnvironmental(err error) bool {
+	return isNoSpace(err) || slices.ContainsFunc([]syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EACCES, syscall.EPERM},
+		func(errno syscall.Errno) bool { return platform.Is(err, errno) })
+}
+
+// A damageList holds the known damage of one index.
+type damageList struct {
+	log  *slog.Logger
+	fail func(error)   // nil if the index repairs itself
+	wake chan struct{} // wakes the writer
+
+	badBlocks sync.Map // keys are blockAddress
+
+	mu        sync.Mutex
+	files     map[string]*fileError // by path
+	since     time.Time             // when the repair of files began
+	failure   error                 // of the last attempt
+	hopeless  bool                  // see Damage.Replace
+	attempted chan struct{}         // closed and recreated after each attempt
+	holes     holeCount
+}
+
+func (l *damageList) init(o Options, fail func(error)) {
+	l.log, l.files, l.wake, l.attempted = o.Logger, make(map[string]*fileError), make(chan struct{}, 1), make(chan struct{})
+	if o.Peers == nil {
+		l.fail = fail
+	}
+}
+
+// report records a damaged file and returns e.
+func (l *damageList) report(e *fileError) error {
+	if l.fail != nil {
+		l.fail(e)
+		return e
+	}
+	l.mu.Lock()
+	known := l.files[e.path] != nil
+	if !known {
+		l.files[e.path], l.since = e, time.Now()
+	}
+	l.mu.Unlock()
+	if !known {
+		l.log.Error("A file of the store is damaged", "file", e.path, "error", e.cause.Error())
+		signal(l.wake)
+	}
+	return e
+}
+
+// paths returns the damaged files, and the time for which their repair has been attempted.
+func (l *damageList) paths() ([]string, time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Sorted(maps.Keys(l.files)), time.Since(l.since)
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// A blockAddress locates a block of a table, including its trailer.
+type blockAddress struct {
+	path         string
+	offset, size int64
+}
+
+// noteBlock remembers the block that an error of Pebble names. After each checksum mismatch, Pebble
+// spends up to a second on a search for the flipped bit. watchedFile lets later reads fail sooner.
+func (l *damageList) noteBlock(path string, err error) {
+	const trailer = 5
+	_, text, _ := strings.Cut(err.Error(), ": block ")
+	var offset, size int64
+	if _, err := fmt.Sscanf(text, "%d/%d", &offset, &size); err == nil {
+		l.badBlocks.Store(blockAddress{path, offset, size + trailer}, nil)
+	}
+}
+
+// blockIntact checks the masked CRC-32C at the end of a block.
+func blockIntact(b []byte) bool {
+	n := len(b) - 4
+	return bits.RotateLeft32(crc32.Checksum(b[:n], castagnoli), 17)+0xa282ead8 == binary.LittleEndian.Uint32(b[n:])
+}
+
+// watchedFS reports the tables and retained segments that are missing, too short or unreadable.
+type watchedFS struct {
+	vfs.FS
+	damage *damageList
+}
+
+func (fs watchedFS) Unwrap() vfs.FS { return fs.FS }
+
+func (fs watchedFS) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f, err := fs.FS.Open(path, opts...)
+	switch {
+	case !isTable(path) || err != nil && isEnvironmental(err):
+		return f, err
+	case err != nil:
+		return nil, fs.damage.report(&fileError{path, err, true})
+	}
+	return watchedFile{f, path, fs.damage}, nil
+}
+
+type watchedFile struct {
+	vfs.File
+	path   string
+	damage *damageList
+}
+
+func (f watchedFile) ReadAt(b []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(b, offset)
+	switch {
+	case n == len(b):
+		if _, bad := f.damage.badBlocks.Load(blockAddress{f.path, offset, int64(n)}); bad && !blockIntact(b) {
+			return 0, f.damage.report(&fileError{path: f.path, cause: fmt.Errorf("checksum mismatch at offset %d", offset)})
+		}
+	case !isEnvironmental(err):
+		err = f.damage.report(&fileError{f.path, fmt.Errorf("read at offset %d: %w", offset, err), !errors.Is(err, io.EOF)})
+	}
+	return n, err
+}

@@ -1,0 +1,161 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/internal/storedir"
+)
+
+// checkMarker returns ErrCorrupt if dir has tables but no marker that names a manifest. Pebble would
+// create a new database there, and delete the tables.
+func checkMarker(fs vfs.FS, dir string) error {
+	names, err := fs.List(dir)
+	if isNotExist(err) {
+		return nil
+	}
+	isMarker := func(name string) bool { return strings.HasPrefix(name, "marker.manifest.") }
+	if err == nil && slices.ContainsFunc(names, isTable) && !slices.ContainsFunc(names, isMarker) {
+		err = fmt.Errorf("%w: the file marker.manifest is missing in %s", ErrCorrupt, dir)
+	}
+	return err
+}
+
+// openDamaged examines a store that has failed to open with the error cause. It opens the store if
+// only tables or segments are missing or short. Its error wraps ErrCorrupt if the failure recurs
+// without any write.
+func (s *Store) openDamaged(cause error) error {
+	if s.Failed() != nil || isEnvironmental(cause) || errors.Is(cause, ErrVersion) || errors.Is(cause, ErrOutdated) {
+		return cause
+	}
+	if _, locked := errors.AsType[lockError](cause); locked {
+		return cause
+	}
+	short, err := s.shortFiles(cause)
+	switch {
+	case err != nil && !isEnvironmental(err) && !errors.Is(cause, ErrCorrupt):
+		return fmt.Errorf("%w: %w", ErrCorrupt, cause)
+	case err != nil || len(short) == 0:
+		return cause
+	}
+	for _, e := range short {
+		if isNotExist(e.cause) {
+			f, err := s.fs.Create(e.path, vfs.WriteCategoryUnspecified) // see completedFS
+			if err == nil {
+				err = f.Close()
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	o := s.o
+	o.incomplete = true
+	if err := s.openCurrent(o); err != nil {
+		return err
+	}
+	for _, e := range short {
+		_ = s.mu.ix.damage.report(e)
+	}
+	return nil
+}
+
+// missingTable matches the only place in which Pebble names the tables that it misses at open.
+var missingTable = regexp.MustCompile(`file (\d+) \(type sstable\) unknown`)
+
+// completedFS lists missing files too. Pebble describes its tables only if all were listed at open.
+type completedFS struct {
+	vfs.FS
+	missing []string
+}
+
+func (fs completedFS) List(dir string) ([]string, error) {
+	names, err := fs.FS.List(dir)
+	return append(names, fs.missing...), err
+}
+
+// shortFiles reads the state of the closed store, and returns the tables and retained segments that
+// are missing or have the wrong size.
+func (s *Store) shortFiles(cause error) (short []*fileError, err error) {
+	name, err := readCurrent(s.fs, s.dir)
+	if err != nil {
+		return nil, err
+	}
+	dir := s.fs.PathJoin(s.dir, name)
+	fs := completedFS{FS: noLockFS{s.fs}}
+	for _, match := range missingTable.FindAllStringSubmatch(cause.Error(), -1) {
+		fs.missing = append(fs.missing, match[1]+".sst")
+	}
+	ix, po := newIndex(fs, dir, Options{incomplete: true}.withDefaults(), func(error) {})
+	po.ReadOnly = true
+	if err := ix.open(dir, po); err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, ix.close()) }()
+	if _, err := readState(ix.db); err != nil {
+		return nil, err
+	}
+	check := func(name string, fits func(size int64) bool) {
+		path := s.fs.PathJoin(dir, name)
+		if info, err := s.fs.Stat(path); err != nil {
+			short = append(short, &fileError{path: path, cause: err})
+		} else if !fits(info.Size()) {
+			short = append(short, &fileError{path: path, cause: fmt.Errorf("wrong size of %d bytes", info.Size())})
+		}
+	}
+	levels, err := ix.db.SSTables()
+	if err != nil {
+		return nil, err
+	}
+	known := make(map[string]bool)
+	for _, t := range slices.Concat(levels...) {
+		known[tableName(&t)] = true
+		check(tableName(&t), func(size int64) bool { return t.Virtual || uint64(size) == t.Size })
+	}
+	names, err := s.fs.List(dir)
+	if len(short) > 0 && slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") && !known[name] }) {
+		return nil, errors.New("the manifest may have lost its end") // Pebble would delete the newer tables
+	}
+	for _, g := range ix.retained.generations {
+		for _, f := range g.files {
+			check(f.name, func(size int64) bool { return size >= f.size })
+		}
+	}
+	return short, err
+}
+
+// A lockError means that another process may have the index open.
+type lockError struct{ error }
+
+func (e lockError) Unwrap() error { return e.error }
+
+func (fs watchedFS) Lock(name string) (io.Closer, error) {
+	lock, err := fs.FS.Lock(name)
+	if err != nil {
+		return nil, lockError{err}
+	}
+	return lock, nil
+}
+
+// SetAside moves the closed, damaged store in dir away, so that Open creates an empty one. Lasting
+// offers the old tables to the next snapshot. If an earlier store is still set aside, its
+// replacement was never completed, and SetAside removes that replacement.
+func SetAside(fs vfs.FS, dir string) error {
+	_, err := fs.Stat(dir + storedir.Damaged)
+	if err == nil {
+		err = fs.RemoveAll(dir)
+	} else if isNotExist(err) {
+		err = fs.Rename(dir, dir+storedir.Damaged)
+	}
+	if err != nil && !isNotExist(err) {
+		return fmt.Errorf("move the damaged store aside: %w", err)
+	}
+	return durable.SyncDir(fs, fs.PathDir(dir))
+}

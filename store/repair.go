@@ -1,0 +1,408 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/quorate/quorate/wal"
+)
+
+const (
+	repairInterval = time.Second      // between two attempts
+	repairPatience = 10 * time.Second // after this time without success, the store asks to be replaced
+
+	// A read error may pass. The store gives up the data only if the error lasts this long.
+	deviceGrace      = 2 * time.Second
+	deviceGraceAlone = 20 * time.Second
+)
+
+var errNotRepairable = errors.New("the damage is not limited to messages")
+
+// untilRepaired calls read until it meets no damage, or the writer has failed to repair the damage.
+// A patient caller waits for further attempts, as long as there is hope.
+func (s *Store) untilRepaired(patient bool, read func() error) error {
+	for unexplained := 0; ; {
+		err := read()
+		if s.o.Peers == nil || !isDamage(err) {
+			return err
+		}
+		s.mu.RLock()
+		l, replaced := &s.mu.ix.damage, s.replaced
+		s.mu.RUnlock()
+		l.mu.Lock()
+		repaired, failed, attempted := len(l.files) == 0, l.hopeless || l.failure != nil && !patient, l.attempted
+		l.mu.Unlock()
+		if repaired { // since the read began
+			if unexplained++; unexplained < 3 {
+				continue
+			}
+		}
+		if repaired || failed {
+			return err
+		}
+		select {
+		case <-attempted:
+		case <-replaced:
+		case <-s.failing:
+			return err
+		case <-s.closing:
+			return err
+		}
+	}
+}
+
+// repaired reports whether the writer may repeat a step that has failed with err, because it has
+// repaired the damage behind err.
+func (w *writer) repaired(ctx context.Context, err error) bool {
+	if paths, _ := w.s.currentIndex().damage.paths(); !isDamage(err) || len(paths) == 0 {
+		return false
+	}
+	for {
+		if retry := w.repair(ctx); retry != repairInterval || !pause(ctx, retry) {
+			return retry == 0
+		}
+	}
+}
+
+// repair makes one attempt to replace the damaged files. It returns the delay before the next
+// attempt, or 0 after a success.
+func (w *writer) repair(ctx context.Context) (retry time.Duration) {
+	s, ix := w.s, w.s.currentIndex()
+	l := &ix.damage
+	paths, _ := l.paths()
+	failure := s.Failed()
+	for _, path := range paths {
+		if s.Failed() != nil {
+			break
+		}
+		r := fileRepair{ctx: ctx, s: s, ix: ix, path: path}
+		if err := r.run(); err != nil {
+			failure = err
+			continue
+		}
+		s.repairs.Add(1)
+		s.log.Warn("Replaced a damaged file of the store", "file", path, "unreadable", len(r.holes))
+		l.mu.Lock()
+		delete(l.files, path)
+		l.holes.missing += len(r.holes)
+		l.holes.added += len(r.holes)
+		l.mu.Unlock()
+		if len(r.holes) > 0 {
+			signal(s.refill)
+		}
+	}
+	now, _ := l.paths()
+	if failure != nil && len(now) > 0 && !slices.Equal(now, paths) {
+		return w.repair(ctx) // the repair of one file may need another
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if errors.Is(failure, ErrNoMaster) {
+		l.since = time.Now()
+	}
+	l.failure = failure
+	l.hopeless = errors.Is(failure, errNotRepairable) || errors.Is(failure, ErrClosed) || failure != nil && time.Since(l.since) > repairPatience
+	close(l.attempted)
+	l.attempted = make(chan struct{})
+	switch {
+	case l.hopeless:
+		return repairPatience
+	case failure != nil:
+		return repairInterval
+	}
+	return 0
+}
+
+// A fileRepair takes one damaged file out of use. It runs on the writer.
+type fileRepair struct {
+	ctx   context.Context
+	s     *Store
+	ix    *index
+	path  string
+	holes [][]byte // keys whose values were given up
+}
+
+func (r *fileRepair) run() error {
+	switch name := r.s.fs.PathBase(r.path); {
+	case r.ix.retained.pins.Load() > 0:
+		return errors.New("a digest is reading the index")
+	case name == currentFile:
+		return writeCurrent(r.s.fs, r.s.dir, r.ix.name)
+	case strings.HasSuffix(name, wal.LinkExt):
+		return r.segment(name)
+	case isTable(name):
+		return r.table(name)
+	}
+	return errNotRepairable
+}
+
+// giveUp makes a hole of key, whose read has failed with err. It returns err if the read may
+// succeed later.
+func (r *fileRepair) giveUp(key []byte, err error) error {
+	if !isDamage(err) {
+		return err
+	}
+	if e, ok := errors.AsType[*fileError](err); ok && e.device && len(r.holes) == 0 {
+		if _, age := r.ix.damage.paths(); age < deviceGrace || age < deviceGraceAlone && len(r.s.o.Peers()) == 0 {
+			return errors.New("retrying the read")
+		}
+	}
+	r.holes = append(r.holes, bytes.Clone(key))
+	return r.ix.db.Set(holeKey(key), []byte{holeMissing}, noSync)
+}
+
+// segment releases the generations that use a retained segment.
+func (r *fileRepair) segment(name string) error {
+	for more := true; more; { // see releaseStep
+		var err error
+		if more, err = r.s.cleanStep(r.ix); err != nil {
+			return err
+		}
+	}
+	users := slices.DeleteFunc(slices.Clone(r.ix.retained.generations), func(g *retainedGeneration) bool {
+		return !slices.ContainsFunc(g.files, func(f retainedFile) bool { return f.name == name })
+	})
+	return r.s.releaseGenerations(r.ctx, r.ix, users, func(key []byte, cause error) ([]byte, error) {
+		if body, err := r.ix.get(key); err == nil && len(body) > 0 { // from an interrupted release
+			return body, nil
+		}
+		return nil, r.giveUp(key, cause)
+	})
+}
+
+func tableName(t *pebble.SSTableInfo) string { return t.BackingSSTNum.String() + ".sst" }
+
+func tableRange(t *pebble.SSTableInfo) pebble.KeyRange {
+	if t.Largest.IsExclusiveSentinel() {
+		return pebble.KeyRange{Start: t.Smallest.UserKey, End: t.Largest.UserKey}
+	}
+	return pebble.KeyRange{Start: t.Smallest.UserKey, End: successor(t.Largest.UserKey)}
+}
+
+// successor returns the smallest key after key.
+func successor(key []byte) []byte { return append(slices.Clip(key), 0) }
+
+// table rewrites the key range of a table. An earlier repair may have split the table into several.
+func (r *fileRepair) table(name string) error {
+	for {
+		levels, err := r.ix.db.SSTables()
+		paths, _ := r.ix.damage.paths()
+		damaged := slices.DeleteFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool {
+			return !slices.Contains(paths, r.s.fs.PathJoin(r.ix.dir, tableName(&t)))
+		})
+		i := slices.IndexFunc(damaged, func(t pebble.SSTableInfo) bool { return tableName(&t) == name })
+		if err != nil || i < 0 {
+			return err
+		}
+		span := widen(tableRange(&damaged[i]), damaged)
+		if err = r.rewrite(span); isDamage(err) && span.Start[0] == inEntries { // the totals of a queue allow one gap
+			for i := range damaged {
+				if t := tableRange(&damaged[i]); t.Start[0] == inEntries {
+					span = hull(span, t)
+				}
+			}
+			err = r.rewrite(span)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func hull(a, b pebble.KeyRange) pebble.KeyRange {
+	return pebble.KeyRange{Start: []byte(min(string(a.Start), string(b.Start))), End: []byte(max(string(a.End), string(b.End)))}
+}
+
+// widen extends span until it cuts none of the tables, because Pebble reads a table to cut it.
+func widen(span pebble.KeyRange, tables []pebble.SSTableInfo) pebble.KeyRange {
+	for range tables {
+		for i := range tables {
+			if t := tableRange(&tables[i]); span.OverlapsKeyRange(bytes.Compare, t) {
+				span = hull(span, t)
+			}
+		}
+	}
+	return span
+}
+
+// rewrite copies a key range to new tables, which atomically replace it on all levels. A mere
+// overwrite would leave the damaged block for a compaction to fail on.
+func (r *fileRepair) rewrite(span pebble.KeyRange) error {
+	t := &tables{ix: r.ix, category: compactionCategory}
+	var last []byte
+	set := func(k, v []byte) error {
+		last = append(last[:0], k...)
+		return errors.Join(t.set(k, v), r.ctx.Err())
+	}
+	err := scan(r.ix.db, span.Start, span.End, set)
+	if cause := err; isDamage(cause) {
+		gap := span
+		if last != nil {
+			gap.Start = successor(last)
+		}
+		if gap.End, err = r.readableEnd(gap); err == nil {
+			err = r.fill(gap, cause, set)
+		}
+		if err == nil && !bytes.Equal(gap.End, span.End) {
+			err = scan(r.ix.db, gap.End, span.End, set)
+		}
+	}
+	if err == nil { // the ingestion must not survive a crash without the list of holes
+		err = errors.Join(t.cut(), r.s.flushIndex(r.ctx, r.ix))
+	}
+	if err != nil {
+		return t.abandon(err)
+	}
+	if len(t.paths) == 0 {
+		return r.ix.db.Excise(r.ctx, span)
+	}
+	err = r.ix.db.excise(func() error {
+		_, err := r.ix.db.IngestAndExcise(r.ctx, t.paths, nil, nil, span)
+		return err
+	})
+	if err != nil {
+		return t.abandon(err)
+	}
+	return nil
+}
+
+// readableEnd returns the first key from which the rest of span can be read.
+func (r *fileRepair) readableEnd(span pebble.KeyRange) ([]byte, error) {
+	it, err := r.ix.db.NewIter(&pebble.IterOptions{LowerBound: span.Start, UpperBound: span.End})
+	if err != nil {
+		return nil, err
+	}
+	from := bytes.Clone(span.End)
+	for ok := it.Last(); ok; ok = it.Prev() {
+		if _, err := it.ValueAndErr(); err != nil {
+			break
+		}
+		from = append(from[:0], it.Key()...)
+	}
+	if err := it.Close(); !isDamage(err) {
+		return from, err
+	}
+	if err := scan(r.ix.db, from, span.End, func(_, _ []byte) error { return errStopScan }); isDamage(err) {
+		return span.End, nil // a seek meets a damaged block on another level
+	}
+	return from, nil
+}
+
+// fill calls set for the keys of a range that cannot be scanned, in order.
+func (r *fileRepair) fill(gap pebble.KeyRange, cause error, set func(k, v []byte) error) error {
+	kind := gap.Start[0]
+	if bytes.Compare(gap.End, []byte{kind + 1}) > 0 || kind != inEntries && kind != inBodies && kind != keyChunk {
+		return errNotRepairable
+	}
+	st, err := readState(r.ix.db)
+	if err != nil {
+		return err
+	}
+	if kind == inEntries {
+		return r.entries(&st, gap, cause, set)
+	}
+	return r.ix.eachBodyKey(&st, gap, func(key []byte) error {
+		if body, _ := r.ix.retainedBody(key); body != nil { // after an error, the key becomes a hole
+			return nil
+		}
+		body, err := r.ix.get(key)
+		if errors.Is(err, pebble.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			err = r.giveUp(key, err)
+		}
+		if err != nil {
+			return err
+		}
+		return set(key, body)
+	})
+}
+
+// eachBodyKey derives the needed keys in a range of bodies or chunks from their owners.
+func (ix *index) eachBodyKey(st *state, span pebble.KeyRange, f func(key []byte) error) error {
+	kind, ownerKind, common := span.Start[0], byte(inEntries), posKeyLen
+	if kind == keyChunk {
+		ownerKind, common = keyRef, chunkKeyLen-4
+	}
+	owner := func(key []byte) []byte { return append([]byte{ownerKind}, key[1:min(len(key), common)]...) }
+	hi := []byte{ownerKind + 1}
+	if span.End[0] == kind {
+		hi = after(owner(span.End))
+	}
+	var last []byte
+	visit := func(key []byte) error {
+		if !inRange(span, key) || bytes.Compare(key, last) <= 0 {
+			return nil
+		}
+		last = key
+		return f(key)
+	}
+	homes := st.homes()
+	return scan(ix.db, owner(span.Start), hi, func(k, v []byte) error {
+		if id, r, ok := refOfKey(k); ok {
+			o, err := ix.owner(st, homes, r)
+			for n := uint32(0); n < o.chunks && err == nil; n++ {
+				err = visit(appendChunkKey(nil, id, n))
+			}
+			return err
+		}
+		home, p, _ := posOfKey(k)
+		e, err := decodeEntry(v)
+		if q := homes[home]; err != nil || q == nil || p.Seq <= q.purged || e.shared || e.size == 0 || e.lost() {
+			return err
+		}
+		return visit(appendPosKey(nil, home, inBodies, p))
+	})
+}
+
+func inRange(span pebble.KeyRange, key []byte) bool {
+	return bytes.Compare(span.Start, key) <= 0 && bytes.Compare(key, span.End) < 0
+}
+
+// A bodyOwner is a message, job, upload or staged operation that needs a body.
+type bodyOwner struct {
+	chunks uint32
+	header []byte
+	place  string // for the operator; empty if no client can ask for the body
+}
+
+// owner resolves a reference.
+func (ix *index) owner(st *state, homes map[QueueID]*queue, r ref) (o bodyOwner, err error) {
+	chunks := func(size uint64) uint32 { return uint32((size + PartSize - 1) / PartSize) }
+	switch id := (opaqueID{r.a, r.b}); r.kind {
+	case refUpload:
+		o.chunks = st.uploads[id].parts
+	case refStage:
+		if t := st.stages[id]; t != nil && int(r.n) < len(t.ops) {
+			o = bodyOwner{chunks(t.ops[r.n].size), t.ops[r.n].header, "transaction " + id.String()}
+		}
+	case refJob:
+		var j *Job
+		if j, err = ix.job(JobID(r.a)); err == nil {
+			o = bodyOwner{chunks(uint64(j.BodySize)), j.Header, fmt.Sprintf("scheduled job %d", j.ID)}
+		}
+	case refQueue:
+		q, p := homes[QueueID(r.a)], Pos{r.lane, Seq(r.b)}
+		if q == nil || p.Seq <= q.purged {
+			return o, nil
+		}
+		var e entryRecord
+		e, err = ix.entry(q.home, p)
+		o.header = e.header
+		if !e.lost() {
+			o.chunks = chunks(uint64(e.size))
+		}
+		if q.binned == nil {
+			o.place = fmt.Sprintf("%s %q at position %s", q.kind, q.name, p)
+		}
+	}
+	return o, err
+}

@@ -1,0 +1,233 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// An entryGap is a range of entries that cannot be read.
+type entryGap struct {
+	pebble.KeyRange
+	ix     *index
+	st     *state             // of the index
+	queues map[QueueID]*queue // that may have entries in the range, by home
+	need   map[QueueID]total  // see totals
+}
+
+type total struct{ messages, bytes uint64 }
+
+// entries calls set for the entries in a range that cannot be read. They come from another node.
+func (r *fileRepair) entries(st *state, span pebble.KeyRange, cause error, set func(k, v []byte) error) error {
+	g := entryGap{KeyRange: span, ix: r.ix, st: st, queues: st.homes()}
+	overlaps := func(home QueueID) bool {
+		lo, hi := partRange(home, inEntries)
+		return span.OverlapsKeyRange(bytes.Compare, pebble.KeyRange{Start: lo, End: hi})
+	}
+	maps.DeleteFunc(g.queues, func(home QueueID, _ *queue) bool { return !overlaps(home) })
+	if _, _, found, err := r.ix.firstTombstone(); err != nil || found {
+		return errors.Join(err, errors.New("purged entries await their cleanup")) // other nodes may have deleted them
+	}
+	var found map[string][]byte
+	var err error
+	if peers := r.s.o.Peers(); len(peers) > 0 {
+		found, err = r.fetchEntries(&g, peers)
+	} else {
+		found, err = r.placeholders(&g, cause)
+	}
+	for _, key := range slices.Sorted(maps.Keys(found)) {
+		if err == nil {
+			err = set([]byte(key), found[key])
+		}
+	}
+	return err
+}
+
+// holds reports whether the queue records allow a pending message with the given key in the gap.
+func (g *entryGap) holds(key []byte) bool {
+	home, p, ok := posOfKey(key)
+	q := g.queues[home]
+	return ok && inRange(g.KeyRange, key) && q != nil && q.depth > 0 && q.head(p.Lane) <= p.Seq && p.Seq < q.next
+}
+
+// subtract subtracts an entry from the total of its queue.
+func subtract(totals map[QueueID]total, key, value []byte) error {
+	home, _, _ := posOfKey(key)
+	e, err := decodeEntry(value)
+	t := totals[home]
+	totals[home] = total{t.messages - 1, t.bytes - uint64(len(e.header)) - uint64(e.size)}
+	return err
+}
+
+// totals returns, by home, the part of each queue that lies in the gap.
+func (g *entryGap) totals() (map[QueueID]total, error) {
+	if g.need != nil {
+		return maps.Clone(g.need), nil
+	}
+	need := make(map[QueueID]total)
+	for _, home := range slices.Sorted(maps.Keys(g.queues)) {
+		need[home] = total{g.queues[home].depth, g.queues[home].bytes}
+		lo, hi := partRange(home, inEntries)
+		for _, side := range [][2][]byte{{lo, g.Start}, {g.End, hi}} {
+			if bytes.Compare(side[0], side[1]) >= 0 {
+				continue
+			}
+			if err := g.ix.scanTo(side[0], side[1], func(k, v []byte) error { return subtract(need, k, v) }); err != nil {
+				return nil, err
+			}
+		}
+	}
+	g.need = need
+	return maps.Clone(need), nil
+}
+
+// scanTo is like scan, but does not step beyond the key whose successor is hi. That step could
+// enter a damaged block.
+func (ix *index) scanTo(lo, hi []byte, f func(k, v []byte) error) error {
+	err := scan(ix.db, lo, hi, func(k, v []byte) error {
+		if err := f(k, v); err != nil || len(hi) != len(k)+1 || !bytes.HasPrefix(hi, k) {
+			return err
+		}
+		return errStopScan
+	})
+	if errors.Is(err, errStopScan) {
+		return nil
+	}
+	return err
+}
+
+// fetchEntries returns the entries in the gap from the first peer that has all of them.
+func (r *fileRepair) fetchEntries(g *entryGap, peers []Peer) (found map[string][]byte, err error) {
+	for _, peer := range peers {
+		var exact bool
+		if found, exact, err = r.s.askEntries(r.ctx, peer, g.st.applied, g.KeyRange); err != nil {
+			continue
+		}
+		maps.DeleteFunc(found, func(key string, _ []byte) bool { return !g.holds([]byte(key)) })
+		if !exact {
+			err = g.checkComplete(found)
+		}
+		if err == nil {
+			return found, nil
+		}
+	}
+	signal(r.s.refill) // writes the generation, which may contain the removals that the peers have applied
+	return nil, fmt.Errorf("fetch entries from another node: %w", err)
+}
+
+// checkComplete checks the entries of a peer whose index is ahead. The peer can only lack some, so
+// equal totals prove that it lacks none. The log will set their newer delivery counts here too.
+func (g *entryGap) checkComplete(found map[string][]byte) error {
+	need, err := g.totals()
+	if err != nil {
+		return err
+	}
+	for key, value := range found {
+		if err := subtract(need, []byte(key), value); err != nil {
+			return err
+		}
+	}
+	for _, t := range need {
+		if t != (total{}) {
+			return errors.New("the node has already removed some of them")
+		}
+	}
+	return nil
+}
+
+// lost reports whether e is a placeholder for an entry without a good copy. A placeholder keeps the
+// totals of its queue and the reference to a shared body valid. No read or operation finds it, and a
+// purge removes it.
+func (e *entryRecord) lost() bool { return e.index == 0 }
+
+// placeholders returns the entries in the gap of a store that has no peers.
+func (r *fileRepair) placeholders(g *entryGap, cause error) (map[string][]byte, error) {
+	need, err := g.totals()
+	if err != nil {
+		return nil, err
+	}
+	found := make(map[string][]byte)
+	var unreadable [][]byte
+	err = g.eachKey(func(key []byte) error {
+		switch value, err := r.ix.get(key); {
+		case err == nil:
+			found[string(key)] = value
+			return subtract(need, key, value)
+		case isDamage(err):
+			unreadable = append(unreadable, key)
+		case !errors.Is(err, pebble.ErrNotFound):
+			return err
+		}
+		return r.ctx.Err()
+	})
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(unreadable, r.s.changedInOverlay()) {
+		signal(r.s.refill)
+		return nil, errors.New("the generation that changes the entries must be written first")
+	}
+	add := func(key []byte, e entryRecord) error {
+		home, _, _ := posOfKey(key)
+		if t := need[home]; t.messages > 0 && found[string(key)] == nil && g.holds(key) {
+			e.size = uint32(t.bytes / t.messages)
+			found[string(key)] = e.append(nil)
+			return errors.Join(subtract(need, key, found[string(key)]), r.giveUp(key, cause))
+		}
+		return nil
+	}
+	err = scan(r.ix.db, []byte{keyRef}, []byte{keyRef + 1}, func(k, _ []byte) error {
+		if id, ref, _ := refOfKey(k); ref.kind == refQueue {
+			return add(appendPosKey(nil, QueueID(ref.a), inEntries, Pos{ref.lane, Seq(ref.b)}), entryRecord{shared: true, body: id})
+		}
+		return nil
+	})
+	for i := 0; i < len(unreadable) && err == nil; i++ {
+		err = add(unreadable[i], entryRecord{})
+	}
+	return found, err
+}
+
+// maxGapKeys limits the positions that eachKey visits.
+const maxGapKeys = 1 << 20
+
+// eachKey calls f for each key that the gap may hold.
+func (g *entryGap) eachKey(f func(key []byte) error) error {
+	startHome, start, _ := posOfKey(g.Start[:min(len(g.Start), posKeyLen)])
+	visited := 0
+	for _, home := range slices.Sorted(maps.Keys(g.queues)) {
+		for lane := range Lane(Lanes) {
+			p := Pos{lane, g.queues[home].head(lane)}
+			if home == startHome && lane == start.Lane {
+				p.Seq = max(p.Seq, start.Seq+Seq(len(g.Start)-posKeyLen))
+			}
+			for ; g.holds(appendPosKey(nil, home, inEntries, p)); p.Seq++ {
+				if visited++; visited > maxGapKeys {
+					return errNotRepairable
+				}
+				if err := f(appendPosKey(nil, home, inEntries, p)); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// changedInOverlay returns a test for the keys of entries that the overlay removes or counts.
+func (s *Store) changedInOverlay() func(key []byte) bool {
+	s.mu.RLock()
+	homes := s.mu.homes()
+	s.mu.RUnlock()
+	return func(key []byte) bool {
+		s.mu.RLock()
+		defer s.mu.RUnlock()
+		home, p, _ := posOfKey(key)
+		q := homes[home]
+		return q != nil && (!q.maybeIndexed(p) || q.count(p, 0) > 0)
+	}
+}
