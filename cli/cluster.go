@@ -272,6 +272,8 @@ func memberRow(m console.Member, st console.Status) []string {
 		state = "missing"
 	case m.Diverged:
 		role, state = "", "diverged"
+	case m.Damaged:
+		state = "has damaged data"
 	case m.Learning:
 		state = "catching up"
 	case m.Unfit != "":

@@ -60,6 +60,8 @@ func unhealthyMembers(st console.Status) (reasons []string) {
 			reasons = append(reasons, m.Seat+" has diverged")
 		case !m.Up:
 			reasons = append(reasons, m.Seat+" is missing")
+		case m.Damaged:
+			reasons = append(reasons, m.Seat+" has damaged data")
 		case m.Learning:
 			reasons = append(reasons, m.Seat+" is catching up")
 		case m.Unfit != "":

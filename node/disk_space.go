@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/replica/seat"
 )
@@ -90,7 +91,8 @@ var errDeleted = errors.New("the store was deleted while the node was running")
 // first.
 func (n *Node) checkStoreExists() {
 	_, err := seat.LoadIdentity(n.env.FS, n.cfg.Store.Dir)
-	deleted := n.space.storeSeen && errors.Is(err, fs.ErrNotExist)
+	_, logErr := n.env.FS.Stat(n.env.FS.PathJoin(n.cfg.Store.Dir, storedir.Log)) // the loss of only one of the two is repaired
+	deleted := n.space.storeSeen && errors.Is(err, fs.ErrNotExist) && errors.Is(logErr, fs.ErrNotExist)
 	switch st := n.replica.Status(); {
 	case err == nil:
 		n.space.storeSeen = true

@@ -164,6 +164,7 @@ func (n *Node) runRepair(ctx context.Context) error {
 			_ = n.checkFiles(ctx) // the store has the findings
 		}
 		st, d := n.replica.Status(), n.store.Damage()
+		n.replica.SetUnrepaired(d.Problem != "")
 		switch {
 		case st.Failed != nil || n.stopRequested():
 		case d.Replace:

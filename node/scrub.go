@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +20,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/internal/scrub"
-	"github.com/quorate/quorate/internal/storedir"
+	"github.com/quorate/quorate/replica"
 )
 
 const (
@@ -51,7 +52,7 @@ func (c *checkResults) get() console.Integrity {
 // loadCheckResults reads the results of earlier runs. If they are unreadable, the checks are repeated.
 func (n *Node) loadCheckResults() {
 	var i console.Integrity
-	f, err := n.env.FS.Open(filepath.Join(n.cfg.Store.Dir, storedir.State, checksFile))
+	f, err := n.env.FS.Open(filepath.Join(n.stateDir(), checksFile))
 	if err == nil {
 		err = errors.Join(json.NewDecoder(io.LimitReader(f, maxVerifyBytes)).Decode(&i), f.Close())
 	}
@@ -73,7 +74,7 @@ func (n *Node) recordCheck(change func(*console.Integrity)) {
 	n.checks.current.Store(&i)
 	b, err := json.Marshal(i)
 	if err == nil {
-		err = atomicfile.Replace(n.env.FS, filepath.Join(n.cfg.Store.Dir, storedir.State), checksFile, b, vfs.DiskWriteCategory("node"))
+		err = atomicfile.Replace(n.env.FS, n.stateDir(), checksFile, b, vfs.DiskWriteCategory("node"))
 	}
 	if err != nil { // the store and the log report a failing disk
 		n.log.Debug("Cannot save the results of the checks", "error", err)
@@ -91,6 +92,11 @@ func (n *Node) scrubFiles(ctx context.Context, p *scrub.Pass) error {
 }
 
 func (n *Node) repairFile(path string, err error) {
+	if strings.HasPrefix(path, n.stateDir()+string(filepath.Separator)) {
+		n.store.Damaged(path, err)
+	} else {
+		n.replica.Damaged(path, err)
+	}
 }
 
 func (f *standby) scrubFiles(ctx context.Context, p *scrub.Pass) error {
@@ -135,8 +141,17 @@ func (n *Node) scrub(ctx context.Context, target scrubTarget, rate int64) (damag
 	return damaged, err
 }
 
-// addIntegrity adds the results of the checks to a status.
-func (n *Node) addIntegrity(s *console.Status) {
+// addIntegrity adds the results of the checks and the state of the repair to a status.
+func (n *Node) addIntegrity(s *console.Status, st *replica.Status) {
+	d := n.damage()
+	s.Damage = console.Damage{Problem: cmp.Or(d.Problem, st.Damage), Lost: d.Lost, Repairs: d.Repairs}
+	if d.Problem != "" {
+		s.Notes = append(s.Notes, "this node has damaged data: "+d.Problem)
+	}
+	for i, m := range s.Members {
+		s.Members[i].Damaged = m.Seat == st.Seat && s.Damage.Problem != "" ||
+			slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Seat == m.Seat && p.Up && (p.Damaged || p.Unrepaired) })
+	}
 	if s.Integrity = n.checks.get(); s.Integrity.Differs() {
 		s.Notes = append(s.Notes, s.Integrity.Verification.String())
 	}

@@ -75,7 +75,7 @@ func (n *Node) Status() console.Status {
 	}
 	s.Notes = append(s.Notes, n.memberNotes(&st)...)
 	s.Notes = append(s.Notes, n.expiryNotes()...)
-	n.addIntegrity(&s)
+	n.addIntegrity(&s, &st)
 	n.addPreference(&s, &st)
 	n.addConfigMismatches(&s, &st)
 	if note := n.splitBrainNote.Load(); note != nil && *note != "" {

@@ -165,10 +165,15 @@ func (n *Node) connectVerified(ctx context.Context, m *verifiedMember, running *
 	} else {
 		dial, cancel := context.WithTimeout(ctx, liveness.Timeout(verifyStepTimeout))
 		defer cancel()
-		var err error
-		if conn, err = n.replica.OpenStream(dial, m.id, streamVerify); err != nil {
-			m.Problem = "is down or unreachable"
-			return
+		for {
+			var err error
+			if conn, err = n.replica.OpenStream(dial, m.id, streamVerify); err == nil {
+				break
+			}
+			if !n.connectedTo(m.Node) || !wait(dial, verifyStepTimeout/10) { // a busy node may miss a handshake
+				m.Problem = "is down or unreachable: " + err.Error()
+				return
+			}
 		}
 	}
 	m.stream = newVerifyStream(conn)
@@ -179,10 +184,15 @@ func (n *Node) connectVerified(ctx context.Context, m *verifiedMember, running *
 func (n *Node) closeWhenLost(ctx context.Context, member string, stream net.Conn) {
 	defer stream.Close()
 	for wait(ctx, time.Second) {
-		if st := n.replica.Status(); member != st.Seat && !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Seat == member }) {
+		if !n.connectedTo(member) {
 			return
 		}
 	}
+}
+
+func (n *Node) connectedTo(member string) bool {
+	st := n.replica.Status()
+	return member == st.Seat || slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Seat == member })
 }
 
 // agreeOnPosition performs steps 2 and 3.

@@ -143,6 +143,9 @@ func (j *verifyJob) digest(ctx context.Context, rate int64) (digest string, err 
 	if err != nil {
 		return "", cmp.Or(context.Cause(ctx), err)
 	}
+	if problem := n.damage().Problem; problem != "" { // the digest may lack the damaged messages
+		return "", errors.New(problem)
+	}
 	return hex.EncodeToString(sum[:]), nil
 }
 

@@ -50,7 +50,8 @@ type Node struct {
 	disk        atomic.Pointer[Disk]   // see SetDisk
 	serving     atomic.Pointer[string] // see SetServing
 	edge        atomic.Pointer[Edge]   // see SetEdge
-	retainAbove atomic.Uint64          // see KeepLog
+	unrepaired  atomic.Bool
+	retainAbove atomic.Uint64 // see KeepLog
 
 	flushes, commits histogram.Histogram // see Latencies
 

@@ -36,6 +36,7 @@ type report struct {
 	Awaited       uint64     // see durableAwaitedVersion; 0 if the node does not report it
 	Condition     condition
 	Commit        wal.Index
+	Unrepaired    bool // see SetUnrepaired
 }
 
 // A condition is the state of a node's store.
@@ -97,7 +98,7 @@ func (r *report) encode() []byte {
 	for _, v := range [...]uint64{uint64(r.Preference), r.Awaited, uint64(r.Condition), uint64(r.Commit)} {
 		b = binary.AppendUvarint(b, v)
 	}
-	return b
+	return appendBool(b, r.Unrepaired)
 }
 
 func decodeReport(p []byte) (report, error) {
@@ -151,6 +152,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.b) > 0 {
 		r.Condition, r.Commit = condition(d.uvarint()), wal.Index(d.uvarint())
 	}
+	if len(d.b) > 0 {
+		r.Unrepaired = d.uvarint() == 1
+	}
 	if d.bad {
 		return report{}, errReport
 	}
@@ -164,7 +168,7 @@ func (l *loop) report() {
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
-		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit,
+		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit, Unrepaired: l.n.unrepaired.Load(),
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()

@@ -14,7 +14,7 @@ func (n *Node) Scrub(p *scrub.Pass) error {
 	if err := n.failure(); err != nil {
 		return err
 	}
-	err := p.Check(n.fs, n.path("IDENTITY"), func() bool { return true }, func(f *scrub.File) error {
+	err := p.Check(n.fs, n.path(fileIdentity), func() bool { return true }, func(f *scrub.File) error {
 		_, err := seat.LoadIdentity(f.FS(), n.cfg.Dir)
 		return err
 	})
@@ -27,3 +27,6 @@ func (n *Node) Scrub(p *scrub.Pass) error {
 	}
 	return errors.Join(err, n.wal.Scrub(p))
 }
+
+// SetUnrepaired sets whether other nodes see in PeerStatus that the Machine has damaged data.
+func (n *Node) SetUnrepaired(damaged bool) { n.unrepaired.Store(damaged) }

@@ -101,6 +101,7 @@ type PeerStatus struct {
 	// completed. After a replacement, an outdated peer still needs the old voters for an election.
 	Outdated bool
 
+	Unrepaired bool       // see SetUnrepaired
 	Preference Preference // see SetPreference; NotPreferred until the first report on this connection
 }
 
@@ -178,6 +179,7 @@ func (q *peer) status(id ID) PeerStatus {
 	if q.reportedAt >= q.since {
 		s.Reads, s.Edge, s.Settings, s.Preference = r.Reads, r.Edge, r.Settings, r.Preference
 	}
+	s.Unrepaired = r.Unrepaired
 	s.Damaged, s.Diverged = r.Condition == conditionDamaged, r.Condition == conditionDiverged
 	s.Empty = q.hello.Empty && !s.Founded
 	if !s.Reported {

@@ -89,6 +89,11 @@ func (f *Follower) recordedPrimary() string {
 
 // repair replaces the damaged data, if l has the current data of the same cluster.
 func (f *Follower) repair(ctx context.Context, l *Leader) error {
+	if f.log != nil { // the node may have diverged
+		if _, err := f.read(ctx, l); err != nil && !errors.Is(err, backup.ErrCut) {
+			return err
+		}
+	}
 	switch part, err := l.Log(ctx, unreachableIndex, ""); {
 	case err != nil:
 		return err

@@ -40,7 +40,7 @@ var (
 		closedSegment,
 		{name: "newest-segment", pattern: "log/*.wal", logged: logDamage},
 		{name: "identity", pattern: "IDENTITY", member: true},
-		{name: "watermark", pattern: "WATERMARK", member: true, optional: true},
+		{name: "watermark", pattern: "WATERMARK", member: true},
 		{name: "peers", pattern: "PEERS", member: true, optional: true},
 		{name: "founding", pattern: "FOUNDING", member: true, optional: true},
 	}
@@ -102,6 +102,17 @@ type damageRun struct {
 
 func (r damageRun) String() string {
 	return fmt.Sprintf("%03d-%s-%s-%s-%s", r.number, r.file.name, r.harm, r.role, r.state)
+}
+
+// noticeable reports whether the node must report the damage. The other runs only require the repair.
+func (r damageRun) noticeable() bool {
+	switch {
+	case r.file.name == "watermark" && r.state == "running": // the node overwrites the file several times a second
+		return false
+	case r.file.name == "newest-segment" && r.role == "standby" && r.state == "stopped": // it confirms nothing, and fetches a lost end again
+		return false
+	}
+	return r.harm != remove || !r.file.optional
 }
 
 // A damageGroup is a cluster and its successive runs.

@@ -40,7 +40,7 @@ func TestDamage(t *testing.T) {
 		zk := ""
 		if g.zooKeeper {
 			if ensemble == "" {
-				ensemble = zookeeper.New(t, zookeeper.Options{Servers: 1}).Connect()
+				ensemble = zookeeper.New(t, zookeeper.Options{Servers: 1, TickTime: 10 * time.Second}).Connect()
 			}
 			zk = ensemble
 		}
@@ -213,7 +213,7 @@ func (d *damageBench) damage(n *proc.Node, r damageRun) (path string) {
 
 // awaitReport waits until the node has found the damage by itself, and has named it in a warning.
 func (d *damageBench) awaitReport(n *proc.Node, mark int, r damageRun, path string) {
-	if r.harm == remove && r.file.optional {
+	if !r.noticeable() {
 		return
 	}
 	name := regexp.QuoteMeta(strings.TrimSuffix(filepath.Base(path), ".sst"))

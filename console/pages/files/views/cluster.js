@@ -24,7 +24,7 @@ export default function cluster() {
     { label: "Lag (entries)", value: (m) => (m.lag ? count(m.lag) : ""), number: true },
     { label: "Clients", value: clients, number: true },
     { label: "Connection", value: (m) => (m.seat === here ? "this node" : !m.up ? "down" : m.encrypted ? "TLS" : "unencrypted") },
-    { label: "Note", value: (m) => [m.unfit, m.silentForMillis > 2000 && `no contact for ${duration(m.silentForMillis / 1000)}`].filter(Boolean).join("; ") },
+    { label: "Note", value: (m) => [m.damaged && "has damaged data", m.unfit, m.silentForMillis > 2000 && `no contact for ${duration(m.silentForMillis / 1000)}`].filter(Boolean).join("; ") },
   ], { key: (m) => m.seat, empty: "This is a standalone node without replication." });
   const failovers = table([
     { label: "Time", value: (f) => moment(f.at) },
