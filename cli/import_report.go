@@ -30,6 +30,7 @@ type importReport struct {
 
 	began    time.Time
 	contents string
+	unproven []string // see content.Store.Unproven
 }
 
 type importedStore struct {
@@ -44,6 +45,7 @@ func newImportReport(source *amqstore.Source, began time.Time) *importReport {
 	var queues, subscriptions, branches, jobs, overdue int
 	for _, s := range source.Stores {
 		r.Stores, r.Damage = append(r.Stores, importedStore{s.Dir, s.Format, s.Messages()}), append(r.Damage, s.Damage...)
+		r.unproven = append(r.unproven, s.Unproven...)
 		r.Messages, branches, jobs = r.Messages+s.Messages(), branches+len(s.Branches), jobs+len(s.Jobs)
 		for _, b := range s.Backlogs {
 			if b.Queue != "" {
@@ -128,6 +130,9 @@ func (r *importReport) conclude(dryRun bool) {
 		r.Error = "the store is damaged, so the counts cover only its readable part"
 	case len(r.Damage) > 0:
 		r.Error = "all readable messages are imported. The damaged ranges may have held more messages, or acknowledgements of imported ones"
+	case len(r.unproven) > 0:
+		r.Error = "the counts cover all messages in the files, but ActiveMQ has deleted log files that may have held pending messages of these subscriptions with selectors: " +
+			printable(strings.Join(r.unproven, "; ")) + ". Nothing is missing if their applications had no backlog"
 	}
 	r.Complete, r.Seconds = r.Error == "", time.Since(r.began).Seconds()
 }

@@ -17,7 +17,7 @@ import (
 // Options are the optional arguments of Open.
 type Options struct {
 	LogDirectory string           // ActiveMQ's logDirectory, for a single LevelDB store
-	Doubtful     bool             // include the messages of content.Backlog.Doubtful
+	Doubtful     bool             // include the messages of content.Backlog.Skipped
 	Reading      func(dir string) // is called before each store is read
 }
 

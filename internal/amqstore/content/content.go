@@ -23,6 +23,8 @@ type Store struct {
 	// Damage lists the unreadable file ranges that hold, or may hold, pending messages or
 	// acknowledgements.
 	Damage []Damage
+	// Unproven names the subscriptions whose pending messages ActiveMQ may have deleted.
+	Unproven []string
 	// Warnings lists findings that do not make the import incomplete.
 	Warnings []string
 	// Lineage identifies the log of a LevelDB store. It is nil for other formats.
@@ -68,10 +70,18 @@ func (t Target) String() string {
 type Backlog struct {
 	Target
 	Messages []Ref
+	Skipped  []Skipped // one element for each topic; Verify resolves them
+}
 
-	// Doubtful lists older messages that ActiveMQ would not deliver although the store has no
-	// acknowledgement of them.
-	Doubtful []Ref
+// Skipped lists the messages of one topic that ActiveMQ would not deliver to a subscription after a
+// restart, although the store has no acknowledgement of them. The selector is not applied yet.
+type Skipped struct {
+	Messages []Ref
+
+	// The other fields describe the gap that deleted log files have left.
+	BeforeGap    []Ref // the gap may have had their acknowledgements
+	Incomplete   bool  // the gap had messages of the topic
+	Acknowledged []Ref // messages after the gap; if one matches, the subscriber has received all earlier messages
 }
 
 // A Job is a scheduled message. Times are in milliseconds.
@@ -146,5 +156,5 @@ func join(parts []*Backlog) *Backlog {
 		}
 		all, a = append(all, a[0]), a[1:]
 	}
-	return &Backlog{Target: left.Target, Messages: append(append(all, a...), b...), Doubtful: slices.Concat(left.Doubtful, right.Doubtful)}
+	return &Backlog{Target: left.Target, Messages: append(append(all, a...), b...), Skipped: slices.Concat(left.Skipped, right.Skipped)}
 }

@@ -11,13 +11,13 @@ import (
 
 // Verify reads every message once. It removes unreadable messages and records them in s.Damage. It
 // also removes the messages that a subscription's selector does not match, because ActiveMQ applies
-// selectors only at delivery. If doubtful is true, the messages in Backlog.Doubtful are added to
+// selectors only at delivery. If doubtful is true, the messages in Backlog.Skipped are added to
 // Backlog.Messages.
 func (s *Store) Verify(ctx context.Context, doubtful bool) error {
 	v := verifier{ctx: ctx, store: s, selectors: map[string]*selector.Selector{}}
 	for _, b := range s.Backlogs {
 		b.Messages = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.shouldKeep(b.Selector, r) })
-		v.resolveDoubtful(b, doubtful)
+		v.resolveSkipped(b, doubtful)
 	}
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(j Job) bool { return !v.shouldKeep("", j.Message) })
 	for _, b := range s.Branches {
@@ -51,17 +51,32 @@ func (v *verifier) shouldKeep(selector string, r Ref) bool {
 	return err != nil || v.matches(selector, m)
 }
 
-func (v *verifier) resolveDoubtful(b *Backlog, include bool) {
-	matching := slices.DeleteFunc(b.Doubtful, func(r Ref) bool {
-		m, err := v.store.Read(r) // an error is not damage: the message is not pending, so ActiveMQ may have deleted its log file
+func (v *verifier) resolveSkipped(b *Backlog, include bool) {
+	consumed := func(r Ref) bool {
+		m, err := v.store.Read(r)
+		return err == nil && m.Expiration == 0 && v.matches(b.Selector, m) // the broker itself acknowledges an expired message
+	}
+	found, unproven := &Backlog{}, false
+	for _, s := range b.Skipped {
+		if !slices.ContainsFunc(s.Acknowledged, consumed) {
+			s.Messages, unproven = append(s.BeforeGap, s.Messages...), unproven || s.Incomplete
+		}
+		found = join([]*Backlog{found, {Messages: s.Messages}})
+	}
+	found.Messages = slices.DeleteFunc(found.Messages, func(r Ref) bool {
+		m, err := v.store.Read(r)
+		unproven = unproven || err != nil
 		return err != nil || !v.matches(b.Selector, m)
 	})
-	switch b.Doubtful = nil; {
-	case include:
-		b.Messages = append(matching, b.Messages...)
-	case len(matching) > 0:
-		v.store.Warn("%s: %d messages may never have been delivered, because LevelDB skipped them when a later message did not match the selector. "+
-			"ActiveMQ would not deliver them after a restart. Pass --doubtful to import them", b, len(matching))
+	outcome := "--doubtful=false leaves them out"
+	if b.Skipped = nil; include {
+		b.Messages, outcome = join([]*Backlog{found, b}).Messages, "The import includes them"
+	}
+	if n := len(found.Messages); n > 0 {
+		v.store.Warn("%s: LevelDB has skipped %d unacknowledged messages, because a later message did not match the selector. %s", b, n, outcome)
+	}
+	if unproven && include {
+		v.store.Unproven = append(v.store.Unproven, b.String())
 	}
 }
 

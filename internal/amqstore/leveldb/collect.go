@@ -106,17 +106,15 @@ func ordered(entries map[int64]content.Ref) []content.Ref {
 func (c *collector) backlog(key int64, s *subscription) *content.Backlog {
 	b := &content.Backlog{Target: s.Target}
 	entries := c.state.collections[s.topic].entries
-	slices.Sort(s.acknowledged)
 	for _, seq := range slices.Sorted(maps.Keys(entries)) {
 		ref := entries[seq]
 		ref.Part = c.parts[s.topic]
-		switch i, acknowledged := slices.BinarySearch(s.acknowledged, seq); {
-		case c.held[[2]int64{key, seq}]:
-		case seq > s.acked:
+		if seq > s.acked && !c.held[[2]int64{key, seq}] {
 			b.Messages = append(b.Messages, ref)
-		case !acknowledged && i > 0:
-			b.Doubtful = append(b.Doubtful, ref)
 		}
+	}
+	if s.selected != 0 {
+		b.Skipped = []content.Skipped{c.skipped(key, s)}
 	}
 	return b
 }

@@ -106,6 +106,7 @@ func (o *opener) replay(ctx context.Context) error {
 	for _, start := range o.reader.logs {
 		if start != end {
 			clear(o.state.staleRemovals) // the missing log file may have created the collections again
+			o.state.noteGap(start)
 			o.gap(max(end, o.snapshot), start)
 		}
 		f, err := o.reader.files.Get(o.reader.path(start))

@@ -26,9 +26,9 @@ type collection struct {
 	entries map[int64]content.Ref // messages by sequence
 	acks    map[int64][]byte      // acknowledgements of an XA branch, by sequence number; a value is nil if the index has lost its details
 
-	acked        int64   // the last acknowledged sequence of a subscription
-	acknowledged []int64 // every value of acked that occurs in the log; only for a subscription with a selector
-	selects      bool
+	acked    int64 // the last acknowledged sequence of a subscription
+	selected int64 // the key of the topic, for a subscription with a selector; otherwise 0
+	history  ackHistory
 }
 
 // A state is the index with the log applied.
@@ -42,11 +42,14 @@ type state struct {
 	// misreads removals.
 	staleRemovals map[int64]bool
 
+	selective map[int64]map[*collection]bool // the subscriptions with a selector, by the key of their topic
+	gapEnd    int64                          // log position after the last missing log file
+
 	fields content.Fields
 }
 
 func newState() *state {
-	return &state{collections: map[int64]*collection{}, staleRemovals: map[int64]bool{}}
+	return &state{collections: map[int64]*collection{}, staleRemovals: map[int64]bool{}, selective: map[int64]map[*collection]bool{}}
 }
 
 func (s *state) collection(key int64) *collection {
@@ -77,7 +80,7 @@ func (s *state) load(key, value []byte) error {
 	case key[0] == 'c' && value == nil:
 		c.removed = true
 	case key[0] == 'c':
-		c.define(&s.fields)
+		s.define(c, &s.fields)
 	case value == nil:
 		c.remove(key[9:])
 	default:
@@ -86,10 +89,15 @@ func (s *state) load(key, value []byte) error {
 	return nil
 }
 
-func (c *collection) define(f *content.Fields) {
+func (s *state) define(c *collection, f *content.Fields) {
 	c.kind, c.meta, c.removed = f[2].Int, bytes.Clone(f[3].Bytes), false
 	var sub content.Fields
-	c.selects = c.kind == typeSubscription && sub.Parse(c.meta) == nil && len(sub[4].Bytes) > 0
+	if c.selected = 0; c.kind == typeSubscription && sub.Parse(c.meta) == nil && len(sub[4].Bytes) > 0 {
+		if c.selected = sub[1].Int; s.selective[c.selected] == nil {
+			s.selective[c.selected] = map[*collection]bool{}
+		}
+		s.selective[c.selected][c] = true
+	}
 }
 
 func (c *collection) remove(key []byte) {
@@ -146,6 +154,7 @@ func (s *state) apply(r record, beforeSnapshot bool) error {
 	if err := f.Parse(r.data); err != nil {
 		return err
 	}
+	defer s.follow(r.kind, f)
 	if beforeSnapshot {
 		s.correct(r.kind, f)
 		return nil
@@ -154,7 +163,7 @@ func (s *state) apply(r record, beforeSnapshot bool) error {
 	switch r.kind {
 	case kindAddCollection:
 		s.drop(f[1].Int) // discard old entries, because ActiveMQ reuses collection keys after a restart
-		c.define(f)
+		s.define(c, f)
 	case kindRemoveEntry:
 		c.remove(f[2].Bytes)
 	default:
@@ -162,15 +171,8 @@ func (s *state) apply(r record, beforeSnapshot bool) error {
 		// continues to use the collection.
 		c.removed = c.removed && (r.kind != kindAddEntry || c.kind == typeBranch)
 		c.put(f[2].Bytes, f, r.kind == kindUpdateEntry)
-		c.noteAck(f)
 	}
 	return nil
-}
-
-func (c *collection) noteAck(f *content.Fields) {
-	if c.selects && string(f[2].Bytes) == "p" {
-		c.acknowledged = append(c.acknowledged, f[3].Int)
-	}
 }
 
 // correct handles a log record that the snapshot already includes. It restores the details of
@@ -182,7 +184,6 @@ func (s *state) correct(kind byte, f *content.Fields) {
 	if c == nil || kind == kindAddCollection {
 		return
 	}
-	c.noteAck(f)
 	if kind == kindAddEntry && len(f[2].Bytes) == 8 && f[6].Set {
 		seq := int64(binary.BigEndian.Uint64(f[2].Bytes))
 		if _, listed := c.acks[seq]; listed {
@@ -193,7 +194,7 @@ func (s *state) correct(kind byte, f *content.Fields) {
 
 func (s *state) drop(key int64) {
 	c := s.collection(key)
-	*c = collection{kind: c.kind, meta: c.meta, removed: true, entries: map[int64]content.Ref{}, acks: map[int64][]byte{}}
+	*c = collection{kind: c.kind, meta: c.meta, selected: c.selected, removed: true, entries: map[int64]content.Ref{}, acks: map[int64][]byte{}}
 }
 
 // dropStale removes the collections in s.staleRemovals, which the snapshot may wrongly still

@@ -2,6 +2,7 @@ package leveldb
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"testing"
 
@@ -95,4 +96,30 @@ func FuzzRecords(f *testing.F) {
 			t.Errorf("%d messages", n)
 		}
 	})
+}
+
+// ActiveMQ has deleted the skipped messages 2 and 4 from its index, and only the log has them.
+func TestSkippedMessages(t *testing.T) {
+	sub := proto(2, typeSubscription, string(proto(1, "client", "name", "a = 1")))
+	add := func(seq int) record { return record{kindAddEntry, proto(1, long(seq), 100*seq, 50)} }
+	ack := func(seq int) record { return record{kindUpdateEntry, proto(2, "p", seq)} }
+	first, second, third := []record{add(1), {kindAddCollection, sub}, ack(1), add(2)}, []record{add(3), ack(3)}, []record{add(4), add(5), ack(5)}
+	for want, files := range map[string][][]record{
+		"[{[{200 1 0} {400 1 0}] [] false []}]":        {first, second, third},
+		"[{[{400 1 0}] [{200 1 1}] true [{500 0 0}]}]": {first, nil, third},
+	} {
+		s := newState()
+		err := errors.Join(s.load([]byte("c"+long(1)), proto(1, typeTopic, "topic://t")), s.load([]byte("c"+long(2)), sub), s.load([]byte("e"+long(2)+"p"), ack(5).data))
+		for _, file := range files {
+			if file == nil {
+				s.noteGap(400)
+			}
+			for _, r := range file {
+				err = errors.Join(err, s.apply(r, true))
+			}
+		}
+		if got := fmt.Sprint(collected(s).Backlogs[0].Skipped); got != want || err != nil {
+			t.Errorf("got %s, %v, want %s", got, err, want)
+		}
+	}
 }

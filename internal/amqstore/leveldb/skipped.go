@@ -1,0 +1,103 @@
+package leveldb
+
+import (
+	"cmp"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/quorate/quorate/internal/amqstore/content"
+)
+
+// An ackHistory holds what the log shows about a subscription with a selector.
+//
+// The index has one position for each subscription. A message that does not match moves that
+// position past the pending messages, and ActiveMQ then deletes them from the index. The log
+// still has each message and each acknowledgement.
+type ackHistory struct {
+	open     map[int64]content.Ref // unacknowledged messages, by sequence number
+	replaced []content.Ref         // unacknowledged messages whose number was used again after a restart
+	acked    []content.Ref         // acknowledged messages after the last missing log file
+	created  bool                  // the next position is the initial one
+	covered  int64                 // number of sequence numbers that precede the subscription or occur in the log
+}
+
+// follow applies a log record to the ackHistory of each subscription that it concerns.
+func (s *state) follow(kind byte, f *content.Fields) {
+	key, entry := f[1].Int, f[2].Bytes
+	c := s.collections[key]
+	switch {
+	case c == nil:
+	case kind == kindAddCollection:
+		c.history = ackHistory{created: true}
+	case kind == kindAddEntry && len(entry) == 8:
+		for sub := range s.selective[key] {
+			if sub.selected == key && !sub.removed {
+				sub.history.add(int64(binary.BigEndian.Uint64(entry)), content.Ref{Position: f[3].Int})
+			}
+		}
+	case string(entry) == "p" && c.selected != 0:
+		h, seq := &c.history, f[3].Int
+		if h.created {
+			h.begin(seq, s.collections[c.selected])
+		}
+		if ref, ok := h.open[seq]; ok && ref.Position >= s.gapEnd && s.gapEnd > 0 {
+			h.acked = append(h.acked, ref)
+		}
+		delete(h.open, seq)
+	}
+}
+
+// begin applies the initial position. A retroactive subscription starts with the stored messages
+// of its topic, which may be nil.
+func (h *ackHistory) begin(position int64, topic *collection) {
+	if topic != nil {
+		for seq, ref := range topic.entries {
+			if seq > position {
+				h.add(seq, content.Ref{Position: ref.Position})
+			}
+		}
+	}
+	h.created, h.covered = false, position
+}
+
+func (h *ackHistory) add(seq int64, ref content.Ref) {
+	if h.open == nil {
+		h.open = map[int64]content.Ref{}
+	}
+	if old, ok := h.open[seq]; ok && old != ref {
+		h.replaced = append(h.replaced, old)
+	}
+	h.open[seq], h.created = ref, false
+	h.covered++
+}
+
+// noteGap records that the log before a position is missing.
+func (s *state) noteGap(end int64) {
+	s.gapEnd = end
+	for _, c := range s.collections {
+		c.history.acked, c.history.created = nil, false
+	}
+}
+
+// skipped returns the unacknowledged messages of a subscription that the index does not list as
+// pending.
+func (c *collector) skipped(key int64, s *subscription) content.Skipped {
+	h, indexed := &s.history, c.state.collections[s.topic].entries
+	maps.DeleteFunc(h.open, func(seq int64, _ content.Ref) bool {
+		_, listed := indexed[seq]
+		return listed && seq > s.acked || c.held[[2]int64{key, seq}]
+	})
+	all := slices.AppendSeq(h.replaced, maps.Values(h.open))
+	slices.SortFunc(all, func(a, b content.Ref) int { return cmp.Compare(a.Position, b.Position) })
+	found := content.Skipped{Incomplete: c.state.gapEnd > 0 && h.covered < s.acked, Acknowledged: h.acked}
+	for _, ref := range all {
+		if ref.Part = c.parts[s.topic]; ref.Position < c.state.gapEnd {
+			ref.Redeliveries = 1
+			found.BeforeGap = append(found.BeforeGap, ref)
+		} else {
+			found.Messages = append(found.Messages, ref)
+		}
+	}
+	return found
+}
