@@ -220,7 +220,7 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 		return intact(st.Leader)
 	}
 	for _, p := range st.Peers {
-		if n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(ctx, p.Seat, false) == nil {
+		if !p.Unfit && n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(ctx, p.Seat, false) == nil {
 			return errTransferred
 		}
 	}

@@ -29,8 +29,25 @@ func (r storeLog) Propose(batch []byte, done func(result any, err error)) {
 // CopiesBatches implements store.CopyingLog: the replica copies each batch into a log entry.
 func (storeLog) CopiesBatches() {}
 
-// Entry reads a committed entry.
-func (r storeLog) Entry(i wal.Index) ([]byte, error) { return r.Node.Entry(i) }
+// Entry reads a committed entry. If the entry is damaged, another node takes over, and this one
+// restarts to rebuild its log.
+func (r storeLog) Entry(i wal.Index) ([]byte, error) {
+	data, err := r.Node.Entry(i)
+	return data, r.leaveIfDamaged(err)
+}
+
+// LocateEntry implements store.SegmentLog.
+func (r storeLog) LocateEntry(i wal.Index) ([]byte, int64, error) {
+	data, offset, err := r.Node.LocateEntry(i)
+	return data, offset, r.leaveIfDamaged(err)
+}
+
+func (r storeLog) leaveIfDamaged(err error) error {
+	if errors.Is(err, wal.ErrCorrupt) {
+		r.Leave(err)
+	}
+	return err
+}
 
 // A termStore is the store as seen by the services of one term as master. It refuses proposals once
 // that term has ended, so a goroutine that outlives the term cannot write in a later term.

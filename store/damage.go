@@ -49,7 +49,7 @@ func (s *Store) Damage() Damage {
 	defer l.mu.Unlock()
 	d := Damage{Files: len(l.files), Missing: l.holes.missing, Lost: l.holes.lost, Repairs: s.repairs.Load(), Fetched: s.fetched.Load()}
 	switch err := s.Failed(); {
-	case errors.Is(err, ErrCorrupt) || isDamage(err):
+	case errors.Is(err, ErrCorrupt):
 		d.Problem, d.Replace = err.Error(), true
 	case d.Files > 0:
 		d.Problem, d.Replace = l.files[slices.Min(slices.Collect(maps.Keys(l.files)))].Error(), l.hopeless

@@ -82,13 +82,13 @@ func (w *writer) repair(ctx context.Context) (retry time.Duration) {
 		if s.Failed() != nil {
 			break
 		}
-		r := fileRepair{ctx: ctx, s: s, ix: ix, path: path}
+		r, fetched := fileRepair{ctx: ctx, s: s, ix: ix, path: path}, s.fetched.Load()
 		if err := r.run(); err != nil {
 			failure = err
 			continue
 		}
 		s.repairs.Add(1)
-		s.log.Warn("Replaced a damaged file of the store", "file", path, "unreadable", len(r.holes))
+		s.log.Warn("Replaced a damaged file of the store", "file", path, "unreadable", len(r.holes), "fetchedBytes", s.fetched.Load()-fetched)
 		l.mu.Lock()
 		delete(l.files, path)
 		l.holes.missing += len(r.holes)

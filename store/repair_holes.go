@@ -73,7 +73,7 @@ func (s *Store) refillHoles() {
 		if err != nil {
 			return
 		}
-		l, began := &ix.damage, time.Now()
+		l, began, fetched := &ix.damage, time.Now(), s.fetched.Load()
 		l.mu.Lock()
 		l.holes.added = 0
 		l.mu.Unlock()
@@ -101,7 +101,7 @@ func (s *Store) refillHoles() {
 			next = time.After(max(lostInterval, 20*time.Since(began)))
 		}
 		if p.filled > 0 {
-			s.log.Warn("Fetched damaged message bodies from other nodes", "bodies", p.filled)
+			s.log.Warn("Fetched damaged message bodies from other nodes", "bodies", p.filled, "fetchedBytes", s.fetched.Load()-fetched)
 		}
 		woken := false
 		select {

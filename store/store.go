@@ -196,6 +196,9 @@ func (s *Store) entry(i wal.Index) ([]byte, error) {
 
 // fail marks the store as failed and calls Options.Fatal. Only the first call has an effect.
 func (s *Store) fail(err error) {
+	if isDamage(err) && !errors.Is(err, ErrCorrupt) {
+		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
 	if !s.failed.CompareAndSwap(nil, &err) {
 		return
 	}

@@ -49,6 +49,11 @@ func (f *Follower) Damaged(err error) {
 	}
 }
 
+// unreachablePeers makes the store record damage instead of failing, and declare no message lost.
+func unreachablePeers() []store.Peer {
+	return []store.Peer{func(context.Context, []byte) ([]byte, error) { return nil, store.ErrClosed }}
+}
+
 func (f *Follower) damage() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -168,7 +168,9 @@ func (f *Follower) open() error {
 	if err != nil {
 		return err
 	}
-	s, err := store.Open(f.path(storedir.State), f.cfg.Store)
+	options := f.cfg.Store
+	options.Peers = unreachablePeers
+	s, err := store.Open(f.path(storedir.State), options)
 	if err != nil {
 		return errors.Join(err, log.Close())
 	}
@@ -242,6 +244,11 @@ type localError struct{ error }
 // step fetches the next part of the log or a checkpoint. It reports whether the follower has caught
 // up.
 func (f *Follower) step(ctx context.Context, l *Leader) (end bool, err error) {
+	if f.store != nil {
+		if problem := f.store.Damage().Problem; problem != "" {
+			f.Damaged(errors.New(problem))
+		}
+	}
 	if f.damage() != "" {
 		return false, f.repair(ctx, l)
 	}

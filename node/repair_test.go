@@ -1,0 +1,115 @@
+package node
+
+import (
+	"bytes"
+	"crypto/sha3"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/message"
+)
+
+// blockBody returns a body that fills a block of a table.
+func blockBody(i int) string { return string(sha3.SumSHAKE128(fmt.Append(nil, i), 5000)) }
+
+func (n *testNode) client() *plainClient {
+	return (&edgeMember{n, n.sources.Flags["stomp"]}).dial("stomp")
+}
+
+// damageBody changes a body in the tables of a stopped node.
+func (n *testNode) damageBody(body string) {
+	paths, _ := filepath.Glob(filepath.Join(n.stateDir(), "*", "*.sst"))
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		if at := bytes.Index(data, []byte(body[100:120])); at >= 0 {
+			data[at]++
+			err = os.WriteFile(path, data, 0o600)
+		}
+		if err != nil {
+			n.t.Fatal(err)
+		}
+	}
+}
+
+func TestLostMessageBlocksNothing(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	n := runNode(t, World{}, config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": freeAddresses(t, 1)[0], "console": "off"}})
+	var b *broker.Broker
+	browse := func() (ids []string) {
+		n.awaitReady()
+		n.mu.Lock()
+		b = n.mu.broker
+		n.mu.Unlock()
+		page, err := b.Browse(ctx, "a", broker.Question{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range page.Messages {
+			ids = append(ids, m.Message.JMSMessageID())
+		}
+		return ids
+	}
+	expect := func(done int) func(broker.Change, error) {
+		return func(c broker.Change, err error) {
+			t.Helper()
+			if err != nil || c.Done != done {
+				t.Fatalf("%+v, %v, want %d messages", c, err, done)
+			}
+		}
+	}
+	n.awaitReady()
+	producer := n.client()
+	for i := range 5 {
+		producer.send("/queue/a", blockBody(i))
+	}
+	ids := browse()
+	if _, _, err := n.store.Digest(); err != nil { // writes the tables
+		t.Fatal(err)
+	}
+	n.crash()
+	n.damageBody(blockBody(1))
+	n.start()
+	if got := browse(); !slices.Contains(got, ids[4]) {
+		t.Fatalf("the browser sees only %v", got)
+	}
+	expect(5)(b.Remove(ctx, "a", broker.Selection{}))
+	expect(5)(b.BringBack(ctx, uint64(n.store.InBin()[0].ID)))
+	expect(2)(b.Move(ctx, "a", broker.Selection{Most: 2}, message.Destination{Kind: message.Queue, Name: "b"}))
+	n.client().subscribe("/queue/a")(blockBody(3), blockBody(4))
+	n.client().subscribe("/queue/b")(blockBody(0), blockBody(2))
+	eventually(t, "the message is reported", func() bool {
+		d := n.damage()
+		return d.Lost == 1 && strings.Contains(d.Problem, ids[1]) && strings.Contains(n.logged(), `not delivered" id=`+ids[1])
+	})
+	expect(1)(b.Remove(ctx, "a", broker.Selection{ID: ids[1]}))
+	eventually(t, "the report ends", func() bool { return n.damage().Problem == "" })
+}
+
+func TestReplacementKeepsQuorumAndSource(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 3, World{}, nil)
+	ask := func(n *testNode) error { return n.mayReplaceState(t.Context(), new(n.replica.Status())) }
+	refused := func(n *testNode, reason string) {
+		t.Helper()
+		eventually(t, "the replacement waits because "+reason, func() bool { return strings.Contains(fmt.Sprint(ask(n)), reason) })
+	}
+	eventually(t, "one slave may replace its state", func() bool { return ask(all[1]) == nil })
+	eventually(t, "the other slave must wait", func() bool { return ask(all[1]) == nil && strings.Contains(fmt.Sprint(ask(all[2])), "being repaired") })
+
+	makeSlavesUnfit(all) // the master stays
+	all[0].store.Damaged(filepath.Join(all[0].stateDir(), "MANIFEST"), errors.New("test"))
+	refused(all[1], "damaged too")
+	eventually(t, "the master names a remedy", func() bool { return strings.Contains(all[0].damage().Problem, "start all nodes") })
+
+	all[2].crash()
+	refused(all[1], "no quorum without this node")
+	all[0].client().send("/queue/a", "still served")
+}
