@@ -2,10 +2,12 @@ package broker
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
-// This file lets the external tests of edges inspect both ends of a relay stream.
+// This file lets the external tests of edges and the simulation inspect both ends of a relay stream.
 
 // Unanswered returns the number of open requests, and the size of the sends among them.
 func (e *Edge) Unanswered() (requests, sendBytes int) {
@@ -62,6 +64,9 @@ func (b *Broker) CheckIdle(c *Conn) error {
 	}
 	rc.mu.Lock()
 	masterSubs, masterTxs := len(rc.subs), len(rc.txs)
+	if last := rc.txs[2*rc.lastBranch-1]; last != nil && last.tx.hasEnded() {
+		masterTxs-- // the next XA branch removes it
+	}
 	rc.mu.Unlock()
 	conn := rc.conn.Load()
 	if subs != masterSubs || txs+masterTxs > 0 || unwritten != 0 || conn.room.Used() != unreported {
@@ -71,6 +76,19 @@ func (b *Broker) CheckIdle(c *Conn) error {
 	for _, s := range conn.subscriptions() {
 		if err := s.checkIdle(); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// CheckIdle calls the master's CheckIdle for each connection of the edge.
+func (e *Edge) CheckIdle(master *Broker) error {
+	e.mu.Lock()
+	conns := slices.Collect(maps.Values(e.conns))
+	e.mu.Unlock()
+	for _, ec := range conns {
+		if err := master.CheckIdle(ec.main); err != nil {
+			return fmt.Errorf("client %s: %w", ec.main.info.ClientID, err)
 		}
 	}
 	return nil

@@ -24,17 +24,17 @@ func TestMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	bin, err := Build(root, "mutants", overlay.AllMutants()...)
+	if err != nil {
+		t.Fatal(err)
+	}
 	var table strings.Builder
 	for _, m := range overlay.Mutants {
-		if only := os.Getenv("MUTANT"); only != "" && only != m.Name {
+		if mutant != "" && mutant != m.Name {
 			continue
 		}
 		t.Run(m.Name, func(t *testing.T) {
-			bin, err := Build(root, "mutant-"+m.Name, m.Patches...)
-			if err != nil {
-				t.Fatal(err)
-			}
-			row, err := findViolation(t.Context(), bin, limit)
+			row, err := findViolation(t.Context(), bin, m.Name, limit)
 			if err != nil {
 				t.Errorf("the planted bug was not found: %s: %v", m.Bug, err)
 			}
@@ -46,18 +46,23 @@ func TestMutants(t *testing.T) {
 }
 
 // findViolation runs seeds until one fails, and returns the cells of a result row.
-func findViolation(ctx context.Context, bin string, limit time.Duration) (string, error) {
+func findViolation(ctx context.Context, bin, mutant string, limit time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	began := time.Now()
 	var cpu, simulated time.Duration
 	for seed := uint64(1); ; seed++ {
-		o, err := Run(ctx, bin, seed, How{})
+		o, err := Run(ctx, bin, seed, How{Mutant: mutant})
 		if err != nil {
 			return fmt.Sprintf("no | %d | %v | %v | ", seed-1, cpu.Round(time.Second), simulated.Round(time.Second)), err
 		}
 		cpu, simulated = cpu+o.CPU, simulated+o.Simulated
 		if !o.OK() {
+			if control, err := Run(ctx, bin, seed, How{}); err != nil {
+				return "no", err
+			} else if !control.OK() {
+				return "no", fmt.Errorf("seed %d also fails without the bug: %s", seed, firstSymptom(control))
+			}
 			return fmt.Sprintf("%v | %d | %v | %v | %s", time.Since(began).Round(time.Second), seed,
 				cpu.Round(100*time.Millisecond), simulated.Round(time.Second), firstSymptom(o)), nil
 		}

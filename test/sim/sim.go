@@ -80,6 +80,7 @@ func (o *Outcome) Last(n int) string {
 type How struct {
 	Rounds uint32 // number of fault rounds; 0 lets the seed decide
 	Silent bool   // do not store the lines of the trace
+	Mutant string // the bug to select in a simulator that has overlay.AllMutants
 }
 
 func (h How) write(f *os.File, seed uint64) error {
@@ -110,7 +111,7 @@ func Run(ctx context.Context, bin string, seed uint64, how How) (*Outcome, error
 	var output strings.Builder
 	cmd := exec.CommandContext(ctx, bin)
 	cmd.Args = []string{"simulator"}
-	cmd.Env = environment
+	cmd.Env = append([]string{overlay.MutantVariable + "=" + how.Mutant}, environment...)
 	cmd.ExtraFiles = []*os.File{story}
 	cmd.Stdout, cmd.Stderr = &output, &output
 	if err := cmd.Start(); err != nil {

@@ -12,15 +12,16 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
+// mutant names the planted bug with which the seeds run, if any.
+var mutant = os.Getenv(overlay.MutantVariable)
+
 var simulator = sync.OnceValues(func() (string, error) {
 	root, err := proc.Root()
 	if err != nil {
 		return "", err
 	}
-	for _, m := range overlay.Mutants {
-		if m.Name == os.Getenv("MUTANT") {
-			return Build(root, "mutant-"+m.Name, m.Patches...)
-		}
+	if mutant != "" {
+		return Build(root, "mutants", overlay.AllMutants()...)
 	}
 	return Build(root, "product")
 })
@@ -64,7 +65,7 @@ func TestSeeds(t *testing.T) {
 	switch s := os.Getenv("QUORATE_SIM"); s {
 	case "":
 	case "story":
-		o, err := Run(t.Context(), bin, first, How{})
+		o, err := Run(t.Context(), bin, first, How{Mutant: mutant})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,6 +81,21 @@ func TestSeeds(t *testing.T) {
 	run(t, bin, first, length)
 }
 
+// failedSeeds have each found a fault. Other sources change the schedule of a seed, but not its
+// cluster, its kinds of rounds and its flows.
+var failedSeeds = []uint64{30}
+
+func TestFailedSeeds(t *testing.T) {
+	bin := build(t)
+	for _, seed := range failedSeeds {
+		o, err := Run(t.Context(), bin, seed, How{Mutant: mutant})
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkOutcome(t, o)
+	}
+}
+
 func checkOutcome(t *testing.T, o *Outcome) {
 	t.Helper()
 	if !o.OK() {
@@ -89,7 +105,7 @@ func checkOutcome(t *testing.T, o *Outcome) {
 
 const (
 	// minSeeds makes the amount of testing independent of the machine's speed.
-	minSeeds = 4
+	minSeeds = 24
 	// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
 	// segments.
 	coverageSeeds = 60
@@ -113,7 +129,7 @@ func run(t *testing.T, bin string, first uint64, length time.Duration) {
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			for seed, ok := next(); ok; seed, ok = next() {
-				o, err := Run(t.Context(), bin, seed, How{})
+				o, err := Run(t.Context(), bin, seed, How{Mutant: mutant})
 				if err != nil {
 					t.Error(err)
 					return

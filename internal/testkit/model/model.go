@@ -37,7 +37,24 @@ type Mailbox struct {
 	Volatile bool // a crash may lose even its persistent messages
 	Deleted  bool // it has ended with its connection
 
-	latest map[string]*Message // by stream
+	latest map[lane]*Message
+}
+
+// A lane is the part of a stream with one delivery mode. A persistent message may overtake a
+// non-persistent one [JMS 1.1 §4.4.10.2]. The broker allows no other change of the order.
+type lane struct {
+	stream     string
+	persistent bool
+}
+
+// overtaker returns a delivered message that should have followed m, or nil.
+func (b *Mailbox) overtaker(m *Message) *Message {
+	for _, persistent := range []bool{false, m.Persistent} {
+		if latest := b.latest[lane{m.Stream, persistent}]; latest != nil && latest.number > m.number {
+			return latest
+		}
+	}
+	return nil
 }
 
 // A Message is one message of a producer.
@@ -70,8 +87,8 @@ func (m *Message) Body() []byte {
 type Copy struct {
 	*Message
 	box       *Mailbox
-	source    string     // of the last delivery
-	delivered time.Time  // zero before the first delivery
+	source    string // of the last delivery
+	delivered bool
 	acks      []*Request // since the last delivery
 	consumer  *Request   // the acknowledgement that has taken effect
 }
@@ -148,8 +165,8 @@ func (m *Model) Deliver(box *Mailbox, source string, body []byte, redelivered bo
 		m.Fail("%s has delivered %d bytes that were not sent to it: %.20q", box.Name, len(body), body)
 		return nil
 	}
-	now, first := time.Now(), c.delivered.IsZero()
-	switch latest := box.latest[c.Stream]; {
+	now, first := time.Now(), !c.delivered
+	switch latest := box.overtaker(c.Message); {
 	case c.request.state == open || c.request.state == refused:
 		m.Fail("%v is delivered, but its send was %s", c, c.request.state)
 	case now.Before(c.Due):
@@ -158,14 +175,14 @@ func (m *Model) Deliver(box *Mailbox, source string, body []byte, redelivered bo
 		m.Fail("%v is delivered after it was consumed", c)
 	case !first && !redelivered && source == c.source && !box.Moved:
 		m.Fail("%v is delivered again without the redelivered flag", c)
-	case first && box.Ordered && latest != nil && latest.number > c.number:
+	case first && box.Ordered && latest != nil:
 		m.Fail("%v is delivered after %v", c, latest)
 	case first && box.latest == nil:
-		box.latest = map[string]*Message{c.Stream: c.Message}
+		box.latest = map[lane]*Message{{c.Stream, c.Persistent}: c.Message}
 	case first:
-		box.latest[c.Stream] = c.Message
+		box.latest[lane{c.Stream, c.Persistent}] = c.Message
 	}
-	c.source, c.delivered = source, now
+	c.source, c.delivered = source, true
 	if !box.Repeats {
 		c.acks = nil
 	}

@@ -1,64 +1,103 @@
 package overlay
 
-// A Mutant is a set of patches that plants one bug in the product.
+import (
+	"fmt"
+	"path"
+	"strings"
+)
+
+// A Mutant plants one bug in the product. In the new text of its patches, the word PLANTED is a
+// condition that is true if the mutant is selected. The code must be correct otherwise.
 type Mutant struct {
 	Name    string // name on the command line
 	Bug     string
 	Patches []Patch
 }
 
-// Mutants lists the bugs that the simulation and the torture tests must find.
+// MutantVariable is the environment variable that selects a mutant by its name.
+const MutantVariable = "MUTANT"
+
+// AllMutants returns the patches for one program that contains every mutant.
+func AllMutants() (all []Patch) {
+	for _, m := range Mutants {
+		for _, p := range m.Patches {
+			p.New = strings.ReplaceAll(p.New, "PLANTED", fmt.Sprintf("(selectedMutant == %q)", m.Name))
+			dir := p.File[:strings.LastIndexAny(p.File, "/:")+1]
+			name := path.Base(strings.Replace(dir, "/v3:", "/", 1))
+			all = append(all, p, Patch{dir + "mutant.go", "", fmt.Sprintf("package %s\n\nimport \"os\"\n\nvar selectedMutant = os.Getenv(%q)\n", name, MutantVariable)})
+		}
+	}
+	return all
+}
+
+// before runs statements before the given code.
+func before(file, code, statements string) []Patch {
+	return []Patch{{file, code, "if PLANTED { " + statements + " }; " + code}}
+}
+
+// skip omits a statement.
+func skip(file, statement string) []Patch {
+	return []Patch{{file, statement, "if !PLANTED { " + statement + " }"}}
+}
+
+// never makes a condition false, and always makes it true.
+func never(file, condition string) []Patch {
+	return []Patch{{file, condition, "(!PLANTED && (" + condition + "))"}}
+}
+
+func always(file, condition string) []Patch {
+	return []Patch{{file, condition, "(PLANTED || " + condition + ")"}}
+}
+
+// Mutants lists the bugs that the simulation must find.
 var Mutants = []Mutant{
-	{"minority", "an entry counts as committed when one node has it", []Patch{{
-		"go.etcd.io/raft/v3:quorum/majority.go", "pos := n - (n/2 + 1)", "pos := n - 1",
-	}}},
-	{"nosync", "the log is not flushed", []Patch{{
-		"wal/append.go", "	if err := w.file.SyncData(); err != nil {\n		return l.fail(\"sync segment \"+w.seg.name, err)\n	}\n", "",
-	}}},
-	{"anyvote", "a node votes for a candidate whose log is behind its own", []Patch{{
-		"go.etcd.io/raft/v3:raft.go", "if canVote && r.raftLog.isUpToDate(candLastID) {", "if canVote && candLastID.index > 0 {",
-	}}},
-	{"torn", "a record with a wrong checksum is accepted", []Patch{{
-		"wal/record.go", "if checksum(seed, rec) != binary.LittleEndian.Uint32(rec[4:]) {", "if len(rec) == 0 {",
-	}}},
-	{"early", "an entry is confirmed as soon as the master has it in memory", []Patch{{
-		"go.etcd.io/raft/v3:raft.go", "	li = r.raftLog.append(cloned...)\n", "	li = r.raftLog.append(cloned...)\n	r.raftLog.commitTo(li)\n",
-	}}},
-	{"uncut", "conflicting entries of an old master stay in the log", []Patch{{
-		"wal/append.go", "	next, err := l.check(st, entries)\n",
-		"	for len(entries) > 0 && entries[0].Index <= l.mu.last {\n		entries = entries[1:]\n	}\n	next, err := l.check(st, entries)\n",
-	}}},
-	{"ghost", "a node that has lost its log keeps its old identity", []Patch{{
-		"replica/open.go", "	ident := seat.NewIdentity(n.cfg.Seat)\n", "	ident := n.self.get()\n	ident.Cluster = [16]byte{}\n",
-	}}},
-	{"half", "a snapshot is installed in the state but not in the log", []Patch{{
-		"replica/snapshot_install.go", "	if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()", "	n.mesh.UpdateSelf()",
-	}}},
-	{"lease", "the lease outlasts the followers' election timeout", []Patch{{
-		"replica/lease.go", "return times[len(times)-q] + leaseDuration", "return times[len(times)-q] + 10*leaseDuration",
-	}}},
-	{"hasty", "a node responds before it has flushed", []Patch{
-		{
-			"replica/writer.go", "	if answers {\n		if err := w.flush(); err != nil {",
-			"	for _, t := range tasks {\n		w.node.deliver(t.msg.GetResponses())\n	}\n	if answers {\n		if err := w.flush(); err != nil {",
-		},
-		{
-			"replica/writer.go", "	for _, t := range tasks {\n		w.node.deliver(t.msg.GetResponses())\n	}\n	return nil\n", "	return nil\n",
-		},
-	}},
-	{"index", "the log is truncated before the index is flushed", []Patch{{
-		"store/flush.go", "	return s.flushIndex(ctx, ix)\n", "	return nil\n",
-	}}},
-	{"sleeper", "a master keeps serving after its process was paused", []Patch{{
-		"replica/loop.go", "link.Now()-l.lastTurn < liveness.Timeout(maxPause)", "link.Now()-l.lastTurn < 1000*maxPause",
-	}}},
-	{"forgetful", "a vote is sent before it is flushed", []Patch{{
-		"replica/writer.go", "		w.dirty = w.dirty || st.Term != old.Term || st.Vote != old.Vote\n", "		_ = old\n",
-	}}},
-	{"recycled", "a log segment is recycled while the store retains it", []Patch{{
-		"wal/recycle.go", " || s.linked || ", " || ",
-	}}},
-	{"released", "retained log segments are removed before their release is durable", []Patch{{
-		"store/retain_release.go", "	return s.flushIndex(ctx, ix)\n", "	return nil\n",
-	}}},
+	{"minority", "an entry counts as committed when one node has it",
+		[]Patch{{"go.etcd.io/raft/v3:quorum/majority.go", "pos := n - (n/2 + 1)", "pos := n - (n/2 + 1); if PLANTED { pos = n - 1 }"}}},
+	{"nosync", "the log is not flushed",
+		skip("wal/append.go", "if err := w.file.SyncData(); err != nil {\n		return l.fail(\"sync segment \"+w.seg.name, err)\n	}")},
+	{"anyvote", "a node votes for a candidate whose log is behind its own",
+		[]Patch{{"go.etcd.io/raft/v3:raft.go", "r.raftLog.isUpToDate(candLastID)", "(r.raftLog.isUpToDate(candLastID) || PLANTED && candLastID.index > 0)"}}},
+	{"torn", "a record with a wrong checksum is accepted",
+		never("wal/record.go", "checksum(seed, rec) != binary.LittleEndian.Uint32(rec[4:])")},
+	{"early", "an entry is confirmed as soon as the master has it in memory",
+		[]Patch{{"go.etcd.io/raft/v3:raft.go", "li = r.raftLog.append(cloned...)", "li = r.raftLog.append(cloned...); if PLANTED { r.raftLog.commitTo(li) }"}}},
+	{"uncut", "conflicting entries of an old master stay in the log",
+		before("wal/append.go", "next, err := l.check(st, entries)", "for len(entries) > 0 && entries[0].Index <= l.mu.last { entries = entries[1:] }")},
+	{"ghost", "a node that has lost its log keeps its old identity",
+		[]Patch{{"replica/open.go", "ident := seat.NewIdentity(n.cfg.Seat)", "ident := seat.NewIdentity(n.cfg.Seat); if PLANTED { ident = n.self.get(); ident.Cluster = [16]byte{} }"}}},
+	{"half", "a snapshot is installed in the state but not in the log",
+		[]Patch{{"replica/snapshot_install.go", "if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()",
+			"if PLANTED {} else if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()"}}},
+	{"lease", "the lease outlasts the followers' election timeout",
+		before("replica/lease.go", "return times[len(times)-q] + leaseDuration", "return times[len(times)-q] + 10*leaseDuration")},
+	{"hasty", "a node responds before it has flushed", append(
+		before("replica/writer.go", "for _, t := range tasks {\n		w.node.deliver(t.msg.GetResponses())\n	}\n	return nil\n", "return nil"),
+		before("replica/writer.go", "if answers {\n		if err := w.flush(); err != nil {", "for _, t := range tasks { w.node.deliver(t.msg.GetResponses()) }")...)},
+	{"index", "the log is truncated before the index is flushed",
+		before("store/flush.go", "return s.flushIndex(ctx, ix)\n", "return nil")},
+	{"sleeper", "a master keeps serving after its process was paused",
+		always("replica/loop.go", "link.Now()-l.lastTurn < liveness.Timeout(maxPause)")},
+	{"forgetful", "a vote is sent before it is flushed",
+		skip("replica/writer.go", "w.dirty = w.dirty || st.Term != old.Term || st.Vote != old.Vote")},
+	{"recycled", "a log segment is recycled while the store retains it",
+		[]Patch{{"wal/recycle.go", " || s.linked || ", " || s.linked && !PLANTED || "}}},
+	{"released", "retained log segments are removed before their release is durable",
+		before("store/retain_release.go", "return s.flushIndex(ctx, ix)\n", "return nil")},
+
+	// Each of these mutants reverts the fix of a real fault.
+	{"overtaking", "pipelined sends overtake one that a limit has refused (00e3593a)",
+		never("broker/relay_wire_resume.go", "l.StopsAtLimit && KindOf(err) == KindResourceLimit")},
+	{"uninformed", "a handover ends before the edges have read its last frame (ab3fb55e)",
+		before("broker/relay_freeze.go", "select { // an edge that learns", "select { case <-rl.out.Flushed(): case <-ctx.Done(): case <-rl.ctx.Done(): }; return")},
+	{"moving", "a move overlaps the export of a handover (05808fe2)",
+		skip("broker/handover.go", "r.handover.awaitRemovals(ctx)")},
+	{"greedy", "a closed consumer takes messages after a resume (bf4d5a19)", append(
+		never("broker/edge_save.go", "p.subsClosed[es] && !es.isSettling(&p)"),
+		skip("broker/edge_save.go", "saved.Spec.Prefetch, saved.Spec.Pull = 0, true")...)},
+	{"orphaned", "a planned disconnect executes STOMP frames that depend on a skipped one (918853ef)",
+		before("stomp/dismiss.go", `_, ok := f.Get("transaction")`, "return false")},
+	{"forwarded", "a bridge repeats non-persistent messages after a transfer (13dad3d6)",
+		never("broker/send_dedup_volatile.go", "!f.add(forwardedKey(sum[:]))")},
+	{"renamed", "a move hides the resend of a bridge (1b7cff07)",
+		before("message/origin.go", "var heir Destination", "to = nil")},
 }

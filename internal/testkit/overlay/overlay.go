@@ -4,11 +4,12 @@
 //
 // A Patch is a small text replacement. It fails unless its text occurs exactly once, so an outdated
 // patch cannot go unnoticed. Simulation holds the patches that make the Go runtime deterministic.
-// Mutants holds the bugs that the simulation and the torture tests must find. Race corrects the
+// Mutants holds the bugs that the simulation must find. Race corrects the
 // runtime for the race detector.
 package overlay
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -23,7 +24,8 @@ import (
 //	"go:runtime/proc.go"             a file of the standard library
 //	"go.etcd.io/raft/v3:raft.go"     a file of a required module
 //
-// If Old is empty, the patch creates File.
+// If Old is empty, the patch creates File. If New is empty too, the file x.go gets the content of
+// x_test.go, so that a program can use the checks of a package's tests.
 type Patch struct {
 	File     string
 	Old, New string
@@ -31,7 +33,7 @@ type Patch struct {
 
 func (p *Patch) apply(text string) (string, error) {
 	if p.Old == "" {
-		return p.New, nil
+		return cmp.Or(p.New, text), nil
 	}
 	if n := strings.Count(text, p.Old); n != 1 {
 		return "", fmt.Errorf("patch %s: %q occurs %d times, want 1: the source has changed, so update the patch", p.File, p.Old, n)
@@ -53,8 +55,11 @@ func Write(root, dir string, patches ...Patch) (flags []string, err error) {
 		if _, ok := replace[from]; !ok && from != to {
 			source = from
 		}
+		if p.Old+p.New == "" {
+			source = strings.TrimSuffix(from, ".go") + "_test.go"
+		}
 		text, err := os.ReadFile(source)
-		if err != nil && p.Old != "" {
+		if err != nil && (p.Old != "" || p.New == "") {
 			return nil, err
 		}
 		changed, err := p.apply(string(text))

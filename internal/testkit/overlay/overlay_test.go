@@ -12,14 +12,16 @@ func TestPatches(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, patches := range [][]Patch{Simulation, Race} {
+	for _, patches := range [][]Patch{Simulation, Race, AllMutants()} {
 		if _, err := Write(root, t.TempDir(), patches...); err != nil {
 			t.Error(err)
 		}
 	}
 	for _, m := range Mutants {
-		if _, err := Write(root, t.TempDir(), m.Patches...); err != nil {
-			t.Errorf("%s: %v", m.Name, err)
+		for _, p := range m.Patches {
+			if !strings.Contains(p.New, "PLANTED") {
+				t.Errorf("the mutant %s changes %s even if it is not selected", m.Name, p.File)
+			}
 		}
 	}
 	_, err = Write(root, t.TempDir(), Patch{"wal/doc.go", "no such text", ""})

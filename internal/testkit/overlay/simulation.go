@@ -97,6 +97,16 @@ func init() {
 }
 `},
 
+	// The simulation checks that edges and relays keep no state that they no longer need.
+	{File: "broker/edge_export.go"},
+	{"node/simulation.go", "", `package node
+
+import "github.com/quorate/quorate/broker"
+
+func (n *Node) CheckIdle(master *broker.Broker) error { return n.edge.Load().relay.CheckIdle(master) }
+func (n *Node) CheckEmpty() error { return n.edge.Load().relay.CheckEmpty() }
+`},
+
 	// These functions of the product bypass the functions above, or cache their results.
 	prepend("console/socket.go", "func Listen(path string) (net.Listener, error) {", `return net.Listen("unix", path)`),
 	prepend("transport/port_check.go", "func Try(name, bind string) error {", "return nil"),

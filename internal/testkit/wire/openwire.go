@@ -64,8 +64,9 @@ type openWireAdapter struct {
 
 // A consumer is a subscription. mode is the ack header of its SUBSCRIBE frame.
 type consumer struct {
-	id   *codec.ConsumerID
-	mode string
+	id      *codec.ConsumerID
+	mode    string
+	browser bool
 }
 
 // An ack identifies the delivery that an ACK frame refers to.
@@ -344,10 +345,10 @@ func (t *openWireAdapter) subscribe(h map[string]string) (*codec.ConsumerInfo, e
 	if err != nil {
 		return nil, fmt.Errorf("SUBSCRIBE requires a valid activemq.prefetchSize header: %w", err)
 	}
-	c := &consumer{id: &codec.ConsumerID{ConnectionID: t.id, SessionID: 1, Value: int64(len(t.consumers) + 1)}, mode: h["ack"]}
+	c := &consumer{id: &codec.ConsumerID{ConnectionID: t.id, SessionID: 1, Value: int64(len(t.consumers) + 1)}, mode: h["ack"], browser: h["browser"] == "true"}
 	t.consumers[h["id"]] = c
 	info := &codec.ConsumerInfo{Head: t.head(h["receipt"]), ConsumerID: c.id, Destination: to, PrefetchSize: int32(prefetch),
-		Exclusive: h["activemq.exclusive"] == "true", SubscriptionName: h["activemq.subscriptionName"]}
+		Browser: c.browser, Exclusive: h["activemq.exclusive"] == "true", SubscriptionName: h["activemq.subscriptionName"]}
 	if h["selector"] != "" {
 		info.Selector = "convert_string_expressions:" + h["selector"] // all properties are sent as strings, so the selector must convert them
 	}
@@ -413,8 +414,8 @@ func (t *openWireAdapter) receipt(command int32) string {
 }
 
 func (t *openWireAdapter) deliver(d *codec.MessageDispatch) ([]byte, error) {
-	if d.Message == nil || d.ConsumerID == nil {
-		return nil, errors.New("a dispatch without a message")
+	if d.ConsumerID == nil {
+		return nil, errors.New("a dispatch without a consumer")
 	}
 	m := d.Message
 	t.mu.Lock()
@@ -427,6 +428,11 @@ func (t *openWireAdapter) deliver(d *codec.MessageDispatch) ([]byte, error) {
 	}
 	if from == nil {
 		return nil, fmt.Errorf("received a message for unknown consumer %v", d.ConsumerID)
+	}
+	if m == nil && from.browser {
+		return Append(nil, "MESSAGE", nil, "subscription", subscription, "browser", "end"), nil
+	} else if m == nil {
+		return nil, errors.New("a dispatch without a message")
 	}
 	t.delivered++
 	id := strconv.Itoa(t.delivered)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/internal/testkit/balances"
@@ -18,18 +19,20 @@ type roundKind string
 
 const (
 	chaos       roundKind = "overlapping faults"
-	failovers   roundKind = "failovers"
+	failovers   roundKind = "disturbed failovers"
+	crashes     roundKind = "single crashes"
 	maintenance roundKind = "planned operations"
 )
 
 // runRound runs new clients under faults, lets the cluster recover, and checks the result.
 func (w *World) runRound(number int) {
-	kind := w.kinds[w.rng.IntN(len(w.kinds))]
+	rng := rand.New(rand.NewPCG(w.seed, uint64(2+number))) // independent of the earlier rounds
+	kind := oneOf(rng, w.kinds...)
 	w.story.logf("world", "round %d of %d begins: %s", number, w.rounds, kind)
 	cfg := workload.Config{
-		Round: number, Rand: rand.New(rand.NewPCG(w.rng.Uint64(), 3)), Pause: w.pause, Crashes: kind != maintenance,
+		Round: number, Rand: rng, Pause: w.pause, Crashes: kind != maintenance,
 		Cluster:   site(w.hosts, w.master),
-		Keeps:     func(ip string) bool { return kind == maintenance && w.keepsClients(ip) },
+		Keeps:     func(ip string) bool { return (kind == maintenance || kind == crashes) && w.keepsClients(ip) },
 		Confirmed: w.checker.confirm, Logf: w.story.logf, Fail: w.checker.violation,
 	}
 	if w.remote != nil {
@@ -41,12 +44,14 @@ func (w *World) runRound(number int) {
 		w.injectFaults(w.length)
 	case failovers:
 		w.repeat(w.failOver)
+	case crashes:
+		w.repeat(w.crash)
 	case maintenance:
 		w.repeat(w.maintain)
 	}
 	w.recoverCluster("recovery after a fault round")
 	w.checker.digestAt = uint64(len(w.checker.chain)) + 1 // while the queues have messages
-	w.load.Finish()
+	w.load.Finish(w.checkIdle, w.checkEmpty)
 	w.compareNodes()
 	for _, h := range w.allHosts() {
 		if err := balances.Check(context.Background(), h.socket()); err != nil {
@@ -55,12 +60,52 @@ func (w *World) runRound(number int) {
 	}
 }
 
+// inspected returns the hosts whose edges have only the clients of the workload.
+func (w *World) inspected() []*host {
+	if !w.edges || w.bridge == bridgeFromRemote {
+		return nil
+	}
+	return w.hosts
+}
+
+var errNoMaster = errors.New("there is no master")
+
+// inspect calls check for each inspected node. overlay.Simulation adds the methods that checks use.
+func (w *World) inspect(check func(node any, master *broker.Broker) error) error {
+	m := w.master()
+	if m == nil {
+		return errNoMaster
+	}
+	b, err := m.app.Serving()
+	for _, h := range w.inspected() {
+		if err == nil && h.up() {
+			err = check(h.process.app, b)
+		}
+	}
+	return err
+}
+
+// checkIdle returns an error unless the consumers of all edges have their full credit and byte budget.
+func (w *World) checkIdle() error {
+	return w.inspect(func(node any, master *broker.Broker) error {
+		return node.(interface{ CheckIdle(*broker.Broker) error }).CheckIdle(master)
+	})
+}
+
+// checkEmpty returns an error if an edge or the master has any state of a client.
+func (w *World) checkEmpty() error {
+	type checked interface{ CheckEmpty() error }
+	return w.inspect(func(node any, master *broker.Broker) error {
+		return errors.Join(node.(checked).CheckEmpty(), any(master).(checked).CheckEmpty())
+	})
+}
+
 func site(hosts []*host, master func() *process) *workload.Site {
 	return &workload.Site{Hosts: each(hosts, (*host).ip), Ask: func(method, path string, in, out any) error {
 		if m := master(); m != nil {
 			return m.h.ask(method, path, in, out)
 		}
-		return errors.New("there is no master")
+		return errNoMaster
 	}}
 }
 
@@ -71,7 +116,7 @@ func (h *host) ask(method, path string, in, out any) error {
 	return console.NewClient(h.socket()).Ask(ctx, method, "/api/v1"+path, in, out)
 }
 
-// keepsClients reports whether planned operations must leave the client connections of a host open.
+// keepsClients reports whether a single change of master must leave the client connections of a host open.
 func (w *World) keepsClients(ip string) bool {
 	return w.edges && slices.ContainsFunc(w.hosts, func(h *host) bool {
 		return h.ip() == ip && h.up() && !h.process.draining && !h.process.installed
@@ -109,31 +154,45 @@ func (w *World) maintain(master *host) {
 		h.restart()
 	case n == 1 && w.edges:
 		h.drain()
+	case n < 4: // one node learns late of the transfer
+		w.net.Delay(master.name, w.other(master).name, 0, 100*ms)
+		master.transfer()
 	default:
 		master.transfer()
 	}
 }
 
-// failOver kills the master, possibly after its last messages were lost or during a transfer.
-func (w *World) failOver(master *host) {
-	switch o := w.other(master); w.rng.IntN(6) {
+// crash kills the master, possibly after its last messages were lost.
+func (w *World) crash(master *host) {
+	switch o := w.other(master); w.rng.IntN(4) {
 	case 0:
 		master.stop()
 	case 1:
 		w.hold(master, o)
 	case 2:
 		w.hold(o, master)
-	case 3:
-		go master.transfer()
-	case 4:
-		w.resetConnections(master, o)
 	}
-	sleep(w.rng, 1, 20*ms+8*(w.latency[1]+w.flush))
-	if w.rng.IntN(3) == 0 {
-		w.interruptPromotion()
-	}
+	sleep(w.rng, 1, min(20*ms+8*(w.latency[1]+w.flush), 300*ms))
 	master.kill(w.rng.IntN(101))
 	sleep(w.rng, 1, time.Second)
+}
+
+// failOver combines a crash with a transfer, the loss of an edge, or a second crash.
+func (w *World) failOver(master *host) {
+	switch w.rng.IntN(4) {
+	case 0:
+		go master.transfer()
+	case 1:
+		w.resetConnections(master, w.other(master))
+	case 2:
+		w.interruptPromotion()
+	case 3:
+		w.interruptPromotion()
+		master.transfer()
+		sleep(w.rng, 1, time.Second)
+		return
+	}
+	w.crash(master)
 }
 
 // interruptPromotion kills the next master while it imports a handover or resumes the edges.

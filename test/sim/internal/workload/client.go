@@ -93,7 +93,7 @@ func (c *client) answer(f *wire.Frame) {
 	var err error
 	if f.Command == "ERROR" {
 		err = errors.New(f.Headers["message"])
-		if c.logf("request %s is refused: %v", id, err); done != nil && !c.expects(err) {
+		if c.logf("request %s is refused: %v", id, err); (done != nil || c.protocol == stomp && !c.Crashes) && !c.expects(err) {
 			c.Fail("a valid request of %s is refused: %v", c.name, err)
 		}
 	} else {

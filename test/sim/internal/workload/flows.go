@@ -7,6 +7,7 @@ import (
 
 	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/internal/testkit/model"
+	"github.com/quorate/quorate/internal/testkit/wire"
 )
 
 // A flow is a group of clients that use one feature, with destinations of their own.
@@ -32,6 +33,7 @@ var flows = []struct {
 	{"scheduled", (*flow).scheduled},
 	{"canceled", (*flow).canceled},
 	{"private", (*flow).private},
+	{"async", (*flow).async},
 	{"moved", (*flow).moved},
 }
 
@@ -157,7 +159,7 @@ func (f *flow) pipeline() {
 		c.forward = &producer{client: c.client, routes: []route{out}}
 		if c.xa = c.protocol == openWire; c.xa {
 			c.useXA()
-			p.volatile = false
+			p.volatile = false // a handover drops a non-persistent message that a prepared branch has acknowledged
 		}
 	}
 	f.consumer(out)
@@ -226,6 +228,7 @@ func (f *flow) canceled() {
 func (f *flow) private() {
 	c := &consumer{client: f.client("c"), box: new(model.Mailbox)}
 	p := &producer{client: c.client, volatile: true}
+	c.fragile = f.Crashes // a disconnect reports the loss of its messages
 	kind := "/topic/"
 	if f.chance(2) {
 		c.protocol, kind = stomp, "/temp-queue/"
@@ -254,13 +257,41 @@ func (f *flow) private() {
 	})
 }
 
+// async sends without confirmations. A planned operation must not lose such a message, even if an
+// open browser forces a disconnect.
+func (f *flow) async() {
+	q := f.queue("", model.Mailbox{Ordered: !f.Crashes})
+	f.consumer(q)
+	p := &producer{client: f.client("p"), routes: []route{q}, volatile: true}
+	browses := false
+	p.protocol, p.fragile, p.receive = openWire, browses, func(*wire.Frame) {}
+	spawn(f.producing, p.name, func() {
+		for ; !closed(f.finishing) && p.sent < maxMessages; f.think() {
+			if p.connect() && browses {
+				p.post(nil, "SUBSCRIBE", nil, "id", "1", "destination", q.destination, "browser", "true", "activemq.prefetchSize", "1")
+			}
+			r := f.model.Begin()
+			body, headers := p.compose(r)
+			if r.Submit(); !f.Crashes {
+				r.Confirm()
+			}
+			p.post(nil, "SEND", body, headers...)
+		}
+		p.disconnect()
+	})
+}
+
 // moved lets an operator move messages back and forth between two queues.
 func (f *flow) moved() {
 	q := f.queue(".a", model.Mailbox{Moved: true})
 	f.producer(q)
 	f.consumer(q).late = f.chance(2)
 	f.consumer(q.at("/queue/" + f.name + ".b")).late = f.chance(2)
-	from, to := f.name+".a", f.name+".b"
+	f.shuttle(f.name+".a", f.name+".b")
+}
+
+// shuttle starts an operator who moves messages back and forth.
+func (f *flow) shuttle(from, to string) {
 	f.operator(func() {
 		f.command("/queues/"+from+"/move", api.Selection{All: true, Most: 20, To: "queue://" + to})
 		from, to = to, from
@@ -305,11 +336,16 @@ func (f *flow) purged() {
 // bridged sends messages across the bridge in both directions.
 func (f *flow) bridged() {
 	out, in := f.queue(".out", model.Mailbox{}), f.queue(".in", model.Mailbox{})
-	f.producer(out).volatile = false
-	f.consumer(out).site = f.Remote
-	p := f.producer(in)
-	p.site, p.volatile = f.Remote, false
+	near, far := f.producer(out), f.producer(in)
+	if f.Crashes { // a broker remembers the forwarded non-persistent messages only in memory
+		near.volatile, far.volatile = false, false
+	}
+	f.consumer(out).site, far.site = f.Remote, f.Remote
 	f.consumer(in)
+	if f.chance(2) {
+		f.consumer(out.at(out.destination + "2")).site = f.Remote
+		f.shuttle(f.name+".out", f.name+".out2")
+	}
 }
 
 // operator calls step now and then until the faults have ended.

@@ -78,8 +78,9 @@ func (w *Workload) Hurry(d time.Duration) {
 }
 
 // Finish stops the producers, and checks that the consumers empty the brokers and miss nothing. It
-// then disconnects all clients. The faults must have ended.
-func (w *Workload) Finish() {
+// then disconnects all clients. The faults must have ended. The check idle must pass before the
+// disconnect, and the check empty after it.
+func (w *Workload) Finish(idle, empty func() error) {
 	close(w.finishing)
 	w.await(func() error { return stillRunning(w.producing) })
 	w.await(func() error {
@@ -89,8 +90,10 @@ func (w *Workload) Finish() {
 		}
 		return err
 	})
+	w.await(idle)
 	close(w.drained)
 	w.await(func() error { return stillRunning(w.consuming) })
+	w.await(empty)
 }
 
 func stillRunning(clients map[string]bool) error {
