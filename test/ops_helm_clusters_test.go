@@ -74,6 +74,14 @@ func TestChartWithSeveralClusters(t *testing.T) {
 		t.Error("the clusters do not have tokens of their own")
 	}
 
+	for _, values := range []string{"replicas=3", "clusters[0].name=orders", "clusters[0].name=orders,clusters[1].name=renamed"} {
+		if out, err := k.try("helm", "upgrade", "mq", chartDir, "--set", values); err == nil || !strings.Contains(fmt.Sprint(err, string(out)), "would remove the running cluster mq-quorate-billing") {
+			t.Errorf("an upgrade with only %s: %v: %s", values, err, out)
+		}
+	}
+	k.run("kubectl", "delete", "statefulset", "mq-quorate-billing")
+	k.run("helm", "upgrade", "mq", chartDir, "--set", "clusters[0].name=orders")
+
 	k.run("helm", "install", "single", chartDir)
 	if out, err := k.try("helm", "upgrade", "single", chartDir, "--set", "clusters[0].name=a"); err == nil || !strings.Contains(fmt.Sprint(err, string(out)), "would remove the running cluster") {
 		t.Errorf("an upgrade from one cluster to several: %v: %s", err, out)

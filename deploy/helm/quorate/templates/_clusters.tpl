@@ -36,6 +36,16 @@ Without the value clusters, the template is rendered once with the root context,
 {{- if and .Values.clusters (lookup "apps/v1" "StatefulSet" .Release.Namespace $release) }}
 {{- fail (printf "clusters: this upgrade would remove the running cluster %s: install the additional clusters as a new release" $release) }}
 {{- end }}
+{{- $kept := list $release }}
+{{- range .Values.clusters }}
+{{- $kept = append $kept (printf "%s-%s" $release .name) }}
+{{- end }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- if and (eq (get $labels "app.kubernetes.io/name") "quorate") (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (not (has .metadata.name $kept)) }}
+{{- fail (printf "clusters: this upgrade would remove the running cluster %s: pass the whole list of clusters, or delete that StatefulSet first" .metadata.name) }}
+{{- end }}
+{{- end }}
 {{- $names := dict }}
 {{- $brokers := dict }}
 {{- range .Values.clusters }}

@@ -9,6 +9,8 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=confirm # Argo CD cannot run the checks that protect a running cluster
 spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
