@@ -74,10 +74,20 @@ func (c *connection) read() {
 		if err := c.handle(&f); err != nil {
 			c.fail(err)
 		}
-		if c.Turns.Reader() != me || !c.WaitForRoom(maxQueuedFrames) {
+		if c.Turns.Reader() != me {
+			return
+		}
+		c.Handle(c.partialBytes(), func() {}) // only incomplete messages outlast their frames
+		if !c.WaitForRoom(maxQueuedFrames) {
 			return
 		}
 	}
+}
+
+func (c *connection) partialBytes() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.mu.partialBytes
 }
 
 // handle processes one frame. An error closes the connection.

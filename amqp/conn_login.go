@@ -158,6 +158,7 @@ func (c *connection) open(o *wire.Open) error {
 		return c.rejectOpen(err)
 	}
 	c.mu.Lock()
+	c.SetBudget(bc.Budget())
 	c.bc = bc
 	c.mu.Unlock()
 	if c.opt.UserIDs {

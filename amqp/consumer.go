@@ -330,7 +330,7 @@ func (k *consumer) detach(closed bool, done func()) {
 	}
 	k.queue = nil
 	if rest := k.s.partial; rest != nil && rest.consumer == k {
-		rest.delivery.Written()
+		c.out.abandon(k.s, rest)
 		k.s.partial = nil
 	}
 	if k.stalled {

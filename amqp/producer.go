@@ -247,7 +247,7 @@ func (s *session) transfer(t *wire.Transfer, payload []byte) error {
 		}
 		m.tx, m.err = c.enlist(m.state)
 		if err == nil {
-			c.Turns.Do(&l.line, len(m.payload), func() { l.execute(m) })
+			c.Handle(c.partialBytes(), func() { c.Turns.Do(&l.line, len(m.payload), func() { l.execute(m) }) })
 			break
 		}
 		m.tx.markRollbackOnly(err)

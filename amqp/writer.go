@@ -22,6 +22,8 @@ type item struct {
 type writer struct {
 	c       *connection
 	ready   []*session // sessions that may have messages to send, in round-robin order; guarded by connection.mu
+	holding int        // messages that have memory of the budget; guarded by connection.mu
+	parked  []*session // sessions that wait for that memory; guarded by connection.mu
 	message []byte
 	sent    []*broker.Delivery
 }

@@ -2,18 +2,24 @@ package amqp
 
 import (
 	"encoding/binary"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/amqp/mapping"
 	"github.com/quorate/quorate/amqp/wire"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/budget"
 )
 
 // An outgoingMessage is the unsent remainder of a message that is being transferred.
 type outgoingMessage struct {
 	transfer wire.Transfer
-	message  []byte
+	message  []byte   // nil until the message is encoded
+	more     [][]byte // the parts after message
+	memory   *budget.Hold
+	visible  *broker.Delivery // the delivery as the client sees it
 	consumer *consumer
 	delivery *broker.Delivery
 }
@@ -90,7 +96,7 @@ func (w *writer) sendNext() bool {
 			u.count(1)
 			u.flagged, visible = k.applyFlag(d)
 		}
-		p = &outgoingMessage{consumer: k, delivery: d, transfer: wire.Transfer{
+		p = &outgoingMessage{consumer: k, delivery: d, visible: visible, transfer: wire.Transfer{
 			Handle: k.handle, DeliveryID: wire.Some(id), DeliveryTag: binary.BigEndian.AppendUint32(nil, id),
 			MessageFormat: wire.Some[uint32](0), Settled: wire.Some(k.presettled),
 		}}
@@ -103,19 +109,112 @@ func (w *writer) sendNext() bool {
 		k.demand()
 	}
 	if p.message == nil {
+		if err := w.encode(p); err != nil {
+			return w.postpone(s, p, err)
+		}
+		if limit := p.consumer.maxMessageSize; limit > 0 && uint64(p.size()) > limit {
+			w.skip(s, p)
+			return true
+		}
+	}
+	w.encodeFrames(s, p)
+	return true
+}
+
+func (w *writer) encode(p *outgoingMessage) error {
+	c := w.c
+	if !mapping.IsLarge(p.visible.Message) {
 		encode := mapping.Append
 		if c.opt.UserIDs {
 			encode = mapping.AppendWithUser
 		}
-		w.message, p.transfer.MessageFormat.Value = encode(w.message[:0], visible, time.Now())
-		if k.maxMessageSize > 0 && uint64(len(w.message)) > k.maxMessageSize {
-			w.skip(s, p)
-			return true
-		}
+		w.message, p.transfer.MessageFormat.Value = encode(w.message[:0], p.visible, time.Now())
 		p.message = w.message
+		return nil
 	}
-	w.encodeFrames(s, p)
+	large, err := mapping.EncodeLarge(c, p.visible, time.Now(), c.opt.UserIDs)
+	p.more, p.transfer.MessageFormat.Value, p.memory = large.Parts, large.Format, large.Memory
+	if p.memory != nil {
+		c.mu.Lock()
+		w.holding++
+		c.mu.Unlock()
+	}
+	return err
+}
+
+func (p *outgoingMessage) size() int {
+	n := len(p.message)
+	for _, part := range p.more {
+		n += len(part)
+	}
+	return n
+}
+
+// appendFrame appends the next frame of the message to b.
+func (p *outgoingMessage) appendFrame(b []byte, channel uint16, limit uint32) []byte {
+	next := p.message
+	for _, part := range p.more { // at the end of a part, join enough bytes to overfill the frame
+		if missing := int(limit) - len(next); missing > 0 {
+			next = slices.Concat(next, part[:min(len(part), missing)])
+		}
+	}
+	b, rest := wire.AppendTransfer(b, channel, &p.transfer, next, limit)
+	sent := len(next) - len(rest)
+	p.memory.Moved(sent)
+	if rest == nil {
+		p.message, p.more = nil, nil
+		return b
+	}
+	for sent >= len(p.message) {
+		sent, p.message, p.more = sent-len(p.message), p.more[0], p.more[1:]
+	}
+	p.message = p.message[sent:]
+	return b
+}
+
+// postpone keeps a message that got no memory until another session of the connection has released
+// some. It reports whether the writer can continue.
+func (w *writer) postpone(s *session, p *outgoingMessage, err error) bool {
+	c := w.c
+	if !errors.Is(err, budget.ErrCanceled) || c.isClosed() {
+		c.Abort(err)
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p.consumer.closed {
+		w.abandon(s, p)
+	} else {
+		s.partial = p
+	}
+	if s.partial == nil || w.holding == 0 {
+		s.schedule()
+	} else if !slices.Contains(w.parked, s) {
+		w.parked = append(w.parked, s)
+	}
 	return true
+}
+
+// abandon drops the rest of a message whose link has ended. mu is held.
+func (w *writer) abandon(s *session, p *outgoingMessage) {
+	if !p.transfer.More {
+		s.nextDelivery-- // the client has not seen this id, and Proton requires consecutive ids
+	}
+	p.delivery.Written()
+	w.release(p)
+}
+
+// release returns the memory of a message. mu is held.
+func (w *writer) release(p *outgoingMessage) {
+	if p.memory == nil {
+		return
+	}
+	p.memory.Release()
+	w.holding--
+	for _, s := range w.parked {
+		s.schedule()
+	}
+	p.memory, w.parked = nil, nil
 }
 
 // encodeFrames encodes as many frames of a message as the session window allows.
@@ -124,7 +223,7 @@ func (w *writer) encodeFrames(s *session, p *outgoingMessage) {
 	c.Leased = true
 	for {
 		before, first := len(c.Buf), !p.transfer.More
-		c.Buf, p.message = wire.AppendTransfer(c.Buf, s.channel, &p.transfer, p.message, min(c.maxFrame, maxOutgoingFrame))
+		c.Buf = p.appendFrame(c.Buf, s.channel, min(c.maxFrame, maxOutgoingFrame))
 		// A presettled message is consumed with its last frame. Until then the client cannot have seen it.
 		if k := p.consumer; p.message == nil && (k.presettled || k.browser) {
 			if !k.settle(p.delivery.ID, p.delivery.ID, broker.Outcome{}, nil, nil) {
@@ -137,6 +236,7 @@ func (w *writer) encodeFrames(s *session, p *outgoingMessage) {
 		s.window--
 		s.nextOutgoing++
 		if p.message == nil {
+			w.release(p)
 			p.consumer.sending = false
 			p.consumer.finishDrain()
 			s.schedule()
@@ -148,7 +248,7 @@ func (w *writer) encodeFrames(s *session, p *outgoingMessage) {
 		if s.window == 0 || len(c.Buf) >= duplex.FullBuffer {
 			w.message = nil // the buffer now belongs to p
 			if p.consumer.closed {
-				p.delivery.Written()
+				w.abandon(s, p)
 			} else {
 				s.partial = p
 				s.schedule()
@@ -166,6 +266,7 @@ func (w *writer) encodeFrames(s *session, p *outgoingMessage) {
 // earlier frame of the delivery was sent.
 func (w *writer) withdraw(s *session, p *outgoingMessage, unseen bool) {
 	w.c.mu.Lock()
+	w.release(p)
 	if unseen {
 		s.nextDelivery-- // reuse the delivery id, because Proton requires consecutive ids
 	}
@@ -183,6 +284,7 @@ func (w *writer) skip(s *session, p *outgoingMessage) {
 		s.forget(u)
 	}
 	s.nextDelivery-- // the client has not seen this id, and Proton requires consecutive ids
+	w.release(p)
 	k.count--
 	k.sending = false
 	k.returning++
@@ -192,7 +294,7 @@ func (w *writer) skip(s *session, p *outgoingMessage) {
 	c.mu.Unlock()
 	if first {
 		c.opt.Logger.Warn("Skipping messages that exceed the max-message-size of an AMQP link", "remote", c.remote, "link", k.name,
-			"message", d.Message.ID, "bytes", len(w.message), "allowed", k.maxMessageSize)
+			"message", d.Message.ID, "bytes", p.size(), "allowed", k.maxMessageSize)
 	}
 	k.subMu.Lock()
 	if !k.subClosed {

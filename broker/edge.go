@@ -149,7 +149,7 @@ func (e *Edge) receive(typ byte, payload []byte, keep func([]byte) []byte) error
 		}
 		e.answered(&e.answer)
 	case frameDelivery:
-		conn, sub, d, err := decodeDelivery(payload, keep)
+		conn, sub, d, err := decodeDelivery(payload, func(body []byte) []byte { return e.broker.Budget().Intern(keep(body)) })
 		if err != nil {
 			return err
 		}

@@ -60,8 +60,9 @@ func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 		t.tracked, t.hasSends, t.hasNew = t.tracked || stored, true, t.hasNew || q.producer.New
 	}
 	// Another connection may prepare an XA branch at any time, and a protocol may let a transaction
-	// continue without a message to a temporary destination.
-	if _, known := ec.accepting[maphash.Comparable(destinationSeed, m.Destination)]; known && (tx == nil || tx.xid == nil && !m.Destination.Kind.IsTemp()) {
+	// continue without a message to a temporary destination. The protocol holds the memory of a large
+	// message only during this call.
+	if _, known := ec.accepting[maphash.Comparable(destinationSeed, m.Destination)]; known && q.bytes <= lineWindow && (tx == nil || tx.xid == nil && !m.Destination.Kind.IsTemp()) {
 		e.submit(q)
 		return nil
 	}

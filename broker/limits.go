@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/limits"
 )
 
@@ -23,6 +24,7 @@ type Limits struct {
 	Reconnect time.Duration // how long the detached objects of a client wait for it; default 30 s
 
 	Quotas *limits.Quotas // limits on the objects that clients create
+	Budget *budget.Budget // memory for large messages, which a master shares with the edge of its node
 }
 
 // defaultHandover is the default of Limits.Handover.
@@ -52,5 +54,14 @@ func (l Limits) withDefaults() Limits {
 	if l.MessageSize == 0 {
 		l.MessageSize = 100 << 20
 	}
+	if l.Budget == nil {
+		l.Budget = budget.New(limits.BaseMemory)
+	}
 	return l
 }
+
+// Budget returns the node's memory for receiving, browsing and converting large messages.
+func (b *Broker) Budget() *budget.Budget { return b.cfg.Limits.Budget }
+
+// Budget is Broker.Budget for the node that the client is connected to.
+func (c *Conn) Budget() *budget.Budget { return c.r.cfg.Limits.Budget }

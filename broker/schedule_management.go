@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -182,9 +183,14 @@ func (c *Conn) removeJobs(from, to int64, done func(error)) error {
 // browseJobs sends a non-persistent copy of each scheduled message, with its scheduling properties
 // and its job id.
 func (c *Conn) browseJobs(from, to int64, ask *message.Message) error {
+	memory := c.Budget().Hold(budget.Browse, c.ctx.Done())
+	defer memory.Release()
 	return c.r.eachJob(from, to, func(page []store.Job) error {
 		for i := range page {
-			m, err := c.jobMessage(&page[i], ask)
+			if err := memory.Resize(0); err != nil { // lets other browsers take a turn
+				return err
+			}
+			m, err := c.jobMessage(&page[i], ask, memory)
 			if errors.Is(err, store.ErrNoJob) || errors.Is(err, store.ErrLost) || KindOf(err) == KindSecurity && err != nil {
 				continue
 			}
@@ -208,7 +214,7 @@ const (
 )
 
 // jobMessage returns the BROWSE reply for a job, or an error if the user may not see the job.
-func (c *Conn) jobMessage(j *store.Job, ask *message.Message) (*message.Message, error) {
+func (c *Conn) jobMessage(j *store.Job, ask *message.Message, memory *budget.Hold) (*message.Message, error) {
 	r := c.r
 	m, plan, err := readJob(j)
 	if err != nil {
@@ -217,9 +223,15 @@ func (c *Conn) jobMessage(j *store.Job, ask *message.Message) (*message.Message,
 	if err := c.mayManage(access.Read, m); err != nil {
 		return nil, err
 	}
+	if j.BodySize > budget.Free {
+		if err := memory.Resize(int(j.BodySize)); err != nil {
+			return nil, c.closedError(err)
+		}
+	}
 	if m.Body, err = r.cfg.Store.JobBody(j); err != nil {
 		return nil, err
 	}
+	m.Body = c.Budget().Intern(m.Body)
 	m.Original, m.Destination = m.Destination, ask.ReplyTo
 	m.ID, m.Type, m.Persistent = r.name("ID:"), advisoryType, false
 	m = m.Without(propOwner).With(propJob, jobName(j.ID))

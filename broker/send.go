@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -164,7 +165,9 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	}
 	var err error
 	if m.Wire.Essential() {
-		if m, err = c.admitPayload(m); err != nil {
+		inflated := c.Budget().Hold(budget.Convert, c.ctx.Done())
+		defer inflated.Release()
+		if m, err = c.admitPayload(m, inflated); err != nil {
 			return err
 		}
 	}

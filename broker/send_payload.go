@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -11,7 +12,7 @@ import (
 // admitPayload returns a compressed message or a blob message in a form that every node can deliver.
 // While a node may run an earlier version, a compressed body is inflated and a blob message is refused.
 // The caller has checked the sender's permission.
-func (c *Conn) admitPayload(m *message.Message) (*message.Message, error) {
+func (c *Conn) admitPayload(m *message.Message, inflated *budget.Hold) (*message.Message, error) {
 	limit := c.r.cfg.Limits.InflatedSize
 	older, err := c.r.raisePayloadLevel(c.ctx)
 	switch {
@@ -26,8 +27,8 @@ func (c *Conn) admitPayload(m *message.Message) (*message.Message, error) {
 	case m.Wire.Blob:
 		return nil, &Error{Kind: KindResourceLimit, Op: "send", Detail: "blob messages are not accepted until all nodes run this version", Err: older}
 	}
-	if m, err = payload.Inflated(m, min(limit, c.r.cfg.Limits.MessageSize)); err != nil {
-		return nil, errorf(KindInvalidArgument, "send", "the compressed body must be inflated within maxInflatedDataSize, because %v: %v", older, err)
+	if m, err = payload.Inflated(m, min(limit, c.r.cfg.Limits.MessageSize), inflated); err != nil {
+		return nil, c.closedError(errorf(KindInvalidArgument, "send", "the compressed body must be inflated within maxInflatedDataSize, because %v: %v", older, err))
 	}
 	return m, nil
 }

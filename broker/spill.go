@@ -155,7 +155,7 @@ func unspilled(box *mailbox, r *store.Spilled) (*queue.Entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.Body = r.Body
+	m.Body = box.shard.r.cfg.Limits.Budget.Intern(r.Body)
 	e := box.entryAt(queue.Place{Lane: r.Place.Lane, Seq: r.Place.Seq, Sub: r.Place.Sub}, m)
 	e.Volatile = true
 	return e, nil

@@ -2,12 +2,16 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 const (
@@ -115,7 +119,7 @@ func (b *browser) read(s queue.Source, then func(*page)) {
 		q.Look, q.Text = browseScanLimit, []byte(v.ID)
 		q.Match = func(e *queue.Entry) bool { return e.Value.(*message.Message).ID == v.ID && selectsEntry(sel, e) }
 	}
-	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, then: then})
+	box.shard.loader.inbox.post(request{box: box, query: q, key: box.list(s), keep: true, small: b.query == nil, then: then})
 }
 
 // readSpill reads the spilled and offloaded messages that correspond to a page of stored messages.
@@ -185,7 +189,14 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 		}
 		again := e.Place == b.cursor // the message was read back from the spill in the meantime
 		b.cursor = e.Place
-		if e.Seq <= b.end && !again {
+		switch {
+		case e.Seq > b.end || again:
+		case b.query == nil && e.Bare && !e.Volatile:
+			b.busy = true
+			box := b.at.Load()
+			box.shard.r.wg.Go(func() { b.deliverLarge(box, e) })
+			return
+		default:
 			b.deliver(e)
 		}
 	}
@@ -247,6 +258,57 @@ func (b *browser) deliver(e *queue.Entry) {
 	}
 	if !b.sub.push(d) {
 		d.Written()
+	}
+}
+
+// deliverLarge reads the large body of a stored message within the node's budget, and keeps that memory
+// until the message is written. It runs on its own goroutine, while the browser is busy.
+func (b *browser) deliverLarge(box *mailbox, e *queue.Entry) {
+	c, size := b.sub.conn, e.Missing
+	h := c.Budget().Hold(budget.Browse, c.ctx.Done())
+	defer h.Release()
+	body, err := h.Share(fmt.Sprint(box.id, e.Place), nil, func() (any, error) {
+		if err := h.Resize(size); err != nil {
+			return nil, err
+		}
+		body, err := c.r.cfg.Store.Body(box.id, &store.Stored{Pos: storePos(e.Place)})
+		return c.Budget().Intern(body), err
+	})
+	delivered := make(chan uint64, 1)
+	b.post(func() {
+		opened := c.opened.Load()
+		switch b.busy = false; {
+		case b.stopped || c.ctx.Err() != nil:
+		case err == nil:
+			e.Value.(*message.Message).Body, e.Size = body.([]byte), e.Size+size
+			b.deliver(e)
+		case ignoreMissing(err) != nil:
+			c.r.cfg.Logger.Error("Cannot read pending messages", "destination", box.dest.String(), "err", err)
+			b.fail(err)
+		}
+		delivered <- opened
+	})
+	select {
+	case opened := <-delivered:
+		h.Watch(func() { c.fail(&Error{Kind: KindResourceLimit, Op: "browse", Err: budget.ErrStalled}) })
+		h.Expect(size)
+		b.awaitWritten(opened)
+	case <-c.ctx.Done():
+	}
+}
+
+// awaitWritten waits until a large delivery has left the byte budgets of the connection and the
+// subscription. It polls them, because an edge reports only bytes. opened is the value of Conn.opened
+// before the delivery.
+func (b *browser) awaitWritten(opened uint64) {
+	c, poll := b.sub.conn, time.NewTicker(10*time.Millisecond)
+	defer poll.Stop()
+	for c.room != nil && (c.room.Used() > browseBytes && c.opened.Load() == opened || b.sub.room.Used() > browseBytes) {
+		select {
+		case <-poll.C:
+		case <-c.ctx.Done():
+			return
+		}
 	}
 }
 

@@ -436,6 +436,7 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 		m, err := message.DecodeHeader(list[0].Header)
 		if err == nil {
 			m.Body, err = st.Body(ret.box.id, &list[0])
+			m.Body = ret.box.shard.r.cfg.Limits.Budget.Intern(m.Body)
 		}
 		if errors.Is(err, store.ErrLost) {
 			return nil, store.Pos{}, nil

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/quorate/quorate/internal/budget"
 )
 
 // Waiting is the number of bytes that each connection may always queue behind blocked requests.
@@ -35,6 +37,7 @@ type job struct {
 	size   int
 	shared bool // size is charged to sharedUsed instead of Turns.bytes
 	handle func()
+	memory *budget.Hold // of a large request that is not charged to sharedUsed
 }
 
 // Turns dispatches requests, and keeps a connection reading while a request is blocked.
@@ -46,6 +49,7 @@ type job struct {
 type Turns struct {
 	work   *sync.WaitGroup
 	read   func()
+	input  **budget.Hold // where the reader keeps the memory of its current request; see Conn.Handle
 	closed atomic.Bool
 	reader atomic.Int64 // incremented each time another goroutine becomes the reader
 
@@ -82,6 +86,9 @@ func (t *Turns) Leave(l *Line, size int, handle func()) bool {
 	defer t.mu.Unlock()
 	for l.busy.Load() && !t.closed.Load() {
 		if j := (job{size: size + overhead, handle: handle}); t.admit(&j) {
+			if size > Waiting && !j.shared && t.input != nil {
+				j.memory, *t.input = *t.input, nil
+			}
 			l.waiting = append(l.waiting, j)
 			return true
 		}
@@ -205,9 +212,11 @@ func (t *Turns) Finish(l *Line) {
 		t.release(j)
 		t.mu.Unlock()
 		j.handle()
+		j.memory.Release()
 	}
 	for _, j := range l.waiting {
 		t.release(j)
+		j.memory.Release()
 	}
 	l.waiting = nil
 	l.busy.Store(false)

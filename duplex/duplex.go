@@ -90,6 +90,7 @@ type Conn[T any] struct {
 	once    sync.Once
 
 	departure departure
+	memory    memory
 
 	// Guarded by the lock.
 	Queue       []T
@@ -120,6 +121,9 @@ func (c *Conn[T]) Init(conn net.Conn, lock *sync.Mutex, s Speaker[T], read func(
 
 // Read reads from the client. Any input restarts the inactivity timeout.
 func (c *Conn[T]) Read(p []byte) (int, error) {
+	if c.reserveInput() != nil {
+		return 0, net.ErrClosed
+	}
 	if c.Silence > 0 {
 		c.lock.Lock()
 		if !c.linger {
@@ -129,7 +133,9 @@ func (c *Conn[T]) Read(p []byte) (int, error) {
 	}
 	c.departure.reads.Add(1)
 	defer c.departure.reads.Add(1)
-	return c.conn.Read(p)
+	n, err := c.conn.Read(p)
+	c.memory.count(p[:n], err)
+	return n, err
 }
 
 // WaitForRoom blocks while at least limit responses are pending. It reports whether reading should
@@ -271,4 +277,5 @@ func (c *Conn[T]) Discard() {
 func (c *Conn[T]) CleanUp() {
 	c.speaker.HangUp()
 	c.Work.Wait()
+	c.memory.release()
 }

@@ -133,6 +133,9 @@ func (c *Conn[T]) run() {
 	}
 }
 
+// Abort ends writing after an error of the Filler.
+func (c *Conn[T]) Abort(err error) { c.writeFailed(err) }
+
 // writeFailed closes the connection after a write error. If the client is known to have
 // disconnected, only writing stops, so that its remaining requests are handled first. See Outlive.
 func (c *Conn[T]) writeFailed(err error) {
@@ -244,6 +247,14 @@ func (c *Conn[T]) write(b []byte) error {
 }
 
 func (c *Conn[T]) put(b []byte) error {
+	return c.timed(func() error {
+		_, err := c.conn.Write(b)
+		return err
+	})
+}
+
+// timed runs one write under the write timeout.
+func (c *Conn[T]) timed(write func() error) error {
 	if c.opt.WriteTimeout > 0 {
 		c.lock.Lock()
 		if !c.Ending {
@@ -251,7 +262,7 @@ func (c *Conn[T]) put(b []byte) error {
 		}
 		c.lock.Unlock()
 	}
-	_, err := c.conn.Write(b)
+	err := write()
 	c.lock.Lock()
 	c.writer.lastWrite = time.Now()
 	if c.Paid > 0 {
@@ -280,19 +291,28 @@ func (c *Conn[T]) awaitLease() error {
 			return ErrOver
 		}
 		c.lock.Lock()
-		due, dismissed := c.writer.beatDue && !c.partialFrame, c.dismissed
-		c.writer.beatDue = c.writer.beatDue && !due
+		dismissed := c.dismissed
 		c.lock.Unlock()
 		if dismissed {
 			return errDismissed
 		}
-		if due {
-			if err := c.put(c.writer.beat); err != nil {
-				return err
-			}
+		if err := c.beatIfDue(); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// beatIfDue writes a due heartbeat for a writer that is waiting.
+func (c *Conn[T]) beatIfDue() error {
+	c.lock.Lock()
+	due := c.writer.beatDue && !c.partialFrame
+	c.writer.beatDue = c.writer.beatDue && !due
+	c.lock.Unlock()
+	if !due {
+		return nil
+	}
+	return c.put(c.writer.beat)
 }
 
 // Beat writes heartbeat whenever nothing has been written for interval. The heartbeat must be valid

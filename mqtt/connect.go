@@ -67,6 +67,7 @@ func (c *connection) connect(p *wire.Connect) error {
 		return c.refuse(err)
 	}
 	c.mu.Lock()
+	c.SetBudget(bc.Budget())
 	c.bc = bc // locked because the client's next connection may already be closing this connection
 	referred := c.mu.referred
 	c.mu.Unlock()

@@ -91,7 +91,8 @@ func (c *connection) read() {
 			c.readFailed(err)
 			return
 		}
-		ok := c.route(p)
+		var ok bool
+		c.Handle(0, func() { ok = c.route(p) })
 		if c.Turns.Reader() != reader {
 			return
 		}

@@ -2,19 +2,33 @@ package mqtt
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 	"github.com/quorate/quorate/selector"
 )
 
-// payload returns the MQTT payload of a portable message: text as UTF-8, a map as {name=value,
-// …}, and any other body as raw bytes [ActiveMQ MQTTProtocolConverter].
-func payload(m *message.Message) []byte {
-	if m.Format != message.Map || m.Encoding != message.OpenWire {
-		return m.Body
-	}
+// form makes the body of a message its MQTT payload: text as UTF-8, a map as {name=value, …}, and any
+// other body as raw bytes [ActiveMQ MQTTProtocolConverter].
+var form = payload.Form{
+	Name: "mqtt",
+	Cost: func(m *message.Message) int {
+		if m.Format != message.Map || m.Encoding != message.OpenWire {
+			return 0
+		}
+		return payload.DecodingCost(m, payload.TextCopies)
+	},
+	Apply: func(m *message.Message) *message.Message {
+		c := *m
+		c.Body = mapText(m)
+		return &c
+	},
+}
+
+func mapText(m *message.Message) []byte {
 	all, err := wire.DecodeMap(m.Body)
 	if err != nil {
 		return nil
@@ -37,7 +51,7 @@ func writeValue(s *strings.Builder, v any) {
 	case float64:
 		s.WriteString(selector.FormatFloat(v, 64))
 	case []byte:
-		s.WriteString(strings.ReplaceAll(fmt.Sprint(v), " ", ", "))
+		writeList(s, "[]", v, func(b byte) { s.WriteString(strconv.Itoa(int(b))) })
 	case []any:
 		writeList(s, "[]", v, func(e any) { writeValue(s, e) })
 	case []wire.Property:

@@ -7,13 +7,11 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
-	portable "github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
 const (
-	bigPayload = 32 << 10  // payloads of this size or more are written without copying
 	maxPacket  = 1<<28 + 4 // the longest packet that MQTT can encode
 	maxAnswers = 8192      // reading pauses while this many responses are unwritten
 )
@@ -137,7 +135,12 @@ func (w *writer) deliver(p *outbound) error {
 		c.skip(p, broker.Outcome{Result: broker.Expired})
 		return nil
 	}
-	pub, from := c.outgoing(p), len(c.Buf)
+	m, memory, err := form.For(c, p.message)
+	if err != nil {
+		return err
+	}
+	defer memory.Release()
+	pub, from := c.outgoing(p, m), len(c.Buf)
 	if hidden(p.sub.topics(), pub.Topic) {
 		c.skip(p, broker.Outcome{Skipped: true, Cause: "a wildcard at the start of an MQTT filter does not match a topic that begins with $"})
 		return nil
@@ -148,9 +151,7 @@ func (w *writer) deliver(p *outbound) error {
 		c.tooLarge(p)
 		return nil
 	}
-	if len(pub.Payload) < bigPayload {
-		c.Buf = append(c.Buf, pub.Payload...)
-	} else if err := c.Through(pub.Payload); err != nil {
+	if err := c.EndFrame(pub.Payload, nil, memory); err != nil {
 		return err
 	}
 	w.sent = append(w.sent, p)
@@ -171,8 +172,8 @@ func (c *connection) tooLarge(p *outbound) {
 	p.delivery.Sub.Decline(p.delivery, cause)
 }
 
-// outgoing converts a message to a PUBLISH packet.
-func (c *connection) outgoing(p *outbound) wire.Publish {
+// outgoing returns the PUBLISH packet for p, whose converted message is m.
+func (c *connection) outgoing(p *outbound, m *message.Message) wire.Publish {
 	from := p.message.Destination
 	if d := p.delivery; d != nil {
 		if from = d.Destination; from.Kind == message.Queue && !d.Original().IsZero() {
@@ -182,8 +183,7 @@ func (c *connection) outgoing(p *outbound) wire.Publish {
 	if from != c.lastDestination {
 		c.lastDestination, c.lastTopic = from, c.strategy.name(from)
 	}
-	m := portable.Portable(p.message)
-	pub := wire.Publish{Topic: c.lastTopic, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: payload(m)}
+	pub := wire.Publish{Topic: c.lastTopic, QoS: p.qos, ID: p.id, Retain: p.retained || c.asPublished(p), Dup: p.qos > 0 && p.delivery != nil && p.delivery.Redelivered, Payload: m.Body}
 	if c.version >= wire.V5 {
 		pub.Properties = c.exportProperties(p, m)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/budget"
 )
 
 // Messaging translates the policies, routes, limits and other messaging settings of cfg into a
@@ -36,6 +37,9 @@ func limits(cfg *config.Config) broker.Limits {
 	u, quotas := cfg.Usage, cfg.Quotas.WithDefaults(cfg.MemoryLimit)
 	l := broker.Limits{Memory: u.Memory, Store: u.Store, Temp: u.Temp, Transaction: u.Transaction, SendTimeout: u.FailIfNoSpaceWait}
 	l.Quotas, l.Handover = &quotas, cmp.Or(u.Handover, -1)
+	if cfg.MemoryLimit > 0 {
+		l.Budget = budget.New(cfg.MemoryLimit)
+	}
 	if u.FailIfNoSpace {
 		l.SendTimeout = -1
 	}

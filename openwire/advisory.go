@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -78,7 +79,12 @@ func advisoryMessage(m *message.Message) *wire.Message {
 		producer, sequence, _ := wire.ParseMessageID(stringProperty(m, "orignalMessageId"))
 		return &wire.Message{Kind: wire.TypeMessage, ProducerID: &producer, Destination: advisoryDestination(m), MessageID: &wire.MessageID{ProducerID: &producer, ProducerSequenceID: sequence}}
 	}
-	subject := new(outgoing).dispatch(&consumer{}, &broker.Delivery{Message: e.Message, Destination: e.Destination}, 0).Message
+	about := *e.Message
+	if m.Body == nil {
+		about.Body = nil
+	}
+	o := outgoing{embedded: true}
+	subject := o.dispatch(&consumer{}, &broker.Delivery{Message: jms.Convert(&about), Destination: e.Destination}, 0).Message
 	if m.Body == nil {
 		subject.Content, subject.Compressed = nil, false
 	}

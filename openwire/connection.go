@@ -91,7 +91,9 @@ func (c *connection) read() {
 			c.readFailed(err)
 			return
 		}
-		l, handled := c.route(d)
+		var l *sessionQueue
+		var handled bool
+		c.Handle(0, func() { l, handled = c.route(d) })
 		if c.Turns.Reader() != reader {
 			c.Turns.Finish(&l.Line)
 			return

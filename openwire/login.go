@@ -46,6 +46,7 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 	}
 	c.queues.main.conn = bc
 	c.mu.Lock()
+	c.SetBudget(bc.Budget())
 	c.bc = bc
 	c.mu.Unlock()
 	if c.opt.UserIDs {

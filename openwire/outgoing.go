@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -22,9 +21,11 @@ type outgoing struct {
 	message       wire.Message
 	id            wire.MessageID
 	content       []byte
+	rest          []byte // a big body, which follows message.Content and is not copied
 	properties    []byte
 	list          []wire.Property
 	quorateClient bool // the client is one of Quorate's own programs, which never reject a message
+	embedded      bool // the message is a part of an advisory, so its body is copied
 	java          bool // the client is ActiveMQ's Java client
 	noTextView    bool // the client's protocol version is below textViewVersion
 
@@ -37,13 +38,14 @@ type outgoing struct {
 	now int64 // the broker's out time, in milliseconds since 1970; the writer sets it for each batch
 }
 
-// dispatch returns the MessageDispatch for a delivery. The result is valid until the next call.
+// dispatch returns the MessageDispatch for a delivery whose message has the OpenWire form.
+// The result is valid until the next call.
 func (o *outgoing) dispatch(k *consumer, d *broker.Delivery, base int64) *wire.MessageDispatch {
 	o.command = wire.MessageDispatch{ConsumerID: &k.id, Destination: o.cachedDestination(d.Destination)}
 	if d.End {
 		return &o.command // an empty dispatch marks the end of a browser
 	}
-	m := jms.Convert(d.Message)
+	m := d.Message
 	o.command.RedeliveryCounter = int32(d.Count)
 	if d.Redelivered {
 		o.command.RedeliveryCounter = max(o.command.RedeliveryCounter, 1)

@@ -1,10 +1,13 @@
 package openwire
 
 import (
+	"encoding/binary"
 	"sync/atomic"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -61,10 +64,48 @@ func (l *wireCache) producerTransaction(w *wire.Message) message.Transaction {
 	return message.Transaction{}
 }
 
+// form converts AMQP sections to a JMS body, and a big text to Java's encoding if that differs.
+var form = payload.Form{
+	Name: "openwire",
+	Own:  func(m *message.Message) bool { return !jms.Postponed(m) },
+	Cost: func(m *message.Message) int {
+		if len(m.Body) < duplex.BigBody || m.Format != message.Text || m.Encoding == message.OpenWire || m.Wire != nil && m.Wire.RawText || wire.SameInJava(m.Body) {
+			return 0
+		}
+		return javaTextSize(m.Body)
+	},
+	Apply: func(m *message.Message) *message.Message {
+		c := *m
+		c.Body, c.Encoding = wire.AppendText(make([]byte, 0, javaTextSize(m.Body)), m.Body), message.OpenWire
+		return &c
+	},
+}
+
+// javaTextSize returns the number of bytes that wire.AppendText appends.
+func javaTextSize(text []byte) int {
+	size := 4
+	for len(text) > 0 {
+		r, n := utf8.DecodeRune(text)
+		switch text = text[n:]; {
+		case r == 0:
+			size += 2
+		case r > 0xffff:
+			size += 6
+		default:
+			size += utf8.RuneLen(r)
+		}
+	}
+	return size
+}
+
 func (o *outgoing) setBody(m *message.Message) {
-	switch {
+	switch big := len(m.Body) >= duplex.BigBody && !o.embedded; {
 	case m.Encoding == message.OpenWire || m.Format == message.Bytes:
-		o.message.Content = m.Body
+		if o.message.Content = m.Body; big {
+			o.message.Content, o.rest = []byte{}, m.Body
+		}
+	case m.Format == message.Text && big:
+		o.message.Content, o.rest = binary.BigEndian.AppendUint32(nil, uint32(len(m.Body))), m.Body
 	case m.Format == message.Text:
 		if cap(o.content) > duplex.FullBuffer {
 			o.content = nil

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -58,14 +60,28 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 		d.Written()
 		return nil
 	}
+	stored := d.Message
+	var memory *budget.Hold
+	defer func() {
+		w.outgoing.rest = nil
+		memory.Release()
+	}()
+	if !d.End {
+		var converted *message.Message
+		if converted, memory, err = form.For(c, stored); err != nil {
+			return err
+		}
+		d.Message = converted
+	}
 	if len(w.sent) == 0 || d.Message != nil && d.Message.InTime > w.outgoing.now {
 		w.outgoing.now = c.opt.Now().UnixMilli()
 	}
 	command := w.outgoing.dispatch(it.consumer, d, c.base)
 	c.aliases.apply(command.Message)
-	c.Buf, err = w.encoder.Append(c.Buf, command)
+	d.Message = stored
+	tail, err := w.appendDispatch(command)
 	if errors.Is(err, wire.ErrTooBig) && omitLongFields(command.Message, c.agreed.Tight) {
-		c.Buf, err = w.encoder.Append(c.Buf, command)
+		tail, err = w.appendDispatch(command)
 	}
 	if errors.Is(err, wire.ErrTooBig) {
 		if !w.declined {
@@ -83,8 +99,21 @@ func (w *writer) encodeDelivery(it *item) (err error) {
 		c.newest.Store(d.ID)
 	}
 	c.Leased = true
+	if err == nil {
+		err = c.EndFrame(w.outgoing.rest, tail, memory)
+	}
 	w.sent = append(w.sent, d)
 	return err
+}
+
+// appendDispatch encodes a command. If it has a big body, tail is the part after that body.
+func (w *writer) appendDispatch(command *wire.MessageDispatch) (tail []byte, err error) {
+	if c, rest := w.c, w.outgoing.rest; rest == nil {
+		c.Buf, err = w.encoder.Append(c.Buf, command)
+	} else {
+		c.Buf, tail, err = w.encoder.AppendAround(c.Buf, command, len(rest))
+	}
+	return tail, err
 }
 
 // Sent releases the messages that were written, so that unacknowledged deliveries do not keep their

@@ -41,6 +41,7 @@ func (s *session) connect(f *frame.Frame) error {
 		return err
 	}
 	s.mu.Lock()
+	s.SetBudget(bc.Budget())
 	s.bc = bc
 	s.mu.Unlock()
 	s.user = s.bc.Info().User

@@ -7,9 +7,36 @@ import (
 	"math"
 	"strings"
 
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
+
+var plainForm, xmlForm, jsonForm = newForm(""), newForm("-xml"), newForm("-json")
+
+// formFor returns the form of the messages for a subscription's transformation header.
+func formFor(transformation string) *payload.Form {
+	switch {
+	case strings.HasSuffix(transformation, "-json"):
+		return jsonForm
+	case strings.HasSuffix(transformation, "-xml"):
+		return xmlForm
+	}
+	return plainForm
+}
+
+func newForm(transformation string) *payload.Form {
+	return &payload.Form{
+		Name: "stomp" + transformation,
+		Cost: func(m *message.Message) int {
+			if m.Format != message.Map || transformation == "" && m.Type != "Advisory" {
+				return 0
+			}
+			return payload.DecodingCost(m, payload.TextCopies)
+		},
+		Apply: func(m *message.Message) *message.Message { return transformMap(m, transformation) },
+	}
+}
 
 // transformMap converts a map message to XML or JSON text in the layout that ActiveMQ uses, if the
 // subscription has a transformation header. A statistics reply is converted to XML even without

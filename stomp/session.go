@@ -79,7 +79,7 @@ func (s *session) read() {
 			s.readFailed(err)
 			return
 		}
-		s.route(f)
+		s.Handle(0, func() { s.route(f) })
 		if s.Turns.Reader() != reader {
 			s.Turns.Finish(&s.requests)
 			return

@@ -2,11 +2,10 @@ package stomp
 
 import (
 	"github.com/quorate/quorate/broker"
-	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/duplex"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/stomp/frame"
 )
-
-const bigBody = 32 << 10 // bodies of this size or more are written without copying
 
 // An item is an entry in the writer's queue: a frame, or a subscription to close after the
 // preceding frames.
@@ -64,19 +63,28 @@ func (w *writer) deliver(it *item) error {
 		it.delivery.Written()
 		return nil
 	}
-	s.Leased = true
-	if d := it.delivery; !d.End {
-		d.Message = transformMap(payload.Portable(d.Message), it.sub.transformation)
-	}
-	s.Buf = s.appendMessage(s.Buf, it.sub, it.delivery)
-	if body := deliveredBody(it.delivery); len(body) < bigBody || s.opt.FrameByFrame {
-		s.Buf = frame.Close(s.Buf, body)
-	} else {
-		s.Buf = append(s.Buf, '\n')
-		if err := s.Through(body); err != nil {
+	d := it.delivery
+	var memory *budget.Hold
+	if stored := d.Message; !d.End {
+		converted, h, err := formFor(it.sub.transformation).For(s, stored)
+		if err != nil {
 			return err
 		}
-		s.Buf = append(s.Buf, 0, '\n')
+		defer func() {
+			d.Message = stored
+			h.Release()
+		}()
+		d.Message, memory = converted, h
+	}
+	s.Leased = true
+	s.Buf = s.appendMessage(s.Buf, it.sub, d)
+	if _, inParts := s.conn.(duplex.PartsWriter); s.opt.FrameByFrame && !inParts {
+		s.Buf = frame.Close(s.Buf, deliveredBody(d))
+	} else {
+		s.Buf = append(s.Buf, '\n')
+		if err := s.EndFrame(deliveredBody(d), []byte{0, '\n'}, memory); err != nil {
+			return err
+		}
 	}
 	w.sent = append(w.sent, *it)
 	return nil

@@ -169,6 +169,31 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// WriteParts is like Write for the concatenation of parts, but does not copy them. It writes at most
+// step bytes at a time, and reports each write.
+func (c *Conn) WriteParts(parts [][]byte, step int, written func(n int)) error {
+	header := ws.Header{Fin: true, OpCode: ws.OpText}
+	for _, p := range parts {
+		if header.Length += int64(len(p)); c.binary || !utf8.Valid(p) {
+			header.OpCode = ws.OpBinary
+		}
+	}
+	c.out.Lock()
+	defer c.out.Unlock()
+	if c.out.closed {
+		return errClosed
+	}
+	err := ws.WriteHeader(c.Conn, header)
+	for _, p := range parts {
+		for n := 0; len(p) > 0 && err == nil; p = p[n:] {
+			n, err = c.Conn.Write(p[:min(len(p), step)])
+			written(n)
+		}
+	}
+	c.out.closed = err != nil
+	return err
+}
+
 // CloseWrite sends a Close frame. Reading remains possible until the client replies with its own
 // Close frame.
 func (c *Conn) CloseWrite() error { return c.close(ws.StatusNormalClosure) }

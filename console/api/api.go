@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
 )
 
@@ -62,10 +63,12 @@ type Problem struct {
 type call struct {
 	*http.Request
 	s *model.Session
-	w http.ResponseWriter
+	w *budget.Exchange
 }
 
-func (r *route) serve(w http.ResponseWriter, req *http.Request) {
+func (r *route) serve(client http.ResponseWriter, req *http.Request) {
+	w := budget.NewExchange(client, req)
+	defer w.Release()
 	c := &call{req, model.From(req.Context()), w}
 	var out any
 	e := r.equivalent(req)
@@ -106,6 +109,10 @@ func (r *route) serve(w http.ResponseWriter, req *http.Request) {
 func writeJSON(w http.ResponseWriter, code int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
+	if m, ok := body.(largeMessage); ok {
+		_ = m.writeTo(w) // as below
+		return
+	}
 	_ = json.NewEncoder(w).Encode(body) // an error means that the client has disconnected
 }
 
@@ -117,7 +124,13 @@ func (c *call) read(v any) error {
 	}
 	limit := int64(maxOtherBody)
 	if _, isMessage := v.(*NewMessage); isMessage {
+		b, err := c.broker()
+		if err != nil {
+			return err
+		}
 		limit = maxMessageBody
+		c.w.Receive(b.Budget())
+		defer c.w.Received()
 	}
 	if c.ContentLength > limit {
 		return fmt.Errorf("%w: the body has %d bytes: at most %d are allowed", model.ErrBad, c.ContentLength, limit)

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 
@@ -230,11 +229,11 @@ func browse(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := b.Browse(c.Context(), c.PathValue("name"), q)
-	out := Messages{Items: make([]Message, len(page.Messages)), Next: string(page.Next), UpTo: string(page.UpTo)}
-	for i := range page.Messages {
-		out.Items[i] = messageOf(c.s, &page.Messages[i], previewBytes)
-	}
+	out := Messages{Items: []Message{}}
+	err = c.w.Browse(b.Budget(), func() (int, error) {
+		page, err := b.Browse(c.Context(), c.PathValue("name"), q)
+		return out.fill(c.s, &page), err
+	})
 	return out, err
 }
 
@@ -248,14 +247,19 @@ func showMessage(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page, err := b.Browse(c.Context(), c.PathValue("name"), broker.Question{After: before, Most: 1})
-	if err != nil {
-		return nil, err
-	}
-	if len(page.Messages) == 0 || page.Messages[0].Place != place {
-		return nil, fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
-	}
-	return messageOf(c.s, &page.Messages[0], math.MaxInt32), nil
+	var out any
+	err = c.w.Browse(b.Budget(), func() (kept int, err error) {
+		page, err := b.Browse(c.Context(), c.PathValue("name"), broker.Question{After: before, Most: 1})
+		if err != nil {
+			return 0, err
+		}
+		if len(page.Messages) == 0 || page.Messages[0].Place != place {
+			return 0, fmt.Errorf("%w: the message at position %s is no longer in the queue", model.ErrMissing, place)
+		}
+		out, kept = wholeMessage(c.s, &page.Messages[0])
+		return kept, nil
+	})
+	return out, err
 }
 
 func count(c *call) (any, error) {
@@ -267,8 +271,18 @@ func count(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, page, err := b.Count(c.Context(), c.PathValue("name"), q)
-	return Count{n, string(page.Next), string(page.UpTo)}, err
+	var out Count
+	scan := func() (int, error) {
+		n, page, err := b.Count(c.Context(), c.PathValue("name"), q)
+		out = Count{n, string(page.Next), string(page.UpTo)}
+		return 0, err
+	}
+	if q.Match == nil { // no body is read
+		_, err = scan()
+	} else {
+		err = c.w.Browse(b.Budget(), scan)
+	}
+	return out, err
 }
 
 func send(c *call) (any, error) {

@@ -11,7 +11,6 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
-	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 )
 
@@ -133,12 +132,12 @@ type Body struct {
 // previewBytes is the number of bytes of each body that a list of messages includes.
 const previewBytes = 1000
 
-func messageOf(m *model.Session, s *broker.Seen, maxBytes int) Message {
+func messageOf(m *model.Session, s *broker.Seen, body Body) Message {
 	o := Message{
 		Place: string(s.Place), ID: s.Message.JMSMessageID(), Destination: s.Message.Destination.String(), Original: s.Message.Original.String(), ReplyTo: s.Message.ReplyTo.String(),
 		CorrelationID: s.Message.CorrelationID, Type: s.Message.Type, Group: s.Message.GroupID, User: s.Message.UserID, Sent: timeFromMillis(s.Message.Timestamp), Expires: timeFromMillis(s.Message.Expiration),
 		Priority: int(s.Message.Priority), Persistent: s.Message.Persistent, Redelivered: s.Redelivered, Failures: s.Count,
-		Properties: properties(s.Message.Properties), Size: len(s.Message.Body), Body: bodyOf(s.Message, maxBytes),
+		Properties: properties(s.Message.Properties), Size: len(s.Message.Body), Body: body,
 	}
 	if s.Consumer != nil {
 		o.Consumer = m.Client(s.Consumer.Conn().ID())
@@ -194,8 +193,7 @@ func jsonValue(v any) any {
 	return fmt.Sprint(v)
 }
 
-func bodyOf(m *message.Message, maxBytes int) Body {
-	r := model.Read(payload.Preview(m, maxBytes))
+func bodyOf(r model.Body, maxBytes int) Body {
 	b := Body{Kind: r.Kind, Text: r.Text}
 	switch {
 	case r.Map != nil:

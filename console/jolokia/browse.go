@@ -45,23 +45,34 @@ func (v *view) pages(q broker.Question, browse func(broker.Question) (broker.Pag
 		return nil, v.s.Elsewhere(errSlave)
 	}
 	rows := []any{}
-	for size, scanned := 0, 0; ; {
-		page, err := browse(q)
-		if err != nil {
-			return nil, err
+	err := v.exchange.Browse(v.b.Budget(), func() (memory int, _ error) {
+		for size, scanned := 0, 0; ; {
+			page, err := browse(q)
+			if err != nil {
+				return 0, err
+			}
+			for _, s := range page.Messages {
+				s.Message = payload.Preview(s.Message, maxBrowseBytes-size)
+				rows = append(rows, row(&s))
+				if size, memory = size+len(s.Message.Body), memory+s.Message.Size(); s.Message.Format == message.Map {
+					memory += mapTextCopies * len(s.Message.Body)
+				}
+				if size >= maxBrowseBytes || memory >= 2*maxBrowseBytes {
+					return 2 * memory, nil
+				}
+			}
+			q.After = page.Next
+			scanned += page.Looked
+			if q.Most -= len(page.Messages); page.Next == "" || q.Most <= 0 || q.Selector != "" && scanned >= maxBrowseScanned {
+				return 2 * memory, nil // a row has each property twice
+			}
 		}
-		for _, s := range page.Messages {
-			s.Message = payload.Preview(s.Message, max(maxBrowseBytes-size, 0))
-			rows = append(rows, row(&s))
-			size += len(s.Message.Body)
-		}
-		q.After = page.Next
-		scanned += page.Looked
-		if q.Most -= len(page.Messages); page.Next == "" || q.Most <= 0 || size >= maxBrowseBytes || q.Selector != "" && scanned >= maxBrowseScanned {
-			return rows, nil
-		}
-	}
+	})
+	return rows, err
 }
+
+// mapTextCopies is the largest size of a ContentMap, relative to its body.
+const mapTextCopies = 6
 
 // byID converts messages to a table keyed by message id, which is Jolokia's encoding of
 // TabularData.

@@ -21,6 +21,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/webaccess"
 )
 
@@ -36,8 +37,11 @@ func Handler() http.Handler { return Restricted(nil, false) }
 // Restricted returns a Jolokia handler that enforces a policy. Set secure if clients connect with
 // TLS.
 func Restricted(policy *webaccess.Jolokia, secure bool) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return http.HandlerFunc(func(client http.ResponseWriter, r *http.Request) {
+		w := budget.NewExchange(client, r)
+		defer w.Release()
 		a := newResponder(r)
+		a.exchange = w
 		a.client, a.policy, a.refusal = w, policy, checkTransport(policy, r, secure)
 		kind := "text/plain"
 		if a.options.text("mimeType") == "application/json" {

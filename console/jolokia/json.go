@@ -58,7 +58,7 @@ func (a *responder) appendJSON(b []byte, v any, depth int) []byte {
 	case float64:
 		return appendFloat(b, v)
 	case string:
-		return appendString(b, v)
+		return a.appendText(b, v)
 	case rawJSON:
 		return append(b, v...)
 	case streamedJSON:
@@ -75,6 +75,20 @@ func (a *responder) appendJSON(b []byte, v any, depth int) []byte {
 		return a.appendObject(b, v, depth)
 	}
 	return append(b, "null"...)
+}
+
+// appendText is appendString for a text that may be a whole body, which it sends in parts.
+func (a *responder) appendText(b []byte, text string) []byte {
+	const part = 1 << 10
+	b = append(b, '"')
+	for len(text) > part+utf8.UTFMax && a.client != nil {
+		n := part
+		for n < part+utf8.UTFMax && !utf8.RuneStart(text[n]) {
+			n++
+		}
+		b, text = a.flushIfLarge(appendEscaped(b, text[:n])), text[n:]
+	}
+	return append(appendEscaped(b, text), '"')
 }
 
 func (a *responder) appendObject(b []byte, o object, depth int) []byte {
@@ -125,8 +139,9 @@ var safeBytes = func() (set [256]bool) {
 
 // appendString encodes a JSON string. It also escapes the characters that a browser could interpret
 // as HTML.
-func appendString(b []byte, s string) []byte {
-	b = append(b, '"')
+func appendString(b []byte, s string) []byte { return append(appendEscaped(append(b, '"'), s), '"') }
+
+func appendEscaped(b []byte, s string) []byte {
 	for i := 0; i < len(s); {
 		from := i
 		for i < len(s) && safeBytes[s[i]] {
@@ -148,7 +163,7 @@ func appendString(b []byte, s string) []byte {
 		}
 		i += n
 	}
-	return append(b, '"')
+	return b
 }
 
 func appendEscape(b []byte, r rune) []byte {

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/webaccess"
 	"github.com/quorate/quorate/message"
 )
@@ -37,6 +38,8 @@ type view struct {
 		uniqueNames  map[message.Destination]string // for destinations whose encoded names collide
 		byUniqueName map[string]message.Destination
 	}
+
+	exchange *budget.Exchange // has the memory of browsed messages
 }
 
 func newView(ctx context.Context) view {

@@ -2,7 +2,9 @@ package model
 
 import (
 	"bytes"
+	"strings"
 	"unicode/utf8"
+	"unsafe"
 
 	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
@@ -18,29 +20,47 @@ type Body struct {
 	Raw  []byte // the uncompressed bytes; must not be modified
 }
 
+// maxDecoded is the size in bytes of the largest map, stream or invalid text that Read decodes.
+const maxDecoded = 4 << 20
+
+// Memory estimates the bytes that a response needs to show the whole portable message m.
+func Memory(m *message.Message) int {
+	const escapes = 12 // of the header in JSON, in a growing buffer
+	n := escapes*(m.Size()-len(m.Body)) + len(m.Body)
+	if len(m.Body) <= maxDecoded {
+		n += payload.DecodingCost(m, payload.TextCopies)
+	}
+	return n
+}
+
 // Read decodes the body of a message. If the body cannot be decoded, the content is only in Raw.
 func Read(m *message.Message) Body {
 	m = payload.Portable(m)
 	b := Body{Raw: m.Body}
+	text := unsafe.String(unsafe.SliceData(m.Body), len(m.Body)) // a body never changes, and may be too large to copy
+	decodable := m.Body
+	if len(m.Body) > maxDecoded {
+		decodable = nil
+	}
 	switch m.Format {
 	case message.Text:
 		b.Kind = "text"
-		if m.Encoding == message.Canonical {
-			b.Text = string(bytes.ToValidUTF8(m.Body, []byte("\uFFFD")))
+		if m.Encoding == message.Canonical && (decodable != nil || utf8.Valid(m.Body)) {
+			b.Text = strings.ToValidUTF8(text, "\uFFFD")
 		}
 	case message.Bytes:
 		b.Kind = "bytes"
 		if utf8.Valid(m.Body) {
-			b.Text = string(m.Body)
+			b.Text = text
 		}
 	case message.Map:
 		b.Kind = "map"
-		if all, err := wire.DecodeMap(m.Body); err == nil && m.Encoding == message.OpenWire {
+		if all, err := wire.DecodeMap(decodable); err == nil && len(decodable) == len(m.Body) && m.Encoding == message.OpenWire {
 			b.Map = properties(all)
 		}
 	case message.Stream:
 		b.Kind = "stream"
-		if all, err := wire.DecodeStream(m.Body); err == nil && m.Encoding == message.OpenWire {
+		if all, err := wire.DecodeStream(decodable); err == nil && m.Encoding == message.OpenWire {
 			b.List = all
 		}
 	case message.Object:

@@ -66,7 +66,7 @@ func (q *diagnosis) addReason(code, remedy string, evidence []string, format str
 }
 
 func (q *diagnosis) reasons(ctx context.Context) ([]Reason, error) {
-	page, err := q.b.Browse(ctx, q.name, broker.Question{Most: sampleSize})
+	page, err := q.b.Browse(ctx, q.name, broker.Question{Most: sampleSize, Bare: true})
 	if err != nil {
 		return nil, err
 	}

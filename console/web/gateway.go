@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +11,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/payload"
 	"github.com/quorate/quorate/message"
 )
 
@@ -36,7 +40,9 @@ func newGateway() http.Handler {
 }
 
 // ServeHTTP implements http.Handler.
-func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (g *gateway) ServeHTTP(client http.ResponseWriter, r *http.Request) {
+	w := budget.NewExchange(client, r)
+	defer w.Release()
 	s := model.From(r.Context())
 	switch err := s.Attempt(messageAction(r), r.URL.Path, func() error { return g.serve(w, r, s) }); {
 	case errors.Is(err, broker.ErrTokenExpired):
@@ -46,7 +52,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (g *gateway) serve(w http.ResponseWriter, r *http.Request, s *model.Session) error {
+func (g *gateway) serve(w *budget.Exchange, r *http.Request, s *model.Session) error {
 	var err error
 	switch {
 	case s.User.Foreign != nil:
@@ -93,9 +99,15 @@ func destination(r *http.Request) (message.Destination, error) {
 }
 
 // post sends a message, or closes the reader of a client id if action=unsubscribe.
-func (g *gateway) post(w http.ResponseWriter, r *http.Request, s *model.Session) error {
+func (g *gateway) post(w *budget.Exchange, r *http.Request, s *model.Session) error {
+	b, err := s.Serving()
+	if err != nil {
+		return s.Elsewhere(err)
+	}
+	w.Receive(b.Budget())
 	r.Body = http.MaxBytesReader(w, r.Body, maxMessageBody)
 	body, err := postedBody(r)
+	w.Received()
 	if err != nil {
 		return err
 	}
@@ -197,7 +209,7 @@ func setHeaders(m *message.Message, r *http.Request) error {
 }
 
 // get receives one message. It acknowledges the message only after writing it to the client.
-func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) error {
+func (g *gateway) get(w *budget.Exchange, r *http.Request, s *model.Session) error {
 	from, err := destination(r)
 	if err != nil {
 		return err
@@ -221,8 +233,13 @@ func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) 
 	subKey := subscriptionKey{from, r.Header.Get("selector")}
 	d, err := c.receive(r.Context(), subKey, wait)
 	if d != nil {
-		writeMessage(w, r, d)
-		err = http.NewResponseController(w).Flush()
+		memory := w.Respond(c.conn.Budget(), budget.Convert)
+		var m *message.Message
+		if m, err = responseForm.Convert(memory, d.Message); err == nil {
+			writeMessage(w, r, d, m)
+			err = http.NewResponseController(w).Flush()
+		}
+		memory.Release()
 	}
 	switch disconnected := r.Context().Err() != nil || d != nil && err != nil; {
 	case disconnected:
@@ -246,17 +263,31 @@ func (g *gateway) get(w http.ResponseWriter, r *http.Request, s *model.Session) 
 	return nil
 }
 
-// writeMessage writes a delivered message as the response.
-func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
-	m, h := d.Message, w.Header()
-	body := model.Read(m)
-	text := body.Text
+// responseForm replaces the invalid bytes of a text.
+var responseForm = payload.Form{
+	Name: "http",
+	Cost: func(m *message.Message) int {
+		if m.Format != message.Text || utf8.Valid(m.Body) {
+			return 0
+		}
+		return 4 * len(m.Body)
+	},
+	Apply: func(m *message.Message) *message.Message {
+		c := *m
+		c.Body = bytes.ToValidUTF8(m.Body, []byte("\uFFFD"))
+		return &c
+	},
+}
+
+// writeMessage writes a delivery, whose converted message is m, as the response.
+func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m *message.Message) {
+	body, h := m.Body, w.Header()
 	kind := "text/plain; charset=utf-8"
-	binary := text == "" && len(body.Raw) > 0 // the request consumes the message, so return its raw bytes
+	binary := len(body) > 0 && m.Format != message.Text && (m.Format != message.Bytes || !utf8.Valid(body))
 	switch {
-	case binary:
-		kind, text = "application/octet-stream", string(body.Raw)
-	case strings.EqualFold(r.FormValue("xml"), "true"), strings.HasPrefix(text, "<"):
+	case binary: // the request consumes the message, so return its raw bytes
+		kind = "application/octet-stream"
+	case strings.EqualFold(r.FormValue("xml"), "true"), bytes.HasPrefix(body, []byte("<")):
 		kind = "application/xml; charset=utf-8"
 	case strings.EqualFold(r.FormValue("json"), "true"):
 		kind = "application/json"
@@ -268,10 +299,10 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery) {
 			h[p.Name] = []string{fmt.Sprint(p.Value)}
 		}
 	}
-	if rest, ok := strings.CutPrefix(text, "<?"); ok && !binary { // drop the XML declaration, whose encoding may differ from the response's
-		_, text, _ = strings.Cut(rest, "?>")
+	if rest, ok := bytes.CutPrefix(body, []byte("<?")); ok && !binary { // drop the XML declaration, whose encoding may differ from the response's
+		_, body, _ = bytes.Cut(rest, []byte("?>"))
 	}
-	_, _ = io.WriteString(w, text)
+	_, _ = w.Write(body)
 }
 
 // reservedHeaders lists the header names without a hyphen that a property must not set. Browsers,

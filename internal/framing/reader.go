@@ -23,6 +23,8 @@ const (
 	bufferSize = 64 << 10
 	// maxReserved limits the memory that an announced length reserves before the data has arrived.
 	maxReserved = 4 << 20
+	// growth is the factor by which that memory then grows. One step is enough for the largest message.
+	growth = 32
 )
 
 // A Reader reads frames. Only one goroutine may use it.
@@ -84,9 +86,15 @@ func (r *Reader) read(n int) ([]byte, error) {
 		_, err := io.ReadFull(r.in, frame)
 		return frame, err
 	}
-	frame := bytes.NewBuffer(make([]byte, 0, maxReserved))
-	_, err := io.CopyN(frame, r.in, int64(n))
-	return frame.Bytes(), err
+	var frame []byte
+	for size := maxReserved; len(frame) < n; size = growth * len(frame) {
+		grown := make([]byte, min(size, n))
+		if _, err := io.ReadFull(r.in, grown[copy(grown, frame):]); err != nil {
+			return nil, err
+		}
+		frame = grown
+	}
+	return frame, nil
 }
 
 // Watch calls ended on another goroutine if the stream ends or has input. It consumes nothing.

@@ -25,7 +25,7 @@ var layers = map[string]int{
 	"internal/oauth": 0, "internal/platform": 0, "internal/liveness": 0,
 	"internal/storedir": 0, "internal/wildcard": 0, "internal/brokerurl": 0, "internal/logrotate": 0, "internal/processid": 0,
 
-	"durable": 1, "internal/scrub": 1, "access": 1, "home": 1, "sslcontext": 1, "openwire/wire": 1,
+	"durable": 1, "internal/scrub": 1, "access": 1, "internal/budget": 1, "home": 1, "sslcontext": 1, "openwire/wire": 1,
 
 	"wal": 2, "message": 2, "selector": 2, "config": 2, "audit": 2, "logline": 2, "tcp": 2, "duplex": 2,
 	"stomp/frame": 2, "amqp/wire": 2, "mqtt/wire": 2, "internal/atomicfile": 2, "internal/handshake": 2, "internal/framing": 2,

@@ -25,6 +25,8 @@ var http = []Limit{
 		Beyond: "The result is truncated."},
 	{Resource: "Messages that `browse` tests with a selector", Scope: "request", Source: "console/jolokia.maxBrowseScanned",
 		Beyond: "The result is truncated."},
+	{Resource: "Map or stream body that the console decodes", Scope: "message", Source: "console/model.maxDecoded", Unit: Bytes,
+		Beyond: "The API returns the body as bytes."},
 	{Resource: "Dead letter groups", Scope: "request", Source: "broker.maxGroupsPerScan",
 		Beyond: "The response has the position at which the next request continues."},
 	{Resource: "Audit log searched by `/api/v1/audit`", Scope: "request", Source: "audit.maxScan", Unit: Bytes,

@@ -44,3 +44,12 @@ func (q *Quotas) objectBytes(scaled func(int64) int) int64 {
 	}
 	return sum
 }
+
+// NextBuffer returns the next size of a full buffer of have bytes, for a frame that has announced total
+// bytes. A buffer grows as the bytes arrive, so that an announcement alone takes no memory.
+func NextBuffer(have, total int) int {
+	if have < 1<<20 || have >= 32<<20 { // fewer copies of small frames, and less garbage from the largest
+		return min(total, 4*have)
+	}
+	return min(total, 2*have)
+}

@@ -2,15 +2,18 @@
 // producer's.
 //
 // The broker stores a body in the form in which the producer sent it. That form may be compressed,
-// may be text in any encoding, or may consist of AMQP sections. The protocol packages and the
-// console call [Portable] to get a body that they can read. Portable never fails: it returns a body
-// that it cannot convert as raw bytes, so that the consumer is not blocked and the message is not
-// lost.
+// may be text in any encoding, or may consist of AMQP sections. A [Form] converts it for a consumer,
+// within the node's memory budget. A body that cannot be converted is returned as raw bytes, so that
+// the consumer is not blocked and the message is not lost.
 package payload
 
 import (
+	"bytes"
 	"encoding/binary"
+	"fmt"
+	"io"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/payload/jms"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
@@ -18,26 +21,22 @@ import (
 
 // The properties that Portable may add.
 const (
-	PropError   = "bodyConversionError" // the reason why the body is still compressed
+	PropError   = "bodyConversionError" // the reason why the body has its stored form
 	PropBlobURL = "remoteBlobUrl"       // the URL of a blob message's body
 )
 
 // Portable returns m with an uncompressed body, and with text as UTF-8 where that is possible. It
-// returns m itself if nothing needs to change.
-func Portable(m *message.Message) *message.Message {
-	if !needsConversion(m) {
-		return jms.Convert(m)
-	}
-	return convert(m, -1)
-}
+// returns m itself if nothing needs to change. The caller must have reserved the memory.
+func Portable(m *message.Message) *message.Message { return Preview(m, -1) }
 
 // Preview is like Portable, for a reader that shows only the first n bytes of a text or bytes
 // message. It may stop inflating a large compressed body after that prefix.
 func Preview(m *message.Message, n int) *message.Message {
-	if !needsConversion(m) {
-		return jms.Convert(m)
+	c, err := portable(m, n, new(meter))
+	if err != nil {
+		return unconverted(m, err)
 	}
-	return convert(m, n)
+	return c
 }
 
 func needsConversion(m *message.Message) bool {
@@ -48,42 +47,85 @@ func needsConversion(m *message.Message) bool {
 // can only be decoded as a whole.
 const minPreview = 1 << 20
 
-func convert(m *message.Message, preview int) *message.Message {
+func portable(m *message.Message, preview int, memory *meter) (_ *message.Message, err error) {
+	if !needsConversion(m) {
+		if !jms.Postponed(m) {
+			return m, nil
+		}
+		const amqpValues, valueBytes = 2 << 20, 32 // the decoder's limit, and the memory of each
+		if err := memory.add(2*len(m.Body) + min(len(m.Body), amqpValues)*valueBytes); err != nil {
+			return nil, err
+		}
+		return jms.Convert(m), nil
+	}
 	c, w := *m, message.Wire{}
 	if m.Wire != nil {
 		w, c.Wire = *m.Wire, nil
 	}
 	if w.Compressed {
-		var err error
-		if n := max(preview, minPreview); preview >= 0 && n < w.InflateLimit/2 {
-			c.Body, err = wire.InflatePrefix(kind(m), m.Body, 2*n) // Java's modified UTF-8 takes up to twice as many bytes
-		} else {
-			c.Body, err = wire.Inflate(kind(m), m.Body, w.InflateLimit)
+		limit, prefix := w.InflateLimit, false
+		if n := max(preview, minPreview); preview >= 0 && n < limit/2 {
+			limit, prefix = 2*n, true // Java's modified UTF-8 takes up to twice as many bytes
 		}
-		if err != nil {
-			c.Format, c.Encoding, c.Body = message.Bytes, message.Canonical, m.Body
-			return c.With(PropError, inflateErrorText(err))
+		if c.Body, err = inflate(m, limit, prefix, memory); err != nil {
+			return nil, err
 		}
 	}
 	switch {
 	case w.Blob:
-		return c.With(PropBlobURL, w.BlobURL)
+		return c.With(PropBlobURL, w.BlobURL), nil
 	case c.Format == message.Bytes:
 		c.Encoding = message.Canonical
 	case c.Format != message.Text:
 	case w.RawText:
-		c.Body, _ = wire.DecodeJavaText(c.Body)
+		c.Body, err = fromJava(c.Body, memory)
 	case len(c.Body) < 4 || int32(binary.BigEndian.Uint32(c.Body)) < 0:
 		c.Body = nil // a null text
 	default:
-		c.Body, _ = wire.DecodeJavaText(c.Body[4:])
+		c.Body, err = fromJava(c.Body[4:], memory)
 		c.Encoding = message.Canonical
 	}
-	return &c
+	return &c, err
 }
 
-func inflateErrorText(err error) string {
-	return "the compressed body cannot be inflated within maxInflatedDataSize: " + err.Error()
+// inflate measures a large body before it allocates the memory for it.
+func inflate(m *message.Message, limit int, prefix bool, memory *meter) ([]byte, error) {
+	if body, err := wire.Inflate(kind(m), m.Body, min(limit, budget.Free/2)); err == nil {
+		return body, memory.add(len(body))
+	}
+	if memory.small {
+		return nil, errNeedsHold
+	}
+	size, err := wire.InflateTo(io.Discard, kind(m), m.Body, limit, prefix)
+	if err != nil {
+		return nil, fmt.Errorf("the compressed body cannot be inflated within maxInflatedDataSize: %w", err)
+	}
+	if err := memory.add(size); err != nil {
+		return nil, err
+	}
+	body := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, err = wire.InflateTo(body, kind(m), m.Body, size, true)
+	return body.Bytes(), err
+}
+
+func fromJava(text []byte, memory *meter) ([]byte, error) {
+	if wire.SameInJava(text) {
+		return text, nil
+	}
+	if err := memory.add(len(text)); err != nil {
+		return nil, err
+	}
+	return wire.FromJavaText(text), nil
+}
+
+// unconverted returns m as a bytes message with its stored body.
+func unconverted(m *message.Message, why error) *message.Message {
+	c := m.Without(jms.PropNative).With(PropError, why.Error())
+	c.Format, c.Encoding, c.Wire = message.Bytes, message.Canonical, nil
+	if m.Native != nil {
+		c.Native = &message.Native{ID: m.Native.ID, Form: message.Lost}
+	}
+	return c
 }
 
 func kind(m *message.Message) wire.Type {
@@ -116,9 +158,9 @@ func SetContent(m *message.Message, content []byte) (rawText bool) {
 }
 
 // Inflated returns a copy of a compressed message, as if the sender had not compressed it. limit is
-// the maximum inflated size in bytes.
-func Inflated(m *message.Message, limit int) (*message.Message, error) {
-	content, err := wire.Inflate(kind(m), m.Body, limit)
+// the maximum inflated size in bytes. h gets the memory of the copy.
+func Inflated(m *message.Message, limit int, h *budget.Hold) (*message.Message, error) {
+	content, err := inflate(m, limit, false, &meter{hold: h})
 	if err != nil {
 		return nil, err
 	}

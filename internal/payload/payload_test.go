@@ -2,9 +2,11 @@ package payload
 
 import (
 	"bytes"
+	"errors"
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -73,4 +75,31 @@ func FuzzPortable(f *testing.F) {
 			t.Errorf("%q becomes %+v", content, got)
 		}
 	})
+}
+
+func TestFormsShareAnInflatedBody(t *testing.T) {
+	b, m := budget.New(0), compressed(t, message.Bytes, make([]byte, 2*budget.Free), 1<<30)
+	noWait := make(chan struct{})
+	close(noWait)
+	convert := func(name string, m message.Message) (*message.Message, error) {
+		f := Form{Name: name, Cost: func(*message.Message) int { return 0 }}
+		m.Body = bytes.Clone(m.Body) // as on an edge
+		return f.Convert(b.Hold(budget.Convert, noWait), &m)
+	}
+	first, _ := convert("one", *m)
+	if second, err := convert("two", *m); err != nil || second != first || len(first.Body) != 2*budget.Free {
+		t.Errorf("the second consumer does not share the inflated message: %v", err)
+	}
+	if _, err := convert("one", *m.With("other", true)); !errors.Is(err, budget.ErrCanceled) {
+		t.Errorf("another message did not wait for memory: %v", err)
+	}
+}
+
+func TestTooCostlyConversionKeepsTheStoredBody(t *testing.T) {
+	h := budget.New(0).Hold(budget.Convert, nil)
+	f := Form{Cost: func(*message.Message) int { return h.Largest() + 1 }}
+	got, err := f.Convert(h, &message.Message{Format: message.Map, Body: []byte("stored")})
+	if _, explained := got.Property(PropError); err != nil || !explained || got.Format != message.Bytes || string(got.Body) != "stored" {
+		t.Errorf("got %+v, %v", got, err)
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"sync"
+
+	"github.com/quorate/quorate/internal/limits"
 )
 
 const (
@@ -154,7 +156,7 @@ func (r *Reader) body(n int) (b []byte, shared bool, err error) {
 	r.from = r.to
 	for len(b) < n {
 		if len(b) == cap(b) {
-			grown := make([]byte, len(b), min(n, 2*len(b)))
+			grown := make([]byte, len(b), limits.NextBuffer(len(b), n))
 			copy(grown, b)
 			b = grown
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"unsafe"
 )
 
 // This file handles message bodies. The body of a bytes message is the raw bytes. The body of an
@@ -37,7 +38,7 @@ func AppendText(b, text []byte) []byte {
 		return AppendRawText(b, text)
 	}
 	at := len(b)
-	b = appendUTF(append(b, 0, 0, 0, 0), string(text))
+	b = appendUTF(append(b, 0, 0, 0, 0), unsafe.String(&text[0], len(text))) // the text may be too large to copy
 	binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-4))
 	return b
 }
@@ -45,50 +46,58 @@ func AppendText(b, text []byte) []byte {
 // Inflate decompresses the content of a message. It returns an error if the result exceeds limit
 // bytes.
 func Inflate(kind Type, content []byte, limit int) ([]byte, error) {
-	return inflate(kind, content, limit, false)
+	return inflateAll(kind, content, limit, false)
 }
 
 // InflatePrefix is like Inflate, but truncates a longer body to n bytes.
 func InflatePrefix(kind Type, content []byte, n int) ([]byte, error) {
-	return inflate(kind, content, n, true)
+	return inflateAll(kind, content, n, true)
 }
 
-func inflate(kind Type, content []byte, limit int, prefix bool) ([]byte, error) {
+func inflateAll(kind Type, content []byte, limit int, prefix bool) ([]byte, error) {
+	var out bytes.Buffer
+	if _, err := InflateTo(&out, kind, content, limit, prefix); err != nil {
+		return nil, err
+	}
+	return out.Bytes(), nil
+}
+
+// InflateTo writes the result of Inflate to out, or that of InflatePrefix if prefix is set. It returns
+// the size of the result.
+func InflateTo(out io.Writer, kind Type, content []byte, limit int, prefix bool) (int, error) {
 	want := -1
 	if kind == TypeBytesMessage {
 		// ActiveMQ compresses its whole buffer, which may be longer than the body. A length prefix
 		// gives the size of the actual body.
 		if len(content) < 4 {
-			return nil, malformed("compressed bytes message has no length prefix")
+			return 0, malformed("compressed bytes message has no length prefix")
 		}
 		want, content = int(int32(binary.BigEndian.Uint32(content))), content[4:]
 		if prefix {
 			want = min(want, limit)
 		}
 		if want < 0 || want > limit {
-			return nil, tooBig("bytes in the uncompressed body", want, limit)
+			return 0, tooBig("bytes in the uncompressed body", want, limit)
 		}
 	}
+	var n int64
 	r, err := zlib.NewReader(bytes.NewReader(content))
+	switch {
+	case err != nil:
+	case want >= 0:
+		n, err = io.CopyN(out, r, int64(want))
+	case prefix:
+		n, err = io.Copy(out, io.LimitReader(r, int64(limit)))
+	default:
+		n, err = io.Copy(out, io.LimitReader(r, int64(limit)+1))
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: compressed body: %w", ErrMalformed, err)
+		return 0, fmt.Errorf("%w: compressed body: %w", ErrMalformed, err)
 	}
-	var out bytes.Buffer
-	if want >= 0 {
-		_, err = io.CopyN(&out, r, int64(want))
-	} else {
-		_, err = io.Copy(&out, io.LimitReader(r, int64(limit)+1))
+	if int(n) > limit {
+		return 0, tooBig("bytes in the uncompressed body", int(n), limit)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: compressed body: %w", ErrMalformed, err)
-	}
-	if prefix {
-		out.Truncate(min(out.Len(), limit))
-	}
-	if out.Len() > limit {
-		return nil, tooBig("bytes in the uncompressed body", out.Len(), limit)
-	}
-	return out.Bytes(), nil
+	return int(n), nil
 }
 
 // Deflate compresses the content of a message in the format that clients use.

@@ -34,6 +34,8 @@ type coder struct {
 	lenient      bool // accept application text in any encoding
 	verbatim     bool // collect non-canonical properties in out; see DecodeProperties
 	nonCanonical bool // the last property may encode to different bytes
+
+	gap gap // see Encoder.AppendAround
 }
 
 // since reports whether the negotiated version is at least version.
@@ -179,9 +181,14 @@ func (c *coder) bytes(p *[]byte) {
 // data encodes or decodes a byte array that is always present.
 func (c *coder) data(p *[]byte) {
 	n := int32(len(*p))
+	if p == c.gap.field {
+		n += int32(c.gap.size)
+	}
 	c.int(&n)
 	if c.writing {
-		c.out = append(c.out, *p...)
+		if c.out = append(c.out, *p...); p == c.gap.field {
+			c.gap.at = len(c.out)
+		}
 		return
 	}
 	if c.drop != nil && c.err == nil {

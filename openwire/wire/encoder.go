@@ -49,6 +49,25 @@ func (e *Encoder) Append(b []byte, d Data) ([]byte, error) {
 	return out, nil
 }
 
+// A gap is the end of a byte array, which the encoder counts and does not copy.
+type gap struct {
+	field    *[]byte
+	size, at int
+}
+
+// AppendAround is like Append for a message whose Content continues with size further bytes. The caller
+// must write those bytes between head and tail. The Content must not be nil.
+func (e *Encoder) AppendAround(b []byte, d *MessageDispatch, size int) (head, tail []byte, err error) {
+	e.c.gap = gap{field: &d.Message.Content, size: size}
+	reserved := e.prefixLen
+	b, err = e.Append(b, d)
+	at := e.c.gap.at + e.prefixLen - reserved
+	if e.c.gap = (gap{}); err != nil {
+		return b, nil, err
+	}
+	return b[:at], slices.Clone(b[at:]), nil
+}
+
 // resizePrefix moves the fields so that the frame prefix fits exactly before them.
 func (e *Encoder) resizePrefix(start int) {
 	c := &e.c
@@ -80,7 +99,7 @@ func (e *Encoder) resizePrefix(start int) {
 // writePrefix writes the size, the type and the booleans of a frame.
 func (e *Encoder) writePrefix(frame []byte, t Type) {
 	c := &e.c
-	size := len(frame)
+	size := len(frame) + c.gap.size
 	b := frame[:0]
 	if !c.SizePrefixDisabled {
 		size -= 4

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+
+	"github.com/quorate/quorate/internal/limits"
 )
 
 const (
@@ -158,7 +160,7 @@ func (r *Reader) take(n int) (b []byte, own bool, err error) {
 	r.pos = r.end
 	for len(b) < n {
 		if len(b) == cap(b) {
-			grown := make([]byte, len(b), min(n, 2*cap(b)))
+			grown := make([]byte, len(b), limits.NextBuffer(len(b), n))
 			copy(grown, b)
 			b = grown
 		}

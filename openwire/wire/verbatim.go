@@ -72,7 +72,7 @@ func TextBytes(content []byte) ([]byte, bool) {
 // DecodeJavaText converts the result of TextBytes to UTF-8, and reports whether AppendText would
 // restore the original bytes. If b is not modified UTF-8, it is returned unchanged.
 func DecodeJavaText(b []byte) (text []byte, exact bool) {
-	if isPlainBytes(b) || utf8.Valid(b) && !slices.ContainsFunc(b, func(c byte) bool { return c == 0 || c >= 0xf0 }) {
+	if SameInJava(b) {
 		return b, true
 	}
 	text, err := decodeUTF(b, false)
@@ -80,6 +80,19 @@ func DecodeJavaText(b []byte) (text []byte, exact bool) {
 		return b, false
 	}
 	return text, bytes.Equal(appendUTF(make([]byte, 0, len(b)), string(text)), b)
+}
+
+// SameInJava reports whether b is the same text in UTF-8 and in Java's modified UTF-8.
+func SameInJava(b []byte) bool {
+	return isPlainBytes(b) || utf8.Valid(b) && !slices.ContainsFunc(b, func(c byte) bool { return c == 0 || c >= 0xf0 })
+}
+
+// FromJavaText returns the text of DecodeJavaText. It allocates at most len(b) bytes.
+func FromJavaText(b []byte) []byte {
+	if text, err := decodeUTF(b, false); err == nil {
+		return text
+	}
+	return b
 }
 
 // AppendRawText appends the body of a text message whose bytes must not be converted.

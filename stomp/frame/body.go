@@ -1,6 +1,10 @@
 package frame
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/quorate/quorate/internal/limits"
+)
 
 // readBody reads a body of the given size, or up to the NUL if size is -1.
 func (r *Reader) readBody(f *Frame, size int) (err error) {
@@ -21,7 +25,7 @@ func (r *Reader) readBody(f *Frame, size int) (err error) {
 	return nil
 }
 
-// readCounted reads n bytes. Above bodyChunk, the allocation doubles as the bytes arrive.
+// readCounted reads n bytes. Above bodyChunk, the allocation grows as the bytes arrive.
 func (r *Reader) readCounted(n int) ([]byte, error) {
 	if n == 0 {
 		return nil, nil
@@ -29,7 +33,7 @@ func (r *Reader) readCounted(n int) ([]byte, error) {
 	body := make([]byte, 0, min(n, bodyChunk))
 	for len(body) < n {
 		if len(body) == cap(body) {
-			grown := make([]byte, len(body), min(n, bodyGrowth*cap(body)))
+			grown := make([]byte, len(body), limits.NextBuffer(len(body), n))
 			copy(grown, body)
 			body = grown
 		}

@@ -10,7 +10,6 @@ const (
 	minBuffer        = 512      // buffer size of an idle connection
 	maxBuffer        = 64 << 10 // buffer size of a busy connection
 	bodyChunk        = 16 << 10 // a body up to this size is allocated at once
-	bodyGrowth       = 4        // a longer body gets at most this many times the memory of the bytes that have arrived
 	keptScratch      = 4 << 10  // largest scratch buffer that is kept between frames
 	keptHeaders      = 128      // largest header slice that is kept between frames
 	fewHeaders       = 32       // up to this count, a linear search for repeated headers is faster than a map
@@ -57,6 +56,7 @@ func (r *Reader) Buffered() int { return r.end - r.pos }
 // a frame. After ErrMalformed or ErrTooBig the rest of the stream cannot be read. Any other error
 // comes from the source.
 func (r *Reader) Read() (*Frame, error) {
+	r.frame.Body = nil // an idle connection must not keep its last body
 	if err := r.skipEOL(); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,116 @@
+package mapping
+
+import (
+	"encoding/binary"
+	"fmt"
+	"time"
+	"unicode/utf8"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/internal/payload"
+	"github.com/quorate/quorate/internal/payload/jms"
+	"github.com/quorate/quorate/message"
+)
+
+// copies is the memory for encoding a message, relative to its body.
+const copies = 4
+
+func cost(m *message.Message) int { return max(copies*len(m.Body), payload.DecodingCost(m, copies), 1) }
+
+// IsLarge reports whether a message may need too much memory for Append.
+func IsLarge(m *message.Message) bool {
+	return m.Wire != nil && m.Wire.Compressed || cost(m) > budget.Free
+}
+
+// Large is an encoded message whose consumers share its body.
+type Large struct {
+	Parts  [][]byte // the sections are their concatenation
+	Format uint32
+	Memory *budget.Hold // to be released after the last part is written; may be nil
+}
+
+// encoded is the Native of a converted message whose body has all sections, ready to be sent.
+var encoded = new(message.Native)
+
+// EncodeLarge is like Append, or AppendWithUser if withUser is set, within the node's memory budget.
+func EncodeLarge(conn payload.Reserver, d *broker.Delivery, now time.Time, withUser bool) (Large, error) {
+	of := func(m *message.Message) *broker.Delivery {
+		return &broker.Delivery{Message: m, Destination: d.Destination, Count: d.Count, Redelivered: d.Redelivered}
+	}
+	encode := Append
+	if withUser {
+		encode = AppendWithUser
+	}
+	form := payload.Form{
+		Name: fmt.Sprintf("amqp %q %d %t %t", d.Destination, d.Count, d.Redelivered, withUser),
+		Own: func(m *message.Message) bool {
+			return m.Wire == nil && (m.Native != nil || outgoing{m: m}.packed())
+		},
+		Cost: func(m *message.Message) int {
+			if o, _ := newOutgoing(of(m), now); cost(m) > budget.Free && o.split(withUser) != nil {
+				return 0
+			}
+			return cost(m)
+		},
+		Apply: func(m *message.Message) *message.Message {
+			sections, format := encode(nil, of(m), now)
+			return &message.Message{Native: encoded, Body: sections, Properties: []message.Property{{Name: propFormat, Value: int64(format)}}}
+		},
+	}
+	m, memory, err := form.For(conn, d.Message)
+	if err != nil {
+		return Large{}, err
+	}
+	o, format := newOutgoing(of(m), now)
+	if m.Native == encoded {
+		return Large{[][]byte{m.Body}, format, memory}, nil
+	}
+	return Large{o.split(withUser), format, memory}, nil
+}
+
+// split returns the sections in parts, one of which is the body itself. It returns nil if they must be
+// encoded as a whole.
+func (o outgoing) split(withUser bool) [][]byte {
+	m, n := o.m, o.m.Native
+	switch packed := o.packed(); {
+	case packed && withUser:
+		return nil
+	case packed && !jms.Postponed(m):
+		if o.failed > 0 || m.Expiration != 0 || jms.Packed(m) && o.changed() {
+			return nil
+		}
+		return [][]byte{m.Body}
+	case n == nil || n.Form == message.Lost:
+		return o.splitTranslated()
+	case n.Form != message.Around || o.changed():
+		return nil
+	}
+	head := wire.AppendMessage(nil, &wire.Message{Header: o.header()})
+	if jms.Packed(m) {
+		return [][]byte{head, wire.WithoutHeader(m.Body)}
+	}
+	return [][]byte{append(head, n.Before...), m.Body, n.After}
+}
+
+// splitTranslated encodes the message with a stand-in for its body, and then corrects the length.
+func (o outgoing) splitTranslated() [][]byte {
+	const standIn = 256 // the shortest string or binary with a length of four bytes [AMQP 1.6.19, 1.6.20]
+	m, body := *o.m, o.m.Body
+	if m.Format == message.Map || m.Format == message.Stream || m.Format == message.Text && !utf8.Valid(body) {
+		return nil
+	}
+	if len(body) < standIn {
+		return [][]byte{o.append(nil)}
+	}
+	m.Body, o.m = make([]byte, standIn), &m
+	w := o.translate()
+	if w.Body == nil {
+		return [][]byte{wire.AppendMessage(nil, w)}
+	}
+	tail := wire.AppendMessage(nil, &wire.Message{Footer: w.Footer})
+	w.Footer = nil
+	head := wire.AppendMessage(nil, w)
+	return [][]byte{binary.BigEndian.AppendUint32(head[:len(head)-standIn-4], uint32(len(body))), body, tail}
+}

@@ -1,0 +1,53 @@
+package mapping
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/amqp/wire"
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/message"
+	openwire "github.com/quorate/quorate/openwire/wire"
+)
+
+type ownBudget struct{}
+
+func (ownBudget) Reserve(convert func(*budget.Hold) error) (*budget.Hold, error) {
+	h := budget.New(0).Hold(budget.Convert, nil)
+	return h, convert(h)
+}
+
+func TestLargeEncodingEqualsTheUsualOne(t *testing.T) {
+	body, now := bytes.Repeat([]byte("é"), 70_000), time.Now()
+	deflated, err := openwire.Deflate(openwire.TypeBytesMessage, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := []*message.Message{{Format: message.Text, Body: body[1:]}}
+	for _, format := range []message.Format{message.Plain, message.Text, message.Bytes, message.Object, message.Map} {
+		all = append(all, &message.Message{Format: format, Body: body})
+	}
+	for _, limit := range []int{1, len(body)} {
+		all = append(all, &message.Message{Format: message.Bytes, Body: deflated, Wire: &message.Wire{Compressed: true, InflateLimit: limit}})
+	}
+	for _, name := range []string{"jms", "native", "raw"} {
+		transformer, _ := ParseTransformer(name)
+		for _, sent := range []any{wire.Data{body}, wire.Data{body, body}, wire.Value{Value: string(body)}, wire.Sequence{{body}}} {
+			all = append(all, transformer.MessageFor(wire.AppendMessage(nil, &wire.Message{Body: sent}), 7, now, func() bool { return false }))
+		}
+	}
+	for i, m := range all {
+		for j, d := range []*broker.Delivery{{Message: m}, {Message: m, Count: 1}, {Message: m.With(prefixFooter+"f", "v").With("added", "v")}} {
+			for withUser, encode := range map[bool]func([]byte, *broker.Delivery, time.Time) ([]byte, uint32){false: Append, true: AppendWithUser} {
+				want, format := encode(nil, d, now)
+				got, err := EncodeLarge(ownBudget{}, d, now, withUser)
+				if err != nil || got.Format != format || !bytes.Equal(slices.Concat(got.Parts...), want) {
+					t.Errorf("message %d, delivery %d, with user %t: the encodings differ (%v)", i, j, withUser, err)
+				}
+			}
+		}
+	}
+}

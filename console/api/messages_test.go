@@ -1,0 +1,26 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console/model"
+	"github.com/quorate/quorate/message"
+)
+
+func TestLargeBodyIsWrittenWhole(t *testing.T) {
+	for _, unit := range []string{"<€\"", "\xff"} {
+		seen := &broker.Seen{Message: &message.Message{Format: message.Bytes, Body: bytes.Repeat([]byte(unit), bodyPart+1)}}
+		want, err := json.Marshal(messageOf(nil, seen, bodyOf(model.Read(seen.Message), math.MaxInt32)))
+		w := httptest.NewRecorder()
+		response, _ := wholeMessage(nil, seen)
+		if writeJSON(w, http.StatusOK, response); err != nil || w.Body.String() != string(want)+"\n" {
+			t.Errorf("%q: got %d bytes, which differ from the %d expected: %v", unit, w.Body.Len(), len(want)+1, err)
+		}
+	}
+}
