@@ -35,7 +35,7 @@ type request struct {
 	retry bool         // retry a failed read instead of passing the error to then
 	key   spillKey     // the spill list
 	keep  bool         // do not remove the messages that are read from the spill
-	small bool         // end the page with the first stored message that has a large body, and omit that body
+	small bool         // end the page with the first message that has a large body, and omit that body
 	spill *queue.Entry // entry to append to the spill list
 	drop  bool         // delete the spill list
 	erase *queue.Entry // to be removed from the list; only its Place is read
@@ -266,7 +266,7 @@ func (l *loader) consider(p *page, st *store.Stored, scratch *scratchEntry) erro
 		}
 	}
 	if p.small && e.Missing > browseBytes {
-		e.Bare, p.bytes = true, p.bytes+e.Missing
+		e.Bare, e.Size = true, e.Size+e.Missing
 	} else if e.Bare = p.query.Header && st.BodySize > 0; !p.query.Header {
 		e.Missing = 0
 		ok, err := l.body(p.box, e, st)

@@ -134,6 +134,9 @@ func (l *loader) mergeUnwritten(p *page, list []store.Spilled) error {
 				return nil
 			}
 		}
+		if m := e.Value.(*message.Message); p.small && len(m.Body) > browseBytes {
+			e.Bare, e.Missing, m.Body = true, len(m.Body), nil
+		}
 		if !look(e) {
 			return nil
 		}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -188,14 +189,19 @@ func (b *browser) deliverPages(stored, spilled, offloaded *page) {
 			return // the browser continues when acknowledgements return credit
 		}
 		again := e.Place == b.cursor // the message was read back from the spill in the meantime
+		before := b.cursor
 		b.cursor = e.Place
 		switch {
 		case e.Seq > b.end || again:
-		case b.query == nil && e.Bare && !e.Volatile:
-			b.busy = true
-			box := b.at.Load()
-			box.shard.r.wg.Go(func() { b.deliverLarge(box, e) })
-			return
+		case b.query == nil && e.Bare:
+			for _, p := range []*page{stored, spilled, offloaded} {
+				if from := p.request; slices.Contains(p.entries, e) {
+					b.busy = true
+					b.sub.conn.r.wg.Go(func() { b.deliverLarge(from, e, before) })
+					return
+				}
+			}
+			b.deliver(e)
 		default:
 			b.deliver(e)
 		}
@@ -261,18 +267,18 @@ func (b *browser) deliver(e *queue.Entry) {
 	}
 }
 
-// deliverLarge reads the large body of a stored message within the node's budget, and keeps that memory
-// until the message is written. It runs on its own goroutine, while the browser is busy.
-func (b *browser) deliverLarge(box *mailbox, e *queue.Entry) {
+// deliverLarge reads the large body that a page has omitted, within the node's budget, and keeps that memory
+// until the message is written. It runs on its own goroutine, while the browser is busy. before
+// is the place of the previous message.
+func (b *browser) deliverLarge(from request, e *queue.Entry, before queue.Place) {
 	c, size := b.sub.conn, e.Missing
 	h := c.Budget().Hold(budget.Browse, c.ctx.Done())
 	defer h.Release()
-	body, err := h.Share(fmt.Sprint(box.id, e.Place), nil, func() (any, error) {
+	body, err := h.Share(fmt.Sprint(from.box.id, from.key, e.Place), nil, func() (any, error) {
 		if err := h.Resize(size); err != nil {
 			return nil, err
 		}
-		body, err := c.r.cfg.Store.Body(box.id, &store.Stored{Pos: storePos(e.Place)})
-		return c.Budget().Intern(body), err
+		return readAgain(from, e.Place)
 	})
 	delivered := make(chan uint64, 1)
 	b.post(func() {
@@ -280,11 +286,12 @@ func (b *browser) deliverLarge(box *mailbox, e *queue.Entry) {
 		switch b.busy = false; {
 		case b.stopped || c.ctx.Err() != nil:
 		case err == nil:
-			e.Value.(*message.Message).Body, e.Size = body.([]byte), e.Size+size
+			e.Value.(*message.Message).Body = body.([]byte)
 			b.deliver(e)
-		case ignoreMissing(err) != nil:
-			c.r.cfg.Logger.Error("Cannot read pending messages", "destination", box.dest.String(), "err", err)
+		case !errors.Is(err, store.ErrNotFound):
 			b.fail(err)
+		case e.Volatile:
+			b.cursor = before // the message may have moved from the spill into memory
 		}
 		delivered <- opened
 	})
@@ -294,6 +301,28 @@ func (b *browser) deliverLarge(box *mailbox, e *queue.Entry) {
 		h.Expect(size)
 		b.awaitWritten(opened)
 	case <-c.ctx.Done():
+	}
+}
+
+// readAgain returns the body of a message that an earlier request has found.
+func readAgain(q request, at queue.Place) ([]byte, error) {
+	after, loaded := at, make(chan *page, 1)
+	if q.query.Source == queue.Stored {
+		after.Seq--
+	} else {
+		after.Sub--
+	}
+	q.query = &queue.Query{Source: q.query.Source, After: after, N: 1, Bytes: browseBytes}
+	q.small, q.then = false, func(p *page) { loaded <- p }
+	q.box.shard.loader.inbox.post(q)
+	select {
+	case p := <-loaded:
+		if len(p.entries) == 0 || p.entries[0].Place != at {
+			return nil, cmp.Or(p.err, store.ErrNotFound)
+		}
+		return p.entries[0].Value.(*message.Message).Body, nil
+	case <-q.box.shard.r.ctx.Done():
+		return nil, notServing()
 	}
 }
 
