@@ -55,6 +55,7 @@ const restoreRemedy = "move the store directory away and restore a backup with q
 
 // openStore opens the store. A member of a cluster sets a state aside that is too damaged to open.
 func (n *Node) openStore(o store.Options) (*store.Store, error) {
+	n.warnMissingState()
 	s, err := store.Open(n.stateDir(), o)
 	switch {
 	case !errors.Is(err, store.ErrCorrupt):

@@ -20,7 +20,9 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/atomicfile"
 	"github.com/quorate/quorate/internal/scrub"
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/store"
 )
 
 const (
@@ -78,6 +80,16 @@ func (n *Node) recordCheck(change func(*console.Integrity)) {
 	}
 	if err != nil { // the store and the log report a failing disk
 		n.log.Debug("Cannot save the results of the checks", "error", err)
+	}
+}
+
+// warnMissingState reports a state that was lost while the node was stopped. If the log is complete,
+// replaying it would hide the loss. A node creates its index before its log.
+func (n *Node) warnMissingState() {
+	_, noLog := n.env.FS.Stat(filepath.Join(n.cfg.Store.Dir, storedir.Log))
+	_, notAside := n.env.FS.Stat(n.stateDir() + storedir.Damaged)
+	if noLog == nil && notAside != nil && store.LacksIndex(n.env.FS, n.stateDir()) {
+		n.log.Warn("The index of the store is missing: rebuilding it from the log or from another node", "directory", n.stateDir())
 	}
 }
 

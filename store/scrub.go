@@ -9,8 +9,10 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/scrub"
 )
@@ -27,6 +29,12 @@ func (s *Store) Scrub(ctx context.Context, p *scrub.Pass) error {
 		}
 	}
 	return c.withIndex(func() error { return nil }) // the pass says nothing about another index
+}
+
+// LacksIndex reports whether dir is missing or has no index. Open then creates an empty store.
+func LacksIndex(fs vfs.FS, dir string) bool {
+	names, err := fs.List(dir)
+	return (err == nil || isNotExist(err)) && !slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, indexPrefix) })
 }
 
 type scrubber struct {

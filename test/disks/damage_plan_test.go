@@ -30,7 +30,7 @@ var (
 		{name: "body-table", pattern: "store/*/*.sst", body: true},
 		{name: "newest-table", pattern: "store/*/*.sst"},
 		{name: "manifest", pattern: "store/*/MANIFEST-*", logged: stateDamage},
-		{name: "options", pattern: "store/*/OPTIONS-*", optional: true},
+		{name: "options", pattern: "store/*/OPTIONS-*"},
 		{name: "current", pattern: "store/CURRENT"},
 		{name: "manifest-marker", pattern: "store/*/marker.manifest.*", noContent: true, logged: stateDamage},
 		{name: "format-marker", pattern: "store/*/marker.format*", noContent: true, logged: stateDamage},
@@ -107,6 +107,8 @@ func (r damageRun) String() string {
 // noticeable reports whether the node must report the damage. The other runs only require the repair.
 func (r damageRun) noticeable() bool {
 	switch {
+	case r.file.name == "options" && r.state == "stopped": // the file has no checksum, and each start replaces it
+		return false
 	case r.file.name == "watermark" && r.state == "running": // the node overwrites the file several times a second
 		return false
 	case r.file.name == "newest-segment" && r.role == "standby" && r.state == "stopped": // it confirms nothing, and fetches a lost end again

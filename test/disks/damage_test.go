@@ -134,7 +134,9 @@ func newDamageBench(t *testing.T, g *damageGroup, zk string) *damageBench {
 func (d *damageBench) run(r damageRun) {
 	name := fmt.Sprint("run", r.number)
 	traffic := load.Start(d.ctx, load.Plan{Addrs: d.c.Addrs(), Name: name, Queues: []string{"/queue/load." + name},
-		Producers: 1, Consumers: 1, Window: 5, Prefetch: 10, Size: 300, Rate: 20, NoHeartBeats: true})
+		Producers: 1, Consumers: 1, Window: 5, Prefetch: 10, Size: 300, Rate: 20, NoHeartBeats: true,
+		// A consumer that reconnects to another node may briefly exist twice.
+		Subscribe: func(int) []string { return []string{"activemq.exclusive", "true"} }})
 	d.Cleanup(traffic.Stop)
 	d.loads = []*load.Run{traffic}
 	pending := []backlog{d.backlog}
