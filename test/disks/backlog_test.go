@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	backlogSize = 256 << 10
-	bodySize    = 8 << 10
+	smallBacklog = 256 << 10
+	largeBacklog = 1100 << 10 // the store keeps such bodies apart from their entries, and can retain them
+	bodySize     = 8 << 10
 
 	spillPolicy = `<destinationPolicy><policyMap><policyEntries><policyEntry queue="spill.>" memoryLimit="64kb"/></policyEntries></policyMap></destinationPolicy>`
 )

@@ -120,6 +120,7 @@ func (r damageRun) noticeable() bool {
 // A damageGroup is a cluster and its successive runs.
 type damageGroup struct {
 	runs                                   []damageRun
+	backlog                                int // bytes
 	nodes                                  int
 	zooKeeper, allClients, standby, retain bool
 }
@@ -162,6 +163,9 @@ func planDamage(seed uint64) (groups []damageGroup) {
 		for g.runs = range slices.Chunk(runs, runsPerCluster) {
 			i := len(groups)
 			g.nodes, g.zooKeeper, g.allClients = 3, i%2 == 1, i%5 == 3
+			if g.backlog = smallBacklog; g.retain || i%3 == 0 {
+				g.backlog = largeBacklog
+			}
 			if i%9 == 4 {
 				g.nodes = 5
 			}

@@ -122,7 +122,7 @@ func newDamageBench(t *testing.T, g *damageGroup, zk string) *damageBench {
 	}
 	d.c.Start()
 	d.awaitHealthy(d.c.Nodes)
-	d.backlog = d.sendBacklog("first", backlogSize, true)
+	d.backlog = d.sendBacklog("first", g.backlog, true)
 	d.requireEqual()
 	if g.standby {
 		d.c.Start(d.standby)
@@ -164,7 +164,7 @@ func (d *damageBench) run(r damageRun) {
 	d.awaitReport(victim, mark, r, path)
 	d.awaitHealthy(d.all)
 	d.confirm(5)
-	d.backlog = d.sendBacklog(name, backlogSize, true)
+	d.backlog = d.sendBacklog(name, d.backlog.count*bodySize, true)
 	d.requireEqual() // also writes the new backlog to the index
 	for _, b := range pending {
 		d.receiveBacklog(b)
