@@ -2,31 +2,40 @@ package broker
 
 import (
 	"context"
+	"strings"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
-// Purge removes all pending messages of a queue in constant time. BringBack can restore them.
+// Purge removes all pending messages of a queue. BringBack can restore them; see Review.
 // Unacknowledged deliveries stay with their consumers, but are not redelivered.
 func (b *Broker) Purge(ctx context.Context, name string) error {
 	r, box, err := b.lookupQueue("purge", name)
 	if err != nil {
 		return err
 	}
-	x := r.exitAll(ctx, "purge", box, ReasonPurged)
 	if err := r.handover.beginRemoval("purge"); err != nil {
 		return err
 	}
 	defer r.handover.endRemoval()
-	out, err := r.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
-		if err == nil {
-			x.applied(&out)
-			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
+	return r.discardAll(ctx, "purge", exit{box: box, reason: ReasonPurged}, func(x *exit) error {
+		if x.onlyEmpty {
+			out, err := store.Outcome{}, r.syncLog(ctx) // proves that this node is still the master
+			if _, exists := r.cfg.Store.Queue(box.id); !exists {
+				out.Code = store.NoQueue
+			}
+			return queueOpError("purge", box, out, err)
 		}
+		out, err := r.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
+			if err == nil {
+				x.applied(&out)
+				box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
+			}
+		})
+		return queueOpError("purge", box, out, err)
 	})
-	return queueOpError("purge", box, out, err)
 }
 
 // queueOpError returns the error of an operation on a queue: err itself, or an error if the store's
@@ -34,6 +43,9 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
 	if err == nil && out.Code == store.NoQueue {
 		return errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
+	}
+	if err == nil && out.Code == store.NotEmpty {
+		return errNotEmpty
 	}
 	if err == nil && out.Code == store.Locked {
 		return errorf(KindInUse, op, "%s is in use by a prepared XA transaction", box.dest)
@@ -98,11 +110,22 @@ func (b *Broker) Delete(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	return r.discardQueue(ctx, op, exit{box: box, reason: ReasonDeleted})
+}
+
+// discardQueue deletes a queue that is not in use.
+func (r *master) discardQueue(ctx context.Context, op string, x exit) error {
+	box := x.box
 	if box.stats.consumers.Load() > 0 {
 		return hasConsumersError(box.dest)
 	}
-	out, err := r.deleteQueue(ctx, op, r.exitAll(ctx, op, box, ReasonDeleted))
-	return queueOpError(op, box, out, err)
+	if box.intake.prepared.Load().orZero().messages > 0 || len(r.holding(box)) > 0 {
+		return queueOpError(op, box, store.Outcome{Code: store.Locked}, nil)
+	}
+	return r.discardAll(ctx, op, x, func(x *exit) error {
+		out, err := r.deleteQueue(ctx, op, x)
+		return queueOpError(op, box, out, err)
+	})
 }
 
 // Delete deletes a topic, or a queue with its messages, on a client's request. A destination with
@@ -132,20 +155,13 @@ func (c *Conn) Delete(d message.Destination, done func(error)) {
 	c.submit(failedOp(op, done, err))
 }
 
-// deleteQueue deletes a queue for a client. Its messages go to the bin.
+// deleteQueue deletes a queue for a client. Its messages go to the bin. A queue with a name such as
+// Consumer.CLIENT:QOS.VirtualTopic.X is a subscription of a stored session. Its owner must be able to
+// unsubscribe even if the bin is unavailable.
 func (c *Conn) deleteQueue(op string, box *mailbox) error {
-	if box.stats.consumers.Load() > 0 {
-		return hasConsumersError(box.dest)
-	}
-	for {
-		out, err := c.r.deleteQueue(c.ctx, op, c.exitAll(op, box, ReasonDeleted))
-		if out.Code == store.NotEmpty && box.pending() == 0 {
-			out.Code = store.Locked // the store also answers NotEmpty if a prepared branch sends to the queue
-		}
-		if err != nil || out.Code != store.NotEmpty {
-			return queueOpError(op, box, out, err)
-		}
-	}
+	consumer, _, virtual := strings.Cut(box.dest.Name, "_ONCE.VirtualTopic.")
+	ctx := WithReview(WithUser(c.ctx, c.UserID()), &Review{Force: virtual && strings.HasPrefix(consumer, "Consumer.")})
+	return c.r.discardQueue(ctx, op, exit{box: box, reason: ReasonDeleted, actor: c.label})
 }
 
 // checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic

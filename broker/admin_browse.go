@@ -36,13 +36,14 @@ type Seen struct {
 	Due         time.Time     // time of a delayed redelivery; zero if there is none
 	Parked      bool          // the message waits for the owner of its group
 
-	at queue.Place // Place, parsed
+	at       queue.Place // Place, parsed
+	bodySize int
+	busy     bool // see queue.Entry.Busy
 }
 
 // entry converts the message to the form that a Selection matches.
-func (s *Seen) entry(op string) (*queue.Entry, error) {
-	at, err := s.Place.parse(op)
-	return &queue.Entry{Place: at, Value: s.Message, Count: uint32(s.Count), Redelivered: s.Redelivered}, err
+func (s *Seen) entry() *queue.Entry {
+	return &queue.Entry{Place: s.at, Value: s.Message, Count: uint32(s.Count), Redelivered: s.Redelivered}
 }
 
 // Identifier returns the value of a selector identifier for the message.
@@ -148,10 +149,11 @@ func (v *browseQuery) add(e *queue.Entry) {
 		v.page.counted++
 		return
 	}
-	s := Seen{Place: placeOf(e.Place), Message: m, Count: int(e.Count), Redelivered: e.Redelivered, at: e.Place}
+	s := Seen{Place: placeOf(e.Place), Message: m, Count: int(e.Count), Redelivered: e.Redelivered, at: e.Place, bodySize: max(len(m.Body), e.Missing)}
 	if machine := v.browser.at.Load().machine; machine != nil {
 		if now := machine.Find(e.Place); now != nil {
 			s.Count, s.Redelivered, s.Parked = int(now.Count), now.Redelivered, now.State() == queue.Parked
+			s.busy = now.Busy()
 			if due := now.Due(); due > 0 {
 				s.Due = time.UnixMilli(due)
 			}

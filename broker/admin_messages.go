@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"math"
 
@@ -28,7 +29,7 @@ type Selection struct {
 type Change struct {
 	Done int // messages processed
 	Busy int // selected messages that were skipped because consumers hold them
-	Left int // selected messages that were skipped because no target would store them
+	Left int // selected messages that were skipped because a target is full or missing
 }
 
 // Remove removes the selected messages from any position in a queue. BringBack can restore them.
@@ -40,30 +41,55 @@ func (b *Broker) Remove(ctx context.Context, name string, s Selection) (Change, 
 		return Change{}, err
 	}
 	z := &bulkOp{box: box, reason: ReasonRemoved}
-	if r.usesBin(ctx, op) {
-		if z.bin, err = r.removalBins.find(ctx, r, box); err != nil {
+	if err := r.checkBulkOp(ctx, op, &s, z); err != nil {
+		return Change{}, err
+	}
+	v := box.volume()
+	if review := ReviewOf(ctx); review.DryRun || r.cfg.Bin.Keep > 0 && r.checkBin(v.bytes, r.removalBins.arriving.Load()) != nil {
+		var skipped Change
+		if v, skipped, err = r.survey(ctx, op, &s, z); err != nil {
 			return Change{}, err
+		} else if v.messages == 0 {
+			return skipped, review.proceed(0, false)
 		}
 	}
-	return r.runBulkOp(ctx, op, s, z)
+	var c Change
+	err = r.discardVia(ctx, op, v, func(toBin bool) (err error) {
+		if toBin {
+			z.bin, err = r.removalBins.find(ctx, r, box)
+		}
+		if err == nil {
+			c, err = r.runBulkOp(ctx, op, s, z)
+		}
+		return err
+	})
+	return c, err
 }
 
 // Move moves the selected messages of a queue to another destination, and routes them like new
 // sends. Each message moves atomically. In other respects Move is like Remove.
 func (b *Broker) Move(ctx context.Context, name string, s Selection, to message.Destination) (Change, error) {
 	const op = "move"
-	if err := checkNames(op, to); err != nil {
+	if err := checkTarget(op, to); err != nil {
 		return Change{}, err
 	}
 	if to == (message.Destination{Kind: message.Queue, Name: name}) {
 		return Change{}, errorf(KindInvalidArgument, op, "the messages are already in %s", to)
 	}
-	return b.runMove(ctx, op, name, s, func(r *master, m *message.Message) (*outgoing, error) {
+	r, box, err := b.lookupQueue(op, name)
+	if err != nil {
+		return Change{}, err
+	}
+	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: forwardTo(r, op, to)})
+}
+
+func forwardTo(r *master, op string, to message.Destination) forwarder {
+	return func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		c := r.asCopy(m)
 		c.Original, c.Destination = m.Destination, to
 		on := &outgoing{msg: c, forceStore: true}
-		return on, r.route(r.ctx, op, on, r.scheduler.c)
-	})
+		return on, r.route(ctx, op, on, r.scheduler.c)
+	}
 }
 
 // SendBack retries the selected dead letters of a queue. It moves each one atomically to its
@@ -79,7 +105,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
 		return retryable(m) && (box.isDLQ() || !r.rules().Policies.isDLQ(m.Original.Name))
 	}
-	return r.runBulkOp(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(r *master, m *message.Message) (*outgoing, error) {
+	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		sub := r.subscriptionNamed(m)
 		if sub == nil && !r.canRetry(m) {
 			return nil, nil
@@ -90,11 +116,11 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			return back, nil
 		}
 		if !m.Original.Kind.IsTopic() {
-			q, err := r.queue(r.ctx, op, m.Original)
+			q, err := r.queueOrStandIn(ctx, op, m.Original, creator{})
 			back.boxes = []*mailbox{q}
 			return back, err
 		}
-		return back, r.route(r.ctx, op, back, r.scheduler.c)
+		return back, r.route(ctx, op, back, r.scheduler.c)
 	}})
 }
 
@@ -106,7 +132,7 @@ func (b *Broker) Retry(ctx context.Context, name string) (int, error) {
 
 // A forwarder routes a message that is being moved. It returns nil if the message stays in its
 // queue. It may block.
-type forwarder func(*master, *message.Message) (*outgoing, error)
+type forwarder func(context.Context, *message.Message) (*outgoing, error)
 
 // matcher returns the predicate of a selection, and the range of places to scan.
 func (s *Selection) matcher(op string) (match func(*queue.Entry) bool, after, upTo queue.Place, err error) {
@@ -156,6 +182,9 @@ type bulkOp struct {
 	memory    bool                        // select only non-persistent messages
 	filter    func(*message.Message) bool // nil: all messages
 	open      int                         // messages that are taken and not yet moved or put back
+	copies    bool                        // the messages stay in box
+	full      map[*mailbox]*queueFull     // see dlqMove.reserve
+	cause     string                      // see Review.Cause; constant once done has a value
 	more      bool
 	cancelled bool // the caller has stopped waiting
 	sealed    bool // a planned transfer has ended the operation; constant once done has a value
@@ -163,12 +192,11 @@ type bulkOp struct {
 	done      chan Change
 }
 
-func (b *Broker) runMove(ctx context.Context, op, name string, s Selection, to forwarder) (Change, error) {
-	r, box, err := b.lookupQueue(op, name)
-	if err != nil {
+func (r *master) runMove(ctx context.Context, op string, s Selection, z *bulkOp) (Change, error) {
+	if err := r.checkBulkOp(ctx, op, &s, z); err != nil {
 		return Change{}, err
 	}
-	return r.runBulkOp(ctx, op, s, &bulkOp{box: box, reason: ReasonMoved, to: to})
+	return r.runBulkOp(ctx, op, s, z)
 }
 
 // runBulkOp runs z on the selected messages and waits for the result. The caller has set the
@@ -187,7 +215,7 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 		return Change{}, err
 	}
 	defer r.handover.endRemoval()
-	z.actor = operatorLabel(userOf(ctx))
+	z.actor, z.full = operatorLabel(userOf(ctx)), map[*mailbox]*queueFull{}
 	z.left, z.mark, z.done = s.Most, mark, make(chan Change, 1)
 	if s.Most <= 0 {
 		z.left = math.MaxInt
@@ -209,10 +237,19 @@ func (r *master) runBulkOp(ctx context.Context, op string, s Selection, z *bulkO
 	}})
 	select {
 	case c := <-z.done:
-		if z.sealed {
+		switch ReviewOf(ctx).Cause = z.cause; {
+		case z.sealed:
 			return c, transferError(op)
+		case z.more && box.deleted.Load():
+			return c, errorf(KindInvalidDestination, op, "%s was deleted", box.dest)
+		case z.left == 0 && c.Left == 0: // as many messages as requested
+			c.Busy = 0
+		case !z.memory:
+			var locked int
+			locked, err = r.countLocked(box, z.Match)
+			c.Busy += locked
 		}
-		return c, nil
+		return c, err
 	case <-ctx.Done():
 		return z.interrupt(), &Error{Kind: KindInternal, Op: op, Detail: "interrupted before all messages were processed", Err: ctx.Err()}
 	case <-r.ctx.Done():
@@ -269,7 +306,7 @@ func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
 		z.box.shard.r.wg.Go(func() { z.send(list) })
 	default:
 		for _, e := range list {
-			z.box.shard.moves.add(z.box.shard, dlqMove{box: z.box, entry: e, msg: e.Value.(*message.Message), reason: z.reason, actor: z.actor, bin: z.bin, then: func() {
+			z.box.shard.moves.add(z.box.shard, dlqMove{box: z.box, entry: e, msg: e.Value.(*message.Message), reason: z.reason, actor: z.actor, bin: z.bin, bulk: z, then: func() {
 				z.box.stats.dequeued.Add(1)
 				z.moved()
 			}})
@@ -282,16 +319,19 @@ func (z *bulkOp) send(list []*queue.Entry) {
 	s := z.box.shard
 	for _, e := range list {
 		m := e.Value.(*message.Message)
-		on, err := z.to(s.r, m)
+		on, err := z.to(s.r.ctx, m)
 		if err != nil {
 			s.r.logFailure(err, "Cannot move a message; it stays in its queue", "from", z.box.dest.String(), "id", m.ID)
 		}
 		s.inbox.post(event{kind: evFunc, box: z.box, call: func() {
-			if on == nil || err != nil {
-				z.putBack(e)
+			if err != nil {
+				z.putBack(e, err.Error())
+				return
+			} else if on == nil {
+				z.putBack(e, noTarget)
 				return
 			}
-			s.moves.add(s, dlqMove{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: dlqTarget{boxes: on.boxes}, onNoTarget: func() { z.putBack(e) }, then: func() {
+			s.moves.add(s, dlqMove{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: dlqTarget{boxes: on.boxes}, bulk: z, then: func() {
 				for _, t := range on.topics {
 					s.r.currentTopic(t.topic).publish(on.msg, nil, 0, true)
 				}
@@ -306,12 +346,20 @@ func (z *bulkOp) moved() {
 	z.closed()
 }
 
-// putBack returns a message to its queue because no target would store it.
-func (z *bulkOp) putBack(e *queue.Entry) {
+// missed records a message that a concurrent purge or deletion has taken.
+func (z *bulkOp) missed() { z.skip("the queue was purged or deleted meanwhile") }
+
+// putBack returns a message that cannot be moved to its queue.
+func (z *bulkOp) putBack(e *queue.Entry, cause string) {
 	if z.box.machine != nil {
 		z.box.machine.Release(e)
 	}
 	z.box.shard.releaseMove(z.box)
+	z.skip(cause)
+}
+
+func (z *bulkOp) skip(cause string) {
+	z.cause = cmp.Or(z.cause, cause)
 	z.change.Left++
 	z.closed()
 }

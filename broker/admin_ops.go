@@ -93,8 +93,7 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	if err != nil {
 		return err
 	}
-	const op = "unsubscribe"
-	return r.dropDurable(ctx, op, box, func() *exit { return r.exitAll(ctx, op, box, ReasonDeleted) })
+	return r.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ReasonDeleted})
 }
 
 // internalProtocol is the protocol of the connections that internalConn returns.
@@ -136,6 +135,9 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	c := r.internalConn("")
 	defer c.Close()
 	c.operator, _ = ctx.Value(operatorKey{}).(string)
+	if IsMigrationQueue(m.Destination) {
+		return "", errorf(KindInvalidArgument, "send", "%s %s", m.Destination, internalQueue)
+	}
 	o := *m
 	if o.ID == "" {
 		o.ID = c.ID() + ":1:1:1"
@@ -163,7 +165,7 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 		} else {
 			m = r.asCopy(m)
 		}
-		if err = c.Send(m, nil, func(err error) { ended <- err }); err != nil {
+		if err = c.sendTo(outgoing{msg: m, noDrop: true}, nil, func(err error) { ended <- err }); err != nil {
 			break
 		}
 		sent++
@@ -189,47 +191,29 @@ func (b *Broker) postAll(ctx context.Context, all []*message.Message) (done int,
 // Messages that arrive during the operation are not copied.
 func (b *Broker) Copy(ctx context.Context, name string, s Selection, to message.Destination) (int, error) {
 	const op = "copy"
-	match, after, last, err := s.matcher(op)
+	r, box, err := b.lookupQueue(op, name)
+	if err == nil {
+		err = checkTarget(op, to)
+	}
+	if err == nil {
+		err = r.checkBulkOp(ctx, op, &s, &bulkOp{box: box, copies: true, to: forwardTo(r, op, to)})
+	}
 	if err != nil {
 		return 0, err
 	}
-	q, done := Question{After: placeOf(after), Selector: s.Selector, ID: s.ID, Patient: true}, 0
-	if after.Seq == 0 {
-		q.After = ""
-	}
-	for {
-		page, err := b.Browse(ctx, name, q)
-		if err != nil {
-			return done, err
-		}
-		if s.UpTo == "" {
-			s.UpTo = page.UpTo
-		}
-		mark, err := s.UpTo.parse(op)
-		if err != nil {
-			return done, err
-		}
+	done := 0
+	err = r.eachSelected(ctx, op, &s, &bulkOp{box: box, copies: true}, false, func(page []Seen) error {
 		var copies []*message.Message
-		for _, seen := range page.Messages {
-			e, err := seen.entry(op)
-			if err != nil || e.Since(mark) || !match(e) || s.Most > 0 && done+len(copies) == s.Most {
-				continue
-			}
+		for _, seen := range page {
 			c := *seen.Message
 			c.Original, c.Destination = c.Destination, to
 			copies = append(copies, &c)
 		}
 		n, err := b.postAll(ctx, copies)
-		if done += n; err != nil || s.Most > 0 && done == s.Most {
-			return done, err
-		}
-		if q.After = page.Next; page.Next == "" {
-			return done, nil
-		}
-		if at, err := page.Next.parse(op); err != nil || last.Seq != 0 && last.Less(at) {
-			return done, err
-		}
-	}
+		done += n
+		return err
+	})
+	return done, err
 }
 
 // ErrNoConnection means that no connection has the given id.
@@ -286,10 +270,14 @@ func (b *Broker) Holding(name string) (all []store.Branch, err error) {
 	if err != nil {
 		return nil, err
 	}
+	return r.holding(box), nil
+}
+
+func (r *master) holding(box *mailbox) (all []store.Branch) {
 	for _, t := range r.cfg.Store.Branches() {
 		if t.State == store.BranchPrepared && slices.ContainsFunc(r.cfg.Store.Touches(t.Xid), func(t store.Touch) bool { return t.Queue == box.id }) {
 			all = append(all, t)
 		}
 	}
-	return all, nil
+	return all
 }

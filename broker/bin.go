@@ -76,36 +76,21 @@ func (r *master) discard(q *store.QueueInfo) Discard {
 	return d
 }
 
-// usesBin reports whether discarded messages go to the bin. The bin is unavailable while the
-// cluster may have a node of an earlier version. usesBin ignores the cancellation of ctx: the
-// caller proposes its deletion in any case, so a false result would destroy the messages.
-func (r *master) usesBin(ctx context.Context, op string) bool {
-	return r.cfg.Bin.Keep > 0 && r.raiseFormatVersion(r.ctx, op) == nil
-}
-
-// maxVolatileInBin limits the non-persistent messages that a purge moves to the bin, because each
-// of them must first be written to the log.
-const maxVolatileInBin = 10_000
-
-// moveVolatileToBin moves the non-persistent messages of a mailbox to the bin.
-func (r *master) moveVolatileToBin(ctx context.Context, box *mailbox, reason Reason) {
-	some := make(chan bool, 1)
-	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { some <- box.stats.volatile.Load() > 0 }})
-	select {
-	case exists := <-some: // the shard has counted all earlier sends
-		if !exists {
-			return
-		}
-	case <-r.ctx.Done():
-		return
+// moveVolatileToBin writes the non-persistent messages of a mailbox to the bin.
+func (r *master) moveVolatileToBin(ctx context.Context, op string, box *mailbox, reason Reason) error {
+	if box.stats.volatile.Load() <= 0 {
+		return nil
 	}
-	place, err := r.removalBins.find(ctx, r, box)
-	if err == nil {
-		_, err = r.runBulkOp(ctx, "purge", Selection{Most: maxVolatileInBin}, &bulkOp{box: box, reason: reason, memory: true, bin: place})
-	}
+	bin, err := r.removalBins.find(ctx, r, box)
 	if err != nil {
-		r.logFailure(err, "Cannot move non-persistent messages to the bin", "destination", box.dest.String())
+		return err
 	}
+	z := &bulkOp{box: box, reason: reason, memory: true, bin: bin}
+	c, err := r.runBulkOp(ctx, op, Selection{}, z)
+	if err == nil && c.Left > 0 && !ReviewOf(ctx).Force {
+		err = errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
+	}
+	return err
 }
 
 // Forget permanently deletes an entry of the bin.
@@ -113,6 +98,9 @@ func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	const op = "forget"
 	r, q, err := b.lookupBinEntry(op, id)
 	if err != nil {
+		return err
+	}
+	if err := ReviewOf(ctx).proceed(int64(q.Depth), true); err != nil {
 		return err
 	}
 	var batch store.Batch

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/store"
@@ -14,6 +15,8 @@ import (
 type removalBins struct {
 	sync.Mutex
 	all map[removalKey]*removalBin
+
+	arriving atomic.Int64 // bytes that running requests are moving to the bin
 }
 
 type removalKey struct {
@@ -33,17 +36,43 @@ const removalBinAge = time.Minute
 // find returns the bin entry for messages that are removed now. It creates the entry in the log if
 // necessary.
 func (p *removalBins) find(ctx context.Context, r *master, box *mailbox) (store.QueueID, error) {
+	return p.findOrCreate(ctx, r, box.id, func(user string, wall int64) (store.QueueID, error) {
+		var b store.Batch
+		b.Bin(box.id, store.HowRemoved, user, wall)
+		out, err := r.proposeAndWait(ctx, "remove", &b, nil)
+		return out.Bin, queueOpError("remove", box, out, err)
+	})
+}
+
+// findForJobs is find for scheduled messages. A bin entry takes its name from a queue, so a queue with
+// the name removedJobs exists for a moment.
+func (p *removalBins) findForJobs(ctx context.Context, r *master) (store.QueueID, error) {
+	return p.findOrCreate(ctx, r, 0, func(user string, wall int64) (store.QueueID, error) {
+		for {
+			var create, b store.Batch
+			create.CreateQueue(store.KindQueue, removedJobs, nil)
+			out, err := r.proposeAndWait(r.ctx, "remove job", &create, nil)
+			if err != nil {
+				return 0, err
+			}
+			b.Bin(out.Queue, store.HowRemoved, user, wall)
+			b.DeleteIdle(out.Queue)
+			if out, err = r.proposeAndWait(r.ctx, "remove job", &b, nil); err != nil || out.Bin != 0 {
+				return out.Bin, err
+			}
+		}
+	})
+}
+
+func (p *removalBins) findOrCreate(ctx context.Context, r *master, from store.QueueID, create func(user string, wall int64) (store.QueueID, error)) (store.QueueID, error) {
 	const op = "remove"
-	key := removalKey{box.id, userOf(ctx)}
+	key := removalKey{from, userOf(ctx)}
 	for {
 		entry, owned := p.claim(key, r.cfg.Now())
 		if owned {
-			var b store.Batch
-			b.Bin(box.id, store.HowRemoved, key.user, entry.since.UnixMilli())
-			out, err := r.proposeAndWait(ctx, op, &b, nil)
-			err = queueOpError(op, box, out, err)
-			p.complete(key, entry, out.Bin, err)
-			return out.Bin, err
+			id, err := create(key.user, entry.since.UnixMilli())
+			p.complete(key, entry, id, err)
+			return id, err
 		}
 		select {
 		case <-entry.created:

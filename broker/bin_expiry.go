@@ -47,9 +47,8 @@ func (r *master) deleteBinEntries(ids []store.QueueID) {
 
 // binLimit returns the size limit of the bin in bytes, or 0 if the bin is disabled or unavailable.
 func (r *master) binLimit() int64 {
-	older := r.cfg.Older != nil && r.cfg.Store.Level() < store.BatchVersion && r.cfg.Older() != nil
 	switch n := r.cfg.Bin.Bytes; {
-	case r.cfg.Bin.Keep <= 0 || older:
+	case r.cfg.Bin.Keep <= 0 || r.checkFormatVersion() != nil:
 		return 0
 	case n > 0:
 		return n

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
@@ -13,23 +14,36 @@ import (
 // concurrent requests or a failover.
 //
 // A message that a consumer received before the purge and still holds stays in the bin until the
-// consumer acknowledges or returns it. Change.Busy counts such messages.
+// consumer acknowledges or returns it. Change.Busy counts such messages. Change.Left counts those
+// that stay because the queue is full.
 func (b *Broker) BringBack(ctx context.Context, id uint64) (Change, error) {
 	const op = "restore from the bin"
 	r, q, err := b.lookupBinEntry(op, id)
 	if err != nil {
 		return Change{}, err
 	}
+	if q.Name == removedJobs && q.Subscription == nil {
+		return r.restoreJobs(ctx, op, q)
+	}
 	box, err := r.restoreTarget(ctx, op, q)
 	if err != nil {
 		return Change{}, err
 	}
-	box.baseLane()
-	back := binRestore{r: r, from: q, to: box}
+	back := binRestore{r: r, from: q, to: box, review: ReviewOf(ctx)}
+	if !back.review.DryRun {
+		box.baseLane()
+	}
 	for more := true; more; {
 		if more, err = back.step(ctx, op); err != nil {
 			return back.change, err
 		}
+	}
+	if _, exists := r.cfg.Store.Discarded(q.ID); !exists && back.change.Done < int(q.Depth) {
+		return back.change, errorf(KindNotFound, op, "entry %d left the bin during the restore", q.ID)
+	}
+	if back.review.DryRun {
+		back.review.Expected = back.change
+		return Change{}, back.review.proceed(back.planned.messages, false)
 	}
 	if q.Binned.How == store.HowRemoved {
 		return back.change, nil // further removals may use the entry; binExpiryLoop deletes it
@@ -47,8 +61,8 @@ func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInf
 	}
 	d := message.Destination{Kind: message.Queue, Name: q.Name}
 	_, err := r.lookupQueue(op, q.Name)
-	box, failed := r.queue(ctx, op, d)
-	if failed != nil || err == nil || !q.Paused {
+	box, failed := r.queueOrStandIn(ctx, op, d, creator{})
+	if failed != nil || err == nil || !q.Paused || ReviewOf(ctx).DryRun {
 		return box, failed
 	}
 	return box, r.pause(ctx, op, box, true)
@@ -65,6 +79,9 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		return reg.subs[key]
 	}
 	box := find()
+	if box == nil && ReviewOf(ctx).DryRun {
+		return r.standIn(message.Destination{Kind: message.Topic, Name: want.Topic}, &want), nil
+	}
 	if box == nil {
 		var b store.Batch
 		b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
@@ -86,6 +103,10 @@ type binRestore struct {
 	to     *mailbox
 	after  store.Pos
 	change Change
+
+	review  *Review
+	passed  int    // messages up to after
+	planned volume // the messages of a dry run
 }
 
 // A restoredMessage is a message in a proposed restore batch.
@@ -93,6 +114,7 @@ type restoredMessage struct {
 	msg    *message.Message
 	bare   bool
 	failed uint32
+	room   reservation
 }
 
 func (b *binRestore) step(ctx context.Context, op string) (more bool, err error) {
@@ -111,27 +133,55 @@ func (b *binRestore) step(ctx context.Context, op string) (more bool, err error)
 	var on []restoredMessage
 	for bodies := 0; len(list) > 0 && (bodies < moveBatchBodyBytes || len(on) == 0); list = list[1:] {
 		st := &list[0]
-		b.after = st.Pos
 		if st.Locked || taken[st.Pos] {
+			b.after, b.passed = st.Pos, b.passed+1
 			b.change.Busy++
 			continue
 		}
 		m, err := message.DecodeHeader(st.Header)
 		if err != nil {
-			return false, err
+			return false, errors.Join(err, b.log(ctx, op, &batch, on))
 		}
 		failed := st.Count
 		if st.Index < b.r.cfg.Store.ReignIndex() {
 			failed = max(failed, 1) // an earlier master may have delivered the message
 		}
 		m, header := b.r.storedAsCopy(m, st.Header, b.to)
+		room, full := b.reserve(ctx, len(header)+st.BodySize, len(on) == 0)
+		if full != nil && len(on) > 0 {
+			break // the next step decides, when this batch is applied
+		} else if full != nil {
+			b.change.Left, b.review.Cause = max(int(b.from.Depth)-b.passed, 1), full.explain()
+			return false, nil
+		}
+		if b.after, b.passed = st.Pos, b.passed+1; b.review.DryRun {
+			continue
+		}
 		batch.Shift(b.from.ID, st.Pos, b.to.id, store.Lane(b.to.lane(m)), failed, header)
-		on = append(on, restoredMessage{m, st.BodySize > 0, failed})
+		on = append(on, restoredMessage{m, st.BodySize > 0, failed, room})
 		if st.BodySize <= store.PartSize {
 			bodies += st.BodySize
 		}
 	}
 	return true, b.log(ctx, op, &batch, on)
+}
+
+// reserve takes space for one message. It may wait only for the first message of a batch.
+func (b *binRestore) reserve(ctx context.Context, size int, first bool) (room reservation, full *queueFull) {
+	room.need([]*mailbox{b.to}, true, func() int { return size })
+	switch next := b.planned.plus(volume{1, int64(size)}); {
+	case b.review.DryRun:
+		if room != nil {
+			full = b.to.full(volume{}, next)
+		}
+		if full == nil {
+			b.planned = next
+		}
+		return nil, full
+	case first:
+		return room, room.takeSettled(ctx)
+	}
+	return room, room.take()
 }
 
 // log proposes a batch, waits for the result, and posts the restored messages to the queue's shard.
@@ -156,6 +206,9 @@ func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on 
 			case store.Locked:
 				r.left++
 			}
+		}
+		for _, m := range on {
+			m.room.release()
 		}
 		ended <- r
 	})

@@ -367,23 +367,3 @@ func TestBringBackInterrupted(t *testing.T) {
 		t.Errorf("%d messages, want %d", len(seen), n)
 	}
 }
-
-// While a node of an earlier version is in the cluster, a purge bypasses the bin and does not raise
-// the format version.
-func TestNothingKeptForOlderNodes(t *testing.T) {
-	r := newRig(t, func(c *Config) {
-		withBin(c)
-		c.Older = func() error { return errors.New("node3 runs version 0.1") }
-	})
-	r.connect("").sends(queueNamed("q"), 1, 3)
-	if got, err := r.b.Remove(t.Context(), "q", Selection{ID: "ID:1"}); got.Done != 1 || err != nil {
-		t.Errorf("%+v, %v", got, err)
-	}
-	if err := r.b.Purge(t.Context(), "q"); err != nil {
-		t.Fatal(err)
-	}
-	r.wantBodies("q")
-	if list := r.b.InBin(); len(list) != 0 || r.st.Level() >= store.BatchVersion {
-		t.Errorf("the log has operations that an earlier version cannot read: %+v", list)
-	}
-}

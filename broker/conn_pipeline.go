@@ -31,6 +31,7 @@ type op struct {
 	name       string
 	bytes      int64       // in-flight bytes that are released when the op is applied
 	shardBytes int64       // in-flight bytes that the shards release after handling the message; the pipeline releases them if the op fails
+	room       reservation // released when the op has had its effect
 	ready      bool        // the outcome is known
 	err        error       // the outcome
 	local      func()      // the effect of an unlogged request, or an additional effect of a logged one
@@ -124,6 +125,7 @@ func (p *pipeline) applyEffects() {
 		if o.err == nil && o.local != nil {
 			o.local()
 		}
+		o.room.releaseAfterArrival()
 	}
 }
 

@@ -18,7 +18,7 @@ func (r *master) deleteQueue(ctx context.Context, op string, x *exit) (store.Out
 	if !box.deletion.CompareAndSwap(nil, &ended) {
 		return store.Outcome{}, errorf(KindInUse, op, "%s is already being deleted", box.dest)
 	}
-	return r.proposeAndWait(ctx, op, x.batch(), func(out store.Outcome, err error) {
+	return r.proposeDeletion(ctx, op, x, func(out store.Outcome, err error) {
 		defer close(ended)
 		if err != nil || out.Code == store.NotEmpty || out.Code == store.Locked {
 			box.deletion.Store(nil)
@@ -48,4 +48,46 @@ func (s *outgoing) awaitDeletions(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+// entered lists the targets of a batch that is about to be proposed. The log orders their deletions
+// after that batch. A batch that also removes the message's source would otherwise lose the message.
+type entered []*mailbox
+
+// enter adds a target. It reports false if the deletion of the target may already be proposed.
+func (e *entered) enter(b *mailbox) bool {
+	if n := len(*e); n > 0 && (*e)[n-1] == b {
+		return true
+	}
+	b.intake.entering.Add(1)
+	if b.intake.deleting.Load() > 0 || b.removed.Load() {
+		entered{b}.leave()
+		return false
+	}
+	*e = append(*e, b)
+	return true
+}
+
+// leave must be called as soon as the batch is proposed or given up.
+func (e entered) leave() {
+	for _, b := range e {
+		if b.intake.entering.Add(-1) == 0 && b.intake.deleting.Load() > 0 {
+			b.gate.open()
+		}
+	}
+}
+
+// proposeDeletion is proposeAndWait for the deletion of a mailbox; see entered.
+func (r *master) proposeDeletion(ctx context.Context, op string, x *exit, then func(store.Outcome, error)) (store.Outcome, error) {
+	in := &x.box.intake
+	in.deleting.Add(1)
+	for left := x.box.gate.wait(); in.entering.Load() > 0; left = x.box.gate.wait() {
+		<-left
+	}
+	return r.proposeAndWait(ctx, op, x.batch(), func(out store.Outcome, err error) {
+		if err != nil || out.Code != store.Done {
+			in.deleting.Add(-1)
+		}
+		then(out, err)
+	})
 }

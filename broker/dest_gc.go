@@ -115,7 +115,7 @@ func (r *master) collectQueue(b *mailbox) {
 		return
 	}
 	x := exit{box: b, reason: ReasonDeleted, onlyEmpty: true}
-	_, err := r.proposeAndWait(r.ctx, "delete inactive queue", x.batch(), func(out store.Outcome, err error) {
+	_, err := r.proposeDeletion(r.ctx, "delete inactive queue", &x, func(out store.Outcome, err error) {
 		if err != nil || out.Code != store.Done {
 			r.restore(b, ended)
 			return
@@ -252,7 +252,7 @@ func (r *master) forgetTopic(name string) {
 // collectDurable deletes a durable subscription that was offline for too long.
 func (r *master) collectDurable(b *mailbox) {
 	const op = "delete idle subscription"
-	err := r.dropDurable(r.ctx, op, b, func() *exit { return r.exitAll(r.ctx, op, b, ReasonSubscriptionExpired) })
+	err := r.dropDurable(r.ctx, op, exit{box: b, reason: ReasonSubscriptionExpired})
 	switch {
 	case err == nil:
 		r.cfg.Logger.Info(fmt.Sprintf("Destroying durable subscriber due to inactivity: %s, %s", b.durable.Client, b.durable.Name),

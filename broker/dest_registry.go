@@ -69,6 +69,9 @@ func (d *registry) load(r *master) {
 	for _, q := range r.cfg.Store.Queues() {
 		switch q.Kind {
 		case store.KindQueue:
+			if q.Name == removedJobs { // left by a failover; see findForJobs
+				continue
+			}
 			b := r.mailbox(message.Destination{Kind: message.Queue, Name: q.Name}, q.ID, nil)
 			b.recoverFrom(q)
 			b.charge = d.resources.force(destinationCharge("", b.dest))

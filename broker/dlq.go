@@ -57,7 +57,7 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 	nonPersistent := box.nonPersistent(e, m)
 	to := box.deadLettersTo(m, nonPersistent, cause)
 	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(nonPersistent, cause) {
-		s.hold(box, e)
+		s.hold(box, e, "A consumer rejected a message that has no further dead letter queue: the message stays in its queue")
 		return
 	}
 	kind := MessageDead

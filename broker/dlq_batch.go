@@ -45,9 +45,10 @@ type dlqMove struct {
 	bin    store.QueueID    // bin entry for a removed message; 0: none
 	to     dlqTarget
 
-	onNoTarget func() // set for an operator's move or retry; called if the message has no target
-	then       func() // called on the shard after the move; may be nil
+	bulk *bulkOp // the operator's request; nil for a dead letter
+	then func()  // called on the shard after the move; may be nil
 
+	room     reservation
 	at, last int // indexes of the move's first and last operation in the batch
 }
 
@@ -76,7 +77,7 @@ type pendingDLQ struct {
 func (g *dlqMoves) add(s *shard, b dlqMove) {
 	if b.forward(); b.letter != nil && b.to.topic != nil {
 		b.to.boxes = slices.DeleteFunc(slices.Clone(b.to.boxes), func(box *mailbox) bool { return !box.accepts(b.letter, nil) })
-		if len(b.to.boxes) == 0 && b.onNoTarget == nil {
+		if len(b.to.boxes) == 0 && b.bulk == nil {
 			b.reason = ReasonDeadLetterTopic
 			if !b.entry.Volatile && !b.hasSubscriber() {
 				s.binDeadLetter(b)
@@ -84,14 +85,15 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 			}
 		}
 	}
-	if b.onNoTarget != nil && len(b.to.boxes) == 0 {
-		b.onNoTarget()
+	if b.bulk != nil && b.letter != nil && len(b.to.boxes) == 0 {
+		s.keepInMailbox(&b, noTarget)
 		return
 	}
 	if b.bin != 0 {
 		b.header = b.msg.AppendHeader(nil)
 		if len(b.header) > store.MaxHeader {
-			b.bin, b.header = 0, nil
+			s.keepInMailbox(&b, "the header is too long for the bin")
+			return
 		}
 	}
 	if b.logs() {
@@ -109,8 +111,36 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 		g.waiting = append(g.waiting, b)
 		return
 	}
+	if full := b.reserve(); full != nil { // a temporary queue
+		s.keepInMailbox(&b, full.explain())
+		return
+	}
 	b.publish()
+	b.room.releaseAfterArrival()
 	s.finishMove(&b)
+}
+
+// noTarget is the cause for a message that stays in its mailbox because it has no stored target.
+const noTarget = "no queue or durable subscription would store the message"
+
+// reserve takes space in the targets. An operator's move displaces no message, and gives up a full
+// target for good, so that no message overtakes one that was left behind.
+func (b *dlqMove) reserve() *queueFull {
+	b.room = nil
+	b.room.need(b.to.boxes, b.bulk != nil, func() int { return storedSize(b.letter, max(len(b.letter.Body), b.entry.Missing)) })
+	if b.bulk == nil {
+		return b.room.take()
+	}
+	for box := range b.room {
+		if full := b.bulk.full[box]; full != nil {
+			return full
+		}
+	}
+	full := b.room.take()
+	if full != nil && !full.undecided {
+		b.bulk.full[full.box] = full
+	}
+	return full
 }
 
 // binDeadLetter moves a dead letter to the bin because no subscription of its topic selects it.
@@ -118,6 +148,11 @@ func (s *shard) binDeadLetter(b dlqMove) {
 	b.count()
 	b.publishToTopics() // the topic may keep it for retroactive subscriptions
 	b.letter, b.to = nil, dlqTarget{}
+	s.moveToBin(b)
+}
+
+// moveToBin finds a bin entry for a move. The message stays in its mailbox if the bin is unavailable.
+func (s *shard) moveToBin(b dlqMove) {
 	r := s.r
 	r.wg.Go(func() {
 		var err error
@@ -128,8 +163,7 @@ func (s *shard) binDeadLetter(b dlqMove) {
 		}
 		s.inbox.post(event{kind: evFunc, box: b.box, call: func() {
 			if err != nil {
-				b.box.held.rejecter = nil // hold the message for the full holdTime, even if its last rejecter has closed
-				s.hold(b.box, b.entry)
+				s.keepInMailbox(&b, "the bin is unavailable: "+err.Error())
 				return
 			}
 			s.moves.add(s, b)
@@ -143,8 +177,8 @@ func (s *shard) abandonMove(b *dlqMove) {
 	s.r.cfg.Logger.Error("Cannot move a message: its header is too long with the dead letter properties",
 		"destination", b.box.dest.String(), "id", b.letter.ID, "bytes", len(b.header), "limit", store.MaxHeader, "lost", b.entry.Volatile)
 	switch {
-	case b.onNoTarget != nil:
-		b.onNoTarget()
+	case b.bulk != nil:
+		s.keepInMailbox(b, "the header is too long")
 	case b.entry.Volatile:
 		b.reason = ReasonFailedDiscarded
 		s.finishMove(b)
@@ -186,42 +220,73 @@ func (b *dlqMove) log(batch *store.Batch) (moved int, leaves bool) {
 
 // propose logs the pending moves, up to maxMoveBatches batches in flight.
 func (g *dlqMoves) propose(s *shard) {
-	for len(g.waiting) > 0 && g.inFlight < maxMoveBatches {
-		var batch store.Batch
-		var list []dlqMove
-		n := 0
-		for moved := 0; n < len(g.waiting) && n < moveBatchMessages && batch.Size() < moveBatchBytes && moved < moveBatchBodyBytes; n++ {
-			b := g.waiting[n]
-			size, leaves := b.log(&batch)
-			if !leaves {
-				s.inbox.post(event{kind: evFunc, box: b.box, call: func() { s.keepInMailbox(&b) }})
-				continue
-			}
-			moved += size
-			list = append(list, b)
-		}
-		clear(g.waiting[:n])
-		if g.waiting = g.waiting[n:]; len(g.waiting) == 0 {
-			g.waiting = nil
-		}
-		if len(list) > 0 {
-			g.inFlight++
-			s.r.cfg.Store.Propose(&batch, func(res store.Result, err error) { g.logged(s, list, res, err) })
-		}
+	for len(g.waiting) > 0 && g.inFlight < maxMoveBatches && g.proposeBatch(s) {
+		continue
 	}
 }
 
-// keepInMailbox keeps a message in its mailbox because its target is not in the store.
-func (s *shard) keepInMailbox(b *dlqMove) {
-	if b.onNoTarget != nil {
-		b.onNoTarget()
-	} else {
-		s.hold(b.box, b.entry)
+// proposeBatch logs one batch. It reports false if the next move must wait for other log entries.
+func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
+	var batch store.Batch
+	var list []dlqMove
+	var targets entered
+	n := 0
+	more = true
+	for moved := 0; n < len(g.waiting) && n < moveBatchMessages && batch.Size() < moveBatchBytes && moved < moveBatchBodyBytes; n++ {
+		b := g.waiting[n]
+		later := func(fn func()) { s.inbox.post(event{kind: evFunc, box: b.box, call: fn}) }
+		if to := b.stored(); len(to) > 1 && !slices.ContainsFunc(to, func(box *mailbox) bool { return box.id != 0 && targets.enter(box) }) {
+			if more = !slices.ContainsFunc(to, func(box *mailbox) bool { return box.id != 0 && !box.removed.Load() }); !more {
+				break
+			}
+			later(func() { s.retryMove(b) })
+			continue
+		}
+		if full := b.reserve(); full != nil {
+			if more = !full.undecided; !more {
+				break
+			}
+			later(func() { s.keepInMailbox(&b, full.explain()) })
+			continue
+		}
+		size, leaves := b.log(&batch)
+		if !leaves {
+			b.room.release()
+			later(func() { s.keepInMailbox(&b, noTarget) })
+			continue
+		}
+		moved += size
+		list = append(list, b)
 	}
+	clear(g.waiting[:n])
+	if g.waiting = g.waiting[n:]; len(g.waiting) == 0 {
+		g.waiting = nil
+	}
+	if len(list) > 0 {
+		g.inFlight++
+		s.r.cfg.Store.Propose(&batch, func(res store.Result, err error) { g.logged(s, list, res, err) })
+	}
+	targets.leave()
+	return more
+}
+
+// keepInMailbox ends a move that is impossible now. A dead letter is held back, and tried again.
+func (s *shard) keepInMailbox(b *dlqMove, cause string) {
+	if b.bulk != nil {
+		b.bulk.putBack(b.entry, cause)
+		return
+	}
+	if b.reason == ReasonQueueFull {
+		b.box.intake.stalled.Store(true)
+	}
+	b.box.held.rejecter = nil // hold the message for the full holdTime, even if its last rejecter has closed
+	s.hold(b.box, b.entry, "A dead letter stays in its queue: "+cause)
 }
 
 // needsRetry reports whether a move or the creation of a dead letter queue must be retried.
-func (g *dlqMoves) needsRetry() bool { return len(g.refused) > 0 || g.failed > 0 }
+func (g *dlqMoves) needsRetry() bool {
+	return len(g.refused) > 0 || g.failed > 0 || len(g.waiting) > 0 && g.inFlight == 0
+}
 
 // retry proposes the refused moves again, and retries the failed creations.
 func (g *dlqMoves) retry(s *shard) {
@@ -233,6 +298,9 @@ func (g *dlqMoves) retry(s *shard) {
 
 // logged handles the result of a batch of moves. It is called in log order.
 func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error) {
+	for i := range list {
+		list[i].room.release()
+	}
 	if err != nil {
 		s.r.logFailure(err, "Cannot replicate the move of dead letters", "destination", list[0].box.dest.String(), "messages", len(list))
 		s.inbox.post(event{kind: evFunc, call: func() {
@@ -243,20 +311,19 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 		}})
 		return
 	}
-	var again, orphans []dlqMove
+	var again []dlqMove
 	done := list[:0]
 	for _, b := range list {
 		if !b.entry.Volatile {
 			b.exit().applied(&res.Ops[b.last])
 		}
-		if out := &res.Ops[b.at]; out.Code == store.NoQueue && b.last > b.at && removed(&res.Ops[b.last]) {
-			orphans = append(orphans, b)
-			continue
-		} else if (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
+		if out := &res.Ops[b.at]; (b.letter != nil || b.bin != 0) && out.Code == store.NoQueue {
 			again = append(again, b) // the dead letter queue, the bin entry or the source mailbox was deleted in the meantime
 			continue
 		} else if b.letter != nil && out.Code == store.Done {
 			b.arrive(out)
+		} else if b.bulk != nil && out.Code != store.Done {
+			b.then = b.bulk.missed
 		}
 		done = append(done, b)
 	}
@@ -267,34 +334,9 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 		for _, b := range again {
 			s.retryMove(b)
 		}
-		for _, b := range orphans {
-			s.binOrphan(b)
-		}
 		g.inFlight--
 		g.propose(s)
 	}})
-}
-
-// binOrphan puts a message into the bin after a move to several targets removed it from its
-// mailbox, but found all targets deleted. If the message had arrived before those deletions, they
-// would have put it into the bin too.
-func (s *shard) binOrphan(b dlqMove) {
-	b.count()
-	b.publishToTopics()
-	r := s.r
-	r.wg.Go(func() {
-		if r.usesBin(r.ctx, createDLQOp) {
-			bin, err := r.removalBins.find(r.ctx, r, b.box)
-			if err == nil {
-				x := exit{box: b.box, reason: ReasonRemoved, entry: &queue.Entry{Volatile: true}, bin: bin, header: b.msg.AppendHeader(nil), body: b.letter.Body}
-				_, err = r.proposeAndWait(r.ctx, createDLQOp, x.batch(), nil)
-			}
-			if err != nil {
-				r.logFailure(err, "Cannot move a message to the bin after its targets were deleted", "destination", b.box.dest.String(), "id", b.msg.ID)
-			}
-		}
-		s.inbox.post(event{kind: evFunc, box: b.box, call: func() { s.finishMove(&b) }})
-	})
 }
 
 // arrive posts the moved message to its target mailboxes and topics.
@@ -323,7 +365,7 @@ func (b *dlqMove) publish() {
 
 // count counts a moved message in the statistics of its source mailbox.
 func (b *dlqMove) count() {
-	if b.onNoTarget != nil {
+	if b.bulk != nil {
 		b.box.stats.dequeued.Add(1)
 	} else {
 		b.box.stats.dead.Add(1)
@@ -338,15 +380,22 @@ func (b *dlqMove) publishToTopics() {
 }
 
 // retryMove retries a move that failed because a queue was deleted. If the source queue was
-// deleted, the message is dropped.
+// deleted, the message has left with it.
 func (s *shard) retryMove(b dlqMove) {
 	if _, ok := s.r.cfg.Store.Queue(b.box.id); b.box.id != 0 && !ok || b.box.deleted.Load() {
+		if b.bulk != nil {
+			b.then = b.bulk.missed
+		}
 		s.finishMove(&b)
 		return
 	}
 	if b.bin != 0 {
-		b.bin = 0
-		s.moves.add(s, b)
+		s.moveToBin(b)
+		return
+	}
+	if b.bulk != nil {
+		s.keepInMailbox(&b, "the target was deleted")
+		s.mark(b.box)
 		return
 	}
 	if b.bare {

@@ -14,8 +14,8 @@ const (
 	maxHeld = 20_000
 )
 
-// heldMessages are dead letters that a consumer has rejected in their dead letter queue. They
-// have no further queue to go to, so they stay pending. They are delivered again after holdTime,
+// heldMessages are dead letters whose dead letter queue is full, or that have no further queue
+// to go to. They stay pending. They are delivered again after holdTime,
 // or as soon as a consumer of the queue closes. Only the shard uses them.
 type heldMessages struct {
 	entries []*queue.Entry
@@ -25,7 +25,7 @@ type heldMessages struct {
 }
 
 // hold keeps a message in its queue although the machine has marked it for dead-lettering.
-func (s *shard) hold(box *mailbox, e *queue.Entry) {
+func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 	if !e.Volatile {
 		e.Value = nil // the message can be read again from the store
 	}
@@ -42,7 +42,7 @@ func (s *shard) hold(box *mailbox, e *queue.Entry) {
 	}
 	s.inbox.post(event{kind: evFunc, box: box, call: func() {}}) // the next dispatch sets the alarm
 	if s.r.usage.shouldLog("held " + box.name) {
-		s.r.cfg.Logger.Warn("A consumer rejected a message that has no further dead letter queue: the message stays in its queue", "destination", box.dest.String())
+		s.r.cfg.Logger.Warn(warning, "destination", box.dest.String())
 	}
 }
 

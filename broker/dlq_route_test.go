@@ -1,13 +1,11 @@
 package broker
 
 import (
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/message"
-	"github.com/quorate/quorate/store"
 )
 
 func deadLetterTopics(p *Policy) {
@@ -165,52 +163,44 @@ func TestRejectedDeadLettersDoNotMultiply(t *testing.T) {
 	}
 }
 
-func TestMessageWhoseTargetsAreAllDeletedUsesTheBin(t *testing.T) {
+// A move is not proposed behind the deletions of all its targets, so no log entry is without the message.
+func TestMessageWhoseTargetsAreAllDeletedSurvives(t *testing.T) {
 	q, both := queueNamed("q"), queueNamed("a,b")
-	for name, leave := range map[string]func(*rig){
-		"dead letter": func(r *rig) { r.reject(Spec{Destination: q}, "") },
-		"move": func(r *rig) {
-			_, err := r.b.Move(r.t.Context(), q.Name, Selection{}, both)
-			r.must(err)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var first *deletingStore
-				r := newRig(t, func(c *Config) {
-					first = &deletingStore{Store: c.Store}
-					c.Store = first
-					withBin(c)
-					c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: both}}}}
-				})
-				r.visit("a", "")
-				r.visit("b", "")
-				r.connect("").sends(q, 1, 1)
-				var deletion store.Batch
-				deletion.DeleteQueue(r.queueBox("a").id)
-				deletion.DeleteQueue(r.queueBox("b").id)
-				first.deletion.Store(&deletion)
-				leave(r)
-				synctest.Wait()
-				r.wantInBin(1)
-				r.wantBodies(q.Name)
+	for _, leave := range []string{"dead letter", "move"} {
+		simulate(t, leave, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{{Destination: both}}}}
 			})
+			for _, name := range []string{"a", "b", sharedDLQ.Name} {
+				r.visit(name, "")
+			}
+			m := persistent(q, "1")
+			if leave == "dead letter" {
+				m.Expiration = r.b.current().now() + 1000
+			}
+			r.connect("").send(m, nil)
+			resume := r.log.pause()
+			for _, name := range []string{"a", "b"} {
+				go func() { r.must(r.b.Delete(t.Context(), name)) }()
+			}
+			synctest.Wait()
+			if leave == "move" {
+				go func() {
+					if c, err := r.b.Move(t.Context(), q.Name, Selection{}, both); c != (Change{Left: 1}) || err != nil {
+						t.Errorf("moved %+v, %v", c, err)
+					}
+				}()
+			}
+			time.Sleep(2 * time.Minute)
+			resume()
+			time.Sleep(time.Minute)
+			r.failover()
+			if leave == "move" {
+				r.wantBodies("q", "1")
+			} else {
+				r.wantBodies("a", "1")
+				r.wantBodies("b", "1")
+			}
 		})
 	}
-}
-
-// A deletingStore proposes the batch in deletion right before the next batch that has exactly two
-// operations.
-type deletingStore struct {
-	Store
-	deletion atomic.Pointer[store.Batch]
-}
-
-func (s *deletingStore) Propose(b *store.Batch, done func(store.Result, error)) {
-	if b.Len() == 2 {
-		if deletion := s.deletion.Swap(nil); deletion != nil {
-			s.Store.Propose(deletion, func(store.Result, error) {})
-		}
-	}
-	s.Store.Propose(b, done)
 }

@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"context"
-
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -124,33 +122,14 @@ func (x *exit) count(n uint64, stored bool) {
 
 // countVolatile records that n non-persistent messages have left.
 func (x *exit) countVolatile(n int64) {
-	x.box.stats.volatile.Add(-n)
+	bytes := &x.box.stats.volatileBytes
+	switch left := x.box.stats.volatile.Add(-n); {
+	case left <= 0:
+		bytes.Store(0)
+	case x.entry != nil:
+		bytes.Add(-int64(x.entry.Size))
+	case n > 0: // the sizes of spilled messages are unknown
+		bytes.Add(-bytes.Load() / (left + n) * n)
+	}
 	x.count(uint64(max(n, 0)), false)
-}
-
-// exitAll prepares the exit of all messages of a mailbox. If the reason calls for the bin,
-// it first moves the non-persistent messages there, which blocks.
-func (r *master) exitAll(ctx context.Context, op string, box *mailbox, reason Reason) *exit {
-	x := &exit{box: box, reason: reason, user: userOf(ctx)}
-	x.actor = operatorLabel(x.user)
-	if reason.fate() == fateBin && r.usesBin(ctx, op) {
-		x.toBin = true
-		r.moveVolatileToBin(ctx, box, reason)
-	} else if reason.fate() == fateBin && r.cfg.Bin.Keep > 0 {
-		r.cfg.Logger.Warn("Deleting messages without the bin: a node is down or runs a version without the bin",
-			"destination", box.dest.String(), "reason", reason.String(), "messages", box.pending())
-	}
-	return x
-}
-
-// exitAll prepares the exit of all messages of a mailbox that a client deletes. An empty mailbox is
-// deleted without the bin, because the first use of the bin rules out a downgrade. If a message
-// arrives before such a deletion is applied, the store answers NotEmpty and the caller retries.
-func (c *Conn) exitAll(op string, box *mailbox, reason Reason) *exit {
-	x := &exit{box: box, reason: reason, onlyEmpty: true}
-	if reason.fate() != fateBin || box.pending() > 0 {
-		x = c.r.exitAll(WithUser(c.ctx, c.UserID()), op, box, reason)
-	}
-	x.actor = c.label
-	return x
 }

@@ -134,14 +134,7 @@ func (b *mailbox) enqueueVolatile(m *message.Message, from *Conn, admitted int64
 }
 
 // pending returns the number of messages in the mailbox, stored and non-persistent.
-func (b *mailbox) pending() uint64 {
-	n := uint64(max(b.stats.volatile.Load(), 0))
-	if b.id != 0 {
-		info, _ := b.shard.r.cfg.Store.Queue(b.id)
-		n += info.Depth
-	}
-	return n
-}
+func (b *mailbox) pending() uint64 { return uint64(b.volume().messages) }
 
 // balance returns the balance of a topic, given its durable subscriptions.
 func (t *topic) balance(durables []*mailbox) Balance {

@@ -27,6 +27,8 @@ func TestOneExit(t *testing.T) {
 	allowed := map[string]string{
 		"bin_entry.go Bin":               "creates an empty bin entry",
 		"handover_import.go DeleteQueue": "deletes the record of a handover",
+		"bin_entry.go DeleteIdle":        "deletes the empty queue that names a bin entry",
+		"bin_jobs.go Remove":             "restores a job from the bin",
 		"bin_restore.go Shift":           "restores a message from the bin",
 		"bin_restore.go DeleteIdle":      "deletes an empty bin entry",
 		"bin.go DeleteQueue":             "an operator deletes a bin entry",

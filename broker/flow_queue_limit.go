@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // A gate wakes the senders that wait for space in a mailbox.
@@ -40,89 +43,303 @@ func (g *gate) open() {
 	g.waiting.Store(false)
 }
 
-// queueFull is the blockReason for a queue that has reached its message or byte limit.
-type queueFull struct {
-	box           *mailbox
-	depth, bytes  int64
-	messageLimits bool
-}
+// A volume is a number of messages with their total size.
+type volume struct{ messages, bytes int64 }
 
-func (o *queueFull) String() string {
-	used, limit, unit := o.depth, o.box.policy().QueueMessages, "messages"
-	if !o.messageLimits {
-		used, limit, unit = o.bytes, o.box.policy().QueueBytes, "bytes"
+func (v volume) plus(o volume) volume  { return volume{v.messages + o.messages, v.bytes + o.bytes} }
+func (v volume) minus(o volume) volume { return volume{v.messages - o.messages, v.bytes - o.bytes} }
+
+// over returns the part of v that exceeds the limits of a policy.
+func (v volume) over(p *Policy) (excess volume) {
+	if p.QueueMessages > 0 {
+		excess.messages = max(v.messages-p.QueueMessages, 0)
 	}
-	return fmt.Sprintf("%v is Full, %d%% of %d %s", o.box.dest, percent(used, limit), limit, unit)
-}
-
-func (o *queueFull) key() string { return o.box.dest.String() }
-
-func (o *queueFull) usage() (string, int64) {
-	if o.messageLimits {
-		return "maxQueueMessages", o.depth
+	if p.QueueBytes > 0 {
+		excess.bytes = max(v.bytes-p.QueueBytes, 0)
 	}
-	return "maxQueueBytes", o.bytes
+	return excess
 }
 
-func (o *queueFull) describeUsage(*master) string {
-	return fmt.Sprintf("%d messages of %d bytes in total are pending, and the queue has %d consumers", o.depth, o.bytes, o.box.stats.consumers.Load())
+func (v volume) fits(p *Policy) bool { return v.over(p) == volume{} }
+
+// A sharedVolume is a volume that several goroutines change. Each change stores a new pointer.
+type sharedVolume struct{ atomic.Pointer[volume] }
+
+func (v *volume) orZero() volume {
+	if v == nil {
+		return volume{}
+	}
+	return *v
 }
 
-// bounded reports whether the queue has a limit that blocks or refuses senders.
-func (b *mailbox) bounded() bool {
-	p := b.policy()
-	return (p.QueueMessages > 0 || p.QueueBytes > 0) && p.Overflow != OverflowDropOldest && !b.dest.Kind.IsTopic()
-}
-
-// full returns the limit that refuses a message of size bytes, or nil if the message fits.
-func (b *mailbox) full(size int64) *queueFull {
-	o := &queueFull{box: b, depth: max(b.stats.volatile.Load(), 0)}
-	if b.id != 0 {
-		if info, ok := b.shard.r.cfg.Store.Queue(b.id); ok {
-			o.depth += int64(info.Depth)
-			o.bytes = int64(info.Bytes)
+func (s *sharedVolume) add(v volume) {
+	for {
+		if old := s.Load(); s.CompareAndSwap(old, new(old.orZero().plus(v))) {
+			return
 		}
 	}
-	p := b.policy()
-	switch {
-	case p.QueueMessages > 0 && o.depth >= p.QueueMessages:
-		o.messageLimits = true
-		return o
-	case p.QueueBytes > 0 && o.bytes > 0 && o.bytes+size > p.QueueBytes:
-		return o
+}
+
+// An intake tracks the messages that are on their way into a mailbox.
+type intake struct {
+	reserved sharedVolume // admitted, and not yet pending
+	prepared sharedVolume // sent by prepared XA branches
+	stalled  atomic.Bool  // OverflowDropOldest cannot drop a message, because the dead letter queue is full
+
+	entering, deleting atomic.Int32 // see entered
+}
+
+// volume returns the pending messages of the mailbox, stored and non-persistent.
+func (b *mailbox) volume() volume {
+	v := volume{max(b.stats.volatile.Load(), 0), max(b.stats.volatileBytes.Load(), 0)}
+	if b.id != 0 {
+		info, _ := b.shard.r.cfg.Store.Queue(b.id)
+		v = v.plus(volume{int64(info.Depth), int64(info.Bytes)})
+	}
+	return v
+}
+
+// bounded reports whether the mailbox has a limit that can refuse a message. With noDrop, the message
+// must not displace an older one.
+func (b *mailbox) bounded(noDrop bool) bool {
+	switch p := b.policy(); {
+	case p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() || b.retained != nil:
+		return false
+	case p.Overflow == OverflowDropOldest:
+		return noDrop || b.intake.stalled.Load()
+	case b.durable != nil: // a full subscription blocks its whole topic, so a default entry does not suffice
+		all := &b.shard.r.rules().Policies
+		return all.entry(b.dest) != all.Default
+	}
+	return true
+}
+
+// A reservation is space in bounded mailboxes. Every path into a mailbox takes one before it proposes
+// its messages, and releases it when they count as pending. Without limits it is nil.
+type reservation map[*mailbox]volume
+
+// need adds one message for each of the bounded mailboxes. size is called only if there is one.
+func (rv *reservation) need(boxes []*mailbox, noDrop bool, size func() int) {
+	var one volume
+	for _, box := range boxes {
+		if !box.bounded(noDrop) {
+			continue
+		}
+		if one.messages == 0 {
+			one = volume{1, int64(size())}
+		}
+		if *rv == nil {
+			*rv = reservation{}
+		}
+		(*rv)[box] = (*rv)[box].plus(one)
+	}
+}
+
+// needFor adds the copies of a routed message.
+func (rv *reservation) needFor(s *outgoing) {
+	rv.need(s.boxes[:s.stored], s.noDrop, func() int { return storedSize(s.msg, len(s.msg.Body)) })
+	rv.need(s.boxes[s.stored:], s.noDrop, s.msg.Size)
+}
+
+// storedSize returns the bytes that the store counts for a message.
+func storedSize(m *message.Message, body int) int { return len(m.AppendHeader(nil)) + body }
+
+// take reserves all the space or none. It returns the limit that prevents the reservation, or nil.
+func (rv reservation) take() *queueFull {
+	if len(rv) == 0 {
+		return nil
+	}
+	for box, need := range rv { // undoing a partial reservation wakes other senders, so look first
+		if o := box.full(box.intake.reserved.Load().orZero(), need); o != nil {
+			return o
+		}
+	}
+	taken := reservation{}
+	for box, need := range rv {
+		for reserved := &box.intake.reserved; ; {
+			old := reserved.Load() // before the depth, so that an arriving message counts at least once
+			if o := box.full(old.orZero(), need); o != nil {
+				taken.release()
+				return o
+			}
+			if reserved.CompareAndSwap(old, new(old.orZero().plus(need))) {
+				break
+			}
+		}
+		taken[box] = need
 	}
 	return nil
 }
 
-// awaitQueueSpace checks that a message of size bytes fits into a queue with OverflowReject. If the
-// queue is full and the policy has producer flow control, it waits for up to SendTimeout. Without
-// flow control it fails at once.
-//
-// Messages that the log has not applied are not counted. Queues can therefore exceed their limits
-// by the messages in flight, which are at most Limits.InFlight bytes for all queues together.
-func (c *Conn) awaitQueueSpace(ctx context.Context, box *mailbox, size int64) error {
-	if !box.bounded() {
-		return nil
-	}
-	o := box.full(size)
-	if o == nil {
-		return nil
-	}
-	b := c.r.usage.block(c, box.dest, o)
-	defer b.end()
+// takeSettled is take, but it first waits for messages in flight if their outcome decides.
+func (rv reservation) takeSettled(ctx context.Context) *queueFull {
 	for {
-		opened, looked := box.gate.wait(), c.r.usage.wait()
-		if o = box.full(size); o == nil || !box.bounded() { // a reload may have changed the policy
-			return nil
+		o := rv.take()
+		if o == nil || !o.undecided {
+			return o
 		}
-		if !box.policy().ProducerFlowControl {
+		select {
+		case <-o.changed():
+		case <-ctx.Done():
+			return o
+		}
+	}
+}
+
+// release returns the space after the store has applied or refused the messages.
+func (rv reservation) release() {
+	for box, v := range rv {
+		box.intake.reserved.add(volume{}.minus(v))
+		box.gate.open()
+	}
+}
+
+// releaseAfterArrival is release for messages that may be non-persistent. Their shards count those.
+func (rv reservation) releaseAfterArrival() {
+	for box, v := range rv {
+		box.shard.inbox.post(event{kind: evFunc, call: reservation{box: v}.release})
+	}
+}
+
+// countPrepared adds (sign 1) or subtracts (sign -1) the sends of a prepared XA branch. Its commit
+// cannot be refused, so the sends occupy their queues from the prepare on.
+func (r *master) countPrepared(touches []store.Touch, sign int64) {
+	for _, t := range touches {
+		for _, to := range t.Targets {
+			if box := r.boxOf(to.Queue); box != nil {
+				box.intake.prepared.add(volume{sign, sign * int64(len(t.Header)+t.BodySize)})
+				box.gate.open()
+			}
+		}
+	}
+}
+
+// queueFull is the blockReason for a queue that has reached its message or byte limit.
+type queueFull struct {
+	box        *mailbox
+	policy     *Policy
+	used, need volume
+	undecided  bool // only the reservations of messages in flight are in the way
+}
+
+// full returns the limit that refuses further messages, or nil if they fit.
+func (b *mailbox) full(reserved, need volume) *queueFull {
+	p, used := b.policy(), b.intake.prepared.Load().orZero().plus(b.volume())
+	if need == (volume{}) || used.plus(reserved).plus(need).fits(p) {
+		return nil
+	}
+	return &queueFull{box: b, policy: p, used: used, need: need, undecided: used.plus(need).fits(p)}
+}
+
+// changed returns a channel that is closed when another attempt may have another result.
+func (o *queueFull) changed() <-chan struct{} {
+	opened := o.box.gate.wait()
+	if now := o.box.full(o.box.intake.reserved.Load().orZero(), o.need); now == nil || now.undecided != o.undecided {
+		o.box.gate.open()
+	}
+	return opened
+}
+
+// tooLarge reports whether the messages would not even fit into the empty queue.
+func (o *queueFull) tooLarge() bool { return !o.need.fits(o.policy) }
+
+// limit describes the limit that is reached.
+func (o *queueFull) limit() (key, unit string, used, need, limit int64) {
+	if o.policy.QueueMessages > 0 && o.used.plus(o.need).over(o.policy).bytes == 0 {
+		return "maxQueueMessages", "messages", o.used.messages, o.need.messages, o.policy.QueueMessages
+	}
+	return "maxQueueBytes", "bytes", o.used.bytes, o.need.bytes, o.policy.QueueBytes
+}
+
+func (o *queueFull) String() string {
+	_, unit, used, _, limit := o.limit()
+	return fmt.Sprintf("%v is Full, %d%% of %d %s", o.box.dest, percent(used, limit), limit, unit)
+}
+
+// explain describes the limit to a caller that does not wait for space.
+func (o *queueFull) explain() string {
+	key, unit, used, need, limit := o.limit()
+	text := fmt.Sprintf("%s would exceed its %s of %d", o.box.dest, key, limit)
+	if o.policy.Overflow == OverflowDropOldest {
+		text += `, and overflow="dropOldest" would drop messages`
+	}
+	return fmt.Sprintf("%s: raise the limit in the queue's <policyEntry> (%d %s are pending, and the request adds %d)", text, used, unit, need)
+}
+
+func (o *queueFull) refuse(op string) error { return errorf(KindResourceLimit, op, "%s", o.explain()) }
+
+func (o *queueFull) key() string { return o.box.dest.String() }
+
+func (o *queueFull) usage() (string, int64) {
+	key, _, used, _, _ := o.limit()
+	return key, used
+}
+
+func (o *queueFull) describeUsage(*master) string {
+	text := fmt.Sprintf("%d messages of %d bytes in total are pending, and the queue has %d consumers", o.used.messages, o.used.bytes, o.box.stats.consumers.Load())
+	if o.box.intake.stalled.Load() {
+		text += "; its dead letter queue is full too"
+	}
+	return text
+}
+
+// awaitQueueSpace acquires in-flight bytes and the reservation that needs returns. It calls needs for
+// each attempt, because routes and policies can change during a wait. If a queue is full and has
+// producer flow control, it waits for up to SendTimeout. Without flow control it fails at once.
+func (c *Conn) awaitQueueSpace(op string, inFlight int64, needs func() (reservation, error)) (reservation, error) {
+	var b *blockedSend
+	defer func() {
+		if b != nil {
+			b.end()
+		}
+	}()
+	for {
+		if err := c.r.admission.acquire(c.ctx, inFlight); err != nil {
+			return nil, c.closedError(err)
+		}
+		rv, err := needs()
+		if err != nil {
+			c.r.admission.release(inFlight)
+			return nil, err
+		}
+		o := rv.takeSettled(c.ctx)
+		if o == nil {
+			return rv, nil
+		}
+		c.r.admission.release(inFlight)
+		waits := o.box.bounded(false)
+		if again, _ := needs(); !waits && again[o.box] == (volume{}) { // the limit no longer applies
+			continue
+		}
+		if !waits || o.tooLarge() {
+			return nil, o.refuse(op)
+		}
+		if b == nil {
+			b = c.r.usage.block(c, o.box.dest, o)
+		}
+		if b.why = o; !o.policy.ProducerFlowControl {
 			b.stop()
 		}
-		b.why = o
-		if err := b.wait(ctx, opened, looked); err != nil {
-			return err
+		if err := b.wait(c.ctx, o.changed(), c.r.usage.wait()); err != nil {
+			return nil, c.closedError(err)
 		}
 	}
+}
+
+// admitNow is like awaitQueueSpace for one routed message, but returns the limit of a full queue
+// instead of waiting for a consumer.
+func (c *Conn) admitNow(op string, s *outgoing) (room reservation, full *queueFull, err error) {
+	if err := c.r.admission.acquire(c.ctx, s.size); err != nil {
+		return nil, nil, err
+	}
+	if err = c.refreshRoute(op, s); err == nil {
+		room.needFor(s)
+		if full = room.takeSettled(c.ctx); full == nil {
+			return room, nil, nil
+		}
+	}
+	c.r.admission.release(s.size)
+	return nil, full, err
 }
 
 // adviseBlocked emits the events that the policy requests for a blocked sender.

@@ -14,13 +14,19 @@ func (r *master) raiseFormatVersion(ctx context.Context, op string) error {
 	if r.cfg.Store.Level() >= store.BatchVersion {
 		return nil
 	}
-	if r.cfg.Older != nil {
-		if err := r.cfg.Older(); err != nil {
-			return &Error{Kind: KindResourceLimit, Op: op, Detail: "all nodes must run this version first", Err: err}
-		}
+	if err := r.checkFormatVersion(); err != nil {
+		return &Error{Kind: KindResourceLimit, Op: op, Detail: "all nodes must run this version first", Err: err}
 	}
 	var b store.Batch
 	b.Level(store.BatchVersion)
 	_, err := r.proposeAndWait(ctx, op, &b, nil)
 	return err
+}
+
+// checkFormatVersion returns an error if a node may be unable to read the newest format.
+func (r *master) checkFormatVersion() error {
+	if r.cfg.Older == nil || r.cfg.Store.Level() >= store.BatchVersion {
+		return nil
+	}
+	return r.cfg.Older()
 }

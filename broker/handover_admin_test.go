@@ -50,12 +50,11 @@ func TestHandoverDuringMove(t *testing.T) {
 	var change Change
 	var moveErr error
 	tasks.Go(func() {
-		change, moveErr = r.b.runMove(context.Background(), "move", "q", Selection{}, func(r *master, m *message.Message) (*outgoing, error) {
+		master := r.b.current()
+		change, moveErr = master.runMove(context.Background(), "move", Selection{}, &bulkOp{box: r.queueBox("q"), reason: ReasonMoved, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 			pause()
-			on := &outgoing{msg: r.asCopy(m), forceStore: true}
-			on.msg.Destination = target
-			return on, r.route(r.ctx, "move", on, r.scheduler.c)
-		})
+			return forwardTo(master, "move", target)(ctx, m)
+		}})
 	})
 	await(t, running)
 	old := r.b.current()

@@ -176,6 +176,7 @@ func (im *importer) messages(box *mailbox, list []queue.Carried) {
 			if c.Due != 0 {
 				e.DelayUntil(c.Due)
 			}
+			box.stats.volatileBytes.Add(int64(e.Size))
 			m.Import(e)
 		}
 	}})

@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -14,32 +16,27 @@ func IsMigrationQueue(d message.Destination) bool {
 	return ok && d.Kind == message.Queue && (rest == "" || rest[0] == '.')
 }
 
-// checkNoDrop returns an error if a message for SendTo would exceed a limit of a queue with overflow="dropOldest".
-// The broker would confirm the message and then drop an older one, so a migration would lose messages unnoticed.
-// The earlier messages of tx, which may be nil, count toward the limit.
-func (b *mailbox) checkNoDrop(m *message.Message, tx *Tx) error {
-	p := b.policy()
-	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
-		return nil
-	}
-	depth, bytes := max(b.stats.volatile.Load(), 0)+1, int64(m.Size())
-	if info, ok := b.shard.r.cfg.Store.Queue(b.id); ok {
-		depth, bytes = depth+int64(info.Depth), bytes+int64(info.Bytes)
-	}
-	if tx != nil {
-		tx.mu.Lock()
-		for i := range tx.sends {
-			if s := &tx.sends[i]; s.only == b {
-				depth, bytes = depth+1, bytes+s.size
-			}
-		}
-		tx.mu.Unlock()
-	}
-	name, limit := "maxQueueMessages", p.QueueMessages
-	if limit <= 0 || depth <= limit {
-		if name, limit = "maxQueueBytes", p.QueueBytes; limit <= 0 || bytes <= limit {
-			return nil
+// internalQueue completes the refusal of a request for a migration queue.
+const internalQueue = "is internal to quorate import and quorate migrate, which would duplicate messages without its records"
+
+// migrationConnPrefix begins the connection ids of package migrate. It prevents mistakes, and is no
+// permission.
+const migrationConnPrefix = "ID:quorate-migrate-"
+
+// checkInternalConsumer refuses an application's consumer of a migration queue.
+func (c *Conn) checkInternalConsumer(spec *Spec, all []message.Destination) error {
+	for _, d := range all {
+		if IsMigrationQueue(d) && !spec.Browser && !wildcard.IsPattern(d.Name) && !strings.HasPrefix(c.info.ID, migrationConnPrefix) {
+			return errorf(KindInvalidDestination, "subscribe", "%s %s: use a browser to read it", d, internalQueue)
 		}
 	}
-	return errorf(KindResourceLimit, "send", `%s would exceed its %s of %d, and overflow="dropOldest" would drop messages: raise the limit in the queue's <policyEntry>`, b.dest, name, limit)
+	return nil
+}
+
+// checkTarget returns an error if an operator may not move or copy messages to d.
+func checkTarget(op string, d message.Destination) error {
+	if all, err := d.Split(); err == nil && slices.ContainsFunc(all, IsMigrationQueue) {
+		return errorf(KindInvalidArgument, op, "%s %s", d, internalQueue)
+	}
+	return checkNames(op, d)
 }

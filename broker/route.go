@@ -150,9 +150,11 @@ func (r *master) routeTo(ctx context.Context, op string, d message.Destination, 
 	}
 	// The generation is read first, so that a change during the build invalidates the route.
 	rt = &route{generation: reg.generation.Load()}
-	b := router{r: r, rt: rt, from: from}
+	b := router{r: r, rt: rt, from: from, dryRun: ReviewOf(ctx).DryRun}
 	if err := b.to(ctx, op, d, nil); err != nil {
 		return nil, err
+	} else if b.dryRun {
+		return rt, nil
 	}
 	for _, l := range rt.targets {
 		l.box.baseLane()

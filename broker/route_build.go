@@ -20,6 +20,7 @@ type router struct {
 	rt          *route
 	from        *Conn                 // the sender, which creates the missing destinations
 	checkOnly   bool                  // only check the permissions of from, and create nothing
+	dryRun      bool                  // create nothing, and list no topics
 	path        []message.Destination // the chain from the first destination to the current one
 	targetIndex map[*mailbox]int      // index of each mailbox in rt.targets
 
@@ -111,7 +112,7 @@ func (b *router) one(ctx context.Context, op string, d message.Destination, c co
 	if d.Kind.IsTopic() {
 		return b.topic(op, d, c)
 	}
-	box, err := b.r.queueFor(ctx, op, d, b.from.creator())
+	box, err := b.r.queueOrStandIn(ctx, op, d, b.from.creator())
 	if err != nil {
 		return err
 	}
@@ -153,11 +154,13 @@ func (b *router) forward(ctx context.Context, op string, d message.Destination, 
 // topic adds the targets of a topic: its non-durable subscribers, its durable subscriptions, and
 // its consumer queues if it is a virtual topic.
 func (b *router) topic(op string, d message.Destination, c condition) error {
-	t, err := b.r.topicFor(op, d, b.from.creator())
-	if err != nil {
-		return err
+	if !b.dryRun {
+		t, err := b.r.topicFor(op, d, b.from.creator())
+		if err != nil {
+			return err
+		}
+		b.addTopicTarget(t, c)
 	}
-	b.addTopicTarget(t, c)
 	if d.Kind == message.TempTopic {
 		return nil
 	}

@@ -49,15 +49,31 @@ func describeJob(j *store.Job) (Job, error) {
 }
 
 // RemoveJob removes a job by its scheduledJobId, or by the JMSMessageID of its message.
+// BringBack can restore it; see Review.
 func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 	const op = "remove job"
 	r, n, err := b.job(op, id)
 	if err != nil {
 		return err
 	}
-	var batch store.Batch
-	batch.Unschedule(n)
-	return r.jobChange(ctx, op, id, &batch, func() {})
+	for { // retry if the job fires between the read and the change
+		j, err := r.cfg.Store.Job(n)
+		if err != nil {
+			return jobError(op, id, err)
+		}
+		err = r.discardVia(ctx, op, volume{1, int64(len(j.Header) + j.BodySize)}, func(toBin bool) error {
+			var batch store.Batch
+			if !toBin {
+				batch.Unschedule(n)
+			} else if err := r.binJob(ctx, op, &batch, &j); err != nil {
+				return err
+			}
+			return r.jobChange(ctx, op, id, &batch, func() {})
+		})
+		if err == nil || KindOf(err) != KindNotFound {
+			return err
+		}
+	}
 }
 
 // Reschedule moves the next delivery of a job to due. If the job's cron entry starts series of

@@ -27,9 +27,10 @@ type scheduler struct {
 	c    *Conn // the internal connection that sends the messages
 	wake chan struct{}
 
-	sender jobSender
-	cursor store.JobPos             // position of the last job processed; only the scheduler's goroutine uses it
-	bad    map[store.JobID]struct{} // unreadable jobs that were already logged; only the scheduler's goroutine uses it
+	sender  jobSender
+	cursor  store.JobPos                         // position of the last job processed; only the scheduler's goroutine uses it
+	bad     map[store.JobID]struct{}             // unreadable jobs that were already logged; only the scheduler's goroutine uses it
+	waiting map[message.Destination]*waitingJobs // only the scheduler's goroutine uses it
 
 	mu       sync.Mutex
 	rewind   store.JobPos // the earliest job added since the last page was read; zero: none
@@ -46,6 +47,7 @@ func (discardOutlet) Close(error)       {}
 func (s *scheduler) init(r *master) {
 	s.r, s.wake = r, make(chan struct{}, 1)
 	s.inFlight, s.bad = map[store.JobPos]struct{}{}, map[store.JobID]struct{}{}
+	s.waiting = map[message.Destination]*waitingJobs{}
 	s.c = newConn(&connection{r: r, info: ConnInfo{ID: r.name("ID:scheduler-"), Protocol: "scheduler"}, out: discardOutlet{}, since: r.cfg.Now()})
 	s.c.ctx, s.c.cancel = r.ctx, func() {}
 }
@@ -145,6 +147,7 @@ func (s *scheduler) from() (store.JobPos, bool) {
 
 // round fires the jobs that are due, and returns the time of the next round.
 func (s *scheduler) round() (until int64) {
+	s.resumeWaiting()
 	for s.r.ctx.Err() == nil && !s.r.handover.begun.Load() {
 		after, ok := s.from()
 		if !ok {
@@ -182,7 +185,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 		}
 		return true
 	}
-	if !s.begin(j.JobPos) {
+	if s.waitsBehind(m.Destination, j.JobPos) || !s.begin(j.JobPos) {
 		return true
 	}
 	o := occurrence{s: s, job: j.JobPos}
@@ -190,6 +193,10 @@ func (s *scheduler) fire(j *store.Job) bool {
 	switch {
 	case errors.Is(err, store.ErrNoJob), errors.Is(err, store.ErrLost): // removed since the page was read, or reported by the store
 		s.complete(j.JobPos)
+		return true
+	case errors.Is(err, errJobWaits):
+		s.complete(j.JobPos)
+		s.wait(m.Destination, j.JobPos, o.retry)
 		return true
 	case err != nil && endsConnection(err) || s.r.ctx.Err() != nil:
 	case errors.Is(err, errPermissionsPending): // the LDAP failure is logged elsewhere
@@ -219,6 +226,10 @@ type occurrence struct {
 	fire store.Fire
 	send outgoing // msg is nil if nothing is delivered
 
+	room    reservation
+	entered entered
+	retry   <-chan struct{} // after errJobWaits, closed when a full queue may have space; may be nil
+
 	unroutable *message.Message // the message, if it cannot reach its destination; send then has its dead letter, if any
 }
 
@@ -247,7 +258,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	if err = refused; err == nil {
 		err = o.admit("deliver a scheduled message", &send)
 	}
-	if err != nil && !endsConnection(err) && r.ctx.Err() == nil {
+	if err != nil && !errors.Is(err, errJobWaits) && !endsConnection(err) && r.ctx.Err() == nil {
 		if r.usage.shouldLog("unroutable " + m.Destination.Name) {
 			r.cfg.Logger.Warn("Cannot send a scheduled message to its destination", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 		}
@@ -268,27 +279,43 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	return nil
 }
 
-// admit routes a message and reserves its in-flight bytes, which may block.
+// admit routes a message and reserves its in-flight bytes and its space, which may block.
 func (o *occurrence) admit(op string, send *outgoing) error {
 	r := o.s.r
 	if err := r.route(r.ctx, op, send, o.s.c); err != nil {
 		return err
 	}
-	if err := r.admission.acquire(r.ctx, send.size); err != nil {
+	room, full, err := o.s.c.admitNow(op, send)
+	switch {
+	case err != nil:
 		return err
+	case full != nil && full.tooLarge() && o.unroutable == nil:
+		return full.refuse(op)
+	case full != nil:
+		if r.usage.shouldLog("jobs " + full.key()) {
+			r.cfg.Logger.Warn("Scheduled messages wait: " + full.String())
+		}
+		o.retry = full.changed()
+		return errJobWaits
 	}
-	err := o.s.c.refreshRoute(op, send)
-	if err != nil {
-		r.admission.release(send.size)
+	for _, box := range send.boxes[:send.stored] {
+		if !o.entered.enter(box) {
+			o.entered.leave()
+			room.release()
+			r.admission.release(send.size)
+			return errJobWaits
+		}
 	}
-	return err
+	o.room = room
+	return nil
 }
 
 // propose logs the firing. Its effects are applied in log order.
 func (o *occurrence) propose() {
 	var b store.Batch
 	b.Fire(o.fire)
-	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, applied: o.applied, done: o.done}, &b)
+	defer o.entered.leave()
+	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)
 }
 
 func (o *occurrence) done(err error) {

@@ -256,19 +256,14 @@ func (c *Conn) sendReply(m *message.Message) error {
 	if l := c.r.usage.full(s.logged(), s.size); l != nil {
 		return errorf(KindResourceLimit, "browse jobs", "%v", l)
 	}
-	for _, box := range s.boxes {
-		if !box.bounded() {
-			continue
-		}
-		if o := box.full(s.size); o != nil {
-			return errorf(KindResourceLimit, "browse jobs", "%v", o)
-		}
-	}
-	if err := c.closedError(c.r.admission.acquire(c.ctx, s.size)); err != nil {
-		return err
+	room, full, err := c.admitNow("browse jobs", &s)
+	if full != nil {
+		return errorf(KindResourceLimit, "browse jobs", "%v", full)
+	} else if err != nil {
+		return c.closedError(err)
 	}
 	o := newSendOp("browse jobs", &s, nil)
-	o.shardBytes = s.size
+	o.shardBytes, o.room = s.size, room
 	o.local = func() { _ = c.r.scheduler.c.publish(o.send, nil) }
 	c.submit(o)
 	return nil

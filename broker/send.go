@@ -20,6 +20,7 @@ type outgoing struct {
 	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
 	bare       bool           // msg has no body; the body is in the log
 	forceStore bool           // store the message where possible, even if it is not persistent
+	noDrop     bool           // refuse the message if it would displace an older one
 	only       *mailbox       // if not nil, the only target; the message is not routed
 	failed     uint32         // failed deliveries at another broker
 	retain     bool           // the message becomes the retained message of its topic
@@ -110,10 +111,7 @@ func (c *Conn) SendTo(to *Subscription, m *message.Message, failed uint32, tx *T
 	case box.durable == nil && box.dest != m.Destination, box.durable != nil && !box.subscribesTo(m.Destination.Name):
 		return errorf(KindInvalidDestination, "send", "a message to %s does not match the consumer of %s", m.Destination, to.spec.Destination)
 	}
-	if err := box.checkNoDrop(m, tx); err != nil {
-		return err
-	}
-	return c.sendTo(outgoing{msg: m, only: box, failed: failed}, tx, done)
+	return c.sendTo(outgoing{msg: m, only: box, noDrop: true, failed: failed}, tx, done)
 }
 
 // storedMailbox returns the subscription's mailbox if it has exactly one and that mailbox is in the
@@ -183,15 +181,12 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	if tx != nil {
 		return tx.send(s, done)
 	}
-	if err := c.admit(&s); err != nil {
-		return err
-	}
-	if err := c.refreshRoute("send", &s); err != nil {
-		c.r.admission.release(s.size)
+	room, err := c.admit(&s)
+	if err != nil {
 		return err
 	}
 	o := newSendOp("send", &s, done)
-	o.bytes = s.size
+	o.bytes, o.room = s.size, room
 	c.stats.enqueued.Add(1)
 	if !s.logged() {
 		o.bytes, o.shardBytes = 0, s.size
@@ -230,27 +225,25 @@ func (c *Conn) Ready(n int, persistent bool) <-chan struct{} {
 	return c.r.admission.ready(int64(n))
 }
 
-func (c *Conn) admit(s *outgoing) error {
-	u := &c.r.usage
-	if u.full(s.logged(), s.size) != nil {
-		if err := u.awaitSpace(c.ctx, c, s.logged(), s.size, s.msg.Destination); err != nil {
-			return c.closedError(err)
+// admit waits until flow control admits a routed message.
+func (c *Conn) admit(s *outgoing) (reservation, error) {
+	u, size := &c.r.usage, s.size
+	if u.full(s.logged(), size) != nil {
+		if err := u.awaitSpace(c.ctx, c, s.logged(), size, s.msg.Destination); err != nil {
+			return nil, c.closedError(err)
 		}
 	}
-	for _, box := range s.boxes {
-		if err := c.awaitQueueSpace(c.ctx, box, s.size); err != nil {
-			return c.closedError(err)
-		}
-	}
-	size := s.size
 	s.size *= int64(max(len(s.boxes)-s.stored, 1)) // each copy that is not logged may have to be spilled
-	if err := c.r.admission.acquire(c.ctx, s.size); err != nil {
-		return c.closedError(err)
-	}
-	if s.logged() {
+	room, err := c.awaitQueueSpace("send", s.size, func() (room reservation, err error) {
+		if err = c.refreshRoute("send", s); err == nil {
+			room.needFor(s)
+		}
+		return room, err
+	})
+	if err == nil && s.logged() {
 		u.take(size)
 	}
-	return nil
+	return room, err
 }
 
 // closedError replaces err with a KindNotMaster error if the connection's context has ended.

@@ -248,6 +248,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *Conn) {
 		return
 	}
 	box.stats.volatile.Add(1)
+	box.stats.volatileBytes.Add(int64(m.Size()))
 	box.countEnqueued()
 	if !box.isTopicSubscriber() { // a topic records one event for all its non-durable subscriptions
 		s.r.trace.enqueued(box, m, 0, from)
@@ -312,6 +313,8 @@ func (s *shard) act(box *mailbox, now int64) {
 	s.expire(box, now)
 	if n, bytes := box.excess(); n > 0 || bytes > 0 {
 		m.Trim(n, bytes)
+	} else if box.intake.stalled.Load() {
+		box.intake.stalled.Store(false)
 	}
 	m.Dispatch(now)
 	s.perform(box)

@@ -31,6 +31,7 @@ type mailbox struct {
 	selector *selector.Selector        // selector of a durable subscription
 	sources  atomic.Pointer[[]*source] // the consumers
 	gate     gate                      // wakes the senders that wait for space
+	intake   intake
 	lastUse  lastUse
 	base     atomic.Int32                  // see baseLane
 	dlqCache atomic.Uint64                 // cached result of isDLQ in the lowest bit, and ruleSet.serial in the others
@@ -101,11 +102,9 @@ func (b *mailbox) limits() queue.Limits {
 	return l
 }
 
-// topicLimits sets the pending message limit and the eviction strategy of a non-durable topic
-// subscription.
-func (b *mailbox) topicLimits(l *queue.Limits) {
-	p := b.policy()
-	l.MaxWaiting = p.PendingLimit
+// maxWaiting returns the pending message limit of a non-durable topic subscription, or -1.
+func (b *mailbox) maxWaiting(p *Policy) (limit int) {
+	limit = p.PendingLimit
 	if sources := b.sources.Load(); sources != nil && len(*sources) > 0 {
 		spec := &(*sources)[0].sub.spec
 		if p.PendingRate > 0 {
@@ -113,12 +112,20 @@ func (b *mailbox) topicLimits(l *queue.Limits) {
 			if prefetch == 0 {
 				prefetch = p.TopicPrefetch // the consumer sets its prefetch later
 			}
-			l.MaxWaiting = int(p.PendingRate * float64(prefetch))
+			limit = int(p.PendingRate * float64(prefetch))
 		}
-		if spec.MaxWaiting > 0 && l.MaxWaiting >= 0 {
-			l.MaxWaiting = min(l.MaxWaiting, spec.MaxWaiting)
+		if spec.MaxWaiting > 0 && limit >= 0 {
+			limit = min(limit, spec.MaxWaiting)
 		}
 	}
+	return limit
+}
+
+// topicLimits sets the pending message limit and the eviction strategy of a non-durable topic
+// subscription.
+func (b *mailbox) topicLimits(l *queue.Limits) {
+	p := b.policy()
+	l.MaxWaiting = b.maxWaiting(p)
 	switch p.Eviction {
 	case EvictOldestLowest:
 		l.Evict = queue.EvictLowest

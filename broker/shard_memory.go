@@ -109,20 +109,8 @@ func (b *mailbox) excess() (n, bytes int) {
 	if p.Overflow != OverflowDropOldest || p.QueueMessages <= 0 && p.QueueBytes <= 0 || b.isTopicSubscriber() {
 		return 0, 0
 	}
-	depth, size := max(b.stats.volatile.Load(), 0), int64(0)
-	if b.id != 0 {
-		if info, ok := b.shard.r.cfg.Store.Queue(b.id); ok {
-			depth += int64(info.Depth)
-			size = int64(info.Bytes)
-		}
-	}
-	if p.QueueMessages > 0 {
-		n = int(max(depth-p.QueueMessages, 0))
-	}
-	if p.QueueBytes > 0 {
-		bytes = int(max(size-p.QueueBytes, 0))
-	}
-	return n, bytes
+	v := b.volume().over(p)
+	return int(v.messages), int(v.bytes)
 }
 
 // forget releases a mailbox that has ended. Its non-persistent messages exit with the given reason.

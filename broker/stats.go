@@ -13,21 +13,22 @@ import (
 
 // counters holds the statistics of a destination or a connection since this node became master.
 type counters struct {
-	enqueued    atomic.Uint64 // messages accepted
-	dispatched  atomic.Uint64 // deliveries
-	dequeued    atomic.Uint64 // messages acknowledged
-	left        atomic.Uint64 // messages that left a mailbox, for any reason
-	expired     atomic.Uint64
-	dead        atomic.Uint64 // moved to a dead letter queue
-	redelivered atomic.Uint64 // deliveries of messages that may have been delivered before
-	discarded   atomic.Uint64 // messages dropped because a topic subscriber was too slow
-	consumers   atomic.Int64
-	producers   atomic.Int64
-	volatile    atomic.Int64 // pending messages that are not in the store
-	spilled     atomic.Int64 // bytes of non-persistent messages on disk
-	memory      atomic.Int64 // bytes of messages in memory
-	sizes       summary      // sizes of the accepted messages, in bytes
-	waits       summary      // milliseconds from the sending of a message to its delivery
+	enqueued      atomic.Uint64 // messages accepted
+	dispatched    atomic.Uint64 // deliveries
+	dequeued      atomic.Uint64 // messages acknowledged
+	left          atomic.Uint64 // messages that left a mailbox, for any reason
+	expired       atomic.Uint64
+	dead          atomic.Uint64 // moved to a dead letter queue
+	redelivered   atomic.Uint64 // deliveries of messages that may have been delivered before
+	discarded     atomic.Uint64 // messages dropped because a topic subscriber was too slow
+	consumers     atomic.Int64
+	producers     atomic.Int64
+	volatile      atomic.Int64 // pending messages that are not in the store
+	volatileBytes atomic.Int64 // their size
+	spilled       atomic.Int64 // bytes of non-persistent messages on disk
+	memory        atomic.Int64 // bytes of messages in memory
+	sizes         summary      // sizes of the accepted messages, in bytes
+	waits         summary      // milliseconds from the sending of a message to its delivery
 }
 
 // messageOverhead is the number of bytes that ActiveMQ's statistics add to the body size of a

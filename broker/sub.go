@@ -147,6 +147,9 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	if err := c.maySubscribe(all, spec.durable(), virtual); err != nil {
 		return nil, err
 	}
+	if err := c.checkInternalConsumer(&spec, all); err != nil {
+		return nil, err
+	}
 	if err := c.mayConsume(all); err != nil {
 		return nil, err
 	}

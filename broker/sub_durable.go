@@ -99,7 +99,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			if err := s.admitDurable(&want, &held, &box.charge); err != nil {
 				return nil, err
 			}
-			if err := c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonSubscriptionReplaced) }); err != nil && !box.awaitDelete(c.ctx) {
+			if err := c.dropDurable(op, box, ReasonSubscriptionReplaced); err != nil && !box.awaitDelete(c.ctx) {
 				return nil, err
 			}
 		}
@@ -182,16 +182,33 @@ func subscriberOf(name string) subscriber {
 	return subscriber{strings.NewReplacer("%3A", ":", "%25", "%").Replace(client), sub}
 }
 
-// dropDurable deletes a durable subscription that has no consumer. It first blocks new consumers,
-// and then calls prepare for the exit of the pending messages. If that exit has onlyEmpty set and a
-// message arrives before the deletion, the subscription stays and the error is nil.
-func (r *master) dropDurable(ctx context.Context, op string, box *mailbox, prepare func() *exit) error {
+// dropDurable deletes a durable subscription that has no consumer. It first blocks new consumers.
+func (r *master) dropDurable(ctx context.Context, op string, x exit) error {
+	box := x.box
 	if !box.beginDelete() {
 		return inUse(box.durable)
 	}
-	x := prepare()
-	_, err := r.proposeAndWait(ctx, op, x.batch(), func(out store.Outcome, err error) { r.durableDeleted(x, &out, err) })
+	blocked := true // until a proposal takes over the call of endDelete
+	err := r.discardAll(ctx, op, x, func(x *exit) error {
+		if !blocked && !box.beginDelete() {
+			return inUse(box.durable)
+		}
+		blocked = false
+		out, err := r.proposeDeletion(ctx, op, x, func(out store.Outcome, err error) { r.durableDeleted(x, &out, err) })
+		if out.Code == store.NotEmpty {
+			return errNotEmpty
+		}
+		return err
+	})
+	if blocked {
+		box.endDelete(false)
+	}
 	return err
+}
+
+// dropDurable deletes a durable subscription for its owner.
+func (c *Conn) dropDurable(op string, box *mailbox, reason Reason) error {
+	return c.r.dropDurable(WithUser(c.ctx, c.UserID()), op, exit{box: box, reason: reason, actor: c.label})
 }
 
 // durableDeleted handles the outcome of the deletion of a durable subscription.
@@ -231,7 +248,7 @@ func (c *Conn) RemoveDurable(client, name string, done func(error)) {
 	} else if box == nil {
 		err = activeMQError(KindNotFound, "No durable subscription exists for clientID: %s and subscriptionName: %s", client, name)
 	} else {
-		err = c.r.dropDurable(c.ctx, op, box, func() *exit { return c.exitAll(op, box, ReasonUnsubscribed) })
+		err = c.dropDurable(op, box, ReasonUnsubscribed)
 	}
 	c.submit(failedOp(op, done, err))
 }

@@ -208,6 +208,11 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if r.usage.store.nearlyFull(int64(f.bytes + size)) {
 		return errors.Join(errors.New("the store is 90% full"), f.flush())
 	}
+	if box.bounded(false) { // no other message is routed to the subscription yet
+		if o := box.full(volume{int64(len(f.copies)), int64(f.bytes)}, volume{1, int64(size)}); o != nil {
+			return errors.Join(o.refuse("subscribe"), f.flush())
+		}
+	}
 	r.usage.take(int64(size))
 	seen[key] = true
 	if f.copied != nil && m.Key() != "" && len(f.copied) < backfillDigests { // different messages without an id may have equal headers

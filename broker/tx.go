@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -152,6 +153,9 @@ type txWork struct {
 	held  int64 // bytes charged for acks
 	err   error // set by Fail
 
+	room    reservation // set by admit
+	entered entered     // set by admit
+
 	touched map[destinationUse]struct{} // destinations of a prepared branch; read-only
 }
 
@@ -210,7 +214,7 @@ func (t *Tx) Commit(done func(error)) {
 	defer c.r.openTxBytes.Add(-g.bytes - g.held) // after admission, the bytes count as in flight
 	err := g.err
 	if err == nil {
-		err = t.admit(g.sends, g.bytes)
+		err = t.admit(&g)
 	} else {
 		err = &Error{Kind: KindTxRolledBack, Op: "commit", Detail: "a request in the transaction was refused", Err: err}
 	}
@@ -219,7 +223,8 @@ func (t *Tx) Commit(done func(error)) {
 		c.submit(failedOp("commit", done, err))
 		return
 	}
-	o := &op{name: "commit", done: done, undo: func(*op) { g.undo(queue.Lost) }}
+	defer g.entered.leave()
+	o := &op{name: "commit", done: done, room: g.room, undo: func(*op) { g.undo(queue.Lost) }}
 	sends := g.sends
 	var b store.Batch
 	if g.bytes > largeTransaction {
@@ -284,8 +289,9 @@ func (s *outgoing) unload() {
 
 // admit routes the transaction's messages and waits until flow control admits all of them. The
 // messages count as sent at the commit, so subscriptions that were created since the send receive
-// them.
-func (t *Tx) admit(sends []outgoing, bytes int64) error {
+// them. After success, the caller must release g.room and leave g.entered.
+func (t *Tx) admit(g *txWork) (err error) {
+	sends, bytes := g.sends, g.bytes
 	if len(sends) == 0 {
 		return nil // acknowledgements are never blocked, because they may free the space that senders wait for
 	}
@@ -306,25 +312,47 @@ func (t *Tx) admit(sends []outgoing, bytes int64) error {
 				return t.c.closedError(err)
 			}
 		}
-		for _, box := range s.boxes {
-			if err := t.c.awaitQueueSpace(t.c.ctx, box, s.size); err != nil {
-				return t.c.closedError(err)
-			}
-		}
 	}
-	if err := t.c.closedError(t.c.r.admission.acquire(t.c.ctx, bytes)); err != nil {
+	if g.room, err = t.c.awaitQueueSpace("commit", bytes, func() (reservation, error) { return g.needs(t.c) }); err != nil {
 		return err
 	}
 	for i := range sends {
-		if err := t.c.refreshRoute("commit", &sends[i]); err != nil {
-			t.c.r.admission.release(bytes)
-			return err
+		s := &sends[i]
+		for _, box := range s.boxes[:s.stored] {
+			if box.dest.Kind == message.Queue && !g.entered.enter(box) {
+				g.entered.leave()
+				g.room.release()
+				t.c.r.admission.release(bytes)
+				return errorf(KindInUse, "commit", "%s is being deleted", box.dest)
+			}
 		}
-		if s := &sends[i]; s.logged() {
+		if s.logged() {
 			t.c.r.usage.take(s.size)
 		}
 	}
 	return nil
+}
+
+// needs refreshes the routes of the sends, and returns the space by which the commit grows its queues.
+func (g *txWork) needs(c *Conn) (room reservation, err error) {
+	for i := range g.sends {
+		if err := c.refreshRoute("commit", &g.sends[i]); err != nil {
+			return nil, err
+		}
+		room.needFor(&g.sends[i])
+	}
+	for _, a := range g.acks {
+		if room == nil || a.outcome.Result != Consumed {
+			continue
+		}
+		for _, d := range a.held {
+			if v := room[d.source.box]; v.messages > 0 {
+				v.messages--
+				room[d.source.box] = v
+			}
+		}
+	}
+	return room, nil
 }
 
 // applyCommit applies the effects of a commit: the arrivals in send order, and then the

@@ -233,11 +233,14 @@ func (c *Conn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		end(false, &Error{Kind: KindTxRolledBack, Op: op, Detail: "transaction " + x.String() + " was rolled back", Err: err})
 		return
 	}
+	defer g.entered.leave()
 	r.cfg.Store.Propose(batch, func(res store.Result, err error) {
+		defer g.room.release()
 		r.admission.release(g.bytes)
 		err = preparedError(op, x, res, err)
 		switch {
 		case err == nil:
+			r.countPrepared(r.cfg.Store.Touches(x), 1)
 			g.unloadPrepared()
 			g.touched = g.destinations()
 			r.branches.set(b, tx, &g)
@@ -261,7 +264,7 @@ func (t *Tx) prepare(g *txWork, x store.Xid) (*store.Batch, error) {
 	for i := range g.sends {
 		g.sends[i].forceStore = true
 	}
-	if err := t.admit(g.sends, g.bytes); err != nil {
+	if err := t.admit(g); err != nil {
 		return nil, err
 	}
 	b := new(store.Batch)

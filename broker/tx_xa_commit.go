@@ -130,6 +130,13 @@ func (b *Broker) EndBranch(ctx context.Context, name string, commit bool) error 
 		if known.State != store.BranchPrepared {
 			return stateError(op, known.Xid, known.State)
 		}
+		lost := known.Sends
+		if commit {
+			lost = known.Removes
+		}
+		if err := ReviewOf(ctx).proceed(int64(lost), true); err != nil {
+			return err
+		}
 		claimed, err := r.branches.claim(ctx, op, known.Xid)
 		if err != nil {
 			return err
@@ -236,6 +243,7 @@ func (v xaDecision) result(op string, x store.Xid, s store.BranchState) error {
 func (r *master) applyDecision(b *branch, v xaDecision, touches []store.Touch, outs []store.Outcome) {
 	tx, g := r.branches.get(b)
 	r.branches.set(b, nil, nil)
+	r.countPrepared(touches, -1)
 	switch {
 	case g == nil && v.commit:
 		r.commitRecovered(touches, outs)

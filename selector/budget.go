@@ -9,6 +9,8 @@ const maxWork = 4 << 20
 type evaluation struct {
 	get  func(name string) any
 	left int // remaining work budget; negative once exceeded
+
+	strict bool // see Selector.Strict
 }
 
 // spend deducts work from the budget and reports whether the budget was sufficient.

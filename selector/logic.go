@@ -49,9 +49,9 @@ func (n *node) truth(e *evaluation) truth {
 		}
 		return t
 	case opEqual:
-		return equal(n.args[0].value(e), n.args[1].value(e), n.convert)
+		return n.equal(e)
 	case opNotEqual:
-		return -equal(n.args[0].value(e), n.args[1].value(e), n.convert)
+		return -n.equal(e)
 	case opLess, opLessEqual, opGreater, opGreaterEqual:
 		return order(n.op, n.args[0].value(e), n.args[1].value(e), n.convert)
 	case opBetween:
@@ -80,6 +80,20 @@ func (n *node) truth(e *evaluation) truth {
 		return n.args[0].contains(n.args[1].value(e), e)
 	}
 	return asTruth(n.value(e))
+}
+
+// equal compares the operands of n.
+func (n *node) equal(e *evaluation) truth {
+	l, r := n.args[0].value(e), n.args[1].value(e)
+	if e.strict && r.kind == unset && n.args[1].op != opLiteral {
+		return unknown
+	}
+	return equal(l, r, n.convert)
+}
+
+// comparesMissing reports whether n contains an = or <> whose right operand can be missing.
+func (n *node) comparesMissing() bool {
+	return (n.op == opEqual || n.op == opNotEqual) && n.args[1].op != opLiteral || slices.ContainsFunc(n.args, (*node).comparesMissing)
 }
 
 // asTruth converts a value that is used as a condition.

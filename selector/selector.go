@@ -24,6 +24,7 @@ type Selector struct {
 	names   []string
 	size    int
 	convert bool
+	strict  bool
 }
 
 // Parse compiles a selector. For blank text it returns a nil Selector, which matches every message.
@@ -100,8 +101,20 @@ func (s *Selector) Match(get func(name string) any) bool {
 	if s == nil {
 		return true
 	}
-	e := evaluation{get: get, left: maxWork}
+	e := evaluation{get: get, left: maxWork, strict: s.strict}
 	return s.root.truth(&e) == yes && e.left >= 0
+}
+
+// Strict returns a selector for which = and <> are unknown if a value is missing [JMS 1.1 §3.8.1.2].
+// ActiveMQ instead treats a missing value on the right as comparable. Strict returns s itself if no
+// message can show the difference.
+func (s *Selector) Strict() *Selector {
+	if s == nil || !s.root.comparesMissing() {
+		return s
+	}
+	strict := *s
+	strict.strict = true
+	return &strict
 }
 
 // String returns the source text of the selector, or "" if s is nil.

@@ -55,7 +55,7 @@ func (m *Machine) seizeVolatile(s *Seizure, n int) (list []*Entry, busy int) {
 			continue
 		}
 		switch {
-		case e.state == Delivered:
+		case e.Busy():
 			busy++
 		case e.state.waiting() && len(list) < n && s.passed.Less(e.Place):
 			list = append(list, e)
@@ -89,7 +89,7 @@ func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
 		}
 		old := m.window.list[i]
 		if !old.state.waiting() {
-			if old.state == Delivered {
+			if old.Busy() {
 				busy++
 			}
 			continue
@@ -120,6 +120,7 @@ func (m *Machine) Release(e *Entry) {
 	if e.state != Held || e.consumer != nil {
 		return
 	}
+	m.settleTrimmed(e)
 	if e.Bare {
 		e.Value, e.Bare = nil, false
 	}
@@ -137,6 +138,9 @@ func (m *Machine) Find(p Place) *Entry {
 	}
 	return nil
 }
+
+// Busy reports whether a consumer holds e, or has acknowledged it without a commit so far.
+func (e *Entry) Busy() bool { return e.state == Delivered || e.state == Held && e.consumer != nil }
 
 // With returns the consumer to which e is delivered, or nil.
 func (e *Entry) With() *Consumer {

@@ -1,0 +1,89 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// ReloadDrops describes the pending messages that would be dropped if next replaced the policies in
+// effect, one line for each mailbox.
+func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
+	r := b.current()
+	if r == nil {
+		return nil, notServing()
+	}
+	var lines []string
+	for _, box := range r.registry.boxes() {
+		lines = appendDrops(lines, box.dest, box.volume(), box.policy(), new(next.For(box.dest)))
+	}
+	found := make(chan []string, len(r.shards))
+	for _, s := range r.shards {
+		s.inbox.post(event{kind: evFunc, call: func() { found <- s.subscriberDrops(&next) }})
+	}
+	for range r.shards {
+		select {
+		case more := <-found:
+			lines = append(lines, more...)
+		case <-r.ctx.Done():
+			return nil, notServing()
+		}
+	}
+	slices.Sort(lines)
+	return lines, nil
+}
+
+// StoredDrops is ReloadDrops for a slave, which would drop the messages when it becomes master.
+func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) {
+	for _, q := range queues {
+		d := message.Destination{Kind: message.Queue, Name: q.Name}
+		if s := q.Subscription; s != nil {
+			if *s == retainedSubscription || isHandoverQueue(&q) {
+				continue
+			}
+			d = message.Destination{Kind: message.Topic, Name: s.Topic}
+		}
+		lines = appendDrops(lines, d, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), new(next.For(d)))
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+func appendDrops(lines []string, d message.Destination, v volume, old, next *Policy) []string {
+	dropped := func(p *Policy) int64 {
+		excess := v.over(p)
+		if p.Overflow != OverflowDropOldest || v.messages == 0 {
+			return 0
+		}
+		average := max(v.bytes/v.messages, 1)
+		return min(max(excess.messages, (excess.bytes+average-1)/average), v.messages)
+	}
+	n, fate := dropped(next), "dead-lettered"
+	if n <= dropped(old) {
+		return lines
+	}
+	if p := next.DeadLetter; p.Kind == DeadLetterDiscard || !p.ProcessFailed || p.usesQueue(d.Name) {
+		fate = "destroyed"
+	}
+	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", d, n, v.messages, fate))
+}
+
+// subscriberDrops describes the messages that a lower pending message limit would discard.
+func (s *shard) subscriberDrops(next *Policies) (lines []string) {
+	for box := range s.boxes {
+		if !box.isTopicSubscriber() {
+			continue
+		}
+		old, limit := box.maxWaiting(box.policy()), box.maxWaiting(new(next.For(box.dest)))
+		if limit < 0 || old >= 0 && limit >= old {
+			continue
+		}
+		st, pending := box.machine.Status(), int(box.pending())
+		if n := pending - st.Delivered - st.Held - limit; n > 0 {
+			lines = append(lines, fmt.Sprintf("%s: %d of %d pending messages of a subscriber exceed the new limit, and would be destroyed", box.dest, n, pending))
+		}
+	}
+	return lines
+}
