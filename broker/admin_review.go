@@ -117,14 +117,10 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 	if x.reason.fate() != fateBin {
 		return propose(&x)
 	}
-	counted := make(chan volume, 1)
-	box.shard.inbox.post(event{kind: evFunc, call: func() { counted <- box.volume() }}) // follows all confirmed sends
-	var v volume
-	select {
-	case v = <-counted:
-	case <-r.ctx.Done():
+	if box.shard.runAndWait(r.ctx, func() {}) != nil { // the shard counts the confirmed non-persistent messages
 		return notServing()
 	}
+	v := box.volume()
 	if v.messages == 0 {
 		if err := review.proceed(0, false); err != nil {
 			return err

@@ -23,7 +23,7 @@ func activeMQTaskCommands() []*cobra.Command {
 
 The options are those of ActiveMQ: -Q<type>=<name>, -xQ<type>=<name>, --objname, --xobjname,
 --view, --msgsel, -V<header|custom|body>, --invoke and --reset. Use --config or --data to
-select the node.`,
+select the node. The task purge also takes --dry-run and --force, like 'quorate queue purge'.`,
 			RunE: func(c *cobra.Command, args []string) error { return runTask(c, task, args) },
 		})
 	}

@@ -19,11 +19,7 @@ func binCommand() *cobra.Command {
 them for 24 hours, or for the time set in binTime. It drops them earlier if the disk space
 is needed. Messages that applications have consumed are not kept in the bin.
 
-The bin becomes active when messages are first deleted while all nodes are up. Until then, a
-deletion while a node is down destroys the messages.
-
-A purge or deletion keeps only the first 10,000 non-persistent messages, in a separate entry.
-An entry that is larger than binLimit is not kept.`,
+A command is refused if the bin cannot keep its messages. With --force, it destroys them.`,
 	}
 	c.AddCommand(binListCommand(), binRestoreCommand(), binDeleteCommand())
 	return c
@@ -58,29 +54,23 @@ func binRestoreCommand() *cobra.Command {
 that are in the queue now. A deleted queue is created again. An interrupted restore can be
 repeated and creates no duplicates.`,
 	}
-	s := socketsOf(c)
+	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var done api.Change
-		if err := s.api(c.Context(), http.MethodPost, []string{"bin", args[0], "restore"}, nil, nil, &done); err != nil {
-			return err
-		}
-		text := fmt.Sprintf("restored %d messages", done.Done)
-		if done.Busy > 0 {
-			text += fmt.Sprintf("; %d are held by consumers or by a transaction, and stay in the bin until they are released", done.Busy)
-		}
-		return failIfSkipped(printResult(c, "%s", text), int(done.Busy))
+		return s.run(c, http.MethodPost, []string{"bin", args[0], "restore"}, nil, nil, &done, func() error {
+			return printChange(c, done, "restored %d messages", done.Done)
+		})
 	}
 	return c
 }
 
 func binDeleteCommand() *cobra.Command {
 	c := &cobra.Command{Use: "delete ID", Short: "Permanently delete an entry of the bin", Args: cobra.ExactArgs(1)}
-	s := socketsOf(c)
+	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := s.api(c.Context(), http.MethodDelete, []string{"bin", args[0]}, nil, nil, nil); err != nil {
-			return err
-		}
-		return printResult(c, "permanently deleted %s", args[0])
+		return s.run(c, http.MethodDelete, []string{"bin", args[0]}, nil, nil, nil, func() error {
+			return printResult(c, "permanently deleted %s", args[0])
+		})
 	}
 	return c
 }

@@ -21,8 +21,8 @@ func configDiffCommand() *cobra.Command {
 		Long: `Compares the running configuration of the local node with its configuration files. The node
 reads the files with the flags and variables that it was started with. Secrets are not shown.
 
-The exit status is 1 if a reload would be refused, because a file is invalid or a change needs
-a restart.`,
+The exit status is 1 if a reload would be refused, because a file is invalid, a change needs a
+restart, or a lower limit would drop pending messages.`,
 		Args: cobra.NoArgs,
 	}
 	s := socketsOf(c)
@@ -32,7 +32,7 @@ a restart.`,
 		if printErr := printConfigDiffs(c.OutOrStdout(), diffs, *asJSON, false); err != nil || printErr != nil {
 			return errors.Join(err, printErr)
 		}
-		if slices.ContainsFunc(diffs, needsRestart) {
+		if slices.ContainsFunc(diffs, needsRestart) || slices.ContainsFunc(diffs, dropsMessages) {
 			return exit(1)
 		}
 		return nil
@@ -51,8 +51,8 @@ A node applies all changes or none. If a file is invalid or a change needs a res
 running configuration remains in effect, and the exit status is 1. With several --data flags,
 the command checks all nodes before it reloads the first.
 
-A lower limit with overflow="dropOldest", or a lower pending message limit, removes the excess
-messages at once. Prefetch limits and alwaysRetroactive apply to new consumers. Redelivery
+A reload is refused if a lower limit would drop pending messages, unless the flag --force is
+given. Prefetch limits and alwaysRetroactive apply to new consumers. Redelivery
 settings apply at a message's next failure, and its earlier failures count.
 
 A message takes the route that is in effect at its commit, or when its schedule is due. Pending
@@ -62,23 +62,31 @@ such as Consumer.A.VirtualTopic.> must subscribe again.`,
 	}
 	s := socketsOf(c)
 	asJSON := c.Flags().Bool("json", false, "print the applied changes of each node as JSON")
+	force := c.Flags().Bool("force", false, "reload even if lower limits drop pending messages")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if len(s.data) > 1 {
 			diffs, err := s.configDiffs(c.Context(), http.MethodGet, "diff")
 			if i := slices.IndexFunc(diffs, needsRestart); err == nil && i >= 0 {
 				err = fmt.Errorf("a change of %s needs a restart: see quorate config diff", diffs[i].Node)
 			}
+			if err == nil && !*force && slices.ContainsFunc(diffs, dropsMessages) {
+				err = errDrops
+			}
 			if err != nil {
 				return fmt.Errorf("no node was reloaded: %w", err)
 			}
 		}
-		diffs, err := s.configDiffs(c.Context(), http.MethodPost, "reload")
+		diffs, err := s.configDiffs(c.Context(), http.MethodPost, fmt.Sprint("reload?force=", *force))
 		return errors.Join(err, printConfigDiffs(c.OutOrStdout(), diffs, *asJSON, true))
 	}
 	return c
 }
 
 func needsRestart(d console.ConfigDiff) bool { return d.Restart }
+
+func dropsMessages(d console.ConfigDiff) bool { return len(d.Drops) > 0 }
+
+var errDrops = errors.New("lower limits would drop pending messages: 'quorate config diff' lists them, and --force drops them")
 
 // configDiffs sends a request below /configuration to each selected node, whatever its role. It stops at
 // the first error, and also returns the earlier responses.
@@ -127,6 +135,9 @@ func printConfigDiffs(out io.Writer, diffs []console.ConfigDiff, asJSON, applied
 		for _, w := range d.Warnings {
 			fmt.Fprintln(out, paint.colour(yellow, printable(w)))
 		}
+		for _, line := range d.Drops {
+			fmt.Fprintln(out, paint.colour(red, printable(line)))
+		}
 		summary := "a reload can apply all changes"
 		switch {
 		case len(d.Changes) == 0:
@@ -135,6 +146,8 @@ func printConfigDiffs(out io.Writer, diffs []console.ConfigDiff, asJSON, applied
 			summary = paint.colour(red, "a reload would be refused, because a change needs a restart")
 		case applied:
 			summary = "reloaded"
+		case dropsMessages(d):
+			summary = paint.colour(red, "a reload needs --force, because it drops pending messages")
 		}
 		if _, err := fmt.Fprintf(out, "%s: %s\n", printable(d.Node), summary); err != nil {
 			return err

@@ -76,12 +76,11 @@ func jobRow(j console.Job) []string {
 
 func jobRemoveCommand() *cobra.Command {
 	c := &cobra.Command{Use: "remove JOB", Short: "Remove a scheduled message", Args: cobra.ExactArgs(1)}
-	s := socketsOf(c)
+	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := s.api(c.Context(), http.MethodDelete, []string{"scheduled", args[0]}, nil, nil, nil); err != nil {
-			return err
-		}
-		return printResult(c, "removed %s", args[0])
+		return s.run(c, http.MethodDelete, []string{"scheduled", args[0]}, nil, nil, nil, func() error {
+			return printResult(c, "removed %s", args[0])
+		})
 	}
 	return c
 }

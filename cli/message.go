@@ -152,7 +152,7 @@ func messageOperation(do, short string) *cobra.Command {
 	if hasDestination {
 		c.Use, c.Args = do+" QUEUE DESTINATION", cobra.ExactArgs(2)
 	}
-	s := socketsOf(c)
+	s := reviewOf(c, do != "copy")
 	sel := api.Selection{}
 	c.Flags().StringVar(&sel.ID, "id", "", "select the message with this JMSMessageID")
 	c.Flags().StringVar(&sel.Selector, "selector", "", "select the messages that match this selector, such as \"color = 'red'\"")
@@ -174,20 +174,12 @@ func messageOperation(do, short string) *cobra.Command {
 			sel.To = kind + "://" + to
 		}
 		var done api.Change
-		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, do}, nil, sel, &done); err != nil {
-			return err
-		}
-		text := fmt.Sprintf("%d processed", done.Done)
-		if done.Busy > 0 {
-			text += fmt.Sprintf(", %d skipped because consumers hold them", done.Busy)
-		}
-		if done.Left > 0 {
-			text += fmt.Sprintf(", %d skipped because their target would not store them", done.Left)
-		}
-		if sel.ID != "" && done.Done+done.Busy+done.Left == 0 {
-			return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
-		}
-		return failIfSkipped(printResult(c, "%s", text), int(done.Busy+done.Left))
+		return s.run(c, http.MethodPost, []string{"queues", name, do}, nil, sel, &done, func() error {
+			if sel.ID != "" && done == (api.Change{}) {
+				return fmt.Errorf("queue %s has no matching message with the ID %s", name, sel.ID)
+			}
+			return printChange(c, done, "%d processed", done.Done)
+		})
 	}
 	return c
 }

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
+	"github.com/quorate/quorate/internal/liveness"
 )
 
 func restartCommand() *cobra.Command {
@@ -27,12 +30,14 @@ func restartCommand() *cobra.Command {
 started with its previous command line, so 'quorate restart --data DIR' is enough. Flags that
 are given here override the previous values.
 
-Run 'quorate config check' first. An invalid configuration can leave the node stopped.`,
+The node keeps running if the configuration is invalid, or if a lower limit in its files would
+drop pending messages. The exit status is that of 'quorate start'.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
 	periodVar(c.Flags(), &wait, "wait", 10*time.Second, "how long to wait until the node is ready")
 	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait")
+	force := c.Flags().Bool("force", false, "restart even if lower limits drop pending messages")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, out := c.Context(), c.OutOrStdout()
 		cfg, err := s.locate(args)
@@ -51,6 +56,18 @@ Run 'quorate config check' first. An invalid configuration can leave the node st
 			if before, err = launchOf(pid); err != nil {
 				return fmt.Errorf("cannot read the node's original command line; specify its flags or --config: %w", err)
 			}
+			before.flags.override(s)
+			err = before.start(ctx, c.ErrOrStderr(), "--dry-run")
+		} else {
+			_, _, err = s.loadChecked(args)
+		}
+		if errors.As(err, new(exit)) { // the check has printed the reason
+			err = errors.New("the configuration is invalid")
+		} else if err == nil && !*force && restartDrops(ctx, cfg) {
+			err = errDrops
+		}
+		if err != nil {
+			return fmt.Errorf("the node keeps running: %w", err)
 		}
 		if err := stop(ctx, out, cfg); err != nil {
 			return err
@@ -58,10 +75,18 @@ Run 'quorate config check' first. An invalid configuration can leave the node st
 		if before == nil {
 			return startResult(start(ctx, out, cfg, s.arguments(args), wait), *ready)
 		}
-		before.ready = *ready
-		return before.relaunch(ctx, out, s, wait)
+		return before.start(ctx, out, "--wait="+wait.String(), "--ready="+strconv.FormatBool(*ready))
 	}
 	return c
+}
+
+// restartDrops reports whether the node says that its changed files would drop pending messages. A node
+// that cannot answer must still be restartable.
+func restartDrops(ctx context.Context, cfg *config.Config) bool {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
+	defer cancel()
+	var diff console.ConfigDiff
+	return console.NewClient(cfg.AdminSocket).Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff) == nil && dropsMessages(diff)
 }
 
 // A launch describes how a running node was started.
@@ -71,7 +96,6 @@ type launch struct {
 	dir     string
 	name    string // the name that the program was started with
 	environ []string
-	ready   bool // the next start fails unless the node becomes ready
 }
 
 // launchOf reads the command line, the environment and the working directory of a running node from
@@ -110,14 +134,13 @@ func readNULSeparated(name string) ([]string, error) {
 	return strings.Split(strings.TrimSuffix(string(raw), "\x00"), "\x00"), nil
 }
 
-// relaunch starts a node in the same way as l, except for the settings in changes.
-func (l *launch) relaunch(ctx context.Context, out io.Writer, changes *settings, wait time.Duration) error {
-	l.flags.override(changes)
+// start runs "quorate start" in the same way as l, with additional flags.
+func (l *launch) start(ctx context.Context, out io.Writer, flags ...string) error {
 	bin, err := daemon.Executable()
 	if err != nil {
 		return err
 	}
-	args := append([]string{"start", "--wait=" + wait.String(), "--ready=" + strconv.FormatBool(l.ready)}, l.flags.arguments(l.args)...)
+	args := slices.Concat([]string{"start"}, flags, l.flags.arguments(l.args))
 	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Args[0] = l.name
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = l.dir, l.environ, out, out

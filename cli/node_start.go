@@ -36,18 +36,19 @@ func startCommand() *cobra.Command {
 clients, and a slave is ready when it has caught up with the master.
 The log is in the data directory.
 
-A node that is still waiting for other nodes keeps running, and the exit status is 0. The exit
-status is 1 if the node exits. It is also 1 if the node has a problem that needs an operator,
-such as a port in use or an unreachable ZooKeeper; the node then keeps running and retries.
-In a systemd service, the exit status is 0 as long as the node runs.`,
+The exit status is 4 if the node is still waiting for other nodes; it keeps running. The status
+is 1 if the node exits. It is also 1 if the node has a problem that needs an operator, such as
+a port in use or an unreachable ZooKeeper; the node then keeps running and retries.
+With --wait 0 or in a systemd service, the exit status is 0 as long as the node runs.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
 	periodVar(c.Flags(), &wait, "wait", 10*time.Second, "how long to wait until the node is ready")
 	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait; use this in a rolling restart")
+	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cfg, report, err := s.load(args)
-		if err != nil {
+		cfg, report, err := s.loadChecked(args)
+		if err != nil || *dryRun {
 			return err
 		}
 		s.printSummary(c.OutOrStdout(), cfg, report)
@@ -243,7 +244,7 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 			return fmt.Errorf("the node has exited: %w", err)
 		case <-ctx.Done():
 			fmt.Fprintln(out, "the node is running but is not ready yet; see quorate status")
-			return &notReadyError{last}
+			return &notReadyError{last, wait > 0}
 		case <-tick.C:
 		}
 		st, err := client.Status(ctx)
@@ -263,7 +264,10 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 }
 
 // A notReadyError reports that a node is running but did not become ready in time.
-type notReadyError struct{ status console.Status }
+type notReadyError struct {
+	status console.Status
+	waited bool
+}
 
 // Error implements error.
 func (e *notReadyError) Error() string { return "the node is not ready yet: " + e.status.Reason }
@@ -280,6 +284,9 @@ func startResult(err error, ready bool) error {
 	service := os.Getenv("INVOCATION_ID") != "" && !isTerminal(os.Stdout)
 	if ready || notReady.status.Fault && !service {
 		return exit(1)
+	}
+	if notReady.waited && !service && !asActiveMQ() { // ActiveMQ's script does not wait
+		return exitUnknown
 	}
 	return nil
 }
@@ -315,6 +322,7 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 		name = fmt.Sprintf("node, process %d", pid)
 		exited = func() bool { return daemon.Exited(pid) }
 	}
+	warnOfOutage(ctx, out, cfg)
 	watch, endWatch := context.WithCancel(ctx)
 	defer endWatch()
 	report := console.NewClient(cfg.AdminSocket).WatchStop(watch, time.Second)
@@ -351,6 +359,22 @@ func stop(ctx context.Context, out io.Writer, cfg *config.Config) error {
 		return fmt.Errorf("process %d is still running after SIGKILL", pid)
 	}
 	return nil
+}
+
+// warnOfOutage prints a warning if a serving cluster has no quorum without the node.
+func warnOfOutage(ctx context.Context, out io.Writer, cfg *config.Config) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	st, err := console.NewClient(cfg.AdminSocket).Status(ctx)
+	others := 0
+	for _, m := range st.Members {
+		if m.Up && m.Seat != st.Node {
+			others++
+		}
+	}
+	if err == nil && st.Master != "" && st.Site == nil && st.Replicas > 1 && others < st.Quorum {
+		fmt.Fprintf(out, "warning: the cluster stops serving clients until %d of its %d nodes run again\n", st.Quorum, st.Replicas)
+	}
 }
 
 // waitUntil polls done, and reports whether it returned true within limit.

@@ -24,7 +24,7 @@ func queueCommand() *cobra.Command {
 		queueListCommand(),
 		showCommand("queue"),
 		queueGroupsCommand(),
-		queueOperation("purge", "purged", "Remove all pending messages from a queue", "Messages that are in flight to consumers are kept.\nA purge is fast regardless of the size of the queue. 'quorate bin --help' explains when the\nmessages can be restored."),
+		queueOperation("purge", "purged", "Remove all pending messages from a queue", "The messages go to the bin.\nConsumers can still acknowledge the messages that they hold."),
 		queueOperation("pause", "paused", "Stop deliveries from a queue until it is resumed", "Producers can still send to the queue.\nThe queue stays paused after a failover."),
 		queueOperation("resume", "resumed", "Resume deliveries from a paused queue", ""),
 		queueOperation("delete", "deleted", "Delete a queue and all its messages", "A queue that has consumers cannot be deleted."),
@@ -122,7 +122,12 @@ func count(n uint64) string { return strconv.FormatUint(n, 10) }
 // operation, such as "purge". done is the word that is printed after success, such as "purged".
 func queueOperation(do, done, short, long string) *cobra.Command {
 	c := &cobra.Command{Use: do + " NAME", Short: short, Long: strings.TrimSpace(short + ". " + long), Args: cobra.ExactArgs(1)}
-	s := socketsOf(c)
+	var s *review
+	if do == "purge" || do == "delete" {
+		s = reviewOf(c, true)
+	} else {
+		s = &review{sockets: socketsOf(c)}
+	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := nameOf("queue", args[0])
 		if err != nil {
@@ -132,10 +137,9 @@ func queueOperation(do, done, short, long string) *cobra.Command {
 		if do == "delete" {
 			method, path = http.MethodDelete, path[:2]
 		}
-		if err := s.api(c.Context(), method, path, nil, nil, nil); err != nil {
-			return err
-		}
-		return printResult(c, "%s %s", done, name)
+		return s.run(c, method, path, nil, nil, nil, func() error {
+			return printResult(c, "%s %s", done, name)
+		})
 	}
 	return c
 }
@@ -146,24 +150,16 @@ func queueRetryCommand() *cobra.Command {
 		Long: `Moves all messages from the dead letter queue NAME, such as ActiveMQ.DLQ, back to their
 original destinations. Messages without an original destination stay in the queue.`,
 	}
-	s := socketsOf(c)
+	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, err := nameOf("queue", args[0])
 		if err != nil {
 			return err
 		}
 		var result api.Change
-		if err := s.api(c.Context(), http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &result); err != nil {
-			return err
-		}
-		text := fmt.Sprintf("moved %d messages from %s back to their original destinations", result.Done, name)
-		if result.Busy > 0 {
-			text += fmt.Sprintf("; %d skipped because consumers hold them", result.Busy)
-		}
-		if result.Left > 0 {
-			text += fmt.Sprintf("; %d skipped because no durable subscription of their topic matches them", result.Left)
-		}
-		return failIfSkipped(printResult(c, "%s", text), int(result.Left+result.Busy))
+		return s.run(c, http.MethodPost, []string{"queues", name, "retry"}, nil, api.Selection{All: true}, &result, func() error {
+			return printChange(c, result, "moved %d messages from %s back to their original destinations", result.Done, name)
+		})
 	}
 	return c
 }

@@ -61,12 +61,11 @@ func subscriptionCreateCommand() *cobra.Command {
 
 func subscriptionDeleteCommand() *cobra.Command {
 	c := &cobra.Command{Use: "delete CLIENT NAME", Short: "Delete a durable subscription and its pending messages", Args: cobra.ExactArgs(2)}
-	s := socketsOf(c)
+	s := reviewOf(c, true)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := s.api(c.Context(), http.MethodDelete, []string{"subscriptions"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, nil); err != nil {
-			return err
-		}
-		return printResult(c, "deleted the subscription %s of client %s", args[1], args[0])
+		return s.run(c, http.MethodDelete, []string{"subscriptions"}, url.Values{"client": {args[0]}, "name": {args[1]}}, nil, nil, func() error {
+			return printResult(c, "deleted the subscription %s of client %s", args[1], args[0])
+		})
 	}
 	return c
 }

@@ -59,12 +59,11 @@ func transactionEndCommand(do, done, short string) *cobra.Command {
 		Use: do + " TRANSACTION", Short: short, Args: cobra.ExactArgs(1),
 		Long: short + ".\nTRANSACTION is the name that 'quorate transaction list' shows. The broker reports the outcome\nto the transaction manager when it next asks for the transaction.",
 	}
-	s := socketsOf(c)
+	s := reviewOf(c, false)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		if err := s.api(c.Context(), http.MethodPost, []string{"transactions", args[0], do}, nil, nil, nil); err != nil {
-			return err
-		}
-		return printResult(c, "%s %s", done, args[0])
+		return s.run(c, http.MethodPost, []string{"transactions", args[0], do}, nil, nil, nil, func() error {
+			return printResult(c, "%s %s", done, args[0])
+		})
 	}
 	return c
 }

@@ -182,7 +182,7 @@ var usageKeys = []Key{
 		Doc: "How long purged, removed or deleted messages and queues stay in the bin. An operator can restore them during this time. 0 disables the bin. Quorate only."},
 	{Name: "usage.binLimit", Flag: "bin-limit", Env: "QUORATE_BIN_LIMIT", XML: []string{pathUsage + "@binLimit"},
 		Type: "size", Without: "a tenth of `usage.store`", Since: version02, set: size(func(t *target) *int64 { return &t.cfg.Usage.BinLimit }, mib, math.MaxInt64),
-		Doc: "Disk space for the bin, in addition to `usage.store`. At the limit, the oldest entries are removed first. When the disk fills up, all entries are removed. Quorate only."},
+		Doc: "Disk space for the bin, in addition to `usage.store`. At the limit, the oldest entries are removed first. A deletion that would displace an entry of the last hour is refused. When the disk fills up, all entries are removed. Quorate only."},
 	{Name: "usage.traceLimit", Flag: "trace-limit", Env: "QUORATE_TRACE_LIMIT", XML: []string{pathUsage + "@traceLimit"},
 		Type: "size", Default: "8 mb", Since: version03, set: size(func(t *target) *int64 { return &t.cfg.Usage.TraceLimit }, 0, 4096*mib),
 		Doc: "Memory on the master for the history that `quorate message trace` shows. One megabyte holds about 32,000 events. 0 disables the history. Quorate only."},

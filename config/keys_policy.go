@@ -161,9 +161,9 @@ var policyKeys = []Key{
 		"Memory for the pending non-persistent messages of one destination. Further messages spill to disk. With 0, only the shared `usage.memory` limit applies."),
 
 	policyNumber("maxQueueMessages", "0", 0, math.MaxInt, func(p *Policy) *int { return &p.QueueMessages },
-		"Number of pending messages at which a queue is full. Transactions, sends in progress, scheduled messages and moves can exceed it. With 0, only the store limit applies. Quorate only."),
+		"Maximum number of pending messages in a queue. In an entry for a topic, it applies to each durable subscription. With 0, only the store limit applies. Quorate only."),
 	policySize("maxQueueBytes", "0", 0, func(p *Policy) *int64 { return &p.QueueBytes },
-		"Total size of the pending messages at which a queue is full. It can be exceeded like `maxQueueMessages`. With 0, only the store limit applies. Quorate only."),
+		"Maximum total size of the pending messages. It applies like `maxQueueMessages`. With 0, only the store limit applies. Quorate only."),
 	onPolicy(Key{Name: "overflow", Type: "reject or dropOldest", Default: "reject", set: setOverflow,
 		Doc: "What happens when a queue is full. `reject` returns an error to the producer. `dropOldest` removes the oldest message, and dead-letters it if the queue has a dead letter queue. Quorate only."}),
 	onPolicy(Key{Name: "producerFlowControl", Type: "true or false", Default: "true",

@@ -55,7 +55,21 @@ func (n *Node) readCandidate() (*candidate, error) {
 		c.diff.Changes = append(c.diff.Changes, console.ConfigChange{Action: string(x.Action), Element: x.Element, Setting: x.Setting, Old: x.Old, New: x.New, Effect: string(x.Effect)})
 		c.diff.Restart = c.diff.Restart || x.Effect == config.Restart
 	}
+	c.diff.Drops = n.drops(old.messaging.Policies, messaging.Policies)
 	return c, nil
+}
+
+// drops describes the pending messages that this node would drop under other policies.
+func (n *Node) drops(old, next broker.Policies) []string {
+	if b, err := n.masterBroker(); err == nil {
+		if lines, err := b.ReloadDrops(next); err == nil { // otherwise the node has just been demoted
+			return lines
+		}
+	}
+	if st := n.reload.store.Load(); st != nil {
+		return broker.StoredDrops(st.Queues(), old, next)
+	}
+	return nil
 }
 
 // newWarnings returns the warnings of next that old does not have.
@@ -119,8 +133,13 @@ func (n *Node) DiffConfig() (console.ConfigDiff, error) {
 }
 
 // ReloadConfig implements model.Reloader. It works in every role.
-func (n *Node) ReloadConfig() (console.ConfigDiff, error) {
-	diff, err := n.reloadIf(func() bool { return true })
+func (n *Node) ReloadConfig() (console.ConfigDiff, error) { return n.reloadConfig(false) }
+
+// ForceReloadConfig is ReloadConfig, even if the changes drop pending messages.
+func (n *Node) ForceReloadConfig() (console.ConfigDiff, error) { return n.reloadConfig(true) }
+
+func (n *Node) reloadConfig(force bool) (console.ConfigDiff, error) {
+	diff, err := n.reloadIf(force, func() bool { return true })
 	if err != nil {
 		n.logFailedReload(err)
 		return diff, fmt.Errorf("the running configuration remains in effect: %w", err)
@@ -132,17 +151,23 @@ func (n *Node) logFailedReload(err error) {
 	n.log.Error("Cannot reload the configuration: the running configuration remains in effect", "error", err)
 }
 
+// errDrops has no counts, so that the file watcher reports it only once.
+var errDrops = errors.New("lower limits would drop pending messages: 'quorate config diff' lists them, and 'quorate config reload --force' drops them")
+
 // errFilesChanging is returned if the files changed while they were being read.
 var errFilesChanging = errors.New("the files are being changed")
 
 // reloadIf reads the configuration and applies it, provided that unchanged reports true after the
 // reading.
-func (n *Node) reloadIf(unchanged func() bool) (console.ConfigDiff, error) {
+func (n *Node) reloadIf(force bool, unchanged func() bool) (console.ConfigDiff, error) {
 	n.reload.serial.Lock()
 	defer n.reload.serial.Unlock()
 	c, err := n.readCandidate()
 	if !unchanged() {
 		err = errFilesChanging
+	}
+	if err == nil && len(c.diff.Drops) > 0 && !c.diff.Restart && !force {
+		err = errDrops
 	}
 	if err == nil {
 		err = n.apply(c)

@@ -57,7 +57,7 @@ func (w *configWatch) poll() {
 	if !w.files.Changed(paths) {
 		return
 	}
-	diff, err := n.reloadIf(func() bool { return w.files.Still(paths) })
+	diff, err := n.reloadIf(false, func() bool { return w.files.Still(paths) })
 	switch {
 	case errors.Is(err, errFilesChanging), err != nil && err.Error() == w.lastErr:
 		return

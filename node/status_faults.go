@@ -2,6 +2,7 @@ package node
 
 import (
 	"net"
+	"strings"
 
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/replica"
@@ -35,33 +36,48 @@ func (n *Node) addFaults(s *console.Status, st *replica.Status, serving bool) {
 }
 
 // clientsConnectTo returns the URLs of this node's ports if they accept clients, and otherwise those
-// of the master. A slave knows only the master's host, and assumes that the master has the same
-// connectors.
+// that the master reports. A master of an earlier version reports none.
 func (n *Node) clientsConnectTo(st *replica.Status, serving bool) []string {
 	if edge := edgeState(n.edgeReport()); edge != "" {
 		serving = edge == console.EdgeAccepting
 	}
-	host := n.cfg.Store.Hostname
-	if !serving {
-		var err error
-		if host, _, err = net.SplitHostPort(addressOf(st, st.Leader)); err != nil {
-			return nil
-		}
+	if serving {
+		return n.connectorURLs(n.cfg.Store.Hostname, true)
 	}
-	var urls []string
-	for _, t := range n.cfg.Transports {
-		bound, port, err := net.SplitHostPort(t.Bind)
-		if err != nil {
+	for _, p := range st.Peers {
+		if p.ID != st.Leader || !p.Up {
 			continue
 		}
-		at := host
-		if ip := net.ParseIP(bound); serving && bound != "" && (ip == nil || !ip.IsUnspecified()) {
-			at = bound
+		address := addressOf(st, p.ID)
+		_, urls, _ := strings.Cut(p.Settings, partClients)
+		urls, _, _ = strings.Cut(urls, ",")
+		return strings.Fields(strings.ReplaceAll(urls, anyHost+":", address[:strings.LastIndex(address, ":")+1]))
+	}
+	return nil
+}
+
+const (
+	partClients = ",client URLs=" // is no part of a node's own fingerprint, so no node compares it
+	anyHost     = "*"             // stands for the host of the node's replication address
+)
+
+// reportedSettings returns the text for replica.Config.Settings.
+func (n *Node) reportedSettings() string {
+	return n.fingerprint.String() + partClients + strings.Join(n.connectorURLs(anyHost, false), " ")
+}
+
+// connectorURLs returns the URLs of the configured connectors, or only of the open ones. host replaces
+// a wildcard address.
+func (n *Node) connectorURLs(host string, open bool) (urls []string) {
+	for _, t := range n.cfg.Transports {
+		at, port, err := net.SplitHostPort(t.Bind)
+		if at == "" || net.ParseIP(at).IsUnspecified() {
+			at = host
 		}
-		if serving {
+		if open {
 			port = n.boundPort(t.Name)
 		}
-		if port != "" && port != "0" {
+		if err == nil && port != "" && port != "0" {
 			urls = append(urls, t.URLScheme()+"://"+net.JoinHostPort(at, port))
 		}
 	}

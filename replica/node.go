@@ -24,6 +24,8 @@ type ID = link.ID
 
 // A Node is one replica. Create it with Open and start it with Run.
 type Node struct {
+	appended appendCounter
+
 	cfg     Config
 	fs      vfs.FS
 	log     *slog.Logger

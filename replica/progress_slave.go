@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/replica/link"
@@ -12,18 +13,31 @@ import (
 // format. The target is the end of the master's log at the time when the slave found the master.
 //
 // ActiveMQ's lines describe file downloads, but a slave that catches up from the log transfers no
-// files. In that case the missing range of entries is logged as "requested", and its bytes and
-// segments are estimated from the mean size of the master's entries [S12].
+// files. In that case the missing range of entries is logged as "requested", and the bytes are those
+// that the slave has written. The total assumes that the remaining entries have the same mean size [S12].
 type attachment struct {
-	master   ID
-	from     wal.Index // this node's last index when it found the master
-	target   wal.Index // the master's last index at that time
-	bytes    int64     // estimated size of the missing range
-	known    bool      // the master has sent a report
-	attached bool
-	end      wal.Index     // the master's last index, from its latest report
-	near     bool          // this node has reached the last index of the master's previous report
-	loggedAt time.Duration // when progress was last logged
+	master         ID
+	from           wal.Index // this node's last index when it found the master
+	target         wal.Index // the master's last index at that time
+	entries, bytes int64     // Node.appended when this node found the master
+	logBytes       int64     // size of the master's log
+	known          bool      // the master has sent a report
+	attached       bool
+	end            wal.Index     // the master's last index, from its latest report
+	near           bool          // this node has reached the last index of the master's previous report
+	loggedAt       time.Duration // when progress was last logged
+}
+
+// appendCounter counts the entries that the writer has passed to the log.
+type appendCounter struct{ entries, bytes atomic.Int64 }
+
+func (c *appendCounter) add(entries []wal.Entry) {
+	bytes := 0
+	for i := range entries {
+		bytes += len(entries[i].Data)
+	}
+	c.entries.Add(int64(len(entries)))
+	c.bytes.Add(int64(bytes))
 }
 
 const progressEvery = time.Second
@@ -34,7 +48,7 @@ func (a *attachment) reset(l *loop) {
 		*a = attachment{}
 		return
 	}
-	*a = attachment{master: l.leader, from: l.n.wal.LastIndex()}
+	*a = attachment{master: l.leader, from: l.n.wal.LastIndex(), entries: l.n.appended.entries.Load(), bytes: l.n.appended.bytes.Load()}
 	l.n.slave.Info("Attaching to master: tcp://" + l.n.addressOf(l.leader))
 }
 
@@ -57,9 +71,7 @@ func (a *attachment) handleReport(l *loop, r report) {
 	if a.target <= a.from {
 		return
 	}
-	if r.LogEntries > 0 {
-		a.bytes = int64(float64(r.LogBytes) / float64(r.LogEntries) * float64(a.target-a.from))
-	}
+	a.logBytes = int64(r.LogBytes)
 	l.n.slave.Info(fmt.Sprintf("Slave requested: log/%016x-%016x", uint64(a.from+1), uint64(a.target)))
 }
 
@@ -104,17 +116,17 @@ func (l *loop) behindReason() string {
 
 func (a *attachment) logProgress(l *loop, at wal.Index) {
 	a.loggedAt = link.Now()
-	part := float64(at-a.from) / float64(a.target-a.from)
+	entries, done := l.n.appended.entries.Load()-a.entries, l.n.appended.bytes.Load()-a.bytes
+	if entries == 0 {
+		return // a snapshot logs its own progress
+	}
+	total := max(done, min(done+done/entries*int64(a.target-at), a.logBytes))
 	segment := l.n.cfg.Limits.SegmentBytes
-	files := int((a.bytes + segment - 1) / segment)
-	done := int(float64(files) * part)
-	if files == 0 {
-		files = 1
-	}
+	files, doneFiles := int(total/segment)+1, int(done/segment)
 	if at == a.target {
-		done = files
+		doneFiles = files
 	}
-	l.n.slave.Info(progressText(int64(float64(a.bytes)*part), a.bytes, done, files))
+	l.n.slave.Info(progressText(done, total, doneFiles, files))
 }
 
 // seatOf returns the seat name that a peer was started with.

@@ -176,6 +176,7 @@ func (w *writer) append(m *pb.Message) error {
 			return err
 		}
 	}
+	w.node.appended.add(w.buf)
 	return w.node.wal.Append(st, w.buf)
 }
 

@@ -93,7 +93,8 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 		}
 		return Equivalent{Page: "index.jsp"}
 	}
-	e, listed := equivalents[r.method+" "+r.path]
+	path := strings.TrimPrefix(r.path, previewPrefix)
+	e, listed := equivalents[r.method+" "+path]
 	if !listed { // a route without an entry gets the strictest restrictions
 		e = Equivalent{Do: r.summary, Own: true}
 	}
@@ -104,7 +105,7 @@ func (r *route) equivalent(req *http.Request) Equivalent {
 		e.Operation = "removeAllMessageGroups"
 	}
 	e.On = req.PathValue("id") + req.PathValue("name")
-	if strings.HasPrefix(r.path, "/queues/") || strings.HasPrefix(r.path, "/topics/") {
+	if strings.HasPrefix(path, "/queues/") || strings.HasPrefix(path, "/topics/") {
 		e.On = (&call{Request: req}).destination().String()
 	}
 	return e

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/quorate/quorate/console/model"
@@ -10,6 +11,9 @@ import (
 func TestEveryChangeHasAnEquivalent(t *testing.T) {
 	changes := 0
 	for _, r := range routes {
+		if strings.HasPrefix(r.path, previewPrefix) {
+			continue // a preview has the restrictions of its route
+		}
 		if _, listed := equivalents[r.method+" "+r.path]; listed != (r.role > model.Monitor) {
 			t.Errorf("%s %s needs the role %s; listed in equivalents: %v", r.method, r.path, r.role, listed)
 		} else if listed {

@@ -49,7 +49,9 @@ const conventions = `Manages a node and its cluster. A slave answers requests ab
 
 Log in with basic authentication or a bearer token. Percent-encode names in paths. A body needs the content type application/json, and unknown fields are an error. In a paged list, "total" counts the items on all pages.
 
-A Selection needs "places" (the "place" of browsed messages), "id", "selector", "deadLetterGroup" or "all". A message must match every given field. "upTo", from an earlier browse or count, excludes later messages. "most" limits the number of messages. "to" is queue://NAME or topic://NAME. The response counts the messages that were processed ("done"), that consumers hold ("busy"), and that had no target ("left").
+A Selection needs "places" (the "place" of browsed messages), "id", "selector", "deadLetterGroup" or "all". A message must match every given field. "upTo", from an earlier browse or count, excludes later messages. "most" limits the number of messages. "to" is queue://NAME or topic://NAME. The response counts the messages that were processed ("done"), that consumers hold ("busy"), and whose target was full or missing ("left"). A request that skips messages fails with status 409.
+
+A path below /preview runs the checks of a request and changes nothing.
 
 A request for dead letter groups reads one section of a queue. Repeat it with "next" as "after" and the same "upTo", and add up "messages" for each "id". The sums are lower bounds if a section had more groups than "limit". An "id" stays valid after a change of master.
 

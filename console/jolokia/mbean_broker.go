@@ -230,6 +230,9 @@ func deleteOp(kind message.Kind) func(*view, any, []any) (any, error) {
 // subscriptions, because they would lose their pending messages.
 func (v *view) resetInUse(d message.Destination, inUse error) error {
 	if d.Kind == message.Queue {
+		if v.b == nil || len(v.b.ConsumersOf(d)) == 0 { // a prepared transaction uses the queue
+			return inUse
+		}
 		if err := v.s.Purge(v.ctx, d.Name); err != nil {
 			return err
 		}

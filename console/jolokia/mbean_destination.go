@@ -202,6 +202,9 @@ func bulkOp(name, description string, one bool, do func(v *view, queue string, s
 		}
 		c, err := do(v, d.Name, sel, to)
 		if one {
+			if errors.Is(err, model.ErrIncomplete) && c.Left == 0 { // false reports a message that a consumer holds
+				err = nil
+			}
 			return c.Done > 0, err
 		}
 		return c.Done, err

@@ -1,8 +1,10 @@
 package model
 
 import (
+	"errors"
 	"net/http"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console"
 )
 
@@ -20,6 +22,9 @@ func (s *Session) Attempt(do, on string, request func() error) error {
 }
 
 func (s *Session) audit(do, on string, err error) {
+	if errors.Is(err, broker.ErrDryRun) {
+		return
+	}
 	s.audited.Add(1)
 	s.Changed(console.Change{User: s.User.Name, Source: s.User.Source, Do: do, On: on, Err: err})
 }

@@ -18,7 +18,8 @@ func (s *Session) withUser(ctx context.Context) context.Context {
 // recreate a queue or a subscription, the user needs the role admin.
 func (s *Session) BringBack(ctx context.Context, id string) (c broker.Change, err error) {
 	err = s.changeBinEntry("bring back", id, func(b *broker.Broker, n uint64) error {
-		c, err = b.BringBack(ctx, n)
+		restore := func(ctx context.Context, b *broker.Broker) (broker.Change, error) { return b.BringBack(ctx, n) }
+		c, err = bulkOp(restore).complete(ctx, b)
 		return err
 	})
 	return c, err

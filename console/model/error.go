@@ -15,6 +15,9 @@ var ErrBad = errors.New("bad request")
 // ErrMissing is returned when the named object does not exist.
 var ErrMissing = errors.New("not found")
 
+// ErrIncomplete is returned, together with the counts, when an operation has skipped messages.
+var ErrIncomplete = errors.New("the operation is incomplete")
+
 // Status returns the HTTP status code for an error.
 func Status(err error) int {
 	switch {

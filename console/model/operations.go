@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -100,16 +101,38 @@ func (m *Model) pausedBy(queue string) []string {
 }
 
 // A bulkOp is an operation on selected messages of a queue.
-type bulkOp func(*broker.Broker) (broker.Change, error)
+type bulkOp func(context.Context, *broker.Broker) (broker.Change, error)
+
+// complete runs the operation, and fails unless it has processed all selected messages.
+func (fn bulkOp) complete(ctx context.Context, b *broker.Broker) (broker.Change, error) {
+	review := broker.ReviewOf(ctx)
+	c, err := fn(broker.WithReview(ctx, review), b)
+	switch {
+	case err != nil && c.Done > 0: // report partial progress: repeating a copy would duplicate these messages
+		err = fmt.Errorf("%w; messages processed before the error: %d", err, c.Done)
+	case err == nil && c.Busy+c.Left > 0:
+		err = fmt.Errorf("%w: %d processed%s", ErrIncomplete, c.Done, Skipped(c, review.Cause))
+	}
+	return c, err
+}
+
+// Skipped describes the messages that an operation has skipped. The text is empty or starts with a comma.
+func Skipped(c broker.Change, cause string) (text string) {
+	if c.Busy > 0 {
+		text = fmt.Sprintf(", %d skipped because consumers or transactions hold them", c.Busy)
+	}
+	if c.Left > 0 {
+		text += fmt.Sprintf(", %d skipped because %s", c.Left, cmp.Or(cause, "their target would not store them"))
+	}
+	return text
+}
 
 func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *broker.Selection, to string, fn bulkOp) (c broker.Change, err error) {
 	err = s.onMaster(Operator, do, queue(name).String()+describeSelection(sel)+s.describeGroup(ctx, name, sel.DeadLetterGroup)+to, func(b *broker.Broker) (err error) {
 		if chosen, err := selector.Parse(sel.Selector); err == nil && chosen == nil && sel.Selector != "" { // a blank selector must not select the whole queue by accident
 			return fmt.Errorf("%w: the selector %q is blank", ErrBad, sel.Selector)
 		}
-		if c, err = fn(b); err != nil && c.Done > 0 { // report partial progress: repeating a copy would duplicate these messages
-			err = fmt.Errorf("%w; messages processed before the error: %d", err, c.Done)
-		}
+		c, err = fn.complete(ctx, b)
 		return err
 	})
 	return c, err
@@ -117,19 +140,23 @@ func (s *Session) runBulkOp(ctx context.Context, do, name string, sel *broker.Se
 
 // Remove removes the selected messages from a queue.
 func (s *Session) Remove(ctx context.Context, name string, sel broker.Selection) (broker.Change, error) {
-	return s.runBulkOp(ctx, "remove messages", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.Remove(s.withUser(ctx), name, sel) })
+	return s.runBulkOp(ctx, "remove messages", name, &sel, "", func(ctx context.Context, b *broker.Broker) (broker.Change, error) {
+		return b.Remove(s.withUser(ctx), name, sel)
+	})
 }
 
 // Move moves the selected messages of a queue to another destination.
 func (s *Session) Move(ctx context.Context, name string, sel broker.Selection, to message.Destination) (broker.Change, error) {
 	to = s.Typed(to)
-	return s.runBulkOp(ctx, "move messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) { return b.Move(s.withUser(ctx), name, sel, to) })
+	return s.runBulkOp(ctx, "move messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *broker.Broker) (broker.Change, error) {
+		return b.Move(s.withUser(ctx), name, sel, to)
+	})
 }
 
 // Copy copies the selected messages of a queue to another destination.
 func (s *Session) Copy(ctx context.Context, name string, sel broker.Selection, to message.Destination) (broker.Change, error) {
 	to = s.Typed(to)
-	return s.runBulkOp(ctx, "copy messages", name, &sel, " to "+to.String(), func(b *broker.Broker) (broker.Change, error) {
+	return s.runBulkOp(ctx, "copy messages", name, &sel, " to "+to.String(), func(ctx context.Context, b *broker.Broker) (broker.Change, error) {
 		if to == queue(name) { // copying a queue to itself would duplicate its messages
 			return broker.Change{}, fmt.Errorf("%w: the source and the target are both %s", ErrBad, to)
 		}
@@ -140,7 +167,9 @@ func (s *Session) Copy(ctx context.Context, name string, sel broker.Selection, t
 
 // Retry moves messages from a dead letter queue back to their original destinations.
 func (s *Session) Retry(ctx context.Context, name string, sel broker.Selection) (broker.Change, error) {
-	return s.runBulkOp(ctx, "retry", name, &sel, "", func(b *broker.Broker) (broker.Change, error) { return b.SendBack(s.withUser(ctx), name, sel) })
+	return s.runBulkOp(ctx, "retry", name, &sel, "", func(ctx context.Context, b *broker.Broker) (broker.Change, error) {
+		return b.SendBack(s.withUser(ctx), name, sel)
+	})
 }
 
 // describeSelection describes a message selection for the audit log.
@@ -223,7 +252,7 @@ func (s *Session) Disconnect(id string) error {
 
 // RemoveJob removes a scheduled message.
 func (s *Session) RemoveJob(ctx context.Context, id string) error {
-	return s.onMaster(Operator, "remove-job", id, func(b *broker.Broker) error { return b.RemoveJob(ctx, id) })
+	return s.onMaster(Operator, "remove-job", id, func(b *broker.Broker) error { return b.RemoveJob(s.withUser(ctx), id) })
 }
 
 // Reschedule changes the due time of a scheduled message.

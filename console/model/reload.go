@@ -32,13 +32,26 @@ func (s *Session) DiffConfig() (console.ConfigDiff, error) {
 }
 
 // ReloadConfig applies the configuration files to this node, and returns the changes.
-func (s *Session) ReloadConfig() (diff console.ConfigDiff, err error) {
+func (s *Session) ReloadConfig() (diff console.ConfigDiff, err error) { return s.reload(false) }
+
+// ForceReloadConfig is ReloadConfig, even if the changes drop pending messages.
+func (s *Session) ForceReloadConfig() (console.ConfigDiff, error) { return s.reload(true) }
+
+type forcedReloader interface {
+	ForceReloadConfig() (console.ConfigDiff, error)
+}
+
+func (s *Session) reload(force bool) (diff console.ConfigDiff, err error) {
 	err = s.change(Admin, ReloadAction, s.Status().Node, func() (err error) {
 		r, ok := s.Node.(Reloader)
 		if !ok {
 			return errNoReload
 		}
-		diff, err = r.ReloadConfig()
+		reload := r.ReloadConfig
+		if forced, ok := r.(forcedReloader); ok && force {
+			reload = forced.ForceReloadConfig
+		}
+		diff, err = reload()
 		return err
 	})
 	return diff, err

@@ -7,6 +7,7 @@ package amqtask
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/url"
 )
@@ -48,6 +49,12 @@ func Tasks() []Task {
 
 // Run runs the task. It returns a UsageError if the arguments do not suit the task.
 func (t Task) Run(ctx context.Context, env Env, opts *Options) error {
+	if t.Name != "purge" && (opts.dryRun || opts.force) {
+		return UsageError{errors.New("only purge takes --dry-run and --force")}
+	}
+	if t.Name == "purge" && len(opts.include)+len(opts.exclude) > 0 { // ignoring an exclusion would purge too much
+		return UsageError{errors.New("purge takes queue names, not -Q, -xQ, --objname or --xobjname")}
+	}
 	return t.do(ctx, &run{Env: env, Options: *opts})
 }
 

@@ -75,13 +75,14 @@ func TestOutput(t *testing.T) {
 	for line, want := range map[string]string{
 		"list":                             "brokerName = b\n\n",
 		"query -QQueue=* --view QueueSize": "QueueSize = 12000000\n\n",
+		"purge --dry-run ord*":             "POST preview/queues/orders/purge\nINFO: Dry run for queue orders: 0 messages would be processed, and none destroyed\n",
 		"purge ord*":                       "INFO: Purging all messages in queue: orders\nPOST queues/orders/purge\n",
 	} {
 		if err := runLine(line); err != nil || out.String() != want {
 			t.Errorf("%s: got %q, %v; want %q", line, out.String(), err, want)
 		}
 	}
-	for _, line := range []string{"purge", "dstat neither"} {
+	for _, line := range []string{"purge", "dstat neither", "purge * -xQQueue=orders", "query --invoke purge --dry-run"} {
 		if err := runLine(line); !errors.As(err, new(UsageError)) {
 			t.Errorf("%s: got %v, want a UsageError", line, err)
 		}

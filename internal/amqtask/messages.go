@@ -12,7 +12,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/message"
 )
 
 // wildcardComparison matches a comparison with a string literal that contains * or ?, as --msgsel
@@ -46,7 +48,7 @@ func (t *run) selector() string {
 }
 
 // queues returns the queues that the arguments name. The arguments may contain the wildcards * and
-// ?.
+// ?, which match no internal queue.
 func (t *run) queues(ctx context.Context) ([]string, error) {
 	if len(t.args) == 0 {
 		return nil, UsageError{errors.New("a queue name is required")}
@@ -70,7 +72,9 @@ func (t *run) queues(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 		for _, b := range beans {
-			all = append(all, fmt.Sprint(b.attributes["Name"]))
+			if name := fmt.Sprint(b.attributes["Name"]); !broker.IsMigrationQueue(message.Destination{Kind: message.Queue, Name: name}) {
+				all = append(all, name)
+			}
 		}
 	}
 	return all, nil
@@ -81,28 +85,36 @@ func purgeQueues(ctx context.Context, t *run) error {
 	if err != nil {
 		return err
 	}
-	selector := t.selector()
+	selector, do, body := t.selector(), "purge", any(nil)
+	if selector != "" {
+		do, body = "remove", api.Selection{Selector: selector}
+	}
+	query := url.Values{"force": {fmt.Sprint(t.force)}}
+	var failures []error
 	for _, q := range queues {
-		if selector == "" {
-			fmt.Fprintf(t.Out, "INFO: Purging all messages in queue: %s\n", t.Escape(q))
-			if err := t.API(ctx, http.MethodPost, []string{"queues", q, "purge"}, nil, nil, nil); err != nil {
-				return err
-			}
-			if err := t.resetStatistics(ctx, q); err != nil {
-				return err
-			}
-			continue
-		}
+		var preview api.Preview
 		var done api.Change
-		if err := t.API(ctx, http.MethodPost, []string{"queues", q, "remove"}, nil, api.Selection{Selector: selector}, &done); err != nil {
-			return err
+		switch path := []string{"preview", "queues", q, do}; {
+		case t.dryRun:
+			if err = t.API(ctx, http.MethodPost, path, query, body, &preview); err == nil {
+				fmt.Fprintf(t.Out, "INFO: Dry run for queue %s: %s\n", t.Escape(q), preview)
+			}
+		case selector == "":
+			fmt.Fprintf(t.Out, "INFO: Purging all messages in queue: %s\n", t.Escape(q))
+			err = t.API(ctx, http.MethodPost, path[1:], query, nil, nil)
+		default:
+			if err = t.API(ctx, http.MethodPost, path[1:], query, body, &done); err == nil {
+				fmt.Fprintf(t.Out, "INFO: Removed: %d messages for message selector (%s)\n", done.Done, selector)
+			}
 		}
-		fmt.Fprintf(t.Out, "INFO: Removed: %d messages for message selector (%s)\n", done.Done, selector)
-		if err := t.resetStatistics(ctx, q); err != nil {
-			return err
+		if err == nil && !t.dryRun {
+			err = t.resetStatistics(ctx, q)
+		}
+		if err != nil {
+			failures = append(failures, fmt.Errorf("queue %s: %w", t.Escape(q), err))
 		}
 	}
-	return nil
+	return errors.Join(failures...)
 }
 
 // resetStatistics resets the statistics of a queue if --reset was given.

@@ -19,12 +19,12 @@ type Options struct {
 	ConfigFile string   // --config
 	DataDirs   []string // --data
 
-	include, exclude []string // MBean object names, with wildcards
-	view             []string // attributes to print; all if empty
-	selectors        []string
-	reset            bool
-	invoke           string // an operation to invoke on each MBean instead of printing its attributes
-	args             []string
+	include, exclude     []string // MBean object names, with wildcards
+	view                 []string // attributes to print; all if empty
+	selectors            []string
+	reset, dryRun, force bool
+	invoke               string // an operation to invoke on each MBean instead of printing its attributes
+	args                 []string
 }
 
 // Parse parses a command line in ActiveMQ's syntax. It does not use a flag library, because none
@@ -66,6 +66,10 @@ func Parse(args []string) (*Options, error) {
 			o.view = append(o.view, strings.Split(name[2:], ",")...)
 		case name == "--reset":
 			o.reset = true
+		case args[i] == "--dry-run":
+			o.dryRun = true
+		case args[i] == "--force":
+			o.force = true
 		case name == "--jmxlocal":
 		case strings.HasPrefix(name, "-"):
 			return nil, fmt.Errorf("unrecognized option: %s", name)

@@ -1,3 +1,5 @@
+import { ask as call } from "./api.js";
+import { count } from "./format.js";
 import { ask } from "./dialog.js";
 
 /** Does something for a person: shows what comes of it, and has the view looked at again. */
@@ -14,3 +16,32 @@ export async function act(root, work, done) {
     await ask("The operation failed", { text: e.message });
   }
 }
+
+/**
+ * Previews a request that removes messages, and asks for confirmation. If the bin cannot keep the
+ * messages, the dialog offers to destroy them.
+ * @param {string} title
+ * @param {{method: string, path: string[], query?: Object<string, any>, body?: any, action: string, text?: string}} request
+ * @returns {Promise<Object<string, any> | null>} the query of the confirmed request
+ */
+export async function confirmRemoval(title, { method, path, query = {}, body, action, text = "" }) {
+  let refusal = "The bin is disabled";
+  const preview = () => call(method, ["preview", ...path], { query, body });
+  const { expected, permanent } = await preview().catch((e) => {
+    if (e.status !== 507) throw e;
+    refusal = e.message.replace(/^.*?the bin/, "The bin").replace(/; an operator.*/, "");
+    query = { ...query, force: true };
+    return preview();
+  });
+  const fate = permanent ? `They cannot be restored. ${refusal}.` : "You can restore them from the bin for a limited time.";
+  text = `This removes ${count(expected.done)} message(s). ${expected.done ? fate : ""} ${text}`;
+  return (await ask(title, { text, action: permanent ? `${action} permanently` : action, danger: true })) && query;
+}
+
+/** Sends a request that removes messages after confirmRemoval, and calls then if it has succeeded. */
+export const discard = (root, title, request, then = () => {}) => act(root, async () => {
+  const query = await confirmRemoval(title, request);
+  if (!query) return;
+  await call(request.method, request.path, { query });
+  then();
+});

@@ -2,9 +2,10 @@
 
 /** An answer that says why something was not done. */
 export class Refused extends Error {
-  constructor(message, status) {
+  constructor(message, status, done) {
     super(message);
     this.status = status;
+    this.done = done;
   }
 }
 
@@ -33,10 +34,16 @@ export async function ask(method, path, { query = {}, body } = {}) {
   }
   const r = await fetch(`${location.origin}/api/v1/${path.map(encodeURIComponent).join("/")}?${parameters}`, init);
   const answer = r.status === 204 ? null : await r.text().then((text) => JSON.parse(text, exact)).catch(() => null);
-  if (!r.ok) throw new Refused(answer?.error ?? `${r.status} ${r.statusText}`, r.status);
+  if (!r.ok) throw new Refused(answer?.error ?? `${r.status} ${r.statusText}`, r.status, answer?.done);
   return answer;
 }
 
 export const get = (path, query) => ask("GET", path, { query });
 export const post = (path, body = {}) => ask("POST", path, { body });
 export const remove = (path, query) => ask("DELETE", path, { query });
+
+/** Runs an operation on messages. If it skips messages, the result has their counts and the explanation. */
+export const operate = (path, body, query) => ask("POST", path, { body, query }).catch((e) => {
+  if (e.message.startsWith("the operation is incomplete")) return { ...e.done, skipped: e.message.slice(e.message.indexOf(",")) };
+  throw e;
+});

@@ -1,10 +1,10 @@
 // The messages of a dead letter queue, grouped by original destination and cause.
 
 import { button, el, to } from "./dom.js";
-import { get, post } from "./api.js";
+import { get, operate } from "./api.js";
 import { count, moment } from "./format.js";
 import { ask } from "./dialog.js";
-import { act } from "./act.js";
+import { act, confirmRemoval } from "./act.js";
 import { table } from "./table.js";
 import { choice, twoLines } from "./parts.js";
 
@@ -133,11 +133,11 @@ export function deadLetterSection(path, changed) {
         recount();
         throw new Error("The messages of this group are no longer in the queue.");
       }
-      const [action, how] = operation === "retry" ? ["Retry", "(move back to the original destination)"]
-        : ["Remove", (await get(["overview"])).bin.limit > 0 ? "(move to the bin)" : "permanently (the bin is disabled)"];
       const text = `Original destination: ${originOf(group)}${group.subscription ? `, subscription ${group.subscription}` : ""}. Cause: ${causeOf(group)}`;
-      if (!(await ask(`${action} ${count(n)} ${n === 1 ? "message" : "messages"} ${how}`, { text, action, danger: operation === "remove" }))) return null;
-      return inPortions(operation, { deadLetterGroup: group.id, upTo: found.upTo }, n, say).finally(recount);
+      const what = `${count(n)} ${n === 1 ? "message" : "messages"}`, body = { deadLetterGroup: group.id, upTo: found.upTo };
+      const said = operation === "retry" ? await ask(`Retry ${what} (move back to the original destination)`, { text, action: "Retry" })
+        : await confirmRemoval(`Remove ${what}`, { method: "POST", path: [...path, operation], body, action: "Remove", text });
+      return said && inPortions(operation, body, n, say, Boolean(said.force)).finally(recount);
     });
   }
 
@@ -146,17 +146,18 @@ export function deadLetterSection(path, changed) {
    * @param {{deadLetterGroup: string, upTo: string}} selection
    * @param {number} n
    * @param {(text: string) => void} say
+   * @param {boolean} force
    */
-  async function inPortions(operation, selection, n, say) {
+  async function inPortions(operation, selection, n, say, force) {
     for (let done = 0, most = portion; ; ) {
       say(`${count(done)} of ${count(n)} …`);
-      const part = await post([...path, operation], { ...selection, most }).catch((e) => {
+      const part = await operate([...path, operation], { ...selection, most }, { force }).catch((e) => {
         throw done ? new Error(`Failed after ${count(done)} of ${count(n)} messages: ${e.message}`) : e;
       });
       done += part.done;
       if (!most || part.done + part.left < most) {
-        return [`${count(done)} processed`, part.busy && `${count(part.busy)} skipped because they are in flight`,
-          part.left && `${count(part.left)} skipped because the destination would not store them`].filter(Boolean).join(", ");
+        if (part.skipped) throw new Error(`${count(done)} processed${part.skipped}`);
+        return `${count(done)} processed`;
       }
       if (part.left) most = 0; // skipped messages would fill the next portion again
     }

@@ -1,8 +1,8 @@
 import { button, el, to } from "./dom.js";
-import { get, post } from "./api.js";
+import { get, operate } from "./api.js";
 import { age, bytes, count, moment } from "./format.js";
 import { ask } from "./dialog.js";
-import { act } from "./act.js";
+import { act, confirmRemoval } from "./act.js";
 import { table } from "./table.js";
 
 const page = 50;
@@ -58,21 +58,22 @@ export function messages(path, query) {
       const chosen = t.ticked.size ? { places: [...t.ticked] } : await matching(say);
       const n = chosen.places?.length ?? chosen.count;
       if (!n) throw new Error("No messages match.");
-      if (what === "remove") how = (await get(["overview"])).bin.limit > 0 ? "(move to the bin)" : "permanently (the bin is disabled)";
-      const there = what === "move" || what === "copy";
-      const said = await ask(`${label} ${count(n)} ${n === 1 ? "message" : "messages"} ${how}`, {
+      const { count: _, ...selection } = chosen;
+      const there = what === "move" || what === "copy", title = `${label} ${count(n)} ${n === 1 ? "message" : "messages"} ${how}`;
+      const said = what === "remove" ? await confirmRemoval(title, { method: "POST", path: [...path, what], body: selection, action: label }) : await ask(title, {
         fields: there ? [{ name: "kind", label: "Destination type", options: ["queue", "topic"] }, { name: "name", label: "Destination name", required: true }] : [],
-        action: label, danger: what === "remove",
+        action: label,
       });
       if (!said) return null;
-      const { count: _, ...selection } = chosen;
       if (there) selection.to = `${said.kind}://${said.name}`;
       taken = !!selection.places;
-      const done = await inPortions(what, selection, n, say).catch((e) => {
+      const done = await inPortions(what, selection, n, say, said.force).catch((e) => {
         taken = false;
         throw e;
       });
-      return `${count(done.done)} processed${done.busy ? `, ${count(done.busy)} skipped because they are in flight` : ""}${done.left ? `, ${count(done.left)} skipped because the destination would not store them` : ""}`;
+      const result = `${count(done.done)} processed`;
+      if (done.skipped) throw new Error(result + done.skipped);
+      return result;
     });
   }
 
@@ -89,15 +90,15 @@ export function messages(path, query) {
   }
 
   /** A copy stays where it is, so that a second portion would have the same again: it is one request. */
-  async function inPortions(what, selection, n, say) {
-    const sum = { done: 0, busy: 0, left: 0 };
+  async function inPortions(what, selection, n, say, force) {
+    const sum = { done: 0, skipped: "" };
     let most = what === "copy" || selection.places ? undefined : portion;
     for (;;) {
-      const part = await post([...path, what], { ...selection, most }).catch((e) => {
+      const part = await operate([...path, what], { ...selection, most }, { force }).catch((e) => {
         throw sum.done ? new Error(`Failed after ${count(sum.done)} of ${count(n)} messages: ${e.message}`) : e;
       });
       sum.done += part.done;
-      Object.assign(sum, { busy: part.busy, left: part.left });
+      sum.skipped = part.skipped;
       say(`${count(sum.done)} of ${count(n)} …`);
       if (!most || !(part.done || part.left)) return sum;
       if (!part.done) most = undefined; // a whole portion stays, and others may stand behind it

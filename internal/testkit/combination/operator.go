@@ -2,7 +2,6 @@ package combination
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"os/exec"
@@ -48,6 +47,15 @@ func (r *run) command(ctx context.Context, q *quorate, queue, operation, to stri
 		r.logf("%v", err)
 		return nil
 	}
+	return unlessIncomplete(err)
+}
+
+// unlessIncomplete ignores the failure of a command that has skipped messages, as it must while
+// consumers hold them. The ledger accounts for those messages.
+func unlessIncomplete(err error) error {
+	if err != nil && strings.Contains(err.Error(), "the operation is incomplete") {
+		return nil
+	}
 	return err
 }
 
@@ -61,20 +69,7 @@ func (r *run) discard(q *quorate, step Step) error {
 	if r.is(networked) || slices.ContainsFunc(r.consumers, func(c *consumer) bool { return c.conn != nil || c.branch != "" }) {
 		r.ledger.allow(r.consumers[0].target) // a message in flight can be both restored and consumed
 	}
-	if err := r.mustSucceed("wait for the bin", q.binAvailable); err != nil {
-		return err
-	}
 	return r.repeatable(q, operatedQueue(r.Settings), step.Verb, "")
-}
-
-// binAvailable returns an error as long as discarded messages would not go to the bin. The bin
-// first becomes available when all nodes of the cluster are up.
-func (q *quorate) binAvailable(ctx context.Context) error {
-	var overview struct{ Bin struct{ Limit int64 } }
-	if err := q.api(ctx, "GET", "/overview", nil, &overview); err != nil || overview.Bin.Limit > 0 {
-		return err
-	}
-	return errors.New("the bin is not available")
 }
 
 // restore restores from the bin only the messages that the operator discarded. Any other message in
@@ -89,7 +84,7 @@ func (r *run) restore(*quorate, Step) error {
 			err := q.api(ctx, "GET", "/bin", nil, &bin)
 			for _, item := range bin.Items {
 				if err == nil && item.User == "admin" && item.Destination == "queue://"+operatedQueue(r.Settings) {
-					err = q.api(ctx, "POST", "/bin/"+item.ID+"/restore", nil, nil)
+					err = unlessIncomplete(q.api(ctx, "POST", "/bin/"+item.ID+"/restore", nil, nil))
 				}
 			}
 			return err

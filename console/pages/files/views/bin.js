@@ -11,7 +11,7 @@ export default function bin(path, query) {
   const back = (d) => act(view.root, async (say) => {
     say(`Restoring ${count(d.messages)} messages …`);
     const c = await post(["bin", d.id, "restore"]);
-    return `Restored ${count(c.done)} message(s) to ${about(d)}${c.busy ? `; ${count(c.busy)} remain in the bin while a consumer or a transaction holds them` : ""}`;
+    return `Restored ${count(c.done)} message(s) to ${about(d)}`;
   });
   const forget = async (d) => {
     const text = `This deletes ${count(d.messages)} message(s) and frees their disk space. It cannot be undone.`;

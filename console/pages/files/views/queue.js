@@ -1,8 +1,7 @@
 import { button, el } from "../dom.js";
 import { get, post, remove } from "../api.js";
 import { age, bytes, count, moment } from "../format.js";
-import { ask } from "../dialog.js";
-import { act } from "../act.js";
+import { act, discard } from "../act.js";
 import { table } from "../table.js";
 import { deadLetterSection } from "../dead_letters.js";
 import { policySection } from "../policy.js";
@@ -47,23 +46,13 @@ export default function queue([, name], query) {
   tiles.after(deadLetters.root);
   content.root.before(policy.root);
 
-  /** Says how many messages go, and whether the bin has room for them. */
-  async function loss() {
-    const [q, { bin }] = await Promise.all([get(path), get(["overview"])]);
-    const kept = bin.limit > 0 && q.bytes <= bin.limit;
-    const room = bin.limit > 0 ? `The bin holds only ${bytes(bin.limit)}` : "The bin is disabled";
-    return `${count(q.messages)} message(s). ${kept ? "You can restore them from the bin for a limited time." : `${room}, so they cannot be restored.`}`;
+  function purge() {
+    return discard(root, `Purge ${name}?`, { method: "POST", path: [...path, "purge"], action: "Purge" });
   }
-  async function purge() {
-    if (await ask(`Purge ${name}?`, { text: `This removes ${await loss()}`, action: "Purge", danger: true })) {
-      await act(root, async () => void (await post([...path, "purge"])));
-    }
-  }
-  async function drop() {
-    if (await ask(`Delete ${name}?`, { text: `This deletes the queue and its ${await loss()}`, action: "Delete", danger: true })) {
-      await act(root, () => remove(path));
+  function drop() {
+    return discard(root, `Delete ${name}?`, { method: "DELETE", path, action: "Delete" }, () => {
       location.hash = "#/queues";
-    }
+    });
   }
 
   /** What helps against a reason, where the console can do it. */

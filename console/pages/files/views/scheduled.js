@@ -1,8 +1,8 @@
 import { button, el } from "../dom.js";
-import { ask as call, get, remove } from "../api.js";
+import { ask as call, get } from "../api.js";
 import { bytes, moment } from "../format.js";
 import { ask } from "../dialog.js";
-import { act } from "../act.js";
+import { act, discard } from "../act.js";
 import { table } from "../table.js";
 
 const page = 100;
@@ -11,9 +11,7 @@ const page = 100;
 export default function scheduled() {
   let places = [{}];
   let last = null;
-  const drop = async (j) => {
-    if (await ask(`Remove ${j.name}?`, { action: "Remove", danger: true })) await act(root, () => remove(["scheduled", j.name]));
-  };
+  const drop = (j) => discard(root, `Remove ${j.name}?`, { method: "DELETE", path: ["scheduled", j.name], action: "Remove" });
   const move = async (j) => {
     const said = await ask(`Reschedule ${j.name}`, { fields: [{ name: "at", label: "Delivery time (your time zone)", type: "datetime-local", value: moment(j.at).slice(0, 16).replace(" ", "T"), required: true }], action: "Reschedule" });
     if (said) await act(root, async () => void (await call("PUT", ["scheduled", j.name], { body: { at: new Date(said.at).toISOString() } })));

@@ -1,0 +1,48 @@
+package api_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/console/api"
+	"github.com/quorate/quorate/internal/testkit/station"
+)
+
+func TestPreviewsChangeNothing(t *testing.T) {
+	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}}), t}
+	u.want(204, "POST", "/subscriptions", `{"client":"c","name":"s","topic":"t"}`)
+	for _, to := range []string{"queues/q", "queues/old", "topics/t"} {
+		u.want(200, "POST", "/"+to+"/messages", `{}`)
+	}
+	u.want(200, "POST", "/queues/q/messages", `{"properties":{"AMQ_SCHEDULED_DELAY":36000000}}`)
+	u.want(204, "DELETE", "/queues/old", "")
+	var bin api.List[api.Discard]
+	u.call("GET", "/bin", "", &bin)
+	entry := "/bin/" + bin.Items[0].ID
+	for range 2 {
+		for _, r := range [][3]string{
+			{"POST", "/queues/q/purge"}, {"DELETE", "/queues/q"}, {"POST", "/queues/q/remove", `{"all":true}`},
+			{"POST", "/queues/q/move", `{"all":true,"to":"queue://old"}`}, {"POST", "/queues/q/copy", `{"all":true,"to":"topic://t"}`},
+			{"DELETE", "/subscriptions?client=c&name=s"}, {"DELETE", "/scheduled/ID:job-1"}, {"POST", entry + "/restore"}, {"DELETE", entry},
+		} {
+			var got api.Preview
+			if code := u.call(r[0], "/preview"+r[1], r[2], &got); code != 200 || got != (api.Preview{Expected: api.Change{Done: 1}, Permanent: r[1] == entry}) {
+				t.Errorf("%s: %d %+v", r, code, got)
+			}
+		}
+	}
+	u.want(404, "GET", "/queues/old", "")
+}
+
+func TestRefusedAndIncompleteRequestsFail(t *testing.T) {
+	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour, Bytes: 1}}), t}
+	u.Send(t, "q", "1")
+	var failure struct{ Done api.Change }
+	if code := u.call("POST", "/queues/q/move", `{"all":true,"to":"topic://nobody"}`, &failure); code != 409 || failure.Done != (api.Change{Left: 1}) {
+		t.Errorf("%d %+v", code, failure)
+	}
+	u.want(507, "POST", "/preview/queues/q/purge", "")
+	u.want(507, "POST", "/queues/q/purge", "")
+	u.want(204, "POST", "/queues/q/purge?force=true", "")
+}
