@@ -56,4 +56,18 @@ func TestConfigDiffAndReload(t *testing.T) {
 	if n := logged("Reloaded the configuration"); n != 2 {
 		t.Errorf("the log reports %d reloads, want 2", n)
 	}
+
+	for range 3 {
+		must(t, "message", "send", "q", "text", "--data", data)
+	}
+	for policy, want := range map[string]string{`maxQueueMessages="1O0"`: "is invalid", `maxQueueMessages="1" overflow="dropOldest"`: "would drop"} {
+		write(`logLevel="info"`, policy)
+		if _, text, code := quorate(t, "restart", "--data", data); code != 1 || !strings.Contains(text, want) {
+			t.Errorf("restart with %s: status %d: %s", policy, code, text)
+		}
+	}
+	write(`logLevel="info"`, `maxQueueMessages="1" overflow="dropOldest"`)
+	expect("diff", 1, "queue://q: 2 of 3 pending messages", "needs --force")
+	expect("reload", 1, "remains in effect", "--force")
+	must(t, "config", "reload", "--force", "--data", data)
 }

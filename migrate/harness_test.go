@@ -48,7 +48,12 @@ func testContext(t *testing.T) context.Context {
 // client opens a connection as an application would.
 func (s *testBroker) client(id string) *connection {
 	s.t.Helper()
-	o := peer.Options{Login: wire.ConnectionInfo{ClientID: id, ConnectionID: &wire.ConnectionID{Value: "ID:application-" + rand.Text()}}}
+	return s.clientWithPrefix("ID:application-", id)
+}
+
+func (s *testBroker) clientWithPrefix(prefix, id string) *connection {
+	s.t.Helper()
+	o := peer.Options{Login: wire.ConnectionInfo{ClientID: id, ConnectionID: &wire.ConnectionID{Value: prefix + rand.Text()}}}
 	conn, err := s.connect(testContext(s.t), o)
 	for wait := testContext(s.t); err != nil && strings.Contains(err.Error(), "InvalidClientID") && sleep(wait, 10*time.Millisecond) == nil; {
 		conn, err = s.connect(wait, o) // the broker has not yet detected that the previous connection is closed
@@ -143,7 +148,7 @@ func (s *testBroker) texts(conn *connection, info *wire.ConsumerInfo) (all []str
 // drain consumes all messages of a queue and returns their texts.
 func (s *testBroker) drain(name string) []string {
 	s.t.Helper()
-	conn := s.client("")
+	conn := s.clientWithPrefix(connectionIDPrefix, "") // may also consume the internal queues
 	defer conn.disconnect()
 	return s.texts(conn, &wire.ConsumerInfo{Destination: queue(name)})
 }

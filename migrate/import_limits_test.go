@@ -79,7 +79,7 @@ func TestImportNoticesALedgerWithoutItsOldestRecords(t *testing.T) {
 
 	// Remove all records from the ledger except the last one.
 	ledger := &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}
-	c := oldstore.Connect(t, o.To.URL, "")
+	c := oldstore.ConnectAsMigration(t, o.To.URL)
 	removed := c.Drain(&wire.ConsumerInfo{Destination: ledger, Selector: fmt.Sprintf("place <> '%s'", o.Stores[0].Backlogs[1])}, nil)
 	c.Close()
 	if len(removed) == 0 {
@@ -97,7 +97,9 @@ func TestImportNoticesRecordsRemovedDuringTheRun(t *testing.T) {
 	t.Parallel()
 	o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: sizedStore(1)}
 	_, err := migrate.Import(t.Context(), o.Interrupted(func(string) error {
-		drain(t, o.To.URL, "", wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}})
+		c := oldstore.ConnectAsMigration(t, o.To.URL)
+		defer c.Close()
+		c.Drain(&wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeQueue, Name: migrate.Ledger}}, nil)
 		return nil
 	}))
 	if !errors.Is(err, migrate.ErrLedgerLost) {

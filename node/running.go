@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/store"
 )
 
 // A running is the configuration that is in effect. It is immutable, and a reload replaces it.
@@ -22,6 +23,7 @@ type reloadState struct {
 	reading   sync.Mutex // held during World.Reload
 
 	access atomic.Pointer[accessWatch] // nil if the node has no logins
+	store atomic.Pointer[store.Store] // nil until the store is open
 	done   chan struct{}               // wakes watchConfig after a reload
 }
 

@@ -28,12 +28,23 @@ type Client struct {
 // Connect logs in at tcp://host:port.
 func Connect(t testing.TB, url, clientID string) *Client {
 	t.Helper()
+	return connect(t, url, wire.ConnectionInfo{ClientID: clientID})
+}
+
+// ConnectAsMigration opens a connection that may consume Quorate's internal queues.
+func ConnectAsMigration(t testing.TB, url string) *Client {
+	t.Helper()
+	return connect(t, url, wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: "ID:quorate-migrate-test"}})
+}
+
+func connect(t testing.TB, url string, login wire.ConnectionInfo) *Client {
+	t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "tcp://"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := &Client{t: t, inbox: make(chan *wire.MessageDispatch, 16)}
-	c.Peer, err = peer.Open(t.Context(), conn, peer.Options{Login: wire.ConnectionInfo{ClientID: clientID}, Handle: func(d wire.Data) {
+	c.Peer, err = peer.Open(t.Context(), conn, peer.Options{Login: login, Handle: func(d wire.Data) {
 		if d, ok := d.(*wire.MessageDispatch); ok {
 			c.inbox <- d
 		}
