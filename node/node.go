@@ -168,6 +168,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	n.loadCheckResults()
+	n.reload.store.Store(n.store)
 	runPorts := n.preparePorts()
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -285,7 +286,7 @@ func (n *Node) open() error {
 		Dir: s.Dir, Seat: s.Seat(), Replicas: s.Replicas, Names: s.Peers, Broker: n.cfg.BrokerName, Weight: s.Weight,
 		Token: s.SecurityToken, Bind: bind(s), Advertise: advertise(s), Network: link.TCP{},
 		TLS: n.replicationTLS(), TLSName: s.CertificateName, TLSOptional: s.PlainLinks,
-		Streams: n.streamHandlers(), Machine: n.store, Reads: store.RetainVersion, Settings: n.fingerprint.String, Logger: n.log, FS: n.env.FS,
+		Streams: n.streamHandlers(), Machine: n.store, Reads: store.RetainVersion, Settings: n.reportedSettings, Logger: n.log, FS: n.env.FS,
 		Limits: replicaLimits(s), Gossip: n.model.HistoryExchange(), SegmentReads: store.RetainVersion,
 		Suspect: func() { n.repair.suspect.Store(true) },
 	})

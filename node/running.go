@@ -23,7 +23,7 @@ type reloadState struct {
 	reading   sync.Mutex // held during World.Reload
 
 	access atomic.Pointer[accessWatch] // nil if the node has no logins
-	store atomic.Pointer[store.Store] // nil until the store is open
+	store  atomic.Pointer[store.Store] // nil until the store is open
 	done   chan struct{}               // wakes watchConfig after a reload
 }
 
