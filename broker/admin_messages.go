@@ -103,11 +103,11 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 		return Change{}, err
 	}
 	wants := func(m *message.Message) bool { // a message that an operator moved here from a dead letter queue must not return to that queue
-		return retryable(m) && (box.isDLQ() || !r.rules().Policies.isDLQ(m.Original.Name))
+		return isDeadLetter(m) && (box.isDLQ() || !r.rules().Policies.isDLQ(m.Original.Name))
 	}
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		sub := r.subscriptionNamed(m)
-		if sub == nil && !r.canRetry(m) {
+		if !retryable(m) || sub == nil && !r.canRetry(m) {
 			return nil, nil
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}

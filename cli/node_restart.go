@@ -67,7 +67,8 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 			err = errDrops
 		}
 		if err != nil {
-			return fmt.Errorf("the node keeps running: %w", err)
+			fmt.Fprintln(out, "the node keeps running")
+			return err
 		}
 		if err := stop(ctx, out, cfg); err != nil {
 			return err

@@ -114,6 +114,10 @@ func (s *testBroker) fill(to *wire.Destination, n int) {
 // consumeAll receives and acknowledges all messages of a consumer.
 func (s *testBroker) consumeAll(conn *connection, info *wire.ConsumerInfo) (all []*wire.MessageDispatch) {
 	s.t.Helper()
+	if strings.HasPrefix(info.Destination.Name, Records) { // an application may not consume these queues
+		conn = s.clientWithPrefix(connectionIDPrefix, "")
+		defer conn.disconnect()
+	}
 	ctx := testContext(s.t)
 	r, err := conn.subscribe(ctx, info)
 	for err == nil {
@@ -148,7 +152,7 @@ func (s *testBroker) texts(conn *connection, info *wire.ConsumerInfo) (all []str
 // drain consumes all messages of a queue and returns their texts.
 func (s *testBroker) drain(name string) []string {
 	s.t.Helper()
-	conn := s.clientWithPrefix(connectionIDPrefix, "") // may also consume the internal queues
+	conn := s.client("")
 	defer conn.disconnect()
 	return s.texts(conn, &wire.ConsumerInfo{Destination: queue(name)})
 }

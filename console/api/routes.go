@@ -100,6 +100,7 @@ func init() { // an init function avoids an initialization cycle
 		{"POST", "/transactions/{name}/rollback", "roll back a prepared XA transaction", model.Admin, nil, nil, nil, func(c *call) (any, error) { return nil, c.s.EndTransaction(c.Context(), c.PathValue("name"), false) }},
 	}
 	routes = slices.Concat(routes, historyRoutes, drainRoutes, verifyRoutes, deadLetterRoutes, nodeRoutes, traceRoutes, backupRoutes, siteRoutes, reloadRoutes)
+	routes = withPreviews(routes)
 }
 
 func transfer(c *call) (any, error) {

@@ -39,6 +39,9 @@ func (m *Model) Why(ctx context.Context, name string) ([]Reason, error) {
 	if !exists {
 		return nil, fmt.Errorf("%w: queue %q does not exist", ErrMissing, name)
 	}
+	if broker.IsMigrationQueue(d.Destination) {
+		return []Reason{{Code: "internal", Text: "the queue holds the records of quorate import or quorate migrate, and needs no consumer"}}, nil
+	}
 	q := diagnosis{m: m, b: b, name: name, d: d, consumers: b.ConsumersOf(d.Destination)}
 	return q.reasons(ctx)
 }

@@ -50,8 +50,6 @@ func (p Preview) String() string {
 
 func (c *call) forced() bool { return c.URL.Query().Get("force") == "true" }
 
-func init() { routes = withPreviews(routes) } // follows the init function of routes.go
-
 // withPreviews passes a broker.Review to each reviewed route, and adds the route's preview.
 func withPreviews(all []route) []route {
 	var previews []route
