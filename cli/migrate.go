@@ -58,8 +58,7 @@ If the target is an ActiveMQ:
   - The command detects extra copies with probes, which ActiveMQ counts as expired messages.
     A dead letter queue can keep a probe, which has the property QuorateMigrationProbe. Probes
     try the first 32 values of each property, and miss a filter that matches only other values.
-  - A resumed run can make ActiveMQ deliver the first message of a durable subscription twice
-    and hold back the last one, if the backlog exceeds ActiveMQ's memory cache.
+  - The messages of durable subscriptions become persistent.
   - Connected non-durable subscribers also receive the messages of durable subscriptions.`,
 		Args: cobra.ExactArgs(1),
 	}

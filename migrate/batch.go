@@ -125,6 +125,9 @@ func (w *writer) convert(d *wire.MessageDispatch) (*wire.Message, error) {
 	if w.target != nil {
 		m.TargetConsumerID = w.target.info.ConsumerID
 	}
+	if w.queue == nil && !w.conn.isQuorate() {
+		m.Persistent = true // without keepDurableSubsActive, ActiveMQ discards other messages for an offline subscription
+	}
 	return &m, nil
 }
 
@@ -134,12 +137,22 @@ var errTooLong = errors.New("exceeds the frame size limit of the new broker (wir
 // write sends a batch of messages, and the record r that proves their arrival, in one transaction.
 // After a *peer.Refused error nothing was stored. After any other error the outcome is unknown.
 func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *record) error {
+	tx := w.conn.newTransaction()
+	if err := w.sendBatch(ctx, tx, all, r); errors.Is(err, errBlocked) {
+		return &peer.Refused{Message: err.Error()} // the commit was not sent
+	} else if err != nil {
+		return err
+	}
+	return w.conn.step(ctx, tx, wire.CommitOnePhase)
+}
+
+// sendBatch is write without the commit.
+func (w *writer) sendBatch(ctx context.Context, tx *wire.LocalTransactionID, all []*wire.MessageDispatch, r *record) error {
 	conn := w.conn
 	last, err := r.message()
 	if err != nil {
 		return err
 	}
-	tx := conn.newTransaction()
 	if err := conn.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
@@ -161,10 +174,11 @@ func (w *writer) write(ctx context.Context, all []*wire.MessageDispatch, r *reco
 			return err
 		}
 	}
-	if err := conn.sendIn(ctx, tx, conn.assignID(last)); err != nil {
+	if err := conn.sendIn(ctx, tx, conn.assignID(last)); err != nil || conn.patience == 0 {
 		return err
 	}
-	return conn.step(ctx, tx, wire.CommitOnePhase)
+	// A repeated ProducerInfo has no effect. Its response shows that flow control has admitted the batch.
+	return conn.Ask(ctx, &wire.ProducerInfo{ProducerID: conn.producer})
 }
 
 // sendIn sends a message in a transaction. If the message is too long, sendIn rolls the transaction back.

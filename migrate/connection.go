@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -15,9 +16,10 @@ type connection struct {
 	*peer.Peer
 	addresses  string // all addresses of the URL, because the nodes of a cluster count as one broker
 	producer   *wire.ProducerID
-	sent       int64 // the sequence number of the producer's last message
-	lastNumber int64 // the last number given to a consumer, a transaction or a temporary queue
-	closed     bool  // disconnect has closed the connection, so the connection does not count as lost
+	sent       int64         // the sequence number of the producer's last message
+	lastNumber int64         // the last number given to a consumer, a transaction or a temporary queue
+	closed     bool          // disconnect has closed the connection, so the connection does not count as lost
+	patience   time.Duration // the limit for one wait; 0 means none
 
 	mu struct {
 		sync.Mutex

@@ -113,10 +113,16 @@ func (im *importer) importAll(ctx context.Context) (err error) {
 	if im.ledger, err = readLedger(ctx, im.to); err != nil {
 		return err
 	}
+	if err := im.openMigration(ctx); err != nil {
+		return fmt.Errorf("check for an interrupted migration: %w", err)
+	}
 	for _, im.store = range im.options.Stores {
 		if err := im.importStore(ctx); err != nil {
 			return err
 		}
+	}
+	for _, r := range im.records.byName {
+		im.opt.warn("a migration of %s from %s is unfinished, which blocks a rollback. If that broker's files are now imported, purge the queue %s with --force", r.place, r.from, Records)
 	}
 	return checkOrigin(ctx, im.to)
 }

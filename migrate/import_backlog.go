@@ -136,6 +136,9 @@ func (im *importer) importBacklog(ctx context.Context, b *content.Backlog, r *Im
 		return &peer.Refused{Message: "a migration to this ActiveMQ was interrupted, so its last batch may also be at the broker that it came from: " +
 			"check that broker, and pass --merge to import this queue as it is"}
 	}
+	if err := im.adoptSubscription(ctx, b); err != nil {
+		return err
+	}
 	s := &batchSender{im: im, result: r, open: func() (*writer, error) { return im.openTarget(ctx, b.Target) }}
 	defer func() {
 		if s.writer != nil {

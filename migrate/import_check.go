@@ -13,7 +13,7 @@ import (
 // the operator may have purged the copies after a trial import.
 var errImported = &peer.Refused{Message: "quorate import has already copied messages from here to the new broker. " +
 	"Stop the old broker and import its files again, which adds only the new messages. " +
-	"To move all messages a second time, delete the queue " + Ledger + " at the new broker"}
+	"To move all messages a second time, delete the queue " + Ledger + " at the new broker with --force"}
 
 // readImported reads the ledger of the new broker once, if that broker has one.
 func (m *mover) readImported(ctx context.Context, state *brokerState) (err error) {

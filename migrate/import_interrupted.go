@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/internal/amqstore/content"
 	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // importInterruptedBatch imports an XA branch that an interrupted Run has left at the old broker.
@@ -33,13 +35,8 @@ func (im *importer) importInterruptedBatch(ctx context.Context, b *content.Branc
 // adoptRecord checks whether the new broker has a migration record for the batch in b, which means
 // that the batch has arrived. If so, it writes the keys of the batch's messages to the ledger and
 // deletes the record.
-func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place string) (err error) {
-	all, err := openRecords(ctx, im.to)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, all.close(ctx)) }()
-	arrived := all.byName[b.ID.GlobalTransactionID]
+func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place string) error {
+	arrived := im.records.byName[b.ID.GlobalTransactionID]
 	if arrived == nil {
 		return nil
 	}
@@ -54,5 +51,98 @@ func (im *importer) adoptRecord(ctx context.Context, b *content.Branch, place st
 	if err := im.ledger.write(ctx, &writer{conn: im.to}, place, nil, keys); err != nil {
 		return err
 	}
-	return all.delete(ctx, arrived)
+	return im.records.delete(ctx, arrived)
+}
+
+// openMigration reads the records of an interrupted migration to the broker. It holds the client id
+// of migrations, because a running migration must be the only consumer of its records.
+func (im *importer) openMigration(ctx context.Context) error {
+	im.records = &records{}
+	if im.to.neverMigrated(ctx) {
+		return nil // a browser would create the queue Records, which affects a rollback; see taggedQueue
+	}
+	both := &wire.Destination{Kind: wire.TypeQueue, Name: Records + "," + Waiting}
+	if n, err := im.to.countSelected(ctx, both, ""); err != nil || n == 0 {
+		return err
+	}
+	conn, err := im.connectAs(ctx, &im.opt.To, clientID)
+	if errors.Is(err, errInUse) {
+		return fmt.Errorf("a migration is running: %w", err)
+	} else if err != nil {
+		return err
+	}
+	if im.records, err = openRecords(ctx, conn); err != nil {
+		return err
+	}
+	return im.adoptStagedJobs(ctx)
+}
+
+// neverMigrated reports whether the advisories of a Quorate broker prove that it has no queue Records.
+// An import does not depend on advisories, so every failure only means false.
+func (conn *connection) neverMigrated(ctx context.Context) bool {
+	r, err := conn.subscribe(ctx, &wire.ConsumerInfo{Destination: &wire.Destination{Kind: wire.TypeTopic, Name: "ActiveMQ.Advisory.Queue"}, PrefetchSize: 1})
+	if err != nil {
+		return false
+	}
+	enabled := r.poll() != nil // the advisory of an existing queue, such as Ledger, precedes the response
+	if r.close(ctx) != nil || !enabled {
+		return false
+	}
+	state, err := conn.readAdvisories(ctx)
+	return err == nil && !state.destinations[*recordQueue]
+}
+
+// adoptSubscription adds to the ledger the messages of a subscription that an interrupted migration
+// has moved and not acknowledged, and deletes their records.
+func (im *importer) adoptSubscription(ctx context.Context, b *content.Backlog) error {
+	own := (&Subscription{Client: b.Client, Name: b.Name, Topic: b.Topic}).place()
+	arrived, selected := im.records.ids(func(place string) bool { return place == own })
+	if len(arrived) == 0 {
+		return nil
+	}
+	var keys []content.Key
+	for _, ref := range b.Messages {
+		m, err := im.read(ref)
+		if err != nil {
+			return err
+		}
+		if r := arrived[messageKey(&wire.MessageDispatch{Message: m})]; r != nil {
+			keys, r.matched = append(keys, content.KeyOf(b.Target, m)), true
+		}
+	}
+	if err := im.ledger.write(ctx, &writer{conn: im.to}, own, nil, keys); err != nil {
+		return err
+	}
+	return im.records.delete(ctx, slices.DeleteFunc(selected, func(r *record) bool { return !r.matched })...)
+}
+
+// adoptStagedJobs empties the staging queue of an interrupted migration. It schedules each job that
+// the migration may have removed from the old broker, and adds that job to the ledger. The old
+// broker's files have the other jobs.
+func (im *importer) adoptStagedJobs(ctx context.Context) error {
+	r, err := im.to.subscribe(ctx, &wire.ConsumerInfo{Destination: stagingQueue, DispatchAsync: true})
+	if err != nil {
+		return err
+	}
+	for {
+		b, jobs, err := im.nextStaged(ctx, r)
+		if err != nil || len(jobs) == 0 {
+			return errors.Join(err, r.close(ctx))
+		}
+		var keys []content.Key
+		for i, j := range jobs {
+			if im.records.byName[j.id] != nil {
+				jobs[i] = nil
+			} else if to := j.listed.OriginalDestination; to != nil {
+				keys = append(keys, jobKey(j.id, to))
+			}
+		}
+		im.warnInDoubt(jobs)
+		if err := im.ledger.write(ctx, &writer{conn: im.to}, stagedPlace, nil, keys); err != nil {
+			return err
+		}
+		if err := im.scheduleBatch(ctx, r, b, jobs); err != nil {
+			return err
+		}
+	}
 }

@@ -17,6 +17,9 @@ func (listStore) Close() {}
 
 func (s listStore) Read(r content.Ref) (*wire.Message, error) {
 	m := *s[r.Position]
+	if m.MessageID != nil {
+		return &m, nil
+	}
 	m.MessageID = &wire.MessageID{ProducerID: &wire.ProducerID{ConnectionID: "ID:old"}, ProducerSequenceID: r.Position + 1}
 	return &m, nil
 }
@@ -50,6 +53,80 @@ func TestImportAfterAnInterruptedMigration(t *testing.T) {
 		if plan, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || len(plan.Left) > 0 {
 			t.Errorf("after %q a reverse migration is blocked: %v, %+v", step, err, plan)
 		}
+	}
+}
+
+// importTwice imports a store twice, and checks that a rollback is possible afterwards.
+func (s *testBroker) importTwice(store *content.Store) {
+	s.t.Helper()
+	for range 2 {
+		if results, err := Import(testContext(s.t), ImportOptions{To: s.Broker, Stores: []*content.Store{store}}); err != nil || !results[0].Complete() {
+			s.t.Fatalf("%v, %+v", err, results)
+		}
+	}
+	if plan, err := Survey(testContext(s.t), Options{From: s.Broker}); err != nil || plan.unmarked {
+		s.t.Errorf("a rollback would fail or replace ids: %v", err)
+	}
+}
+
+func TestImportAfterAnInterruptedSubscription(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	from.pending("c", "s", "t")
+	moved := text(topic("t"), "0")
+	from.send(moved)
+	if !runUntilKilled(t, o, "sent", 1) {
+		t.Fatal("nothing was sent")
+	}
+	store := &content.Store{Reader: listStore{moved, text(topic("t"), "1")},
+		Backlogs: []*content.Backlog{{Target: content.Target{Client: "c", Name: "s", Topic: "t"}, Messages: []content.Ref{{}, {Position: 1}}}}}
+	for _, b := range []*testBroker{to, start(t, broker.Config{Name: "without a migration"})} {
+		b.importTwice(store)
+		b.expectPending("c", "s", "t", "0", "1")
+	}
+}
+
+func (s *testBroker) jobs() (all []*job) {
+	s.t.Helper()
+	if err := s.client("").eachJob(testContext(s.t), func(j *job) { all = append(all, j) }); err != nil {
+		s.t.Fatal(err)
+	}
+	return all
+}
+
+func TestImportAfterInterruptedJobs(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{"held", "removed"} {
+		from, to, o := startBrokers(t)
+		from.sendScheduled(3)
+		all := from.jobs()
+		if !runUntilKilled(t, o, step, 1) {
+			t.Fatalf("the step %q was not reached", step)
+		}
+		left := len(from.jobs())
+		t.Logf("after %q the old broker has %d jobs", step, left)
+		store := &content.Store{Reader: listStore{text(queue("q"), "job")}}
+		for _, j := range all[:min(left+1, len(all))] { // the files can lack the last removal
+			store.Jobs = append(store.Jobs, content.Job{ID: j.id, Next: j.due})
+		}
+		if to.importTwice(store); len(to.jobs()) != 3 {
+			t.Errorf("after %q the broker has %d jobs, want 3", step, len(to.jobs()))
+		}
+	}
+}
+
+// ActiveMQ has replaced all journal files since the backup, so the two copies have none in common.
+func TestImportOfAMuchOlderBackup(t *testing.T) {
+	t.Parallel()
+	to := start(t, broker.Config{})
+	copyAt := func(file int64) *content.Store {
+		return &content.Store{Format: "KahaDB", Reader: listStore{text(queue("q"), "m")},
+			Backlogs: []*content.Backlog{{Target: content.Target{Queue: "q"}, Messages: []content.Ref{{}}}},
+			Journals: []*content.Lineage{{End: file + 1, Logs: []content.Log{{Start: file, End: file + 1, First: 1}}}}}
+	}
+	to.importTwice(copyAt(9))
+	if _, err := Import(testContext(t), ImportOptions{To: to.Broker, Stores: []*content.Store{copyAt(1)}}); err == nil || !strings.Contains(err.Error(), "may be an older copy") {
+		t.Errorf("the backup is not refused: %v", err)
 	}
 }
 

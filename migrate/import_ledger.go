@@ -110,7 +110,7 @@ func (g *ledger) browse(ctx context.Context, conn *connection, last string) erro
 func (g *ledger) load(r *record) error {
 	if g.hasOrigin = g.hasOrigin || r.place == originPlace; !g.hasOrigin && r.place != runPlace {
 		return errors.New("its oldest records have disappeared: check that no consumer reads the queue. " +
-			"To import all messages again, including those that were imported before, delete the queue")
+			"To import all messages again, including those that were imported before, delete the queue with --force")
 	}
 	if r.place == journalsPlace {
 		var store importedJournals

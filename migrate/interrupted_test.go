@@ -266,3 +266,20 @@ func TestMarkerOfInterruptedRunIsDeleted(t *testing.T) {
 	move(t, o)
 	to.expectNoRecords()
 }
+
+// A staged job leaves the old scheduler during an interruption, as it does when it is delivered.
+func TestJobEndsDuringInterruption(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	from.sendScheduled(3)
+	if !runUntilKilled(t, o, "held", 1) {
+		t.Fatal("nothing was staged")
+	}
+	if err := (&mover{from: from.client("")}).removeJob(testContext(t), from.jobs()[0].id); err != nil {
+		t.Fatal(err)
+	}
+	move(t, o)
+	if p, err := Survey(testContext(t), Options{From: to.Broker}); err != nil || p.Scheduled != 2 {
+		t.Errorf("got %+v, %v, want 2 scheduled messages", p, err)
+	}
+}

@@ -135,6 +135,9 @@ func Run(ctx context.Context, o Options) (*Plan, error) {
 		if ctx.Err() != nil {
 			o.cleanUp(ctx)
 		}
+		if m.to != nil && errors.Is(m.to.Err(), errBlocked) {
+			return nil, errBlocked
+		}
 		if ctx.Err() != nil || !m.connectionLost() || !o.reconnects() {
 			return nil, err
 		}
@@ -280,6 +283,7 @@ func (m *mover) open(ctx context.Context) (err error) {
 		return fmt.Errorf("the old broker: %w", err)
 	}
 	if m.to, err = m.connectAs(ctx, &m.opt.To, clientID); err == nil {
+		m.limitWaits()
 		err = m.to.markTagged(ctx)
 	}
 	if err == nil {

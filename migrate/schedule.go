@@ -15,12 +15,18 @@ import (
 // A scheduled message cannot be removed from a scheduler in a transaction. Scheduled messages
 // therefore pass through a staging queue at the new broker, where they keep their old job ids:
 //
-//  1. The messages are copied into the queue [Waiting].
-//  2. They are removed from the old broker's scheduler.
-//  3. One transaction removes them from the queue and schedules them at the new broker.
+//  1. The messages are copied into the queue [Waiting]. The same transaction adds a record for each
+//     job, which states that the old broker is still responsible for the job.
+//  2. For one job at a time, the record is deleted, and the job is removed from the old scheduler.
+//  3. One transaction removes the messages from the queue and schedules them at the new broker.
 //
 // After an interruption, the next run continues with the messages in the staging queue. A message
 // that is about to be delivered is left to the old broker, and then moves with its destination.
+// The records distinguish a job that the old broker has since delivered from a removed job. Only the
+// job whose step 2 was interrupted is in doubt.
+
+// stagedPlace is the record.place of the records of step 1. Their name is the job id.
+const stagedPlace = "staged"
 
 // Waiting is the name of the staging queue at the new broker, which holds scheduled messages while
 // they are moved.
@@ -196,6 +202,9 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	if err := m.to.step(ctx, tx, wire.Begin); err != nil {
 		return err
 	}
+	if err := m.recordStaged(ctx, tx, jobs); err != nil {
+		return err
+	}
 	for _, j := range slices.Backward(jobs) {
 		c := *j.listed
 		properties, verbatim, err := wire.DecodeProperties(c.Properties)
@@ -220,33 +229,96 @@ func (m *mover) stageJobs(ctx context.Context, jobs []*job) error {
 	return m.afterStep("held")
 }
 
-// moveStagedJobs removes the jobs in the staging queue from the old scheduler, and schedules them
-// at the new broker. A job that has become due and is still in the old scheduler is left to the old
-// broker.
-func (m *mover) moveStagedJobs(ctx context.Context, r *consumer) error {
-	for {
-		b, err := r.nextBatch(ctx)
-		if err != nil || len(b.messages) == 0 {
+// recordStaged adds one record for each job id to a transaction.
+func (m *mover) recordStaged(ctx context.Context, tx *wire.LocalTransactionID, jobs []*job) error {
+	seen := map[string]bool{}
+	for _, j := range jobs {
+		if seen[j.id] {
+			continue
+		}
+		seen[j.id] = true
+		w, err := (&record{name: j.id, from: m.from.String(), place: stagedPlace}).message()
+		if err == nil {
+			err = m.to.sendIn(ctx, tx, m.to.assignID(w))
+		}
+		if err != nil {
 			return err
 		}
-		m.lastBatch = len(b.messages)
-		jobs, moved := make([]*job, len(b.messages)), 0
-		for i, d := range b.messages {
-			if jobs[i], err = readJob(d.Message); err != nil {
-				return err
-			}
-			if jobs[i].from != m.from.String() {
-				return fmt.Errorf("a migration of scheduled messages from %s was interrupted: finish that migration first", jobs[i].from)
-			}
-			if m.listedJobs[jobs[i].id] && jobs[i].isDue(time.Now()) {
-				jobs[i] = nil
-				continue
-			}
-			if err := m.removeJob(ctx, jobs[i].id); err != nil {
-				return err
-			}
-			moved++
+	}
+	return nil
+}
+
+// nextStaged returns the next batch of the staging queue, and reads its records. If the queue is
+// empty, it deletes the records of the jobs that were left to the old broker.
+func (m *mover) nextStaged(ctx context.Context, r *consumer) (b *batch, jobs []*job, err error) {
+	if b, err = r.nextBatch(ctx); err != nil {
+		return nil, nil, err
+	}
+	if len(b.messages) == 0 {
+		return b, nil, m.records.delete(ctx, m.records.filter(func(place string) bool { return place == stagedPlace })...)
+	}
+	m.lastBatch, jobs = len(b.messages), make([]*job, len(b.messages))
+	for i, d := range b.messages {
+		if jobs[i], err = readJob(d.Message); err != nil {
+			return nil, nil, err
 		}
+	}
+	return b, jobs, m.records.refresh(ctx)
+}
+
+// takeJob removes a staged job from the old scheduler. It returns false for a job that the old
+// broker has delivered or cancelled, or is about to deliver.
+func (m *mover) takeJob(ctx context.Context, j *job) (taken bool, err error) {
+	if j.from != m.from.String() {
+		return false, fmt.Errorf("a migration of scheduled messages from %s was interrupted: finish that migration first", j.from)
+	}
+	listed := m.listedJobs[j.id]
+	if untouched := m.records.byName[j.id]; untouched != nil {
+		if !listed || j.isDue(time.Now()) {
+			return false, nil
+		}
+		if err := m.records.delete(ctx, untouched); err != nil {
+			return false, err
+		}
+	}
+	if listed && j.isDue(time.Now()) {
+		return false, nil
+	}
+	return true, m.removeJob(ctx, j.id)
+}
+
+// warnInDoubt warns if the last job that an interrupted run began to remove has since become due.
+func (m *mover) warnInDoubt(taken []*job) {
+	for _, j := range slices.Backward(taken) {
+		if j != nil && !m.listedJobs[j.id] {
+			if at, _ := j.next(time.Now()); j.cron == "" && at <= time.Now().UnixMilli() {
+				m.opt.warn("scheduled message %s became due during an interruption, and the old broker may have delivered it too", j.id)
+			}
+			return
+		}
+	}
+}
+
+// moveStagedJobs removes the jobs in the staging queue from the old scheduler, and schedules them
+// at the new broker.
+func (m *mover) moveStagedJobs(ctx context.Context, r *consumer) error {
+	for {
+		b, jobs, err := m.nextStaged(ctx, r)
+		if err != nil || len(jobs) == 0 {
+			return err
+		}
+		moved := 0
+		for i, j := range jobs {
+			switch taken, err := m.takeJob(ctx, j); {
+			case err != nil:
+				return err
+			case taken:
+				moved++
+			default:
+				jobs[i] = nil
+			}
+		}
+		m.warnInDoubt(jobs)
 		if err := m.afterStep("removed"); err != nil {
 			return err
 		}

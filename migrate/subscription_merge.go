@@ -120,6 +120,8 @@ func (m *mover) newPublisher(ctx context.Context, streams []*stream) (*writer, e
 				s.exists = true
 			} else if err := s.removeIfEmpty(ctx, k); err != nil {
 				return nil, err
+			} else if s.exists && m.from.isQuorate() {
+				m.opt.warn("%s already has a backlog at the new broker. If it exceeds ActiveMQ's memory cache, ActiveMQ can deliver its first message twice and hold back the last", s.sub)
 			}
 			w.subscribed = w.subscribed || s.exists
 		} else if slices.ContainsFunc(streams, func(s *stream) bool { return wildcard.Overlap(k.Topic, s.sub.Topic) }) {

@@ -285,3 +285,17 @@ func TestPrefetchLimitOfConsumer(t *testing.T) {
 		t.Errorf("the prefetch is %d, want at most 50: %v", r.info.PrefetchSize, err)
 	}
 }
+
+// Without keepDurableSubsActive, ActiveMQ keeps only persistent messages for an offline subscription.
+func TestSubscriptionReturnsAsPersistent(t *testing.T) {
+	t.Parallel()
+	from, to, o := startBrokers(t)
+	o.To = to.asActiveMQ("new")
+	from.pending("c", "s", "t")
+	m := text(topic("t"), "0")
+	m.Persistent = false
+	from.send(m)
+	move(t, o)
+	to.node.Failover()
+	to.expectPending("c", "s", "t", "0")
+}

@@ -27,7 +27,7 @@ func TestWayBack(t *testing.T) {
 	both := pair(t, "wayback.xml", "stomp", "openwire", "amqp", "mqtt")
 	for name, test := range map[string]func(*wayBack){
 		"fan-out of topics": topicFanOut, "fan-out of queues": queueFanOut, "consumer of a copy": consumerOfCopy,
-		"one client": subscriptionsOfOneClient, "protocols": consumersOfEachProtocol,
+		"one client": subscriptionsOfOneClient, "protocols": consumersOfEachProtocol, "schedule": scheduleInBothDirections,
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -35,6 +35,40 @@ func TestWayBack(t *testing.T) {
 			test(&wayBack{t, ctx, both[0], both[1]})
 		})
 	}
+	t.Run("flow control", func(t *testing.T) { blockedBatch(&wayBack{t, t.Context(), both[0], both[1]}) }) // last, because ActiveMQ keeps the blocked connection
+}
+
+// A batch that exceeds ActiveMQ's memory limit ends the run, and stays available at the source.
+func blockedBatch(w *wayBack) {
+	w.send(w.quorate, "/queue/small", 0, 500)
+	_, err := migrate.Run(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.quorate["openwire"]}, To: migrate.Broker{URL: "tcp://" + w.activemq["openwire"]}})
+	if err == nil || !strings.Contains(err.Error(), "flow control") {
+		w.Fatalf("the run ended with %v", err)
+	}
+	p, err := migrate.Survey(w.ctx, migrate.Options{From: migrate.Broker{URL: "tcp://" + w.quorate["openwire"]}})
+	if err != nil || len(p.Left) > 0 {
+		w.Errorf("a batch is locked: %+v, %v", p, err)
+	}
+}
+
+// The records of the staged jobs exceed ActiveMQ's maxPageSize.
+func scheduleInBothDirections(w *wayBack) {
+	const jobs = 450
+	c := w.dial(w.quorate, "")
+	defer c.Close()
+	for i := range jobs {
+		w.check(c.Send(w.ctx, &client.Message{Destination: "/queue/later", Persistent: true, Headers: []frame.Header{{Name: "AMQ_SCHEDULED_DELAY", Value: fmt.Sprint(3_600_000 + 1000*i)}}}))
+	}
+	for _, way := range [][2]map[string]string{{w.quorate, w.activemq}, {w.activemq, w.quorate}} {
+		o := migrate.Options{From: migrate.Broker{URL: "tcp://" + way[0]["openwire"]}, To: migrate.Broker{URL: "tcp://" + way[1]["openwire"]},
+			Takes: func(d string) bool { return d == "queue://later" }}
+		_, err := migrate.Run(w.ctx, o)
+		w.check(err)
+		if p, err := migrate.Survey(w.ctx, migrate.Options{From: o.To}); err != nil || p.Scheduled != jobs {
+			w.Fatalf("got %+v, %v, want %d scheduled messages", p, err, jobs)
+		}
+	}
+	w.check(c.Send(w.ctx, &client.Message{Destination: "/topic/ActiveMQ.Scheduler.Management", Persistent: true, Headers: []frame.Header{{Name: "AMQ_SCHEDULER_ACTION", Value: "REMOVEALL"}}}))
 }
 
 func topicFanOut(w *wayBack) {

@@ -6,6 +6,7 @@
   http://activemq.apache.org/schema/core http://activemq.apache.org/schema/core/activemq-core.xsd">
   <bean class="org.springframework.beans.factory.config.PropertyPlaceholderConfigurer"/>
   <broker xmlns="http://activemq.apache.org/schema/core" brokerName="beside" dataDirectory="${data}" useJmx="false" schedulerSupport="true">
+    <destinationPolicy><policyMap><policyEntries><policyEntry queue="small" memoryLimit="20kb"/></policyEntries></policyMap></destinationPolicy>
     <destinationInterceptors>
       <virtualDestinationInterceptor>
         <virtualDestinations>

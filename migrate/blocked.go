@@ -1,0 +1,51 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// ActiveMQ's producer flow control stops reading from a connection, and reports nothing. The wait
+// never ends if a transaction exceeds the memory limit. The methods below replace those of
+// peer.Peer, and close a connection that is blocked for connection.patience.
+
+// blockedTimeout is the patience with a new broker that is not Quorate.
+const blockedTimeout = time.Minute
+
+var errBlocked = errors.New("the new broker has accepted nothing for a minute, probably because of its producer flow control: " +
+	`raise its memoryLimit and storeUsage or set producerFlowControl="false", restart it, and run this again`)
+
+// limitWaits sets the patience of the connection to the new broker.
+func (m *mover) limitWaits() {
+	if !m.to.isQuorate() {
+		m.to.patience = blockedTimeout
+	}
+}
+
+// watch starts the time limit of one wait, and returns the function that ends it.
+func (conn *connection) watch() (stop func() bool) {
+	if conn.patience == 0 {
+		return func() bool { return true }
+	}
+	return time.AfterFunc(conn.patience, func() { conn.Break(errBlocked) }).Stop
+}
+
+func (conn *connection) Room() error {
+	defer conn.watch()()
+	return conn.Peer.Room()
+}
+
+func (conn *connection) Answer(ctx context.Context, c wire.Command) (wire.Data, error) {
+	if m, ok := c.(*wire.Message); !ok || m.Destination != schedulerTopic { // a list of jobs can take longer
+		defer conn.watch()()
+	}
+	return conn.Peer.Answer(ctx, c)
+}
+
+func (conn *connection) Ask(ctx context.Context, c wire.Command) error {
+	_, err := conn.Answer(ctx, c)
+	return err
+}
