@@ -174,7 +174,7 @@ func (n *Node) runRepair(ctx context.Context) error {
 				n.logReplacement(d.Problem)
 				return errReplaceState
 			}
-			if errors.Is(err, errTransferred) {
+			if errors.Is(err, errCheckAgain) {
 				continue
 			}
 			if n.repair.obstacle.Store(new(err.Error())); err.Error() != logged && ctx.Err() == nil {
@@ -206,6 +206,9 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 	if err := quorumWithout(st, st.Seat); err != nil {
 		return err
 	}
+	if n.store.Damage().Missing > 0 && (!wait(ctx, 2*repairPoll) || !n.store.Damage().Replace) {
+		return errCheckAgain // a node that has just returned has supplied the bodies
+	}
 	intact := func(id replica.ID) error {
 		_, err := n.replica.Call(ctx, id, streamIntact, nil)
 		if errors.Is(err, replica.ErrNotServed) && wait(ctx, repairPoll) {
@@ -222,13 +225,13 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 	}
 	for _, p := range st.Peers {
 		if !p.Unfit && n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(ctx, p.Seat, false) == nil {
-			return errTransferred
+			return errCheckAgain
 		}
 	}
 	return errors.New("no intact slave can become master")
 }
 
-var errTransferred = errors.New("leadership was transferred")
+var errCheckAgain = errors.New("the role or the damage has changed")
 
 // quorumWithout returns an error unless the cluster can confirm messages without the given member.
 func quorumWithout(st *replica.Status, member string) error {

@@ -298,7 +298,12 @@ func (r *fileRepair) readableEnd(span pebble.KeyRange) ([]byte, error) {
 // fill calls set for the keys of a range that cannot be scanned, in order.
 func (r *fileRepair) fill(gap pebble.KeyRange, cause error, set func(k, v []byte) error) error {
 	kind := gap.Start[0]
-	if bytes.Compare(gap.End, []byte{kind + 1}) > 0 || kind != inEntries && kind != inBodies && kind != keyChunk {
+	switch {
+	case bytes.Compare(gap.End, []byte{kind + 1}) > 0:
+		return errNotRepairable
+	case kind == keyJobPos || kind == keyJob || kind == keyRef:
+		return r.records(gap, set)
+	case kind != inEntries && kind != inBodies && kind != keyChunk:
 		return errNotRepairable
 	}
 	st, err := readState(r.ix.db)

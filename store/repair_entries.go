@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -29,20 +30,56 @@ func (r *fileRepair) entries(st *state, span pebble.KeyRange, cause error, set f
 		return span.OverlapsKeyRange(bytes.Compare, pebble.KeyRange{Start: lo, End: hi})
 	}
 	maps.DeleteFunc(g.queues, func(home QueueID, _ *queue) bool { return !overlaps(home) })
-	if _, _, found, err := r.ix.firstTombstone(); err != nil || found {
-		return errors.Join(err, errors.New("purged entries await their cleanup")) // other nodes may have deleted them
+	err := r.ix.checkCleaned()
+	if err != nil {
+		return err
 	}
 	var found map[string][]byte
-	var err error
 	if peers := r.s.o.Peers(); len(peers) > 0 {
 		found, err = r.fetchEntries(&g, peers)
 	} else {
 		found, err = r.placeholders(&g, cause)
 	}
-	for _, key := range slices.Sorted(maps.Keys(found)) {
-		if err == nil {
-			err = set([]byte(key), found[key])
+	if err != nil {
+		return err
+	}
+	return setAll(found, set)
+}
+
+// records calls set for the jobs or references in a range that cannot be read. They change, so they
+// must come from an index at the same log entry.
+func (r *fileRepair) records(span pebble.KeyRange, set func(k, v []byte) error) error {
+	var st state
+	if err := errors.Join(readMeta(r.ix.db, &st), r.ix.checkCleaned()); err != nil {
+		return err
+	}
+	err := errNotRepairable
+	for _, peer := range r.s.o.Peers() {
+		found, exact, failure := r.s.askEntries(r.ctx, peer, st.applied, span)
+		if failure == nil && exact {
+			return setAll(found, set)
 		}
+		err = cmp.Or(failure, errors.New("no other index is at the same log entry"))
+	}
+	signal(r.s.refill) // writes the generation, so that the peers can advance to this index
+	return err
+}
+
+func setAll(values map[string][]byte, set func(k, v []byte) error) error {
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		if err := set([]byte(key), values[key]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkCleaned returns an error if the index has a tombstone. The entries and references that it covers
+// differ between nodes.
+func (ix *index) checkCleaned() error {
+	_, _, found, err := ix.firstTombstone()
+	if found && err == nil {
+		err = errors.New("purged entries await their cleanup")
 	}
 	return err
 }

@@ -159,7 +159,7 @@ func (s *Store) localCopy(homes map[QueueID]*queue, key []byte) ([]byte, error) 
 	return s.logBody(e.body, e.size)
 }
 
-// askEntries returns a peer's entries in span, by key. exact means that they are those at the given
+// askEntries returns a peer's records in span, by key. exact means that they are those at the given
 // log index, and not at a later one.
 func (s *Store) askEntries(ctx context.Context, peer Peer, at wal.Index, span pebble.KeyRange) (found map[string][]byte, exact bool, err error) {
 	r := s.ask(ctx, peer, appendField(appendField(binary.AppendUvarint([]byte{requestEntries}, uint64(at)), span.Start), span.End))
@@ -188,7 +188,7 @@ func (s *Store) answerEntries(at wal.Index, lo, hi []byte) ([]byte, error) {
 		if err := readMeta(ix.db, &before); err != nil || before.applied < at {
 			return nil, errors.Join(err, fmt.Errorf("the index is at entry %d, not yet at %d", before.applied, at))
 		}
-		answer := []byte{0}
+		answer, cleaned := []byte{0}, ix.checkCleaned() == nil
 		err := scan(ix.db, lo, hi, func(k, v []byte) error {
 			if answer = appendField(appendField(answer, k), v); len(answer) > answerEntries {
 				return fmt.Errorf("the range of entries is %w", ErrTooLarge)
@@ -196,7 +196,7 @@ func (s *Store) answerEntries(at wal.Index, lo, hi []byte) ([]byte, error) {
 			return nil
 		})
 		err = errors.Join(err, readMeta(ix.db, &after))
-		answer[0] = bit(after.applied == at)
+		answer[0] = bit(after.applied == at && cleaned)
 		return answer, err
 	})
 }

@@ -246,6 +246,28 @@ func TestDifferentDamageOnAllMembers(t *testing.T) {
 	}
 }
 
+func TestDamagedJobsOnAllMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout{header: true}
+		all := newMembers(t, 2, l)
+		for i, m := range all {
+			for k := range m.messages {
+				m.messages[k].Header = m.body(600)
+				m.do(func(b *Batch) {
+					b.Schedule(Schedule{Due: int64(1 + k), Header: m.messages[k].Header, Body: []byte("b")})
+				})
+			}
+			m.onWriter(func(*index) {})
+			m.restart(func() {})
+			m.overwrite(m.locate(l, 10+25*i))
+		}
+		for _, m := range all {
+			m.scrub()
+		}
+		expectHealed(all)
+	})
+}
+
 func TestUnusableFile(t *testing.T) {
 	for name, damage := range map[string]func(m *member, path string, offset int){
 		"removed":          func(m *member, path string, _ int) { m.must(m.disk.Remove(path)); m.scrub() },
