@@ -296,7 +296,7 @@ func (n *Node) open() error {
 	if err := n.checkStandalone(); err != nil {
 		return err
 	}
-	n.repair.linked.Store(true)
+	n.linkRepair()
 	n.announcePreference()
 	n.store.SetLog(storeLog{Node: n.replica})
 	n.backups = n.newBackupKeeper()

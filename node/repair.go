@@ -153,13 +153,18 @@ func (n *Node) damage() store.Damage {
 	return d
 }
 
+// linkRepair connects the repair to the replica, which is open and does not run yet.
+func (n *Node) linkRepair() {
+	shared := n.replica.Status().Damage != "" && n.store.Usage().Retained > 0 // the store may use a file of the damaged log
+	n.repair.suspect.Store(shared)
+	n.replica.SetUnrepaired(shared || n.store.Damage().Problem != "")
+	n.repair.linked.Store(true)
+}
+
 // runRepair handles the damage that the store cannot repair. It returns errReplaceState, or nil when
 // ctx is done.
 func (n *Node) runRepair(ctx context.Context) error {
 	kept, logged := n.repair.aside.Load(), ""
-	if n.replica.Status().Damage != "" && n.store.Usage().Retained > 0 {
-		_ = n.checkFiles(ctx) // the store may share a file with the damaged log
-	}
 	for wait(ctx, repairPoll) {
 		if n.repair.suspect.Swap(false) {
 			_ = n.checkFiles(ctx) // the store has the findings

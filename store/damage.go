@@ -103,8 +103,6 @@ type damageList struct {
 	fail func(error)   // nil if the index repairs itself
 	wake chan struct{} // wakes the writer
 
-	badBlocks sync.Map // keys are blockAddress
-
 	mu        sync.Mutex
 	files     map[string]*fileError // by path
 	since     time.Time             // when the repair of files began
@@ -154,22 +152,10 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// A blockAddress locates a block of a table, including its trailer.
-type blockAddress struct {
-	path         string
-	offset, size int64
-}
-
-// noteBlock remembers the block that an error of Pebble names. After each checksum mismatch, Pebble
-// spends up to a second on a search for the flipped bit. watchedFile lets later reads fail sooner.
-func (l *damageList) noteBlock(path string, err error) {
-	const trailer = 5
-	_, text, _ := strings.Cut(err.Error(), ": block ")
-	var offset, size int64
-	if _, err := fmt.Sscanf(text, "%d/%d", &offset, &size); err == nil {
-		l.badBlocks.Store(blockAddress{path, offset, size + trailer}, nil)
-	}
-}
+// Pebble reads one block of a table at a time, except for the footer, which is shorter than
+// minCheckedRead. watchedFile checks the blocks first, because Pebble answers each checksum mismatch
+// with a search for the flipped bit that can take seconds.
+const minCheckedRead = 512
 
 // blockIntact checks the masked CRC-32C at the end of a block.
 func blockIntact(b []byte) bool {
@@ -206,7 +192,7 @@ func (f watchedFile) ReadAt(b []byte, offset int64) (int, error) {
 	n, err := f.File.ReadAt(b, offset)
 	switch {
 	case n == len(b):
-		if _, bad := f.damage.badBlocks.Load(blockAddress{f.path, offset, int64(n)}); bad && !blockIntact(b) {
+		if n >= minCheckedRead && strings.HasSuffix(f.path, ".sst") && !blockIntact(b) {
 			return 0, f.damage.report(&fileError{path: f.path, cause: fmt.Errorf("checksum mismatch at offset %d", offset)})
 		}
 	case !isEnvironmental(err):

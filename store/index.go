@@ -356,7 +356,6 @@ func (l *pebbleLogger) events() *pebble.EventListener {
 			}
 		},
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
-			l.damage.noteBlock(i.Path, i.Details)
 			_ = l.damage.report(&fileError{path: i.Path, cause: i.Details})
 		},
 		DiskSlow: func(i pebble.DiskSlowInfo) { l.log.Warn("index: " + i.String()) },

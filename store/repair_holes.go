@@ -45,6 +45,9 @@ func (s *Store) readBody(ix *index, key func() []byte, read func() ([]byte, erro
 	hole := err == nil && len(body) == 0
 	if hole {
 		if mark, _ := ix.get(holeKey(key())); bytes.Equal(mark, []byte{holeLost}) { // after an error, the peers decide
+			if s.Damage().Lost == 0 {
+				signal(s.refill) // the message may have returned from the bin
+			}
 			return nil, ErrLost
 		}
 		err = errHole
@@ -73,7 +76,7 @@ func (s *Store) refillHoles() {
 		if err != nil {
 			return
 		}
-		l, began, fetched := &ix.damage, time.Now(), s.fetched.Load()
+		l, fetched := &ix.damage, s.fetched.Load()
 		l.mu.Lock()
 		l.holes.added = 0
 		l.mu.Unlock()
@@ -98,7 +101,7 @@ func (s *Store) refillHoles() {
 			s.log.Debug("holes remain in the index", "holes", p.missing, "error", err)
 			next = time.After(repairInterval)
 		} else if p.lost > 0 {
-			next = time.After(max(lostInterval, 20*time.Since(began)))
+			next = time.After(lostInterval + time.Duration(p.lost)*time.Millisecond)
 		}
 		if p.filled > 0 {
 			s.log.Warn("Fetched damaged message bodies from other nodes", "bodies", p.filled, "fetchedBytes", s.fetched.Load()-fetched)

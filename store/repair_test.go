@@ -330,13 +330,6 @@ func TestLastGoodCopyIsDown(t *testing.T) {
 		if _, err := m.s.Body(m.a, &Stored{Pos: Pos{Seq: 31}}); !errors.Is(err, errHole) {
 			t.Fatal(err)
 		}
-		remembered := 0
-		for range m.s.currentIndex().damage.badBlocks.Range {
-			remembered++
-		}
-		if remembered != 1 {
-			t.Errorf("%d damaged blocks are remembered: the text of Pebble's error may have changed", remembered)
-		}
 		if m.pass(2 * repairPatience); m.s.Damage().Missing == 0 || m.s.Damage().Lost > 0 {
 			t.Fatalf("%+v", m.s.Damage())
 		}
