@@ -97,6 +97,8 @@ func (n *Node) storeStatus() console.Store {
 func (n *Node) state(st replica.Status, serving, stopping bool, failure error) (console.Role, bool, string) {
 	r, ready, why := role(st, serving, stopping, failure)
 	switch {
+	case r == console.Master && n.replica.LeaseLapsed(): // a process that was paused may have been replaced
+		ready, why = false, "a quorum has not answered this master in time"
 	case r == console.Founding && st.Alone:
 		why = n.whyAlone(&st)
 	case !ready && why == "":

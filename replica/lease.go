@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica/link"
 )
 
@@ -38,6 +39,13 @@ func (s *lease) init() { s.sent = make(map[uint64]time.Duration) }
 
 // Leased reports whether this node holds the leader lease and may deliver and confirm messages now.
 func (n *Node) Leased() bool { return time.Duration(n.lease.until.Load()) > link.Now() }
+
+// LeaseLapsed is the opposite of Leased for reports of the node's state. Unlike the lease itself, it
+// follows package liveness.
+func (n *Node) LeaseLapsed() bool {
+	until := time.Duration(n.lease.until.Load())
+	return until == 0 || link.Now()-until >= liveness.Timeout(leaseDuration)-leaseDuration
+}
 
 // lead resets the lease for a new term. No probe has been answered yet.
 func (s *lease) lead(term uint64, self ID, conf *pb.ConfState) {
