@@ -232,11 +232,7 @@ func (r *modelRun) interrupt(device *recorder, entries int) (lost bool) {
 		device = r.record(r.op.connect...)
 		answered = func() bool { return len(device.packets()) > 0 }
 	}
-	for synctest.Wait(); entries > 0 && r.Held() > 0; entries-- {
-		r.CommitHeld(1)
-		synctest.Wait()
-	}
-	lost = r.Held() > 0
+	lost = r.CommitPrefix(entries)
 	r.acknowledged = !lost || answered()
 	r.Hold(false, true)
 	cancel()

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -18,7 +19,7 @@ type Edge struct {
 
 	n                *Node
 	attached         sync.WaitGroup
-	closesWithMaster bool // the clients are closed when a stream ends, as if no new master were elected
+	closesWithMaster atomic.Bool // the clients are closed when a stream ends, as if no new master were elected
 
 	mu      sync.Mutex
 	stream  *stream // nil while the edge is detached
@@ -38,11 +39,20 @@ func (n *Node) Clients() *broker.Broker {
 	return n.Broker
 }
 
+// KeepClients makes the edge of Clients, if there is one, resume its connections after Crash and
+// Transfer.
+func (n *Node) KeepClients() {
+	if n.clientEdge != nil {
+		n.clientEdge.closesWithMaster.Store(false)
+	}
+}
+
 // AddEdge returns a new edge that the broker has admitted.
 func (n *Node) AddEdge(name string) *Edge { return n.addEdge(name, false) }
 
 func (n *Node) addEdge(name string, closesWithMaster bool) *Edge {
-	e := &Edge{Edge: broker.NewEdge(n.cfg, name), Name: name, n: n, closesWithMaster: closesWithMaster}
+	e := &Edge{Edge: broker.NewEdge(n.cfg, name), Name: name, n: n}
+	e.closesWithMaster.Store(closesWithMaster)
 	n.edges.Lock()
 	n.edges.all = append(n.edges.all, e)
 	n.edges.Unlock()
@@ -75,7 +85,7 @@ func (e *Edge) Attach() <-chan struct{} {
 	e.attached.Go(func() {
 		defer decide()
 		_ = e.Edge.Attach(e.n.ctx, near, decide)
-		if e.closesWithMaster {
+		if e.closesWithMaster.Load() {
 			e.CloseClients("there is no master")
 		}
 	})

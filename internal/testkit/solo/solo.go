@@ -34,7 +34,7 @@ type Node struct {
 	mu         struct {
 		sync.Mutex
 		waiting []proposal
-		entries map[wal.Index][]byte
+		entries map[wal.Index]entry
 		last    wal.Index
 		term    uint64
 		held    bool
@@ -53,6 +53,11 @@ type Node struct {
 	}
 }
 
+type entry struct {
+	term  uint64
+	batch []byte
+}
+
 type proposal struct {
 	batch []byte
 	done  func(any, error)
@@ -61,23 +66,20 @@ type proposal struct {
 // Start returns a node that serves until the test ends. All fields of cfg are optional.
 func Start(t testing.TB, cfg broker.Config) *Node {
 	t.Helper()
-	st, err := store.Open("store", store.Options{FS: vfs.NewMem(), GenerationBodies: -1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := &Node{t: t, Store: st, done: make(chan struct{})}
+	n := &Node{t: t, done: make(chan struct{})}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.wake.L = &n.mu
 	n.open.handlers = make(map[net.Conn]chan struct{})
-	n.mu.entries = make(map[wal.Index][]byte)
+	n.mu.entries = make(map[wal.Index]entry)
 	go n.apply()
-	st.SetLog(n)
 	if cfg.Name == "" {
 		cfg.Name = "test"
 	}
-	cfg.Store, cfg.MasterID = st, 1
-	n.cfg, n.Broker = cfg, broker.New(cfg)
-	st.SetObserver(n.observe)
+	cfg.MasterID = 1
+	n.cfg = cfg
+	n.openStore()
+	n.Broker = broker.New(n.cfg)
+	n.Store.SetObserver(n.observe)
 	n.Reign()
 	if settingOf(t).throughEdge {
 		n.clientEdge = n.addEdge("edge", true)
@@ -97,11 +99,20 @@ func Start(t testing.TB, cfg broker.Config) *Node {
 		n.wake.Broadcast()
 		n.mu.Unlock()
 		<-n.done
-		if err := st.Close(); err != nil {
+		if err := n.Store.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 	return n
+}
+
+func (n *Node) openStore() {
+	st, err := store.Open("store", store.Options{FS: vfs.NewMem(), GenerationBodies: -1})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	st.SetLog(n)
+	n.Store, n.cfg.Store = st, st
 }
 
 // Reign starts a new term with this node as master, as an election does.
@@ -238,7 +249,7 @@ func (n *Node) Propose(batch []byte, done func(any, error)) {
 func (n *Node) Entry(i wal.Index) ([]byte, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.mu.entries[i], nil
+	return n.mu.entries[i].batch, nil
 }
 
 // apply applies proposals in order until the node is closed.
@@ -263,7 +274,7 @@ func (n *Node) apply() {
 		}
 		n.mu.last++
 		i := n.mu.last
-		n.mu.entries[i] = p.batch
+		n.mu.entries[i] = entry{term, p.batch}
 		n.mu.Unlock()
 		p.done(n.Store.Apply(i, term, 0, p.batch), nil)
 		n.Store.Settle(i, term, nil)

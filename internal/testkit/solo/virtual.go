@@ -45,18 +45,20 @@ func (s setting) apply(t testing.TB) {
 // broker has handled all input. The test must not call t.Run or t.Parallel. While a goroutine waits
 // for a mutex, the clock stops and synctest.Wait blocks.
 func Test(t *testing.T, test func(*testing.T)) {
-	bothWays(t, func(t *testing.T, s setting) {
-		synctest.Test(t, func(t *testing.T) {
-			limit := time.AfterFunc(timeLimit, func() {
-				debug.SetTraceback("all")
-				panic(t.Name() + " is stuck")
-			})
-			t.Cleanup(func() { limit.Stop() })
-			s.network = memnet.New(0)
-			s.network.Delay(Host, Host, 0, 0)
-			s.apply(t)
-			test(t)
+	bothWays(t, func(t *testing.T, s setting) { s.simulate(t, test) })
+}
+
+func (s setting) simulate(t *testing.T, test func(*testing.T)) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := time.AfterFunc(timeLimit, func() {
+			debug.SetTraceback("all")
+			panic(t.Name() + " is stuck")
 		})
+		t.Cleanup(func() { limit.Stop() })
+		s.network = memnet.New(0)
+		s.network.Delay(Host, Host, 0, 0)
+		s.apply(t)
+		test(t)
 	})
 }
 
