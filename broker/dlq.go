@@ -28,6 +28,7 @@ func (s *shard) moveToDLQ(box *mailbox, e *queue.Entry, cause queue.Cause) {
 		box.stats.expired.Add(1)
 	}
 	box.pendingMoves++
+	put(&box.dying, e, nil)
 	// A move to a queue reuses the stored body. A topic or a composite destination needs the body
 	// in memory.
 	needsBody := func(to message.Destination) bool { return to.Kind.IsTopic() || s.r.rules().isComposite(to) }

@@ -184,6 +184,7 @@ func (s *shard) abandonMove(b *dlqMove) {
 		s.finishMove(b)
 	default:
 		b.entry.Value = nil
+		b.box.moveEnded(b.entry)
 		s.releaseMove(b.box)
 	}
 }
@@ -423,6 +424,7 @@ func (s *shard) settleMoved(x *exit) {
 		s.settle(x)
 		s.mark(box)
 	}
+	box.moveEnded(x.entry)
 	s.releaseMove(box)
 }
 

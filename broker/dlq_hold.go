@@ -30,6 +30,7 @@ func (s *shard) hold(box *mailbox, e *queue.Entry, warning string) {
 		e.Value = nil // the message can be read again from the store
 	}
 	e.Redelivered, e.Inherited = true, false
+	box.moveEnded(e)
 	h := &box.held
 	if h.entries = append(h.entries, e); len(h.entries) <= maxHeld {
 		s.releaseMove(box)

@@ -67,6 +67,8 @@ type mailbox struct {
 	pendingMoves    int       // messages whose move out of the mailbox has not completed
 	deferred        []request // page reads that wait until pendingMoves has dropped
 
+	dying map[*queue.Entry]func() // the dead letters among the pending moves, with a callback or nil; see submitReturn
+
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string] // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal
 }

@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/store"
@@ -99,33 +101,70 @@ func (r *master) pruneDelays() {
 	}
 }
 
-// submitReturn submits a request that has returned messages to their queues. If the request may have
-// started a delay, the client's confirmation waits until the delay is in the log.
+// deadLetterTimeout limits how long a confirmation waits for a dead letter queue that cannot be
+// created, because the later requests of the connection wait too.
+const deadLetterTimeout = 5 * time.Second
+
+// submitReturn submits a request that has returned messages to their queues. The client's
+// confirmation waits until the resulting dead letters and redelivery delays are in the log.
 func (c *Conn) submitReturn(o *op) {
-	var boxes []*mailbox
-	for _, a := range append([]ackSet{*o.ack}, o.ack.more...) {
-		box := a.source.box
-		if _, why := o.ack.outcome.event(box); why == queue.Failed && box.id != 0 && box.policy().RedeliveryDelay > 0 {
-			boxes = append(boxes, box)
-		}
-	}
-	if len(boxes) == 0 {
+	if result := o.ack.outcome.Result; result == Unread || result == Returned || result == Tried {
 		c.submit(o)
 		return
 	}
-	o.c, o.applied = c, func(*op, store.Result) error { return nil }
+	sets, r := append([]ackSet{*o.ack}, o.ack.more...), c.r
+	o.c, o.applied = c, ignoreOutcome
 	c.pipe.add(o)
+	r.handover.removals.Add(1) // the export must include the non-persistent sends that wait behind o
+	moving, moved := context.WithTimeout(r.ctx, deadLetterTimeout)
 	var left atomic.Int32
-	left.Store(int32(len(boxes)))
-	for _, box := range boxes {
+	left.Store(int32(len(sets)))
+	step := func() {
+		if left.Add(-1) == 0 {
+			moved()
+		}
+	}
+	delays := false
+	for _, a := range sets {
+		box := a.source.box
+		delays = delays || box.id != 0 && box.policy().RedeliveryDelay > 0
 		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
-			if box.machine != nil {
-				box.shard.perform(box)
-				box.shard.flush()
+			defer step()
+			if box.machine == nil {
+				return
 			}
-			if left.Add(-1) == 0 {
-				c.r.retained.state.whenLogged(func(err error) { o.outcome(store.Result{}, err) })
+			box.shard.perform(box)
+			for _, e := range a.entries {
+				if then, ok := box.dying[e]; ok && then == nil {
+					left.Add(1)
+					box.dying[e] = step
+				}
 			}
 		}})
+	}
+	finish := func(err error) {
+		o.outcome(store.Result{}, err)
+		r.handover.endRemoval()
+	}
+	context.AfterFunc(moving, func() {
+		switch {
+		case r.ctx.Err() != nil:
+			finish(store.ErrUnknown)
+		case delays:
+			r.retained.state.whenLogged(finish)
+		default:
+			finish(nil)
+		}
+	})
+}
+
+// moveEnded records that a dead letter has left the mailbox, or stays there. The shard calls it.
+func (b *mailbox) moveEnded(e *queue.Entry) {
+	then := b.dying[e]
+	if delete(b.dying, e); len(b.dying) == 0 {
+		b.dying = nil
+	}
+	if then != nil {
+		then()
 	}
 }
