@@ -105,11 +105,6 @@ func (s *session) parseSubscribe(f *frame.Frame) (*subscription, broker.Spec, er
 	sub.number = s.nextSub
 	spec.Destination, spec.Selector = d, withStringConversion(f.Value("selector"))
 	s.readOptions(&subscribeOptions{f: f, query: options}, &spec)
-	if s.clientID == "" && d.Kind.IsTopic() {
-		// Without a client ID, ActiveMQ creates a durable subscription that can never be resumed. A
-		// non-durable subscription looks the same to the client.
-		spec.DurableName = ""
-	}
 	sub.durable = spec.DurableName
 	return sub, spec, s.checkSubscription(sub, &spec)
 }
@@ -151,6 +146,8 @@ func (s *session) checkSubscription(sub *subscription, spec *broker.Spec) error 
 		return protocolErrorf(badHeader, "Only queues can be browsed, but %v is a topic.", spec.Destination)
 	case spec.DurableName != "" && spec.Destination.Kind != message.Topic:
 		return protocolErrorf(badHeader, "A durable subscription requires a topic, but %v is not a topic.", spec.Destination)
+	case spec.DurableName != "" && s.clientID == "": // ActiveMQ creates a subscription that can never be resumed
+		return protocolErrorf(missingHeader, "The durable subscription %.100q needs the header \"client-id\" in the CONNECT frame.", spec.DurableName)
 	}
 	return nil
 }
