@@ -76,9 +76,7 @@ func (ec *edgeConn) unsettled() (n int) {
 	defer ec.e.mu.Unlock()
 	for _, es := range ec.subs {
 		if s := es.sub; s.outlivesDisconnect() {
-			s.mu.Lock()
-			n += len(s.pending) - s.head - s.taken
-			s.mu.Unlock()
+			n += s.unsettled()
 		}
 	}
 	return n

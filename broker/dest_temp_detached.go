@@ -15,7 +15,10 @@ const unknownOwner = ""
 
 // An ownership names the connection that owns a temporary destination. The owner changes, under the
 // registry's lock, when the destination is detached or taken over.
-type ownership struct{ conn atomic.Pointer[Conn] }
+type ownership struct {
+	conn        atomic.Pointer[Conn]
+	carriedOver atomic.Bool // the destination was detached or handed over with all its messages
+}
 
 func ownedBy(c *Conn) *ownership {
 	o := new(ownership)
@@ -51,6 +54,7 @@ func (c *Conn) detachTemp(dest message.Destination) bool {
 		return false
 	}
 	ownershipOf(temp).conn.Store(d.conn)
+	ownershipOf(temp).carriedOver.Store(true)
 	d.temps[dest] = struct{}{}
 	return true
 }
@@ -172,4 +176,13 @@ func (reg *registry) hasOwner(d message.Destination) bool {
 	defer reg.mu.RUnlock()
 	temp := reg.temps[d]
 	return temp != nil && tempOwner(temp).info.ID != unknownOwner
+}
+
+// lostBacklog reports whether a destination that a connection has resumed is a temporary queue that
+// may lack messages of the previous master.
+func (reg *registry) lostBacklog(d message.Destination) bool {
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	box, ok := reg.temps[d].(*mailbox)
+	return ok && !box.owner.carriedOver.Load()
 }

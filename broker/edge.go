@@ -39,6 +39,7 @@ type Edge struct {
 	conns      map[uint64]*edgeConn
 	requests   map[uint64]*edgeRequest // those without an answer
 	taken      ackSet                  // reused by edgeSub.take
+	dismissals map[string]int          // by reason; those that are not logged yet
 	lastConn   uint64
 	lastNumber uint64
 	sendBytes  int           // size of the unanswered sends
@@ -46,7 +47,7 @@ type Edge struct {
 }
 
 // NewEdge returns the edge of the named node. It uses the fields Name, Access, LoggedIn, Limits,
-// OlderPayloads, Logger and Now of cfg.
+// OlderPayloads, NoScheduler, Statistics, Virtual, Logger and Now of cfg.
 func NewEdge(cfg Config, node string) *Edge {
 	e := &Edge{node: node, born: time.Now(), session: newSession(), conns: map[uint64]*edgeConn{}, requests: map[uint64]*edgeRequest{}}
 	cfg.Leased = func() bool { return time.Since(e.born) < time.Duration(e.leaseEnd.Load()) }
@@ -199,6 +200,8 @@ func (e *Edge) notified(n *notice) {
 		e.later(func() { ec.main.fail(cmp.Or(n.Err.err(), error(errConnectionClosed))) })
 	case n.Kind == noticeNotResumed:
 		e.abandon([]*edgeConn{ec}, fmt.Sprintf("the new master cannot resume it: %v", n.Err.err()))
+	case n.Kind == noticeTempLost:
+		ec.backlogLost(nil)
 	case n.Kind == noticeDrain:
 		ec.drain()
 	case n.Kind == noticeBranchEnded:
@@ -249,17 +252,20 @@ func (e *Edge) removeConns(conns []*edgeConn, reason string) (finish func()) {
 		delete(e.conns, ec.number)
 	}
 	var failed []*edgeRequest
+	sends := 0
 	for _, q := range e.unanswered() {
 		if q.ec.gone {
 			e.forget(q)
-			failed = append(failed, q)
+			if failed = append(failed, q); q.kind == requestSend && !q.logged {
+				sends++
+			}
 		}
 	}
 	return func() {
-		if open > 0 {
-			e.local.cfg.Logger.Warn("Closing client connections", "connections", open, "reason", reason)
+		if open+sends > 0 {
+			e.local.cfg.Logger.Warn("Closing client connections", "connections", open, "reason", reason, "unconfirmedSends", sends)
 		}
-		err := &Error{Kind: KindUnknown, Op: "connection", Detail: reason}
+		err := disconnectError(reason)
 		e.later(func() {
 			for _, ec := range conns {
 				ec.main.fail(err)

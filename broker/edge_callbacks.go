@@ -71,7 +71,7 @@ func (e *Edge) finish(q *edgeRequest, a *answer) {
 		q.started <- a.err
 		return
 	}
-	if q.done != nil || q.result != nil || q.closes != nil || a.err != nil {
+	if q.done != nil || q.result != nil || a.err != nil {
 		e.callbacks.post(edgeCallback{request: q, answer: *a})
 	}
 	if q.started != nil { // the caller may be a callback

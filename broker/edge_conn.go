@@ -6,6 +6,7 @@ import (
 
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // releaseTimeout limits how long Close and Leave wait until the master has released the client id.
@@ -25,7 +26,11 @@ type edgeConn struct {
 	closing     bool // Close was called
 	released    bool // the master has released the client id
 	expected    bool // ExpectReconnect was called
-	departing   bool // PrepareDisconnect was called
+	departing   bool // the client is being disconnected; see PrepareDisconnect
+	dismissed   bool // see dismiss
+	targeted    bool // SendTo was called
+
+	tornBranches []store.Xid // see abandonBranches
 
 	lastLine, lastSub, lastTx uint64
 	lastMasterSub             uint64 // highest number that a master has given to a subscription

@@ -183,6 +183,8 @@ func (w *world) fault() {
 
 // awaitAttached waits until the master serves every actor.
 func (w *world) awaitAttached() {
+	w.each(func(a *actor) { <-start(a.conn.After) })
+	synctest.Wait() // a dismissal follows the held requests
 	w.each(func(a *actor) {
 		for a.reconnect(); <-start(a.conn.After) != nil && !w.t.Failed(); a.reconnect() {
 			a.conn.awaitClosed()
@@ -275,6 +277,7 @@ func (w *world) checkClosed(a *actor, err error) {
 	case w.planned:
 		w.t.Errorf("actor %d was closed in a transfer: %v", a.number, err)
 	case !isConsumer && a.mayBeRefused && strings.Contains(text, "the outcome of a request is unknown"):
+	case isConsumer && (c.mailbox == "live" || c.mailbox == "temporary") && strings.Contains(text, "were lost with the previous master"):
 	case isConsumer && c.mailbox == "durable" && strings.Contains(text, "in use"): // it was reopened while an acknowledgement was unanswered
 	default:
 		w.t.Errorf("actor %d was closed: %v", a.number, err)

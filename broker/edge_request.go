@@ -28,7 +28,6 @@ type edgeRequest struct {
 	repeated bool    // a master before the current one may have executed the request
 	logged   bool    // the log has the request's tag
 	unclear  bool    // the logged request may have failed
-	closes   *Error  // if set, the connection is closed after the answer
 	outcome  *answer // the outcome that the edge has determined; the request has become an echo
 }
 
@@ -45,6 +44,12 @@ func (e *Edge) submit(q *edgeRequest) {
 		e.finish(q, &answer{flags: answerRefused, err: errConnectionClosed})
 		return
 	}
+	e.register(q)
+	e.mu.Unlock()
+}
+
+// register is submit for a connection that has not ended. It does not release mu.
+func (e *Edge) register(q *edgeRequest) {
 	e.lastNumber++
 	q.number = e.lastNumber
 	e.requests[q.number] = q
@@ -54,7 +59,6 @@ func (e *Edge) submit(q *edgeRequest) {
 		q.sent = true
 		q.writeTo(e.out)
 	}
-	e.mu.Unlock()
 }
 
 // report sends a change of state that needs no answer. If the edge is holding requests, the next
@@ -145,9 +149,6 @@ func (q *edgeRequest) complete(a *answer) {
 	}
 	if endsConnection(a.err) {
 		q.ec.main.fail(a.err)
-	} else if q.closes != nil {
-		q.ec.main.r.cfg.Logger.Warn("Closing client connections", "connections", 1, "reason", q.closes.Detail)
-		q.ec.main.fail(q.closes)
 	}
 }
 

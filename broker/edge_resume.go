@@ -69,25 +69,33 @@ func (e *Edge) whyNotResumable(master uint64) string {
 	return ""
 }
 
-// resolveRequests determines which unanswered requests have taken effect. It returns the connections
-// that cannot be resumed, by reason.
+// resolveRequests determines which unanswered requests have taken effect, and dismisses the
+// connections that can be resumed only in part. It returns those that cannot be resumed, by reason.
 func (e *Edge) resolveRequests() map[string][]*edgeConn {
 	reasons := map[*edgeConn]string{}
-	laterLogged := map[*edgeLine]bool{}
-	for _, q := range slices.Backward(e.unanswered()) { // a commit is resolved before the requests of its transaction
-		line := q.from.edgeLine
-		if reason := q.resolve(laterLogged[line]); reason != "" {
-			reasons[q.ec] = reason
-		}
-		laterLogged[line] = laterLogged[line] || q.logged && q.has(flagOrdered)
-		if q.ec.gone { // the master has closed the connection, and had not completed this request
-			reasons[q.ec] = "it is closed"
-		}
-	}
 	for _, ec := range e.conns {
 		if reason := ec.whyNotResumable(); reason != "" {
 			reasons[ec] = reason
+		} else {
+			ec.dismissIfIncomplete()
 		}
+	}
+	laterLogged := map[*edgeLine]bool{}
+	for _, q := range slices.Backward(e.unanswered()) { // a commit is resolved before the requests of its transaction
+		line := q.from.edgeLine
+		switch known := q.resolve(laterLogged[line]); {
+		case q.ec.gone: // the master has closed the connection, and had not completed this request
+			reasons[q.ec] = "it is closed"
+		case known:
+		case !q.ec.established:
+			reasons[q.ec] = whyInDoubt
+		default: // the error closes the connection without a response
+			if q.outcome = (&answer{err: disconnectError(whyInDoubt)}); q.inTx != nil {
+				q.inTx.releaseAcks(true) // without a claim, the messages are delivered again if they still exist
+			}
+			q.ec.dismiss(whyInDoubt)
+		}
+		laterLogged[line] = laterLogged[line] || q.logged && q.has(flagOrdered)
 	}
 	byReason := map[string][]*edgeConn{}
 	for ec, reason := range reasons {
@@ -96,16 +104,17 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 	return byReason
 }
 
-// resolve sets the outcome of a request that must not be repeated. It returns a reason if the outcome
+// resolve sets the outcome of a request that must not be repeated. It returns false if the outcome
 // is in doubt. laterLogged means that the log has a later ordered request of the same line.
-func (q *edgeRequest) resolve(laterLogged bool) (doubt string) {
-	const inDoubt = "the outcome of a request is unknown after the change of master"
+func (q *edgeRequest) resolve(laterLogged bool) (known bool) {
 	switch {
 	case q.outcome != nil:
 	case q.unclear, q.once && q.sent:
-		return inDoubt
+		return false
 	case q.inTx != nil && q.inTx.void:
 		q.outcome = new(answer)
+	case q.inTx != nil && q.inTx.tx.xid != nil: // the branch has ended, and the next master reuses its number
+		q.outcome = &answer{err: errorf(KindNotFound, "request", "the transaction has already ended")}
 	case q.kind == requestSend && q.inTx == nil, q.kind == requestCommit:
 		switch {
 		case q.logged, q.sent && !q.has(flagTracked) && (q.inTx == nil || q.inTx.failure == nil): // a non-persistent message is sent at most once
@@ -114,41 +123,26 @@ func (q *edgeRequest) resolve(laterLogged bool) (doubt string) {
 				q.inTx.releaseAcks(true)
 			}
 		case laterLogged && q.has(flagOrdered): // the previous master has refused it, or needed no log entry
-			return inDoubt
+			return false
 		}
 	case q.kind == requestCall && q.has(flagOrdered) && laterLogged:
 		q.outcome = new(answer)
 	case q.kind == requestSettle && q.sent && Result(q.args[0]) == Retrying:
 		q.outcome = new(answer)
 	}
-	return ""
+	return true
 }
 
-// whyNotResumable returns the reason why the connection must be closed at a change of master, or "".
+// whyNotResumable returns the reason why the next master must execute no request of the connection,
+// or "".
 func (ec *edgeConn) whyNotResumable() string {
-	const openBranch = "an XA transaction was in progress at the change of master"
 	switch {
 	case ec.ended:
 		return "the previous master had closed it"
 	case !ec.established && ec.closing: // the login could replace the client's next connection
 		return "the client has disconnected during its login"
-	case !ec.established:
-		return ""
-	case ec.login.Via != "":
-		return "a network bridge must reconnect after a change of master"
-	}
-	for _, t := range ec.txs {
-		if t.tx.xid != nil {
-			return openBranch
-		}
-	}
-	for _, es := range ec.subs {
-		if es.open && !es.ended && es.sub.spec.Browser {
-			return "a queue browser was open at the change of master"
-		}
-		if slices.ContainsFunc(es.outstanding(), func(d *Delivery) bool { return d.tx != nil && d.tx.xid != nil }) {
-			return openBranch
-		}
+	case ec.targeted && ec.browses(): // the browser may be the target of its sends
+		return whyBrowser
 	}
 	return ""
 }
@@ -178,6 +172,9 @@ func (ec *edgeConn) repeatState() {
 	ec.repeatRevocation()
 	if ec.expected {
 		e.report(ec, wireRequest{kind: requestCall, text: "ExpectReconnect", value: encodeValue(none{})})
+	}
+	for _, x := range ec.tornBranches {
+		e.report(ec, wireRequest{kind: requestCall, text: "RepeatBranch", value: encodeValue(x)})
 	}
 	for _, t := range ec.txs {
 		if t.void {

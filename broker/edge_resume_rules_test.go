@@ -383,7 +383,7 @@ func TestGeneratedSubscriptionIDsStayUnique(t *testing.T) {
 		k := newCluster(t, broker.Config{})
 		c, ids := k.connect(k.a, ""), map[string]bool{}
 		open := func() *broker.Subscription {
-			s := c.subscribe(broker.Spec{Destination: topic("t")})
+			s := c.consume("q")
 			if ids[s.ID()] {
 				t.Fatalf("two subscriptions have the ID %s", s.ID())
 			}

@@ -36,6 +36,10 @@ func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	}
 	ec, e := c.edge, c.edge.e
 	q.msg, q.done, q.bytes = m, done, m.Size()+sendOverhead
+	request := q.sub == 0 && c.r.isRequest(m)
+	if request {
+		tx = nil // the master executes it at once, so the replay of the transaction must not repeat it
+	}
 	if tx != nil && tx.c.edgeLine != c.edgeLine {
 		// The send moves to the transaction's request queue, where it would overtake the blocked
 		// sends of this one. Only an empty window has space for lineWindow bytes.
@@ -50,7 +54,8 @@ func (c *Conn) edgeSend(q *edgeRequest, m *message.Message, tx *Tx, done func(er
 	if err := q.from.awaitWindow(q.bytes); err != nil {
 		return err
 	}
-	stored := e.storesAll || mayBeStored(m) || q.value != nil
+	ec.targeted = ec.targeted || q.sub != 0
+	stored := request || e.storesAll || mayBeStored(m) || q.value != nil
 	q.flags |= flagIf(stored, flagTracked)
 	if t := q.inTx; t != nil {
 		if t.ended {
@@ -123,6 +128,13 @@ func (c *Conn) edgeReady(n int) <-chan struct{} {
 	c.edge.e.mu.Lock()
 	defer c.edge.e.mu.Unlock()
 	return c.windowFull(n + sendOverhead)
+}
+
+// isRequest reports whether a message is a request to the broker itself. Its confirmation promises
+// its effect, even if the message is non-persistent.
+func (r *master) isRequest(m *message.Message) bool {
+	to := r.dotted(m.Destination)
+	return r.managesJobs(to) || !m.ReplyTo.IsZero() && r.answersStatistics(to)
 }
 
 // mayBeStored reports whether the confirmation of a message may promise that it is in the log.

@@ -42,7 +42,7 @@ func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d 
 		return
 	}
 	if slices.ContainsFunc(held, func(d *Delivery) bool { return d.remote.lost }) { // the master would never release it
-		q.closes = errDeliveryLost
+		es.ec.dismiss(whyDelivery)
 	}
 	started := q.await() // another connection may prepare the branch as soon as this call returns
 	e.submit(q)

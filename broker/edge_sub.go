@@ -35,14 +35,6 @@ type edgeFlow struct {
 	empty    func()
 }
 
-// A BacklogWatcher is an Outlet whose protocol guarantees the delivery of messages to some
-// non-durable subscriptions.
-type BacklogWatcher interface {
-	// NeedsBacklog is called when a failover may have lost the pending messages of a non-durable
-	// topic subscription. If it returns true, the connection is closed. It must not block.
-	NeedsBacklog(*Subscription) bool
-}
-
 func (c *Conn) edgeSubscribe(spec Spec) (*Subscription, error) {
 	if err := c.usable("subscribe"); err != nil {
 		return nil, err
@@ -102,6 +94,7 @@ func (es *edgeSub) dropEarly() {
 
 // deliver passes a delivery of the master to its Outlet.
 func (e *Edge) deliver(conn, sub uint64, d *Delivery) {
+	d.at = e.local.now()
 	e.mu.Lock()
 	ec := e.conns[conn]
 	if ec == nil {
@@ -177,12 +170,7 @@ func (es *edgeSub) notified(n *notice) {
 			e.later(func() { out.Abort(s, n.Err.err()) })
 		}
 	case noticeBacklogLost:
-		e.later(func() {
-			if out, ok := c.out.(BacklogWatcher); ok && out.NeedsBacklog(s) {
-				c.RevokeWill() // the client has not failed
-				c.fail(&Error{Kind: KindUnknown, Op: "resume", Detail: "the pending messages of a subscription were lost with the previous master"})
-			}
-		})
+		es.ec.backlogLost(es)
 	case noticeReleased:
 		e.mu.Lock()
 		defer e.mu.Unlock()

@@ -151,22 +151,12 @@ func (t *edgeTx) end(kind requestKind, op string, done func(error)) {
 		}
 		committed := a.flags&answerCommitted != 0
 		if !committed && slices.ContainsFunc(t.acks, (*edgeRequest).failsAgain) {
-			q.closes = errDeliveryLost
+			ec.dismiss(whyDelivery)
 		}
 		t.releaseAcks(committed)
 		delete(ec.txs, t.number)
 	}
 	ec.e.submit(q)
-}
-
-var errDeliveryLost = &Error{Kind: KindUnknown, Op: "settle", Detail: "a transaction has acknowledged a message that its consumer no longer holds after the change of master"}
-
-// failsAgain reports whether a settlement names a lost stored message that its client will redeliver
-// by itself. Every commit that acknowledges the message fails, and only a disconnect makes the client
-// discard it.
-func (q *edgeRequest) failsAgain() bool {
-	return q.onSub.sub.spec.Redelivers && !q.onSub.ended &&
-		slices.ContainsFunc(q.held, func(d *Delivery) bool { return d.remote.lost && !d.remote.has(deliveryVolatile) })
 }
 
 // branchEnded forgets an XA branch that any connection has prepared, committed or rolled back.
@@ -183,7 +173,6 @@ func (ec *edgeConn) branchEnded(number uint64) {
 func (c *Conn) edgeBranch(x store.Xid, again bool) (tx *Tx, err error) {
 	ec := c.edge
 	q := c.newCall("Branch", pair[store.Xid, bool]{x, again}, 0)
-	q.once = true
 	q.update = func(a *answer) {
 		numbers, err := decodeValue[branchNumbers](a.result)
 		if a.err != nil || err != nil {

@@ -2,7 +2,10 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +35,10 @@ type HandoverReport struct {
 	Temporary     int   // temporary destinations that were passed on
 	Subscriptions int   // non-durable topic subscriptions that were passed on
 	Discarded     int64 // messages that were not passed on; see ReasonNotHandedOver
+
+	// Unacknowledged names the consumers that were disconnected with unacknowledged messages, and whose
+	// clients may reject those messages as duplicates.
+	Unacknowledged string
 }
 
 // handover is the progress of a planned transfer.
@@ -41,6 +48,9 @@ type handover struct {
 	passed atomic.Int64 // messages that are in the log for the next master
 
 	removals atomic.Int64 // running purges, removals and moves; see beginRemoval
+
+	mu             sync.Mutex
+	unacknowledged []string // see noteUnacknowledged
 }
 
 // holds reports whether the handover has stopped the deliveries from a mailbox. A mailbox that
@@ -111,12 +121,47 @@ func (r *master) unsettled() (n int) {
 			if s.browser != nil || !slices.ContainsFunc(s.currentSources(), func(l *source) bool { return s.outlivesTransfer(l.box) }) {
 				continue
 			}
-			s.mu.Lock()
-			n += len(s.pending) - s.head - s.taken
-			s.mu.Unlock()
+			n += s.unsettled()
 		}
 	}
 	return n
+}
+
+// unsettled is like Outstanding, but includes the deliveries that open transactions have acknowledged.
+func (s *Subscription) unsettled() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.pending) - s.head - s.taken
+}
+
+// maxNamedConsumers limits the names in HandoverReport.Unacknowledged.
+const maxNamedConsumers = 20
+
+// noteUnacknowledged warns of a consumer that is disconnected for a planned reason with
+// unacknowledged messages, if its client resumes. Such a client may reject them as duplicates.
+func (s *Subscription) noteUnacknowledged() {
+	c, h, n := s.conn, &s.conn.r.handover, s.unsettled()
+	if n == 0 || !c.returns() || !s.outlivesDisconnect() {
+		return
+	}
+	name := fmt.Sprintf("%s of client %s on %s (%d)", clip(s.ID()), clip(c.name()), clip(s.spec.Destination.String()), n)
+	if h.begun.Load() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.unacknowledged = append(h.unacknowledged, name)
+	} else if c.r.usage.shouldLog("unacknowledged") {
+		c.r.cfg.Logger.Warn("A consumer was disconnected with unacknowledged messages: those that it has already processed can become dead letters", "consumer", name)
+	}
+}
+
+func (h *handover) unacknowledgedConsumers() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	names := slices.Sorted(slices.Values(h.unacknowledged))
+	if more := len(names) - maxNamedConsumers; more > 0 {
+		names = append(names[:maxNamedConsumers], fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(names, ", ")
 }
 
 // HandOver writes the volatile state to the log, from which the next master imports it. The state
@@ -142,7 +187,8 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 		report = HandoverReport{Discarded: b.VolatileMessages()}
 	}
 	r.handover.passed.Store(report.Messages)
-	report.Discarded += int64(r.totals.balance(0).Count(ReasonNotHandedOver))
+	report.Discarded += int64(r.totals.balance(0).Count(ReasonNotHandedOver)) + r.branches.preparedVolatileSends()
+	report.Unacknowledged = r.handover.unacknowledgedConsumers()
 	return report, err
 }
 

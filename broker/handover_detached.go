@@ -128,6 +128,7 @@ func (s *Subscription) endWithConn() {
 		s.end(queue.Lost)
 		return
 	}
+	s.noteUnacknowledged()
 	if box := s.topicMailbox(); box != nil && !s.detach() && c.r.handover.begun.Load() && !s.readsAdvisories() {
 		box.shard.inbox.post(event{kind: evFunc, call: func() { box.shard.forget(box, ReasonNotHandedOver) }})
 	}

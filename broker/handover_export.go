@@ -134,6 +134,7 @@ func (x *export) addClients() {
 		client.temps = append(client.temps, carried)
 		if box, ok := temp.(*mailbox); ok {
 			x.targets[box] = &carried.backlog
+			carried.partial = x.r.detached.holder(owner) != nil && !box.owner.carriedOver.Load()
 		}
 		x.report.Temporary++
 	}
@@ -196,6 +197,27 @@ func (bs *branches) preparedVolatileAcks() map[*queue.Entry]bool {
 	return all
 }
 
+// preparedVolatileSends counts the messages that prepared branches send to temporary queues or
+// non-durable subscriptions. The store lacks those targets, so a commit at the next master omits them.
+func (bs *branches) preparedVolatileSends() (n int64) {
+	subscribed := func(t topicTarget) bool {
+		return t.topic.recipients() != nil
+	}
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	for _, b := range bs.all {
+		if b.prepared == nil {
+			continue
+		}
+		for i := range b.prepared.sends {
+			if s := &b.prepared.sends[i]; s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, subscribed) {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // addMessages records the oldest messages of a mailbox, as far as the limit allows, and counts the
 // others as discarded.
 func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
@@ -220,6 +242,7 @@ func (x *export) addMessages(ctx context.Context, snap *boxSnapshot) error {
 		}
 	}
 	x.report.Messages += int64(passed)
+	x.report.Discarded += snap.leaving // a rollback cannot return them
 	if lost := box.stats.volatile.Load() - snap.leaving - int64(passed); lost > 0 {
 		(&exit{box: box, reason: ReasonNotHandedOver}).countVolatile(lost)
 		if target != nil {

@@ -131,6 +131,7 @@ func (im *importer) client(c *carriedClient) {
 		}
 		im.report.Temporary++
 		if box, ok := temp.(*mailbox); ok {
+			box.owner.carriedOver.Store(!t.partial)
 			im.messages(box, t.messages)
 		}
 	}

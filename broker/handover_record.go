@@ -21,6 +21,9 @@ import (
 //	subscription = id kind name selector noLocal maxWaiting complete [message]
 //	message      = lane seq sub redelivered count attempts due header body
 //	will         = clientID userRecord delay due graceEnd header body
+//
+// A temporary queue that has lost messages is followed by a second entry with the same name and no
+// messages. Release 0.3 skips that entry.
 type handoverRecord struct {
 	termIndex uint64 // log index of the term record of the master that wrote the record
 	queues    []*carriedQueue
@@ -110,6 +113,20 @@ func (w *recordWriter) backlog(b *backlog) {
 	}
 }
 
+func (w *recordWriter) temps(all []*carriedTemp) {
+	var entries []*carriedTemp
+	for _, t := range all {
+		if entries = append(entries, t); t.partial {
+			entries = append(entries, &carriedTemp{dest: t.dest})
+		}
+	}
+	w.length(len(entries))
+	for _, t := range entries {
+		w.destination(t.dest)
+		w.backlog(&t.backlog)
+	}
+}
+
 // encode returns the bytes of the record. size is an estimate of their number.
 func (h *handoverRecord) encode(size int) []byte {
 	w := recordWriter{buf: make([]byte, 0, size)}
@@ -122,11 +139,7 @@ func (h *handoverRecord) encode(size int) []byte {
 	w.length(len(h.clients))
 	for _, c := range h.clients {
 		w.strings(c.id, c.user, c.userRecord)
-		w.length(len(c.temps))
-		for _, t := range c.temps {
-			w.destination(t.dest)
-			w.backlog(&t.backlog)
-		}
+		w.temps(c.temps)
 		w.length(len(c.subs))
 		for _, s := range c.subs {
 			w.strings(s.spec.ID)
@@ -188,7 +201,13 @@ func (r *recordReader) subscription() *carriedSub {
 
 func (r *recordReader) client() *carriedClient {
 	c := &carriedClient{id: r.string(), user: r.string(), userRecord: r.string()}
-	c.temps = readList(r, 3, func() *carriedTemp { return &carriedTemp{r.destination(), backlog{messages: r.messages()}} })
+	for _, t := range readList(r, 3, func() *carriedTemp { return &carriedTemp{r.destination(), backlog{messages: r.messages()}} }) {
+		if last := len(c.temps) - 1; last >= 0 && c.temps[last].dest == t.dest {
+			c.temps[last].partial = true
+		} else {
+			c.temps = append(c.temps, t)
+		}
+	}
 	c.subs = readList(r, 8, r.subscription)
 	return c
 }

@@ -104,6 +104,9 @@ func (c *resumingConn) restore() error {
 			return err
 		}
 	}
+	if slices.ContainsFunc(c.Temps, conn.r.registry.lostBacklog) {
+		c.rc.rl.notify(notice{Kind: noticeTempLost, Conn: c.Number})
+	}
 	for id, to := range c.Producers {
 		conn.AddProducer(id, to)
 	}

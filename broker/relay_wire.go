@@ -85,6 +85,7 @@ const (
 	noticeClaimsLost                        // the messages of the deliveries IDs of Sub no longer exist
 	noticeBacklogLost                       // the pending messages of the non-durable subscription Sub are lost
 	noticeBranchEnded                       // the XA branch Tx is no longer open
+	noticeTempLost                          // the pending messages of a temporary queue are lost
 )
 
 // Strings are encoded as bytes, because names that clients choose need not be valid UTF-8.

@@ -8,6 +8,7 @@ type Unacked struct {
 	ID       uint64 // the Delivery's ID
 	Priority uint8  // the message's priority
 	Retrying bool   // the client has reported a failure, and redelivers the message by itself
+	At       int64  // time of the delivery, in milliseconds since 1970
 }
 
 // AppendUnacked appends the deliveries that Settle would take for the same range and transaction, in
@@ -17,7 +18,7 @@ func (s *Subscription) AppendUnacked(list []Unacked, first, last uint64, tx *Tx)
 	defer s.mu.Unlock()
 	for _, d := range s.between(first, last) {
 		if !d.taken && (d.tx == nil || d.tx == tx) && (!d.kept || first == last) {
-			list = append(list, Unacked{ID: d.ID, Priority: d.priority, Retrying: d.counted})
+			list = append(list, Unacked{ID: d.ID, Priority: d.priority, Retrying: d.counted, At: d.at})
 		}
 	}
 	return list

@@ -30,7 +30,10 @@ func printHandover(out io.Writer, h *console.Handover) {
 		plural(h.Temporary, "temporary destination"), plural(h.Subscriptions, "non-durable subscription"))
 	if h.Discarded == 0 {
 		fmt.Fprintln(out, "discarded: nothing")
-		return
+	} else {
+		fmt.Fprintf(out, "discarded: %s (%s)\n", plural(int(h.Discarded), "non-persistent message"), printable(h.Reason))
 	}
-	fmt.Fprintf(out, "discarded: %s (%s)\n", plural(int(h.Discarded), "non-persistent message"), printable(h.Reason))
+	for _, warning := range h.Warnings() {
+		fmt.Fprintln(out, "warning:", printable(warning))
+	}
 }

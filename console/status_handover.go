@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"time"
 )
@@ -17,6 +18,22 @@ type Handover struct {
 	Subscriptions int       `json:"subscriptions"`    // non-durable subscriptions that were passed on
 	Discarded     int64     `json:"discarded"`        // messages that were not passed on
 	Reason        string    `json:"reason,omitempty"` // why messages were discarded, or why nothing could be passed on
+
+	// Cut counts the connections that were closed while their clients were still sending.
+	Cut int64 `json:"cut,omitempty"`
+	// Unacknowledged names the Java consumers that were disconnected with unacknowledged messages.
+	Unacknowledged string `json:"unacknowledged,omitempty"`
+}
+
+// Warnings describes the effects of the transfer on clients that did not finish in time.
+func (h *Handover) Warnings() (all []string) {
+	if h.Cut > 0 {
+		all = append(all, fmt.Sprintf("clients that were still sending when they were disconnected: %d; their last asynchronous sends may be lost", h.Cut))
+	}
+	if h.Unacknowledged != "" {
+		all = append(all, "these consumers had unacknowledged messages, which can become dead letters although they were processed: "+h.Unacknowledged)
+	}
+	return all
 }
 
 // serveStopReport answers when the node stops, with the report of the transfer that the stop has

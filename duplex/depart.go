@@ -2,6 +2,7 @@ package duplex
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 )
@@ -21,6 +22,8 @@ const (
 	partQuiet     = 250 * time.Millisecond // step 4 ends if a client neither sends nor closes for this long
 )
 
+var errCut = errors.New("the client was still sending at the end of a planned disconnect: its last asynchronous sends may be lost")
+
 // A Departure describes a planned disconnect.
 type Departure struct {
 	// To is the host:port to which an MQTT 5 client is referred. It may be empty.
@@ -28,6 +31,9 @@ type Departure struct {
 	// ReferLater keeps an MQTT 5 connection open after step 2, because the next master is not known
 	// yet. The caller refers the client later.
 	ReferLater bool
+	// Cut, unless it is nil, counts the connections that were closed while their input was still
+	// arriving or blocked. Their last asynchronous sends are lost.
+	Cut *atomic.Int64
 }
 
 // A Dismisser disconnects one client for a planned reason. It returns when the connection has ended
@@ -36,7 +42,10 @@ type Dismisser func(ctx context.Context, d Departure)
 
 // departure is the progress of a planned disconnect.
 type departure struct {
+	dismisser Dismisser // guarded by the lock
+
 	leaving  atomic.Bool
+	cut      atomic.Bool   // see Departure.Cut
 	skipped  atomic.Bool   // Accept has refused a request
 	accepted atomic.Int64  // calls of Accept without a call of Answered
 	reads    atomic.Uint64 // odd while the reader waits for the client
@@ -45,8 +54,29 @@ type departure struct {
 // OnDismiss registers the protocol's Dismisser with the server that accepted the connection, if
 // that server supports planned disconnects. A protocol calls it after the login.
 func (c *Conn[T]) OnDismiss(d Dismisser) {
+	c.lock.Lock()
+	c.departure.dismisser = d
+	c.lock.Unlock()
 	if s, ok := c.conn.(interface{ SetDismisser(Dismisser) }); ok {
-		s.SetDismisser(d)
+		s.SetDismisser(func(ctx context.Context, how Departure) {
+			if d(ctx, how); how.Cut != nil && c.departure.cut.Load() {
+				how.Cut.Add(1)
+			}
+		})
+	}
+}
+
+// Depart begins a planned disconnect at the broker's request. It does not block.
+func (c *Conn[T]) Depart(cause error) {
+	c.Because(cause)
+	c.lock.Lock()
+	dismiss := c.departure.dismisser
+	if dismiss != nil && !c.Broken { // otherwise the connection ends after its remaining input
+		c.Work.Go(func() { dismiss(context.Background(), Departure{}) }) // each step has a time limit
+	}
+	c.lock.Unlock()
+	if dismiss == nil {
+		c.End(cause)
 	}
 }
 
@@ -92,8 +122,10 @@ func (c *Conn[T]) Part(ctx context.Context, finalItem *T) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
 	c.lock.Lock()
-	c.inputClosed = true // the client may close its socket before it has read all output
-	c.writer.parting, c.finalItem = true, finalItem
+	c.inputClosed = true   // the client may close its socket before it has read all output
+	if !c.writer.parting { // a drain and the broker may both dismiss the client
+		c.writer.parting, c.finalItem = true, finalItem
+	}
 	c.wake()
 	c.lock.Unlock()
 	for last := c.departure.reads.Load(); c.pause(ctx, partQuiet); {
@@ -103,8 +135,14 @@ func (c *Conn[T]) Part(ctx context.Context, finalItem *T) {
 		}
 		last = now
 	}
+	if ctx.Err() != nil {
+		c.departure.cut.Store(true)
+		if f, ok := c.conn.(interface{ Fault(error) }); ok {
+			f.Fault(errCut)
+		}
+	}
 	c.End(nil)
-	c.speaker.HangUp() // End does not wait for its own call
+	c.hangUp() // End does not wait for its own call
 }
 
 // pause waits for d. It reports false as soon as the connection or ctx ends.

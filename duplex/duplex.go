@@ -185,12 +185,14 @@ func (c *Conn[T]) End(cause error) {
 	c.once.Do(func() {
 		c.Because(cause)
 		c.Turns.Close()
-		c.Work.Go(c.speaker.HangUp) // hang up now, because a blocked request may be waiting for resources that this client holds
+		c.Work.Go(c.hangUp) // hang up now, because a blocked request may be waiting for resources that this client holds
 		close(c.Over)
 		c.conn.Close()
 		c.stopWriting()
 	})
 }
+
+func (c *Conn[T]) hangUp() { c.AfterFlush(c.speaker.HangUp) }
 
 // stopWriting disables all further writes.
 func (c *Conn[T]) stopWriting() {
@@ -227,7 +229,7 @@ func (c *Conn[T]) drain(notifyBroker func()) {
 	c.lock.Lock()
 	c.inputClosed = true
 	c.lock.Unlock()
-	notifyBroker()
+	c.AfterFlush(notifyBroker)
 	timeout := time.AfterFunc(drainTimeout, func() { c.End(ErrGone) })
 	defer timeout.Stop()
 	c.Turns.Idle()
@@ -238,16 +240,22 @@ func (c *Conn[T]) drain(notifyBroker func()) {
 // its requests at once. If responses are pending, Answer first calls notifyBroker to report the
 // disconnect.
 func (c *Conn[T]) Answer(notifyBroker func()) {
-	pending, timedOut := func() bool { return !c.Broken && (c.writer.running || c.Owed > 0 && !c.Ending) }, false
+	pending := func() bool { return !c.Broken && (c.writer.running || c.Owed > 0 && !c.Ending) }
+	c.lock.Lock()
+	waits := pending()
+	c.lock.Unlock()
+	if waits {
+		c.AfterFlush(notifyBroker)
+		c.waitWhile(finalWriteTimeout, pending)
+	}
+}
+
+// waitWhile waits for at most limit while pending, which is called with the lock, returns true.
+func (c *Conn[T]) waitWhile(limit time.Duration, pending func() bool) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	if !pending() {
-		return
-	}
-	c.lock.Unlock()
-	notifyBroker()
-	c.lock.Lock()
-	end := time.AfterFunc(finalWriteTimeout, func() {
+	timedOut := false
+	end := time.AfterFunc(limit, func() {
 		c.lock.Lock()
 		defer c.lock.Unlock()
 		timedOut = true
@@ -275,7 +283,7 @@ func (c *Conn[T]) Discard() {
 // CleanUp must be called after End. It closes the broker's side of the connection and waits for all
 // goroutines.
 func (c *Conn[T]) CleanUp() {
-	c.speaker.HangUp()
+	c.hangUp()
 	c.Work.Wait()
 	c.memory.release()
 }

@@ -15,6 +15,7 @@ const FullBuffer = 64 << 10
 
 const (
 	leasePollInterval = 10 * time.Millisecond // interval between lease checks
+	flushTimeout      = time.Second           // limits AfterFlush, because the client may not be reading
 	maxReusedQueue    = 1024                  // maximum capacity of a queue slice that is reused
 )
 
@@ -26,6 +27,7 @@ type writer struct {
 	running   bool
 	more      bool // the Filler has more output
 	parting   bool // the sending side closes after the queued items; see Part
+	flushing  bool // Flush has not yet reported its data as sent
 	lastWrite time.Time
 
 	beat     []byte // the encoded heartbeat
@@ -216,6 +218,8 @@ func (c *Conn[T]) writeLast(it *T) error {
 // Flush writes the contents of Buf. If the data needs the lease, Flush waits for it.
 func (c *Conn[T]) Flush() error {
 	if len(c.Buf) > 0 {
+		c.setFlushing(true)
+		defer c.setFlushing(false)
 		if err := c.write(c.Buf); err != nil {
 			return err
 		}
@@ -224,6 +228,21 @@ func (c *Conn[T]) Flush() error {
 	c.Leased = false
 	c.speaker.Sent()
 	return nil
+}
+
+func (c *Conn[T]) setFlushing(on bool) {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	if c.writer.flushing = on; !on {
+		c.Room.Broadcast()
+	}
+}
+
+// AfterFlush calls fn, which ends the client's subscriptions, after a Flush in progress. A client can
+// read a message and disconnect before Speaker.Sent has acknowledged the message automatically.
+func (c *Conn[T]) AfterFlush(fn func()) {
+	c.waitWhile(flushTimeout, func() bool { return c.writer.flushing })
+	fn()
 }
 
 // Through flushes Buf and then writes b without copying it. b must continue a frame that was

@@ -32,7 +32,8 @@ type connection struct {
 	reader *wire.Reader
 	reads  atomic.Uint64 // odd while the reader waits for the client, see Drain
 
-	confirms atomic.Bool // the client has published with QoS 1 or 2
+	confirms    atomic.Bool // the client has published with QoS 1 or 2
+	unconfirmed atomic.Bool // the client has published with QoS 0
 
 	// Set during CONNECT and constant afterwards.
 	version       wire.Version
@@ -194,7 +195,7 @@ func (c *connection) answerHalfClosed() {
 	if !c.confirms.Load() {
 		return
 	}
-	c.notifyClosed()
+	c.AfterFlush(c.notifyClosed)
 	c.wait(func(done func(error)) error { c.bc.After(done); return nil })
 	c.Answer(c.notifyClosed)
 }

@@ -19,7 +19,7 @@ func (c *connection) dismiss(ctx context.Context, d duplex.Departure) {
 	switch {
 	case c.version < wire.V5:
 		c.Part(ctx, nil)
-	case !d.ReferLater || c.opt.Clients == nil:
+	case !d.ReferLater || c.opt.Clients == nil || c.unconfirmed.Load(): // QoS 0 messages would be lost until the referral
 		c.Part(ctx, &item{packet: Referral{To: d.To}.packet(connackQueued)})
 	}
 }

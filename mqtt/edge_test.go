@@ -239,6 +239,7 @@ func TestNonPersistentSessionAcrossChangeOfMaster(t *testing.T) {
 			for qos := 1; qos <= 2; qos++ {
 				sub := subs[qos]
 				if name != "transfer" {
+					want[*wire.Disconnect](sub)
 					sub.wantEnd()
 					continue
 				}

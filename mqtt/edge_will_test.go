@@ -187,7 +187,9 @@ func TestNoWillWhenEdgeCloses(t *testing.T) {
 			watcher, device := c.watcher(), c.login(c.a, "device", mqtt5(0), offlineAfter(0))
 			device.subscribe(1, "t")
 			start := time.Now()
-			fail(c)
+			if fail(c); name == "lost backlog" {
+				want[*wire.Disconnect](device)
+			}
 			if device.wantEnd(); time.Since(start) >= time.Second {
 				c.t.Errorf("the connection stayed open for %s", time.Since(start))
 			}

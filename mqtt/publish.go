@@ -181,6 +181,7 @@ func (c *connection) message(p *wire.Publish) *message.Message {
 // the broker has refused it. It returns nil for QoS 0.
 func (c *connection) confirmFunc(p *wire.Publish) func(error) {
 	if p.QoS == 0 {
+		c.unconfirmed.Store(true)
 		return nil
 	}
 	c.confirms.Store(true)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/transport"
@@ -41,11 +42,13 @@ func (c clientConn) dismiss(ctx context.Context, urls string) {
 }
 
 // dismissAll disconnects all clients before a transfer of leadership. MQTT 5 clients stay connected
-// until close refers them to the next master.
-func (s *connectorSet) dismissAll(ctx context.Context) {
+// until close refers them to the next master. It returns the count of duplex.Departure.Cut.
+func (s *connectorSet) dismissAll(ctx context.Context) int64 {
+	var cut atomic.Int64
 	var dismissed sync.WaitGroup
 	for _, c := range s.openConnections() {
-		dismissed.Go(func() { c.conn.Dismiss(ctx, duplex.Departure{ReferLater: true}) })
+		dismissed.Go(func() { c.conn.Dismiss(ctx, duplex.Departure{ReferLater: true, Cut: &cut}) })
 	}
 	dismissed.Wait()
+	return cut.Load()
 }

@@ -21,7 +21,7 @@ const (
 	transferTimeout = 10 * time.Second
 	// The limits of the steps of a handover. A shorter deadline of the caller reduces them.
 	settleTimeout  = 2 * time.Second  // for the acknowledgements of delivered messages
-	dismissTimeout = 2 * time.Second  // for the disconnect of the clients
+	dismissTimeout = 4 * time.Second  // for the disconnect of the clients
 	exportTimeout  = 10 * time.Second // for writing the volatile state to the log
 	// versionTimeout limits the wait for the version of a node that has just connected.
 	versionTimeout = 500 * time.Millisecond
@@ -197,17 +197,19 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 		}
 	}
 	step(settleTimeout, 6, r.broker.BeginHandover)
+	var cut int64
 	if r.connectors != nil {
-		step(dismissTimeout, 6, r.connectors.dismissAll)
+		step(dismissTimeout, 6, func(ctx context.Context) { cut = r.connectors.dismissAll(ctx) })
 	}
 	n.setServing(nil) // an operator's command would not affect the exported messages
 	step(liveness.Timeout(exportTimeout), 3, func(ctx context.Context) {
 		passed, err := r.broker.HandOver(ctx)
 		report = console.Handover{Messages: passed.Messages, Bytes: passed.Bytes, Temporary: passed.Temporary, Subscriptions: passed.Subscriptions, Discarded: passed.Discarded}
+		report.Cut, report.Unacknowledged = cut, passed.Unacknowledged
 		if err != nil {
 			report.Reason = "the messages could not be written to the log: " + err.Error()
 		} else if passed.Discarded > 0 {
-			report.Reason = "they exceed usage.handoverLimit or the free disk space, or their clients cannot resume a temporary queue or subscription"
+			report.Reason = "they exceed usage.handoverLimit or the free disk space, a prepared XA transaction holds them, or their clients cannot resume a temporary queue or subscription"
 		}
 	})
 	return report, true
@@ -263,5 +265,8 @@ func (n *Node) recordTransfer(report console.Handover) {
 		n.log.Warn("Planned transfer: non-persistent messages were discarded", args...)
 	} else {
 		n.log.Info("Planned transfer: no message was discarded", args...)
+	}
+	for _, warning := range report.Warnings() {
+		n.log.Warn("Planned transfer: " + warning)
 	}
 }

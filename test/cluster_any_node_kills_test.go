@@ -111,7 +111,8 @@ func TestAnyNodeKills(t *testing.T) {
 	ctx := timeout(t, time.Duration(5+kills)*time.Minute)
 	c, ss := startKillCluster(ctx, t), newStreamSet(t)
 	from, to := c.producers, c.consumers
-	ss.startJMS(ctx, "tcp://"+from.OpenWire, "tcp://"+to.OpenWire, "auto", "client", "transacted", "request")
+	ss.startJMS(ctx, "tcp://"+from.OpenWire, "tcp://"+to.OpenWire, "auto", "client", "transacted")
+	ss.startJMS(ctx, "failover:tcp://"+from.OpenWire, "failover:tcp://"+to.OpenWire, "request") // the owner of a temporary queue is disconnected
 	for _, args := range [][]string{{"stomp.py", from.Stomp, to.Stomp}, {"paho-qos1", from.MQTT, to.MQTT}, {"paho-qos2", from.MQTT, to.MQTT}, {"proton", from.AMQP, to.AMQP}} {
 		cmd := exec.CommandContext(ctx, "/usr/bin/python3", append([]string{"clients/streams.py"}, args...)...)
 		cmd.Stderr = os.Stderr

@@ -1,0 +1,141 @@
+package broker
+
+import "slices"
+
+// An edge dismisses a connection whose state the new master cannot restore completely. The master
+// resumes the rest of the connection and executes the requests that the edge holds. The protocol then
+// disconnects the client as in a drain, so that its asynchronous sends and acknowledgements arrive.
+
+// The reasons for a dismissal.
+const (
+	whyInDoubt     = "the outcome of a request is unknown after the change of master"
+	whyBridge      = "a network bridge must reconnect after a change of master"
+	whyBranch      = "an XA transaction was in progress at the change of master"
+	whyBrowser     = "a queue browser was open at the change of master"
+	whyBacklog     = "the pending messages of a subscription were lost with the previous master"
+	whyTempBacklog = "the pending messages of a temporary queue were lost with the previous master"
+	whyDelivery    = "a transaction has acknowledged a message that its consumer no longer holds after the change of master"
+)
+
+// A BacklogWatcher is an Outlet whose protocol allows the loss of messages for some non-durable
+// subscriptions. Any other Outlet is disconnected if such a subscription may have lost messages.
+type BacklogWatcher interface {
+	// NeedsBacklog is called when a failover may have lost the pending messages of a non-durable
+	// topic subscription. If it returns true, the connection is closed. It must not block.
+	NeedsBacklog(*Subscription) bool
+}
+
+// A departer is an Outlet that supports planned disconnects. Any other Outlet is closed when the
+// master has received the held requests.
+type departer interface{ Depart(cause error) }
+
+func disconnectError(reason string) error {
+	return &Error{Kind: KindUnknown, Op: "connection", Detail: reason}
+}
+
+// dismiss disconnects the client after its earlier requests. Edge.mu is held.
+func (ec *edgeConn) dismiss(reason string) {
+	if ec.dismissed || ec.gone || !ec.isOpen() {
+		return
+	}
+	ec.dismissed, ec.departing = true, true
+	ec.will = edgeWill{revoked: true} // the client has not failed
+	ec.repeatRevocation()
+	c := ec.main
+	q := c.newCall("StopDeliveries", none{}, 0)
+	q.done = func(error) { // after an error, the connection is closed at once
+		ec.e.logDismissal(reason)
+		if out, ok := c.out.(departer); ok {
+			out.Depart(disconnectError(reason))
+		} else {
+			c.fail(disconnectError(reason))
+		}
+	}
+	ec.e.register(q)
+}
+
+// logDismissal logs one line for the dismissals with the same reason that occur together.
+func (e *Edge) logDismissal(reason string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if put(&e.dismissals, reason, e.dismissals[reason]+1); e.dismissals[reason] > 1 {
+		return
+	}
+	e.later(func() {
+		e.mu.Lock()
+		n := e.dismissals[reason]
+		delete(e.dismissals, reason)
+		e.mu.Unlock()
+		e.local.cfg.Logger.Warn("Closing client connections", "connections", n, "reason", reason)
+	})
+}
+
+// dismissIfIncomplete dismisses a connection with state that no resume restores. Edge.mu is held.
+func (ec *edgeConn) dismissIfIncomplete() {
+	switch {
+	case ec.abandonBranches():
+		ec.dismiss(whyBranch)
+	case ec.login.Via != "":
+		ec.dismiss(whyBridge)
+	case ec.browses():
+		ec.dismiss(whyBrowser)
+	}
+}
+
+func (ec *edgeConn) browses() bool {
+	for _, es := range ec.subs {
+		if es.open && !es.ended && es.sub.spec.Browser {
+			return true
+		}
+	}
+	return false
+}
+
+// abandonBranches gives up the connection's part in XA branches, and reports whether it had any. The
+// next master makes the unprepared branches rollback-only. A message that a branch has acknowledged
+// is not claimed: it returns to its queue, unless the branch is prepared.
+func (ec *edgeConn) abandonBranches() (found bool) {
+	for number, t := range ec.txs {
+		if t.tx.xid != nil {
+			found, t.ended, t.void, t.acks = true, true, true, nil
+			ec.tornBranches = append(ec.tornBranches, *t.tx.xid)
+			delete(ec.txs, number)
+		}
+	}
+	for _, es := range ec.subs {
+		var held []*Delivery
+		for _, d := range es.outstanding() {
+			if d.tx != nil && d.tx.xid != nil {
+				found, d.remote.lost, held = true, true, append(held, d)
+			}
+		}
+		es.sub.release(&ackSet{held: held}, !es.sub.spec.Redelivers)
+	}
+	return found
+}
+
+// backlogLost handles the loss of the messages that were pending for a non-durable subscription, or
+// in a temporary queue if es is nil. They may have been persistent, and only a disconnect can report
+// their loss [JMS 1.1 §6.15].
+func (ec *edgeConn) backlogLost(es *edgeSub) {
+	ec.e.later(func() {
+		if out, ok := ec.main.out.(BacklogWatcher); es != nil && (es.sub.readsAdvisories() || ok && !out.NeedsBacklog(es.sub)) {
+			return
+		}
+		ec.e.mu.Lock()
+		defer ec.e.mu.Unlock()
+		if es == nil {
+			ec.dismiss(whyTempBacklog)
+		} else if !es.ended {
+			ec.dismiss(whyBacklog)
+		}
+	})
+}
+
+// failsAgain reports whether a settlement names a lost stored message that its client will redeliver
+// by itself. Every commit that acknowledges the message fails, and only a disconnect makes the client
+// discard it.
+func (q *edgeRequest) failsAgain() bool {
+	return q.onSub.sub.spec.Redelivers && !q.onSub.ended &&
+		slices.ContainsFunc(q.held, func(d *Delivery) bool { return d.remote.lost && !d.remote.has(deliveryVolatile) })
+}

@@ -1,0 +1,126 @@
+package broker_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
+)
+
+func TestHeldRequestsPrecedeADismissal(t *testing.T) {
+	for reason, prepare := range map[string]func(*cluster, *client){
+		"a network bridge":  func(*cluster, *client) {},
+		"a queue browser":   func(_ *cluster, c *client) { c.subscribe(broker.Spec{Destination: queue("other"), Browser: true}) },
+		"an XA transaction": func(_ *cluster, c *client) { c.send(c.branch(), stored(q, "rolled back")) },
+		"the outcome of a request is unknown": func(k *cluster, c *client) {
+			k.a.LoseRequests()
+			c.RollbackBranch(branchID, func(error) {})
+		},
+	} {
+		simulate(t, reason, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			var info broker.ConnInfo
+			if reason == "a network bridge" {
+				info.Via = "[east]"
+			}
+			c, err := dial(t, k.a.Broker(), info)
+			check(t, err)
+			c.send(nil, stored(q, "acknowledged"))
+			c.consume("q")
+			d := c.expect("acknowledged")[0]
+			prepare(k, c)
+			k.EndTerm()
+			startAck(d, nil)
+			c.post(volatile(q, "1"), nil)
+			c.post(stored(q, "2"), nil)
+			k.BeginTerm()
+			k.OpenGate()
+			c.closedBecause(reason)
+			synctest.Wait()
+			next := k.connect(k.b, "")
+			next.consume("q")
+			next.expectOnly(q, "1", "2")
+		})
+	}
+}
+
+func TestOpenBranchIsRollbackOnlyAtTheNextMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c, manager := k.connect(k.a, ""), k.connect(k.b, "")
+		c.send(c.branch(), stored(q, "lost"))
+		k.Transfer()
+		synctest.Wait()
+		if _, err := manager.Branch(branchID, false); !errors.Is(err, broker.ErrTorn) {
+			t.Errorf("joining the branch returned %v", err)
+		}
+	})
+}
+
+func TestLostBacklogDisconnectsItsOwner(t *testing.T) {
+	for name, lose := range map[string]func(*cluster){"crash": (*cluster).Crash, "handover limit": (*cluster).Transfer} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{Limits: broker.Limits{Handover: 10_000}})
+			owner, subscriber, other := k.connect(k.a, ""), k.connect(k.a, ""), k.connect(k.a, "")
+			temp, err := owner.TempDestination(message.TempQueue, "")
+			check(t, err)
+			subscriber.subscribe(broker.Spec{Destination: topic("t"), Prefetch: 1})
+			other.subscribe(broker.Spec{Destination: topic("ActiveMQ.Advisory.TempQueue")})
+			other.send(nil, stored(temp, "small"), stored(topic("t"), "small"))
+			k.Transfer()
+			synctest.Wait()
+			owner.alive()
+			subscriber.alive()
+			other.send(nil, padded(stored(temp, "large")), padded(stored(topic("t"), "large")))
+			lose(k)
+			owner.closedBecause("of a temporary queue were lost")
+			subscriber.closedBecause("of a subscription were lost")
+			other.alive()
+		})
+	}
+}
+
+func TestReplayedTransactionDoesNotRepeatARequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		tx := c.begin()
+		c.send(tx, removeAllJobs())
+		c.send(nil, delayed("later", time.Hour))
+		k.Crash()
+		check(t, finish(t, tx.Commit))
+		if n := k.Broker.Usage().Jobs; n != 1 {
+			t.Errorf("%d messages are scheduled, want 1", n)
+		}
+	})
+}
+
+func TestTransferReportsWhatItCannotPassOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		c.subscribe(broker.Spec{Destination: topic("t")})
+		c.consume("q")
+		c.send(nil, volatile(q, "acknowledged"), stored(inQueue, "held"))
+		tx := c.branch()
+		c.ack(tx, c.expect("acknowledged")...)
+		c.send(tx, stored(topic("t"), "not stored"), stored(topic("unused"), "no recipient"), stored(outQueue, "stored"))
+		check(t, finish(t, c.prepare))
+		slow, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "slow", Resumes: true})
+		check(t, err)
+		slow.consume("in")
+		slow.expect("held")
+		k.Broker.BeginHandover(t.Context())
+		slow.ExpectReconnect()
+		slow.Conn.Close()
+		report, err := k.Broker.HandOver(t.Context())
+		check(t, err)
+		if report.Discarded != 2 || !strings.HasSuffix(report.Unacknowledged, "of client slow on queue://in (1)") {
+			t.Errorf("the report is %+v", report)
+		}
+	})
+}
