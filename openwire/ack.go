@@ -91,7 +91,7 @@ func (k *consumer) settle(r request, a *wire.MessageAck, outcome broker.Outcome,
 	}
 	if k.mayBeUnfinished(a, tx) && set.last > 0 {
 		k.sub.Settle(set.first, set.last-1, outcome, nil, nil)
-		set.first, outcome = set.last, broker.Outcome{Result: broker.Received}
+		set.first, outcome = set.last, broker.Outcome{Result: broker.Kept}
 	}
 	k.sub.Settle(set.first, set.last, outcome, tx, k.c.callback(r))
 	k.noteBatch(a)

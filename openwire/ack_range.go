@@ -74,15 +74,23 @@ func (r *ackRange) classify(held []broker.Unacked) (certain, possible []broker.U
 	return certain, possible
 }
 
+// burstGap is the time in milliseconds between two deliveries from which they do not count as
+// having reached the client together.
+const burstGap = 10
+
 // fitsPriorityOrder reports whether r.count also matches a client that sorts by priority. Such a
 // client has passed to the application every buffered message whose priority is higher than that of
-// r.last.
+// r.last. Its buffer may have lacked the later bursts of deliveries at that time.
 func (r *ackRange) fitsPriorityOrder(certain, possible []broker.Unacked) bool {
-	n := len(certain)
+	n, buffered := len(certain), r.last.At
 	for _, u := range possible {
-		if u.Priority > r.last.Priority && !u.Retrying {
-			n++
+		if u.Priority <= r.last.Priority || u.Retrying {
+			continue
 		}
+		if n == r.count {
+			return u.At-buffered >= burstGap
+		}
+		n, buffered = n+1, max(buffered, u.At)
 	}
 	return n == r.count
 }

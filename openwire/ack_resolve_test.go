@@ -87,6 +87,21 @@ func TestRangeCoversOnlyWhatWasSeen(t *testing.T) {
 	}
 }
 
+// The application sees 1, 4 and 3. Message 5 arrives before it acknowledges them.
+func TestRangeThatPrecedesALaterDelivery(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, id, pick := prefetched(t, 4, 0, 4, 9)
+		p.mustSucceed(&wire.ConsumerControl{ConsumerID: id, Prefetch: 5})
+		time.Sleep(burstGap * time.Millisecond)
+		m := p.message("q", "5")
+		m.Priority = 9
+		p.mustSucceed(m)
+		p.receive("5")
+		p.mustSucceed(ack(wire.AckStandard, pick(1, 4, 3)...))
+		p.closeAndExpect(id, "2", "4", "5")
+	})
+}
+
 func TestDeliveredByPriorityOpensTheWindow(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		p, _, pick := prefetched(t, 4, 9)

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"context"
+	"sync"
 	"testing"
 
 	"github.com/quorate/quorate/broker"
@@ -14,19 +15,22 @@ import (
 func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 	queue, topic := &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, &wire.Destination{Kind: wire.TypeTopic, Name: "t"}
 	for name, c := range map[string]struct {
-		info        wire.ConsumerInfo
-		acked, left int
+		info    wire.ConsumerInfo
+		batches []int // the answers to the requests
+		left    int
 	}{
-		"optimizeAcknowledge": {wire.ConsumerInfo{Destination: queue, OptimizedAcknowledge: true}, 3, 1},
-		"DUPS_OK":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, 3, 0},
-		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, 1, 3},
+		"optimizeAcknowledge": {wire.ConsumerInfo{Destination: queue, OptimizedAcknowledge: true}, []int{3}, 1},
+		"DUPS_OK":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, 0},
+		"busy DUPS_OK":        {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{2, 1}, 0},
+		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, 3},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			cluster := new(Cluster)
 			_, address := serve(t, broker.Config{}, Options{Cluster: cluster})
 			p := login(t, address, "c", func(info *wire.ConnectionInfo) { info.Manageable, info.ClientID = true, "c" })
-			c.info.ConsumerID, c.info.PrefetchSize = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}, 100
+			c.info.ConsumerID = &wire.ConsumerID{ConnectionID: "c", SessionID: 1, Value: 1}
 			p.mustSucceed(&c.info)
+			p.mustSucceed(&wire.ConsumerControl{ConsumerID: c.info.ConsumerID, Prefetch: 100}) // as after a reconnect
 			sender, texts := login(t, address, "sender"), []string{"1", "2", "3"}
 			for _, text := range texts {
 				sender.mustSucceed(sender.messageTo(c.info.Destination, text))
@@ -40,28 +44,20 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 				}
 			}
 			cluster.mu.Unlock()
-			k.c.flushBatches(context.Background())
-			p.expect(wire.TypeConsumerControl)
-			p.mustSucceed(ack(wire.AckStandard, got[:c.acked]...))
+			var flushing sync.WaitGroup
+			flushing.Go(func() { k.c.flushBatches(context.Background()) })
+			for _, n := range c.batches {
+				if prefetch := p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl).Prefetch; prefetch != 100 {
+					t.Errorf("the request changes the prefetch to %d", prefetch)
+				}
+				p.mustSucceed(ack(wire.AckStandard, got[:n]...))
+				got = got[n:]
+			}
+			flushing.Wait()
+			p.mustSucceed(&wire.SessionInfo{}) // no further ConsumerControl precedes the response
 			if left := k.sub.Outstanding(); left != c.left {
 				t.Errorf("%d messages are unacknowledged, want %d", left, c.left)
 			}
 		})
-	}
-}
-
-// A full batch that crosses the ConsumerControl does not end the wait, because the client drops the
-// requested batch if the connection closes first.
-func TestFullBatchIsNoAnswer(t *testing.T) {
-	for _, c := range []struct {
-		optimized bool
-		count     int32
-		want      flushState
-	}{{false, 49, flushAnswered}, {false, 50, flushAsked}, {true, 64, flushAnswered}, {true, 65, flushAsked}} {
-		k := &consumer{flush: flushAsked}
-		k.batches.optimized, k.batches.requested = c.optimized, 100
-		if k.mayBeUnfinished(&wire.MessageAck{AckType: wire.AckStandard, MessageCount: c.count}, nil); k.flush != c.want {
-			t.Errorf("%+v: the state is %d", c, k.flush)
-		}
 	}
 }

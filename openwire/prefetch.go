@@ -94,7 +94,9 @@ func (k *consumer) choosePrefetch(spec *broker.Spec, n int) int {
 // sendPrefetch sends the client the prefetch that it must use. The caller holds k.calls.
 func (k *consumer) sendPrefetch() {
 	control := &wire.ConsumerControl{ConsumerID: &k.id, Destination: toDestination(k.from), Prefetch: int32(k.prefetch.limit)}
-	if k.prefetch.pulls {
+	if !k.prefetch.active {
+		control.Prefetch = int32(k.batches.requested)
+	} else if k.prefetch.pulls {
 		control.Prefetch = 0
 	}
 	k.c.send(control)

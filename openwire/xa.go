@@ -92,7 +92,10 @@ func (c *connection) beginBranch(l *sessionQueue, id *wire.XATransactionID) erro
 // branch in the meantime, the ID is missing, and the confirmation looks like an ordinary
 // acknowledgement. It must not consume the message, because the branch will be rolled back.
 func (c *connection) confirmsOutsideBranch(a *wire.MessageAck) bool {
-	if !c.reconnected || a.AckType != wire.AckIndividual || a.TransactionID != nil || a.LastMessageID == nil || !c.xaReplay.hasReplayed() {
+	if !c.reconnected || a.AckType != wire.AckIndividual || a.TransactionID != nil || a.LastMessageID == nil {
+		return false
+	}
+	if !c.xaReplay.hasReplayed() && !(a.ResponseRequired && c.xaReplay.usesXA.Load()) { // the client confirms synchronously
 		return false
 	}
 	k, delivery := c.consumer(a.ConsumerID), c.delivery(a.LastMessageID.BrokerSequenceID)
@@ -109,6 +112,7 @@ func unlessIgnored(err error) error {
 
 // transactXA handles a TransactionInfo for an XA branch.
 func (c *connection) transactXA(l *sessionQueue, r request, info *wire.TransactionInfo, id *wire.XATransactionID) {
+	c.xaReplay.usesXA.Store(true)
 	x := xid(id)
 	done := func(err error) { c.answer(r, xaError(err)) }
 	switch info.Step {

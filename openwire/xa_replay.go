@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -27,6 +28,8 @@ type xaReplay struct {
 	until          time.Time // end of the replay window; zero once the replay is over
 	inTransactions bool      // the replay has reached the transactions
 
+	usesXA atomic.Bool // the client has named an XA branch on this connection
+
 	mu            sync.Mutex
 	replayed      map[wire.XATransactionID]struct{} // replayed branches whose Begin is not yet handled
 	failedPrepare wire.XATransactionID              // the last branch whose prepare failed
@@ -37,6 +40,7 @@ type xaReplay struct {
 // reset discards the state of the previous login. Only the reading goroutine calls it.
 func (s *xaReplay) reset() {
 	s.until, s.inTransactions = time.Time{}, false
+	s.usesXA.Store(false)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replayed, s.local, s.failedPrepare = nil, nil, wire.XATransactionID{}

@@ -71,6 +71,18 @@ func TestConfirmationOutsideBranch(t *testing.T) {
 	})
 }
 
+func TestConfirmationAfterABranchThatWasNotReplayed(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		p, _ := reconnected(t, "1")
+		id := p.consume("q", 1, 10)
+		p.send("other", "ends the replay")
+		p.steps(branchID("x"), wire.Begin, "done", wire.End, "done")
+		p.mustSucceed(ack(wire.AckIndividual, p.receive("1+1")...))
+		p.steps(branchID("x"), wire.Rollback, "done")
+		p.closeAndExpect(id, "1+1")
+	})
+}
+
 // TestBranchSteps sends the operations of a transaction manager in valid and invalid orders.
 func TestBranchSteps(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
