@@ -56,6 +56,9 @@ func (a *admission) acquire(ctx context.Context, n int64) error {
 	return ctx.Err()
 }
 
+// awaitRoom waits until the bytes in flight are within the limit, or until ctx ends.
+func (a *admission) awaitRoom(ctx context.Context) { _ = a.acquire(ctx, 0) }
+
 // take reserves n bytes without waiting, even beyond the limit.
 func (a *admission) take(n int64) {
 	a.mu.Lock()

@@ -128,6 +128,10 @@ func (s *Subscription) storedMailbox() *mailbox {
 	return s.sources[0].box
 }
 
+// hugeBody is the size in bytes above which a send returns only when its message is no longer in flight.
+// The protocol keeps its memory reserved until then, so the node does not yet receive the next such message.
+const hugeBody = 32 << 20
+
 // sendTo implements Send and its variants.
 func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	m, p := s.msg, &s.producer
@@ -184,6 +188,9 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	room, err := c.admit(&s)
 	if err != nil {
 		return err
+	}
+	if len(m.Body) > hugeBody {
+		defer c.r.admission.awaitRoom(c.ctx)
 	}
 	o := newSendOp("send", &s, done)
 	o.bytes, o.room = s.size, room

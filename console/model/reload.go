@@ -11,6 +11,7 @@ type Reloader interface {
 	// DiffConfig compares the configuration files with the running configuration.
 	DiffConfig() (console.ConfigDiff, error)
 	// ReloadConfig applies all changes of the configuration files, or none if it returns an error.
+	// Logins and permissions are applied last, and their failure does not undo the other changes.
 	ReloadConfig() (console.ConfigDiff, error)
 }
 
