@@ -30,7 +30,7 @@ func TestRecoveries(t *testing.T) {
 	}
 	rng := rand.New(rand.NewPCG(seed.Of(t), 0))
 	for done := 0; done < rounds; done += 5 {
-		nodes, zookeeper := []int{3, 3, 5}[rng.IntN(3)], rng.IntN(2) == 0
+		nodes, zookeeper := []int{5, 3, 3}[done/5%3], done/5%2 == 1
 		t.Run(fmt.Sprintf("nodes=%d/zookeeper=%v", nodes, zookeeper), func(t *testing.T) {
 			setup := proc.Setup{Nodes: nodes, Extra: []string{"", `logSize="1 mb" logLimit="16 mb" generationSize="2 mb"`}[rng.IntN(2)]}
 			if zookeeper {
@@ -78,7 +78,7 @@ func (l *diskLosses) round(ctx context.Context, round int) {
 		for _, n := range lost[1:] {
 			l.must(n.Kill())
 		}
-		sent += count(1 + l.rng.IntN(60))
+		sent += count(len(confirmed) + 2 + l.rng.IntN(60)) // at least one message is sent after the kills
 		sure = sent
 		l.c.Start(lost[1:]...)
 	}

@@ -53,6 +53,13 @@ func TestSite(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("QUORATE_FOLLOW", "http://"+second.console) // the promoted node reports itself as a member
+	_, _ = quorate(ctx, "start", "--wait", "1ms", "--stomp", first.stomp, "--console", first.console, "--data", first.dir) // fails if the node is already fenced
+	for out := ""; !strings.Contains(out, "replaced this node's cluster"); out, _ = quorate(ctx, "status", "--data", first.dir) {
+		if ctx.Err() != nil {
+			t.Fatalf("the former primary is not fenced: %s", out)
+		}
+	}
+	first.command(ctx, "stop")
 	if out := first.command(ctx, "site", "follow"); !strings.Contains(out, "7 pending messages in late") {
 		t.Errorf("the unreplicated messages are not listed: %s", out)
 	}
