@@ -21,6 +21,7 @@ type inode struct {
 	data    []byte           // file content visible to programs
 	flushed []byte           // durable file content
 	dirty   map[int]struct{} // pages that the next flush writes
+	bad     *int             // the unreadable page, if any
 }
 
 func newDir() *inode { return &inode{names: map[string]*inode{}} }
@@ -37,6 +38,9 @@ func (n *inode) write(b []byte, at int) {
 		}
 		clear(n.data[len(n.data):max(at, len(n.data))])
 		n.data = n.data[:end]
+	}
+	if n.touchesBad(at, len(b)) {
+		n.bad = nil
 	}
 	n.touch(at, at+len(b))
 	copy(n.data[at:], b)
@@ -122,6 +126,9 @@ func (f *file) read(b []byte, at int) (int, error) {
 	}
 	if at >= len(f.n.data) {
 		return 0, io.EOF
+	}
+	if f.n.touchesBad(at, len(b)) {
+		return 0, &os.PathError{Op: "read", Path: f.name, Err: syscall.EIO}
 	}
 	n := copy(b, f.n.data[at:])
 	if n < len(b) {

@@ -59,7 +59,7 @@ func (c *clone) inode(n *inode) *inode {
 	if n == nil || c.inodes[n] != nil {
 		return c.inodes[n]
 	}
-	m := &inode{data: slices.Clone(n.data), flushed: slices.Clone(n.flushed), dirty: maps.Clone(n.dirty)}
+	m := &inode{data: slices.Clone(n.data), flushed: slices.Clone(n.flushed), dirty: maps.Clone(n.dirty), bad: n.bad}
 	c.inodes[n] = m
 	m.names, m.durable = c.names(n.names), c.names(n.durable)
 	return m
@@ -133,7 +133,7 @@ func (c *powerCut) copy(n *inode) *inode {
 	if m := c.copies[n]; m != nil {
 		return m
 	}
-	m := &inode{}
+	m := &inode{bad: n.bad}
 	c.copies[n] = m
 	if !n.isDir() {
 		m.flushed = c.content(n)

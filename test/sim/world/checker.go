@@ -90,6 +90,9 @@ func (j *checker) checkNewMaster(l *process) {
 // checkDigest compares the whole state of a store with that of other nodes at the same entry.
 func (j *checker) checkDigest(l *process) {
 	at, sum, err := l.store.Digest()
+	if l.h.damaged {
+		return
+	}
 	if err != nil {
 		if !l.killed && !l.disk.faulted && l.storeErr == nil {
 			j.violation("%s has no digest: %v", l.h.name, err)

@@ -184,12 +184,8 @@ func (f file) SyncData() error { return f.d.flush(f.File.SyncData) }
 
 // sizeOf returns the total size of the files below a directory.
 func sizeOf(fs vfs.FS, dir string) (size int64) {
-	names, _ := fs.List(dir)
-	for _, name := range names {
-		path := fs.PathJoin(dir, name)
-		if s, err := fs.Stat(path); err == nil && s.IsDir() {
-			size += sizeOf(fs, path)
-		} else if err == nil {
+	for _, name := range filesOf(fs, dir) {
+		if s, err := fs.Stat(name); err == nil {
 			size += s.Size()
 		}
 	}

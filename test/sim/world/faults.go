@@ -1,9 +1,11 @@
 package world
 
 import (
+	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/quorate/quorate/internal/testkit/memdisk"
+	"github.com/quorate/quorate/replica"
 )
 
 // injectFaults injects random faults for the given time. Each fault ends by itself.
@@ -31,7 +33,7 @@ func (w *World) other(h *host) *host {
 // injectFault injects one random fault into host h, or between h and o.
 func (w *World) injectFault(h, o *host) {
 	r := w.rng
-	switch r.IntN(25) {
+	switch r.IntN(27) {
 	case 0, 1:
 		h.kill(r.IntN(101)) // a power cut
 		w.afterFault(h.start)
@@ -90,6 +92,9 @@ func (w *World) injectFault(h, o *host) {
 		go h.restart()
 	case 24:
 		w.breakBridge(h)
+	default:
+		w.damageHost(h)
+		w.afterFault(h.start)
 	}
 }
 
@@ -146,9 +151,14 @@ func (w *World) provokeDoubleVote() {
 	})
 }
 
-// afterFault calls f after a random fault duration.
+// afterFault calls f after a random fault duration, unless the next round has begun.
 func (w *World) afterFault(f func()) {
-	time.AfterFunc(w.faultDuration[0]+time.Duration(w.rng.Int64N(int64(w.faultDuration[1]-w.faultDuration[0]))), f)
+	load := w.load
+	time.AfterFunc(w.faultDuration[0]+time.Duration(w.rng.Int64N(int64(w.faultDuration[1]-w.faultDuration[0]))), func() {
+		if w.load == load {
+			f()
+		}
+	})
 }
 
 func (w *World) isolate(h *host, on bool) {
@@ -193,19 +203,21 @@ func (w *World) injectDiskFault(h *host) {
 }
 
 // wipe deletes all data of a host, or only its log. Only one host at a time may lose data, so wipe
-// does nothing until the previous host is a voter again.
+// does nothing until the previous host has recovered.
 func (w *World) wipe(h *host) {
-	if w.wiped != nil && !w.isVoter(w.wiped) {
+	if !w.mayLoseData() {
 		return
 	}
 	w.wiped = h
 	h.kill(w.rng.IntN(101))
 	if w.rng.IntN(2) == 0 {
 		w.story.logf(h.name, "loses its disk")
-		h.mem, h.durableIndex = vfs.NewCrashableMem(), 0
+		h.mem, h.durableIndex = memdisk.New(), 0
 	} else {
 		w.story.logf(h.name, "loses its log")
-		_ = h.mem.RemoveAll("/data/log")
+		for _, name := range oneOf(w.rng, []string{"log"}, []string{"log", "WATERMARK"}) {
+			_ = h.mem.Damage(storeDir+"/"+name, memdisk.Unlink, 0) // the node may not have created it yet
+		}
 	}
 	w.afterFault(h.start)
 }
@@ -217,8 +229,9 @@ func (w *World) isVoter(h *host) bool {
 		return false
 	}
 	id := uint64(h.process.node.Status().ID)
-	s := m.node.Table().Seat(id)
-	return s != nil && s.ID == id
+	st := m.node.Status()
+	s := st.Table.Seat(id)
+	return s != nil && s.ID == id && st.Joining == 0 && !slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.Up && p.Outdated })
 }
 
 // resetNetwork removes all partitions and restores the normal latency.

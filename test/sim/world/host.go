@@ -9,9 +9,8 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
@@ -23,13 +22,15 @@ type host struct {
 	w            *World
 	n            int
 	name         string
-	mem          *vfs.MemFS
+	mem          *memdisk.FS
 	process      *process  // nil if no process is running
 	durableIndex wal.Index // highest index that the store has reported as durable
+	damaged      bool      // a file was damaged, and is not known to be repaired
+	verifiedAt   time.Time
 }
 
 func newHost(w *World, n int) *host {
-	return &host{w: w, n: n, name: fmt.Sprintf("h%d", n), mem: vfs.NewCrashableMem()}
+	return &host{w: w, n: n, name: fmt.Sprintf("h%d", n), mem: memdisk.New()}
 }
 
 // ip returns the host's address, which ends with the host's number. It exists only in the simulation.
@@ -91,7 +92,7 @@ func (l *process) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	env := node.World{FS: l.disk, OpenFiles: 1 << 16, StoreOptions: l.storeOptions, OpenReplica: l.openReplica}
+	env := node.World{FS: l.disk, OpenFiles: 1 << 16, ScrubPause: 5 * time.Second, StoreOptions: l.storeOptions, OpenReplica: l.openReplica}
 	if l.app, err = node.New(env, cfg, report, newLogger(l), "simulated"); err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (l *process) storeOptions(o *store.Options) {
 func (l *process) openReplica(cfg replica.Config) (_ *replica.Node, err error) {
 	h, w := l.h, l.h.w
 	l.store, cfg.Limits = cfg.Machine.(*store.Store), w.limits
-	if at, _, _ := l.store.Applied(); at < h.durableIndex && !l.killed {
+	if at, _, _ := l.store.Applied(); at < h.durableIndex && !l.killed && !h.damaged {
 		w.checker.violation("%s: the store reopened at entry %d, but entry %d was durable", h.name, at, h.durableIndex)
 	}
 	if h != w.remote {
@@ -174,7 +175,7 @@ func (h *host) kill(keep int) {
 	h.process = nil
 	close(l.dead)
 	h.w.net.Kill(h.name)
-	h.mem = h.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: h.w.rng})
+	h.mem = h.mem.Cut(memdisk.Loss{Journal: h.w.rng.IntN(2) == 0, Kept: keep, RNG: h.w.rng})
 	h.w.Continue(l.slot)
 	l.disk.heal()
 	l.disk.failing = true // the remaining goroutines must not write

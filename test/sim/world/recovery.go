@@ -52,12 +52,12 @@ func (w *World) recoverCluster(label string) {
 	w.story.logf("world", "the cluster is healthy after %v", time.Since(began))
 }
 
-// restartIfFailed acts as an operator: it restarts a process that has failed.
+// restartIfFailed acts as an operator: it restarts a process that has failed. Damage needs no operator.
 func (h *host) restartIfFailed() {
 	h.resume()
 	l := h.process
 	if l != nil && l.node != nil {
-		if err := cmp.Or(l.node.Status().Failed, l.storeErr); err != nil {
+		if err := cmp.Or(l.node.Status().Failed, l.storeErr); err != nil && (l.disk.faulted || !h.damaged) {
 			if !l.disk.faulted {
 				h.w.checker.violation("%s has failed without a disk fault: %v", h.name, err)
 			}
@@ -77,7 +77,7 @@ func (w *World) healthy() bool {
 		return false
 	}
 	for _, h := range w.hosts {
-		if !h.up() || !w.isVoter(h) {
+		if !h.up() || !w.isVoter(h) || !h.repaired() {
 			return false
 		}
 		if st := h.process.node.Status(); st.Leader != m.node.Status().ID || st.Failed != nil || st.Behind != "" || h.process.storeErr != nil || h.process.stopping {

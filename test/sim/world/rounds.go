@@ -22,6 +22,7 @@ const (
 	failovers   roundKind = "disturbed failovers"
 	crashes     roundKind = "single crashes"
 	maintenance roundKind = "planned operations"
+	damage      roundKind = "damaged files"
 )
 
 // runRound runs new clients under faults, lets the cluster recover, and checks the result.
@@ -46,6 +47,8 @@ func (w *World) runRound(number int) {
 		w.repeat(w.failOver)
 	case crashes:
 		w.repeat(w.crash)
+	case damage:
+		w.repeat(w.damageFiles)
 	case maintenance:
 		w.repeat(w.maintain)
 	}
