@@ -97,6 +97,8 @@ var Mutants = []Mutant{
 		always("replica/damage.go", "pr.Match == 0")},
 	{"unrepaired", "a running node keeps a damaged identity or log",
 		before("replica/damage.go", `n.log.Warn("Repairing a damaged`, "return")},
+	{"hollow", "a repaired store does not fetch the bodies that it could not read",
+		before("store/repair.go", "r.holes = append(r.holes, bytes.Clone(key))", "return nil")},
 	{"refused", "a former member is not fenced by its own dial",
 		skip("replica/link/handshake.go", "_ = m.admit(peer)")},
 	{"eager", "former members elect a master before they have dialed the successor",

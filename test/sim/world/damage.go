@@ -83,7 +83,7 @@ func (h *host) damage(name string, how memdisk.Damage, at int) {
 	if err := h.mem.Damage(name, how, at); err != nil {
 		h.w.checker.violation("%v", err)
 	}
-	h.damaged = true
+	h.damaged, h.damagedFile, h.verifiedAt = true, name, time.Now()
 }
 
 // damageSecondCopy lets a bare majority confirm messages, and then damages the logs of its slaves. All
@@ -131,7 +131,7 @@ func (w *World) damageSecondCopy(master *host) {
 }
 
 // repaired reports whether the host has no damage left. It does not rely on the node's own opinion, but
-// verifies a copy of the disk, at most once a second.
+// verifies a copy of the disk.
 func (h *host) repaired() bool {
 	if !h.up() {
 		return !h.damaged
@@ -140,7 +140,11 @@ func (h *host) repaired() bool {
 	if l.node.Status().Damage != "" || l.store.Damage().Problem != "" {
 		return false
 	}
-	if !h.damaged || time.Since(h.verifiedAt) < time.Second || !h.w.isVoter(h) {
+	interval := time.Second
+	if _, err := h.mem.Stat(h.damagedFile); err == nil && path.Ext(h.damagedFile) == ".sst" {
+		interval *= 15 // Pebble takes seconds of real time to describe a bad checksum
+	}
+	if !h.damaged || time.Since(h.verifiedAt) < interval || !h.w.isVoter(h) {
 		return !h.damaged
 	}
 	h.verifiedAt = time.Now()

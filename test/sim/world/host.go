@@ -26,6 +26,7 @@ type host struct {
 	process      *process  // nil if no process is running
 	durableIndex wal.Index // highest index that the store has reported as durable
 	damaged      bool      // a file was damaged, and is not known to be repaired
+	damagedFile  string
 	verifiedAt   time.Time
 }
 
