@@ -52,7 +52,7 @@ func TestSite(t *testing.T) {
 	if err := receive(second.stomp, "/queue/q", 0, 1000); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("QUORATE_FOLLOW", "http://"+second.console) // the promoted node reports itself as a member
+	t.Setenv("QUORATE_FOLLOW", "http://"+second.console)                                                                   // the promoted node reports itself as a member
 	_, _ = quorate(ctx, "start", "--wait", "1ms", "--stomp", first.stomp, "--console", first.console, "--data", first.dir) // fails if the node is already fenced
 	for out := ""; !strings.Contains(out, "replaced this node's cluster"); out, _ = quorate(ctx, "status", "--data", first.dir) {
 		if ctx.Err() != nil {
