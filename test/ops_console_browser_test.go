@@ -72,11 +72,12 @@ func TestBrowser(t *testing.T) {
 	page.Visit(consoles[master], "#/queues/orders")
 	page.Do(chromedp.Evaluate(`{
 		const real = window.fetch, parts = [{done: 0, busy: 0, left: 1000}, {done: 7, busy: 0, left: 1000}];
-		window.fetch = (url, init) => (url.includes("/move?") ? Promise.resolve(Response.json(parts.shift())) : real(url, init));
+		const error = "the operation is incomplete: some processed, 1000 skipped";
+		window.fetch = (url, init) => (url.includes("/move?") ? Promise.resolve(Response.json({error, done: parts.shift()}, {status: 409})) : real(url, init));
 	}`, nil))
 	page.Press("Move …")
 	page.Enter("name", "elsewhere")
-	page.See("dialog h2", "7 processed")
+	page.See("dialog p", "7 processed, 1000 skipped")
 	page.Confirm()
 	page.Click("td a")
 	page.See("td", "1234567890123456789")
