@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -57,6 +58,16 @@ func TestConfigDiffAndReload(t *testing.T) {
 		t.Errorf("the log reports %d reloads, want 2", n)
 	}
 
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	for _, flag := range []string{"--stomp=" + taken.Addr().String(), "--log-file=" + filepath.Join(data, "missing", "node.log")} {
+		if out, _, code := quorate(t, "restart", "--data", data, flag); code != 1 || out != "the node keeps running\n" {
+			t.Errorf("restart %s: status %d: %s", flag, code, out)
+		}
+	}
 	for range 3 {
 		must(t, "message", "send", "q", "text", "--data", data)
 	}

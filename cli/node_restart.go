@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -20,6 +21,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/liveness"
+	"github.com/quorate/quorate/node"
 )
 
 func restartCommand() *cobra.Command {
@@ -59,7 +61,7 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 			before.flags.override(s)
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run")
 		} else {
-			_, _, err = s.loadChecked(args)
+			err = checkStart(ctx, s, args)
 		}
 		if errors.As(err, new(exit)) { // the check has printed the reason
 			err = errors.New("the configuration is invalid")
@@ -79,6 +81,47 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 		return before.start(ctx, out, "--wait="+wait.String(), "--ready="+strconv.FormatBool(*ready))
 	}
 	return c
+}
+
+// checkStart returns the error with which a start would fail, as far as that is known while the node runs.
+func checkStart(ctx context.Context, s *settings, args []string) error {
+	cfg, _, err := s.load(args)
+	if err != nil {
+		return err
+	}
+	if _, err := node.Messaging(cfg); err != nil {
+		return err
+	}
+	if dir := filepath.Dir(cfg.Log.File); dir != cfg.DataDir { // a start creates the data directory
+		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+			return fmt.Errorf("log: %s is not a directory", dir)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(2*time.Second))
+	defer cancel()
+	// In a cluster, the master may rightly hold the addresses of this node.
+	if st, err := console.NewClient(cfg.AdminSocket).Status(ctx); err == nil && cfg.Store.Replicas == 1 {
+		return checkNewPorts(cfg.Transports, st.Connectors)
+	}
+	return nil
+}
+
+// checkNewPorts returns an error if a connector cannot listen on a port that the node does not hold now.
+func checkNewPorts(next []config.Connector, held []console.Connector) error {
+	for _, t := range next {
+		port := t.Bind[max(strings.LastIndex(t.Bind, ":"), 0):]
+		if slices.ContainsFunc(held, func(c console.Connector) bool { return strings.HasSuffix(c.Address, port) }) {
+			continue
+		}
+		l, err := net.Listen("tcp", t.Bind)
+		if err == nil {
+			err = l.Close()
+		}
+		if err != nil {
+			return fmt.Errorf("connector %s: %w", t.Name, err)
+		}
+	}
+	return nil
 }
 
 // restartDrops reports whether the node says that its changed files would drop pending messages. A node

@@ -47,8 +47,11 @@ With --wait 0 or in a systemd service, the exit status is 0 as long as the node 
 	ready := c.Flags().Bool("ready", false, "exit with status 1 if the node is not ready after --wait; use this in a rolling restart")
 	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		cfg, report, err := s.loadChecked(args)
-		if err != nil || *dryRun {
+		if *dryRun {
+			return checkStart(c.Context(), s, args)
+		}
+		cfg, report, err := s.load(args)
+		if err != nil {
 			return err
 		}
 		s.printSummary(c.OutOrStdout(), cfg, report)

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/quorate/quorate/config"
-	"github.com/quorate/quorate/node"
 )
 
 // settings holds the flags that configure a node: --config, -D, and the flags of the keys in
@@ -165,15 +164,6 @@ func (s *settings) load(args []string) (*config.Config, *config.Report, error) {
 		return nil, nil, err
 	}
 	return config.Load(src)
-}
-
-// loadChecked is load, with the further checks that a node runs at its start.
-func (s *settings) loadChecked(args []string) (*config.Config, *config.Report, error) {
-	cfg, report, err := s.load(args)
-	if err == nil {
-		_, err = node.Messaging(cfg)
-	}
-	return cfg, report, err
 }
 
 // locate reads only the node's location from the configuration. Commands that need nothing else

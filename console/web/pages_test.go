@@ -81,6 +81,17 @@ func TestPagesKeepToTheSelection(t *testing.T) {
 	page.See(".meant", "all matching") // no warning, because the page itself removed the message
 }
 
+func TestPagesWarnOfAPurgeThatTheBinCannotKeep(t *testing.T) {
+	page := openBrowser(t)
+	s := openFor(t, nil, nil, func(c *broker.Config) { c.Bin = broker.Bin{Keep: time.Hour, Bytes: 1} })
+	s.Send(t, "orders", "1")
+	page.Visit(strings.TrimPrefix(s.url, "http://"), "#/queues/orders")
+	page.Press("Purge …")
+	page.See("dialog p", "cannot be restored. The bin cannot keep")
+	page.Confirm()
+	page.See(".reason.empty", "")
+}
+
 // repair applies the remedy that the page offers for the first reason.
 func repair(page *window.Window, code string) {
 	switch code {

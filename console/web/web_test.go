@@ -46,7 +46,7 @@ func open(t testing.TB, realm bool) *testConsole {
 }
 
 // openFor starts a console with the given realm users and broker users.
-func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *testConsole {
+func openFor(t testing.TB, realm *access.Users, guard *access.Guard, changes ...func(*broker.Config)) *testConsole {
 	t.Helper()
 	var own *access.Guard
 	if realm != nil {
@@ -54,6 +54,9 @@ func openFor(t testing.TB, realm *access.Users, guard *access.Guard) *testConsol
 	}
 	cfg := web.Config{Scheme: "http", Logger: slog.New(slog.DiscardHandler), Realm: func() *access.Guard { return own }}
 	var serving broker.Config
+	for _, change := range changes {
+		change(&serving)
+	}
 	if guard != nil {
 		cfg.Guard = func() *access.Guard { return guard }
 		serving.Access = cfg.Guard
