@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/quorate/quorate/message"
@@ -36,12 +37,18 @@ func (r *master) restoreJobs(ctx context.Context, op string, from *store.QueueIn
 	if err := ReviewOf(ctx).proceed(int64(from.Depth), false); err != nil {
 		return c, err
 	}
+	var after store.Pos
 	for range from.Depth {
-		page, err := r.cfg.Store.Load(from.ID, store.Pos{}, 1, 1)
+		page, err := r.cfg.Store.Load(from.ID, after, 1, 1)
 		if err != nil || len(page) == 0 {
 			return c, err
 		}
 		job, err := r.binnedJob(from.ID, &page[0])
+		if errors.Is(err, store.ErrLost) {
+			after = page[0].Pos
+			c.Left++
+			continue
+		}
 		if err != nil {
 			return c, &Error{Kind: KindInternal, Op: op, Err: err}
 		}

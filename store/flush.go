@@ -36,8 +36,18 @@ type flush struct {
 
 // writeGeneration advances the index to the state at the end of the generation. It writes the
 // bodies first, then everything else in one batch together with the log index, and then flushes the
-// index. The log is not truncated until writeGeneration has returned nil.
-func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) error {
+// index. The log is not truncated until writeGeneration has returned nil. A failed attempt leaves sl
+// unchanged, so that the next one writes the same deletions.
+func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) (err error) {
+	queues := slices.Clone(sl.queues)
+	for i := range queues {
+		queues[i].heads = slices.Clone(queues[i].heads)
+	}
+	defer func() {
+		if err != nil {
+			sl.queues, sl.overcount = queues, 0
+		}
+	}()
 	f := &flush{s: s, ctx: ctx, ix: ix, sl: sl, live: make(map[bodyID]bool), log: logBodies{read: s.entry}}
 	ix.splits.Store(new(f.splitKeys()))
 	if err := f.findLiveShared(); err != nil {

@@ -23,7 +23,10 @@ const (
 	deviceGraceAlone = 20 * time.Second
 )
 
-var errNotRepairable = errors.New("the damage is not limited to messages")
+var (
+	errNotRepairable = errors.New("the damage is not limited to messages")
+	errRetryRead     = errors.New("retrying the read")
+)
 
 // untilRepaired calls read until it meets no damage, or the writer has failed to repair the damage.
 // A patient caller waits for further attempts, as long as there is hope.
@@ -108,7 +111,8 @@ func (w *writer) repair(ctx context.Context) (retry time.Duration) {
 		l.since = time.Now()
 	}
 	l.failure = failure
-	l.hopeless = errors.Is(failure, errNotRepairable) || errors.Is(failure, ErrClosed) || failure != nil && time.Since(l.since) > repairPatience
+	overdue := failure != nil && !errors.Is(failure, errRetryRead) && time.Since(l.since) > repairPatience
+	l.hopeless = errors.Is(failure, errNotRepairable) || errors.Is(failure, ErrClosed) || overdue
 	close(l.attempted)
 	l.attempted = make(chan struct{})
 	switch {
@@ -151,7 +155,7 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 	}
 	if e, ok := errors.AsType[*fileError](err); ok && e.device && len(r.holes) == 0 {
 		if _, age := r.ix.damage.paths(); age < deviceGrace || age < deviceGraceAlone && len(r.s.o.Peers()) == 0 {
-			return errors.New("retrying the read")
+			return errRetryRead
 		}
 	}
 	r.holes = append(r.holes, bytes.Clone(key))
@@ -313,6 +317,11 @@ func (r *fileRepair) fill(gap pebble.KeyRange, cause error, set func(k, v []byte
 	if kind == inEntries {
 		return r.entries(&st, gap, cause, set)
 	}
+	others, err := r.salvage(gap)
+	if err != nil {
+		return err
+	}
+	defer others.close()
 	return r.ix.eachBodyKey(&st, gap, func(key []byte) error {
 		if body, _ := r.ix.retainedBody(key); body != nil { // after an error, the key becomes a hole
 			return nil
@@ -321,8 +330,10 @@ func (r *fileRepair) fill(gap pebble.KeyRange, cause error, set func(k, v []byte
 		if errors.Is(err, pebble.ErrNotFound) {
 			return nil
 		}
-		if err != nil {
-			err = r.giveUp(key, err)
+		if cause := err; isDamage(cause) {
+			if body, err = others.get(key); body == nil && err == nil {
+				err = r.giveUp(key, cause)
+			}
 		}
 		if err != nil {
 			return err

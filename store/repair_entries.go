@@ -30,15 +30,20 @@ func (r *fileRepair) entries(st *state, span pebble.KeyRange, cause error, set f
 		return span.OverlapsKeyRange(bytes.Compare, pebble.KeyRange{Start: lo, End: hi})
 	}
 	maps.DeleteFunc(g.queues, func(home QueueID, _ *queue) bool { return !overlaps(home) })
-	err := r.ix.checkCleaned()
-	if err != nil {
-		return err
-	}
+	var err error
 	var found map[string][]byte
 	if peers := r.s.o.Peers(); len(peers) > 0 {
 		found, err = r.fetchEntries(&g, peers)
 	} else {
 		found, err = r.placeholders(&g, cause)
+	}
+	if err == nil && r.ix.checkCleaned() != nil {
+		err = g.eachShared(func(key []byte, e entryRecord) error {
+			if g.purged(key) { // the cleanup needs only the reference
+				found[string(key)] = e.append(nil)
+			}
+			return nil
+		})
 	}
 	if err != nil {
 		return err
@@ -91,6 +96,23 @@ func (g *entryGap) holds(key []byte) bool {
 	return ok && inRange(g.KeyRange, key) && q != nil && q.depth > 0 && q.head(p.Lane) <= p.Seq && p.Seq < q.next
 }
 
+// purged reports whether an entry belongs to a purged or deleted queue.
+func (g *entryGap) purged(key []byte) bool {
+	home, p, _ := posOfKey(key)
+	return g.queues[home] == nil || p.Seq <= g.queues[home].purged
+}
+
+// eachShared calls f with a placeholder for each entry in the gap that refers to a shared body.
+func (g *entryGap) eachShared(f func(key []byte, e entryRecord) error) error {
+	return scan(g.ix.db, []byte{keyRef}, []byte{keyRef + 1}, func(k, _ []byte) error {
+		id, r, _ := refOfKey(k)
+		if key := appendPosKey(nil, QueueID(r.a), inEntries, Pos{r.lane, Seq(r.b)}); r.kind == refQueue && inRange(g.KeyRange, key) {
+			return f(key, entryRecord{shared: true, body: id, size: 1})
+		}
+		return nil
+	})
+}
+
 // subtract subtracts an entry from the total of its queue.
 func subtract(totals map[QueueID]total, key, value []byte) error {
 	home, _, _ := posOfKey(key)
@@ -106,6 +128,12 @@ func (g *entryGap) totals() (map[QueueID]total, error) {
 		return maps.Clone(g.need), nil
 	}
 	need := make(map[QueueID]total)
+	outside := func(k, v []byte) error {
+		if g.purged(k) {
+			return nil
+		}
+		return subtract(need, k, v)
+	}
 	for _, home := range slices.Sorted(maps.Keys(g.queues)) {
 		need[home] = total{g.queues[home].depth, g.queues[home].bytes}
 		lo, hi := partRange(home, inEntries)
@@ -113,7 +141,7 @@ func (g *entryGap) totals() (map[QueueID]total, error) {
 			if bytes.Compare(side[0], side[1]) >= 0 {
 				continue
 			}
-			if err := g.ix.scanTo(side[0], side[1], func(k, v []byte) error { return subtract(need, k, v) }); err != nil {
+			if err := g.ix.scanTo(side[0], side[1], outside); err != nil {
 				return nil, err
 			}
 		}
@@ -187,15 +215,24 @@ func (r *fileRepair) placeholders(g *entryGap, cause error) (map[string][]byte, 
 	if err != nil {
 		return nil, err
 	}
+	others, err := r.salvage(g.KeyRange)
+	if err != nil {
+		return nil, err
+	}
+	defer others.close()
 	found := make(map[string][]byte)
 	var unreadable [][]byte
 	err = g.eachKey(func(key []byte) error {
-		switch value, err := r.ix.get(key); {
+		value, err := r.ix.get(key)
+		if isDamage(err) {
+			value, err = others.entry(key)
+		}
+		switch {
+		case err == nil && value == nil:
+			unreadable = append(unreadable, key)
 		case err == nil:
 			found[string(key)] = value
 			return subtract(need, key, value)
-		case isDamage(err):
-			unreadable = append(unreadable, key)
 		case !errors.Is(err, pebble.ErrNotFound):
 			return err
 		}
@@ -217,12 +254,12 @@ func (r *fileRepair) placeholders(g *entryGap, cause error) (map[string][]byte, 
 		}
 		return nil
 	}
-	err = scan(r.ix.db, []byte{keyRef}, []byte{keyRef + 1}, func(k, _ []byte) error {
-		if id, ref, _ := refOfKey(k); ref.kind == refQueue {
-			return add(appendPosKey(nil, QueueID(ref.a), inEntries, Pos{ref.lane, Seq(ref.b)}), entryRecord{shared: true, body: id})
+	err = g.eachShared(add)
+	for i := 0; i < len(unreadable) && err == nil; i++ { // a body marks the position of a pending message
+		if _, absent := r.ix.get(append([]byte{inBodies}, unreadable[i][1:]...)); absent == nil {
+			err = add(unreadable[i], entryRecord{})
 		}
-		return nil
-	})
+	}
 	for i := 0; i < len(unreadable) && err == nil; i++ {
 		err = add(unreadable[i], entryRecord{})
 	}

@@ -137,7 +137,6 @@ func (w *writer) handle(ctx context.Context, j flushJob) {
 	begin := time.Now()
 	err := s.writeGeneration(ctx, ix, j.sealed)
 	for w.repaired(ctx, err) || isNoSpace(err) && s.failed.Load() == nil && time.Since(begin) < noSpaceTimeout && pause(ctx, noSpaceRetryInterval) {
-		j.sealed.overcount = 0
 		s.removeUnusedSegments(ix) // the next attempt may copy the bodies
 		err = s.writeGeneration(ctx, ix, j.sealed)
 	}

@@ -1,0 +1,91 @@
+package store
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+)
+
+// The first attempt to write the generation passes one queue, and then meets damage in the next.
+func TestGenerationRepeatedAfterRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout{header: true}
+		all := newMembers(t, 2, l)
+		for _, m := range all {
+			m.send(20, m.b)
+			m.onWriter(func(*index) {})
+			m.options.Cache = 1 // keeps no block
+			m.restart(func() {})
+			m.consume(m.b, 1, 10)
+			m.consume(m.a, 1, 30)
+		}
+		m := all[0]
+		m.overwrite(m.locate(l, 30))
+		if m.onWriter(func(*index) {}); m.s.Damage().Repairs == 0 {
+			t.Fatal("the generation has met no damage")
+		}
+		expectHealed(all)
+	})
+}
+
+// A damaged block of a newer table spans the whole backlog, but contains none of it.
+func TestRepairKeepsMessagesInOtherTables(t *testing.T) {
+	for _, l := range []layout{{name: "body"}, {name: "entry", header: true}, {name: "shared entry", header: true, shared: true}} {
+		t.Run(l.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newMembers(t, 1, l)[0]
+				m.options.Cache = 1 // keeps no block
+				m.restart(func() {})
+				m.s.currentIndex().compactions.pause()
+				m.consume(m.a, 1, 1)
+				m.consume(m.a, 20, 20)
+				e := Enqueue{Header: append([]byte("newest"), m.body(600)...), Body: m.body(rigBody), Targets: []Target{{Queue: m.a}}}
+				m.do(func(b *Batch) { b.Enqueue(e) })
+				m.messages = append(m.messages, e)
+				m.onWriter(func(*index) {})
+				m.overwrite(m.locate(l, memberMessages))
+				m.scrub()
+				m.pass(repairInterval)
+				if ids, d := m.readable(m.a), m.s.Damage(); len(ids) != memberMessages-2 || d.Lost != 1 {
+					t.Errorf("%d messages are readable, damage %+v", len(ids), d)
+				}
+				m.must(m.s.currentIndex().verify(t.Context()))
+			})
+		})
+	}
+}
+
+func TestPurgeOfDamagedEntries(t *testing.T) {
+	for members := 1; members <= 2; members++ {
+		t.Run(fmt.Sprint(members), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := layout{header: true, shared: true}
+				all := newMembers(t, members, l)
+				all[0].overwrite(all[0].locate(l, 30))
+				for _, m := range all {
+					m.do(func(b *Batch) { b.PurgeQueue(m.a) })
+					m.send(2, m.a, m.b)
+					m.onWriter(func(*index) {})
+				}
+				all[0].pass(2 * repairPatience)
+				expectHealed(all)
+			})
+		})
+	}
+}
+
+// A store without peers retries a read for longer than it waits for any other repair.
+func TestMoveOutlastsReadError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := newMembers(t, 1, layout{})
+		m := all[0]
+		path, _ := m.locate(layout{}, 30)
+		m.unreadable.Store(&path)
+		go func() {
+			pause(t.Context(), deviceGraceAlone-2*repairInterval)
+			m.unreadable.Store(nil)
+		}()
+		m.moveAll()
+		expectHealed(all)
+	})
+}
