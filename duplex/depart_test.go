@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -134,13 +135,34 @@ func TestPlannedDisconnectOfIdleClient(t *testing.T) {
 				dismiss := <-server.dismiss
 				synctest.Wait()
 				began := time.Now()
-				dismiss(context.Background(), duplex.Departure{})
-				if <-served; time.Since(began) > 2*time.Second {
-					t.Errorf("the disconnect took %v", time.Since(began))
+				var cut atomic.Int64
+				dismiss(context.Background(), duplex.Departure{Cut: &cut})
+				if <-served; time.Since(began) > 2*time.Second || cut.Load() != 0 {
+					t.Errorf("the disconnect took %v, and cut %d senders", time.Since(began), cut.Load())
 				}
 			})
 		})
 	}
+}
+
+func TestPlannedDisconnectReportsAClientThatKeepsSending(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := solo.Start(t, broker.Config{})
+		pipes, client := connect()
+		server := dismissible{pipes, make(chan duplex.Dismisser, 1)}
+		var tasks sync.WaitGroup
+		defer tasks.Wait()
+		tasks.Go(func() { _ = stomp.Serve(t.Context(), server, n.Broker, stomp.Options{}) })
+		tasks.Go(func() {
+			for _, err := io.WriteString(client, "CONNECT\n\n\x00"); err == nil; time.Sleep(30 * time.Millisecond) {
+				_, err = io.WriteString(client, "SEND\ndestination:/queue/q\n\n\x00")
+			}
+		})
+		var cut atomic.Int64
+		if (<-server.dismiss)(t.Context(), duplex.Departure{Cut: &cut}); cut.Load() != 1 {
+			t.Errorf("the disconnect reports %d senders, want 1", cut.Load())
+		}
+	})
 }
 
 // STOMP frames that depend on a skipped frame are skipped too. Their errors would end the connection

@@ -22,6 +22,9 @@ func TestLeaseEndsInSilence(t *testing.T) {
 		if d := time.Since(begin); d > leaseDuration+100*time.Millisecond {
 			t.Errorf("leased for %v after the last answer", d)
 		}
+		if !old.node.LeaseLapsed() {
+			t.Error("the lease has ended, but is not reported as lapsed")
+		}
 		if next := c.leader(); next == old {
 			t.Error("the isolated leader serves again")
 		}
