@@ -52,7 +52,7 @@ func (p *Pass) Pace(n int) error {
 }
 
 // Check calls check with the file at path. The file is reported as damaged if it is missing or check
-// fails, twice in a row, and needed then returns true. The owner may thus remove a file at any time.
+// fails, and needed then returns true. The owner may thus remove a file at any time.
 // Check returns an error only if the state of the file remains unknown.
 func (p *Pass) Check(fs vfs.FS, path string, needed func() bool, check func(*File) error) error {
 	var err error
@@ -68,6 +68,9 @@ func (p *Pass) Check(fs vfs.FS, path string, needed func() bool, check func(*Fil
 			return nil
 		case f.inaccessible != nil:
 			return fmt.Errorf("scrub: %w", f.inaccessible)
+		}
+		if !errors.Is(err, syscall.EIO) && !errors.Is(err, os.ErrNotExist) {
+			break // only these errors may be transient, and Pebble spends a second on each wrong checksum
 		}
 	}
 	p.report(path, err)

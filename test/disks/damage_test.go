@@ -100,7 +100,7 @@ func newDamageBench(t *testing.T, g *damageGroup, zk string) *damageBench {
 	if zk != "" {
 		setup.Zk = fmt.Sprintf("%s/%x", zk, rand.Uint64())
 	}
-	d := &damageBench{bench: &bench{TB: t, ctx: ctx, c: proc.New(t, setup), patience: 90 * time.Second}}
+	d := &damageBench{bench: &bench{TB: t, ctx: ctx, c: proc.New(t, setup), patience: waitTimeout}}
 	d.all = slices.Clone(d.c.Nodes)
 	ports, err := proc.Ports(g.nodes)
 	d.check(err)
@@ -158,10 +158,10 @@ func (d *damageBench) run(r damageRun) {
 	}
 	mark := victim.Log.Mark()
 	path := d.damage(victim, r)
-	if r.file == spillTable {
-		d.receiveRest(spilled)
+	// The spill is not scrubbed. It must report a loss, but a compaction may already have read the file.
+	if r.file != spillTable || d.receiveRest(spilled) < spilled.count {
+		d.awaitReport(victim, mark, r, path)
 	}
-	d.awaitReport(victim, mark, r, path)
 	d.awaitHealthy(d.all)
 	d.confirm(5)
 	d.backlog = d.sendBacklog(name, d.backlog.count*bodySize, true)
@@ -196,8 +196,13 @@ func (d *damageBench) damage(n *proc.Node, r damageRun) (path string) {
 			data, err := os.ReadFile(path)
 			return err != nil || !bytes.Contains(data, target)
 		})
+	case r.file.name == "newest-segment": // a recycled file has unused bytes in its middle
+		target = fmt.Appendf(nil, "run%dp0:", r.number)
 	case r.file == closedSegment:
 		paths = paths[:len(paths)-1]
+	case r.file.optional && len(paths) == 0: // for example, the node joined after the bootstrap
+		paths = []string{filepath.Join(n.Dir, "leveldb", r.file.pattern)}
+		d.check(os.WriteFile(paths[0], []byte("the contents of another file"), 0o600))
 	case r.file == spillTable: // the newest table may still be growing
 		paths = paths[:min(len(paths), 1)]
 	}
