@@ -30,12 +30,11 @@ type Model struct {
 // A Mailbox holds one copy of each message that is sent to it. It stands for a queue or a
 // subscription, together with the queues to which the broker may move its messages.
 type Mailbox struct {
-	Name     string
-	Ordered  bool // it has one consumer at a time, which receives each stream in order
-	Moved    bool // operators move its messages, which clears the redelivered flag
-	Repeats  bool // a consumed message may return, for example from the bin
-	Volatile bool // a crash may lose even its persistent messages
-	Deleted  bool // it has ended with its connection
+	Name    string
+	Ordered bool // it has one consumer at a time, which receives each stream in order
+	Moved   bool // operators move its messages, which clears the redelivered flag
+	Repeats bool // a consumed message may return, for example from the bin
+	Deleted bool // it has ended with its connection
 
 	latest map[lane]*Message
 }
@@ -218,7 +217,7 @@ func (m *Model) Missing() (all []*Copy) {
 
 // keeps reports whether the broker must keep a copy until it is consumed.
 func (m *Model) keeps(c *Copy) bool {
-	return !c.box.Deleted && (!m.Crashes || c.Persistent && !c.box.Volatile)
+	return !c.box.Deleted && (!m.Crashes || c.Persistent)
 }
 
 // mayBeEffective reports whether a request can have taken effect without a sign.

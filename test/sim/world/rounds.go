@@ -180,9 +180,9 @@ func (w *World) crash(master *host) {
 	sleep(w.rng, 1, time.Second)
 }
 
-// failOver combines a crash with a transfer, the loss of an edge, or a second crash.
+// failOver combines a crash with a transfer, the loss of an edge, or a fault of the other hosts.
 func (w *World) failOver(master *host) {
-	switch w.rng.IntN(4) {
+	switch w.rng.IntN(7) {
 	case 0:
 		go master.transfer()
 	case 1:
@@ -193,6 +193,20 @@ func (w *World) failOver(master *host) {
 		w.interruptPromotion()
 		master.transfer()
 		sleep(w.rng, 1, time.Second)
+		return
+	case 4:
+		for _, h := range w.hosts {
+			h.stop()
+		}
+		sleep(w.rng, 1, 3*longPause)
+		return
+	default: // the slaves return first, so they must have flushed all that the master has confirmed
+		for _, h := range w.hosts {
+			if h.kill(oneOf(w.rng, 0, 50)); h != master {
+				h.start()
+			}
+		}
+		sleep(w.rng, 1, 3*time.Second)
 		return
 	}
 	w.crash(master)

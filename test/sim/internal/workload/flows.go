@@ -35,18 +35,22 @@ var flows = []struct {
 	{"private", (*flow).private},
 	{"async", (*flow).async},
 	{"moved", (*flow).moved},
+	{"purged", (*flow).purged},
 }
+
+const queueLimit = 8 // of the flow limited
 
 // Policies returns the element of activemq.xml that the flows need. window is the number of messages
 // that a queue caches.
 func Policies(window int) string {
 	return fmt.Sprintf(`<destinationPolicy><policyMap><policyEntries>
   <policyEntry queue=">" windowMessages="%[1]d"/>
-  <policyEntry queue="limited.>" maxQueueMessages="8" producerFlowControl="false"/>
+  <policyEntry queue="limited.>" maxQueueMessages="%[2]d" producerFlowControl="false"/>
+  <policyEntry queue="moved.*.short" maxQueueMessages="5" overflow="dropOldest"/>
   <policyEntry queue="dead.>" windowMessages="%[1]d"><deadLetterStrategy>
     <individualDeadLetterStrategy queuePrefix="DLQ." processNonPersistent="true"/>
   </deadLetterStrategy></policyEntry>
-</policyEntries></policyMap></destinationPolicy>`, window)
+</policyEntries></policyMap></destinationPolicy>`, window, queueLimit)
 }
 
 func (f *flow) clientName(role string) string {
@@ -100,8 +104,10 @@ func (f *flow) single() {
 	f.consumer(q)
 }
 
+// backlog keeps large messages in the store while the log moves on.
 func (f *flow) backlog() {
 	q := f.queue("", model.Mailbox{Ordered: true})
+	q.padding = 6 << 10
 	f.producer(q)
 	f.consumer(q).late = true
 }
@@ -159,7 +165,7 @@ func (f *flow) pipeline() {
 		c.forward = &producer{client: c.client, routes: []route{out}}
 		if c.xa = c.protocol == openWire; c.xa {
 			c.useXA()
-			p.volatile = false // a handover drops a non-persistent message that a prepared branch has acknowledged
+			p.volatile = false // a handover discards a non-persistent message that a prepared branch has acknowledged
 		}
 	}
 	f.consumer(out)
@@ -175,6 +181,12 @@ func (f *flow) limited() {
 		p.protocol, p.resends, p.volatile = stomp, true, false
 	}
 	f.consumer(q)
+	f.operator(func() {
+		var d api.Destination
+		if f.Cluster.Ask("GET", "/queues/"+f.name, nil, &d) == nil && d.Messages > queueLimit {
+			f.Fail("%s has %d messages, but its limit is %d", f.name, d.Messages, queueLimit)
+		}
+	})
 }
 
 // deadLetters rejects messages and lets them expire. An operator may retry them.
@@ -200,9 +212,6 @@ func (f *flow) scheduled() {
 
 // canceled schedules each message for another day, and cancels it. No job may remain.
 func (f *flow) canceled() {
-	if f.Crashes {
-		return
-	}
 	const day = 24 * time.Hour
 	c := f.client("p")
 	c.protocol = stomp
@@ -237,7 +246,7 @@ func (f *flow) private() {
 		for !closed(f.drained) {
 			if c.connect() {
 				c.box.Deleted = true
-				q := f.queue("."+c.newID(), model.Mailbox{Ordered: true, Volatile: true})
+				q := f.queue("."+c.newID(), model.Mailbox{Ordered: true})
 				c.box, c.source = q.boxes[0], kind+q.boxes[0].Name
 				p.routes = []route{q.at(c.source)}
 				c.subscribe()
@@ -263,7 +272,7 @@ func (f *flow) async() {
 	q := f.queue("", model.Mailbox{Ordered: !f.Crashes})
 	f.consumer(q)
 	p := &producer{client: f.client("p"), routes: []route{q}, volatile: true}
-	browses := false
+	browses := f.chance(2)
 	p.protocol, p.fragile, p.receive = openWire, browses, func(*wire.Frame) {}
 	spawn(f.producing, p.name, func() {
 		for ; !closed(f.finishing) && p.sent < maxMessages; f.think() {
@@ -281,13 +290,15 @@ func (f *flow) async() {
 	})
 }
 
-// moved lets an operator move messages back and forth between two queues.
+// moved lets an operator move messages back and forth between two queues. The second queue may be
+// too short, and must not drop messages to make room.
 func (f *flow) moved() {
 	q := f.queue(".a", model.Mailbox{Moved: true})
 	f.producer(q)
 	f.consumer(q).late = f.chance(2)
-	f.consumer(q.at("/queue/" + f.name + ".b")).late = f.chance(2)
-	f.shuttle(f.name+".a", f.name+".b")
+	other := f.name + oneOf(f.Workload, ".b", ".b", ".short")
+	f.consumer(q.at("/queue/" + other)).late = f.chance(2)
+	f.shuttle(f.name+".a", other)
 }
 
 // shuttle starts an operator who moves messages back and forth.
@@ -300,12 +311,10 @@ func (f *flow) shuttle(from, to string) {
 
 // purged lets an operator purge and remove messages, and restore all of them from the bin.
 func (f *flow) purged() {
-	if f.Crashes {
-		return
-	}
 	late := f.chance(2)
 	q := f.queue("", model.Mailbox{Moved: true, Repeats: !late}) // a purge includes the messages that consumers hold
-	f.producer(q).volatile = false
+	p := f.producer(q)
+	p.volatile = p.volatile && late
 	c := f.consumer(q)
 	c.late, c.fragile, c.refusals = late, true, []string{""} // a transaction fails if its message was purged
 	restore := func() {

@@ -17,6 +17,7 @@ type route struct {
 	destination string
 	boxes       []*model.Mailbox
 	headers     []string
+	padding     int           // added to the size of each message
 	delay       time.Duration // longest scheduled delay
 	lifetime    time.Duration // longest time to live
 }
@@ -99,6 +100,7 @@ func (p *producer) compose(r *model.Request) (body []byte, headers []string) {
 	p.sent++
 	to := oneOf(p.Workload, p.routes...)
 	m := p.newMessage(fmt.Sprint(p.name, "/", p.stream, to.destination), !p.volatile || p.chance(2))
+	m.Size += to.padding
 	r.Send(m, to.boxes...)
 	headers = append([]string{"destination", to.destination, "persistent", strconv.FormatBool(m.Persistent)}, to.headers...)
 	if to.delay > 0 {
