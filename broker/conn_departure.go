@@ -110,6 +110,14 @@ func (s *Subscription) stopIfDeparting() {
 	}
 }
 
+// awaitLastSends delays the end of a departing connection until its sends have reached their queues.
+// A non-persistent message of the client's next connection needs no log entry, and would overtake them.
+func (c *Conn) awaitLastSends() {
+	if c.departing.Load() {
+		_ = c.r.syncLog(c.ctx) // it fails only if the connection or the term has ended
+	}
+}
+
 // awaitPredecessor waits until a connection with c's ID or client id has ended, if its edge is
 // disconnecting it. The edge closes that connection after it has forwarded the client's last requests.
 func (c *Conn) awaitPredecessor() error {

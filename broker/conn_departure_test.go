@@ -125,3 +125,27 @@ func TestLoginWaitsForDepartingConnection(t *testing.T) {
 		})
 	}
 }
+
+// A non-persistent message of the next connection does not overtake a send that is not yet committed.
+func TestLoginWaitsForLastSends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := solo.Start(t, broker.Config{})
+		a, b, info := n.AddEdge("a"), n.AddEdge("b"), broker.ConnInfo{ClientID: "app"}
+		old, consumer := connectDeparting(t, a, info), connectDeparting(t, b, broker.ConnInfo{})
+		consumer.subscribe(departingQueue, 0)
+		old.PrepareDisconnect(t.Context())
+		n.Hold(true, false)
+		check(t, old.Send(&message.Message{ID: "last", Destination: departingQueue, Persistent: true}, nil, nil))
+		go old.Conn.Close()
+		go func() {
+			if err := connectDeparting(t, b, info).Send(&message.Message{ID: "first", Destination: departingQueue}, nil, nil); err != nil {
+				t.Error(err)
+			}
+		}()
+		synctest.Wait()
+		n.CommitHeld(n.Held())
+		n.Hold(false, false)
+		consumer.expect("last")
+		consumer.expect("first")
+	})
+}

@@ -69,8 +69,10 @@ func (q *relayRequest) call() {
 func (q *relayRequest) callOnConnection(c *Conn) bool {
 	switch q.text {
 	case "Close":
+		c.awaitLastSends()
 		q.close(c)
 	case "Leave":
+		c.awaitLastSends()
 		serveAction(q, func(none) { c.Leave() })
 	case "ReleaseClientID":
 		serveAction(q, func(none) { c.ReleaseClientID() })
