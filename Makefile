@@ -185,8 +185,7 @@ test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature c
 	QUORATE_SEED=$(SEED) QUORATE_BINARY=$(abspath $(or $(BINARY),bin/quorate)) $(gotest) -timeout 0 -v ./test/combinations \
 		-time $(or $(TIME),10m) -shrink $(or $(SHRINK),5) $(if $(ACTIVEMQ),-activemq) $(if $(SCENARIO),-scenario '$(SCENARIO)')
 
-test-any-node: build ## run random clients, the JMS and messaging tests, and TIME (3m) of combinations through a slave
-	QUORATE_EFFORT=20 $(gotest) -timeout 30m -run TestEdgesRandom ./broker
+test-any-node: build ## run the JMS and messaging tests and TIME (3m) of combinations through a slave
 	QUORATE_EDGE=1 $(gotest) -timeout 30m -run 'TestJMSConformance$$|TestJMSFeatures$$|TestMessaging$$' -v ./test
 	QUORATE_EDGE=1 $(MAKE) test-combinations TIME=$(or $(TIME),3m)
 

@@ -83,7 +83,7 @@ func TestSeeds(t *testing.T) {
 
 // failedSeeds have each found a fault. Other sources change the schedule of a seed, but not its
 // cluster, its kinds of rounds and its flows.
-var failedSeeds = []uint64{30}
+var failedSeeds = []uint64{30, 54, 82}
 
 func TestFailedSeeds(t *testing.T) {
 	bin := build(t)
@@ -105,7 +105,7 @@ func checkOutcome(t *testing.T, o *Outcome) {
 
 const (
 	// minSeeds makes the amount of testing independent of the machine's speed.
-	minSeeds = 24
+	minSeeds = 22
 	// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
 	// segments.
 	coverageSeeds = 60

@@ -40,7 +40,7 @@ type Mailbox struct {
 }
 
 // A lane is the part of a stream with one delivery mode. A persistent message may overtake a
-// non-persistent one [JMS 1.1 §4.4.10.2]. The broker allows no other change of the order.
+// non-persistent one [JMS 1.1 §4.4.10.2]. The model allows no other change of the order.
 type lane struct {
 	stream     string
 	persistent bool

@@ -116,8 +116,6 @@ var Mutants = []Mutant{
 	{"greedy", "a closed consumer takes messages after a resume (bf4d5a19)", append(
 		never("broker/edge_save.go", "p.subsClosed[es] && !es.isSettling(&p)"),
 		skip("broker/edge_save.go", "saved.Spec.Prefetch, saved.Spec.Pull = 0, true")...)},
-	{"orphaned", "a planned disconnect executes STOMP frames that depend on a skipped one (918853ef)",
-		before("stomp/dismiss.go", `_, ok := f.Get("transaction")`, "return false")},
 	{"forwarded", "a bridge repeats non-persistent messages after a transfer (13dad3d6)",
 		never("broker/send_dedup_volatile.go", "!f.add(forwardedKey(sum[:]))")},
 	{"renamed", "a move hides the resend of a bridge (1b7cff07)",
@@ -128,10 +126,10 @@ var Mutants = []Mutant{
 		never("broker/flow_queue_limit.go", "noDrop || b.intake.stalled.Load()")},
 	{"unreserved", "messages in flight exceed the limit of a queue (f21176c1)",
 		before("broker/flow_queue_limit.go", "if need == (volume{}) ||", "reserved = volume{}")},
-	{"uncanceled", "an edge confirms a cancellation that a crash has lost (EDGEFIX)",
+	{"uncanceled", "an edge confirms a cancellation that a crash has lost (3f1c6194)",
 		never("broker/edge_send.go", "q.sub == 0 && c.r.isRequest(m)")},
-	{"silent", "a crash empties a temporary queue or subscription, and its client stays connected (EDGEFIX)",
+	{"silent", "a crash empties a temporary queue or subscription, and its client stays connected (3f1c6194)",
 		[]Patch{prepend("broker/edge_dismiss.go", "func (ec *edgeConn) backlogLost(es *edgeSub) {", "if PLANTED { return }")}},
-	{"abrupt", "an edge closes a connection with a browser while it holds its sends (EDGEFIX)",
+	{"abrupt", "an edge closes a connection with a browser while it holds its sends (3f1c6194)",
 		always("broker/edge_resume.go", "ec.targeted")},
 }

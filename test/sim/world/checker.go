@@ -3,6 +3,7 @@ package world
 import (
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/quorate/quorate/wal"
 )
@@ -105,4 +106,12 @@ func (j *checker) checkDigest(l *process) {
 	}
 	j.digests[uint64(at)] = text
 	j.w.story.event('d', uint64(l.h.n), uint64(at), checksum(sum[:]))
+}
+
+// checkDamageReport checks that a fault has caused the damage that a node reports. The repair would
+// otherwise hide a node that damages its own files.
+func (j *checker) checkDamageReport(h *host) {
+	if j.w.wiped == nil && !slices.ContainsFunc(j.w.hosts, func(h *host) bool { return h.damaged || !h.verifiedAt.IsZero() }) {
+		j.violation("%s reports damage that no fault has caused", h.name)
+	}
 }

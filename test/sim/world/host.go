@@ -150,6 +150,8 @@ func (l *process) Write(line []byte) (int, error) {
 	switch {
 	case bytes.Contains(line, []byte("panicked")):
 		w.checker.violation("%s has recovered from a panic", l.h.name)
+	case bytes.Contains(line, []byte("store is damaged")):
+		w.checker.checkDamageReport(l.h)
 	case l.h == w.remote:
 	case bytes.Contains(line, []byte("Promoted to master")):
 		l.electedAt = len(w.checker.chain)

@@ -200,16 +200,28 @@ func (w *World) failOver(master *host) {
 		}
 		sleep(w.rng, 1, 3*longPause)
 		return
-	default: // the slaves return first, so they must have flushed all that the master has confirmed
-		for _, h := range w.hosts {
-			if h.kill(oneOf(w.rng, 0, 50)); h != master {
-				h.start()
-			}
-		}
-		sleep(w.rng, 1, 3*time.Second)
+	default:
+		w.blackout(master)
 		return
 	}
 	w.crash(master)
+}
+
+// blackout cuts the power of all hosts while the slaves are flushing. The slaves return first, so they
+// must have all that the master has confirmed.
+func (w *World) blackout(master *host) {
+	for _, h := range w.hosts {
+		if h != master && h.up() {
+			h.process.disk.slow = oneOf(w.rng, 10*ms, 100*ms)
+		}
+	}
+	w.hurry()
+	for _, h := range w.hosts {
+		if h.kill(oneOf(w.rng, 0, 50, 80)); h != master {
+			h.start()
+		}
+	}
+	sleep(w.rng, 1, 3*time.Second)
 }
 
 // interruptPromotion kills the next master while it imports a handover or resumes the edges.

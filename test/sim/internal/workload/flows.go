@@ -45,7 +45,7 @@ const queueLimit = 8 // of the flow limited
 func Policies(window int) string {
 	return fmt.Sprintf(`<destinationPolicy><policyMap><policyEntries>
   <policyEntry queue=">" windowMessages="%[1]d"/>
-  <policyEntry queue="limited.>" maxQueueMessages="%[2]d" producerFlowControl="false"/>
+  <policyEntry queue="limited.>" maxQueueMessages="%[2]d" maxQueueBytes="16000" producerFlowControl="false"/>
   <policyEntry queue="moved.*.short" maxQueueMessages="5" overflow="dropOldest"/>
   <policyEntry queue="dead.>" windowMessages="%[1]d"><deadLetterStrategy>
     <individualDeadLetterStrategy queuePrefix="DLQ." processNonPersistent="true"/>
@@ -176,6 +176,7 @@ func (c *client) useXA() { c.fragile, c.refusals = true, append(c.refusals, "XAE
 // limited fills a short queue. STOMP closes the connection at the limit, which keeps the order.
 func (f *flow) limited() {
 	q := f.queue("", model.Mailbox{Ordered: true})
+	q.small = true
 	p := f.producer(q)
 	if p.fragile, p.refusals = true, []string{"limit", "ResourceAllocation"}; p.resends || f.chance(2) {
 		p.protocol, p.resends, p.volatile = stomp, true, false

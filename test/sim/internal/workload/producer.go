@@ -17,6 +17,7 @@ type route struct {
 	destination string
 	boxes       []*model.Mailbox
 	headers     []string
+	small       bool          // no message has more than 4 KB
 	padding     int           // added to the size of each message
 	delay       time.Duration // longest scheduled delay
 	lifetime    time.Duration // longest time to live
@@ -100,7 +101,9 @@ func (p *producer) compose(r *model.Request) (body []byte, headers []string) {
 	p.sent++
 	to := oneOf(p.Workload, p.routes...)
 	m := p.newMessage(fmt.Sprint(p.name, "/", p.stream, to.destination), !p.volatile || p.chance(2))
-	m.Size += to.padding
+	if m.Size += to.padding; to.small {
+		m.Size = p.Rand.IntN(4 << 10)
+	}
 	r.Send(m, to.boxes...)
 	headers = append([]string{"destination", to.destination, "persistent", strconv.FormatBool(m.Persistent)}, to.headers...)
 	if to.delay > 0 {
@@ -137,6 +140,9 @@ func (p *producer) repeat(r *resend) {
 }
 
 func (p *producer) transact(n int) {
+	if p.protocol == amqp && p.volatile {
+		p.awaitAnswers(0) // the commit uses another link, so its non-persistent messages could overtake
+	}
 	t := p.begin(p.xa)
 	for range n {
 		body, headers := p.compose(t.Request)
