@@ -68,7 +68,7 @@ func (ix *index) find(q QueueID, p Pos) (messageInfo, error) {
 }
 
 func (e *entryRecord) found() messageInfo {
-	return messageInfo{body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared, missing: e.lost()}
+	return messageInfo{body: e.body, size: e.size, hlen: uint32(len(e.header)), shared: e.shared, lost: e.lost()}
 }
 
 func (c *entryCache) keep(k blockKey, b *block) {

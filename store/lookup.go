@@ -11,6 +11,7 @@ type messageInfo struct {
 	inMemory bool
 	data     []byte // the body, if inMemory
 	missing  bool   // the message is not in the index
+	lost     bool   // see entryRecord.lost
 }
 
 func (m *messageInfo) bytes() uint64 { return uint64(m.hlen) + uint64(m.size) }
@@ -157,7 +158,7 @@ func (s *Store) prefetchIndexed(ix *index, epoch uint64, o *op, at queuePos) err
 	if err != nil {
 		return fmt.Errorf("read message %s of queue %d: %w", o.pos, o.queue, err)
 	}
-	if o.moves() && !m.missing && !m.shared && m.size > 0 {
+	if o.moves() && !m.missing && !m.lost && !m.shared && m.size > 0 {
 		if m.data, err = ix.ownBody(at.queue, o.pos); err != nil {
 			return fmt.Errorf("read the body of message %s of queue %d: %w", o.pos, o.queue, err)
 		}

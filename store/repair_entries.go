@@ -205,8 +205,8 @@ func (g *entryGap) checkComplete(found map[string][]byte) error {
 }
 
 // lost reports whether e is a placeholder for an entry without a good copy. A placeholder keeps the
-// totals of its queue and the reference to a shared body valid. No read or operation finds it, and a
-// purge removes it.
+// totals of its queue and the reference to a shared body valid. No read finds it. Operations do, because
+// a replayed log must have the same outcomes.
 func (e *entryRecord) lost() bool { return e.index == 0 }
 
 // placeholders returns the entries in the gap of a store that has no peers.

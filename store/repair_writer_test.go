@@ -2,8 +2,11 @@ package store
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
 
 // The first attempt to write the generation passes one queue, and then meets damage in the next.
@@ -88,4 +91,26 @@ func TestMoveOutlastsReadError(t *testing.T) {
 		m.moveAll()
 		expectHealed(all)
 	})
+}
+
+// A replayed move must take its position in the target, because later entries of the log name positions.
+func TestReplayedMoveOfLostEntry(t *testing.T) {
+	for _, l := range []layout{{header: true}, {header: true, shared: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMembers(t, 1, l)[0]
+			to := m.do(func(b *Batch) { b.CreateQueue(KindQueue, "c", nil) })[0].Queue
+			for _, i := range []int{30, 0, 1} {
+				m.do(func(b *Batch) { b.Move(m.a, Pos{Seq: Seq(i + 1)}, to, 0, m.messages[i].Header) })
+			}
+			m.consume(to, 2, 2)
+			path, offset := m.locate(l, 30)
+			cut := m.disk.Cut(memdisk.Loss{})
+			m.restart(func() { m.disk = cut; m.overwrite(path, offset) })
+			m.pass(2 * lostInterval)
+			if ids := m.readable(to); !slices.Equal(ids, []string{"id-001"}) || !m.hasLogged("id=id-030") {
+				t.Fatalf("readable %v, damage %+v", ids, m.s.Damage())
+			}
+			m.must(m.s.currentIndex().verify(t.Context()))
+		})
+	}
 }
