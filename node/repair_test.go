@@ -113,3 +113,20 @@ func TestReplacementKeepsQuorumAndSource(t *testing.T) {
 	refused(all[1], "no quorum without this node")
 	all[0].client().send("/queue/a", "still served")
 }
+
+func TestFailedStoreLimitsItsLog(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 3, World{}, map[string]string{"generation-size": "1mb", "segment-size": "1mb", "log-limit": "16mb"})
+	all[1].store.Apply(0, 0, 0, nil) // a malformed batch fails the store
+	producer := all[0].client()
+	for range 42 { // in steps, because a slave that needs a snapshot receives no entries
+		producer.send("/queue/a", strings.Repeat("x", 512<<10))
+		eventually(t, "the slave has the entries", func() bool {
+			st := all[1].replica.Status()
+			return st.Failed != nil || st.LastIndex == all[0].replica.Status().LastIndex
+		})
+	}
+	eventually(t, "the node leaves replication", func() bool {
+		return strings.Contains(fmt.Sprint(all[1].replica.Status().Failed), "cannot be truncated")
+	})
+}

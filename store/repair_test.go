@@ -62,6 +62,9 @@ const memberMessages = 60
 
 // eachLayout runs f with all layouts in the long suite, and otherwise with the first ones.
 func eachLayout(t *testing.T, first int, f func(*testing.T, layout)) {
+	if large(first, 1) == 0 {
+		t.Skip("QUORATE_STORE_TESTS is not set")
+	}
 	for _, l := range layouts[:large(first, len(layouts))] {
 		t.Run(l.name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { f(t, l) }) })
 	}
@@ -276,7 +279,7 @@ func TestUnusableFile(t *testing.T) {
 		"read error":       func(m *member, path string, _ int) { m.unreadable.Store(&path) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			eachLayout(t, 1, func(t *testing.T, l layout) {
+			eachLayout(t, 0, func(t *testing.T, l layout) {
 				all := newMembers(t, 2, l)
 				m := all[0]
 				path, offset := m.locate(l, 30)
@@ -395,7 +398,7 @@ func TestEntriesFromPeerAhead(t *testing.T) {
 }
 
 func TestPowerCutDuringRepair(t *testing.T) {
-	eachLayout(t, 1, func(t *testing.T, l layout) {
+	eachLayout(t, 0, func(t *testing.T, l layout) {
 		all := newMembers(t, 2, l)
 		m := all[0]
 		m.overwrite(m.locate(l, 30))
