@@ -2,6 +2,7 @@ package world
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"maps"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
@@ -85,7 +87,9 @@ func (h *host) damage(name string, how memdisk.Damage, at int) {
 	if err := h.mem.Damage(name, how, at); err != nil {
 		h.w.checker.violation("%v", err)
 	}
-	h.damaged, h.damagedFile, h.verifiedAt = true, name, time.Now()
+	if h.damaged = true; !strings.HasPrefix(name, storeDir+"/log/") || h.process != nil {
+		h.scrubDue = time.Now().Add(time.Second)
+	}
 }
 
 // damageSecondCopy lets a bare majority confirm messages, and then damages the logs of its slaves. All
@@ -132,8 +136,8 @@ func (w *World) damageSecondCopy(master *host) {
 	time.Sleep(5 * time.Second)
 }
 
-// repaired reports whether the host has no damage left. It does not rely on the node's own opinion, but
-// verifies a copy of the disk.
+// repaired reports whether the host has no damage left. The node must say so, and a copy of the disk
+// must pass a verification.
 func (h *host) repaired() bool {
 	if !h.up() {
 		return !h.damaged
@@ -142,11 +146,7 @@ func (h *host) repaired() bool {
 	if l.node.Status().Damage != "" || l.store.Damage().Problem != "" {
 		return false
 	}
-	interval := time.Second
-	if _, err := h.mem.Stat(h.damagedFile); err == nil && path.Ext(h.damagedFile) == ".sst" {
-		interval *= 15 // Pebble takes seconds of real time to describe a bad checksum
-	}
-	if !h.damaged || time.Since(h.verifiedAt) < interval || !h.w.isVoter(h) {
+	if !h.damaged || time.Since(h.verifiedAt) < time.Second || !h.scrubbed() || !h.w.isVoter(h) {
 		return !h.damaged
 	}
 	h.verifiedAt = time.Now()
@@ -156,6 +156,15 @@ func (h *host) repaired() bool {
 	h.w.story.logf(h.name, "the files are verified: %v", err)
 	h.damaged, h.durableIndex = err != nil, 0
 	return !h.damaged
+}
+
+// scrubbed reports whether the scrubber has made a pass without findings since the last damage.
+func (h *host) scrubbed() bool {
+	var result console.Integrity
+	if f, err := h.mem.Open(storeDir + "/store/CHECKS"); err == nil {
+		_ = json.NewDecoder(f).Decode(&result) // the next pass replaces a damaged file
+	}
+	return !result.Scrubbed.Before(h.scrubDue) && len(result.ScrubDamaged) == 0
 }
 
 // replaceCluster recovers a new cluster from the best store, and lets the former majority return. It must

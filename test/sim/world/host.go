@@ -26,7 +26,7 @@ type host struct {
 	process      *process  // nil if no process is running
 	durableIndex wal.Index // highest index that the store has reported as durable
 	damaged      bool      // a file was damaged, and is not known to be repaired
-	damagedFile  string
+	scrubDue     time.Time // a pass that ends later has seen the last damage
 	verifiedAt   time.Time
 }
 
@@ -93,7 +93,7 @@ func (l *process) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	env := node.World{FS: l.disk, OpenFiles: 1 << 16, ScrubPause: 5 * time.Second, StoreOptions: l.storeOptions, OpenReplica: l.openReplica}
+	env := node.World{FS: l.disk, OpenFiles: 1 << 16, ScrubPause: 3 * time.Second, StoreOptions: l.storeOptions, OpenReplica: l.openReplica}
 	if l.app, err = node.New(env, cfg, report, newLogger(l), "simulated"); err != nil {
 		return err
 	}
