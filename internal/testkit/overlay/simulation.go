@@ -107,6 +107,9 @@ func (n *Node) CheckIdle(master *broker.Broker) error { return n.edge.Load().rel
 func (n *Node) CheckEmpty() error { return n.edge.Load().relay.CheckEmpty() }
 `},
 
+	// A few spilled messages must reach the disk.
+	{"store/spill_throttle.go", "spillMemTable     = 4 << 20", "spillMemTable = 64 << 10"},
+
 	// These functions of the product bypass the functions above, or cache their results.
 	prepend("console/socket.go", "func Listen(path string) (net.Listener, error) {", `return net.Listen("unix", path)`),
 	prepend("transport/port_check.go", "func Try(name, bind string) error {", "return nil"),

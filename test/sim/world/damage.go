@@ -30,6 +30,8 @@ func (w *World) damageFiles(master *host) {
 		w.replaceCluster()
 	case n < 3:
 		w.damageSecondCopy(master)
+	case n < 5:
+		w.damageMessages(master)
 	default:
 		w.damageHost(oneOf(w.rng, master, w.other(master)))
 	}
@@ -74,11 +76,7 @@ func (h *host) damageDetectably(name string) {
 
 // chooseDamage prefers the end of the written part of a file, where the newest data is.
 func (h *host) chooseDamage(name string) (how memdisk.Damage, at int) {
-	var b []byte
-	if f, err := h.mem.Open(name); err == nil {
-		b, _ = io.ReadAll(f) // up to an unreadable page
-	}
-	r, used := h.w.rng, max(len(bytes.TrimRight(b, "\x00")), 1)
+	r, used := h.w.rng, max(len(bytes.TrimRight(h.read(name), "\x00")), 1)
 	return oneOf(r, memdisk.Damages...), used - 1 - r.IntN(oneOf(r, used, used, min(used, 2000)))
 }
 
@@ -90,6 +88,42 @@ func (h *host) damage(name string, how memdisk.Damage, at int) {
 	if h.damaged = true; !strings.HasPrefix(name, storeDir+"/log/") || h.process != nil {
 		h.scrubDue = time.Now().Add(time.Second)
 	}
+}
+
+// damageMessages damages pending messages: one in the master's spill, one in a store, or a different one
+// in each of three stores.
+func (w *World) damageMessages(master *host) {
+	hosts, dir, kinds := []*host{master}, "/store", memdisk.Damages
+	switch w.rng.IntN(4) {
+	case 0:
+		dir = "/spill"
+	case 1:
+		hosts[0] = w.other(master)
+	case 2:
+		hosts, kinds = w.hosts[:3], []memdisk.Damage{memdisk.FlipBit, memdisk.ZeroPage, memdisk.Unreadable}
+	}
+	bodies, consume := w.load.Stock(dir == "/store")
+	time.Sleep(time.Second)
+	w.flushStores()
+	for i, h := range hosts {
+		for _, name := range filesOf(h.mem, storeDir+dir) {
+			if at := bytes.Index(h.read(name), bodies[10+20*i][100:140]); at >= 0 {
+				h.damage(name, oneOf(w.rng, kinds...), at)
+			}
+		}
+	}
+	if w.rng.IntN(2) == 0 {
+		w.recoverCluster("repair before a consumer finds the damage")
+	}
+	consume()
+}
+
+// flushStores makes the state of all nodes durable, as a side effect of a digest.
+func (w *World) flushStores() bool {
+	return !slices.ContainsFunc(w.hosts, func(h *host) bool {
+		l := h.process
+		return !h.up() || !l.do(recoveryTimeout, func() { w.checker.checkDigest(l) })
+	})
 }
 
 // damageSecondCopy lets a bare majority confirm messages, and then damages the logs of its slaves. All
@@ -161,19 +195,15 @@ func (h *host) repaired() bool {
 // scrubbed reports whether the scrubber has made a pass without findings since the last damage.
 func (h *host) scrubbed() bool {
 	var result console.Integrity
-	if f, err := h.mem.Open(storeDir + "/store/CHECKS"); err == nil {
-		_ = json.NewDecoder(f).Decode(&result) // the next pass replaces a damaged file
-	}
+	_ = json.Unmarshal(h.read(storeDir+"/store/CHECKS"), &result) // the next pass replaces a damaged file
 	return !result.Scrubbed.Before(h.scrubDue) && len(result.ScrubDamaged) == 0
 }
 
 // replaceCluster recovers a new cluster from the best store, and lets the former majority return. It must
 // not elect a master, neither beside the recovered node nor after that node is gone.
 func (w *World) replaceCluster() {
-	for _, h := range w.hosts { // a digest flushes the state: a recovery ignores the membership changes in the log
-		if l := h.process; !h.up() || !l.do(recoveryTimeout, func() { w.checker.checkDigest(l) }) {
-			return
-		}
+	if !w.flushStores() { // a recovery ignores the membership changes in the log
+		return
 	}
 	var best *host
 	var end replica.Position
@@ -220,6 +250,14 @@ func (w *World) replaceCluster() {
 	for _, h := range former {
 		h.mem, h.durableIndex = memdisk.New(), 0
 	}
+}
+
+// read returns the content of a file up to an unreadable page, or nil if the file is missing.
+func (h *host) read(name string) (b []byte) {
+	if f, err := h.mem.Open(name); err == nil {
+		b, _ = io.ReadAll(f)
+	}
+	return b
 }
 
 // filesOf returns the paths of the non-empty files below a directory, in order.

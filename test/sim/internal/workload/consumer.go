@@ -84,13 +84,14 @@ func (c *consumer) subscribe() {
 }
 
 func (c *consumer) delivered(f *wire.Frame) {
+	if c.protocol == amqp && f.Headers["subscription"] != c.subscription {
+		return // the detach has released the message, and another consumer may already have it
+	}
 	again := f.Headers["redelivered"] == "true"
 	d := delivery{c.model.Deliver(c.box, c.source, f.Body, again), f.Headers["ack"]}
 	c.logf("receives %v as %s, redelivered %v", d.Message, d.id, again)
 	if f.Headers["subscription"] == c.subscription {
 		c.held, c.received = append(c.held, d), append(c.received, d.Copy)
-	} else if c.protocol == amqp {
-		d.Release()
 	}
 }
 

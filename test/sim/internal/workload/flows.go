@@ -50,6 +50,7 @@ func Policies(window int) string {
   <policyEntry queue="dead.>" windowMessages="%[1]d"><deadLetterStrategy>
     <individualDeadLetterStrategy queuePrefix="DLQ." processNonPersistent="true"/>
   </deadLetterStrategy></policyEntry>
+  <policyEntry queue="stock.>" windowMessages="3" memoryLimit="16kb" producerFlowControl="false"/>
 </policyEntries></policyMap></destinationPolicy>`, window, queueLimit)
 }
 
