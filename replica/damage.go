@@ -168,8 +168,10 @@ func (l *loop) checkHealed() {
 	l.n.mark.update(func(m *watermark) { m.Damaged, m.Lost, m.Unknown = false, Position{}, false })
 	l.n.log.Warn("The damaged store is repaired: this node has caught up", "position", m.Flushed.Index)
 	l.n.snapshotTasks.Go(l.n.removeDamagedLogs)
-	l.n.notify()
-	l.reportDue = true
+	l.n.writer.push(writeTask{call: func() error {
+		defer l.n.notify()
+		return l.n.mark.save()
+	}})
 }
 
 // requestEntries asks all nodes, including this one, for the entries that follow this node's log. If

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -160,6 +161,9 @@ func TestDamagedSlaveHealsInSameTerm(t *testing.T) {
 			do(batches)
 			s.start()
 			c.healed()
+			if m, err := (&Node{cfg: s.node.cfg, fs: s.mem.Cut(memdisk.Loss{})}).readWatermark(); m.Damaged || err != nil {
+				t.Errorf("the reported repair is not durable: %v", err)
+			}
 		}
 		for _, do := range harms {
 			heal(func(b []string) { s.harmLog(b[1], do) })

@@ -143,7 +143,7 @@ func (n *Node) Status() Status {
 	if link.Now() < n.mu.unfitUntil {
 		s.Unfit = n.mu.unfit
 	}
-	if s.Damage = n.mark.get().damageText(); s.Damage != "" && v.role != Leader {
+	if s.Damage = n.mark.damage(); s.Damage != "" && v.role != Leader {
 		s.Unfit = s.Damage
 	}
 	if since := n.writer.since.Load(); since != 0 {

@@ -65,10 +65,10 @@ type watermarkFile struct {
 
 	mu      sync.Mutex
 	current watermark
+	saved   watermark // changed with writing held too
 
-	writing chan struct{} // held during I/O; guards the fields below
+	writing chan struct{} // held during I/O; guards file
 	file    vfs.File      // nil until the first save
-	saved   watermark
 }
 
 func (w *watermarkFile) init(n *Node) { w.n, w.writing = n, make(chan struct{}, 1) }
@@ -77,6 +77,13 @@ func (w *watermarkFile) get() watermark {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.current
+}
+
+// damage is like damageText. A repair counts only when it is durable, because a crash would undo it.
+func (w *watermarkFile) damage() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return cmp.Or(w.current.damageText(), w.saved.damageText())
 }
 
 // update changes the watermark in memory.
@@ -106,6 +113,8 @@ func (w *watermarkFile) save() error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", fileWatermark, err)
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.saved = m
 	return nil
 }
