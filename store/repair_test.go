@@ -471,3 +471,19 @@ func FuzzRepairProtocol(f *testing.F) {
 		}
 	})
 }
+
+// A table that only the recovery reads must not keep the node from replacing its state.
+func TestOpenWithoutRecoveryTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMembers(t, 1, layouts[0])[0]
+		m.onWriter(func(ix *index) {
+			m.must(errors.Join(ix.db.Set([]byte{keyAhead}, []byte{0}, noSync), m.s.flushIndex(t.Context(), ix)))
+		})
+		paths, err := m.s.Lasting()
+		m.must(errors.Join(err, m.s.Close(), m.disk.Remove(slices.Max(paths))))
+		m.options.FS = m.disk
+		if _, err := Open("store", m.options); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "recover") {
+			t.Errorf("got %v, want ErrCorrupt from the recovery", err)
+		}
+	})
+}

@@ -134,6 +134,9 @@ func Open(dir string, o Options) (*Store, error) {
 	if err != nil && o.Peers != nil {
 		err = s.openDamaged(err)
 	}
+	if isDamage(err) && !errors.Is(err, ErrCorrupt) { // the recovery reads more tables than openDamaged
+		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
