@@ -23,6 +23,7 @@ type Store struct {
 
 	survivor   *replica.Survivor
 	damagedLog string // directory of the damaged log
+	diverged   bool
 }
 
 // inspect reads the identity and the log of a locked store. It records problems in the result.
@@ -34,6 +35,10 @@ func inspect(disk FS, dir string) *Store {
 		return s
 	}
 	s.Node = s.survivor.Identity.Seat
+	if _, s.diverged, err = replica.Diverged(disk, dir); err != nil {
+		s.Trouble = err.Error()
+		return s
+	}
 	path := filepath.Join(dir, storedir.Log)
 	log, err := replica.VerifyLog(disk, dir)
 	switch lost := replica.LostLog(disk, dir); {
@@ -89,7 +94,8 @@ func measureDamaged(disk FS, all []*Store) error {
 	return nil
 }
 
-// checkSameCluster rejects stores of different clusters, because their log positions cannot be compared.
+// checkSameCluster rejects stores of different clusters and diverged stores, because their log positions
+// cannot be compared.
 func checkSameCluster(all []*Store) error {
 	var first *Store
 	for _, s := range all {
@@ -107,6 +113,8 @@ func checkSameCluster(all []*Store) error {
 			return replacedError(first, s)
 		case a != b:
 			return fmt.Errorf("%s and %s belong to different clusters: specify only stores of the same cluster", first.Directory, s.Directory)
+		case s.diverged && len(all) > 1:
+			return fmt.Errorf("%s has diverged from its cluster: omit it, and run quorate store salvage on it after the recovery", s.Directory)
 		}
 	}
 	return nil

@@ -57,6 +57,7 @@ func TestRecoverComparesStoresOfOneCluster(t *testing.T) {
 	}
 	old, next, other := store("old", first), store("next", seat.Successor(first, time.Now())), store("other", seat.NewCluster())
 	broken := &Store{Directory: "broken", Trouble: "no identity"}
+	diverged := &Store{Directory: "diverged", survivor: old.survivor, diverged: true}
 	for _, c := range []struct {
 		stores []*Store
 		want   string
@@ -64,6 +65,8 @@ func TestRecoverComparesStoresOfOneCluster(t *testing.T) {
 		{[]*Store{old, broken, old}, ""},
 		{[]*Store{old, next}, "old belongs to a cluster that an earlier recovery replaced"},
 		{[]*Store{broken, next, old}, "old belongs to a cluster that an earlier recovery replaced"},
+		{[]*Store{diverged}, ""},
+		{[]*Store{diverged, old}, "diverged has diverged"},
 		{[]*Store{old, other}, "old and other belong to different clusters"},
 	} {
 		err := checkSameCluster(c.stores)
