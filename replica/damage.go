@@ -24,6 +24,7 @@ type damageState struct {
 	deafUntil time.Duration // link.Now() until which raft gets no message from a peer
 	discard   wal.Index     // the log up to here is in damaged files, which are dropped as soon as possible
 	reading   map[ID]bool   // the nodes for which entries are being read
+	restoring bool          // entries from handleEntries are being written, so commitChanges cannot see them yet
 }
 
 // damageText describes the damage for an operator. It is empty if the node is not damaged.
@@ -51,7 +52,7 @@ func (l *loop) mayElect(candidate ID, term uint64, last Position) bool {
 	return !m.Unknown || l.bestOfAll(candidate, term, last)
 }
 
-// bestOfAll reports whether all voters are connected, and none has a later log than the candidate or has
+// bestOfAll reports whether all voters are connected, and none has or had a later log than the candidate or has
 // entered its term. Any absent voter could have the only other copy of an entry that this node has lost.
 func (l *loop) bestOfAll(candidate ID, term uint64, last Position) bool {
 	missing := l.voters()
@@ -68,7 +69,7 @@ func (l *loop) bestOfAll(candidate ID, term uint64, last Position) bool {
 		if !q.up || q.reportedAt < q.since || q.hello.Cluster != cluster && !r.Founded {
 			continue
 		}
-		if id != candidate && (r.Leader != 0 || r.Term >= term || last.Less(Position{r.LastTerm, r.LastIndex})) {
+		if id != candidate && (r.Leader != 0 || r.Term >= term || last.Less(later(r.Lost, Position{r.LastTerm, r.LastIndex}))) {
 			return false
 		}
 		delete(missing, uint64(id))
@@ -189,7 +190,11 @@ func (l *loop) requestEntries() {
 	}
 	last := lastPosition(l.n.wal)
 	l.readEntries(l.id, last)
+	led := slices.ContainsFunc(st.Peers, func(p PeerStatus) bool { return p.Up && p.Leader != 0 })
 	for _, p := range st.Peers {
+		if p.Up && !led {
+			l.enterTerm(p.Term) // bestOfAll ignores a candidate that is behind, so raft would not tell it
+		}
 		if !l.agreement.differs[p.ID] {
 			l.n.mesh.Send(p.ID, link.Bulk, binary.AppendUvarint(binary.AppendUvarint([]byte{kindWantEntries}, last.Term), uint64(last.Index)))
 		}
@@ -244,16 +249,17 @@ func (n *Node) entriesAfter(p Position) []wal.Entry {
 func (l *loop) handleEntries(m *pb.Message) {
 	l.ready()
 	after := Position{m.GetLogTerm(), wal.Index(m.GetIndex())}
-	if l.rn == nil || l.leader != 0 || len(m.Entries) == 0 || !l.logIsFlushed() || after != lastPosition(l.n.wal) {
+	if l.rn == nil || l.table == nil || l.leader != 0 || len(m.Entries) == 0 || l.damage.restoring || !l.logIsFlushed() || after != lastPosition(l.n.wal) {
 		return
 	}
 	l.enterTerm(m.Entries[len(m.Entries)-1].GetTerm())
 	l.n.log.Info("Restoring log entries without a master", "first", after.Index+1, "count", len(m.Entries))
 	l.appendLocally(after, m.Entries, 0)
-	l.n.writer.push(writeTask{call: func() error {
-		l.n.inbox.call(func(l *loop) { l.requestEntries() })
-		return nil
-	}})
+	l.damage.restoring = true
+	l.afterWrites(func(l *loop) {
+		l.damage.restoring = false
+		l.requestEntries()
+	})
 }
 
 // logIsFlushed reports whether raft's log equals the log on disk.

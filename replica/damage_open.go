@@ -21,6 +21,9 @@ const (
 // watermark may be ahead of an intact log in these two, because both files are flushed in parallel.
 func (n *Node) checkWatermark() error {
 	m, st := n.mark.get(), n.wal.State()
+	if last := lastPosition(n.wal); last.Term >= m.Term && last.Term > m.Flushed.Term {
+		m.Flushed = last // the log is newer, and an earlier release may have replaced the recorded entry
+	}
 	if term, err := n.wal.Term(m.Flushed.Index); !errors.Is(err, wal.ErrCompacted) && (err != nil || term != m.Flushed.Term) {
 		return lostLogf("%v", shortLog(n.wal.LastIndex(), m.Flushed))
 	}
@@ -35,7 +38,7 @@ func shortLog(last wal.Index, flushed Position) error {
 }
 
 // VerifyLog is like wal.Verify for the log of the store in dir, but also detects that the log has lost
-// its end. No node may have the store open.
+// its end or may have. No node may have the store open.
 func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 	n := &Node{cfg: Config{Dir: dir}, fs: fs}
 	r, err := wal.Verify(fs, n.path(storedir.Log))
@@ -44,10 +47,16 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 	}
 	m, _ := n.readWatermark() // VerifyFiles reports the error
 	if ident, err := seat.LoadIdentity(fs, dir); err == nil && ident.ID != m.ID {
+		if seen, _ := n.readPeers(); seen[ID(ident.ID)] != 0 {
+			return r, fmt.Errorf("%w: its end cannot be checked, because %s is damaged or missing", wal.ErrCorrupt, fileWatermark)
+		}
 		return r, nil
 	}
 	if want := later(m.Flushed, m.Lost); (Position{r.Term, r.Last}).Less(want) {
 		return r, shortLog(r.Last, want)
+	}
+	if m.Unknown {
+		return r, fmt.Errorf("%w: it may have lost entries after entry %d, and the node has not caught up since", wal.ErrCorrupt, r.Last)
 	}
 	return r, nil
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/wal"
 )
@@ -126,11 +129,13 @@ func TestDamagedNodeWaitsForIntactNode(t *testing.T) {
 				for _, h := range slaves[:nodes/2] {
 					h.kill(0)
 					do(h, batches)
-					if _, err := VerifyLog(h.mem, "/node"); !errors.Is(err, wal.ErrCorrupt) && VerifyFiles(h.mem, "/node") == nil {
-						t.Errorf("the verification finds no damage: %v", err)
+					for range 2 {
+						if _, err := VerifyLog(h.mem, "/node"); !errors.Is(err, wal.ErrCorrupt) {
+							t.Errorf("the verification finds no damage: %v", err)
+						}
+						h.start()
+						h.kill(0) // the node must remember the damage
 					}
-					h.start()
-					h.kill(0) // the node must remember the damage
 				}
 				for _, h := range slaves {
 					h.start()
@@ -222,6 +227,73 @@ func TestDamageOnMajority(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The only good copy of the last entries is behind a gap in one damaged log. The other damaged node has
+// lost them above its watermark, and must not elect the lagging node.
+func TestEntriesBehindGapSurvive(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		lagging, short := others(c, l)[0], others(c, l)[1]
+		for l.toy.Low() != l.toy.snapshot().Index {
+			c.confirm(1)
+		}
+		shared := c.confirm(2)
+		c.converge()
+		<-time.After(time.Second)
+		lagging.kill(0)
+		mark, _ := readAll(short.mem, "/node/"+fileWatermark)
+		c.confirm(3)
+		l.kill(0)
+		short.kill(0)
+		short.edit("/node/"+fileWatermark, func([]byte) []byte { return mark })
+		short.harmLog(shared[1], cutOff)
+		l.harmLog(shared[0], flipBit)
+		for _, h := range c.hosts {
+			h.start()
+		}
+		c.healed()
+	})
+}
+
+// The only possible candidate is a term behind the damaged nodes, which do not answer it.
+func TestIntactNodeLearnsTermOfDamagedNodes(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		c.confirm(1)
+		c.converge()
+		for _, h := range c.hosts {
+			h.kill(0)
+		}
+		for _, h := range others(c, l) {
+			n := &Node{cfg: Config{Dir: "/node"}, fs: h.mem}
+			m, err := n.readWatermark()
+			m.Term, m.Vote = m.Term+1, 0
+			if err := errors.Join(err, n.writeMeta(fileWatermark, m.encode()), n.removeMeta(fileBootstrap), h.mem.RemoveAll("/node/log"), h.mem.RemoveAll("/store")); err != nil {
+				t.Fatal(err)
+			}
+			h.start()
+		}
+		l.start()
+		c.healed()
+	})
+}
+
+// Restored entries may change the membership, so a node must examine them before it campaigns.
+func TestNoCampaignWhileEntriesAreRestored(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, h *host) {
+		c.closeAll()
+		h.lazy = true
+		h.start()
+		<-time.After(2 * successorWait)
+		h.disk.slow.Store(int64(time.Millisecond))
+		_ = h.node.do(func(l *loop) error {
+			last := lastPosition(l.n.wal)
+			l.handleEntries(&pb.Message{LogTerm: &last.Term, Index: new(uint64(last.Index)), Entries: fromLog([]wal.Entry{{Index: last.Index + 1, Term: last.Term}})})
+			if l.campaign(); l.rn.BasicStatus().RaftState != raft.StateFollower {
+				t.Error("the node campaigns")
+			}
+			return nil
+		})
+	})
 }
 
 func TestVoteSurvivesLostLog(t *testing.T) {

@@ -237,6 +237,13 @@ func (l *loop) accepts(m *pb.Message) bool {
 	case pb.MsgVote, pb.MsgPreVote:
 		// Raft rejects a request of an earlier term, and the candidate learns the term from that.
 		return m.GetTerm() < l.term || l.mayElect(ID(m.GetFrom()), m.GetTerm(), Position{m.GetLogTerm(), wal.Index(m.GetIndex())})
+	case pb.MsgVoteResp:
+		// Raft can win with the votes of the others alone. A leader's claim describes its log on disk,
+		// which may have replaced entries until its own vote is flushed.
+		if l.n.writer.votes.Load() > 0 {
+			l.afterWrites(func(l *loop) { l.stepRaft(m) })
+			return false
+		}
 	case pb.MsgTimeoutNow:
 		return !l.n.mark.get().Damaged
 	case pb.MsgApp:
@@ -256,6 +263,19 @@ func (l *loop) accepts(m *pb.Message) bool {
 		l.resetProgress(m)
 	}
 	return true
+}
+
+// afterWrites runs f on the loop when the writer has completed its current tasks, unless the node is
+// out of raft by then.
+func (l *loop) afterWrites(f func(*loop)) {
+	l.n.writer.push(writeTask{call: func() error {
+		l.n.inbox.call(func(l *loop) {
+			if l.rn != nil {
+				f(l)
+			}
+		})
+		return nil
+	}})
 }
 
 // stepRaft limits how much of the log raft reads for one response from a slave. Reading continues with
@@ -490,7 +510,7 @@ func (l *loop) forget() {
 }
 
 func (l *loop) campaign() {
-	if l.rn == nil || l.leaderTerm != nil || l.promised() {
+	if l.rn == nil || l.leaderTerm != nil || l.promised() || l.damage.restoring {
 		return
 	}
 	l.forget()

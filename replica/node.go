@@ -151,9 +151,11 @@ func (n *Node) open() error {
 	if n.loop, err = newLoop(n, start); err != nil {
 		return err
 	}
-	if b, err := n.readMeta(fileSucceeded); b != nil || err != nil {
+	if _, err := n.fs.Stat(n.path(fileSucceeded)); err == nil {
 		n.fenced.Store(true)
-		n.fail(errors.Join(n.errSucceeded(), err))
+		n.fail(n.errSucceeded())
+	} else if !isNotExist(err) {
+		return err // a fence would spread to all members
 	}
 	if _, diverged, err := Diverged(n.fs, n.cfg.Dir); err != nil {
 		return err

@@ -36,7 +36,8 @@ type report struct {
 	Awaited       uint64     // see durableAwaitedVersion; 0 if the node does not report it
 	Condition     condition
 	Commit        wal.Index
-	Unrepaired    bool // see SetUnrepaired
+	Unrepaired    bool     // see SetUnrepaired
+	Lost          Position // see watermark.Lost
 }
 
 // A condition is the state of a node's store.
@@ -98,7 +99,8 @@ func (r *report) encode() []byte {
 	for _, v := range [...]uint64{uint64(r.Preference), r.Awaited, uint64(r.Condition), uint64(r.Commit)} {
 		b = binary.AppendUvarint(b, v)
 	}
-	return appendBool(b, r.Unrepaired)
+	b = appendBool(b, r.Unrepaired)
+	return binary.AppendUvarint(binary.AppendUvarint(b, r.Lost.Term), uint64(r.Lost.Index))
 }
 
 func decodeReport(p []byte) (report, error) {
@@ -155,6 +157,9 @@ func decodeReport(p []byte) (report, error) {
 	if len(d.b) > 0 {
 		r.Unrepaired = d.uvarint() == 1
 	}
+	if len(d.b) > 0 {
+		r.Lost = Position{d.uvarint(), wal.Index(d.uvarint())}
+	}
 	if d.bad {
 		return report{}, errReport
 	}
@@ -163,12 +168,12 @@ func decodeReport(p []byte) (report, error) {
 
 // report sends this node's state to all peers.
 func (l *loop) report() {
-	v := l.n.Status()
+	v, lost := l.n.Status(), l.n.mark.get().Lost
 	r := report{
 		Seat: v.Seat, Address: l.n.address, Role: v.Role, Term: v.Term, Leader: v.Leader,
 		LastTerm: v.LastTerm, LastIndex: v.LastIndex, Weight: l.n.cfg.Weight, Unfit: v.Unfit, Founded: v.Founded,
 		Reads: l.n.cfg.Reads, Serving: *l.n.serving.Load(), Edge: *l.n.edge.Load(), Preference: v.Preference,
-		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit, Unrepaired: l.n.unrepaired.Load(),
+		Awaited: l.durableAwaitedVersion(), Condition: conditionOf(&v), Commit: v.Commit, Unrepaired: l.n.unrepaired.Load(), Lost: lost,
 	}
 	if settings := l.n.cfg.Settings; settings != nil {
 		r.Settings = settings()
