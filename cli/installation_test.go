@@ -158,6 +158,15 @@ func (f lineFunc) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// Scripts start the nodes of a cluster one after another.
+func TestWaitingNodeFailsAStartOnlyOnRequest(t *testing.T) {
+	t.Setenv("INVOCATION_ID", "")
+	err := awaitReady(t.Context(), lineFunc(func(string) {}), &config.Config{AdminSocket: t.TempDir() + "/s"}, nil, time.Nanosecond, nil)
+	if plain, ready := startResult(err, false), startResult(err, true); plain != nil || ready != exit(1) {
+		t.Errorf("start returns %v, and %v with --ready", plain, ready)
+	}
+}
+
 // TestPortInUse checks that start prints why the node cannot serve, and exits with status 1.
 func TestPortInUse(t *testing.T) {
 	a := newAMQ(t)

@@ -36,10 +36,10 @@ func startCommand() *cobra.Command {
 clients, and a slave is ready when it has caught up with the master.
 The log is in the data directory.
 
-The exit status is 4 if the node is still waiting for other nodes; it keeps running. The status
-is 1 if the node exits. It is also 1 if the node has a problem that needs an operator, such as
-a port in use or an unreachable ZooKeeper; the node then keeps running and retries.
-With --wait 0 or in a systemd service, the exit status is 0 as long as the node runs.`,
+A node that is still waiting for other nodes keeps running, and the exit status is 0, or 1 with
+--ready. The status is 1 if the node exits. It is also 1 if the node has a problem that needs an
+operator, such as a port in use or an unreachable ZooKeeper; the node then keeps running and
+retries. In a systemd service, only --ready gives status 1 while the node runs.`,
 	}
 	s := settingsOf(c)
 	var wait time.Duration
@@ -246,8 +246,8 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 			}
 			return fmt.Errorf("the node has exited: %w", err)
 		case <-ctx.Done():
-			fmt.Fprintln(out, "the node is running but is not ready yet; see quorate status")
-			return &notReadyError{last, wait > 0}
+			fmt.Fprintln(out, "the node is running but is not ready yet; it keeps waiting in the background, and 'quorate status --ready' succeeds once it is ready")
+			return &notReadyError{last}
 		case <-tick.C:
 		}
 		st, err := client.Status(ctx)
@@ -267,10 +267,7 @@ func awaitReady(ctx context.Context, out io.Writer, cfg *config.Config, ended <-
 }
 
 // A notReadyError reports that a node is running but did not become ready in time.
-type notReadyError struct {
-	status console.Status
-	waited bool
-}
+type notReadyError struct{ status console.Status }
 
 // Error implements error.
 func (e *notReadyError) Error() string { return "the node is not ready yet: " + e.status.Reason }
@@ -287,9 +284,6 @@ func startResult(err error, ready bool) error {
 	service := os.Getenv("INVOCATION_ID") != "" && !isTerminal(os.Stdout)
 	if ready || notReady.status.Fault && !service {
 		return exit(1)
-	}
-	if notReady.waited && !service && !asActiveMQ() { // ActiveMQ's script does not wait
-		return exitUnknown
 	}
 	return nil
 }
