@@ -165,3 +165,38 @@ func TestReloadDrops(t *testing.T) {
 		t.Errorf("slave: %q", got)
 	}
 }
+
+// A refusal would tell the sender that a stored message was not stored.
+func TestResendNeedsNoSpace(t *testing.T) {
+	small := queueNamed("small")
+	for name, test := range map[string]struct {
+		p             Producer
+		m             *message.Message
+		tx, storeFull bool
+	}{
+		"sequence":    {p: Producer{Name: "p", Sequence: 1}, m: persistent(small, "3")},
+		"id":          {p: Producer{ID: "x"}, m: persistent(small, "3")},
+		"transaction": {p: Producer{ID: "x"}, m: persistent(small, "3"), tx: true},
+		"full store":  {p: Producer{ID: "x"}, m: persistent(small, "3"), storeFull: true},
+		"bridge":      {p: Producer{ID: "x", Forwarded: true}, m: volatileMessage(small, "3")},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { limitedTo3(func(*Policy) {})(c); c.Limits.SendTimeout = -1 })
+			c := r.connect("")
+			c.sends(small, 1, 2)
+			for range 2 {
+				var tx *Tx
+				if test.tx {
+					tx, _ = c.c.Begin()
+				}
+				r.must(wait(t, func(done func(error)) { r.must(c.c.SendFrom(test.p, test.m, tx, done)) }))
+				if test.tx {
+					r.must(wait(t, tx.Commit))
+				}
+				r.b.current().usage.store.full.Store(test.storeFull)
+			}
+			wantKind(t, c.c.SendFrom(Producer{Name: "p", Sequence: 1, New: true}, test.m, nil, nil), KindResourceLimit)
+			r.wantBodies("small", "1", "2", "3")
+		})
+	}
+}

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -135,8 +136,12 @@ func (rv *reservation) need(boxes []*mailbox, noDrop bool, size func() int) {
 	}
 }
 
-// needFor adds the copies of a routed message.
+// needFor adds the copies of a routed message. A duplicate needs no space.
 func (rv *reservation) needFor(s *outgoing) {
+	i := slices.IndexFunc(s.boxes, func(b *mailbox) bool { return b.bounded(s.noDrop) })
+	if i < 0 || s.boxes[i].shard.r.isDuplicate(s) {
+		return
+	}
 	rv.need(s.boxes[:s.stored], s.noDrop, func() int { return storedSize(s.msg, len(s.msg.Body)) })
 	rv.need(s.boxes[s.stored:], s.noDrop, s.msg.Size)
 }
@@ -308,7 +313,7 @@ func (c *Conn) awaitQueueSpace(op string, inFlight int64, needs func() (reservat
 		}
 		c.r.admission.release(inFlight)
 		waits := o.box.bounded(false)
-		if again, _ := needs(); !waits && again[o.box] == (volume{}) { // the limit no longer applies
+		if again, _ := needs(); again[o.box] != rv[o.box] { // the limit no longer applies, or the original of a duplicate has arrived
 			continue
 		}
 		if !waits || o.tooLarge() {

@@ -213,6 +213,12 @@ func (u *usage) full(stored bool, size int64) *limit {
 	return nil
 }
 
+// blocks reports whether a limit blocks a routed message in a request of size bytes. A duplicate needs
+// only disk space for its log entry.
+func (u *usage) blocks(s *outgoing, size int64) bool {
+	return u.full(s.logged(), size) != nil && (u.store.disk.Load() < size || !u.r.isDuplicate(s))
+}
+
 func (u *usage) storeLimit() *limit {
 	return u.store.limit(&limit{name: "store", title: "Persistent store", full: "Persistent store is Full", max: u.r.cfg.Limits.Store, holders: storeHolders})
 }

@@ -235,7 +235,7 @@ func (c *Conn) Ready(n int, persistent bool) <-chan struct{} {
 // admit waits until flow control admits a routed message.
 func (c *Conn) admit(s *outgoing) (reservation, error) {
 	u, size := &c.r.usage, s.size
-	if u.full(s.logged(), size) != nil {
+	if u.blocks(s, size) {
 		if err := u.awaitSpace(c.ctx, c, s.logged(), size, s.msg.Destination); err != nil {
 			return nil, c.closedError(err)
 		}

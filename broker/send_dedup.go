@@ -74,3 +74,18 @@ func cutNumber(id string) (before string, n int64) {
 	}
 	return id[:i], n
 }
+
+// isDuplicate reports whether duplicate detection will drop a routed message. Flow control must not
+// refuse such a message, because the sender would conclude that the original was not accepted.
+func (r *master) isDuplicate(s *outgoing) bool {
+	if !s.logged() {
+		return r.forwarded.has(s)
+	}
+	p := &s.producer
+	keys, ok := r.cfg.Store.(sentKeys)
+	if !ok || p.New {
+		return false
+	}
+	_, seen := keys.HasSequence(p.Name, p.Sequence)
+	return seen && p.Sequence != 0 || p.ID != "" && keys.HasSentID(p.ID)
+}

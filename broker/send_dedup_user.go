@@ -15,8 +15,7 @@ import (
 // combines each name or id with the sending user. Otherwise one user could make the broker drop
 // another user's message as a duplicate.
 
-// sentKeys is the part of a Store that looks up the duplicate detection keys that earlier versions
-// stored. Those keys do not include a user.
+// sentKeys is the part of a Store that looks up duplicate detection keys.
 type sentKeys interface {
 	HasSequence(producer string, sequence uint64) (known, seen bool)
 	HasSentID(id string) bool

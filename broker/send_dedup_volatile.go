@@ -24,16 +24,32 @@ const maxForwardedKeys = 1 << 16
 // It ignores a message without a queue or durable subscription, because a bridge repeats topic
 // messages on purpose for each retroactive subscriber.
 func (f *forwardedKeys) resent(s *outgoing) bool {
+	k, ok := s.forwardedKey()
+	return ok && !f.add(k)
+}
+
+// has is like resent, but records nothing.
+func (f *forwardedKeys) has(s *outgoing) bool {
+	k, ok := s.forwardedKey()
+	if ok {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		_, ok = f.known[k]
+	}
+	return ok
+}
+
+func (s *outgoing) forwardedKey() (k forwardedKey, ok bool) {
 	p := &s.producer
 	name := p.Name
 	if p.Sequence == 0 {
 		name = p.ID
 	}
 	if !p.Forwarded || name == "" || len(s.boxes) == 0 {
-		return false
+		return k, false
 	}
 	sum := sha256.Sum256(append(binary.AppendUvarint(make([]byte, 0, 256), p.Sequence), name...))
-	return !f.add(forwardedKey(sum[:]))
+	return forwardedKey(sum[:]), true
 }
 
 // add records a key, and reports whether the key is new.

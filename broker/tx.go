@@ -307,7 +307,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 				return err
 			}
 		}
-		if t.c.r.usage.full(s.logged(), bytes) != nil {
+		if t.c.r.usage.blocks(s, bytes) {
 			if err := t.c.r.usage.awaitSpace(t.c.ctx, t.c, s.logged(), bytes, s.msg.Destination); err != nil {
 				return t.c.closedError(err)
 			}
