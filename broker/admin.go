@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"strings"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
@@ -57,6 +56,9 @@ func queueOpError(op string, box *mailbox, out store.Outcome, err error) error {
 // mailbox's shard calls it.
 func (b *mailbox) purge(x *exit) {
 	defer b.gate.open()
+	if x.resume != nil {
+		defer x.resume() // before the arrival of a later persistent message
+	}
 	b.shard.releaseHeld(b)
 	if b.machine != nil {
 		b.shard.perform(b) // write the pending spills before the spill is cleared
@@ -69,6 +71,8 @@ func (b *mailbox) purge(x *exit) {
 	for _, e := range b.machine.Outstanding() {
 		b.shard.batch.SetCount(b.id, b.pos(e), max(e.Count, 1)) // a consumer has seen the message, so a restore from the bin marks it as redelivered
 	}
+	b.purgeBin = x.bin
+	b.machine.KeepPurged(x.bin != 0)
 	x.countVolatile(b.stats.volatile.Load() - int64(b.machine.Purge()))
 }
 
@@ -155,13 +159,9 @@ func (c *Conn) Delete(d message.Destination, done func(error)) {
 	c.submit(failedOp(op, done, err))
 }
 
-// deleteQueue deletes a queue for a client. Its messages go to the bin. A queue with a name such as
-// Consumer.CLIENT:QOS.VirtualTopic.X is a subscription of a stored session. Its owner must be able to
-// unsubscribe even if the bin is unavailable.
+// deleteQueue deletes a queue for a client.
 func (c *Conn) deleteQueue(op string, box *mailbox) error {
-	consumer, _, virtual := strings.Cut(box.dest.Name, "_ONCE.VirtualTopic.")
-	ctx := WithReview(WithUser(c.ctx, c.UserID()), &Review{Force: virtual && strings.HasPrefix(consumer, "Consumer.")})
-	return c.r.discardQueue(ctx, op, exit{box: box, reason: ReasonDeleted, actor: c.label})
+	return c.r.discardQueue(c.reviewed(), op, exit{box: box, reason: ReasonDeleted, actor: c.label})
 }
 
 // checkNoSubscribers returns an error if a topic has subscribers or durable subscriptions. A topic

@@ -18,6 +18,8 @@ type Review struct {
 	Expected  Change
 	Permanent bool   // the messages are destroyed
 	Cause     string // why the first message of Change.Left was skipped
+
+	client bool // see Conn.reviewed
 }
 
 // ErrDryRun is the result of a request with Review.DryRun that would have been carried out.
@@ -38,6 +40,12 @@ func ReviewOf(ctx context.Context) *Review {
 	return new(Review)
 }
 
+// reviewed returns the context for a client's deletion. Its messages go to the bin if possible. The
+// request is never refused for lack of the bin, because the protocols define it and cannot force it.
+func (c *Conn) reviewed() context.Context {
+	return WithReview(WithUser(c.ctx, c.UserID()), &Review{client: true})
+}
+
 // proceed records what a checked request is about to do, and ends a dry run.
 func (v *Review) proceed(messages int64, permanent bool) error {
 	v.Expected.Done, v.Permanent = int(messages), permanent && messages > 0
@@ -56,16 +64,18 @@ func (v *Review) checkInternal(op string, box *mailbox) error {
 }
 
 // discardVia is the path of every request whose messages belong in the bin. It refuses the request
-// if the bin cannot keep them. Otherwise it calls remove. toBin is false only if the bin is disabled
-// or the request is forced.
+// if the bin cannot keep them. Otherwise it calls remove. toBin is false only if the bin is disabled,
+// or the request is forced or a client's.
 func (r *master) discardVia(ctx context.Context, op string, v volume, remove func(toBin bool) error) error {
 	review, toBin := ReviewOf(ctx), r.cfg.Bin.Keep > 0
 	others := r.removalBins.arriving.Add(v.bytes) - v.bytes
 	defer r.removalBins.arriving.Add(-v.bytes)
 	if toBin {
 		err := r.checkBin(v.bytes, others)
-		if toBin = err == nil; !toBin && !review.Force {
-			return errorf(KindResourceLimit, op, "nothing was changed, because the bin cannot keep the %d messages: %v; an operator can destroy them with --force (force=true in the API)", v.messages, err)
+		if toBin = err == nil; !toBin && review.client {
+			r.cfg.Logger.Warn("A client deletes messages that the bin cannot keep", "request", op, "user", userOf(ctx), "messages", v.messages, "err", err)
+		} else if !toBin && !review.Force {
+			return errorf(KindResourceLimit, op, "nothing was changed, because the bin cannot keep the %d messages: %v; --force (force=true in the API) destroys them", v.messages, err)
 		}
 	}
 	if err := review.proceed(v.messages, !toBin); err != nil {
@@ -134,9 +144,7 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 	}
 	return r.discardVia(ctx, op, v, func(toBin bool) error {
 		if x.toBin = toBin; toBin {
-			if err := r.moveVolatileToBin(ctx, op, box, x.reason); err != nil {
-				return err
-			}
+			return r.binVolatile(ctx, op, &x, propose)
 		}
 		return propose(&x)
 	})

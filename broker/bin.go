@@ -76,23 +76,6 @@ func (r *master) discard(q *store.QueueInfo) Discard {
 	return d
 }
 
-// moveVolatileToBin writes the non-persistent messages of a mailbox to the bin.
-func (r *master) moveVolatileToBin(ctx context.Context, op string, box *mailbox, reason Reason) error {
-	if box.stats.volatile.Load() <= 0 {
-		return nil
-	}
-	bin, err := r.removalBins.find(ctx, r, box)
-	if err != nil {
-		return err
-	}
-	z := &bulkOp{box: box, reason: reason, memory: true, bin: bin}
-	c, err := r.runBulkOp(ctx, op, Selection{}, z)
-	if err == nil && c.Left > 0 && !ReviewOf(ctx).Force {
-		err = errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
-	}
-	return err
-}
-
 // Forget permanently deletes an entry of the bin.
 func (b *Broker) Forget(ctx context.Context, id uint64) error {
 	const op = "forget"

@@ -49,6 +49,8 @@ type Config struct {
 	Shards   int         // number of event loops; default 4
 	Observe  func(Event) // receives every Event; must not block
 
+	EarlyBin func() bool // reports whether the first master of a store should activate the bin before its use; may be nil
+
 	// LoggedIn is called once for each login, with its final outcome. refused is nil for an
 	// accepted login. LoggedIn must not block, and may be nil.
 	LoggedIn func(info ConnInfo, refused error)

@@ -182,14 +182,14 @@ func (r *master) restore(b *mailbox, done chan struct{}) {
 	}})
 }
 
-// resend passes a non-persistent message to the successor of a queue that was deleted as inactive.
+// resend passes a non-persistent message to the successor of a deleted queue.
 func (r *master) resend(b *mailbox, m *message.Message) {
 	r.wg.Go(func() {
 		next, err := r.queue(r.ctx, "send", b.dest)
 		if err != nil {
 			if r.ctx.Err() == nil {
 				r.notEnqueued(ReasonDestinationDeleted, b.dest, nil, m, nil)
-				r.cfg.Logger.Error("A non-persistent message was lost: its queue was deleted as inactive and cannot be created again", "queue", b.dest.Name, "err", err)
+				r.cfg.Logger.Error("A non-persistent message was lost: its queue was deleted and cannot be created again", "queue", b.dest.Name, "err", err)
 			}
 			return
 		}

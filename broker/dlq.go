@@ -55,6 +55,10 @@ func (s *shard) loadForMove(box *mailbox, e *queue.Entry, fn func(*message.Messa
 
 // moveMessageToDLQ continues moveToDLQ. bare means that m lacks its body.
 func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Message, bare bool, cause queue.Cause) {
+	if cause == queue.AfterPurge {
+		s.moves.add(s, dlqMove{box: box, entry: e, msg: m, reason: ReasonPurged, bin: box.purgeBin})
+		return
+	}
 	nonPersistent := box.nonPersistent(e, m)
 	to := box.deadLettersTo(m, nonPersistent, cause)
 	if to.IsZero() && (cause == queue.Rejected || cause == queue.Exhausted) && !box.discards(nonPersistent, cause) {

@@ -32,6 +32,7 @@ type exit struct {
 	toBin     bool
 	user      string // recorded in the bin
 	onlyEmpty bool   // the store refuses the deletion if a message is pending
+	resume    func() // ends the withholding of binVolatile, on the shard; may be nil
 }
 
 // log adds the operations of the exit to a batch, and reports whether the message leaves its

@@ -2,14 +2,15 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"github.com/quorate/quorate/store"
 )
 
 // raiseFormatVersion records in the log that all nodes read the newest format. The record is
 // required once, before the first operation that earlier versions cannot read. Because the record
-// rules out a downgrade, it is written only when such an operation is needed. If a node may be
-// unable to read the format, raiseFormatVersion returns an error that names the node.
+// rules out a downgrade, it is written only when such an operation is needed, or by activateBin.
+// If a node may be unable to read the format, raiseFormatVersion returns an error that names it.
 func (r *master) raiseFormatVersion(ctx context.Context, op string) error {
 	if r.cfg.Store.Level() >= store.BatchVersion {
 		return nil
@@ -29,4 +30,20 @@ func (r *master) checkFormatVersion() error {
 		return nil
 	}
 	return r.cfg.Older()
+}
+
+// activateBin raises the format version of a new cluster as soon as all nodes are up. From then on, a
+// quorum is enough for the bin and for XA. A new cluster has no earlier version to return to.
+func (r *master) activateBin() {
+	terms, ok := r.cfg.Store.(termHistory)
+	if r.cfg.EarlyBin == nil || r.cfg.Bin.Keep <= 0 || !ok || terms.PreviousReignIndex() != 0 {
+		return
+	}
+	for r.cfg.EarlyBin() && r.raiseFormatVersion(r.ctx, "activate the bin") != nil {
+		select {
+		case <-time.After(binPeriod):
+		case <-r.ctx.Done():
+			return
+		}
+	}
 }

@@ -239,6 +239,10 @@ func (s *shard) settle(x *exit) {
 
 // volatile adds a non-persistent message to a mailbox. from may be nil.
 func (s *shard) volatile(box *mailbox, m *message.Message, from *Conn) {
+	if box.withheld.requests > 0 {
+		box.withhold(m, from)
+		return
+	}
 	if box.deleted.Load() {
 		if box.lastUse.ended() {
 			s.r.resend(box, m)

@@ -63,9 +63,11 @@ type mailbox struct {
 	expiry          int64    // time of the next expiry scan
 	pulls           []pullWaiter
 	held            heldMessages
-	remoteOnlySince int64     // the time since which the only consumers are other brokers, see replay; 0 while there is a local consumer
-	pendingMoves    int       // messages whose move out of the mailbox has not completed
-	deferred        []request // page reads that wait until pendingMoves has dropped
+	withheld        withheldMessages
+	purgeBin        store.QueueID // bin entry for the non-persistent messages that consumers return after a purge
+	remoteOnlySince int64         // the time since which the only consumers are other brokers, see replay; 0 while there is a local consumer
+	pendingMoves    int           // messages whose move out of the mailbox has not completed
+	deferred        []request     // page reads that wait until pendingMoves has dropped
 
 	dying map[*queue.Entry]func() // the dead letters among the pending moves, with a callback or nil; see submitReturn
 

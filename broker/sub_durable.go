@@ -208,7 +208,7 @@ func (r *master) dropDurable(ctx context.Context, op string, x exit) error {
 
 // dropDurable deletes a durable subscription for its owner.
 func (c *Conn) dropDurable(op string, box *mailbox, reason Reason) error {
-	return c.r.dropDurable(WithUser(c.ctx, c.UserID()), op, exit{box: box, reason: reason, actor: c.label})
+	return c.r.dropDurable(c.reviewed(), op, exit{box: box, reason: reason, actor: c.label})
 }
 
 // durableDeleted handles the outcome of the deletion of a durable subscription.

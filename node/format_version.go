@@ -15,6 +15,10 @@ import (
 // would stop at such an entry, and would stop there again after every restart.
 func checkPeerVersions(st replica.Status) error { return checkPeersRead(st, store.BatchVersion, false) }
 
+// lacksBin reports whether a peer has shown that it runs a version without the bin. A cluster that forms
+// with such a node must remain able to return to that version.
+func lacksBin(p replica.PeerStatus) bool { return p.Reported && p.Reads < store.BatchVersion }
+
 // checkPeersRead returns an error if a member may be unable to read the given format version. If
 // trustAbsent is set, only members that have reported an older version cause an error.
 func checkPeersRead(st replica.Status, version uint64, trustAbsent bool) error {

@@ -57,6 +57,9 @@ func (n *Node) brokerConfig(term uint64) broker.Config {
 	c.URL, c.Shards = n.brokerURL(), shardCount(runtime.GOMAXPROCS(0))
 	c.Statistics.BrokerID, c.Statistics.SSL = n.id, n.connectorURL("ssl", "tcp", true)
 	c.Statistics.STOMP, c.Statistics.STOMPSSL = n.connectorURL("stomp", "stomp", false), n.connectorURL("stomp+ssl", "stomp", true)
+	c.EarlyBin = func() bool {
+		return n.cfg.Store.Replicas > 1 && !slices.ContainsFunc(n.replica.Status().Peers, lacksBin)
+	}
 	c.Older = func() error { return checkPeerVersions(n.replica.Status()) }
 	c.OlderPayloads, c.Limits.InflatedSize = payloadVersionCheck(n.replica.Status), n.cfg.Messaging.MaxInflated
 	c.Leased, c.Logger, c.Now = n.replica.Leased, n.log, n.env.Now

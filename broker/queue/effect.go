@@ -81,15 +81,16 @@ type Cause uint8
 
 // Values of Cause.
 const (
-	Expired   Cause = iota + 1
-	Exhausted       // exceeded MaxRedeliveries
-	Rejected        // rejected by its consumer
-	Overflow        // the queue was full
+	Expired    Cause = iota + 1
+	Exhausted        // exceeded MaxRedeliveries
+	Rejected         // rejected by its consumer
+	Overflow         // the queue was full
+	AfterPurge       // see Machine.KeepPurged
 )
 
 // String returns the name of the cause in lower case.
 func (c Cause) String() string {
-	return [...]string{"", "expired", "exhausted", "rejected", "overflow"}[c]
+	return [...]string{"", "expired", "exhausted", "rejected", "overflow", "purged"}[c]
 }
 
 // An Effect is an action that a Machine asks its caller to perform. Effects must be performed in

@@ -50,6 +50,8 @@ type Machine struct {
 	trimmedCount int // trimmed messages that are not settled yet
 	trimmedBytes int
 	discarded    int
+
+	keepPurged bool // see KeepPurged
 }
 
 // New returns the machine of a queue. tail is the last Seq that the queue has assigned. stored
@@ -399,6 +401,10 @@ func (m *Machine) Purge() (volatile int) {
 	m.compactWindow()
 	return volatile
 }
+
+// KeepPurged sets whether a volatile message that is returned after a purge is dead-lettered with the
+// cause AfterPurge. By default, it is dropped.
+func (m *Machine) KeepPurged(keep bool) { m.keepPurged = keep }
 
 // purge resets the backlog after the source was emptied. The source may contain messages that were
 // added since.

@@ -39,6 +39,10 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 		m.returnCredit(e)
 	}
 	e.consumer = nil
+	if e.purged && e.Volatile && m.keepPurged {
+		m.deadLetter(e, AfterPurge)
+		return
+	}
 	if e.purged {
 		m.groupReturned(e)
 		m.set(e, Gone)

@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/quorate/quorate/store"
+)
+
+func TestReturnedNonPersistentMessagesFollowThePurge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		c, q := r.connect(""), queueNamed("q")
+		sub := c.subscribe(Spec{Destination: q})
+		for _, body := range []string{"1", "2", "3"} {
+			c.send(volatileMessage(q, body), nil)
+		}
+		held := c.expect("1", "2", "3")
+		r.must(r.b.Purge(t.Context(), "q"))
+		ack(t, held[0], false)
+		r.must(wait(t, sub.Close))
+		synctest.Wait()
+		r.wantBodies("q")
+		r.restoreAll(Change{Done: 2})
+		r.wantBodies("q", "2", "3")
+	})
+}
+
+func TestNonPersistentMessageArrivesDuringARequest(t *testing.T) {
+	for _, name := range []string{"purge", "delete"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withBin)
+			c, q, request := r.connect(""), queueNamed("q"), r.b.Purge
+			if name == "delete" {
+				request = r.b.Delete
+			}
+			c.sends(q, 1, 1)
+			r.must(r.b.current().raiseFormatVersion(t.Context(), name))
+			resume, ended := r.log.pause(), make(chan error, 1)
+			go func() { ended <- request(t.Context(), "q") }()
+			synctest.Wait()
+			c.send(volatileMessage(q, "2"), nil)
+			resume()
+			r.must(<-ended)
+			synctest.Wait()
+			r.wantInBin(1)
+			r.wantBodies("q", "2")
+			if n := r.b.current().admission.inFlight(); n != 0 {
+				t.Errorf("%d bytes remain in flight", n)
+			}
+		})
+	}
+}
+
+// An application has no way to force a request, and ActiveMQ refuses neither of these.
+func TestClientsDoNotDependOnTheBin(t *testing.T) {
+	for name, change := range map[string]func(*Config){
+		"node down": func(c *Config) { c.Older = func() error { return errors.New("node3 is unreachable") } },
+		"too small": func(c *Config) { c.Bin.Bytes = 5 },
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { withBin(c); change(c) })
+			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
+			c := r.connect("c")
+			c.sends(queueNamed("q"), 1, 1)
+			c.sends(topicNamed("t"), 1, 1)
+			r.must(c.trySubscribe(Spec{Destination: topicNamed("other"), DurableName: "s"}))
+			r.must(wait(t, func(done func(error)) { c.c.Delete(queueNamed("q"), done) }))
+		})
+	}
+}
+
+func TestOnlyANewClusterActivatesTheBinEarly(t *testing.T) {
+	for _, name := range []string{"new", "upgraded", "mixed"} {
+		simulate(t, name, func(t *testing.T) {
+			var complete atomic.Bool
+			r := newRig(t, func(c *Config) {
+				withBin(c)
+				c.EarlyBin = func() bool { return name != "mixed" || complete.Load() }
+				c.Older = func() error {
+					if complete.Load() {
+						return nil
+					}
+					return errors.New("node3 is unreachable")
+				}
+			})
+			if name == "upgraded" {
+				r.failover()
+			}
+			r.connect("").sends(queueNamed("q"), 1, 1)
+			wantKind(t, r.b.Purge(t.Context(), "q"), KindResourceLimit)
+			synctest.Wait()
+			complete.Store(true)
+			time.Sleep(2 * binPeriod)
+			complete.Store(false)
+			if err := r.b.Purge(t.Context(), "q"); (err == nil) != (name == "new") {
+				t.Errorf("purge with a node down: %v", err)
+			}
+		})
+	}
+}
