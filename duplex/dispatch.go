@@ -4,8 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/quorate/quorate/internal/budget"
 )
 
 // Waiting is the number of bytes that each connection may always queue behind blocked requests.
@@ -37,7 +35,7 @@ type job struct {
 	size   int
 	shared bool // size is charged to sharedUsed instead of Turns.bytes
 	handle func()
-	memory *budget.Hold // of a large request that is not charged to sharedUsed
+	memory *requestMemory // of a large request that is not charged to sharedUsed
 }
 
 // Turns dispatches requests, and keeps a connection reading while a request is blocked.
@@ -49,7 +47,7 @@ type job struct {
 type Turns struct {
 	work   *sync.WaitGroup
 	read   func()
-	input  **budget.Hold // where the reader keeps the memory of its current request; see Conn.Handle
+	input  **requestMemory // where the reader keeps the memory of its current request; see Conn.Handle
 	closed atomic.Bool
 	reader atomic.Int64 // incremented each time another goroutine becomes the reader
 
@@ -113,11 +111,17 @@ func (t *Turns) admit(j *job) bool {
 		t.bytes += j.size
 		return true
 	}
-	j.shared = sharedUsed.Add(int64(j.size)) <= sharedLimit
-	if !j.shared {
-		sharedUsed.Add(-int64(j.size))
-	}
+	j.shared = takeShared(j.size)
 	return j.shared
+}
+
+// takeShared charges n bytes to sharedUsed, and reports whether they fit.
+func takeShared(n int) bool {
+	fits := sharedUsed.Add(int64(n)) <= sharedLimit
+	if !fits {
+		sharedUsed.Add(-int64(n))
+	}
+	return fits
 }
 
 // release frees the space that admit reserved. The caller holds t.mu.
@@ -212,11 +216,11 @@ func (t *Turns) Finish(l *Line) {
 		t.release(j)
 		t.mu.Unlock()
 		j.handle()
-		j.memory.Release()
+		j.memory.release()
 	}
 	for _, j := range l.waiting {
 		t.release(j)
-		j.memory.Release()
+		j.memory.release()
 	}
 	l.waiting = nil
 	l.busy.Store(false)

@@ -60,14 +60,49 @@ func (m *memory) count(input []byte, err error) {
 // request's memory. incomplete is the size of the requests that have only partly arrived.
 func (c *Conn[T]) Handle(incomplete int, handle func()) {
 	m := &c.memory
+	size := m.received
 	m.received, c.Turns.input = incomplete, nil
 	if m.input != nil && incomplete <= budget.FreeInput {
-		held := new(m.input)
-		m.input.Watch(nil)
+		held := new(&requestMemory{hold: m.input, size: size})
+		m.input.Watch(nil) // restarts the clock
+		m.input.Watch((*held).yield)
 		m.input, c.Turns.input = nil, held
-		defer func() { (*held).Release() }()
+		defer func() { (*held).release() }()
 	}
 	handle()
+}
+
+// A requestMemory is the memory of a large request that has arrived completely.
+type requestMemory struct {
+	size int
+
+	mu     sync.Mutex
+	hold   *budget.Hold // nil after yield or release
+	shared bool         // size is charged to sharedUsed
+}
+
+// yield charges a blocked request to sharedUsed, and ends its turn. It may be waiting for a full
+// queue whose consumer must first send a large message.
+func (m *requestMemory) yield() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.hold != nil && takeShared(m.size) {
+		m.hold.Release()
+		m.hold, m.shared = nil, true
+	}
+}
+
+// release returns the memory. m may be nil.
+func (m *requestMemory) release() {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.hold.Release(); m.shared {
+		sharedUsed.Add(-int64(m.size))
+	}
+	m.hold, m.shared = nil, false
 }
 
 func (c *Conn[T]) evict() {

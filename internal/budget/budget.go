@@ -254,8 +254,8 @@ func (h *Hold) leave() {
 	}
 }
 
-// Watch reports that the work now waits for its client. evict disconnects that client, must not
-// block, and may be called repeatedly. Watch(nil) reports that the work waits for the node again.
+// Watch reports that the work now waits for its client. evict ends its turn, usually by a disconnect.
+// It must not block, and may be called repeatedly. Watch(nil) reports that the work waits for the node again.
 func (h *Hold) Watch(evict func()) {
 	h.locked(func() {
 		if h.evict == nil {
