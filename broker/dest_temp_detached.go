@@ -18,6 +18,7 @@ const unknownOwner = ""
 type ownership struct {
 	conn        atomic.Pointer[Conn]
 	carriedOver atomic.Bool // the destination was detached or handed over with all its messages
+	persistent  atomic.Bool // a persistent message was routed to the queue
 }
 
 func ownedBy(c *Conn) *ownership {

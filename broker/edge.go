@@ -36,6 +36,7 @@ type Edge struct {
 	stream     net.Conn        // the current relay stream, or nil
 	out        *framing.Writer // nil while requests are held
 	storesAll  bool            // the master may store non-persistent messages
+	exposes    bool            // see helloFrame.Exposes; it describes lastMaster
 	conns      map[uint64]*edgeConn
 	requests   map[uint64]*edgeRequest // those without an answer
 	taken      ackSet                  // reused by edgeSub.take
@@ -93,7 +94,7 @@ func (e *Edge) Attach(ctx context.Context, stream net.Conn, attached func()) err
 		_ = out.Run(stream, nil) // the reader reports the failure of the stream
 		cancel()
 	})
-	e.resume(hello.MasterID, stream, out)
+	e.resume(hello, stream, out)
 	defer e.detach(stream)
 	work.Go(func() { e.keepAlive(ctx, out) })
 	for {
@@ -175,7 +176,7 @@ func (e *Edge) receive(typ byte, payload []byte, keep func([]byte) []byte) error
 		}
 		e.handedOver(canceled)
 	case frameRefused:
-		e.CloseClients("the new master began to serve before this node had resumed its connections")
+		e.refused()
 		return errTooLate
 	}
 	if r.Bad {
@@ -192,6 +193,7 @@ func (e *Edge) notified(n *notice) {
 	if ec != nil {
 		es = ec.subs[n.Sub]
 		ec.ended = ec.ended || n.Kind == noticeClosed
+		ec.exposed = ec.exposed || n.Kind == noticeExposed
 	}
 	e.mu.Unlock()
 	switch {
@@ -216,7 +218,8 @@ func (e *Edge) notified(n *notice) {
 func (e *Edge) CloseClients(reason string) {
 	e.mu.Lock()
 	stream := e.stream
-	finish := e.reset(reason)
+	e.reset()
+	finish := e.removeConns(slices.Collect(maps.Values(e.conns)), reason)
 	e.mu.Unlock()
 	if stream != nil {
 		stream.Close()
@@ -224,12 +227,10 @@ func (e *Edge) CloseClients(reason string) {
 	finish()
 }
 
-// reset starts a new session without connections. The caller holds mu, and calls the result after
-// releasing it.
-func (e *Edge) reset(reason string) (finish func()) {
+// reset starts a new session. The caller holds mu, and removes or salvages all connections.
+func (e *Edge) reset() {
 	e.session, e.lastMaster, e.stream, e.out = newSession(), 0, nil, nil
 	e.log.forgetSession()
-	return e.removeConns(slices.Collect(maps.Values(e.conns)), reason)
 }
 
 // abandon closes connections that the master does not hold.

@@ -29,8 +29,10 @@ type edgeConn struct {
 	departing   bool // the client is being disconnected; see PrepareDisconnect
 	dismissed   bool // see dismiss
 	targeted    bool // SendTo was called
+	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 
-	tornBranches []store.Xid // see abandonBranches
+	salvage      *edgeSalvage // nil unless the connection has outlasted its session
+	tornBranches []store.Xid  // see abandonBranches
 
 	lastLine, lastSub, lastTx uint64
 	lastMasterSub             uint64 // highest number that a master has given to a subscription

@@ -17,8 +17,8 @@ const (
 	whyDelivery    = "a transaction has acknowledged a message that its consumer no longer holds after the change of master"
 )
 
-// A BacklogWatcher is an Outlet whose protocol allows the loss of messages for some non-durable
-// subscriptions. Any other Outlet is disconnected if such a subscription may have lost messages.
+// A BacklogWatcher is an Outlet whose protocol decides which non-durable subscriptions may lose
+// messages. Any other Outlet is disconnected if such a subscription may have lost persistent messages.
 type BacklogWatcher interface {
 	// NeedsBacklog is called when a failover may have lost the pending messages of a non-durable
 	// topic subscription. If it returns true, the connection is closed. It must not block.
@@ -115,18 +115,21 @@ func (ec *edgeConn) abandonBranches() (found bool) {
 }
 
 // backlogLost handles the loss of the messages that were pending for a non-durable subscription, or
-// in a temporary queue if es is nil. They may have been persistent, and only a disconnect can report
-// their loss [JMS 1.1 §6.15].
+// in a temporary queue if es is nil. Only a disconnect can report the loss of persistent
+// messages [JMS 1.1 §6.15].
 func (ec *edgeConn) backlogLost(es *edgeSub) {
 	ec.e.later(func() {
-		if out, ok := ec.main.out.(BacklogWatcher); es != nil && (es.sub.readsAdvisories() || ok && !out.NeedsBacklog(es.sub)) {
+		out, watches := ec.main.out.(BacklogWatcher)
+		if es != nil && (es.sub.readsAdvisories() || watches && !out.NeedsBacklog(es.sub)) {
 			return
 		}
 		ec.e.mu.Lock()
 		defer ec.e.mu.Unlock()
-		if es == nil {
+		switch {
+		case !watches && !ec.exposed:
+		case es == nil:
 			ec.dismiss(whyTempBacklog)
-		} else if !es.ended {
+		case !es.ended:
 			ec.dismiss(whyBacklog)
 		}
 	})

@@ -84,6 +84,36 @@ func TestLostBacklogDisconnectsItsOwner(t *testing.T) {
 	}
 }
 
+func TestCrashDisconnectsOnlyTheRecipientsOfPersistentMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		sender, err := dial(t, k.Broker, broker.ConnInfo{})
+		check(t, err)
+		subscriber := func(name string) *client {
+			c := k.connect(k.a, "")
+			c.subscribe(broker.Spec{Destination: topic(name), Pull: true})
+			return c
+		}
+		first, spared, owner := subscriber("t.a"), subscriber("other"), k.connect(k.a, "")
+		sender.send(nil, stored(topic("t.a"), "1"))
+		second := subscriber("t.>")
+		temp, err := owner.TempDestination(message.TempQueue, "")
+		check(t, err)
+		sparedTemp, err := spared.TempDestination(message.TempQueue, "")
+		check(t, err)
+		k.a.LoseAnswers() // only the log informs the edge
+		tx := sender.begin()
+		sender.send(tx, stored(topic("t.a"), "2"), stored(temp, "3"), volatile(sparedTemp, "4"), volatile(topic("other"), "5"))
+		check(t, finish(t, tx.Commit))
+		k.Crash()
+		for _, c := range []*client{first, second, owner} {
+			c.closedBecause("were lost")
+		}
+		synctest.Wait()
+		spared.alive()
+	})
+}
+
 func TestReplayedTransactionDoesNotRepeatARequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

@@ -47,6 +47,10 @@ func (e *Edge) Observe(o store.Observation) {
 	}
 	for _, t := range o.Tags {
 		switch own := t.Number == e.session; {
+		case t.Owner == e.session && t.Number&exposedConn != 0:
+			if ec := e.conns[t.Number&^exposedConn]; ec != nil {
+				ec.exposed = true
+			}
 		case t.Owner == e.session:
 			if q := e.requests[t.Number]; q != nil {
 				q.logged, q.unclear = true, !q.succeeded(o.Outcomes)

@@ -55,7 +55,11 @@ func (e *Edge) register(q *edgeRequest) {
 	e.requests[q.number] = q
 	e.sendBytes += q.bytes
 	q.from.edgeLine.sendBytes += q.bytes
-	if e.out != nil {
+	if s := q.ec.salvage; s != nil {
+		if s.filter(q); e.out != nil {
+			q.repeat(e.out)
+		}
+	} else if e.out != nil {
 		q.sent = true
 		q.writeTo(e.out)
 	}
@@ -64,7 +68,7 @@ func (e *Edge) register(q *edgeRequest) {
 // report sends a change of state that needs no answer. If the edge is holding requests, the next
 // master learns the state in the resume. mu is held.
 func (e *Edge) report(ec *edgeConn, q wireRequest) {
-	if q.conn = ec.number; e.out != nil && !ec.gone {
+	if q.conn = ec.number; e.out != nil && !ec.gone && ec.salvage == nil {
 		q.writeTo(e.out)
 	}
 }

@@ -22,11 +22,12 @@ func (e *Edge) handedOver(canceled []uint64) {
 
 // resume sends the state of the edge to a new master, followed by the open transactions and the
 // unanswered requests. The node's log has that master's term record.
-func (e *Edge) resume(master uint64, stream net.Conn, out *framing.Writer) {
+func (e *Edge) resume(hello helloFrame, stream net.Conn, out *framing.Writer) {
 	e.mu.Lock()
 	var finish []func()
-	if reason := e.whyNotResumable(master); reason != "" {
-		finish = append(finish, e.reset(reason))
+	if reason := e.whyNotResumable(hello.MasterID); reason != "" {
+		e.reset()
+		finish = append(finish, e.removeConns(e.salvage(reason), reason))
 	}
 	for reason, conns := range e.resolveRequests() {
 		finish = append(finish, e.removeConns(conns, reason))
@@ -36,16 +37,22 @@ func (e *Edge) resume(master uint64, stream net.Conn, out *framing.Writer) {
 	for _, q := range requests {
 		byConn[q.ec] = append(byConn[q.ec], q)
 	}
-	conns := slices.DeleteFunc(slices.Collect(maps.Values(e.conns)), func(ec *edgeConn) bool { return !ec.established })
-	e.stream, e.lastMaster = stream, master
+	conns := slices.DeleteFunc(slices.Collect(maps.Values(e.conns)), func(ec *edgeConn) bool { return !ec.established || ec.salvage != nil })
 	out.Add(frameJoin, nil, encodeValue(joinFrame{Session: e.session, Conns: len(conns)}))
 	for _, ec := range conns {
+		ec.exposed = ec.exposed || !e.exposes
 		out.Add(frameResume, nil, encodeValue(ec.save(byConn[ec])))
 	}
+	e.stream, e.lastMaster, e.exposes = stream, hello.MasterID, hello.Exposes
 	e.out = out // no other frame may precede the saved connections
 	e.ping(out)
 	for _, ec := range conns {
 		ec.repeatState()
+	}
+	for _, ec := range e.conns {
+		if ec.salvage != nil {
+			ec.logInAgain()
+		}
 	}
 	for _, q := range requests {
 		q.repeat(out)

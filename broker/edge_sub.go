@@ -126,6 +126,7 @@ func (es *edgeSub) add(d *Delivery) {
 		es.flow.left = max(es.flow.left-1, 0)
 	}
 	if !d.End {
+		es.ec.exposed = es.ec.exposed || d.remote.queue == 0 && d.Message.Persistent // dead letters and retroactive messages have no tag
 		s.mu.Lock()
 		s.pending = append(s.pending, d)
 		s.mu.Unlock()

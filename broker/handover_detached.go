@@ -258,7 +258,7 @@ func (t *topic) replaceSubscriber(old, next *source) {
 	if set == nil {
 		return
 	}
-	changed := *set
+	changed := subscriberSet{n: set.n, closed: set.closed, unfiltered: set.unfiltered}
 	changed.parts = slices.Clone(set.parts)
 	for i := range changed.parts {
 		p := &changed.parts[i]

@@ -142,7 +142,7 @@ func (rl *relay) awaitLease() error {
 // admission.
 func (rl *relay) serve() (admitted bool, err error) {
 	in := framing.NewReader(rl.stream, liveness.Timeout(relaySilence))
-	rl.out.Add(frameHello, nil, encodeValue(helloFrame{Version: relayVersion, MasterID: rl.r.cfg.MasterID, Logins: rl.r.cfg.Access != nil}))
+	rl.out.Add(frameHello, nil, encodeValue(helloFrame{Version: relayVersion, MasterID: rl.r.cfg.MasterID, Logins: rl.r.cfg.Access != nil, Exposes: true}))
 	join, err := readValue[joinFrame](in, frameJoin)
 	if err != nil {
 		return false, err

@@ -117,7 +117,7 @@ func (q *relayRequest) callOnDestinations(c *Conn) bool {
 	case "CreateForProducer":
 		serveCheck(q, c.CreateForProducer)
 	case "TempDestination":
-		serve(q, func(d message.Destination) (message.Destination, error) { return c.TempDestination(d.Kind, d.Name) })
+		serve(q, q.rc.createTemp)
 	case "CheckTemp":
 		serveCheck(q, c.CheckTemp)
 	case "DeleteTemp":

@@ -26,6 +26,7 @@ type relayConn struct {
 	login   wireLogin
 	limit   atomic.Pointer[error] // the refusal after which no send is executed; see ConnInfo.StopsAtLimit
 	leaving atomic.Bool           // the edge has sent Close
+	exposed atomic.Bool           // see master.expose
 	drained chan bool             // receives the edge's response to noticeDrain
 
 	mu      sync.Mutex

@@ -147,7 +147,9 @@ func (rc *relayConn) subscribe(line *relayLine, number uint64, spec Spec) (subsc
 	if err != nil {
 		return subscribed{}, err
 	}
-	rs.sub = s
+	if rs.sub = s; s.carriedOver && !s.readsAdvisories() && rc.rl.r.edgeGate.open.Load() { // in a resume, the edge knows the exposure
+		rc.rl.notify(notice{Kind: noticeExposed, Conn: rc.number})
+	}
 	rc.mu.Lock()
 	rc.subs[number] = rs
 	rc.mu.Unlock()

@@ -18,6 +18,9 @@ const (
 	tagDropped             // the number is a session whose connections the master is about to release
 
 	firstSession = 1 << 8
+
+	// exposedConn marks the number in a session's tag as that of a connection; see master.expose.
+	exposedConn = 1 << 62
 )
 
 // newSession returns a random session ID.

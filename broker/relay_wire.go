@@ -56,6 +56,7 @@ type helloFrame struct {
 	Version  int
 	MasterID uint64
 	Logins   bool `cbor:",omitempty"` // the master admits only authenticated clients
+	Exposes  bool `cbor:",omitempty"` // the master reports exposed connections; see master.expose
 }
 
 type joinFrame struct {
@@ -86,6 +87,7 @@ const (
 	noticeBacklogLost                       // the pending messages of the non-durable subscription Sub are lost
 	noticeBranchEnded                       // the XA branch Tx is no longer open
 	noticeTempLost                          // the pending messages of a temporary queue are lost
+	noticeExposed                           // the connection has taken over a backlog that may have persistent messages
 )
 
 // Strings are encoded as bytes, because names that clients choose need not be valid UTF-8.

@@ -95,6 +95,11 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *Conn) 
 	if s.msg.Persistent || s.forceStore {
 		s.order()
 	}
+	if s.msg.Persistent && s.stored < len(s.boxes)+len(s.topics) && !ReviewOf(ctx).DryRun {
+		if err := r.exposeRecipients(ctx, op, s); err != nil {
+			return err
+		}
+	}
 	if s.retain {
 		return s.addRetainedTarget(ctx, op, r)
 	}

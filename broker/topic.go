@@ -33,6 +33,8 @@ type subscriberSet struct {
 	n          int
 	closed     int // closed sources that are still in parts; see drop
 	unfiltered int // subscriptions that receive every message
+
+	exposed atomic.Bool // see exposeRecipients
 }
 
 type shardSources struct {

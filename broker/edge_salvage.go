@@ -1,0 +1,99 @@
+package broker
+
+// When an edge cannot resume its session, a connection may hold sends that no master has executed.
+// The edge salvages them: it logs the connection in again without any state, passes on only its
+// sends, and dismisses it. The socket stays open meanwhile, so that the client's next connection
+// cannot overtake those sends. Any other request closes the socket without a response.
+
+// An edgeSalvage is the state of such a connection. Edge.mu guards it.
+type edgeSalvage struct {
+	cause error
+	gap   bool // a send was left out, and later ones must not overtake the client's resend
+}
+
+// salvage begins the salvage of the connections with held sends, and returns all other connections.
+// mu is held, and the edge is holding requests.
+func (e *Edge) salvage(reason string) (others []*edgeConn) {
+	requests := e.unanswered()
+	worthwhile := map[*edgeConn]bool{} // the first send with an open outcome decides
+	for _, q := range requests {
+		if _, decided := worthwhile[q.ec]; !decided && q.isOpenSend() {
+			worthwhile[q.ec] = q.isSalvageable()
+		}
+	}
+	for _, ec := range e.conns {
+		if !worthwhile[ec] || !ec.canSalvage() {
+			others = append(others, ec)
+		} else if ec.salvage == nil {
+			ec.salvage = &edgeSalvage{cause: disconnectError(reason)}
+		}
+	}
+	for _, q := range requests {
+		if s := q.ec.salvage; s != nil {
+			s.filter(q)
+			q.ec.dismiss(reason)
+		}
+	}
+	return others
+}
+
+// canSalvage reports whether the socket may stay open. It must not receive further deliveries,
+// because other consumers may have them by now. A bridge resends its messages itself.
+func (ec *edgeConn) canSalvage() bool {
+	for _, es := range ec.subs {
+		if es.suspended > 0 {
+			return false
+		}
+	}
+	return ec.isOpen() && ec.unwritten == 0 && ec.login.Via == ""
+}
+
+// isOpenSend reports whether q is a send outside a transaction that resolve would not confirm.
+func (q *edgeRequest) isOpenSend() bool {
+	switch {
+	case q.kind != requestSend || q.inTx != nil:
+		return false
+	case q.outcome != nil:
+		return q.outcome.err != nil
+	}
+	return q.unclear || !q.logged && (!q.sent || q.has(flagTracked))
+}
+
+// isSalvageable reports whether an open send has reached no master, and needs no state of its connection.
+func (q *edgeRequest) isSalvageable() bool {
+	return !q.sent && q.outcome == nil && q.sub == 0 && q.value == nil
+}
+
+// filter turns a request that must not be executed into an echo of the error.
+func (s *edgeSalvage) filter(q *edgeRequest) {
+	switch {
+	case q.isOpenSend():
+		if s.gap = s.gap || !q.isSalvageable(); !s.gap {
+			return
+		}
+	case q.outcome != nil, q.kind == requestSend && q.inTx == nil, q.kind == requestCall && (q.text == "StopDeliveries" || q.text == "Close"):
+		return
+	}
+	q.outcome = &answer{err: s.cause}
+}
+
+// logInAgain opens a salvaged connection at the master. It has neither of the client's ids, because
+// the client's next connection needs them. If the login fails, the master refuses the sends.
+func (ec *edgeConn) logInAgain() {
+	login := ec.login
+	login.ID, login.ClientID, login.Resumes = "", "", false
+	ec.main.newCall("Connect", login, 0).writeTo(ec.e.out)
+}
+
+// refused ends a session whose resume came too late. That master has executed no request.
+func (e *Edge) refused() {
+	const reason = "the new master began to serve before this node had resumed its connections"
+	e.mu.Lock()
+	for _, q := range e.requests {
+		q.sent = q.sent && q.kind != requestSend // resolve has ruled out the earlier masters
+	}
+	e.reset()
+	finish := e.removeConns(e.salvage(reason), reason)
+	e.mu.Unlock()
+	finish()
+}
