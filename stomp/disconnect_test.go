@@ -28,6 +28,9 @@ func TestDismissedConnectionLosesNoSend(t *testing.T) {
 			c, reader := h.login(), h.login()
 			send := func(i int) { c.send(fmt.Sprintf("SEND\ndestination:/queue/q\npersistent:%t\n\n%d^@", i%2 == 0, i)) }
 			c.send("SUBSCRIBE\nid:1\ndestination:" + headers + "\n\n^@")
+			if name != "browser" {
+				c.send("SEND\npersistent:true\ndestination:" + headers + "\n\n^@")
+			}
 			send(0)
 			synctest.Wait()
 			h.log.EndTerm()
