@@ -111,11 +111,8 @@ var Mutants = []Mutant{
 		never("broker/relay_wire_resume.go", "l.StopsAtLimit && KindOf(err) == KindResourceLimit")},
 	{"uninformed", "a handover ends before the edges have read its last frame (ab3fb55e)",
 		before("broker/relay_freeze.go", "select { // an edge that learns", "select { case <-rl.out.Flushed(): case <-ctx.Done(): case <-rl.ctx.Done(): }; return")},
-	{"moving", "a move overlaps the export of a handover (05808fe2)",
-		skip("broker/handover.go", "r.handover.awaitRemovals(ctx)")},
-	{"greedy", "a closed consumer takes messages after a resume (bf4d5a19)", append(
-		never("broker/edge_save.go", "p.subsClosed[es] && !es.isSettling(&p)"),
-		skip("broker/edge_save.go", "saved.Spec.Prefetch, saved.Spec.Pull = 0, true")...)},
+	{"hurried", "the next connection of a dismissed client overtakes its last sends (c9028303)",
+		skip("broker/conn_departure.go", "_ = c.r.syncLog(c.ctx)")},
 	{"forwarded", "a bridge repeats non-persistent messages after a transfer (13dad3d6)",
 		never("broker/send_dedup_volatile.go", "!f.add(forwardedKey(sum[:]))")},
 	{"renamed", "a move hides the resend of a bridge (1b7cff07)",

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/replica/seat"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
@@ -59,6 +60,7 @@ type process struct {
 	electedAt int  // number of entries that were applied anywhere at its last election
 	draining  bool // it was asked to move its clients
 	stopping  bool // it was asked to stop
+	amnesic   bool // it has found neither its log nor its watermark
 	installed bool // it has installed a snapshot
 	storeErr  error
 }
@@ -136,7 +138,10 @@ func (l *process) openReplica(cfg replica.Config) (_ *replica.Node, err error) {
 		m.begin()
 		cfg.Machine = m
 	}
-	l.node, err = replica.Open(cfg)
+	old, _ := seat.LoadIdentity(l.disk, storeDir) // zero if there is none
+	if l.node, err = replica.Open(cfg); err == nil && l.amnesic && uint64(l.node.Status().ID) == old.ID {
+		w.checker.violation("%s may have lost acknowledged entries, but keeps its identity", h.name)
+	}
 	return l.node, err
 }
 
@@ -152,6 +157,8 @@ func (l *process) Write(line []byte) (int, error) {
 		w.checker.violation("%s has recovered from a panic", l.h.name)
 	case bytes.Contains(line, []byte("store is damaged")):
 		w.checker.checkDamageReport(l.h)
+	case bytes.Contains(line, []byte("may have lost acknowledged entries")):
+		l.amnesic = true
 	case l.h == w.remote:
 	case bytes.Contains(line, []byte("Promoted to master")):
 		l.electedAt = len(w.checker.chain)
