@@ -194,6 +194,11 @@ func (s *scheduler) fire(j *store.Job) bool {
 	case errors.Is(err, store.ErrNoJob), errors.Is(err, store.ErrLost): // removed since the page was read, or reported by the store
 		s.complete(j.JobPos)
 		return true
+	case errors.Is(err, store.ErrCorrupt): // another node may supply the body
+		if s.r.usage.shouldLog("damaged job") {
+			s.r.cfg.Logger.Error("Scheduled messages wait for a damaged one", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
+		}
+		fallthrough
 	case errors.Is(err, errJobWaits):
 		s.complete(j.JobPos)
 		s.wait(m.Destination, j.JobPos, o.retry)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -206,4 +207,33 @@ func TestSchedulerWaitsForTheLog(t *testing.T) {
 	if wait := s.sleep(math.MaxInt64); wait != 0 || len(s.wake) == 0 {
 		t.Errorf("the scheduler sleeps for %v although another delivery may be in flight", wait)
 	}
+}
+
+// A damagedJobStore cannot read the body of the first job until repaired is set.
+type damagedJobStore struct {
+	Store
+	repaired atomic.Bool
+}
+
+func (s *damagedJobStore) JobBody(j *store.Job) ([]byte, error) {
+	if j.ID == 1 && !s.repaired.Load() {
+		return nil, store.ErrCorrupt
+	}
+	return s.Store.JobBody(j)
+}
+
+func TestDamagedJobDelaysOnlyItsDestination(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		damaged := &damagedJobStore{}
+		r := newRig(t, func(c *Config) { damaged.Store, c.Store = c.Store, damaged })
+		c := r.connect("")
+		for i, name := range []string{"a", "a", "b"} {
+			c.send(delayed(queueNamed(name), fmt.Sprint(i), 100+i), nil)
+		}
+		c.subscribe(Spec{Destination: queueNamed("a")})
+		c.subscribe(Spec{Destination: queueNamed("b")})
+		c.expect("2")
+		damaged.repaired.Store(true)
+		c.expect("0", "1")
+	})
 }

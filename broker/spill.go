@@ -100,15 +100,19 @@ func (l *loader) spilled(p *page) error {
 	}
 	var places []store.SpillPlace
 	for _, e := range p.entries {
-		if l.unwritten.remove(p.key, e.Place) {
-			l.s.r.admission.release(int64(e.Size))
-			continue
+		if _, unwritten := l.unwritten.find(p.key, e.Place); !unwritten {
+			places = append(places, spillPlace(e.Place))
 		}
-		places = append(places, spillPlace(e.Place))
-		p.box.stats.spilled.Add(-int64(e.Size))
 	}
 	if err := l.s.r.cfg.Spill.Remove(uint64(p.key), places...); err != nil {
-		l.s.r.cfg.Logger.Warn("Cannot remove spilled messages", "err", err) // the spill is damaged and discards the messages
+		return err // the page is read again
+	}
+	for _, e := range p.entries {
+		if l.unwritten.remove(p.key, e.Place) {
+			l.s.r.admission.release(int64(e.Size))
+		} else {
+			p.box.stats.spilled.Add(-int64(e.Size))
+		}
 	}
 	return nil
 }

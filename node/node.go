@@ -267,7 +267,7 @@ func (n *Node) open() error {
 		FS: n.env.FS, GenerationLog: s.GenerationSize, Spare: n.logHeadroom, Cache: s.CacheSize, OpenTables: n.files.index, Logger: n.log, Fatal: n.fail,
 		GenerationBodies: -1, // the log keeps its recent entries in memory
 		RetainedLog:      n.retention.limit,
-		Peers:            n.repairPeers, MessageID: messageID,
+		Peers:            n.repairPeers,
 	}
 	if n.env.StoreOptions != nil {
 		n.env.StoreOptions(&options)

@@ -13,7 +13,6 @@ import (
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/internal/scrub"
 	"github.com/quorate/quorate/internal/storedir"
-	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 )
@@ -83,14 +82,6 @@ func (n *Node) setStateAside() error {
 		return fmt.Errorf("%s is in use: %w", n.cfg.Store.Dir, err)
 	}
 	return errors.Join(store.SetAside(n.env.FS, n.stateDir()), lock.Close())
-}
-
-// messageID implements store.Options.MessageID.
-func messageID(header []byte) string {
-	if m, err := message.DecodeHeader(header); err == nil && m.JMSMessageID() != "" {
-		return m.JMSMessageID()
-	}
-	return "(no id)"
 }
 
 // repairPeers implements store.Options.Peers.

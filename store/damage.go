@@ -93,8 +93,12 @@ func isDamage(err error) bool {
 
 // isEnvironmental reports whether err says nothing about the contents of the disk.
 func isEnvironmental(err error) bool {
-	return isNoSpace(err) || slices.ContainsFunc([]syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EACCES, syscall.EPERM},
-		func(errno syscall.Errno) bool { return platform.Is(err, errno) })
+	return isNoSpace(err) || isShortage(err) || platform.Is(err, syscall.EACCES) || platform.Is(err, syscall.EPERM)
+}
+
+// isShortage reports whether err is a lack of file descriptors or memory, which passes.
+func isShortage(err error) bool {
+	return platform.Is(err, syscall.EMFILE) || platform.Is(err, syscall.ENFILE) || platform.Is(err, syscall.ENOMEM)
 }
 
 // A damageList holds the known damage of one index.

@@ -9,9 +9,6 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/quorate/quorate/durable"
-	"github.com/quorate/quorate/internal/storedir"
 )
 
 // checkMarker returns ErrCorrupt if dir has tables but no marker that names a manifest. Pebble would
@@ -142,20 +139,4 @@ func (fs watchedFS) Lock(name string) (io.Closer, error) {
 		return nil, lockError{err}
 	}
 	return lock, nil
-}
-
-// SetAside moves the closed, damaged store in dir away, so that Open creates an empty one. Lasting
-// offers the old tables to the next snapshot. If an earlier store is still set aside, its
-// replacement was never completed, and SetAside removes that replacement.
-func SetAside(fs vfs.FS, dir string) error {
-	_, err := fs.Stat(dir + storedir.Damaged)
-	if err == nil {
-		err = fs.RemoveAll(dir)
-	} else if isNotExist(err) {
-		err = fs.Rename(dir, dir+storedir.Damaged)
-	}
-	if err != nil && !isNotExist(err) {
-		return fmt.Errorf("move the damaged store aside: %w", err)
-	}
-	return durable.SyncDir(fs, fs.PathDir(dir))
 }

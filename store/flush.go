@@ -78,6 +78,7 @@ func (s *Store) writeGeneration(ctx context.Context, ix *index, sl *sealed) (err
 	f.del([]byte{keyAhead})
 	f.retainedRecords()
 	sl.meta.retained = f.retention != nil || len(ix.retained.generations) > 0
+	sl.meta.holes = ix.hasHoles
 	f.v = sl.meta.append(f.v[:0])
 	f.set([]byte{keyMeta}, f.v)
 	if f.err != nil {
@@ -326,6 +327,7 @@ func (f *flush) added(id QueueID, l *laneDelta, rec *sealedQueue) {
 			r.shared, r.body, rec.shared = true, e.body, true
 		}
 		if e.isHole() {
+			f.ix.hasHoles = true
 			f.set(holeKey(f.posKey(id, inBodies, Pos{l.lane, e.seq})), []byte{holeMissing})
 		}
 		f.v = r.append(f.v[:0])

@@ -3,6 +3,8 @@ package store
 import (
 	"bytes"
 	"cmp"
+	"context"
+	"errors"
 	"slices"
 	"sort"
 
@@ -37,10 +39,27 @@ func (ix *index) nextSplit(key []byte) []byte {
 	return nil
 }
 
-// kindSplits returns the split keys that always apply. They keep entries and bodies out of the tables
+// kindSplits returns the split keys that always apply. They keep jobs, entries and bodies out of the tables
 // of the other records, so that a damaged message leaves those readable.
 func kindSplits() [][]byte {
-	return [][]byte{{keyChunk}, {keyChunk + 1}, {inEntries}, {inEntries + 1}, {keyLocations}, {inBodies}}
+	return [][]byte{{keyJobPos + 1}, {keyChunk}, {keyChunk + 1}, {inEntries}, {inEntries + 1}, {keyLocations}, {inBodies}}
+}
+
+// separateKinds moves the records out of the tables that they share with messages, as earlier releases
+// wrote them. It copies no entry or body: Pebble narrows the old tables to one kind of key each.
+func (w *writer) separateKinds(ctx context.Context) error {
+	r := fileRepair{ctx: ctx, s: w.s, ix: w.s.currentIndex()}
+	levels, err := r.ix.db.SSTables()
+	for _, kinds := range [][2]byte{{keyJobPos + 1, keyChunk}, {keyChunk + 1, inEntries}, {inEntries + 1, inBodies}} {
+		records := pebble.KeyRange{Start: []byte{kinds[0]}, End: []byte{kinds[1]}}
+		if slices.ContainsFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool {
+			keys := tableRange(&t)
+			return records.OverlapsKeyRange(bytes.Compare, keys) && (keys.Start[0] < kinds[0] || bytes.Compare(keys.End, records.End) > 0)
+		}) {
+			err = errors.Join(err, r.rewrite(records))
+		}
+	}
+	return err
 }
 
 // splitKeys returns, in ascending order, the keys that separate the backlogs of deep queues and

@@ -37,6 +37,7 @@ type index struct {
 	retained    retainedLog
 	catalog     catalog
 	damage      damageList
+	hasHoles    bool // see markHoles; only the writer uses it
 	compactions *compactionScheduler
 	users       sync.WaitGroup // active readers; incremented under Store.mu while this is the current index
 	once        sync.Once
@@ -59,10 +60,11 @@ func newIndex(fs vfs.FS, dir string, o Options, fail func(error)) (*index, *pebb
 	ix := &index{dir: dir, aborted: make(chan struct{}), compactions: newCompactionScheduler()}
 	if ix.damage.init(o, fail); o.Peers != nil {
 		fs = watchedFS{fs, &ix.damage}
+		ix.splits.Store(new(kindSplits()))
 	}
 	ix.retained.fs, ix.retained.damage = fs, &ix.damage
 	ix.catalog.dir = dir
-	return ix, indexOptions(fs, o, &ix.catalog, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions, damage: &ix.damage})
+	return ix, indexOptions(fs, o, &ix.catalog, &pebbleLogger{log: o.Logger, fail: fail, aborted: ix.aborted, full: &ix.full, compactions: ix.compactions, damage: &ix.damage, patient: o.noWriteStall})
 }
 
 // openIndexNoCompaction opens an index with compactions still disabled.
@@ -253,8 +255,9 @@ type pebbleLogger struct {
 	abortOnce sync.Once
 	full      *atomic.Bool // see index.full
 
-	damage             *damageList
-	damagedCompactions sync.Map // errors between CompactionEnd and BackgroundError
+	damage     *damageList
+	patient    bool     // no write waits for a flush, so Pebble may retry after a shortage
+	failedJobs sync.Map // errors between CompactionEnd or FlushEnd and BackgroundError
 
 	compactions   *compactionScheduler
 	compactionErr error     // error of the last compaction; Pebble's lock guards this field and the next
@@ -317,10 +320,15 @@ func (l *pebbleLogger) mayRetry(err error) bool {
 	return true
 }
 
-// delayRetry keeps Pebble from reading a damaged table in a tight loop until its repair. The reader
-// is a compaction, or else the collector of table statistics, which holds no lock.
+// passes reports whether err ends with a repair, or by itself.
+func (l *pebbleLogger) passes(err error) bool {
+	return isDamage(err) && l.damage.fail == nil || l.patient && isShortage(err)
+}
+
+// delayRetry keeps Pebble from retrying in a tight loop until err passes. It comes from a compaction, a
+// flush, or else the collector of table statistics, which holds no lock.
 func (l *pebbleLogger) delayRetry(err error) {
-	if _, ok := l.damagedCompactions.LoadAndDelete(err); ok {
+	if _, ok := l.failedJobs.LoadAndDelete(err); ok {
 		l.compactions.pause()
 	} else {
 		time.Sleep(compactionsTick)
@@ -339,20 +347,23 @@ func (l *pebbleLogger) events() *pebble.EventListener {
 		// blocking, because Pebble holds a lock here and existing data must stay readable. Instead,
 		// indexFS blocks the flush when the flush next creates a file.
 		BackgroundError: func(err error) {
-			if isDamage(err) && l.damage.fail == nil {
+			if l.passes(err) {
 				l.delayRetry(err)
 			} else if !l.mayRetry(err) {
 				l.abort(fmt.Errorf("index: %w", err))
 			}
 		},
 		CompactionEnd: func(i pebble.CompactionInfo) {
-			if l.compactionErr = i.Err; isDamage(i.Err) {
-				l.damagedCompactions.Store(i.Err, nil)
+			if l.compactionErr = i.Err; l.passes(i.Err) {
+				l.failedJobs.Store(i.Err, nil)
 			}
 		},
 		FlushEnd: func(i pebble.FlushInfo) {
 			if i.Err == nil {
 				l.full.Store(false)
+			} else if l.patient && isShortage(i.Err) {
+				l.full.Store(true)
+				l.failedJobs.Store(i.Err, nil)
 			}
 		},
 		DataCorruption: func(i pebble.DataCorruptionInfo) {

@@ -111,7 +111,7 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.MessageID == nil {
-		o.MessageID = func(header []byte) string { return string(header) }
+		o.MessageID = messageID
 	}
 	if o.Fatal == nil {
 		o.Fatal = func(error) {}

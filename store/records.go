@@ -84,6 +84,7 @@ type metaRecord struct {
 	level          uint64
 	branchOutcomes uint64 // serial number of the next branch outcome
 	retained       bool   // some bodies are in retained log segments
+	holes          bool   // see index.markHoles
 }
 
 // jobCounters holds the totals over all jobs.
@@ -96,7 +97,8 @@ type jobCounters struct {
 // append encodes the record. Version 2 adds the counters of jobs and message IDs, and is written
 // once they differ from their defaults. Version 3 adds the format version and the number of
 // completed branches, and is written once either is nonzero. Version 4 has the same fields. It is
-// written while log segments are retained, so that earlier releases reject the index.
+// written while log segments are retained, so that earlier releases reject the index. Version 5 does
+// the same while the index has holes.
 func (m *metaRecord) append(b []byte) []byte {
 	version := byte(recordVersion)
 	if m.jobs.lastJob != 0 || m.ids != (idCounters{limit: defaultSentIDs}) {
@@ -107,6 +109,9 @@ func (m *metaRecord) append(b []byte) []byte {
 	}
 	if m.retained {
 		version = 4
+	}
+	if m.holes {
+		version = 5
 	}
 	b = append(b, version)
 	for _, v := range []uint64{uint64(m.applied), m.term, uint64(m.leaderTerm.index), m.leaderTerm.term, m.leaderTerm.node,
@@ -127,8 +132,8 @@ func (m *metaRecord) append(b []byte) []byte {
 
 func decodeMeta(b []byte) (metaRecord, error) {
 	r := reader{b: b}
-	version := r.versionUpTo(4)
-	m := metaRecord{retained: version == 4, applied: wal.Index(r.uvarint()), term: r.uvarint(), ids: idCounters{limit: defaultSentIDs}}
+	version := r.versionUpTo(5)
+	m := metaRecord{retained: version == 4, holes: version == 5, applied: wal.Index(r.uvarint()), term: r.uvarint(), ids: idCounters{limit: defaultSentIDs}}
 	m.leaderTerm = termRecord{wal.Index(r.uvarint()), r.uvarint(), r.uvarint(), int64(r.uvarint())}
 	m.lastQueue, m.clock, m.limit = QueueID(r.uvarint()), r.uvarint(), r.uvarint()
 	if n := r.uvarint(); n > 0 {

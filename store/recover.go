@@ -16,8 +16,10 @@ func (ix *index) recover() (state, error) {
 	if err != nil {
 		return st, fmt.Errorf("recover: %w", err)
 	}
-	ix.splits.Store(new(kindSplits()))
 	ix.damage.holes.missing, err = countMissing(ix.db)
+	if err == nil {
+		ix.hasHoles, err = listsAnyHole(ix.db)
+	}
 	if err == nil {
 		err = ix.dropBodiesAhead(&st)
 	}

@@ -158,6 +158,11 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 			return errRetryRead
 		}
 	}
+	if len(r.holes) == 0 {
+		if err := r.ix.markHoles(true); err != nil {
+			return err
+		}
+	}
 	r.holes = append(r.holes, bytes.Clone(key))
 	return r.ix.db.Set(holeKey(key), []byte{holeMissing}, noSync)
 }
@@ -201,6 +206,8 @@ func (r *fileRepair) table(name string) error {
 		damaged := slices.DeleteFunc(slices.Concat(levels...), func(t pebble.SSTableInfo) bool {
 			return !slices.Contains(paths, r.s.fs.PathJoin(r.ix.dir, tableName(&t)))
 		})
+		rank := func(t pebble.SSTableInfo) int { return int(bit(t.Smallest.UserKey[0] == keyChunk)) }
+		slices.SortStableFunc(damaged, func(a, b pebble.SSTableInfo) int { return rank(a) - rank(b) }) // owners before their bodies
 		i := slices.IndexFunc(damaged, func(t pebble.SSTableInfo) bool { return tableName(&t) == name })
 		if err != nil || i < 0 {
 			return err
@@ -242,20 +249,25 @@ func (r *fileRepair) rewrite(span pebble.KeyRange) error {
 	t := &tables{ix: r.ix, category: compactionCategory}
 	var last []byte
 	set := func(k, v []byte) error {
+		if last != nil && last[0] != k[0] { // see kindSplits
+			if err := t.cut(); err != nil {
+				return err
+			}
+		}
 		last = append(last[:0], k...)
 		return errors.Join(t.set(k, v), r.ctx.Err())
 	}
-	err := scan(r.ix.db, span.Start, span.End, set)
+	err := r.ix.scanTo(span.Start, span.End, set)
 	if cause := err; isDamage(cause) {
 		gap := span
 		if last != nil {
 			gap.Start = successor(last)
 		}
-		if gap.End, err = r.readableEnd(gap); err == nil {
+		if gap.End, err = r.readableEnd(gap); err == nil && !bytes.Equal(gap.Start, gap.End) {
 			err = r.fill(gap, cause, set)
 		}
 		if err == nil && !bytes.Equal(gap.End, span.End) {
-			err = scan(r.ix.db, gap.End, span.End, set)
+			err = r.ix.scanTo(gap.End, span.End, set)
 		}
 	}
 	if err == nil { // the ingestion must not survive a crash without the list of holes
@@ -323,8 +335,8 @@ func (r *fileRepair) fill(gap pebble.KeyRange, cause error, set func(k, v []byte
 	}
 	defer others.close()
 	return r.ix.eachBodyKey(&st, gap, func(key []byte) error {
-		if body, _ := r.ix.retainedBody(key); body != nil { // after an error, the key becomes a hole
-			return nil
+		if body, err := r.ix.retainedBody(key); body != nil || isEnvironmental(err) { // after damage, the key becomes a hole
+			return err
 		}
 		body, err := r.ix.get(key)
 		if errors.Is(err, pebble.ErrNotFound) {
@@ -388,6 +400,7 @@ type bodyOwner struct {
 	chunks uint32
 	header []byte
 	place  string // for the operator; empty if no client can ask for the body
+	remove string // the command that deletes it
 }
 
 // owner resolves a reference.
@@ -398,12 +411,12 @@ func (ix *index) owner(st *state, homes map[QueueID]*queue, r ref) (o bodyOwner,
 		o.chunks = st.uploads[id].parts
 	case refStage:
 		if t := st.stages[id]; t != nil && int(r.n) < len(t.ops) {
-			o = bodyOwner{chunks(t.ops[r.n].size), t.ops[r.n].header, "transaction " + id.String()}
+			o = bodyOwner{chunks(t.ops[r.n].size), t.ops[r.n].header, "transaction " + id.String(), "transaction rollback"}
 		}
 	case refJob:
 		var j *Job
 		if j, err = ix.job(JobID(r.a)); err == nil {
-			o = bodyOwner{chunks(uint64(j.BodySize)), j.Header, fmt.Sprintf("scheduled job %d", j.ID)}
+			o = bodyOwner{chunks(uint64(j.BodySize)), j.Header, fmt.Sprintf("scheduled job %d", j.ID), "job remove"}
 		}
 	case refQueue:
 		q, p := homes[QueueID(r.a)], Pos{r.lane, Seq(r.b)}
@@ -418,6 +431,14 @@ func (ix *index) owner(st *state, homes map[QueueID]*queue, r ref) (o bodyOwner,
 		}
 		if q.binned == nil {
 			o.place = fmt.Sprintf("%s %q at position %s", q.kind, q.name, p)
+			switch {
+			case q.sub != nil:
+				o.remove = "subscription delete"
+			case e.lost():
+				o.remove = "queue purge"
+			default:
+				o.remove = "message remove"
+			}
 		}
 	}
 	return o, err

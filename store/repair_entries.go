@@ -154,7 +154,7 @@ func (g *entryGap) totals() (map[QueueID]total, error) {
 // enter a damaged block.
 func (ix *index) scanTo(lo, hi []byte, f func(k, v []byte) error) error {
 	err := scan(ix.db, lo, hi, func(k, v []byte) error {
-		if err := f(k, v); err != nil || len(hi) != len(k)+1 || !bytes.HasPrefix(hi, k) {
+		if err := f(k, v); err != nil || len(hi) != len(k)+1 || hi[len(k)] != 0 || !bytes.HasPrefix(hi, k) {
 			return err
 		}
 		return errStopScan
@@ -222,7 +222,20 @@ func (r *fileRepair) placeholders(g *entryGap, cause error) (map[string][]byte, 
 	defer others.close()
 	found := make(map[string][]byte)
 	var unreadable [][]byte
-	err = g.eachKey(func(key []byte) error {
+	bodies, err := r.salvage(pebble.KeyRange{Start: []byte{inBodies}, End: []byte{inBodies + 1}})
+	if err != nil {
+		return nil, err
+	}
+	defer bodies.close()
+	spare := make(map[QueueID]uint64) // positions for placeholders
+	next := func(home QueueID, p Pos) (Seq, error) {
+		end, err := others.next(home, inEntries, p, g.queues[home].next, spare[home] < need[home].messages)
+		if err != nil {
+			return 0, err
+		}
+		return bodies.next(home, inBodies, p, end, false)
+	}
+	err = g.eachKey(next, func(home QueueID, key []byte) error {
 		value, err := r.ix.get(key)
 		if isDamage(err) {
 			value, err = others.entry(key)
@@ -230,6 +243,7 @@ func (r *fileRepair) placeholders(g *entryGap, cause error) (map[string][]byte, 
 		switch {
 		case err == nil && value == nil:
 			unreadable = append(unreadable, key)
+			spare[home]++
 		case err == nil:
 			found[string(key)] = value
 			return subtract(need, key, value)
@@ -241,7 +255,7 @@ func (r *fileRepair) placeholders(g *entryGap, cause error) (map[string][]byte, 
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(unreadable, r.s.changedInOverlay()) {
+	if len(unreadable) > 0 && r.s.overlayChanges(g, found) {
 		signal(r.s.refill)
 		return nil, errors.New("the generation that changes the entries must be written first")
 	}
@@ -266,13 +280,9 @@ func (r *fileRepair) placeholders(g *entryGap, cause error) (map[string][]byte, 
 	return found, err
 }
 
-// maxGapKeys limits the positions that eachKey visits.
-const maxGapKeys = 1 << 20
-
-// eachKey calls f for each key that the gap may hold.
-func (g *entryGap) eachKey(f func(key []byte) error) error {
+// eachKey calls f for the keys that the gap may hold. next skips the positions without interest.
+func (g *entryGap) eachKey(next func(QueueID, Pos) (Seq, error), f func(home QueueID, key []byte) error) (err error) {
 	startHome, start, _ := posOfKey(g.Start[:min(len(g.Start), posKeyLen)])
-	visited := 0
 	for _, home := range slices.Sorted(maps.Keys(g.queues)) {
 		for lane := range Lane(Lanes) {
 			p := Pos{lane, g.queues[home].head(lane)}
@@ -280,10 +290,11 @@ func (g *entryGap) eachKey(f func(key []byte) error) error {
 				p.Seq = max(p.Seq, start.Seq+Seq(len(g.Start)-posKeyLen))
 			}
 			for ; g.holds(appendPosKey(nil, home, inEntries, p)); p.Seq++ {
-				if visited++; visited > maxGapKeys {
-					return errNotRepairable
+				p.Seq, err = next(home, p)
+				if key := appendPosKey(nil, home, inEntries, p); err == nil && g.holds(key) {
+					err = f(home, key)
 				}
-				if err := f(appendPosKey(nil, home, inEntries, p)); err != nil {
+				if err != nil {
 					return err
 				}
 			}
@@ -292,16 +303,32 @@ func (g *entryGap) eachKey(f func(key []byte) error) error {
 	return nil
 }
 
-// changedInOverlay returns a test for the keys of entries that the overlay removes or counts.
-func (s *Store) changedInOverlay() func(key []byte) bool {
+// overlayChanges reports whether the overlay removes or counts an entry of the gap that was not found.
+func (s *Store) overlayChanges(g *entryGap, found map[string][]byte) (changes bool) {
 	s.mu.RLock()
-	homes := s.mu.homes()
-	s.mu.RUnlock()
-	return func(key []byte) bool {
-		s.mu.RLock()
-		defer s.mu.RUnlock()
-		home, p, _ := posOfKey(key)
-		q := homes[home]
-		return q != nil && (!q.maybeIndexed(p) || q.count(p, 0) > 0)
+	defer s.mu.RUnlock()
+	for _, q := range s.mu.queues {
+		check := func(p Pos) {
+			key := appendPosKey(nil, q.home, inEntries, p)
+			changes = changes || g.holds(key) && found[string(key)] == nil
+		}
+		for _, d := range []*delta{q.active, q.closing} {
+			if d == nil || g.queues[q.home] == nil {
+				continue
+			}
+			changes = changes || d.purged && g.need[q.home].messages > 0
+			for p := range d.counts {
+				check(p)
+			}
+			for i := range d.lanes {
+				_ = d.lanes[i].removed.runs(func(lo, hi Seq) error { // only this function could fail
+					for ; lo <= hi; lo++ {
+						check(Pos{d.lanes[i].lane, lo})
+					}
+					return nil
+				})
+			}
+		}
 	}
+	return changes
 }

@@ -102,6 +102,8 @@ func (s *Store) refillHoles() {
 			next = time.After(repairInterval)
 		} else if p.lost > 0 {
 			next = time.After(lostInterval + time.Duration(p.lost)*time.Millisecond)
+		} else if p.remain {
+			next = time.After(time.Minute) // the bin has them
 		}
 		if p.filled > 0 {
 			s.log.Warn("Fetched damaged message bodies from other nodes", "bodies", p.filled, "fetchedBytes", s.fetched.Load()-fetched)
@@ -141,6 +143,7 @@ type holePass struct {
 	ix     *index
 	logAll bool // log the messages that were already known to be lost
 	filled int
+	remain bool // the index still has a hole
 }
 
 func (p *holePass) run() error {
@@ -170,7 +173,7 @@ func (p *holePass) run() error {
 		return err
 	}
 	return p.ix.eachHole(func(key []byte, lost bool, owners []bodyOwner) {
-		if !lost {
+		if p.remain = true; !lost {
 			p.missing++
 			return
 		}
@@ -279,12 +282,43 @@ func (s *Store) fillHoles(ctx context.Context, ix *index, copies []bodyCopy) (fi
 	if err := ix.db.Apply(b, noSync); err != nil {
 		return 0, err
 	}
-	return filled, s.flushIndex(ctx, ix)
+	listed, err := listsAnyHole(ix.db)
+	if err == nil && !listed {
+		err = ix.markHoles(false)
+	}
+	return filled, errors.Join(err, s.flushIndex(ctx, ix))
+}
+
+func listsAnyHole(r pebble.Reader) (bool, error) {
+	err := scan(r, []byte{keyHole}, []byte{keyHole + 1}, func(_, _ []byte) error { return errStopScan })
+	if errors.Is(err, errStopScan) {
+		return true, nil
+	}
+	return false, err
+}
+
+// markHoles records whether the index has holes, which earlier releases would take for bodies.
+func (ix *index) markHoles(holes bool) error {
+	value, err := ix.get([]byte{keyMeta})
+	if err != nil {
+		return err
+	}
+	meta, err := decodeMeta(value)
+	if err != nil {
+		return err
+	}
+	ix.hasHoles, meta.holes, meta.retained = holes, holes, len(ix.retained.generations) > 0
+	return ix.db.Set([]byte{keyMeta}, meta.append(nil), noSync)
 }
 
 // keepGoodCopies fills the holes of a received snapshot from the state that it will replace, which
 // may have the last good copy.
 func (s *Store) keepGoodCopies(ctx context.Context, next *index) error {
+	if next.hasHoles && s.currentIndex().name == firstIndex { // the first snapshot after SetAside
+		if err := s.fillFromAside(ctx, next); err != nil {
+			return err
+		}
+	}
 	return next.fetchHoles(s.localCopies, func(copies []bodyCopy) error {
 		for i := range copies {
 			copies[i].lost = false // the other members may still have it

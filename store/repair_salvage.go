@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sort"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -53,19 +54,71 @@ func (s *salvager) get(key []byte) ([]byte, error) {
 	return nil, nil
 }
 
-func (s *salvager) read(t *salvagedTable, key []byte) (value []byte, err error) {
+// next returns the first sequence number from p to end at which a table may have a readable key. With
+// unreadable, it also stops in a damaged block. The positions of a lane can be billions apart.
+func (s *salvager) next(home QueueID, part byte, p Pos, end Seq, unreadable bool) (Seq, error) {
+	key := func(seq Seq) []byte { return appendPosKey(nil, home, part, Pos{p.Lane, seq}) }
+	endAt := func(reached func(key []byte) bool) {
+		end = p.Seq + Seq(sort.Search(int(end-p.Seq), func(i int) bool { return reached(key(p.Seq + Seq(i))) }))
+	}
+	from := key(p.Seq)
+	for _, t := range s.tables {
+		if end == p.Seq {
+			break
+		}
+		switch first, damage := s.seek(t, from); {
+		case first != nil:
+			endAt(func(key []byte) bool { return bytes.Compare(key, first) >= 0 })
+		case damage == nil:
+		case !isDamage(damage):
+			return 0, damage
+		case unreadable:
+			return p.Seq, nil
+		default: // the error names the offset of the block
+			endAt(func(key []byte) bool { _, err := s.seek(t, key); return err == nil || err.Error() != damage.Error() })
+		}
+	}
+	return end, nil
+}
+
+// seek returns the first key that t may have at or after key, or nil.
+func (s *salvager) seek(t *salvagedTable, key []byte) ([]byte, error) {
+	if !inRange(t.KeyRange, key) {
+		if t.close(); bytes.Compare(key, t.Start) < 0 {
+			return t.Start, nil
+		}
+		return nil, nil
+	}
+	if err := s.load(t); err != nil {
+		return nil, err
+	}
+	if kv := t.keys.SeekGE(key, 0); kv != nil {
+		return kv.K.UserKey, nil
+	}
+	return nil, t.keys.Error()
+}
+
+// load opens t if it is closed.
+func (s *salvager) load(t *salvagedTable) (err error) {
 	if t.reader == nil {
 		if t.reader, err = s.open(t.name); err != nil {
 			t.useless = isDamage(err)
-			return nil, err
+			return err
 		}
 	}
 	if t.keys == nil {
 		keys, err := t.reader.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		t.keys = keys
+	}
+	return nil
+}
+
+func (s *salvager) read(t *salvagedTable, key []byte) (value []byte, err error) {
+	if err := s.load(t); err != nil {
+		return nil, err
 	}
 	kv := t.keys.SeekGE(key, 0)
 	if kv == nil || !bytes.Equal(kv.K.UserKey, key) || kv.Kind() != pebble.InternalKeyKindSet && kv.Kind() != pebble.InternalKeyKindSetWithDelete {

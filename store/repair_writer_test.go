@@ -114,3 +114,32 @@ func TestReplayedMoveOfLostEntry(t *testing.T) {
 		})
 	}
 }
+
+// The gap after the last entries of a long-lived queue spans all its positions, in every lane.
+func TestWideGapOfEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := layout{header: true}
+		m := newMembers(t, 1, l)[0]
+		m.options.Cache = 1 // keeps no block
+		m.restart(func() {})
+		m.s.currentIndex().compactions.pause()
+		m.s.mu.Lock()
+		m.s.mu.queues[m.a].next = 1 << 30
+		m.s.mu.Unlock()
+		var b Batch
+		b.Remove(m.a, Pos{Seq: 1})
+		e := Enqueue{Header: append([]byte("newest"), m.body(600)...), Body: m.body(rigBody), Targets: []Target{{Queue: m.a}}}
+		b.Enqueue(e)
+		m.log.model = nil
+		propose(t, m.s, &b)
+		m.messages = append(m.messages, e)
+		m.onWriter(func(*index) {})
+		m.overwrite(m.locate(l, memberMessages))
+		m.scrub()
+		m.pass(repairInterval)
+		if ids, d := m.readable(m.a), m.s.Damage(); len(ids) != memberMessages-1 || d.Lost != 1 || !m.hasLogged(fmt.Sprint(1<<30)) {
+			t.Errorf("%d messages are readable, damage %+v", len(ids), d)
+		}
+		m.must(m.s.currentIndex().verify(t.Context()))
+	})
+}

@@ -12,7 +12,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
-	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -246,21 +245,9 @@ func syncFile(fs vfs.FS, name string) error {
 // A checkpoint of another store that applied the same log may contain identical files.
 // The result includes the tables of a store that was set aside.
 func (s *Store) Lasting() (paths []string, err error) {
-	dirs := []string{s.currentIndex().dir}
-	aside, _ := s.fs.List(s.dir + storedir.Damaged) // usually there is none
-	for _, name := range aside {
-		dirs = append(dirs, s.fs.PathJoin(s.dir+storedir.Damaged, name))
+	if paths, err = listTables(s.fs, s.currentIndex().dir); err != nil {
+		return nil, fmt.Errorf("list the index: %w", err)
 	}
-	for i, dir := range dirs {
-		names, err := s.fs.List(dir)
-		if err != nil && i == 0 {
-			return nil, fmt.Errorf("list the index: %w", err)
-		}
-		for _, name := range names {
-			if isTable(name) {
-				paths = append(paths, s.fs.PathJoin(dir, name))
-			}
-		}
-	}
-	return paths, nil
+	aside, _ := s.asideTables() // a snapshot transfers the others
+	return append(paths, aside...), nil
 }

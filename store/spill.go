@@ -37,8 +37,8 @@ type SpillOptions struct {
 // ordered by SpillPlace. A Spill is wiped when it is opened, is not replicated and is never synced.
 // It uses no memory or disk space before the first message.
 //
-// While the disk is full, a Spill rejects new messages but remains readable. After any other disk
-// error, its contents are lost and it starts again empty.
+// While the disk is full or file descriptors are short, a Spill rejects new messages and keeps the others.
+// After any other disk error, its contents are lost and it starts again empty.
 //
 // A Spill is safe for concurrent use, but calls that modify the same list must be serialized. Load
 // may run concurrently with them.

@@ -83,7 +83,7 @@ func decodeSpilled(k, v []byte) (m Spilled, err error) {
 
 // Remove removes messages from a list and ignores positions without a message. It sorts places in
 // place. Adjacent messages are deleted as one range, so removing messages from the front is cheap
-// even for a long list.
+// even for a long list. After an error, the list is unchanged.
 func (s *Spill) Remove(key uint64, places ...SpillPlace) error {
 	if len(places) == 0 {
 		return nil
@@ -95,10 +95,13 @@ func (s *Spill) Remove(key uint64, places ...SpillPlace) error {
 	c := spillRemoval{key: key, head: l.head}
 	if ix != nil {
 		slices.SortFunc(places, comparePlaces)
-		if err := c.remove(ix, places); err != nil {
+		if err = c.remove(ix, places); err != nil {
 			s.discard(ix, err)
 		}
 		ix.users.Done()
+	}
+	if isShortage(err) {
+		return fmt.Errorf("spill: %w", err)
 	}
 	s.removed(key, &c, uint64(len(places)))
 	return nil

@@ -26,11 +26,11 @@ func (s *Spill) takeLost(key uint64) *SpillLostError {
 	return lost
 }
 
-// discard drops ix after an error, which would recur and block all later messages.
+// discard drops ix after an error, which would recur and block all later messages. It ignores a shortage.
 func (s *Spill) discard(ix *index, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.ix == ix {
+	if s.mu.ix == ix && !isShortage(err) {
 		s.mu.failed.CompareAndSwap(nil, &err)
 		s.resetIfFailedLocked()
 	}

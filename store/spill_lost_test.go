@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -133,4 +134,41 @@ func TestSpillRefusedByTheIndex(t *testing.T) {
 	if n := len(s.mu.lists); n != 1 {
 		t.Errorf("there are %d lists", n)
 	}
+}
+
+func TestSpillOutlastsLackOfFileDescriptors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var noCreate, noOpen atomic.Bool
+		s := openTestSpill(t, SpillOptions{FS: errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpCreate && noCreate.Load() || op.Kind == errorfs.OpOpen && noOpen.Load() {
+				return syscall.EMFILE
+			}
+			return nil
+		}))})
+		if err := s.Append(1, SpillPlace{Seq: 1}, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		noCreate.Store(true)
+		noOpen.Store(true)
+		flushed, err := s.mu.ix.db.AsyncFlush()
+		if err != nil {
+			t.Fatal(err)
+		}
+		pause(t.Context(), time.Second)
+		noCreate.Store(false)
+		<-flushed
+		if _, err := s.count(1); !errors.Is(err, syscall.EMFILE) {
+			t.Errorf("load: %v", err)
+		}
+		if err := s.Remove(1, SpillPlace{Seq: 1}); !errors.Is(err, syscall.EMFILE) {
+			t.Errorf("remove: %v", err)
+		}
+		noOpen.Store(false)
+		if err := s.Append(1, SpillPlace{Seq: 2}, nil, nil); err != nil {
+			t.Error(err)
+		}
+		if n, err := s.count(1); n != 2 || err != nil {
+			t.Errorf("%d messages are left: %v", n, err)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/message"
 )
 
 // Verify checks the store in dir and writes one line per problem to w, followed by a summary. It
@@ -62,17 +65,30 @@ func verifyIndex(ctx context.Context, ix *index, w io.Writer) error {
 	if err := checkRecords(ctx, ix, w); err != nil {
 		return err
 	}
-	damaged := 0
-	err := ix.eachHole(func(_ []byte, _ bool, owners []bodyOwner) {
+	damaged, first := 0, ""
+	err := ix.eachHole(func(_ []byte, lost bool, owners []bodyOwner) {
 		for _, o := range owners {
-			damaged++
-			fmt.Fprintf(w, "the message in %s is damaged\n", o.place)
+			problem := "awaits a good copy from another node: start all nodes"
+			if lost {
+				problem = "has no good copy: delete it with quorate " + o.remove
+			}
+			problem = fmt.Sprintf("the message %s in %s %s", messageID(o.header), o.place, problem)
+			damaged, first = damaged+1, cmp.Or(first, problem)
+			fmt.Fprintln(w, problem)
 		}
 	})
 	if err == nil && damaged > 0 {
-		err = fmt.Errorf("%w: %d messages are damaged", ErrCorrupt, damaged)
+		err = fmt.Errorf("%w: %d messages are damaged; %s", ErrCorrupt, damaged, first)
 	}
 	return err
+}
+
+// messageID is the default of Options.MessageID.
+func messageID(header []byte) string {
+	if m, err := message.DecodeHeader(header); err == nil && m.JMSMessageID() != "" {
+		return m.JMSMessageID()
+	}
+	return "(no id)"
 }
 
 func checkRecords(ctx context.Context, ix *index, w io.Writer) error {
