@@ -81,6 +81,11 @@ func (l *loader) spilled(p *page) error {
 		n, bytes := p.next()
 		list, err := l.s.r.cfg.Spill.Load(uint64(p.key), spillPlace(p.last), n, bytes)
 		if lost := (*store.SpillLostError)(nil); errors.As(err, &lost) {
+			for _, e := range p.entries { // the messages that the page takes out of the spill are not lost
+				if _, unwritten := l.unwritten.find(p.key, e.Place); !unwritten && !p.keep && lost.Messages > 0 {
+					lost.Messages, lost.Bytes = lost.Messages-1, lost.Bytes-int64(e.Size)
+				}
+			}
 			p.lost += int64(lost.Messages)
 			if !p.key.offloaded() {
 				p.box.stats.spilled.Add(-lost.Bytes)
