@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
@@ -108,7 +109,11 @@ func (t *tables) ingest(ctx context.Context) error {
 	if err := t.cut(); err != nil {
 		return t.abandon(err)
 	}
-	return t.ix.db.Ingest(ctx, t.paths)
+	err := t.ix.db.Ingest(ctx, t.paths)
+	if e, ok := errors.AsType[*fs.PathError](err); isDamage(err) || isNotExist(err) || ok && e.Op == "read" && !isEnvironmental(err) {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err) // a table was damaged after it was written
+	}
+	return err
 }
 
 // abandon closes the unfinished table and removes all tables. The next open removes any that

@@ -487,3 +487,19 @@ func TestOpenWithoutRecoveryTable(t *testing.T) {
 		}
 	})
 }
+
+func TestTableIsDamagedBeforeIngestion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMembers(t, 1, layouts[0])[0]
+		for _, how := range memdisk.Damages {
+			m.onWriter(func(ix *index) {
+				w := &tables{ix: ix, category: compactionCategory}
+				m.must(errors.Join(w.set([]byte{keyChunk}, m.body(100)), w.cut()))
+				m.must(m.disk.Damage(w.paths[0], how, 50))
+				if err := w.ingest(t.Context()); !errors.Is(err, ErrCorrupt) {
+					t.Errorf("%s: got %v, want ErrCorrupt", how, err)
+				}
+			})
+		}
+	})
+}

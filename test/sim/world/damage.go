@@ -68,9 +68,7 @@ func (h *host) damageDetectably(name string) {
 	before, _ := replica.VerifyLog(trial, storeDir)
 	_ = trial.Damage(name, how, at) // the file may not be durable yet
 	if after, err := replica.VerifyLog(trial, storeDir); err != nil || after.Last == before.Last {
-		if h.damage(name, how, at); h.process != nil && strings.Contains(name, "/ahead-") {
-			h.process.disk.faulted = true // the store is still writing this table, and treats the damage as a failed write
-		}
+		h.damage(name, how, at)
 	}
 }
 
