@@ -114,7 +114,7 @@ var Mutants = []Mutant{
 	{"hurried", "the next connection of a dismissed client overtakes its last sends (c9028303)",
 		skip("broker/conn_departure.go", "_ = c.r.syncLog(c.ctx)")},
 	{"forwarded", "a bridge repeats non-persistent messages after a transfer (13dad3d6)",
-		never("broker/send_dedup_volatile.go", "!f.add(forwardedKey(sum[:]))")},
+		never("broker/send_dedup_volatile.go", "!f.add(k)")},
 	{"renamed", "a move hides the resend of a bridge (1b7cff07)",
 		before("message/origin.go", "var heir Destination", "to = nil")},
 	{"binless", "a purge bypasses the bin while a node is down (f21176c1)",
