@@ -63,7 +63,7 @@ LOCK, log and store belong to Quorate. Only these entries belong to ActiveMQ:
 	f.BoolVar(&im.dryRun, "dry-run", false, "only list the contents; no broker is needed")
 	f.BoolVar(&im.salvage, "salvage", false, "import the readable messages of a damaged store")
 	f.BoolVar(&im.merge, "merge", false, "import a replica or a backup even if a newer copy of the store was imported before")
-	f.BoolVar(&im.doubtful, "doubtful", true, "import the unacknowledged messages that LevelDB has skipped for subscriptions with a selector")
+	f.BoolVar(&im.doubtful, "doubtful", false, "also import the messages that LevelDB has skipped for a selector and that may have been consumed")
 	f.BoolVar(&im.asJSON, "json", false, "print the result as JSON, and progress to standard error")
 	f.BoolVarP(&im.from.quiet, "quiet", "q", false, "print no progress")
 	c.RunE = func(c *cobra.Command, dirs []string) error {
@@ -134,7 +134,7 @@ func (im *storeImport) current() string {
 
 func (im *storeImport) read(ctx context.Context, dirs []string) (source *amqstore.Source, err error) {
 	im.during(ctx, func(float64) string { return "reading and verifying " + im.current() }, func() {
-		source, err = amqstore.Open(ctx, dirs, amqstore.Options{LogDirectory: im.logDirectory, Doubtful: im.doubtful, Reading: func(dir string) { im.count(dir, 0, 0) }})
+		source, err = amqstore.Open(ctx, dirs, amqstore.Options{LogDirectory: im.logDirectory, Skipped: true, Doubtful: im.doubtful, Reading: func(dir string) { im.count(dir, 0, 0) }})
 	})
 	return source, err
 }

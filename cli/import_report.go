@@ -131,7 +131,7 @@ func (r *importReport) conclude(dryRun bool) {
 	case len(r.Damage) > 0:
 		r.Error = "all readable messages are imported. The damaged ranges may have held more messages, or acknowledgements of imported ones"
 	case len(r.unproven) > 0:
-		r.Error = "the counts cover all messages in the files, but ActiveMQ has deleted log files that may have held pending messages of these subscriptions with selectors: " +
+		r.Error = "ActiveMQ has deleted log files that may have held pending messages or acknowledgements of these subscriptions with selectors: " +
 			printable(strings.Join(r.unproven, "; ")) + ". Nothing is missing if their applications had no backlog"
 	}
 	r.Complete, r.Seconds = r.Error == "", time.Since(r.began).Seconds()

@@ -16,7 +16,7 @@ func TestImportReportsOnlyWhatItHasProved(t *testing.T) {
 	url := oldstore.Target(t, broker.Config{})
 	run := func(code int, text string, args ...string) string {
 		t.Helper()
-		out, errs, got := quorate(t, append([]string{"import", data}, args...)...)
+		out, errs, got := quorate(t, append([]string{"import", data, "--doubtful"}, args...)...)
 		if got != code || !strings.Contains(out+errs, text) || code != 0 && strings.Contains(out, "is complete") {
 			t.Fatalf("%v: status %d, want %d and %q\n%s%s", args, got, code, text, out, errs)
 		}
@@ -28,6 +28,9 @@ func TestImportReportsOnlyWhatItHasProved(t *testing.T) {
 			t.Fatal(err)
 		}
 		return r
+	}
+	if out, errs, got := quorate(t, "import", data, "--dry-run"); got != 1 || !strings.Contains(out+errs, "4 messages were either consumed or skipped") {
+		t.Errorf("without --doubtful: status %d\n%s%s", got, out, errs)
 	}
 	t.Log(run(0, "2 prepared XA transactions and 4 scheduled jobs", "--dry-run"))
 	run(1, "needs a running broker", "--data", t.TempDir())

@@ -17,7 +17,8 @@ import (
 // Options are the optional arguments of Open.
 type Options struct {
 	LogDirectory string           // ActiveMQ's logDirectory, for a single LevelDB store
-	Doubtful     bool             // include the messages of content.Backlog.Skipped
+	Skipped      bool             // include the messages of content.Backlog.Skipped that are certainly unacknowledged
+	Doubtful     bool             // with Skipped, also include those whose acknowledgements may have been deleted
 	Reading      func(dir string) // is called before each store is read
 }
 
@@ -150,7 +151,7 @@ func read(ctx context.Context, l Location, o Options) (s *content.Store, err err
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Verify(ctx, o.Doubtful); err != nil {
+	if err := s.Verify(ctx, o.Skipped, o.Doubtful); err != nil {
 		s.Close()
 		return nil, err
 	}

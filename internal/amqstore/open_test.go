@@ -179,8 +179,10 @@ func TestLayouts(t *testing.T) {
 	if got := mustRead(t, store, store); !slices.Equal(got.messages, want.messages) || !strings.Contains(fmt.Sprint(got.Warnings), "scheduler are not included") {
 		t.Errorf("the store alone has %d of %d messages, and the warnings %q", len(got.messages), len(want.messages), got.Warnings)
 	}
-	if got, err := read(t, amqstore.Options{Doubtful: true}, data); err != nil || len(got.messages) != len(want.messages)+11 {
-		t.Errorf("the 11 matching messages that LevelDB skipped are missing: %v", err)
+	for doubtful, n := range map[bool]int{false: 7, true: 11} { // four messages precede a deleted log file
+		if got, err := read(t, amqstore.Options{Skipped: true, Doubtful: doubtful}, data); err != nil || len(got.messages) != len(want.messages)+n {
+			t.Errorf("doubtful %t: want %d of the messages that LevelDB skipped: %v", doubtful, n, err)
+		}
 	}
 
 	other, _ := oldstore.Unpack(t, stoppedKahaDB)

@@ -11,13 +11,16 @@ import (
 
 // Verify reads every message once. It removes unreadable messages and records them in s.Damage. It
 // also removes the messages that a subscription's selector does not match, because ActiveMQ applies
-// selectors only at delivery. If doubtful is true, the messages in Backlog.Skipped are added to
-// Backlog.Messages.
-func (s *Store) Verify(ctx context.Context, doubtful bool) error {
+// selectors only at delivery. If skipped is true, Skipped.Messages are added to Backlog.Messages. If
+// doubtful is true too, so are Skipped.BeforeGap.
+func (s *Store) Verify(ctx context.Context, skipped, doubtful bool) error {
 	v := verifier{ctx: ctx, store: s, selectors: map[string]*selector.Selector{}}
 	for _, b := range s.Backlogs {
 		b.Messages = slices.DeleteFunc(b.Messages, func(r Ref) bool { return !v.shouldKeep(b.Selector, r) })
-		v.resolveSkipped(b, doubtful)
+		if skipped {
+			v.resolveSkipped(b, doubtful)
+		}
+		b.Skipped = nil
 	}
 	s.Jobs = slices.DeleteFunc(s.Jobs, func(j Job) bool { return !v.shouldKeep("", j.Message) })
 	for _, b := range s.Branches {
@@ -51,31 +54,37 @@ func (v *verifier) shouldKeep(selector string, r Ref) bool {
 	return err != nil || v.matches(selector, m)
 }
 
-func (v *verifier) resolveSkipped(b *Backlog, include bool) {
+func (v *verifier) resolveSkipped(b *Backlog, doubtful bool) {
 	consumed := func(r Ref) bool {
 		m, err := v.store.Read(r)
 		return err == nil && m.Expiration == 0 && v.matches(b.Selector, m) // the broker itself acknowledges an expired message
 	}
-	found, unproven := &Backlog{}, false
-	for _, s := range b.Skipped {
-		if !slices.ContainsFunc(s.Acknowledged, consumed) {
-			s.Messages, unproven = append(s.BeforeGap, s.Messages...), unproven || s.Incomplete
-		}
-		found = join([]*Backlog{found, {Messages: s.Messages}})
-	}
-	found.Messages = slices.DeleteFunc(found.Messages, func(r Ref) bool {
+	found, omitted, unproven := &Backlog{}, 0, false
+	unwanted := func(r Ref) bool {
 		m, err := v.store.Read(r)
 		unproven = unproven || err != nil
 		return err != nil || !v.matches(b.Selector, m)
-	})
-	outcome := "--doubtful=false leaves them out"
-	if b.Skipped = nil; include {
-		b.Messages, outcome = join([]*Backlog{found, b}).Messages, "The import includes them"
+	}
+	for _, s := range b.Skipped {
+		pending := slices.DeleteFunc(s.Messages, unwanted)
+		if !slices.ContainsFunc(s.Acknowledged, consumed) {
+			unproven = unproven || s.Incomplete
+			if older := slices.DeleteFunc(s.BeforeGap, unwanted); doubtful {
+				pending = append(older, pending...)
+			} else {
+				omitted += len(older)
+			}
+		}
+		found = join([]*Backlog{found, {Messages: pending}})
 	}
 	if n := len(found.Messages); n > 0 {
-		v.store.Warn("%s: LevelDB has skipped %d unacknowledged messages, because a later message did not match the selector. %s", b, n, outcome)
+		b.Messages = join([]*Backlog{found, b}).Messages
+		v.store.Warn("%s: LevelDB has skipped %d messages, because a later message did not match the selector. The import includes them", b, n)
 	}
-	if unproven && include {
+	if omitted > 0 {
+		v.store.Warn("%s: %d messages were either consumed or skipped by LevelDB, and ActiveMQ has deleted the log files that would tell. Pass --doubtful to import them", b, omitted)
+	}
+	if unproven || omitted > 0 {
 		v.store.Unproven = append(v.store.Unproven, b.String())
 	}
 }

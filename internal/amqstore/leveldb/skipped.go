@@ -20,6 +20,8 @@ type ackHistory struct {
 	acked    []content.Ref         // acknowledged messages after the last missing log file
 	created  bool                  // the next position is the initial one
 	covered  int64                 // number of sequence numbers that precede the subscription or occur in the log
+	last     int64                 // the last position in the log
+	lastGap  int64                 // state.gapEnd at that record
 }
 
 // follow applies a log record to the ackHistory of each subscription that it concerns.
@@ -45,6 +47,7 @@ func (s *state) follow(kind byte, f *content.Fields) {
 			h.acked = append(h.acked, ref)
 		}
 		delete(h.open, seq)
+		h.last, h.lastGap = seq, s.gapEnd
 	}
 }
 
@@ -91,8 +94,12 @@ func (c *collector) skipped(key int64, s *subscription) content.Skipped {
 	all := slices.AppendSeq(h.replaced, maps.Values(h.open))
 	slices.SortFunc(all, func(a, b content.Ref) int { return cmp.Compare(a.Position, b.Position) })
 	found := content.Skipped{Incomplete: c.state.gapEnd > 0 && h.covered < s.acked, Acknowledged: h.acked}
+	gapEnd := c.state.gapEnd
+	if h.last == s.acked { // each acknowledgement sets the position, also backwards, so the later gaps had none
+		gapEnd = h.lastGap
+	}
 	for _, ref := range all {
-		if ref.Part = c.parts[s.topic]; ref.Position < c.state.gapEnd {
+		if ref.Part = c.parts[s.topic]; ref.Position < gapEnd {
 			ref.Redeliveries = 1
 			found.BeforeGap = append(found.BeforeGap, ref)
 		} else {

@@ -107,12 +107,18 @@ func TestSkippedMessages(t *testing.T) {
 	for want, files := range map[string][][]record{
 		"[{[{200 1 0} {400 1 0}] [] false []}]":        {first, second, third},
 		"[{[{400 1 0}] [{200 1 1}] true [{500 0 0}]}]": {first, nil, third},
+		"[{[{400 1 0}] [] true []}]":                   {third, nil},
+		"[{[] [{200 1 1}] true []}]":                   {first, nil},
 	} {
 		s := newState()
 		err := errors.Join(s.load([]byte("c"+long(1)), proto(1, typeTopic, "topic://t")), s.load([]byte("c"+long(2)), sub), s.load([]byte("e"+long(2)+"p"), ack(5).data))
-		for _, file := range files {
+		for i, file := range files {
 			if file == nil {
-				s.noteGap(400)
+				end := int64(400)
+				if i == len(files)-1 {
+					end = 600
+				}
+				s.noteGap(end)
 			}
 			for _, r := range file {
 				err = errors.Join(err, s.apply(r, true))

@@ -1,0 +1,34 @@
+package content
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+type emptyMessages struct{ Reader }
+
+func (emptyMessages) Read(Ref) (*wire.Message, error) { return &wire.Message{}, nil }
+
+// A deleted log file may have had the acknowledgement of the older message.
+func TestSkippedMessageBeforeADeletedLog(t *testing.T) {
+	older, newer := Ref{Position: 1}, Ref{Position: 3}
+	for name, c := range map[string]struct {
+		gap                Skipped
+		doubtful, unproven bool
+		want               []Ref
+	}{
+		"default":               {want: []Ref{newer}, unproven: true},
+		"doubtful":              {doubtful: true, want: []Ref{older, newer}},
+		"messages in the gap":   {gap: Skipped{Incomplete: true}, doubtful: true, want: []Ref{older, newer}, unproven: true},
+		"later acknowledgement": {gap: Skipped{Incomplete: true, Acknowledged: []Ref{{Position: 2}}}, doubtful: true, want: []Ref{newer}},
+	} {
+		c.gap.BeforeGap, c.gap.Messages = []Ref{older}, []Ref{newer}
+		b := &Backlog{Skipped: []Skipped{c.gap}}
+		s := &Store{Reader: emptyMessages{}, Backlogs: []*Backlog{b}}
+		if err := s.Verify(t.Context(), true, c.doubtful); err != nil || !slices.Equal(b.Messages, c.want) || len(s.Unproven) > 0 != c.unproven {
+			t.Errorf("%s: messages %v, unproven %q, error %v", name, b.Messages, s.Unproven, err)
+		}
+	}
+}
