@@ -66,3 +66,25 @@ func TestMergedTopicsAreForwarded(t *testing.T) {
 	b.connect(c, twoHops)
 	c.receive(c.consume(c.client(), client.Spec{Destination: "/queue/q"}), "moved", "moved", "m", "m", "last")
 }
+
+// Two brokers each copy one message into a queue of the same name. Both copies are then moved to a
+// queue that is forwarded to a third broker, as with a central dead letter queue.
+func TestMovedCopiesOfTwoBrokersAreForwarded(t *testing.T) {
+	t.Parallel()
+	for _, sent := range []message.Destination{topics("x")[0], queue("x")} {
+		central := start(t, "central")
+		sub := central.consume(central.client(), client.Spec{Destination: "/queue/failed"})
+		for _, name := range []string{"east", "west"} {
+			rule := broker.Composite{Destination: sent, Forward: []broker.Forward{{Destination: queue("q")}}}
+			s := startWith(t, broker.Config{Name: name, Virtual: broker.Virtual{Composites: []broker.Composite{rule}}}, 0)
+			m := &message.Message{ID: "ID:app:1:1:1:1", Destination: sent, Persistent: true, Format: message.Text, Body: []byte("m")}
+			if _, err := s.Broker.Post(s.ctx(), m.With(message.BrokerPath, "[hub]")); err != nil {
+				t.Fatal(err)
+			}
+			s.move("q", "failed")
+			s.post(queue("failed"), "", "last")
+			s.connect(central, twoHops)
+			central.receive(sub, "m", "last")
+		}
+	}
+}

@@ -81,7 +81,7 @@ func TestForwardedMessageIsEnqueuedAgain(t *testing.T) {
 		}},
 		"copy":                     {copies: 1, operate: func(s *testBroker) { s.move("q", "a"); s.copyAll("a", "q"); s.move("a", "q") }},
 		"move to two queues":       {copies: 1, operate: func(s *testBroker) { s.move("q", "a,b"); s.move("a", "q"); s.move("b", "q") }},
-		"retry without the expiry": {expires: true, operate: (*testBroker).rejectAndRetry},
+		"retry without the expiry": {copies: 1, expires: true, operate: (*testBroker).rejectAndRetry},
 	} {
 		for _, direction := range []string{"forwarded", "fetched"} {
 			t.Run(name+"/"+direction, func(t *testing.T) {

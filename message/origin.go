@@ -23,7 +23,7 @@ type Holder struct {
 
 // An originRecord precedes the current key in the Identity of a moved message:
 //
-//	"ID:copy-of-" heir "|" subscription "|" route "|" base64(kind name) "|" base64(key) "|" current key
+//	"ID:copy-of-" heir "|" subscription "|" maker "|" route "|" base64(kind name) "|" base64(key) "|" current key
 //
 // Assigning an identity therefore erases the record, also in earlier releases, which use the whole
 // string as the key.
@@ -31,6 +31,7 @@ type originRecord struct {
 	Origin
 	heir         string // digest of the only destination for which the record applies; a fan-out shares one header
 	subscription string // digest of the durable subscription that first had the message, or ""
+	maker        string // digest that stands for this broker if other brokers can have a copy with the same Origin, or ""
 }
 
 const originPrefix = CopyPrefix + "of-"
@@ -56,30 +57,30 @@ func (m *Message) splitIdentity() (record, key string) {
 // originRecord returns the record that applies to the copy of m in d.
 func (m *Message) originRecord(d Destination) (r originRecord, ok bool) {
 	text, _ := m.splitIdentity()
-	if strings.Count(text, "|") != 5 {
+	if strings.Count(text, "|") != 6 {
 		return r, false
 	}
 	f := strings.Split(text, "|")
-	dest, err1 := base64.RawURLEncoding.DecodeString(f[3])
-	key, err2 := base64.RawURLEncoding.DecodeString(f[4])
+	dest, err1 := base64.RawURLEncoding.DecodeString(f[4])
+	key, err2 := base64.RawURLEncoding.DecodeString(f[5])
 	if err1 != nil || err2 != nil || len(dest) == 0 || f[0] != shortDigest(d.String()) {
 		return r, false
 	}
 	first := Destination{Kind: Kind(dest[0]), Name: string(dest[1:])}
-	return originRecord{Origin{string(key), first, f[2]}, f[0], f[1]}, first.Kind == Queue || first.Kind == Topic
+	return originRecord{Origin{string(key), first, f[3]}, f[0], f[1], f[2]}, first.Kind == Queue || first.Kind == Topic
 }
 
 func (r *originRecord) encode() string {
 	text := base64.RawURLEncoding.EncodeToString
 	dest := append([]byte{byte(r.Destination.Kind)}, r.Destination.Name...)
-	return originPrefix + strings.Join([]string{r.heir, r.subscription, r.Route, text(dest), text([]byte(r.Key)), ""}, "|")
+	return originPrefix + strings.Join([]string{r.heir, r.subscription, r.maker, r.Route, text(dest), text([]byte(r.Key)), ""}, "|")
 }
 
 // OriginIn returns the origin of the copy of m that the queue or topic d delivers.
 func (m *Message) OriginIn(d Destination) Origin {
 	if r, ok := m.originRecord(d); ok {
-		if !d.Kind.IsTopic() { // the dead letters of two subscriptions are different messages
-			r.Route += r.subscription
+		if d != r.Destination { // the dead letters of two subscriptions, or of two brokers' copies, are different messages
+			r.Route += r.subscription + r.maker
 		}
 		return r.Origin
 	}
@@ -112,6 +113,9 @@ func (m *Message) Succeeding(old *Message, from Holder, to ...Holder) *Message {
 	r, ok := old.originRecord(from.Destination)
 	if !ok {
 		r = originRecord{Origin: old.OriginIn(from.Destination), subscription: shortDigest(from.Subscription)}
+		if _, bridged := old.Property(BrokerPath); bridged && (from.Subscription != "" || old.Destination != from.Destination) {
+			r.maker = shortDigest(strings.TrimRight(m.Key(), "0123456789")) // the producer of a new key is unique to a master
+		}
 	}
 	var heir Destination
 	for _, h := range to {

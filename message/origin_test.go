@@ -59,10 +59,13 @@ func TestMergedTopicsHaveDifferentOrigins(t *testing.T) {
 // Any identity, also one that imitates a record, keeps its origin in a move.
 func FuzzOrigin(f *testing.F) {
 	q, a := Destination{Kind: Queue, Name: "q"}, Destination{Kind: Queue, Name: "a"}
-	f.Add((&originRecord{Origin{"k", a, "r"}, shortDigest(q.String()), "s"}).encode() + "key")
-	f.Add(originPrefix + "|||||")
+	f.Add((&originRecord{Origin{"k", Destination{Kind: Topic, Name: "t"}, "r"}, shortDigest(q.String()), "s", "m"}).encode() + "key")
+	f.Add(originPrefix + "||||||")
 	f.Fuzz(func(t *testing.T, identity string) {
 		old := &Message{ID: "ID:1", Identity: identity, Destination: q}
+		if r, _ := old.originRecord(q); r.subscription+r.maker != "" && (r.Destination == q || r.Destination == a) {
+			return // such a copy has another origin in its first queue
+		}
 		m := old.WithIdentity("new").Succeeding(old, Holder{Destination: q}, Holder{Destination: a})
 		if got, want := m.OriginIn(a), old.OriginIn(q); got != want || m.Key() != "new" {
 			t.Errorf("the origin is %v, want %v", got, want)

@@ -28,7 +28,10 @@ func (c *connection) identityOf(w *wire.Message) string {
 	if id.TextView == "" || textOnly(id) {
 		return ""
 	}
-	return id.Identity()
+	if m := (message.Message{Identity: id.Identity()}); m.Key() == m.Identity {
+		return m.Identity
+	}
+	return id.Tagged("").Identity() // only this broker may record a message.Origin, which can name any queue
 }
 
 // textOnly reports whether setID built id from a message ID that has no producer and sequence

@@ -140,3 +140,17 @@ func TestCopyWithoutTextView(t *testing.T) {
 		t.Errorf("the client sees %s", got)
 	}
 }
+
+// An origin names a queue. A client that could choose it would make the next broker drop the
+// messages of a queue for which the client has no permission.
+func TestClientCannotChooseAnOrigin(t *testing.T) {
+	own, other := message.Destination{Kind: message.Queue, Name: "own"}, message.Destination{Kind: message.Queue, Name: "other"}
+	victim := &message.Message{ID: "ID:app:1:1:1:1", Destination: other}
+	record := victim.WithIdentity("ID:x").Succeeding(victim, message.Holder{Destination: other}, message.Holder{Destination: own}).Identity
+	c := &connection{id: wire.ConnectionID{Value: record}}
+	w := &wire.Message{MessageID: &wire.MessageID{TextView: "ID:shown", ProducerID: &wire.ProducerID{ConnectionID: record}, ProducerSequenceID: 1}}
+	m := &message.Message{ID: "ID:shown", Identity: c.identityOf(w), Destination: own}
+	if got := m.OriginIn(own); got.Destination != own {
+		t.Errorf("the message is forwarded with the origin %v", got)
+	}
+}
