@@ -18,13 +18,15 @@ const (
 	repairInterval = time.Second      // between two attempts
 	repairPatience = 10 * time.Second // after this time without success, the store asks to be replaced
 
-	// A read error may pass. The store gives up the data only if the error lasts this long.
+	// A read error may pass. The store gives up the data only if the error lasts this long. A store without
+	// peers never does, but then reports that it cannot repair itself.
 	deviceGrace      = 2 * time.Second
 	deviceGraceAlone = 20 * time.Second
 )
 
 var (
 	errNotRepairable = errors.New("the damage is not limited to messages")
+	errOnlyCopy      = errors.New("put the complete file back, or make it readable")
 	errRetryRead     = errors.New("retrying the read")
 )
 
@@ -153,10 +155,17 @@ func (r *fileRepair) giveUp(key []byte, err error) error {
 	if !isDamage(err) {
 		return err
 	}
-	if e, ok := errors.AsType[*fileError](err); ok && e.device && len(r.holes) == 0 {
-		if _, age := r.ix.damage.paths(); age < deviceGrace || age < deviceGraceAlone && len(r.s.o.Peers()) == 0 {
+	e, ok := errors.AsType[*fileError](err)
+	device := ok && e.device
+	_, age := r.ix.damage.paths()
+	if len(r.s.o.Peers()) == 0 {
+		if info, absent := r.s.fs.Stat(r.path); device && age < deviceGraceAlone {
 			return errRetryRead
+		} else if device || absent != nil || info.Size() == 0 { // openDamaged creates empty files
+			return errOnlyCopy
 		}
+	} else if device && len(r.holes) == 0 && age < deviceGrace {
+		return errRetryRead
 	}
 	if len(r.holes) == 0 {
 		if err := r.ix.markHoles(true); err != nil {

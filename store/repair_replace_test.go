@@ -113,3 +113,28 @@ func TestHoleStopsEarlierReleasesAndBackups(t *testing.T) {
 		expect(3)
 	})
 }
+
+func TestOnlyCopyReturns(t *testing.T) {
+	eachLayout(t, 1, func(t *testing.T, l layout) {
+		all := newMembers(t, 1, l)
+		m := all[0]
+		path, _ := m.locate(l, 30)
+		m.restart(func() {
+			m.must(m.disk.Rename(path, "away"))
+			o := m.options
+			o.FS = m.disk
+			if _, err := Open("store", o); !errors.Is(err, errOnlyCopy) || !errors.Is(err, ErrCorrupt) {
+				t.Fatalf("without %s: %v", path, err)
+			}
+			m.must(m.disk.Rename("away", path))
+		})
+		m.unreadable.Store(&path)
+		m.scrub()
+		if m.pass(2 * deviceGraceAlone); !strings.Contains(m.s.Damage().Problem, errOnlyCopy.Error()) {
+			t.Errorf("%+v", m.s.Damage())
+		}
+		m.unreadable.Store(nil)
+		m.pass(repairPatience)
+		expectHealed(all)
+	})
+}
