@@ -442,9 +442,9 @@ func (ix *index) owner(st *state, homes map[QueueID]*queue, r ref) (o bodyOwner,
 			o.place = fmt.Sprintf("%s %q at position %s", q.kind, q.name, p)
 			switch {
 			case q.sub != nil:
-				o.remove = "subscription delete"
+				o.remove = "subscription delete once the other messages are consumed"
 			case e.lost():
-				o.remove = "queue purge"
+				o.remove = "queue purge once the other messages are consumed"
 			default:
 				o.remove = "message remove"
 			}
