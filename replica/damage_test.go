@@ -332,6 +332,20 @@ func TestRunningNodeRepairsFiles(t *testing.T) {
 	})
 }
 
+// The caller restarts a node that has failed with wal.ErrCorrupt.
+func TestFileVanishesDuringRotation(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		s := others(c, l)[0]
+		s.tweak = func(cfg *Config) { cfg.Limits.SegmentBytes = 512 }
+		s.restart()
+		_ = s.mem.RemoveAll("/node/log")
+		c.confirm(20)
+		c.eventually("the node reports damage", func() bool { return errors.Is(s.node.Status().Failed, wal.ErrCorrupt) })
+		s.restart()
+		c.healed()
+	})
+}
+
 func TestStandaloneNodeRefusesShortLog(t *testing.T) {
 	inCluster(t, 1, func(t *testing.T, c *cluster) {
 		c.bootstrap()

@@ -83,6 +83,9 @@ func (w *writer) run(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
+			if isNotExist(err) { // a file has vanished during a write, which the next Open repairs
+				err = fmt.Errorf("%w: %w", wal.ErrCorrupt, err)
+			}
 			w.node.fail(fmt.Errorf("write the log: %w", err))
 			return
 		}
