@@ -315,7 +315,7 @@ func (f *flow) shuttle(from, to string) {
 func (f *flow) purged() {
 	late := f.chance(2)
 	q := f.queue("", model.Mailbox{Moved: true, Repeats: !late}) // a purge includes the messages that consumers hold
-	f.producer(q).volatile = false                               // a non-persistent message that arrives during a purge misses the bin
+	f.producer(q).volatile = false
 	c := f.consumer(q)
 	c.late, c.fragile, c.refusals = late, true, []string{""} // a transaction fails if its message was purged
 	restore := func() {
