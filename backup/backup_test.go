@@ -228,19 +228,18 @@ func TestBackupOfLaggingNode(t *testing.T) {
 // backup contains that state.
 func TestStoppedWhileInstalling(t *testing.T) {
 	h := start(t, vfs.NewMem())
+	h.Stop()
+	if err := cloneDir(h.FS, lone.Dir, "/behind"); err != nil {
+		t.Fatal(err)
+	}
+	h = start(t, h.FS)
 	h.Send(200)
 	h.Stop()
-	if err := h.FS.RemoveAll(lone.Dir + "/log"); err != nil {
+	state := h.FS.PathJoin("/behind", storedir.State)
+	if err := errors.Join(h.FS.RemoveAll(state), cloneDir(h.FS, h.FS.PathJoin(lone.Dir, storedir.State), state)); err != nil {
 		t.Fatal(err)
 	}
-	l, err := wal.Open(lone.Dir+"/log", wal.Options{FS: h.FS})
-	if err == nil {
-		err = errors.Join(l.Reset(1, 1), l.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	node, err := OpenStopped(h.FS, lone.Dir, "")
+	node, err := OpenStopped(h.FS, "/behind", "")
 	if err != nil {
 		t.Fatal(err)
 	}

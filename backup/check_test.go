@@ -11,7 +11,10 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/internal/testkit/lone"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
 )
 
 func largestTable(files []File) (largest File) {
@@ -133,5 +136,81 @@ func TestMissingTimes(t *testing.T) {
 	}
 	if err := checkAll(t.Context(), fs); !errors.Is(err, ErrDamaged) {
 		t.Errorf("got %v, want ErrDamaged", err)
+	}
+}
+
+// A stopped store that has lost its log or its index has only intact records.
+func TestBackupOfIncompleteStore(t *testing.T) {
+	for _, name := range []string{storedir.Log, storedir.State} {
+		h := start(t, vfs.NewMem())
+		h.Send(5)
+		h.Stop()
+		l, err := wal.Open(h.FS.PathJoin(lone.Dir, storedir.Log), wal.Options{FS: h.FS})
+		if err != nil {
+			t.Fatal(err)
+		}
+		term, err := l.Term(l.LastIndex())
+		err = errors.Join(err, h.FS.Remove(h.FS.PathJoin(lone.Dir, "FOUNDING"))) // as on a node that joined later
+		lost := h.FS.PathJoin(lone.Dir, name)
+		if err := errors.Join(err, l.Reset(l.LastIndex(), term), l.Close(), h.FS.RemoveAll(lost), h.FS.MkdirAll(lost, 0o750)); err != nil {
+			t.Fatal(err)
+		}
+		node, err := OpenStopped(h.FS, lone.Dir, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := open(t, vfs.NewMem()).Make(t.Context(), node, Options{}); err == nil || !strings.Contains(err.Error(), "has lost data") {
+			t.Errorf("without the %s: %v", name, err)
+		}
+		if err := node.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A backup of a lagging node does not replace one with more recent data.
+func TestPruneKeepsMoreRecentData(t *testing.T) {
+	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	h.Send(5)
+	var archive bytes.Buffer
+	if _, err := Stream(t.Context(), h, &archive, Options{}); err != nil {
+		t.Fatal(err)
+	}
+	h.Send(5)
+	r := open(t, fs)
+	makeCopy(t, r, h)
+	if _, err := Unpack(t.Context(), fs, "/backup/99990101T000000.000Z", &archive); err != nil {
+		t.Fatal(err)
+	}
+	if removed, err := r.Prune(1); len(removed) > 0 || err != nil {
+		t.Errorf("Prune removed %v: %v", removed, err)
+	}
+}
+
+// An archive has no log, so its state must include the log of a stopped node.
+func TestArchiveOfStoppedNode(t *testing.T) {
+	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	h.Send(5)
+	h.Stop()
+	node, err := OpenStopped(h.FS, lone.Dir, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	var archive bytes.Buffer
+	if _, err := Stream(t.Context(), node, &archive, Options{}); err != nil {
+		t.Fatal(err)
+	}
+	c, err := Unpack(t.Context(), fs, "/unpacked", &archive)
+	if err == nil {
+		err = c.Restore(t.Context(), fs, lone.Dir, c.Position)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	again := start(t, fs)
+	again.Send(1)
+	if q, _ := again.Store.Lookup(store.KindQueue, "q"); q.Depth != 6 {
+		t.Errorf("%d messages, want 6", q.Depth)
 	}
 }

@@ -305,7 +305,7 @@ func (r *Repository) remove(name string) error {
 //
 // Prune removes a backup only if a later backup is intact and comes from the same cluster or a
 // descendant. The cluster may have lost its disks, in which case the later backups come from a new,
-// empty cluster and lack its messages.
+// empty cluster and lack its messages. Nor does an earlier state of the same cluster replace a backup.
 func (r *Repository) Prune(keep int) (removed []string, err error) {
 	return r.prune(context.Background(), keep)
 }
@@ -325,7 +325,7 @@ func (r *Repository) prune(ctx context.Context, keep int) (removed []string, err
 			if _, checked := intact[later.Name]; !checked {
 				intact[later.Name] = later.loadTimes(r.fs, true) == nil && later.Check(ctx, r.fs, io.Discard) == nil
 			}
-			if intact[later.Name] {
+			if intact[later.Name] && (later.Cluster != all[i].Cluster || later.End().Position >= all[i].Position) {
 				return true
 			}
 		}

@@ -23,6 +23,7 @@ import (
 type Stopped struct {
 	*Keeper
 	fs    vfs.FS
+	dir   string
 	tmp   string
 	lock  io.Closer
 	log   *wal.Log
@@ -35,7 +36,7 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a store directory: %w", dir, err)
 	}
-	s := &Stopped{fs: disk, tmp: disk.PathJoin(dir, "copies")} // if this process is killed, the node removes the directory at its next start
+	s := &Stopped{fs: disk, dir: dir, tmp: disk.PathJoin(dir, "copies")} // if this process is killed, the node removes the directory at its next start
 	if s.lock, err = disk.Lock(disk.PathJoin(dir, lockFile)); err != nil {
 		return nil, fmt.Errorf("%s is in use by a node: back up the running node, or stop it first (%w)", dir, err)
 	}
@@ -75,6 +76,19 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 		Near: func() bool { return true }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 	})
 	return s, nil
+}
+
+// Begin implements Source. It refuses a store that has lost data, because the remaining records would
+// pass the verification.
+func (s *Stopped) Begin(ctx context.Context) (Shot, error) {
+	_, err := replica.VerifyLog(s.fs, s.dir)
+	if applied, _, _ := s.state.Applied(); err == nil && s.log.FirstIndex() > applied+1 {
+		err = fmt.Errorf("the index ends at entry %d, but the log starts at entry %d", applied, s.log.FirstIndex())
+	}
+	if err != nil {
+		return Shot{}, fmt.Errorf("the store %s has lost data: %w\nback up another node, or start this node so that the cluster repairs it", s.dir, err)
+	}
+	return s.Keeper.Begin(ctx)
 }
 
 // Close removes the temporary files and unlocks the directory.

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/durable"
+	"github.com/quorate/quorate/replica"
 )
 
 // A streamed backup is a tar archive of a backup directory. BACKUP is the last file, so an
@@ -21,6 +22,11 @@ import (
 
 // Stream writes a backup of a node to w. The backup is verified if the node is a Verifier.
 func Stream(ctx context.Context, src Source, w io.Writer, o Options) (c *Copy, err error) {
+	if node, ok := src.(*Stopped); ok { // its latest messages are only in its log
+		if err := replica.Replay(node.log, node.state, node.log.LastIndex()); err != nil {
+			return nil, fmt.Errorf("start the backup: %w", err)
+		}
+	}
 	s, err := src.Begin(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("start the backup: %w", err)

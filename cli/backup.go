@@ -229,13 +229,13 @@ func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (
 	return &backup.Remote{Client: responders[i].HTTP(), URL: "http://node"}, func() error { return nil }, nil
 }
 
-// bestSource returns the index of the node to back up. It prefers nodes that are ready. Among
+// bestSource returns the index of the node to back up. It prefers ready, intact nodes. Among
 // those, its first choice is before, the node that the previous backup used, because that node has
 // retained its log for this run. Its second choice is a slave.
 func bestSource(answers []console.Status, before string) int {
 	rank := func(s console.Status) int {
 		switch {
-		case !s.Ready:
+		case !s.Ready || s.Damage.Problem != "":
 			return 0
 		case s.Node == before:
 			return 3
@@ -302,6 +302,9 @@ at the same entry.`,
 		keys, err := identities()
 		if err != nil {
 			return err
+		}
+		if info, err := os.Stat(args[0]); err == nil && !info.IsDir() {
+			return fmt.Errorf("%s is not a directory: to check an archive, unpack it with tar, after 'age -d' if it is encrypted", args[0])
 		}
 		lowerPriority()
 		all, err := backup.Copies(vfs.Default, args[0])

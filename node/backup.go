@@ -1,10 +1,15 @@
 package node
 
 import (
+	"context"
 	"encoding/hex"
+	"errors"
+	"fmt"
 	"path/filepath"
 
 	"github.com/quorate/quorate/backup"
+	"github.com/quorate/quorate/replica"
+	"github.com/quorate/quorate/wal"
 )
 
 // checkpointDir is the subdirectory of the store directory that holds the checkpoints of running
@@ -14,9 +19,28 @@ const checkpointDir = "copies"
 // newBackupKeeper returns the backup.Keeper through which the running node is backed up.
 func (n *Node) newBackupKeeper() *backup.Keeper {
 	return backup.NewKeeper(backup.KeeperConfig{
-		FS: n.env.FS, Dir: filepath.Join(n.cfg.Store.Dir, checkpointDir), State: n.store, Log: n.replica,
+		FS: n.env.FS, Dir: filepath.Join(n.cfg.Store.Dir, checkpointDir), State: backupState{n}, Log: n.replica,
 		About: n.backupInfo, Near: n.caughtUp, Short: func() bool { return n.space.available.Load() <= 0 }, Now: n.env.Now, Logger: n.log,
 	})
+}
+
+// backupState refuses the checkpoint of a node that has lost data or has diverged. Its records would pass
+// the verification of a backup.
+type backupState struct{ n *Node }
+
+func (b backupState) CheckpointBeside(ctx context.Context, dir string) (wal.Index, uint64, []byte, error) {
+	st := b.n.replica.Status()
+	problem := st.Damage
+	switch {
+	case errors.Is(st.Failed, replica.ErrDiverged):
+		problem = st.Failed.Error()
+	case b.n.repair.aside.Load():
+		problem = b.n.damage().Problem
+	}
+	if problem != "" {
+		return 0, 0, nil, fmt.Errorf("use another node, because this one lacks data of the cluster: %s", problem)
+	}
+	return b.n.store.CheckpointBeside(ctx, dir)
 }
 
 // backupInfo returns the broker, node, version and cluster that identify a backup of this node.

@@ -65,6 +65,11 @@ func TestVerify(t *testing.T) {
 	all[2].store.ProposeTo(privateLog{store: all[2].store}, &b, func(store.Result, error) {})
 	difference := verify(all[1], console.ReplicasDiffer)
 
+	all[2].repair.aside.Store(true)
+	if _, err := all[2].Copies().Begin(t.Context()); err == nil || !strings.Contains(err.Error(), "lacks data") {
+		t.Errorf("backup of a node without its state: %v", err)
+	}
+
 	all[2].Stop()
 	<-all[2].Done()
 	verify(all[0], console.ReplicasUnverified)
