@@ -33,9 +33,12 @@ are equal. Standby sites are not compared.`,
 		if err != nil {
 			return err
 		}
-		_, responders, err := queryStatus(c.Context(), clients)
+		answers, responders, err := queryStatus(c.Context(), clients)
 		if len(responders) == 0 {
 			return err
+		}
+		if st := answers[0]; st.Ready && st.Site == nil && st.Integrity.Since.IsZero() {
+			return fmt.Errorf("cannot verify: %s runs the earlier release %s: upgrade all nodes first", printable(st.Node), printable(st.Version))
 		}
 		var v console.Verification
 		if err := responders[0].Ask(c.Context(), http.MethodPost, "/api/v1/cluster/verify", nil, &v); err != nil {

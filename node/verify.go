@@ -125,6 +125,9 @@ func (n *Node) verify(ctx context.Context, daily bool) (console.Verification, er
 		return console.Verification{}, errors.New("cannot verify: this node is a standby, or has no open store; run the command on a member of the cluster")
 	}
 	st := n.replica.Status()
+	if st.Failed != nil {
+		return console.Verification{}, fmt.Errorf("cannot verify: %w", st.Failed)
+	}
 	if st.Table == nil || st.Leader == 0 {
 		return console.Verification{}, errors.New("cannot verify: there is no master")
 	}
@@ -137,6 +140,10 @@ func (n *Node) verify(ctx context.Context, daily bool) (console.Verification, er
 		all = append(all, &verifiedMember{VerifiedNode: console.VerifiedNode{Node: s.Name}, id: replica.ID(s.ID)})
 	}
 	eachMember(all, func(m *verifiedMember) {
+		if slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool { return p.ID == m.id && p.Diverged }) {
+			m.Problem = "has diverged: see quorate store salvage --help"
+			return
+		}
 		n.connectVerified(ctx, m, &running)
 		m.ask(verifyMessage{Version: store.DigestVersion, Daily: daily}, verifyDiskTimeout)
 	})
@@ -171,7 +178,9 @@ func (n *Node) connectVerified(ctx context.Context, m *verifiedMember, running *
 				break
 			}
 			if !n.connectedTo(m.Node) || !wait(dial, verifyStepTimeout/10) { // a busy node may miss a handshake
-				m.Problem = "is down or unreachable: " + err.Error()
+				if m.Problem = "is down or unreachable"; n.connectedTo(m.Node) {
+					m.Problem += ": " + err.Error()
+				}
 				return
 			}
 		}

@@ -19,12 +19,12 @@ export default function cluster() {
   let here = ""; // the seat of the node that answers
   const members = table([
     { label: "Node", value: (m) => m.seat },
-    { label: "Role", value: state, cell: (m) => el("span", { class: "badge " + (m.up && !m.diverged ? m.role : "missing") }, state(m)) },
+    { label: "Role", value: state, cell: (m) => el("span", { class: "badge " + (working(m) ? m.role : "missing") }, state(m)) },
     { label: "Log position", value: (m) => count(m.position), number: true },
     { label: "Lag (entries)", value: (m) => (m.lag ? count(m.lag) : ""), number: true },
     { label: "Clients", value: clients, number: true },
     { label: "Connection", value: (m) => (m.seat === here ? "this node" : !m.up ? "down" : m.encrypted ? "TLS" : "unencrypted") },
-    { label: "Note", value: (m) => [m.damaged && "has damaged data", m.unfit, m.silentForMillis > 2000 && `no contact for ${duration(m.silentForMillis / 1000)}`].filter(Boolean).join("; ") },
+    { label: "Note", value: (m) => [m.damaged && "has damaged data", !m.diverged && m.unfit, m.silentForMillis > 2000 && `no contact for ${duration(m.silentForMillis / 1000)}`].filter(Boolean).join("; ") },
   ], { key: (m) => m.seat, empty: "This is a standalone node without replication." });
   const failovers = table([
     { label: "Time", value: (f) => moment(f.at) },
@@ -58,6 +58,7 @@ export default function cluster() {
 }
 
 const gap = (millis) => (millis < 10000 ? `${count(millis)} ms` : duration(millis / 1000));
+const working = (m) => m.up && !m.diverged;
 const state = (m) => (m.vacant ? "vacant" : !m.up ? "missing" : m.diverged ? "diverged" : m.learning ? "catching up" : m.role);
 
 /**
@@ -79,7 +80,7 @@ function integrity({ scrubbed, scrubDamaged, verification, attempt }) {
 
 async function handOver(root) {
   const s = await get(["cluster"]);
-  const others = (s.members ?? []).filter((m) => m.up && m.seat !== s.master).map((m) => m.seat);
+  const others = (s.members ?? []).filter((m) => working(m) && m.seat !== s.master).map((m) => m.seat);
   if (!others.length) return ask("No other node is available to become master");
   const said = await ask("Transfer leadership", {
     text: "Clients are disconnected briefly and reconnect to the new master. No confirmed messages are lost.",
@@ -116,11 +117,11 @@ function draw(s) {
   const order = [...all].sort((a, b) => (b.seat === s.master) - (a.seat === s.master));
   const at = order.map((_, i) => [160 + (all.length > 1 ? 105 : 0) * Math.sin((2 * Math.PI * i) / all.length), 110 - (all.length > 1 ? 72 : 0) * Math.cos((2 * Math.PI * i) / all.length)]);
   const height = Math.max(216, ...at.map(([, y]) => y + 62)); // a name stands below its node
-  const lines = order.slice(1).map((m, i) => svg("line", { class: "link " + (m.up && s.master ? "up" : "down"), x1: at[0][0], y1: at[0][1], x2: at[i + 1][0], y2: at[i + 1][1] }));
+  const lines = order.slice(1).map((m, i) => svg("line", { class: "link " + (working(m) && s.master ? "up" : "down"), x1: at[0][0], y1: at[0][1], x2: at[i + 1][0], y2: at[i + 1][1] }));
   const nodes = order.map((m, i) => svg("g", { transform: `translate(${at[i]})` },
     svg("title", {}, `${m.seat}: ${state(m)}, position ${m.position}`),
-    svg("circle", { r: 26, class: "node " + (m.up ? m.role : "missing") }),
-    svg("text", { y: 4 }, m.up ? (m.role ?? "").slice(0, 8) : "missing"),
+    svg("circle", { r: 26, class: "node " + (working(m) ? m.role : "missing") }),
+    svg("text", { y: 4 }, working(m) ? (m.role ?? "").slice(0, 8) : m.up ? "diverged" : "missing"),
     svg("text", { y: i || all.length === 1 ? 42 : -33, class: "name" }, m.seat.length > 24 ? "…" + m.seat.slice(-23) : m.seat)));
   return svg("svg", { viewBox: `0 -12 320 ${height}`, role: "img", "aria-label": order.map((m) => `${m.seat} is ${state(m)}`).join(", ") }, lines, nodes);
 }
