@@ -79,9 +79,6 @@ func (a *admission) addUnspilled(n int64) {
 	a.release(0)
 }
 
-// spillStuck reports whether the spill has refused so much that non-persistent sends must wait.
-func (a *admission) spillStuck() bool { return a.unspilled.Load() > a.limit/4 }
-
 func (a *admission) release(n int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/quorate/quorate/message"
 )
 
 // Room is the free disk space that senders may use, in bytes. The remaining space is reserved for
@@ -204,19 +202,37 @@ func (u *usage) full(stored bool, size int64) *limit {
 		if u.temp.refuses(size) {
 			return u.tempLimit()
 		}
-		if u.r.admission.spillStuck() {
-			l := u.tempLimit()
-			l.max, l.why = l.used, "the temporary store cannot be written"
-			return l
-		}
+		return u.spillLimit(u.r.admission.limit / 4)
 	}
 	return nil
+}
+
+// fullFor is full for a routed message. A stored message can also have copies that may spill, for
+// non-durable subscribers. It is blocked later than a non-persistent one, but before those copies use up
+// the allowance of admission.fits.
+func (u *usage) fullFor(s *outgoing, size int64) *limit {
+	l := u.full(s.logged(), size)
+	subscribed := func(t topicTarget) bool { return t.topic.subscribers.Load() != nil }
+	if l == nil && s.stored > 0 && (s.stored < len(s.boxes) || slices.ContainsFunc(s.topics, subscribed)) {
+		return u.spillLimit(u.r.admission.limit / 2)
+	}
+	return l
+}
+
+// spillLimit returns a limit if the spill has refused more than the given number of bytes, or nil.
+func (u *usage) spillLimit(allowed int64) *limit {
+	if u.r.admission.unspilled.Load() <= allowed {
+		return nil
+	}
+	l := u.tempLimit()
+	l.max, l.why = l.used, "the temporary store cannot be written"
+	return l
 }
 
 // blocks reports whether a limit blocks a routed message in a request of size bytes. A duplicate needs
 // only disk space for its log entry.
 func (u *usage) blocks(s *outgoing, size int64) bool {
-	return u.full(s.logged(), size) != nil && (u.store.disk.Load() < size || !u.r.isDuplicate(s))
+	return u.fullFor(s, size) != nil && (u.store.disk.Load() < size || !u.r.isDuplicate(s))
 }
 
 func (u *usage) storeLimit() *limit {
@@ -265,17 +281,17 @@ func (u *usage) warn(l *limit) {
 	}
 }
 
-// awaitSpace blocks while a limit refuses a message of size bytes to dest, for at most SendTimeout.
-func (u *usage) awaitSpace(ctx context.Context, c *Conn, stored bool, size int64, dest message.Destination) error {
-	l := u.full(stored, size)
+// awaitSpace blocks while a limit refuses s in a request of size bytes, for at most SendTimeout.
+func (u *usage) awaitSpace(ctx context.Context, c *Conn, s *outgoing, size int64) error {
+	l := u.fullFor(s, size)
 	if l == nil {
 		return nil
 	}
-	b := u.block(c, dest, l)
+	b := u.block(c, s.msg.Destination, l)
 	defer b.end()
 	for {
 		changed := u.wait()
-		if l = u.full(stored, size); l == nil {
+		if l = u.fullFor(s, size); l == nil {
 			return nil
 		}
 		b.why = l

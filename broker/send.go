@@ -236,7 +236,7 @@ func (c *Conn) Ready(n int, persistent bool) <-chan struct{} {
 func (c *Conn) admit(s *outgoing) (reservation, error) {
 	u, size := &c.r.usage, s.size
 	if u.blocks(s, size) {
-		if err := u.awaitSpace(c.ctx, c, s.logged(), size, s.msg.Destination); err != nil {
+		if err := u.awaitSpace(c.ctx, c, s, size); err != nil {
 			return nil, c.closedError(err)
 		}
 	}

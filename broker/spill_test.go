@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 	"github.com/quorate/quorate/message"
@@ -220,4 +221,31 @@ func TestCopiesAreAdmitted(t *testing.T) {
 			t.Fatalf("%d messages of %d", len(got), sent+1)
 		}
 	}
+}
+
+// A persistent message spills too if its subscriber is not durable. Only its own sender is blocked.
+func TestUnwritableSpillOfPersistentMessages(t *testing.T) {
+	simulate(t, "durable and non-durable", func(t *testing.T) {
+		r, spill := spillRig(t, 4000, func(c *Config) { c.Limits.InFlight, c.Policies.Default.Policy.PendingLimit = 20_000, -1 })
+		a, b, topic := r.connect("a"), r.connect("b"), topicNamed("t")
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
+		b.subscribe(Spec{Destination: topic, Prefetch: 1})
+		spill.full.Store(true)
+		const n = 60
+		sent := make(chan error, n)
+		go func() {
+			for range n {
+				<-time.After(time.Millisecond) // virtual time passes when the loader has seen the previous message
+				if err := a.c.Send(persistent(topic, strings.Repeat("x", 1000)), nil, func(err error) { sent <- err }); err != nil {
+					sent <- err
+				}
+			}
+		}()
+		r.until("the sender waits for the spill", func() bool { return r.b.current().usage.blockedCount.Load() > 0 })
+		b.send(persistent(queueNamed("other"), strings.Repeat("x", 5000)), nil)
+		spill.full.Store(false)
+		for range n {
+			r.must(await(t, sent))
+		}
+	})
 }

@@ -308,7 +308,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 			}
 		}
 		if t.c.r.usage.blocks(s, bytes) {
-			if err := t.c.r.usage.awaitSpace(t.c.ctx, t.c, s.logged(), bytes, s.msg.Destination); err != nil {
+			if err := t.c.r.usage.awaitSpace(t.c.ctx, t.c, s, bytes); err != nil {
 				return t.c.closedError(err)
 			}
 		}
