@@ -66,7 +66,6 @@ func (d *Driver) reconcileRecord(t *tree, st *replica.Status) error {
 	}
 	d.saveRecord(t)
 	if st.Founded {
-		d.checkSuperseded(table, st)
 		if st.Table != nil && (seat.Succeeds(st.Table.Cluster, table.Cluster) || d.recordIsAbandoned(table, st)) {
 			return d.replaceRecord(t, st)
 		}

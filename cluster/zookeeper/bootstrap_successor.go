@@ -68,7 +68,11 @@ func (d *Driver) replaceRecord(t *tree, st *replica.Status) error {
 
 // checkSuperseded records whether the record belongs to a successor of this node's cluster. The
 // replica's fence is durable, so it also holds while ZooKeeper is down.
-func (d *Driver) checkSuperseded(record *seat.Table, st *replica.Status) {
+func (d *Driver) checkSuperseded(t *tree, st *replica.Status) {
+	record, _, err := decodeRecord(t.recordData)
+	if err != nil || !st.Founded || st.Alone && st.Chosen {
+		return // reconcileRecord handles these cases
+	}
 	if r, ok := d.cfg.Replica.(interface{ Fence(cluster [16]byte) }); ok {
 		r.Fence(record.Cluster)
 	}

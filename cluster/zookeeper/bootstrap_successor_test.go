@@ -36,6 +36,18 @@ func succession(t *testing.T, e testEnsemble) {
 	await(t, "the former member's gate is shut", waitTimeout, func() bool { return old.Gate().Shut != "" })
 }
 
+// unregisteredFormerMember starts a former member that can read the successor's record, but cannot register.
+func unregisteredFormerMember(t *testing.T, e testEnsemble) {
+	former := seat.NewCluster()
+	kept := start(t, e, 1, func(c *Config) {
+		c.Password = "secret"
+		c.Replica.(*fakeReplica).set(singleNodeStatus(seat.Successor(former, time.Now()), 1))
+	})
+	await(t, "the successor has the record", waitTimeout, func() bool { return kept.log.count("has been restored") > 0 })
+	old := start(t, e, 2, func(c *Config) { c.Replica.(*fakeReplica).set(singleNodeStatus(former, 2)) })
+	await(t, "the former member sees the successor", waitTimeout, func() bool { return strings.Contains(old.Gate().Shut, "recovered") })
+}
+
 // abandonedRecord covers a data loss after which empty nodes bootstrapped a new cluster. A
 // recovered node finds that cluster's record in ZooKeeper, and replaces the record only after all
 // members of that cluster have left.

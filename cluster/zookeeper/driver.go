@@ -262,6 +262,7 @@ func (d *Driver) syncOnce(t *tree) error {
 		}
 	}
 	st := d.cfg.Replica.Status()
+	d.checkSuperseded(t, &st) // before the roster permits an election, and even if registration fails
 	r := newRoster(t.members(), d.cfg.BrokerName)
 	err := d.register(t, &st, &r)
 	d.setRoster(&st, newRoster(t.members(), d.cfg.BrokerName)) // update the roster even if registration failed, as it does with read-only access

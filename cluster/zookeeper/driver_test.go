@@ -59,6 +59,7 @@ func TestDriver(t *testing.T) {
 		"the record of another cluster":         anotherClustersRecord,
 		"nodes that ran alone":                  nodesThatRanAlone,
 		"a successor cluster":                   succession,
+		"an unregistered former member":         unregisteredFormerMember,
 		"an abandoned record":                   abandonedRecord,
 		"two nodes with one identity":           duplicateNodeID,
 		"the path is deleted":                   pathIsDeleted,
