@@ -54,6 +54,12 @@ func TestDivergedStore(t *testing.T) {
 		expect(0, "both\nb1\na1\na2\n", "consumer", "--broker-url", "stomp://"+stomp, "--destination", "/queue/q", "--count", "4", "--print")
 	})
 
+	unchecked := filepath.Join(t.TempDir(), "store")
+	if err := errors.Join(os.CopyFS(unchecked, os.DirFS(storeA)), os.Remove(filepath.Join(unchecked, "WATERMARK"))); err != nil {
+		t.Fatal(err)
+	}
+	expect(0, "may be incomplete", "store", "salvage", unchecked, "--after", "0")
+
 	segments, _ := filepath.Glob(filepath.Join(storeA, "log", "*.wal"))
 	if err := errors.Join(os.Truncate(segments[0], 400), os.Truncate(filepath.Join(storeB, "IDENTITY"), 30)); err != nil {
 		t.Fatal(err)

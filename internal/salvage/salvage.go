@@ -12,6 +12,7 @@ import (
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
+	"github.com/quorate/quorate/replica"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
 )
@@ -28,6 +29,9 @@ func Open(disk recovery.FS, dir string, after wal.Index) (*content.Store, error)
 	}
 	r := &reader{state: state, remove: remove, after: after}
 	s := &content.Store{Format: "Quorate", Dir: dir, Reader: r}
+	if _, err := replica.VerifyLog(disk, dir); err != nil {
+		s.Warn("the list may be incomplete, so keep this store: %v", err)
+	}
 	if err := r.list(s); err != nil {
 		r.Close()
 		return nil, fmt.Errorf("read %s: %w", dir, err)
