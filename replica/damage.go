@@ -118,6 +118,7 @@ func (l *loop) checkHeartbeat(m *pb.Message) {
 			"last", last.Index, "acknowledged", commit)
 		l.n.mark.update(func(w *watermark) { w.Damaged, w.Unknown = true, true })
 		l.n.writer.push(writeTask{call: l.n.mark.save})
+		l.n.writer.push(writeTask{call: l.n.savePeers})
 	}
 	if m.GetTerm() >= l.term && l.n.isEarlierRelease(ID(m.GetFrom())) {
 		// That leader lacks resetProgress. Only a new term makes it forget the acknowledgements.
@@ -169,6 +170,7 @@ func (l *loop) checkHealed() {
 	l.n.mark.update(func(m *watermark) { m.Damaged, m.Lost, m.Unknown = false, Position{}, false })
 	l.n.log.Warn("The damaged store is repaired: this node has caught up", "position", m.Flushed.Index)
 	l.n.snapshotTasks.Go(l.n.removeDamagedLogs)
+	l.n.writer.push(writeTask{call: l.n.savePeers})
 	l.n.writer.push(writeTask{call: func() error {
 		defer l.n.notify()
 		return l.n.mark.save()

@@ -119,7 +119,7 @@ func (n *Node) rebuildLog(cause *lostLogError, stopped bool) (startState, error)
 	n.log.Error("The store is damaged: this node keeps the readable part of its log and will get the rest from the other nodes",
 		"reason", cause.reason, "readable", last, "flushed", m.Lost.Index)
 	n.mark.update(func(w *watermark) { *w = m })
-	if err := n.mark.save(); err != nil {
+	if err := errors.Join(n.mark.save(), n.savePeers()); err != nil {
 		return startState{}, err
 	}
 	if err := n.swapLog(); err != nil {
@@ -147,6 +147,17 @@ func (n *Node) swapLog() error {
 	return n.removeMeta(fileInstall) // also flushes the directory
 }
 
+// resumeSwap puts the rebuilt log in place if swapLog was interrupted between its renames.
+func (n *Node) resumeSwap() error {
+	if _, err := n.fs.Stat(n.path(storedir.Log)); !isNotExist(err) || !n.mark.get().Damaged {
+		return nil
+	}
+	if err := n.fs.Rename(n.path(dirRebuilt), n.path(storedir.Log)); err != nil && !isNotExist(err) {
+		return err
+	}
+	return durable.SyncDir(n.fs, n.cfg.Dir)
+}
+
 // beginWatermark saves the watermark of this run. It then lists this node in its own PEERS file, which
 // distinguishes a lost watermark from a store of an earlier release.
 func (n *Node) beginWatermark() error {
@@ -161,11 +172,8 @@ func (n *Node) beginWatermark() error {
 	if !n.mark.get().Damaged {
 		n.removeDamagedLogs()
 	}
-	if id := n.self.id(); n.self.seen[id] == 0 {
-		n.self.seen[id] = 1
-		return n.savePeers()
-	}
-	return nil
+	n.self.seen[n.self.id()] = 1
+	return n.savePeers()
 }
 
 func (n *Node) removeDamagedLogs() {

@@ -79,7 +79,7 @@ func (l *loop) handleClaim(from ID, c claim) {
 		return
 	}
 	theirs := c.committed
-	leads := c.leader == from && c.term >= l.term // an earlier leader may lack committed entries
+	leads := c.leader == from && c.term >= max(l.term, l.n.history.last().Term) // an earlier leader may lack committed entries
 	if leads {
 		for _, s := range c.log {
 			theirs.add(s)
@@ -148,6 +148,7 @@ func (l *loop) diverge(common wal.Index) {
 	n := l.n
 	n.fail(n.errDiverged())
 	l.leave()
+	n.writer.push(writeTask{call: n.savePeers})
 	n.snapshotTasks.Go(func() {
 		if err := n.writeMeta(fileDiverged, binary.AppendUvarint(nil, uint64(common))); err != nil {
 			n.log.Error("Cannot record the divergence", "error", err)
@@ -162,7 +163,11 @@ func (n *Node) errDiverged() error {
 // Diverged reports whether the node of the store in dir has failed with ErrDiverged. common is the last
 // entry that the cluster is known to have too.
 func Diverged(fs vfs.FS, dir string) (common wal.Index, diverged bool, err error) {
-	b, err := (&Node{cfg: Config{Dir: dir}, fs: fs}).readMeta(fileDiverged)
+	n := &Node{cfg: Config{Dir: dir}, fs: fs}
+	if found, err := n.hasMarker(fileDiverged); !found {
+		return 0, false, err
+	}
+	b, err := n.readMeta(fileDiverged)
 	if errors.Is(err, errDamaged) {
 		return 0, true, nil
 	}

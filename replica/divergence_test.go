@@ -59,7 +59,10 @@ func TestDivergedNodeKeepsItsData(t *testing.T) {
 					t.Error("the diverged node counts toward a confirmation")
 				}
 				c.closeAll()
-				former.start()
+				refused := former.refusesDowngrade()
+				if former.start(); !refused || !former.refusesDowngrade() {
+					t.Error("an earlier release would open the diverged store")
+				}
 				if st := former.node.Status(); !errors.Is(st.Failed, ErrDiverged) || st.LastIndex != want.Last || st.LastTerm != want.Term {
 					t.Errorf("after a restart: %+v", st)
 				}

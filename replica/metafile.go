@@ -33,6 +33,7 @@ const (
 	fileIdentity = "IDENTITY" // has a format of its own; see package seat
 
 	metaVersion  = 1
+	guardVersion = 2 // the same format, but releases up to 0.3 refuse it; see savePeers
 	diskCategory = vfs.DiskWriteCategory("replica")
 )
 
@@ -46,8 +47,8 @@ var (
 
 func metaFiles() []string { return slices.Sorted(maps.Keys(metaMagic)) }
 
-func encodeMeta(name string, payload []byte) []byte {
-	b := append([]byte(metaMagic[name]), metaVersion)
+func encodeMeta(name string, version byte, payload []byte) []byte {
+	b := append([]byte(metaMagic[name]), version)
 	b = append(b, payload...)
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
@@ -57,7 +58,11 @@ func isUnreadable(err error) bool { return errors.Is(err, syscall.EIO) }
 
 // writeMeta atomically replaces a metadata file. The content is durable when it returns nil.
 func (n *Node) writeMeta(name string, payload []byte) error {
-	if err := atomicfile.Replace(n.fs, n.cfg.Dir, name, encodeMeta(name, payload), diskCategory); err != nil {
+	return n.writeMetaVersion(name, metaVersion, payload)
+}
+
+func (n *Node) writeMetaVersion(name string, version byte, payload []byte) error {
+	if err := atomicfile.Replace(n.fs, n.cfg.Dir, name, encodeMeta(name, version, payload), diskCategory); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
@@ -79,10 +84,20 @@ func (n *Node) readMeta(name string) ([]byte, error) {
 		crc32.Checksum(b[:len(b)-4], castagnoli) != binary.LittleEndian.Uint32(b[len(b)-4:]) {
 		return nil, fmt.Errorf("read %s: %w", name, errDamaged)
 	}
-	if b[4] > metaVersion {
+	if b[4] > metaVersion && (name != filePeers || b[4] != guardVersion) {
 		return nil, fmt.Errorf("read %s: %w", name, errNewer)
 	}
 	return b[5 : len(b)-4], nil
+}
+
+// hasMarker reports whether a file exists. A marker counts even if it cannot be read, but a failed
+// lookup is no evidence of one.
+func (n *Node) hasMarker(name string) (bool, error) {
+	_, err := n.fs.Stat(n.path(name))
+	if isNotExist(err) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 func readAll(fs vfs.FS, path string) ([]byte, error) {

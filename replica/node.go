@@ -145,17 +145,17 @@ func (n *Node) open() error {
 	if err != nil {
 		return err
 	}
-	n.probation.Store(start.chosen && !start.served)
+	n.probation.Store(n.startsOnProbation(start))
 	n.writer.init(n)
 	n.applier.init(n, start.applied)
 	if n.loop, err = newLoop(n, start); err != nil {
 		return err
 	}
-	if _, err := n.fs.Stat(n.path(fileSucceeded)); err == nil {
+	if fenced, err := n.hasMarker(fileSucceeded); err != nil {
+		return err
+	} else if fenced {
 		n.fenced.Store(true)
 		n.fail(n.errSucceeded())
-	} else if !isNotExist(err) {
-		return err // a fence would spread to all members
 	}
 	if _, diverged, err := Diverged(n.fs, n.cfg.Dir); err != nil {
 		return err

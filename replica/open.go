@@ -67,6 +67,9 @@ func (n *Node) loadState() (startState, error) {
 	if err := n.openPeers(); err != nil {
 		return startState{}, err
 	}
+	if err := n.resumeSwap(); err != nil {
+		return startState{}, err
+	}
 	member := n.self.get().Cluster != [16]byte{}
 	s, err := n.openMember()
 	var lost *lostLogError
@@ -80,6 +83,9 @@ func (n *Node) loadState() (startState, error) {
 		n.mark.update(func(m *watermark) { m.Damaged, m.Unknown = s.termLost, s.termLost })
 	}
 	if errors.As(err, &lost) {
+		if n.cfg.Replicas == 1 && isUnreadable(lost.cause) {
+			return s, fmt.Errorf("%w; no other node has a copy: repair the disk, or copy the store to another one", lost.cause)
+		}
 		n.log.Error("This node may have lost acknowledged entries: it keeps its files, takes a new identity and will resynchronize from the master", "reason", lost.reason, "identity", idText(n.self.id()))
 		s, err = n.resetIdentity()
 	}
@@ -99,8 +105,9 @@ func (n *Node) loadState() (startState, error) {
 // lostLogError explains why a node must not continue with its log.
 type lostLogError struct {
 	reason    string
-	logIntact bool // only the Machine's state is lost
-	replaced  bool // the node must not continue under its identity either
+	cause     error // of opening the log; may be nil
+	logIntact bool  // only the Machine's state is lost
+	replaced  bool  // the node must not continue under its identity either
 }
 
 func (a *lostLogError) Error() string { return "acknowledged entries may be lost: " + a.reason }
@@ -113,7 +120,7 @@ func lostLogf(format string, args ...any) error {
 func (n *Node) openMember() (startState, error) {
 	log, err := n.openLog()
 	if errors.Is(err, wal.ErrCorrupt) {
-		return startState{}, lostLogf("%v", err)
+		return startState{}, &lostLogError{reason: err.Error(), cause: err}
 	}
 	if err != nil {
 		return startState{}, err
@@ -289,7 +296,14 @@ func (n *Node) readPeers() (map[ID]uint64, error) {
 
 // savePeers saves the incarnations of the peers. A write error does not fail the node, because the
 // incarnations stay in memory until the process exits.
+//
+// Releases up to 0.3 would take a damaged or diverged store for intact. They read this file at each
+// start, so its version keeps them from opening such a store.
 func (n *Node) savePeers() error {
+	version := byte(metaVersion)
+	if diverged, _ := n.hasMarker(fileDiverged); diverged || errors.Is(n.failure(), ErrDiverged) || n.mark.get().Damaged {
+		version = guardVersion
+	}
 	n.self.mu.Lock()
 	var b []byte
 	for id, incarnation := range n.self.seen {
@@ -297,7 +311,7 @@ func (n *Node) savePeers() error {
 		b = binary.AppendUvarint(b, incarnation)
 	}
 	n.self.mu.Unlock()
-	if err := n.writeMeta(filePeers, b); err != nil {
+	if err := n.writeMetaVersion(filePeers, version, b); err != nil {
 		n.log.Warn("Cannot save the incarnations of the peers: they will be lost at the next restart", "error", err)
 	}
 	return nil

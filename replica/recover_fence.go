@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/replica/seat"
 )
@@ -79,7 +80,12 @@ func (n *Node) retire() {
 	if n.fenced.Swap(true) {
 		return
 	}
-	if err := n.writeMeta(fileSucceeded, nil); err != nil {
+	err := n.writeMeta(fileSucceeded, nil)
+	// A rename works on a full disk. Only the marker's name matters, and a fenced node needs no PEERS.
+	if err != nil && n.fs.Rename(n.path(filePeers), n.path(fileSucceeded)) == nil {
+		err = durable.SyncDir(n.fs, n.cfg.Dir)
+	}
+	if err != nil {
 		n.fenced.Store(false) // the next contact retries
 		n.log.Error("Cannot record that a recovery has replaced this node's cluster", "error", err)
 	}

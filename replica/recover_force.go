@@ -156,6 +156,16 @@ func (n *Node) applyRecovery(s startState) (startState, error) {
 	return s, nil
 }
 
+// startsOnProbation reports whether this node was chosen for a recovery and has not served. Such a node must
+// not fence the former cluster, even after it has lost its state.
+func (n *Node) startsOnProbation(s startState) bool {
+	if s.table != nil {
+		return s.chosen && !s.served
+	}
+	r, _ := n.readRecovery() // without the record, the node counts as an ordinary member
+	return r != nil && !r.served && r.next == n.self.get().Cluster
+}
+
 // commitRecovery proposes the recovered membership, so that it reaches the log and the Machine's
 // state.
 func (l *loop) commitRecovery() {

@@ -106,7 +106,7 @@ func (w *watermarkFile) save() error {
 		}
 		w.file, err = w.n.fs.OpenReadWrite(w.n.path(fileWatermark), diskCategory)
 	case m != w.saved:
-		if _, err = w.file.WriteAt(encodeMeta(fileWatermark, m.encode()), 0); err == nil {
+		if _, err = w.file.WriteAt(encodeMeta(fileWatermark, metaVersion, m.encode()), 0); err == nil {
 			err = w.file.SyncData()
 		}
 	}

@@ -103,7 +103,7 @@ func (img *image) loadSegment(fs vfs.FS, dir string, seq uint64, successor *segm
 	name := segmentName(seq)
 	f, err := fs.Open(fs.PathJoin(dir, name), vfs.SequentialReadsOption)
 	if err != nil {
-		return nil, scanResult{}, fmt.Errorf("open segment %s: %w", name, err)
+		return nil, scanResult{}, fmt.Errorf("open segment %s: %w", name, unreadable(err))
 	}
 	defer f.Close()
 	s, err := readHeader(f, name)
@@ -136,7 +136,7 @@ func (img *image) loadSegment(fs vfs.FS, dir string, seq uint64, successor *segm
 func readHeader(f vfs.File, name string) (*segment, error) {
 	info, err := f.Stat()
 	if err != nil {
-		return nil, fmt.Errorf("segment %s: %w", name, err)
+		return nil, fmt.Errorf("segment %s: %w", name, unreadable(err))
 	}
 	b := make([]byte, headerLen)
 	n, err := f.ReadAt(b, 0)

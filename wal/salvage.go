@@ -108,6 +108,9 @@ func readableSegments(fs vfs.FS, dir string) ([]salvageSegment, error) {
 			continue
 		}
 		f, err := fs.Open(fs.PathJoin(dir, name))
+		if errors.Is(unreadable(err), ErrCorrupt) {
+			continue
+		}
 		if err != nil {
 			return nil, fmt.Errorf("open segment %s: %w", name, err)
 		}

@@ -1,0 +1,194 @@
+package replica
+
+import (
+	"errors"
+	"io/fs"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/quorate/quorate/replica/seat"
+)
+
+// refusesDowngrade reports whether PEERS has a version that all releases up to 0.3 refuse.
+func (h *host) refusesDowngrade() bool {
+	b, _ := readAll(h.mem, "/node/"+filePeers)
+	return b[4] > 1
+}
+
+func TestDamagePreventsDowngrade(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		for _, do := range []func(batches []string){
+			func(b []string) { l.harmLog(b[1], flipBit) },
+			func([]string) { l.harmFile(fileWatermark, removeFile) },
+		} {
+			batches := c.confirmInLog()
+			c.converge()
+			c.closeAll()
+			do(batches)
+			if l.start(); !l.refusesDowngrade() {
+				t.Error("an earlier release would open the damaged store")
+			}
+			for _, h := range others(c, l) {
+				h.start()
+			}
+			if c.healed(); l.refusesDowngrade() {
+				t.Error("an earlier release would refuse the repaired store")
+			}
+		}
+	})
+}
+
+// A cluster heals the segment. A standalone node keeps its store as it is, because the error may pass.
+func TestSegmentCannotBeOpened(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		inCluster(t, nodes, func(t *testing.T, c *cluster) {
+			c.bootstrap()
+			l, batches := c.leader(), c.confirmInLog()
+			c.converge()
+			l.close()
+			path := l.harmLog(batches[0], func(b []byte, _ int) []byte { return b })
+			l.tweak = func(cfg *Config) { cfg.FS = badInode{badLookup{cfg.FS, path}} }
+			if nodes == 1 {
+				if err := l.open(); !errors.Is(err, syscall.EIO) {
+					t.Fatalf("Open = %v", err)
+				}
+				l.tweak = nil
+			}
+			l.start()
+			c.healed()
+		})
+	}
+}
+
+// badInode cannot open one log segment until the log has been replaced.
+type badInode struct{ badLookup }
+
+func (b badInode) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+	if _, err := b.FS.Stat("/node/" + dirDamaged); err == nil {
+		return b.FS.Open(name, o...)
+	}
+	return b.badLookup.Open(name, o...)
+}
+
+// fullDisk cannot create files while full is set.
+type fullDisk struct {
+	vfs.FS
+	full *atomic.Bool
+}
+
+func (d fullDisk) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if d.full.Load() {
+		return nil, &fs.PathError{Op: "create", Path: name, Err: syscall.ENOSPC}
+	}
+	return d.FS.Create(name, c)
+}
+
+func TestFenceOnFullDisk(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		var full atomic.Bool
+		c.closeAll()
+		l.tweak = func(cfg *Config) { cfg.FS = fullDisk{cfg.FS, &full} }
+		l.start()
+		full.Store(true)
+		l.node.Fence(seat.Successor(l.node.Table().Cluster, time.Now()))
+		l.kill(0)
+		full.Store(false)
+		if l.start(); !l.node.Status().Succeeded {
+			t.Error("the node has forgotten the fence")
+		}
+	})
+}
+
+// A former node has lost its identity and its state, but not its fence.
+func TestLeftoverFenceDoesNotSpread(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		s := others(c, l)[0]
+		s.close()
+		s.wipe()
+		if err := errors.Join(s.mem.MkdirAll("/node", 0o750), (&Node{cfg: Config{Dir: "/node"}, fs: s.mem}).writeMeta(fileSucceeded, nil)); err != nil {
+			t.Fatal(err)
+		}
+		s.start()
+		<-time.After(5 * time.Second)
+		if err := l.node.Status().Failed; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A recovery was a mistake, and the recovered node loses its state before it has ever served.
+func TestDamagedRecoveryDoesNotFence(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		s := others(c, l)[0]
+		c.confirmInLog()
+		c.converge()
+		s.close()
+		s.lazy = true
+		c.forceRecover(s)
+		s.start()
+		s.close()
+		if err := errors.Join(s.mem.RemoveAll("/store"), s.mem.Remove("/node/"+fileBootstrap)); err != nil {
+			t.Fatal(err)
+		}
+		s.start()
+		<-time.After(5 * time.Second)
+		if err := l.node.Status().Failed; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestReadErrorIsNoDivergence(t *testing.T) {
+	if _, diverged, err := Diverged(badLookup{vfs.NewMem(), "/node/" + fileDiverged}, "/node"); diverged || !errors.Is(err, syscall.EIO) {
+		t.Errorf("Diverged = %t, %v", diverged, err)
+	}
+}
+
+// A node with a new identity has forgotten its term, but its state proves that a leader is outdated.
+func TestDeposedLeaderCausesNoDivergence(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		h := c.hosts[0]
+		h.start()
+		h.node.history.add(spanAt(Position{3, 10}))
+		_ = h.node.do(func(l *loop) error {
+			l.handleClaim(7, claim{2, 7, history{{2, 0, 2, 5}}, history{{2, 0, 2, 12}}})
+			return nil
+		})
+		if err := h.node.Status().Failed; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// failedSwap cannot put a rebuilt log in place.
+type failedSwap struct{ vfs.FS }
+
+func (f failedSwap) Rename(from, to string) error {
+	if strings.HasSuffix(from, dirRebuilt) {
+		return syscall.ENOSPC
+	}
+	return f.FS.Rename(from, to)
+}
+
+// A standalone node is interrupted while it replaces a log that has only harmless damage.
+func TestInterruptedRebuildKeepsEntries(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, c *cluster) {
+		c.bootstrap()
+		l, applied := c.leader(), c.confirm(2)
+		c.confirmInLog()
+		l.close()
+		l.harmLog(applied[0], flipBit)
+		l.tweak = func(cfg *Config) { cfg.FS = failedSwap{cfg.FS} }
+		if err := l.open(); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("Open = %v", err)
+		}
+		l.tweak = nil
+		l.start()
+		c.healed()
+	})
+}
