@@ -23,7 +23,11 @@ func (c *connection) identityOf(w *wire.Message) string {
 		id = id.Tagged(w.Destination.Name)
 	}
 	if c.bridge == "" && !c.wireCache.quorateClient && id.ProducerID.ConnectionID != c.id.Value {
-		id = id.Tagged(c.id.Value) // the next broker would take the message of the ID's owner for a duplicate
+		// The next broker would take the message of the ID's owner for a duplicate. The tag must not
+		// change the JMSMessageID, as it does for an ID without the usual prefix.
+		if tagged := id.Tagged(c.id.Value); tagged.String() == id.String() {
+			id = tagged
+		}
 	}
 	if id.TextView == "" || textOnly(id) {
 		return ""

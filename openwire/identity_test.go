@@ -154,3 +154,21 @@ func TestClientCannotChooseAnOrigin(t *testing.T) {
 		t.Errorf("the message is forwarded with the origin %v", got)
 	}
 }
+
+// A message with the ID of another connection keeps its JMSMessageID.
+func TestForeignMessageID(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c")
+		p.consume("q", 1, 10)
+		for owner, separated := range map[string]bool{"ID:other-1": true, "other": false} {
+			m := p.message("q", "1")
+			m.MessageID.ProducerID = &wire.ProducerID{ConnectionID: owner, SessionID: 1, Value: 1}
+			p.mustSucceed(m)
+			got, sent := p.receive("1")[0].Message.MessageID, m.MessageID
+			if got.String() != sent.String() || (got.Identity() != sent.Identity()) != separated {
+				t.Errorf("sent %s, received %s with the identity %s", sent, got, got.Identity())
+			}
+		}
+	})
+}
