@@ -33,8 +33,13 @@ const maxLoggedName = 200
 type Login struct {
 	principal *principal
 	user      string
-	report    func(refused error) // nil if no credentials were checked
-	decided   sync.Once
+	outcome   *loginOutcome // nil if no credentials were checked
+}
+
+// A loginOutcome is reported at most once.
+type loginOutcome struct {
+	sync.Once
+	report func(refused error)
 }
 
 // LogIn authenticates a user. It is for protocols that receive the password before the client id.
@@ -50,12 +55,12 @@ func (b *Broker) LogIn(info ConnInfo) (*Login, error) {
 // Decide reports the outcome of the login to Config.LoggedIn, unless it has been reported. refused is
 // nil if the client was admitted. A login that a change of master interrupts has no outcome. l may be nil.
 func (l *Login) Decide(refused error) {
-	if l == nil || l.report == nil {
+	if l == nil || l.outcome == nil {
 		return
 	}
-	l.decided.Do(func() {
+	l.outcome.Do(func() {
 		if refused == nil || !endsConnection(refused) {
-			l.report(refused)
+			l.outcome.report(refused)
 		}
 	})
 }
@@ -97,7 +102,8 @@ func (b *Broker) authenticate(r *master, info *ConnInfo) (*Login, error) {
 	if err == nil {
 		info.User = id.User
 		client := *info
-		return &Login{principal: &principal{guard: guard, user: id}, user: id.User, report: func(refused error) { b.cfg.LoggedIn(client, refused) }}, nil
+		outcome := &loginOutcome{report: func(refused error) { b.cfg.LoggedIn(client, refused) }}
+		return &Login{principal: &principal{guard: guard, user: id}, user: id.User, outcome: outcome}, nil
 	}
 	select {
 	case <-info.Gone: // the client may have disconnected before its password was checked
