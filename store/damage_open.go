@@ -116,7 +116,12 @@ func (s *Store) shortFiles(cause error) (short []*fileError, err error) {
 	known := make(map[string]bool)
 	for _, t := range slices.Concat(levels...) {
 		known[tableName(&t)] = true
-		check(tableName(&t), func(size int64) bool { return t.Virtual || uint64(size) == t.Size })
+		check(tableName(&t), func(size int64) bool {
+			if t.Virtual { // t is a part of the file, whose size only Pebble knows
+				return !strings.Contains(cause.Error(), " "+t.BackingSSTNum.String()+": object size mismatch")
+			}
+			return uint64(size) == t.Size
+		})
 	}
 	names, err := s.fs.List(dir)
 	if len(short) > 0 && slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") && !known[name] }) {

@@ -138,3 +138,15 @@ func TestOnlyCopyReturns(t *testing.T) {
 		expectHealed(all)
 	})
 }
+
+func TestSplitTableIsShortAtStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := newMembers(t, 2, layout{})
+		m := all[0]
+		m.mixKinds()
+		m.restart(func() {})
+		path, offset := m.locate(layout{}, 30)
+		m.restart(func() { m.truncate(path, offset) })
+		expectHealed(all)
+	})
+}
