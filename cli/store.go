@@ -88,8 +88,7 @@ func verifyLog(out io.Writer, dir string) error {
 func verifyIndex(out io.Writer, dir string) error {
 	index := filepath.Join(dir, storedir.State)
 	if _, err := vfs.Default.Stat(index); errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintln(out, "index: not created yet")
-		return nil
+		return fmt.Errorf("index: the directory %s is missing", index) // a node creates it before its log
 	}
 	if err := store.Verify(vfs.Default, index, prefixWriter{out, "index: "}); err != nil {
 		return fmt.Errorf("index: %w", err)

@@ -60,6 +60,12 @@ func TestDivergedStore(t *testing.T) {
 	}
 	expect(0, "may be incomplete", "store", "salvage", unchecked, "--after", "0")
 
+	logOnly := filepath.Join(t.TempDir(), "store")
+	if err := errors.Join(os.CopyFS(logOnly, os.DirFS(storeA)), os.RemoveAll(filepath.Join(logOnly, "store"))); err != nil {
+		t.Fatal(err)
+	}
+	expect(1, "is missing", "store", "verify", logOnly)
+
 	segments, _ := filepath.Glob(filepath.Join(storeA, "log", "*.wal"))
 	if err := errors.Join(os.Truncate(segments[0], 400), os.Truncate(filepath.Join(storeB, "IDENTITY"), 30)); err != nil {
 		t.Fatal(err)
