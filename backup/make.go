@@ -313,13 +313,15 @@ func writeFile(disk vfs.FS, path string, write func(io.Writer) error) error {
 type syncingFile struct {
 	vfs.File
 	size, written int64
+	buffer        []byte // a vfs.File may modify the bytes that it writes, and an io.Writer must not
 }
 
 const flushEvery = 1 << 20
 
 // Write implements io.Writer.
 func (f *syncingFile) Write(b []byte) (int, error) {
-	n, err := f.File.Write(b)
+	f.buffer = append(f.buffer[:0], b...)
+	n, err := f.File.Write(f.buffer)
 	if f.size += int64(n); err == nil && f.size-f.written >= flushEvery {
 		f.written = f.size
 		_, err = f.SyncTo(f.size)

@@ -26,8 +26,8 @@ func mustParse(t *testing.T, s string) *url.URL {
 func readFrame(t *testing.T, client net.Conn) (ws.OpCode, string) {
 	t.Helper()
 	h, err := ws.ReadHeader(client)
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || !h.Fin {
+		t.Fatalf("got %+v, want a whole message: %v", h, err)
 	}
 	payload := make([]byte, h.Length)
 	if _, err := io.ReadFull(client, payload); err != nil {
