@@ -128,7 +128,11 @@ func (n *Node) runScrubber(ctx context.Context, target scrubTarget) error {
 		pause = min(max(scrubPauseFactor*time.Since(began), minScrubPause), maxScrubPause)
 		if err != nil && ctx.Err() == nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
-			n.log.Info("The scrubber did not complete its pass, and will start again", "reason", err)
+			log := n.log.Info
+			if errors.As(err, new(*fs.PathError)) { // the next pass will probably stop at the same file
+				log = n.log.Warn
+			}
+			log("The scrubber did not complete its pass, and will start again", "reason", err)
 		}
 	}
 	return nil

@@ -21,6 +21,10 @@ func (n *Node) Scrub(p *scrub.Pass) error {
 	for _, name := range slices.Sorted(maps.Keys(metaMagic)) {
 		exists := func() bool { _, err := n.fs.Stat(n.path(name)); return err == nil } // each file is optional
 		err = errors.Join(err, p.Check(n.fs, n.path(name), exists, func(f *scrub.File) error {
+			if name == fileWatermark { // it is overwritten in place, so a concurrent read may be torn
+				n.mark.writing <- struct{}{}
+				defer func() { <-n.mark.writing }()
+			}
 			_, err := (&Node{fs: f.FS(), cfg: Config{Dir: n.cfg.Dir}}).readMeta(name)
 			return err
 		}))
