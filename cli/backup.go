@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/platform"
+	"github.com/quorate/quorate/replica"
 )
 
 // A backupRun holds the flags and the state of one run of backup or export.
@@ -207,6 +208,9 @@ func (o *backupRun) archiveLog(ctx context.Context, out io.Writer, r *backup.Rep
 func (o *backupRun) source(ctx context.Context, note io.Writer, before string) (backup.Source, func() error, error) {
 	if o.store != "" {
 		o.storeDir = o.store
+		if _, diverged, _ := replica.Diverged(vfs.Default, o.store); diverged { // OpenStopped reports an inaccessible directory
+			return nil, nil, fmt.Errorf("the store %s has diverged and lacks data of the cluster: back up another node, and run 'quorate store salvage' on this store", o.store)
+		}
 		s, err := backup.OpenStopped(vfs.Default, o.store, Version)
 		if err != nil {
 			return nil, nil, err
