@@ -214,3 +214,20 @@ func TestArchiveOfStoppedNode(t *testing.T) {
 		t.Errorf("%d messages, want 6", q.Depth)
 	}
 }
+
+// A backup stays while its archived log reaches further than every later backup.
+func TestPruneKeepsLongerLog(t *testing.T) {
+	h, fs := start(t, vfs.NewMem()), vfs.NewMem()
+	r := open(t, fs)
+	makeCopy(t, r, h)
+	makeCopy(t, r, h)
+	h.Send(1)
+	for want, c := range copies(t, fs, 2) {
+		if _, err := r.Grow(t.Context(), h, c, 0, Options{}); err != nil {
+			t.Fatal(err)
+		}
+		if removed, err := r.Prune(1); len(removed) != want || err != nil {
+			t.Errorf("removed %v, want %d backups: %v", removed, want, err)
+		}
+	}
+}

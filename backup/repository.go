@@ -318,6 +318,7 @@ func (r *Repository) prune(ctx context.Context, keep int) (removed []string, err
 	intact := map[string]bool{r.justMade: true}
 	r.justMade = ""
 	replaced := func(i int) bool {
+		_ = all[i].loadTimes(r.fs, false) // a backup with damaged times ends at its checkpoint
 		for _, later := range slices.Backward(all[i+1:]) {
 			if !CameOutOf(later.Cluster, all[i].Cluster) {
 				continue
@@ -325,7 +326,7 @@ func (r *Repository) prune(ctx context.Context, keep int) (removed []string, err
 			if _, checked := intact[later.Name]; !checked {
 				intact[later.Name] = later.loadTimes(r.fs, true) == nil && later.Check(ctx, r.fs, io.Discard) == nil
 			}
-			if intact[later.Name] && (later.Cluster != all[i].Cluster || later.End().Position >= all[i].Position) {
+			if intact[later.Name] && (later.Cluster != all[i].Cluster || later.End().Position >= all[i].End().Position) {
 				return true
 			}
 		}
