@@ -475,7 +475,12 @@ func FuzzRepairProtocol(f *testing.F) {
 // A table that only the recovery reads must not keep the node from replacing its state.
 func TestOpenWithoutRecoveryTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMembers(t, 1, layouts[0])[0]
+		m := newMembers(t, 2, layouts[0])[0] // without a peer, Open stops before the recovery
+		c := m.s.currentIndex().compactions
+		c.mu.Lock()
+		c.mu.allowed = false // the new table must stay the last one
+		c.mu.Unlock()
+		synctest.Wait()
 		m.onWriter(func(ix *index) {
 			m.must(errors.Join(ix.db.Set([]byte{keyAhead}, []byte{0}, noSync), m.s.flushIndex(t.Context(), ix)))
 		})
