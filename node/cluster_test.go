@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
@@ -47,6 +48,7 @@ func runNode(t *testing.T, world World, sources config.Sources) *testNode {
 	t.Helper()
 	n := &testNode{t: t, name: sources.Flags["bind"], world: world, sources: sources}
 	n.world.LogLevel = new(slog.LevelVar)
+	n.world.ScrubPause = 24 * time.Hour // in a slow run, the scrubber would find the damage that a test has prepared
 	n.world.Reload = func() (*config.Config, error) {
 		cfg, _, err := config.Load(sources)
 		return cfg, err

@@ -48,14 +48,18 @@ func TestLostMessageBlocksNothing(t *testing.T) {
 		n.mu.Lock()
 		b = n.mu.broker
 		n.mu.Unlock()
-		page, err := b.Browse(ctx, "a", broker.Question{})
-		if err != nil {
-			t.Fatal(err)
+		for q := (broker.Question{}); ; { // a page has a time limit
+			page, err := b.Browse(ctx, "a", q)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, m := range page.Messages {
+				ids = append(ids, m.Message.JMSMessageID())
+			}
+			if q.After = page.Next; q.After == "" {
+				return ids
+			}
 		}
-		for _, m := range page.Messages {
-			ids = append(ids, m.Message.JMSMessageID())
-		}
-		return ids
 	}
 	expect := func(done int) func(broker.Change, error) {
 		return func(c broker.Change, err error) {
