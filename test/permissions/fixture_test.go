@@ -133,12 +133,16 @@ func (f *fixture) messages(name string) (all []*message.Message) {
 	if _, exists := f.Broker.Destination(queue(name)); !exists {
 		return nil
 	}
-	page, err := f.Broker.Browse(f.context(), name, broker.Question{Patient: true})
-	f.must(err)
-	for _, seen := range page.Messages {
-		all = append(all, seen.Message)
+	for q := (broker.Question{}); ; { // a page has a time limit
+		page, err := f.Broker.Browse(f.context(), name, q)
+		f.must(err)
+		for _, seen := range page.Messages {
+			all = append(all, seen.Message)
+		}
+		if q.After = page.Next; q.After == "" {
+			return all
+		}
 	}
-	return all
 }
 
 func (f *fixture) jobs() []broker.Job {
