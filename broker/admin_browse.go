@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/message"
 )
 
@@ -102,7 +103,7 @@ func (r *master) browse(ctx context.Context, op string, box *mailbox, q Question
 	}
 	c := newConn(&connection{r: r, info: ConnInfo{Protocol: "broker"}, out: discardOutlet{}})
 	c.ctx, c.cancel = r.ctx, func() {}
-	v := &browseQuery{Question: q, start: after, done: make(chan browseResult, 1), until: time.Now().Add(maxPageTime)}
+	v := &browseQuery{Question: q, start: after, done: make(chan browseResult, 1), until: time.Now().Add(liveness.Timeout(maxPageTime))}
 	v.browser = newBrowser(&Subscription{conn: c, spec: Spec{Destination: box.dest, Browser: true, Prefetch: q.Most}, selector: sel, box: box}, []*mailbox{box})
 	v.browser.cursor, v.browser.query = after, v
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
