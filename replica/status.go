@@ -156,6 +156,9 @@ func (n *Node) Status() Status {
 	for pid, q := range n.mu.peers {
 		p := q.status(pid)
 		p.Outdated = q.report.Awaited != 0 && q.report.Awaited < v.awaited
+		if s.Role == Leader { // a former leader has outdated values
+			p.Match, p.Behind, p.Late = q.match, q.behind, q.lag.lag
+		}
 		s.Peers = append(s.Peers, p)
 	}
 	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return cmp.Compare(a.ID, b.ID) })
@@ -173,7 +176,7 @@ func (q *peer) status(id ID) PeerStatus {
 	r := &q.report
 	s := PeerStatus{
 		ID: id, Seat: q.hello.Seat, Address: q.hello.Address, Up: q.up, Reported: q.reportedAt != 0,
-		LastTerm: r.LastTerm, LastIndex: r.LastIndex, Match: q.match, Behind: q.behind, Late: q.lag.lag, Weight: r.Weight,
+		LastTerm: r.LastTerm, LastIndex: r.LastIndex, Weight: r.Weight,
 		Unfit: r.Unfit != "", WhyUnfit: r.Unfit, Disk: r.Disk, Role: r.Role, Term: r.Term, Leader: r.Leader, Founded: r.Founded || q.hello.Cluster != [16]byte{}, Serving: r.Serving,
 	}
 	if q.reportedAt >= q.since {

@@ -31,6 +31,11 @@ func TestTransfer(t *testing.T) {
 			if l.node.Status().Role == Leader {
 				t.Errorf("%s still reports that it leads after the transfer", l.name)
 			}
+			for _, p := range l.node.Status().Peers {
+				if p.Match != 0 || p.Behind || p.Late != 0 {
+					t.Errorf("%s still reports the progress of a slave: %+v", l.name, p)
+				}
+			}
 			for range 100 {
 				if err := <-outcomes; err != nil && !errors.Is(err, ErrRefused) {
 					t.Errorf("outcome during a leadership transfer: %v", err)
