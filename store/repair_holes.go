@@ -143,7 +143,7 @@ type holePass struct {
 	ix     *index
 	logAll bool // log the messages that were already known to be lost
 	filled int
-	remain bool // the index still has a hole
+	remain bool // the index still lists a hole
 }
 
 func (p *holePass) run() error {
@@ -172,9 +172,15 @@ func (p *holePass) run() error {
 	if err != nil {
 		return err
 	}
+	// A hole that was removed during the fetch is still listed, and needs another pass.
+	if p.missing, err = countMissing(p.ix.db); err != nil {
+		return err
+	}
+	if p.remain, err = listsAnyHole(p.ix.db); err != nil {
+		return err
+	}
 	return p.ix.eachHole(func(key []byte, lost bool, owners []bodyOwner) {
-		if p.remain = true; !lost {
-			p.missing++
+		if !lost {
 			return
 		}
 		for _, o := range owners {

@@ -114,6 +114,28 @@ func TestHoleStopsEarlierReleasesAndBackups(t *testing.T) {
 	})
 }
 
+func TestHoleIsConsumedDuringFetch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		all := newMembers(t, 2, layout{})
+		m, consumed := all[0], make(chan struct{})
+		all[1].down.Store(true)
+		m.overwrite(m.locate(layout{}, 30))
+		m.scrub()
+		m.pass(repairInterval)
+		m.options.Peers = func() []Peer { <-consumed; return []Peer{all[1].answer} }
+		m.restart(func() {})
+		if d := m.s.Damage(); d.Missing == 0 {
+			t.Errorf("no hole: %+v", d)
+		}
+		for _, m := range all {
+			m.consume(m.a, 1, memberMessages)
+			m.onWriter(func(*index) {})
+		}
+		close(consumed)
+		expectHealed(all)
+	})
+}
+
 func TestOnlyCopyReturns(t *testing.T) {
 	eachLayout(t, 1, func(t *testing.T, l layout) {
 		all := newMembers(t, 1, l)
