@@ -85,11 +85,12 @@ func (m *Message) Body() []byte {
 // A Copy is a message in one mailbox.
 type Copy struct {
 	*Message
-	box       *Mailbox
-	source    string // of the last delivery
-	delivered bool
-	acks      []*Request // since the last delivery
-	consumer  *Request   // the acknowledgement that has taken effect
+	box         *Mailbox
+	source      string // of the last delivery
+	delivered   bool
+	acks        []*Request // since the last delivery
+	consumer    *Request   // the acknowledgement that has taken effect
+	firstUnseen bool       // it was delivered, but only with the redelivered flag
 }
 
 func (c *Copy) String() string { return fmt.Sprintf("%v in %s", c.Message, c.box.Name) }
@@ -181,12 +182,23 @@ func (m *Model) Deliver(box *Mailbox, source string, body []byte, redelivered bo
 	case first:
 		box.latest[lane{c.Stream, c.Persistent}] = c.Message
 	}
-	c.source, c.delivered = source, true
+	c.source, c.delivered, c.firstUnseen = source, true, redelivered && (first || c.firstUnseen)
 	if !box.Repeats {
 		c.acks = nil
 	}
 	c.request.Confirm()
 	return c
+}
+
+// Overtaken accepts the first delivery of a message after its redeliveries, once. A frame for an ended
+// subscription can arrive after the redelivery on another connection.
+func (m *Model) Overtaken(box *Mailbox, body []byte) bool {
+	c := m.find(box, body)
+	if c == nil || !c.firstUnseen {
+		return false
+	}
+	c.firstUnseen = false
+	return true
 }
 
 func (m *Model) find(box *Mailbox, body []byte) *Copy {

@@ -88,6 +88,9 @@ func (c *consumer) delivered(f *wire.Frame) {
 		return // the detach has released the message, and another consumer may already have it
 	}
 	again := f.Headers["redelivered"] == "true"
+	if !again && f.Headers["subscription"] != c.subscription && c.model.Overtaken(c.box, f.Body) {
+		return
+	}
 	d := delivery{c.model.Deliver(c.box, c.source, f.Body, again), f.Headers["ack"]}
 	c.logf("receives %v as %s, redelivered %v", d.Message, d.id, again)
 	if f.Headers["subscription"] == c.subscription {
