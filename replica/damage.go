@@ -318,6 +318,7 @@ func (l *loop) rewriteMeta(name string) {
 		return
 	case name == fileBootstrap && record != nil:
 		write = func() error { return n.writeMeta(name, append([]byte{bootstrapDone}, record...)) }
+	case name == fileBootstrap && l.table != nil: // this member runs without the record
 	case name == fileRecovery && l.chosen:
 		r := recoveryRecord{next: l.table.Cluster, former: l.former, served: l.served, yielded: l.yielded}
 		write = func() error { return n.writeRecovery(r) }

@@ -332,6 +332,16 @@ func TestRunningNodeRepairsFiles(t *testing.T) {
 	})
 }
 
+// A member that runs without the bootstrap record cannot rewrite it, and does not need it.
+func TestUnusedBootstrapRecordIsRemoved(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		l.node.inbox.call(func(l *loop) { l.record = nil })
+		l.harmFile(fileBootstrap, flipBit)
+		l.node.Damaged("/node/"+fileBootstrap, errDamaged)
+		c.eventually("the files are intact", func() bool { _, err := l.node.readMeta(fileBootstrap); return err == nil })
+	})
+}
+
 // The caller restarts a node that has failed with wal.ErrCorrupt.
 func TestFileVanishesDuringRotation(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *cluster, l *host) {
