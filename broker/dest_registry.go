@@ -25,6 +25,7 @@ type registry struct {
 	// generation is incremented when a change of the queues, durable subscriptions or topics
 	// invalidates the cached routes.
 	generation atomic.Uint64
+	epoch      atomic.Pointer[routeEpoch]
 
 	mu               sync.RWMutex
 	queues           map[string]*mailbox
@@ -55,6 +56,7 @@ type subscriber struct{ client, name string }
 // load creates a mailbox for each queue and durable subscription in the store.
 func (d *registry) load(r *master) {
 	d.seed = maphash.MakeSeed()
+	d.epoch.Store(newRouteEpoch(1))
 	if len(r.cfg.Destinations) > 0 {
 		d.declared = make(chan struct{})
 	}

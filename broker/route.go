@@ -67,6 +67,7 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *Conn) 
 	if s.only != nil {
 		return s.routeToOnly(op)
 	}
+	s.epoch = r.registry.epoch.Load()
 	rt, err := r.routeTo(ctx, op, s.msg.Destination, from)
 	if err != nil {
 		return err

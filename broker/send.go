@@ -15,6 +15,7 @@ type outgoing struct {
 	producer   Producer
 	boxes      []*mailbox     // the target mailboxes
 	topics     []topicTarget  // topics whose non-durable subscribers receive the message
+	epoch      *routeEpoch    // the epoch in which the message was routed
 	stored     int            // boxes[:stored] receive the message through the log, and the other boxes only in memory
 	size       int64          // bytes that count as in flight
 	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
@@ -194,6 +195,9 @@ func (c *Conn) sendTo(s outgoing, tx *Tx, done func(error)) error {
 	}
 	o := newSendOp("send", &s, done)
 	o.bytes, o.room = s.size, room
+	if len(s.topics) > 0 {
+		o.epoch = s.epoch
+	}
 	c.stats.enqueued.Add(1)
 	if !s.logged() {
 		o.bytes, o.shardBytes = 0, s.size
@@ -232,7 +236,7 @@ func (c *Conn) Ready(n int, persistent bool) <-chan struct{} {
 	return c.r.admission.ready(int64(n))
 }
 
-// admit waits until flow control admits a routed message.
+// admit waits until flow control admits a routed message. A message with topics joins its epoch.
 func (c *Conn) admit(s *outgoing) (reservation, error) {
 	u, size := &c.r.usage, s.size
 	if u.blocks(s, size) {
@@ -241,12 +245,21 @@ func (c *Conn) admit(s *outgoing) (reservation, error) {
 		}
 	}
 	s.size *= int64(max(len(s.boxes)-s.stored, 1)) // each copy that is not logged may have to be spilled
-	room, err := c.awaitQueueSpace("send", s.size, func() (room reservation, err error) {
+	needs := func() (room reservation, err error) {
 		if err = c.refreshRoute("send", s); err == nil {
 			room.needFor(s)
 		}
 		return room, err
-	})
+	}
+	room, err := c.awaitQueueSpace("send", s.size, needs)
+	for err == nil && len(s.topics) > 0 && !s.epoch.join() {
+		room.release()
+		c.r.admission.release(s.size)
+		if err := c.r.route(c.ctx, "send", s, c); err != nil {
+			return nil, err
+		}
+		room, err = c.awaitQueueSpace("send", s.size, needs)
+	}
 	if err == nil && s.logged() {
 		u.take(size)
 	}

@@ -35,6 +35,7 @@ type Spec struct {
 	Priority    int    // queues: consumers with a higher priority are served first
 	Retroactive bool   // topics: also receive the earlier messages that the topic's policy has kept
 	Backfill    bool   // a new durable subscription starts with the backlogs of the other durable subscriptions of its topics
+	Replaces    bool   // the caller will close a non-durable subscription, so Subscribe waits for the sends that reach only that one
 	MaxWaiting  int    // topics: lowers the policy's pending message limit for this subscriber; 0: use the policy's
 	ID          string // consumer id, unique in the cluster; generated if empty
 	Via         string // the brokers between the consumer and this broker, such as "[east, west]"; included in advisories
@@ -174,6 +175,9 @@ func (c *Conn) Subscribe(spec Spec) (*Subscription, error) {
 	default:
 		c.r.advisor.awaitQueued(c.ctx, s)
 		err = s.openRecorded(all)
+	}
+	if err == nil && spec.Replaces {
+		err = c.r.registry.awaitRouted(c.ctx)
 	}
 	if err != nil {
 		s.end(queue.Seen)

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
@@ -170,5 +171,30 @@ func TestSessionEndsDuringPublish(t *testing.T) {
 		c.Hold(false, false)
 		synctest.Wait()
 		c.wantAllExpired()
+	})
+}
+
+// A message that was routed before a stored subscription replaced a QoS 0 subscription still arrives.
+func TestReplacementDuringBlockedSend(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		small := broker.DefaultPolicy()
+		small.QueueMessages = 1
+		cfg := broker.Config{NoAdvisories: true}
+		cfg.Policies.Entries = []broker.Entry{{Kind: message.Topic, Pattern: "t", Policy: small}}
+		s := &fixture{T: t, v: wire.V5}
+		s.Node, s.address = serve(t, cfg, Options{})
+		slow, sub, pub := s.subscriber("slow", 1, "t", persistent), s.subscriber("sub", 0, "t", persistent), s.client("")
+		pub.publish("t", "first")
+		sub.receive("t", "first")
+		pub.send(&wire.Publish{Topic: "t", QoS: 1, ID: 1, Payload: []byte("blocked")})
+		synctest.Wait()
+		sub.subscribe(1, "t")
+		synctest.Wait()
+		slow.receive("t", "first")
+		s.equal("PUBACK", want[*wire.Ack](pub).Code, wire.Success)
+		slow.receive("t", "blocked")
+		sub.receive("t", "blocked")
+		pub.publish("t", "last")
+		sub.receive("t", "last")
 	})
 }

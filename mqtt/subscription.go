@@ -381,8 +381,9 @@ func (c *connection) open(s *subscription) error {
 	}
 	c.mu.subs[s.filter] = s
 	c.applyOptions(s)
+	replaces := s.overlap != nil
 	c.mu.Unlock()
-	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, Resumed: s.resumed, NoLocal: s.durable != "" && s.noLocal != s.noLocalInverted, Value: s}
+	spec := broker.Spec{Destination: s.from, DurableName: s.durable, Group: s.group, Prefetch: c.opt.Prefetch, Retroactive: true, Replaces: replaces, Resumed: s.resumed, NoLocal: s.durable != "" && s.noLocal != s.noLocalInverted, Value: s}
 	sub, err := c.bc.Subscribe(spec)
 	for tries := 0; broker.KindOf(err) == broker.KindInUse && tries < 1000; tries++ {
 		select { // the client's previous connection is still closing, or the last member of a shared subscription has just left

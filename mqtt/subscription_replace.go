@@ -34,8 +34,7 @@ func (c *connection) replace(old, s *subscription) error {
 		c.mu.Unlock()
 		return err
 	}
-	// Wait for a log write, so that the messages that were routed before s existed reach the old
-	// subscription.
+	// The messages that were routed before s existed have reached old; see broker.Spec.Replaces.
 	if err := c.awaitResult(func(done func(error)) { c.bc.Forget(c.clientID, []string{old.storedNote}, done) }); err != nil {
 		return err
 	}
