@@ -48,10 +48,20 @@ func (ec *edgeConn) canSalvage() bool {
 	return ec.isOpen() && ec.unwritten == 0 && ec.login.Via == ""
 }
 
-// isOpenSend reports whether q is a send outside a transaction that resolve would not confirm.
+// isPlainSend reports whether q is a send that is neither in a transaction nor addressed to a
+// temporary destination of its connection. Both have ended with the session.
+func (q *edgeRequest) isPlainSend() bool {
+	if q.kind != requestSend || q.inTx != nil {
+		return false
+	}
+	_, own := q.ec.temps[q.msg.Destination]
+	return !own
+}
+
+// isOpenSend reports whether q is a plain send that resolve would not confirm.
 func (q *edgeRequest) isOpenSend() bool {
 	switch {
-	case q.kind != requestSend || q.inTx != nil:
+	case !q.isPlainSend():
 		return false
 	case q.outcome != nil:
 		return q.outcome.err != nil
@@ -71,7 +81,7 @@ func (s *edgeSalvage) filter(q *edgeRequest) {
 		if s.gap = s.gap || !q.isSalvageable(); !s.gap {
 			return
 		}
-	case q.outcome != nil, q.kind == requestSend && q.inTx == nil, q.kind == requestCall && (q.text == "StopDeliveries" || q.text == "Close"):
+	case q.outcome != nil, q.isPlainSend(), q.kind == requestCall && (q.text == "StopDeliveries" || q.text == "Close"):
 		return
 	}
 	q.outcome = &answer{err: s.cause}

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/message"
 )
 
 func TestHeldSendsOutlastTheirSession(t *testing.T) {
@@ -69,4 +70,25 @@ func TestHeldSendsOutlastTheirSession(t *testing.T) {
 			next.expectOnly(outQueue, want...)
 		})
 	}
+}
+
+func TestHeldSendToALostTemporaryQueueIsNotRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		temp, err := c.TempDestination(message.TempQueue, "")
+		check(t, err)
+		c.send(nil, volatile(temp, "first"), stored(q, "1"))
+		k.a.Detach()
+		synctest.Wait()
+		held := c.post(volatile(temp, "held"), nil)
+		c.post(stored(q, "2"), nil)
+		await(t, k.a.Attach())
+		wantKind(t, await(t, held), broker.KindUnknown)
+		c.closedBecause("master")
+		synctest.Wait()
+		next := k.connect(k.b, "")
+		next.consume("q")
+		next.expectOnly(q, "1", "2")
+	})
 }
