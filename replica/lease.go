@@ -26,6 +26,7 @@ const leaseDuration = 500 * time.Millisecond
 // the field named until.
 type lease struct {
 	until atomic.Int64 // link.Now() at which the lease expires; 0 if there is no lease
+	last  atomic.Int64 // like until, but it keeps the end of a lease that has ended
 
 	mu        sync.Mutex
 	term      uint64 // 0 if not leading
@@ -40,11 +41,10 @@ func (s *lease) init() { s.sent = make(map[uint64]time.Duration) }
 // Leased reports whether this node holds the leader lease and may deliver and confirm messages now.
 func (n *Node) Leased() bool { return time.Duration(n.lease.until.Load()) > link.Now() }
 
-// LeaseLapsed is the opposite of Leased for reports of the node's state. Unlike the lease itself, it
-// follows package liveness.
+// LeaseLapsed reports whether the lease has been missing for so long that another node may have been
+// elected. A healthy leader has short gaps, for example after a membership change.
 func (n *Node) LeaseLapsed() bool {
-	until := time.Duration(n.lease.until.Load())
-	return until == 0 || link.Now()-until >= liveness.Timeout(leaseDuration)-leaseDuration
+	return link.Now()-time.Duration(n.lease.last.Load()) >= liveness.Timeout(leaseDuration)
 }
 
 // lead resets the lease for a new term. No probe has been answered yet.
@@ -53,6 +53,7 @@ func (s *lease) lead(term uint64, self ID, conf *pb.ConfState) {
 	defer s.mu.Unlock()
 	s.term, s.self, s.suspended = term, self, false
 	clear(s.sent)
+	s.last.Store(int64(link.Now()))
 	s.setVoters(conf)
 }
 
@@ -111,15 +112,18 @@ func (s *lease) lost(peer ID) {
 }
 
 func (s *lease) compute() {
-	if s.term == 0 || s.suspended || len(s.halves) == 0 {
-		s.until.Store(0)
-		return
-	}
 	until := time.Duration(math.MaxInt64)
+	if s.term == 0 || s.suspended || len(s.halves) == 0 {
+		until = 0
+	}
 	for _, half := range s.halves {
 		until = min(until, s.majority(half))
 	}
 	s.until.Store(int64(until))
+	if until == 0 {
+		until = min(time.Duration(s.last.Load()), link.Now())
+	}
+	s.last.Store(int64(until))
 }
 
 // majority returns the time until which a majority of the voters has promised to follow this

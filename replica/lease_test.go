@@ -22,6 +22,10 @@ func TestLeaseEndsInSilence(t *testing.T) {
 		if d := time.Since(begin); d > leaseDuration+100*time.Millisecond {
 			t.Errorf("leased for %v after the last answer", d)
 		}
+		if old.node.LeaseLapsed() {
+			t.Error("a short gap is reported as a lapse")
+		}
+		<-time.After(leaseDuration)
 		if !old.node.LeaseLapsed() {
 			t.Error("the lease has ended, but is not reported as lapsed")
 		}
@@ -101,4 +105,20 @@ func TestLeaseJoint(t *testing.T) {
 	if s.suspend(); held() {
 		t.Error("leased during a leadership transfer")
 	}
+}
+
+// A new voter has answered no probe yet. The leader must not be reported as unready for that.
+func TestNewVoterIsNoLapse(t *testing.T) {
+	withLeader(t, func(t *testing.T, _ *cluster, _ *host) {
+		var n Node
+		n.lease.init()
+		n.lease.lead(2, 1, &pb.ConfState{Voters: []uint64{1}})
+		<-time.After(2 * leaseDuration)
+		if n.lease.voters(&pb.ConfState{Voters: []uint64{1, 2}}); n.Leased() || n.LeaseLapsed() {
+			t.Errorf("leased %v, lapsed %v, want neither", n.Leased(), n.LeaseLapsed())
+		}
+		if <-time.After(leaseDuration); !n.LeaseLapsed() {
+			t.Error("the voter stays silent, but no lapse is reported")
+		}
+	})
 }
