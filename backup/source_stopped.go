@@ -79,8 +79,8 @@ func OpenStopped(disk vfs.FS, dir, version string) (_ *Stopped, err error) {
 }
 
 // Begin implements Source. It refuses a store that has lost data, because the remaining records would
-// pass the verification.
-func (s *Stopped) Begin(ctx context.Context) (Shot, error) {
+// pass the verification. The receiver is a value, because a Stopped value is a Source too.
+func (s Stopped) Begin(ctx context.Context) (Shot, error) {
 	_, err := replica.VerifyLog(s.fs, s.dir)
 	if applied, _, _ := s.state.Applied(); err == nil && s.log.FirstIndex() > applied+1 {
 		err = fmt.Errorf("the index ends at entry %d, but the log starts at entry %d", applied, s.log.FirstIndex())
