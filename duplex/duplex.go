@@ -100,6 +100,7 @@ type Conn[T any] struct {
 	linger      bool // the final item is written, and the client has time to read it
 	dismissed   bool // the final item does not wait for the lease; see Dismiss
 	inputClosed bool // the client has stopped sending and may not be reading; a write error does not close the connection
+	gone        bool // reading has failed, so the broker returns the client's deliveries; no output waits for the lease
 	cause       error
 	writer      writer
 	finalItem   *T // see Part; constant once writer.parting is set
@@ -135,6 +136,11 @@ func (c *Conn[T]) Read(p []byte) (int, error) {
 	defer c.departure.reads.Add(1)
 	n, err := c.conn.Read(p)
 	c.memory.count(p[:n], err)
+	if err != nil && err != io.EOF {
+		c.lock.Lock()
+		c.inputClosed, c.gone = true, true
+		c.lock.Unlock()
+	}
 	return n, err
 }
 

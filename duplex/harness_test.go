@@ -44,6 +44,7 @@ func (c *textConn) read() {
 	for {
 		s, err := c.in.ReadString('\n')
 		if err != nil {
+			c.Answer(func() {})
 			c.End(err)
 			return
 		}

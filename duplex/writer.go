@@ -316,8 +316,11 @@ func (c *Conn[T]) awaitLease() error {
 			return ErrOver
 		}
 		c.lock.Lock()
-		dismissed := c.dismissed
+		dismissed, gone := c.dismissed, c.gone
 		c.lock.Unlock()
+		if gone {
+			return ErrOver
+		}
 		if dismissed {
 			return errDismissed
 		}

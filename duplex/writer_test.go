@@ -116,3 +116,21 @@ func TestStoppedClient(t *testing.T) {
 		}
 	})
 }
+
+// A delivery that waits for the lease is dropped when its client times out, because another
+// consumer gets the message.
+func TestNoLateOutputAfterTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTextConn(t)
+		c.leaseLost.Store(true)
+		c.Push("delivery")
+		if err := c.conn.SetReadDeadline(time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		<-time.After(2 * flushTimeout)
+		c.leaseLost.Store(false)
+		if s, err := c.replies.ReadString('\n'); err == nil {
+			t.Errorf("the client has received %q", s)
+		}
+	})
+}
