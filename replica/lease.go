@@ -183,7 +183,7 @@ func (l *loop) checkLease() {
 		l.n.log.Warn("Stepping down as master: a majority has not answered", "for", liveness.Timeout(maxPause))
 		l.stepDown()
 	case s.unleased == maxUnleasedTicks*liveness.Factor():
-		reason := fmt.Sprintf("slow network: a majority needs more than %v to answer", leaseDuration)
+		reason := fmt.Sprintf(slowPrefix+"network: a majority needs more than %v to answer", leaseDuration)
 		l.n.log.Warn("Stepping down as master", "reason", reason)
 		l.n.SetUnfit(reason, l.n.cfg.Limits.Unfit)
 		l.resignNow()

@@ -92,7 +92,7 @@ func (r *diskRace) endStep() {
 	}
 	// A long idle time is no evidence, so it counts as one step.
 	if r.slowFor += max(s.own, slowStep); r.slowFor >= liveness.Timeout(slowPeriod) {
-		r.verdict = fmt.Sprintf("slow disk: a log write took %v, and %v on a majority of the other nodes",
+		r.verdict = fmt.Sprintf(slowPrefix+"disk: a log write took %v, and %v on a majority of the other nodes",
 			own.Round(time.Millisecond), others.Round(100*time.Microsecond))
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -49,7 +50,7 @@ func (n *Node) Transfer(ctx context.Context, to ID) error {
 // remains leader and HandOver returns ErrNobody.
 func (n *Node) HandOver(ctx context.Context) error {
 	return n.transferLeadership(ctx, func(l *loop) (ID, error) {
-		if to := l.bestSlave(); to != 0 {
+		if to := l.plannedSuccessor(); to != 0 {
 			return to, nil
 		}
 		return 0, ErrNobody
@@ -72,7 +73,7 @@ func (n *Node) Resign(ctx context.Context) error {
 func (n *Node) CanTransfer(to ID) error {
 	return n.do(func(l *loop) error {
 		if to == 0 && l.leaderTerm != nil {
-			if to = l.bestSlave(); to == 0 {
+			if to = l.plannedSuccessor(); to == 0 {
 				return ErrNobody
 			}
 		}
@@ -179,7 +180,7 @@ func (l *loop) resignNow() {
 		return
 	}
 	l.endTransfer()
-	to := l.bestSlave()
+	to := l.bestSlave(isFit)
 	if to == 0 {
 		l.stepDown()
 		return
@@ -213,14 +214,27 @@ func (l *loop) progress(id ID) (p tracker.Progress) {
 	return p
 }
 
+// slowPrefix begins each reason of SetUnfit that concerns only a node's speed.
+const slowPrefix = "slow "
+
+func isFit(p PeerStatus) bool { return !p.Unfit }
+
+// plannedSuccessor returns the target of HandOver, or 0. Its last resort is a slave that was slow
+// recently and keeps up now, because a stop without a successor loses the messages in memory.
+func (l *loop) plannedSuccessor() ID {
+	return cmp.Or(l.bestSlave(isFit), l.bestSlave(func(p PeerStatus) bool {
+		return strings.HasPrefix(p.WhyUnfit, slowPrefix) && p.Late < l.n.cfg.Limits.AppendSlow
+	}))
+}
+
 // bestSlave returns the best target for a leadership transfer, or 0 if there is none. Among the
 // responsive and eligible voters it prefers a disk that is not slow, then the longest log, then the
 // highest weight.
-func (l *loop) bestSlave() ID {
+func (l *loop) bestSlave(eligible func(PeerStatus) bool) ID {
 	voters := l.voters()
 	all := slices.DeleteFunc(l.n.Status().Peers, func(p PeerStatus) bool {
 		_, voter := voters[uint64(p.ID)]
-		return !voter || p.Unfit || !l.responsive(p.ID) || l.progress(p.ID).State == tracker.StateSnapshot
+		return !voter || !eligible(p) || !l.responsive(p.ID) || l.progress(p.ID).State == tracker.StateSnapshot
 	})
 	if slices.ContainsFunc(all, func(p PeerStatus) bool { return !p.Slow }) {
 		all = slices.DeleteFunc(all, func(p PeerStatus) bool { return p.Slow })

@@ -69,6 +69,22 @@ func TestResignAlone(t *testing.T) {
 	})
 }
 
+// A slave that was slow takes over if the only other slave is ineligible for another reason.
+func TestHandOverToRecentlySlowSlave(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		slaves := others(c, l)
+		slaves[0].node.SetUnfit("a port is in use", time.Minute)
+		slaves[1].node.SetUnfit(slowPrefix+"disk", time.Minute)
+		<-time.After(500 * time.Millisecond)
+		if err := l.node.HandOver(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.leader(); got != slaves[1] {
+			t.Errorf("%s leads, want %s", got.name, slaves[1].name)
+		}
+	})
+}
+
 // The leader does not transfer leadership to a silent slave. Such a transfer would leave the
 // cluster without a leader until the connection times out.
 func TestHandOverToSilentSlaves(t *testing.T) {

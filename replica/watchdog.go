@@ -38,7 +38,7 @@ func (n *Node) watch(ctx context.Context) {
 			return
 		case age >= lim.AppendSlow && warned != since:
 			warned = since
-			reason := fmt.Sprintf("slow disk: a log write has not completed after %v", age.Round(tickInterval))
+			reason := fmt.Sprintf(slowPrefix+"disk: a log write has not completed after %v", age.Round(tickInterval))
 			n.log.Warn("Disk is slow", "reason", reason)
 			n.SetUnfit(reason, lim.Unfit)
 			n.inbox.call(func(l *loop) { l.resignNow() })
