@@ -69,7 +69,7 @@ var Mutants = []Mutant{
 		[]Patch{{"replica/snapshot_install.go", "if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()",
 			"if PLANTED {} else if err := n.finishInstall(); err != nil {\n		return err\n	}\n	n.mesh.UpdateSelf()"}}},
 	{"lease", "the lease outlasts the followers' election timeout",
-		before("replica/lease.go", "return times[len(times)-q] + leaseDuration", "return times[len(times)-q] + 10*leaseDuration")},
+		before("replica/lease.go", "return times[len(times)-q] + leaseDuration", "if q > 1 { return times[len(times)-q] + 10*leaseDuration }")},
 	{"hasty", "a node responds before it has flushed", append(
 		before("replica/writer.go", "for _, t := range tasks {\n		w.node.deliver(t.msg.GetResponses())\n	}\n	return nil\n", "return nil"),
 		before("replica/writer.go", "if answers && w.dirty {\n		if err := w.flush(); err != nil {", "for _, t := range tasks { w.node.deliver(t.msg.GetResponses()) }")...)},

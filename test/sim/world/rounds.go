@@ -200,7 +200,7 @@ func (w *World) crash(master *host) {
 
 // failOver combines a crash with a transfer, the loss of an edge, or a fault of the other hosts.
 func (w *World) failOver(master *host) {
-	switch w.rng.IntN(7) {
+	switch w.rng.IntN(8) {
 	case 0:
 		go master.transfer()
 	case 1:
@@ -217,6 +217,9 @@ func (w *World) failOver(master *host) {
 			h.stop()
 		}
 		sleep(w.rng, 1, 3*longPause)
+		return
+	case 5:
+		w.cutVoters(master)
 		return
 	default:
 		w.blackout(master)
@@ -240,6 +243,27 @@ func (w *World) blackout(master *host) {
 		}
 	}
 	sleep(w.rng, 1, 3*time.Second)
+}
+
+// cutVoters kills the master, and cuts the power of the voters when they have elected the next one.
+// A majority must remember that term without hearing of it again.
+func (w *World) cutVoters(master *host) {
+	var term uint64
+	w.onElected = func(l *process) {
+		w.onElected, term = nil, l.node.Status().Term
+		for _, h := range w.hosts {
+			if w.isolate(h, true); h != l.h {
+				h.kill(0)
+				h.start()
+			}
+		}
+	}
+	master.kill(100)
+	time.Sleep(2 * time.Second)
+	unaware := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !h.up() || h.process.node.Status().Term >= term })
+	if len(unaware) > w.nodes/2 {
+		w.checker.violation("a voter of term %d has forgotten its vote", term)
+	}
 }
 
 // interruptPromotion kills the next master while it imports a handover or resumes the edges.

@@ -33,6 +33,7 @@ type client struct {
 	fragile  bool              // its requests allow the broker to close the connection
 	refusals []string          // parts of the errors that its requests may cause
 	receive  func(*wire.Frame) // handles a MESSAGE
+	parting  func()            // runs when the broker has closed its side; may be nil
 
 	conn    *wire.Conn             // nil while it is disconnected
 	broken  *wire.Conn             // the last connection on which a write has failed
@@ -74,6 +75,9 @@ func (c *client) read(conn *wire.Conn, host string) {
 		case err != nil:
 			if c.logf("is disconnected: %v", err); !c.fragile && c.Keeps(host) {
 				c.Fail("%s has closed the connection of %s without a reason", host, c.name)
+			}
+			if c.parting != nil {
+				c.parting()
 			}
 			c.disconnect()
 			return

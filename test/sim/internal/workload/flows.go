@@ -276,17 +276,26 @@ func (f *flow) async() {
 	p := &producer{client: f.client("p"), routes: []route{q}, volatile: true}
 	browses := f.chance(2)
 	p.protocol, p.fragile, p.receive = openWire, browses, func(*wire.Frame) {}
+	send := func() {
+		r := f.model.Begin()
+		body, headers := p.compose(r)
+		if r.Submit(); !f.Crashes {
+			r.Confirm()
+		}
+		p.post(nil, "SEND", body, headers...)
+	}
+	p.parting = func() { // the application notices the disconnect late, and reconnects at once
+		for range 4 {
+			send()
+		}
+		f.Hurry(10 * ms)
+	}
 	spawn(f.producing, p.name, func() {
 		for ; !closed(f.finishing) && p.sent < maxMessages; f.think() {
 			if p.connect() && browses {
 				p.post(nil, "SUBSCRIBE", nil, "id", "1", "destination", q.destination, "browser", "true", "activemq.prefetchSize", "1")
 			}
-			r := f.model.Begin()
-			body, headers := p.compose(r)
-			if r.Submit(); !f.Crashes {
-				r.Confirm()
-			}
-			p.post(nil, "SEND", body, headers...)
+			send()
 		}
 		p.disconnect()
 	})
