@@ -300,9 +300,13 @@ func (m *mover) takeJob(ctx context.Context, j *job) (taken bool, err error) {
 }
 
 // markInDoubt marks the jobs that may have become due before their removal from the old broker.
+// It warns of them, and of skipped deliveries.
 func (m *mover) markInDoubt(taken []*job) {
 	now, n := time.Now(), 0
 	for _, j := range taken {
+		if j != nil && j.skips(now) {
+			m.opt.warn("the endless schedule %s skips any delivery that became due during its move", j.id)
+		}
 		if j == nil || j.cron != "" {
 			continue
 		}

@@ -119,6 +119,18 @@ func (j *job) resume(now time.Time) (at, left int64) {
 	return j.next(j.held)
 }
 
+// skips reports whether an endless job may have missed a delivery while no broker had it.
+func (j *job) skips(now time.Time) bool {
+	if j.cron != "" {
+		return j.removed.IsZero() // an interrupted run has removed it
+	}
+	if j.repeat >= 0 || j.held.IsZero() {
+		return false
+	}
+	at, _ := j.next(j.held)
+	return at <= now.UnixMilli()
+}
+
 // estimateDue estimates the time of a job's first delivery, which ActiveMQ does not report. The
 // job's delay counts from the message's timestamp. If there is no timestamp, the delay counts from
 // now, so that the message is never delivered early.

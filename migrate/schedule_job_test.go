@@ -61,3 +61,21 @@ func FuzzJob(f *testing.F) {
 		}
 	})
 }
+
+func TestSkippedDeliveriesAreReported(t *testing.T) {
+	staged, day := time.Now().Add(-time.Hour), (24 * time.Hour).Milliseconds()
+	for name, c := range map[string]struct {
+		job
+		want bool
+	}{
+		"endless and due":    {job{period: 60_000, repeat: -1}, true},
+		"endless, not due":   {job{period: day, repeat: -1}, false},
+		"interrupted cron":   {job{cron: "* * * * *"}, true},
+		"uninterrupted cron": {job{cron: "* * * * *", removed: staged}, false},
+	} {
+		c.held, c.listed = staged, &wire.Message{Timestamp: staged.UnixMilli()}
+		if got := c.skips(time.Now()); got != c.want {
+			t.Errorf("%s: skips is %v", name, got)
+		}
+	}
+}
