@@ -187,48 +187,68 @@ func (c *localConn) separate(p *Producer, m *message.Message) *message.Message {
 	if m.Wire != nil {
 		w = *m.Wire
 	}
-	if c.principal.Load() == nil || c.mayDiscard(m.Destination) && c.mayDiscard(first) {
-		c.separateBySender(p, w.Sender, false)
+	common, claimed, own := *p, w.Sender, ""
+	if c.principal.Load() != nil && !(c.mayDiscard(m.Destination) && c.mayDiscard(first)) {
+		own = c.Sender()
+		if claimed = strings.TrimSuffix(claimed, own); len(claimed) > senderLength {
+			claimed = keyIn("", claimed)[:senderLength]
+		}
+		c.separateByUser(p)
+	}
+	// p now has the keys of release 0.3, which omit the sender.
+	mixed := (claimed != "" || own != "") && !c.r.activated(feature.SenderKeys) && c.r.cfg.checkVersion(feature.SenderKeys, true) != nil
+	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic() // only these messages take several routes
+	again := (topic || mixed && claimed != "") && (c.r.arrivedBefore(common) || c.r.hasStored(p))
+	if claimed != "" || own != "" && topic && !c.r.hasStored(p) {
+		// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
+		if v := common.variant(own + "\x00" + claimed); !mixed || again && !w.Resent || c.r.hasStored(&v) {
+			*p = v
+		}
+	}
+	if own == "" && !again {
 		return m
 	}
-	own := c.Sender()
-	claimed := strings.TrimSuffix(w.Sender, own)
-	if len(claimed) > senderLength {
-		claimed = keyIn("", claimed)[:senderLength]
-	}
-	c.separateBySender(p, claimed, true)
-	w.Sender = claimed + own
+	w.Sender, w.Resent = claimed+own, w.Resent || again
 	signed := *m
 	signed.Wire = new(w)
 	return &signed
 }
 
-// senderKeys means that the keys of a forwarded message include its Sender. It needs no activation.
-var senderKeys = feature.Feature{Version: 7, Rule: feature.Logged}
-
-// separateBySender adds sender to the keys of p, and the connection's user too if byUser is set.
-// Release 0.3 omits the sender. Its keys apply if the message is stored under them, and while a node
-// of that release can become the master. A log with a later version excludes such nodes.
-func (c *localConn) separateBySender(p *Producer, sender string, byUser bool) {
-	earlier := *p
+// variant returns p with the keys for one sender.
+func (p Producer) variant(sender string) Producer {
 	for _, key := range []*string{&p.Name, &p.ID} {
-		if *key != "" && sender != "" {
-			*key = keyIn("\x00"+sender, *key)
+		if *key != "" {
+			*key = store.Variant(family(*key), keyIn(sender, *key))
 		}
 	}
-	if byUser {
-		c.separateByUser(p)
-	}
-	if sender == "" || c.r.activated(senderKeys) || c.r.hasStored(p) {
-		return
-	}
-	if byUser {
-		c.separateByUser(&earlier)
-	}
-	if c.r.hasStored(&earlier) || c.r.cfg.checkVersion(senderKeys, true) != nil {
-		*p = earlier
-	}
+	return p
 }
+
+// family returns the part that all variants of a key share.
+func family(key string) string {
+	if key == "" {
+		return ""
+	}
+	return keyIn("", key)[:senderLength]
+}
+
+// arrivedBefore records the unseparated keys of a forwarded message, and reports whether any sender has
+// used them. The message is then an imitation or has taken a second route, so it may be flagged but not
+// dropped. r.commonKeys covers the messages that are not logged, or not yet.
+func (r *master) arrivedBefore(p Producer) bool {
+	if k, ok := p.forwardedKey(); ok && !r.commonKeys.add(k) || r.hasStored(&p) {
+		return true
+	}
+	keys, ok := r.cfg.Store.(variantKeys)
+	return ok && keys.HasVariant(family(p.Name), p.Sequence, family(p.ID))
+}
+
+// variantKeys is the part of a Store that finds the keys of all senders.
+type variantKeys interface {
+	HasVariant(producer string, sequence uint64, id string) bool
+}
+
+var _ variantKeys = (*store.Store)(nil)
 
 // separateByUser replaces p.Name and p.ID with digests that include the connection's user. If an
 // earlier version has already stored the message under the plain key, the key is not replaced, so
@@ -345,12 +365,18 @@ func (f *forwardedKeys) has(s *outgoing) bool {
 }
 
 func (s *outgoing) forwardedKey() (k forwardedKey, ok bool) {
-	p := &s.producer
+	if len(s.boxes) == 0 {
+		return k, false
+	}
+	return s.producer.forwardedKey()
+}
+
+func (p *Producer) forwardedKey() (k forwardedKey, ok bool) {
 	name := p.Name
 	if p.Sequence == 0 {
 		name = p.ID
 	}
-	if !p.Forwarded || name == "" || len(s.boxes) == 0 {
+	if !p.Forwarded || name == "" {
 		return k, false
 	}
 	sum := sha256.Sum256(append(binary.AppendUvarint(make([]byte, 0, 256), p.Sequence), name...))

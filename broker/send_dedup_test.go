@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"strconv"
 	"sync/atomic"
 	"testing"
 
@@ -120,23 +121,24 @@ func TestOriginNeedsPermission(t *testing.T) {
 	}
 }
 
-// A bridge's resend is dropped during a rolling upgrade. Release 0.3 ignores the sender, so a
-// message without one stands for a message that such a master receives.
+// A bridge's resend is dropped during a rolling upgrade, but another sender's message is not. Release
+// 0.3 ignores the sender, so a message without one stands for a message that such a master receives.
 func TestForwardedDuplicateAcrossUpgrade(t *testing.T) {
 	type send struct {
-		sender string
-		mixed  bool
+		sender        string
+		mixed, resent bool
 	}
 	for name, c := range map[string]struct {
 		sends []send
 		want  int
 	}{
-		"after a master of 0.3":  {[]send{{"", true}, {"ann", false}}, 1},
-		"before a master of 0.3": {[]send{{"ann", true}, {"", true}}, 1},
-		"last node upgraded":     {[]send{{"ann", true}, {"ann", false}}, 1},
-		"one node downgraded":    {[]send{{"ann", false}, {"ann", true}}, 1},
-		"two senders":            {[]send{{"ann", false}, {"bob", false}}, 2},
-		"new cluster":            {[]send{{"", false}, {"ann", false}}, 2},
+		"after a master of 0.3":  {[]send{{"", true, false}, {"ann", true, true}}, 1},
+		"before a master of 0.3": {[]send{{"ann", true, false}, {"", true, true}}, 1},
+		"one node downgraded":    {[]send{{"ann", false, false}, {"ann", true, true}}, 1},
+		"two senders":            {[]send{{"ann", false, false}, {"bob", false, true}}, 2},
+		"two senders beside 0.3": {[]send{{"ann", true, false}, {"bob", true, false}, {"bob", true, true}}, 2},
+		"last node upgraded":     {[]send{{"ann", true, false}, {"bob", false, true}}, 2},
+		"unknown sender":         {[]send{{"", false, false}, {"ann", false, true}}, 2},
 	} {
 		for key, p := range duplicateKeys {
 			for _, user := range []string{"root", "w"} {
@@ -151,18 +153,50 @@ func TestForwardedDuplicateAcrossUpgrade(t *testing.T) {
 					}
 				}), queueNamed("t.q")
 				sendFrom(t, r.loginAgain("root"), Producer{}, nil) // creates the queue
-				if name == "new cluster" {
-					r.must(r.b.current().activate(t.Context(), "test", senderKeys))
-				}
 				for _, s := range c.sends {
 					mixed.Store(s.mixed)
 					m := persistent(q, "x")
-					m.Wire, p.Forwarded = &message.Wire{Sender: s.sender}, true
+					m.Wire, p.Forwarded = &message.Wire{Sender: s.sender, Resent: s.resent}, true
 					r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(user).c.SendFrom(p, m, nil, done)) }))
 				}
 				r.quiet()
 				if n := int(r.depth(q)) - 1; n != c.want {
 					t.Errorf("%s, by %s, as %s: %d messages arrived, want %d", name, key, user, n, c.want)
+				}
+			}
+		}
+	}
+}
+
+// Two routes can report different senders for one topic message. Neither copy may suppress the other,
+// so the second one is flagged, even by another master.
+func TestRedundantRoutesFlagTheSecondCopy(t *testing.T) {
+	type route struct{ user, sender string }
+	routes := []route{{"root", "ann"}, {"root", "bob"}, {"root", ""}, {"w", "ann"}, {"w", ""}}
+	for _, failover := range []bool{false, true} {
+		r, topic := newRig(t, withPermissions), message.Destination{Kind: message.Topic, Name: "t.news"}
+		for round := range 2 {
+			if failover && round == 1 {
+				r.failover()
+			}
+			o := r.loginAgain("root")
+			o.subscribe(Spec{Destination: topic})
+			if failover && round == 0 { // makes the messages logged
+				d := &client{t: t, got: make(chan *Delivery, 100), closed: make(chan error, 1)}
+				var err error
+				d.c, err = r.b.Connect(ConnInfo{User: "root", Password: "pw", ClientID: "c"}, d)
+				r.must(err)
+				d.subscribe(Spec{Destination: topic, DurableName: "d"})
+			}
+			for i := range routes {
+				via := routes[(i+round)%len(routes)]
+				for _, p := range []Producer{{Name: "p", Sequence: uint64(i + 1)}, {ID: strconv.Itoa(i)}} {
+					m := persistent(topic, "x")
+					m.Wire, p.Forwarded = &message.Wire{Sender: via.sender}, true
+					r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(via.user).c.SendFrom(p, m, nil, done)) }))
+					if got := o.expect("x")[0].Redelivered; got != (round == 1) {
+						t.Errorf("failover %v, copy %d of %+v by %v: redelivered is %v", failover, round+1, p, via, got)
+					}
 				}
 			}
 		}

@@ -15,8 +15,9 @@ const defaultSentIDs = 20_000
 // in log order and evicted oldest first, so every node remembers the same IDs.
 type sentIDs struct {
 	idCounters
-	byID  map[string]struct{}
-	order []string // the IDs, starting with number first
+	byID     map[string]struct{}
+	families map[string]int // the number of IDs in each family; see Variant
+	order    []string       // the IDs, starting with number first
 }
 
 // idCounters is the part of sentIDs that the meta record stores.
@@ -26,7 +27,7 @@ type idCounters struct {
 }
 
 func newSentIDs() sentIDs {
-	return sentIDs{idCounters: idCounters{limit: defaultSentIDs}, byID: make(map[string]struct{})}
+	return sentIDs{idCounters: idCounters{limit: defaultSentIDs}, byID: make(map[string]struct{}), families: make(map[string]int)}
 }
 
 func (s *sentIDs) has(id []byte) bool {
@@ -36,16 +37,28 @@ func (s *sentIDs) has(id []byte) bool {
 
 // add remembers a new ID.
 func (s *sentIDs) add(id string) {
-	s.byID[id] = struct{}{}
-	s.order = append(s.order, id)
+	s.insert(id)
 	s.next++
 	s.evict()
+}
+
+func (s *sentIDs) insert(id string) {
+	s.byID[id] = struct{}{}
+	s.order = append(s.order, id)
+	if f, ok := familyOf(id); ok {
+		s.families[f]++
+	}
 }
 
 // evict forgets the oldest IDs above the limit.
 func (s *sentIDs) evict() {
 	for uint64(len(s.order)) > s.limit {
 		delete(s.byID, s.order[0])
+		if f, ok := familyOf(s.order[0]); ok {
+			if s.families[f]--; s.families[f] == 0 {
+				delete(s.families, f)
+			}
+		}
 		s.order[0] = ""
 		s.order = s.order[1:]
 		s.first++
@@ -113,8 +126,7 @@ func readSentIDs(r pebble.Reader, st *state) error {
 		if len(k) != 9 || binary.BigEndian.Uint64(k[1:]) != n {
 			return fmt.Errorf("%w: message ID has key %x, expected number %d", ErrCorrupt, k, n)
 		}
-		ids.byID[id] = struct{}{}
-		ids.order = append(ids.order, id)
+		ids.insert(id)
 		n++
 		return nil
 	})

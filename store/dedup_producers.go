@@ -127,25 +127,33 @@ func decodeWindow(name string, b []byte) (*window, error) {
 // producers holds the producer windows and evicts the least recently used. The order of use follows
 // the log, so every node evicts the same windows.
 type producers struct {
-	byName map[string]*window
-	newest *window
-	oldest *window
-	clock  uint64
-	limit  uint64
+	byName   map[string]*window
+	families map[string][]*window // see Variant
+	newest   *window
+	oldest   *window
+	clock    uint64
+	limit    uint64
 }
 
 func newProducers() producers {
-	return producers{byName: make(map[string]*window), limit: defaultProducers}
+	return producers{byName: make(map[string]*window), families: make(map[string][]*window), limit: defaultProducers}
 }
 
 // find returns the window of a producer, or nil.
 func (p *producers) find(name []byte) *window { return p.byName[string(name)] }
 
+func (p *producers) insert(w *window) {
+	p.byName[w.name] = w
+	if f, ok := familyOf(w.name); ok {
+		p.families[f] = append(p.families[f], w)
+	}
+}
+
 // touch marks w as the most recently used window. If w is nil, it creates the window.
 func (p *producers) touch(w *window, name []byte) *window {
 	if w == nil {
 		w = &window{name: string(name)}
-		p.byName[w.name] = w
+		p.insert(w)
 	} else if p.newest != w {
 		p.unlink(w)
 	}
@@ -198,6 +206,11 @@ func (p *producers) evict(removed func(name string)) {
 		w := p.oldest
 		p.unlink(w)
 		delete(p.byName, w.name)
+		if f, ok := familyOf(w.name); ok {
+			if p.families[f] = slices.DeleteFunc(p.families[f], func(o *window) bool { return o == w }); len(p.families[f]) == 0 {
+				delete(p.families, f)
+			}
+		}
 		removed(w.name)
 	}
 }

@@ -110,7 +110,7 @@ func readWindows(r pebble.Reader, st *state) error {
 		return 1
 	})
 	for _, w := range all {
-		st.producers.byName[w.name] = w
+		st.producers.insert(w)
 		st.producers.push(w)
 	}
 	return err
