@@ -34,6 +34,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/message"
@@ -77,6 +78,7 @@ type Near struct {
 	Dial    func() net.Conn  // opens an in-process connection to the broker
 	Durable func() []Durable // lists the broker's durable subscriptions
 	Logger  *slog.Logger
+	Budget  *budget.Budget // memory for large messages; nil means unlimited
 	// Connectors holds the names of all connectors that will be passed to Connect. Durable
 	// subscriptions that were created by a connector with any other name are drained and deleted.
 	Connectors []string

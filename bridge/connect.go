@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/logline"
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -175,6 +176,7 @@ func (n *Near) brokerInfo() *wire.BrokerInfo {
 func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 	t, inward := f.terms, f.inward
 	far := peer.Options{Handle: f.handler(!inward), Inactivity: b.far.Target.Inactivity, Broker: b.near.brokerInfo(),
+		Budget: b.near.Budget, Stage: budget.Fetch,
 		Login: wire.ConnectionInfo{UserName: t.RemoteUser, Password: t.RemotePassword}}
 	queues := t.queuesProperty()
 	if inward && f.fromClient == "" {
@@ -194,7 +196,7 @@ func (b *Bridge) login(ctx context.Context, address string, f *flow) error {
 		f.remote.Break(errSelf)
 		return errSelf
 	}
-	near := peer.Options{Handle: f.handler(inward), Inactivity: -1,
+	near := peer.Options{Handle: f.handler(inward), Inactivity: -1, Budget: b.near.Budget, Stage: budget.Forward,
 		Broker: &wire.BrokerInfo{BrokerID: remote.BrokerID, BrokerName: remote.BrokerName, BrokerURL: remote.BrokerURL, NetworkConnection: true, NetworkProperties: queues},
 		Login:  wire.ConnectionInfo{UserName: t.User, Password: t.Password}}
 	near.Login.ClientID, _ = f.clientIDs(remote.BrokerName)

@@ -32,19 +32,19 @@ type delayed struct {
 	send   func()
 }
 
-// add schedules send for a message. It blocks while the line is full. If cancel is closed, send is
-// called without further delay.
+// add schedules send for a message. It then blocks while the line is full, so that the caller keeps the
+// budget for a message that does not fit. If cancel is closed, send is called without further delay.
 func (l *delayLine) add(m *wire.Message, cancel <-chan struct{}, send func()) {
 	d := delayed{due: time.Now().Add(returnDelay), size: 512 + len(m.Content) + len(m.Properties), cancel: cancel, send: send}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.changed.L = &l.mu
-	for l.bytes >= int(limits.BridgeMemory.Base) {
-		l.changed.Wait()
-	}
 	l.bytes += d.size
 	if l.queue = append(l.queue, d); len(l.queue) == 1 {
 		go l.run(d)
+	}
+	for l.bytes >= int(limits.BridgeMemory.Base) {
+		l.changed.Wait()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/peer"
@@ -45,7 +46,7 @@ func (p *pair) open(b *broker.Broker, wrap func(net.Conn) net.Conn, o openwire.O
 	ours, theirs := net.Pipe()
 	o.Inactivity = -1
 	go func() { _ = openwire.Serve(context.Background(), wrap(theirs), b, o) }() // the flow sees the error
-	c, err := peer.Open(p.t.Context(), ours, peer.Options{Inactivity: -1, Handle: handle})
+	c, err := peer.Open(p.t.Context(), ours, peer.Options{Inactivity: -1, Handle: handle, Budget: p.network.near.Budget, Stage: budget.Forward})
 	if err != nil {
 		p.t.Fatal(err)
 	}

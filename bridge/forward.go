@@ -44,6 +44,7 @@ func (f *flow) demandOf(id *wire.ConsumerID) *demand {
 // blocks all other commands from the source connection.
 func (f *flow) forward(in *wire.MessageDispatch) {
 	first, shared := f.dedup.first()
+	f.from.HoldUntilWritten(first.to)
 	if first.to.WaitWritable() != nil && f.to.WaitWritable() != nil {
 		return // the bridge is closing, and the message will be redelivered
 	}
@@ -77,6 +78,9 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 		p.settle(nil)
 	case err != nil:
 		p.settle(err)
+	}
+	for _, target := range [...]*peer.Peer{via, first.to, f.to} {
+		f.from.HoldUntilWritten(target)
 	}
 }
 

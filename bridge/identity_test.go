@@ -182,7 +182,7 @@ func TestDelayLine(t *testing.T) {
 		l.wait()
 		add("cancelled", 1, cancelled)
 		l.wait()
-		if want := []string{"first 500ms", "large 500ms", "blocked 500ms", "cancelled 500ms"}; !slices.Equal(sent, want) || time.Since(began) != returnDelay {
+		if want := []string{"first 500ms", "large 500ms", "blocked 1s", "cancelled 1s"}; !slices.Equal(sent, want) || time.Since(began) != 2*returnDelay {
 			t.Errorf("sent %v, want %v", sent, want)
 		}
 	})

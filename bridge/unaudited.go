@@ -104,6 +104,7 @@ func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
 	first, _ := f.dedup.first() // as in dedup.send, a single connection preserves the order
 	via, err := first.unaudited.open(first.to)
 	if err == nil {
+		f.from.HoldUntilWritten(via)
 		err = via.WaitWritable()
 	}
 	return via, err

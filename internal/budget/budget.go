@@ -1,5 +1,5 @@
-// Package budget bounds the memory of a node's work on large messages: receiving, browsing, inflating
-// and converting them.
+// Package budget bounds the memory of a node's work on large messages: receiving, browsing, inflating,
+// converting and forwarding them.
 //
 // All such work draws on one pool. A single message may need more than the pool has, so each Stage
 // also has one overdraft, which work that does not fit takes in turns. The total is therefore at most
@@ -37,9 +37,11 @@ type Stage int
 
 // The stages.
 const (
-	Receive Stage = iota
+	Fetch Stage = iota // a bridge passes a message to this broker
+	Receive
 	Browse
 	Convert
+	Forward // a bridge passes a message to another broker
 )
 
 var (
@@ -56,7 +58,7 @@ type Budget struct {
 
 	mu        sync.Mutex
 	free      int // bytes left in the pool
-	overdraft [Convert + 1]*claim
+	overdraft [Forward + 1]*claim
 	waiting   []*claim // oldest first
 	shared    []*claim
 }

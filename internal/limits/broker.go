@@ -21,7 +21,7 @@ var connections = []Limit{
 		Beyond: "The connection uses the shared buffer in the next row."},
 	{Resource: "Requests queued after blocked sends", Scope: "node", Value: BlockedMemory.Base, Unit: Bytes,
 		Beyond: "The node stops reading from the connection."},
-	{Resource: "Large messages being received, browsed or converted; a fifth of `broker.memory`", Scope: "node", Value: LargeMemory.Base, Unit: Bytes,
+	{Resource: "Large messages being received, browsed, converted or forwarded; a fifth of `broker.memory`", Scope: "node", Value: LargeMemory.Base, Unit: Bytes,
 		Beyond: "Further messages take turns. A client that stalls for ten seconds during its turn is disconnected if others are waiting."},
 	{Resource: "Memory to convert a body for another protocol; grows with `broker.memory`", Scope: "message", Value: ConversionMemory.Base, Unit: Bytes,
 		Beyond: "The consumer gets the stored body as bytes, with the property `bodyConversionError`."},

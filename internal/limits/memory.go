@@ -23,7 +23,7 @@ const (
 // The memory table.
 var (
 	MessageMemory    = Share{"pending messages", 64 << 20, shrinks, "usage.memory"}
-	LargeMemory      = Share{"large messages being received, browsed or converted", 64 << 20, shrinks | grows, ""}
+	LargeMemory      = Share{"large messages being received, browsed, converted or forwarded", 64 << 20, shrinks | grows, ""}
 	InFlightMemory   = Share{"sends that await their confirmation", 32 << 20, shrinks, ""}
 	LogMemory        = Share{"recent log entries", 40 << 20, shrinks, ""}
 	LogReadMemory    = Share{"older log entries being read", 8 << 20, shrinks, ""}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -101,7 +103,9 @@ func (p *Peer) CloseAfter(last int64) {
 	if p.Ask(ctx, &wire.RemoveInfo{ObjectID: p.ID(), LastDeliveredSequenceID: last}) == nil {
 		p.closing.Store(true)
 		_ = p.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
+		p.writing <- struct{}{}
 		_, _ = p.conn.Write(p.shutdown) // the broker has already removed the connection, so an error is harmless
+		<-p.writing
 	}
 	p.Break(ErrClosed)
 	p.goroutines.Wait()
@@ -137,10 +141,16 @@ func (p *Peer) fail(err error) {
 type deadlineReader struct{ p *Peer }
 
 func (s deadlineReader) Read(b []byte) (int, error) {
+	if err := s.p.reserveInput(); err != nil {
+		return 0, err
+	}
 	if s.p.readTimeout > 0 {
 		_ = s.p.conn.SetReadDeadline(time.Now().Add(s.p.readTimeout))
 	}
-	return s.p.conn.Read(b)
+	n, err := s.p.conn.Read(b[:min(len(b), budget.Free)])
+	s.p.input.size += n
+	s.p.input.hold.Moved(n)
+	return n, err
 }
 
 func (p *Peer) readLoop() {
@@ -149,6 +159,7 @@ func (p *Peer) readLoop() {
 		if err == nil {
 			err = p.dispatch(d)
 		}
+		p.releaseInput()
 		if err == nil {
 			continue
 		}
@@ -215,7 +226,7 @@ func (p *Peer) writeLoop() {
 		select {
 		case <-p.wake:
 			buf := p.swapBuffer(spare)
-			_, err = p.conn.Write(buf)
+			err = p.write(buf)
 			if spare = buf[:0]; cap(buf) > maxBuffered {
 				spare = nil
 			}
@@ -231,12 +242,29 @@ func (p *Peer) writeLoop() {
 	}
 }
 
+// write writes commands in parts, so that HoldUntilWritten sees the progress.
+func (p *Peer) write(buf []byte) error {
+	p.writing <- struct{}{}
+	defer func() { <-p.writing }()
+	for part := range slices.Chunk(buf, budget.Free) {
+		if _, err := p.conn.Write(part); err != nil {
+			return err
+		}
+		p.mu.Lock()
+		p.mu.written += int64(len(part))
+		p.bufferFree.Broadcast()
+		p.mu.Unlock()
+	}
+	return nil
+}
+
 // swapBuffer returns the buffered commands and installs spare as the new, empty buffer.
 func (p *Peer) swapBuffer(spare []byte) []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	buf := p.mu.buf
 	p.mu.buf = spare
+	p.mu.taken += int64(len(buf))
 	p.bufferFree.Broadcast()
 	return buf
 }

@@ -21,6 +21,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/handshake"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -68,6 +69,9 @@ type Options struct {
 	// Inactivity is how long the connection may be idle before it counts as dead. The broker may
 	// negotiate a shorter time. Zero means 30 s; a negative value disables the check.
 	Inactivity time.Duration
+	// Budget, if not nil, covers each large command at Stage, from its arrival until Handle returns.
+	Budget *budget.Budget
+	Stage  budget.Stage
 }
 
 // A Peer is a logged-in OpenWire connection. It is safe for concurrent use.
@@ -77,6 +81,7 @@ type Peer struct {
 	remote        *wire.BrokerInfo
 	remoteOptions wire.Options
 	reader        *wire.Reader
+	input         input
 	readTimeout   time.Duration // the negotiated inactivity timeout; 0 means none
 
 	// Encoded commands that can be written between any two other commands.
@@ -84,14 +89,16 @@ type Peer struct {
 
 	mu struct {
 		sync.Mutex
-		encoder       *wire.Encoder // commands must be written in the order of encoding
-		buf           []byte        // encoded commands that are not yet written
-		pending       map[int32]func(wire.Data, error)
-		lastCommandID int32 // the ID of the last command sent
-		broken        bool
+		encoder        *wire.Encoder // commands must be written in the order of encoding
+		buf            []byte        // encoded commands that are not yet written
+		taken, written int64         // total bytes that the writer has taken from buf, and written
+		pending        map[int32]func(wire.Data, error)
+		lastCommandID  int32 // the ID of the last command sent
+		broken         bool
 	}
-	bufferFree *sync.Cond // signalled when mu.buf shrinks or mu.broken is set
+	bufferFree *sync.Cond // signalled when mu.buf shrinks, mu.written grows or mu.broken is set
 	wake       chan struct{}
+	writing    chan struct{} // full while commands are partly written
 	failOnce   sync.Once
 	closed     chan struct{} // closed by fail
 	cause      error         // the error passed to fail; valid once closed is closed
@@ -102,15 +109,16 @@ type Peer struct {
 // Open negotiates the wire format and logs in on conn. It closes conn on error. The error is a
 // *Refused if the broker rejects the client.
 func Open(ctx context.Context, conn net.Conn, o Options) (*Peer, error) {
-	p := &Peer{conn: conn, opt: o, wake: make(chan struct{}, 1), closed: make(chan struct{})}
+	p := &Peer{conn: conn, opt: o, wake: make(chan struct{}, 1), writing: make(chan struct{}, 1), closed: make(chan struct{})}
 	p.reader = wire.NewReader(deadlineReader{p})
 	p.mu.encoder, p.mu.pending = wire.NewEncoder(), make(map[int32]func(wire.Data, error))
 	p.bufferFree = sync.NewCond(&p.mu)
 	if p.opt.Handle == nil {
 		p.opt.Handle = func(wire.Data) {}
 	}
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	stop := context.AfterFunc(ctx, func() { p.fail(ctx.Err()) })
 	err := p.negotiate()
+	p.releaseInput()
 	if !stop() && ctx.Err() != nil {
 		err = ctx.Err()
 	}

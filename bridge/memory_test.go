@@ -1,0 +1,78 @@
+package bridge
+
+import (
+	"errors"
+	"math"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/budget"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/openwire"
+	"github.com/quorate/quorate/openwire/wire"
+)
+
+// A stallingConn stops reading after stalled is set, until resume is closed.
+type stallingConn struct {
+	net.Conn
+	stalled atomic.Bool
+	resume  chan struct{}
+}
+
+func (c *stallingConn) Read(b []byte) (int, error) {
+	if c.stalled.Load() {
+		<-c.resume
+	}
+	return c.Conn.Read(b)
+}
+
+func pending(b *broker.Broker) (n int) {
+	for _, d := range b.Destinations() {
+		if d.Destination == queue("q") {
+			n += int(d.Enqueued - d.Dequeued)
+		}
+	}
+	return n
+}
+
+// A large message occupies the budget until the target has read it. A stalled target must yield that
+// memory, and the next flow forwards the message when it gets its turn.
+func TestLargeMessageUsesBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, memory := newPair(t), budget.New(1)
+		p.network.near.Budget = memory
+		plain := func(c net.Conn) net.Conn { return c }
+		terms := &Terms{Prefetch: 10, MessageTTL: 1, ConsumerTTL: 1, StaticOnly: true, Static: []message.Destination{queue("q")}}
+		target := &stallingConn{resume: make(chan struct{})}
+		f := p.flow(terms, func(c net.Conn) net.Conn { target.Conn = c; return target })
+		synctest.Wait()
+		target.stalled.Store(true)
+		c := p.open(p.near, plain, openwire.Options{BrokerName: "near"}, nil)
+		defer c.Close()
+		if err := c.Ask(t.Context(), &wire.Message{Kind: wire.TypeBytesMessage, Destination: new(protocolDestination(queue("q"))), Content: make([]byte, 2*budget.FreeInput),
+			ProducerID: c.Producer(1), MessageID: &wire.MessageID{ProducerID: c.Producer(1), ProducerSequenceID: 1}}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		other := memory.Hold(budget.Forward, nil)
+		if err := other.Resize(math.MaxInt); err != nil || !errors.Is(f.to.Err(), budget.ErrStalled) {
+			t.Errorf("other work got its memory with %v, and the stalled target has the error %v", err, f.to.Err())
+		}
+		f.close()
+		close(target.resume)
+
+		defer p.flow(terms, plain).close()
+		synctest.Wait()
+		if pending(p.far) != 0 {
+			t.Error("the message was forwarded without memory")
+		}
+		other.Release()
+		synctest.Wait()
+		if near, far := pending(p.near), pending(p.far); near != 0 || far != 1 {
+			t.Errorf("the source has %d messages and the target %d, want 0 and 1", near, far)
+		}
+	})
+}
