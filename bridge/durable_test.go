@@ -272,6 +272,24 @@ type discard struct{}
 func (discard) Deliver(*broker.Delivery) {}
 func (discard) Close(error)              {}
 
+// The far end of a duplex bridge in ActiveMQ 5.18.3 forgets an offline subscriber at a reconnect. It
+// stops forwarding when another one unsubscribes, and the second message is lost.
+func TestOfflineSubscriberOutlastsAnother(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target.subscribe("ann", "t", wire.ConsumerInfo{})
+		l.up()
+		l.source.awaitBridgeTopics("t")
+		l.outage("t", numbers(1, 1))
+		l.target.awaitPending("ann", 1)
+		l.target.subscribe("bob", "t", wire.ConsumerInfo{})
+		l.target.unsubscribe("bob", "bob")
+		l.target.subscribe("marker", "a", wire.ConsumerInfo{})
+		l.source.awaitBridgeTopics("a", "t")
+		l.source.send(l.source.client(), "/topic/t", "2")
+		l.target.receive(l.target.resume("ann", "t"), "1", "2")
+	})
+}
+
 // A shared subscription has the same identity in advisories and in the list of durable subscribers,
 // so the bridge detects its deletion.
 func TestSharedSubscription(t *testing.T) {
