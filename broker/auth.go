@@ -203,7 +203,7 @@ func (c *localConn) maySendAll(d message.Destination) error {
 	if err := c.mayAll(access.Write, d); err != nil {
 		return err
 	}
-	return c.mayRoute(d)
+	return c.mayRoute(d, nil)
 }
 
 // maySendOrRequest is like maySendAll, for a message that a client sends directly and that may

@@ -23,15 +23,23 @@ func (c *localConn) mayReplace(o *localConn) bool {
 	return self == nil || other == nil || self.user.Is(other.user) || !self.user.Proven() && !other.user.Proven() && self.user.User == other.user.User
 }
 
-// mayRoute checks that the user may create every destination that a send to d would create,
-// including the targets of composite destinations. It creates nothing.
-func (c *localConn) mayRoute(d message.Destination) error {
+// mayRoute checks that the user may create every destination that a send of m to d would create,
+// including the targets of composite destinations. It creates nothing. If m is nil, the targets
+// behind a filter are left to the router.
+func (c *localConn) mayRoute(d message.Destination, m *message.Message) error {
 	if !c.authEnabled() {
 		return nil
 	}
 	rt, err := c.r.plannedRoute(d)
+	forced := m
+	if m != nil && !m.Persistent && slices.ContainsFunc(rt.legs, func(l leg) bool { return rt.rules.forcesPersistent(l.to) }) {
+		persistent := *m
+		persistent.Persistent, forced = true, &persistent
+	}
 	for i := 0; err == nil && i < len(rt.legs); i++ {
-		err = c.mayFollow(rt, rt.legs[i])
+		if l := &rt.legs[i]; l.neededBy(m, c) || forced != m && l.neededBy(forced, c) {
+			err = c.mayFollow(rt, *l)
+		}
 	}
 	return err
 }
@@ -367,8 +375,8 @@ func lookUpGroups(r *master, record string) *groupLookup {
 // errPermissionsPending postpones deferred work until the permissions are known.
 var errPermissionsPending = errors.New("the permissions have not been loaded from the LDAP server yet")
 
-// maySend returns an error if the owner of a job may no longer send its message.
-func (s *jobSender) maySend(r *master, m *message.Message) error {
+// maySend returns an error if the owner of the job m may no longer send its occurrence due.
+func (s *jobSender) maySend(r *master, m, due *message.Message) error {
 	value, _ := m.Property(propOwner)
 	sender, _ := value.([]byte)
 	if record, ok := strings.CutPrefix(string(sender), byOperator); ok {
@@ -413,7 +421,10 @@ func (s *jobSender) maySend(r *master, m *message.Message) error {
 		s.conn.principal.Store(p)
 		s.guard, s.record = guard, record
 	}
-	return s.conn.maySendAll(m.Destination)
+	if err := s.conn.mayAll(access.Write, m.Destination); err != nil {
+		return err
+	}
+	return s.conn.mayRoute(m.Destination, due)
 }
 
 // mayManage checks that the user may see or remove a scheduled message. Seeing it needs the read

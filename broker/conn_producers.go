@@ -2,6 +2,7 @@ package broker
 
 import (
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/internal/limits"
@@ -169,37 +170,62 @@ func (s localSub) id() string {
 // consumerCount returns the current number of consumers of the subscription's destinations.
 func (s *Subscription) consumerCount() int { return s.consumersIn(s.destinationCounters()) }
 
-// maxCountedTopics limits the topics whose durable subscriptions are searched for one advisory.
-const maxCountedTopics = 100
-
 // consumersIn adds up the consumers in the subscription's destinationCounters. The advisory for a
 // topic or a pattern of topics also counts the durable subscriptions, whether or not they are active.
 func (s *Subscription) consumersIn(all []*counters) (n int) {
 	if r, d := s.conn.r, s.spec.Destination; d.Kind == message.Topic && !d.Composite() && !isAdvisory(d) && r.advisor.wants(&Event{Kind: ConsumerAdded}) {
-		names := []string{d.Name}
-		if hasWildcard(d.Name) {
-			r.registry.mu.RLock()
-			names = nil
-			for name := range r.registry.topicNames.matching(d.Name) {
-				if names = append(names, name); len(names) > maxCountedTopics {
-					break
-				}
-			}
-			r.registry.mu.RUnlock()
+		for _, t := range r.registry.topicsMatching(d.Name) {
+			n += int(t.stats.consumers.Load()) + t.durableCount()
 		}
-		if len(names) <= maxCountedTopics {
-			for _, d.Name = range names {
-				if _, t := r.find(d); t != nil {
-					n += int(t.stats.consumers.Load()) + len(r.registry.durablesOf(d.Name))
-				}
-			}
-			return n
-		}
+		return n
 	}
 	for _, c := range all {
 		n += int(c.consumers.Load())
 	}
 	return n
+}
+
+// topicsMatching returns the existing topics that a name or pattern matches.
+func (d *registry) topicsMatching(pattern string) (all []*topic) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if hasWildcard(pattern) {
+		for name := range d.topicNames.matching(pattern) {
+			all = append(all, d.topics[name])
+		}
+	} else if t := d.topics[pattern]; t != nil {
+		all = append(all, t)
+	}
+	return all
+}
+
+// durableCount returns the number of the topic's durable subscriptions. Only the first call searches
+// them, so that an advisory does not compare every topic with every pattern.
+func (t *topic) durableCount() int {
+	if t.durables.Load() == 0 {
+		reg := &t.r.registry
+		reg.mu.RLock()
+		defer reg.mu.RUnlock()
+		reg.countsDurables.Store(true)
+		t.durables.Store(1 + int64(len(reg.durablesLocked(t.dest.Name))))
+	}
+	return int(t.durables.Load() - 1)
+}
+
+// countDurable adds n to the durableCount of the topics of a subscription. The write lock is held.
+func (d *registry) countDurable(b *mailbox, n int64) {
+	if !d.countsDurables.Load() {
+		return
+	}
+	seen := map[*topic]bool{}
+	for pattern := range strings.SplitSeq(b.durable.Topic, ",") {
+		for name := range d.topicNames.overlapping(pattern) {
+			if t := d.topics[name]; t.durables.Load() != 0 && !seen[t] {
+				seen[t] = true
+				t.durables.Add(n)
+			}
+		}
+	}
 }
 
 // destinationCounters returns the counters of the subscription's destinations.

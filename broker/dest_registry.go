@@ -36,6 +36,7 @@ type registry struct {
 	subs             map[subscriber]*mailbox
 	clients          map[string][]*mailbox   // the mailboxes of subs, by client id
 	durables         map[string]*durableList // by topic
+	countsDurables   atomic.Bool             // topic.durableCount has been called
 	patterns         map[string]*durableList // durable subscriptions with wildcards, by the literal prefix of the pattern; see wildcard.Prefix
 	backfilling      []*mailbox              // the mailboxes of subs with a running backfill
 	quotas           []quota
@@ -133,6 +134,7 @@ func (r *master) addDurable(id store.QueueID, name string, sub *store.Subscripti
 	reg.subs[subscriber{sub.Client, sub.Name}] = b
 	reg.clients[sub.Client] = append(reg.clients[sub.Client], b)
 	b.wildcard = wildcard.IsPattern(sub.Topic) || b.dest.Composite()
+	reg.countDurable(b, 1)
 	all, key := reg.durableListOf(b)
 	if all[key] == nil {
 		all[key] = &durableList{}
@@ -164,6 +166,7 @@ func (r *master) removeDurable(b *mailbox) {
 	}
 	b.removed.Store(true)
 	reg.resources.release(&b.charge)
+	reg.countDurable(b, -1)
 	all, at := reg.durableListOf(b)
 	if list := all[at]; list != nil {
 		if list.remove(); list.empty() {
@@ -189,8 +192,13 @@ func (d *registry) durableListOf(b *mailbox) (all map[string]*durableList, key s
 func (d *registry) durablesOf(topic string) []*mailbox {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
+	return d.withoutBackfilling(d.durablesLocked(topic))
+}
+
+// durablesLocked is like durablesOf, but includes those with a running backfill. The lock is held.
+func (d *registry) durablesLocked(topic string) []*mailbox {
 	if hasWildcard(topic) {
-		return d.withoutBackfilling(d.overlappingDurables(topic))
+		return d.overlappingDurables(topic)
 	}
 	var all []*mailbox
 	if l := d.durables[topic]; l != nil && l.removed == 0 {
@@ -207,7 +215,7 @@ func (d *registry) durablesOf(topic string) []*mailbox {
 			all = l.present(all, follows)
 		}
 	}
-	return d.withoutBackfilling(all)
+	return all
 }
 
 // subscribesTo reports whether a durable subscription matches a topic. The subscription may have a

@@ -89,22 +89,23 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 	s.addDeadLetter(b, to)
 }
 
-// addDeadLetter resolves the destination of a dead letter, and queues its move. It reads a missing
-// body if the resolved target needs it.
+// addDeadLetter resolves the destination of a dead letter, and queues its move.
 func (s *shard) addDeadLetter(b dlqMove, to message.Destination) {
-	s.resolveDLQ(to, func(g dlqTarget) {
-		add := func(m *message.Message) {
-			b.msg, b.letter, b.to = m, deadLetter(s.r.asCopy(m), b.box, to, b.cause, s.r.now()), g
-			b.letter = b.box.withDelay(b.letter, b.entry)
-			s.moves.add(s, b)
-		}
-		if b.bare && (g.topic != nil || g.route != nil) { // a reload has changed the destination since moveToDLQ
-			b.bare = false
-			s.loadForMove(b.box, b.entry, add)
-		} else {
-			add(b.msg)
-		}
-	})
+	b.letter = b.box.withDelay(deadLetter(s.r.asCopy(b.msg), b.box, to, b.cause, s.r.now()), b.entry)
+	s.resolveDLQ(b)
+}
+
+// addResolved queues the move of a dead letter to g. It reads a missing body if g needs it.
+func (s *shard) addResolved(b dlqMove, g dlqTarget) {
+	if b.bare && (g.topic != nil || g.route != nil) { // a reload has changed the destination since moveToDLQ
+		s.loadForMove(b.box, b.entry, func(m *message.Message) {
+			b.msg, b.bare = m, false
+			s.addDeadLetter(b, b.letter.Destination)
+		})
+		return
+	}
+	b.to = g
+	s.moves.add(s, b)
 }
 
 // deadLetterReasons maps each cause to two exit reasons: one if the message is dead-lettered, and
@@ -347,8 +348,9 @@ func (b *mailbox) mayReceiveFrom(topic message.Destination) bool {
 	return rules.routesDeadLetters(topic) || slices.Contains(rules.deadLetterTargets(topic.Name), b)
 }
 
-// createDeadLetterTarget creates a dead letter destination and the destinations that it forwards to. It blocks.
-func (r *master) createDeadLetterTarget(d message.Destination) (g dlqTarget, err error) {
+// createDeadLetterTarget creates the destination of a dead letter, and those that it is forwarded to. It blocks.
+func (r *master) createDeadLetterTarget(letter *message.Message) (g dlqTarget, err error) {
+	d := letter.Destination
 	g.epoch = r.registry.epoch.Load()
 	if d.Kind.IsTopic() {
 		g.topic, err = r.topic(createDLQOp, d)
@@ -369,7 +371,7 @@ func (r *master) createDeadLetterTarget(d message.Destination) (g dlqTarget, err
 	if !rules.routesDeadLetters(d) {
 		return g, nil
 	}
-	if g.route, err = r.routeTo(r.ctx, createDLQOp, d, nil); err != nil && r.usage.shouldLog("forward "+d.Name) {
+	if g.route, err = r.routeFor(r.ctx, createDLQOp, d, letter, nil); err != nil && r.usage.shouldLog("forward "+d.Name) {
 		r.logFailure(err, "Cannot forward dead letters; they go to the composite destination itself", "destination", d.String())
 	}
 	return g, nil

@@ -71,7 +71,7 @@ type dlqMoves struct {
 
 // A pendingDLQ is a dead letter queue that is being created.
 type pendingDLQ struct {
-	waiting []func(dlqTarget)
+	waiting []dlqMove
 	failed  bool // the creation will be retried
 	logged  bool // the failure was logged
 }
@@ -445,10 +445,7 @@ func (s *shard) retryMove(b dlqMove) {
 		s.addDeadLetter(b, b.letter.Destination)
 		return
 	}
-	s.resolveDLQ(b.letter.Destination, func(g dlqTarget) {
-		b.to = g
-		s.moves.add(s, b)
-	})
+	s.resolveDLQ(b)
 }
 
 // finishMove completes a move and calls its callback.
@@ -491,31 +488,29 @@ func (s *shard) load(q request) {
 	s.loader.inbox.post(q)
 }
 
-// resolveDLQ calls fn on the shard with the target for the dead letter destination d. The call is
-// immediate if the destination exists, and otherwise follows its creation.
-func (s *shard) resolveDLQ(d message.Destination, fn func(dlqTarget)) {
+// resolveDLQ finds the target of a dead letter and queues its move: at once if the destination
+// exists, and otherwise after its creation.
+func (s *shard) resolveDLQ(b dlqMove) {
+	d := b.letter.Destination
 	if pending := s.moves.creating[d]; pending != nil {
-		pending.waiting = append(pending.waiting, fn) // preserves the order of the moves
+		pending.waiting = append(pending.waiting, b) // preserves the order of the moves
 		return
 	}
 	if g, ok := s.r.lookupDLQ(d); ok {
-		fn(g)
+		s.addResolved(b, g)
 		return
 	}
-	if s.moves.creating == nil {
-		s.moves.creating = map[message.Destination]*pendingDLQ{}
-	}
-	pending := &pendingDLQ{waiting: []func(dlqTarget){fn}}
-	s.moves.creating[d] = pending
+	pending := &pendingDLQ{waiting: []dlqMove{b}}
+	put(&s.moves.creating, d, pending)
 	s.createDLQ(d, pending)
 }
 
 // createDLQ creates a dead letter destination and resolves its targets, in the background.
 func (s *shard) createDLQ(d message.Destination, pending *pendingDLQ) {
-	r := s.r
+	r, first := s.r, pending.waiting[0].letter
 	pending.failed = false
 	r.wg.Go(func() {
-		g, err := r.createDeadLetterTarget(d)
+		g, err := r.createDeadLetterTarget(first)
 		s.inbox.post(event{kind: evFunc, call: func() {
 			if err != nil {
 				if !pending.logged {
@@ -526,8 +521,12 @@ func (s *shard) createDLQ(d message.Destination, pending *pendingDLQ) {
 				return
 			}
 			delete(s.moves.creating, d)
-			for _, fn := range pending.waiting {
-				fn(g)
+			for _, b := range pending.waiting {
+				if s.moves.creating[d] != nil || g.route != nil && g.route.lacksTargetFor(b.letter, nil) {
+					s.resolveDLQ(b) // this letter or an earlier one needs a further target
+				} else {
+					s.addResolved(b, g)
+				}
 			}
 			s.moves.propose(s)
 		}})

@@ -157,24 +157,23 @@ func (s *outgoing) order() {
 	}
 }
 
-// routeTo returns a route of a destination that is complete for every message.
-func (r *master) routeTo(ctx context.Context, op string, d message.Destination, from *localConn) (*route, error) {
-	return r.routeFor(ctx, op, d, nil, from)
+// neededBy reports whether m arrives at the destination of l. If m is nil, it reports whether every message does.
+func (l *leg) neededBy(m *message.Message, from *localConn) bool {
+	return l.arrives == nil || m != nil && l.arrives(m, from)
 }
 
-// neededBy reports whether m arrives at the destination of l. nil stands for every message.
-func (l *leg) neededBy(m *message.Message, from *localConn) bool {
-	return m == nil || l.arrives == nil || l.arrives(m, from)
+// lacksTargetFor reports whether m needs a postponed leg.
+func (rt *route) lacksTargetFor(m *message.Message, from *localConn) bool {
+	return slices.ContainsFunc(rt.postponed, func(l leg) bool { return l.neededBy(m, from) })
 }
 
 // routeFor returns a route of d that is complete for m, and rebuilds it if the cached route is not.
 func (r *master) routeFor(ctx context.Context, op string, d message.Destination, m *message.Message, from *localConn) (*route, error) {
 	reg := &r.registry
-	if rt := reg.cachedRoute(d); rt != nil && rt.built && !slices.ContainsFunc(rt.postponed, func(l leg) bool { return l.neededBy(m, from) }) {
+	if rt := reg.cachedRoute(d); rt != nil && rt.built && !rt.lacksTargetFor(m, from) {
 		return rt, nil
 	}
-	all := from != nil && from.authEnabled() // mayRoute refuses the users who could not create a postponed target
-	rt, err := r.buildRoute(ctx, op, d, from, func(l leg) bool { return all || l.neededBy(m, from) })
+	rt, err := r.buildRoute(ctx, op, d, from, func(l leg) bool { return l.neededBy(m, from) })
 	if err != nil || ReviewOf(ctx).DryRun {
 		return rt, err
 	}

@@ -107,16 +107,16 @@ func (b *router) add(ctx context.Context, op string, l leg, from *localConn) err
 	if d.Kind.IsTemp() {
 		b.r.reserveTemp(d)
 	}
+	b.rt.persistent = b.rt.persistent || b.rt.rules.forcesPersistent(d)
+	if b.postpones(l) {
+		return nil
+	}
 	err := from.mayFollow(b.rt, l)
 	if err != nil {
 		return err
 	}
 	if l.mirrored {
 		from = nil
-	}
-	b.rt.persistent = b.rt.persistent || b.rt.rules.forcesPersistent(d)
-	if b.postpones(l) {
-		return nil
 	}
 	if d.Kind.IsTopic() {
 		return b.addTopic(op, l, from.creator())

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -737,14 +738,169 @@ func TestScheduledSendCreatesOnlySelectedTargets(t *testing.T) {
 	}
 }
 
-func TestWriterSendsToFilteredCompositeAfterAdmin(t *testing.T) {
-	r := newRig(t, func(c *Config) {
-		withPermissions(c)
-		withFilter(c, "urgent")
-	})
-	for _, user := range []string{"root", "w"} {
-		if err := r.login(user).trySend(persistent(queueNamed("t.in"), user), nil); err != nil {
-			t.Errorf("%s: %v", user, err)
-		}
+func TestFilteredTargetNeedsAdminOnlyIfSelected(t *testing.T) {
+	plain := persistent(queueNamed("t.in"), "1")
+	for name, m := range map[string]*message.Message{"direct": plain, "scheduled": plain.With(propDelay, int64(1000))} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				withFilter(c, "urgent")
+			})
+			root, writer := r.login("root"), r.login("w")
+			root.send(m, nil)
+			writer.send(m, nil)
+			wantKind(t, writer.trySend(m.With("urgent", true), nil), KindSecurity)
+			advance(time.Minute)
+			if _, exists := r.b.Destination(queueNamed("t.out")); exists {
+				t.Error("the unselected target exists")
+			}
+			root.send(m.With("urgent", true), nil)
+			writer.send(m.With("urgent", true), nil)
+			advance(time.Minute)
+			r.wantBodies("t.all", "1", "1", "1", "1")
+			r.wantBodies("t.out", "1", "1")
+		})
 	}
+}
+
+// The scheduler routes with the broker's permissions, and changes the message before it does.
+func TestScheduledSendCreatesNoForbiddenTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			withFilter(c, "scheduledJobId IS NOT NULL AND JMSDeliveryMode = 'PERSISTENT'")
+			c.Policies.Default = &Entry{Policy: DefaultPolicy(), Interceptor: Interceptor{ForcePersistent: true}}
+		})
+		r.login("root").send(persistent(queueNamed("t.in"), "1"), nil)
+		r.login("w").send(volatileMessage(queueNamed("t.in"), "2").With(propDelay, int64(1000)), nil)
+		advance(time.Minute)
+		if _, exists := r.b.Destination(queueNamed("t.out")); exists {
+			t.Error("the target exists")
+		}
+		r.wantBodies("t.all", "1")
+	})
+}
+
+func TestDeadLettersCreateOnlySelectedTargets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Virtual.Composites = []Composite{{Destination: sharedDLQ, ForwardOnly: true, Forward: []Forward{
+				{queueNamed("all"), ""}, {queueNamed("two"), "n = '2'"}, {queueNamed("four"), "n = '4'"}, {queueNamed("none"), "n = '9'"},
+			}}}
+		})
+		a, bodies := r.connect(""), []string{"1", "2", "3", "4", "5"}
+		for _, n := range bodies {
+			a.send(persistent(queueNamed("q"), n).With("n", n), nil)
+		}
+		a.subscribe(Spec{Destination: queueNamed("q")})
+		all := a.expect(bodies...)
+		resume := r.log.pause() // all letters wait for the targets of the first one
+		for _, d := range all {
+			d.Sub.Settle(d.ID, d.ID, Outcome{Result: Poisoned}, nil, func(error) {})
+		}
+		synctest.Wait()
+		resume()
+		advance(time.Second)
+		r.wantBodies("all", bodies...)
+		r.wantBodies("two", "2")
+		r.wantBodies("four", "4")
+		if _, exists := r.b.Destination(queueNamed("none")); exists {
+			t.Error("the unselected target exists")
+		}
+	})
+}
+
+// ActiveMQ 5.18.3 delivers the same messages, with the wildcard as their destination.
+func TestLaterSubscriberRecoversWildcardSends(t *testing.T) {
+	for name, want := range map[string][]string{
+		"t.a.new": {"t.a.*"}, "t.a.old": {"t.a.*", "t.a.old"}, "t.*.new": {"t.a.*"}, "t.b": nil, "t.a.x.y": nil,
+		"t.a.x,t.a.y": {"t.a.*"}, "t.a.x,t.*.y": {"t.a.*"}, "t.*.y,t.a.x": {"t.a.*"},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverCount }))
+			for _, to := range []string{"t.a.*", "t.a.old"} {
+				r.connect("").send(persistent(topicNamed(to), to), nil)
+			}
+			synctest.Wait()
+			for _, durable := range []string{"", "d"} {
+				late := r.connect(durable)
+				late.subscribe(Spec{Destination: topicNamed(name), DurableName: durable, Retroactive: true})
+				synctest.Wait()
+				var got []string
+				for len(late.got) > 0 {
+					to, _ := (<-late.got).Addresses()
+					got = append(got, to.Name)
+				}
+				if slices.Sort(got); !slices.Equal(got, want) {
+					t.Errorf("durable name %q: got %v, want %v", durable, got, want)
+				}
+			}
+			plain := r.connect("")
+			plain.subscribe(Spec{Destination: topicNamed(name)})
+			plain.nothing(r)
+		})
+	}
+}
+
+func TestRetainedWildcardSendReachesReadersOfOneName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			p := c.Access().Permissions
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "t.a", Read: []string{"a"}})
+		})
+		want := func(user, name string, bodies ...string) {
+			t.Helper()
+			synctest.Wait()
+			var got []string
+			c := r.login(user).c
+			defer c.Close()
+			if all := c.Retained(topicNamed(name)); all != nil {
+				for m, err := range all {
+					if err != nil {
+						t.Fatal(err)
+					}
+					got = append(got, string(m.Body))
+				}
+			}
+			if !slices.Equal(got, bodies) {
+				t.Errorf("%s reads %v from %s, want %v", user, got, name, bodies)
+			}
+		}
+		root := r.login("root")
+		root.sendRetained("t.*", "all", 0)
+		root.sendRetained("t.a", "one", 0)
+		r.failover()
+		want("a", "t.a", "all", "one")
+		want("r", "t.*", "all", "one")
+		want("r", "t.b", "all")
+		want("r", "t.b.c")
+		want("w", "t.a")
+		r.login("root").sendRetained("t.*", "", 0)
+		want("a", "t.a", "one")
+	})
+}
+
+// ActiveMQ adds up the consumers of all matching topics, including inactive durable subscriptions.
+func TestConsumerCountOfManyTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a := r.connect("a")
+		for i := range 101 {
+			a.send(volatileMessage(topicNamed(fmt.Sprint("t.", i)), ""), nil)
+		}
+		r.watch("Consumer.Topic.other")
+		s := r.connect("").subscribe(Spec{Destination: topicNamed("t.*")})
+		for _, step := range []struct {
+			durable, topic string
+			want           int
+		}{{"x", "t.1", 102}, {"y", "t.>", 203}, {"z", "t.2,*.2", 204}, {"x", "t.new", 206}, {"y", "u", 104}} {
+			if err := wait(t, a.subscribe(Spec{Destination: topicNamed(step.topic), DurableName: step.durable}).Close); err != nil {
+				t.Fatal(err)
+			}
+			if synctest.Wait(); s.consumerCount() != step.want {
+				t.Errorf("after %v, the count is %d", step, s.consumerCount())
+			}
+		}
+	})
 }

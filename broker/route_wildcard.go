@@ -94,11 +94,9 @@ func afterTail(name string) string {
 }
 
 // overlappingSubscribers returns the non-durable subscribers of a topic whose name has wildcards,
-// or nil if there are none.
+// or nil if there are none. The registry's lock is held.
 func (t *topic) overlappingSubscribers() *subscriberSet {
 	reg := &t.r.registry
-	reg.mu.RLock()
-	defer reg.mu.RUnlock()
 	all := t.listeners()
 	for name := range reg.topicNames.matching(wildcard.Extent(t.dest.Name)) {
 		if other := reg.topics[name]; !isAdvisory(other.dest) && !hasWildcard(name) {

@@ -60,7 +60,7 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 	if slices.ContainsFunc(list, r.managesJobs) {
 		return errorf(KindInvalidDestination, "send", "%s: %s accepts only direct requests, not messages to a list of names", s.msg.Destination, jobDestination)
 	}
-	if err := from.mayRoute(s.msg.Destination); err != nil { // check now, because the broker creates missing destinations itself when the message is due
+	if err := from.mayRoute(s.msg.Destination, s.msg); err != nil { // check now, because the broker creates missing destinations itself when the message is due
 		return err
 	}
 	if err := from.createScheduled(ctx, s.msg); err != nil {
@@ -454,12 +454,13 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	if !deliver {
 		return nil
 	}
-	refused := o.s.sender.maySend(r, m)
+	job := m
+	m = r.occurrence(job, j, plan, now.UnixMilli())
+	refused := o.s.sender.maySend(r, job, m)
 	if errors.Is(refused, errPermissionsPending) || errors.Is(refused, errJobWaits) {
 		o.retry = o.s.sender.awaited
 		return refused
 	}
-	m = r.occurrence(m, j, plan, now.UnixMilli())
 	if m.Body, err = r.cfg.Store.JobBody(j); err != nil {
 		return err
 	}

@@ -431,7 +431,10 @@ func (c *localConn) jobMessage(j *store.Job, ask *message.Message, memory *budge
 // sendReply sends the broker's reply to a request of the connection.
 func (c *localConn) sendReply(m *message.Message) error {
 	// The client's connection creates the reply destination, so that its permissions and limits apply.
-	if _, err := c.r.routeTo(c.ctx, "browse jobs", m.Destination, c); err != nil {
+	if err := c.mayRoute(m.Destination, m); err != nil {
+		return err
+	}
+	if _, err := c.r.routeFor(c.ctx, "browse jobs", m.Destination, m, c); err != nil {
 		return err
 	}
 	s := outgoing{msg: m, size: int64(m.Size())}

@@ -84,9 +84,10 @@ type Subscription struct {
 	replayed    atomic.Bool // a retroactiveBuffer has replayed a persistent message to it
 
 	// Guarded by the registry's lock.
-	live    *source  // the source of a non-durable topic subscription
-	topics  []*topic // the topics that it has joined
-	pattern []message.Destination
+	live      *source  // the source of a non-durable topic subscription
+	topics    []*topic // the topics that it has joined
+	pattern   []message.Destination
+	recovered map[uint64]bool // by topic.number; see recoverWildcards
 
 	announceMu sync.Mutex // orders the ConsumerAdded and ConsumerRemoved events
 	announced  bool       // ConsumerAdded was emitted
@@ -382,6 +383,7 @@ func (s *Subscription) join(d message.Destination) error {
 	case !t.owner.is(s.conn):
 		return errorf(KindInvalidDestination, op, "%s belongs to another connection", d)
 	}
+	s.recoverWildcards(t)
 	s.joinLocked(t)
 	return nil
 }

@@ -25,6 +25,7 @@ type topic struct {
 	lastUse      lastUse
 	charge       charge
 	number       uint64                            // orders the topics by creation
+	durables     atomic.Int64                      // durableCount plus one; 0 before its first call
 	declared     atomic.Bool                       // the configuration or an operator has created it, so it is not evicted
 	retroactive  atomic.Pointer[retroactiveBuffer] // the latest messages; nil if the policy keeps none
 	subscribers  atomic.Pointer[subscriberSet]     // copied on write under the registry's lock; nil if there are no subscribers
@@ -64,7 +65,7 @@ func (t *topic) join(l *source) {
 		t.standby = append(t.standby, l)
 		return
 	}
-	if v := t.retroactive.Load(); v != nil && (l.sub.spec.Retroactive || t.policy().AlwaysRetroactive) {
+	if v := t.retroactive.Load(); v != nil && l.sub.recovers(t) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.replay(l)
@@ -162,19 +163,19 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 	t.stats.accept(m, false)
 	t.advise(m, from)
 	v := t.retroactive.Load()
-	a := t.recipients()
+	var a *subscriberSet
+	if v == nil {
+		a = t.recipients()
+	}
 	if m.Destination != t.dest && (v != nil || a != nil) {
 		if m = t.r.copyIn(t.dest, m); m.Destination != t.dest {
 			m = m.RoutedTo(t.dest)
 		}
 	}
 	if v != nil {
-		v.mu.Lock()
+		a = t.lockBuffer(v)
 		defer v.mu.Unlock()
 		v.add(m, from)
-		if !hasWildcard(t.dest.Name) { // the recipients of such a name need the registry's lock
-			a = t.recipients()
-		}
 	}
 	if a == nil {
 		if !enqueued {
@@ -348,6 +349,8 @@ func remaining(sources []*source) []*source {
 // no closed source.
 func (t *topic) recipients() *subscriberSet {
 	if hasWildcard(t.dest.Name) && !isAdvisory(t.dest) {
+		t.r.registry.mu.RLock()
+		defer t.r.registry.mu.RUnlock()
 		return t.overlappingSubscribers()
 	}
 	a := t.subscribers.Load()

@@ -42,6 +42,7 @@ type retainedStore struct {
 	complete     bool // the records of earlier masters are loaded
 	box          *mailbox
 	topics       map[string]*retainedEntry            // the latest retained message of each topic
+	wildcards    nameIndex                            // the keys of topics that have wildcards
 	last         store.Pos                            // highest position of any record
 	older        map[string]int                       // for each topic, the number of outdated messages that are still stored
 	notes        map[string]map[string]*retainedEntry // by owner and name
@@ -197,6 +198,9 @@ func (ret *retainedStore) retain(e *retainedEntry, obsolete []store.Pos) []store
 			continue
 		}
 		ret.topics[name] = e
+		if hasWildcard(name) {
+			ret.wildcards.add(name)
+		}
 		e.names++
 		if old != nil {
 			ret.older[name]++
@@ -249,6 +253,7 @@ func (ret *retainedStore) dropIfCleared(name string, obsolete []store.Pos) []sto
 		return obsolete
 	}
 	delete(ret.topics, name)
+	ret.wildcards.remove(name)
 	return ret.outdate(e, name, obsolete)
 }
 
@@ -376,24 +381,25 @@ func (c *localConn) readRetained(name string, last store.Pos) (Retained, error) 
 	return Retained{m, last.Less(at)}, err
 }
 
-// topicsOf returns the sorted topics that match a pattern and have a retained message, and the
+// topicsOf returns the sorted topics that a pattern reaches and that have a retained message, and the
 // highest position in the index.
 func (ret *retainedStore) topicsOf(pattern string) (names []string, last store.Pos) {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
-	if !wildcard.IsPattern(pattern) {
-		if ret.topics[pattern] != nil {
-			names = []string{pattern}
-		}
-		return names, ret.last
+	if !strings.HasPrefix(pattern, advisoryPrefix) {
+		names = slices.Collect(ret.wildcards.overlapping(pattern))
 	}
-	for name := range ret.topics {
-		if Match(pattern, name) {
-			names = append(names, name)
+	if wildcard.IsPattern(pattern) {
+		for name := range ret.topics {
+			if Match(pattern, name) {
+				names = append(names, name)
+			}
 		}
+	} else if ret.topics[pattern] != nil {
+		names = append(names, pattern)
 	}
 	slices.Sort(names)
-	return names, ret.last
+	return slices.Compact(names), ret.last
 }
 
 // read returns the retained message of a topic and its position. The message is nil if there is
@@ -405,6 +411,7 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 		if e != nil && e.expires != 0 && e.expires <= ret.r.now() {
 			if ret.older[topic] == 0 {
 				delete(ret.topics, topic)
+				ret.wildcards.remove(topic)
 				ret.remove(ret.outdate(e, topic, nil))
 			}
 			e = nil

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 )
 
@@ -158,6 +157,42 @@ func (v *retroactiveBuffer) replay(l *source) {
 	}
 }
 
+// lockBuffer locks v, and returns the subscribers that have joined the topic until then.
+func (t *topic) lockBuffer(v *retroactiveBuffer) *subscriberSet {
+	if !hasWildcard(t.dest.Name) {
+		v.mu.Lock()
+		return t.recipients()
+	}
+	t.r.registry.mu.RLock()
+	defer t.r.registry.mu.RUnlock()
+	v.mu.Lock()
+	return t.overlappingSubscribers()
+}
+
+// recovers reports whether the subscription still needs the buffered messages of a topic.
+func (s *Subscription) recovers(t *topic) bool {
+	return (s.spec.Retroactive || t.policy().AlwaysRetroactive) && !s.recovered[t.number]
+}
+
+// recoverWildcards replays the messages that were sent to wildcards which cover t, before the
+// subscription joins t. As for live messages, the permission for t suffices. The registry's write lock is held.
+func (s *Subscription) recoverWildcards(t *topic) {
+	s.listenLocked(t.dest, t)
+	if t.owner != nil || isAdvisory(t.dest) || s.live.closed.Load() || s.hasJoined(t) || t.alreadyForwarded(s.live) {
+		return
+	}
+	reg := &t.r.registry
+	for name := range reg.topicNames.overlapping(t.dest.Name) {
+		w := reg.topics[name]
+		if v := w.retroactive.Load(); v != nil && w != t && s.recovers(w) && !s.hasJoined(w) {
+			put(&s.recovered, w.number, true)
+			v.mu.Lock()
+			v.replay(s.live)
+			v.mu.Unlock()
+		}
+	}
+}
+
 // recoverDurable replays the buffered messages of its topics to a retroactive durable subscription
 // that has never received a message. Like the buffered messages, the replayed copies are only in
 // memory.
@@ -172,7 +207,7 @@ func (s *Subscription) recoverDurable(all []message.Destination) {
 	}
 	var replay []*message.Message
 	for _, t := range r.registry.recovering(all) {
-		if !s.spec.Retroactive && !t.policy().AlwaysRetroactive {
+		if !s.recovers(t) {
 			continue
 		}
 		v := t.retroactive.Load()
@@ -201,24 +236,15 @@ func (ps *Policies) recovers() bool {
 	return ps.any(func(p *Policy) bool { return p.Recovery != RecoverNothing })
 }
 
-// recovering returns the topics that match one of the names and have a retroactiveBuffer.
+// recovering returns the topics that one of the names reaches and that have a retroactiveBuffer.
 func (d *registry) recovering(names []message.Destination) []*topic {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	var found []*topic
-	add := func(t *topic) {
-		if t != nil && t.retroactive.Load() != nil && !slices.Contains(found, t) {
-			found = append(found, t)
-		}
-	}
-	for _, name := range names {
-		if !wildcard.IsPattern(name.Name) {
-			add(d.topics[name.Name])
-			continue
-		}
-		for _, t := range d.topics {
-			if t.retroactive.Load() != nil && Match(name.Name, t.dest.Name) {
-				add(t)
+	for _, p := range names {
+		for name := range d.topicNames.overlapping(p.Name) {
+			if t := d.topics[name]; t.retroactive.Load() != nil && !isAdvisory(p) && !slices.Contains(found, t) {
+				found = append(found, t)
 			}
 		}
 	}

@@ -104,7 +104,7 @@ func grantsPrivileges(pkg string, n ast.Node) bool {
 			return len(n.Args) == 2
 		case "internalConn", "newConn", "postAll":
 			return pkg == "broker"
-		case "route", "routeTo":
+		case "route", "routeFor":
 			return pkg == "broker" && len(n.Args) > 0 && types.ExprString(n.Args[len(n.Args)-1]) == "nil"
 		}
 	}
