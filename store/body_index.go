@@ -26,7 +26,7 @@ func (ix *index) body(key []byte) ([]byte, error) {
 
 // visitBody calls f with an unshared body or a chunk. A body that is not retained is read from r. f
 // must not keep its argument. visitBody returns pebble.ErrNotFound if there is no such body.
-func (ix *index) visitBody(r pebble.Reader, key []byte, f func([]byte)) error {
+func (ix *index) visitBody(r indexReader, key []byte, f func([]byte)) error {
 	if b, err := ix.retainedBody(key); err != nil {
 		return err
 	} else if b != nil {
@@ -42,7 +42,7 @@ func (ix *index) visitBody(r pebble.Reader, key []byte, f func([]byte)) error {
 }
 
 // visitChunks calls f with each of the first limit chunks of a shared body, and returns their total size.
-func (ix *index) visitChunks(r pebble.Reader, id bodyID, limit uint32, f func([]byte)) (size uint64, err error) {
+func (ix *index) visitChunks(r indexReader, id bodyID, limit uint32, f func([]byte)) (size uint64, err error) {
 	for n := uint32(0); n < limit && err == nil; n++ {
 		err = ix.visitBody(r, appendChunkKey(nil, id, n), func(b []byte) { size += uint64(len(b)); f(b) })
 	}

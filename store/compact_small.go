@@ -40,7 +40,7 @@ func (ix *index) mergeSmallTables(ctx context.Context) (bool, error) {
 	if err := ix.db.Apply(b, noSync); err != nil {
 		return false, err
 	}
-	return true, ix.db.Compact(ctx, first, unusedKeyAfter(last), false)
+	return true, plainError(ix.db.Compact(ctx, first, unusedKeyAfter(last), false))
 }
 
 // findSmallRun returns smallRun adjacent small tables with no split key between them, or nil.

@@ -3,8 +3,6 @@ package store
 import (
 	"encoding/binary"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // defaultSentIDs is the number of message IDs remembered until a LimitIDs operation changes it. The
@@ -115,7 +113,7 @@ func decodeSentID(b []byte) (string, error) {
 
 // readSentIDs reads the remembered IDs. Their counters must already have been read from the meta
 // record.
-func readSentIDs(r pebble.Reader, st *state) error {
+func readSentIDs(r indexReader, st *state) error {
 	ids := &st.sentIDs
 	n := ids.first
 	err := scan(r, []byte{keySentID}, []byte{keySentID + 1}, func(k, v []byte) error {

@@ -36,7 +36,7 @@ func (s *Store) Digest() (at wal.Index, sum [sha256.Size]byte, err error) {
 	}
 	defer ix.users.Done()
 	defer ix.retained.pins.Add(-1)
-	d := digester{ix: ix, r: snap, h: sha256.New()}
+	d := digester{ix: ix, r: plainReader{snap}, h: sha256.New()}
 	err = errors.Join(d.run(), snap.Close())
 	if err != nil {
 		return 0, sum, fmt.Errorf("digest: %w", err)
@@ -64,7 +64,7 @@ func (s *Store) DigestCheckpoint(dir string, p *scrub.Pass) (sum [sha256.Size]by
 
 type digester struct {
 	ix *index
-	r  pebble.Reader
+	r  indexReader
 	h  hash.Hash
 	b  []byte
 

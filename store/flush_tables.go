@@ -109,7 +109,7 @@ func (t *tables) ingest(ctx context.Context) error {
 	if err := t.cut(); err != nil {
 		return t.abandon(err)
 	}
-	err := t.ix.db.Ingest(ctx, t.paths)
+	err := plainError(t.ix.db.Ingest(ctx, t.paths))
 	if e, ok := errors.AsType[*fs.PathError](err); isDamage(err) || isNotExist(err) || ok && e.Op == "read" && !isEnvironmental(err) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err) // a table was damaged after it was written
 	}

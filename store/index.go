@@ -127,7 +127,7 @@ func (ix *index) isAborted() bool {
 // lock that f needs.
 func (ix *index) unlessAborted(f func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- f() }()
+	go func() { done <- plainError(f()) }()
 	select {
 	case err := <-done:
 		return err
@@ -229,7 +229,7 @@ func (ix *index) entry(q QueueID, p Pos) (entryRecord, error) {
 }
 
 // scan calls f for each key in [lo, hi). f must not retain its arguments.
-func scan(r pebble.Reader, lo, hi []byte, f func(k, v []byte) error) error {
+func scan(r indexReader, lo, hi []byte, f func(k, v []byte) error) error {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
 		return err
@@ -265,11 +265,11 @@ type pebbleLogger struct {
 }
 
 func (l *pebbleLogger) Infof(format string, args ...any) {
-	l.log.Debug("index: " + fmt.Sprintf(format, args...))
+	l.log.Debug("index: " + plainText(fmt.Sprintf(format, args...)))
 }
 
 func (l *pebbleLogger) Errorf(format string, args ...any) {
-	l.log.Warn("index: " + fmt.Sprintf(format, args...))
+	l.log.Warn("index: " + plainText(fmt.Sprintf(format, args...)))
 }
 
 // Fatalf aborts the index and blocks forever, with any locks that the goroutine holds. Pebble
@@ -337,7 +337,7 @@ func (l *pebbleLogger) delayRetry(err error) {
 
 // abort reports err and marks the index as permanently failed.
 func (l *pebbleLogger) abort(err error) {
-	l.fail(err)
+	l.fail(plainError(err))
 	l.abortOnce.Do(func() { close(l.aborted) })
 }
 

@@ -20,7 +20,7 @@ func (d *database) excise(f func() error) error {
 	ended := make(chan struct{})
 	defer close(ended)
 	d.excised.Store(&ended)
-	return f()
+	return plainError(f())
 }
 
 // awaitExcision waits for the latest excision, and returns its identity.
@@ -38,16 +38,16 @@ func (d *database) awaitExcision() *chan struct{} {
 func (d *database) Get(key []byte) ([]byte, io.Closer, error) {
 	for {
 		before := d.awaitExcision()
-		if value, c, err := d.DB.Get(key); err == nil || d.excised.Load() == before {
+		if value, c, err := (plainReader{d.DB}).Get(key); err == nil || d.excised.Load() == before {
 			return value, c, err
 		}
 	}
 }
 
-func (d *database) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
+func (d *database) NewIter(o *pebble.IterOptions) (iterator, error) {
 	for {
 		before := d.awaitExcision()
-		it, err := d.DB.NewIter(o)
+		it, err := plainReader{d.DB}.NewIter(o)
 		if err != nil || d.excised.Load() == before {
 			return it, err
 		}

@@ -156,7 +156,7 @@ func (l *jobLoader) visible(step []*Job) ([]*Job, bool) {
 	return slices.DeleteFunc(step, func(j *Job) bool { _, known := s.overlayJob(j.ID); return known }), true
 }
 
-func jobAtKey(it *pebble.Iterator) (*Job, error) {
+func jobAtKey(it iterator) (*Job, error) {
 	p, ok := jobPosOfKey(it.Key())
 	if !ok {
 		return nil, fmt.Errorf("%w: job key %x", ErrCorrupt, it.Key())

@@ -240,7 +240,7 @@ func (l *loader) before(p Pos) bool {
 	return true
 }
 
-func (l *loader) storedAt(it *pebble.Iterator) (Stored, error) {
+func (l *loader) storedAt(it iterator) (Stored, error) {
 	_, p, ok := posOfKey(it.Key())
 	if !ok {
 		return Stored{}, fmt.Errorf("%w: entry key %x", ErrCorrupt, it.Key())

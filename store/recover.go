@@ -31,12 +31,12 @@ func (ix *index) recover() (state, error) {
 
 // readState reads the state from the index, except for the data that grows with the backlog, such
 // as messages and jobs.
-func readState(r pebble.Reader) (state, error) {
+func readState(r indexReader) (state, error) {
 	st := newState()
 	if err := readMeta(r, &st); err != nil {
 		return st, err
 	}
-	for _, f := range []func(pebble.Reader, *state) error{readQueues, readWindows, readStages, readUploads, readSentIDs, readBranchOutcomes} {
+	for _, f := range []func(indexReader, *state) error{readQueues, readWindows, readStages, readUploads, readSentIDs, readBranchOutcomes} {
 		if err := f(r, &st); err != nil {
 			return st, err
 		}
@@ -44,7 +44,7 @@ func readState(r pebble.Reader) (state, error) {
 	return st, nil
 }
 
-func readMeta(r pebble.Reader, st *state) error {
+func readMeta(r indexReader, st *state) error {
 	v, c, err := r.Get([]byte{keyMeta})
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
@@ -65,7 +65,7 @@ func readMeta(r pebble.Reader, st *state) error {
 	return nil
 }
 
-func readQueues(r pebble.Reader, st *state) error {
+func readQueues(r indexReader, st *state) error {
 	return scan(r, []byte{keyQueue}, []byte{keyQueue + 1}, func(k, v []byte) error {
 		if len(k) != 9 {
 			return fmt.Errorf("%w: queue key of %d bytes", ErrCorrupt, len(k))
@@ -93,7 +93,7 @@ func readQueues(r pebble.Reader, st *state) error {
 	})
 }
 
-func readWindows(r pebble.Reader, st *state) error {
+func readWindows(r indexReader, st *state) error {
 	var all []*window
 	err := scan(r, []byte{keyWindow}, []byte{keyWindow + 1}, func(k, v []byte) error {
 		w, err := decodeWindow(string(k[1:]), v)
@@ -116,7 +116,7 @@ func readWindows(r pebble.Reader, st *state) error {
 	return err
 }
 
-func readStages(r pebble.Reader, st *state) error {
+func readStages(r indexReader, st *state) error {
 	var cur *stage
 	var want uint64
 	check := func() error {
@@ -158,7 +158,7 @@ func readStages(r pebble.Reader, st *state) error {
 	return nil
 }
 
-func readUploads(r pebble.Reader, st *state) error {
+func readUploads(r indexReader, st *state) error {
 	return scan(r, []byte{keyUpload}, []byte{keyUpload + 1}, func(k, v []byte) error {
 		if len(k) != 17 {
 			return fmt.Errorf("%w: upload key of %d bytes", ErrCorrupt, len(k))

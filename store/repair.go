@@ -287,7 +287,7 @@ func (r *fileRepair) rewrite(span pebble.KeyRange) error {
 		return t.abandon(err)
 	}
 	if len(t.paths) == 0 {
-		return r.ix.db.Excise(r.ctx, span)
+		return plainError(r.ix.db.Excise(r.ctx, span))
 	}
 	err = r.ix.db.excise(func() error {
 		_, err := r.ix.db.IngestAndExcise(r.ctx, t.paths, nil, nil, span)

@@ -211,7 +211,7 @@ func (ix *index) isHole(key []byte) (bool, error) {
 }
 
 // countMissing returns the number of holes that another node may fill.
-func countMissing(r pebble.Reader) (n int, err error) {
+func countMissing(r indexReader) (n int, err error) {
 	err = scan(r, []byte{keyHole}, []byte{keyHole + 1}, func(_, v []byte) error {
 		n += int(bit(!bytes.Equal(v, []byte{holeLost})))
 		return nil
@@ -220,7 +220,7 @@ func countMissing(r pebble.Reader) (n int, err error) {
 }
 
 // listsHole reports whether r has a hole whose key starts with prefix.
-func listsHole(r pebble.Reader, prefix []byte) bool {
+func listsHole(r indexReader, prefix []byte) bool {
 	return errors.Is(scan(r, holeKey(prefix), after(holeKey(prefix)), func(_, _ []byte) error { return errStopScan }), errStopScan)
 }
 
@@ -295,7 +295,7 @@ func (s *Store) fillHoles(ctx context.Context, ix *index, copies []bodyCopy) (fi
 	return filled, errors.Join(err, s.flushIndex(ctx, ix))
 }
 
-func listsAnyHole(r pebble.Reader) (bool, error) {
+func listsAnyHole(r indexReader) (bool, error) {
 	err := scan(r, []byte{keyHole}, []byte{keyHole + 1}, func(_, _ []byte) error { return errStopScan })
 	if errors.Is(err, errStopScan) {
 		return true, nil

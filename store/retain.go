@@ -86,7 +86,7 @@ type retainedLog struct {
 }
 
 // load reads the records of the retained generations.
-func (r *retainedLog) load(db pebble.Reader) error {
+func (r *retainedLog) load(db indexReader) error {
 	r.groups, r.users = make(map[string][]retainedSpan), make(map[string]int)
 	return scan(db, []byte{keyRetained}, []byte{keyRetained + 1}, func(k, v []byte) error {
 		g, err := decodeRetained(k, v)

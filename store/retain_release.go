@@ -135,7 +135,7 @@ func (ix *index) eachLive(ctx context.Context, g *retainedGeneration, f func(key
 
 // advanceTo moves a valid iterator forward to the first key at or after prefix. It reports whether
 // that key has the prefix.
-func advanceTo(it *pebble.Iterator, prefix []byte) bool {
+func advanceTo(it iterator, prefix []byte) bool {
 	if bytes.Compare(it.Key(), prefix) < 0 && it.Next() && bytes.Compare(it.Key(), prefix) < 0 {
 		it.SeekGE(prefix)
 	}

@@ -312,7 +312,7 @@ func TestDigestIgnoresLaterGenerations(t *testing.T) {
 	x.onWriter(func(ix *index) { // as in Digest
 		ix.retained.pins.Add(1)
 		snap = ix.db.NewSnapshot()
-		d.ix, d.r = ix, snap
+		d.ix, d.r = ix, plainReader{snap}
 	})
 	x.consume(x.a, 1, 5)
 	x.part(1)

@@ -42,7 +42,7 @@ func (c *spillRemoval) remove(ix *index, places []SpillPlace) error {
 }
 
 // pick visits the messages at places and seeks past the messages between them.
-func (c *spillRemoval) pick(it *pebble.Iterator, places []SpillPlace) error {
+func (c *spillRemoval) pick(it iterator, places []SpillPlace) error {
 	ok := it.SeekGE(spillKey(c.key, places[0]))
 	for i := 0; ok && i < len(places); {
 		p, err := spillPlaceOf(it.Key())
@@ -67,7 +67,7 @@ func (c *spillRemoval) pick(it *pebble.Iterator, places []SpillPlace) error {
 }
 
 // take adds the message at the iterator to the run.
-func (c *spillRemoval) take(it *pebble.Iterator, p SpillPlace) {
+func (c *spillRemoval) take(it iterator, p SpillPlace) {
 	v, err := it.ValueAndErr()
 	c.err = errors.Join(c.err, err)
 	c.n++

@@ -115,7 +115,7 @@ func checkRecords(ctx context.Context, ix *index, w io.Writer) error {
 type verifier struct {
 	ctx        context.Context // cancels the verification
 	ix         *index
-	db         pebble.Reader
+	db         indexReader
 	w          io.Writer
 	st         *state
 	tombstones map[QueueID]Seq // keyed by the queue's home
@@ -213,7 +213,7 @@ func (v *verifier) entries(q *queue) (depth, bytes uint64, err error) {
 
 // ownBody checks that the body of an entry exists. The bodies iterator advances along with the
 // entries. Bodies without an entry are skipped, because they await a range deletion.
-func (v *verifier) ownBody(id QueueID, p Pos, e *entryRecord, bodies *pebble.Iterator) error {
+func (v *verifier) ownBody(id QueueID, p Pos, e *entryRecord, bodies iterator) error {
 	k := appendPosKey(nil, id, inBodies, p)
 	for bodies.Valid() && string(bodies.Key()) < string(k) {
 		bodies.Next()

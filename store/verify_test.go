@@ -2,9 +2,12 @@ package store
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/quorate/quorate/internal/testkit/memdisk"
 )
@@ -36,4 +39,42 @@ func TestVerifyDetectsDamagedRecords(t *testing.T) {
 		}
 	})
 	x.expect(0)
+}
+
+func TestDamagedTableGivesAPlainError(t *testing.T) {
+	fs := vfs.NewMem()
+	x := newRetainRig(t, fs)
+	x.limit.Store(0)
+	x.send(1, x.a)
+	x.expect(0)
+	dir := x.s.currentIndex().dir
+	if err := x.s.Close(); err != nil {
+		t.Fatal(err)
+	}
+	names, err := fs.List(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := false
+	for _, name := range names {
+		if !strings.HasSuffix(name, ".sst") {
+			continue
+		}
+		path := fs.PathJoin(dir, name)
+		data, err := readFile(fs, path)
+		if err = errors.Join(err, replaceFile(fs, path, append([]byte{^data[0]}, data[1:]...))); err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		err = errors.Join(Verify(fs, "store", &out), Dump(fs, "store", &out))
+		if found = found || isDamage(err); strings.Contains(fmt.Sprint(err, &out), "carrier") {
+			t.Errorf("%s: %v\n%s", name, err, &out)
+		}
+		if err := replaceFile(fs, path, data); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !found {
+		t.Error("no damage was found")
+	}
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // maxBranchOutcomes limits the number of remembered commits and, separately, the number of
@@ -170,7 +168,7 @@ func (f *flush) branchOutcomes() {
 	}
 }
 
-func readBranchOutcomes(r pebble.Reader, st *state) error {
+func readBranchOutcomes(r indexReader, st *state) error {
 	return scan(r, []byte{keyBranchOutcome}, []byte{keyBranchOutcome + 1}, func(k, v []byte) error {
 		if len(k) != 9 {
 			return fmt.Errorf("%w: key of a completed branch has %d bytes", ErrCorrupt, len(k))
