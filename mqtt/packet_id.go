@@ -19,7 +19,8 @@ import (
 const (
 	maxSequentialID = 1<<15 - 1
 	rangeSize       = 1 << 8
-	rangeCount      = 1 << 7 // number of ranges; once all are taken, further subscriptions use sequential identifiers
+	rangeCount      = 1 << 7            // number of ranges; once all are taken, further subscriptions use sequential identifiers
+	lastRange       = 1<<16 - rangeSize // first identifier of the last range
 )
 
 type position = session.Position
@@ -51,26 +52,33 @@ func (s *subscription) positionOf(queue, seq uint64) position {
 
 // idFor returns the identifier with which an earlier connection has sent a QoS 2 message. Any other message
 // gets the next identifier of its range that no such message has, because it may have overtaken them with a
-// higher priority. If there is none, it keeps its own.
+// higher priority. If there is none, it borrows an identifier from another range, the last range first.
 func (w *window) idFor(at position) uint16 {
 	if len(w.sent) == 0 {
 		return at.ID
 	}
 	var free uint16
-	for i := range uint16(rangeSize) {
+	for i := range uint16(rangeSize + rangeCount) {
 		id := at.ID - at.ID%rangeSize + (at.ID+i)%rangeSize
-		if old := w.sent[id]; old.Queue != at.Queue {
+		if i >= rangeSize {
+			id = lastRange - (i-rangeSize)*rangeSize + borrowedOffset(at)
+		}
+		if old, used := w.sent[id]; !used {
 			free = cmp.Or(free, id)
-		} else if old.Seq == at.Seq {
+		} else if old.Queue == at.Queue && old.Seq == at.Seq {
 			return id
 		}
 	}
 	return cmp.Or(free, at.ID)
 }
 
+// borrowedOffset returns the place of a borrowed identifier in its range. It differs from the usual
+// place, which shows that the range may belong to another subscription.
+func borrowedOffset(at position) uint16 { return uint16((at.Seq + rangeSize/2) % rangeSize) }
+
 // mayHold reports whether the message at a position may be in the subscription's queue.
 func (s *subscription) mayHold(at position) bool {
-	return !s.live() && s.firstID != 0 && at.ID-at.ID%rangeSize == s.firstID
+	return !s.live() && s.firstID != 0 && (at.ID-at.ID%rangeSize == s.firstID || at.ID%rangeSize == borrowedOffset(at))
 }
 
 // reserveRange assigns a range of packet identifiers to a subscription that needs one.

@@ -11,9 +11,7 @@ import (
 	"github.com/quorate/quorate/mqtt/wire"
 )
 
-// A QoS 2 message keeps its identifier while messages of a higher priority overtake it. One of them has a
-// sequence number that selects the same identifier, and it is interrupted too.
-func TestOvertakenMessageKeepsItsPacketID(t *testing.T) {
+func withPriorities(t *testing.T, test func(c *cluster, send func(i int, priority uint8))) {
 	policy := broker.DefaultPolicy()
 	policy.Prioritized = true
 	var cfg broker.Config
@@ -29,6 +27,54 @@ func TestOvertakenMessageKeepsItsPacketID(t *testing.T) {
 				c.t.Fatal(err)
 			}
 		}
+		test(c, send)
+	})
+}
+
+// All identifiers of the range await their redelivery when a message overtakes them.
+func TestOvertakingMessageBorrowsAPacketID(t *testing.T) {
+	withPriorities(t, func(c *cluster, send func(int, uint8)) {
+		c.prefetch = 2 * rangeSize
+		p := c.login(nil, "device", keepSession)
+		p.subscribe(2, "t")
+		var ids []uint16
+		for i := range rangeSize {
+			send(i, 1)
+		}
+		for i := range rangeSize {
+			ids = append(ids, p.receive("t", fmt.Sprint(i)).ID)
+		}
+		p.Close()
+		synctest.Wait()
+		send(rangeSize, 9)
+		resume := func() uint16 {
+			synctest.Wait()
+			c.failover()
+			p = c.login(nil, "device", keepSession)
+			return p.receive("t", fmt.Sprint(rangeSize)).ID
+		}
+		high := resume()
+		for i, id := range ids {
+			if got := p.receive("t", fmt.Sprint(i)).ID; got != id || got == high {
+				c.t.Fatalf("the message %d is resent as %d, after %d", id, got, high)
+			}
+		}
+		for _, id := range ids {
+			p.ack(wire.TypePubrec, id)
+			p.wantAck(wire.TypePubrel)
+			p.ack(wire.TypePubcomp, id)
+		}
+		if got := resume(); got != high {
+			c.t.Errorf("the message %d is resent as %d", high, got)
+		}
+		p.ping()
+	})
+}
+
+// A QoS 2 message keeps its identifier while messages of a higher priority overtake it. One of them has a
+// sequence number that selects the same identifier, and it is interrupted too.
+func TestOvertakenMessageKeepsItsPacketID(t *testing.T) {
+	withPriorities(t, func(c *cluster, send func(int, uint8)) {
 		login := func() *peer {
 			synctest.Wait()
 			return c.login(nil, "device", mqtt5(60), receiveMaximum(1))
