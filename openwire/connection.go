@@ -91,7 +91,7 @@ func newConnection(conn net.Conn, b Broker, o Options) *connection {
 func (c *connection) read() {
 	reader := c.Turns.Reader()
 	for {
-		d, err := c.reader.Read()
+		d, err := c.xaReplay.read(c.reader)
 		if err != nil {
 			c.readFailed(err)
 			return

@@ -2,7 +2,6 @@ package openwire
 
 import (
 	"strconv"
-	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
@@ -31,7 +30,7 @@ func (c *connection) connect(info *wire.ConnectionInfo) error {
 	c.mu.Unlock()
 	c.failover, c.reconnected = info.FaultTolerant || info.FailoverReconnect, info.FailoverReconnect
 	if c.reconnected {
-		c.xaReplay.until = time.Now().Add(replayWindow)
+		c.xaReplay.left = replayWindow
 	}
 	// Clients remember the highest broker sequence that they have received, even across
 	// connections. The base is the login time in nanoseconds, so that the sequences of two

@@ -137,7 +137,7 @@ func TestSecondLoginHasNoReplayedBranches(t *testing.T) {
 	defer near.Close()
 	defer far.Close()
 	c := newConnection(near, nil, Options{})
-	c.xaReplay.until = time.Now().Add(time.Hour)
+	c.xaReplay.left = time.Hour
 	c.xaReplay.note(&wire.TransactionInfo{TransactionID: &wire.XATransactionID{GlobalTransactionID: "g"}, Step: wire.Begin})
 	if !c.xaReplay.hasReplayed() {
 		t.Fatal("the first login has no replayed branch")

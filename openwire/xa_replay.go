@@ -8,7 +8,8 @@ import (
 	"github.com/quorate/quorate/openwire/wire"
 )
 
-// replayWindow is the maximum time after a login during which a new XA branch may be a replay.
+// replayWindow is the total time that a client may pause between the commands of a replay. The time for
+// receiving and handling them does not count, because a replay can have any size.
 const replayWindow = 5 * time.Second
 
 // maxHeldEnds limits the responses that wait for the end of a replay.
@@ -33,7 +34,7 @@ const maxHeldEnds = 512
 // xaReplay also records replayed local transactions, which lack their acknowledgements too.
 type xaReplay struct {
 	// Only the reading goroutine uses these fields.
-	until          time.Time            // end of the replay window; zero once the replay is over
+	left           time.Duration        // the rest of replayWindow; zero once the replay is over
 	inTransactions bool                 // the replay has reached the transactions
 	unfinished     wire.XATransactionID // the last branch begun, until this connection commits it or rolls it back
 
@@ -50,20 +51,37 @@ type xaReplay struct {
 
 // reset discards the state of the previous login. Only the reading goroutine calls it.
 func (s *xaReplay) reset() {
-	s.until, s.inTransactions, s.unfinished = time.Time{}, false, wire.XATransactionID{}
+	s.left, s.inTransactions, s.unfinished = 0, false, wire.XATransactionID{}
 	s.usesXA.Store(false)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.replayed, s.local, s.failedPrepare = nil, nil, wire.XATransactionID{}
 }
 
+// read returns the next command, and deducts the pause before it from the window.
+func (s *xaReplay) read(r *wire.Reader) (wire.Data, error) {
+	if s.left > 0 && r.Buffered() == 0 {
+		began := time.Now()
+		s.mu.Lock()
+		if s.holding != nil {
+			s.holding.Reset(s.left)
+		}
+		s.mu.Unlock()
+		if err := r.Wait(); err != nil {
+			return nil, err
+		}
+		s.left = max(s.left-time.Since(began), 0)
+	}
+	return r.Read()
+}
+
 // note inspects a command. The reading goroutine calls it for every command.
 func (s *xaReplay) note(d wire.Data) {
-	if s.until.IsZero() {
+	if s.left == 0 {
 		return
 	}
-	if s.endsReplay(d) || !time.Now().Before(s.until) {
-		s.until = time.Time{}
+	if s.endsReplay(d) {
+		s.left = 0
 		s.release()
 		return
 	}
@@ -94,7 +112,7 @@ func (s *xaReplay) note(d wire.Data) {
 		}
 		s.replayed[*id] = struct{}{}
 		if s.holding == nil && s.unfinished != *id && s.unfinished != (wire.XATransactionID{}) {
-			s.holding = time.AfterFunc(time.Until(s.until), s.release)
+			s.holding = time.AfterFunc(s.left, s.release)
 		}
 		s.unfinished = *id
 	}

@@ -34,7 +34,7 @@ func TestXAReplayDetection(t *testing.T) {
 		{"a rollback after a failed prepare", []wire.Data{&wire.TransactionInfo{TransactionID: branchID("refused"), Step: wire.Rollback}}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := xaReplay{until: time.Now().Add(time.Hour)}
+			s := xaReplay{left: time.Hour}
 			s.noteFailedPrepare(branchID("refused"))
 			for _, d := range append(c.before, &wire.TransactionInfo{TransactionID: x, Step: wire.Begin}) {
 				s.note(d)
@@ -44,13 +44,6 @@ func TestXAReplayDetection(t *testing.T) {
 			}
 		})
 	}
-	synctest.Test(t, func(t *testing.T) {
-		s := xaReplay{until: time.Now().Add(replayWindow)}
-		time.Sleep(replayWindow + 1)
-		if s.note(begin); s.take(branchID("other")) {
-			t.Error("a branch that begins after the replay window was treated as replayed")
-		}
-	})
 }
 
 // TestJoinedBranchesAfterReconnect sends in branches that another connection completes, so no
@@ -81,9 +74,34 @@ func TestJoinedBranchesAfterReconnect(t *testing.T) {
 	}
 }
 
+// The time that a large message takes to arrive does not make the next replayed branch a new one.
+func TestSlowReplay(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c", failover(true))
+		m := p.message("out", "slow")
+		m.TransactionID = &wire.LocalTransactionID{Value: 1}
+		frame, err := p.e.Append(nil, m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i, part := range [][]byte{frame[:10], frame[10:]} {
+			time.Sleep(time.Duration(i) * (replayWindow + time.Second))
+			if _, err := p.conn.Write(part); err != nil {
+				t.Fatal(err)
+			}
+		}
+		p.sendInBranch(branchID("old"), "lacks its acknowledgements")
+		p.steps(branchID("old"), wire.Prepare, "100")
+		time.Sleep(replayWindow) // a pause ends the replay
+		p.sendInBranch(branchID("new"), "complete")
+		p.steps(branchID("new"), wire.Prepare, "vote 0")
+	})
+}
+
 func TestEndOfReplayReleasesResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, responses := xaReplay{until: time.Now().Add(replayWindow)}, 0
+		s, responses := xaReplay{left: replayWindow}, 0
 		for _, c := range []struct {
 			step   wire.TransactionStep
 			branch string

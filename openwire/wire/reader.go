@@ -50,6 +50,9 @@ func (r *Reader) SetLimits(l Limits) { r.limits = l }
 // Buffered returns the number of bytes that were received but not yet decoded.
 func (r *Reader) Buffered() int { return r.end - r.pos }
 
+// Wait blocks until the first byte of the next command has arrived. Its errors are those of Read.
+func (r *Reader) Wait() error { return r.fill(1) }
+
 // Read returns the next command. The caller owns the command, except for its IDs and destinations.
 // Later commands may share those, so they must not be modified.
 //
