@@ -242,15 +242,23 @@ func (e *Edge) salvage(reason string) (others []*edgeConn) {
 	return others
 }
 
-// canSalvage reports whether the socket may stay open. It must not receive further deliveries,
-// because other consumers may have them by now. A bridge resends its messages itself.
+// canSalvage reports whether the held sends may still be executed. A bridge resends its messages
+// itself. A client that has disconnected may have exited, but its sends must not follow those of a
+// connection that continues it. An open socket must not receive further deliveries, because other
+// consumers may have them by now.
 func (ec *edgeConn) canSalvage() bool {
+	switch {
+	case !ec.established || ec.ended || ec.login.Via != "":
+		return false
+	case ec.closing:
+		return !ec.dismissed && !ec.login.Resumes && !(ec.login.Steal && ec.login.ClientID != "")
+	}
 	for _, es := range ec.subs {
 		if es.suspended > 0 {
 			return false
 		}
 	}
-	return ec.isOpen() && ec.unwritten == 0 && ec.login.Via == ""
+	return ec.unwritten == 0
 }
 
 // isPlainSend reports whether q is a send that is neither in a transaction nor addressed to a

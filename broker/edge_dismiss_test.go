@@ -466,6 +466,9 @@ func TestHeldSendsOutlastTheirSession(t *testing.T) {
 		simulate(t, name, func(t *testing.T) {
 			k := newCluster(t, broker.Config{})
 			c, doubtful := k.connect(k.a, "id"), k.connect(k.a, "")
+			exited := k.connect(k.a, "exited")
+			exited.send(nil, stored(inQueue, "confirmed"))
+			exited.consume("in") // its delivery stays unwritten
 			c.send(nil, stored(q, "delivered"))
 			doubtful.send(nil, stored(outQueue, "first"))
 			c.consume("q")
@@ -487,6 +490,9 @@ func TestHeldSendsOutlastTheirSession(t *testing.T) {
 			c.post(stored(q, "other half"), tx)
 			acked, committed := startAck(d, nil), start(tx.Commit)
 			c.post(stored(q, "2"), nil)
+			exited.post(stored(inQueue, "last"), nil)
+			exited.Leave()
+			exited.Conn.Close()
 			fault(k)
 			await(t, k.a.Attach())
 			wantKind(t, await(t, acked), broker.KindUnknown)
@@ -501,6 +507,31 @@ func TestHeldSendsOutlastTheirSession(t *testing.T) {
 			next.expectOnly(q, "delivered", "1", "2")
 			next.consume("out")
 			next.expectOnly(outQueue, want...)
+			next.consume("in")
+			next.expectOnly(inQueue, "confirmed", "last")
+		})
+	}
+}
+
+// A client that waits for the end of its requests, as in a logout, gets no success for a dropped send.
+func TestDroppedSendsAreReported(t *testing.T) {
+	for name, drop := range map[string]func(*cluster){
+		"session ends": func(k *cluster) { await(k.t, k.a.Attach()) },
+		"no master":    func(k *cluster) { k.a.CloseClients("no master") },
+	} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c := k.connect(k.a, "")
+			c.send(nil, stored(q, "unwritten"))
+			c.consume("q")
+			synctest.Wait()
+			k.a.Detach()
+			synctest.Wait()
+			check(t, c.Send(stored(q, "held"), nil, nil))
+			logout := start(c.After)
+			drop(k)
+			wantKind(t, await(t, logout), broker.KindUnknown)
+			c.closedBecause("master")
 		})
 	}
 }
