@@ -39,6 +39,7 @@ type branches struct {
 	mu           sync.Mutex
 	all          map[store.Xid]*branch
 	rollbackOnly rollbackOnlySet
+	warnedShared sync.Once
 }
 
 // A branch is an XA transaction branch. Like a local transaction, it collects sends and
@@ -132,6 +133,10 @@ func (t *Tx) forgetBranch() {
 // empty branch takes memory.
 const maxOpenBranches = 10_000
 
+// sharedBranchWarning is logged once per term. A client joins and begins a branch with the same command, and
+// the log has no unprepared branches, so a new master cannot tell that an earlier part is missing.
+const sharedBranchWarning = "Two connections share an XA branch, which can commit without the work of the first if the master changes before the second joins: set jms.rmIdFromConnectionId=true in the client's URL"
+
 func (c *localConn) Branch(x store.Xid, again bool) (*Tx, error) {
 	const op = "begin"
 	if err := c.usable(op); err != nil {
@@ -151,6 +156,11 @@ func (c *localConn) Branch(x store.Xid, again bool) (*Tx, error) {
 	case prepared != nil:
 		return nil, stateError(op, x, store.BranchPrepared)
 	case tx != nil:
+		if tx.c.connection != c.connection {
+			bs.warnedShared.Do(func() {
+				c.r.cfg.Logger.Warn(sharedBranchWarning, "client", clip(c.info.ClientID), "remote", c.info.Remote)
+			})
+		}
 		return tx, nil
 	case bs.isRollbackOnly(x):
 		return nil, rollbackOnlyError(op, x)

@@ -405,3 +405,18 @@ func TestRecoveredBranchDeletesTheDelayRecord(t *testing.T) {
 		}
 	})
 }
+
+func TestSharedBranchIsReportedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log logBuffer
+		r := newRig(t, func(c *Config) { c.Logger = log.logger() })
+		a, b := r.connect("").c, r.connect("").c
+		for i, c := range []*Conn{a, a.Session(), b, b} {
+			_, err := c.Branch(branchName, false)
+			r.must(err)
+			if n := log.count("rmIdFromConnectionId"); n != i/2 {
+				t.Errorf("%d warnings after %d joins, want %d", n, i, i/2)
+			}
+		}
+	})
+}
