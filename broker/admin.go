@@ -80,6 +80,9 @@ func (b *mailbox) purge(x *exit) {
 	}
 	b.purgeBin = x.bin
 	b.machine.KeepPurged(x.bin != 0)
+	if x.binnedAll {
+		b.machine.DivertWaiting() // consumers have returned them since
+	}
 	x.countVolatile(b.stats.volatile.Load() - int64(b.machine.Purge()))
 }
 

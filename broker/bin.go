@@ -263,6 +263,7 @@ func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err
 	}
 	z := &bulkOp{box: x.box, reason: x.reason, memory: true, bin: x.bin}
 	c, err := r.runBulkOp(ctx, op, Selection{}, z)
+	x.binnedAll = c.Left == 0
 	if review := ReviewOf(ctx); err == nil && c.Left > 0 && !review.Force && !review.owner {
 		err = errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
 	}

@@ -390,6 +390,34 @@ func TestReturnedNonPersistentMessagesFollowThePurge(t *testing.T) {
 	})
 }
 
+func TestNonPersistentMessageReturnsDuringAPurge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		c, q := r.connect(""), queueNamed("q")
+		c.send(volatileMessage(q, "1"), nil)
+		r.must(r.b.Purge(t.Context(), "q")) // creates the bin entry, so the next purge logs only itself
+		sub := c.subscribe(Spec{Destination: q})
+		for _, body := range []string{"2", "3"} {
+			m := volatileMessage(q, body)
+			m.GroupID = "g"
+			c.send(m, nil)
+		}
+		c.expect("2", "3")
+		resume, ended := r.log.pause(), make(chan error, 1)
+		go func() { ended <- r.b.Purge(t.Context(), "q") }()
+		synctest.Wait()
+		sub.Close(nil)
+		synctest.Wait()
+		resume()
+		r.must(<-ended)
+		synctest.Wait()
+		r.wantBodies("q")
+		r.restoreAll(Change{Done: 3})
+		c.subscribe(Spec{Destination: q})
+		c.expect("1", "2", "3")
+	})
+}
+
 func TestNonPersistentMessageArrivesDuringARequest(t *testing.T) {
 	for _, name := range []string{"purge", "delete"} {
 		simulate(t, name, func(t *testing.T) {

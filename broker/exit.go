@@ -30,6 +30,7 @@ type exit struct {
 
 	// These fields apply to an exit of all messages.
 	toBin     bool
+	binnedAll bool   // the last pass of binVolatile has left no waiting message behind
 	user      string // recorded in the bin
 	onlyEmpty bool   // the store refuses the deletion if a message is pending
 	resume    func() // ends the withholding of binVolatile, on the shard; may be nil

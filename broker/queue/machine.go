@@ -410,6 +410,16 @@ func (m *Machine) Purge() (volatile int) {
 	return volatile
 }
 
+// DivertWaiting dead-letters the waiting volatile messages in the window with the cause AfterPurge, so
+// that the following Purge does not drop them.
+func (m *Machine) DivertWaiting() {
+	for _, e := range m.window.live() {
+		if e.Volatile && e.state.waiting() {
+			m.deadLetter(e, AfterPurge)
+		}
+	}
+}
+
 // KeepPurged sets whether a volatile message that is returned after a purge is dead-lettered with the
 // cause AfterPurge. By default, it is dropped.
 func (m *Machine) KeepPurged(keep bool) { m.keepPurged = keep }
