@@ -95,9 +95,14 @@ func TestBlockCacheSurvivesFullMemTables(t *testing.T) {
 		fill(t, s, q, 100, 8)
 		settle(t, s)
 	}
+	it, err := s.mu.ix.db.NewIter(nil) // both reads use the same tables, even after a compaction
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer it.Close()
 	hits := func() int64 {
-		if _, err := s.Load(q, Pos{}, 100, 1<<20); err != nil {
-			t.Fatal(err)
+		for ok := it.First(); ok; {
+			ok = it.Next()
 		}
 		return s.mu.ix.db.Metrics().BlockCache.Hits
 	}

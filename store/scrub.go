@@ -95,17 +95,22 @@ func checkRange(f *scrub.File, offset, size int64, checksum uint32, buf []byte) 
 	return err
 }
 
-// tableNames lists the files of the tables that the index consists of.
 func (c *scrubber) tableNames() (names []string, err error) {
 	err = c.withIndex(func() error {
-		levels, err := c.ix.db.SSTables()
-		for _, level := range levels {
-			for i := range level {
-				names = append(names, tableName(&level[i]))
-			}
-		}
+		names, err = c.ix.tableNames()
 		return err
 	})
+	return names, err
+}
+
+// tableNames lists the files of the tables that the index consists of.
+func (ix *index) tableNames() (names []string, err error) {
+	levels, err := ix.db.SSTables()
+	for _, level := range levels {
+		for i := range level {
+			names = append(names, tableName(&level[i]))
+		}
+	}
 	slices.Sort(names)
 	return slices.Compact(names), err
 }
@@ -128,17 +133,24 @@ func (c *scrubber) tables() error {
 	return nil
 }
 
-func (c *scrubber) table(f *scrub.File) error {
-	readable, err := sstable.NewSimpleReadable(f)
+func (c *scrubber) table(f *scrub.File) error { return checkBlocks(c.ctx, f) }
+
+// checkBlocks checks every block of a table. The caller closes f.
+func checkBlocks(ctx context.Context, f sstable.ReadableFile) error {
+	readable, err := sstable.NewSimpleReadable(keptOpen{f})
 	if err != nil {
 		return err
 	}
-	r, err := sstable.NewReader(c.ctx, readable, sstable.ReaderOptions{})
+	r, err := sstable.NewReader(ctx, readable, sstable.ReaderOptions{})
 	if err != nil {
 		return err
 	}
 	return errors.Join(r.ValidateBlockChecksums(), r.Close())
 }
+
+type keptOpen struct{ sstable.ReadableFile }
+
+func (keptOpen) Close() error { return nil }
 
 func (c *scrubber) generations() []*retainedGeneration {
 	c.ix.retained.mu.RLock()

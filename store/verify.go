@@ -27,7 +27,11 @@ func Verify(fs vfs.FS, dir string, w io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	return errors.Join(verifyIndex(context.Background(), ix, w), ix.close())
+	ctx := context.Background()
+	if err = verifyIndex(ctx, ix, w); err == nil {
+		err = ix.checkTables(ctx, fs)
+	}
+	return errors.Join(err, ix.close())
 }
 
 func openReadOnly(fs vfs.FS, dir string) (*index, error) {
@@ -83,6 +87,27 @@ func verifyIndex(ctx context.Context, ix *index, w io.Writer) error {
 		err = fmt.Errorf("%w: %d messages are damaged; %s", ErrCorrupt, damaged, first)
 	}
 	return err
+}
+
+// checkTables also finds damage in the blocks that no live record needs. A compaction reads them too.
+func (ix *index) checkTables(ctx context.Context, fs vfs.FS) error {
+	names, err := ix.tableNames()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		f, err := fs.Open(fs.PathJoin(ix.retained.dir, name))
+		if err == nil {
+			err = errors.Join(checkBlocks(ctx, f), f.Close())
+		}
+		if pebble.IsCorruptionError(err) {
+			err = fmt.Errorf("%w: %v", ErrCorrupt, err)
+		}
+		if err != nil {
+			return fmt.Errorf("verify %s: %w", name, err)
+		}
+	}
+	return nil
 }
 
 // messageID is the default of Options.MessageID.

@@ -66,7 +66,11 @@ func TestDamagedTableGivesAPlainError(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		err = errors.Join(Verify(fs, "store", &out), Dump(fs, "store", &out))
+		verified, dumped := Verify(fs, "store", &out), Dump(fs, "store", &out)
+		if dumped != nil && verified == nil {
+			t.Errorf("Verify has missed the damage in %s: %v", name, dumped)
+		}
+		err = errors.Join(verified, dumped)
 		if found = found || isDamage(err); strings.Contains(fmt.Sprint(err, &out), "carrier") {
 			t.Errorf("%s: %v\n%s", name, err, &out)
 		}
