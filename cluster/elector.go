@@ -58,6 +58,7 @@ type Elector struct {
 	jitter                time.Duration // random delay for this leaderless period
 	attempts              int           // number of campaigns in this leaderless period
 	term                  uint64        // term at the last campaign
+	seenTerm              uint64        // term at the last decision
 	released              int           // lowest number of leaderless voters since the last campaign
 	firstRetry, nextRetry time.Duration // time of the next campaign: firstRetry after an unanswered first campaign, otherwise nextRetry
 	lastLeader            replica.ID    // leader before this leaderless period; may be this node
@@ -97,7 +98,8 @@ type Decision struct {
 // when Decision.Next has elapsed.
 func (e *Elector) Decide(in Input) Decision {
 	st := in.Status
-	if st.Role == replica.Leader {
+	newTerm := e.seenTerm != 0 && st.Term > e.seenTerm
+	if e.seenTerm = st.Term; st.Role == replica.Leader {
 		e.setLeader(st.ID)
 		return Decision{}
 	}
@@ -130,6 +132,9 @@ func (e *Elector) Decide(in Input) Decision {
 		e.lastLeader = 0
 	}
 	e.beginLeaderless(in.Now)
+	if newTerm && !lost && e.attempts == 0 { // another node is collecting votes, and a campaign would depose it
+		e.voteDeadline = max(e.voteDeadline, in.Now+heartbeatWait)
+	}
 	if !lost { // the node cannot campaign until it has dropped a lost leader, and the leader's lease may delay that
 		e.decideCampaign(in, &d)
 	}
@@ -256,7 +261,7 @@ func (e *Elector) trackVote(st *replica.Status, now time.Duration) {
 	case st.Voting && !e.voting:
 		e.voteStart = now
 	case !st.Voting && e.voting:
-		e.voteDeadline = now + min(now-e.voteStart, leaderTimeout)
+		e.voteDeadline = max(e.voteDeadline, now+min(now-e.voteStart, leaderTimeout))
 	}
 	e.voting = st.Voting
 }

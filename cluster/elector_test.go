@@ -164,3 +164,19 @@ func TestElector(t *testing.T) {
 		datadriven.RunTest(t, path, s.run)
 	})
 }
+
+// A master stops after a transfer. The node that votes for its successor must not depose it.
+func TestVoterWaitsForTheWinner(t *testing.T) {
+	s := scenario{e: Elector{Weight: 2, Random: func(int64) int64 { return 0 }}}
+	s.seats([]string{"a", "b", "c"})
+	s.st.ID, s.st.Leader, s.st.Term, s.in.Status = node("c"), node("a"), 4, &s.st
+	s.peer(node("a")).Up = false
+	s.peer(node("b")).Role = replica.Candidate
+	s.e.Decide(s.in)
+	s.st.Leader, s.st.Term = 0, 5
+	for _, s.in.Now = range []time.Duration{0, heartbeatWait - 1, heartbeatWait} {
+		if d := s.e.Decide(s.in); d.Stand != (s.in.Now == heartbeatWait) {
+			t.Errorf("after %v: %+v", s.in.Now, d)
+		}
+	}
+}
