@@ -129,13 +129,16 @@ func (q *edgeRequest) resolve(laterLogged bool) (known bool) {
 	case q.outcome != nil:
 	case q.unclear, q.once && q.sent:
 		return false
-	case q.inTx != nil && q.inTx.void:
+	case q.inTx != nil && (q.inTx.void || q.inTx.acksOnly && q.Kind == relaywire.RequestSend):
 		q.outcome = new(answer)
 	case q.inTx != nil && q.inTx.tx.xid != nil: // the branch has ended, and the next master reuses its number
 		q.outcome = &answer{err: errorf(KindNotFound, "request", "the transaction has already ended")}
 	case q.Kind == relaywire.RequestSend && q.inTx == nil, q.Kind == relaywire.RequestCommit:
 		switch {
 		case q.logged, q.sent && !q.Has(relaywire.FlagTracked) && (q.inTx == nil || q.inTx.failure == nil): // a non-persistent message is sent at most once
+			if !q.logged && q.inTx != nil && q.inTx.repeatOnlyAcks() {
+				break
+			}
 			if q.outcome = new(answer); q.inTx != nil {
 				q.outcome.flags = relaywire.AnswerCommitted
 				q.inTx.releaseAcks(true)

@@ -64,6 +64,30 @@ func TestEdgeResolvesACommit(t *testing.T) {
 	}
 }
 
+// A commit of non-persistent messages leaves no tag. It consumes its messages and sends at most once,
+// even if the edge misses the end of a transfer.
+func TestUntaggedCommitAcrossAMissedTransfer(t *testing.T) {
+	for name, want := range map[string][]string{"executed": {"out"}, "lost": nil} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c := k.connect(k.a, "")
+			c.send(nil, volatile(q, "in"))
+			c.consume("q")
+			tx := c.begin()
+			c.ack(tx, c.expect("in")...)
+			c.send(tx, volatile(q, "out"))
+			if k.a.LoseAnswers(); want == nil {
+				k.a.LoseRequests()
+			}
+			committed := start(tx.Commit)
+			synctest.Wait()
+			k.Transfer()
+			check(t, await(t, committed))
+			c.expectOnly(q, want...)
+		})
+	}
+}
+
 func TestClaimOfAMessageThatIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

@@ -24,6 +24,7 @@ type edgeTx struct {
 	void    bool                // the transaction's requests need not be repeated, because its outcome is known
 
 	tracked  bool // the commit promises that something is in the log
+	acksOnly bool // see repeatOnlyAcks
 	hasSends bool
 	hasNew   bool // a send has Producer.New
 }
@@ -59,7 +60,7 @@ func (t *edgeTx) newRequest(kind relaywire.RequestKind, flags relaywire.RequestF
 
 // record adds an answered request to the journal.
 func (t *edgeTx) record(q *edgeRequest) {
-	if t.tx.xid != nil || t.void || t.failure != nil && q.Kind == relaywire.RequestSend {
+	if t.tx.xid != nil || t.void || (t.failure != nil || t.acksOnly) && q.Kind == relaywire.RequestSend {
 		return
 	}
 	entry := q.Request
@@ -83,7 +84,7 @@ func (t *edgeTx) settleAnswered(q *edgeRequest, err error) {
 func (t *edgeTx) markFailed(err error) {
 	if t.failure == nil {
 		t.failure = cmp.Or(err, error(errorf(KindTxRolledBack, "commit", "the previous master had refused a request of the transaction")))
-		t.journal = slices.DeleteFunc(t.journal, func(q relaywire.Request) bool { return q.Kind == relaywire.RequestSend })
+		t.dropSends()
 	}
 }
 
@@ -119,6 +120,19 @@ func (t *edgeTx) withdraw(d *Delivery) bool {
 		}
 	}
 	return false
+}
+
+// repeatOnlyAcks prepares to repeat, without its sends, a commit that leaves no tag. The acknowledged
+// messages may have survived in a transfer that the edge has missed. It reports false if there is
+// nothing to repeat, or if the commit would fail for a closed consumer.
+func (t *edgeTx) repeatOnlyAcks() bool {
+	t.dropSends()
+	t.acksOnly = len(t.acks) > 0 && !slices.ContainsFunc(t.acks, func(q *edgeRequest) bool { return t.line.ec.subs[q.Sub] == nil })
+	return t.acksOnly
+}
+
+func (t *edgeTx) dropSends() {
+	t.journal = slices.DeleteFunc(t.journal, func(q relaywire.Request) bool { return q.Kind == relaywire.RequestSend })
 }
 
 // releaseAcks detaches the deliveries from the transaction, which has ended.
