@@ -53,7 +53,9 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 		return m
 	}
 	original := c.r.dotted(m.Original)
-	if c.maySendAll(original) != nil {
+	retried := *m
+	retried.Original = original
+	if c.mayAll(access.Write, original) != nil || c.mayRoute(original, withoutDeadLetterFields(&retried)) != nil {
 		original = message.Destination{}
 	}
 	if original == m.Original {

@@ -130,6 +130,11 @@ func TestCrashReportsTheLossOfAnIndirectMessage(t *testing.T) {
 			c.send(nil, stored(to, "1"))
 			subscribe()
 		},
+		"retained": func(c *client, subscribe func()) {
+			c.send(nil, stored(to, "1").With("ActiveMQ.Retain", true))
+			c.send(nil, volatile(to, "2")) // displaces it from the buffer
+			subscribe()
+		},
 		"XA commit": func(c *client, subscribe func()) {
 			c.send(c.branch(), stored(to, "1"))
 			check(c.t, finish(c.t, c.prepare))

@@ -904,3 +904,40 @@ func TestConsumerCountOfManyTopics(t *testing.T) {
 		}
 	})
 }
+
+// The subscription waits for its queue while a message to a new wildcard arrives through its first topic.
+func TestWildcardSendDuringSubscribeArrivesOnce(t *testing.T) {
+	for _, last := range []string{"t.b.x", "t.b.*"} {
+		simulate(t, last, func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverCount }))
+			a, late := r.connect(""), r.connect("")
+			synctest.Wait()
+			resume := r.log.pause()
+			go late.subscribe(Spec{Destination: topicNamed("t.a.x,queue://q," + last), Retroactive: true})
+			synctest.Wait()
+			a.send(volatileMessage(topicNamed("t.*.x"), "1"), nil)
+			resume()
+			late.wantSettled("1")
+		})
+	}
+}
+
+// An operator's retry would create the target for the sender.
+func TestForgedOriginSelectsNoForbiddenTarget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			withFilter(c, "urgent")
+			c.Virtual.Composites[0].Destination = topicNamed("t.in")
+		})
+		root := r.login("root")
+		root.send(persistent(topicNamed("t.in"), "1"), nil)
+		root.subscribe(Spec{Destination: queueNamed("t.dead")})
+		m := persistent(queueNamed("t.dead"), "2").With("urgent", true)
+		m.Original = topicNamed("t.in")
+		r.login("w").send(m, nil)
+		if got := root.expect("2")[0].Message.Original; !got.IsZero() {
+			t.Errorf("the original destination is %v", got)
+		}
+	})
+}

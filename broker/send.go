@@ -414,6 +414,10 @@ func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
 	}
 	bytes := s.size
 	if out != nil {
+		if s.stored > 0 && s.boxes[0].retained != nil {
+			c.r.retained.publishing.Lock()
+			defer c.r.retained.publishing.Unlock()
+		}
 		arrived, bytes = s.arrive(out, c), 0
 	}
 	rest := s.boxes[s.stored:]

@@ -32,7 +32,7 @@ type Spec struct {
 	Redelivers  bool   // after a rollback the client keeps its deliveries and redelivers them itself; otherwise they are requeued
 	Exclusive   bool   // queues: the first exclusive consumer receives all messages; with Group: fail if there are other consumers
 	Priority    int    // queues: consumers with a higher priority are served first
-	Retroactive bool   // topics: also receive the earlier messages that the topic's policy has kept
+	Retroactive bool   // topics: also receive the retained message, and the earlier messages that the topic's policy has kept
 	Backfill    bool   // a new durable subscription starts with the backlogs of the other durable subscriptions of its topics
 	Ordered     bool   // the connection's subscriptions with this flag together receive each publisher's messages in order; not for selectors or several mailboxes
 	MaxWaiting  int    // topics: lowers the policy's pending message limit for this subscriber; 0: use the policy's
@@ -81,13 +81,14 @@ type Subscription struct {
 	borrowed []*mailbox // see wildcardQueues; constant once the subscription has a source
 
 	carriedOver bool        // it continues a detached subscription whose backlog is complete; see ExpectReconnect
-	replayed    atomic.Bool // a retroactiveBuffer has replayed a persistent message to it
+	replayed    atomic.Bool // a persistent message was replayed to it
 
 	// Guarded by the registry's lock.
-	live      *source  // the source of a non-durable topic subscription
-	topics    []*topic // the topics that it has joined
-	pattern   []message.Destination
-	recovered map[uint64]bool // by topic.number; see recoverWildcards
+	live     *source  // the source of a non-durable topic subscription
+	topics   []*topic // the topics that it has joined
+	pattern  []message.Destination
+	named    []string                    // the topics that it has joined by name; see recovers
+	buffered map[string]*message.Message // by topic; see leaveToBuffer
 
 	announceMu sync.Mutex // orders the ConsumerAdded and ConsumerRemoved events
 	announced  bool       // ConsumerAdded was emitted
@@ -170,7 +171,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		}
 	case spec.durable():
 		if err = s.openDurable(all); err == nil {
-			s.recoverDurable(all)
+			err = s.recoverDurable(all)
 		}
 	default:
 		c.r.advisor.awaitQueued(c.ctx, s)
@@ -303,14 +304,22 @@ func (s *Subscription) open(all []message.Destination) error {
 	if several {
 		s.pool = queue.NewPool(s.spec.Prefetch, s.room, creditGranted)
 	}
+	retained := false
 	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
 		s.takeOverDetached()
+		retained = len(s.currentSources()) == 0 && s.wantsRetained() // a continued subscription has had them
 	}
-	for _, d := range all {
-		if err := checkName("subscribe", d); err != nil {
+	for i, d := range all {
+		err := checkName("subscribe", d)
+		if err != nil {
 			return err
 		}
-		if err := s.takeFrom(d); err != nil {
+		if retained && d.Kind == message.Topic && !isAdvisory(d) {
+			err = s.takeWithRetained(d, all[:i])
+		} else {
+			err = s.takeFrom(d)
+		}
+		if err != nil {
 			return err
 		}
 	}

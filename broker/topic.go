@@ -68,7 +68,7 @@ func (t *topic) join(l *source) {
 	if v := t.retroactive.Load(); v != nil && l.sub.recovers(t) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.replay(l)
+		v.replay(l, t.dest.Name)
 	}
 	next := new(subscriberSet)
 	if old := t.subscribers.Load(); old != nil {
@@ -167,10 +167,8 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 	if v == nil {
 		a = t.recipients()
 	}
-	if m.Destination != t.dest && (v != nil || a != nil) {
-		if m = t.r.copyIn(t.dest, m); m.Destination != t.dest {
-			m = m.RoutedTo(t.dest)
-		}
+	if v != nil || a != nil {
+		m = t.r.publishedIn(t.dest, m)
 	}
 	if v != nil {
 		a = t.lockBuffer(v)
@@ -196,6 +194,16 @@ func (t *topic) publish(m *message.Message, from *localConn, bytes int64, enqueu
 		p.shard.arrive(ev)
 	}
 	return true
+}
+
+// publishedIn returns m as the subscribers of the topic d receive it.
+func (r *master) publishedIn(d message.Destination, m *message.Message) *message.Message {
+	if m.Destination != d {
+		if m = r.copyIn(d, m); m.Destination != d {
+			m = m.RoutedTo(d)
+		}
+	}
+	return m
 }
 
 // listeners returns the non-durable subscriptions. t may be nil.

@@ -38,6 +38,10 @@ type retainedStore struct {
 	state     queueState
 	selectors selectorCache
 
+	// publishing is held while a retained message enters the index and reaches its subscribers. It is
+	// taken before the registry's lock.
+	publishing sync.Mutex
+
 	mu           sync.Mutex
 	complete     bool // the records of earlier masters are loaded
 	box          *mailbox

@@ -144,17 +144,36 @@ func (v *retroactiveBuffer) empty() bool {
 	return len(v.kept) == 0
 }
 
-// replay posts the buffered messages to a joining subscription. The lock is held.
-func (v *retroactiveBuffer) replay(l *source) {
+// replay posts the buffered messages to a joining subscription. The lock and the registry's write lock are held.
+func (v *retroactiveBuffer) replay(l *source, topic string) {
 	v.trim()
+	if m := l.sub.buffered[topic]; m != nil && v.find(m.ID) == nil {
+		l.replay(m, 0)
+	}
+	delete(l.sub.buffered, topic)
 	for _, k := range v.kept {
 		if !l.sub.spec.NoLocal || l.sub.conn.id != k.from {
-			if k.msg.Persistent {
-				l.sub.replayed.Store(true)
-			}
-			l.box.shard.inbox.post(event{kind: evPublish, sources: []*source{l}, msg: k.msg})
+			l.replay(k.msg, 0)
 		}
 	}
+}
+
+// find returns the buffered message with an id, or nil. The lock is held.
+func (v *retroactiveBuffer) find(id string) *message.Message {
+	for _, k := range slices.Backward(v.kept) {
+		if k.msg.ID == id {
+			return k.msg
+		}
+	}
+	return nil
+}
+
+// replay posts an earlier message to a non-durable subscription. The shard releases the admitted bytes.
+func (l *source) replay(m *message.Message, admitted int64) {
+	if m.Persistent {
+		l.sub.replayed.Store(true)
+	}
+	l.box.shard.inbox.post(event{kind: evPublish, sources: []*source{l}, msg: m, bytes: admitted})
 }
 
 // lockBuffer locks v, and returns the subscribers that have joined the topic until then.
@@ -169,9 +188,11 @@ func (t *topic) lockBuffer(v *retroactiveBuffer) *subscriberSet {
 	return t.overlappingSubscribers()
 }
 
-// recovers reports whether the subscription still needs the buffered messages of a topic.
+// recovers reports whether the subscription still needs the buffered messages of a topic. It has
+// those of a wildcard already if the wildcard covers a topic that it has joined by name.
 func (s *Subscription) recovers(t *topic) bool {
-	return (s.spec.Retroactive || t.policy().AlwaysRetroactive) && !s.recovered[t.number]
+	covered := func(name string) bool { return reaches(name, t.dest.Name) }
+	return (s.spec.Retroactive || t.policy().AlwaysRetroactive) && !(hasWildcard(t.dest.Name) && slices.ContainsFunc(s.named, covered))
 }
 
 // recoverWildcards replays the messages that were sent to wildcards which cover t, before the
@@ -185,25 +206,35 @@ func (s *Subscription) recoverWildcards(t *topic) {
 	for name := range reg.topicNames.overlapping(t.dest.Name) {
 		w := reg.topics[name]
 		if v := w.retroactive.Load(); v != nil && w != t && s.recovers(w) && !s.hasJoined(w) {
-			put(&s.recovered, w.number, true)
 			v.mu.Lock()
-			v.replay(s.live)
+			v.replay(s.live, name)
 			v.mu.Unlock()
 		}
 	}
+	if s.pool != nil { // otherwise it joins no further topic
+		s.named = append(s.named, t.dest.Name)
+	}
 }
 
-// recoverDurable replays the buffered messages of its topics to a retroactive durable subscription
+// recoverDurable replays the retained and buffered messages of its topics to a retroactive durable subscription
 // that has never received a message. Like the buffered messages, the replayed copies are only in
 // memory.
-func (s *Subscription) recoverDurable(all []message.Destination) {
+func (s *Subscription) recoverDurable(all []message.Destination) error {
 	r, box := s.conn.r, s.storedMailbox()
 	unused := func() bool {
 		info, ok := r.cfg.Store.Queue(box.id)
 		return ok && info.Last == 0 && box.stats.enqueued.Load() == 0
 	}
-	if box == nil || !r.rules().Policies.recovers() || !unused() {
-		return
+	wantsRetained := s.wantsRetained()
+	if box == nil || !wantsRetained && !r.rules().Policies.recovers() || !unused() {
+		return nil
+	}
+	retained := retainedReplay{sub: s, names: all}
+	var topics []string
+	if wantsRetained {
+		r.retained.publishing.Lock()
+		topics = retained.changed()
+		r.retained.publishing.Unlock()
 	}
 	var replay []*message.Message
 	for _, t := range r.registry.recovering(all) {
@@ -224,11 +255,15 @@ func (s *Subscription) recoverDurable(all []message.Destination) {
 		v.mu.Unlock()
 	}
 	if !unused() { // a message that arrived in the meantime may also be in the buffer
-		return
+		return nil
+	}
+	if err := retained.enqueue(box, topics, replay); err != nil {
+		return err
 	}
 	for _, m := range replay {
 		box.enqueueVolatile(m, nil, 0)
 	}
+	return nil
 }
 
 // recovers reports whether any policy keeps messages for retroactive subscriptions.

@@ -1,0 +1,102 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorate/quorate/access"
+)
+
+// settledBodies returns the bodies that arrive until the broker is idle. "!" marks a retained message.
+func (o *client) settledBodies() (all []string) {
+	for synctest.Wait(); len(o.got) > 0; synctest.Wait() {
+		m := (<-o.got).Message
+		body := string(m.Body)
+		if v, _ := m.Property(propRetained); v == true {
+			body += "!"
+		}
+		all = append(all, body)
+	}
+	return all
+}
+
+func (o *client) wantSettled(want string) {
+	o.t.Helper()
+	if got := strings.Join(o.settledBodies(), " "); got != want {
+		o.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestRetroactiveSubscriberGetsRetainedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withPolicy(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 2 }))
+		a := r.connect("")
+		for _, m := range [][2]string{{"t.a", "old"}, {"t.a", "a"}, {"t.b", "b"}, {"t.c", "c"}, {"t.c", ""}, {"w.*", "w"}, {"u", "u"}} {
+			a.sendRetained(m[0], m[1], 0)
+		}
+		r.failover()
+		a = r.connect("")
+		a.send(persistent(topicNamed("u,v"), "1"), nil)
+		a.sendRetained("v", "v", 0)
+		for _, c := range [][2]string{{"t.*", "a! b!"}, {"t.a", "a!"}, {"t.a,t.>", "a! b!"}, {"t.c", ""}, {"w.x,w.y", "w!"}, {"u", "u! 1"}, {"v", "1 v"}} {
+			for _, durable := range []string{"", "d"} {
+				late := r.connect(durable + c[0])
+				late.subscribe(Spec{Destination: topicNamed(c[0]), DurableName: durable, Retroactive: true})
+				late.wantSettled(c[1])
+			}
+		}
+		for _, spec := range []Spec{{}, {Retroactive: true, Selector: "x = 1"}, {Retroactive: true, Resumed: true}, {Retroactive: true, Via: "[east]"}} {
+			spec.Destination = topicNamed("t.a")
+			a.subscribe(spec)
+			a.wantSettled("")
+		}
+	})
+}
+
+func TestRetainedReplayNeedsReadPermission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			withPolicy(func(p *Policy) { p.AlwaysRetroactive = true })(c)
+			p := c.Access().Permissions
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "t.a", Read: []string{"a"}})
+		})
+		root, a := r.login("root"), r.login("a")
+		root.sendRetained("t.a", "a", 0)
+		root.sendRetained("t.b", "secret", 0)
+		a.subscribe(Spec{Destination: topicNamed("t.*")})
+		a.wantSettled("a!")
+	})
+}
+
+func TestRetainedReplayDuringPublishing(t *testing.T) {
+	for _, size := range []int64{0, 2} {
+		simulate(t, fmt.Sprint("buffer of ", size), func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) {
+				if size > 0 {
+					p.Recovery, p.RecoverySize = RecoverCount, size
+				}
+			}))
+			a := r.connect("")
+			var all []*client
+			for i := 10; i <= 30; i++ {
+				late := r.connect("")
+				all = append(all, late)
+				go late.subscribe(Spec{Destination: topicNamed("t"), Retroactive: true})
+				a.sendRetained("t", fmt.Sprint(i), 0)
+			}
+			for _, late := range all {
+				got := late.settledBodies()
+				for i := range got {
+					got[i] = strings.TrimSuffix(got[i], "!")
+				}
+				if !slices.IsSorted(got) || !slices.Contains(got, "30") || len(slices.Compact(slices.Clone(got))) != len(got) {
+					t.Errorf("got %v, want ascending values up to 30", got)
+				}
+			}
+		})
+	}
+}
