@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -32,6 +33,7 @@ var timeoutLine = regexp.MustCompile(`.*(paused for too long|quorum is not activ
 // A testNode is a node that runs in the process of the test.
 type testNode struct {
 	*Node
+	wantErr error // the result of Run
 	t       *testing.T
 	name    string // as a member of a cluster
 	world   World
@@ -83,7 +85,7 @@ func (n *testNode) start() {
 	go func() { ended <- node.Run(ctx) }()
 	crash := sync.OnceFunc(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-ended; !errors.Is(err, n.wantErr) {
 			t.Errorf("node %s: %v", n.name, err)
 		}
 	})

@@ -164,7 +164,11 @@ func (n *Node) runRepair(ctx context.Context) error {
 		st, d := n.replica.Status(), n.store.Damage()
 		n.replica.SetUnrepaired(d.Problem != "")
 		switch {
-		case st.Failed != nil || n.stopRequested():
+		case n.stopRequested():
+		case d.Replace && errors.Is(st.Failed, store.ErrCorrupt): // the failed store could not install a snapshot, so the quorum has lost this node already
+			n.logReplacement(d.Problem)
+			return errReplaceState
+		case st.Failed != nil:
 		case d.Replace:
 			err := n.mayReplaceState(ctx, &st)
 			if err == nil || n.logOverflows(&st) {

@@ -14,6 +14,7 @@ import (
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
 )
 
 // blockBody returns a body that fills a block of a table.
@@ -116,6 +117,17 @@ func TestReplacementKeepsQuorumAndSource(t *testing.T) {
 	all[2].crash()
 	refused(all[1], "no quorum without this node")
 	all[0].client().send("/queue/a", "still served")
+}
+
+// A store can fail between the arrival of a snapshot and its installation, which ends replication.
+func TestStateIsReplacedAfterAFailedInstallation(t *testing.T) {
+	t.Parallel()
+	slave := runPeers(t, 3, World{}, nil)[1]
+	slave.wantErr = errReplaceState
+	slave.replica.Leave(fmt.Errorf("restore: %w", store.ErrCorrupt))
+	slave.store.Damaged(filepath.Join(slave.stateDir(), "MANIFEST"), errors.New("test"))
+	eventually(t, "the node begins the replacement", func() bool { return strings.Contains(slave.logged(), "sets its state aside") })
+	<-slave.Done()
 }
 
 func TestFailedStoreLimitsItsLog(t *testing.T) {

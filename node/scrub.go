@@ -145,7 +145,7 @@ func (n *Node) scrub(ctx context.Context, target scrubTarget, rate int64) (damag
 	known := n.checks.get().ScrubDamaged
 	pass := scrub.NewPass(ctx, rate, func(path string, err error) {
 		if !slices.Contains(known, path) {
-			n.log.Error("The scrubber found a damaged file", "file", path, "error", err)
+			n.log.Error("The scrubber found a damaged file", "file", path, "error", err.Error()) // without Pebble's stack trace
 		}
 		if len(damaged) < maxScrubDamaged && !slices.Contains(damaged, path) {
 			damaged = append(damaged, path)
