@@ -106,6 +106,9 @@ func Survey(ctx context.Context, o Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p.hasTopics {
+		o.warn("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
+	}
 	for i := range p.Queues {
 		if err := conn.countQueue(ctx, &p.Queues[i]); err != nil {
 			return nil, err

@@ -258,3 +258,21 @@ func TestSchedule(t *testing.T) {
 		})
 	}
 }
+
+func TestSurveyWarnsOfRetainedMessages(t *testing.T) {
+	from, _, o := startBrokers(t)
+	expect := func(want ...string) {
+		t.Helper()
+		var said []string
+		o.Say = func(text string) { said = append(said, text) }
+		if _, err := Survey(testContext(t), o); err != nil || !slices.Equal(said, want) {
+			t.Errorf("warnings %q, error %v; want %q", said, err, want)
+		}
+	}
+	from.fill(queue("q"), 1)
+	expect()
+	from.send(text(topic("room.light"), "on", wire.Property{Name: retainProperty, Value: true}))
+	expect("MQTT retained messages are not moved: if the old broker's topics have any, publish them again at the new broker")
+	o.Takes = func(destination string) bool { return destination == "queue://q" }
+	expect()
+}

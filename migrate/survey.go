@@ -29,6 +29,10 @@ type Plan struct {
 	// release did not tag the identities of moved messages. Any message may therefore have come
 	// from an ActiveMQ whose duplicate detection still has its identity.
 	unmarked bool
+
+	// hasTopics means that the broker may have retained messages. Only a subscription to all topics could
+	// find them, and it would also draw all live traffic.
+	hasTopics bool
 }
 
 // A Queue describes a queue of the old broker.
@@ -100,6 +104,8 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 		switch {
 		case d.Kind == wire.TypeTempQueue:
 			p.Temporary = append(p.Temporary, destinationURI(&d))
+		case d.Kind == wire.TypeTopic:
+			p.hasTopics = p.hasTopics || !isInternal(d.Name) && o.includes(&d)
 		case d.Kind != wire.TypeQueue || isInternal(d.Name) || !o.includes(&d):
 		default:
 			p.Queues = append(p.Queues, Queue{Name: d.Name, Consumers: seen.consumers[d]})
