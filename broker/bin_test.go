@@ -575,3 +575,42 @@ func TestOnlyANewClusterActivatesTheBinEarly(t *testing.T) {
 		})
 	}
 }
+
+func TestDeleteWithNonPersistentMessageInATransaction(t *testing.T) {
+	for _, name := range []string{"rollback", "commit", "disconnect", "force"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withBin)
+			c, q := r.connect(""), queueNamed("q")
+			sub := c.subscribe(Spec{Destination: q})
+			c.send(volatileMessage(q, "1"), nil)
+			c.send(volatileMessage(q, "2"), nil)
+			got := c.expect("1", "2")
+			tx, err := c.c.Begin()
+			r.must(err)
+			r.must(wait(t, func(done func(error)) { sub.Ack(got[0], false, tx, done) }))
+			r.must(wait(t, sub.Close))
+			synctest.Wait()
+			if err := r.b.Delete(t.Context(), "q"); KindOf(err) != KindInUse {
+				t.Fatalf("the deletion returned %v, and the bin has %+v", err, r.b.InBin())
+			}
+			r.wantInBin(0)
+			want := []string{"1", "2"}
+			switch name {
+			case "rollback":
+				r.must(wait(t, tx.Rollback))
+			case "commit":
+				r.must(wait(t, tx.Commit))
+				want = want[1:]
+			case "disconnect":
+				c.c.Close()
+			case "force":
+				want = want[1:]
+			}
+			synctest.Wait()
+			r.must(r.b.Delete(WithReview(t.Context(), &Review{Force: name == "force"}), "q"))
+			synctest.Wait()
+			r.restoreAll(Change{Done: len(want)})
+			r.wantBodies("q", want...)
+		})
+	}
+}

@@ -515,6 +515,20 @@ func failedOp(name string, done func(error), err error) *op {
 type orphanAcks struct {
 	sync.Mutex
 	all map[store.QueueID]map[store.Pos]struct{}
+
+	volatile map[*Delivery]*mailbox // such non-persistent messages, which a deletion would destroy
+}
+
+// hasVolatile reports whether a non-persistent message of box has an orphaned acknowledgement.
+func (l *orphanAcks) hasVolatile(box *mailbox) bool {
+	l.Lock()
+	defer l.Unlock()
+	for _, b := range l.volatile {
+		if b == box {
+			return true
+		}
+	}
+	return false
 }
 
 // add records the deliveries of list that a transaction has acknowledged.
@@ -522,13 +536,17 @@ func (l *orphanAcks) add(list []*Delivery) {
 	l.Lock()
 	defer l.Unlock()
 	for _, d := range list {
-		if d.tx == nil || d.source == nil || d.entry.Volatile {
+		if d.tx == nil || d.source == nil {
 			continue
 		}
 		if l.all == nil {
-			l.all = map[store.QueueID]map[store.Pos]struct{}{}
+			l.all, l.volatile = map[store.QueueID]map[store.Pos]struct{}{}, map[*Delivery]*mailbox{}
 		}
 		box := d.source.box
+		if d.entry.Volatile {
+			l.volatile[d] = box
+			continue
+		}
 		if l.all[box.id] == nil {
 			l.all[box.id] = map[store.Pos]struct{}{}
 		}
@@ -541,7 +559,8 @@ func (l *orphanAcks) remove(list []*Delivery) {
 	l.Lock()
 	defer l.Unlock()
 	for _, d := range list {
-		if d.source == nil {
+		delete(l.volatile, d)
+		if d.source == nil || d.entry.Volatile { // a volatile message shares its position with a stored one
 			continue
 		}
 		box := d.source.box
