@@ -65,11 +65,11 @@ func (c *Conn[T]) PushLast(it T) {
 
 // AddLast is like PushLast, but the caller holds the lock.
 func (c *Conn[T]) AddLast(it T) {
-	if c.Broken || c.Ending {
+	if c.Ending {
 		return
 	}
 	c.Add(it)
-	c.Ending = true
+	c.Ending = true // also for a client that has left, so that no queued request overtakes a refused one
 	_ = c.conn.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 	c.Room.Broadcast()
 }

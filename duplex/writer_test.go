@@ -134,3 +134,14 @@ func TestNoLateOutputAfterTimeout(t *testing.T) {
 		}
 	})
 }
+
+// A fatal error stops the queued requests of a client that has disconnected.
+func TestLastItemAfterDisconnect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTextConn(t)
+		c.stopWriting()
+		if c.PushLast("refused"); !c.IsEnding() {
+			t.Error("the connection handles further requests")
+		}
+	})
+}
