@@ -66,6 +66,7 @@ type connection struct {
 	opened    atomic.Uint64     // counts how often space became available in the byte budget
 	stats     counters
 	label     *traceLabel
+	formerIDs []string // its keys in conns.salvaged, whose lock guards them
 
 	unackedBytes atomic.Int64 // see countUnacked
 
@@ -313,6 +314,19 @@ func (c *localConn) awaitPredecessor() error {
 	}
 }
 
+// precede makes a salvaged connection the predecessor of the logins with the ids that it has given up.
+func (c *localConn) precede(ids ...string) {
+	conns := &c.r.conns
+	conns.Lock()
+	defer conns.Unlock()
+	for _, id := range ids {
+		if _, open := conns.all[c]; open && id != "" {
+			c.formerIDs = append(c.formerIDs, id)
+			put(&conns.salvaged, id, c)
+		}
+	}
+}
+
 // predecessor returns the departing connection that has c's ID or client id, or nil.
 func (c *localConn) predecessor() *localConn {
 	if c.info.Gone == nil { // the connection is internal, or is being resumed
@@ -321,7 +335,7 @@ func (c *localConn) predecessor() *localConn {
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	for _, old := range []*localConn{r.conns.ids[c.info.ID], r.conns.clients[c.info.ClientID]} {
+	for _, old := range []*localConn{r.conns.ids[c.info.ID], r.conns.clients[c.info.ClientID], r.conns.salvaged[c.info.ID], r.conns.salvaged[c.info.ClientID]} {
 		if old != nil && old.departing.Load() {
 			return old
 		}

@@ -304,6 +304,7 @@ func (s *edgeSalvage) filter(q *edgeRequest) {
 // the client's next connection needs them. If the login fails, the master refuses the sends.
 func (ec *edgeConn) logInAgain() {
 	login := ec.login
+	login.FormerID, login.FormerClientID = login.ID, login.ClientID
 	login.ID, login.ClientID, login.DuplexName, login.Resumes = "", "", "", false
 	callConnect.request(ec.main, login).AddTo(ec.e.out)
 }

@@ -422,6 +422,30 @@ func TestLoginWaitsForDepartingConnection(t *testing.T) {
 	}
 }
 
+func TestLoginWaitsForSalvagedConnection(t *testing.T) {
+	for name, info := range map[string]broker.ConnInfo{"connection id": {ID: "c1", Resumes: true}, "client id": {ClientID: "app"}} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			old := connectDeparting(t, k.a, info)
+			old.send(departingQueue, "confirmed")
+			k.a.Detach()
+			synctest.Wait()
+			check(t, old.Send(stored(departingQueue, "held"), nil, nil))
+			await(t, k.a.Attach())
+			synctest.Wait()
+			next := make(chan *departingClient, 1)
+			go func() { next <- connectDeparting(t, k.b, info) }()
+			if synctest.Wait(); len(next) > 0 {
+				t.Error("the login has ended before the salvaged connection")
+			}
+			old.Conn.Close()
+			if synctest.Wait(); len(next) == 0 {
+				t.Error("the login still waits")
+			}
+		})
+	}
+}
+
 // A non-persistent message of the next connection does not overtake a send that is not yet committed.
 func TestLoginWaitsForLastSends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -65,6 +65,7 @@ type master struct {
 		all         map[*localConn]struct{}
 		clients     map[string]*localConn // by client id
 		ids         map[string]*localConn // by ConnInfo.ID
+		salvaged    map[string]*localConn // see precede
 		closedStats map[string]ProtocolStats
 		connected   map[string]bool // see RecentClients; nil until its first call
 	}
@@ -272,6 +273,11 @@ func (r *master) disconnect(c *localConn) {
 	}
 	if r.conns.ids[c.info.ID] == c {
 		delete(r.conns.ids, c.info.ID)
+	}
+	for _, id := range c.formerIDs {
+		if r.conns.salvaged[id] == c {
+			delete(r.conns.salvaged, id)
+		}
 	}
 }
 

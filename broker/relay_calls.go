@@ -190,6 +190,7 @@ func (rc *relayConn) open(l relaywire.Login, isNew bool) error {
 	if err != nil {
 		return err
 	}
+	c.precede(l.FormerID, l.FormerClientID)
 	rc.conn.Store(c)
 	c.refreshPrincipal() // a concurrent AccessChanged may have missed the new connection
 	r.observe(Event{Kind: ConnectionStarted, Conn: c.public()})

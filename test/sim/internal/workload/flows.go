@@ -335,7 +335,9 @@ func (f *flow) purged() {
 			}
 		}
 	}
+	begin := time.Now().Add(f.upTo(2 * time.Second)) // a node may be down at the first use of the bin
 	f.operator(func() {
+		time.Sleep(time.Until(begin))
 		switch f.Rand.IntN(5) {
 		case 0, 1:
 			f.command("/queues/"+f.name+"/purge", nil)
