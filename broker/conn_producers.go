@@ -19,7 +19,7 @@ type producerSet struct {
 	named atomic.Bool // the protocol announces its producers
 
 	// Guarded by localConn.mu.
-	all map[string]producer // by id
+	all map[string]*producer // by id; pointers, because even a map with one entry has eight slots
 	to  map[message.Destination]struct{}
 	ids int
 }
@@ -36,20 +36,17 @@ func (c *localConn) AddProducer(id string, to message.Destination) {
 }
 
 func (c *localConn) addProducer(id string, to message.Destination) {
-	p := producer{to: to, count: c.r.producersOf(to)}
+	p := &producer{to: to, count: c.r.producersOf(to)}
 	c.mu.Lock()
 	_, known := c.producerSet.all[id]
 	if known || c.mu.closed {
 		c.mu.Unlock()
 		return
 	}
-	if c.producerSet.all == nil {
-		c.producerSet.all = map[string]producer{}
-	}
 	if c.producerSet.named.Load() && !(to.IsZero() && id == c.ID()+":-1:1") { // that producer is part of the connection
 		p.taken = c.r.registry.resources.force(producerCharge(to))
 	}
-	c.producerSet.all[id] = p
+	put(&c.producerSet.all, id, p)
 	c.mu.Unlock()
 	c.r.observe(Event{Kind: ProducerAdded, Destination: to, Conn: c.public(), Producer: id, Count: p.add(1)})
 }
@@ -64,7 +61,7 @@ func (c *localConn) RemoveProducer(id string) {
 	}
 }
 
-func (c *localConn) removed(id string, p producer) {
+func (c *localConn) removed(id string, p *producer) {
 	c.r.registry.resources.release(&p.taken)
 	n := p.add(-1)
 	if c.r.ctx.Err() == nil {
@@ -98,10 +95,7 @@ func (c *localConn) sendsTo(d message.Destination) {
 		c.mu.Unlock()
 		return
 	}
-	if p.to == nil {
-		p.to = map[message.Destination]struct{}{}
-	}
-	p.to[d] = struct{}{}
+	put(&p.to, d, struct{}{})
 	p.ids++
 	id := c.ID() + ":1:" + strconv.Itoa(p.ids)
 	c.mu.Unlock()

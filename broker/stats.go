@@ -389,7 +389,7 @@ func (r *master) connections() []*localConn {
 }
 
 // producers returns the producers of a connection.
-func (c *localConn) producers() map[string]producer {
+func (c *localConn) producers() map[string]*producer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.producerSet.all)
