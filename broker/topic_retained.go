@@ -181,7 +181,9 @@ func (ret *retainedStore) arrived(m *message.Message, p store.Pos, body int) {
 		obsolete = setLatest(ret.notesFor(m.Destination.Name, m.ID), m.ID, e, obsolete)
 	} else if all, err := m.Destination.Split(); err == nil {
 		for _, d := range all {
-			e.topics = append(e.topics, strings.Clone(d.Name)) // the name may be part of a larger buffer
+			if d.Kind == message.Topic {
+				e.topics = append(e.topics, strings.Clone(d.Name)) // the name may be part of a larger buffer
+			}
 		}
 		slices.Sort(e.topics)
 		e.topics = slices.Compact(e.topics)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
@@ -189,4 +190,17 @@ func TestSessionStateWhileTheMasterStops(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The permission for a queue must not change the retained message of a topic with the same name.
+func TestQueueInListRetainsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a := r.connect("")
+		a.sendRetained("prices", "real", 0)
+		a.sendRetained("own,queue://prices,queue://private", "other", 0)
+		r.wantRetained(map[string]string{"prices": "real", "own": "other"})
+		r.failover()
+		r.wantRetained(map[string]string{"prices": "real", "own": "other"})
+	})
 }
