@@ -310,6 +310,13 @@ func retains(m *message.Message) bool {
 	return v == true || strings.EqualFold(text, "true")
 }
 
+// reachesNamedTopic reports whether a routed message arrives at a topic that its sender has named.
+// A composite topic may only forward it.
+func (s *outgoing) reachesNamedTopic() bool {
+	named, _ := s.msg.Destination.Split() // the router has reported the error
+	return slices.ContainsFunc(s.topics, func(t topicTarget) bool { return slices.Contains(named, t.topic.dest) })
+}
+
 // addRetainedTarget adds the retained message store to the targets of a message.
 func (s *outgoing) addRetainedTarget(ctx context.Context, op string, r *master) error {
 	box, err := r.retained.mailbox(ctx, op)

@@ -204,3 +204,16 @@ func TestQueueInListRetainsNothing(t *testing.T) {
 		r.wantRetained(map[string]string{"prices": "real", "own": "other"})
 	})
 }
+
+func TestForwardedMessageIsNotRetainedByItsCompositeTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Virtual.Composites = []Composite{{Destination: topicNamed("in"), Unmatched: true, Forward: []Forward{{topicNamed("vault"), "secret"}}}}
+		})
+		a := r.connect("")
+		a.sendRetained("in", "public", 0)
+		a.send(persistent(topicNamed("in"), "secret").With(propRetain, true).With("secret", true), nil)
+		a.subscribe(Spec{Destination: topicNamed("in"), Retroactive: true})
+		a.wantSettled("public!")
+	})
+}
