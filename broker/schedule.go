@@ -66,7 +66,9 @@ func (r *master) routeOrSchedule(ctx context.Context, s *outgoing, from *localCo
 	if err := from.createScheduled(ctx, s.msg); err != nil {
 		return err
 	}
-	s.msg = from.withOwner(s.msg)
+	if s.msg = from.withOwner(s.msg); s.retain {
+		s.msg = s.msg.With(propRetain, true)
+	}
 	return nil
 }
 
@@ -455,7 +457,9 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		return nil
 	}
 	job := m
-	m = r.occurrence(job, j, plan, now.UnixMilli())
+	if m = r.occurrence(job, j, plan, now.UnixMilli()); retains(job) {
+		m = m.Without(propRetain)
+	}
 	refused := o.s.sender.maySend(r, job, m)
 	if errors.Is(refused, errPermissionsPending) || errors.Is(refused, errJobWaits) {
 		o.retry = o.s.sender.awaited
@@ -464,7 +468,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	if m.Body, err = r.cfg.Store.JobBody(j); err != nil {
 		return err
 	}
-	send := outgoing{msg: m, size: int64(m.Size())}
+	send := outgoing{msg: m, size: int64(m.Size()), retain: retains(job)}
 	if err = refused; err == nil {
 		err = o.admit("deliver a scheduled message", &send)
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
@@ -215,5 +216,21 @@ func TestForwardedMessageIsNotRetainedByItsCompositeTopic(t *testing.T) {
 		a.send(persistent(topicNamed("in"), "secret").With(propRetain, true).With("secret", true), nil)
 		a.subscribe(Spec{Destination: topicNamed("in"), Retroactive: true})
 		a.wantSettled("public!")
+	})
+}
+
+func TestScheduledMessageIsRetainedWhenDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("").send(persistent(topicNamed("t"), "1").With(propRetain, true).With(propDelay, int64(1000)), nil)
+		r.failover()
+		r.wantRetained(nil)
+		live := r.connect("")
+		live.subscribe(Spec{Destination: topicNamed("t")})
+		advance(time.Minute)
+		if retains(live.expect("1")[0].Message) {
+			t.Errorf("the delivery has the property %s", propRetain)
+		}
+		r.wantRetained(map[string]string{"t": "1"})
 	})
 }
