@@ -100,3 +100,19 @@ func TestRetainedReplayDuringPublishing(t *testing.T) {
 		})
 	}
 }
+
+func TestTransferDoesNotRepeatPendingReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
+		a := r.connect("a")
+		a.sendRetained("t", "1", 0)
+		a.subscribe(spec)
+		a.wantSettled("1!")
+		a.c.Close()
+		r.transfer()
+		a = r.connect("a")
+		a.subscribe(spec)
+		a.wantSettled("1!")
+	})
+}

@@ -223,7 +223,7 @@ func (s *Subscription) recoverDurable(all []message.Destination) error {
 	r, box := s.conn.r, s.storedMailbox()
 	unused := func() bool {
 		info, ok := r.cfg.Store.Queue(box.id)
-		return ok && info.Last == 0 && box.stats.enqueued.Load() == 0
+		return ok && info.Last == 0 && box.stats.enqueued.Load() == 0 && box.pending() == 0 // a handover enqueues nothing
 	}
 	wantsRetained := s.wantsRetained()
 	if box == nil || !wantsRetained && !r.rules().Policies.recovers() || !unused() {
