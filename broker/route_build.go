@@ -41,9 +41,10 @@ func (r *master) buildRoute(ctx context.Context, op string, d message.Destinatio
 }
 
 // list creates a destination that only forwards, so that monitors find it, as in ActiveMQ. No
-// message needs it, so a missing permission or a limit does not fail the send.
+// message needs it, so a missing permission or a limit does not fail the send. The broker's own
+// sends have neither check, and therefore create nothing.
 func (b *router) list(ctx context.Context, op string, l leg, from *localConn) {
-	if b.dryRun || l.box != nil || from == nil || from.mayCreate(l.to) != nil || b.postpones(l) {
+	if b.dryRun || l.box != nil || !from.creator().limited || from.mayCreate(l.to) != nil || b.postpones(l) {
 		return
 	}
 	if l.to.Kind == message.Topic {

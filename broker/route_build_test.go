@@ -941,3 +941,19 @@ func TestForgedOriginSelectsNoForbiddenTarget(t *testing.T) {
 		}
 	})
 }
+
+func TestScheduledSendListsNoForbiddenComposite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			c.Destinations = []message.Destination{queueNamed("hidden.there")}
+		})
+		r.login("w").send(persistent(queueNamed("in.there"), "1").With(propDelay, int64(1000)), nil)
+		r.failover()
+		advance(time.Minute)
+		r.wantBodies("hidden.there", "1")
+		if _, exists := r.b.Destination(queueNamed("in.there")); exists {
+			t.Error("the composite queue exists, although its sender may not create it")
+		}
+	})
+}
