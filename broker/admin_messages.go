@@ -115,7 +115,7 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			back.boxes = []*mailbox{sub}
 			return back, nil
 		}
-		if !m.Original.Kind.IsTopic() {
+		if !m.Original.Kind.IsTopic() && r.isTarget(m.Original) {
 			q, err := r.queueOrStandIn(ctx, op, m.Original, creator{})
 			back.boxes = []*mailbox{q}
 			return back, err

@@ -288,6 +288,13 @@ func (r *master) canRetry(m *message.Message) bool {
 	return slices.ContainsFunc(r.registry.durablesOf(m.Original.Name), func(b *mailbox) bool { return b.accepts(letter, nil) })
 }
 
+// isTarget reports whether d holds messages itself, unlike a list or a queue that only forwards.
+// Those are the origin of a scheduled message that could not be routed.
+func (r *master) isTarget(d message.Destination) bool {
+	rt, err := r.plannedRoute(d)
+	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d }))
+}
+
 // retryable reports whether a message is a dead letter whose original destination is known and not
 // temporary.
 func retryable(m *message.Message) bool {

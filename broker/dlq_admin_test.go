@@ -249,3 +249,23 @@ func TestRetryWithoutSubscription(t *testing.T) {
 	r.retry(dlq, 3)
 	c.expect("1", "2", "3")
 }
+
+// A scheduled message that could not be routed has a list or a composite queue as its origin.
+func TestRetryRoutesWhatNoQueueHasHeld(t *testing.T) {
+	for _, to := range []string{"a,b", "both"} {
+		simulate(t, to, func(t *testing.T) {
+			allowed := false
+			r := newRig(t, func(c *Config) {
+				c.OperatorMaySend = func(string) bool { return allowed }
+				c.Virtual.Composites = []Composite{{Destination: queueNamed("both"), ForwardOnly: true, Forward: []Forward{{queueNamed("a"), ""}, {queueNamed("b"), ""}}}}
+			})
+			if _, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(queueNamed(to), "1").With(propDelay, int64(1000))); err != nil {
+				t.Fatal(err)
+			}
+			advance(time.Minute)
+			r.retry(sharedDLQ.Name, 1)
+			r.wantBodies("a", "1")
+			r.wantBodies("b", "1")
+		})
+	}
+}
