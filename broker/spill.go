@@ -33,6 +33,12 @@ func (s *shard) spill(box *mailbox, e *queue.Entry) {
 	if box.spill == 0 {
 		box.spill = spillKey(s.r.ids.Add(1))
 	}
+	if m := e.Value.(*message.Message); m.Attached != nil { // a read from the spill must find the size that was counted
+		c := *m
+		c.Attached = nil
+		box.stats.volatileBytes.Add(int64(c.Size() - e.Size))
+		e = &queue.Entry{Place: e.Place, Size: c.Size(), Value: &c}
+	}
 	s.write(box, box.spill, e)
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/memdisk"
@@ -526,4 +527,30 @@ func TestSpillFailsWithinPage(t *testing.T) {
 		t.Errorf("%d of %d messages were delivered", got, sent)
 	}
 	r.checkBalances()
+}
+
+// The spill drops the event of an advisory, which is a part of the advisory's size.
+func TestSpilledAdvisoriesLeaveNoBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := spillRig(t, 4000, func(c *Config) {
+			c.Policies.Default.Policy.Advise.Delivery = true
+			c.Virtual.Composites = []Composite{{Destination: topicNamed("ActiveMQ.Advisory.MessageDelivered.Queue.q"), Forward: []Forward{{Destination: queueNamed("log")}}}}
+		})
+		a := r.connect("")
+		a.sends(queueNamed("q"), 1, 20)
+		synctest.Wait()
+		box := r.queueBox("log")
+		if box.stats.spilled.Load() == 0 {
+			t.Fatal("nothing was spilled")
+		}
+		a.subscribe(Spec{Destination: queueNamed("log")})
+		synctest.Wait()
+		var size int64
+		for len(a.got) > 0 {
+			size += int64((<-a.got).entry.Size)
+		}
+		if spilled, pending := box.stats.spilled.Load(), box.volume().bytes; spilled != 0 || pending != size {
+			t.Errorf("%d bytes count as spilled and %d as pending, want 0 and %d", spilled, pending, size)
+		}
+	})
 }
