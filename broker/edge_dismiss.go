@@ -294,7 +294,7 @@ func (s *edgeSalvage) filter(q *edgeRequest) {
 		if s.gap = s.gap || !q.isSalvageable(); !s.gap {
 			return
 		}
-	case q.outcome != nil, q.isPlainSend(), q.Calls(callStopDeliveries.name, callClose.name):
+	case q.outcome != nil, q.isPlainSend(), q.Calls(callStopDeliveries.name, callLeave.name, callClose.name):
 		return
 	}
 	q.outcome = &answer{err: s.cause}

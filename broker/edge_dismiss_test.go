@@ -317,6 +317,7 @@ type departingClient struct {
 
 func (c *departingClient) Deliver(d *broker.Delivery) { c.deliveries <- d }
 func (c *departingClient) Close(error)                {}
+func (c *departingClient) Depart(error)               {}
 
 func connectDeparting(t *testing.T, e *solo.Edge, info broker.ConnInfo) *departingClient {
 	c := &departingClient{t: t, deliveries: make(chan *broker.Delivery, 10)}
@@ -540,6 +541,24 @@ func TestHeldSendsOutlastTheirSession(t *testing.T) {
 			next.expectOnly(inQueue, "confirmed", "last")
 		})
 	}
+}
+
+// A protocol calls Leave when a client exits, and then passes on the sends that it has queued.
+func TestSalvageContinuesAfterLeave(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		exited, next := connectDeparting(t, k.a, broker.ConnInfo{}), k.connect(k.b, "")
+		exited.send(q, "confirmed")
+		k.a.Detach()
+		synctest.Wait()
+		check(t, exited.Send(stored(q, "held"), nil, nil))
+		exited.Leave()
+		await(t, k.a.Attach())
+		synctest.Wait()
+		exited.send(q, "queued")
+		next.consume("q")
+		next.expectOnly(q, "confirmed", "held", "queued")
+	})
 }
 
 // A client that waits for the end of its requests, as in a logout, gets no success for a dropped send.
