@@ -321,6 +321,7 @@ func (c *localConn) precede(ids ...string) {
 	defer conns.Unlock()
 	for _, id := range ids {
 		if _, open := conns.all[c]; open && id != "" {
+			c.departing.Store(true) // only the first master gets the call of stopDeliveries
 			c.formerIDs = append(c.formerIDs, id)
 			put(&conns.salvaged, id, c)
 		}

@@ -447,6 +447,28 @@ func TestLoginWaitsForSalvagedConnection(t *testing.T) {
 	}
 }
 
+func TestLoginWaitsForSalvagedConnectionAtTheNextMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, info := newCluster(t, broker.Config{}), broker.ConnInfo{ClientID: "app"}
+		old := connectDeparting(t, k.a, info)
+		old.send(departingQueue, "confirmed")
+		k.a.Detach()
+		synctest.Wait()
+		check(t, old.Send(stored(departingQueue, "held"), nil, nil))
+		await(t, k.a.Attach())
+		synctest.Wait()
+		k.Crash()
+		synctest.Wait()
+		next := make(chan *departingClient, 1)
+		go func() { next <- connectDeparting(t, k.b, info) }()
+		if synctest.Wait(); len(next) > 0 {
+			t.Error("the login has ended before the salvaged connection")
+		}
+		old.Conn.Close()
+		<-next
+	})
+}
+
 // A non-persistent message of the next connection does not overtake a send that is not yet committed.
 func TestLoginWaitsForLastSends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
