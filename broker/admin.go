@@ -655,7 +655,7 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 	if x.reason.fate() != fateBin {
 		return propose(&x)
 	}
-	if x.reason == ReasonDeleted && r.cfg.Bin.Keep > 0 && !review.Force && !review.owner && r.orphanAcks.hasVolatile(box) {
+	if x.reason != ReasonPurged && r.cfg.Bin.Keep > 0 && !review.Force && !review.owner && r.orphanAcks.hasVolatile(box) {
 		return errorf(KindInUse, op, "%s has non-persistent messages in an open transaction, which the bin cannot keep: end the transaction first%s", box.dest, review.forceHint("destroys them"))
 	}
 	if box.shard.runAndWait(r.ctx, func() {}) != nil { // the shard counts the confirmed non-persistent messages

@@ -614,3 +614,22 @@ func TestDeleteWithNonPersistentMessageInATransaction(t *testing.T) {
 		})
 	}
 }
+
+func TestReplaceWithNonPersistentMessageInATransaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		c, topic := r.connect("c"), topicNamed("t")
+		sub := c.subscribe(Spec{Destination: topic, DurableName: "s"})
+		c.send(volatileMessage(topic, "1"), nil)
+		d := c.expect("1")[0]
+		tx, err := c.c.Begin()
+		r.must(err)
+		r.must(wait(t, func(done func(error)) { sub.Ack(d, false, tx, done) }))
+		r.must(wait(t, sub.Close))
+		replacement := Spec{Destination: topicNamed("other"), DurableName: "s"}
+		wantKind(t, c.trySubscribe(replacement), KindInUse)
+		r.must(wait(t, tx.Rollback))
+		c.subscribe(replacement)
+		r.wantInBin(1)
+	})
+}
