@@ -141,6 +141,10 @@ func (r *master) checkUnused(op string, box *mailbox) error {
 // discardQueue deletes a queue that is not in use.
 func (r *master) discardQueue(ctx context.Context, op string, x exit) error {
 	box := x.box
+	if r.cfg.Bin.Keep > 0 { // a new consumer must not get messages that go to the bin
+		box.discarding.Add(1)
+		defer box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.discarding.Add(-1) }})
+	}
 	if err := r.checkUnused(op, box); err != nil {
 		return err
 	}

@@ -633,3 +633,29 @@ func TestReplaceWithNonPersistentMessageInATransaction(t *testing.T) {
 		r.wantInBin(1)
 	})
 }
+
+// A consumer that attaches during a deletion gets none of the messages that belong in the bin.
+func TestConsumerAttachesDuringADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withBin(c)
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes = 1 })} // the later messages spill
+		})
+		c, q, bodies := r.connect(""), queueNamed("q"), []string{"1", "2", "3"}
+		for _, body := range bodies {
+			c.send(volatileMessage(q, body), nil)
+		}
+		resume, ended := r.log.pause(), make(chan error, 1)
+		go func() { ended <- r.b.Delete(t.Context(), "q") }()
+		synctest.Wait()
+		c.subscribe(Spec{Destination: q})
+		synctest.Wait()
+		resume()
+		r.must(<-ended)
+		synctest.Wait()
+		r.wantInBin(3)
+		c.nothing(r)
+		r.restoreAll(Change{Done: 3})
+		c.expect(bodies...)
+	})
+}

@@ -43,6 +43,8 @@ type mailbox struct {
 	retained *retainedStore                // set for the mailbox of the retained message store, which delivers nothing
 	deletion atomic.Pointer[chan struct{}] // set while the queue is being deleted; the channel is closed when the outcome is known
 
+	discarding atomic.Int32 // number of running calls of discardQueue that stop the dispatch
+
 	policyCache policyCache // see policy
 	prioritized bool        // Policy.Prioritized when the mailbox was created; see PriorityError
 

@@ -297,7 +297,7 @@ func (s *shard) dispatch() {
 	now := s.now()
 	keep := s.dirty[:0]
 	for _, box := range s.dirty {
-		leased := leased && !s.r.handover.holds(box)
+		leased := leased && !s.r.handover.holds(box) && box.discarding.Load() == 0
 		if box.machine != nil {
 			if leased {
 				s.act(box, now)
