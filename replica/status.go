@@ -255,9 +255,14 @@ func (n *Node) SetServing(where string) {
 func (n *Node) Leave(err error) { n.fail(err) }
 
 // SetUnfit marks the node as not eligible for election for the duration d, with a reason. An empty
-// reason makes it eligible again.
+// reason makes it eligible again. Slowness does not replace another reason, because a slow node may
+// still take over.
 func (n *Node) SetUnfit(reason string, d time.Duration) {
 	n.mu.Lock()
+	if isSlowness(reason) && link.Now() < n.mu.unfitUntil && !isSlowness(n.mu.unfit) {
+		n.mu.Unlock()
+		return
+	}
 	n.mu.unfit, n.mu.unfitUntil = reason, 0
 	if reason != "" {
 		n.mu.unfitUntil = link.Now() + d

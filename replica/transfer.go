@@ -217,13 +217,15 @@ func (l *loop) progress(id ID) (p tracker.Progress) {
 // slowPrefix begins each reason of SetUnfit that concerns only a node's speed.
 const slowPrefix = "slow "
 
+func isSlowness(reason string) bool { return strings.HasPrefix(reason, slowPrefix) }
+
 func isFit(p PeerStatus) bool { return !p.Unfit }
 
 // plannedSuccessor returns the target of HandOver, or 0. Its last resort is a slave that was slow
 // recently and keeps up now, because a stop without a successor loses the messages in memory.
 func (l *loop) plannedSuccessor() ID {
 	return cmp.Or(l.bestSlave(isFit), l.bestSlave(func(p PeerStatus) bool {
-		return strings.HasPrefix(p.WhyUnfit, slowPrefix) && p.Late < l.n.cfg.Limits.AppendSlow
+		return isSlowness(p.WhyUnfit) && p.Late < l.n.cfg.Limits.AppendSlow
 	}))
 }
 
