@@ -91,8 +91,11 @@ func (c *Copy) decrypt(r io.Reader) (io.Reader, error) {
 	}
 	var other *age.NoIdentityMatchError
 	plain, err := age.Decrypt(r, c.Identities...)
-	if len(c.Identities) == 0 || errors.As(err, &other) {
-		return nil, fmt.Errorf("the backup is encrypted: specify --identity with the private key of %s", strings.Join(c.Recipients, " or "))
+	switch keys := strings.Join(c.Recipients, " or "); {
+	case len(c.Identities) == 0:
+		return nil, fmt.Errorf("the backup is encrypted: specify --identity with the private key of %s", keys)
+	case errors.As(err, &other):
+		return nil, fmt.Errorf("the key in --identity does not fit: the backup needs the private key of %s", keys)
 	}
 	return plain, err
 }

@@ -75,9 +75,10 @@ func TestEncryptedBackup(t *testing.T) {
 		t.Error(err)
 	}
 	c := copies(t, fs, 3)[0]
-	for _, c.Identities = range [][]age.Identity{nil, otherKey} {
-		if err := c.Restore(t.Context(), fs, lone.Dir, at); err == nil || !strings.Contains(err.Error(), o.Recipients[0]) {
-			t.Errorf("got %v, want an error that names the key", err)
+	for want, keys := range map[string][]age.Identity{"specify --identity": nil, "does not fit": otherKey} {
+		c.Identities = keys
+		if err := c.Restore(t.Context(), fs, lone.Dir, at); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), o.Recipients[0]) {
+			t.Errorf("got %v, want %q and the public key", err, want)
 		}
 	}
 	c.Identities = key
