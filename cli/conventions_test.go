@@ -57,6 +57,20 @@ func TestUsageErrorsExitWith2(t *testing.T) {
 	}
 }
 
+// The man pages are generated from the same texts.
+func TestHelpHasNoMarkdownLinks(t *testing.T) {
+	check := func(c *cobra.Command, _ []string) {
+		for line := range strings.Lines(c.Short + "\n" + c.Long + "\n" + c.UsageString()) {
+			if strings.Contains(line, "](") {
+				t.Errorf("%s: %s", c.CommandPath(), line)
+			}
+		}
+	}
+	root := New(node.World{})
+	check(root, nil)
+	eachCommand(root, check)
+}
+
 // Every command that has --yes names its action and its target, and fails unless the answer is yes.
 func TestPrompts(t *testing.T) {
 	data, _ := serve(t, console.Status{Node: "a:1", Members: []console.Member{{Seat: "a:1"}, {Seat: "b:1"}}})

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -71,15 +72,18 @@ func flagKind(k config.Key) string {
 	return kind
 }
 
+var markdownLink = regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
+
 // flagUsage returns the description that --help shows for a key: the first sentence of its
-// documentation, and its default.
+// documentation, and its default, without Markdown.
 func flagUsage(k config.Key) string {
 	doc, _, _ := strings.Cut(k.Doc, ". ")
 	def := k.Default
 	if def == "" {
 		def = k.Without
 	}
-	return strings.ReplaceAll(strings.TrimSuffix(doc, ".")+" (default: "+def+")", "`", "")
+	usage := strings.TrimSuffix(doc, ".") + " (default: " + def + ")"
+	return strings.ReplaceAll(markdownLink.ReplaceAllString(usage, "$1"), "`", "")
 }
 
 // sources returns the sources of the node's configuration. args may name the file, as a path or in
