@@ -69,6 +69,8 @@ func (n *Node) whyNoMaster(st *replica.Status) string {
 		return "the master refuses to add this node to the cluster: " + st.Refused
 	case !st.Founded && n.needsRecovery(st):
 		return n.recoveryAdvice()
+	case !st.Founded && n.cfg.Store.Election == config.Alone:
+		return "this node is creating its store"
 	case !st.Founded:
 		return whyEmpty(st)
 	case !quorumLost(*st):

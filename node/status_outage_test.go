@@ -67,3 +67,10 @@ func TestOutage(t *testing.T) {
 		})
 	}
 }
+
+func TestStandaloneNodeWaitsForNoOtherNode(t *testing.T) {
+	n := &Node{cfg: &config.Config{Store: config.Store{Election: config.Alone}}}
+	if why := n.whyNoMaster(&replica.Status{Empty: true}); why != "this node is creating its store" {
+		t.Error(why)
+	}
+}
