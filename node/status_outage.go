@@ -110,6 +110,7 @@ func whyEmpty(st *replica.Status) string {
 	for _, p := range st.Peers {
 		switch {
 		case !p.Up || !p.Founded:
+		case !p.Reported: // its role is unknown, so it may be the master
 		case p.Role == replica.Leader:
 			return "waiting for the master, " + p.Seat + ", to add this node to the cluster"
 		default:

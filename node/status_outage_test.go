@@ -17,7 +17,7 @@ import (
 func TestOutage(t *testing.T) {
 	table := &seat.Table{Replicas: 3, Seats: []seat.Member{{Name: "a:1", ID: 1}, {Name: "b:1", ID: 2}, {Name: "c:1", ID: 3}}}
 	up := func(id replica.ID, name string, founded bool) replica.PeerStatus {
-		return replica.PeerStatus{ID: id, Seat: name, Up: true, Founded: founded}
+		return replica.PeerStatus{ID: id, Seat: name, Up: true, Reported: true, Founded: founded}
 	}
 	for name, c := range map[string]struct {
 		status replica.Status
@@ -31,6 +31,9 @@ func TestOutage(t *testing.T) {
 		"this node restarted without its disk": {
 			replica.Status{ID: 20, Peers: []replica.PeerStatus{up(1, "a:1", true), up(30, "c:1", false)}},
 			[]string{"a:1 has the messages", "check that its disk is mounted"}},
+		"a node with a store has not reported its role": {
+			replica.Status{ID: 20, Peers: []replica.PeerStatus{{ID: 1, Seat: "a:1", Up: true, Founded: true}}},
+			[]string{"this node has no store yet"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
