@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"path/filepath"
@@ -116,9 +117,22 @@ func (j *verifyJob) run(ctx context.Context) (digest string, err error) {
 	digest, err = j.digest(ctx, requestedRate)
 	damaged, scrubErr := n.scrub(ctx, n, requestedRate)
 	if len(damaged) > 0 {
-		return digest, fmt.Errorf("damaged: %s", strings.Join(damaged, ", "))
+		return digest, n.damagedFileError(damaged...)
 	}
 	return digest, cmp.Or(err, scrubErr)
+}
+
+// damagedFileError tells the operator what to do after a verification has found damage. The paths may
+// be unknown.
+func (n *Node) damagedFileError(paths ...string) error {
+	found := "a file is damaged"
+	if len(paths) > 0 {
+		found += " (" + strings.Join(paths, ", ") + ")"
+	}
+	if d := n.damage(); d.Replace || d.Lost > 0 { // the repair may need the operator
+		return fmt.Errorf("%s: %s", found, d.Problem)
+	}
+	return fmt.Errorf("%s, and the node repairs it: run 'quorate cluster verify' again", found)
 }
 
 // digest makes the checkpoint, hashes it and removes it.
@@ -129,6 +143,11 @@ func (j *verifyJob) digest(ctx context.Context, rate int64) (digest string, err 
 	if err := j.checkpoint(ctx, dir); err != nil {
 		return "", err
 	}
+	return n.hashCheckpoint(ctx, dir, rate)
+}
+
+// hashCheckpoint returns the digest of the checkpoint in dir, unless the node has damaged data.
+func (n *Node) hashCheckpoint(ctx context.Context, dir string, rate int64) (string, error) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -141,11 +160,17 @@ func (j *verifyJob) digest(ctx context.Context, rate int64) (digest string, err 
 		}
 	})
 	sum, err := n.store.DigestCheckpoint(dir, scrub.NewPass(ctx, rate, nil))
-	if err != nil {
+	file, _ := errors.AsType[*fs.PathError](err)
+	switch d := n.damage(); {
+	case file != nil && errors.Is(file.Err, store.ErrCorrupt): // the store shares the file, or has replaced it already
+		n.log.Warn("The verification found a damaged file", "error", err.Error())
+		return "", n.damagedFileError()
+	case err != nil:
 		return "", cmp.Or(context.Cause(ctx), err)
-	}
-	if problem := n.damage().Problem; problem != "" { // the digest may lack the damaged messages
-		return "", errors.New(problem)
+	case d.Files > 0:
+		return "", n.damagedFileError()
+	case d.Problem != "": // the digest may lack the damaged messages
+		return "", errors.New(d.Problem)
 	}
 	return hex.EncodeToString(sum[:]), nil
 }

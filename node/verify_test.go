@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -11,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
 )
 
 // A privateLog applies a batch to one store only, as a faulty node would.
@@ -56,7 +59,7 @@ func TestVerify(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(all[2].cfg.Store.Dir, "PEERS"), []byte("garbage"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if text := verify(all[1], console.ReplicasUnverified); !strings.Contains(text, all[2].name+": damaged") {
+	if text := verify(all[1], console.ReplicasUnverified); !strings.Contains(text, all[2].name+": a file is damaged") {
 		t.Error(text)
 	}
 
@@ -78,6 +81,33 @@ func TestVerify(t *testing.T) {
 		if st := m.Status(); !slices.Contains(st.Notes, difference) || st.Integrity.Attempt == nil || st.Integrity.Scrubbed.IsZero() {
 			t.Errorf("%s: %+v, %q", m.name, st.Integrity, st.Notes)
 		}
+	}
+}
+
+// The store may replace a damaged table while the checkpoint still has it, so that no scrub finds it.
+func TestDamagedCheckpointNamesTheRemedy(t *testing.T) {
+	t.Parallel()
+	n := runNode(t, World{}, config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": freeAddresses(t, 1)[0], "console": "off"}})
+	n.awaitReady()
+	body, dir := blockBody(0), filepath.Join(t.TempDir(), "checkpoint")
+	n.client().send("/queue/a", body)
+	if err := n.store.CheckpointAt(t.Context(), dir, func(applied wal.Index) (wal.Index, error) { return applied, nil }); err != nil {
+		t.Fatal(err)
+	}
+	paths, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		if at := bytes.Index(data, []byte(body[100:120])); at >= 0 {
+			data[at] ^= 1
+			err = errors.Join(os.Remove(path), os.WriteFile(path, data, 0o600)) // the store keeps its link
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	const want = "a file is damaged, and the node repairs it: run 'quorate cluster verify' again"
+	if _, err := n.hashCheckpoint(t.Context(), dir, requestedRate); err == nil || err.Error() != want {
+		t.Errorf("got %v, want %q", err, want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"io/fs"
 	"maps"
 	"math"
 	"slices"
@@ -48,8 +49,14 @@ func (s *Store) Digest() (at wal.Index, sum [sha256.Size]byte, err error) {
 const DigestVersion = 1
 
 // DigestCheckpoint returns the Digest of the state in a checkpoint of this store. It reads at the rate
-// of p, with a small cache of its own.
+// of p, with a small cache of its own. If a file is damaged, the error is an *fs.PathError whose Err
+// wraps ErrCorrupt.
 func (s *Store) DigestCheckpoint(dir string, p *scrub.Pass) (sum [sha256.Size]byte, err error) {
+	defer func() {
+		if isDamage(err) {
+			err = &fs.PathError{Op: "read", Path: dir, Err: fmt.Errorf("%w: %w", ErrCorrupt, err)}
+		}
+	}()
 	ix, po := newIndex(s.fs, dir, Options{FS: s.fs, Cache: 4 << 20, OpenTables: 16}.withDefaults(), func(error) {})
 	po.ReadOnly = true
 	if err := ix.open(dir, po); err != nil {
