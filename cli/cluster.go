@@ -222,7 +222,7 @@ func printCluster(out io.Writer, answers []console.Status) error {
 		}
 	}
 	fmt.Fprintf(out, "%s\n", st.Guarantee)
-	printIntegrity(out, &st.Integrity)
+	printIntegrity(out, &st)
 	if encrypted(st) {
 		fmt.Fprintf(out, "the replication connections of %s are encrypted\n", st.Node)
 	}

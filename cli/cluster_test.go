@@ -90,3 +90,14 @@ func TestTransferDuringPromotion(t *testing.T) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
+
+func TestStatusShowsWhetherDamageIsRepaired(t *testing.T) {
+	for problem, want := range map[string]string{"": "1.wal (repaired)", "in progress": "1.wal (not repaired yet)"} {
+		var out strings.Builder
+		printIntegrity(&out, &console.Status{Damage: console.Damage{Problem: problem},
+			Integrity: console.Integrity{Since: time.Now(), Scrubbed: time.Now(), ScrubDamaged: []string{"1.wal"}}})
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("got %q, want %q", &out, want)
+		}
+	}
+}

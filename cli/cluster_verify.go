@@ -70,7 +70,8 @@ func printVerification(out io.Writer, v *console.Verification) error {
 }
 
 // printIntegrity prints the age and the result of the last scrub and the last verification.
-func printIntegrity(out io.Writer, i *console.Integrity) {
+func printIntegrity(out io.Writer, st *console.Status) {
+	i := &st.Integrity
 	if i.Since.IsZero() { // an earlier release
 		return
 	}
@@ -78,7 +79,11 @@ func printIntegrity(out io.Writer, i *console.Integrity) {
 	scrub, verification := "none yet", "none yet"
 	switch {
 	case len(i.ScrubDamaged) > 0:
-		scrub = ago(i.Scrubbed) + "found damage in " + printable(strings.Join(i.ScrubDamaged, ", "))
+		repair := " (repaired)"
+		if st.Damage.Problem != "" {
+			repair = " (not repaired yet)"
+		}
+		scrub = ago(i.Scrubbed) + "found damage in " + printable(strings.Join(i.ScrubDamaged, ", ")) + repair
 	case !i.Scrubbed.IsZero():
 		scrub = ago(i.Scrubbed) + "intact"
 	}

@@ -43,6 +43,13 @@ type repairState struct {
 	mu        sync.Mutex
 	granted   string // the last slave that was allowed to replace its state
 	grantedAt time.Time
+	files     []string // damaged log segments and metadata files that confirmRepairs has not yet found repaired
+}
+
+func (r *repairState) damagedFiles() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.files)
 }
 
 func (n *Node) stateDir() string { return filepath.Join(n.cfg.Store.Dir, storedir.State) }
@@ -157,12 +164,17 @@ func (n *Node) linkRepair() {
 // ctx is done.
 func (n *Node) runRepair(ctx context.Context) error {
 	kept, logged := n.repair.aside.Load(), ""
+	var nextConfirmation time.Time
 	for sleep.For(ctx, repairPoll) == nil {
+		if began := time.Now(); !began.Before(nextConfirmation) {
+			n.confirmRepairs(ctx)
+			nextConfirmation = began.Add(scrubPauseFactor * time.Since(began))
+		}
 		if n.repair.suspect.Swap(false) {
 			_ = n.checkFiles(ctx) // the store has the findings
 		}
 		st, d := n.replica.Status(), n.store.Damage()
-		n.replica.SetUnrepaired(d.Problem != "")
+		n.replica.SetUnrepaired(d.Problem != "" || len(n.repair.damagedFiles()) > 0)
 		switch {
 		case n.stopRequested():
 		case d.Replace && errors.Is(st.Failed, store.ErrCorrupt): // the failed store could not install a snapshot, so the quorum has lost this node already
@@ -192,6 +204,44 @@ func (n *Node) runRepair(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// repairReplicaFile starts the repair of a log segment or a metadata file.
+func (n *Node) repairReplicaFile(path string, err error) {
+	n.repair.mu.Lock()
+	if !slices.Contains(n.repair.files, path) {
+		n.repair.files = append(n.repair.files, path)
+	}
+	n.repair.mu.Unlock()
+	n.replica.SetUnrepaired(true)
+	n.replica.Damaged(path, err)
+}
+
+// confirmRepairs reads the replica's files again if any is being repaired. A repair is complete when
+// the file is intact or no longer in use.
+func (n *Node) confirmRepairs(ctx context.Context) {
+	repaired := n.repair.damagedFiles()
+	if len(repaired) == 0 {
+		return
+	}
+	err := n.replica.Scrub(scrub.NewPass(ctx, requestedRate, func(path string, err error) {
+		if i := slices.Index(repaired, path); i >= 0 {
+			repaired = slices.Delete(repaired, i, i+1)
+		} else {
+			n.repairReplicaFile(path, err)
+		}
+	}))
+	if err != nil { // the scrubber logs it
+		return
+	}
+	n.repair.mu.Lock()
+	defer n.repair.mu.Unlock()
+	for _, path := range repaired {
+		if i := slices.Index(n.repair.files, path); i >= 0 {
+			n.repair.files = slices.Delete(n.repair.files, i, i+1)
+			n.log.Warn("The damaged or missing file is repaired", "file", path)
+		}
+	}
 }
 
 // logOverflows reports whether a slave whose store has failed must stop storing entries. Until then

@@ -98,6 +98,32 @@ func TestLostMessageBlocksNothing(t *testing.T) {
 	eventually(t, "the report ends", func() bool { return n.damage().Problem == "" })
 }
 
+func TestReplicaFileIsDamagedUntilItIsIntact(t *testing.T) {
+	t.Parallel()
+	n := runNode(t, World{}, config.Sources{Flags: map[string]string{"data": t.TempDir(), "stomp": freeAddresses(t, 1)[0], "console": "off"}})
+	n.awaitReady()
+	expect := func(damaged bool) {
+		t.Helper()
+		n.confirmRepairs(t.Context())
+		st, logged := n.Status(), strings.Contains(n.logged(), "file is repaired")
+		if st.Members[0].Damaged != damaged || (st.Damage.Problem != "") != damaged || logged == damaged {
+			t.Errorf("want damaged=%v: %+v, %+v, repair logged: %v", damaged, st.Members[0], st.Damage, logged)
+		}
+	}
+	path := filepath.Join(n.cfg.Store.Dir, "DIVERGED") // the node never rewrites a marker, so the test decides when the repair ends
+	if err := os.WriteFile(path, []byte("garbage"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if found, err := n.scrub(t.Context(), n.Node, requestedRate); err != nil || !slices.Equal(found, []string{path}) {
+		t.Fatal(found, err)
+	}
+	expect(true)
+	if err := os.Remove(path); err != nil {
+		t.Fatal(err)
+	}
+	expect(false)
+}
+
 func TestReplacementKeepsQuorumAndSource(t *testing.T) {
 	t.Parallel()
 	all := runPeers(t, 3, World{}, nil)

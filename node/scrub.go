@@ -108,7 +108,7 @@ func (n *Node) repairFile(path string, err error) {
 	if strings.HasPrefix(path, n.stateDir()+string(filepath.Separator)) {
 		n.store.Damaged(path, err)
 	} else {
-		n.replica.Damaged(path, err)
+		n.repairReplicaFile(path, err)
 	}
 }
 
@@ -164,6 +164,9 @@ func (n *Node) scrub(ctx context.Context, target scrubTarget, rate int64) (damag
 // addIntegrity adds the results of the checks and the state of the repair to a status.
 func (n *Node) addIntegrity(s *console.Status, st *replica.Status) {
 	d := n.damage()
+	if files := n.repair.damagedFiles(); len(files) > 0 && d.Problem == "" {
+		d.Problem = "the repair of " + files[0] + " is in progress"
+	}
 	s.Damage = console.Damage{Problem: cmp.Or(d.Problem, st.Damage), Lost: d.Lost, Repairs: d.Repairs}
 	if d.Problem != "" {
 		s.Notes = append(s.Notes, "this node has damaged data: "+d.Problem)

@@ -119,6 +119,7 @@ func (j *verifyJob) run(ctx context.Context) (digest string, err error) {
 	if len(damaged) > 0 {
 		return digest, n.damagedFileError(damaged...)
 	}
+	n.confirmRepairs(ctx) // so that the status agrees with the result
 	return digest, cmp.Or(err, scrubErr)
 }
 

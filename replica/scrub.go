@@ -32,5 +32,10 @@ func (n *Node) Scrub(p *scrub.Pass) error {
 	return errors.Join(err, n.wal.Scrub(p))
 }
 
-// SetUnrepaired sets whether other nodes see in PeerStatus that the Machine has damaged data.
-func (n *Node) SetUnrepaired(damaged bool) { n.unrepaired.Store(damaged) }
+// SetUnrepaired sets whether other nodes see in PeerStatus that this node has damaged data. A change is
+// sent at once.
+func (n *Node) SetUnrepaired(damaged bool) {
+	if n.unrepaired.Swap(damaged) != damaged {
+		n.inbox.call(func(l *loop) { l.reportDue = true })
+	}
+}

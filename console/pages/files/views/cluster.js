@@ -47,7 +47,7 @@ export default function cluster() {
       throw e;
     });
     facts.textContent = `Node ${s.node} of broker ${s.broker} has the role ${s.role} in term ${s.term}. ${s.guarantee}. Uptime ${age(s.started)}, version ${s.version}.`;
-    checks.textContent = integrity(s.integrity ?? {});
+    checks.textContent = integrity(s.integrity ?? {}, s.damage?.problem);
     here = s.node;
     members.fill(s.members ?? []);
     failovers.fill(s.failovers ?? []);
@@ -76,8 +76,9 @@ function clients(m) {
 }
 
 /** Describes the last scrub of this node and the last verification of the cluster. */
-function integrity({ scrubbed, scrubDamaged, verification, attempt }) {
-  const scrub = scrubbed ? `${age(scrubbed)} ago, ${scrubDamaged ? "found damage in " + scrubDamaged.join(", ") : "intact"}` : "none yet";
+function integrity({ scrubbed, scrubDamaged, verification, attempt }, problem) {
+  const repair = problem ? "not repaired yet" : "repaired";
+  const scrub = scrubbed ? `${age(scrubbed)} ago, ${scrubDamaged ? `found damage in ${scrubDamaged.join(", ")} (${repair})` : "intact"}` : "none yet";
   const result = (v) => (v ? `${age(v.time)} ago, ${v.result}` : "none yet");
   return `Last scrub of this node: ${scrub}. Last verification of the replicas: ${result(verification)}.` + (attempt ? ` Last attempt: ${result(attempt)}.` : "");
 }
