@@ -135,6 +135,8 @@ func nodeObstacle(st *replica.Status, p *replica.PeerStatus) string {
 	switch {
 	case p.Unfit:
 		return "the node is not eligible for election"
+	case p.Unrepaired:
+		return "the node has damaged data"
 	case p.Edge.Draining:
 		return "the node is drained"
 	case p.Role != replica.Follower || p.Leader != st.ID || slices.Contains(st.Learners, p.ID):

@@ -71,6 +71,7 @@ func TestPreferenceObstacles(t *testing.T) {
 		"another is suspended":  {func(s *preferenceScene) { s.c.Preference = replica.PreferenceSuspended }, ""},
 		"master also preferred": {func(s *preferenceScene) { s.st.Preference = replica.Preferred }, ""},
 		"not the master":        {func(s *preferenceScene) { s.elect(3) }, ""},
+		"damaged":               {func(s *preferenceScene) { s.b.Unrepaired = true }, "damaged data"},
 		"ineligible":            {func(s *preferenceScene) { s.b.Unfit = true }, "not eligible"},
 		"drained":               {func(s *preferenceScene) { s.b.Edge = replica.Edge{Runs: true, Admitted: true, Draining: true} }, "drained"},
 		"ports closed":          {func(s *preferenceScene) { s.b.Edge.Runs = true }, "does not accept clients"},

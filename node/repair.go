@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -252,10 +253,12 @@ func (n *Node) logOverflows(st *replica.Status) bool {
 }
 
 // mayReplaceState returns nil if the cluster can spare this node, and the master has an intact state.
-// A master first transfers leadership to an intact slave.
+// A master first transfers leadership to an intact slave, even if the cluster cannot spare it yet: a
+// node that is behind may need a snapshot from that slave.
 func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
-	if err := quorumWithout(st, st.Seat); err != nil {
-		return err
+	needed := quorumWithout(st, st.Seat)
+	if needed != nil && st.Role != replica.Leader {
+		return needed
 	}
 	if n.store.Damage().Missing > 0 && (sleep.For(ctx, 2*repairPoll) != nil || !n.store.Damage().Replace) {
 		return errCheckAgain // a node that has just returned has supplied the bodies
@@ -265,21 +268,21 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 		if errors.Is(err, replica.ErrNotServed) && sleep.For(ctx, repairPoll) == nil {
 			err = nil // an earlier release, unless the master has changed meanwhile
 		}
-		now := n.replica.Status()
-		if err == nil && now.Term != st.Term {
+		if err == nil && n.replica.Status().Term != st.Term {
 			return errors.New("the master has changed")
 		}
-		return errors.Join(err, quorumWithout(&now, st.Seat))
+		return err
 	}
 	if st.Role != replica.Leader {
-		return intact(st.Leader)
+		err := intact(st.Leader)
+		return errors.Join(err, quorumWithout(new(n.replica.Status()), st.Seat))
 	}
 	for _, p := range st.Peers {
 		if !p.Unfit && n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(ctx, p.Seat, false) == nil {
 			return errCheckAgain
 		}
 	}
-	return errors.New("no intact slave can become master")
+	return cmp.Or(needed, errors.New("no intact slave can become master"))
 }
 
 var errCheckAgain = errors.New("the role or the damage has changed")

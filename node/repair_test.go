@@ -13,6 +13,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
+	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -143,6 +144,17 @@ func TestReplacementKeepsQuorumAndSource(t *testing.T) {
 	all[2].crash()
 	refused(all[1], "no quorum without this node")
 	all[0].client().send("/queue/a", "still served")
+}
+
+// The third node may need a snapshot, which a damaged master cannot supply.
+func TestDamagedMasterHandsOverAlthoughTheQuorumNeedsIt(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 3, World{}, nil)
+	all[2].crash()
+	all[0].store.Damaged(filepath.Join(all[0].stateDir(), "MANIFEST"), errors.New("test"))
+	all[1].await("it is master", func(st console.Status) bool { return st.Role == console.Master && st.Ready })
+	eventually(t, "the former master keeps its state", func() bool { return strings.Contains(all[0].damage().Problem, "no quorum without this node") })
+	all[1].client().send("/queue/a", "still served")
 }
 
 // A store can fail between the arrival of a snapshot and its installation, which ends replication.
