@@ -507,6 +507,9 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 			}
 			if box.retained != nil {
 				box.retained.arrived(s.msg, store.Pos{Lane: store.Lane(box.lane(s.msg)), Seq: out.Seqs[i]}, s.bodySize())
+				for p := range box.retained.replays {
+					p.published(s.msg)
+				}
 				continue
 			}
 			box.enqueued(s.msg, s.bare, out.Seqs[i], from, now)

@@ -68,7 +68,7 @@ func (t *topic) join(l *source) {
 	if v := t.retroactive.Load(); v != nil && l.sub.recovers(t) {
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.replay(l, t.dest.Name)
+		v.replay(l.sub, t.dest.Name, l.replay)
 	}
 	next := new(subscriberSet)
 	if old := t.subscribers.Load(); old != nil {

@@ -41,6 +41,7 @@ type retainedStore struct {
 	// publishing is held while a retained message enters the index and reaches its subscribers. It is
 	// taken before the registry's lock.
 	publishing sync.Mutex
+	replays    map[*retainedReplay]struct{} // the running replays; guarded by publishing
 
 	mu           sync.Mutex
 	complete     bool // the records of earlier masters are loaded
@@ -179,18 +180,24 @@ func (ret *retainedStore) arrived(m *message.Message, p store.Pos, body int) {
 	if m.Destination.Kind == message.TempQueue {
 		e.cleared = false
 		obsolete = setLatest(ret.notesFor(m.Destination.Name, m.ID), m.ID, e, obsolete)
-	} else if all, err := m.Destination.Split(); err == nil {
-		for _, d := range all {
-			if d.Kind == message.Topic {
-				e.topics = append(e.topics, strings.Clone(d.Name)) // the name may be part of a larger buffer
-			}
-		}
-		slices.Sort(e.topics)
-		e.topics = slices.Compact(e.topics)
+	} else {
+		e.topics = retainingTopics(m)
 		ret.count(e, 1)
 		obsolete = ret.retain(e, obsolete)
 	}
 	ret.remove(obsolete)
+}
+
+// retainingTopics returns the sorted topics that retain a stored message.
+func retainingTopics(m *message.Message) (names []string) {
+	all, _ := m.Destination.Split() // the router has reported the error
+	for _, d := range all {
+		if d.Kind == message.Topic {
+			names = append(names, strings.Clone(d.Name)) // the name may be part of a larger buffer
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // retain makes e the latest message of each of its topics that has no later message. It appends the

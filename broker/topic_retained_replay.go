@@ -8,13 +8,24 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A retainedReplay reads the retained messages for a retroactive subscription. It holds one message
-// at a time, so the subscription's mailbox bounds the memory, as it does for published messages.
+// A retainedReplay delivers the retained messages to a retroactive subscription, before the subscription
+// joins its topics. It reads one message at a time, so the subscription's mailbox bounds the memory, as
+// it does for published messages. It gets later retained messages from their publishers, who therefore
+// never wait for a read.
 type retainedReplay struct {
 	sub     *Subscription
 	names   []message.Destination
 	earlier []message.Destination // the names that the subscription has joined already
-	seen    map[string]store.Pos  // by topic
+	routed  bool                  // the subscription receives new messages already
+	deliver func(m *message.Message, admitted int64)
+
+	last   store.Pos       // the end of the index when the replay began
+	missed []missedMessage // the later messages, one for each topic; guarded by retainedStore.publishing
+}
+
+type missedMessage struct {
+	topic string
+	msg   *message.Message
 }
 
 // propRetained is ActiveMQ's property that marks a replayed retained message.
@@ -42,45 +53,111 @@ func (ret *retainedStore) position(topic string) store.Pos {
 	return store.Pos{}
 }
 
-// changed returns the topics with a retained message that no earlier call has seen.
-// retainedStore.publishing is held.
-func (p *retainedReplay) changed() (topics []string) {
+// begin starts to collect the retained messages that are published. The caller must call end.
+func (p *retainedReplay) begin() (end func()) {
 	ret := &p.sub.conn.r.retained
-	for _, d := range p.names {
-		names, _ := ret.topicsOf(d.Name)
-		for _, name := range names {
-			if at := ret.position(name); at != p.seen[name] {
-				put(&p.seen, name, at)
-				topics = append(topics, name)
-			}
-		}
+	ret.publishing.Lock()
+	defer ret.publishing.Unlock()
+	put(&ret.replays, p, struct{}{})
+	ret.mu.Lock()
+	defer ret.mu.Unlock()
+	p.last = ret.last
+	return func() {
+		ret.publishing.Lock()
+		defer ret.publishing.Unlock()
+		delete(ret.replays, p)
 	}
-	return topics
 }
 
-// each calls deliver with the messages that changed has found, if they are current and meant for the subscription.
-func (p *retainedReplay) each(topics []string, deliver func(topic string, m *message.Message) error) error {
-	s, r := p.sub, p.sub.conn.r
-	for _, name := range topics {
-		d := message.Destination{Kind: message.Topic, Name: name}
-		sees := func(own message.Destination) bool { return s.sees(own, d) }
-		if !s.spec.Retroactive && !r.policy(d).AlwaysRetroactive || !slices.ContainsFunc(p.names, sees) || slices.ContainsFunc(p.earlier, sees) {
-			continue
-		}
-		m, at, err := r.retained.read(name)
-		if err != nil {
-			return err
-		}
-		if m == nil || at != p.seen[name] || s.spec.NoLocal && s.conn.sameClient(r.senderOf(m)) {
-			continue
-		}
-		if m = r.publishedIn(d, m).With(propRetained, true); selects(s.selector, m) {
-			if err := deliver(name, m); err != nil {
-				return err
-			}
+// published collects a new retained message. retainedStore.publishing is held.
+func (p *retainedReplay) published(m *message.Message) {
+	if p.routed || len(m.Body) == 0 {
+		return
+	}
+	for _, name := range retainingTopics(m) {
+		if slices.ContainsFunc(p.names, func(d message.Destination) bool { return reaches(d.Name, name) }) {
+			p.missed = append(p.missed, missedMessage{name, m})
 		}
 	}
+}
+
+// run delivers the retained messages, and calls join before another one can be published.
+func (p *retainedReplay) run(join func() error) error {
+	ret := &p.sub.conn.r.retained
+	var topics []string
+	for _, d := range p.names {
+		names, _ := ret.topicsOf(d.Name)
+		topics = append(topics, names...)
+	}
+	slices.Sort(topics)
+	for _, name := range slices.Compact(topics) {
+		if err := p.replayStored(name); err != nil {
+			return err
+		}
+		ret.publishing.Lock()
+		p.replayMissed()
+		ret.publishing.Unlock()
+	}
+	ret.publishing.Lock()
+	defer ret.publishing.Unlock()
+	p.replayMissed()
+	return join()
+}
+
+// replayStored delivers the retained message of a topic, unless it is newer than the replay.
+func (p *retainedReplay) replayStored(topic string) error {
+	r := p.sub.conn.r
+	if !p.wants(topic) {
+		return nil
+	}
+	m, at, err := r.retained.read(topic)
+	if err != nil || m == nil || p.last.Less(at) {
+		return err
+	}
+	if m = p.selected(topic, m); m == nil {
+		return nil
+	}
+	bytes, err := p.admit(m)
+	if err != nil {
+		return err
+	}
+	r.retained.publishing.Lock()
+	defer r.retained.publishing.Unlock()
+	if r.retained.position(topic) != at || p.sub.leaveToBuffer(topic, m) { // it must not follow its successor
+		r.admission.release(bytes)
+	} else {
+		p.deliver(m, bytes)
+	}
 	return nil
+}
+
+// replayMissed delivers the collected messages, which their publishers have admitted. retainedStore.publishing is held.
+func (p *retainedReplay) replayMissed() {
+	for _, k := range p.missed {
+		if m := p.selected(k.topic, k.msg); m != nil && p.wants(k.topic) && !p.sub.leaveToBuffer(k.topic, m) {
+			p.deliver(m, 0)
+		}
+	}
+	p.missed = nil
+}
+
+// wants reports whether the retained message of a topic is meant for the subscription.
+func (p *retainedReplay) wants(topic string) bool {
+	s, d := p.sub, message.Destination{Kind: message.Topic, Name: topic}
+	sees := func(own message.Destination) bool { return s.sees(own, d) }
+	return (s.spec.Retroactive || s.conn.r.policy(d).AlwaysRetroactive) && slices.ContainsFunc(p.names, sees) && !slices.ContainsFunc(p.earlier, sees)
+}
+
+// selected returns the retained message of a topic as the subscription receives it, or nil if it does not.
+func (p *retainedReplay) selected(topic string, m *message.Message) *message.Message {
+	s, r := p.sub, p.sub.conn.r
+	if s.spec.NoLocal && s.conn.sameClient(r.senderOf(m)) {
+		return nil
+	}
+	if m = r.publishedIn(message.Destination{Kind: message.Topic, Name: topic}, m).With(propRetained, true); !selects(s.selector, m) {
+		return nil
+	}
+	return m
 }
 
 // admit counts a message as in flight, and returns the bytes that its shard must release.
@@ -92,14 +169,10 @@ func (p *retainedReplay) admit(m *message.Message) (int64, error) {
 	return size, c.closedError(c.r.admission.acquire(c.ctx, size))
 }
 
-// retainedPasses is the number of times that a subscription catches up with the retained messages
-// before it makes their publishers wait for the rest.
-const retainedPasses = 3
-
 // takeWithRetained is takeFrom for a topic or a pattern of topics, and delivers their retained messages first.
 func (s *Subscription) takeWithRetained(d message.Destination, earlier []message.Destination) (err error) {
 	r := s.conn.r
-	reg, publishing := &r.registry, &r.retained.publishing
+	reg := &r.registry
 	r.countCreators()
 	var t *topic
 	if !s.virtual.watches(d) {
@@ -112,43 +185,18 @@ func (s *Subscription) takeWithRetained(d message.Destination, earlier []message
 	l := s.live
 	reg.mu.Unlock()
 
-	p := retainedReplay{sub: s, names: []message.Destination{d}, earlier: earlier}
-	last := false
-	deliver := func(topic string, m *message.Message) (err error) {
-		if s.leaveToBuffer(topic, m) {
-			return nil
+	p := retainedReplay{sub: s, names: []message.Destination{d}, earlier: earlier, deliver: l.replay}
+	defer p.begin()()
+	return p.run(func() error {
+		err := s.takeFrom(d)
+		reg.mu.Lock()
+		defer reg.mu.Unlock()
+		for _, m := range s.buffered { // their buffers were removed in the meantime
+			l.replay(m, 0)
 		}
-		var bytes int64
-		if !last { // the waiting publishers may hold all the bytes in flight
-			bytes, err = p.admit(m)
-		}
-		if err == nil {
-			l.replay(m, bytes)
-		}
+		s.buffered = nil
 		return err
-	}
-	publishing.Lock()
-	topics := p.changed()
-	for pass := 0; len(topics) > 0 && pass < retainedPasses; pass++ {
-		publishing.Unlock()
-		if err := p.each(topics, deliver); err != nil {
-			return err
-		}
-		publishing.Lock()
-		topics = p.changed()
-	}
-	defer publishing.Unlock()
-	last = true
-	if err = p.each(topics, deliver); err == nil {
-		err = s.takeFrom(d)
-	}
-	reg.mu.Lock()
-	defer reg.mu.Unlock()
-	for _, m := range s.buffered { // their buffers were removed in the meantime
-		l.replay(m, 0)
-	}
-	s.buffered = nil
-	return err
+	})
 }
 
 // leaveToBuffer reports whether the retroactiveBuffer of a topic has its retained message m. The
@@ -168,29 +216,4 @@ func (s *Subscription) leaveToBuffer(topic string, m *message.Message) bool {
 		}
 	}
 	return s.buffered[topic] != nil
-}
-
-// enqueue adds the retained messages of topics to a durable subscription, except for those in buffered.
-func (p *retainedReplay) enqueue(box *mailbox, topics []string, buffered []*message.Message) error {
-	r, skip := p.sub.conn.r, map[[2]string]bool{}
-	for _, m := range buffered {
-		skip[[2]string{m.Destination.Name, m.ID}] = true
-	}
-	return p.each(topics, func(topic string, m *message.Message) error {
-		if skip[[2]string{topic, m.ID}] {
-			return nil
-		}
-		bytes, err := p.admit(m)
-		if err != nil {
-			return err
-		}
-		r.retained.publishing.Lock()
-		defer r.retained.publishing.Unlock()
-		if r.retained.position(topic) == p.seen[topic] {
-			box.enqueueVolatile(m, nil, bytes)
-		} else { // it must not follow its successor
-			r.admission.release(bytes)
-		}
-		return nil
-	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/store"
 )
 
 // settledBodies returns the bodies that arrive until the broker is idle. "!" marks a retained message.
@@ -114,5 +115,39 @@ func TestTransferDoesNotRepeatPendingReplay(t *testing.T) {
 		a = r.connect("a")
 		a.subscribe(spec)
 		a.wantSettled("1!")
+	})
+}
+
+// interruptedRig returns a rig whose reads of bodies a test can interrupt.
+func interruptedRig(t *testing.T) (*rig, *interruptedStore) {
+	st := new(interruptedStore)
+	return newRig(t, func(c *Config) { st.Store, c.Store = c.Store.(*store.Store), st }), st
+}
+
+// The log does not wait for a subscription's disk reads, however often retained messages change.
+func TestRetainedReplayDoesNotBlockTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		a := r.connect("")
+		var want []string
+		for i := range 5 {
+			a.sendRetained(fmt.Sprint("t.", i), "old", 0)
+			want = append(want, "old!", fmt.Sprint(i, "!"))
+		}
+		reads, publishing := 0, &r.b.current().retained.publishing
+		var interrupt func()
+		interrupt = func() {
+			if synctest.Wait(); !publishing.TryLock() {
+				t.Error("a retained message is read while the log cannot apply another one")
+				return
+			}
+			publishing.Unlock()
+			a.sendRetained("t.busy", fmt.Sprint(reads), 0)
+			reads++
+			st.beforeBody.Store(&interrupt)
+		}
+		st.beforeBody.Store(&interrupt)
+		a.subscribe(Spec{Destination: topicNamed("t.*"), Retroactive: true})
+		a.wantSettled(strings.Join(want, " "))
 	})
 }

@@ -144,16 +144,17 @@ func (v *retroactiveBuffer) empty() bool {
 	return len(v.kept) == 0
 }
 
-// replay posts the buffered messages to a joining subscription. The lock and the registry's write lock are held.
-func (v *retroactiveBuffer) replay(l *source, topic string) {
+// replay delivers the buffered messages to a joining subscription. The lock is held, and the registry's
+// write lock too unless the subscription is durable.
+func (v *retroactiveBuffer) replay(s *Subscription, topic string, deliver func(m *message.Message, admitted int64)) {
 	v.trim()
-	if m := l.sub.buffered[topic]; m != nil && v.find(m.ID) == nil {
-		l.replay(m, 0)
+	if m := s.buffered[topic]; m != nil && v.find(m.ID) == nil {
+		deliver(m, 0)
 	}
-	delete(l.sub.buffered, topic)
+	delete(s.buffered, topic)
 	for _, k := range v.kept {
-		if !l.sub.spec.NoLocal || l.sub.conn.id != k.from {
-			l.replay(k.msg, 0)
+		if !s.spec.NoLocal || s.conn.id != k.from {
+			deliver(k.msg, 0)
 		}
 	}
 }
@@ -207,7 +208,7 @@ func (s *Subscription) recoverWildcards(t *topic) {
 		w := reg.topics[name]
 		if v := w.retroactive.Load(); v != nil && w != t && s.recovers(w) && !s.hasJoined(w) {
 			v.mu.Lock()
-			v.replay(s.live, name)
+			v.replay(s, name, s.live.replay)
 			v.mu.Unlock()
 		}
 	}
@@ -221,49 +222,51 @@ func (s *Subscription) recoverWildcards(t *topic) {
 // memory.
 func (s *Subscription) recoverDurable(all []message.Destination) error {
 	r, box := s.conn.r, s.storedMailbox()
-	unused := func() bool {
-		info, ok := r.cfg.Store.Queue(box.id)
-		return ok && info.Last == 0 && box.stats.enqueued.Load() == 0 && box.pending() == 0 // a handover enqueues nothing
-	}
 	wantsRetained := s.wantsRetained()
-	if box == nil || !wantsRetained && !r.rules().Policies.recovers() || !unused() {
+	if box == nil || !wantsRetained && !r.rules().Policies.recovers() {
 		return nil
 	}
-	retained := retainedReplay{sub: s, names: all}
-	var topics []string
+	var replayed uint64
+	p := retainedReplay{sub: s, routed: true, deliver: func(m *message.Message, admitted int64) {
+		replayed++
+		box.enqueueVolatile(m, nil, admitted)
+	}}
 	if wantsRetained {
-		r.retained.publishing.Lock()
-		topics = retained.changed()
-		r.retained.publishing.Unlock()
+		p.names = all
 	}
-	var replay []*message.Message
-	for _, t := range r.registry.recovering(all) {
-		if !s.recovers(t) {
-			continue
-		}
-		v := t.retroactive.Load()
-		if v == nil { // a reload has removed the buffer
-			continue
-		}
-		v.mu.Lock()
-		v.trim()
-		for _, k := range v.kept {
-			if (!s.spec.NoLocal || s.conn.id != k.from) && selects(s.selector, k.msg) {
-				replay = append(replay, k.msg)
+	defer p.begin()()
+	if info, ok := r.cfg.Store.Queue(box.id); !ok || info.Last != 0 || box.stats.enqueued.Load() != 0 || box.pending() != 0 { // a handover enqueues nothing
+		return nil
+	}
+	return p.run(func() error {
+		if buffered := s.bufferedFor(all); box.stats.enqueued.Load() == replayed { // a message that arrived in the meantime may also be in a buffer
+			for _, m := range buffered {
+				p.deliver(m, 0)
 			}
 		}
-		v.mu.Unlock()
-	}
-	if !unused() { // a message that arrived in the meantime may also be in the buffer
 		return nil
+	})
+}
+
+// bufferedFor returns the messages that the buffers of some topics have for a durable subscription.
+func (s *Subscription) bufferedFor(names []message.Destination) (all []*message.Message) {
+	add := func(m *message.Message, _ int64) {
+		if selects(s.selector, m) {
+			all = append(all, m)
+		}
 	}
-	if err := retained.enqueue(box, topics, replay); err != nil {
-		return err
+	for _, t := range s.conn.r.registry.recovering(names) {
+		if v := t.retroactive.Load(); v != nil && s.recovers(t) { // a reload may have removed the buffer
+			v.mu.Lock()
+			v.replay(s, t.dest.Name, add)
+			v.mu.Unlock()
+		}
 	}
-	for _, m := range replay {
-		box.enqueueVolatile(m, nil, 0)
+	for _, m := range s.buffered { // their buffers were removed in the meantime
+		add(m, 0)
 	}
-	return nil
+	s.buffered = nil
+	return all
 }
 
 // recovers reports whether any policy keeps messages for retroactive subscriptions.
