@@ -550,7 +550,7 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 	if box == nil {
 		var b store.Batch
 		b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-		if _, err := r.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, false) }); err != nil {
+		if _, err := r.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, nil) }); err != nil {
 			return nil, err
 		}
 		box = find()

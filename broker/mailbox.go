@@ -53,6 +53,7 @@ type mailbox struct {
 	closedSources atomic.Int32 // number of closed sources that are still in the list
 
 	backfilled chan struct{} // closed when the backfill has ended; nil if there was none
+	recovering atomic.Bool   // a consumer is in recoverUnused
 
 	topicLedger *ledger // the topic's ledger, for a subscription to exactly one topic; otherwise nil
 

@@ -237,14 +237,17 @@ func (d *registry) cacheRoute(to message.Destination, rt *route) {
 
 // A message is assigned to stored subscriptions when it is routed, and to non-durable subscriptions
 // when it is published. If a stored subscription replaced a non-durable one in between, neither
-// would receive the message.
+// would receive the message. A retained message can likewise miss both the replay to a new durable
+// subscription and the subscription itself.
 
-// A routeEpoch begins with such a replacement. A routed message refers to its epoch, which leads to all
-// later replacements.
+// A routeEpoch begins with such a replacement or replay. A routed message refers to its epoch, which leads to all
+// later ones.
 type routeEpoch struct {
 	next    atomic.Pointer[routeEpoch]
 	pattern string   // the topics of the replaced subscription
 	box     *mailbox // its successor
+
+	onlyRetained bool // box is a new subscription, which is owed only retained messages
 }
 
 // ended reports whether a subscription was replaced since e, which may be nil.
@@ -257,6 +260,9 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 	for e.ended() {
 		e = e.next.Load()
 		box := e.box
+		if e.onlyRetained && (len(boxes) == 0 || boxes[0].retained == nil || !box.accepts(t.r.publishedIn(t.dest, m), from)) {
+			continue
+		}
 		own := from != nil && box.durable != nil && box.noLocal() && box.durable.Client == from.info.ClientID
 		if t.owner == nil && !isAdvisory(t.dest) && reaches(e.pattern, t.dest.Name) && !slices.Contains(boxes, box) && !own && box.fromOthers(m, from) {
 			routed := m
@@ -269,16 +275,19 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 	return subscribed
 }
 
+func (d *registry) beginEpoch(next *routeEpoch) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.epoch.Swap(next).next.Store(next)
+}
+
 // replaceSubscription makes box the successor of the connection's non-durable subscription to a topic.
 func (c *localConn) replaceSubscription(topic string, box *mailbox) {
 	if box == nil {
 		return
 	}
 	d, reg := withSingleTail(c.r.dotted(message.Destination{Kind: message.Topic, Name: topic})), &c.r.registry
-	next := &routeEpoch{pattern: d.Name, box: box}
-	reg.mu.Lock()
-	reg.epoch.Swap(next).next.Store(next)
-	reg.mu.Unlock()
+	reg.beginEpoch(&routeEpoch{pattern: d.Name, box: box})
 	old := slices.DeleteFunc(c.subscriptions(), func(s *Subscription) bool { return s.spec.durable() || s.spec.Destination != d })
 	if len(old) == 1 { // otherwise only the protocol knows which one ends
 		old[0].leave()

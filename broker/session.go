@@ -252,7 +252,7 @@ func (b *sessionBatch) createDurable(t *session.Target, spec *Spec, all []messag
 	b.finally(func() { rs.release(&taken) })
 	b.batch.CreateQueue(store.KindSubscription, subscriptionName(subscriber{want.Client, want.Name}), &want)
 	b.then(func(out *store.Outcome) {
-		c.r.createdDurable(*out, nil, want, taken, false)
+		c.r.createdDurable(*out, nil, want, taken, nil)
 		taken = charge{}
 	})
 	return nil

@@ -171,7 +171,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		}
 	case spec.durable():
 		if err = s.openDurable(all); err == nil {
-			err = s.recoverDurable(all)
+			err = s.recoverUnused()
 		}
 	default:
 		c.r.advisor.awaitQueued(c.ctx, s)

@@ -102,7 +102,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			held = charge{}
 			var b store.Batch
 			b.CreateQueue(store.KindSubscription, subscriptionName(key), &want)
-			if _, err := c.r.proposeAndWait(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, s.spec.Backfill) }); err != nil {
+			if _, err := c.r.proposeAndWait(c.ctx, op, &b, func(out store.Outcome, err error) { c.r.createdDurable(out, err, want, taken, s) }); err != nil {
 				return nil, err
 			}
 		case *box.durable == want:
@@ -141,8 +141,9 @@ func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge)
 }
 
 // createdDurable handles the outcome of the creation of a durable subscription. A subscription that
-// already existed is unchanged. taken is the charge for a new subscription, or zero.
-func (r *master) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, backfill bool) {
+// already existed is unchanged. taken is the charge for a new subscription, or zero. by is the
+// consumer that has asked for it, or nil.
+func (r *master) createdDurable(out store.Outcome, err error, want store.Subscription, taken charge, by *Subscription) {
 	defer r.registry.resources.release(&taken)
 	if err != nil {
 		return
@@ -160,8 +161,8 @@ func (r *master) createdDurable(out store.Outcome, err error, want store.Subscri
 	}
 	box := r.addDurable(out.Queue, info.Name, info.Subscription, taken)
 	box.tail = uint64(info.Last)
-	if backfill && out.Code == store.Done {
-		r.startBackfill(box)
+	if by != nil && out.Code == store.Done && (by.spec.Backfill || by.mayRecover()) {
+		r.startBackfill(box, by)
 	}
 	r.recordCreator(out.Queue, taken.user)
 	taken = charge{}
@@ -485,7 +486,7 @@ const (
 //
 // The backlogs are merged by log index, which is the order of publication. New messages are not
 // routed to the subscription until the backfill has ended, so that no new message overtakes an old
-// one.
+// one. The replay of retained and buffered messages is its last step.
 type backfill struct {
 	box     *mailbox
 	cursors cursors
@@ -495,6 +496,7 @@ type backfill struct {
 	// duplicates, because an earlier backfill may have stored the same message under another index.
 	// copied is nil if there is only one cursor.
 	copied map[[16]byte]struct{}
+	keys   map[[16]byte]struct{} // digests of the keys of the copied messages; see has
 
 	batch  store.Batch
 	copies []*message.Message // the messages in batch
@@ -521,22 +523,34 @@ func (h *cursors) Pop() any {
 	return last
 }
 
-// startBackfill begins the copy for a subscription that was just created. The registry's lock is
+// startBackfill begins the copy for a subscription that s has just created. The registry's lock is
 // held.
-func (r *master) startBackfill(box *mailbox) {
+func (r *master) startBackfill(box *mailbox, s *Subscription) {
 	reg, done := &r.registry, make(chan struct{})
 	box.backfilled = done
 	reg.backfilling = append(reg.backfilling, box)
 	r.wg.Go(func() {
 		defer close(done)
-		if err := (&backfill{box: box}).run(); err != nil {
+		defer reg.endBackfill(box)
+		f := &backfill{box: box}
+		var err error
+		if s.spec.Backfill {
+			err = f.run()
+		}
+		if err = errors.Join(err, s.recoverNew(f)); err != nil {
 			r.logFailure(err, "Cannot copy all earlier messages to a retroactive durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 		}
-		reg.mu.Lock()
-		defer reg.mu.Unlock()
-		reg.backfilling = slices.DeleteFunc(reg.backfilling, func(b *mailbox) bool { return b == box })
-		reg.generation.Add(1)
 	})
+}
+
+// endBackfill adds a subscription to the routes, unless they have it already.
+func (d *registry) endBackfill(box *mailbox) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if i := slices.Index(d.backfilling, box); i >= 0 {
+		d.backfilling = slices.Delete(d.backfilling, i, i+1)
+		d.generation.Add(1)
+	}
 }
 
 // withoutBackfilling returns the subscriptions that receive new messages. mu is held.
@@ -655,8 +669,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.subscribesTo(from.destination(m).Name) || !selects(box.selector, m) {
 		return nil
 	}
-	sum := sha256.Sum256(st.Header)
-	digest := [16]byte(sum[:])
+	digest := backfillDigest(st.Header)
 	if _, again := f.copied[digest]; again {
 		return nil
 	}
@@ -679,12 +692,26 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if f.copied != nil && m.Key() != "" && len(f.copied) < backfillDigests { // different messages without an id may have equal headers
 		f.copied[digest] = struct{}{}
 	}
+	if m.Key() != "" && len(f.keys) < backfillDigests {
+		put(&f.keys, backfillDigest([]byte(m.Key())), struct{}{})
+	}
 	f.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: st.Header, Body: m.Body})
 	f.copies, f.bytes = append(f.copies, m), f.bytes+size
 	if len(f.copies) < backfillMessages && f.bytes < backfillBytes {
 		return nil
 	}
 	return f.flush()
+}
+
+// has reports whether the backfill has copied a message that a topic has also retained or buffered.
+func (f *backfill) has(m *message.Message) bool {
+	_, ok := f.keys[backfillDigest([]byte(m.Key()))]
+	return ok
+}
+
+func backfillDigest(b []byte) [16]byte {
+	sum := sha256.Sum256(b)
+	return [16]byte(sum[:])
 }
 
 // nearlyFull reports whether storing the additional bytes would leave less than a tenth of the

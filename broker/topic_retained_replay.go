@@ -31,15 +31,19 @@ type missedMessage struct {
 // propRetained is ActiveMQ's property that marks a replayed retained message.
 const propRetained = "ActiveMQ.Retained"
 
-// wantsRetained reports whether the subscription may need retained messages, and waits for their index if so.
-// MQTT has its own rules, and uses Conn.Retained. A bridge would repeat them to all remote subscribers.
+// mayWantRetained reports whether the subscription may need retained messages. MQTT has its own rules, and
+// uses Conn.Retained. A bridge would repeat them to all remote subscribers.
+func (s *Subscription) mayWantRetained() bool {
+	return !s.spec.Resumed && s.isApplication() && !strings.HasPrefix(s.conn.info.Protocol, "mqtt") &&
+		(s.spec.Retroactive || s.conn.r.rules().Policies.any(func(p *Policy) bool { return p.AlwaysRetroactive }))
+}
+
+// wantsRetained is mayWantRetained, and waits for the index of retained messages if they are needed.
 func (s *Subscription) wantsRetained() bool {
-	r := s.conn.r
-	if s.spec.Resumed || !s.isApplication() || strings.HasPrefix(s.conn.info.Protocol, "mqtt") ||
-		!s.spec.Retroactive && !r.rules().Policies.any(func(p *Policy) bool { return p.AlwaysRetroactive }) {
+	if !s.mayWantRetained() {
 		return false
 	}
-	<-r.retained.loaded // also closed when the broker stops
+	<-s.conn.r.retained.loaded // also closed when the broker stops
 	return true
 }
 

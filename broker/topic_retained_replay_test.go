@@ -151,3 +151,83 @@ func TestRetainedReplayDoesNotBlockTheLog(t *testing.T) {
 		a.wantSettled(strings.Join(want, " "))
 	})
 }
+
+func TestBackfillPrecedesRetainedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverCount }))
+		a := r.connect("a")
+		a.sendRetained("t.b", "b", 0)
+		r.failover() // empties the buffers
+		a = r.connect("a")
+		a.subscribe(Spec{Destination: topicNamed("t.a"), DurableName: "old"}).Close(nil)
+		a.sendRetained("t.a", "a", 0)
+		a.send(persistent(topicNamed("t.a"), "1"), nil)
+		a.send(persistent(topicNamed("t.c"), "c"), nil)
+		a.subscribe(Spec{Destination: topicNamed("t.*"), DurableName: "new", Retroactive: true, Backfill: true})
+		a.wantSettled("a 1 b! c")
+	})
+}
+
+// A new durable subscription receives a retained message whose route is older than the subscription.
+func TestRetainedMessageWithEarlierRoute(t *testing.T) {
+	for selector, want := range map[string]string{"": "old! new", "late IS NULL": "old!"} {
+		simulate(t, selector, func(t *testing.T) {
+			r := newRig(t, nil)
+			a := r.connect("a")
+			a.sendRetained("t", "old", 0)
+			a.send(persistent(topicNamed("t"), "new").With(propRetain, true).With("late", true), a.begin(branchName))
+			if _, err := a.prepare(branchName); err != nil {
+				t.Fatal(err)
+			}
+			a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true, Selector: selector})
+			a.mustCommit()
+			a.wantSettled(want)
+		})
+	}
+}
+
+// A message that directly follows the creation of a durable subscription does not cancel the replay.
+func TestRetainedMessageDuringCreation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a := r.connect("a")
+		a.sendRetained("t.a", "a", 0)
+		r.failover()
+		current, loaded := r.b.current(), make(chan struct{})
+		a, b := r.connect("a"), r.connect("b")
+		synctest.Wait()
+		current.retained.loaded = loaded // holds the subscription between its creation and its replay
+		go a.subscribe(Spec{Destination: topicNamed("t.*"), DurableName: "d", Retroactive: true})
+		synctest.Wait()
+		b.send(persistent(topicNamed("t.b"), "live"), nil)
+		close(loaded)
+		if got := a.settledBodies(); !slices.Contains(got, "a!") {
+			t.Errorf("got %q, want the retained message", got)
+		}
+	})
+}
+
+func TestSharedSubscriptionReplaysOnce(t *testing.T) {
+	for _, exists := range []bool{false, true} {
+		simulate(t, fmt.Sprint("exists ", exists), func(t *testing.T) {
+			r, st := interruptedRig(t)
+			spec := Spec{Destination: topicNamed("t"), DurableName: "d", Group: SharedBy("", true)}
+			a, b := r.connect("a"), r.connect("b")
+			a.sendRetained("t", "1", 0)
+			if exists {
+				a.subscribe(spec).Close(nil)
+			}
+			spec.Retroactive = true
+			read := make(chan struct{})
+			st.beforeBody.Store(new(func() { <-read }))
+			for _, c := range []*client{a, b} {
+				go c.subscribe(spec)
+				synctest.Wait()
+			}
+			close(read)
+			if got := append(a.settledBodies(), b.settledBodies()...); !slices.Equal(got, []string{"1!"}) {
+				t.Errorf("got %q, want one retained message", got)
+			}
+		})
+	}
+}

@@ -217,29 +217,56 @@ func (s *Subscription) recoverWildcards(t *topic) {
 	}
 }
 
-// recoverDurable replays the retained and buffered messages of its topics to a retroactive durable subscription
-// that has never received a message. Like the buffered messages, the replayed copies are only in
-// memory.
-func (s *Subscription) recoverDurable(all []message.Destination) error {
-	r, box := s.conn.r, s.storedMailbox()
-	wantsRetained := s.wantsRetained()
-	if box == nil || !wantsRetained && !r.rules().Policies.recovers() {
+// mayRecover reports whether the subscription may be owed retained or buffered messages. It does not block.
+func (s *Subscription) mayRecover() bool {
+	return s.mayWantRetained() || s.conn.r.rules().Policies.recovers()
+}
+
+// recoverNew replays the retained and buffered messages of its topics to the durable subscription that s has
+// created, except for those that the backfill has copied. It then adds the subscription to the routes. Like the
+// buffered messages, the replayed copies are only in memory.
+func (s *Subscription) recoverNew(f *backfill) error {
+	box, reg := f.box, &s.conn.r.registry
+	p := s.durableReplay(box, func(m *message.Message, admitted int64) {
+		if f.has(m) {
+			s.conn.r.admission.release(admitted)
+		} else {
+			box.enqueueVolatile(m, nil, admitted)
+		}
+	})
+	defer p.begin()()
+	return p.run(func() error {
+		for _, m := range s.bufferedFor(box) {
+			p.deliver(m, 0)
+		}
+		reg.endBackfill(box)
+		if p.names != nil {
+			reg.beginEpoch(&routeEpoch{pattern: box.durable.Topic, box: box, onlyRetained: true})
+		}
+		return nil
+	})
+}
+
+// recoverUnused is recoverNew for an existing subscription that has never received a message. A failover may
+// have lost its replay.
+func (s *Subscription) recoverUnused() error {
+	box := s.storedMailbox()
+	if box == nil || !s.mayRecover() || !box.recovering.CompareAndSwap(false, true) {
 		return nil
 	}
+	defer box.recovering.Store(false)
 	var replayed uint64
-	p := retainedReplay{sub: s, routed: true, deliver: func(m *message.Message, admitted int64) {
+	p := s.durableReplay(box, func(m *message.Message, admitted int64) {
 		replayed++
 		box.enqueueVolatile(m, nil, admitted)
-	}}
-	if wantsRetained {
-		p.names = all
-	}
+	})
+	p.routed = true
 	defer p.begin()()
-	if info, ok := r.cfg.Store.Queue(box.id); !ok || info.Last != 0 || box.stats.enqueued.Load() != 0 || box.pending() != 0 { // a handover enqueues nothing
+	if info, ok := s.conn.r.cfg.Store.Queue(box.id); !ok || info.Last != 0 || box.stats.enqueued.Load() != 0 || box.pending() != 0 { // a handover enqueues nothing
 		return nil
 	}
 	return p.run(func() error {
-		if buffered := s.bufferedFor(all); box.stats.enqueued.Load() == replayed { // a message that arrived in the meantime may also be in a buffer
+		if buffered := s.bufferedFor(box); box.stats.enqueued.Load() == replayed { // a message that arrived in the meantime may also be in a buffer
 			for _, m := range buffered {
 				p.deliver(m, 0)
 			}
@@ -248,8 +275,18 @@ func (s *Subscription) recoverDurable(all []message.Destination) error {
 	})
 }
 
-// bufferedFor returns the messages that the buffers of some topics have for a durable subscription.
-func (s *Subscription) bufferedFor(names []message.Destination) (all []*message.Message) {
+// durableReplay returns the replay for a durable subscription. It has no names if s wants no retained messages.
+func (s *Subscription) durableReplay(box *mailbox, deliver func(*message.Message, int64)) *retainedReplay {
+	p := &retainedReplay{sub: s, deliver: deliver}
+	if s.wantsRetained() {
+		p.names, _ = box.dest.Split() // Subscribe has reported the error
+	}
+	return p
+}
+
+// bufferedFor returns the messages that the buffers of its topics have for a durable subscription.
+func (s *Subscription) bufferedFor(box *mailbox) (all []*message.Message) {
+	names, _ := box.dest.Split() // Subscribe has reported the error
 	add := func(m *message.Message, _ int64) {
 		if selects(s.selector, m) {
 			all = append(all, m)

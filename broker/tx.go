@@ -82,7 +82,7 @@ func (t *Tx) send(s outgoing, done func(error)) error {
 		return err
 	}
 	t.bytes += s.size
-	s.boxes, s.stored = nil, 0 // the commit routes the message again, and the list can be long
+	s.boxes, s.stored, s.epoch = nil, 0, nil // the commit routes the message again, and the lists can be long
 	t.sends = append(t.sends, s)
 	t.mu.Unlock()
 	t.c.submit(&op{name: "send", done: done})
