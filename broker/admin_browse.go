@@ -155,7 +155,7 @@ func (v *browseQuery) add(e *queue.Entry) {
 		v.page.counted++
 		return
 	}
-	s := Seen{Place: placeOf(e.Place), Message: m, Count: int(e.Count), Redelivered: e.Redelivered, at: e.Place, bodySize: max(len(m.Body), e.Missing)}
+	s := Seen{Place: placeOf(e.Place), Message: withoutRecordedTopics(m), Count: int(e.Count), Redelivered: e.Redelivered, at: e.Place, bodySize: max(len(m.Body), e.Missing)}
 	if machine := v.browser.at.Load().machine; machine != nil {
 		if now := machine.Find(e.Place); now != nil {
 			s.Count, s.Redelivered, s.Parked = int(now.Count), now.Redelivered, now.State() == queue.Parked

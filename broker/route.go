@@ -113,7 +113,7 @@ func (r *master) route(ctx context.Context, op string, s *outgoing, from *localC
 			return err
 		}
 	}
-	if s.retain && s.reachesNamedTopic() {
+	if s.retain {
 		return s.addRetainedTarget(ctx, op, r)
 	}
 	return nil

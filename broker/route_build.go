@@ -499,7 +499,7 @@ func (r *master) addressed(d message.Destination, m *message.Message, client boo
 
 // asDelivered returns m with the headers that an application sees in its copy in d.
 func (r *master) asDelivered(d message.Destination, m *message.Message) *message.Message {
-	m, asSent := r.addressed(d, m, true)
+	m, asSent := r.addressed(d, withoutRecordedTopics(m), true)
 	if asSent || m.Destination == d {
 		return m
 	}

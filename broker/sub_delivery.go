@@ -101,6 +101,7 @@ func (d *Delivery) Addresses() (destination, original message.Destination) {
 // address gives d.Message the headers of its copy. Migrations route by these headers, so they
 // always see the queue.
 func (d *Delivery) address(r *master) {
+	d.Message = withoutRecordedTopics(d.Message)
 	if d.Destination != d.Message.Destination {
 		d.Message, d.asSent = r.addressed(d.Destination, d.Message, !d.Sub.conn.isTool())
 	}

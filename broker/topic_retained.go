@@ -59,7 +59,7 @@ type retainedStore struct {
 type retainedEntry struct {
 	pos     store.Pos // zero: only in memory
 	expires int64
-	topics  []string // the topics that the message was sent to
+	topics  []string // the topics that the message has reached
 	names   int      // number of topics for which it is the latest message
 	cleared bool     // the message has no body and clears the retained message
 }
@@ -188,9 +188,38 @@ func (ret *retainedStore) arrived(m *message.Message, p store.Pos, body int) {
 	ret.remove(obsolete)
 }
 
+// The copies of a message share one header. If the topics that retain the message are not those that its
+// sender has named, the header records them in propRetain, as recordedPrefix and a comma-separated list.
+// No sender can forge the record, because every release removes that property before it retains a message.
+// Earlier releases ignore the record.
+const recordedPrefix = "topic://"
+
+// recordedTopics returns the list in the record of m, if m has one.
+func recordedTopics(m *message.Message) (list string, ok bool) {
+	v, _ := m.Property(propRetain)
+	text, _ := v.(string)
+	return strings.CutPrefix(text, recordedPrefix)
+}
+
+// withoutRecordedTopics returns m as clients and operators see it.
+func withoutRecordedTopics(m *message.Message) *message.Message {
+	if _, ok := recordedTopics(m); ok {
+		return m.Without(propRetain)
+	}
+	return m
+}
+
 // retainingTopics returns the sorted topics that retain a stored message.
 func retainingTopics(m *message.Message) (names []string) {
+	if list, ok := recordedTopics(m); ok {
+		return strings.Split(strings.Clone(list), ",")
+	}
 	all, _ := m.Destination.Split() // the router has reported the error
+	return topicNames(all)
+}
+
+// topicNames returns the sorted names of the topics among some destinations.
+func topicNames(all []message.Destination) (names []string) {
 	for _, d := range all {
 		if d.Kind == message.Topic {
 			names = append(names, strings.Clone(d.Name)) // the name may be part of a larger buffer
@@ -317,20 +346,29 @@ func retains(m *message.Message) bool {
 	return v == true || strings.EqualFold(text, "true")
 }
 
-// reachesNamedTopic reports whether a routed message arrives at a topic that its sender has named.
-// A composite topic may only forward it.
-func (s *outgoing) reachesNamedTopic() bool {
-	named, _ := s.msg.Destination.Split() // the router has reported the error
-	return slices.ContainsFunc(s.topics, func(t topicTarget) bool { return slices.Contains(named, t.topic.dest) })
-}
-
-// addRetainedTarget adds the retained message store to the targets of a message.
+// addRetainedTarget adds the retained message store to the targets of a routed message. As in ActiveMQ,
+// each topic that the message reaches retains it.
 func (s *outgoing) addRetainedTarget(ctx context.Context, op string, r *master) error {
+	reached := make([]message.Destination, len(s.topics))
+	for i, t := range s.topics {
+		reached[i] = t.topic.dest
+	}
+	s.msg = withoutRecordedTopics(s.msg) // the record of an earlier route
+	topics := topicNames(reached)
+	if len(topics) == 0 {
+		return nil
+	}
+	if !slices.Equal(topics, retainingTopics(s.msg)) {
+		s.msg = s.msg.With(propRetain, recordedPrefix+strings.Join(topics, ","))
+		if n := len(s.msg.AppendHeader(nil)); n > store.MaxHeader {
+			return errorf(KindResourceLimit, op, "the header and the names of the topics that retain the message have %d bytes, and the limit is %d", n, store.MaxHeader)
+		}
+	}
 	box, err := r.retained.mailbox(ctx, op)
 	if err != nil {
 		return err
 	}
-	if err := r.retained.mayRetain(op, s.msg.Destination.Name); err != nil {
+	if err := r.retained.mayRetain(op, topics); err != nil {
 		return err
 	}
 	s.boxes = append([]*mailbox{box}, s.boxes...)
@@ -338,21 +376,28 @@ func (s *outgoing) addRetainedTarget(ctx context.Context, op string, r *master) 
 	return nil
 }
 
-// mayRetain returns an error if a retained message for a topic would exceed a limit. A message that replaces
-// or clears another one is always accepted.
-func (ret *retainedStore) mayRetain(op, topic string) error {
+// mayRetain returns an error if a retained message for some topics would exceed a limit. A message that
+// replaces or clears the message of one topic, or one for the same topics, is always accepted.
+func (ret *retainedStore) mayRetain(op string, topics []string) error {
 	ret.mu.Lock()
 	defer ret.mu.Unlock()
+	if old := ret.topics[topics[0]]; old != nil && (len(topics) == 1 || slices.Equal(old.topics, topics)) {
+		return nil
+	}
+	added, bytes := 0, 0
+	for _, name := range topics {
+		if bytes += len(name); ret.topics[name] == nil {
+			added++
+		}
+	}
 	rs := &ret.r.registry.resources
 	switch maximum := rs.quotas.RetainedNameBytes; {
-	case ret.topics[topic] != nil:
-		return nil
-	case len(ret.topics) >= maxRetained:
+	case len(ret.topics)+added > maxRetained:
 		return errorf(KindResourceLimit, op, "the broker has reached its limit of %d topics with a retained message", maxRetained)
-	case rs.retainedNames.Load()+int64(len(topic)) > int64(maximum):
+	case rs.retainedNames.Load()+int64(bytes) > int64(maximum):
 		return errorf(KindResourceLimit, op, "the names of topics with a retained message have reached the limit of %d bytes, which grows with broker.memory", maximum)
 	}
-	return rs.checkMemory(op, limits.RetainedBytes+len(topic))
+	return rs.checkMemory(op, limits.RetainedBytes+bytes)
 }
 
 // A Retained is the retained message of a topic. It is read-only.
@@ -465,6 +510,6 @@ func (ret *retainedStore) read(topic string) (*message.Message, store.Pos, error
 		if err != nil {
 			return nil, e.pos, &Error{Kind: KindInternal, Op: "read a retained message", Err: err}
 		}
-		return m, e.pos, nil
+		return withoutRecordedTopics(m), e.pos, nil
 	}
 }

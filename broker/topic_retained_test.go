@@ -234,3 +234,77 @@ func TestScheduledMessageIsRetainedWhenDue(t *testing.T) {
 		r.wantRetained(map[string]string{"t": "1"})
 	})
 }
+
+func withRetainingComposite(c *Config) {
+	c.Virtual.Composites = []Composite{{Destination: topicNamed("in"), ForwardOnly: true,
+		Forward: []Forward{{topicNamed("out"), ""}, {topicNamed("vault"), "secret"}, {queueNamed("q"), ""}}}}
+}
+
+// As in ActiveMQ, a message is retained by the topics that it reaches. Later rules do not change that.
+func TestRetainedByTheTopicsReached(t *testing.T) {
+	m := persistent(topicNamed("in,other"), "1").With(propRetain, true)
+	for name, send := range map[string]func(*rig){
+		"direct":    func(r *rig) { r.connect("").send(m, nil) },
+		"scheduled": func(r *rig) { r.connect("").send(m.With(propDelay, int64(1000)), nil); advance(time.Minute) },
+		"recovered": func(r *rig) { r.recoverBranch(func(a *client, tx *Tx) { a.send(m, tx) }).mustCommit() },
+		"committed": func(r *rig) {
+			a := r.connect("")
+			a.send(m, a.begin(branchName))
+			if err := a.commit(branchName, true); err != nil {
+				r.t.Fatal(err)
+			}
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withRetainingComposite)
+			send(r)
+			want := map[string]string{"out": "1", "other": "1"}
+			r.wantRetained(want)
+			r.cfg.Virtual.Composites = nil
+			r.failover()
+			r.wantRetained(want)
+		})
+	}
+}
+
+func TestCompositeTopicClearsItsTargets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withRetainingComposite)
+		a := r.connect("")
+		a.send(persistent(topicNamed("in"), "1").With(propRetain, true).With("secret", true), nil)
+		a.sendRetained("in", "", 0)
+		r.wantRetained(map[string]string{"vault": "1"})
+		r.failover()
+		r.wantRetained(map[string]string{"vault": "1"})
+	})
+}
+
+// Clients neither see nor choose the topics that are recorded with a retained message.
+func TestRecordedTopicsAreInternal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withRetainingComposite)
+		a := r.connect("a")
+		durable := Spec{Destination: topicNamed("other"), DurableName: "d"}
+		a.subscribe(durable).Close(nil)
+		check := func(specs ...Spec) {
+			for _, spec := range specs {
+				s := a.subscribe(spec)
+				if v, ok := a.expect("1")[0].Message.Property(propRetain); ok {
+					t.Errorf("%+v: the delivery has the property %s=%v", spec, propRetain, v)
+				}
+				s.Close(nil)
+			}
+		}
+		for _, to := range []string{"in,other", "forged"} {
+			m := persistent(topicNamed(to), "1").With(propRetain, true)
+			m.Properties = append(m.Properties, message.Property{Name: propRetain, Value: recordedPrefix + "vault"})
+			a.send(m, nil)
+		}
+		for range 2 {
+			check(durable, Spec{Destination: queueNamed("q")}, Spec{Destination: topicNamed("out"), Retroactive: true})
+			r.wantRetained(map[string]string{"out": "1", "other": "1", "forged": "1"})
+			r.failover()
+			a = r.connect("a")
+		}
+	})
+}
