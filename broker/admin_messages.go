@@ -107,7 +107,8 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 	}
 	return r.runMove(ctx, op, s, &bulkOp{box: box, reason: ReasonRetried, filter: wants, to: func(ctx context.Context, m *message.Message) (*outgoing, error) {
 		sub := r.subscriptionNamed(m)
-		if !retryable(m) || sub == nil && !r.canRetry(m) {
+		_, unrouted := m.Property(propUnrouted)
+		if !retryable(m) || sub == nil && !unrouted && !r.canRetry(m) {
 			return nil, nil
 		}
 		back := &outgoing{msg: withoutDeadLetterFields(r.asCopy(m))}
@@ -115,12 +116,15 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			back.boxes = []*mailbox{sub}
 			return back, nil
 		}
-		if !m.Original.Kind.IsTopic() && r.isTarget(m.Original) {
+		if !unrouted && !m.Original.Kind.IsTopic() && r.isTarget(m.Original) {
 			q, err := r.queueOrStandIn(ctx, op, m.Original, creator{})
 			back.boxes = []*mailbox{q}
 			return back, err
 		}
-		return back, r.route(ctx, op, back, r.scheduler.c)
+		if err := r.route(ctx, op, back, r.scheduler.c); err != nil || len(back.boxes) == 0 {
+			return nil, err
+		}
+		return back, nil
 	}})
 }
 

@@ -22,6 +22,10 @@ const (
 // retry returns it only to that subscription. ActiveMQ has no such property.
 const propSubscription = "originalSubscription"
 
+// propUnrouted marks the dead letter of a scheduled message that could not be routed. No rule has
+// copied that message, so a retry routes it. ActiveMQ has no such property.
+const propUnrouted = "originalUnrouted"
+
 // rejectedCause is recorded in a dead letter whose consumer gave no cause.
 const rejectedCause = "Rejected by the consumer"
 
@@ -167,7 +171,7 @@ func (r *master) unroutableLetter(m *message.Message, cause error) *message.Mess
 	from.dest = m.Destination
 	p := from.policy().DeadLetter
 	p.TopicForQueues, p.TopicForTopics = false, false // always use a queue, because a topic without a subscriber would drop the message
-	letter := deadLetter(m, from, p.destination(from, m), cause.Error(), r.now())
+	letter := deadLetter(m, from, p.destination(from, m), cause.Error(), r.now()).With(propUnrouted, true)
 	if len(letter.AppendHeader(nil)) > store.MaxHeader {
 		return minimalDeadLetter(letter)
 	}
@@ -311,7 +315,7 @@ func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause 
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+4)
 	for _, p := range m.Properties {
-		if p.Name != propCause && p.Name != propSubscription && (p.Name != propExpiration || m.Expiration == 0) {
+		if p.Name != propCause && p.Name != propSubscription && p.Name != propUnrouted && (p.Name != propExpiration || m.Expiration == 0) {
 			c.Properties = append(c.Properties, p)
 		}
 	}

@@ -289,7 +289,7 @@ func (r *master) canRetry(m *message.Message) bool {
 }
 
 // isTarget reports whether d holds messages itself, unlike a list or a queue that only forwards.
-// Those are the origin of a scheduled message that could not be routed.
+// Those are the origin of a scheduled message that an earlier release could not route.
 func (r *master) isTarget(d message.Destination) bool {
 	rt, err := r.plannedRoute(d)
 	return !d.Composite() && (err != nil || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == d }))
@@ -308,7 +308,7 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	c.Properties = nil
 	for _, p := range m.Properties {
 		switch p.Name {
-		case propCause, propExpiration, propMode, propSubscription:
+		case propCause, propExpiration, propMode, propSubscription, propUnrouted:
 		default:
 			c.Properties = append(c.Properties, p)
 		}

@@ -269,3 +269,33 @@ func TestRetryRoutesWhatNoQueueHasHeld(t *testing.T) {
 		})
 	}
 }
+
+// The retry of a scheduled message that was never routed makes all its copies. Later retries make one.
+func TestRetryAppliesTheRulesOnce(t *testing.T) {
+	for _, to := range []message.Destination{queueNamed("a"), topicNamed("t")} {
+		simulate(t, to.Name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.OperatorMaySend = func(string) bool { return false }
+				c.Virtual.Composites = []Composite{
+					{Destination: topicNamed("t"), Forward: []Forward{{queueNamed("a"), ""}}},
+					{Destination: queueNamed("a"), Forward: []Forward{{queueNamed("b"), ""}}},
+				}
+			})
+			if _, err := r.b.Post(WithOperator(t.Context(), "user"), persistent(to, "1").With(propDelay, int64(1000))); err != nil {
+				t.Fatal(err)
+			}
+			advance(time.Minute)
+			r.failover()
+			r.retry(sharedDLQ.Name, 1)
+			r.wantBodies("b", "1")
+			a := r.connect("")
+			s := a.subscribe(Spec{Destination: queueNamed("a")})
+			rejectDelivery(t, a.expect("1")[0])
+			s.Close(nil)
+			synctest.Wait()
+			r.retry(sharedDLQ.Name, 1)
+			r.wantBodies("a", "1")
+			r.wantBodies("b", "1")
+		})
+	}
+}
