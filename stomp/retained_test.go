@@ -1,0 +1,48 @@
+package stomp
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
+	"github.com/quorate/quorate/message"
+)
+
+// A new durable subscription receives the backlog of another one, and then what a transaction has
+// retained through a composite topic.
+func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
+	for name, change := range map[string]func(*solo.Node){"failover": (*solo.Node).Crash, "transfer": (*solo.Node).Transfer} {
+		solo.Run(t, name, func(t *testing.T) {
+			var cfg broker.Config
+			cfg.Virtual.Composites = []broker.Composite{{Destination: message.Destination{Kind: message.Topic, Name: "in"}, ForwardOnly: true,
+				Forward: []broker.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.b"}}}}}
+			h := &testServer{t: t, log: solo.Start(t, cfg)}
+			h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
+				_ = Serve(ctx, conn, h.log.Clients(), Options{IDPrefix: "ID:test"}) // the test checks only the client's view
+			})
+			c := h.login("client-id:old")
+			request := func(frame string) {
+				c.send(frame)
+				c.want("RECEIPT")
+			}
+			request("SUBSCRIBE\nid:1\ndestination:/topic/t.a\nactivemq.subscriptionName:d\nreceipt:r\n\n^@")
+			request("DISCONNECT\nreceipt:r\n\n^@")
+			c = h.login()
+			request("BEGIN\ntransaction:x\nreceipt:r\n\n^@")
+			request("SEND\ndestination:/topic/in\ntransaction:x\nActiveMQ.Retain:true\nreceipt:r\n\nretained^@")
+			request("SEND\ndestination:/topic/t.a\ntransaction:x\npersistent:true\nreceipt:r\n\nbacklog^@")
+			request("COMMIT\ntransaction:x\nreceipt:r\n\n^@")
+			request("DISCONNECT\nreceipt:r\n\n^@")
+			change(h.log)
+			c = h.login("client-id:new")
+			c.send("SUBSCRIBE\nid:1\ndestination:/topic/t.*\nactivemq.subscriptionName:d\nactivemq.retroactive:true\n\n^@")
+			for _, want := range []string{"backlog", "retained"} {
+				if f := c.want("MESSAGE"); string(f.Body) != want || f.Value("ActiveMQ.Retain") != "" {
+					t.Errorf("got %s, want %s without ActiveMQ.Retain", print(f), want)
+				}
+			}
+		})
+	}
+}
