@@ -486,9 +486,10 @@ const (
 //
 // The backlogs are merged by log index, which is the order of publication. New messages are not
 // routed to the subscription until the backfill has ended, so that no new message overtakes an old
-// one. The replay of retained and buffered messages is its last step.
+// one. It includes the replay of retained and buffered messages.
 type backfill struct {
 	box     *mailbox
+	dryRun  bool // only collect keys
 	cursors cursors
 	left    uint64 // number of messages that may still be read; ends the backfill if producers add messages faster than it copies them
 
@@ -496,7 +497,7 @@ type backfill struct {
 	// duplicates, because an earlier backfill may have stored the same message under another index.
 	// copied is nil if there is only one cursor.
 	copied map[[16]byte]struct{}
-	keys   map[[16]byte]struct{} // digests of the keys of the copied messages; see has
+	keys   map[[16]byte]struct{} // digests of the keys of the messages that the subscription has; see replay
 
 	batch  store.Batch
 	copies []*message.Message // the messages in batch
@@ -535,7 +536,7 @@ func (r *master) startBackfill(box *mailbox, s *Subscription) {
 		f := &backfill{box: box}
 		var err error
 		if s.spec.Backfill {
-			err = f.run()
+			err = errors.Join(s.recoverAhead(f), f.run())
 		}
 		if err = errors.Join(err, s.recoverNew(f)); err != nil {
 			r.logFailure(err, "Cannot copy all earlier messages to a retroactive durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
@@ -669,6 +670,10 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.subscribesTo(from.destination(m).Name) || !selects(box.selector, m) {
 		return nil
 	}
+	if f.dryRun {
+		f.remember(m)
+		return nil
+	}
 	digest := backfillDigest(st.Header)
 	if _, again := f.copied[digest]; again {
 		return nil
@@ -692,9 +697,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	if f.copied != nil && m.Key() != "" && len(f.copied) < backfillDigests { // different messages without an id may have equal headers
 		f.copied[digest] = struct{}{}
 	}
-	if m.Key() != "" && len(f.keys) < backfillDigests {
-		put(&f.keys, backfillDigest([]byte(m.Key())), struct{}{})
-	}
+	f.remember(m)
 	f.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: st.Header, Body: m.Body})
 	f.copies, f.bytes = append(f.copies, m), f.bytes+size
 	if len(f.copies) < backfillMessages && f.bytes < backfillBytes {
@@ -703,10 +706,20 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 	return f.flush()
 }
 
-// has reports whether the backfill has copied a message that a topic has also retained or buffered.
-func (f *backfill) has(m *message.Message) bool {
-	_, ok := f.keys[backfillDigest([]byte(m.Key()))]
-	return ok
+func (f *backfill) remember(m *message.Message) {
+	if len(f.keys) < backfillDigests {
+		put(&f.keys, backfillDigest([]byte(m.Key())), struct{}{})
+	}
+}
+
+// replay adds a retained or buffered message to the subscription. It reports false if the backfill remembers the message.
+func (f *backfill) replay(m *message.Message, admitted int64) bool {
+	if _, ok := f.keys[backfillDigest([]byte(m.Key()))]; ok {
+		f.box.shard.r.admission.release(admitted)
+		return false
+	}
+	f.box.enqueueVolatile(m, nil, admitted)
+	return true
 }
 
 func backfillDigest(b []byte) [16]byte {

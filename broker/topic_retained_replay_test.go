@@ -152,7 +152,8 @@ func TestRetainedReplayDoesNotBlockTheLog(t *testing.T) {
 	})
 }
 
-func TestBackfillPrecedesRetainedMessages(t *testing.T) {
+// As in ActiveMQ, the replay precedes the backlog. A message that is in both arrives once.
+func TestRetainedMessagesPrecedeBackfill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverCount }))
 		a := r.connect("a")
@@ -164,7 +165,7 @@ func TestBackfillPrecedesRetainedMessages(t *testing.T) {
 		a.send(persistent(topicNamed("t.a"), "1"), nil)
 		a.send(persistent(topicNamed("t.c"), "c"), nil)
 		a.subscribe(Spec{Destination: topicNamed("t.*"), DurableName: "new", Retroactive: true, Backfill: true})
-		a.wantSettled("a 1 b! c")
+		a.wantSettled("b! c a 1")
 	})
 }
 

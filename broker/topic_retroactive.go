@@ -222,18 +222,33 @@ func (s *Subscription) mayRecover() bool {
 	return s.mayWantRetained() || s.conn.r.rules().Policies.recovers()
 }
 
+// recoverAhead replays the retained and buffered messages that a backfill will not copy. As in ActiveMQ, they
+// precede the copies, which are usually newer.
+func (s *Subscription) recoverAhead(f *backfill) error {
+	plan := &backfill{box: f.box, dryRun: true}
+	if err := plan.run(); err != nil || len(plan.keys) == 0 {
+		return err
+	}
+	p := s.durableReplay(f.box, func(m *message.Message, admitted int64) {
+		if plan.replay(m, admitted) {
+			f.remember(m)
+		}
+	})
+	defer p.begin()()
+	return p.run(func() error {
+		for _, m := range s.bufferedFor(f.box) {
+			p.deliver(m, 0)
+		}
+		return nil
+	})
+}
+
 // recoverNew replays the retained and buffered messages of its topics to the durable subscription that s has
-// created, except for those that the backfill has copied. It then adds the subscription to the routes. Like the
+// created, except for those that it has already. It then adds the subscription to the routes. Like the
 // buffered messages, the replayed copies are only in memory.
 func (s *Subscription) recoverNew(f *backfill) error {
 	box, reg := f.box, &s.conn.r.registry
-	p := s.durableReplay(box, func(m *message.Message, admitted int64) {
-		if f.has(m) {
-			s.conn.r.admission.release(admitted)
-		} else {
-			box.enqueueVolatile(m, nil, admitted)
-		}
-	})
+	p := s.durableReplay(box, func(m *message.Message, admitted int64) { f.replay(m, admitted) })
 	defer p.begin()()
 	return p.run(func() error {
 		for _, m := range s.bufferedFor(box) {

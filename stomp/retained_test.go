@@ -10,8 +10,8 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A new durable subscription receives the backlog of another one, and then what a transaction has
-// retained through a composite topic.
+// A new durable subscription receives what a transaction has retained through a composite topic,
+// and then the backlog of another subscription.
 func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
 	for name, change := range map[string]func(*solo.Node){"failover": (*solo.Node).Crash, "transfer": (*solo.Node).Transfer} {
 		solo.Run(t, name, func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
 			change(h.log)
 			c = h.login("client-id:new")
 			c.send("SUBSCRIBE\nid:1\ndestination:/topic/t.*\nactivemq.subscriptionName:d\nactivemq.retroactive:true\n\n^@")
-			for _, want := range []string{"backlog", "retained"} {
+			for _, want := range []string{"retained", "backlog"} {
 				if f := c.want("MESSAGE"); string(f.Body) != want || f.Value("ActiveMQ.Retain") != "" {
 					t.Errorf("got %s, want %s without ActiveMQ.Retain", print(f), want)
 				}
