@@ -184,8 +184,11 @@ func (f *roleLoop) shutdown(ctx context.Context) {
 	if f.master != nil {
 		f.master.networks.stop() // stop the bridges first, while their messages in flight can still be acknowledged
 	}
-	f.resign(ctx)
+	electing := f.resign(ctx)
 	f.demote(n.replica.Status(), broker.ErrUnknown)
+	if electing {
+		n.outlastElection(ctx)
+	}
 	f.stopSlave()
 }
 

@@ -194,10 +194,11 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 }
 
 // resign gives up leadership before the node stops. The node steps down even without a successor.
-func (f *roleLoop) resign(ctx context.Context) {
+// The result reports whether an election of a successor has begun.
+func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 	n := f.n
 	if st := n.replica.Status(); st.Role != replica.Leader || len(st.Peers) == 0 {
-		return
+		return false
 	}
 	var report console.Handover
 	if err := n.replica.CanTransfer(0); err != nil {
@@ -205,11 +206,26 @@ func (f *roleLoop) resign(ctx context.Context) {
 	} else {
 		deadline, _ := ctx.Deadline()
 		report, _, _ = f.master.handOver(ctx, deadline)
+		electing = true
 	}
 	if err := n.replica.Resign(ctx); err != nil {
 		n.log.Warn("Cannot transfer leadership before stopping", "error", err)
+		electing = false
 	}
 	n.recordTransfer(report)
+	return electing
+}
+
+// outlastElection keeps a stopping node connected until its successor is elected. Otherwise the other
+// slaves would see a crash, and their campaigns could depose the successor and lose the handover.
+func (n *Node) outlastElection(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(referralTimeout))
+	defer cancel()
+	if err := n.awaitSuccessor(ctx); err != nil {
+		n.log.Warn("Stopping without a new master", "reason", err)
+		return
+	}
+	n.log.Info("A new master is elected", "master", masterName(n.replica.Status()))
 }
 
 // handOver disconnects the clients and writes the volatile state to the log. If it reports true,

@@ -51,6 +51,18 @@ func TestStopDuringPromotion(t *testing.T) {
 	}
 }
 
+// The slaves must not mistake the stop of their master for a crash.
+func TestStoppingMasterStaysForTheElection(t *testing.T) {
+	t.Parallel()
+	all := runPeers(t, 3, World{}, nil)
+	all[0].Stop()
+	<-all[0].Done()
+	successor := byRole(all[1:])[0].Status().Node
+	if log := all[0].logged(); !strings.Contains(log, `"A new master is elected" master=`+successor) {
+		t.Errorf("the node has stopped without knowing its successor %s:\n%s", successor, log)
+	}
+}
+
 // A leadership transfer without an eligible target fails, and the master continues in the same
 // term.
 func TestTransferWithoutCandidate(t *testing.T) {
