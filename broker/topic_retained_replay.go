@@ -13,11 +13,11 @@ import (
 // it does for published messages. It gets later retained messages from their publishers, who therefore
 // never wait for a read.
 type retainedReplay struct {
-	sub     *Subscription
-	names   []message.Destination
-	earlier []message.Destination // the names that the subscription has joined already
-	routed  bool                  // the subscription receives new messages already
-	deliver func(m *message.Message, admitted int64)
+	sub         *Subscription
+	names       []message.Destination
+	earlier     []message.Destination // the names that the subscription has joined already
+	onlyEarlier bool                  // the subscription gets the later messages in another way
+	deliver     func(m *message.Message, admitted int64)
 
 	last   store.Pos       // the end of the index when the replay began
 	missed []missedMessage // the later messages, one for each topic; guarded by retainedStore.publishing
@@ -75,7 +75,7 @@ func (p *retainedReplay) begin() (end func()) {
 
 // published collects a new retained message. retainedStore.publishing is held.
 func (p *retainedReplay) published(m *message.Message) {
-	if p.routed || len(m.Body) == 0 {
+	if p.onlyEarlier || len(m.Body) == 0 {
 		return
 	}
 	for _, name := range retainingTopics(m) {

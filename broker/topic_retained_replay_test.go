@@ -232,3 +232,27 @@ func TestSharedSubscriptionReplaysOnce(t *testing.T) {
 		})
 	}
 }
+
+// A message that is published during the replay is also in the backlog that the backfill copies afterwards.
+func TestMessageDuringReplayIsBackfilledOnce(t *testing.T) {
+	for _, retain := range []bool{false, true} {
+		simulate(t, fmt.Sprint("retain ", retain), func(t *testing.T) {
+			st := new(interruptedStore)
+			r := newRig(t, func(c *Config) {
+				st.Store, c.Store = c.Store.(*store.Store), st
+				withPolicy(func(p *Policy) { p.Recovery = RecoverCount })(c)
+			})
+			a, b := r.connect("a"), r.connect("b")
+			a.sendRetained("t.b", "b", 0)
+			a.subscribe(Spec{Destination: topicNamed("t.a"), DurableName: "old"}).Close(nil)
+			a.send(persistent(topicNamed("t.a"), "1"), nil)
+			synctest.Wait()
+			st.beforeBody.Store(new(func() { b.send(persistent(topicNamed("t.a"), "2").With(propRetain, retain), nil) }))
+			a.subscribe(Spec{Destination: topicNamed("t.*"), DurableName: "new", Retroactive: true, Backfill: true})
+			got := a.settledBodies()
+			if i := slices.Index(got, "1"); len(got) != 3 || i < 0 || !slices.Contains(got[i:], "2") {
+				t.Errorf("got %q, want b, and 1 before 2", got)
+			}
+		})
+	}
+}

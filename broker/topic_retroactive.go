@@ -226,18 +226,26 @@ func (s *Subscription) mayRecover() bool {
 // precede the copies, which are usually newer.
 func (s *Subscription) recoverAhead(f *backfill) error {
 	plan := &backfill{box: f.box, dryRun: true}
-	if err := plan.run(); err != nil || len(plan.keys) == 0 {
-		return err
-	}
 	p := s.durableReplay(f.box, func(m *message.Message, admitted int64) {
 		if plan.replay(m, admitted) {
 			f.remember(m)
 		}
 	})
+	// The backfill may also copy messages that are newer than the plan, so only older ones are replayed here.
+	p.onlyEarlier = true
 	defer p.begin()()
+	earlier := map[*message.Message]bool{}
+	for _, m := range s.bufferedFor(f.box) {
+		earlier[m] = true
+	}
+	if err := plan.run(); err != nil || len(plan.keys) == 0 {
+		return err
+	}
 	return p.run(func() error {
 		for _, m := range s.bufferedFor(f.box) {
-			p.deliver(m, 0)
+			if earlier[m] {
+				p.deliver(m, 0)
+			}
 		}
 		return nil
 	})
@@ -275,7 +283,7 @@ func (s *Subscription) recoverUnused() error {
 		replayed++
 		box.enqueueVolatile(m, nil, admitted)
 	})
-	p.routed = true
+	p.onlyEarlier = true
 	defer p.begin()()
 	if info, ok := s.conn.r.cfg.Store.Queue(box.id); !ok || info.Last != 0 || box.stats.enqueued.Load() != 0 || box.pending() != 0 { // a handover enqueues nothing
 		return nil
