@@ -174,7 +174,11 @@ func (p *retainedReplay) admit(m *message.Message) (int64, error) {
 	if c.r.usage.full(false, size) != nil {
 		return 0, errorf(KindResourceLimit, "subscribe", "the broker has no space for a copy of the retained message of %s: subscribe again later", m.Destination)
 	}
-	return size, c.closedError(c.r.admission.acquire(c.ctx, size))
+	ctx := c.ctx
+	if p.sub.spec.durable() { // its next consumer would not continue a partial replay
+		ctx = c.r.ctx
+	}
+	return size, c.closedError(c.r.admission.acquire(ctx, size))
 }
 
 // takeWithRetained is takeFrom for a topic or a pattern of topics, and delivers their retained messages first.

@@ -256,3 +256,33 @@ func TestMessageDuringReplayIsBackfilledOnce(t *testing.T) {
 		})
 	}
 }
+
+// The replay to a durable subscription outlives the connection that has created the subscription.
+func TestDurableReplayOutlivesItsConnection(t *testing.T) {
+	for _, exists := range []bool{false, true} {
+		simulate(t, fmt.Sprint("exists ", exists), func(t *testing.T) {
+			r, st := interruptedRig(t)
+			spec := Spec{Destination: topicNamed("t.*"), DurableName: "d"}
+			a, admission := r.connect("a"), &r.b.current().admission
+			a.sendRetained("t.a", "a", 0)
+			a.sendRetained("t.b", "b", 0)
+			if exists {
+				a.subscribe(spec).Close(nil)
+			}
+			spec.Retroactive = true
+			synctest.Wait()
+			st.beforeBody.Store(new(func() {
+				st.beforeBody.Store(new(func() { admission.take(admission.limit) })) // the second message must wait
+			}))
+			go func() { _, _ = a.c.Subscribe(spec) }()
+			synctest.Wait()
+			go a.c.Close()
+			synctest.Wait()
+			admission.release(admission.limit)
+			synctest.Wait()
+			a = r.connect("a")
+			a.subscribe(spec)
+			a.wantSettled("a! b!")
+		})
+	}
+}
