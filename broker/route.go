@@ -265,6 +265,9 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 		}
 		own := from != nil && box.durable != nil && box.noLocal() && box.durable.Client == from.info.ClientID
 		if t.owner == nil && !isAdvisory(t.dest) && reaches(e.pattern, t.dest.Name) && !slices.Contains(boxes, box) && !own && box.fromOthers(m, from) {
+			if e.onlyRetained && audit.has(box) {
+				continue
+			}
 			routed := m
 			if m.Destination != t.dest {
 				routed = m.RoutedTo(t.dest)

@@ -142,10 +142,15 @@ func newTopicAudit(topics int) *topicAudit {
 // repeats reports whether l has the message already, and its policy allows only one copy. A bridge
 // needs the copy of each topic. a may be nil.
 func (a *topicAudit) repeats(l *source) bool {
-	if a == nil || !l.box.policy().Audit || !l.sub.isApplication() {
+	return a != nil && l.box.policy().Audit && l.sub.isApplication() && a.has(l)
+}
+
+// has reports whether a source or mailbox has the message already, and records that it has. a may be nil.
+func (a *topicAudit) has(recipient any) bool {
+	if a == nil {
 		return false
 	}
-	_, seen := a.seen.LoadOrStore(l, nil)
+	_, seen := a.seen.LoadOrStore(recipient, nil)
 	return seen
 }
 

@@ -19,8 +19,9 @@ type retainedReplay struct {
 	onlyEarlier bool                  // the subscription gets the later messages in another way
 	deliver     func(m *message.Message, admitted int64)
 
-	last   store.Pos       // the end of the index when the replay began
-	missed []missedMessage // the later messages, one for each topic; guarded by retainedStore.publishing
+	last   store.Pos          // the end of the index when the replay began
+	had    map[store.Pos]bool // the stored messages that a durable subscription has; it gets one copy for all its topics
+	missed []missedMessage    // the later messages, one for each topic; guarded by retainedStore.publishing
 }
 
 type missedMessage struct {
@@ -115,7 +116,7 @@ func (p *retainedReplay) replayStored(topic string) error {
 		return nil
 	}
 	m, at, err := r.retained.read(topic)
-	if err != nil || m == nil || p.last.Less(at) {
+	if err != nil || m == nil || p.last.Less(at) || p.had[at] {
 		return err
 	}
 	if m = p.selected(topic, m); m == nil {
@@ -131,15 +132,21 @@ func (p *retainedReplay) replayStored(topic string) error {
 		r.admission.release(bytes)
 	} else {
 		p.deliver(m, bytes)
+		put(&p.had, at, p.sub.spec.durable())
 	}
 	return nil
 }
 
 // replayMissed delivers the collected messages, which their publishers have admitted. retainedStore.publishing is held.
 func (p *retainedReplay) replayMissed() {
+	var had *message.Message
 	for _, k := range p.missed {
+		if k.msg == had && p.sub.spec.durable() {
+			continue
+		}
 		if m := p.selected(k.topic, k.msg); m != nil && p.wants(k.topic) && !p.sub.leaveToBuffer(k.topic, m) {
 			p.deliver(m, 0)
+			had = k.msg
 		}
 	}
 	p.missed = nil

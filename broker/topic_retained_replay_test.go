@@ -286,3 +286,52 @@ func TestDurableReplayOutlivesItsConnection(t *testing.T) {
 		})
 	}
 }
+
+// A durable subscription gets one copy of a message that reaches several of its topics.
+func TestRetainedListWithEarlierRoute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a := r.connect("a")
+		a.send(persistent(topicNamed("t.a,t.b"), "1").With(propRetain, true), a.begin(branchName))
+		if _, err := a.prepare(branchName); err != nil {
+			t.Fatal(err)
+		}
+		a.subscribe(Spec{Destination: topicNamed("t.*"), DurableName: "d", Retroactive: true})
+		a.mustCommit()
+		a.wantSettled("1")
+	})
+}
+
+// A durable subscription that is deleted during its replay leaves no bytes in flight, and starts again.
+func TestDurableIsDeletedDuringReplay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		a, b := r.connect("a"), r.connect("b")
+		a.sendRetained("t.a", "a", 0)
+		a.sendRetained("t.b", "b", 0)
+		synctest.Wait()
+		st.beforeBody.Store(new(func() {
+			if err := wait(t, func(done func(error)) { b.c.RemoveDurable("a", "d", done) }); err != nil {
+				t.Error(err)
+			}
+		}))
+		a.subscribe(Spec{Destination: topicNamed("t.*"), DurableName: "d", Retroactive: true})
+		a.wantSettled("a! b!")
+		if used := r.b.current().admission.used; used != 0 {
+			t.Errorf("%d bytes are in flight", used)
+		}
+	})
+}
+
+// The replay gives a durable subscription one copy of a message that several of its topics retain.
+func TestRetainedListIsReplayedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		a, b := r.connect("a"), r.connect("b")
+		a.sendRetained("t.a,t.b", "1", 0)
+		synctest.Wait()
+		st.beforeBody.Store(new(func() { b.sendRetained("t.c,t.d", "2", 0) }))
+		a.subscribe(Spec{Destination: topicNamed("t.*"), DurableName: "d", Retroactive: true})
+		a.wantSettled("1! 2!")
+	})
+}
