@@ -335,3 +335,25 @@ func TestRetainedListIsReplayedOnce(t *testing.T) {
 		a.wantSettled("1! 2!")
 	})
 }
+
+// A durable subscription that is newer than the prepare receives a retained message that a later master commits.
+func TestRecoveredRetainedMessageWithEarlierRoute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
+		r.connect("early").subscribe(spec).Close(nil)
+		r.connect("").sendRetained("t", "old", 0)
+		r.recoverBranch(func(a *client, tx *Tx) {
+			a.send(persistent(topicNamed("t"), "new").With(propRetain, true).With("late", true), tx)
+		})
+		early, late, selective := r.connect("early"), r.connect("late"), r.connect("selective")
+		early.subscribe(spec)
+		late.subscribe(spec)
+		spec.Selector = "late IS NULL"
+		selective.subscribe(spec)
+		late.mustCommit()
+		early.wantSettled("old new")
+		late.wantSettled("old! new")
+		selective.wantSettled("old!")
+	})
+}

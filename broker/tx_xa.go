@@ -699,7 +699,7 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) (err err
 	if s.msg.Body, err = bodies.PreparedBody(t); err != nil {
 		return err
 	}
-	s.bare = false
+	s.bare, s.epoch = false, r.registry.epoch.Load()
 	rt, _, err := r.planRoute(op, s.msg.Destination)
 	if err != nil {
 		return err
@@ -711,8 +711,17 @@ func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) (err err
 		}
 	}
 	s.topics = rt.topics
+	stored := map[store.QueueID]bool{}
+	for _, to := range t.Targets {
+		stored[to.Queue] = true
+	}
+	first := r.targetOf(t.Targets[0].Queue)
+	retained := first != nil && first.retained != nil
 	for _, to := range rt.targets {
-		if to.box.id == 0 {
+		// A subscription that is newer than the prepare may have got the previous retained message from
+		// its replay. With noLocal, the prepare may have omitted it instead.
+		owed := retained && to.box.durable != nil && !stored[to.box.id] && !to.box.noLocal()
+		if to.box.id == 0 || owed && (to.condition == nil || to.condition(s.msg, from)) {
 			s.boxes = append(s.boxes, to.box)
 		}
 	}
