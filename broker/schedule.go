@@ -457,7 +457,9 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		return nil
 	}
 	job := m
-	if m = r.occurrence(job, j, plan, now.UnixMilli()); retains(job) {
+	m = r.occurrence(job, j, plan, now.UnixMilli())
+	retain := r.retains(m)
+	if retain {
 		m = m.Without(propRetain)
 	}
 	refused := o.s.sender.maySend(r, job, m)
@@ -468,7 +470,7 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 	if m.Body, err = r.cfg.Store.JobBody(j); err != nil {
 		return err
 	}
-	send := outgoing{msg: m, size: int64(m.Size()), retain: retains(job)}
+	send := outgoing{msg: m, size: int64(m.Size()), retain: retain}
 	if err = refused; err == nil {
 		err = o.admit("deliver a scheduled message", &send)
 	}

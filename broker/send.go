@@ -154,7 +154,7 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	if c.r.rules().stamped && s.only == nil && !IsMigrationQueue(m.Destination) {
 		m = c.r.stamp(m)
 	}
-	if retains(m) {
+	if (s.only == nil || m.Destination.Kind == message.Topic) && c.r.retains(m) { // a fixed queue leads to no topic
 		s.retain, m = true, m.Without(propRetain)
 	}
 	if m.Wire.Essential() {

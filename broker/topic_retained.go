@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
@@ -332,18 +333,21 @@ func (ret *retainedStore) remove(obsolete []store.Pos) {
 	ret.r.cfg.Store.Propose(&b, func(store.Result, error) {})
 }
 
-// retains reports whether a message asks to become the retained message of its topic. JMS sets the
-// property as a boolean, and STOMP as a string.
-func retains(m *message.Message) bool {
-	if m.Destination.Kind != message.Topic {
+// retains reports whether a message asks to become the retained message of its topics. JMS sets the
+// property as a boolean, and STOMP as a string. For a queue that leads to no topic, the property is data.
+func (r *master) retains(m *message.Message) bool {
+	v, _ := m.Property(propRetain)
+	if text, _ := v.(string); v != true && !strings.EqualFold(text, "true") {
 		return false
 	}
-	v, ok := m.Property(propRetain)
-	if !ok {
-		return false
+	if m.Destination.Kind != message.Queue {
+		return m.Destination.Kind == message.Topic
 	}
-	text, _ := v.(string)
-	return v == true || strings.EqualFold(text, "true")
+	if !r.activated(feature.SenderKeys) && r.cfg.checkVersion(feature.SenderKeys, true) != nil {
+		return false // a master of 0.3 would retain the message at a topic with the name of the queue
+	}
+	rt, err := r.plannedRoute(m.Destination)
+	return err == nil && slices.ContainsFunc(rt.toTopics, func(l leg) bool { return l.takes(m) })
 }
 
 // addRetainedTarget adds the retained message store to the targets of a routed message. As in ActiveMQ,

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -11,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -228,7 +230,7 @@ func TestScheduledMessageIsRetainedWhenDue(t *testing.T) {
 		live := r.connect("")
 		live.subscribe(Spec{Destination: topicNamed("t")})
 		advance(time.Minute)
-		if retains(live.expect("1")[0].Message) {
+		if _, ok := live.expect("1")[0].Message.Property(propRetain); ok {
 			t.Errorf("the delivery has the property %s", propRetain)
 		}
 		r.wantRetained(map[string]string{"t": "1"})
@@ -306,5 +308,87 @@ func TestRecordedTopicsAreInternal(t *testing.T) {
 			r.failover()
 			a = r.connect("a")
 		}
+	})
+}
+
+func withRetainingQueue(c *Config) {
+	c.Virtual.Composites = append(c.Virtual.Composites, Composite{Destination: queueNamed("in.topic"), ForwardOnly: true,
+		Forward: []Forward{{topicNamed("out"), "private IS NULL"}, {queueNamed("q"), ""}}})
+}
+
+// As in ActiveMQ, the topics that a queue forwards to retain the message.
+func TestRetainedThroughAQueue(t *testing.T) {
+	m := persistent(queueNamed("in.topic"), "1").With(propRetain, true)
+	for name, send := range map[string]func(*rig){
+		"direct":   func(r *rig) { r.connect("").send(m, nil) },
+		"volatile": func(r *rig) { r.connect("").send(volatileMessage(m.Destination, "1").With(propRetain, "true"), nil) },
+		"list": func(r *rig) {
+			r.connect("").send(persistent(queueNamed("q,topic://out"), "1").With(propRetain, true), nil)
+		},
+		"scheduled": func(r *rig) { r.connect("").send(m.With(propDelay, int64(1000)), nil); advance(time.Minute) },
+		"recovered": func(r *rig) { r.recoverBranch(func(a *client, tx *Tx) { a.send(m, tx) }).mustCommit() },
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withRetainingQueue)
+			send(r)
+			r.wantRetained(map[string]string{"out": "1"})
+			r.wantBodies("q", "1")
+			r.failover()
+			r.wantRetained(map[string]string{"out": "1"})
+		})
+	}
+}
+
+// The property stays a plain property if no topic gets the message, or if a node may run release 0.3.
+func TestQueueKeepsTheRetainProperty(t *testing.T) {
+	for name, m := range map[string]*message.Message{
+		"plain":    persistent(queueNamed("q"), "1"),
+		"filtered": persistent(queueNamed("in.topic"), "1").With("private", true),
+		"mixed":    persistent(queueNamed("in.topic"), "1"),
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withRetainingQueue(c)
+				c.CheckVersion = func(version uint64, _ bool) error {
+					if version > 6 && name == "mixed" {
+						return errors.New("a node runs 0.3")
+					}
+					return nil
+				}
+			})
+			a := r.connect("")
+			a.subscribe(Spec{Destination: queueNamed("q")})
+			a.send(m.With(propRetain, true), nil)
+			if v, _ := a.expect("1")[0].Message.Property(propRetain); v != true {
+				t.Errorf("%s is %v, want true", propRetain, v)
+			}
+			r.wantRetained(nil)
+		})
+	}
+}
+
+// As in ActiveMQ, the sender needs no write permission for a forward, but must be allowed to create it.
+func TestPermissionToRetainThroughAQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			withRetainingQueue(c)
+			c.Destinations = []message.Destination{queueNamed("q")}
+			p := c.Access().Permissions
+			p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "out", Read: []string{"root"}, Admin: []string{"root"}})
+		})
+		w, root := r.login("w"), r.login("root")
+		m := persistent(queueNamed("in.topic"), "1").With(propRetain, true)
+		if w.trySend(m, nil) == nil {
+			t.Error("a user without the admin permission has created the topic")
+		}
+		root.subscribe(Spec{Destination: topicNamed("out")})
+		if w.trySend(persistent(queueNamed("in.topic,topic://out"), "2").With(propRetain, true), nil) == nil {
+			t.Error("a user without the write permission has named the topic")
+		}
+		w.send(m, nil)
+		root.wantSettled("1")
+		root.subscribe(Spec{Destination: topicNamed("out"), Retroactive: true})
+		root.wantSettled("1!")
 	})
 }
