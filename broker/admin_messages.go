@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
@@ -121,8 +122,19 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			back.boxes = []*mailbox{q}
 			return back, err
 		}
-		if err := r.route(ctx, op, back, r.scheduler.c); err != nil || len(back.boxes) == 0 {
+		if back.retain = unrouted && r.retains(back.msg); back.retain {
+			back.msg = back.msg.Without(propRetain)
+		}
+		if err := r.route(ctx, op, back, r.scheduler.c); err != nil {
 			return nil, err
+		}
+		if back.retain && ReviewOf(ctx).DryRun { // its route has no topics
+			shelf := r.standIn(back.msg.Destination, nil)
+			shelf.retained = &r.retained
+			back.boxes = append(slices.Clip(back.boxes), shelf)
+		}
+		if len(back.boxes) == 0 {
+			return nil, nil
 		}
 		return back, nil
 	}})
@@ -339,13 +351,11 @@ func (z *bulkOp) send(list []*queue.Entry) {
 				z.putBack(e, noTarget)
 				return
 			}
-			s.moves.add(s, dlqMove{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: dlqTarget{boxes: on.boxes}, bulk: z, then: func() {
-				audit := newTopicAudit(len(on.topics))
-				for _, t := range on.topics {
-					on.epoch.publish(s.r.currentTopic(t.topic), on.msg, on.boxes, nil, 0, true, audit)
-				}
-				z.moved()
-			}})
+			to := dlqTarget{boxes: on.boxes, epoch: on.epoch}
+			for _, t := range on.topics {
+				to.forwarded = append(to.forwarded, t.topic)
+			}
+			s.moves.add(s, dlqMove{box: z.box, entry: e, msg: m, reason: z.reason, actor: z.actor, letter: on.msg, to: to, bulk: z, then: z.moved})
 		}})
 	}
 }

@@ -299,3 +299,37 @@ func TestRetryAppliesTheRulesOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestRetryRetainsAnUnroutedMessage(t *testing.T) {
+	for to, retaining := range map[message.Destination]string{topicNamed("t"): "t", topicNamed("in"): "out", queueNamed("in.topic"): "out"} {
+		simulate(t, to.Name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.OperatorMaySend = func(string) bool { return false }
+				withRetainingComposite(c)
+				withRetainingQueue(c)
+			})
+			m := persistent(to, "1").With(propDelay, int64(1000)).With(propRetain, true)
+			if _, err := r.b.Post(WithOperator(t.Context(), "user"), m); err != nil {
+				t.Fatal(err)
+			}
+			advance(time.Minute)
+			r.wantRetained(nil)
+			live := r.connect("")
+			live.subscribe(Spec{Destination: topicNamed(retaining)})
+			review := &Review{DryRun: true}
+			if _, err := r.b.SendBack(WithReview(t.Context(), review), sharedDLQ.Name, Selection{}); review.Expected.Done != 1 {
+				t.Errorf("a dry run expects %+v, want one retry: %v", review.Expected, err)
+			}
+			r.retry(sharedDLQ.Name, 1)
+			if v, ok := live.expect("1")[0].Message.Property(propRetain); ok {
+				t.Errorf("the delivery has the property %s=%v", propRetain, v)
+			}
+			live.wantSettled("")
+			for range 2 {
+				r.wantRetained(map[string]string{retaining: "1"})
+				r.wantBodies(sharedDLQ.Name)
+				r.failover()
+			}
+		})
+	}
+}

@@ -388,6 +388,10 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 func (b *dlqMove) arrive(out *store.Outcome) {
 	b.count()
 	send := b.send()
+	if send.stored > 0 && send.boxes[0].retained != nil {
+		b.box.shard.r.retained.publishing.Lock()
+		defer b.box.shard.r.retained.publishing.Unlock()
+	}
 	send.arrive(out, nil)
 	b.publishToTopics()
 }

@@ -478,7 +478,9 @@ func (o *occurrence) prepare(j *store.Job, m *message.Message, plan *schedule.Pl
 		if r.usage.shouldLog("unroutable " + m.Destination.Name) {
 			r.cfg.Logger.Warn("Cannot send a scheduled message to its destination", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
 		}
-		o.unroutable = m
+		if o.unroutable = m; retain {
+			m = m.With(propRetain, true) // for a retry
+		}
 		if send.msg = r.unroutableLetter(m, err); send.msg == nil {
 			return nil
 		}
