@@ -46,3 +46,27 @@ func TestRetroactiveDurableAfterChangeOfMaster(t *testing.T) {
 		})
 	}
 }
+
+func TestRetainedThroughCompositeQueue(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		var cfg broker.Config
+		cfg.Virtual.Composites = []broker.Composite{{Destination: message.Destination{Kind: message.Queue, Name: "in"}, ForwardOnly: true,
+			Forward: []broker.Forward{{Destination: message.Destination{Kind: message.Topic, Name: "t.a,t.b"}}}}}
+		h := &testServer{t: t, log: solo.Start(t, cfg)}
+		h.address = h.log.Serve(func(ctx context.Context, conn net.Conn) {
+			_ = Serve(ctx, conn, h.log.Clients(), Options{IDPrefix: "ID:test"}) // the test checks only the client's view
+		})
+		c := h.login()
+		c.send("SEND\ndestination:/queue/in\nActiveMQ.Retain:true\nreceipt:r\n\nretained^@")
+		c.want("RECEIPT")
+		h.log.Crash()
+		c = h.login("client-id:new")
+		c.send("SUBSCRIBE\nid:1\ndestination:/topic/t.*\nactivemq.subscriptionName:d\nactivemq.retroactive:true\n\n^@")
+		c.send("SEND\ndestination:/topic/t.a\n\nlive^@")
+		for _, want := range []string{"retained", "live"} {
+			if f := c.want("MESSAGE"); string(f.Body) != want || f.Value("ActiveMQ.Retain") != "" {
+				t.Errorf("got %s, want %s without ActiveMQ.Retain", print(f), want)
+			}
+		}
+	})
+}
