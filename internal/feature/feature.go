@@ -30,7 +30,8 @@ var (
 	RetainedLog = Feature{6, Remembered} // snapshots contain log segments
 	WideFanOut  = Feature{7, Logged}     // a message has more targets than fit into one operation
 	VolatileXA  = Feature{7, Logged}     // a later master commits prepared sends to volatile targets; needs no activation
-	SenderKeys  = Feature{7, Logged}     // the duplicate keys of a forwarded message include its sender, and topics retain what a queue forwards; needs no activation
+	SenderKeys  = Feature{7, Logged}     // the duplicate keys of a forwarded message include its sender; needs no activation
+	QueueRetain = Feature{7, Logged}     // topics retain the messages that a queue forwards to them; needs no activation
 )
 
 // A Rule says how a member counts while it is unreachable.
