@@ -17,7 +17,7 @@ import (
 // The ConsumerControl also makes a listener acknowledge the message that it is still processing, and
 // the client does not report a later failure of that message. The last message of such an
 // acknowledgement therefore stays unacknowledged, unless the acknowledgement is a DUPS_OK batch, which
-// covers only processed messages.
+// covers only processed messages. The client never waits for a response to such an acknowledgement.
 
 const (
 	flushTimeout = 2 * time.Second // limit for all requests together
@@ -113,7 +113,7 @@ func (k *consumer) mayBeUnfinished(a *wire.MessageAck, tx *broker.Tx) bool {
 		f.batched, f.acked = true, time.Now()
 	}
 	f.singly = f.singly || !f.batched
-	unfinished := !f.asked.IsZero() && (k.batches.optimized || f.singly)
+	unfinished := !f.asked.IsZero() && !a.ResponseRequired && (k.batches.optimized || f.singly)
 	if unfinished {
 		f.unfinished++
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -17,12 +18,14 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 	for name, c := range map[string]struct {
 		info    wire.ConsumerInfo
 		batches []int // the answers to the requests
+		confirm bool  // the client waits for a response to each acknowledgement
 		left    int
 	}{
-		"optimizeAcknowledge": {wire.ConsumerInfo{Destination: queue, OptimizedAcknowledge: true}, []int{3}, 1},
-		"DUPS_OK":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, 0},
-		"busy DUPS_OK":        {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{2, 1}, 0},
-		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, 3},
+		"optimizeAcknowledge": {wire.ConsumerInfo{Destination: queue, OptimizedAcknowledge: true}, []int{3}, false, 1},
+		"DUPS_OK":             {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{3}, false, 0},
+		"busy DUPS_OK":        {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{2, 1}, false, 0},
+		"AUTO_ACKNOWLEDGE":    {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, false, 3},
+		"sendAcksAsync=false": {wire.ConsumerInfo{Destination: topic, SubscriptionName: "d"}, []int{1}, true, 2},
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			cluster := new(Cluster)
@@ -50,10 +53,15 @@ func TestFlushedBatchKeepsUnfinishedMessage(t *testing.T) {
 				if prefetch := p.expect(wire.TypeConsumerControl).(*wire.ConsumerControl).Prefetch; prefetch != 100 {
 					t.Errorf("the request changes the prefetch to %d", prefetch)
 				}
-				p.mustSucceed(ack(wire.AckStandard, got[:n]...))
+				if a := ack(wire.AckStandard, got[:n]...); c.confirm {
+					p.mustSucceed(a)
+				} else {
+					p.write(a)
+				}
 				got = got[n:]
 			}
 			flushing.Wait()
+			synctest.Wait()                    // the broker has handled the acknowledgements
 			p.mustSucceed(&wire.SessionInfo{}) // no further ConsumerControl precedes the response
 			if left := k.sub.Outstanding(); left != c.left {
 				t.Errorf("%d messages are unacknowledged, want %d", left, c.left)
