@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"runtime"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/config"
@@ -108,7 +109,8 @@ func (l *process) exit(err error) {
 		return
 	}
 	h, again := l.h, errors.Is(err, node.ErrAgain)
-	if h.w.story.logf(h.name, "has ended: %v", err); err != nil && !again && !l.disk.faulted {
+	faulted := l.disk.faulted || l.node == nil && errors.Is(err, syscall.EBUSY) // only an open log outlasts a failed removal
+	if h.w.story.logf(h.name, "has ended: %v", err); err != nil && !again && !faulted {
 		h.w.checker.violation("%s has ended without a disk fault: %v", h.name, err)
 	}
 	if h.kill(100); again {
