@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"github.com/quorate/quorate/internal/wildcard"
 )
 
 // A generator writes the script of one seed. It draws from few names, so that the rules overlap.
@@ -17,6 +19,7 @@ type generator struct {
 	targets  []string // destinations that rules lead to
 	open     []string // receivers
 	names    []string // of the rules
+	backlog  string   // the destination with wildcards that has a message before any consumer
 	failure  string   // the option of the receivers that fail
 	mirrored bool
 	count    int
@@ -148,7 +151,7 @@ func (g *generator) clients() {
 		// ActiveMQ overlooks some of the consumers that are older than a destination with wildcards.
 		pattern := g.pattern(source)
 		g.line("send m0 %s k=0 %s", pattern, expiry)
-		g.sources = append(g.sources, pattern)
+		g.sources, g.backlog = append(g.sources, pattern), pattern
 	}
 	g.line("subscribe watcher topic://ActiveMQ.Advisory.*.*.$.> via=%s", g.of("openwire", "openwire", "stomp transformation=jms-json", "amqp", "mqtt"))
 	g.line("subscribe dead queue://$.D.>,$.E.>")
@@ -185,6 +188,9 @@ func (g *generator) subscribe(to string) {
 	name, options := fmt.Sprintf("r%d", g.count), g.of("", "", "via=stomp", "answer=none", g.failure)
 	if options == "via=stomp" && strings.HasPrefix(to, "queue") && strings.ContainsAny(to, "*>") {
 		options = "" // ActiveMQ does not attach such a consumer to some targets of virtual destinations
+	}
+	if options == "via=stomp" && strings.HasPrefix(to, "queue") && wildcard.Overlap(g.backlog, to) {
+		options = "" // ActiveMQ attaches such a consumer, but dispatches the backlog only at the queue's next event
 	}
 	if strings.HasPrefix(to, "topic") && options != "via=stomp" {
 		options += g.sometimes(2, " durable")
