@@ -200,8 +200,12 @@ func (m *matrix) runFaults(ctx context.Context) {
 
 	// When the nodes end one after another, a client can lose a connection that it is still restoring.
 	// The .NET client can then stall for 30 seconds, as it does with ActiveMQ.
-	m.delays["nms-queue"] += 30 * time.Second
-	m.delays["nms-topic"] += 30 * time.Second
+	// Spring closes its connection after a failed commit. If the node ends before it answers, the Java
+	// client waits for its closeTimeout, also with ActiveMQ.
+	for _, kind := range []string{"queue", "topic"} {
+		m.delays["nms-"+kind] += 30 * time.Second
+		m.delays["spring-"+kind] += 15 * time.Second
+	}
 	for _, n := range m.Nodes {
 		if err := n.Stop(ctx); err != nil {
 			m.t.Fatal(err)
