@@ -129,9 +129,9 @@ func (b *Broker) SendBack(ctx context.Context, name string, s Selection) (Change
 			return nil, err
 		}
 		if back.retain && ReviewOf(ctx).DryRun { // its route has no topics
-			shelf := r.standIn(back.msg.Destination, nil)
-			shelf.retained = &r.retained
-			back.boxes = append(slices.Clip(back.boxes), shelf)
+			target := r.standIn(back.msg.Destination, nil)
+			target.retained = &r.retained
+			back.boxes = append(slices.Clip(back.boxes), target)
 		}
 		if len(back.boxes) == 0 {
 			return nil, nil

@@ -123,7 +123,7 @@ func (j *verifyJob) run(ctx context.Context) (digest string, err error) {
 	return digest, cmp.Or(err, scrubErr)
 }
 
-// damagedFileError tells the operator what to do after a verification has found damage. The paths may
+// damagedFileError returns the error of a verification that has found damage, with a remedy. The paths may
 // be unknown.
 func (n *Node) damagedFileError(paths ...string) error {
 	found := "a file is damaged"
