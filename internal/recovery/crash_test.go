@@ -88,6 +88,21 @@ func (m *memFS) Sync(name string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
+// RemoveAll removes one entry at a time, as a real disk does.
+func (m *memFS) RemoveAll(path string) error {
+	if !exists(m, path) {
+		return nil
+	}
+	if names, err := list(m, path); err == nil { // otherwise it is a file
+		for _, name := range names {
+			if err := m.RemoveAll(filepath.Join(path, name)); err != nil {
+				return err
+			}
+		}
+	}
+	return m.Remove(path)
+}
+
 func (m *memFS) Exchange(a, b string) error {
 	if m.method != byExchange {
 		return errors.ErrUnsupported

@@ -79,11 +79,29 @@ func copyStore(disk FS, dir string) (string, error) {
 	return fresh, nil
 }
 
-// discardCopy removes the copy of the store in dir. It leaves a directory without a marker alone.
+// discardCopy removes the copy of the store in dir. It leaves a directory without a marker alone. The
+// marker goes last, so that resume recognizes a partly removed copy as incomplete.
 func discardCopy(disk FS, dir string) error {
 	fresh := newDir(disk, dir)
-	if phaseOf(disk, fresh) == "" {
+	switch phaseOf(disk, fresh) {
+	case "":
 		return nil
+	case phaseReady:
+		if err := setPhase(disk, fresh, phaseCopying); err != nil {
+			return err
+		}
+	}
+	names, err := list(disk, fresh)
+	for _, name := range names {
+		if err == nil && name != replica.Unfinished {
+			err = disk.RemoveAll(filepath.Join(fresh, name))
+		}
+	}
+	if err == nil {
+		err = disk.Sync(fresh)
+	}
+	if err != nil {
+		return err
 	}
 	return disk.RemoveAll(fresh)
 }
@@ -227,7 +245,7 @@ func resume(disk FS, dir string) (done bool, err error) {
 		}
 		return true, finish(disk, dir)
 	case phaseOf(disk, fresh) != "":
-		return false, disk.RemoveAll(fresh)
+		return false, discardCopy(disk, dir)
 	case exists(disk, fresh) && disk.Remove(fresh) != nil: // Remove succeeds for an empty directory, which is a copy whose marker was not written yet
 		return false, fmt.Errorf("%s already exists and is not part of a recovery: move it away", fresh)
 	}
