@@ -212,21 +212,27 @@ func (g *Guard) WithoutPermissions() *Guard {
 }
 
 // RecordOfName returns an identity record, as [Identity.Record] does, for stored work in which an
-// earlier version saved only the user name. It returns "" if the user's groups may have come from
-// LDAP or a token, because those groups are then unknown.
+// earlier version saved only the user name. That version had no tokens, so the user is either listed in a
+// file or from LDAP. The record of an LDAP user has no groups until [Guard.Refresher] has looked them up.
 func (g *Guard) RecordOfName(user string) string {
-	var chain Modules
-	r := record{User: user}
-	switch l := g.Login.(type) {
-	case Modules:
-		chain = l
-	case Dual:
-		chain, r.Certified = l.Plain, l.Plain.resume(r) == nil
+	listed, fromLDAP := record{User: user}, record{User: user}
+	if dual, ok := g.Login.(Dual); ok {
+		listed.Certified = dual.Plain.resume(listed) == nil
 	}
-	if slices.ContainsFunc(chain, func(m Module) bool { return classOf(m.Check) == externalModule }) {
-		return ""
+	unlisted, needsLDAP := g.Resume(listed.String()) == nil, false
+	for _, m := range g.passwordModules() {
+		class := classOf(m.Check)
+		_, directory := m.Check.(*Directory)
+		if directory || class == listModule && m.Check.find(user).verdict == passed {
+			class = strings.ToUpper(class)
+		}
+		fromLDAP.Modules += class
+		needsLDAP = needsLDAP || directory && (unlisted || !listed.Certified && (m.Flag == Required || m.Flag == Requisite))
 	}
-	return r.String()
+	if needsLDAP {
+		return fromLDAP.String()
+	}
+	return listed.String()
 }
 
 // RecordOfClaim returns an identity record for a name that a client gave while there were no logins.

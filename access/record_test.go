@@ -94,3 +94,27 @@ func FuzzResume(f *testing.F) {
 		}
 	})
 }
+
+// A name without a record belongs to a listed user, unless the login must have involved LDAP.
+func TestRecordOfName(t *testing.T) {
+	sales := filesWith(t, "users", "ann=pw", "sales=ann")
+	ldap, token := Module{Sufficient, new(Directory)}, Module{Sufficient, external{}}
+	for name, c := range map[string]struct {
+		user     string
+		login    Login
+		asksLDAP bool
+		want     string // groups before a lookup
+	}{
+		"listed":            {"ann", Modules{ldap, sales}, false, "sales"},
+		"not listed":        {"bob", Modules{sales, ldap}, true, ""},
+		"LDAP is required":  {"ann", Modules{{Required, sales.Check}, {Required, ldap.Check}}, true, "sales"},
+		"tokens were added": {"ann", Modules{token, sales}, false, "sales"},
+		"dual":              {"bob", Dual{Plain: Modules{ldap}}, true, ""},
+	} {
+		g := &Guard{Login: c.login}
+		text := g.RecordOfName(c.user)
+		if id := g.Resume(text); id == nil || strings.Join(id.Groups, ",") != c.want || (g.Refresher(text) != nil) != c.asksLDAP {
+			t.Errorf("%s: the record %s resumes as %+v", name, text, id)
+		}
+	}
+}

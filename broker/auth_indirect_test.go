@@ -277,26 +277,28 @@ func TestForgetNeedsPermission(t *testing.T) {
 // A scheduled message that an earlier version stored has at most the name of its sender. The broker
 // checks the permissions of that user name, and delivers a message without a name unchecked.
 func TestJobOfEarlierVersion(t *testing.T) {
-	for owner, to := range map[string]string{"w": "t.q", "": "t.q", "r": "ActiveMQ.DLQ", "removed": "ActiveMQ.DLQ"} {
+	for _, ldap := range []bool{false, true} {
 		r := newRig(t, withPermissions)
-		if err := r.b.Create(t.Context(), queueNamed("t.q")); err != nil {
-			t.Fatal(err)
-		}
-		m := persistent(queueNamed("t.q"), "x")
-		if owner != "" {
-			m = m.With(propOwner, owner)
+		r.must(r.b.Create(t.Context(), queueNamed("t.q")))
+		if ldap {
+			withLDAPUsers(t, &r.cfg, map[string]string{"w": "w", "r": "r"})
 		}
 		plan, err := schedule.New(schedule.Request{Delay: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
+		r.must(err)
 		var b store.Batch
-		(&outgoing{msg: m, scheduled: &scheduledSend{plan: plan}}).schedule(r.b.current(), &b)
-		if _, err := r.b.current().proposeAndWait(t.Context(), "schedule", &b, nil); err != nil {
-			t.Fatal(err)
+		for _, owner := range []string{"w", "", "r", "removed"} {
+			m := persistent(queueNamed("t.q"), "by "+owner)
+			if owner != "" {
+				m = m.With(propOwner, owner)
+			}
+			(&outgoing{msg: m, scheduled: &scheduledSend{plan: plan}}).schedule(r.b.current(), &b)
 		}
+		_, err = r.b.current().proposeAndWait(t.Context(), "schedule", &b, nil)
+		r.must(err)
 		r.failover()
-		r.untilDepth(to, func(n uint64) bool { return n == 1 })
+		r.until("all jobs have fired", func() bool { return r.b.Usage().Jobs == 0 })
+		r.wantBodies("t.q", "by w", "by ")
+		r.wantBodies("ActiveMQ.DLQ", "by r", "by removed")
 	}
 }
 
