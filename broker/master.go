@@ -55,7 +55,7 @@ type master struct {
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
 	forwarded   forwardedKeys
-	commonKeys  forwardedKeys // see arrivedBefore
+	commonKeys  commonKeys
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them
 

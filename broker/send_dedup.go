@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
@@ -177,11 +178,13 @@ const senderLength = 16
 // separate keeps the keys of p apart from those of other users, at this broker and behind its bridges.
 // Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
 // the client may remove the messages anyway. A second hop with the same login changes nothing.
-func (c *localConn) separate(p *Producer, m *message.Message) *message.Message {
+//
+// shared is the key that the copies of a forwarded topic message have in common, or nil.
+func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.Message, shared *forwardedKey) {
 	first := p.cutFirstDestination(m.Destination)
 	if !p.Forwarded {
 		c.separateByUser(p)
-		return m
+		return m, nil
 	}
 	var w message.Wire
 	if m.Wire != nil {
@@ -198,7 +201,13 @@ func (c *localConn) separate(p *Producer, m *message.Message) *message.Message {
 	// p now has the keys of release 0.3, which omit the sender.
 	mixed := (claimed != "" || own != "") && !c.r.activated(feature.SenderKeys) && c.r.cfg.checkVersion(feature.SenderKeys, true) != nil
 	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic() // only these messages take several routes
-	again := (topic || mixed && claimed != "") && (c.r.arrivedBefore(common) || c.r.hasStored(p))
+	again := false
+	if topic || mixed && claimed != "" {
+		k, ok := common.forwardedKey()
+		if again = ok && !c.r.commonKeys.add(k) || c.r.storedBefore(common) || c.r.hasStored(p); ok && topic {
+			shared = new(k)
+		}
+	}
 	if claimed != "" || own != "" && topic && !c.r.hasStored(p) {
 		// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
 		if v := common.variant(own + "\x00" + claimed); !mixed || again && !w.Resent || c.r.hasStored(&v) {
@@ -206,12 +215,16 @@ func (c *localConn) separate(p *Producer, m *message.Message) *message.Message {
 		}
 	}
 	if own == "" && !again {
-		return m
+		return m, shared
 	}
 	w.Sender, w.Resent = claimed+own, w.Resent || again
-	signed := *m
-	signed.Wire = new(w)
-	return &signed
+	return withWire(m, w), shared
+}
+
+func withWire(m *message.Message, w message.Wire) *message.Message {
+	c := *m
+	c.Wire = &w
+	return &c
 }
 
 // variant returns p with the keys for one sender.
@@ -232,11 +245,9 @@ func family(key string) string {
 	return keyIn("", key)[:senderLength]
 }
 
-// arrivedBefore records the unseparated keys of a forwarded message, and reports whether any sender has
-// used them. The message is then an imitation or has taken a second route, so it may be flagged but not
-// dropped. r.commonKeys covers the messages that are not logged, or not yet.
-func (r *master) arrivedBefore(p Producer) bool {
-	if k, ok := p.forwardedKey(); ok && !r.commonKeys.add(k) || r.hasStored(&p) {
+// storedBefore reports whether the store has the unseparated keys of a forwarded message from any sender.
+func (r *master) storedBefore(p Producer) bool {
+	if r.hasStored(&p) {
 		return true
 	}
 	keys, ok := r.cfg.Store.(variantKeys)
@@ -336,8 +347,8 @@ func keyIn(space, key string) string {
 // because such a message has no log entry. A planned transfer passes the keys to the next master.
 type forwardedKeys struct {
 	mu    sync.Mutex
-	known map[forwardedKey]struct{}
-	order []forwardedKey // oldest first
+	known map[forwardedKey]bool // in commonKeys, true if a copy with the redelivered flag was admitted
+	order []forwardedKey        // oldest first
 }
 
 // A forwardedKey is a digest of a Producer.
@@ -391,9 +402,9 @@ func (f *forwardedKeys) add(k forwardedKey) bool {
 		return false
 	}
 	if f.known == nil {
-		f.known = map[forwardedKey]struct{}{}
+		f.known = map[forwardedKey]bool{}
 	}
-	if f.known[k], f.order = struct{}{}, append(f.order, k); len(f.order) > maxForwardedKeys {
+	if f.known[k], f.order = false, append(f.order, k); len(f.order) > maxForwardedKeys {
 		delete(f.known, f.order[0])
 		f.order = f.order[1:]
 	}
@@ -419,4 +430,51 @@ func (f *forwardedKeys) restore(part string) {
 	for b, size := []byte(part), len(forwardedKey{}); len(b) >= size; b = b[size:] {
 		f.add(forwardedKey(b))
 	}
+}
+
+// commonKeys holds the unseparated keys of forwarded messages, including those that are not logged, or not
+// yet. A message with a known key is an imitation or has taken a second route, so it may be flagged but
+// not dropped.
+type commonKeys struct {
+	forwardedKeys
+	unflagged map[forwardedKey]chan struct{} // the admitted copies without the flag; closed when the send has ended
+}
+
+// sequence keeps an admitted copy with the flag from preceding the copy without it. It returns the callback
+// for the send. A copy waits only for the log, because flow control could block the other copy for ever.
+func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)) func(error) {
+	var w message.Wire
+	if s.msg.Wire != nil {
+		w = *s.msg.Wire
+	}
+	k := *s.commonKey
+	f.mu.Lock()
+	overtaken, known := f.known[k]
+	if !w.Resent && !overtaken && known {
+		ended := make(chan struct{})
+		put(&f.unflagged, k, ended)
+		f.mu.Unlock()
+		return func(err error) {
+			f.mu.Lock()
+			delete(f.unflagged, k)
+			f.mu.Unlock()
+			if close(ended); done != nil {
+				done(err)
+			}
+		}
+	}
+	if known {
+		f.known[k] = true
+	}
+	first := f.unflagged[k]
+	f.mu.Unlock()
+	if first != nil {
+		select {
+		case <-first:
+		case <-ctx.Done():
+		}
+	}
+	w.Resent = true
+	s.msg = withWire(s.msg, w)
+	return done
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -201,4 +202,53 @@ func TestRedundantRoutesFlagTheSecondCopy(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The copy that a subscriber receives second has the flag, whichever copy the broker has accepted first.
+func TestOvertakenCopyIsFlagged(t *testing.T) {
+	topic := topicNamed("news")
+	forward := func(r *rig, via *client, sender string) {
+		m := persistent(topic, "x")
+		m.Wire = &message.Wire{Sender: sender}
+		if err := via.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, m, nil, nil); err != nil {
+			r.t.Error(err)
+		}
+	}
+	check := func(t *testing.T, o *client) {
+		if got := o.expect("x", "x"); !got[1].Redelivered {
+			t.Errorf("the copies have the flags %v and %v", got[0].Redelivered, got[1].Redelivered)
+		}
+	}
+	simulate(t, "behind an earlier request", func(t *testing.T) {
+		r := newRig(t, nil)
+		o, slow, fast := r.connect(""), r.connect(""), r.connect("")
+		o.subscribe(Spec{Destination: topic})
+		slow.sends(queueNamed("q"), 1, 1)
+		resume := r.log.pause()
+		r.must(slow.c.Send(persistent(queueNamed("q"), "earlier"), nil, nil))
+		forward(r, slow, "ann")
+		go forward(r, fast, "ann")
+		synctest.Wait()
+		resume()
+		check(t, o)
+	})
+	simulate(t, "blocked by flow control", func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
+			c.Virtual.Composites = []Composite{{Destination: topic, Forward: []Forward{{Destination: queueNamed("full")}}}}
+		})
+		o, slow, fast := r.connect(""), r.connect(""), r.connect("")
+		o.subscribe(Spec{Destination: topic})
+		slow.sends(queueNamed("full"), 1, 1)
+		go forward(r, slow, "ann")
+		synctest.Wait()
+		other := persistent(topicNamed("other"), "x") // another route, which avoids the full queue
+		other.Wire = &message.Wire{Sender: "bob"}
+		o.subscribe(Spec{Destination: other.Destination})
+		r.must(fast.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, other, nil, nil))
+		synctest.Wait()
+		fast.subscribe(Spec{Destination: queueNamed("full")})
+		ack(t, fast.expect("1")[0], false)
+		check(t, o)
+	})
 }
