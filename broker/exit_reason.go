@@ -395,6 +395,7 @@ func (r *master) auditLoop() {
 		case <-t.C:
 			r.exitLog.flush()
 			audit.check()
+			r.branches.pruneEpochs()
 		}
 	}
 }

@@ -278,6 +278,17 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 	return subscribed
 }
 
+// prune unlinks the later epochs whose subscriptions have been deleted, except for the current epoch. It
+// stops at an epoch in visited. Calls must not overlap.
+func (e *routeEpoch) prune(visited map[*routeEpoch]bool) {
+	for ; e.ended() && !visited[e]; e = e.next.Load() {
+		visited[e] = true
+		for next := e.next.Load(); next.ended() && next.box.removed.Load(); next = e.next.Load() {
+			e.next.Store(next.next.Load())
+		}
+	}
+}
+
 func (d *registry) beginEpoch(next *routeEpoch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -288,6 +288,25 @@ func (g *txWork) unloadPrepared() {
 	g.bytes, g.held = 0, 0
 }
 
+// pruneEpochs keeps the prepared branches, which can stay in doubt for days, from holding every subscription
+// that has begun an epoch since their prepare.
+func (bs *branches) pruneEpochs() {
+	var epochs []*routeEpoch
+	bs.mu.Lock()
+	for _, b := range bs.all {
+		if b.prepared != nil {
+			for i := range b.prepared.sends {
+				epochs = append(epochs, b.prepared.sends[i].epoch)
+			}
+		}
+	}
+	bs.mu.Unlock()
+	visited := map[*routeEpoch]bool{}
+	for _, e := range epochs {
+		e.prune(visited)
+	}
+}
+
 // lostAck is the reason with which deliveries are requeued after their acknowledgement has failed.
 const lostAck = queue.Lost
 

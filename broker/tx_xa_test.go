@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -418,5 +419,37 @@ func TestSharedBranchIsReportedOnce(t *testing.T) {
 				t.Errorf("%d warnings after %d joins, want %d", n, i, i/2)
 			}
 		}
+	})
+}
+
+// A prepared branch keeps only the replacements of subscriptions that still exist, and its commit reaches those.
+func TestPreparedBranchReleasesDeletedSubscriptions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, topic := newRig(t, nil), topicNamed("t")
+		a, device := r.connect(""), r.connect("device")
+		a.send(persistent(topic, "x"), a.begin(branchName))
+		_, err := a.prepare(branchName)
+		r.must(err)
+		for i := range 10 {
+			name := strconv.Itoa(i)
+			s := device.subscribe(Spec{Destination: topic, DurableName: name})
+			device.c.local().replaceSubscription(topic.Name, s.storedMailbox())
+			if i != 4 {
+				r.must(wait(t, s.Close))
+				synctest.Wait()
+				r.must(wait(t, func(done func(error)) { device.c.RemoveDurable("device", name, done) }))
+			}
+		}
+		<-time.After(2 * auditPeriod)
+		bs, held := &r.b.current().branches, 0
+		_, prepared := bs.get(bs.known(branchName))
+		for e := prepared.sends[0].epoch; e.ended(); e = e.next.Load() {
+			held++
+		}
+		if held != 2 {
+			t.Errorf("the branch holds %d later epochs, want that of the remaining subscription and the current one", held)
+		}
+		r.must(a.commit(branchName, false))
+		device.expect("x")
 	})
 }
