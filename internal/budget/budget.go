@@ -7,7 +7,8 @@
 //
 // The owner of an overdraft never waits for memory of its own stage, so work may grow step by step
 // without a deadlock. If that owner waits for a stalled client while others need the overdraft, the
-// client is disconnected.
+// client is disconnected. A client that is only slow is disconnected only for a fast one, because two slow
+// clients would interrupt each other for ever. Bridges never interrupt each other for being slow.
 package budget
 
 import (
@@ -27,9 +28,11 @@ const (
 	// FreeInput is the size in bytes up to which a request needs no Hold.
 	FreeInput = 1 << 20
 
-	// A client has stalled if it has transferred less than minProgress bytes in stallTime.
-	minProgress = 1 << 20
-	stallTime   = 10 * time.Second
+	// A client is slow if it has transferred less than minProgress bytes in stallTime. It has stalled if it
+	// has transferred less than minSlowProgress bytes.
+	minProgress     = 1 << 20
+	minSlowProgress = 64 << 10
+	stallTime       = 10 * time.Second
 )
 
 // A Stage is a step in the path of a message. Work may wait for the work of later stages only.
@@ -100,8 +103,10 @@ type Hold struct {
 	// Guarded by Budget.mu.
 	claim    *claim // nil after Release
 	evict    func()
-	deadline time.Time
+	deadline time.Time // the client is slow from then on
+	stallsAt time.Time // a slow client has stalled from then on
 	moved    int
+	wasSlow  bool // the last minProgress bytes have missed their deadline
 }
 
 // Hold returns a hold without memory. Closing cancel ends its waits.
@@ -148,7 +153,7 @@ func (h *Hold) await(c *claim) error {
 		case <-h.cancel:
 			return ErrCanceled
 		case <-check.C:
-			for _, evict := range h.b.stalled(c.stage) {
+			for _, evict := range h.stalled(c.stage) {
 				evict()
 			}
 		}
@@ -273,7 +278,12 @@ func (h *Hold) Watch(evict func()) {
 // Moved reports that the client has transferred n bytes.
 func (h *Hold) Moved(n int) {
 	h.locked(func() {
-		if h.moved += n; h.moved >= minProgress {
+		before := h.moved
+		if h.moved += n; h.moved/minSlowProgress > before/minSlowProgress {
+			h.stallsAt = time.Now().Add(liveness.Timeout(stallTime))
+		}
+		if h.moved >= minProgress {
+			h.wasSlow = h.evict != nil && time.Now().After(h.deadline)
 			h.restartClock()
 		}
 	})
@@ -294,8 +304,9 @@ func (h *Hold) locked(f func()) {
 	}
 }
 
-// stalled returns the functions that disconnect the stalled clients which keep an overdraft.
-func (b *Budget) stalled(s Stage) (evictions []func()) {
+// stalled returns the functions that disconnect the clients which must yield an overdraft to h.
+func (h *Hold) stalled(s Stage) (evictions []func()) {
+	b := h.b
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.overdraft[s]
@@ -306,9 +317,10 @@ func (b *Budget) stalled(s Stage) (evictions []func()) {
 		b.serve()
 		return nil
 	}
-	for _, h := range c.holds {
-		if h.evict != nil && time.Now().After(h.deadline) {
-			evictions = append(evictions, h.evict)
+	now, patient := time.Now(), h.wasSlow || s == Fetch || s == Forward
+	for _, owner := range c.holds {
+		if owner.evict != nil && now.After(owner.deadline) && (!patient || now.After(owner.stallsAt)) {
+			evictions = append(evictions, owner.evict)
 		}
 	}
 	return evictions

@@ -73,6 +73,48 @@ func TestOnlyAStalledClientThatBlocksOthersIsEvicted(t *testing.T) {
 	})
 }
 
+// An owner on a slow link yields to a fast client. It keeps its turn against a client that is slow too, and
+// against other bridges, because they could otherwise evict each other for ever.
+func TestSlowLinks(t *testing.T) {
+	for _, c := range []struct {
+		stage         Stage
+		owner, waiter int // bytes per second
+		evicted       bool
+	}{
+		{Receive, 20 << 10, 20 << 10, false},
+		{Receive, 20 << 10, 1 << 20, true},
+		{Receive, 1 << 10, 20 << 10, true},
+		{Fetch, 20 << 10, 1 << 20, false},
+		{Forward, 20 << 10, 1 << 20, false},
+		{Forward, 1 << 10, 1 << 20, true},
+	} {
+		withBudget(t, func(t *testing.T, b *Budget) {
+			transfer := func(h *Hold, rate int) {
+				h.Watch(h.Release)
+				for range 100 {
+					<-time.After(time.Second)
+					h.Moved(rate)
+				}
+			}
+			waiter := take(t, b, c.stage, basePool)
+			transfer(waiter, c.waiter)
+			owner := take(t, b, c.stage, 2*basePool)
+			var next sync.WaitGroup
+			next.Go(func() {
+				defer waiter.Release()
+				if err := waiter.Resize(2 * basePool); err != nil {
+					t.Error(err)
+				}
+			})
+			if transfer(owner, c.owner); owner.Released() != c.evicted {
+				t.Errorf("%+v: evicted is %v", c, !c.evicted)
+			}
+			owner.Release()
+			next.Wait()
+		})
+	}
+}
+
 func TestSharedWorkOutlivesItsFirstClient(t *testing.T) {
 	withBudget(t, func(t *testing.T, b *Budget) {
 		blocker, gone, builds := take(t, b, Convert, 2*basePool), make(chan struct{}), 0

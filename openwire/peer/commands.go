@@ -242,11 +242,14 @@ func (p *Peer) writeLoop() {
 	}
 }
 
+// writePart is the progress in bytes by which the budget distinguishes a slow broker from a stalled one.
+const writePart = 64 << 10
+
 // write writes commands in parts, so that HoldUntilWritten sees the progress.
 func (p *Peer) write(buf []byte) error {
 	p.writing <- struct{}{}
 	defer func() { <-p.writing }()
-	for part := range slices.Chunk(buf, budget.Free) {
+	for part := range slices.Chunk(buf, writePart) {
 		if _, err := p.conn.Write(part); err != nil {
 			return err
 		}
