@@ -1,0 +1,167 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// A recovered branch is an XA branch that an earlier master prepared. This master has only the
+// store's record of it.
+
+// volatileTarget is the last target of a prepared message to a topic or a temporary queue. It names no
+// queue, so the store of every release keeps the message with the branch, and skips the target at the commit.
+var volatileTarget store.Target
+
+func (s *outgoing) needsVolatileTarget() bool {
+	return s.prepared && s.stored < len(s.boxes)+len(s.topics)
+}
+
+// recoverSends rebuilds the sends of a recovered branch with their volatile targets. The result has one
+// element for each touch. Its msg is nil for a removal or an unreadable header.
+func (r *master) recoverSends(op string, touches []store.Touch) []outgoing {
+	sends := make([]outgoing, len(touches))
+	for i := range touches {
+		t := &touches[i]
+		if t.Header == nil {
+			continue
+		}
+		m, err := message.DecodeHeader(t.Header)
+		if err == nil {
+			sends[i] = outgoing{msg: m, bare: t.BodySize > 0}
+			if t.Due != 0 {
+				sends[i].scheduled = &scheduledSend{due: t.Due}
+			} else if slices.Contains(t.Targets, volatileTarget) {
+				err = r.routeRecovered(op, t, &sends[i])
+			}
+		}
+		if err != nil {
+			r.logFailure(err, "Cannot read a message of a committed XA transaction")
+		}
+	}
+	return sends
+}
+
+// routeRecovered reads the body of a recovered send, and finds its topics and temporary queues.
+func (r *master) routeRecovered(op string, t *store.Touch, s *outgoing) (err error) {
+	bodies, ok := r.cfg.Store.(interface {
+		PreparedBody(*store.Touch) ([]byte, error)
+	})
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	if s.msg.Body, err = bodies.PreparedBody(t); err != nil {
+		return err
+	}
+	s.bare, s.epoch = false, r.registry.epoch.Load()
+	rt, _, err := r.planRoute(op, s.msg.Destination)
+	if err != nil {
+		return err
+	}
+	b, from := router{r: r, rt: rt, needed: func(leg) bool { return true }}, r.senderOf(s.msg)
+	for _, l := range rt.legs {
+		if l.to.Kind != message.Queue && (l.condition == nil || l.condition(s.msg, from)) && b.add(r.ctx, op, l, r.scheduler.c) != nil {
+			r.notEnqueued(ReasonDestinationDeleted, l.to, nil, s.msg, from)
+		}
+	}
+	s.topics = rt.topics
+	stored := map[store.QueueID]bool{}
+	for _, to := range t.Targets {
+		stored[to.Queue] = true
+	}
+	first := r.targetOf(t.Targets[0].Queue)
+	retained := first != nil && first.retained != nil
+	for _, to := range rt.targets {
+		// A subscription that is newer than the prepare may have got the previous retained message from
+		// its replay. With noLocal, the prepare may have omitted it instead.
+		owed := retained && to.box.durable != nil && !stored[to.box.id] && !to.box.noLocal()
+		if to.box.id == 0 || owed && (to.condition == nil || to.condition(s.msg, from)) {
+			s.boxes = append(s.boxes, to.box)
+		}
+	}
+	return nil
+}
+
+// senderOf returns the connection whose id begins the id of m, so that noLocal applies to a recovered
+// send. Without such a connection, it returns an internal one.
+func (r *master) senderOf(m *message.Message) *localConn {
+	r.conns.Lock()
+	defer r.conns.Unlock()
+	for id := m.ID; id != ""; id = id[:max(strings.LastIndexByte(id, ':'), 0)] {
+		if c := r.conns.ids[id]; c != nil {
+			return c
+		}
+	}
+	return r.scheduler.c
+}
+
+// commitRecovered updates the master's state after the commit of a recovered branch. It passes the
+// result of recoverSends to publish, like any other committed send. The queues, the scheduler, the index
+// of retained messages and the statistics therefore need no special code for recovered branches.
+func (r *master) commitRecovered(touches []store.Touch, sends []outgoing, outs []store.Outcome) {
+	for i := range touches {
+		switch t, s, out := &touches[i], &sends[i], outs[i]; {
+		case t.Header == nil && out.Code == store.Done:
+			r.consumedByRecovered(t, &out)
+		case s.msg != nil:
+			r.addStoredTargets(s, t, &out)
+			_ = r.senderOf(s.msg).publish(s, &out) // an error means that all targets have been deleted
+		}
+	}
+}
+
+// addStoredTargets adds the targets that still exist to a recovered send, and changes out.Seqs to match.
+func (r *master) addStoredTargets(s *outgoing, t *store.Touch, out *store.Outcome) {
+	var boxes []*mailbox
+	var seqs []store.Seq
+	for i, seq := range out.Seqs {
+		if box := r.targetOf(t.Targets[i].Queue); box != nil {
+			boxes, seqs = append(boxes, box), append(seqs, seq)
+		}
+	}
+	s.boxes, s.stored, out.Seqs = append(boxes, s.boxes...), len(boxes), seqs
+}
+
+// targetOf is boxOf, but it also finds the mailbox of the retained messages.
+func (r *master) targetOf(id store.QueueID) *mailbox {
+	r.retained.mu.Lock()
+	box := r.retained.box
+	r.retained.mu.Unlock()
+	if box != nil && box.id == id {
+		return box
+	}
+	return r.boxOf(id)
+}
+
+// consumedByRecovered counts a message that a recovered branch has removed, and wakes the producers
+// that wait for space in its queue. The queue's machine needs no update, because it never loaded
+// the message while the branch had it locked.
+func (r *master) consumedByRecovered(t *store.Touch, out *store.Outcome) {
+	if box := r.boxOf(t.Queue); box != nil {
+		e := &queue.Entry{Place: queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)}}
+		(&exit{box: box, reason: ReasonAcknowledged, entry: e}).applied(out)
+		r.retained.state.set(box.id, delayKey(e.Place), "")
+		box.stats.dequeued.Add(1)
+		box.gate.open()
+	}
+}
+
+// rollBackRecovered makes the messages that a recovered branch had locked available again.
+func (r *master) rollBackRecovered(touches []store.Touch) {
+	for _, t := range touches {
+		box := r.boxOf(t.Queue)
+		if box == nil {
+			continue
+		}
+		box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
+			if !box.deleted.Load() {
+				box.tail = max(box.tail, uint64(t.Pos.Seq))
+				box.open().Restore(queue.Place{Lane: uint8(t.Pos.Lane), Seq: uint64(t.Pos.Seq)})
+			}
+		}})
+	}
+}
