@@ -75,9 +75,7 @@ func (b *mailbox) purge(x *exit) {
 	if b.machine == nil {
 		return
 	}
-	for _, e := range b.machine.Outstanding() {
-		b.shard.batch.SetCount(b.id, b.pos(e), max(e.Count, 1)) // a consumer has seen the message, so a restore from the bin marks it as redelivered
-	}
+	b.markSeen(append(b.machine.Outstanding(), b.machine.Returned()...))
 	b.purgeBin = x.bin
 	b.machine.KeepPurged(x.bin != 0)
 	if x.binnedAll {

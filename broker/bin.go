@@ -301,6 +301,33 @@ func (b *mailbox) releaseWithheld() {
 	b.shard.r.admission.release(all.bytes)
 }
 
+// countInBin returns the failed deliveries that the bin records for a message. The store has no
+// redelivered flag, so a message that a consumer may have seen counts at least one.
+func countInBin(e *queue.Entry) uint32 {
+	if e.Redelivered || e.Purged() {
+		return max(e.Count, 1)
+	}
+	return e.Count
+}
+
+// markSeen is countInBin for delivered messages that a purge or deletion has taken. The shard calls it.
+func (b *mailbox) markSeen(list []*queue.Entry) {
+	for _, e := range list {
+		if !e.Volatile {
+			b.shard.batch.SetCount(b.id, b.pos(e), max(e.Count, 1))
+			b.shard.mark(b)
+		}
+	}
+}
+
+// awaitCounts waits until the bin has the counts of the messages that have left a mailbox of this name.
+func (b *mailbox) awaitCounts(ctx context.Context) error {
+	if err := b.shard.runAndWait(ctx, b.shard.flushCounts); err != nil {
+		return err
+	}
+	return b.shard.r.syncLog(ctx)
+}
+
 // removedJobs is the queue name of the bin entries for scheduled messages. The comma keeps clients from
 // creating such a queue. The last two properties of each message are the job's due time and its spec.
 const removedJobs = "scheduled,removed"
@@ -497,6 +524,9 @@ func (b *Broker) RestoreFromBin(ctx context.Context, id uint64) (Change, error) 
 	back := binRestore{r: r, from: q, to: box, review: ReviewOf(ctx)}
 	if !back.review.DryRun {
 		box.baseLane()
+		if err := box.awaitCounts(ctx); err != nil {
+			return Change{}, &Error{Kind: KindOf(err), Op: op, Err: errors.Unwrap(err)}
+		}
 	}
 	for more := true; more; {
 		if more, err = back.step(ctx, op); err != nil {

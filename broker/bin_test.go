@@ -345,7 +345,7 @@ func TestRestoreInterrupted(t *testing.T) {
 	}
 	id := r.b.InBin()[0].ID
 	ctx, cancel := context.WithCancel(t.Context())
-	r.log.proposed(cancel) // the first batch is proposed, and may be applied
+	r.log.proposed(func() { r.log.proposed(cancel) }) // after awaitCounts, the first batch is proposed, and may be applied
 	if _, err := r.b.RestoreFromBin(ctx, id); err == nil {
 		t.Error("the restore was not interrupted")
 	}
@@ -658,4 +658,72 @@ func TestConsumerAttachesDuringADeletion(t *testing.T) {
 		r.restoreAll(Change{Done: 3})
 		c.expect(bodies...)
 	})
+}
+
+// A message that a consumer has seen has the redelivered flag after its way through the bin.
+func TestRestoreKeepsTheRedeliveredFlag(t *testing.T) {
+	q := queueNamed("q")
+	removals := map[string]func(r *rig) error{
+		"purge":  func(r *rig) error { return r.b.Purge(r.t.Context(), "q") },
+		"delete": func(r *rig) error { return r.b.Delete(r.t.Context(), "q") },
+		"remove": func(r *rig) error { _, err := r.b.Remove(r.t.Context(), "q", Selection{}); return err },
+	}
+	for name, remove := range removals {
+		for _, before := range []string{"unsubscribe", "non-persistent", "failover", "transaction", "branch"} {
+			if name == "remove" && before == "transaction" || name != "purge" && before == "branch" {
+				continue // the request skips the message, or is refused
+			}
+			simulate(t, name+" after "+before, func(t *testing.T) {
+				r := newRig(t, withBin)
+				c := r.connect("")
+				for _, body := range []string{"seen", "new"} {
+					m := persistent(q, body)
+					m.Persistent = before != "non-persistent"
+					c.send(m, nil)
+				}
+				sub := c.subscribe(Spec{Destination: q, Pull: true})
+				if err := sub.Flow(1, -1, func() {}); err != nil {
+					t.Fatal(err)
+				}
+				d := c.expect("seen")[0]
+				var tx *Tx
+				switch before {
+				case "transaction":
+					tx, _ = c.c.Begin()
+				case "branch":
+					tx = c.begin(branchName)
+				}
+				if tx != nil {
+					sub.Ack(d, false, tx, nil)
+				}
+				if before == "failover" {
+					r.failover()
+				} else if err := wait(t, sub.Close); err != nil {
+					t.Fatal(err)
+				}
+				if before == "branch" {
+					if _, err := c.prepare(branchName); err != nil {
+						t.Fatal(err)
+					}
+				}
+				err := remove(r)
+				if err == nil && before == "branch" {
+					err = c.rollback(branchName)
+				} else if err == nil && tx != nil {
+					err = wait(t, tx.Rollback)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.restoreAll(Change{Done: 2})
+				c = r.connect("")
+				c.subscribe(Spec{Destination: q})
+				for _, d := range c.expect("seen", "new") {
+					if d.Redelivered != (bodyOf(d) == "seen" || before == "failover") {
+						t.Errorf("%q is marked as redelivered: %v", bodyOf(d), d.Redelivered)
+					}
+				}
+			})
+		}
+	}
 }

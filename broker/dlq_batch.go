@@ -50,6 +50,7 @@ type dlqMove struct {
 	bulk *bulkOp // the operator's request; nil for a dead letter
 	then func()  // called on the shard after the move; may be nil
 
+	binned   store.Seq // position of a non-persistent message in the bin, once it is logged
 	room     reservation
 	at, last int // indexes of the move's first and last operation in the batch
 }
@@ -369,6 +370,8 @@ func (g *dlqMoves) logged(s *shard, list []dlqMove, res store.Result, err error)
 			b.arrive(out)
 		} else if b.bulk != nil && out.Code != store.Done {
 			b.then = b.bulk.missed
+		} else if b.bin != 0 && b.entry.Volatile && out.Code == store.Done {
+			b.binned = out.Seqs[0]
 		}
 		done = append(done, b)
 	}
@@ -454,6 +457,9 @@ func (s *shard) retryMove(b dlqMove) {
 
 // finishMove completes a move and calls its callback.
 func (s *shard) finishMove(b *dlqMove) {
+	if n := countInBin(b.entry); n > 0 && b.binned != 0 {
+		s.batch.SetCount(b.bin, store.Pos{Seq: b.binned}, n)
+	}
 	s.settleMoved(b.exit())
 	if b.then != nil {
 		b.then()

@@ -51,7 +51,7 @@ func (x *exit) log(b *store.Batch) bool {
 	case e.Volatile && x.bin != 0:
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: x.bin}}, Header: x.header, Body: x.body})
 	case x.bin != 0:
-		b.Shift(box.id, box.pos(e), x.bin, 0, e.Count, x.header)
+		b.Shift(box.id, box.pos(e), x.bin, 0, countInBin(e), x.header)
 	case len(x.targets) == 1 && !e.Volatile:
 		b.Move(box.id, box.pos(e), x.targets[0].Queue, x.targets[0].Lane, x.header)
 	default:

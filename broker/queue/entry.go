@@ -149,3 +149,6 @@ type Entry struct {
 
 // State returns the state of the entry.
 func (e *Entry) State() State { return e.state }
+
+// Purged reports whether the queue was purged while the message was delivered or held.
+func (e *Entry) Purged() bool { return e.purged }

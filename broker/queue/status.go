@@ -61,6 +61,17 @@ func (m *Machine) Outstanding() (list []*Entry) {
 	return list
 }
 
+// Returned returns the stored messages whose redelivered flag only the machine knows, because their
+// consumers have returned them without a failure.
+func (m *Machine) Returned() (list []*Entry) {
+	for _, e := range m.window.live() {
+		if e.state != Gone && !e.Volatile && e.Redelivered && !e.Inherited && e.Count == 0 {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
 // Volatile returns, in order, the unacknowledged volatile messages in memory whose places are in
 // (after, upTo].
 func (m *Machine) Volatile(after, upTo Place) []*Entry {
