@@ -278,11 +278,11 @@ func isWordByte(c byte) bool {
 // a durable subscription that would store it. The dead letter of a durable subscription returns
 // only to that subscription, because the topic's other subscribers have their own copies.
 func (r *master) canRetry(m *message.Message) bool {
+	if _, named := m.Property(propSubscription); named {
+		return false // even if the origin is a queue: a reload may have removed the rule that led to the topic
+	}
 	if !m.Original.Kind.IsTopic() {
 		return true
-	}
-	if _, named := m.Property(propSubscription); named {
-		return false
 	}
 	letter := withoutDeadLetterFields(m)
 	return slices.ContainsFunc(r.registry.durablesOf(m.Original.Name), func(b *mailbox) bool { return b.accepts(letter, nil) })

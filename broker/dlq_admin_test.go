@@ -333,3 +333,29 @@ func TestRetryRetainsAnUnroutedMessage(t *testing.T) {
 		})
 	}
 }
+
+// A wildcard subscription cannot name the topic of a forwarded message after a reload has removed the
+// rule. Its dead letter must not return to the other consumers.
+func TestRetryOfAWildcardSubscriptionAfterAReload(t *testing.T) {
+	for _, from := range []message.Destination{queueNamed("orders"), topicNamed("orders")} {
+		simulate(t, from.String(), func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Virtual.Composites = []Composite{{Destination: from, Forward: []Forward{{Destination: topicNamed("audit.orders")}}}}
+			})
+			spec := Spec{Destination: topicNamed("audit.>"), DurableName: "s"}
+			audit, worker := r.connect("audit"), r.connect("")
+			audit.subscribe(spec)
+			audit.c.Close()
+			worker.subscribe(Spec{Destination: from})
+			worker.sends(from, 1, 1)
+			ack(t, worker.expect("1")[0], false)
+			r.reload(Rules{})
+			r.makeDeadLetters(spec, "audit", 1)
+			back, err := r.b.SendBack(t.Context(), dlq, Selection{})
+			worker.nothing(r)
+			if back != (Change{Left: 1}) || err != nil {
+				t.Errorf("%+v, %v", back, err)
+			}
+		})
+	}
+}
