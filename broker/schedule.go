@@ -198,7 +198,7 @@ func (r *master) occurrence(m *message.Message, j *store.Job, plan *schedule.Pla
 		}
 	}
 	if c.Timestamp > 0 && c.Expiration > c.Timestamp && now > c.Timestamp {
-		c.Expiration += now - c.Timestamp
+		c.Expiration = addMillis(c.Expiration, now-c.Timestamp)
 		c.Timestamp = now
 	}
 	return &c

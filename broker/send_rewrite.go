@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 	"sync"
@@ -72,7 +73,7 @@ func (s *Stamp) times(m *message.Message, now int64) {
 	if longest := s.MaxTTL.Milliseconds(); longest > 0 && life > longest {
 		life = longest
 	}
-	expires := now + life
+	expires := addMillis(now, life)
 	if s.FutureOnly && expires <= m.Expiration {
 		return
 	}
@@ -81,6 +82,10 @@ func (s *Stamp) times(m *message.Message, now int64) {
 	}
 	m.Timestamp = now
 }
+
+// addMillis adds a duration to a time since 1970. A sender may use the highest time for a message that
+// must never expire, so the sum saturates.
+func addMillis(at, d int64) int64 { return at + min(d, math.MaxInt64-at) }
 
 // An Interceptor changes the messages for the destinations of an Entry, as ActiveMQ's
 // headerMessageInterceptorStrategy does. The zero value changes nothing.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -124,5 +125,23 @@ func TestRepeatedMoveToSeveralQueuesHasOneHeir(t *testing.T) {
 		if got := m.OriginIn(box(name).dest).Key; got != want {
 			t.Errorf("the copy in %s is forwarded as %q, want %q", name, got, want)
 		}
+	}
+}
+
+// Some senders use the highest time for a message that must never expire.
+func TestDistantExpirationDoesNotOverflow(t *testing.T) {
+	for _, stamped := range []bool{false, true} {
+		simulate(t, map[bool]string{false: "scheduled", true: "stamped"}[stamped], func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Stamp.On = stamped })
+			q, c := queueNamed("q"), r.connect("")
+			m := delayed(q, "1", 1000)
+			if stamped {
+				m = persistent(q, "1")
+			}
+			m.Timestamp, m.Expiration = time.Now().UnixMilli()-5, math.MaxInt64
+			c.send(m, nil)
+			advance(time.Minute)
+			r.wantBodies("q", "1")
+		})
 	}
 }
