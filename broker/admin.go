@@ -331,11 +331,15 @@ func (b *Broker) CreateDurable(ctx context.Context, want store.Subscription) err
 }
 
 // DeleteDurable deletes a durable subscription with its pending messages. RestoreFromBin can restore
-// them. An active subscription is refused.
+// them. An active subscription is refused. So is one to which a prepared XA branch sends, unless the
+// request is forced.
 func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	r, box, err := b.lookupDurable("unsubscribe", client, name)
 	if err != nil {
 		return err
+	}
+	if review := ReviewOf(ctx); box.intake.prepared.Load().orZero().messages > 0 && !review.Force {
+		return errorf(KindInUse, "unsubscribe", "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
 	}
 	return r.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ReasonDeleted})
 }

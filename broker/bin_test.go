@@ -727,3 +727,24 @@ func TestRestoreKeepsTheRedeliveredFlag(t *testing.T) {
 		}
 	}
 }
+
+// A prepared send would reach neither the bin nor the restored subscription.
+func TestDeleteSubscriptionWithAPreparedSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		if err := r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}); err != nil {
+			t.Fatal(err)
+		}
+		c := r.connect("")
+		c.sends(topicNamed("t"), 1, 1)
+		c.send(persistent(topicNamed("t"), "2"), c.begin(branchName))
+		if _, err := c.prepare(branchName); err != nil {
+			t.Fatal(err)
+		}
+		wantKind(t, r.b.DeleteDurable(t.Context(), "c", "s"), KindInUse)
+		c.mustCommit()
+		if page, err := r.b.BrowseDurable(t.Context(), "c", "s", Question{}); err != nil || len(page.Messages) != 2 {
+			t.Errorf("the subscription has %d of 2 messages: %v", len(page.Messages), err)
+		}
+	})
+}
