@@ -306,6 +306,11 @@ func (c *Config) checkVersion(f feature.Feature, logged bool) error {
 // activated reports whether the log has recorded the version of f.
 func (r *master) activated(f feature.Feature) bool { return r.cfg.Store.Level() >= f.Version }
 
+// supports reports whether a feature that needs no activation may be used.
+func (r *master) supports(f feature.Feature) bool {
+	return r.activated(f) || r.cfg.checkVersion(f, true) == nil
+}
+
 // A versionError names a node that prevents the use of a feature.
 type versionError struct{ error }
 

@@ -199,7 +199,7 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 		c.separateByUser(p)
 	}
 	// p now has the keys of release 0.3, which omit the sender.
-	mixed := (claimed != "" || own != "") && !c.r.activated(feature.SenderKeys) && c.r.cfg.checkVersion(feature.SenderKeys, true) != nil
+	mixed := (claimed != "" || own != "") && !c.r.supports(feature.SenderKeys)
 	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic() // only these messages take several routes
 	again := false
 	if topic || mixed && claimed != "" {

@@ -343,7 +343,7 @@ func (r *master) retains(m *message.Message) bool {
 	if m.Destination.Kind != message.Queue {
 		return m.Destination.Kind == message.Topic
 	}
-	if !r.activated(feature.QueueRetain) && r.cfg.checkVersion(feature.QueueRetain, true) != nil {
+	if !r.supports(feature.QueueRetain) {
 		return false // a master of 0.3 would retain the message at a topic with the name of the queue
 	}
 	rt, err := r.plannedRoute(m.Destination)
