@@ -410,26 +410,33 @@ func (d *registry) dropQueue(b *mailbox) {
 // is not nil, it is called with the outcome in log order, before later entries take effect. It is
 // called even if ctx has ended.
 func (r *master) proposeAndWait(ctx context.Context, op string, b *store.Batch, then func(store.Outcome, error)) (store.Outcome, error) {
-	type answer struct {
-		out store.Outcome
-		err error
-	}
-	ch := make(chan answer, 1)
-	r.cfg.Store.Propose(b, func(res store.Result, err error) {
-		a := answer{err: storeError(op, err)}
+	var out store.Outcome
+	if err := r.proposeThen(ctx, op, b, func(res store.Result, err error) {
 		if err == nil {
-			a.out = res.Ops[0]
+			out = res.Ops[0]
 		}
 		if then != nil {
-			then(a.out, a.err)
+			then(out, err)
 		}
-		ch <- a
+	}); err != nil {
+		return store.Outcome{}, err
+	}
+	return out, nil
+}
+
+// proposeThen is proposeAndWait for a caller that needs the outcomes of all operations.
+func (r *master) proposeThen(ctx context.Context, op string, b *store.Batch, then func(store.Result, error)) error {
+	done := make(chan error, 1)
+	r.cfg.Store.Propose(b, func(res store.Result, err error) {
+		err = storeError(op, err)
+		then(res, err)
+		done <- err
 	})
 	select {
-	case a := <-ch:
-		return a.out, a.err
+	case err := <-done:
+		return err
 	case <-ctx.Done():
-		return store.Outcome{}, &Error{Kind: KindUnknown, Op: op, Err: ctx.Err()}
+		return &Error{Kind: KindUnknown, Op: op, Err: ctx.Err()}
 	}
 }
 

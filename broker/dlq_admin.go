@@ -318,7 +318,7 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 }
 
 // subscriptionNamed returns the durable subscription from which a message was dead-lettered. It
-// returns nil if the message names none, or if the subscription no longer exists.
+// returns nil if the message names none, or if the subscription no longer exists or is not confirmed yet.
 func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	v, _ := m.Property(propSubscription)
 	name, ok := v.(string)
@@ -328,7 +328,7 @@ func (r *master) subscriptionNamed(m *message.Message) *mailbox {
 	reg := &r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	if b := reg.subs[subscriberOf(name)]; b != nil && b.subscribesTo(m.Original.Name) {
+	if b := reg.subs[subscriberOf(name)]; b != nil && b.subscribesTo(m.Original.Name) && !slices.Contains(reg.backfilling, b) {
 		return b
 	}
 	return nil

@@ -25,18 +25,21 @@ import (
 func TestOneExit(t *testing.T) {
 	removing := []string{"Remove", "Move", "Shift", "PurgeQueue", "DeleteQueue", "DeleteIdle", "Bin"}
 	allowed := map[string]string{
-		"bin.go find Bin":                           "creates an empty bin entry",
-		"bin.go findForJobs Bin":                    "creates an empty bin entry",
-		"handover_state.go importState DeleteQueue": "deletes the record of a handover",
-		"bin.go findForJobs DeleteIdle":             "deletes the empty queue that names a bin entry",
-		"bin.go restoreJobs Remove":                 "restores a job from the bin",
-		"bin.go step Shift":                         "restores a message from the bin",
-		"bin.go RestoreFromBin DeleteIdle":          "deletes an empty bin entry",
-		"bin.go Forget DeleteQueue":                 "an operator deletes a bin entry",
-		"bin.go deleteBinEntries DeleteQueue":       "a bin entry exceeds binTime or binLimit",
-		"topic_retained.go remove Remove":           "removes a replaced retained message or session state",
-		"session.go logForget Remove":               "removes session state",
-		"queue_state.go fill Remove":                "removes a redelivery delay or a cached selector",
+		"bin.go find Bin":                            "creates an empty bin entry",
+		"bin.go findForJobs Bin":                     "creates an empty bin entry",
+		"handover_state.go importState DeleteQueue":  "deletes the record of a handover",
+		"bin.go findForJobs DeleteIdle":              "deletes the empty queue that names a bin entry",
+		"bin.go restoreJobs Remove":                  "restores a job from the bin",
+		"bin.go step Shift":                          "restores a message from the bin",
+		"bin.go RestoreFromBin DeleteIdle":           "deletes an empty bin entry",
+		"bin.go Forget DeleteQueue":                  "an operator deletes a bin entry",
+		"bin.go deleteBinEntries DeleteQueue":        "a bin entry exceeds binTime or binLimit",
+		"topic_retained.go remove Remove":            "removes a replaced retained message or session state",
+		"sub_backfill.go run DeleteQueue":            "deletes the empty marker of a backfill",
+		"sub_backfill.go unmark DeleteQueue":         "deletes the empty marker of a backfill",
+		"sub_backfill.go dropUnfinished DeleteQueue": "deletes the copies for a subscription that was never confirmed",
+		"session.go logForget Remove":                "removes session state",
+		"queue_state.go fill Remove":                 "removes a redelivery delay or a cached selector",
 	}
 	files, err := filepath.Glob("*.go")
 	if err != nil {

@@ -52,8 +52,9 @@ type mailbox struct {
 	sourcesMu     sync.Mutex   // held while sources is replaced
 	closedSources atomic.Int32 // number of closed sources that are still in the list
 
-	backfilled chan struct{} // closed when the backfill has ended; nil if there was none
-	recovering atomic.Bool   // a consumer is in recoverUnused
+	backfilled  chan struct{} // closed when the backfill has ended; nil if there was none
+	backfillErr error         // why the subscription was refused; valid when backfilled is closed
+	recovering  atomic.Bool   // a consumer is in recoverUnused
 
 	topicLedger *ledger // the topic's ledger, for a subscription to exactly one topic; otherwise nil
 

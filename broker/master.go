@@ -80,6 +80,10 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	}
 	r.ruleSet.Store(rules)
 	r.ctx, r.cancel = context.WithCancel(ctx)
+	if err := r.dropUnfinished(); err != nil {
+		r.cancel()
+		return nil, err
+	}
 	r.conns.all, r.conns.clients, r.conns.ids = map[*localConn]struct{}{}, map[string]*localConn{}, map[string]*localConn{}
 	r.conns.closedStats = map[string]ProtocolStats{}
 	r.branches.all = map[store.Xid]*branch{}

@@ -171,7 +171,7 @@ func (c *localConn) Subscribe(spec Spec) (*Subscription, error) {
 		}
 	case spec.durable():
 		if err = s.openDurable(all); err == nil {
-			err = s.recoverUnused()
+			s.recoverUnused()
 		}
 	default:
 		c.r.advisor.awaitQueued(c.ctx, s)
@@ -304,7 +304,7 @@ func (s *Subscription) open(all []message.Destination) error {
 	if several {
 		s.pool = queue.NewPool(s.spec.Prefetch, s.room, creditGranted)
 	}
-	retained := false
+	retained, audit := false, new(topicAudit)
 	if slices.ContainsFunc(all, func(d message.Destination) bool { return d.Kind.IsTopic() }) {
 		s.takeOverDetached()
 		retained = len(s.currentSources()) == 0 && s.wantsRetained() // a continued subscription has had them
@@ -315,7 +315,7 @@ func (s *Subscription) open(all []message.Destination) error {
 			return err
 		}
 		if retained && d.Kind == message.Topic && !isAdvisory(d) {
-			err = s.takeWithRetained(d, all[:i])
+			err = s.takeWithRetained(d, all[:i], audit)
 		} else {
 			err = s.takeFrom(d)
 		}

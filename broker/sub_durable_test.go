@@ -407,7 +407,9 @@ func TestBackfillLeavesSpaceForProducers(t *testing.T) {
 	free.Store(100_000) // a twentieth of the backlog
 	r.failover()
 	b := r.connect("b")
-	b.subscribe(Spec{Destination: topic, DurableName: "new", Backfill: true})
+	if _, err := b.c.Subscribe(Spec{Destination: topic, DurableName: "new", Backfill: true}); KindOf(err) != KindResourceLimit {
+		t.Fatalf("got %v, want a refusal", err)
+	}
 	other := topicNamed("other") // the large backlog blocks the publishers of its own topic
 	b.subscribe(Spec{Destination: other, DurableName: "other"})
 	b.send(persistent(other, "live"), nil)

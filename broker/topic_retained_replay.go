@@ -17,11 +17,15 @@ type retainedReplay struct {
 	names       []message.Destination
 	earlier     []message.Destination // the names that the subscription has joined already
 	onlyEarlier bool                  // the subscription gets the later messages in another way
+	fill        *backfill             // set for a durable subscription
 	deliver     func(m *message.Message, admitted int64)
 
-	last   store.Pos          // the end of the index when the replay began
-	had    map[store.Pos]bool // the stored messages that a durable subscription has; it gets one copy for all its topics
-	missed []missedMessage    // the later messages, one for each topic; guarded by retainedStore.publishing
+	last store.Pos // the end of the index when the replay began
+
+	// Guarded by retainedStore.publishing.
+	missed      []missedMessage // the later messages, one for each topic
+	missedBytes int64
+	err         error // set when missed has exceeded its limit
 }
 
 type missedMessage struct {
@@ -74,39 +78,47 @@ func (p *retainedReplay) begin() (end func()) {
 	}
 }
 
-// published collects a new retained message. retainedStore.publishing is held.
+// published collects a new retained message, up to the limit for bytes in flight. retainedStore.publishing is held.
 func (p *retainedReplay) published(m *message.Message) {
-	if p.onlyEarlier || len(m.Body) == 0 {
+	if p.onlyEarlier || p.err != nil || len(m.Body) == 0 {
 		return
 	}
+	n := len(p.missed)
 	for _, name := range retainingTopics(m) {
 		if slices.ContainsFunc(p.names, func(d message.Destination) bool { return reaches(d.Name, name) }) {
 			p.missed = append(p.missed, missedMessage{name, m})
 		}
 	}
+	switch {
+	case len(p.missed) == n:
+	case p.missedBytes > p.sub.conn.r.admission.limit:
+		p.missed, p.err = nil, errorf(KindResourceLimit, "subscribe", "retained messages arrive faster than the broker can replay them: subscribe again later")
+	default:
+		p.missedBytes += int64(m.Size())
+	}
 }
 
-// run delivers the retained messages, and calls join before another one can be published.
-func (p *retainedReplay) run(join func() error) error {
-	ret := &p.sub.conn.r.retained
+// run delivers the retained messages.
+func (p *retainedReplay) run() error {
 	var topics []string
 	for _, d := range p.names {
-		names, _ := ret.topicsOf(d.Name)
+		names, _ := p.sub.conn.r.retained.topicsOf(d.Name)
 		topics = append(topics, names...)
 	}
 	slices.Sort(topics)
 	for _, name := range slices.Compact(topics) {
-		if err := p.replayStored(name); err != nil {
+		err := p.replayStored(name)
+		if err == nil {
+			err = p.catchUp(func() error { return nil })
+		}
+		if err == nil && p.fill != nil {
+			err = p.fill.flushIfFull()
+		}
+		if err != nil {
 			return err
 		}
-		ret.publishing.Lock()
-		p.replayMissed()
-		ret.publishing.Unlock()
 	}
-	ret.publishing.Lock()
-	defer ret.publishing.Unlock()
-	p.replayMissed()
-	return join()
+	return nil
 }
 
 // replayStored delivers the retained message of a topic, unless it is newer than the replay.
@@ -116,7 +128,7 @@ func (p *retainedReplay) replayStored(topic string) error {
 		return nil
 	}
 	m, at, err := r.retained.read(topic)
-	if err != nil || m == nil || p.last.Less(at) || p.had[at] {
+	if err != nil || m == nil || p.last.Less(at) {
 		return err
 	}
 	if m = p.selected(topic, m); m == nil {
@@ -132,24 +144,26 @@ func (p *retainedReplay) replayStored(topic string) error {
 		r.admission.release(bytes)
 	} else {
 		p.deliver(m, bytes)
-		put(&p.had, at, p.sub.spec.durable())
 	}
 	return nil
 }
 
-// replayMissed delivers the collected messages, which their publishers have admitted. retainedStore.publishing is held.
-func (p *retainedReplay) replayMissed() {
-	var had *message.Message
+// catchUp delivers the collected messages, which their publishers have admitted. It calls then before another
+// retained message can be published.
+func (p *retainedReplay) catchUp(then func() error) error {
+	ret := &p.sub.conn.r.retained
+	ret.publishing.Lock()
+	defer ret.publishing.Unlock()
+	if p.err != nil {
+		return p.err
+	}
 	for _, k := range p.missed {
-		if k.msg == had && p.sub.spec.durable() {
-			continue
-		}
 		if m := p.selected(k.topic, k.msg); m != nil && p.wants(k.topic) && !p.sub.leaveToBuffer(k.topic, m) {
 			p.deliver(m, 0)
-			had = k.msg
 		}
 	}
-	p.missed = nil
+	p.missed, p.missedBytes = nil, 0
+	return then()
 }
 
 // wants reports whether the retained message of a topic is meant for the subscription.
@@ -177,19 +191,19 @@ func (p *retainedReplay) selected(topic string, m *message.Message) *message.Mes
 
 // admit counts a message as in flight, and returns the bytes that its shard must release.
 func (p *retainedReplay) admit(m *message.Message) (int64, error) {
+	if p.fill != nil { // the size of its batches bounds the memory
+		return 0, nil
+	}
 	c, size := p.sub.conn, int64(m.Size())
 	if c.r.usage.full(false, size) != nil {
 		return 0, errorf(KindResourceLimit, "subscribe", "the broker has no space for a copy of the retained message of %s: subscribe again later", m.Destination)
 	}
-	ctx := c.ctx
-	if p.sub.spec.durable() { // its next consumer would not continue a partial replay
-		ctx = c.r.ctx
-	}
-	return size, c.closedError(c.r.admission.acquire(ctx, size))
+	return size, c.closedError(c.r.admission.acquire(c.ctx, size))
 }
 
 // takeWithRetained is takeFrom for a topic or a pattern of topics, and delivers their retained messages first.
-func (s *Subscription) takeWithRetained(d message.Destination, earlier []message.Destination) (err error) {
+// audit has the keys of the messages that the subscription has received.
+func (s *Subscription) takeWithRetained(d message.Destination, earlier []message.Destination, audit *topicAudit) (err error) {
 	r := s.conn.r
 	reg := &r.registry
 	r.countCreators()
@@ -204,9 +218,19 @@ func (s *Subscription) takeWithRetained(d message.Destination, earlier []message
 	l := s.live
 	reg.mu.Unlock()
 
-	p := retainedReplay{sub: s, names: []message.Destination{d}, earlier: earlier, deliver: l.replay}
+	p := retainedReplay{sub: s, names: []message.Destination{d}, earlier: earlier}
+	p.deliver = func(m *message.Message, admitted int64) {
+		if l.box.policy().Audit && audit.has(keyDigest(m)) {
+			r.admission.release(admitted)
+		} else {
+			l.replay(m, admitted)
+		}
+	}
 	defer p.begin()()
-	return p.run(func() error {
+	if err := p.run(); err != nil {
+		return err
+	}
+	return p.catchUp(func() error {
 		err := s.takeFrom(d)
 		reg.mu.Lock()
 		defer reg.mu.Unlock()

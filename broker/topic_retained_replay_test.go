@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -102,20 +103,159 @@ func TestRetainedReplayDuringPublishing(t *testing.T) {
 	}
 }
 
-func TestTransferDoesNotRepeatPendingReplay(t *testing.T) {
+// A change of master neither loses nor repeats the replayed messages of a durable subscription.
+func TestDurableReplaySurvivesChangeOfMaster(t *testing.T) {
+	for name, change := range map[string]func(*rig){"failover": (*rig).failover, "transfer": func(r *rig) { r.transfer() }} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverLast }))
+			spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
+			a := r.connect("a")
+			a.sendRetained("t", "1", 0)
+			a.sendVolatile(topicNamed("t"), "2")
+			a.subscribe(spec).Close(nil)
+			a.c.Close()
+			change(r)
+			a = r.connect("a")
+			a.subscribe(spec)
+			ack(t, a.expect("1", "2")[1], true)
+			change(r)
+			a = r.connect("a")
+			a.subscribe(spec)
+			a.wantSettled("")
+		})
+	}
+}
+
+// storedSubscriptions returns the names of the stored subscriptions, except for the retained message store.
+func (r *rig) storedSubscriptions() (names []string) {
+	synctest.Wait()
+	for _, q := range r.st.Queues() {
+		if q.Subscription != nil && *q.Subscription != retainedSubscription {
+			names = append(names, q.Name)
+		}
+	}
+	return names
+}
+
+func TestRefusedBackfillLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, nil)
+		var free atomic.Int64
+		free.Store(1 << 30)
+		r := newRig(t, func(c *Config) { c.Room = func() FreeSpace { return FreeSpace{Store: free.Load(), Temp: 1 << 30} } })
+		r.connect("").sendRetained("t", "1", 0)
 		spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
+		free.Store(0)
+		r.failover()
+		if _, err := r.connect("a").c.Subscribe(spec); KindOf(err) != KindResourceLimit || !strings.Contains(err.Error(), "90%") {
+			t.Errorf("got %v, want a refusal that names the limit", err)
+		}
+		if names := r.storedSubscriptions(); names != nil {
+			t.Errorf("the store has %q", names)
+		}
+		free.Store(1 << 30)
+		r.failover()
 		a := r.connect("a")
-		a.sendRetained("t", "1", 0)
-		a.subscribe(spec)
-		a.wantSettled("1!")
-		a.c.Close()
-		r.transfer()
-		a = r.connect("a")
 		a.subscribe(spec)
 		a.wantSettled("1!")
 	})
+}
+
+// A marker deletes only a subscription that was created with it, and that no other master can have confirmed.
+func TestMarkerOfBackfill(t *testing.T) {
+	for name, want := range map[string][]string{"unfinished": nil, "existed": {"a:d"}, "earlier release": {"a:d"}} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			if name == "existed" {
+				r.connect("a").subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
+			}
+			var b store.Batch
+			m := r.b.current()
+			(&backfill{r: m}).mark(&b, "a:d")
+			b.CreateQueue(store.KindSubscription, "a:d", &store.Subscription{Client: "a", Name: "d", Topic: "t"})
+			if name == "earlier release" {
+				r.log.term++
+				b.BeginTerm(r.log.term, 1, 0)
+			}
+			if _, err := m.proposeAndWait(t.Context(), "test", &b, nil); err != nil {
+				t.Fatal(err)
+			}
+			r.failover()
+			if got := r.storedSubscriptions(); !slices.Equal(got, want) {
+				t.Errorf("the store has %q, want %q", got, want)
+			}
+		})
+	}
+}
+
+// The replayed copy in another backlog must not follow the newer retained message.
+func TestBackfillSkipsReplayedCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true, Backfill: true}
+		a, b := r.connect("a"), r.connect("b")
+		a.sendRetained("t", "old", 0)
+		a.subscribe(spec)
+		a.send(volatileMessage(topicNamed("t"), "new").With(propRetain, true), nil)
+		b.subscribe(spec)
+		b.wantSettled("new!")
+	})
+}
+
+// The messages that are published while the last copies are logged arrive once, after those copies.
+func TestPublishingDuringLastBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := new(interruptedStore)
+		r := newRig(t, func(c *Config) {
+			st.Store, c.Store = c.Store.(*store.Store), st
+			withPolicy(func(p *Policy) { p.Recovery = RecoverCount })(c)
+		})
+		a, b := r.connect("a"), r.connect("b")
+		a.sendRetained("t", "1", 0)
+		synctest.Wait()
+		st.beforeBody.Store(new(func() { r.log.proposed(func() { b.sendRetained("t", "2", 0) }) }))
+		a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true})
+		a.wantSettled("1 2")
+	})
+}
+
+func TestReplayThatFallsBehindIsRefused(t *testing.T) {
+	for _, durable := range []string{"", "d"} {
+		simulate(t, "durable "+durable, func(t *testing.T) {
+			st := new(interruptedStore)
+			r := newRig(t, func(c *Config) { st.Store, c.Store, c.Limits.InFlight = c.Store.(*store.Store), st, 1000 })
+			a, b := r.connect("a"), r.connect("b")
+			a.sendRetained("t.a", "a", 0)
+			synctest.Wait()
+			st.beforeBody.Store(new(func() {
+				for i := range 3 {
+					b.sendRetained("t.b", fmt.Sprintf("%600d", i), 0)
+				}
+			}))
+			if _, err := a.c.Subscribe(Spec{Destination: topicNamed("t.*"), DurableName: durable, Retroactive: true}); KindOf(err) != KindResourceLimit {
+				t.Errorf("got %v, want a refusal", err)
+			}
+			if names := r.storedSubscriptions(); names != nil {
+				t.Errorf("the store has %q", names)
+			}
+		})
+	}
+}
+
+// A non-durable subscriber gets as many copies of a retained message as of a live one.
+func TestReplayOfListFollowsAudit(t *testing.T) {
+	for audit, want := range map[bool][2]string{false: {"1 1", "1! 1!"}, true: {"1", "1!"}} {
+		for _, name := range []string{"t.*", "t.a,t.b"} {
+			simulate(t, fmt.Sprint(name, " ", audit), func(t *testing.T) {
+				r := newRig(t, withPolicy(func(p *Policy) { p.Audit = audit }))
+				live, late, spec := r.connect(""), r.connect(""), Spec{Destination: topicNamed(name), Retroactive: true}
+				live.subscribe(spec)
+				live.sendRetained("t.a,t.b", "1", 0)
+				live.wantSettled(want[0])
+				late.subscribe(spec)
+				late.wantSettled(want[1])
+			})
+		}
+	}
 }
 
 // interruptedRig returns a rig whose reads of bodies a test can interrupt.
@@ -209,28 +349,39 @@ func TestRetainedMessageDuringCreation(t *testing.T) {
 }
 
 func TestSharedSubscriptionReplaysOnce(t *testing.T) {
-	for _, exists := range []bool{false, true} {
-		simulate(t, fmt.Sprint("exists ", exists), func(t *testing.T) {
-			r, st := interruptedRig(t)
-			spec := Spec{Destination: topicNamed("t"), DurableName: "d", Group: SharedBy("", true)}
-			a, b := r.connect("a"), r.connect("b")
-			a.sendRetained("t", "1", 0)
-			if exists {
-				a.subscribe(spec).Close(nil)
-			}
-			spec.Retroactive = true
-			read := make(chan struct{})
-			st.beforeBody.Store(new(func() { <-read }))
-			for _, c := range []*client{a, b} {
-				go c.subscribe(spec)
-				synctest.Wait()
-			}
-			close(read)
-			if got := append(a.settledBodies(), b.settledBodies()...); !slices.Equal(got, []string{"1!"}) {
-				t.Errorf("got %q, want one retained message", got)
-			}
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a, b := r.connect("a"), r.connect("b")
+		a.sendRetained("t", "1", 0)
+		hold := make(chan struct{})
+		r.log.mu.Lock()
+		r.log.hold = hold // both consumers propose the creation
+		r.log.mu.Unlock()
+		for _, c := range []*client{a, b} {
+			go c.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Group: SharedBy("", true), Retroactive: true})
+			synctest.Wait()
+		}
+		close(hold)
+		if got := append(a.settledBodies(), b.settledBodies()...); !slices.Equal(got, []string{"1!"}) {
+			t.Errorf("got %q, want one retained message", got)
+		}
+		if names := r.storedSubscriptions(); len(names) != 1 {
+			t.Errorf("the store has %q, want one subscription", names)
+		}
+	})
+}
+
+// MQTT creates a subscription before its consumer.
+func TestUnusedSubscriptionGetsBufferedMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withPolicy(func(p *Policy) { p.Recovery = RecoverLast }))
+		a, spec := r.connect("a"), Spec{Destination: topicNamed("t"), DurableName: "d"}
+		a.sendVolatile(topicNamed("t"), "1")
+		a.subscribe(spec).Close(nil)
+		spec.Retroactive = true
+		a.subscribe(spec)
+		a.wantSettled("1")
+	})
 }
 
 // A message that is published during the replay is also in the backlog that the backfill copies afterwards.
@@ -257,34 +408,23 @@ func TestMessageDuringReplayIsBackfilledOnce(t *testing.T) {
 	}
 }
 
-// The replay to a durable subscription outlives the connection that has created the subscription.
+// The replay to a durable subscription needs neither bytes in flight nor the connection that has begun it.
 func TestDurableReplayOutlivesItsConnection(t *testing.T) {
-	for _, exists := range []bool{false, true} {
-		simulate(t, fmt.Sprint("exists ", exists), func(t *testing.T) {
-			r, st := interruptedRig(t)
-			spec := Spec{Destination: topicNamed("t.*"), DurableName: "d"}
-			a, admission := r.connect("a"), &r.b.current().admission
-			a.sendRetained("t.a", "a", 0)
-			a.sendRetained("t.b", "b", 0)
-			if exists {
-				a.subscribe(spec).Close(nil)
-			}
-			spec.Retroactive = true
-			synctest.Wait()
-			st.beforeBody.Store(new(func() {
-				st.beforeBody.Store(new(func() { admission.take(admission.limit) })) // the second message must wait
-			}))
-			go func() { _, _ = a.c.Subscribe(spec) }()
-			synctest.Wait()
-			go a.c.Close()
-			synctest.Wait()
-			admission.release(admission.limit)
-			synctest.Wait()
-			a = r.connect("a")
-			a.subscribe(spec)
-			a.wantSettled("a! b!")
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		spec := Spec{Destination: topicNamed("t.*"), DurableName: "d", Retroactive: true}
+		a, admission := r.connect("a"), &r.b.current().admission
+		a.sendRetained("t.a", "a", 0)
+		a.sendRetained("t.b", "b", 0)
+		synctest.Wait()
+		admission.take(admission.limit)
+		defer admission.release(admission.limit)
+		st.beforeBody.Store(new(a.c.Close))
+		_, _ = a.c.Subscribe(spec) // the connection is closed
+		b := r.connect("a")
+		b.subscribe(spec)
+		b.wantSettled("a! b!")
+	})
 }
 
 // A durable subscription gets one copy of a message that reaches several of its topics.

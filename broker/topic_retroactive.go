@@ -217,94 +217,29 @@ func (s *Subscription) recoverWildcards(t *topic) {
 	}
 }
 
-// mayRecover reports whether the subscription may be owed retained or buffered messages. It does not block.
+// mayRecover reports whether a new durable subscription may be owed earlier messages. It does not block.
 func (s *Subscription) mayRecover() bool {
-	return s.mayWantRetained() || s.conn.r.rules().Policies.recovers()
-}
-
-// recoverAhead replays the retained and buffered messages that a backfill will not copy. As in ActiveMQ, they
-// precede the copies, which are usually newer.
-func (s *Subscription) recoverAhead(f *backfill) error {
-	plan := &backfill{box: f.box, dryRun: true}
-	p := s.durableReplay(f.box, func(m *message.Message, admitted int64) {
-		if plan.replay(m, admitted) {
-			f.remember(m)
-		}
-	})
-	// The backfill may also copy messages that are newer than the plan, so only older ones are replayed here.
-	p.onlyEarlier = true
-	defer p.begin()()
-	earlier := map[*message.Message]bool{}
-	for _, m := range s.bufferedFor(f.box) {
-		earlier[m] = true
-	}
-	if err := plan.run(); err != nil || len(plan.keys) == 0 {
-		return err
-	}
-	return p.run(func() error {
-		for _, m := range s.bufferedFor(f.box) {
-			if earlier[m] {
-				p.deliver(m, 0)
-			}
-		}
-		return nil
+	return s.spec.Backfill || s.mayWantRetained() || s.conn.r.rules().Policies.any(func(p *Policy) bool {
+		return p.Recovery != RecoverNothing && (s.spec.Retroactive || p.AlwaysRetroactive)
 	})
 }
 
-// recoverNew replays the retained and buffered messages of its topics to the durable subscription that s has
-// created, except for those that it has already. It then adds the subscription to the routes. Like the
-// buffered messages, the replayed copies are only in memory.
-func (s *Subscription) recoverNew(f *backfill) error {
-	box, reg := f.box, &s.conn.r.registry
-	p := s.durableReplay(box, func(m *message.Message, admitted int64) { f.replay(m, admitted) })
-	defer p.begin()()
-	return p.run(func() error {
-		for _, m := range s.bufferedFor(box) {
-			p.deliver(m, 0)
-		}
-		reg.endBackfill(box)
-		if p.names != nil {
-			reg.beginEpoch(&routeEpoch{pattern: box.durable.Topic, box: box, onlyRetained: true})
-		}
-		return nil
-	})
-}
-
-// recoverUnused is recoverNew for an existing subscription that has never received a message. A failover may
-// have lost its replay.
-func (s *Subscription) recoverUnused() error {
+// recoverUnused passes the buffered messages to a durable subscription that has never received a message.
+// An MQTT session needs it, because it creates its subscriptions without a consumer, and so without a backfill.
+func (s *Subscription) recoverUnused() {
 	box := s.storedMailbox()
 	if box == nil || !s.mayRecover() || !box.recovering.CompareAndSwap(false, true) {
-		return nil
+		return
 	}
 	defer box.recovering.Store(false)
-	var replayed uint64
-	p := s.durableReplay(box, func(m *message.Message, admitted int64) {
-		replayed++
-		box.enqueueVolatile(m, nil, admitted)
-	})
-	p.onlyEarlier = true
-	defer p.begin()()
-	if info, ok := s.conn.r.cfg.Store.Queue(box.id); !ok || info.Last != 0 || box.stats.enqueued.Load() != 0 || box.pending() != 0 { // a handover enqueues nothing
-		return nil
+	if info, ok := s.conn.r.cfg.Store.Queue(box.id); !ok || info.Last != 0 || box.pending() != 0 { // a handover enqueues nothing
+		return
 	}
-	return p.run(func() error {
-		if buffered := s.bufferedFor(box); box.stats.enqueued.Load() == replayed { // a message that arrived in the meantime may also be in a buffer
-			for _, m := range buffered {
-				p.deliver(m, 0)
-			}
+	if buffered := s.bufferedFor(box); box.stats.enqueued.Load() == 0 { // a message that arrived in the meantime may also be in a buffer
+		for _, m := range buffered {
+			box.enqueueVolatile(m, nil, 0)
 		}
-		return nil
-	})
-}
-
-// durableReplay returns the replay for a durable subscription. It has no names if s wants no retained messages.
-func (s *Subscription) durableReplay(box *mailbox, deliver func(*message.Message, int64)) *retainedReplay {
-	p := &retainedReplay{sub: s, deliver: deliver}
-	if s.wantsRetained() {
-		p.names, _ = box.dest.Split() // Subscribe has reported the error
 	}
-	return p
 }
 
 // bufferedFor returns the messages that the buffers of its topics have for a durable subscription.

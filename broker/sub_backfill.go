@@ -1,0 +1,450 @@
+package broker
+
+import (
+	"container/heap"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+	"github.com/quorate/quorate/wal"
+)
+
+const (
+	backfillMessages = 500     // maximum messages in one batch, and in the pages of all cursors together
+	backfillBytes    = 1 << 20 // maximum bytes in one batch, and in the pages of all cursors together
+	backfillDigests  = 1 << 20 // copied messages that one backfill remembers
+)
+
+// A backfill stores the earlier messages of a new retroactive durable subscription: the retained and
+// buffered messages of its topics and, with Spec.Backfill, the persistent messages that other durable
+// subscriptions have not acknowledged. The latter matches ActiveMQ, whose store keeps one message list for
+// each topic. The backlogs are merged by log index, which is the order of publication.
+//
+// The subscription gets neither new messages nor consumers until the backfill has ended. If the backfill
+// fails or its master stops, the subscription is deleted, and the client's next request begins again.
+type backfill struct {
+	r      *master
+	sub    *Subscription // the consumer that has created the subscription
+	box    *mailbox
+	marker store.QueueID // see mark
+	err    error         // the first failure; no further message is stored
+
+	dryRun  bool // only collect keys
+	cursors cursors
+	left    uint64 // number of messages that may still be read; ends the backfill if producers add messages faster than it copies them
+
+	// copied holds a digest of the header of each copied message. The log index alone cannot detect
+	// duplicates, because an earlier backfill may have stored the same message under another index.
+	// copied is nil if there is only one cursor.
+	copied map[[16]byte]struct{}
+	keys   map[[16]byte]struct{} // digests of the keys of the messages that the subscription has
+
+	batch  store.Batch
+	copies []*message.Message // the messages in batch
+	bytes  int
+}
+
+// A cursor reads one lane of a subscription. Its page is never empty.
+type cursor struct {
+	from *mailbox
+	page []store.Stored
+}
+
+// cursors is a heap with the oldest message first.
+type cursors []*cursor
+
+func (h cursors) Len() int           { return len(h) }
+func (h cursors) Less(i, j int) bool { return h[i].page[0].Index < h[j].page[0].Index }
+func (h cursors) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *cursors) Push(c any)        { *h = append(*h, c.(*cursor)) }
+
+func (h *cursors) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
+
+// markerTopic identifies a marker: an empty internal subscription that exists while a backfill runs.
+const markerTopic = "ActiveMQ.Backfill"
+
+func markerPrefix(term wal.Index) string { return fmt.Sprintf(":backfill %d ", term) }
+
+// mark adds the marker to the batch that next creates the named subscription. If that subscription is new,
+// its id therefore follows the marker's.
+func (f *backfill) mark(b *store.Batch, name string) {
+	unique := fmt.Sprint(markerPrefix(f.r.cfg.Store.ReignIndex()), f.r.ids.Add(1))
+	b.CreateQueue(store.KindSubscription, unique, &store.Subscription{Name: name, Topic: markerTopic})
+}
+
+// unmark deletes the marker of a backfill that has no subscription. If that fails, the next master does it.
+func (f *backfill) unmark() {
+	var b store.Batch
+	b.DeleteQueue(f.marker)
+	f.r.cfg.Store.Propose(&b, func(store.Result, error) {})
+}
+
+// dropUnfinished deletes the subscriptions whose backfill the previous master has not finished. It keeps the
+// subscription of an older marker, because a master of an earlier release may have confirmed it since.
+func (r *master) dropUnfinished() error {
+	st := r.cfg.Store
+	terms, known := st.(termHistory)
+	var b store.Batch
+	for _, marker := range st.Queues() {
+		if s := marker.Subscription; s == nil || s.Client != "" || s.Topic != markerTopic {
+			continue
+		}
+		b.DeleteQueue(marker.ID)
+		switch q, _ := st.Queue(marker.ID + 1); {
+		case q.Subscription == nil || q.Name != marker.Subscription.Name:
+		case known && strings.HasPrefix(marker.Name, markerPrefix(terms.PreviousReignIndex())):
+			b.DeleteQueue(q.ID)
+		default:
+			r.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", q.Subscription.Client, "subscription", q.Subscription.Name)
+		}
+	}
+	if b.Len() == 0 {
+		return nil
+	}
+	_, err := r.proposeAndWait(r.ctx, "delete unfinished subscriptions", &b, nil)
+	return err
+}
+
+// start begins the backfill of a subscription that was just created. The registry's lock is held.
+func (f *backfill) start(box *mailbox) {
+	r, reg := f.r, &f.r.registry
+	f.box, box.backfilled = box, make(chan struct{})
+	reg.backfilling = append(reg.backfilling, box)
+	r.wg.Go(func() {
+		defer close(box.backfilled)
+		defer reg.endBackfill(box)
+		if box.backfillErr = f.run(); box.backfillErr == nil {
+			return
+		}
+		if err := r.dropDurable(r.ctx, "subscribe", exit{box: box, reason: ReasonUnsubscribed, actor: f.sub.conn.label}); err != nil {
+			r.logFailure(err, "Cannot delete a refused durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
+			return
+		}
+		f.unmark()
+	})
+}
+
+// run stores the copies, and then adds the subscription to the routes.
+func (f *backfill) run() error {
+	s, box := f.sub, f.box
+	if s.spec.Backfill {
+		if err := f.replayAhead(); err != nil {
+			return err
+		}
+		if err := f.copyBacklogs(); err != nil {
+			return err
+		}
+	}
+	p := f.retainedReplay(f.replay)
+	defer p.begin()()
+	if err := p.run(); err != nil {
+		return err
+	}
+	if err := f.replayBuffered(s.bufferedFor(box), f.replay); err != nil {
+		return err
+	}
+	f.batch.DeleteQueue(f.marker)
+	if err := f.flush(); err != nil {
+		return err
+	}
+	// A further batch could follow newer messages, so those that were published during the last one stay in memory.
+	p.deliver = func(m *message.Message, _ int64) {
+		if f.remember(m) {
+			box.enqueueVolatile(m, nil, 0)
+		}
+	}
+	return p.catchUp(func() error {
+		for _, m := range s.bufferedFor(box) {
+			p.deliver(m, 0)
+		}
+		f.r.registry.endBackfill(box)
+		if p.names != nil {
+			f.r.registry.beginEpoch(&routeEpoch{pattern: box.durable.Topic, box: box, onlyRetained: true})
+		}
+		return nil
+	})
+}
+
+// replayAhead stores the retained and buffered messages that no backlog has. As in ActiveMQ, they precede
+// the backlogs, which are usually newer.
+func (f *backfill) replayAhead() error {
+	plan := &backfill{r: f.r, box: f.box, dryRun: true}
+	p := f.retainedReplay(func(m *message.Message, _ int64) {
+		if _, later := plan.keys[keyDigest(m)]; !later {
+			f.replay(m, 0)
+		}
+	})
+	p.onlyEarlier = true // the backlogs may have later messages that the plan lacks
+	defer p.begin()()
+	buffered := f.sub.bufferedFor(f.box)
+	if err := plan.copyBacklogs(); err != nil || len(plan.keys) == 0 {
+		return err
+	}
+	if err := p.run(); err != nil {
+		return err
+	}
+	return f.replayBuffered(buffered, p.deliver)
+}
+
+// retainedReplay returns a replay that has no names if the consumer wants no retained messages.
+func (f *backfill) retainedReplay(deliver func(*message.Message, int64)) *retainedReplay {
+	p := &retainedReplay{sub: f.sub, fill: f, deliver: deliver}
+	if f.sub.wantsRetained() {
+		p.names, _ = f.box.dest.Split() // Subscribe has reported the error
+	}
+	return p
+}
+
+func (f *backfill) replayBuffered(all []*message.Message, deliver func(*message.Message, int64)) error {
+	for _, m := range all {
+		deliver(m, 0)
+		if err := f.flushIfFull(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// replay adds a retained or buffered message to the batch, unless the subscription has it. It does not block.
+func (f *backfill) replay(m *message.Message, _ int64) {
+	if f.remember(m) && (m.Expiration == 0 || m.Expiration > f.r.now()) {
+		f.add(m, m.AppendHeader(nil))
+	}
+}
+
+// endBackfill adds a subscription to the routes, unless they have it already.
+func (d *registry) endBackfill(box *mailbox) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if i := slices.Index(d.backfilling, box); i >= 0 {
+		d.backfilling = slices.Delete(d.backfilling, i, i+1)
+		d.generation.Add(1)
+	}
+}
+
+// withoutBackfilling returns the subscriptions that receive new messages. mu is held.
+func (d *registry) withoutBackfilling(all []*mailbox) []*mailbox {
+	if len(d.backfilling) == 0 {
+		return all
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(b *mailbox) bool { return slices.Contains(d.backfilling, b) })
+}
+
+// awaitBackfill waits until a durable subscription receives new messages, or is refused.
+func (c *localConn) awaitBackfill(box *mailbox) error {
+	if box.backfilled == nil {
+		return nil
+	}
+	select {
+	case <-box.backfilled:
+		return box.backfillErr
+	case <-c.ctx.Done():
+		return c.closedError(c.ctx.Err())
+	}
+}
+
+func (f *backfill) copyBacklogs() error {
+	if err := f.open(); err != nil {
+		return err
+	}
+	// Subscriptions have the same log index for their copies of a message.
+	var previous wal.Index
+	seen := map[string]bool{}
+	for ; len(f.cursors) > 0 && f.left > 0 && !f.box.removed.Load(); f.left-- {
+		c := f.cursors[0]
+		st := &c.page[0]
+		if st.Index != previous {
+			clear(seen)
+		}
+		previous = st.Index
+		if err := f.copy(c.from, st, seen); err != nil {
+			return err
+		}
+		if err := f.advance(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sources returns the subscriptions that may have messages of the new one's topics.
+func (f *backfill) sources() (all []*mailbox) {
+	box, reg := f.box, &f.r.registry
+	if !box.wildcard {
+		return reg.durablesOf(box.dest.Name)
+	}
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	for _, b := range reg.subs {
+		if b != box && (b.wildcard || box.subscribesTo(b.dest.Name)) {
+			all = append(all, b)
+		}
+	}
+	return all
+}
+
+// open makes a cursor for each lane that has messages.
+func (f *backfill) open() error {
+	for _, from := range f.sources() {
+		f.left += 2 * from.pending()
+		for lane := store.Lane(0); lane <= topPriority; lane++ {
+			page, err := f.r.cfg.Store.Load(from.id, store.Pos{Lane: lane}, 1, 1)
+			if err != nil {
+				return err
+			}
+			if len(page) == 0 {
+				break
+			}
+			lane = page[0].Lane
+			f.cursors = append(f.cursors, &cursor{from, page})
+		}
+	}
+	if len(f.cursors) > 1 {
+		f.copied = map[[16]byte]struct{}{}
+	}
+	heap.Init(&f.cursors)
+	return nil
+}
+
+// advance moves the first cursor to its next message.
+func (f *backfill) advance() (err error) {
+	c := f.cursors[0]
+	at := c.page[0].Pos
+	if c.page = c.page[1:]; len(c.page) == 0 {
+		n := len(f.cursors)
+		if c.page, err = f.r.cfg.Store.Load(c.from.id, at, max(backfillMessages/n, 1), max(backfillBytes/n, 1)); err != nil {
+			return err
+		}
+	}
+	if len(c.page) == 0 || c.page[0].Lane != at.Lane {
+		heap.Pop(&f.cursors)
+	} else {
+		heap.Fix(&f.cursors, 0)
+	}
+	return nil
+}
+
+// copy adds a message to the batch if the subscription selects it and has no copy of it yet.
+func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) error {
+	box, r := f.box, f.r
+	m, err := message.DecodeHeader(st.Header)
+	if err != nil {
+		return err
+	}
+	key := m.Key()
+	if key == "" {
+		key = string(st.Header)
+	}
+	if seen[key] || m.Expiration != 0 && m.Expiration <= r.now() || !box.subscribesTo(from.destination(m).Name) || !selects(box.selector, m) {
+		return nil
+	}
+	if replayed, _ := m.Property(propRetained); replayed == true || !m.Persistent {
+		return nil // a copy from another replay, which could follow the newer retained message
+	}
+	if f.dryRun {
+		f.rememberCopy(m)
+		return nil
+	}
+	digest := backfillDigest(st.Header)
+	if _, again := f.copied[digest]; again {
+		return nil
+	}
+	if st.BodySize > 0 {
+		if m.Body, err = r.cfg.Store.Body(from.id, st); err != nil {
+			return ignoreMissing(err) // a missing message was acknowledged in the meantime
+		}
+	}
+	seen[key] = true
+	if f.copied != nil && m.Key() != "" && len(f.copied) < backfillDigests { // different messages without an id may have equal headers
+		f.copied[digest] = struct{}{}
+	}
+	f.rememberCopy(m)
+	f.add(m, st.Header)
+	return f.flushIfFull()
+}
+
+// add adds a message to the batch, or sets f.err if there is no space for it.
+func (f *backfill) add(m *message.Message, header []byte) {
+	box, size := f.box, len(header)+len(m.Body)
+	if f.r.usage.store.nearlyFull(int64(f.bytes + size)) {
+		f.err = errorf(KindResourceLimit, "subscribe", "the earlier messages for the retroactive subscription %s would fill the store to more than 90%%", clip(box.durable.Name))
+	} else if box.bounded(false) { // no other message is routed to the subscription yet
+		if o := box.full(volume{int64(len(f.copies)), int64(f.bytes)}, volume{1, int64(size)}); o != nil {
+			f.err = o.refuse("subscribe")
+		}
+	}
+	if f.err == nil {
+		f.r.usage.take(int64(size))
+		f.batch.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: box.id, Lane: store.Lane(box.lane(m))}}, Header: header, Body: m.Body})
+		f.copies, f.bytes = append(f.copies, m), f.bytes+size
+	}
+}
+
+// remember records that the subscription has a message, and reports whether that is new.
+func (f *backfill) remember(m *message.Message) bool {
+	n := len(f.keys)
+	put(&f.keys, keyDigest(m), struct{}{})
+	return len(f.keys) > n
+}
+
+// rememberCopy is remember for a message of a backlog, whose length has no bound.
+func (f *backfill) rememberCopy(m *message.Message) {
+	if len(f.keys) < backfillDigests {
+		f.remember(m)
+	}
+}
+
+// keyDigest identifies a message and its copies for other topics.
+func keyDigest(m *message.Message) [16]byte {
+	if m.Key() == "" {
+		return backfillDigest(append(m.AppendHeader(nil), m.Body...))
+	}
+	return backfillDigest([]byte(m.Key()))
+}
+
+func backfillDigest(b []byte) [16]byte {
+	sum := sha256.Sum256(b)
+	return [16]byte(sum[:])
+}
+
+// nearlyFull reports whether storing the additional bytes would leave less than a tenth of the
+// capacity. A backfill fails at that point. Otherwise a user who has only the read permission could
+// fill the store, and so block all producers, by creating a few retroactive subscriptions.
+func (s *diskUsage) nearlyFull(bytes int64) bool {
+	return s.full.Load() || min(s.left.Load(), s.disk.Load())-bytes <= (s.used.Load()+bytes)/9
+}
+
+func (f *backfill) flushIfFull() error {
+	if len(f.copies) < backfillMessages && f.bytes < backfillBytes {
+		return f.err
+	}
+	return f.flush()
+}
+
+// flush logs the batch, and waits until it is applied.
+func (f *backfill) flush() error {
+	box, r := f.box, f.r
+	if r.ctx.Err() != nil { // the index of retained messages may be incomplete
+		return notServing()
+	}
+	if f.err != nil {
+		return f.err
+	}
+	batch, copies := f.batch, f.copies
+	f.batch, f.copies, f.bytes = store.Batch{}, nil, 0
+	return r.proposeThen(r.ctx, "subscribe", &batch, func(res store.Result, err error) {
+		for i := 0; err == nil && i < len(copies); i++ {
+			if seqs := res.Ops[i].Seqs; len(seqs) > 0 && seqs[0] != 0 {
+				box.enqueued(copies[i], false, seqs[0], nil, 0)
+				box.shard.inbox.post(event{kind: evArrive, box: box, msg: copies[i], seq: uint64(seqs[0])})
+			}
+		}
+	})
+}
