@@ -66,24 +66,20 @@ func xid(id *wire.XATransactionID) store.Xid {
 // the branch is rollback-only.
 var errIgnored = errors.New("the XA branch already contains the command or is rollback-only")
 
-// branch returns the transaction of a branch that is still open.
+// branch begins or joins a branch, and returns its transaction if it is still open. Every command checks
+// for a replay, because the commands of a session overtake a Begin that waits in the main queue.
 func (c *connection) branch(l *sessionQueue, id *wire.XATransactionID) (*broker.Tx, error) {
+	if c.reconnected && c.xaReplay.isUnreported(id) {
+		if err := l.conn.RepeatBranch(xid(id)); err != nil {
+			return nil, xaError(err)
+		}
+		c.xaReplay.noteReported(id)
+	}
 	tx, err := l.conn.Branch(xid(id), c.reconnected)
 	if c.reconnected && broker.KindOf(err) == broker.KindNotFound && err != nil || errors.Is(err, broker.ErrTorn) {
 		return nil, errIgnored
 	}
 	return tx, xaError(err)
-}
-
-// beginBranch begins a branch, or joins a branch that another session has begun.
-func (c *connection) beginBranch(l *sessionQueue, id *wire.XATransactionID) error {
-	if c.xaReplay.take(id) {
-		if err := l.conn.RepeatBranch(xid(id)); err != nil {
-			return xaError(err)
-		}
-	}
-	_, err := c.branch(l, id)
-	return err
 }
 
 // confirmsOutsideBranch reports whether an acknowledgement without a transaction ID only confirms a
@@ -117,7 +113,8 @@ func (c *connection) transactXA(l *sessionQueue, r request, info *wire.Transacti
 	done := func(err error) { c.answer(r, xaError(err)) }
 	switch info.Step {
 	case wire.Begin:
-		c.answer(r, unlessIgnored(c.beginBranch(l, id)))
+		_, err := c.branch(l, id)
+		c.answer(r, unlessIgnored(err))
 	case wire.End:
 		c.xaReplay.pace(func() { c.answer(r, nil) })
 	case wire.Prepare:

@@ -41,7 +41,7 @@ type xaReplay struct {
 	usesXA atomic.Bool // the client has named an XA branch on this connection
 
 	mu            sync.Mutex
-	replayed      map[wire.XATransactionID]struct{} // replayed branches whose Begin is not yet handled
+	replayed      map[wire.XATransactionID]struct{} // replayed branches that are not yet reported to the broker
 	failedPrepare wire.XATransactionID              // the last branch whose prepare failed
 	holding       *time.Timer                       // calls release at the end of the window; nil unless responses are held
 	held          []func()                          // the held responses, oldest first
@@ -186,13 +186,19 @@ func (s *xaReplay) hasReplayed() bool {
 	return s.replayed != nil
 }
 
-// take reports whether the Begin of a branch is a replay, and removes the branch from the set.
-func (s *xaReplay) take(id *wire.XATransactionID) bool {
+// isUnreported reports whether the client has replayed a branch, and the broker does not know that yet.
+func (s *xaReplay) isUnreported(id *wire.XATransactionID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, replayed := s.replayed[*id]
-	delete(s.replayed, *id)
 	return replayed
+}
+
+// noteReported records that the broker knows of the replay of a branch.
+func (s *xaReplay) noteReported(id *wire.XATransactionID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.replayed, *id)
 }
 
 // takeLocal reports whether a local transaction was replayed, and removes it from the set.

@@ -39,7 +39,7 @@ func TestXAReplayDetection(t *testing.T) {
 			for _, d := range append(c.before, &wire.TransactionInfo{TransactionID: x, Step: wire.Begin}) {
 				s.note(d)
 			}
-			if got := s.take(x); got != c.repeated {
+			if got := s.isUnreported(x); got != c.repeated {
 				t.Errorf("repeated: %v, want %v", got, c.repeated)
 			}
 		})
@@ -137,5 +137,44 @@ func TestManyRepeatedBranches(t *testing.T) {
 		p.sendInBranch(branchID("new"), "1")
 		p.steps(branchID("new"), wire.Prepare, "vote 0", wire.CommitTwoPhase, "done")
 		p.receive("1")
+	})
+}
+
+// TestReplayBehindBlockedCommit replays a branch while the resent commit of another branch waits for the
+// transaction manager's recovery. The branch's message and prepare overtake its Begin.
+func TestReplayBehindBlockedCommit(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p, x, y := login(t, address, "c", failover(false)), branchID("x"), branchID("y")
+		p.send("out", "first")
+		p.send("in", "1", "2")
+		p.consume("in", 1, 10)
+		for i, d := range p.receive("1", "2") {
+			a := ack(wire.AckStandard, d)
+			a.TransactionID = []*wire.XATransactionID{y, x}[i]
+			p.mustSucceed(a)
+		}
+		result := p.message("out", "result of 2")
+		result.TransactionID = x
+		p.mustSucceed(result)
+		p.steps(y, wire.End, "done", wire.Prepare, "vote 0")
+		n.Failover()
+
+		p, recovery := login(t, address, "c", failover(true)), login(t, address, "recovery")
+		n.Hold(true, false)
+		commit := &wire.TransactionInfo{TransactionID: y, Step: wire.CommitTwoPhase}
+		recovery.write(commit)
+		synctest.Wait()
+		result.Head = wire.Head{}
+		p.write(commit, &wire.TransactionInfo{TransactionID: x, Step: wire.Begin}, result, &wire.TransactionInfo{TransactionID: x, Step: wire.End},
+			&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.Prepare})
+		time.Sleep(time.Second)
+		n.Hold(false, false)
+		if vote, ok := p.response().(*wire.IntegerResponse); ok {
+			t.Fatalf("the branch was prepared without its acknowledgement: %+v", vote)
+		}
+		p.steps(x, wire.Rollback, "done", wire.Recover, "0 branches")
+		p.consume("in", 1, 10)
+		p.receive("2+")
 	})
 }
