@@ -1,6 +1,8 @@
 package openwire
 
 import (
+	"slices"
+
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/duplex"
 	"github.com/quorate/quorate/internal/limits"
@@ -136,7 +138,8 @@ const maxEndedBranches = 64
 // step removes the queue assignment of a transaction that is ending.
 func (s *sessionQueues) step(id any, step wire.TransactionStep) {
 	switch step {
-	case wire.Begin:
+	case wire.Begin: // the client resumes or joins the branch
+		s.ended = slices.DeleteFunc(s.ended, func(ended any) bool { return ended == id })
 	case wire.End, wire.Prepare:
 		if s.ended = append(s.ended, id); len(s.ended) > maxEndedBranches {
 			delete(s.txs, s.ended[0])

@@ -3,6 +3,7 @@ package openwire
 import (
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
@@ -85,4 +86,35 @@ func TestBranchesThatEndElsewhere(t *testing.T) {
 	if n := len(s.txs); n > limit {
 		t.Errorf("state is kept for %d branches", n)
 	}
+}
+
+// TestResumedBranchKeepsItsQueue resumes a branch, whose last send then waits for its queue to be created
+// while other branches end. The commit must not overtake that send.
+func TestResumedBranchKeepsItsQueue(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p, x := login(t, address, "c"), branchID("x")
+		p.sendInBranch(x, "1")
+		p.steps(x, wire.Begin, "done")
+		for i := range maxEndedBranches {
+			other, m := branchID(strconv.Itoa(i)), p.message("out", "other")
+			if i == maxEndedBranches-1 {
+				n.Hold(true, false)
+				last := p.message("new", "2")
+				last.TransactionID = x
+				p.write(last)
+			}
+			m.TransactionID, m.ProducerID.SessionID = other, 2
+			p.write(m)
+			p.steps(other, wire.End, "done")
+		}
+		p.write(&wire.TransactionInfo{TransactionID: x, Step: wire.End},
+			&wire.TransactionInfo{Head: wire.Head{ResponseRequired: true}, TransactionID: x, Step: wire.CommitOnePhase})
+		time.Sleep(time.Second)
+		n.Hold(false, false)
+		p.expect(wire.TypeResponse)
+		p.send("new", "last")
+		p.consume("new", 1, 10)
+		p.receive("2", "last")
+	})
 }
