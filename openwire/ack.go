@@ -32,7 +32,7 @@ func (c *connection) acknowledge(l *sessionQueue, r request, a *wire.MessageAck)
 			return
 		}
 		if id, local := a.TransactionID.(*wire.LocalTransactionID); local && c.reconnected && result == broker.Consumed {
-			c.xaReplay.takeLocal(id) // the client acknowledges on this connection
+			c.xaReplay.noteLocalAck(id, c.consumer(a.ConsumerID))
 		}
 	}
 	if k := c.consumer(a.ConsumerID); k == nil || a.LastMessageID == nil || !k.settle(r, a, c.outcome(k, a, result, tx), tx) {

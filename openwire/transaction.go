@@ -55,15 +55,16 @@ func (c *connection) transact(l *sessionQueue, r request, info *wire.Transaction
 }
 
 // mayHaveLostAcks reports whether a transaction was replayed without its acknowledgements. ActiveMQ's
-// client replays only the sends, and can miss a disconnect between its acknowledgements and the
-// commit. It begins a transaction with the first send or receive, so a transaction without any work
-// has received messages. Quorate's client detects the loss itself.
+// client replays only the sends, and can miss a disconnect between the acknowledgement of one
+// consumer and the commit. It begins a transaction with the first send or receive, so a transaction
+// without any work has received messages. Quorate's client detects the loss itself.
 func (c *connection) mayHaveLostAcks(l *sessionQueue, id *wire.LocalTransactionID) bool {
-	if !c.reconnected || !c.xaReplay.takeLocal(id) || c.out.outgoing.quorateClient {
+	acked, replayed := c.xaReplay.takeLocal(id)
+	if !replayed || c.out.outgoing.quorateClient {
 		return false
 	}
 	consumers := c.consumersOf(&wire.SessionID{ConnectionID: c.id.Value, Value: l.number})
-	return l.txs[*id] == nil || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser })
+	return l.txs[*id] == nil || slices.ContainsFunc(consumers, func(k *consumer) bool { return !k.browser && !acked[k] })
 }
 
 // transaction returns the transaction that a command belongs to. It begins the transaction if

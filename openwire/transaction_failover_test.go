@@ -207,3 +207,38 @@ func TestEmptyTransactionAfterReconnect(t *testing.T) {
 		}
 	})
 }
+
+// TestReplayWithOneOfTwoAcknowledgements loses the connection between the acknowledgements of two
+// consumers in one session. The commit must not consume only the second consumer's message.
+func TestReplayWithOneOfTwoAcknowledgements(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c", failover(false))
+		p.send("a", "1")
+		p.send("b", "2")
+		consume := func(suffix string) []*wire.MessageDispatch {
+			p.consume("a", 1, 10)
+			first := p.receive("1" + suffix)
+			p.consume("b", 2, 10)
+			return append(first, p.receive("2"+suffix)...)
+		}
+		acknowledge := func(tx int64, all ...*wire.MessageDispatch) {
+			for _, d := range all {
+				a := ack(wire.AckStandard, d)
+				a.TransactionID = p.transaction(tx)
+				p.mustSucceed(a)
+			}
+		}
+		old := consume("")
+		acknowledge(1, old[0])
+		n.Failover()
+		p = login(t, address, "c", failover(true))
+		consume("+")
+		p.finish(1, wire.Begin)
+		p.finish(2, wire.Begin) // also counts as replayed
+		acknowledge(1, old[1])
+		p.mustFail(&wire.TransactionInfo{TransactionID: p.transaction(1), Step: wire.CommitOnePhase})
+		acknowledge(2, old...)
+		p.finish(2, wire.CommitOnePhase)
+	})
+}

@@ -46,7 +46,8 @@ type xaReplay struct {
 	holding       *time.Timer                       // calls release at the end of the window; nil unless responses are held
 	held          []func()                          // the held responses, oldest first
 
-	local map[wire.LocalTransactionID]struct{} // replayed local transactions without an acknowledgement
+	// local has the replayed local transactions, each with the consumers that have acknowledged in it since.
+	local map[wire.LocalTransactionID]map[*consumer]bool
 }
 
 // reset discards the state of the previous login. Only the reading goroutine calls it.
@@ -101,10 +102,10 @@ func (s *xaReplay) note(d wire.Data) {
 	switch id := t.TransactionID.(type) {
 	case *wire.LocalTransactionID:
 		if s.local == nil {
-			s.local = make(map[wire.LocalTransactionID]struct{})
+			s.local = make(map[wire.LocalTransactionID]map[*consumer]bool)
 		}
 		if len(s.local) < maxTracked {
-			s.local[*id] = struct{}{}
+			s.local[*id] = map[*consumer]bool{}
 		}
 	case *wire.XATransactionID:
 		if s.replayed == nil {
@@ -201,11 +202,21 @@ func (s *xaReplay) noteReported(id *wire.XATransactionID) {
 	delete(s.replayed, *id)
 }
 
-// takeLocal reports whether a local transaction was replayed, and removes it from the set.
-func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) bool {
+// noteLocalAck records that a consumer has acknowledged in a local transaction on this connection.
+func (s *xaReplay) noteLocalAck(id *wire.LocalTransactionID, k *consumer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, replayed := s.local[*id]
+	if acked := s.local[*id]; acked != nil {
+		acked[k] = true
+	}
+}
+
+// takeLocal reports whether a local transaction was replayed, and removes it from the set. acked has the
+// consumers that have acknowledged in it since.
+func (s *xaReplay) takeLocal(id *wire.LocalTransactionID) (acked map[*consumer]bool, replayed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	acked, replayed = s.local[*id]
 	delete(s.local, *id)
-	return replayed
+	return acked, replayed
 }
