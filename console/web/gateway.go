@@ -7,6 +7,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -166,13 +167,17 @@ func (g *gateway) send(r *http.Request, s *model.Session, m *message.Message) (s
 	}
 }
 
-// postedBody returns the message text: the field "body" of the form or URL if there is one, and
-// otherwise the request body.
+// postedBody returns the message text: the file or field "body" of the form or URL if there is one,
+// and otherwise the request body.
 func postedBody(r *http.Request) ([]byte, error) {
 	kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if kind == "application/x-www-form-urlencoded" || kind == "multipart/form-data" {
 		if err := r.ParseMultipartForm(maxMessageBody); err != nil && !errors.Is(err, http.ErrNotMultipart) {
 			return nil, fmt.Errorf("%w: invalid form: %w", model.ErrBad, err)
+		}
+		if file, _, err := r.FormFile("body"); err == nil {
+			defer file.Close()
+			return io.ReadAll(file)
 		}
 		return []byte(r.FormValue("body")), nil
 	}
@@ -303,11 +308,15 @@ func writeMessage(w http.ResponseWriter, r *http.Request, d *broker.Delivery, m 
 			h[p.Name] = []string{fmt.Sprint(p.Value)}
 		}
 	}
-	if rest, ok := bytes.CutPrefix(body, []byte("<?")); ok && !binary { // drop the XML declaration, whose encoding may differ from the response's
-		_, body, _ = bytes.Cut(rest, []byte("?>"))
+	if !binary {
+		body = body[len(xmlDeclaration.Find(body)):]
 	}
 	_, _ = w.Write(body)
 }
+
+// xmlDeclaration matches the declaration that a response omits, because its encoding may differ from
+// the response's [XML 1.0 2.8].
+var xmlDeclaration = regexp.MustCompile(`^<\?xml\s[^<>]*\?>`)
 
 // reservedHeaders lists the header names without a hyphen that a property must not set. Browsers,
 // proxies or the gateway's clients act on them.

@@ -334,6 +334,36 @@ func TestBinaryMessageByHTTP(t *testing.T) {
 	}
 }
 
+// TestTextByHTTP checks that a response omits only an XML declaration.
+func TestTextByHTTP(t *testing.T) {
+	s := open(t, true)
+	for _, c := range []struct{ declaration, text string }{
+		{`<?xml version="1.0" encoding="UTF-16"?>`, "<a/>"},
+		{"", `<?xml-stylesheet href="a.xsl"?><a/>`},
+		{"", "<?php echo 1; ?> text"},
+		{"", "<?php echo 1;"},
+		{"", `<?xml version="1.0"`},
+	} {
+		s.Send(t, "texts", c.declaration+c.text)
+		if code, body := s.do(request{path: "/api/message/texts?type=queue", user: "user"}); code != 200 || body != c.text {
+			t.Errorf("%d %q, want %q", code, body, c.text)
+		}
+	}
+}
+
+// TestUploadedBody sends a message as curl -F body=@order.json does.
+func TestUploadedBody(t *testing.T) {
+	s := open(t, true)
+	const path, text = "/api/message/orders?type=queue", `{"order": 17}`
+	form := "--b\r\nContent-Disposition: form-data; name=body; filename=order.json\r\n\r\n" + text + "\r\n--b--\r\n"
+	if code, body := s.do(request{method: "POST", path: path, body: form, contentType: "multipart/form-data; boundary=b", user: "user"}); code != 200 {
+		t.Fatalf("%d %s", code, body)
+	}
+	if code, body := s.do(request{path: path, user: "user"}); code != 200 || body != text {
+		t.Errorf("%d %q, want %q", code, body, text)
+	}
+}
+
 // TestMessages sends and receives as shell scripts do.
 func TestMessages(t *testing.T) {
 	s := open(t, true)
