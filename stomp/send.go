@@ -31,12 +31,18 @@ func (s *session) send(f *frame.Frame) error {
 		}
 	})
 	if err != nil {
-		if !m.Destination.Kind.IsTemp() { // a failed send to a temporary destination does not fail the transaction, because the consumer has left
+		if !requesterLeft(m.Destination, err) {
 			t.fail(err)
 		}
 		s.refuse(r, err)
 	}
 	return nil
+}
+
+// requesterLeft reports whether a send was refused because its only destination was temporary and
+// has ended. Nobody misses such a message, so it does not fail its transaction.
+func requesterLeft(to message.Destination, err error) bool {
+	return to.Kind.IsTemp() && !to.Composite() && broker.KindOf(err) == broker.KindInvalidDestination
 }
 
 // isStandardHeader reports whether a SEND header has a defined meaning or may be set only by the
