@@ -32,6 +32,7 @@ type connection struct {
 	clientID string
 	userID   string // JMSXUserID of the client's messages
 	maxFrame uint32 // the client's max-frame-size, in bytes
+	qpidJMS  bool   // see consumer.end
 
 	mu struct {
 		sync.Mutex

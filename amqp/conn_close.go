@@ -123,6 +123,9 @@ func (s *session) handleDetach(d *wire.Detach) {
 		c.mu.Unlock()
 		return // the broker has detached first
 	}
+	if k, ok := s.links[d.Handle].(*consumer); ok {
+		k.onlyPrefetched = c.qpidJMS
+	}
 	end := s.removeLink(d.Handle, d.Closed, &wire.Detach{Closed: d.Closed})
 	c.mu.Unlock()
 	end()

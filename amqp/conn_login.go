@@ -144,7 +144,8 @@ func (c *connection) connInfo() broker.ConnInfo {
 // open registers the client with the broker and answers its Open. The container id becomes the
 // client id. A refused client also receives an Open, followed by a Close [AMQP 2.4.1].
 func (c *connection) open(o *wire.Open) error {
-	c.clientID = o.ContainerID
+	product, _ := o.Properties.Get("product")
+	c.clientID, c.qpidJMS = o.ContainerID, product == "QpidJMS"
 	c.maxFrame = o.MaxFrameSize.Or(math.MaxUint32)
 	if c.maxFrame < wire.MinMaxFrameSize {
 		return c.rejectOpen(newError(wire.InvalidField, "max-frame-size %d is too small: the minimum is %d", c.maxFrame, wire.MinMaxFrameSize))

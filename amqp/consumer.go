@@ -43,6 +43,7 @@ type consumer struct {
 	failed          bool                 // Subscribe returned an error
 	onSubClosed     func(error)          // set if the link ended before Subscribe returned; called when sub has ended
 	closed          bool
+	onlyPrefetched  bool // the application has seen no unsettled delivery; constant once closed is set
 	queue           []*broker.Delivery
 	scheduled       bool                      // the consumer is in session.ready
 	count           uint32                    // delivery-count: messages sent [AMQP 2.6.7]
@@ -405,15 +406,23 @@ func (k *consumer) unsubscribe(done func()) {
 	})
 }
 
-// end closes the subscription. Unsettled deliveries return to the queue. Those before the last
-// settled delivery count as seen by the client, and later ones return as if they had never been
-// delivered.
+// end closes the subscription. Unsettled deliveries return to the queue with the redelivered flag,
+// and do not count as failed.
+//
+// In two cases, the application cannot have seen the deliveries after the last settled one, so they
+// return unchanged. A presettled link has not sent them. Qpid JMS delays its Detach until it has settled
+// every message that the application has received, and does not release the prefetched ones. Its End
+// gives no such assurance.
 func (k *consumer) end(done func(error)) {
 	ended := newBarrier(func() { done(nil) })
 	ended.add()
 	k.subMu.Lock()
 	k.subClosed = true
-	k.sub.CloseAfter(k.lastSettled, ended.completed)
+	if k.presettled || k.onlyPrefetched {
+		k.sub.CloseAfter(k.lastSettled, ended.completed)
+	} else {
+		k.sub.Close(ended.completed)
+	}
 	k.subMu.Unlock()
 	k.s.c.dropTemp(k.temp)
 	k.s.c.deleteDropped()

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/quorate/quorate/amqp/wire"
@@ -45,4 +46,38 @@ func TestRefusedRedeliveryAfterFailover(t *testing.T) {
 			t.Errorf("message %s was dead-lettered, want message 1", body)
 		}
 	})
+}
+
+// A message that is unsettled at the end of its link gets the flag, unless Qpid JMS has only prefetched
+// it. The end of a link is no failure, so the count stays at 1.
+func TestUnsettledMessageIsFlaggedAfterItsLinkEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		product string
+		ending  wire.Composite
+		want    uint32
+	}{
+		"detach":             {"other", &wire.Detach{Closed: true}, 1},
+		"end":                {"other", &wire.End{}, 1},
+		"detach of Qpid JMS": {"QpidJMS", &wire.Detach{Closed: true}, 0},
+		"end of Qpid JMS":    {"QpidJMS", &wire.End{}, 1},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			_, address := serve(t, broker.Config{}, withoutSASL)
+			fill(t, address, "q", text("x"))
+			for i, count := range []uint32{0, c.want, c.want} {
+				p := open(t, address, strconv.Itoa(i), wire.Pair{Key: wire.Symbol("product"), Value: c.product})
+				p.consume(0, "q", 1)
+				var got uint32
+				if h := must[*wire.Message](t)(wire.DecodeMessage(p.next().Payload)).Header; h != nil {
+					got = h.DeliveryCount
+				}
+				if got != count {
+					t.Errorf("delivery %d has the delivery-count %d, want %d", i+1, got, count)
+				}
+				p.write(c.ending)
+				for p.next().Body.Type() != c.ending.Type() {
+				}
+			}
+		})
+	}
 }

@@ -45,11 +45,11 @@ func dial(t testing.TB, address string) *peer {
 }
 
 // open connects and opens a session on channel 0.
-func open(t testing.TB, address, container string) *peer {
+func open(t testing.TB, address, container string, properties ...wire.Pair) *peer {
 	t.Helper()
 	p := dial(t, address)
 	p.raw([]byte(wire.ProtocolAMQP))
-	p.write(&wire.Open{ContainerID: container})
+	p.write(&wire.Open{ContainerID: container, Properties: properties})
 	p.write(&wire.Begin{IncomingWindow: 100, OutgoingWindow: 100})
 	if h, err := p.r.Protocol(); err != nil || h != wire.ProtocolAMQP {
 		t.Fatalf("got protocol header %q: %v", h, err)
