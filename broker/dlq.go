@@ -95,8 +95,23 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 
 // addDeadLetter resolves the destination of a dead letter, and queues its move.
 func (s *shard) addDeadLetter(b dlqMove, to message.Destination) {
-	b.letter = b.box.withDelay(deadLetter(s.r.asCopy(b.msg), b.box, to, b.cause, s.r.now()), b.entry)
+	letter := deadLetter(s.r.asCopy(b.msg), b.box, to, b.cause, s.r.now())
+	if retryable(b.msg) && b.box.isDLQ() && !s.r.rules().Policies.isDLQ(b.msg.Original.Name) {
+		keepOrigin(letter, b.msg)
+	}
+	b.letter = b.box.withDelay(letter, b.entry)
 	s.resolveDLQ(b)
+}
+
+// keepOrigin gives letter the origin of the earlier dead letter that has failed in its dead letter queue.
+// A retry to that queue would remove the dead letter fields, and no further retry would find the origin.
+func keepOrigin(letter, earlier *message.Message) {
+	letter.Original = earlier.Original
+	for _, p := range earlier.Properties {
+		if p.Name == propSubscription || p.Name == propUnrouted {
+			letter.Properties = append(letter.Properties, p)
+		}
+	}
 }
 
 // addResolved queues the move of a dead letter to g. It reads a missing body if g needs it.

@@ -359,3 +359,35 @@ func TestRetryOfAWildcardSubscriptionAfterAReload(t *testing.T) {
 		})
 	}
 }
+
+// A dead letter that has failed in its individual queue too returns to the place of its first failure.
+func TestRetryThroughTwoDeadLetterQueues(t *testing.T) {
+	for name, spec := range map[string]Spec{
+		"queue":        {Destination: queueNamed("orders")},
+		"subscription": {Destination: topicNamed("orders"), DurableName: "d"},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies.Entries = []Entry{{Kind: spec.Destination.Kind, Pattern: "orders", Policy: policyWith(func(p *Policy) {
+					p.DeadLetter.Kind, p.DeadLetter.QueuePrefix, p.DeadLetter.TopicPrefix = DeadLetterIndividual, "DLQ.", "DLQ."
+				})}}
+			})
+			first := r.connect("a")
+			first.subscribe(spec)
+			first.c.Close()
+			other := r.connect("")
+			other.subscribe(Spec{Destination: topicNamed("orders")})
+			other.sends(spec.Destination, 1, 1)
+			if spec.DurableName != "" {
+				other.expect("1")
+			}
+			r.reject(spec, "a")
+			r.reject(Spec{Destination: queueNamed("DLQ.orders")}, "")
+			r.retry(dlq, 1)
+			again := r.connect("a")
+			again.subscribe(spec)
+			again.expect("1")
+			other.nothing(r)
+		})
+	}
+}
