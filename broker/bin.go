@@ -428,6 +428,7 @@ func (r *master) binExpiryLoop() {
 		case <-t.C:
 			began := time.Now()
 			ids := r.expiredBinEntries(r.cfg.Store.InBin())
+			r.retained.selectors.prune()
 			pause := max(binPeriod, binScanFactor*time.Since(began))
 			r.deleteBinEntries(ids)
 			t.Reset(pause)
@@ -557,7 +558,10 @@ func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInf
 	d := message.Destination{Kind: message.Queue, Name: q.Name}
 	_, err := r.lookupQueue(op, q.Name)
 	box, failed := r.queueOrStandIn(ctx, op, d, creator{})
-	if failed != nil || err == nil || !q.Paused || ReviewOf(ctx).DryRun {
+	if failed != nil || ReviewOf(ctx).DryRun {
+		return box, failed
+	}
+	if failed = r.retained.selectors.restore(op, q.Binned.Queue, box); failed != nil || err == nil || !q.Paused {
 		return box, failed
 	}
 	return box, r.pause(ctx, op, box, true)

@@ -185,7 +185,7 @@ func (b *mailbox) end(reason Reason) {
 	b.shard.inbox.post(event{kind: evFunc, call: func() {
 		b.shard.forget(b, reason)
 		b.shard.r.retained.selectors.queueDeleted(b.id)
-		b.shard.r.retained.state.clear(b.id, "")
+		b.shard.r.retained.state.clearIf(b.id, func(key string) bool { return !isSelectorKey(key) })
 		if b.dest.Kind == message.Queue {
 			for _, l := range b.consumers() {
 				l.queueDeleted()

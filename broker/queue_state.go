@@ -84,7 +84,7 @@ func (q *queueState) load(m *message.Message, pos store.Pos) bool {
 	defer q.mu.Unlock()
 	old := q.queues[rec.queue][rec.key]
 	switch {
-	case !exists:
+	case !exists && !isSelectorKey(rec.key): // see selectorCache.queueDeleted
 		q.obsolete = append(q.obsolete, pos)
 	case old == nil:
 		rec.pos = pos
@@ -158,10 +158,14 @@ func (q *queueState) set(queue store.QueueID, key, value string) {
 
 // clear deletes the keys of a queue that have a prefix.
 func (q *queueState) clear(queue store.QueueID, prefix string) {
+	q.clearIf(queue, func(key string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+func (q *queueState) clearIf(queue store.QueueID, match func(key string) bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for key, rec := range q.queues[queue] {
-		if strings.HasPrefix(key, prefix) {
+		if match(key) {
 			rec.value = ""
 			q.markLocked(rec)
 		}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -178,14 +179,17 @@ const (
 	selectorActive = "active" // a consumer has the selector
 )
 
+func isSelectorKey(key string) bool { return strings.HasPrefix(key, selectorPrefix) }
+
 // selectorCache tracks the selectors of the queues of selector-aware virtual topics.
 type selectorCache struct {
 	r      *master
 	loaded chan struct{} // closed when the selectors of earlier masters are known
 
-	mu     sync.Mutex
-	queues map[store.QueueID]*queueSelectors
-	bytes  int
+	mu      sync.Mutex
+	queues  map[store.QueueID]*queueSelectors
+	deleted map[store.QueueID]struct{} // see queueDeleted
+	bytes   int
 }
 
 // queueSelectors are the selectors of one queue.
@@ -235,7 +239,10 @@ func (c *selectorCache) load() {
 		c.ofLocked(rec.queue).byText[text] = &knownSelector{selector: sel, cached: cached, inherited: !cached}
 		c.bytes += sel.Size()
 	}
-	for _, q := range c.queues {
+	for id, q := range c.queues {
+		if _, exists := c.r.cfg.Store.Queue(id); !exists {
+			put(&c.deleted, id, struct{}{})
+		}
 		c.updateLocked(q)
 	}
 }
@@ -368,16 +375,86 @@ func (c *selectorCache) consumerRemoved(l *source) {
 	c.updateLocked(q)
 }
 
-// queueDeleted drops the selectors of a queue from memory.
+// queueDeleted keeps the selectors of a deleted queue for as long as the bin has its messages. Without
+// them, a restored queue would miss new messages until a consumer connects.
 func (c *selectorCache) queueDeleted(queue store.QueueID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.r.cfg.Bin.Keep <= 0 {
+		c.dropLocked(queue)
+	} else if c.queues[queue] != nil {
+		put(&c.deleted, queue, struct{}{})
+	}
+}
+
+// prune drops the selectors of the deleted queues that have no entry in the bin.
+func (c *selectorCache) prune() {
+	c.mu.Lock()
+	unused := maps.Clone(c.deleted)
+	c.mu.Unlock()
+	if len(unused) == 0 {
+		return
+	}
+	for _, entry := range c.r.cfg.Store.InBin() {
+		delete(unused, entry.Binned.Queue)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for queue := range unused {
+		c.dropLocked(queue)
+	}
+}
+
+func (c *selectorCache) dropLocked(queue store.QueueID) {
 	if q := c.queues[queue]; q != nil {
 		for _, k := range q.byText {
 			c.bytes -= k.selector.Size()
 		}
-		delete(c.queues, queue)
 	}
+	delete(c.queues, queue)
+	delete(c.deleted, queue)
+	c.r.retained.state.clear(queue, selectorPrefix)
+}
+
+// restore passes the cached selectors of a deleted queue to its successor, and waits until they are in the log.
+func (c *selectorCache) restore(op string, from store.QueueID, to *mailbox) error {
+	if from == to.id || !c.r.cfg.SelectorCache.Enabled {
+		return nil
+	}
+	<-c.loaded // also closed when the broker stops
+	if !c.move(from, to) {
+		return nil
+	}
+	return c.r.retained.state.sync(op)
+}
+
+// move reports whether the deleted queue had selectors to pass on.
+func (c *selectorCache) move(from store.QueueID, to *mailbox) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old := c.queues[from]
+	if old == nil || to.removed.Load() {
+		return false
+	}
+	q := c.ofLocked(to.id)
+	replaced := c.r.cfg.SelectorCache.SingleSelector && len(q.byText) > 0
+	for text, k := range old.byText {
+		if !k.cached || replaced {
+			continue
+		}
+		sel := k.selector
+		if q.byText[text] == nil && len(q.byText) >= maxQueueSelectors {
+			text, sel = "", nil // as in consumerAdded
+		}
+		if q.byText[text] == nil {
+			q.byText[text] = &knownSelector{selector: sel}
+			c.bytes += sel.Size()
+		}
+		q.byText[text].cached = true
+	}
+	c.updateLocked(q)
+	c.dropLocked(from)
+	return true
 }
 
 // openRecorded is like open. If the consumer's queue belongs to a selector-aware virtual topic, it

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/message"
 )
@@ -241,5 +242,50 @@ func TestDeadLetterTopicFeedsItsVirtualQueues(t *testing.T) {
 	for _, queue := range queues {
 		c.subscribe(Spec{Destination: queueNamed(queue)})
 		c.expect("x")
+	}
+}
+
+// The cached selectors of a deleted queue last as long as its messages in the bin.
+func TestRestoreKeepsTheCachedSelectors(t *testing.T) {
+	const name = "Consumer.A.VirtualTopic.T"
+	for _, variant := range []string{"restored", "restored between failovers", "purged first", "expired"} {
+		simulate(t, variant, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withBin(c)
+				v := DefaultVirtualTopic()
+				v.SelectorAware = true
+				c.Bin.Keep, c.Virtual.Topics, c.SelectorCache.Enabled = time.Minute, []VirtualTopic{v}, true
+			})
+			pass := func(d time.Duration) {
+				if strings.HasSuffix(variant, "failovers") {
+					r.failover()
+				}
+				time.Sleep(d)
+			}
+			r.visit(name, "JMSPriority = 4")
+			r.connect("").sends(topicNamed("VirtualTopic.T"), 1, 1)
+			if variant == "purged first" {
+				if err := r.b.Purge(t.Context(), name); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := r.b.Delete(t.Context(), name); err != nil {
+				t.Fatal(err)
+			}
+			pass(3 * binPeriod)
+			want := 0
+			if variant == "expired" {
+				pass(time.Minute)
+			} else {
+				r.restoreAll(Change{Done: 1})
+				pass(0)
+				r.connect("").sends(topicNamed("VirtualTopic.T"), 2, 2)
+				r.wantBodies(name, "1", "2")
+				want = 1
+			}
+			if got := r.b.current().retained.state.list(selectorPrefix); len(got) != want {
+				t.Errorf("the stored selectors are %+v, want %d", got, want)
+			}
+		})
 	}
 }
