@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -572,12 +573,12 @@ func (r *master) restoreTarget(ctx context.Context, op string, q *store.QueueInf
 func (r *master) restoreDurable(ctx context.Context, op string, want store.Subscription) (*mailbox, error) {
 	key := subscriber{want.Client, want.Name}
 	reg := &r.registry
-	find := func() *mailbox {
+	find := func() (box *mailbox, backfilling bool) {
 		reg.mu.RLock()
 		defer reg.mu.RUnlock()
-		return reg.subs[key]
+		return reg.subs[key], slices.Contains(reg.backfilling, reg.subs[key])
 	}
-	box := find()
+	box, backfilling := find()
 	if box == nil && ReviewOf(ctx).DryRun {
 		return r.standIn(message.Destination{Kind: message.Topic, Name: want.Topic}, &want), nil
 	}
@@ -587,10 +588,13 @@ func (r *master) restoreDurable(ctx context.Context, op string, want store.Subsc
 		if _, err := r.proposeAndWait(ctx, op, &b, func(out store.Outcome, err error) { r.createdDurable(out, err, want, charge{}, nil) }); err != nil {
 			return nil, err
 		}
-		box = find()
+		box, backfilling = find()
 	}
 	if box == nil || *box.durable != want {
 		return nil, errorf(KindInUse, op, "client %q now has a different subscription named %q: delete that subscription first", want.Client, want.Name)
+	}
+	if backfilling { // a failed backfill deletes the subscription with its messages
+		return nil, errorf(KindInUse, op, "client %q is still creating the subscription %q: try again later", want.Client, want.Name)
 	}
 	return box, nil
 }

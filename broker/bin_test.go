@@ -748,3 +748,30 @@ func TestDeleteSubscriptionWithAPreparedSend(t *testing.T) {
 		}
 	})
 }
+
+// A failed backfill deletes its subscription, so a restore must not add messages before the backfill ends.
+func TestRestoreIsRefusedDuringBackfill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		create := func() {
+			if err := r.b.CreateDurable(t.Context(), store.Subscription{Client: "a", Name: "d", Topic: "t"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		create()
+		r.connect("").sends(topicNamed("t"), 1, 1)
+		if err := r.b.DeleteDurable(t.Context(), "a", "d"); err != nil {
+			t.Fatal(err)
+		}
+		create()
+		reg := &r.b.current().registry
+		reg.mu.Lock()
+		box := reg.subs[subscriber{"a", "d"}]
+		reg.backfilling = append(reg.backfilling, box)
+		reg.mu.Unlock()
+		_, err := r.b.RestoreFromBin(t.Context(), r.b.InBin()[0].ID)
+		wantKind(t, err, KindInUse)
+		reg.endBackfill(box)
+		r.restoreAll(Change{Done: 1})
+	})
+}
