@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 	"github.com/quorate/quorate/wal"
@@ -87,7 +88,7 @@ func (f *backfill) unmark() {
 }
 
 // dropUnfinished deletes the subscriptions whose backfill the previous master has not finished. It keeps the
-// subscription of an older marker, because a master of an earlier release may have confirmed it since.
+// subscription of an older marker if a master of an earlier release may have confirmed it since.
 func (r *master) dropUnfinished() error {
 	st := r.cfg.Store
 	terms, known := st.(termHistory)
@@ -99,7 +100,8 @@ func (r *master) dropUnfinished() error {
 		b.DeleteQueue(marker.ID)
 		switch q, _ := st.Queue(marker.ID + 1); {
 		case q.Subscription == nil || q.Name != marker.Subscription.Name:
-		case known && strings.HasPrefix(marker.Name, markerPrefix(terms.PreviousReignIndex())):
+		case r.activated(feature.WideFanOut), // no release without markers can read this log
+			known && strings.HasPrefix(marker.Name, markerPrefix(terms.PreviousReignIndex())):
 			b.DeleteQueue(q.ID)
 		default:
 			r.cfg.Logger.Warn("A retroactive durable subscription may lack earlier messages", "client", q.Subscription.Client, "subscription", q.Subscription.Name)
@@ -123,7 +125,7 @@ func (f *backfill) start(box *mailbox) {
 		if box.backfillErr = f.run(); box.backfillErr == nil {
 			return
 		}
-		if err := r.dropDurable(r.ctx, "subscribe", exit{box: box, reason: ReasonUnsubscribed, actor: f.sub.conn.label}); err != nil {
+		if err := r.dropDurable(r.ctx, "subscribe", exit{box: box, reason: ReasonUnsubscribed, actor: f.sub.conn.label}); err != nil && !box.removed.Load() {
 			r.logFailure(err, "Cannot delete a refused durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
 			return
 		}
@@ -235,6 +237,16 @@ func (d *registry) withoutBackfilling(all []*mailbox) []*mailbox {
 		return all
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(b *mailbox) bool { return slices.Contains(d.backfilling, b) })
+}
+
+// inBackfill reports whether the backfill of a durable subscription is running.
+func (b *mailbox) inBackfill() bool {
+	select {
+	case <-b.backfilled:
+		return false
+	default:
+		return b.backfilled != nil
+	}
 }
 
 // awaitBackfill waits until a durable subscription receives new messages, or is refused.

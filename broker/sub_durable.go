@@ -421,7 +421,7 @@ func (r *master) sharedCleanupLoop() {
 			return
 		}
 		for _, b := range r.registry.boxes() {
-			if isNonDurableShared(b.durable) && b.beginDelete() {
+			if isNonDurableShared(b.durable) && !b.inBackfill() && b.beginDelete() {
 				r.deleteShared(b)
 			}
 		}

@@ -7,8 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/store"
 )
 
@@ -185,6 +187,76 @@ func TestMarkerOfBackfill(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A master that ends right after its term record leaves the unfinished subscription to the next one.
+func TestUnfinishedBackfillAfterTwoTerms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		if err := r.b.current().activate(t.Context(), "test", feature.WideFanOut); err != nil {
+			t.Fatal(err)
+		}
+		a := r.connect("a")
+		spec := Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
+		a.sendRetained("t", "1", 0)
+		synctest.Wait()
+		st.beforeBody.Store(new(func() { r.log.failWith(store.ErrUnknown) }))
+		if _, err := a.c.Subscribe(spec); err == nil {
+			t.Fatal("the subscription was confirmed without its copies")
+		}
+		r.b.Stop(ErrUnknown)
+		r.log.failWith(nil)
+		var b store.Batch
+		r.log.term++
+		b.BeginTerm(r.log.term, 1, 0)
+		r.st.Propose(&b, func(store.Result, error) {})
+		synctest.Wait()
+		r.startMaster()
+		a = r.connect("a")
+		a.subscribe(spec)
+		a.wantSettled("1!")
+	})
+}
+
+// A non-durable shared subscription is not unused while its first consumer waits for the backfill.
+func TestSlowBackfillOfSharedSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		a := r.connect("a")
+		a.sendRetained("t", "1", 0)
+		synctest.Wait()
+		reads := 0
+		var slow func()
+		slow = func() {
+			time.Sleep(nonDurableSharedGrace + time.Second)
+			if reads++; reads < 10 {
+				st.beforeBody.Store(&slow)
+			}
+		}
+		st.beforeBody.Store(&slow)
+		a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Group: SharedBy("", false), Retroactive: true})
+		if reads != 1 {
+			t.Errorf("the backfill ran %d times, want once", reads)
+		}
+	})
+}
+
+// The marker is deleted even if someone else has deleted the subscription.
+func TestRefusedBackfillOfDeletedSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		a, b := r.connect("a"), r.connect("b")
+		a.sendRetained("t", "1", 0)
+		synctest.Wait()
+		st.beforeBody.Store(new(func() {
+			_ = wait(t, func(done func(error)) { b.c.RemoveDurable("a", "d", done) })
+			r.b.current().usage.store.full.Store(true)
+		}))
+		_, err := a.c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true})
+		if names := r.storedSubscriptions(); names != nil {
+			t.Errorf("after %v, the store has %q", err, names)
+		}
+	})
 }
 
 // The replayed copy in another backlog must not follow the newer retained message.
