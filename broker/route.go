@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/quorate/quorate/message"
@@ -240,17 +241,52 @@ func (d *registry) cacheRoute(to message.Destination, rt *route) {
 // would receive the message. A retained message can likewise miss both the replay to a new durable
 // subscription and the subscription itself.
 
-// A routeEpoch begins with such a replacement or replay. A routed message refers to its epoch, which leads to all
-// later ones.
+// A routeEpoch begins with such a replacement or replay, or with a sendHold. A routed message refers to its
+// epoch, which leads to all later ones.
 type routeEpoch struct {
 	next    atomic.Pointer[routeEpoch]
 	pattern string   // the topics of the replaced subscription
-	box     *mailbox // its successor
+	box     *mailbox // its successor; nil if no subscription is owed messages
 
 	onlyRetained bool // box is a new subscription, which is owed only retained messages
+
+	holds   []sendHold
+	senders sync.WaitGroup // the topic sends that have entered this epoch or an earlier one, and are not yet proposed
 }
 
-// ended reports whether a subscription was replaced since e, which may be nil.
+// A sendHold delays the sends to some topics. A send waits only for the holds of the epoch that it has
+// entered, and a hold only for the sends of earlier epochs. Neither can therefore starve the other.
+type sendHold struct {
+	topics   string
+	released context.Context
+}
+
+// enterEpoch waits for the holds on the topics of admitted sends. It returns nil if they have no topics.
+func (d *registry) enterEpoch(sends []outgoing) *routeEpoch {
+	if !slices.ContainsFunc(sends, func(s outgoing) bool { return len(s.topics) > 0 }) {
+		return nil
+	}
+	d.mu.RLock()
+	e := d.epoch.Load()
+	e.senders.Add(1)
+	d.mu.RUnlock()
+	for _, h := range e.holds {
+		held := func(t topicTarget) bool { return reaches(h.topics, t.topic.dest.Name) }
+		if h.released.Err() == nil && slices.ContainsFunc(sends, func(s outgoing) bool { return slices.ContainsFunc(s.topics, held) }) {
+			<-h.released.Done()
+		}
+	}
+	return e
+}
+
+// leave must be called as soon as the sends are proposed or given up. e may be nil.
+func (e *routeEpoch) leave() {
+	if e != nil {
+		e.senders.Done()
+	}
+}
+
+// ended reports whether a later epoch has begun. e may be nil.
 func (e *routeEpoch) ended() bool { return e != nil && e.next.Load() != nil }
 
 // publish is topic.publish for a message that was routed to boxes in the epoch e, which may be nil. The
@@ -260,7 +296,7 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 	for e.ended() {
 		e = e.next.Load()
 		box := e.box
-		if e.onlyRetained && (len(boxes) == 0 || boxes[0].retained == nil || !box.accepts(t.r.publishedIn(t.dest, m), from)) {
+		if box == nil || e.onlyRetained && (len(boxes) == 0 || boxes[0].retained == nil || !box.accepts(t.r.publishedIn(t.dest, m), from)) {
 			continue
 		}
 		own := from != nil && box.durable != nil && box.noLocal() && box.durable.Client == from.info.ClientID
@@ -283,16 +319,21 @@ func (e *routeEpoch) publish(t *topic, m *message.Message, boxes []*mailbox, fro
 func (e *routeEpoch) prune(visited map[*routeEpoch]bool) {
 	for ; e.ended() && !visited[e]; e = e.next.Load() {
 		visited[e] = true
-		for next := e.next.Load(); next.ended() && next.box.removed.Load(); next = e.next.Load() {
+		for next := e.next.Load(); next.ended() && (next.box == nil || next.box.removed.Load()); next = e.next.Load() {
 			e.next.Store(next.next.Load())
 		}
 	}
 }
 
-func (d *registry) beginEpoch(next *routeEpoch) {
+// beginEpoch ends the current epoch, and returns it.
+func (d *registry) beginEpoch(next *routeEpoch) *routeEpoch {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	old := d.epoch.Load()
+	next.holds = slices.DeleteFunc(append(next.holds, old.holds...), func(h sendHold) bool { return h.released.Err() != nil })
+	next.senders.Go(old.senders.Wait)
 	d.epoch.Swap(next).next.Store(next)
+	return old
 }
 
 // replaceSubscription makes box the successor of the connection's non-durable subscription to a topic.

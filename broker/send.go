@@ -111,7 +111,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if tx != nil {
 		return tx.send(*s, done) // the commit continues with route
 	}
-	room, _, err := c.admit("send", one[:], nil)
+	room, _, epoch, err := c.admit("send", one[:], nil)
 	if err != nil {
 		return err
 	}
@@ -122,6 +122,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	o.room = room
 	c.stats.enqueued.Add(1)
 	c.logAndPublish(o, c)
+	epoch.leave()
 	if len(s.msg.Body) > hugeBody {
 		c.r.admission.awaitRoom(c.ctx)
 	}
@@ -187,8 +188,8 @@ func (r *master) checkSize(m *message.Message) error {
 
 // admit waits until the disks, the bytes in flight and the target queues have space for the routed
 // messages of one request. acks free space in their queues. After success, the caller must release
-// room and the inFlight bytes, which are the sum of the sizes of sends.
-func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room reservation, inFlight int64, err error) {
+// room and the inFlight bytes, which are the sum of the sizes of sends, and leave epoch.
+func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room reservation, inFlight int64, epoch *routeEpoch, err error) {
 	var disk, logged, copies int64
 	for i := range sends {
 		s := &sends[i]
@@ -199,17 +200,17 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room res
 		}
 	}
 	if err := c.r.checkCopies(op, copies); err != nil {
-		return nil, 0, err
+		return nil, 0, nil, err
 	}
 	u := &c.r.usage
 	for i := range sends {
 		if s := &sends[i]; u.blocks(s, disk) {
 			if err := u.awaitSpace(c.ctx, c, s, disk); err != nil {
-				return nil, 0, c.closedError(err)
+				return nil, 0, nil, c.closedError(err)
 			}
 		}
 	}
-	room, err = c.awaitQueueSpace(op, inFlight, func() (room reservation, err error) {
+	needs := func() (room reservation, err error) {
 		for i := range sends {
 			if err := c.confirmTargets(op, &sends[i], &room); err != nil {
 				return nil, err
@@ -217,11 +218,26 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room res
 		}
 		room.deduct(acks)
 		return room, nil
-	})
+	}
+	for err == nil {
+		if room, err = c.awaitQueueSpace(op, inFlight, needs); err != nil {
+			break
+		}
+		epoch = c.r.registry.enterEpoch(sends)
+		if epoch == nil || !slices.ContainsFunc(sends, func(s outgoing) bool { return s.epoch.ended() }) {
+			break
+		}
+		room.release() // the routes may have changed
+		if room, err = needs(); err == nil && room.takeSettled(c.ctx) == nil {
+			break
+		}
+		epoch.leave() // a hold must not wait for flow control
+		c.r.admission.release(inFlight)
+	}
 	if err == nil && logged > 0 {
 		u.take(logged)
 	}
-	return room, inFlight, err
+	return room, inFlight, epoch, err
 }
 
 // admitNow is admit for a message of the broker itself. It ignores the disks, and returns the limit of

@@ -191,8 +191,10 @@ func (b *sessionBatch) create(t *session.Target) error {
 	if err == nil && t.Action == session.Create && t.Replaces == "" && !b.repeated {
 		err = b.admit(t, &spec, all)
 	}
-	switch {
-	case err != nil, b.mailbox(t) != nil:
+	switch box := b.mailbox(t); {
+	case err != nil:
+	case box != nil:
+		err = c.awaitBackfill(box)
 	case spec.durable():
 		err = b.createDurable(t, &spec, all)
 	case t.From.Kind == message.Queue:

@@ -1,11 +1,15 @@
 package broker
 
 import (
+	"cmp"
 	"container/heap"
+	"context"
 	"crypto/sha256"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/message"
@@ -17,6 +21,8 @@ const (
 	backfillMessages = 500     // maximum messages in one batch, and in the pages of all cursors together
 	backfillBytes    = 1 << 20 // maximum bytes in one batch, and in the pages of all cursors together
 	backfillDigests  = 1 << 20 // copied messages that one backfill remembers
+
+	backfillHold = 5 * time.Second // maximum time for which a backfill holds sends before it proposes its last batch
 )
 
 // A backfill stores the earlier messages of a new retroactive durable subscription: the retained and
@@ -33,19 +39,25 @@ type backfill struct {
 	marker store.QueueID // see mark
 	err    error         // the first failure; no further message is stored
 
-	dryRun  bool // only collect keys
+	dryRun  bool                     // only collect keys
+	from    []*mailbox               // the subscriptions whose backlogs are copied
+	read    map[sourceLane]store.Seq // the last message that was read
 	cursors cursors
-	left    uint64 // number of messages that may still be read; ends the backfill if producers add messages faster than it copies them
 
 	// copied holds a digest of the header of each copied message. The log index alone cannot detect
 	// duplicates, because an earlier backfill may have stored the same message under another index.
-	// copied is nil if there is only one cursor.
+	// copied is nil if there is only one source.
 	copied map[[16]byte]struct{}
 	keys   map[[16]byte]struct{} // digests of the keys of the messages that the subscription has
 
 	batch  store.Batch
 	copies []*message.Message // the messages in batch
 	bytes  int
+}
+
+type sourceLane struct {
+	from *mailbox
+	lane store.Lane
 }
 
 // A cursor reads one lane of a subscription. Its page is never empty.
@@ -121,13 +133,12 @@ func (f *backfill) start(box *mailbox) {
 	reg.backfilling = append(reg.backfilling, box)
 	r.wg.Go(func() {
 		defer close(box.backfilled)
-		defer reg.endBackfill(box)
 		if box.backfillErr = f.run(); box.backfillErr == nil {
 			return
 		}
 		if err := r.dropDurable(r.ctx, "subscribe", exit{box: box, reason: ReasonUnsubscribed, actor: f.sub.conn.label}); err != nil && !box.removed.Load() {
 			r.logFailure(err, "Cannot delete a refused durable subscription", "client", box.durable.Client, "subscription", box.durable.Name)
-			return
+			return // it stays out of the routes, and the client's next request replaces it
 		}
 		f.unmark()
 	})
@@ -135,49 +146,104 @@ func (f *backfill) start(box *mailbox) {
 
 // run stores the copies, and then adds the subscription to the routes.
 func (f *backfill) run() error {
-	s, box := f.sub, f.box
-	if s.spec.Backfill {
-		if err := f.replayAhead(); err != nil {
-			return err
-		}
-		if err := f.copyBacklogs(); err != nil {
-			return err
-		}
+	box, reg := f.box, &f.r.registry
+	f.from = f.sources()
+	if err := f.replayAhead(); err != nil {
+		return err
+	}
+	if err := f.copyBacklogs(); err != nil {
+		return err
 	}
 	p := f.retainedReplay(f.replay)
 	defer p.begin()()
-	if err := p.run(); err != nil {
+	for _, step := range []func() error{f.copyBacklogs, p.run, func() error { return f.catchUp(p) }} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+
+	released, release := context.WithCancel(f.r.ctx)
+	defer release()
+	limit := time.AfterFunc(backfillHold, release)
+	defer limit.Stop()
+	reg.beginEpoch(&routeEpoch{holds: []sendHold{{box.durable.Topic, released}}}).senders.Wait()
+	if err := f.flush(); err != nil { // the log applies the earlier sends first, even if the batch is empty
 		return err
 	}
-	if err := f.replayBuffered(s.bufferedFor(box), f.replay); err != nil {
+	if err := f.catchUp(p); err != nil {
 		return err
+	}
+	if !limit.Stop() {
+		return errorf(KindResourceLimit, "subscribe", "messages arrive faster than the broker can copy them to the retroactive subscription %s: subscribe again later", clip(box.durable.Name))
 	}
 	f.batch.DeleteQueue(f.marker)
 	if err := f.flush(); err != nil {
 		return err
 	}
-	// A further batch could follow newer messages, so those that were published during the last one stay in memory.
+	// The hold does not apply to prepared XA branches and the broker's own sends. A further batch could
+	// follow newer messages, so theirs stay in memory.
 	p.deliver = func(m *message.Message, _ int64) {
 		if f.remember(m) {
 			box.enqueueVolatile(m, nil, 0)
 		}
 	}
 	return p.catchUp(func() error {
-		for _, m := range s.bufferedFor(box) {
+		for _, m := range f.sub.bufferedFor(box) {
 			p.deliver(m, 0)
 		}
-		f.r.registry.endBackfill(box)
+		reg.endBackfill(box)
+		next := new(routeEpoch) // makes the waiting sends route again
 		if p.names != nil {
-			f.r.registry.beginEpoch(&routeEpoch{pattern: box.durable.Topic, box: box, onlyRetained: true})
+			next = &routeEpoch{pattern: box.durable.Topic, box: box, onlyRetained: true}
 		}
+		reg.beginEpoch(next)
 		return nil
 	})
+}
+
+// catchUp copies the messages that were published since its last call. It lists the retained and buffered
+// messages before it reads the backlogs, so that those which a backlog has keep their place in it.
+func (f *backfill) catchUp(p *retainedReplay) error {
+	var later []*message.Message
+	p.deliver = func(m *message.Message, _ int64) { later = append(later, m) }
+	if err := p.catchUp(func() error { return nil }); err != nil {
+		return err
+	}
+	later = append(later, f.sub.bufferedFor(f.box)...)
+	if err := f.copyBacklogs(); err != nil {
+		return err
+	}
+	return f.replayBuffered(later, f.replay)
+}
+
+// checkBackfillSpace refuses the replacement of old if the store is nearly full, and the new subscription
+// would have earlier messages.
+func (s *Subscription) checkBackfillSpace(want *store.Subscription, old *mailbox) error {
+	r := s.conn.r
+	if !s.mayRecover() || !r.usage.store.nearlyFull(0) {
+		return nil
+	}
+	box := r.standIn(message.Destination{Kind: message.Topic, Name: want.Topic}, want)
+	box.selector, box.wildcard = s.selector, true
+	plan := &backfill{r: r, sub: s, box: box, dryRun: true}
+	plan.from = slices.DeleteFunc(plan.sources(), func(b *mailbox) bool { return b == old })
+	p := plan.retainedReplay(func(m *message.Message, _ int64) { plan.rememberCopy(m) })
+	p.onlyEarlier = true
+	defer p.begin()()
+	if err := cmp.Or(plan.copyBacklogs(), p.run()); len(s.bufferedFor(box))+len(plan.keys) == 0 {
+		return err
+	}
+	return noBackfillSpace(box)
+}
+
+func noBackfillSpace(box *mailbox) error {
+	return errorf(KindResourceLimit, "subscribe", "the earlier messages for the retroactive subscription %s would fill the store to more than 90%%", clip(box.durable.Name))
 }
 
 // replayAhead stores the retained and buffered messages that no backlog has. As in ActiveMQ, they precede
 // the backlogs, which are usually newer.
 func (f *backfill) replayAhead() error {
-	plan := &backfill{r: f.r, box: f.box, dryRun: true}
+	plan := &backfill{r: f.r, box: f.box, from: f.from, dryRun: true}
 	p := f.retainedReplay(func(m *message.Message, _ int64) {
 		if _, later := plan.keys[keyDigest(m)]; !later {
 			f.replay(m, 0)
@@ -262,20 +328,28 @@ func (c *localConn) awaitBackfill(box *mailbox) error {
 	}
 }
 
+// copyBacklogs continues to copy the backlogs, up to the log entry that is the last one now.
 func (f *backfill) copyBacklogs() error {
+	end := wal.Index(math.MaxInt64)
+	if st, ok := f.r.cfg.Store.(interface {
+		Applied() (wal.Index, uint64, []byte)
+	}); ok {
+		end, _, _ = st.Applied()
+	}
 	if err := f.open(); err != nil {
 		return err
 	}
 	// Subscriptions have the same log index for their copies of a message.
 	var previous wal.Index
 	seen := map[string]bool{}
-	for ; len(f.cursors) > 0 && f.left > 0 && !f.box.removed.Load(); f.left-- {
+	for len(f.cursors) > 0 && f.cursors[0].page[0].Index <= end && !f.box.removed.Load() {
 		c := f.cursors[0]
 		st := &c.page[0]
 		if st.Index != previous {
 			clear(seen)
 		}
 		previous = st.Index
+		put(&f.read, sourceLane{c.from, st.Lane}, st.Seq)
 		if err := f.copy(c.from, st, seen); err != nil {
 			return err
 		}
@@ -289,6 +363,9 @@ func (f *backfill) copyBacklogs() error {
 // sources returns the subscriptions that may have messages of the new one's topics.
 func (f *backfill) sources() (all []*mailbox) {
 	box, reg := f.box, &f.r.registry
+	if !f.sub.spec.Backfill {
+		return nil
+	}
 	if !box.wildcard {
 		return reg.durablesOf(box.dest.Name)
 	}
@@ -302,23 +379,26 @@ func (f *backfill) sources() (all []*mailbox) {
 	return all
 }
 
-// open makes a cursor for each lane that has messages.
+// open makes a cursor for each lane that has unread messages.
 func (f *backfill) open() error {
-	for _, from := range f.sources() {
-		f.left += 2 * from.pending()
+	f.cursors = nil
+	for _, from := range f.from {
 		for lane := store.Lane(0); lane <= topPriority; lane++ {
-			page, err := f.r.cfg.Store.Load(from.id, store.Pos{Lane: lane}, 1, 1)
+			page, err := f.r.cfg.Store.Load(from.id, store.Pos{Lane: lane, Seq: f.read[sourceLane{from, lane}]}, 1, 1)
 			if err != nil {
 				return err
 			}
 			if len(page) == 0 {
 				break
 			}
-			lane = page[0].Lane
-			f.cursors = append(f.cursors, &cursor{from, page})
+			if page[0].Lane == lane {
+				f.cursors = append(f.cursors, &cursor{from, page})
+			} else {
+				lane = page[0].Lane - 1
+			}
 		}
 	}
-	if len(f.cursors) > 1 {
+	if f.copied == nil && len(f.from) > 1 {
 		f.copied = map[[16]byte]struct{}{}
 	}
 	heap.Init(&f.cursors)
@@ -386,7 +466,7 @@ func (f *backfill) copy(from *mailbox, st *store.Stored, seen map[string]bool) e
 func (f *backfill) add(m *message.Message, header []byte) {
 	box, size := f.box, len(header)+len(m.Body)
 	if f.r.usage.store.nearlyFull(int64(f.bytes + size)) {
-		f.err = errorf(KindResourceLimit, "subscribe", "the earlier messages for the retroactive subscription %s would fill the store to more than 90%%", clip(box.durable.Name))
+		f.err = noBackfillSpace(box)
 	} else if box.bounded(false) { // no other message is routed to the subscription yet
 		if o := box.full(volume{int64(len(f.copies)), int64(f.bytes)}, volume{1, int64(size)}); o != nil {
 			f.err = o.refuse("subscribe")

@@ -99,7 +99,7 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			if err := s.createDurable(want, taken); err != nil {
 				return nil, err
 			}
-		case *box.durable == want:
+		case *box.durable == want && (box.inBackfill() || box.backfillErr == nil):
 			return box, c.awaitBackfill(box)
 		default:
 			if err := c.mayAll(access.Read, box.dest); err != nil {
@@ -107,6 +107,9 @@ func (s *Subscription) durableMailbox(want store.Subscription) (*mailbox, error)
 			}
 			// A refused replacement must leave the old subscription in place.
 			if err := s.admitDurable(&want, &held, &box.charge); err != nil {
+				return nil, err
+			}
+			if err := s.checkBackfillSpace(&want, box); err != nil {
 				return nil, err
 			}
 			if err := c.dropDurable(op, box, ReasonSubscriptionReplaced); err != nil && KindOf(err) == KindResourceLimit {
@@ -262,6 +265,7 @@ func (r *master) durableDeleted(x *exit, out *store.Outcome, err error) {
 	reg.mu.Lock()
 	r.removeDurable(box)
 	reg.mu.Unlock()
+	reg.endBackfill(box)
 	box.end(x.reason)
 	r.observe(Event{Kind: SubscriptionRemoved, Destination: box.dest, Durable: box.durable})
 }

@@ -108,7 +108,7 @@ func (p *retainedReplay) run() error {
 	slices.Sort(topics)
 	for _, name := range slices.Compact(topics) {
 		err := p.replayStored(name)
-		if err == nil {
+		if err == nil && (p.fill == nil || len(p.fill.from) == 0) { // otherwise older messages of the backlogs must come first
 			err = p.catchUp(func() error { return nil })
 		}
 		if err == nil && p.fill != nil {

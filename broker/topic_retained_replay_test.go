@@ -11,6 +11,7 @@ import (
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/store"
 )
 
@@ -273,20 +274,177 @@ func TestBackfillSkipsReplayedCopies(t *testing.T) {
 	})
 }
 
-// The messages that are published while the last copies are logged arrive once, after those copies.
-func TestPublishingDuringLastBatch(t *testing.T) {
+// A message is stored once and in order, whichever entry of the backfill its send overlaps.
+func TestPublishingDuringBackfill(t *testing.T) {
+	for _, source := range []string{"backlog", "transaction", "retained", "buffer"} {
+		for entry := range 3 {
+			simulate(t, fmt.Sprint(source, " ", entry), func(t *testing.T) {
+				r := newRig(t, withPolicy(func(p *Policy) {
+					if source == "buffer" {
+						p.Recovery = RecoverCount
+					}
+				}))
+				a, b, topic := r.connect("a"), r.connect("b"), topicNamed("t")
+				spec := Spec{Destination: topic, DurableName: "d", Retroactive: true, Backfill: true}
+				if source == "backlog" || source == "transaction" {
+					b.subscribe(Spec{Destination: topic, DurableName: "old"}).Close(nil)
+				}
+				send := func(body string) {
+					m := persistent(topic, body).With(propRetain, source == "retained")
+					if source != "transaction" {
+						b.send(m, nil)
+						return
+					}
+					tx, _ := b.c.Begin()
+					b.send(m, tx)
+					if err := wait(t, tx.Commit); err != nil {
+						t.Error(err)
+					}
+				}
+				send("1")
+				resume := r.pauseAt(entry)
+				go a.subscribe(spec)
+				synctest.Wait()
+				go send("2")
+				synctest.Wait()
+				resume()
+				synctest.Wait()
+				send("3")
+				r.failover()
+				a = r.connect("a")
+				a.subscribe(spec)
+				got := strings.ReplaceAll(strings.Join(a.settledBodies(), " "), "!", "")
+				if replaced := source == "retained" && entry == 0; got != "1 2 3" && (!replaced || got != "2 3") {
+					t.Errorf("got %q, want 1 2 3", got)
+				}
+			})
+		}
+	}
+}
+
+// pauseAt lets n proposals pass, and blocks the proposer of the next one.
+func (r *rig) pauseAt(n int) (resume func()) {
+	ch := make(chan struct{})
+	var count func()
+	count = func() {
+		if n--; n >= 0 {
+			r.log.proposed(count)
+		} else {
+			<-ch
+		}
+	}
+	r.log.proposed(count)
+	return func() { close(ch) }
+}
+
+// A slow backfill holds only the sends to its own topics, and only for a limited time.
+func TestHoldOfBackfillIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		st := new(interruptedStore)
-		r := newRig(t, func(c *Config) {
-			st.Store, c.Store = c.Store.(*store.Store), st
-			withPolicy(func(p *Policy) { p.Recovery = RecoverCount })(c)
-		})
+		r := newRig(t, nil)
 		a, b := r.connect("a"), r.connect("b")
+		resume, refused := r.pauseAt(1), make(chan error)
+		go func() {
+			_, err := a.c.Subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true})
+			refused <- err
+		}()
+		synctest.Wait()
+		start := time.Now()
+		for _, c := range []struct {
+			topic string
+			want  time.Duration
+		}{{"other", 0}, {"t", backfillHold}} {
+			if b.send(persistent(topicNamed(c.topic), "1"), nil); time.Since(start) != c.want {
+				t.Errorf("the send to %s took %v, want %v", c.topic, time.Since(start), c.want)
+			}
+		}
+		resume()
+		wantKind(t, <-refused, KindResourceLimit)
+	})
+}
+
+// The backfill does not wait for a send that flow control blocks, and the subscription receives its message.
+func TestBackfillPassesBlockedSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		a, b, admission := r.connect("a"), r.connect("b"), &r.b.current().admission
+		admission.take(admission.limit)
+		go b.send(persistent(topicNamed("t"), "1"), nil)
+		synctest.Wait()
+		a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true})
+		admission.release(admission.limit)
+		a.wantSettled("1")
+	})
+}
+
+// In a nearly full store, a replacement is refused only if it has earlier messages, and the old subscription remains.
+func TestRefusedBackfillKeepsOldSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Int64
+		free.Store(1 << 30)
+		r := newRig(t, func(c *Config) {
+			withPolicy(func(p *Policy) { p.AlwaysRetroactive = true })(c)
+			c.Room = func() FreeSpace { return FreeSpace{Store: free.Load(), Temp: 1 << 30} }
+		})
+		r.connect("").sendRetained("t", "1", 0)
+		spec := Spec{Destination: topicNamed("t"), DurableName: "d"}
+		a := r.connect("a")
+		a.subscribe(spec)
+		ack(t, a.expect("1")[0], false)
+		free.Store(0)
+		r.failover()
+		a, spec.Selector = r.connect("a"), "x IS NULL"
+		_, err := a.c.Subscribe(spec)
+		wantKind(t, err, KindResourceLimit)
+		if names := r.storedSubscriptions(); len(names) != 1 {
+			t.Errorf("the store has %q, want the old subscription", names)
+		}
+		spec.Selector = "x = 1"
+		a.subscribe(spec)
+	})
+}
+
+// A refused subscription that cannot be deleted receives no messages, and the next request replaces it.
+func TestRefusedBackfillThatRemains(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		a, spec := r.connect("a"), Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true}
 		a.sendRetained("t", "1", 0)
 		synctest.Wait()
-		st.beforeBody.Store(new(func() { r.log.proposed(func() { b.sendRetained("t", "2", 0) }) }))
-		a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true})
-		a.wantSettled("1 2")
+		st.beforeBody.Store(new(func() { r.log.failWith(store.ErrTooLarge) }))
+		_, err := a.c.Subscribe(spec)
+		wantKind(t, err, KindResourceLimit)
+		r.log.failWith(nil)
+		if len(r.b.current().registry.durablesOf("t")) != 0 {
+			t.Error("the refused subscription is in the routes")
+		}
+		a.subscribe(spec)
+		a.send(persistent(topicNamed("t"), "2"), nil)
+		r.failover()
+		a = r.connect("a")
+		a.subscribe(spec)
+		a.wantSettled("1! 2")
+	})
+}
+
+// A session cannot use a subscription before its backfill has ended.
+func TestSessionWaitsForBackfill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := interruptedRig(t)
+		a, b, group := r.connect("a"), r.connect("b"), SharedBy("", true)
+		a.sendRetained("t", "1", 0)
+		synctest.Wait()
+		changed := make(chan error, 1)
+		st.beforeBody.Store(new(func() {
+			target := session.Target{From: topicNamed("t"), Durable: "d", Group: group, Replaces: "t"}
+			go b.c.impl.(*localConn).ChangeSession(session.Change{Targets: []session.Target{target}}, func(_ []error, err error) { changed <- err })
+			if time.Sleep(time.Second); len(changed) > 0 {
+				t.Error("the change was confirmed during the backfill")
+			}
+		}))
+		a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Group: group, Retroactive: true})
+		if err := await(t, changed); err != nil {
+			t.Error(err)
+		}
 	})
 }
 

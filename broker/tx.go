@@ -164,6 +164,7 @@ type txWork struct {
 	room     reservation // set by admit
 	inFlight int64       // set by admit
 	entered  entered     // set by admit
+	epoch    *routeEpoch // set by admit
 
 	touched map[destinationUse]struct{} // destinations of a prepared branch; read-only
 }
@@ -235,6 +236,7 @@ func (t localTx) commit(done func(error)) {
 		return
 	}
 	defer g.entered.leave()
+	defer g.epoch.leave()
 	o := &op{name: "commit", done: done, room: g.room, undo: func(*op) { g.undo(queue.Lost) }}
 	sends := g.sends
 	b := g.log(c.r)
@@ -308,7 +310,7 @@ func (s *outgoing) unload() {
 
 // admit routes the transaction's messages and waits until flow control admits all of them. The
 // messages count as sent at the commit, so subscriptions that were created since the send receive
-// them. After success, the caller must release g.room and g.inFlight, and leave g.entered.
+// them. After success, the caller must release g.room and g.inFlight, and leave g.entered and g.epoch.
 func (t *Tx) admit(g *txWork) (err error) {
 	sends, copies := g.sends, int64(0)
 	if len(sends) == 0 {
@@ -331,7 +333,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 			return err
 		}
 	}
-	if g.room, g.inFlight, err = t.c.admit("commit", sends, g.acks); err != nil {
+	if g.room, g.inFlight, g.epoch, err = t.c.admit("commit", sends, g.acks); err != nil {
 		return err
 	}
 	for i := range sends {
@@ -339,6 +341,7 @@ func (t *Tx) admit(g *txWork) (err error) {
 		for _, box := range s.boxes[:s.stored] {
 			if box.dest.Kind == message.Queue && !g.entered.enter(box) {
 				g.entered.leave()
+				g.epoch.leave()
 				g.room.release()
 				t.c.r.admission.release(g.inFlight)
 				return errorf(KindInUse, "commit", "%s is being deleted", box.dest)

@@ -228,6 +228,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		return
 	}
 	defer g.entered.leave()
+	defer g.epoch.leave()
 	r.cfg.Store.Propose(batch, func(res store.Result, err error) {
 		defer g.room.release()
 		r.admission.release(g.inFlight)
