@@ -95,6 +95,9 @@ func (x *exit) applied(out *store.Outcome) {
 	switch {
 	case x.entry == nil:
 		x.count(out.Messages, true)
+		if out.Bin != 0 && x.reason != ReasonPurged {
+			x.box.binned.Store(true)
+		}
 	case removed(out):
 		x.count(1, true)
 	}

@@ -31,6 +31,7 @@ type mailbox struct {
 	label    *traceLabel               // see tracePlace
 	removed  atomic.Bool               // the mailbox has left the registry and accepts no more sends
 	deleted  atomic.Bool               // the shard has processed the removal
+	binned   atomic.Bool               // the deletion has moved the messages to the bin
 	active   atomic.Bool               // the durable subscription has a consumer
 	shared   sharedConsumers           // the consumers of a shared subscription
 	selector *selector.Selector        // selector of a durable subscription

@@ -202,7 +202,7 @@ func (s *shard) acknowledge(ev *event) {
 	m := ev.box.machine
 	if ev.kind == evResume || ev.kind == evReturn && ev.why != queue.Unread {
 		for i, e := range ev.entries {
-			if m == nil || e.Purged() { // a transaction may have held the message
+			if ev.box.binned.Load() || e.Purged() { // a transaction may have held the message
 				ev.box.markSeen(ev.entries[i : i+1])
 			}
 		}

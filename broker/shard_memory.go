@@ -155,7 +155,9 @@ func (s *shard) forget(box *mailbox, reason Reason) {
 	s.r.usage.memory.Add(int64(-box.bytes))
 	s.pool.bytes.Add(int64(-box.bytes))
 	box.bytes = 0
-	box.markSeen(box.machine.Returned())
+	if box.binned.Load() {
+		box.markSeen(box.machine.Returned())
+	}
 	box.forgetAssignments()
 	box.machine.Close()
 	box.machine = nil
