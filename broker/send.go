@@ -340,9 +340,9 @@ func (c *localConn) logAndPublish(o *op, from *localConn) {
 func (s *outgoing) log(r *master, b *store.Batch) {
 	if s.scheduled != nil {
 		s.schedule(r, b)
-		return
+	} else {
+		s.enqueue(b)
 	}
-	s.enqueue(b)
 	if s.note != nil {
 		note := noteOf(s.note[0], s.note[1])
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: r.retained.box.id}}, Header: note.AppendHeader(nil)})

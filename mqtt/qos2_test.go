@@ -423,3 +423,25 @@ func TestEachQoS2StepIsOneEntry(t *testing.T) {
 		}
 	})
 }
+
+// A scheduled QoS 2 message that is repeated after a failover is scheduled once.
+func TestScheduledQoS2AcrossFailover(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		sub, _ := login(t, address, "sub", keepSession)
+		sub.subscribe(1, "t")
+		delay := (&wire.Properties{User: []wire.UserProperty{{Name: "AMQ_SCHEDULED_DELAY", Value: "30000"}}}).Set(wire.User)
+		for _, dup := range []bool{false, true} { // the first PUBREC is lost
+			pub, _ := login(t, address, "pub", mqtt5(600), keepSession)
+			pub.send(&wire.Publish{Topic: "t", QoS: 2, ID: 5, Dup: dup, Payload: []byte("one"), Properties: delay})
+			pub.wantAck(wire.TypePubrec)
+			n.Failover()
+		}
+		pass(time.Minute)
+		other, _ := login(t, address, "other")
+		other.publish("t", "end")
+		sub, _ = login(t, address, "sub", keepSession)
+		sub.receive("t", "one")
+		sub.receive("t", "end")
+	})
+}
