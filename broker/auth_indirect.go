@@ -52,6 +52,9 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	if m.Original.IsZero() || !c.authEnabled() {
 		return m
 	}
+	if topic := originalTopic(m); !topic.IsZero() && c.mayAll(access.Write, topic) != nil {
+		m = m.Without(propTopic)
+	}
 	original := c.r.dotted(m.Original)
 	retried := *m
 	retried.Original = original

@@ -448,3 +448,21 @@ func TestScheduledMessagesUseCurrentLDAPGroups(t *testing.T) {
 	r.wantBodies(q.Name, "first", "unchanged")
 	r.wantBodies("ActiveMQ.DLQ", "demoted", "removed")
 }
+
+// A user cannot make a retried message appear to come from a forbidden topic.
+func TestForgedTopicOfDeadLetter(t *testing.T) {
+	r := newRig(t, withPermissions)
+	root := r.login("root")
+	root.subscribe(Spec{Destination: queueNamed("t.q")})
+	for topic, want := range map[string]message.Destination{"hidden": {}, "t.open": topicNamed("t.open")} {
+		m := persistent(queueNamed("t.dead"), topic)
+		m.Original, m.Properties = queueNamed("t.q"), []message.Property{{Name: propCause, Value: "forged"}, {Name: propTopic, Value: topic}}
+		root.send(m, nil)
+		if _, err := r.b.SendBack(t.Context(), "t.dead", Selection{}); err != nil {
+			t.Fatal(err)
+		}
+		if got := root.expect(topic)[0].Original(); got != want {
+			t.Errorf("the original destination is %v, want %v", got, want)
+		}
+	}
+}

@@ -26,6 +26,10 @@ const propSubscription = "originalSubscription"
 // copied that message, so a retry routes it. ActiveMQ has no such property.
 const propUnrouted = "originalUnrouted"
 
+// propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of
+// that queue does not identify the topic. A retry restores it. ActiveMQ has no such property.
+const propTopic = "originalTopic"
+
 // rejectedCause is recorded in a dead letter whose consumer gave no cause.
 const rejectedCause = "Rejected by the consumer"
 
@@ -98,6 +102,10 @@ func (s *shard) addDeadLetter(b dlqMove, to message.Destination) {
 	letter := deadLetter(s.r.asCopy(b.msg), b.box, to, b.cause, s.r.now())
 	if retryable(b.msg) && b.box.isDLQ() && !s.r.rules().Policies.isDLQ(b.msg.Original.Name) {
 		keepOrigin(letter, b.msg)
+	} else if b.box.dest.Kind == message.Queue && hasWildcard(b.box.dest.Name) {
+		if from := s.r.asDelivered(b.box.dest, b.msg).Original; from.Kind == message.Topic {
+			letter.Properties = append(letter.Properties, message.Property{Name: propTopic, Value: from.Name})
+		}
 	}
 	b.letter = b.box.withDelay(letter, b.entry)
 	s.resolveDLQ(b)
@@ -108,10 +116,15 @@ func (s *shard) addDeadLetter(b dlqMove, to message.Destination) {
 func keepOrigin(letter, earlier *message.Message) {
 	letter.Original = earlier.Original
 	for _, p := range earlier.Properties {
-		if p.Name == propSubscription || p.Name == propUnrouted {
+		if describesOrigin(p) {
 			letter.Properties = append(letter.Properties, p)
 		}
 	}
+}
+
+// describesOrigin reports whether p complements the original destination of a dead letter.
+func describesOrigin(p message.Property) bool {
+	return p.Name == propSubscription || p.Name == propUnrouted || p.Name == propTopic
 }
 
 // addResolved queues the move of a dead letter to g. It reads a missing body if g needs it.
@@ -330,7 +343,7 @@ func deadLetter(m *message.Message, box *mailbox, to message.Destination, cause 
 	c := *m
 	c.Properties = make([]message.Property, 0, len(m.Properties)+4)
 	for _, p := range m.Properties {
-		if p.Name != propCause && p.Name != propSubscription && p.Name != propUnrouted && (p.Name != propExpiration || m.Expiration == 0) {
+		if p.Name != propCause && !describesOrigin(p) && (p.Name != propExpiration || m.Expiration == 0) {
 			c.Properties = append(c.Properties, p)
 		}
 	}

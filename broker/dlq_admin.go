@@ -308,13 +308,21 @@ func withoutDeadLetterFields(m *message.Message) *message.Message {
 	c.Properties = nil
 	for _, p := range m.Properties {
 		switch p.Name {
-		case propCause, propExpiration, propMode, propSubscription, propUnrouted:
+		case propCause, propExpiration, propMode, propSubscription, propUnrouted, propTopic:
 		default:
 			c.Properties = append(c.Properties, p)
 		}
 	}
-	c.Destination, c.Original, c.Expiration, c.Persistent = m.Original, message.Destination{}, 0, true
+	c.Destination, c.Original, c.Expiration, c.Persistent = m.Original, originalTopic(m), 0, true
 	return &c
+}
+
+// originalTopic returns the topic in propTopic, or the zero Destination.
+func originalTopic(m *message.Message) message.Destination {
+	if name := textProperty(m, propTopic); name != "" {
+		return message.Destination{Kind: message.Topic, Name: name}
+	}
+	return message.Destination{}
 }
 
 // subscriptionNamed returns the durable subscription from which a message was dead-lettered. It

@@ -2,7 +2,9 @@ package mqtt
 
 import (
 	"testing"
+	"time"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -79,4 +81,28 @@ func TestRefusedReplacement(t *testing.T) {
 		s.send(wire.Publish{Topic: "t", QoS: 1}, "x")
 		s.equal("QoS", sub.receive("t", "x").QoS, 1)
 	})
+}
+
+// A retried dead letter keeps its topic, even if it has failed before or its queue has wildcards.
+func TestRetriedDeadLetterKeepsItsTopic(t *testing.T) {
+	for _, filter := range []string{"shop/rj/a", "shop/rj/#", "shop/+/a"} {
+		solo.Run(t, filter, func(t *testing.T) {
+			n, address := serve(t, broker.Config{}, Options{VirtualTopics: true})
+			sub, _ := login(t, address, "sub", mqtt5(600), keepSession)
+			sub.subscribe(1, filter)
+			pub, _ := login(t, address, "pub")
+			pub.publish("shop/rj/a", "one")
+			for range 3 {
+				p := want[*wire.Publish](sub)
+				if p.Topic != "shop/rj/a" || p.Properties != nil && len(p.Properties.User) > 0 {
+					t.Fatalf("the message has the topic %q and the properties %+v", p.Topic, p.Properties)
+				}
+				sub.send(&wire.Ack{Kind: wire.TypePuback, ID: p.ID, Code: 0x80})
+				pass(time.Second)
+				if change, err := n.Broker.SendBack(t.Context(), "ActiveMQ.DLQ", broker.Selection{}); change.Done != 1 || err != nil {
+					t.Fatal(change, err)
+				}
+			}
+		})
+	}
 }
