@@ -163,7 +163,7 @@ func (c *localConn) Delete(d message.Destination, done func(error)) {
 	if err != nil {
 	} else if d.Kind == message.Topic {
 		if err = c.r.checkNoSubscribers(op, d); err == nil {
-			c.r.forgetTopic(d.Name)
+			err = c.r.forgetTopic(op, d.Name)
 		}
 	} else if box, none := c.r.lookupQueue(op, d.Name); none == nil {
 		err = c.deleteQueue(op, box)
@@ -270,7 +270,7 @@ func (b *Broker) Create(ctx context.Context, d message.Destination) error {
 		return errorf(KindInvalidDestination, op, "%s: name a single queue or topic that is not temporary, without wildcards or commas", d)
 	}
 	if d.Kind == message.Topic {
-		return r.declareTopic(op, d)
+		return r.registry.stored.declare(op, d)
 	}
 	_, err := r.queue(ctx, op, d)
 	return err
@@ -283,14 +283,14 @@ func (b *Broker) DeleteTopic(name string) error {
 	if r == nil {
 		return &Error{Kind: KindNotMaster, Op: op, Detail: "this node is not the master"}
 	}
+	<-r.registry.stored.restored
 	if _, t := r.find(d); t == nil {
 		return errorf(KindInvalidDestination, op, "%s does not exist", d)
 	}
 	if err := r.checkNoSubscribers(op, d); err != nil {
 		return err
 	}
-	r.forgetTopic(name)
-	return nil
+	return r.forgetTopic(op, name)
 }
 
 // lookupDurable returns the mailbox of a durable subscription.

@@ -19,8 +19,8 @@ type principal struct {
 	guard *access.Guard
 	user  *access.Identity
 
-	// anyTopic lets a scheduled message create its topic. Topics are not stored, so a topic
-	// that existed when the message was scheduled is missing after a failover.
+	// anyTopic lets a scheduled message create its topic. A topic that existed when the message
+	// was scheduled may have been evicted, or may date from a release that stored no topics.
 	anyTopic bool
 
 	record string // set if an edge has authenticated the user; see access.Identity.Record
@@ -283,17 +283,17 @@ func (c *localConn) mayCreate(d message.Destination) error {
 	if !c.authEnabled() || d.Kind.IsTemp() || isAdvisory(d) || d.Kind == message.Topic && c.principal.Load().anyTopic {
 		return nil
 	}
-	reg := &c.r.registry
-	reg.mu.RLock()
-	exists := reg.queues[d.Name] != nil
-	if d.Kind == message.Topic {
-		exists = reg.topics[d.Name] != nil
-	}
-	reg.mu.RUnlock()
-	if exists {
+	if c.r.registry.has(d) {
 		return nil
 	}
-	return c.may(access.Create, d)
+	err := c.may(access.Create, d)
+	if err != nil && d.Kind == message.Topic { // a new master may still be creating its stored and configured topics
+		<-c.r.registry.stored.restored
+		if c.r.rules().awaitDeclared(); c.r.registry.has(d) {
+			return nil
+		}
+	}
+	return err
 }
 
 // propUserID is the name under which JMS clients read Message.UserID.
@@ -337,6 +337,9 @@ func (b *Broker) AccessChanged() {
 			c.replacePrincipal()
 		}
 	case r != nil:
+		r.registry.mu.RLock()
+		r.registry.stored.addAll() // the change may have introduced permissions
+		r.registry.mu.RUnlock()
 		for _, c := range r.connections() {
 			c.refreshPrincipal()
 		}

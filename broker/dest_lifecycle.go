@@ -16,7 +16,10 @@ func (c *localConn) Create(d message.Destination) error {
 	if err := c.MayCreate(d); err != nil {
 		return err
 	}
-	return c.createAll(op, d)
+	if err := c.createAll(op, d); err != nil || d.Kind != message.Topic {
+		return err
+	}
+	return c.r.registry.stored.sync(op)
 }
 
 func (c *localConn) CreateForProducer(to message.Destination) error {
@@ -106,9 +109,14 @@ func (ps *Policies) quotas() []quota {
 	return all
 }
 
-// count updates the quotas for a destination that was added (n is 1) or removed (n is -1). The lock
-// is held.
+// count updates the quotas and the stored topics for a destination that was added (n is 1) or removed
+// (n is -1). The lock is held.
 func (d *registry) count(to message.Destination, n int) {
+	if to.Kind == message.Topic && n > 0 {
+		d.stored.add(d.topics[to.Name], ordinaryTopic)
+	} else if to.Kind == message.Topic {
+		d.stored.remove(to.Name)
+	}
 	for i := range d.quotas {
 		switch q := &d.quotas[i]; {
 		case !q.entry.matches(to) || isAdvisory(to):
@@ -484,13 +492,15 @@ func (r *master) removeTopicLocked(t *topic) {
 
 // forgetTopic removes a topic on request, unless the topic has gained a subscription in the
 // meantime.
-func (r *master) forgetTopic(name string) {
+func (r *master) forgetTopic(op, name string) error {
 	reg := &r.registry
+	<-reg.stored.restored
 	reg.mu.Lock()
-	defer reg.mu.Unlock()
 	if t := reg.topics[name]; t != nil && t.subscribers.Load() == nil && reg.durables[name].empty() && t.lastUse.end(r.now()) {
 		r.removeTopicLocked(t)
 	}
+	reg.mu.Unlock()
+	return reg.stored.sync(op)
 }
 
 // collectDurable deletes a durable subscription that was offline for too long.

@@ -19,6 +19,7 @@ import (
 type registry struct {
 	declared chan struct{} // closed when the configured destinations exist; nil if none are configured
 
+	stored    storedTopics
 	resources resources
 	creators  sync.Once // see countCreators
 
@@ -59,6 +60,7 @@ type subscriber struct{ client, name string }
 // load creates a mailbox for each queue and durable subscription in the store.
 func (d *registry) load(r *master) {
 	d.seed = maphash.MakeSeed()
+	d.stored = storedTopics{r: r, restored: make(chan struct{})}
 	d.epoch.Store(new(routeEpoch))
 	if len(r.cfg.Destinations) > 0 {
 		d.declared = make(chan struct{})
@@ -222,6 +224,16 @@ func (d *registry) durablesLocked(topic string) []*mailbox {
 // name, a pattern, or a comma-separated list of these.
 func (b *mailbox) subscribesTo(topic string) bool {
 	return reaches(b.durable.Topic, topic)
+}
+
+// has reports whether a queue or topic exists.
+func (d *registry) has(to message.Destination) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if to.Kind == message.Topic {
+		return d.topics[to.Name] != nil
+	}
+	return d.queues[to.Name] != nil
 }
 
 // checkName returns an error if d is not a valid destination.

@@ -113,6 +113,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	r.wg.Go(r.usage.run(r.ctx))
 	r.wg.Go(r.advisor.run)
 	r.wg.Go(r.retained.load)
+	r.wg.Go(r.registry.stored.restore)
 	if err := r.importState(); err != nil {
 		r.stop(err)
 		return nil, err

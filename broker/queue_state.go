@@ -84,7 +84,7 @@ func (q *queueState) load(m *message.Message, pos store.Pos) bool {
 	defer q.mu.Unlock()
 	old := q.queues[rec.queue][rec.key]
 	switch {
-	case !exists && !isSelectorKey(rec.key): // see selectorCache.queueDeleted
+	case !exists && rec.queue != topicRecords && !isSelectorKey(rec.key): // see selectorCache.queueDeleted
 		q.obsolete = append(q.obsolete, pos)
 	case old == nil:
 		rec.pos = pos

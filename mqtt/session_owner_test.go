@@ -262,3 +262,37 @@ func TestSharedSubscriptionNotes(t *testing.T) {
 		}
 	})
 }
+
+// Publishers and subscribers without the admin permission keep their topic after a failover.
+func TestUsersWithoutAdminAcrossFailover(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		users := access.NewUsers()
+		users.Add("root", "pw", "admins,devices")
+		users.Add("door", "pw", "devices")
+		users.Add("panel", "pw", "viewers")
+		guard := &access.Guard{Login: users, Permissions: &access.Permissions{Entries: []access.Entry{
+			{Kind: access.Topic, Pattern: ">", Read: []string{"admins", "viewers"}, Write: []string{"devices"}, Admin: []string{"admins"}}}}}
+		n, address := serve(t, broker.Config{Access: func() *access.Guard { return guard }}, Options{})
+		if err := n.Broker.Create(t.Context(), topicNamed("home.door")); err != nil {
+			t.Fatal(err)
+		}
+		sub, _ := login(t, address, "sub", keepSession, asUser("root"))
+		sub.subscribe(1, "home/#")
+		panel, _ := login(t, address, "panel", keepSession, asUser("panel"))
+		panel.subscribe(0, "home/door")
+		for _, text := range []string{"before", "after"} {
+			door, _ := login(t, address, "door", asUser("door"))
+			door.publish("home/door", text)
+			n.Failover()
+		}
+		root, _ := login(t, address, "root", asUser("root"))
+		panel, _ = login(t, address, "panel", keepSession, asUser("panel"))
+		panel.sync()
+		root.publish("home/door", "end")
+		panel.receive("home/door", "end")
+		sub, _ = login(t, address, "sub", keepSession, asUser("root"))
+		for _, text := range []string{"before", "after", "end"} {
+			sub.receive("home/door", text)
+		}
+	})
+}

@@ -1,0 +1,51 @@
+package broker
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/quorate/quorate/internal/limits"
+)
+
+// After a change of master, a user without the admin permission can use exactly the topics that existed before.
+func TestTopicsSurviveWithPermissions(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		const unused = 8
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			c.NoAdvisories, c.Limits.Quotas = true, &limits.Quotas{UnusedTopics: unused}
+		})
+		check := func(exists map[string]bool) {
+			t.Helper()
+			synctest.Wait()
+			r.failover()
+			w := r.login("w")
+			for name, want := range exists {
+				if err := w.trySend(persistent(topicNamed(name), "x"), nil); (err == nil) != want {
+					t.Errorf("send to %s: %v", name, err)
+				}
+			}
+		}
+		if err := r.b.Create(t.Context(), topicNamed("t.created")); err != nil {
+			t.Fatal(err)
+		}
+		root := r.login("root")
+		root.send(persistent(topicNamed("t.used"), "x"), nil)
+		root.send(persistent(topicNamed("t.deleted"), "x"), nil)
+		check(map[string]bool{"t.created": true, "t.used": true, "t.deleted": true, "t.new": false})
+		if err := r.b.DeleteTopic("t.deleted"); err != nil {
+			t.Fatal(err)
+		}
+		check(map[string]bool{"t.created": true, "t.used": true, "t.deleted": false, "t.new": false})
+
+		root = r.login("root")
+		for i := range 4 * unused {
+			root.send(persistent(topicNamed(fmt.Sprint("t.once.", i)), "x"), nil)
+		}
+		check(map[string]bool{"t.created": true, "t.used": false})
+		if n := len(r.b.current().retained.state.list(topicKeyPrefix)); n > unused+1 {
+			t.Errorf("%d topics are stored, want at most %d", n, unused+1)
+		}
+	})
+}
