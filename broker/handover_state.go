@@ -81,7 +81,13 @@ func (r *master) exportState(ctx context.Context, wills []*handover.Will) (Hando
 			return HandoverReport{}, err
 		}
 	}
-	keys := r.forwarded.export()
+	var keys []keyPart
+	for _, part := range r.forwarded.export() {
+		keys = append(keys, keyPart{forwarded: part})
+	}
+	for _, part := range r.clientKeys.export() {
+		keys = append(keys, keyPart{client: part})
+	}
 	if len(x.record.Queues)+len(x.record.Clients)+len(wills)+len(keys) == 0 {
 		return x.report, nil
 	}
@@ -318,9 +324,12 @@ func (snap *boxSnapshot) readOffloaded(ctx context.Context, list []queue.Carried
 	return slices.DeleteFunc(list, func(c queue.Carried) bool { return c.Value == nil }), nil
 }
 
-// storeHandover writes an encoded record to the log. The exported forwardedKeys follow in the
+// A keyPart has exported keys for duplicate detection.
+type keyPart struct{ forwarded, client string }
+
+// storeHandover writes an encoded record to the log. The keys follow in the
 // headers of empty parts, which earlier versions ignore.
-func (r *master) storeHandover(ctx context.Context, record []byte, keys ...string) error {
+func (r *master) storeHandover(ctx context.Context, record []byte, keys ...keyPart) error {
 	var create store.Batch
 	sub := handoverSubscription
 	create.CreateQueue(store.KindSubscription, subscriptionName(subscriber{sub.Client, sub.Name}), &sub)
@@ -343,7 +352,8 @@ func (r *master) storeHandover(ctx context.Context, record []byte, keys ...strin
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: header, Body: part})
 		inFlight = append(inFlight, r.proposeBatch(b))
 	}
-	for _, m.CorrelationID = range keys {
+	for _, part := range keys {
+		m.CorrelationID, m.Type = part.forwarded, part.client
 		b := new(store.Batch)
 		b.Enqueue(store.Enqueue{Targets: []store.Target{{Queue: out.Queue}}, Header: m.AppendHeader(nil)})
 		inFlight = append(inFlight, r.proposeBatch(b))
@@ -414,6 +424,7 @@ func (r *master) readHandover(q *store.QueueInfo) (*handover.Record, error) {
 				return nil, err
 			}
 			r.forwarded.restore(m.CorrelationID)
+			r.clientKeys.restore(m.Type)
 			encoded, after = append(encoded, body...), parts[i].Pos
 		}
 	}

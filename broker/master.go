@@ -55,6 +55,7 @@ type master struct {
 	ids         atomic.Uint64 // counter for names that are unique within the term
 	identities  identities
 	forwarded   forwardedKeys
+	clientKeys  clientKeys
 	commonKeys  commonKeys
 	accepted    atomic.Uint64 // number of accepted connections
 	stopping    atomic.Bool   // clients are being disconnected so that the next master can serve them

@@ -405,7 +405,7 @@ func (o *op) sendUnchecked() {
 // has the positions that the store assigned, and is nil if the message was not logged. For an
 // unlogged message, the last shard that receives it releases its in-flight bytes.
 func (c *localConn) publish(s *outgoing, out *store.Outcome) error {
-	if out == nil && c.r.forwarded.resent(s) {
+	if out == nil && c.r.resent(s) {
 		c.duplicate(s)
 		c.r.admission.release(s.size)
 		return nil

@@ -132,7 +132,7 @@ func cutNumber(id string) (before string, n int64) {
 // refuse such a message, because the sender would conclude that the original was not accepted.
 func (r *master) isDuplicate(s *outgoing) bool {
 	if !s.logged() {
-		return r.forwarded.has(s)
+		return r.forwarded.has(s) || r.clientKeys.has(s)
 	}
 	return r.hasStored(&s.producer)
 }
@@ -367,11 +367,13 @@ func (f *forwardedKeys) resent(s *outgoing) bool {
 // has is like resent, but records nothing.
 func (f *forwardedKeys) has(s *outgoing) bool {
 	k, ok := s.forwardedKey()
-	if ok {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		_, ok = f.known[k]
-	}
+	return ok && f.knows(k)
+}
+
+func (f *forwardedKeys) knows(k forwardedKey) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_, ok := f.known[k]
 	return ok
 }
 
@@ -390,8 +392,12 @@ func (p *Producer) forwardedKey() (k forwardedKey, ok bool) {
 	if !p.Forwarded || name == "" {
 		return k, false
 	}
-	sum := sha256.Sum256(append(binary.AppendUvarint(make([]byte, 0, 256), p.Sequence), name...))
-	return forwardedKey(sum[:]), true
+	return digestOf(name, p.Sequence), true
+}
+
+func digestOf(name string, sequence uint64) forwardedKey {
+	sum := sha256.Sum256(append(binary.AppendUvarint(make([]byte, 0, 256), sequence), name...))
+	return forwardedKey(sum[:])
 }
 
 // add records a key, and reports whether the key is new.
@@ -431,6 +437,29 @@ func (f *forwardedKeys) restore(part string) {
 		f.add(forwardedKey(b))
 	}
 }
+
+// clientKeys is forwardedKeys for the other senders, whose traffic must not displace the keys of bridges.
+type clientKeys struct{ forwardedKeys }
+
+func (c *clientKeys) resent(s *outgoing) bool {
+	return s.seen(func(k forwardedKey) bool { return !c.add(k) })
+}
+
+func (c *clientKeys) has(s *outgoing) bool { return s.seen(c.knows) }
+
+// seen passes each key of a client's message to known, and reports whether the message is a duplicate.
+func (s *outgoing) seen(known func(forwardedKey) bool) bool {
+	p := &s.producer
+	if p.Forwarded {
+		return false
+	}
+	bySequence := p.Name != "" && p.Sequence != 0 && known(digestOf(p.Name, p.Sequence))
+	byID := p.ID != "" && known(digestOf(p.ID, 0))
+	return (bySequence || byID) && !p.New
+}
+
+// resent records a message that needs no log entry, and reports whether it was sent before.
+func (r *master) resent(s *outgoing) bool { return r.forwarded.resent(s) || r.clientKeys.resent(s) }
 
 // commonKeys holds the unseparated keys of forwarded messages, including those that are not logged, or not
 // yet. A message with a known key is an imitation or has taken a second route, so it may be flagged but

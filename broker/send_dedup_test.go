@@ -252,3 +252,43 @@ func TestOvertakenCopyIsFlagged(t *testing.T) {
 		check(t, o)
 	})
 }
+
+// A message without a log entry is remembered, also across a planned transfer.
+func TestResendOfUnloggedMessage(t *testing.T) {
+	for name, p := range duplicateKeys {
+		simulate(t, name, func(t *testing.T) {
+			r, q := newRig(t, nil), queueNamed("q")
+			send := func(p Producer, body string, inTx bool) {
+				o := r.connect("")
+				var tx *Tx
+				if inTx {
+					tx, _ = o.c.Begin()
+				}
+				err := wait(t, func(done func(error)) {
+					if err := o.c.SendFrom(p, volatileMessage(q, body), tx, done); err != nil {
+						done(err)
+					}
+				})
+				if err == nil && inTx {
+					err = wait(t, tx.Commit)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			send(p, "first", false)
+			send(p, "resent", false)
+			r.transfer()
+			send(p, "resent in a transaction", true)
+			if n := len(r.b.current().forwarded.order); n != 0 {
+				t.Errorf("the clients have taken %d keys of the bridges", n)
+			}
+			p.New = true
+			send(p, "new", false)
+			o := r.connect("")
+			o.subscribe(Spec{Destination: q})
+			o.expect("first", "new")
+			o.nothing(r)
+		})
+	}
+}

@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/message"
 )
 
-// A topic distributes messages to subscriptions. The topic itself is not stored.
+// A topic distributes messages to subscriptions. Only storedTopics records the topic itself.
 type topic struct {
 	r            *master
 	dest         message.Destination

@@ -154,3 +154,34 @@ func BenchmarkNumbered(b *testing.B) {
 		dedupKey(id)
 	}
 }
+
+// A failover: client loses the response to a synchronous send, and resends to the same master.
+func TestResendOfUnloggedMessage(t *testing.T) {
+	for name, c := range map[string]struct {
+		to         wire.Destination
+		persistent bool
+	}{
+		"persistent queue":      {wire.Destination{Kind: wire.TypeQueue, Name: "q"}, true},
+		"persistent topic":      {wire.Destination{Kind: wire.TypeTopic, Name: "t"}, true},
+		"persistent temp queue": {wire.Destination{Kind: wire.TypeTempQueue, Name: "d:1"}, true},
+		"non-persistent queue":  {wire.Destination{Kind: wire.TypeQueue, Name: "q"}, false},
+	} {
+		solo.Run(t, name, func(t *testing.T) {
+			_, address := serve(t, broker.Config{}, Options{})
+			d, p := login(t, address, "d"), login(t, address, "c", failover(false))
+			if c.to.Kind == wire.TypeTempQueue {
+				d.mustSucceed(&wire.DestinationInfo{ConnectionID: &wire.ConnectionID{Value: "d"}, Destination: &c.to})
+			}
+			d.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "d", SessionID: 1, Value: 1}, Destination: &c.to, PrefetchSize: 10})
+			m, last := p.message("", "1"), p.message("", "last")
+			m.Destination, m.Persistent, last.Destination, last.Persistent = &c.to, c.persistent, &c.to, c.persistent
+			p.mustSucceed(m)
+			d.mustSucceed(ack(wire.AckStandard, d.receive("1")...))
+			p.conn.Close()
+			p = login(t, address, "c", failover(true))
+			p.mustSucceed(m)
+			p.mustSucceed(last)
+			d.receive("last")
+		})
+	}
+}
