@@ -165,8 +165,9 @@ test-orders: ## run the package tests, or those of PACKAGES, with ORDERS (5) unu
 	flags=$$($(GO) run ./internal/testkit/overlay/raceflags -orders) && \
 	$(gotest) $$flags -count=$(ORDERS) -cpu 1 -parallel 4 -timeout 0 $(PACKAGES)
 
-test-store: ## run the randomized and large tests of the store, the log and the queue
+test-store: ## run the large tests of the store, the log and the queue, and the store's tests with Pebble's assertions
 	QUORATE_STORE_TESTS=1 $(gotest) -timeout 60m ./store
+	$(gotest) -tags invariants -timeout 60m ./store
 	QUORATE_EFFORT=5 $(gotest) -timeout 60m ./wal ./broker/queue
 
 SEARCH ?= 200

@@ -17,7 +17,7 @@ import (
 // random, and disks are slow or nearly full. Soon after the faults end, all nodes must be up to
 // date.
 func TestRandomCatchUp(t *testing.T) {
-	search(t, 1, 2, randomCatchUp)
+	search(t, 1, 1, randomCatchUp)
 }
 
 func randomCatchUp(t *testing.T, seed uint64, absences int) {

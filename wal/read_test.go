@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -35,6 +36,7 @@ func testConcurrentReaders(t *testing.T, o Options) {
 					return
 				default:
 					readRandomRange(t, l, rng)
+					runtime.Gosched() // the writer determines the length of the test
 				}
 			}
 		})

@@ -14,7 +14,7 @@ import (
 // already has, and the new log starts with the next entry. Copying stops at the first missing
 // entry. Salvage returns the index of the last entry and does not modify the corrupt log.
 func Salvage(fs vfs.FS, dir, to string, after Index, term uint64) (last Index, err error) {
-	l, err := Open(to, Options{FS: fs})
+	l, err := Open(to, Options{FS: fs, FillAhead: -1}) // filling pays off only for frequent syncs
 	if err != nil {
 		return 0, err
 	}

@@ -22,7 +22,7 @@ func TestSalvage(t *testing.T) {
 		}
 		last, err := Salvage(fs, "wal", "new", after, term)
 		must(t, err)
-		l, err := Open("new", Options{FS: fs})
+		l, err := Open("new", Options{FS: fs, FillAhead: -1})
 		must(t, err)
 		defer l.Close()
 		if l.LastIndex() != last {

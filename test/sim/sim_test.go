@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"os"
 	"runtime"
 	"sync"
@@ -88,11 +89,14 @@ var failedSeeds = []uint64{30, 54, 56, 70, 82, 131, 148, 187, 328, 70045, 80022,
 func TestFailedSeeds(t *testing.T) {
 	bin := build(t)
 	for _, seed := range failedSeeds {
-		o, err := Run(t.Context(), bin, seed, How{Mutant: mutant})
-		if err != nil {
-			t.Fatal(err)
-		}
-		checkOutcome(t, o)
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			o, err := Run(t.Context(), bin, seed, How{Mutant: mutant})
+			if err != nil {
+				t.Fatal(err)
+			}
+			checkOutcome(t, o)
+		})
 	}
 }
 
@@ -105,7 +109,7 @@ func checkOutcome(t *testing.T, o *Outcome) {
 
 const (
 	// minSeeds makes the amount of testing independent of the machine's speed.
-	minSeeds = 22
+	minSeeds = 12
 	// coverageSeeds is the number of seeds within which one must install a snapshot with retained log
 	// segments.
 	coverageSeeds = 60

@@ -4,8 +4,8 @@
 //
 // A Patch is a small text replacement. It fails unless its text occurs exactly once, so an outdated
 // patch cannot go unnoticed. Simulation holds the patches that make the Go runtime deterministic.
-// Mutants holds the bugs that the simulation must find. Race corrects the
-// runtime for the race detector. Orders varies the order of goroutines.
+// Mutants holds the bugs that the simulation must find. Race prepares the
+// runtime and Pebble for the race detector. Orders varies the order of goroutines.
 package overlay
 
 import (
@@ -45,14 +45,14 @@ func (p *Patch) apply(text string) (string, error) {
 // used for nothing else. root is the root directory of this module.
 func Write(root, dir string, patches ...Patch) (flags []string, err error) {
 	replace := make(map[string]string) // patched file in dir, by original path
-	modules := make(map[string]string) // copied modules; the module cache cannot be overlaid
+	modules := make(map[string]string) // links to modules, which replace them in go.mod
 	for _, p := range patches {
 		from, to, err := locate(root, dir, p.File, modules)
 		if err != nil {
 			return nil, err
 		}
 		source := to
-		if _, ok := replace[from]; !ok && from != to {
+		if _, ok := replace[from]; !ok {
 			source = from
 		}
 		if p.Old+p.New == "" {
@@ -69,9 +69,7 @@ func Write(root, dir string, patches ...Patch) (flags []string, err error) {
 		if err := os.WriteFile(to, []byte(changed), 0o644); err != nil {
 			return nil, err
 		}
-		if from != to {
-			replace[from] = to
-		}
+		replace[from] = to
 	}
 	list := filepath.Join(dir, "overlay.json")
 	b, err := json.MarshalIndent(map[string]any{"Replace": replace}, "", "\t")
@@ -106,34 +104,38 @@ func locate(root, dir, file string, modules map[string]string) (from, to string,
 		from = filepath.Join(goroot, "src", path)
 	default:
 		if modules[module] == "" {
-			if modules[module], err = copyModule(root, dir, module); err != nil {
+			if modules[module], err = linkModule(root, dir, module); err != nil {
 				return "", "", err
 			}
 		}
-		at := filepath.Join(modules[module], path)
-		return at, at, nil
+		from = filepath.Join(modules[module], path)
 	}
-	return from, filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(from, "/"), "/", "+")), nil
+	return from, filepath.Join(dir, strings.ReplaceAll(module+"/"+path, "/", "+")), nil
 }
 
-func copyModule(root, dir, module string) (string, error) {
+// linkModule returns a link to a module's directory, because an overlay applies only to a replaced module.
+func linkModule(root, dir, module string) (string, error) {
+	if _, err := run(root, "mod", "download", module); err != nil {
+		return "", err
+	}
 	from, err := run(root, "list", "-m", "-f", "{{.Dir}}", module)
 	if err != nil {
 		return "", err
 	}
-	to := filepath.Join(dir, strings.ReplaceAll(module, "/", "+"))
-	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-		return "", fmt.Errorf("copy module %s: %w", module, err)
+	to, err := filepath.Abs(filepath.Join(dir, strings.ReplaceAll(module, "/", "+")))
+	if err != nil {
+		return "", err
 	}
-	return to, filepath.WalkDir(to, func(path string, e os.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		return os.Chmod(path, 0o755) // the module cache is read-only
-	})
+	if old, _ := os.Readlink(to); old == from {
+		return to, nil
+	}
+	if err := os.RemoveAll(to); err != nil {
+		return "", err
+	}
+	return to, os.Symlink(from, to)
 }
 
-// modfile writes a go.mod that replaces modules with their patched copies.
+// modfile writes a go.mod that replaces modules with their links.
 func modfile(root, dir string, modules map[string]string) (string, error) {
 	for _, name := range []string{"go.mod", "go.sum"} {
 		b, err := os.ReadFile(filepath.Join(root, name))

@@ -28,7 +28,8 @@ func main() {
 		log.Fatal(err)
 	}
 	if !*orders {
-		flags = append(flags, "-race")
+		// The race detector enables cgo. The tag keeps the zstd library of the product, which needs no C compiler.
+		flags = append(flags, "-race", "-tags=pebblegozstd")
 	}
 	fmt.Println(strings.Join(flags, " "))
 }
