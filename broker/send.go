@@ -228,10 +228,10 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room res
 			break
 		}
 		room.release() // the routes may have changed
-		if room, err = needs(); err == nil && room.takeSettled(c.ctx) == nil {
+		if room, err = needs(); err == nil && room.take() == nil {
 			break
 		}
-		epoch.leave() // a hold must not wait for flow control
+		epoch.leave() // a hold must not wait for flow control, or for the reservation of a held send
 		c.r.admission.release(inFlight)
 	}
 	if err == nil && logged > 0 {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -373,6 +374,33 @@ func TestBackfillPassesBlockedSend(t *testing.T) {
 		a.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d", Retroactive: true})
 		admission.release(admission.limit)
 		a.wantSettled("1")
+	})
+}
+
+// A hold does not wait for a send that needs the reservation of a held send.
+func TestHoldPassesSendWithoutReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withPolicy(func(p *Policy) { p.QueueMessages = 1 })(c)
+			c.Virtual.Composites = []Composite{{Destination: topicNamed("t"), Forward: []Forward{{Destination: queueNamed("q")}}}}
+		})
+		reg, sent := &r.b.current().registry, make(chan error)
+		released, release := context.WithCancel(t.Context())
+		reg.beginEpoch(&routeEpoch{holds: []sendHold{{"t", released}}})
+		go func() { sent <- r.connect("").trySend(persistent(topicNamed("t"), "1"), nil) }()
+		synctest.Wait()
+
+		box, one := reg.queues["q"], volume{messages: 1}
+		box.intake.reserved.add(one) // a send of the next epoch takes the space while the first one routes again
+		earlier, start := reg.beginEpoch(new(routeEpoch)), time.Now()
+		time.AfterFunc(backfillHold, reservation{box: one}.release)
+		release()
+		if earlier.senders.Wait(); time.Since(start) > 0 {
+			t.Errorf("the hold waited for %v", time.Since(start))
+		}
+		if err := await(t, sent); err != nil {
+			t.Error(err)
+		}
 	})
 }
 
