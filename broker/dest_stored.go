@@ -42,6 +42,7 @@ func (s *storedTopics) restore() {
 		t := reg.topics[d.Name]
 		if t == nil {
 			t = r.addTopic(d, reg.resources.force(destinationCharge("", d)))
+			reg.eviction.restored += topicWeight(d)
 		}
 		if user, err := url.QueryUnescape(rec.value[1:]); err == nil && user != "" {
 			reg.resources.assign(&t.charge, user)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/quorate/quorate/internal/limits"
 )
@@ -46,6 +47,26 @@ func TestTopicsSurviveWithPermissions(t *testing.T) {
 		check(map[string]bool{"t.created": true, "t.used": false})
 		if n := len(r.b.current().retained.state.list(topicKeyPrefix)); n > unused+1 {
 			t.Errorf("%d topics are stored, want at most %d", n, unused+1)
+		}
+	})
+}
+
+// The limit on unused topics applies to the topics of all masters together.
+func TestRestoredTopicsCountAsUnused(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		const unused = 8
+		r := newRig(t, func(c *Config) {
+			withPermissions(c)
+			c.NoAdvisories, c.Limits.Quotas = true, &limits.Quotas{UnusedTopics: unused}
+		})
+		for term := range 2 * unused {
+			r.failover()
+			time.Sleep(idleTopicAge)
+			r.login("root").send(persistent(topicNamed(fmt.Sprint("t.", term)), "x"), nil)
+			synctest.Wait()
+		}
+		if n := len(r.b.current().retained.state.list(topicKeyPrefix)); n > unused {
+			t.Errorf("%d topics are stored, want at most %d", n, unused)
 		}
 	})
 }

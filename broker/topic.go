@@ -460,8 +460,9 @@ const (
 // topicEviction tracks when the next search for unused topics is due. The registry's lock guards
 // it.
 type topicEviction struct {
-	added   int   // weight of the topics that were created since the last search
-	scanned int64 // time of the last search for idle topics, in milliseconds since 1970
+	added    int   // weight of the topics that were created since the last search
+	restored int   // weight of the topics of earlier masters, until added includes it
+	scanned  int64 // time of the last search for idle topics, in milliseconds since 1970
 }
 
 // unused reports whether the topic can be removed without any effect on messages. Wildcard
@@ -486,6 +487,9 @@ func (t *topic) unused() bool {
 // is held.
 func (r *master) limitUnusedTopics(next message.Destination) {
 	e, half := &r.registry.eviction, r.registry.resources.quotas.UnusedTopics/2
+	if e.restored > 0 && time.Since(r.began) >= idleTopicAge { // until their clients return, all topics look unused
+		e.added, e.restored = e.added+max(e.restored-half, 0), 0
+	}
 	if e.added >= half {
 		e.added = 0
 		r.evictTopics(half, r.now())
