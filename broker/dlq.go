@@ -27,8 +27,9 @@ const propSubscription = "originalSubscription"
 const propUnrouted = "originalUnrouted"
 
 // propTopic names the topic of a dead letter from a consumer queue with wildcards, because the name of
-// that queue does not identify the topic. A retry restores it. ActiveMQ has no such property.
-const propTopic = "originalTopic"
+// that queue does not identify the topic. A retry restores it. ActiveMQ has no such property. The prefix
+// keeps the name apart from the properties of applications.
+const propTopic = "quorate-original-topic"
 
 // rejectedCause is recorded in a dead letter whose consumer gave no cause.
 const rejectedCause = "Rejected by the consumer"

@@ -391,3 +391,16 @@ func TestRetryThroughTwoDeadLetterQueues(t *testing.T) {
 		})
 	}
 }
+
+// An application's own record of a message's topic survives the dead letter queue.
+func TestRetryKeepsApplicationProperties(t *testing.T) {
+	simulate(t, "", func(t *testing.T) {
+		r, q := newRig(t, nil), queueNamed("q")
+		r.connect("").send(persistent(q, "1").With("originalTopic", "orders"), nil)
+		r.makeDeadLetters(Spec{Destination: q}, "", 1)
+		r.retry(dlq, 1)
+		if v, _ := r.take(q).Property("originalTopic"); v != "orders" {
+			t.Errorf("the property is %v, want orders", v)
+		}
+	})
+}
