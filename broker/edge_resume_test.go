@@ -124,6 +124,32 @@ func TestWeakClaimYields(t *testing.T) {
 	})
 }
 
+// The previous master has given a released message to a consumer that does not resume. The repeated
+// release must not return the message without the redelivered flag.
+func TestWeakClaimIsRedelivered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		first, second := k.connect(k.a, ""), k.connect(k.b, "")
+		first.send(nil, stored(q, "m"))
+		s := first.subscribe(broker.Spec{Destination: q, Pull: true})
+		check(t, s.Pull(-1, nil))
+		id := first.expect("m")[0].ID
+		second.consume("q")
+		k.a.LoseAnswers()
+		released := start(func(done func(error)) { s.Settle(id, id, broker.Outcome{Result: broker.Unread}, nil, done) })
+		second.expect("m")
+		k.EndTerm()
+		k.b.Detach()
+		k.BeginTerm()
+		k.OpenGate()
+		check(t, await(t, released))
+		first.consume("q")
+		if d := first.expect("m")[0]; !d.Redelivered || !d.Inherited {
+			t.Errorf("Redelivered is %v and Inherited is %v, want both", d.Redelivered, d.Inherited)
+		}
+	})
+}
+
 func TestGateHoldsDeliveriesAndRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

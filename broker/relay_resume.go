@@ -508,6 +508,9 @@ func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 	if a.Has(relaywire.DeliveryVolatile) && !a.namesMessageIn(box.open()) {
 		return
 	}
+	if a.weak() && !a.Has(relaywire.DeliveryRedelivered) { // an earlier master may have given the message to another consumer
+		a.Flags |= relaywire.DeliveryRedelivered | relaywire.DeliveryInherited
+	}
 	e := box.open().Adopt(queue.Claim{
 		Place: a.Place, Stored: a.stored, HoldsCredit: a.Has(relaywire.DeliveryHoldsCredit), Redelivered: a.Has(relaywire.DeliveryRedelivered), Inherited: a.Has(relaywire.DeliveryInherited),
 		FirstInGroup: a.Has(relaywire.DeliveryFirst), GroupsRestored: a.by.assigned[l],
