@@ -46,6 +46,9 @@ func (i incoming) set(name string, v any) {
 	case "JMSPriority":
 		number(func(n int64) { m.Priority = uint8(max(0, min(n, 9))) })
 	case "JMSDeliveryMode":
+		if h := i.w.Header; h != nil && h.Durable.Value {
+			return // a durable message must not be lost [AMQP 3.2.1]
+		}
 		if on, ok := v.(bool); ok {
 			m.Persistent = on
 		}

@@ -135,3 +135,20 @@ func FuzzMessage(f *testing.F) {
 		}
 	})
 }
+
+// The property JMSDeliveryMode can make a message persistent, but cannot override a durable header.
+func TestDeliveryModeProperty(t *testing.T) {
+	for _, c := range []struct {
+		durable, want bool
+		mode          any
+	}{{true, true, int32(1)}, {true, true, false}, {false, true, int32(2)}, {false, false, int32(1)}} {
+		payload := wire.AppendMessage(nil, &wire.Message{
+			Header: &wire.Header{Durable: wire.Some(c.durable)}, ApplicationProperties: wire.Map{{Key: "JMSDeliveryMode", Value: c.mode}}, Body: wire.Value{Value: "x"},
+		})
+		for _, transformer := range []Transformer{JMS, Native} {
+			if got := transformer.Message(payload, 0, now).Persistent; got != c.want {
+				t.Errorf("transformer %d, durable %v, JMSDeliveryMode %v: persistent is %v, want %v", transformer, c.durable, c.mode, got, c.want)
+			}
+		}
+	}
+}
