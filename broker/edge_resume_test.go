@@ -430,6 +430,86 @@ func TestDurableSubscriptionIsReopenedBeforeACrash(t *testing.T) {
 	})
 }
 
+// The edge has missed the end of a consumer. Its resume must not undo what happened to the subscription since.
+func TestResumeKeepsAReplacedSubscription(t *testing.T) {
+	for name, end := range map[string]func(*client, *broker.Delivery){
+		"closed consumer":   func(_ *client, d *broker.Delivery) { startAck(d, nil); d.Sub.Close(nil) },
+		"closed connection": func(c *client, _ *broker.Delivery) { c.Conn.Close() },
+		"taken over":        func(*client, *broker.Delivery) {},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+			old, spec := k.connect(k.a, "id"), broker.Spec{Destination: topic("old"), DurableName: "d"}
+			old.subscribe(spec)
+			old.send(nil, stored(topic("old"), "first"))
+			d := old.expect("first")[0]
+			k.a.LoseAnswers()
+			end(old, d)
+			synctest.Wait()
+			c, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+			check(t, err)
+			spec.Destination = topic("new")
+			c.subscribe(spec)
+			c.send(nil, stored(topic("new"), "confirmed"))
+			k.Crash()
+
+			c, err = dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+			check(t, err)
+			c.subscribe(spec)
+			c.expectOnly(topic("new"), "confirmed")
+		})
+	}
+}
+
+// A queue or subscription that a resume created again would collect the topic's messages without a consumer.
+func TestResumeKeepsADeletion(t *testing.T) {
+	to, group := topic("VirtualTopic.t"), broker.SharedBy("", true)
+	for name, spec := range map[string]broker.Spec{
+		"queue":        {Destination: queue("Consumer.a.VirtualTopic.t")},
+		"subscription": {Destination: to, DurableName: "d", Group: group},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c, other := k.connect(k.a, "c"), k.connect(k.b, "other")
+			s := c.subscribe(spec)
+			c.send(nil, stored(to, "m"))
+			d := c.expect("m")[0]
+			k.a.LoseAnswers()
+			acked := startAck(d, nil)
+			s.Close(nil)
+			synctest.Wait()
+			if spec.Group == "" {
+				check(t, finish(t, func(done func(error)) { other.Delete(spec.Destination, done) }))
+			} else {
+				check(t, finish(t, func(done func(error)) { other.RemoveDurable(group, "d", done) }))
+			}
+			k.Crash()
+			check(t, await(t, acked))
+			c.send(nil, stored(to, "unwanted"))
+			c.subscribe(spec)
+			c.expectOnly(to)
+		})
+	}
+}
+
+// The message of a replaced subscription is in the bin, so its acknowledgement must not commit.
+func TestCommitAfterItsSubscriptionWasReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+		c, spec := k.connect(k.a, "c"), broker.Spec{Destination: topic("old"), DurableName: "d", Group: broker.SharedBy("", true)}
+		s, tx := c.subscribe(spec), c.begin()
+		c.send(nil, stored(topic("old"), "m"))
+		c.ack(tx, c.expect("m")...)
+		k.a.LoseAnswers()
+		s.Close(nil)
+		synctest.Wait()
+		spec.Destination = topic("new")
+		k.connect(k.b, "other").subscribe(spec)
+		k.Crash()
+		wantKind(t, finish(t, tx.Commit), broker.KindTxRolledBack)
+	})
+}
+
 func TestGeneratedSubscriptionIDsStayUnique(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

@@ -49,6 +49,9 @@ func (q *relayRequest) execute() {
 		if q.Kind == relaywire.RequestSuspend && q.Args[0] > 0 {
 			q.onLine.conn.room.Empty(q.Args[0])
 		}
+		if q.Kind == relaywire.RequestSettle && q.inTx != nil && q.Args[1] > 0 { // the commit could not remove the stored messages
+			q.inTx.tx.Fail(q.missing("subscription"))
+		}
 		q.onLine.conn.After(q.done)
 	default:
 		q.executeOnSub(q.onSub.sub)

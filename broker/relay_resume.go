@@ -138,6 +138,14 @@ func (s *resumingSub) restore() error {
 	rc.mu.Lock()
 	line := rc.line(s.Line)
 	rc.mu.Unlock()
+	if line.conn.lostSource(&spec) {
+		if s.weak() {
+			return nil // a repeated request closes the consumer, and its messages no longer exist
+		}
+		if spec.durable() {
+			return errorf(KindNotFound, "resume", "the durable subscription %s was deleted or replaced", clip(spec.DurableName))
+		}
+	}
 	if _, err := rc.subscribe(line, s.Number, spec); err != nil {
 		return err
 	}
@@ -157,6 +165,31 @@ func (s *resumingSub) restore() error {
 		s.claims[i] = adoption{Claim: c, by: s}
 	}
 	return nil
+}
+
+// lostSource reports whether the durable subscription or all queues of a consumer were deleted or
+// replaced. Subscribe would undo that change, which may be newer than the edge's state.
+func (c *localConn) lostSource(spec *Spec) bool {
+	all, err := spec.Destination.Split()
+	if err != nil {
+		return false // Subscribe reports the error
+	}
+	var want store.Subscription
+	if spec.durable() {
+		if want, err = c.durableFor(spec, all); err != nil {
+			return false
+		}
+	}
+	reg, virtual := &c.r.registry, c.virtualTopics()
+	reg.mu.RLock()
+	defer reg.mu.RUnlock()
+	if spec.durable() {
+		box := reg.subs[subscriber{want.Client, want.Name}]
+		return box == nil || *box.durable != want
+	}
+	return !slices.ContainsFunc(all, func(d message.Destination) bool {
+		return d.Kind != message.Queue || virtual.watches(d) || reg.queues[d.Name] != nil
+	})
 }
 
 // liveSource returns the source of a non-durable topic subscription, or nil.
@@ -350,7 +383,7 @@ func (a *adoption) weak() bool { return a.Has(relaywire.DeliveryWeak) || a.by.we
 func (r *master) adoptClaims(subs []*resumingSub) error {
 	byShard := map[*shard]map[*mailbox][]*adoption{}
 	for _, s := range subs {
-		if s.owner.err != nil {
+		if s.owner.err != nil || s.sub == nil {
 			continue
 		}
 		s.findSources()
