@@ -159,6 +159,25 @@ func TestJobBecomesDueDuringMove(t *testing.T) {
 	}
 }
 
+// The delivery of a daily job waits for space in its queue, which the migration then empties.
+func TestOverdueDeliveryOfRepeatingJobArrives(t *testing.T) {
+	t.Parallel()
+	full := broker.DefaultPolicy()
+	full.QueueMessages = 1
+	from := start(t, broker.Config{Name: "old", Policies: broker.Policies{Entries: []broker.Entry{{Pattern: "q", Policy: full}}}})
+	to := start(t, broker.Config{Name: "new"})
+	from.send(text(queue("q"), "0"))
+	from.send(text(queue("q"), "1", wire.Property{Name: propDelay, Value: int64(1)},
+		wire.Property{Name: propPeriod, Value: int64(86_400_000)}, wire.Property{Name: propRepeat, Value: int32(2)}))
+	move(t, Options{From: from.Broker, To: to.Broker})
+	if got := to.drain("q"); !slices.Equal(got, numbers(2)) {
+		t.Errorf("%q arrived, want the pending message and the first delivery", got)
+	}
+	if jobs := to.jobs(); len(jobs) != 1 || jobs[0].remaining != 1 {
+		t.Errorf("the new broker has the jobs %+v, want one with two deliveries", jobs)
+	}
+}
+
 // sendScheduled sends n messages that are due in one hour, two hours and so on.
 func (s *testBroker) sendScheduled(n int) {
 	s.t.Helper()

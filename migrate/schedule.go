@@ -93,6 +93,8 @@ func (m *mover) nextJobs(ctx context.Context) (jobs []*job, err error) {
 	return m.chooseJobs(func(f func(*job)) error { return m.from.eachJob(ctx, f) })
 }
 
+var overdueJobs = Left{"scheduled messages", "some repeating messages are overdue at the old broker, for example because their queue is full: let that broker deliver them, and run this again"}
+
 // chooseJobs selects the next batch from the jobs that list yields. Up to ActiveMQ 5.16 several
 // jobs can have the same id, for example the redeliveries of a virtual topic's message. A removal
 // by that id removes an arbitrary one of those jobs, so they move together or not at all.
@@ -111,6 +113,10 @@ func (m *mover) chooseJobs(list func(func(*job)) error) (jobs []*job, err error)
 		switch {
 		case !m.opt.includes(j.listed.OriginalDestination):
 			excluded[j.id] = true
+		case j.behind(time.Now()) > maxOverdue:
+			if !slices.Contains(m.plan.Left, overdueJobs) {
+				m.plan.Left = append(m.plan.Left, overdueJobs)
+			}
 		case j.isDue(time.Now()):
 			due[j.id] = true
 			m.dueSoon++

@@ -145,10 +145,25 @@ func (j *job) estimateDue(now time.Time) int64 {
 // maxOverdue is how long the command waits for the old broker to deliver an overdue job.
 const maxOverdue = time.Minute
 
+// behind returns how long Quorate has owed a delivery of a repeating job, for example because its
+// queue is full. The new broker would skip that delivery. A job with a short period is always
+// slightly late by the time its listing arrives, which does not count.
+func (j *job) behind(now time.Time) time.Duration {
+	const listingDelay = 1000 // milliseconds
+	late := now.UnixMilli() - j.due
+	if j.due == 0 || j.remaining == 0 || late < 0 || j.period > 0 && max(late, j.period) < listingDelay {
+		return 0
+	}
+	return now.Sub(time.UnixMilli(j.due))
+}
+
 // isDue reports whether the job's next delivery is within dueMargin, in which case the job is left
 // to the old broker. For a repeating job the margin is at most half the period, because the job
 // would otherwise always count as due and never move.
 func (j *job) isDue(now time.Time) bool {
+	if j.behind(now) > 0 {
+		return true
+	}
 	if j.cron != "" {
 		return false
 	}

@@ -3,6 +3,7 @@ package migrate
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/openwire/wire"
@@ -41,5 +42,34 @@ func TestJobsWithOneIDMoveTogether(t *testing.T) {
 		if err != nil || same != c.same || len(jobs) < maxPrefetch/2 || len(m.plan.Left) != c.left {
 			t.Errorf("%d jobs, %d of them with the shared id, want %d; left %v; %v", len(jobs), same, c.same, m.plan.Left, err)
 		}
+	}
+}
+
+// Quorate lists a job as overdue while its queue is full, and still owes that delivery. The new broker
+// would skip it, so a repeating job stays until the old broker has caught up.
+func TestOverdueRepeatingJobStays(t *testing.T) {
+	const day = 86_400_000
+	for name, c := range map[string]struct {
+		job
+		late                  time.Duration
+		moves, awaited, stays int
+	}{
+		"daily":              {job{period: day, remaining: 2}, 2 * time.Second, 0, 1, 0},
+		"daily, hours late":  {job{period: day, remaining: 2}, 2 * time.Hour, 0, 0, 1},
+		"endless":            {job{period: day, remaining: -1}, 2 * time.Hour, 0, 0, 1},
+		"cron":               {job{cron: "0 6 * * *", remaining: -1}, 2 * time.Second, 0, 1, 0},
+		"rapid":              {job{period: 1, remaining: 1000}, 2 * time.Hour, 0, 0, 1},
+		"cron, not due":      {job{cron: "0 6 * * *", remaining: -1}, -time.Hour, 1, 0, 0},
+		"once, hours late":   {job{}, 2 * time.Hour, 1, 0, 0},
+		"rapid, just listed": {job{period: 1, remaining: -1}, 10 * time.Millisecond, 1, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c.due, c.listed = time.Now().Add(-c.late).UnixMilli(), &wire.Message{OriginalDestination: queue("q")}
+			m := &mover{opt: &Options{}, plan: &Plan{}}
+			jobs, err := m.chooseJobs(func(f func(*job)) error { f(&c.job); return nil })
+			if err != nil || len(jobs) != c.moves || m.dueSoon != c.awaited || len(m.plan.Left) != c.stays {
+				t.Errorf("%s: %d jobs move, %d are awaited, left %v; %v", name, len(jobs), m.dueSoon, m.plan.Left, err)
+			}
+		})
 	}
 }
