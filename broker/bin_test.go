@@ -517,6 +517,26 @@ func TestLowerLimitAtAStartDropsIntoTheBin(t *testing.T) {
 	})
 }
 
+// An entry for all queues also limits the dead letter queue, which cannot keep the excess either.
+func TestLowerLimitAtAStartOverflowsTheDLQIntoTheBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, withBin), queueNamed("q")
+		r.connect("").sends(q, 1, 8)
+		r.cfg.Policies = Policies{Default: &Entry{Policy: policyWith(func(p *Policy) {
+			p.QueueMessages, p.Overflow = 2, OverflowDropOldest
+		})}}
+		r.failover()
+		r.connect("").subscribe(Spec{Destination: q, Pull: true})
+		time.Sleep(time.Second)
+		r.wantBodies("q", "7", "8")
+		r.wantBodies("ActiveMQ.DLQ", "5", "6")
+		r.cfg.Policies = Policies{}
+		r.failover()
+		r.restoreAll(Change{Done: 4})
+		r.wantBodies("ActiveMQ.DLQ", "5", "6", "1", "2", "3", "4")
+	})
+}
+
 func TestLowerLimitAtAStartWaitsForTheBin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var available atomic.Bool

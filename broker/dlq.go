@@ -95,7 +95,25 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		}
 		return
 	}
+	if start := &box.startExcess; cause == queue.Overflow && !e.Volatile && (start.messages > 0 || start.bytes > 0) {
+		*start, b.startExcess = start.minus(storedVolume(e, m)), true
+	}
 	s.addDeadLetter(b, to)
+}
+
+// passOnStartExcess adds a dead letter to the start excess of its targets, so that the bin keeps the
+// message that the letter displaces there; see binsOverflow.
+func (b *dlqMove) passOnStartExcess() {
+	if !b.startExcess {
+		return
+	}
+	b.startExcess = false // the move may be retried
+	v := storedVolume(b.entry, b.letter)
+	for _, box := range b.to.boxes {
+		if box.policy().Overflow == OverflowDropOldest {
+			box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.startExcess = box.startExcess.plus(v) }})
+		}
+	}
 }
 
 // addDeadLetter resolves the destination of a dead letter, and queues its move.

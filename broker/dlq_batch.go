@@ -47,6 +47,8 @@ type dlqMove struct {
 	bin    store.QueueID    // bin entry for a removed message; 0: none
 	to     dlqTarget
 
+	startExcess bool // the message exceeded the limit of box when this term began
+
 	bulk *bulkOp // the operator's request; nil for a dead letter
 	then func()  // called on the shard after the move; may be nil
 
@@ -116,6 +118,7 @@ func (g *dlqMoves) add(s *shard, b dlqMove) {
 			s.keepInMailbox(&b, err.Error())
 			return
 		}
+		b.passOnStartExcess()
 		if n := len(g.waiting); n > 0 && slices.Equal(g.waiting[n-1].to.boxes, b.to.boxes) {
 			b.to.boxes = g.waiting[n-1].to.boxes // thousands of moves can wait with the same long list
 		}
