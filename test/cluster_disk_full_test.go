@@ -178,8 +178,9 @@ func TestDiskFull(t *testing.T) {
 			if err := send(c.Master(ctx).Stomp, "/queue/a", 0, 2000, 1024); err != nil {
 				t.Fatal(err)
 			}
+			marks := logMarks(c.Others(small)) // the master can resign before the next send
+
 			_ = os.WriteFile(filler, make([]byte, 96<<20), 0o644) // fails when the disk is full
-			marks := logMarks(c.Others(small))
 			err := send(c.Master(ctx).Stomp, "/queue/b", 0, 20_000, 1024)
 			if role == "slave" && err != nil {
 				t.Fatalf("the master stopped because a slave's disk is full: %v", err)
