@@ -315,7 +315,8 @@ func (c *Conn) RemoveDurable(client, name string, done func(error)) {
 
 // Backlogs returns the number of pending messages of each durable subscription that the connection
 // may read, by client id and name. hidden reports whether a durable subscription or a prepared
-// transaction exists that the connection's user is not permitted to see.
+// transaction exists that the connection's user is not permitted to see, or whether a BROWSE
+// request would omit one of the scheduled messages that are due first.
 func (c *Conn) Backlogs() (pending map[[2]string]uint64, hidden bool) { return c.impl.Backlogs() }
 
 // TopicDemand returns the subscriptions from which another broker decides which topics it forwards

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -390,6 +391,22 @@ func (c *localConn) browseJobs(from, to int64, ask *message.Message) error {
 		}
 		return nil
 	})
+}
+
+// missesJob reports whether a BROWSE request would omit one of the first jobs. One page is enough
+// for quorate migrate, which asks again after it has removed the jobs that it can see.
+func (c *localConn) missesJob() (missed bool) {
+	if !c.authEnabled() && !c.r.cfg.NoScheduler {
+		return false
+	}
+	_, err := c.r.jobPage(store.JobPos{}, math.MaxInt64, func(page []store.Job) error {
+		missed = c.r.cfg.NoScheduler || slices.ContainsFunc(page, func(j store.Job) bool {
+			m, err := message.DecodeHeader(j.Header)
+			return err != nil || c.mayManage(access.Read, m) != nil
+		})
+		return nil
+	})
+	return missed || err != nil
 }
 
 // Additional properties of a BROWSE reply, which are set if the request has propDue. They are

@@ -493,7 +493,7 @@ func (c *localConn) Backlogs() (pending map[[2]string]uint64, hidden bool) {
 			hidden = true
 		}
 	}
-	return pending, hidden || slices.ContainsFunc(c.r.cfg.Store.Branches(), func(b store.Branch) bool {
+	return pending, hidden || c.missesJob() || slices.ContainsFunc(c.r.cfg.Store.Branches(), func(b store.Branch) bool {
 		return b.State == store.BranchPrepared && c.mayEnd(c.r.branches.known(b.Xid)) != nil
 	})
 }

@@ -319,6 +319,22 @@ func TestBacklogsNeedPermission(t *testing.T) {
 	}
 }
 
+// quorate migrate must learn of a job that its BROWSE request does not list.
+func TestBacklogsReportHiddenJobs(t *testing.T) {
+	r := newRig(t, withPermissions)
+	r.login("root").send(persistent(topicNamed("t.t"), "1").With(propDelay, int64(3_600_000)), nil)
+	for user, want := range map[string]bool{"r": false, "w": true} {
+		if _, hidden := r.login(user).c.Backlogs(); hidden != want {
+			t.Errorf("hidden from %s: %v, want %v", user, hidden, want)
+		}
+	}
+	r.cfg.NoScheduler = true
+	r.failover()
+	if _, hidden := r.login("root").c.Backlogs(); !hidden {
+		t.Error("the scheduler is off and lists no job, but nothing is reported as hidden")
+	}
+}
+
 func TestRetroactiveDurableStartsWithOtherBacklogs(t *testing.T) {
 	large := strings.Repeat("x", 2*backfillBytes)
 	for name, c := range map[string]struct {

@@ -87,7 +87,7 @@ func (o *Options) survey(ctx context.Context, conn *connection) (*Plan, error) {
 		return nil, err
 	}
 	if seen.hidden && o.Takes == nil {
-		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions or prepared transactions that this user may not see: run this as a user with all permissions"})
+		p.Left = append(p.Left, Left{"an unknown place", "the old broker has durable subscriptions, prepared transactions or scheduled messages that this user cannot see: run this as a user with all permissions, and with schedulerSupport on at the old broker"})
 	}
 	for _, s := range all {
 		if s.isBridge() {
@@ -153,7 +153,7 @@ type brokerState struct {
 	durables     map[[2]string]bool   // client id and name of the durable subscriptions that are in use
 	clients      map[string]string    // client ids by connection id, because ActiveMQ's consumer advisories omit the client id
 	bridges      []*wire.ConsumerInfo // network subscriptions of queues
-	hidden       bool                 // listDurables has found that permissions hide a subscription or a prepared transaction
+	hidden       bool                 // listDurables has found that a subscription, a prepared transaction or a job is hidden
 }
 
 // responseTimeout limits the wait for advisories, records and other expected messages.

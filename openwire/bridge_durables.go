@@ -63,7 +63,7 @@ func matchingTopics(patterns []string, topics string) []string {
 // needs to verify that no messages remain. This is an extension that ActiveMQ does not have. Each
 // entry's MaximumPendingMessageLimit is set to the number of pending messages plus one, so 0 means
 // unknown. An extra entry without a destination means that the user's permissions hide a
-// subscription or a prepared transaction.
+// subscription or a prepared transaction, or that the user cannot list a scheduled message.
 func (c *connection) withCounts(list []*wire.ConsumerInfo) []*wire.ConsumerInfo {
 	pending, hidden := c.bc.Backlogs()
 	for _, s := range list {
