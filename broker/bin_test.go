@@ -517,6 +517,38 @@ func TestLowerLimitAtAStartDropsIntoTheBin(t *testing.T) {
 	})
 }
 
+func TestLowerLimitAtATransferDropsIntoTheBin(t *testing.T) {
+	for name, limit := range map[string]func(*Policy){
+		"messages": func(p *Policy) { p.QueueMessages = 2 },
+		"bytes":    func(p *Policy) { p.QueueBytes = 1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, q := newRig(t, withBin), queueNamed("q")
+				r.connect("").sendVolatile(q, "1", "2", "3", "4", "5", "6")
+				r.cfg.Policies = defaultEntry(func(p *Policy) { limit(p); p.Overflow = OverflowDropOldest }).Policies
+				r.transfer()
+				time.Sleep(time.Second)
+				left := int(r.depth(q))
+				if left > 2 {
+					t.Fatalf("%d messages are left", left)
+				}
+				r.cfg.Policies = Policies{}
+				r.transfer()
+				for _, d := range r.b.InBin() {
+					if _, err := r.b.RestoreFromBin(t.Context(), d.ID); err != nil {
+						t.Fatal(err)
+					}
+				}
+				r.quiet()
+				if n := r.depth(q); n != 6 {
+					t.Errorf("%d messages after the restore, want 6", n)
+				}
+			})
+		})
+	}
+}
+
 // An entry for all queues also limits the dead letter queue, which cannot keep the excess either.
 func TestLowerLimitAtAStartOverflowsTheDLQIntoTheBin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

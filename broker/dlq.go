@@ -95,8 +95,8 @@ func (s *shard) moveMessageToDLQ(box *mailbox, e *queue.Entry, m *message.Messag
 		}
 		return
 	}
-	if start := &box.startExcess; cause == queue.Overflow && !e.Volatile && (start.messages > 0 || start.bytes > 0) {
-		*start, b.startExcess = start.minus(storedVolume(e, m)), true
+	if start := &box.startExcess; cause == queue.Overflow && (start.messages > 0 || start.bytes > 0) {
+		*start, b.startExcess = start.minus(pendingVolume(e, m)), true
 	}
 	s.addDeadLetter(b, to)
 }

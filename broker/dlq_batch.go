@@ -326,7 +326,7 @@ func (s *shard) keepInMailbox(b *dlqMove, cause string) {
 	case ReasonQueueFull:
 		b.box.intake.stalled.Store(true)
 	case ReasonQueueFullDiscarded: // the next attempt needs the bin too; see binsOverflow
-		b.box.startExcess = b.box.startExcess.plus(storedVolume(b.entry, b.msg))
+		b.box.startExcess = b.box.startExcess.plus(pendingVolume(b.entry, b.msg))
 	}
 	b.box.held.rejecter = nil // hold the message for the full holdTime, even if its last rejecter has closed
 	s.hold(b.box, b.entry, "A dead letter stays in its queue: "+cause)

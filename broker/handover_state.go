@@ -528,6 +528,7 @@ func (im *importer) messages(box *mailbox, list []queue.Carried) {
 		box.countRecovered(uint64(len(list)))
 		box.stats.volatile.Add(int64(len(list)))
 		m := box.open()
+		var added volume
 		for _, c := range list {
 			e := box.entryAt(c.Place, c.Value.(*message.Message))
 			e.Redelivered, e.Inherited, e.Count, e.Attempts = c.Redelivered, c.Redelivered && c.Count == 0, c.Count, c.Attempts
@@ -535,7 +536,11 @@ func (im *importer) messages(box *mailbox, list []queue.Carried) {
 				e.DelayUntil(c.Due)
 			}
 			box.stats.volatileBytes.Add(int64(e.Size))
+			added = added.plus(volume{1, int64(e.Size)})
 			m.Import(e)
+		}
+		if v, p := box.volume(), box.policy(); box.id != 0 {
+			box.startExcess = box.startExcess.plus(v.over(p).minus(v.minus(added).over(p)))
 		}
 	}})
 }

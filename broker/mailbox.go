@@ -75,7 +75,7 @@ type mailbox struct {
 	pulls           []pullWaiter
 	held            heldMessages
 	withheld        withheldMessages
-	startExcess     volume        // stored messages beyond the limits when this term began; see binsOverflow
+	startExcess     volume        // messages beyond the limits when this term began; see binsOverflow
 	binReady        bool          // the bin has become available for startExcess
 	purgeBin        store.QueueID // bin entry for the non-persistent messages that consumers return after a purge
 	remoteOnlySince int64         // the time since which the only consumers are other brokers, see replay; 0 while there is a local consumer

@@ -472,7 +472,8 @@ func (b *mailbox) droppable(excess volume) volume {
 	if b.binReady || start.messages <= 0 && start.bytes <= 0 || b.shard.r.cfg.Bin.Keep <= 0 {
 		return excess
 	}
-	if b.binReady = b.shard.r.checkFeature(feature.Bin) == nil; b.binReady || !b.policy().destroysOverflow(b.dest) {
+	destroys := b.policy().destroysOverflow(b.dest) || b.stats.volatile.Load() > 0 && b.discards(true, queue.Overflow)
+	if b.binReady = b.shard.r.checkFeature(feature.Bin) == nil; b.binReady || !destroys {
 		return excess
 	}
 	*start = volume{min(start.messages, excess.messages), min(start.bytes, excess.bytes)}
@@ -483,11 +484,19 @@ func (b *mailbox) droppable(excess volume) volume {
 // can start with a lower limit that no operator has reviewed, so the bin keeps what exceeded the
 // limit at the start. Only the shard calls it.
 func (b *mailbox) binsOverflow(e *queue.Entry, m *message.Message) bool {
-	if e.Volatile || !b.binReady || b.startExcess.messages <= 0 && b.startExcess.bytes <= 0 {
+	if b.id == 0 || !b.binReady || b.startExcess.messages <= 0 && b.startExcess.bytes <= 0 {
 		return false
 	}
-	b.startExcess = b.startExcess.minus(storedVolume(e, m))
+	b.startExcess = b.startExcess.minus(pendingVolume(e, m))
 	return true
+}
+
+// pendingVolume returns the share of a message in the volume of its mailbox.
+func pendingVolume(e *queue.Entry, m *message.Message) volume {
+	if e.Volatile {
+		return volume{1, int64(e.Size)}
+	}
+	return storedVolume(e, m)
 }
 
 func storedVolume(e *queue.Entry, m *message.Message) volume {
