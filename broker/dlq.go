@@ -245,6 +245,14 @@ func (p *DeadLetter) shared() message.Destination {
 // individual name consists of the prefix, the source name, ".client:name" for a durable
 // subscription if PerDurable is set, and the suffix.
 func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destination {
+	if p.Kind != DeadLetterIndividual {
+		return p.shared()
+	}
+	return p.destinationFor(b, b.destination(m).Name)
+}
+
+// destinationFor is like destination, but takes the source name.
+func (p *DeadLetter) destinationFor(b *mailbox, source string) message.Destination {
 	shared := p.shared()
 	if p.Kind != DeadLetterIndividual {
 		return shared
@@ -253,7 +261,7 @@ func (p *DeadLetter) destination(b *mailbox, m *message.Message) message.Destina
 	if b.dest.Kind.IsTopic() {
 		prefix, suffix, topic = p.TopicPrefix, p.TopicSuffix, p.TopicForTopics
 	}
-	name := prefix + b.destination(m).Name
+	name := prefix + source
 	if p.PerDurable && b.durable != nil {
 		name += "." + b.durable.Client + ":" + b.durable.Name
 	}

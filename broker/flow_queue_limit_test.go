@@ -395,12 +395,20 @@ func TestReloadDrops(t *testing.T) {
 	c.sends(topicNamed("t"), 1, 5)
 	r.quiet()
 	next := Policies{Default: &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow, p.PendingLimit = 2, OverflowDropOldest, 2 })}}
-	const stored = "queue://q: 3 of 5 pending messages exceed the new limit, and would be dead-lettered"
+	const stored = "queue://q: 3 of 5 pending messages exceed the new limit, and would be dead-lettered to queue://ActiveMQ.DLQ, whose own limit can destroy as many messages"
 	if got, err := r.b.ReloadDrops(next); err != nil || len(got) != 2 || got[0] != stored || !strings.HasPrefix(got[1], "topic://t: 2 of 5 ") {
 		t.Errorf("master: %q, %v", got, err)
 	}
 	if got := StoredDrops(r.st.Queues(), Policies{}, next); len(got) != 1 || got[0] != stored {
 		t.Errorf("slave: %q", got)
+	}
+	next = Policies{Entries: []Entry{{Kind: message.Queue, Pattern: "q", Policy: next.Default.Policy}}}
+	for _, fate := range []string{"be dead-lettered", "be dead-lettered; non-persistent messages would be destroyed"} {
+		if got, err := r.b.ReloadDrops(next); err != nil || len(got) != 1 || !strings.HasSuffix(got[0], fate) {
+			t.Errorf("got %q, %v, want %q", got, err, fate)
+		}
+		c.sendVolatile(queueNamed("q"), "6")
+		r.quiet()
 	}
 }
 

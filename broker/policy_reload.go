@@ -406,7 +406,7 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 	}
 	var lines []string
 	for _, box := range r.registry.boxes() {
-		lines = appendDrops(lines, box.dest, box.volume(), box.policy(), new(next.For(box.dest)))
+		lines = appendDrops(lines, box, box.volume(), box.policy(), &next)
 	}
 	found := make(chan []string, len(r.shards))
 	for _, s := range r.shards {
@@ -434,13 +434,13 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 			}
 			d = message.Destination{Kind: message.Topic, Name: s.Topic}
 		}
-		lines = appendDrops(lines, d, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), new(next.For(d)))
+		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &next)
 	}
 	slices.Sort(lines)
 	return lines
 }
 
-func appendDrops(lines []string, d message.Destination, v volume, old, next *Policy) []string {
+func appendDrops(lines []string, box *mailbox, v volume, old *Policy, next *Policies) []string {
 	dropped := func(p *Policy) int64 {
 		excess := v.over(p)
 		if p.Overflow != OverflowDropOldest || v.messages == 0 {
@@ -449,14 +449,29 @@ func appendDrops(lines []string, d message.Destination, v volume, old, next *Pol
 		average := max(v.bytes/v.messages, 1)
 		return min(max(excess.messages, (excess.bytes+average-1)/average), v.messages)
 	}
-	n, fate := dropped(next), "dead-lettered"
+	n := dropped(new(next.For(box.dest)))
 	if n <= dropped(old) {
 		return lines
 	}
-	if next.destroysOverflow(d) {
-		fate = "destroyed"
+	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", box.dest, n, v.messages, next.overflowFate(box)))
+}
+
+// overflowFate describes the worst that can happen to the messages that OverflowDropOldest drops from box.
+func (ps *Policies) overflowFate(box *mailbox) string {
+	d, p := box.dest, ps.For(box.dest)
+	if p.destroysOverflow(d) || p.DeadLetter.Kind == DeadLetterIndividual && d.Kind == message.Queue && ps.isDLQ(d.Name) {
+		return "destroyed"
 	}
-	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", d, n, v.messages, fate))
+	fate, to := "dead-lettered", p.DeadLetter.destinationFor(box, d.Name)
+	if target := ps.For(to); to.Kind.IsTopic() {
+		fate += fmt.Sprintf(" to %s, and destroyed unless a subscription keeps them", to)
+	} else if target.Overflow == OverflowDropOldest && (target.QueueMessages > 0 || target.QueueBytes > 0) {
+		fate += fmt.Sprintf(" to %s, whose own limit can destroy as many messages", to)
+	}
+	if box.stats.volatile.Load() > 0 && !p.DeadLetter.ProcessNonPersistent {
+		fate += "; non-persistent messages would be destroyed"
+	}
+	return fate
 }
 
 // destroysOverflow reports whether the messages that OverflowDropOldest drops from d have no dead letter queue.
