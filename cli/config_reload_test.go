@@ -78,6 +78,15 @@ func TestConfigDiffAndReload(t *testing.T) {
 		}
 	}
 	write(`logLevel="info"`, `maxQueueMessages="1" overflow="dropOldest"`)
+	other := filepath.Join(filepath.Dir(file), "other.xml")
+	if err := os.Rename(file, other); err != nil {
+		t.Fatal(err)
+	}
+	write(`logLevel="info"`, "")
+	if _, text, code := quorate(t, "restart", "--config", other, "--data", data, "--stomp", "127.0.0.1:0", "--console", "off"); code != 1 || !strings.Contains(text, "would drop") {
+		t.Errorf("restart with another file: status %d: %s", code, text)
+	}
+	write(`logLevel="info"`, `maxQueueMessages="1" overflow="dropOldest"`)
 	expect("diff", 1, "queue://q: 2 of 3 pending messages", "needs --force")
 	expect("reload", 1, "remains in effect", "--force")
 	must(t, "config", "reload", "--force", "--data", data)

@@ -17,11 +17,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/config"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
 	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/node"
+	"github.com/quorate/quorate/store"
 )
 
 func restartCommand() *cobra.Command {
@@ -54,19 +56,20 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 			return err
 		}
 		var before *launch
+		var next *config.Config // nil if the node keeps its configuration file
 		if s.file == "" && len(args) == 0 && os.Getenv(config.FileVariable) == "" {
 			if before, err = launchOf(pid); err != nil {
 				return fmt.Errorf("cannot read the node's original command line; specify its flags or --config: %w", err)
 			}
 			before.flags.override(s)
 			err = before.start(ctx, c.ErrOrStderr(), "--dry-run")
-		} else {
-			err = checkStart(ctx, s, args)
+		} else if next, _, err = s.load(args); err == nil {
+			err = checkStart(ctx, next)
 		}
 		if errors.As(err, new(exit)) { // the check has printed the reason
 			err = errors.New("the configuration is invalid")
-		} else if err == nil && !*force && restartDrops(ctx, cfg) {
-			err = errDrops
+		} else if err == nil && !*force && restartDrops(ctx, cfg, next) {
+			err = errors.New("lower limits would drop pending messages: --force drops them")
 		}
 		if err != nil {
 			fmt.Fprintln(out, "the node keeps running")
@@ -84,11 +87,7 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 }
 
 // checkStart returns the error with which a start would fail, as far as that is known while the node runs.
-func checkStart(ctx context.Context, s *settings, args []string) error {
-	cfg, _, err := s.load(args)
-	if err != nil {
-		return err
-	}
+func checkStart(ctx context.Context, cfg *config.Config) error {
 	if _, err := node.Messaging(cfg); err != nil {
 		return err
 	}
@@ -124,13 +123,36 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 	return nil
 }
 
-// restartDrops reports whether the node says that its changed files would drop pending messages. A node
-// that cannot answer must still be restartable.
-func restartDrops(ctx context.Context, cfg *config.Config) bool {
+// restartDrops reports whether the node would drop pending messages with next, or with its changed
+// files if next is nil. A node that cannot answer must still be restartable.
+func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, liveness.Timeout(5*time.Second))
 	defer cancel()
+	client := console.NewClient(cfg.AdminSocket)
 	var diff console.ConfigDiff
-	return console.NewClient(cfg.AdminSocket).Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff) == nil && dropsMessages(diff)
+	err := client.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff)
+	if next == nil || err == nil && diff.File == next.File {
+		return err == nil && dropsMessages(diff)
+	}
+	// The node compares only its own files, so apply the limits of next to its list of destinations.
+	var list []console.Destination
+	messaging, err := node.Messaging(next)
+	if err != nil || client.Ask(ctx, http.MethodGet, "/api/v1/destinations", nil, &list) != nil {
+		return false
+	}
+	var queues []store.QueueInfo
+	for _, d := range list {
+		var q store.QueueInfo
+		kind, name, _ := strings.Cut(d.Name, "://")
+		q.Name, q.Depth, q.Bytes = name, d.Pending, d.Bytes
+		if d.Client != "" || d.Subscription != "" {
+			q.Subscription = &store.Subscription{Client: d.Client, Name: d.Subscription, Topic: name}
+		} else if kind != "queue" {
+			continue
+		}
+		queues = append(queues, q)
+	}
+	return len(broker.StoredDrops(queues, broker.Policies{}, messaging.Policies)) > 0
 }
 
 // A launch describes how a running node was started.

@@ -54,7 +54,11 @@ an unreachable ZooKeeper; the node then keeps running and retries. In a systemd 
 	dryRun := c.Flags().Bool("dry-run", false, "check the configuration and the flags, but start no node")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *dryRun {
-			return checkStart(c.Context(), s, args)
+			cfg, _, err := s.load(args)
+			if err != nil {
+				return err
+			}
+			return checkStart(c.Context(), cfg)
 		}
 		cfg, report, err := s.load(args)
 		if err != nil {
