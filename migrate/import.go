@@ -78,7 +78,7 @@ func Import(ctx context.Context, o ImportOptions) ([]*Imported, error) {
 		err := im.importAll(ctx)
 		lost := im.connectionLost()
 		im.close()
-		if err == nil || ctx.Err() != nil || !lost || !common.reconnects() {
+		if err == nil || ctx.Err() != nil || !lost || !o.To.reconnects() {
 			for _, r := range im.results {
 				n := min(earlier[r.Place], r.Before)
 				r.Imported, r.Before, earlier[r.Place] = r.Imported+n, r.Before-n, earlier[r.Place]-n

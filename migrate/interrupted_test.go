@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/sleep"
+	"github.com/quorate/quorate/openwire"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -353,5 +355,22 @@ func TestJobBecomesDueDuringInterruption(t *testing.T) {
 		if d.RedeliveryCounter == 0 || i > 2 {
 			t.Errorf("delivery %d has the counter %d, want three flagged deliveries", i, d.RedeliveryCounter)
 		}
+	}
+}
+
+func TestSurveyReconnects(t *testing.T) {
+	from := start(t, broker.Config{Name: "old"})
+	from.fill(queue("q"), 2)
+	var first atomic.Pointer[net.Conn]
+	address := from.node.Serve(func(ctx context.Context, conn net.Conn) {
+		first.CompareAndSwap(nil, &conn)
+		_ = openwire.Serve(ctx, conn, from.node.Broker, openwire.Options{BrokerName: "old"})
+	})
+	p, err := Survey(testContext(t), Options{From: Broker{URL: "failover:(tcp://" + address + ")"}, Takes: func(string) bool {
+		_ = (*first.Load()).Close()
+		return true
+	}})
+	if err != nil || len(p.Queues) != 1 || p.Queues[0].Messages != 2 {
+		t.Errorf("Survey = %+v, %v", p, err)
 	}
 }

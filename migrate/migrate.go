@@ -97,11 +97,25 @@ func (m *mover) afterStep(step string) error {
 // moves nothing.
 func Survey(ctx context.Context, o Options) (*Plan, error) {
 	ctx = o.withWaitReporter(ctx)
-	conn, err := o.From.connect(ctx, peer.Options{})
-	if err != nil {
-		return nil, fmt.Errorf("the old broker: %w", err)
+	for {
+		conn, err := o.From.connect(ctx, peer.Options{})
+		if err != nil {
+			return nil, fmt.Errorf("the old broker: %w", err)
+		}
+		p, err := o.surveyAndCount(ctx, conn)
+		lost := conn.Err() != nil
+		conn.disconnect()
+		if err == nil || ctx.Err() != nil || !lost || !o.From.reconnects() {
+			return p, err
+		}
+		if err := o.awaitReconnect(ctx, err); err != nil {
+			return nil, err
+		}
 	}
-	defer conn.disconnect()
+}
+
+// surveyAndCount makes one attempt of Survey.
+func (o *Options) surveyAndCount(ctx context.Context, conn *connection) (*Plan, error) {
 	p, err := o.survey(ctx, conn)
 	if err != nil {
 		return nil, err
@@ -144,11 +158,10 @@ func Run(ctx context.Context, o Options) (*Plan, error) {
 		if m.to != nil && errors.Is(m.to.Err(), errBlocked) {
 			return nil, errBlocked
 		}
-		if ctx.Err() != nil || !m.connectionLost() || !o.reconnects() {
+		if ctx.Err() != nil || !m.connectionLost() || !o.From.reconnects() || !o.To.reconnects() {
 			return nil, err
 		}
-		o.warn("the connection was lost, reconnecting: %v", err)
-		if err := sleep.For(ctx, time.Second); err != nil {
+		if err := o.awaitReconnect(ctx, err); err != nil {
 			return nil, err
 		}
 	}
@@ -167,11 +180,16 @@ func (o *Options) cleanUp(ctx context.Context) {
 	}
 }
 
-// reconnects reports whether both URLs allow reconnecting after a lost connection.
-func (o *Options) reconnects() bool {
-	from, err1 := o.From.parseURL()
-	to, err2 := o.To.parseURL()
-	return err1 == nil && err2 == nil && from.MaxAttempts != 0 && to.MaxAttempts != 0
+// reconnects reports whether the URL allows reconnecting after a lost connection.
+func (b *Broker) reconnects() bool {
+	t, err := b.parseURL()
+	return err == nil && t.MaxAttempts != 0
+}
+
+// awaitReconnect reports a lost connection, and waits until the next attempt is due.
+func (o *Options) awaitReconnect(ctx context.Context, cause error) error {
+	o.warn("the connection was lost, reconnecting: %v", cause)
+	return sleep.For(ctx, time.Second)
 }
 
 // connectionLost reports whether one of the connections has failed.
