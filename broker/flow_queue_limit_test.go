@@ -412,6 +412,44 @@ func TestReloadDrops(t *testing.T) {
 	}
 }
 
+// The oldest messages can be much smaller than the average, so a count would promise too small a loss.
+func TestReloadDropsGivesBytesForAByteLimit(t *testing.T) {
+	queues := []store.QueueInfo{{Name: "q", Depth: 200, Bytes: 200_000}}
+	next := defaultEntry(func(p *Policy) {
+		p.QueueBytes, p.Overflow, p.DeadLetter.Kind = 190_000, OverflowDropOldest, DeadLetterDiscard
+	}).Policies
+	const want = "queue://q: the oldest of 200 pending messages exceed the new limit by 10000 of 200000 bytes, and would be destroyed"
+	if got := StoredDrops(queues, Policies{}, next); len(got) != 1 || got[0] != want {
+		t.Errorf("got %q", got)
+	}
+}
+
+// A full dead letter queue holds back the excess of an earlier reload, which has promised to keep the messages.
+func TestReloadDropsReportsAWorseFate(t *testing.T) {
+	policies := func(dlq Overflow) Policies {
+		return Policies{Entries: []Entry{
+			{Kind: message.Queue, Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, OverflowDropOldest })},
+			{Kind: message.Queue, Pattern: "ActiveMQ.DLQ", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 1, dlq })},
+		}}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("").sends(queueNamed("q"), 1, 6)
+		r.must(r.b.Reload(Rules{Policies: policies(OverflowReject)}))
+		time.Sleep(time.Second)
+		if got, err := r.b.ReloadDrops(policies(OverflowReject)); len(got) != 0 || err != nil {
+			t.Errorf("without a change: %q, %v", got, err)
+		}
+		got, err := r.b.ReloadDrops(policies(OverflowDropOldest))
+		r.must(err)
+		r.must(r.b.Reload(Rules{Policies: policies(OverflowDropOldest)}))
+		time.Sleep(2 * holdTime)
+		if left := r.depth(queueNamed("q")) + r.depth(queueNamed("ActiveMQ.DLQ")); left != 2 || len(got) != 1 || !strings.Contains(got[0], "4 of 5") {
+			t.Errorf("%d of 6 messages are left after the preview %q", left, got)
+		}
+	})
+}
+
 // A refusal would tell the sender that a stored message was not stored.
 func TestResendNeedsNoSpace(t *testing.T) {
 	small := queueNamed("small")

@@ -406,7 +406,7 @@ func (b *Broker) ReloadDrops(next Policies) ([]string, error) {
 	}
 	var lines []string
 	for _, box := range r.registry.boxes() {
-		lines = appendDrops(lines, box, box.volume(), box.policy(), &next)
+		lines = appendDrops(lines, box, box.volume(), box.policy(), &r.rules().Policies, &next)
 	}
 	found := make(chan []string, len(r.shards))
 	for _, s := range r.shards {
@@ -434,35 +434,54 @@ func StoredDrops(queues []store.QueueInfo, old, next Policies) (lines []string) 
 			}
 			d = message.Destination{Kind: message.Topic, Name: s.Topic}
 		}
-		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &next)
+		lines = appendDrops(lines, &mailbox{dest: d, durable: q.Subscription}, volume{int64(q.Depth), int64(q.Bytes)}, new(old.For(d)), &old, &next)
 	}
 	slices.Sort(lines)
 	return lines
 }
 
-func appendDrops(lines []string, box *mailbox, v volume, old *Policy, next *Policies) []string {
-	dropped := func(p *Policy) int64 {
-		excess := v.over(p)
+// appendDrops adds a line if next drops more of v than policy, which is the policy of box under old. It also
+// adds one if next can destroy an excess that old has held back, such as for a full dead letter queue.
+func appendDrops(lines []string, box *mailbox, v volume, policy *Policy, old, next *Policies) []string {
+	dropped := func(p *Policy) volume {
 		if p.Overflow != OverflowDropOldest || v.messages == 0 {
-			return 0
+			return volume{}
 		}
-		average := max(v.bytes/v.messages, 1)
-		return min(max(excess.messages, (excess.bytes+average-1)/average), v.messages)
+		return v.over(p)
 	}
-	n := dropped(new(next.For(box.dest)))
-	if n <= dropped(old) {
+	before, after := dropped(policy), dropped(new(next.For(box.dest)))
+	if after == (volume{}) {
 		return lines
 	}
-	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", box.dest, n, v.messages, next.overflowFate(box)))
+	fate := next.overflowFate(box)
+	if after.messages <= before.messages && after.bytes <= before.bytes {
+		if was := old.overflowFate(box); fate == was || fate == overflowKept || was == overflowDestroyed {
+			return lines
+		}
+	}
+	if after.bytes > 0 { // the number of messages depends on the sizes of the oldest ones
+		which := "the oldest"
+		if after.messages > 0 {
+			which = fmt.Sprint("at least ", after.messages)
+		}
+		return append(lines, fmt.Sprintf("%s: %s of %d pending messages exceed the new limit by %d of %d bytes, and would be %s", box.dest, which, v.messages, after.bytes, v.bytes, fate))
+	}
+	return append(lines, fmt.Sprintf("%s: %d of %d pending messages exceed the new limit, and would be %s", box.dest, after.messages, v.messages, fate))
 }
+
+// The best and the worst result of overflowFate.
+const (
+	overflowKept      = "dead-lettered"
+	overflowDestroyed = "destroyed"
+)
 
 // overflowFate describes the worst that can happen to the messages that OverflowDropOldest drops from box.
 func (ps *Policies) overflowFate(box *mailbox) string {
 	d, p := box.dest, ps.For(box.dest)
 	if p.destroysOverflow(d) || p.DeadLetter.Kind == DeadLetterIndividual && d.Kind == message.Queue && ps.isDLQ(d.Name) {
-		return "destroyed"
+		return overflowDestroyed
 	}
-	fate, to := "dead-lettered", p.DeadLetter.destinationFor(box, d.Name)
+	fate, to := overflowKept, p.DeadLetter.destinationFor(box, d.Name)
 	if target := ps.For(to); to.Kind.IsTopic() {
 		fate += fmt.Sprintf(" to %s, and destroyed unless a subscription keeps them", to)
 	} else if target.Overflow == OverflowDropOldest && (target.QueueMessages > 0 || target.QueueBytes > 0) {
