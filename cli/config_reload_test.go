@@ -91,3 +91,23 @@ func TestConfigDiffAndReload(t *testing.T) {
 	expect("reload", 1, "remains in effect", "--force")
 	must(t, "config", "reload", "--force", "--data", data)
 }
+
+func TestRestartChecksTheLimitsOfPlaceholders(t *testing.T) {
+	data, file := t.TempDir(), filepath.Join(t.TempDir(), "broker.xml")
+	const xml = `<broker><destinationPolicy><policyMap><policyEntries><policyEntry queue="q" maxQueueMessages="${limit:1}" overflow="dropOldest"/></policyEntries></policyMap></destinationPolicy></broker>`
+	if err := os.WriteFile(file, []byte(xml), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	flags := []string{"--config", file, "--stomp", "127.0.0.1:0", "--console", "off"}
+	must(t, append([]string{"start", "--wait", "2m", "--data", data, "-Dlimit=10"}, flags...)...)
+	defer must(t, "stop", "--data", data)
+	for range 3 {
+		must(t, "message", "send", "q", "text", "--data", data)
+	}
+	for _, lower := range [][]string{{"-Dlimit=2"}, flags} {
+		if _, text, code := quorate(t, append([]string{"restart", "--data", data}, lower...)...); code != 1 || !strings.Contains(text, "would drop") {
+			t.Errorf("restart %s: status %d: %s", lower, code, text)
+		}
+	}
+	must(t, "restart", "--wait", "2m", "--data", data, "-Dlimit=3")
+}

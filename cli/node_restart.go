@@ -66,10 +66,14 @@ drop pending messages. The exit status is that of 'quorate start'.`,
 		} else if next, _, err = s.load(args); err == nil {
 			err = checkStart(ctx, next)
 		}
-		if errors.As(err, new(exit)) { // the check has printed the reason
+		switch {
+		case errors.As(err, new(exit)): // the check has printed the reason
 			err = errors.New("the configuration is invalid")
-		} else if err == nil && !*force && restartDrops(ctx, cfg, next) {
-			err = errors.New("lower limits would drop pending messages: --force drops them")
+		case err != nil || *force:
+		case before != nil && len(s.define) > 0: // the new values apply in the node's directory and environment
+			err = before.start(ctx, c.ErrOrStderr(), "--dry-run", "--"+checkDropsFlag)
+		default:
+			err = checkDrops(ctx, cfg, next)
 		}
 		if err != nil {
 			fmt.Fprintln(out, "the node keeps running")
@@ -123,6 +127,16 @@ func checkNewPorts(next []config.Connector, held []console.Connector) error {
 	return nil
 }
 
+// checkDropsFlag is the hidden flag that adds checkDrops to "quorate start --dry-run".
+const checkDropsFlag = "check-drops"
+
+func checkDrops(ctx context.Context, cfg, next *config.Config) error {
+	if restartDrops(ctx, cfg, next) {
+		return errors.New("lower limits would drop pending messages: --force drops them")
+	}
+	return nil
+}
+
 // restartDrops reports whether the node would drop pending messages with next, or with its changed
 // files if next is nil. A node that cannot answer must still be restartable.
 func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
@@ -131,14 +145,19 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 	client := console.NewClient(cfg.AdminSocket)
 	var diff console.ConfigDiff
 	err := client.Ask(ctx, http.MethodGet, "/api/v1/configuration/diff", nil, &diff)
-	if next == nil || err == nil && diff.File == next.File {
-		return err == nil && dropsMessages(diff)
+	drops := err == nil && dropsMessages(diff)
+	if next == nil {
+		return drops
 	}
-	// The node compares only its own files, so apply the limits of next to its list of destinations.
+	var old broker.Policies
+	if err == nil && !drops {
+		old = launchedPolicies(ctx, cfg, diff.File)
+	}
+	// The node compares only its own files and placeholders, so apply the limits of next to its list of destinations.
 	var list []console.Destination
 	messaging, err := node.Messaging(next)
 	if err != nil || client.Ask(ctx, http.MethodGet, "/api/v1/destinations", nil, &list) != nil {
-		return false
+		return drops && diff.File == next.File
 	}
 	var queues []store.QueueInfo
 	for _, d := range list {
@@ -152,7 +171,34 @@ func restartDrops(ctx context.Context, cfg, next *config.Config) bool {
 		}
 		queues = append(queues, q)
 	}
-	return len(broker.StoredDrops(queues, broker.Policies{}, messaging.Policies)) > 0
+	return len(broker.StoredDrops(queues, old, messaging.Policies)) > 0
+}
+
+// launchedPolicies returns the policies of a file with the placeholders of the running node, or none if they
+// are unknown. A busy queue can exceed its present limit for a moment, which must not prevent a restart.
+func launchedPolicies(ctx context.Context, cfg *config.Config, file string) (none broker.Policies) {
+	pid, err := daemon.FindProcess(ctx, cfg)
+	if err != nil {
+		return none
+	}
+	l, err := launchOf(pid)
+	if err != nil {
+		return none
+	}
+	src := config.Sources{File: file, Environ: l.environ, Flags: l.flags.changed(), Define: map[string]string{}}
+	for _, d := range l.flags.define {
+		name, value, _ := strings.Cut(d, "=")
+		src.Define[name] = value
+	}
+	launched, _, err := config.Load(src)
+	if err != nil {
+		return none
+	}
+	messaging, err := node.Messaging(launched)
+	if err != nil {
+		return none
+	}
+	return messaging.Policies
 }
 
 // A launch describes how a running node was started.

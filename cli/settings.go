@@ -89,7 +89,7 @@ func flagUsage(k config.Key) string {
 // sources returns the sources of the node's configuration. args may name the file, as a path or in
 // ActiveMQ's form xbean:file:PATH.
 func (s *settings) sources(args []string) (config.Sources, error) {
-	src := config.Sources{File: s.file, Environ: os.Environ(), Flags: map[string]string{}, Define: map[string]string{}}
+	src := config.Sources{File: s.file, Environ: os.Environ(), Flags: s.changed(), Define: map[string]string{}}
 	named := s.set.Lookup("config") == nil || s.set.Changed("config")
 	if named && strings.TrimSpace(src.File) == "" {
 		return src, usagef("the name of the configuration file is empty")
@@ -116,17 +116,23 @@ func (s *settings) sources(args []string) (config.Sources, error) {
 		}
 		src.Define[name] = value
 	}
-	for _, k := range config.Keys() {
-		if k.Flag != "" && s.set.Changed(k.Flag) {
-			src.Flags[k.Flag] = s.set.Lookup(k.Flag).Value.String()
-		}
-	}
 	var err error
 	s.installed, err = applyInstallation(&src)
 	if err == nil && s.starts {
 		err = checkServiceUser(src, os.Geteuid())
 	}
 	return src, err
+}
+
+// changed returns the values of the keys whose flags are set, by flag name.
+func (s *settings) changed() map[string]string {
+	values := map[string]string{}
+	for _, k := range config.Keys() {
+		if k.Flag != "" && s.set.Changed(k.Flag) {
+			values[k.Flag] = s.set.Lookup(k.Flag).Value.String()
+		}
+	}
+	return values
 }
 
 // isFile reports whether an argument names a configuration file.
