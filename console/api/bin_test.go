@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/console/api"
 	"github.com/quorate/quorate/console/model"
 	"github.com/quorate/quorate/internal/testkit/station"
+	"github.com/quorate/quorate/message"
 )
 
 // TestBin checks that an operator can restore purged messages, and that only an administrator can
@@ -49,5 +50,28 @@ func TestBin(t *testing.T) {
 	}
 	if done["bring back"] != 1 || done["empty the bin"] != 1 || done["purge"] != 1 || done["delete"] != 1 {
 		t.Errorf("audited operations: %v", done)
+	}
+}
+
+// The non-persistent messages of a deleted subscription have their own entry, and the topic still exists.
+func TestOnlyAnAdminRestoresADeletedSubscription(t *testing.T) {
+	u := &user{station.New(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}}), t}
+	subscribe := func() { u.want(204, "POST", "/subscriptions", `{"client":"c","name":"s","topic":"news"}`) }
+	subscribe()
+	if _, err := u.Broker.Post(t.Context(), &message.Message{Destination: message.Destination{Kind: message.Topic, Name: "news"}}); err != nil {
+		t.Fatal(err)
+	}
+	u.want(204, "DELETE", "/subscriptions?client=c&name=s", "")
+	var l api.List[api.Discard]
+	if u.call("GET", "/bin", "", &l); l.Total != 1 {
+		t.Fatalf("%+v", l)
+	}
+	operator := u.Model.With(model.User{Name: "bob", Role: model.Operator})
+	if _, err := operator.RestoreFromBin(t.Context(), l.Items[0].ID); model.Status(err) != 403 {
+		t.Fatalf("without the subscription: got %v, want status 403", err)
+	}
+	subscribe()
+	if c, err := operator.RestoreFromBin(t.Context(), l.Items[0].ID); c.Done != 1 || err != nil {
+		t.Errorf("with the subscription: %+v, %v", c, err)
 	}
 }

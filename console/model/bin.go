@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/quorate/quorate/broker"
@@ -47,8 +48,17 @@ func (s *Session) changeBinEntry(do, id string, fn func(*broker.Broker, uint64) 
 	if d.Durable != nil {
 		subject = "the subscription " + describeSubscription(d.Durable.Client, d.Durable.Name)
 	}
-	if _, exists := b.Destination(d.Destination); !exists || d.How == store.HowDeleted {
+	if d.How == store.HowDeleted || !originExists(b, &d) {
 		required = Admin
 	}
 	return s.change(required, do, fmt.Sprintf("%s: %d messages, %s", subject, d.Messages, d.How), func() error { return fn(b, d.ID) })
+}
+
+// originExists reports whether the queue or durable subscription of a bin entry exists.
+func originExists(b *broker.Broker, d *broker.Discard) bool {
+	if d.Durable == nil {
+		_, exists := b.Destination(d.Destination)
+		return exists
+	}
+	return slices.ContainsFunc(b.Destinations(), func(s broker.DestinationStats) bool { return s.Durable != nil && *s.Durable == *d.Durable })
 }
