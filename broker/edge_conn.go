@@ -29,6 +29,7 @@ type edgeConn struct {
 	expected    bool // ExpectReconnect was called
 	departing   bool // the client is being disconnected; see PrepareDisconnect
 	dismissed   bool // see dismiss
+	replaced    bool // see replacedConn
 	targeted    bool // SendTo was called
 	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 

@@ -146,6 +146,8 @@ func (q *edgeRequest) resolve(laterLogged bool) (known bool) {
 		case laterLogged && q.Has(relaywire.FlagOrdered): // the previous master has refused it, or needed no log entry
 			return false
 		}
+	case q.sent && q.ec.closing && q.Calls(callSubscribe.name): // it could replace the subscription of the client's next connection
+		q.outcome = &answer{err: errConnectionClosed}
 	case q.Kind == relaywire.RequestCall && q.Has(relaywire.FlagOrdered) && laterLogged:
 		q.outcome = new(answer)
 	case q.Kind == relaywire.RequestSettle && q.sent && Result(q.Args[0]) == Retrying:
@@ -158,7 +160,7 @@ func (q *edgeRequest) resolve(laterLogged bool) (known bool) {
 // or "".
 func (ec *edgeConn) whyNotResumable() string {
 	switch {
-	case ec.ended:
+	case ec.ended, ec.replaced:
 		return "the previous master had closed it"
 	case !ec.established && ec.closing: // the login could replace the client's next connection
 		return "the client has disconnected during its login"
@@ -259,11 +261,18 @@ func (e *Edge) Observe(o store.Observation) {
 		gated := len(o.Tags) > 0 && o.Tags[0].Owner == tagGated
 		l.master, l.admitted, l.resumable = 0, false, l.resumable && gated
 	}
+	if o.Snapshot {
+		e.askReadmission()
+	}
 	for _, t := range o.Tags {
 		switch own := t.Number == e.session; {
 		case t.Owner == e.session && t.Number&exposedConn != 0:
 			if ec := e.conns[t.Number&^exposedConn]; ec != nil {
 				ec.exposed = true
+			}
+		case t.Owner == e.session && t.Number&replacedConn != 0:
+			if ec := e.conns[t.Number&^replacedConn]; ec != nil {
+				ec.replaced = true
 			}
 		case t.Owner == e.session:
 			if q := e.requests[t.Number]; q != nil {
@@ -281,6 +290,21 @@ func (e *Edge) Observe(o store.Observation) {
 		}
 	}
 	l.signal()
+}
+
+// askReadmission makes the session resumable again after a snapshot, if its master is still in office.
+// The edge assumes the worst about the tags that the snapshot may have hidden.
+func (e *Edge) askReadmission() {
+	if e.out == nil {
+		return
+	}
+	for _, q := range e.requests {
+		q.unclear = q.unclear || q.sent && !q.logged
+	}
+	for _, ec := range e.conns {
+		ec.exposed = true
+	}
+	e.out.Add(relaywire.FrameReadmit, nil, nil)
 }
 
 // succeeded reports whether the master would have confirmed a request with these outcomes.

@@ -263,6 +263,7 @@ func TestConnectionClosingReasons(t *testing.T) {
 		}, "the outcome of a request is unknown"},
 		"a client id that was taken over": {"", func(k *cluster, _ *client) {
 			k.a.LoseAnswers()
+			k.Hold(true, false) // the tag of the replacement is lost too
 			_, err := dial(k.t, k.b.Broker(), broker.ConnInfo{ClientID: "id", Steal: true})
 			check(k.t, err)
 		}, "two connections have the client id"},
@@ -289,6 +290,7 @@ func TestTwoStrongClaimsCloseBothConnections(t *testing.T) {
 		first.expect("m")
 		second.consume("q")
 		k.a.LoseAnswers()
+		k.Hold(true, false) // the tag of the replacement is lost too
 		thief, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
 		check(t, err)
 		second.expect("m")
@@ -718,5 +720,86 @@ func TestTransferAfterACloseWithABlockedSend(t *testing.T) {
 		k.Transfer()
 		next.ack(nil, d...)
 		next.expect("blocked")
+	})
+}
+
+// A snapshot hides the admission of a node that joins with an empty store. The master logs it again.
+func TestResumeAfterSnapshot(t *testing.T) {
+	for name, unanswered := range map[string]bool{"idle": false, "hidden send": true} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{})
+			c := k.connect(k.a, "")
+			k.a.LagLog()
+			if unanswered {
+				k.a.LoseAnswers()
+				go c.Send(stored(q, "x"), nil, func(error) {})
+			}
+			synctest.Wait()
+			k.a.CatchUp(true)
+			synctest.Wait()
+			k.Crash()
+			if unanswered {
+				c.closedBecause("unknown")
+			} else {
+				c.send(nil, stored(q, "x"))
+			}
+			if st, _ := k.Broker.Destination(q); st.Pending != 1 {
+				t.Errorf("%d messages are pending, want 1", st.Pending)
+			}
+		})
+	}
+}
+
+// The edge has missed the answer to a Subscribe and the end of its connection.
+func TestEndedConnectionRepeatsNoSubscribe(t *testing.T) {
+	for name, end := range map[string]func(*client){
+		"closed":     func(c *client) { c.Conn.Close() },
+		"taken over": func(*client) {},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+			old := k.connect(k.a, "id")
+			k.a.LoseAnswers()
+			go old.Subscribe(broker.Spec{Destination: topic("old"), DurableName: "d"})
+			synctest.Wait()
+			end(old)
+			c, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+			check(t, err)
+			spec := broker.Spec{Destination: topic("new"), DurableName: "d"}
+			c.subscribe(spec)
+			c.send(nil, stored(topic("new"), "confirmed"))
+			k.Crash()
+			synctest.Wait()
+
+			c, err = dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+			check(t, err)
+			c.subscribe(spec)
+			c.expectOnly(topic("new"), "confirmed")
+		})
+	}
+}
+
+// The previous master has closed a consumer and given its message to another one. Neither the notice
+// nor a log entry has reached the edge.
+func TestClaimOfClosedConnectionIsRedelivered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		old := k.connect(k.a, "id")
+		old.send(nil, stored(q, "m"))
+		s := old.consume("q")
+		old.expect("m")
+		k.a.LoseAnswers()
+		k.Hold(true, false)
+		c, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+		check(t, err)
+		c.consume("q")
+		c.expect("m")
+		k.Crash()
+		check(t, finish(t, func(done func(error)) { s.CloseAfter(broker.NothingDelivered, done) }))
+		c = k.connect(k.b, "")
+		c.consume("q")
+		if !c.expect("m")[0].Redelivered {
+			t.Error("the message has no redelivered flag")
+		}
 	})
 }

@@ -201,6 +201,9 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, e
 			c.cancel()
 			return nil, notServing()
 		}
+		if rc, ok := old.out.(*relayConn); ok { // a resume of old could undo the changes of c
+			rc.rl.postTag(store.Tag{Owner: rc.rl.session, Number: replacedConn | rc.number})
+		}
 		old.fail(errorf(KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
 		old.Close()
 		<-old.done // another goroutine may be closing it

@@ -222,6 +222,13 @@ func (rl *relay) logTag(owner uint64) error {
 	return err
 }
 
+// postTag proposes a tag without waiting. A proposal fails only at the end of the term.
+func (rl *relay) postTag(t store.Tag) {
+	var b store.Batch
+	b.Tag(t)
+	rl.r.cfg.Store.Propose(&b, func(store.Result, error) {})
+}
+
 func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) error {
 	switch typ {
 	case relaywire.FramePing:
@@ -233,6 +240,8 @@ func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) err
 			return err
 		}
 		rl.route(q)
+	case relaywire.FrameReadmit:
+		rl.postTag(store.Tag{Owner: tagAdmitted, Number: rl.session})
 	case relaywire.FrameHandedOver:
 		select {
 		case rl.informed <- struct{}{}:
@@ -324,6 +333,8 @@ const (
 
 	// exposedConn marks the number in a session's tag as that of a connection; see exposure.
 	exposedConn = 1 << 62
+	// replacedConn marks it as that of a connection that the next connection of its client has replaced.
+	replacedConn = 1 << 61
 )
 
 // newSession returns a random session ID.

@@ -541,7 +541,9 @@ func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 	if a.Has(relaywire.DeliveryVolatile) && !a.namesMessageIn(box.open()) {
 		return
 	}
-	if a.weak() && !a.Has(relaywire.DeliveryRedelivered) { // an earlier master may have given the message to another consumer
+	// An earlier master may have given the message to another consumer. The claim is not weak if the
+	// edge has missed that the master closed the consumer.
+	if (a.weak() || a.stored != nil) && !a.Has(relaywire.DeliveryRedelivered) {
 		a.Flags |= relaywire.DeliveryRedelivered | relaywire.DeliveryInherited
 	}
 	e := box.open().Adopt(queue.Claim{

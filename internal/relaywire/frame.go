@@ -28,6 +28,7 @@ const (
 	FrameResume  = 'R' // SavedConn; Join.Conns of these follow the first frame
 	FrameRequest = 'Q' // request
 	FramePing    = 'P' // the edge's clock, which the master returns
+	FrameReadmit = 'M' // no payload; a snapshot may have hidden the admission, so the master logs it again
 )
 
 // The frames from the master to an edge.
