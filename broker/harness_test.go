@@ -33,6 +33,7 @@ type singleLog struct {
 	hold      chan struct{} // if not nil, nothing is applied until it is closed
 	fail      error         // if not nil, proposals fail with it
 	onPropose func()        // if not nil, called once at the next proposal
+	skip      int           // proposals that pass before that
 }
 
 type proposal struct {
@@ -41,11 +42,15 @@ type proposal struct {
 }
 
 func (l *singleLog) Propose(data []byte, done func(any, error)) {
-	l.in.post(proposal{data, done})
+	var onPropose func()
 	l.mu.Lock()
-	onPropose := l.onPropose
-	l.onPropose = nil
+	if l.skip > 0 {
+		l.skip--
+	} else {
+		onPropose, l.onPropose = l.onPropose, nil
+	}
 	l.mu.Unlock()
+	l.in.post(proposal{data, done})
 	if onPropose != nil {
 		onPropose()
 	}

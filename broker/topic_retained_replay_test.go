@@ -326,15 +326,10 @@ func TestPublishingDuringBackfill(t *testing.T) {
 // pauseAt lets n proposals pass, and blocks the proposer of the next one.
 func (r *rig) pauseAt(n int) (resume func()) {
 	ch := make(chan struct{})
-	var count func()
-	count = func() {
-		if n--; n >= 0 {
-			r.log.proposed(count)
-		} else {
-			<-ch
-		}
-	}
-	r.log.proposed(count)
+	synctest.Wait()
+	r.log.mu.Lock()
+	defer r.log.mu.Unlock()
+	r.log.skip, r.log.onPropose = n, func() { <-ch }
 	return func() { close(ch) }
 }
 
