@@ -53,7 +53,7 @@ stage-%:
 	@./scripts/stage.sh $(LOGS) run $* $(MAKE) $(addprefix -o ,$(filter-out $*,deps build)) $* $(modest.$*)
 
 # e2e mostly waits, so the stages that need only the processor run beside it, at a lower priority.
-test: ## install the test dependencies, lint, and run the tests (about ten minutes)
+test: ## install the test dependencies, lint, and run the tests (10 to 25 minutes)
 	+@$(call stages,2,deps build e2e unit simulation lint)
 stage-e2e stage-unit stage-simulation stage-lint: stage-deps stage-build
 

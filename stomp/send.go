@@ -40,7 +40,7 @@ func (s *session) send(f *frame.Frame) error {
 }
 
 // requesterLeft reports whether a send was refused because its only destination was temporary and
-// has ended. Nobody misses such a message, so it does not fail its transaction.
+// has ended. Such a message has no recipient, so it does not fail its transaction.
 func requesterLeft(to message.Destination, err error) bool {
 	return to.Kind.IsTemp() && !to.Composite() && broker.KindOf(err) == broker.KindInvalidDestination
 }
