@@ -33,6 +33,14 @@ func (n *Node) checkWatermark() error {
 	return nil
 }
 
+// expectsWatermark reports whether the identity id may have lost its watermark. Only the store of an earlier
+// release has none. The file PEERS of such a store lists only other nodes, and is missing only if there are none.
+func (n *Node) expectsWatermark(id ID, hasPeers bool) bool {
+	_, markErr := n.readWatermark()
+	seen, peersErr := n.readPeers()
+	return errors.Is(markErr, errDamaged) || errors.Is(peersErr, errDamaged) || seen[id] != 0 || hasPeers && len(seen) == 0
+}
+
 func shortLog(last wal.Index, flushed Position) error {
 	return fmt.Errorf("%w: it ends at entry %d, but entry %d of term %d had been flushed", wal.ErrCorrupt, last, flushed.Index, flushed.Term)
 }
@@ -47,7 +55,7 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 	}
 	m, _ := n.readWatermark() // VerifyFiles reports the error
 	if ident, err := seat.LoadIdentity(fs, dir); err == nil && ident.ID != m.ID {
-		if seen, _ := n.readPeers(); seen[ID(ident.ID)] != 0 {
+		if n.expectsWatermark(ID(ident.ID), false) {
 			return r, fmt.Errorf("%w: its end cannot be checked, because %s is damaged or missing", wal.ErrCorrupt, fileWatermark)
 		}
 		return r, nil
@@ -70,7 +78,7 @@ func VerifyFiles(fs vfs.FS, dir string) (problems []error) {
 	if err != nil && (!isNotExist(err) || m.ID != 0) {
 		problems = append(problems, err)
 	}
-	if seen, _ := n.readPeers(); markErr == nil && m.ID == 0 && seen[ID(ident.ID)] != 0 {
+	if markErr == nil && m.ID == 0 && n.expectsWatermark(ID(ident.ID), false) {
 		problems = append(problems, fmt.Errorf("%s is missing", n.path(fileWatermark)))
 	}
 	for _, name := range metaFiles() {
@@ -158,8 +166,8 @@ func (n *Node) resumeSwap() error {
 	return durable.SyncDir(n.fs, n.cfg.Dir)
 }
 
-// beginWatermark saves the watermark of this run. It then lists this node in its own PEERS file, which
-// distinguishes a lost watermark from a store of an earlier release.
+// beginWatermark saves the watermark of this run. It then lists this node in its own PEERS file, for
+// expectsWatermark.
 func (n *Node) beginWatermark() error {
 	st, last := n.wal.State(), lastPosition(n.wal)
 	if err := n.wal.Sync(); err != nil {

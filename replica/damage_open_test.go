@@ -43,6 +43,26 @@ func TestDamagePreventsDowngrade(t *testing.T) {
 	})
 }
 
+// No combination of lost files makes a member look like the store of an earlier release, which has no watermark.
+func TestLostWatermarkIsNoticed(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		for i := range 4 {
+			harms := []func([]byte, int) []byte{flipBit, removeFile}
+			c.converge()
+			c.closeAll()
+			l.harmFile(fileWatermark, harms[i%2])
+			l.harmFile(filePeers, harms[i/2])
+			if l.start(); !l.node.mark.get().Unknown {
+				t.Errorf("combination %d: the node trusts the end of its log", i)
+			}
+			for _, h := range others(c, l) {
+				h.start()
+			}
+			c.healed()
+		}
+	})
+}
+
 // A cluster heals the segment. A standalone node keeps its store as it is, because the error may pass.
 func TestSegmentCannotBeOpened(t *testing.T) {
 	for _, nodes := range []int{1, 3} {

@@ -78,7 +78,7 @@ func (n *Node) loadState() (startState, error) {
 	case !member:
 	case errors.As(err, &lost) && !lost.replaced && mark.ID != 0:
 		s, err = n.rebuildLog(lost, mark.Stopped)
-	case err == nil && mark.ID == 0 && n.self.seen[n.self.id()] != 0:
+	case err == nil && mark.ID == 0 && n.expectsWatermark(n.self.id(), s.table != nil && len(s.table.Seats) > 1):
 		n.log.Error("A damaged or missing file keeps this node from checking that its log is complete", "file", n.path(fileWatermark))
 		s.termLost = n.cfg.Replicas > 1
 		n.mark.update(func(m *watermark) { m.Damaged, m.Unknown = s.termLost, s.termLost })
@@ -281,8 +281,7 @@ func (n *Node) openPeers() (err error) {
 	n.incarnations.n = n
 	if n.self.seen, err = n.readPeers(); errors.Is(err, errDamaged) {
 		n.log.Warn("Rewriting a damaged or missing file", "file", n.path(filePeers))
-		n.self.seen[n.self.id()] = 1 // the node may have had a watermark
-		return n.savePeers()
+		return nil // beginWatermark rewrites it
 	}
 	return err
 }
