@@ -108,8 +108,8 @@ func (l *singleLog) apply(p proposal) {
 	index, term := wal.Index(len(l.entries)), l.term
 	l.mu.Unlock()
 	res := l.s.Apply(index, term, 0, p.data)
-	p.done(res, nil)
 	l.s.Settle(index, term, nil)
+	p.done(res, nil)
 }
 
 // pause stops applying proposals until resume is called.

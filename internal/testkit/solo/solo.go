@@ -310,7 +310,8 @@ func (n *Node) apply() {
 		i := n.mu.last
 		n.mu.entries[i] = entry{term, p.batch}
 		n.mu.Unlock()
-		p.done(n.Store.Apply(i, term, 0, p.batch), nil)
+		result := n.Store.Apply(i, term, 0, p.batch)
 		n.Store.Settle(i, term, nil)
+		p.done(result, nil)
 	}
 }
