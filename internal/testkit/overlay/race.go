@@ -7,15 +7,17 @@ package overlay
 // its own thread, so two threads can use the context at once. With these patches, the timers of a
 // bubble use the context of the current processor, as all other timers do.
 //
-// With the race detector, Pebble would also check its assertions and record a stack trace for each
-// iterator. That takes a third of the time of the store's tests. make test-store checks the assertions.
+// The other patches build Pebble as the product does. With the race detector, it would check its
+// assertions, record a stack trace for each iterator, and need the C linker. make test-store checks the assertions.
 var Race = []Patch{
 	{"go:runtime/time.go", "tsLocal = &bubble.timers\n", "tsLocal = &gp.m.p.ptr().timers\n"},
 	{"go:runtime/time.go", "gp.racectx = bubble.timers.raceCtx\n", "gp.racectx = gp.m.p.ptr().timers.raceCtx\n"},
-	{pebble + "internal/invariants/invariants.go", "Enabled = buildtags.Race || ", "Enabled = "},
+	{pebble + "internal/buildtags/race_on.go", "Race = true", "Race = false"},
+	{pebble + "internal/buildtags/cgo_on.go", "Cgo = true", "Cgo = false"},
 	{pebble + "internal/invariants/on.go", "invariants || race", "invariants"},
 	{pebble + "internal/invariants/off.go", "!invariants && !race", "!invariants"},
-	{pebble + "file_cache.go", "stack := debug.Stack()", "var stack []byte; _ = debug.Stack"},
+	{pebble + "internal/manual/manual_cgo.go", "package manual", "//go:build ignore\n\npackage manual"},
+	{pebble + "internal/manual/manual_nocgo.go", "//go:build !cgo\n", ""},
 }
 
 const pebble = "github.com/cockroachdb/pebble/v2:"
