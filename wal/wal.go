@@ -69,7 +69,7 @@ type Options struct {
 	SegmentSize int64  // size in bytes at which a new segment starts; default 64 MiB
 	CacheBytes  int64  // size of the entry cache, counting 64 bytes of overhead per entry; default 32 MiB
 	Recycle     bool   // reuse the file of a dropped segment for the next segment; at most one file is kept
-	FillAhead   int64  // bytes to zero-fill after the end, so that a sync writes no metadata; default 512 KiB, negative disables
+	FillAhead   int64  // most bytes to zero-fill after the end, so that a sync writes no metadata; default 512 KiB, negative disables
 }
 
 func (o Options) withDefaults() Options {

@@ -113,7 +113,8 @@ func (w *writer) fillAhead(o Options) error {
 	if writeEnd <= w.size || max(int64(len(w.buf)), w.typical) > o.FillAhead/minWritesPerFill {
 		return nil
 	}
-	to := min((writeEnd+o.FillAhead)&^(blockSize-1), o.SegmentSize)
+	ahead := min(o.FillAhead, max(writeEnd, maxFillUnit)) // a short log, which Open scans to its end, stays short
+	to := min((writeEnd+ahead)&^(blockSize-1), o.SegmentSize)
 	if w.zeros == nil && to > writeEnd {
 		w.zeros = make([]byte, maxFillUnit)
 	}
