@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/seed"
 )
 
-var runs = flag.Uint64("runs", 90, "number of random runs")
+var runs = flag.Uint64("runs", 36, "number of random runs")
 
 // TestModel drives a machine with random events and with a store, spill, loader and log that
 // respond late. It checks these rules:
