@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -125,7 +126,11 @@ func TestRequestsUseTheBinOrAreRefused(t *testing.T) {
 
 func TestPurgeDisplacesNoRecentBinEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) { c.Bin = Bin{Keep: 24 * time.Hour, Bytes: 1500} })
+		var skipped atomic.Int64 // a time.Duration
+		r := newRig(t, func(c *Config) {
+			c.Bin = Bin{Keep: 24 * time.Hour, Bytes: 1500}
+			c.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+		})
 		for _, name := range []string{"a", "b"} {
 			m := volatileMessage(queueNamed(name), "1")
 			m.Body = make([]byte, 1000)
@@ -133,7 +138,7 @@ func TestPurgeDisplacesNoRecentBinEntry(t *testing.T) {
 		}
 		r.must(r.b.Purge(t.Context(), "a"))
 		wantKind(t, r.b.Purge(t.Context(), "b"), KindResourceLimit)
-		time.Sleep(binGrace)
+		skipped.Store(int64(binGrace))
 		r.must(r.b.Purge(t.Context(), "b"))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -81,8 +82,8 @@ func TestEveryMethodWorksOnAnEdge(t *testing.T) {
 		for m := range typ.NumMethod() {
 			name := typ.Method(m).Name
 			simulate(t, typ.Elem().Name()+"."+name, func(t *testing.T) {
-				direct, relayed := newCluster(t, broker.Config{}), newCluster(t, broker.Config{})
-				want, got := newSubject(t, direct.Broker).call(i, name), newSubject(t, relayed.a.Broker()).call(i, name)
+				direct, relayed := solo.Start(t, broker.Config{}), solo.Start(t, broker.Config{}).AddEdge("a")
+				want, got := newSubject(t, direct.Broker).call(i, name), newSubject(t, relayed.Broker()).call(i, name)
 				if !reflect.DeepEqual(got, want) {
 					t.Errorf("the edge returns %v, and the master %v", got, want)
 				}

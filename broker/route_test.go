@@ -13,9 +13,12 @@ import (
 func TestRoutesAreBounded(t *testing.T) {
 	r := newRig(t, nil)
 	a := r.connect("")
-	names := strings.NewReplacer("0", "a,", "1", "b,")
-	for i := range maxRoutes/3 + 100 { // each route weighs at least 3
-		name := names.Replace(fmt.Sprintf("%015b", i)) + "a"
+	const length = 255                              // of a queue's name; long names fill the cache with fewer routes
+	const fit = maxRoutes / (3 + (13*length+12)/64) // each list has 13 names of two queues
+	first, second := strings.Repeat("a", length), strings.Repeat("b", length)
+	names := strings.NewReplacer("0", first+",", "1", second+",")
+	for i := range fit + 10 {
+		name := names.Replace(fmt.Sprintf("%011b1", i)) + first
 		if err := a.c.Send(volatileMessage(queueNamed(name), ""), nil, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -23,7 +26,7 @@ func TestRoutesAreBounded(t *testing.T) {
 	reg := &r.b.current().registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()
-	if n := len(reg.routes); n == 0 || n > maxRoutes/3 {
+	if n := len(reg.routes); n == 0 || n > fit {
 		t.Fatalf("%d routes are cached", n)
 	}
 	sum := 0

@@ -59,7 +59,7 @@ func TestShortConnectionsLeaveFewMachines(t *testing.T) {
 
 // The number of shards changes neither the memory that one queue may use nor the total.
 func TestMemoryLimitIsIndependentOfShards(t *testing.T) {
-	const limit, size = 1 << 20, 50 << 10
+	const limit, size = 256 << 10, 12800
 	body := strings.Repeat("x", size)
 	for _, shards := range []int{1, 4, 6, 16} {
 		t.Run(fmt.Sprint(shards), func(t *testing.T) {
@@ -89,8 +89,8 @@ func TestMemoryLimitIsIndependentOfShards(t *testing.T) {
 // Many queues with one message each and no consumers stay within the memory limit, and all messages
 // are still delivered.
 func TestManyQueuesRespectTheMemoryLimit(t *testing.T) {
-	const limit, queues = 1 << 20, 200
-	body := strings.Repeat("x", 50<<10)
+	const limit, queues = 256 << 10, 200
+	body := strings.Repeat("x", 12800)
 	for name, compose := range map[string]func(message.Destination, string) *message.Message{"persistent": persistent, "non-persistent": volatileMessage} {
 		t.Run(name, func(t *testing.T) {
 			r, _ := spillRig(t, 4<<20, func(c *Config) { c.Limits.Memory = limit })

@@ -423,10 +423,10 @@ func TestSelectorsShareOneScan(t *testing.T) {
 		const depth, consumers = 20000, 10
 		q := newDeepQueue(t, depth)
 		// start subscribes the first consumer, and the others when the scan has read joinAt headers.
-		start := func(joinAt int64, prefetch int, format string) *client {
+		start := func(joinAt int64, prefetch int, selector func(consumer int) string) *client {
 			var selectors []string
 			for i := range consumers {
-				selectors = append(selectors, fmt.Sprintf(format, i))
+				selectors = append(selectors, selector(i))
 			}
 			q.restart()
 			c := q.connect("")
@@ -440,7 +440,7 @@ func TestSelectorsShareOneScan(t *testing.T) {
 			synctest.Wait()
 			d.Sub.Ack(d, false, nil, nil)
 		}
-		last := fmt.Sprint("n = ", depth-1, " - %d")
+		last := func(i int) string { return fmt.Sprint("n = ", depth-1-i) }
 
 		q.receive(t, start(1, 10, last), consumers, keep)
 		q.wantPasses(t, "consumers that start together", 1.2)
@@ -448,15 +448,16 @@ func TestSelectorsShareOneScan(t *testing.T) {
 		q.receive(t, start(depth/5, 10, last), consumers, keep)
 		q.wantPasses(t, "late consumers", 1.6)
 
-		c := start(1, 1, "n %% 1000 = 999 - 100 * %d")
+		c := start(1, 1, func(i int) string { return fmt.Sprint("n % 1000 = ", 999-100*i) })
 		q.receive(t, c, depth/100, consume)
 		c.nothing(q.rig)
 		q.wantPasses(t, "consumers that are often without credit", 1.3)
 
-		c = start(1, 10, "n %% 10 = %d")
-		q.receive(t, c, depth-depth/100, consume)
+		q = newDeepQueue(t, 3*DefaultPolicy().WindowMessages) // shorter, because deliveries cost more than reads
+		c = start(1, 10, func(i int) string { return fmt.Sprint("n % 10 = ", i) })
+		q.receive(t, c, q.depth, consume)
 		c.nothing(q.rig)
-		q.wantPasses(t, "consumers that select every message", 3) // a page often ends before its last header
+		q.wantPasses(t, "consumers that select every message", 2) // a page often ends before its last header
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 // The subscriber gets each earlier message once, whichever entry of its backfill is the master's last.
 func TestInterruptedBackfill(t *testing.T) {
+	body := make([]byte, 1<<20)
 	solo.InterruptEverywhere(t, broker.Config{}, func(t *testing.T, n *solo.Interruption) {
 		connect := func(b *broker.Broker, id string) *client {
 			c, err := dial(t, b, broker.ConnInfo{ClientID: id})
@@ -18,7 +19,7 @@ func TestInterruptedBackfill(t *testing.T) {
 		old, c := connect(n.Broker, "old"), connect(n.Clients(), "new")
 		old.subscribe(broker.Spec{Destination: topic("t.a"), DurableName: "d", Pull: true})
 		full := stored(topic("t.a"), "full")
-		full.Body = make([]byte, 1<<20) // ends the first batch
+		full.Body = body // ends the first batch
 		old.send(nil, stored(topic("t.b"), "retained").With("ActiveMQ.Retain", true), full, stored(topic("t.a"), "last"))
 
 		spec := broker.Spec{Destination: topic("t.*"), DurableName: "d", Retroactive: true, Backfill: true}

@@ -139,7 +139,7 @@ func TestSelectorCache(t *testing.T) {
 					synctest.Wait()
 					r.failover()
 					r.wantRegions(queue, tc.want...)
-					advance(2 * selectorGrace)
+					advance(selectorGrace + time.Second)
 					r.wantRegions(queue, tc.want...)
 				})
 			})
@@ -194,7 +194,19 @@ func TestOperatorDeletesCachedSelectors(t *testing.T) {
 
 func TestFullSelectorCacheMatchesEverything(t *testing.T) {
 	r := cacheRig(t, SelectorCache{Enabled: true})
-	for i := range maxQueueSelectors + 5 {
+	// Most selectors come from an earlier master, because each consumer costs a pass over the cache.
+	const stored = maxQueueSelectors - 5
+	r.visit(cachedQueue, "n = 0")
+	earlier := r.b.current()
+	earlier.registry.mu.RLock()
+	id := earlier.registry.queues[cachedQueue].id
+	earlier.registry.mu.RUnlock()
+	for i := range stored {
+		earlier.retained.state.set(id, fmt.Sprint(selectorPrefix, "n = ", i), selectorCached)
+	}
+	r.must(earlier.retained.state.sync("test"))
+	r.failover()
+	for i := stored; i < maxQueueSelectors+5; i++ {
 		r.visit(cachedQueue, fmt.Sprint("n = ", i))
 	}
 	r.failover()

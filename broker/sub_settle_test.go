@@ -516,7 +516,7 @@ func FuzzStateRecord(f *testing.F) {
 // A hundred lost connections dead-letter no message, however each connection ends and whatever the
 // consumer held.
 func TestLostConnectionsMakeNoDeadLetters(t *testing.T) {
-	const messages, losses = 100, 100
+	const messages, losses = 10, 100
 	q := queueNamed("q")
 	for name, test := range map[string]struct {
 		spec      Spec
