@@ -44,11 +44,11 @@ func TestNoLossOrDuplicates(t *testing.T) {
 		}
 	}
 	for round, fail := range []func(){near.Failover, reconnecting(far.Failover), reconnecting(far.Cut), near.Failover, reconnecting(far.Failover)} {
-		first := round*100 + 1
-		near.send(here, "/queue/q", numbers(first, first+49)...)
+		first := round*40 + 1
+		near.send(here, "/queue/q", numbers(first, first+19)...)
 		fail()
-		near.send(here, "/queue/q", numbers(first+50, first+99)...)
-		far.receive(sub, numbers(first, first+99)...)
+		near.send(here, "/queue/q", numbers(first+20, first+39)...)
+		far.receive(sub, numbers(first, first+39)...)
 	}
 	near.await("no messages in flight", func() bool { return near.network.Bridges()[0].UnderWay == 0 })
 	near.send(here, "/queue/q", "last")

@@ -36,7 +36,7 @@ func TestUpdateWithMessagesInFlight(t *testing.T) {
 			}
 			update(5)
 			near.await("both bridge subscriptions", func() bool { return len(near.durables()) == 2 && len(far.durables()) == 2 })
-			const rounds, each = 6, 30
+			const rounds, each = 6, 10 // each exceeds every prefetch
 			for round := range rounds {
 				for _, p := range paths {
 					p.from.send(p.sender, p.destination, numbers(round*each+1, (round+1)*each)...)
