@@ -204,10 +204,12 @@ func TestBrowse(t *testing.T) {
 		}
 		var answer struct{ Value []struct{ Text string } }
 		line := "/exec/org.apache.activemq:type=Broker,brokerName=localhost,destinationType=Queue,destinationName=" + queue + "/browse"
-		if err := json.Unmarshal(ask(t, server.URL+"/api/jolokia", line), &answer); err != nil {
+		const mark = "the whole body" // replaces each body, because the JSON decoder is slow under the race detector
+		short := bytes.ReplaceAll(ask(t, server.URL+"/api/jolokia", line), []byte(body), []byte(mark))
+		if err := json.Unmarshal(short, &answer); err != nil {
 			t.Fatal(err)
 		}
-		if len(answer.Value) != c.seen || answer.Value[0].Text != body {
+		if len(answer.Value) != c.seen || answer.Value[0].Text != mark {
 			t.Errorf("got %d of %d messages of %d bytes, want %d", len(answer.Value), c.sent, c.size, c.seen)
 		}
 	}
