@@ -132,7 +132,7 @@ func letters(n int) string {
 // TestDeadLettersWithUniqueCauses hides one large group behind many groups of one message.
 // QUORATE_DEAD_LETTERS sets the number of messages.
 func TestDeadLettersWithUniqueCauses(t *testing.T) {
-	n := 12_000
+	n := 5500 // the small groups exceed the 4,096 groups of a section
 	if text := os.Getenv("QUORATE_DEAD_LETTERS"); text != "" {
 		var err error
 		if n, err = strconv.Atoi(text); err != nil {
