@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -27,8 +26,16 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// timeoutLine matches the log lines about a silent node or disk. No test expects one.
-var timeoutLine = regexp.MustCompile(`.*(paused for too long|quorum is not active|no heartbeat for|Disk is slow|did not resume them in time).*`)
+// timeoutLine returns a line of log about a silent node or disk, or "". No test expects one.
+func timeoutLine(log string) string {
+	for _, text := range []string{"paused for too long", "quorum is not active", "no heartbeat for", "Disk is slow", "did not resume them in time"} {
+		if at := strings.Index(log, text); at >= 0 {
+			line, _, _ := strings.Cut(log[strings.LastIndexByte(log[:at], '\n')+1:], "\n")
+			return line
+		}
+	}
+	return ""
+}
 
 // A testNode is a node that runs in the process of the test.
 type testNode struct {
@@ -38,6 +45,7 @@ type testNode struct {
 	name    string // as a member of a cluster
 	world   World
 	sources config.Sources
+	adjust  func(*config.Config) // if not nil, changes the loaded configuration at each start
 	admin   *console.Client
 	crash   func() // ends the node without a graceful stop
 
@@ -49,6 +57,13 @@ type testNode struct {
 // await has returned.
 func runNode(t *testing.T, world World, sources config.Sources) *testNode {
 	t.Helper()
+	n := newNode(t, world, sources)
+	n.start()
+	return n
+}
+
+// newNode returns a node that has not started.
+func newNode(t *testing.T, world World, sources config.Sources) *testNode {
 	n := &testNode{t: t, name: sources.Flags["bind"], world: world, sources: sources}
 	n.world.LogLevel = new(slog.LevelVar)
 	n.world.ScrubPause = 24 * time.Hour // in a slow run, the scrubber would find the damage that a test has prepared
@@ -57,14 +72,13 @@ func runNode(t *testing.T, world World, sources config.Sources) *testNode {
 		return cfg, err
 	}
 	t.Cleanup(func() {
-		if line := timeoutLine.FindString(n.logged()); line != "" {
+		if line := timeoutLine(n.logged()); line != "" {
 			t.Errorf("a timeout has expired: %s", line)
 		}
 		if t.Failed() {
 			t.Logf("the log of node %s:\n%s", n.name, n.logged())
 		}
 	})
-	n.start()
 	return n
 }
 
@@ -75,6 +89,9 @@ func (n *testNode) start() {
 	cfg, report, err := config.Load(n.sources)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if n.adjust != nil {
+		n.adjust(cfg)
 	}
 	node, err := New(n.world, cfg, report, slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelDebug})), "test")
 	if err != nil {
@@ -206,13 +223,18 @@ func freeAddresses(t *testing.T, count int) (addresses []string) {
 // runPeer runs one member of a cluster, with a STOMP and an MQTT port.
 func runPeer(t *testing.T, world World, name string, names []string, more map[string]string, environ ...string) *testNode {
 	t.Helper()
+	return runNode(t, world, config.Sources{Flags: peerFlags(t, name, names, more), Environ: environ})
+}
+
+func peerFlags(t *testing.T, name string, names []string, more map[string]string) map[string]string {
+	t.Helper()
 	ports := freeAddresses(t, 2)
 	flags := map[string]string{
 		"data": t.TempDir(), "stomp": ports[0], "mqtt": ports[1], "console": "off", "stop-timeout": "10m",
 		"bind": name, "peers": strings.Join(names, ","), "replicas": fmt.Sprint(len(names)),
 	}
 	maps.Copy(flags, more)
-	return runNode(t, world, config.Sources{Flags: flags, Environ: environ})
+	return flags
 }
 
 // runPeers runs a cluster. It returns the master, followed by the slaves.

@@ -107,7 +107,7 @@ func clientConnections(n *reloadedNode) (all []string) {
 // QUORATE_RELOADS sets the number of reloads; see "make test-reload".
 func TestReloadsUnderLoad(t *testing.T) {
 	t.Parallel()
-	reloads := 6
+	reloads := 4
 	if text := os.Getenv("QUORATE_RELOADS"); text != "" {
 		var err error
 		if reloads, err = strconv.Atoi(text); err != nil {

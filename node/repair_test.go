@@ -170,10 +170,18 @@ func TestStateIsReplacedAfterAFailedInstallation(t *testing.T) {
 
 func TestFailedStoreLimitsItsLog(t *testing.T) {
 	t.Parallel()
-	all := runPeers(t, 3, World{}, map[string]string{"generation-size": "1mb", "segment-size": "1mb", "log-limit": "16mb"})
+	var all []*testNode
+	names := freeAddresses(t, 3)
+	for _, name := range names {
+		n := newNode(t, World{}, config.Sources{Flags: peerFlags(t, name, names, map[string]string{"generation-size": "1mb", "segment-size": "1mb"})})
+		n.adjust = func(cfg *config.Config) { cfg.Store.LogLimit = 4 << 20 } // as on a small disk; the flag has a higher minimum
+		n.start()
+		all = append(all, n)
+	}
+	all = byRole(all)
 	all[1].store.Apply(0, 0, 0, nil) // a malformed batch fails the store
 	producer := all[0].client()
-	for range 42 { // in steps, because a slave that needs a snapshot receives no entries
+	for range 18 { // in steps, because a slave that needs a snapshot receives no entries
 		producer.send("/queue/a", strings.Repeat("x", 512<<10))
 		eventually(t, "the slave has the entries", func() bool {
 			st := all[1].replica.Status()
