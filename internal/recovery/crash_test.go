@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -37,6 +38,8 @@ type memFS struct {
 	mem    *vfs.MemFS
 	method string
 	step   func()
+	// onlyReordered makes crashes omit the states that involve no random choice.
+	onlyReordered bool
 }
 
 func newMemFS(mem *vfs.MemFS, method string) *memFS {
@@ -69,7 +72,13 @@ func (m *memFS) readFile(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(f)
+	info, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, info.Size())
+	_, err = io.ReadFull(f, data)
+	return data, err
 }
 
 func (m *memFS) CopyFile(from, to string) error {
@@ -120,13 +129,35 @@ type crash struct {
 	reordered bool
 }
 
+// state returns a text that is equal for two crashes only if they left the same directories and files.
+// A crash leaves nothing unflushed, so such crashes have the same consequences.
+func (c crash) state(t *testing.T) string {
+	parts := []string{strconv.FormatBool(c.reordered)}
+	check(t, walk(c.disk, "/", func(path string, isDir bool) error {
+		if isDir {
+			parts = append(parts, path+"/")
+			return nil
+		}
+		data, err := c.disk.readFile(path)
+		parts = append(parts, path, strconv.Itoa(len(data)), string(data))
+		return err
+	}))
+	return strings.Join(parts, "\n")
+}
+
 // crashes returns the states that m could be in if it were interrupted now: after a power cut that loses
 // all or some unflushed changes, and after a kill of the process, which loses none.
 func (m *memFS) crashes(t *testing.T, step int) (all []crash) {
 	t.Helper()
 	for _, kept := range []int{0, 30, 70} {
+		if kept == 0 && m.onlyReordered {
+			continue
+		}
 		mem := m.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: kept, RNG: rand.New(rand.NewPCG(uint64(step), uint64(kept)))})
 		all = append(all, crash{fmt.Sprintf("power cut at step %d that keeps %d%% of the unflushed changes", step, kept), newMemFS(mem, m.method), kept > 0})
+	}
+	if m.onlyReordered {
+		return all
 	}
 	killed := newMemFS(vfs.NewCrashableMem(), m.method)
 	_, err := vfs.Clone(m.mem, killed.mem, testData, testData)
@@ -205,9 +236,17 @@ func TestSwapSurvivesCrashes(t *testing.T) {
 					t.Errorf("after Commit, %s: the new store or the old store is incomplete:\n%s", c.name, c.disk.mem)
 				}
 			}
+			interrupted, checked := map[string]bool{}, map[string]bool{} // by state
 			for _, first := range crashes {
+				state := first.state(t)
+				first.disk.onlyReordered = interrupted[state]
+				interrupted[state], checked[state] = true, true
 				for _, second := range first.disk.record(t, func() { s.resume(first) }) {
-					s.resume(crash{first.name + ", then " + second.name, second.disk, first.reordered || second.reordered})
+					both := crash{first.name + ", then " + second.name, second.disk, first.reordered || second.reordered}
+					if state := both.state(t); !checked[state] {
+						checked[state] = true
+						s.resume(both)
+					}
 				}
 			}
 			if s.endedOld == 0 || s.endedNew == 0 {
