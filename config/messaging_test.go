@@ -2,6 +2,7 @@ package config
 
 import (
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -190,7 +191,11 @@ func TestPlugins(t *testing.T) {
 
 // The number of policies is limited, because each new destination is matched against all of them.
 func TestTooManyPolicies(t *testing.T) {
-	doc := "<broker>" + policyMap + `<policyEntry queue="` + strings.Repeat("q,", maxPolicies) + `q"/>` + policyMapEnd + "</broker>"
+	patterns := make([]string, maxPolicies+1) // distinct, because each repeated pattern causes a warning
+	for i := range patterns {
+		patterns[i] = strconv.Itoa(i)
+	}
+	doc := "<broker>" + policyMap + `<policyEntry queue="` + strings.Join(patterns, ",") + `"/>` + policyMapEnd + "</broker>"
 	_, _, err := Load(Sources{document: []byte(doc)})
 	if err == nil || !strings.Contains(err.Error(), "more than 10000 policies") {
 		t.Errorf("got %v", err)
