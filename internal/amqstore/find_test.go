@@ -37,9 +37,10 @@ func TestMissingStoreIsNoEmptyStore(t *testing.T) {
 
 // Two replicas were emptied and began again at position 0, and the third one still has the earlier cluster's log.
 func TestReplicaOfAnEarlierCluster(t *testing.T) {
+	data, _ := oldstore.Unpack(t, crashedLevelDB)
 	var dirs []string
 	for i := range 3 {
-		dir := replica(t, func([]byte, []int) {})
+		dir := replica(t, data, func([]byte, []int) {})
 		remove := glob(t, dir, "0000000000000000.log")
 		if i > 0 {
 			remove = append(glob(t, dir, "*.log")[1:], glob(t, dir, "*.index")...)

@@ -88,7 +88,14 @@ func rewrite(t testing.TB, path string, change func([]byte) []byte) (restore fun
 	return func() { check(t, os.WriteFile(path, b, 0o644)) }
 }
 
-func used(b []byte) int { return len(bytes.TrimRight(b, "\x00")) }
+// used returns the length of b without its trailing zeros. Index files end in long runs of zeros.
+func used(b []byte) int {
+	var zeros [4096]byte
+	for bytes.HasSuffix(b, zeros[:]) {
+		b = b[:len(b)-len(zeros)]
+	}
+	return len(bytes.TrimRight(b, "\x00"))
+}
 
 // Any corruption of one file results in an error, in reported damage, or in unchanged messages.
 func TestNoDamageIsSilent(t *testing.T) {
@@ -206,11 +213,12 @@ func TestLayouts(t *testing.T) {
 	}
 }
 
-// replica returns a replica of the crashed LevelDB store. change receives the last log file and the
-// offsets of its messages.
-func replica(t *testing.T, change func(log []byte, messages []int)) string {
-	data, _ := oldstore.Unpack(t, crashedLevelDB)
-	dir := filepath.Join(data, "leveldb")
+// replica returns a copy of the LevelDB store in data as a replica. change receives the last log file
+// and the offsets of its messages.
+func replica(t *testing.T, data string, change func(log []byte, messages []int)) string {
+	root := filepath.Join(t.TempDir(), "data")
+	check(t, os.CopyFS(root, os.DirFS(data)))
+	dir := filepath.Join(root, "leveldb")
 	check(t, os.WriteFile(filepath.Join(dir, "nodeid.txt"), []byte(dir), 0o644))
 	logs := glob(t, dir, "*.log")
 	rewrite(t, logs[len(logs)-1], func(b []byte) []byte {
@@ -227,6 +235,7 @@ func replica(t *testing.T, change func(log []byte, messages []int)) string {
 }
 
 func TestReplicas(t *testing.T) {
+	data, _ := oldstore.Unpack(t, crashedLevelDB)
 	whole := func([]byte, []int) {}
 	behind := func(b []byte, messages []int) { clear(b[messages[len(messages)-3]:]) }
 	damaged := func(b []byte, messages []int) { b[messages[len(messages)-9]+50] ^= 1 }
@@ -237,7 +246,7 @@ func TestReplicas(t *testing.T) {
 		binary.BigEndian.PutUint32(b[at+2:], crc32.ChecksumIEEE(record))
 	}
 	lineage := func(change func([]byte, []int)) *content.Lineage {
-		return mustRead(t, replica(t, change)).Stores[0].Lineage
+		return mustRead(t, replica(t, data, change)).Stores[0].Lineage
 	}
 	if shorter := lineage(behind); !shorter.Diverges(lineage(diverged)) || shorter.Diverges(lineage(whole)) || shorter.Diverges(lineage(damaged)) {
 		t.Error("the log tails do not distinguish a divergent replica from one that is behind or damaged")
@@ -255,7 +264,7 @@ func TestReplicas(t *testing.T) {
 	} {
 		var dirs []string
 		for _, change := range c.changes {
-			dirs = append(dirs, replica(t, change))
+			dirs = append(dirs, replica(t, data, change))
 		}
 		got, err := read(t, amqstore.Options{}, dirs...)
 		switch {
@@ -272,7 +281,8 @@ func TestReplicas(t *testing.T) {
 }
 
 func TestTornWriteIsNoDamage(t *testing.T) {
-	got := mustRead(t, replica(t, func(b []byte, messages []int) { clear(b[messages[len(messages)-1]+40:]) }))
+	data, _ := oldstore.Unpack(t, crashedLevelDB)
+	got := mustRead(t, replica(t, data, func(b []byte, messages []int) { clear(b[messages[len(messages)-1]+40:]) }))
 	if len(got.damage) > 0 || !strings.Contains(fmt.Sprint(got.Warnings), "incomplete write") {
 		t.Errorf("damage %v, warnings %q", got.damage, got.Warnings)
 	}
