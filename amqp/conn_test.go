@@ -66,7 +66,7 @@ func TestDrainWithinMessage(t *testing.T) {
 		_, address := serve(t, broker.Config{}, withoutSASL)
 		p := open(t, address, "a")
 		p.produce(0, "q")
-		p.send(0, text(strings.Repeat("x", 3<<20)), 1<<20, nil)
+		p.send(0, blob(strings.Repeat("x", 3<<20), true), 1<<20, nil)
 		p.consume(1, "q", 0)
 		flow := func(window uint32, drain bool) {
 			p.write(&wire.Flow{NextIncomingID: wire.Some[uint32](1), IncomingWindow: window, Handle: wire.Some[uint32](1), LinkCredit: wire.Some[uint32](1), Drain: drain})
@@ -323,11 +323,11 @@ func TestResendDeduplication(t *testing.T) {
 // Other links must keep working, and the acknowledgement that frees space must still be processed.
 func TestBlockedProducer(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		const credit = 50
+		const credit = 24 // the blocked messages are four times duplex.Waiting
 		_, address := serve(t, broker.Config{Policies: limited(2), Limits: broker.Limits{SendTimeout: testTimeout}}, Options{WithoutSASL: true, Credit: credit})
 		p := open(t, address, "a")
 		p.produce(0, "narrow")
-		big := text(strings.Repeat("x", 200<<10))
+		big := blob(strings.Repeat("x", 200<<10), true)
 		for range 2 {
 			p.send(0, big, 1<<20, nil)
 			want[*wire.Disposition](p) // the queue limit counts only messages that are in the log
@@ -340,7 +340,7 @@ func TestBlockedProducer(t *testing.T) {
 		want[*wire.Disposition](p)
 		p.consume(2, "narrow", credit)
 		for range credit {
-			id, _ := p.transfer()
+			id, _ := p.rawTransfer()
 			p.settle(id, id, &wire.Accepted{})
 		}
 		for got := uint32(0); got == 0; {

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"bytes"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,18 +14,19 @@ import (
 // A link may end while the broker encodes a presettled delivery. The message then reaches this consumer or the next, never both.
 func TestPresettledDeliveryRacesTheEndOfItsLink(t *testing.T) {
 	const messages = 300
-	for _, name := range []string{"detach", "end", "close"} {
-		solo.Run(t, name, func(t *testing.T) {
-			_, address := serve(t, broker.Config{}, withoutSASL)
-			var backlog [][]byte
-			for i := range messages {
-				backlog = append(backlog, nonPersistent(strconv.Itoa(i)+strings.Repeat(" ", 20<<10)))
-			}
-			fill(t, address, "q", backlog...)
+	names := []string{"detach", "end", "close"} // each ending has a queue of its name
+	var backlog [][]byte
+	for i := range messages {
+		backlog = append(backlog, blob(strconv.Itoa(i)+strings.Repeat(" ", 20<<10), false))
+	}
+	solo.Test(t, func(t *testing.T) {
+		_, address := serve(t, broker.Config{}, withoutSASL)
+		fill(t, address, strings.Join(names, ","), backlog...)
+		for _, name := range names {
 			ending, seen := endings[name][0], map[string]bool{}
 			for round := 0; len(seen) < messages; round++ {
-				p := open(t, address, strconv.Itoa(round))
-				a := receiver(0, wire.Source{Address: wire.Some("q")})
+				p := open(t, address, name+strconv.Itoa(round))
+				a := receiver(0, wire.Source{Address: wire.Some(name)})
 				a.SndSettleMode = wire.Some(wire.SendSettled)
 				p.write(a)
 				p.credit(0, 0, 20, false)
@@ -36,13 +38,13 @@ func TestPresettledDeliveryRacesTheEndOfItsLink(t *testing.T) {
 						p.write(ending)
 						ended = true
 					}
-					got, _, _ := strings.Cut(read(t, f.Payload), " ")
-					if seen[got] {
-						t.Fatalf("message %s arrives twice", got)
+					got, _, _ := bytes.Cut(readBlob(t, f.Payload), []byte(" "))
+					if seen[string(got)] {
+						t.Fatalf("%s: message %s arrives twice", name, got)
 					}
-					seen[got] = true
+					seen[string(got)] = true
 				}
 			}
-		})
-	}
+		}
+	})
 }

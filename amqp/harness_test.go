@@ -158,6 +158,26 @@ func text(s string) []byte {
 	return wire.AppendMessage(nil, &wire.Message{Header: &wire.Header{Durable: wire.Some(true)}, Body: wire.Value{Value: s}})
 }
 
+// blob returns an encoded AMQP message with the binary body s. A large blob is cheaper than a large
+// text, because no decoder checks it for valid UTF-8.
+func blob(s string, durable bool) []byte {
+	return wire.AppendMessage(nil, &wire.Message{Header: &wire.Header{Durable: wire.Some(durable)}, Body: wire.Data{[]byte(s)}})
+}
+
+// readBlob returns the binary body of a complete encoded message.
+func readBlob(t testing.TB, payload []byte) []byte {
+	t.Helper()
+	m, err := wire.DecodeMessage(payload)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections, _ := m.Body.(wire.Data)
+	if len(sections) != 1 {
+		t.Fatalf("got a body of type %T, want one data section", m.Body)
+	}
+	return sections[0]
+}
+
 // read returns the text body of a complete encoded message.
 func read(t testing.TB, payload []byte) string {
 	t.Helper()
@@ -173,6 +193,13 @@ func read(t testing.TB, payload []byte) string {
 // transfer waits for a message and returns its delivery id and text.
 func (p *peer) transfer() (uint32, string) {
 	p.t.Helper()
+	id, payload := p.rawTransfer()
+	return id, read(p.t, payload)
+}
+
+// rawTransfer is like transfer, but returns the encoded message.
+func (p *peer) rawTransfer() (uint32, []byte) {
+	p.t.Helper()
 	if len(p.early) == 0 {
 		for f := p.next(); ; f = p.next() {
 			if f.Body.Type() == wire.TypeTransfer {
@@ -183,7 +210,7 @@ func (p *peer) transfer() (uint32, string) {
 	}
 	f := p.early[0]
 	p.early = p.early[1:]
-	return f.Body.(*wire.Transfer).DeliveryID.Value, read(p.t, f.Payload)
+	return f.Body.(*wire.Transfer).DeliveryID.Value, f.Payload
 }
 
 func (p *peer) settle(first, last uint32, state wire.State) {

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"bytes"
 	"strconv"
 	"strings"
 	"testing"
@@ -90,8 +91,14 @@ func TestBrowserWithoutCreditStopsNoOtherLink(t *testing.T) {
 // A session whose incoming window closes in the middle of a message does not block other sessions.
 // The session later receives all its messages in order.
 func TestClosedWindowStopsNoOtherSession(t *testing.T) {
-	const messages, window = 12, 10
+	// The backlog exceeds the window, and the messages that wait behind the first exceed the
+	// connection's delivery budget of 1 MiB.
+	const messages, window = 6, 5
 	padding := strings.Repeat(" ", 300<<10)
+	var backlog [][]byte
+	for i := range messages {
+		backlog = append(backlog, text(strconv.Itoa(i)+padding))
+	}
 	for name, source := range map[string]wire.Source{
 		"queue":    {Address: wire.Some("backlog")},
 		"browser":  {Address: wire.Some("backlog"), DistributionMode: wire.DistributionCopy},
@@ -101,10 +108,6 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 	} {
 		solo.Run(t, name, func(t *testing.T) {
 			_, address := serve(t, broker.Config{}, withoutSASL)
-			var backlog [][]byte
-			for i := range messages {
-				backlog = append(backlog, text(strconv.Itoa(i)+padding))
-			}
 			topic := strings.HasPrefix(source.Address.Value, "topic:")
 			if !topic {
 				fill(t, address, "backlog", backlog...)
@@ -138,7 +141,7 @@ func TestClosedWindowStopsNoOtherSession(t *testing.T) {
 				if got := read(t, payload); got != strconv.Itoa(i)+padding {
 					t.Fatalf("got message %.10q, want %d", got, i)
 				}
-				payload = nil
+				payload = payload[:0]
 				i++
 			}
 		})
@@ -235,11 +238,11 @@ func TestUnsettledLinkStopsNoOtherLink(t *testing.T) {
 // the limit on unsettled bytes.
 func TestUnsettledBytes(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
-		const messages = 20
+		const messages = 14
 		large := strings.Repeat("x", 256<<10)
 		_, address := serve(t, broker.Config{}, Options{WithoutSASL: true, UnsettledBytes: 1 << 20})
-		fill(t, address, "stored", repeated(messages, text(large))...)
-		fill(t, address, "q", repeated(messages, nonPersistent(large))...)
+		fill(t, address, "stored", repeated(messages, blob(large, true))...)
+		fill(t, address, "q", repeated(messages, blob(large, false))...)
 		p := open(t, address, "a")
 		p.consume(0, "stored", 0)
 		if n := p.drain(0, 0, 100); n != messages {
@@ -253,7 +256,10 @@ func TestUnsettledBytes(t *testing.T) {
 		p.credit(1, 100, 100, false)
 		p.settle(1, uint32(messages+first), accepted)
 		for range messages - first {
-			id := p.expect(large)
+			id, payload := p.rawTransfer()
+			if !bytes.Equal(readBlob(t, payload), []byte(large)) {
+				t.Fatalf("delivery %d has another body", id)
+			}
 			p.settle(id, id, accepted)
 		}
 	})
