@@ -14,11 +14,11 @@ func TestMoveBelowASmallTransactionLimit(t *testing.T) {
 	t.Parallel()
 	var want []string
 	for i := range 12 {
-		want = append(want, fmt.Sprint(i, strings.Repeat(" ", 200<<10)))
+		want = append(want, fmt.Sprint(i, strings.Repeat(" ", 12<<10)))
 	}
 	for _, kind := range []string{"queue", "subscription", "schedule"} {
 		cfg := broker.Config{Name: "new"}
-		cfg.Limits.MessageSize, cfg.Limits.Transaction = 256<<10, 1<<20
+		cfg.Limits.MessageSize, cfg.Limits.Transaction = 16<<10, 64<<10
 		from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
 		info := wire.ConsumerInfo{Destination: queue("orders")}
 		var properties []wire.Property
@@ -54,11 +54,11 @@ func TestRepeatedBatchWithBridgedMessages(t *testing.T) {
 	t.Parallel()
 	const n = 12
 	cfg := broker.Config{Name: "new"}
-	cfg.Limits.MessageSize, cfg.Limits.Transaction = 256<<10, 1<<20
+	cfg.Limits.MessageSize, cfg.Limits.Transaction = 16<<10, 64<<10
 	from, to := start(t, broker.Config{Name: "old"}), start(t, cfg)
 	path := to.client("").brokerPath()
 	for range n {
-		m := text(queue("q"), strings.Repeat(" ", 200<<10))
+		m := text(queue("q"), strings.Repeat(" ", 12<<10))
 		m.BrokerPath = path
 		from.send(m)
 	}

@@ -5,3 +5,6 @@ func (o ImportOptions) Interrupted(f func(step string) error) ImportOptions {
 	o.interrupt = f
 	return o
 }
+
+// MaxBranchSelector is the length in bytes of the longest selector for the messages of a branch.
+const MaxBranchSelector = maxBranchSelector

@@ -221,9 +221,22 @@ func TestImportLeavesSubscriptionsOfApplicationsAlone(t *testing.T) {
 	}
 }
 
+// A producerStore is a numberedStore whose messages come from the given connection.
+type producerStore struct {
+	numberedStore
+	connection string
+}
+
+func (p producerStore) Read(r content.Ref) (*wire.Message, error) {
+	m, err := p.numberedStore.Read(r)
+	m.MessageID.ProducerID.ConnectionID = p.connection
+	return m, err
+}
+
 func TestImportOfABranchThatAcknowledges(t *testing.T) {
 	t.Parallel()
-	const many = 1000 // too many for a selector
+	const many = 40
+	producer := "ID:" + strings.Repeat("x", migrate.MaxBranchSelector/many) // the ids are too long for a selector
 	for _, c := range []struct {
 		target content.Target
 		from   wire.ConsumerInfo
@@ -237,7 +250,7 @@ func TestImportOfABranchThatAcknowledges(t *testing.T) {
 		for n := range c.acks {
 			b.Acks, want = append(b.Acks, content.Operation{Target: c.target, Message: content.Ref{Position: n + 1}}), append(want, fmt.Sprint(n+1))
 		}
-		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: []*content.Store{{Reader: numberedStore{*c.from.Destination},
+		o := migrate.ImportOptions{To: migrate.Broker{URL: oldstore.Target(t, broker.Config{})}, Stores: []*content.Store{{Reader: producerStore{numberedStore{*c.from.Destination}, producer},
 			Branches: []*content.Branch{b}, Backlogs: []*content.Backlog{{Target: c.target, Messages: refs(5000)}}}}}
 		mustImport(t, o)
 		if got := drain(t, o.To.URL, "app", c.from); got != "5000" {

@@ -85,7 +85,10 @@ func TestInterruptedQueue(t *testing.T) {
 		for n := 1; n <= 2; n++ {
 			t.Run(fmt.Sprint(step, n), func(t *testing.T) {
 				from, to, o := startBrokers(t)
-				const all = 1500
+				all := 5 * initialPrefetch // the first batch is small
+				if n == 2 {
+					all += maxPrefetch / 2 // the second batch may be full, and further messages follow it
+				}
 				from.fill(queue("q"), all)
 				if !runUntilKilled(t, o, step, n) {
 					t.Fatal("the run was not interrupted")
@@ -130,7 +133,7 @@ func TestInterruptedSubscription(t *testing.T) {
 				c.disconnect()
 				var want []string
 				var all []*wire.Message
-				for i := range 300 {
+				for i := range maxReadAhead + 3*initialPrefetch {
 					all = append(all, text(topic("t"), fmt.Sprint(i), wire.Property{Name: "n", Value: int32(i)}))
 					if i != 5 {
 						want = append(want, fmt.Sprint(i))
