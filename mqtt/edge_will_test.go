@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/budget"
 	"github.com/quorate/quorate/internal/limits"
 	"github.com/quorate/quorate/mqtt/wire"
 )
@@ -221,13 +222,16 @@ func TestBlockedWill(t *testing.T) {
 		})
 		watcher.quietFor(time.Minute)
 	})
-	inCluster(t, "limit", blocking(), func(c *cluster) {
+	small := blocking()
+	small.Limits.Budget = budget.New(limits.BaseMemory / 10)
+	room := int(small.Limits.Budget.Of(limits.WillMemory))
+	inCluster(t, "limit", small, func(c *cluster) {
 		c.login(c.b, "pub").publish(fullTopic, "fits")
 		large := withWill(wire.Publish{Topic: fullTopic, QoS: 1, Payload: make([]byte, 65_000)})
-		for i := range int(limits.WillMemory.Base)/65_000 + 2 {
+		for i := range room/65_000 + 2 {
 			synctest.Wait()
 			p := c.begin(nil, strconv.Itoa(i), large)
-			if want[*wire.Connack](p).Code == wire.RefusedServer && i > int(limits.WillMemory.Base)/66_000 {
+			if want[*wire.Connack](p).Code == wire.RefusedServer && i > room/66_000 {
 				c.login(nil, "without will")
 				return
 			}
