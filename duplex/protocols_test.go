@@ -29,26 +29,27 @@ type protocol struct {
 	serve func(context.Context, net.Conn, *broker.Broker) error
 	login []byte
 	send  func(body string) []byte // encodes a persistent message to "q" that requests a confirmation
+	ask   []byte                   // a request that gets a response without a log entry
 }
 
 func protocols(t *testing.T) []protocol {
 	return []protocol{
 		{"OpenWire", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
 			return openwire.Serve(ctx, c, b, openwire.Options{})
-		}, openwireLogin(t), openwireMessage(t)},
+		}, openwireLogin(t), openwireMessage(t), openwireFlush(t)},
 		{"STOMP", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
 			return stomp.Serve(ctx, c, b, stomp.Options{})
 		}, []byte("CONNECT\naccept-version:1.2\nclient-id:c\n\n\x00"), func(body string) []byte {
 			return []byte("SEND\ndestination:/queue/q\npersistent:true\nreceipt:r\n\n" + body + "\x00")
-		}},
+		}, []byte("BEGIN\ntransaction:t\nreceipt:r\n\n\x00ABORT\ntransaction:t\nreceipt:r\n\n\x00")},
 		{"AMQP", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
 			return amqp.Serve(ctx, c, b, amqp.Options{WithoutSASL: true})
-		}, amqpLogin(), amqpMessage()},
+		}, amqpLogin(), amqpMessage(), amqpwire.AppendFrame(nil, 0, &amqpwire.Flow{IncomingWindow: 100, OutgoingWindow: 100, Echo: true}, nil)},
 		{"MQTT", func(ctx context.Context, c net.Conn, b *broker.Broker) error {
 			return mqtt.Serve(ctx, c, b, mqtt.Options{})
 		}, mqttLogin(), func(body string) []byte {
 			return (&mqttwire.Publish{Topic: "q", QoS: 1, ID: 1, Payload: []byte(body)}).Append(nil, mqttwire.V311)
-		}},
+		}, (&mqttwire.Ping{Kind: mqttwire.TypePingreq}).Append(nil, mqttwire.V311)},
 	}
 }
 
@@ -89,6 +90,16 @@ func openwireMessage(t *testing.T) func(string) []byte {
 	}
 }
 
+func openwireFlush(t *testing.T) []byte {
+	e := wire.NewEncoder()
+	e.Use(wire.Options{Version: 12})
+	b, err := e.Append(nil, &wire.FlushCommand{Head: wire.Head{ResponseRequired: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
 // mqttLogin returns a CONNECT and a SUBSCRIBE packet. The subscription makes the broker store the
 // messages that the client publishes.
 func mqttLogin() []byte {
@@ -121,12 +132,13 @@ func amqpMessage() func(string) []byte {
 type pipePair struct {
 	net.Conn // the reading side
 	out      net.Conn
+	flooding atomic.Bool // the client has requests that it could not write yet
 }
 
 func connect() (server, client *pipePair) {
 	toServer, fromClient := net.Pipe()
 	toClient, fromServer := net.Pipe()
-	return &pipePair{toServer, fromServer}, &pipePair{toClient, fromClient}
+	return &pipePair{Conn: toServer, out: fromServer}, &pipePair{Conn: toClient, out: fromClient}
 }
 
 func (h *pipePair) Write(b []byte) (int, error)        { return h.out.Write(b) }
@@ -150,9 +162,16 @@ var phases = map[string]func(n *solo.Node, c *pipePair, p protocol){
 		go c.Write(bytes.Join([][]byte{p.send(strings.Repeat("x", 3000)), p.send(strings.Repeat("x", 3000)), p.send("x")}, nil))
 	},
 	notReading: func(n *solo.Node, c *pipePair, p protocol) {
+		c.flooding.Store(true)
 		go func() {
-			for range 10000 { // more than the limit on pending responses
+			defer c.flooding.Store(false)
+			for range 100 {
 				if _, err := c.Write(p.send("x")); err != nil {
+					return
+				}
+			}
+			for range 100 { // far more than the limit on pending responses
+				if _, err := c.Write(bytes.Repeat(p.ask, 1000)); err != nil {
 					return
 				}
 			}
@@ -192,6 +211,9 @@ func TestEnds(t *testing.T) {
 						reach(n, client, p)
 						synctest.Wait()
 						time.Sleep(time.Second) // virtual time; a second goroutine takes over reading
+						if phase == notReading && !client.flooding.Load() {
+							t.Error("the server has not paused reading")
+						}
 						do(n, client)
 						<-done
 						client.Close()
