@@ -12,10 +12,13 @@ import (
 // TestExcess reads oversized messages between normal ones. The oversized messages must still update
 // the cache, and the commands after them must be readable.
 func TestExcess(t *testing.T) {
+	const big = 2 * maxBuffer
+	zeros := make([]byte, big)
+	var stream []byte
 	producer := &ProducerID{ConnectionID: "c", SessionID: 1, Value: 2}
 	long := func(content, properties int) *Message {
 		m := &Message{Kind: TypeBytesMessage, ProducerID: producer, Destination: &Destination{Kind: TypeQueue, Name: "q"}, MessageID: &MessageID{ProducerID: producer, ProducerSequenceID: 7},
-			TargetConsumerID: &ConsumerID{ConnectionID: "behind the body"}, Content: make([]byte, content), Properties: make([]byte, properties), JMSType: "kept"}
+			TargetConsumerID: &ConsumerID{ConnectionID: "behind the body"}, Content: zeros[:content], Properties: zeros[:properties], JMSType: "kept"}
 		m.CommandID, m.ResponseRequired = 5, true
 		return m
 	}
@@ -26,8 +29,8 @@ func TestExcess(t *testing.T) {
 		}
 		e := NewEncoder()
 		e.Use(o)
-		var stream []byte
-		sent := []*Message{long(10, 10), long(1<<20, 10), long(10, 1<<20), long(1<<20, 1<<20), long(20, 20)}
+		stream = stream[:0]
+		sent := []*Message{long(10, 10), long(big, 10), long(10, big), long(big, big), long(20, 20)}
 		for _, m := range sent {
 			var err error
 			if stream, err = e.Append(stream, m); err != nil {
@@ -43,7 +46,7 @@ func TestExcess(t *testing.T) {
 				t.Fatalf("%+v, message %d: %v", o, i, err)
 			}
 			got := d.(*Message)
-			if (got.Excess > 1<<20) != (i > 0 && i < 4) {
+			if (got.Excess > big) != (i > 0 && i < 4) {
 				t.Errorf("message %d has Excess %d", i, got.Excess)
 			}
 			if want.Excess = got.Excess; got.Excess > 0 {
