@@ -476,6 +476,9 @@ func TestEmptyCommands(t *testing.T) {
 		o := wire.Options{Version: wire.Newest}
 		seen := 0
 		for kind := range 256 {
+			if wire.Type(kind).String() == fmt.Sprint("type ", kind) {
+				continue // no structure has this type
+			}
 			frame := make([]byte, 1, 200)
 			frame[0] = byte(kind)
 			d, err := wire.Decode(frame, o, wire.Default())

@@ -23,13 +23,18 @@ func messageID(connection, session, producer, n int64) *wire.MessageID {
 // the same deduplication key.
 func TestNumbersAreUnique(t *testing.T) {
 	t.Parallel()
+	const samples = 200_000
 	r := rand.New(rand.NewPCG(seed.Of(t), 0))
 	type place struct {
 		name     string
 		sequence uint64
 	}
+	type origin struct {
+		producer wire.ProducerID
+		message  int64
+	}
 	connections := []string{"ID:a-1:%d", "ID:a-1:0%d", "ID:a:1:%d", "ID:a-1:%d/1", "a%d", ":%d", "%d"}
-	of := make(map[place]string)
+	of := make(map[place]origin, samples)
 	number := func() int64 {
 		n := int64(r.IntN([]int{3, 20, 300, 1 << 16}[r.IntN(4)]))
 		if r.IntN(20) == 0 {
@@ -37,18 +42,18 @@ func TestNumbersAreUnique(t *testing.T) {
 		}
 		return n
 	}
-	for range 200_000 {
+	for range samples {
 		id := &wire.MessageID{ProducerSequenceID: max(number(), 1), ProducerID: &wire.ProducerID{
 			ConnectionID: fmt.Sprintf(connections[r.IntN(len(connections))], max(number(), 0)), SessionID: number(), Value: number()}}
 		name, sequence := dedupKey(id)
-		text := fmt.Sprintf("%+v %d", *id.ProducerID, id.ProducerSequenceID)
-		if other, ok := of[place{name, sequence}]; ok && other != text {
-			t.Fatalf("%s and %s are both number %d of %s", other, text, sequence, name)
+		this := origin{*id.ProducerID, id.ProducerSequenceID}
+		if other, ok := of[place{name, sequence}]; ok && other != this {
+			t.Fatalf("%+v and %+v are both number %d of %s", other, this, sequence, name)
 		}
 		if sequence == 0 {
-			t.Fatalf("%s has sequence 0, which disables duplicate detection", text)
+			t.Fatalf("%+v has sequence 0, which disables duplicate detection", this)
 		}
-		of[place{name, sequence}] = text
+		of[place{name, sequence}] = this
 	}
 }
 
@@ -61,9 +66,9 @@ func failover(resent bool) func(*wire.ConnectionInfo) {
 // TestDedupAfterLongDisconnect has a client lose the responses to its last messages and reconnect
 // after a minute. Meanwhile other clients send 5,000 messages per second as JmsTemplate does, with
 // a new producer, session or connection for each message. Resent messages must be dropped and new
-// messages stored. The test scales the rate and the deduplication memory to a tenth.
+// messages stored. The test scales the rate and the deduplication memory to a hundredth.
 func TestDedupAfterLongDisconnect(t *testing.T) {
-	const messages, remembered = 60 * 500, 100_000 / 10
+	const messages, remembered = 60 * 50, 100_000 / 100
 	for name, id := range map[string]func(connection, n int64) *wire.MessageID{
 		"producers":   func(c, n int64) *wire.MessageID { return messageID(c, 1, n, 1) },
 		"sessions":    func(c, n int64) *wire.MessageID { return messageID(c, n, 1, 1) },

@@ -101,15 +101,20 @@ func deflate(t *testing.T, kind wire.Type, content []byte) []byte {
 // when it is dead-lettered.
 func TestArbitraryPayloadsKeepTheirBytes(t *testing.T) {
 	for seed := range uint64(3) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		payloads := make([]wire.Message, 150)
+		for i := range payloads {
+			setArbitraryPayload(t, r, &payloads[i])
+		}
 		solo.Run(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
-			r := rand.New(rand.NewPCG(seed, 0))
 			_, address := serve(t, broker.Config{}, Options{})
 			p := login(t, address, "c")
-			sent := make([]*wire.Message, 150)
+			sent := make([]*wire.Message, len(payloads))
 			for i := range sent {
-				sent[i] = p.message("q", "")
-				setArbitraryPayload(t, r, sent[i])
-				p.mustSucceed(sent[i])
+				m, from := p.message("q", ""), &payloads[i]
+				m.Kind, m.Properties, m.Content, m.Compressed = from.Kind, from.Properties, from.Content, from.Compressed
+				p.mustSucceed(m)
+				sent[i] = m
 			}
 			check := func(stage string, added bool) (all []*wire.MessageDispatch) {
 				for i, want := range sent {
