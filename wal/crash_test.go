@@ -387,7 +387,7 @@ func (c *chaos) checkStaysFailed(t *testing.T, err error) {
 // TestCrash injects a series of faults, each at a random file system operation, including the
 // operations of Open.
 func TestCrash(t *testing.T) {
-	testseed.Each(t, 2, func(t *testing.T, n uint64) {
+	testseed.Each(t, 1, func(t *testing.T, n uint64) {
 		c := newChaos(t, n)
 		c.examineEvery = 50
 		for range 15 {
@@ -397,28 +397,28 @@ func TestCrash(t *testing.T) {
 	})
 }
 
-// TestFailedOperation fails each file system operation in turn, once alone and once together with
-// all later operations.
+// TestFailedOperation fails each file system operation in turn, either alone or together with all
+// later operations. Two consecutive seeds share a workload, and fail each operation in both ways.
 func TestFailedOperation(t *testing.T) {
 	testseed.Each(t, 1, func(t *testing.T, n uint64) {
-		for _, e := range []event{failed, failedOnce} {
-			for at := 1; ; at++ {
-				c := newChaos(t, n)
-				c.event, c.at = e, at
-				c.runProcess(30)
-				if !c.triggered {
-					break // the run ended before it reached the operation
-				}
-				c.event, c.at = powerCut, 1<<60
-				c.runProcess(1)
+		for at := 1; ; at++ {
+			c := newChaos(t, (n+1)/2)
+			c.event, c.at = []event{failed, failedOnce}[(n+uint64(at))%2], at
+			c.runProcess(30)
+			if !c.triggered {
+				break // the run ended before it reached the operation
 			}
+			c.event, c.at = powerCut, 1<<60
+			c.runProcess(1)
 		}
 	})
 }
 
 // TestDropInterrupted kills the process at each operation of TruncateFront, and then cuts the power
-// at each operation of the following Open.
-func TestDropInterrupted(t *testing.T) {
+// at each operation of the following Open. Two consecutive seeds cut it with and without a journal.
+func TestDropInterrupted(t *testing.T) { testseed.Each(t, 1, dropInterrupted) }
+
+func dropInterrupted(t *testing.T, n uint64) {
 	o := Options{SegmentSize: 300, FillAhead: -1}
 	disk := memdisk.New()
 	l := open(t, disk, o)
@@ -436,10 +436,8 @@ func TestDropInterrupted(t *testing.T) {
 	l = open(t, disk.WithFaults(errorfs.InjectorFunc(func(errorfs.Op) error {
 		dead := disk.Kill()
 		checkLog(dead.WithFaults(errorfs.InjectorFunc(func(errorfs.Op) error {
-			for _, journal := range []bool{true, false} {
-				cuts++
-				checkLog(dead.Cut(memdisk.Loss{Journal: journal}))
-			}
+			cuts++
+			checkLog(dead.Cut(memdisk.Loss{Journal: (n+uint64(cuts))%2 == 0}))
 			return nil
 		})))
 		return nil

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	testseed "github.com/quorate/quorate/internal/testkit/seed"
 )
 
 // segmentFiles returns the bytes of each segment of the log.
@@ -69,15 +71,18 @@ func buildSampleLog(t *testing.T, closed bool) (files map[string][]byte, all []E
 	return segmentFiles(t, fs), all, durable
 }
 
-// TestFlippedBits flips one bit of every byte in turn. Open must report corruption of durable data
-// with its location, discard a corrupt unsynced tail, and never return data that was not written.
-func TestFlippedBits(t *testing.T) {
+// TestFlippedBits flips one bit of every third byte in turn, so three consecutive seeds reach every
+// byte. Open must report corruption of durable data with its location, discard a corrupt unsynced
+// tail, and never return data that was not written.
+func TestFlippedBits(t *testing.T) { testseed.Each(t, 1, flippedBits) }
+
+func flippedBits(t *testing.T, n uint64) {
 	for _, closed := range []bool{false, true} {
 		t.Run(fmt.Sprintf("closed=%v", closed), func(t *testing.T) {
 			files, all, durable := buildSampleLog(t, closed)
 			reported, cut, harmless := 0, 0, 0
 			for name, b := range files {
-				for at := range b {
+				for at := int(n % 3); at < len(b); at += 3 {
 					b[at] ^= 1 << (at % 8)
 					l, err := Open("wal", Options{FS: newDisk(t, files), SegmentSize: 700, FillAhead: -1})
 					b[at] ^= 1 << (at % 8)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/testkit/memdisk"
+	testseed "github.com/quorate/quorate/internal/testkit/seed"
 )
 
 const linkDir = "links"
@@ -84,9 +85,12 @@ func (files linkedFiles) checkUnchanged(fs vfs.FS) error {
 	return nil
 }
 
-// TestLinkAndLocate links every range of a log with rotations and tail truncations. The entries come
-// from the cache, from the disk, and from the disk after a restart.
-func TestLinkAndLocate(t *testing.T) {
+// TestLinkAndLocate links ranges of a log with rotations and tail truncations. Three consecutive
+// seeds link every range. The entries come from the cache, from the disk, and from the disk after a
+// restart.
+func TestLinkAndLocate(t *testing.T) { testseed.Each(t, 1, linkAndLocate) }
+
+func linkAndLocate(t *testing.T, n uint64) {
 	for _, o := range []Options{{SegmentSize: 1000, CacheBytes: 1}, {SegmentSize: 1000}, {CacheBytes: 1, FillAhead: 5000}, {FillAhead: -1}} {
 		t.Run(fmt.Sprintf("segment=%d,cache=%d", o.SegmentSize, o.CacheBytes), func(t *testing.T) {
 			disk := memdisk.New()
@@ -101,7 +105,7 @@ func TestLinkAndLocate(t *testing.T) {
 			files := linkedFiles{}
 			for range 2 {
 				for lo := range all {
-					for hi := lo; hi < len(all); hi++ {
+					for hi := lo + (lo+int(n%3))%3; hi < len(all); hi += 3 {
 						must(t, files.link(disk, l, all[lo:hi+1]))
 					}
 				}

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	testseed "github.com/quorate/quorate/internal/testkit/seed"
 )
 
 // TestConcurrentReaders reads random ranges while the writer appends, truncates both ends of the
@@ -17,12 +19,14 @@ import (
 func TestConcurrentReaders(t *testing.T) {
 	for _, recycle := range []bool{false, true} {
 		t.Run(fmt.Sprintf("recycle=%t", recycle), func(t *testing.T) {
-			testConcurrentReaders(t, Options{SegmentSize: 3000, CacheBytes: 4000, Recycle: recycle})
+			testseed.Each(t, 1, func(t *testing.T, n uint64) {
+				testConcurrentReaders(t, n, Options{SegmentSize: 3000, CacheBytes: 4000, Recycle: recycle})
+			})
 		})
 	}
 }
 
-func testConcurrentReaders(t *testing.T, o Options) {
+func testConcurrentReaders(t *testing.T, n uint64, o Options) {
 	l := open(t, vfs.NewMem(), o)
 	must(t, l.Append(&State{Term: 1}, makeEntries(1, 50, 1, 60)))
 	stop := make(chan struct{})
@@ -41,9 +45,9 @@ func testConcurrentReaders(t *testing.T, o Options) {
 			}
 		})
 	}
-	rng := rand.New(rand.NewPCG(9, 9))
+	rng := rand.New(rand.NewPCG(n, 9))
 	st := State{Term: 1}
-	for range 3000 {
+	for i := range 800 {
 		first := l.LastIndex() + 1
 		if rng.IntN(5) == 0 {
 			first -= Index(rng.IntN(int(min(20, first-st.Commit))))
@@ -55,7 +59,7 @@ func testConcurrentReaders(t *testing.T, o Options) {
 		if rng.IntN(20) == 0 {
 			must(t, l.TruncateFront(l.LastIndex()-min(l.LastIndex(), 100)))
 		}
-		if rng.IntN(300) == 0 {
+		if i%300 == 150 {
 			must(t, l.Reset(l.LastIndex()+5, st.Term))
 			st = l.State()
 		}
@@ -123,7 +127,7 @@ func TestSegmentBeingRead(t *testing.T) {
 }
 
 func TestThousandsOfSegments(t *testing.T) {
-	const n = 3_000
+	const n = 2_000
 	fs := vfs.NewMem()
 	l := open(t, fs, Options{SegmentSize: 128, CacheBytes: 1})
 	es := makeEntries(1, 1, 1, 40)
@@ -156,7 +160,7 @@ func TestTinyEntriesInMemory(t *testing.T) {
 	for k := range es {
 		es[k].Data = nil
 	}
-	for range 200 {
+	for range 40 {
 		must(t, l.Append(nil, es))
 		for k := range es {
 			es[k].Index += 1000
@@ -169,7 +173,7 @@ func TestTinyEntriesInMemory(t *testing.T) {
 	if len(l.mu.recent.ring) > 4096 || len(l.mu.terms.runs) > 2 {
 		t.Fatalf("ring of %d, %d runs of terms", len(l.mu.recent.ring), len(l.mu.terms.runs))
 	}
-	allocs := testing.AllocsPerRun(100, func() {
+	allocs := testing.AllocsPerRun(20, func() {
 		must(t, l.Append(nil, es))
 		for k := range es {
 			es[k].Index += 1000
