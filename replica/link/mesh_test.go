@@ -246,7 +246,7 @@ func TestBrokenLinkIsNoticedAtOnce(t *testing.T) {
 	})
 }
 
-// With 40 MB queued on a 10 MB/s network, urgent payloads overtake the queue. They wait only for
+// With 16 MB queued on a 10 MB/s network, urgent payloads overtake the queue. They wait only for
 // one write and the socket buffer.
 func TestUrgentIsNotDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -254,17 +254,17 @@ func TestUrgentIsNotDelayed(t *testing.T) {
 		n.Rate("a", "b", 10_000_000)
 		a, b := join(t, n, "a", 1, 1, "b:1"), join(t, n, "b", 2, 1, "a:1")
 		time.Sleep(time.Second)
-		for range 30 {
+		for range 12 {
 			if !a.Send(2, Append, make([]byte, 1<<20)) {
 				t.Fatal("queue full")
 			}
 		}
-		if !a.Send(2, Bulk, make([]byte, 10<<20)) {
+		if !a.Send(2, Bulk, make([]byte, 4<<20)) {
 			t.Fatal("queue full")
 		}
 		var worst time.Duration
 		for i := range 20 {
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(10 * time.Millisecond)
 			began := time.Now()
 			a.Send(2, Urgent, []byte("x"))
 			for len(urgent(b)) <= i {
@@ -276,12 +276,12 @@ func TestUrgentIsNotDelayed(t *testing.T) {
 		if worst > 60*time.Millisecond {
 			t.Errorf("an urgent payload took %v", worst)
 		}
-		if len(b.seen("payload")) >= 51 {
+		if len(b.seen("payload")) >= 33 {
 			t.Error("the queue drained too early")
 		}
 		time.Sleep(5 * time.Second)
-		if got := len(b.seen("payload")); got != 51 {
-			t.Errorf("%d payloads arrived, want 51", got)
+		if got := len(b.seen("payload")); got != 33 {
+			t.Errorf("%d payloads arrived, want 33", got)
 		}
 		a.leave(t)
 		b.leave(t)
