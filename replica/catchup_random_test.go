@@ -17,7 +17,7 @@ import (
 // random, and disks are slow or nearly full. Soon after the faults end, all nodes must be up to
 // date.
 func TestRandomCatchUp(t *testing.T) {
-	search(t, 1, 1, randomCatchUp)
+	search(t, 1, 1, 3, randomCatchUp)
 }
 
 func randomCatchUp(t *testing.T, seed uint64, absences int) {
@@ -82,7 +82,7 @@ func (c *cluster) trickle(ctx context.Context, rng *rand.Rand) {
 	for ctx.Err() == nil {
 		<-time.After(time.Duration(rng.Int64N(int64(400 * time.Millisecond))))
 		for _, h := range c.hosts {
-			if n := h.live.Load(); n != nil && n.Status().Role == Leader {
+			if n := h.live.Load(); n != nil && leads(n) {
 				b := c.batch() + strings.Repeat(".", 1<<10)
 				n.Propose([]byte(b), func(_ any, err error) { c.checker.outcome(b, err) })
 				break

@@ -72,10 +72,32 @@ func newLaggingSlave(c *cluster, released bool, delay time.Duration) (l *host, s
 			cfg.Machine = preparingMachine{slow}
 		}
 	}
-	last := s.node.Status().LastIndex
+	st := s.node.Status()
 	s.kill(100)
-	c.load(l, 500*time.Millisecond, func() bool { return l.node.wal.FirstIndex() > last+1 })
+	for _, h := range others(c, s.host) {
+		h.ageAbsence(st.ID, checkpointIdle)
+	}
+	c.load(l, 20*time.Millisecond, func() bool { return l.node.wal.FirstIndex() > st.LastIndex+1 })
 	return l, s
+}
+
+// ageAbsence waits until h has lost its link to a peer. It then moves that loss and the last election
+// into the past, as if the cluster had been idle for d.
+func (h *host) ageAbsence(id ID, d time.Duration) {
+	h.c.t.Helper()
+	n := h.node
+	h.c.eventually("the link is down", func() bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		q := n.mu.peers[id]
+		if !q.up {
+			q.since -= d
+		}
+		return !q.up
+	})
+	if err := n.do(func(l *loop) error { l.electedAt -= d; return nil }); err != nil {
+		h.c.t.Fatal(err)
+	}
 }
 
 // load proposes a 1 KB batch on l at the given interval, until the condition is true.
@@ -112,7 +134,7 @@ func TestLogWaitsForInstallation(t *testing.T) {
 	for _, released := range []bool{false, true} {
 		for _, wiped := range []bool{false, true} {
 			inCluster(t, 3, func(t *testing.T, c *cluster) {
-				l, s := newLaggingSlave(c, released, 40*time.Second)
+				l, s := newLaggingSlave(c, released, checkpointIdle+2*time.Second)
 				if wiped {
 					s.wipe()
 				}
@@ -132,11 +154,11 @@ func TestLogWaitsForInstallation(t *testing.T) {
 // allows.
 func TestLogWaitsLonger(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		l, s := newLaggingSlave(c, false, time.Minute)
+		l, s := newLaggingSlave(c, false, 15*time.Second)
 		l.mem.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 30, TotalBytes: 1 << 30})
 		_ = l.node.do(func(l *loop) error { l.n.cfg.Limits.CatchUpBytes = 32 << 10; return nil })
 		s.start()
-		c.load(l, 500*time.Millisecond, s.caughtUp)
+		c.load(l, 125*time.Millisecond, s.caughtUp) // 120 KB during each load
 		if n := s.begun.Load(); n < 2 || n > 5 {
 			t.Errorf("%d snapshots", n)
 		}
@@ -149,7 +171,7 @@ func TestLogWaitsLonger(t *testing.T) {
 // snapshot's contents and the log entries that follow.
 func TestMasterDiesDuringInstallation(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		l, s := newLaggingSlave(c, false, time.Minute)
+		l, s := newLaggingSlave(c, false, 15*time.Second)
 		s.start()
 		c.load(l, 500*time.Millisecond, func() bool { return s.begun.Load() > 0 })
 		l.kill(0)
@@ -190,7 +212,7 @@ func TestSlowReadOfStagedFiles(t *testing.T) {
 		small := s.tweak
 		s.tweak = func(cfg *Config) {
 			small(cfg)
-			cfg.FS = slowReads(cfg.FS, time.Minute)
+			cfg.FS = slowReads(cfg.FS, checkpointIdle+streamTimeout/2)
 		}
 		s.start()
 		c.load(l, 500*time.Millisecond, s.caughtUp)

@@ -10,7 +10,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -97,13 +96,13 @@ func (l *lines) Write(p []byte) (int, error) {
 func (l *lines) has(s string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.buf.String(), s)
+	return bytes.Contains(l.buf.Bytes(), []byte(s))
 }
 
 func (l *lines) count(s string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Count(l.buf.String(), s)
+	return bytes.Count(l.buf.Bytes(), []byte(s))
 }
 
 // host is a simulated machine with a disk and possibly a running node.
@@ -362,6 +361,13 @@ func (c *cluster) leader() *host {
 	return found
 }
 
+// leads reports whether the role in the Status of n is Leader. It is much cheaper than Status.
+func leads(n *Node) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.mu.view.role == Leader && n.mu.failed == nil
+}
+
 // put proposes batches and returns the outcome of the last.
 func (h *host) put(batches ...string) (any, error) {
 	type outcome struct {
@@ -442,15 +448,15 @@ func bubble(t *testing.T, f func(t *testing.T)) {
 }
 
 // search runs a random test with a few seeds and steps. If QUORATE_SEARCH is set, it uses that many
-// seeds and three times the steps.
-func search(t *testing.T, seeds uint64, steps int, f func(t *testing.T, seed uint64, steps int)) {
+// seeds and longSteps.
+func search(t *testing.T, seeds uint64, steps, longSteps int, f func(t *testing.T, seed uint64, steps int)) {
 	t.Helper()
 	if s := os.Getenv("QUORATE_SEARCH"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 64)
 		if err != nil {
 			t.Fatalf("QUORATE_SEARCH: %v", err)
 		}
-		seeds, steps = n, 3*steps
+		seeds, steps = n, longSteps
 	}
 	seed.Each(t, seeds, func(t *testing.T, n uint64) {
 		bubble(t, func(t *testing.T) { f(t, n, steps) })

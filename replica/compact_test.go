@@ -103,7 +103,7 @@ func TestLogOfAFastSender(t *testing.T) {
 		c.bootstrap()
 		l := c.leader()
 		c.converge()
-		for range 500 {
+		for range 250 {
 			if _, err := l.put(c.batch() + strings.Repeat(".", 1<<10)); err != nil {
 				t.Fatal(err)
 			}

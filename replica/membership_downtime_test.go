@@ -13,12 +13,12 @@ func TestDowntimeSurvivesRestarts(t *testing.T) {
 		c.seats = 3
 		spare, lost := c.hosts[3], c.hosts[2]
 		for _, h := range c.hosts {
-			h.tweak = func(cfg *Config) { cfg.Limits.Surplus = 2 * time.Minute }
+			h.tweak = func(cfg *Config) { cfg.Limits.Surplus = 40 * time.Second }
 		}
 		c.hosts = c.hosts[:3]
 		c.bootstrap()
 		lost.close()
-		<-time.After(100 * time.Second)
+		<-time.After(20 * time.Second)
 		c.hosts = []*host{c.hosts[0], c.hosts[1], spare}
 		for _, h := range c.hosts[:2] {
 			h.restart()
@@ -30,7 +30,8 @@ func TestDowntimeSurvivesRestarts(t *testing.T) {
 		if st := spare.node.Status(); st.Founded {
 			t.Errorf("the spare node became a member too early: %+v", st)
 		}
-		c.eventually("the spare node is a voter", func() bool { return spare.node.Status().Role == Follower })
+		// The wait ends before a timeout that began with the restarts.
+		c.within(25*time.Second, "the spare node is a voter", func() bool { return spare.node.Status().Role == Follower })
 		c.converge()
 	})
 }

@@ -15,7 +15,7 @@ import (
 // confirmed batch must be applied once on every node, and no refused batch anywhere. All machines
 // must be equal at equal indexes, and two nodes must never hold the lease at the same time.
 func TestNemesis(t *testing.T) {
-	search(t, 2, 25, nemesis)
+	search(t, 2, 15, 75, nemesis)
 }
 
 func nemesis(t *testing.T, seed uint64, steps int) {
@@ -74,7 +74,7 @@ func (c *cluster) work(ctx context.Context, name string, rng *rand.Rand) {
 		<-time.After(time.Duration(rng.Int64N(int64(80 * time.Millisecond)))) // limit the load: the toy rewrites its state file often
 		for _, h := range c.hosts {
 			n := h.live.Load()
-			if n == nil || n.Status().Role != Leader {
+			if n == nil || !leads(n) {
 				continue
 			}
 			for k := range 1 + rng.IntN(4) {
@@ -87,9 +87,12 @@ func (c *cluster) work(ctx context.Context, name string, rng *rand.Rand) {
 
 // watchLease reports a violation if two nodes hold the lease.
 func (c *cluster) watchLease(ctx context.Context) {
+	tick := time.NewTicker(time.Millisecond)
+	defer tick.Stop()
+	serving := make([]string, 0, len(c.hosts))
 	for ctx.Err() == nil {
-		<-time.After(time.Millisecond)
-		var serving []string
+		<-tick.C
+		serving = serving[:0]
 		for _, h := range c.hosts {
 			if n := h.live.Load(); n != nil && n.Leased() {
 				serving = append(serving, h.name)

@@ -90,7 +90,7 @@ func TestIdleLeaderForgetsASlowDisk(t *testing.T) {
 			t.Fatal("the disk is not reported")
 		}
 		l.setFlushTime(0)
-		if <-time.After(time.Minute); l.node.Status().Hindered != "" {
+		if <-time.After(verdictAge + slowPeriod); l.node.Status().Hindered != "" {
 			t.Error(l.node.Status().Hindered)
 		}
 	})
