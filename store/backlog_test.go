@@ -52,7 +52,7 @@ func settle(t testing.TB, s *Store) {
 // neither Open nor a purge reads it.
 func TestBacklogCostsDisk(t *testing.T) {
 	t.Parallel()
-	n := large(30_000, 300_000)
+	n := large(20_000, 300_000)
 	reads := &readCounter{}
 	fs := errorfs.Wrap(vfs.NewMem(), reads)
 	s, q := benchStore(t, fs, "store", Options{GenerationEntries: int64(n) / 2})

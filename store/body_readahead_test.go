@@ -14,11 +14,12 @@ func TestBodyRuns(t *testing.T) {
 	t.Parallel()
 	s, _, q := newRig(t, vfs.NewMem(), Options{})
 	const n = 1000
-	body := func(seq Seq) []byte { return bytes.Repeat(fmt.Appendf(nil, "%d ", seq), 1000) }
+	var bodies [n + 1][]byte
 	for i := Seq(1); i <= n; i++ {
+		bodies[i] = bytes.Repeat(fmt.Appendf(nil, "%d ", i), 1000)
 		b := &Batch{}
 		lane := Lane(i % 2)
-		b.Enqueue(Enqueue{Targets: []Target{{q, lane}}, Header: []byte("h"), Body: body(i)})
+		b.Enqueue(Enqueue{Targets: []Target{{q, lane}}, Header: []byte("h"), Body: bodies[i]})
 		propose(t, s, b)
 	}
 	if _, err := s.atState(func(*index, metaRecord) error { return nil }); err != nil { // flush everything to the index
@@ -27,7 +28,7 @@ func TestBodyRuns(t *testing.T) {
 	read := func(seq Seq) {
 		t.Helper()
 		got, err := s.Body(q, &Stored{Pos: Pos{Lane(seq % 2), seq}})
-		if err != nil || !bytes.Equal(got, body(seq)) {
+		if err != nil || !bytes.Equal(got, bodies[seq]) {
 			t.Fatalf("message %d: %.20q, %v", seq, got, err)
 		}
 	}
@@ -55,7 +56,7 @@ func TestBodyRuns(t *testing.T) {
 // memtable generations are flushed to the index.
 func TestEntryCache(t *testing.T) {
 	t.Parallel()
-	s, _, q := newRig(t, vfs.NewMem(), Options{GenerationEntries: 700})
+	s, _, q := newRig(t, vfs.NewMem(), Options{GenerationEntries: int64(large(2100, 700))})
 	const n = (maxBlocks + 6) * blockEntries / 100 * 100 // more blocks than the cache holds
 	for i := 0; i < n; i += 100 {
 		b := &Batch{}

@@ -11,7 +11,7 @@ func TestSlowGrowthKeepsFewTables(t *testing.T) {
 	s, log, _ := newRig(t, vfs.NewMem(), Options{MemTable: 1 << 20})
 	deep := createQueues(t, s, 2)
 	fillQueues(log, deep, deepMessages, []byte("body"))
-	generations := large(200, 3000)
+	generations := large(3*smallRun, 3000) // without merging, each adds about four tables
 	for range generations {
 		fillQueues(log, deep, 1, []byte("body"))
 		flushedTables(t, s)

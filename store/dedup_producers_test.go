@@ -117,9 +117,9 @@ func sendOthers(t testing.TB, s *Store, q QueueID, from, to int) {
 // number of producers is at the limit, and not after more producers have evicted the sender.
 func TestManyProducers(t *testing.T) {
 	t.Parallel()
-	const limit = 10_000
+	const limit = defaultProducers + 100
 	fs := vfs.NewMem()
-	s, q := benchStore(t, fs, "store", Options{GenerationEntries: 3000})
+	s, q := benchStore(t, fs, "store", Options{GenerationEntries: limit / 3})
 	var b Batch
 	b.Limits(limit)
 	s.Propose(&b, func(Result, error) {})

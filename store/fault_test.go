@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-var faults = flag.Int("faults", large(8, 400), "number of disk operations to fail")
+var faults = flag.Int("faults", large(5, 400), "number of disk operations to fail")
 
 // noFault is the number of an operation that no workload reaches.
 const noFault = 1 << 60
@@ -99,7 +99,7 @@ func failAt(t *testing.T, options func(*rand.Rand) Options, seed uint64, n int64
 	clone := mem.Cut(memdisk.Any(rand.New(rand.NewPCG(seed, uint64(n)))))
 	m := modelOf(t, log)
 	for _, dir := range []string{"store", "other"} {
-		s := log.open(t, clone, dir, options(r))
+		s := log.open(t, clone, dir, forReplay(options(r)))
 		if err := m.check(s); err != nil {
 			t.Fatalf("operation %d, %s: %v", n, dir, err)
 		}

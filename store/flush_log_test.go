@@ -50,12 +50,13 @@ func TestSharedBodiesAreIngested(t *testing.T) {
 
 // Few pending bodies may be scattered over more log entries than a flush can keep in memory.
 func TestFlushReadsSparseEntriesOnce(t *testing.T) {
-	s, mem, _ := newRig(t, vfs.NewMem(), Options{GenerationBodies: -1})
+	o := Options{Memory: 32 << 20, GenerationLog: 1 << 30, GenerationBodies: -1}
+	s, mem, _ := newRig(t, vfs.NewMem(), o)
 	mem.model = nil
 	queues := createQueues(t, s, 20)
 	var discarded Batch
 	discarded.Enqueue(Enqueue{Targets: []Target{{Queue: 999}}, Header: []byte("h"), Body: make([]byte, 200<<10)})
-	entries := new(Options).maxHeldLog()/(200<<10) + 40
+	entries := o.maxHeldLog()/(200<<10) + 40
 	for i := range entries {
 		batches := [][]byte{frame(discarded.buf, discarded.version, 1)}
 		for _, q := range queues {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -114,11 +115,17 @@ func (l *memLog) commit(batches ...[]byte) []any {
 		if l.model == nil || r == nil {
 			return
 		}
-		got, want := fmt.Sprintf("%+v", r.(*Result).Ops), fmt.Sprintf("%+v", l.model.apply(l.t, at, b))
-		if got != want {
-			l.t.Fatalf("entry %d: outcomes\n%s\nwant\n%s", at, got, want)
+		if got, want := r.(*Result).Ops, l.model.apply(l.t, at, b); !slices.EqualFunc(got, want, sameOutcome) {
+			l.t.Fatalf("entry %d: outcomes\n%+v\nwant\n%+v", at, got, want)
 		}
 	})
+}
+
+// sameOutcome compares all fields. An empty list of sequence numbers equals nil.
+func sameOutcome(a, b Outcome) bool {
+	seqs := slices.Equal(a.Seqs, b.Seqs)
+	a.Seqs, b.Seqs = nil, nil
+	return seqs && reflect.DeepEqual(&a, &b)
 }
 
 // each calls f for each batch of an entry, with the batch's offset in the data.
@@ -191,6 +198,14 @@ func smallOptions(r *rand.Rand) Options {
 		Cache:             1 << 20,
 		Table:             int64(1 + r.IntN(2_000)),
 	}
+}
+
+// forReplay enlarges the generations of a store that only replays a log, except in the long suite.
+func forReplay(o Options) Options {
+	for _, limit := range []*int64{&o.GenerationMemory, &o.GenerationLog, &o.GenerationEntries} {
+		*limit *= int64(large(8, 1))
+	}
+	return o
 }
 
 // A generator produces random operations, most of them valid.

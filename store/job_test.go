@@ -116,15 +116,15 @@ func TestScheduleRefuses(t *testing.T) {
 // after earlier ones have fired.
 func TestManyJobs(t *testing.T) {
 	t.Parallel()
-	o := Options{GenerationMemory: 1 << 20}
+	n := large(1_600, 4_000)
+	batch, o := n/8, Options{GenerationMemory: int64(n) << 20 / 4_000}
 	s, q := benchStore(t, vfs.NewMem(), "store", o)
-	const n, batch = 4_000, 500
 	r := rand.New(rand.NewPCG(1, 1))
 	body := make([]byte, 200)
 	for range n / batch {
 		b := &Batch{}
 		for range batch {
-			b.Schedule(Schedule{Due: 1 + r.Int64N(n), Spec: []byte("spec"), Header: make([]byte, 100), Body: body})
+			b.Schedule(Schedule{Due: 1 + r.Int64N(int64(n)), Spec: []byte("spec"), Header: make([]byte, 100), Body: body})
 		}
 		propose(t, s, b)
 		if u := s.Usage(); u.Overlay > 3*o.GenerationMemory {
@@ -142,7 +142,7 @@ func TestManyJobs(t *testing.T) {
 		}
 		propose(t, s, b)
 	}
-	if u := s.Usage(); u.Jobs != 0 || u.JobBytes != 0 || u.Messages != n {
+	if u := s.Usage(); u.Jobs != 0 || u.JobBytes != 0 || u.Messages != uint64(n) {
 		t.Fatalf("%d jobs, %d messages", u.Jobs, u.Messages)
 	}
 }

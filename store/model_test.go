@@ -451,11 +451,13 @@ func (q *modelQueue) checkMessage(s *Store, id QueueID, got *Stored, p Pos, lock
 func (st *modelStage) effective() (ops []modelOp) {
 	for _, o := range slices.Backward(st.ops) {
 		if o.typ != opTargets {
-			ops = slices.Insert(ops, 0, o)
+			ops = append(ops, o)
 		} else if len(ops) > 0 {
-			ops[0].targets = slices.Concat(o.targets, ops[0].targets)
-			ops[0].ntargets += o.ntargets
+			next := &ops[len(ops)-1]
+			next.targets = slices.Concat(o.targets, next.targets)
+			next.ntargets += o.ntargets
 		}
 	}
+	slices.Reverse(ops)
 	return ops
 }

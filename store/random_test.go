@@ -172,7 +172,7 @@ func (x *randomRun) compare() {
 	x.t.Helper()
 	want := digest(x.t, x.log.store)
 	original, refuse := x.log.store, x.log.refuse
-	second := x.log.open(x.t, memdisk.New(), "second", x.options(x.r))
+	second := x.log.open(x.t, memdisk.New(), "second", forReplay(x.options(x.r)))
 	if got := digest(x.t, second); got != want {
 		x.t.Fatal("the replayed store has a different digest")
 	}

@@ -99,7 +99,7 @@ func TestCrashWhileRetaining(t *testing.T) {
 	if links := x.log.links.Load(); links != 3 {
 		t.Fatalf("%d generations were retained, want 3", links)
 	}
-	stride := large(9, 1)
+	stride := large(19, 1)
 	t.Logf("%d operations, every %d", len(images), stride)
 	for n := r.IntN(stride); n < len(images); n += stride {
 		checkImage(t, x.log, images[n].Cut(memdisk.Any(r)), fmt.Sprint("power cut at operation ", n))

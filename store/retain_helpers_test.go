@@ -256,13 +256,9 @@ func (x *retainRig) expect(generations int) {
 	if got != generations {
 		x.t.Fatalf("%d generations are retained, want %d", got, generations)
 	}
-	checkRetained(x.t, x.s)
-	if err := errors.Join(x.log.model.check(x.s), x.s.Failed()); err != nil {
-		x.t.Fatal(err)
-	}
 	var err error
-	x.onWriter(func(ix *index) { err = ix.verify(context.Background()) })
-	if err != nil {
+	x.onWriter(func(ix *index) { err = errors.Join(retainedProblem(ix), ix.verify(context.Background())) })
+	if err := errors.Join(err, x.log.model.check(x.s), x.s.Failed()); err != nil {
 		x.t.Fatal(err)
 	}
 }
@@ -271,13 +267,16 @@ func (x *retainRig) expect(generations int) {
 func (x *retainRig) indexedBodies() (n int) {
 	x.t.Helper()
 	var err error
-	x.onWriter(func(ix *index) {
-		for _, kind := range []byte{inBodies, keyChunk} {
-			err = errors.Join(err, scan(ix.db, []byte{kind}, []byte{kind + 1}, func(_, _ []byte) error { n++; return nil }))
-		}
-	})
+	x.onWriter(func(ix *index) { n, err = countBodies(ix) })
 	if err != nil {
 		x.t.Fatal(err)
 	}
 	return n
+}
+
+func countBodies(ix *index) (n int, err error) {
+	for _, kind := range []byte{inBodies, keyChunk} {
+		err = errors.Join(err, scan(ix.db, []byte{kind}, []byte{kind + 1}, func(_, _ []byte) error { n++; return nil }))
+	}
+	return n, err
 }

@@ -88,8 +88,8 @@ func TestRetainedKinds(t *testing.T) {
 				x := newRetainRig(t, memdisk.New())
 				k.fill(x)
 				x.expect(1)
-				if n := x.indexedBodies(); n != 0 {
-					t.Fatalf("%d retained bodies were also copied", n)
+				if n, err := countBodies(x.s.currentIndex()); n != 0 || err != nil {
+					t.Fatalf("%d retained bodies were also copied, %v", n, err)
 				}
 				if release {
 					want := digest(t, x.s)
@@ -101,8 +101,8 @@ func TestRetainedKinds(t *testing.T) {
 				}
 				k.empty(x)
 				x.expect(0)
-				if n := x.indexedBodies(); n != 0 {
-					t.Fatalf("%d bodies remain", n)
+				if n, err := countBodies(x.s.currentIndex()); n != 0 || err != nil {
+					t.Fatalf("%d bodies remain, %v", n, err)
 				}
 			}
 		})

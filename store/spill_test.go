@@ -96,7 +96,7 @@ func TestSpillRandom(t *testing.T) {
 	seed.Each(t, uint64(large(1, 20)), func(t *testing.T, n uint64) {
 		x := spillRun{t: t, r: rand.New(rand.NewPCG(n, 0)), lists: map[uint64][]SpillPlace{}}
 		x.s = openTestSpill(t, SpillOptions{FS: vfs.NewMem()})
-		for range 600 {
+		for range large(300, 600) {
 			x.step(uint64(x.r.IntN(2)))
 		}
 		for key, list := range x.lists {

@@ -22,7 +22,7 @@ func TestSpillDiskFailsWhileAppendWaits(t *testing.T) {
 				}
 				return nil
 			}))
-			s := openTestSpill(t, SpillOptions{FS: slow, throttled: sync.OnceFunc(func() {
+			s := openTestSpill(t, SpillOptions{FS: slow, Memory: 80 << 20, throttled: sync.OnceFunc(func() {
 				disk.fail(cause)
 				close(throttled)
 			})})
