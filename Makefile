@@ -165,10 +165,10 @@ test-orders: ## run the package tests, or those of PACKAGES, with ORDERS (5) unu
 	flags=$$($(GO) run ./internal/testkit/overlay/raceflags -orders) && \
 	$(gotest) $$flags -count=$(ORDERS) -cpu 1 -parallel 4 -timeout 0 $(PACKAGES)
 
-test-store: ## run the large tests of the store, the log and the queue, and the store's tests with Pebble's assertions
+test-store: ## run the store's large tests and Pebble's assertions; use more seeds for the log, queues, selectors and migration
 	QUORATE_STORE_TESTS=1 $(gotest) -timeout 60m ./store
 	$(gotest) -tags invariants -timeout 60m ./store
-	QUORATE_EFFORT=5 $(gotest) -timeout 60m ./wal ./broker/queue
+	QUORATE_EFFORT=12 $(gotest) -timeout 60m ./wal ./broker/queue ./selector ./migrate
 
 SEARCH ?= 200
 test-replica: ## run each randomized replication test with SEARCH (200) seeds

@@ -83,7 +83,10 @@ func flagUsage(k config.Key) string {
 		def = k.Without
 	}
 	usage := strings.TrimSuffix(doc, ".") + " (default: " + def + ")"
-	return strings.ReplaceAll(markdownLink.ReplaceAllString(usage, "$1"), "`", "")
+	if strings.Contains(usage, "](") { // every start of the program builds all descriptions
+		usage = markdownLink.ReplaceAllString(usage, "$1")
+	}
+	return strings.ReplaceAll(usage, "`", "")
 }
 
 // sources returns the sources of the node's configuration. args may name the file, as a path or in

@@ -18,7 +18,7 @@ import (
 // TestSearchSubscriptionMoves moves random sets of overlapping subscriptions to a broker that is
 // treated as ActiveMQ. A run may refuse the move, but it must not lose or duplicate a message.
 func TestSearchSubscriptionMoves(t *testing.T) {
-	seed.Each(t, 8, func(t *testing.T, n uint64) {
+	seed.Each(t, 3, func(t *testing.T, n uint64) {
 		random := rand.New(rand.NewPCG(n, 0))
 		policy := broker.DefaultPolicy()
 		policy.Prioritized = random.IntN(2) == 0

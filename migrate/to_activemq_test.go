@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/testkit/seed"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -82,8 +83,8 @@ func TestSharedMessageBehindLongBacklog(t *testing.T) {
 
 // Subscriptions with overlapping topics start at different messages of one producer.
 func TestRandomSubscriptionsTogether(t *testing.T) {
-	for round := range uint64(6) {
-		random := rand.New(rand.NewPCG(round, 0))
+	seed.Each(t, 2, func(t *testing.T, n uint64) {
+		random := rand.New(rand.NewPCG(n, 0))
 		from, to, o := startBrokers(t)
 		o.asActiveMQ = true
 		producer := from.client("")
@@ -108,12 +109,12 @@ func TestRandomSubscriptionsTogether(t *testing.T) {
 			}
 		}
 		if p := move(t, o); len(p.Left) > 0 {
-			t.Fatalf("round %d: Plan.Left = %v", round, p.Left)
+			t.Fatalf("Plan.Left = %v", p.Left)
 		}
 		for name, pattern := range topics {
 			to.expectPending("c", name, pattern, want[name]...)
 		}
-	}
+	})
 }
 
 // A subscription that is in use blocks only the subscriptions that share messages with it.

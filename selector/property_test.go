@@ -73,15 +73,16 @@ var laws = []struct {
 
 // TestLaws checks the laws for random selectors and messages.
 func TestLaws(t *testing.T) {
-	first := seed.Of(t)
-	for i, law := range laws {
-		t.Run(law.name, func(t *testing.T) {
-			random := rand.New(rand.NewPCG(first, uint64(i)))
-			for range 3000 {
-				checkLaw(t, law.pair, &generator{bytesOf(random, 200)}, &generator{bytesOf(random, 6)})
-			}
-		})
-	}
+	seed.Each(t, 1, func(t *testing.T, n uint64) {
+		for i, law := range laws {
+			t.Run(law.name, func(t *testing.T) {
+				random := rand.New(rand.NewPCG(n, uint64(i)))
+				for range 500 {
+					checkLaw(t, law.pair, &generator{bytesOf(random, 200)}, &generator{bytesOf(random, 6)})
+				}
+			})
+		}
+	})
 }
 
 func checkLaw(t *testing.T, pair func(*generator) (string, string), g, m *generator) {
