@@ -98,7 +98,9 @@ type Decision struct {
 // when Decision.Next has elapsed.
 func (e *Elector) Decide(in Input) Decision {
 	st := in.Status
-	newTerm := e.seenTerm != 0 && st.Term > e.seenTerm
+	if e.seenTerm != 0 && st.Term > e.seenTerm && st.Leader == 0 { // a node is collecting votes, and a campaign would discard them
+		e.voteDeadline = max(e.voteDeadline, in.Now+liveness.Timeout(heartbeatWait))
+	}
 	if e.seenTerm = st.Term; st.Role == replica.Leader {
 		e.setLeader(st.ID)
 		return Decision{}
@@ -132,9 +134,6 @@ func (e *Elector) Decide(in Input) Decision {
 		e.lastLeader = 0
 	}
 	e.beginLeaderless(in.Now)
-	if newTerm && !lost && e.attempts == 0 { // another node is collecting votes, and a campaign would depose it
-		e.voteDeadline = max(e.voteDeadline, in.Now+heartbeatWait)
-	}
 	if !lost { // the node cannot campaign until it has dropped a lost leader, and the leader's lease may delay that
 		e.decideCampaign(in, &d)
 	}
@@ -146,7 +145,7 @@ func (e *Elector) reset() { e.leaderless, e.attempts = false, 0 }
 // setLeader records that the cluster has a leader.
 func (e *Elector) setLeader(by replica.ID) {
 	e.reset()
-	e.yielding, e.lastLeader = false, by
+	e.yielding, e.lastLeader, e.voteDeadline = false, by, 0
 }
 
 // checkLeader returns the time until the leader times out, or the reason why it is considered lost.
@@ -204,7 +203,7 @@ func (e *Elector) yield(in Input) string {
 func (e *Elector) beginLeaderless(now time.Duration) {
 	if !e.leaderless {
 		e.leaderless, e.since, e.attempts = true, now, 0
-		e.voting, e.voteDeadline = false, 0
+		e.voting = false
 		e.jitter = time.Duration(e.Random(int64(jitterMax)))
 	}
 }

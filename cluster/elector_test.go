@@ -180,3 +180,21 @@ func TestVoterWaitsForTheWinner(t *testing.T) {
 		}
 	}
 }
+
+// A slow pre-vote has used up the retry delay. The candidate must still wait for its votes.
+func TestCandidateWaitsForItsVotes(t *testing.T) {
+	s := scenario{e: Elector{Weight: 2, Random: func(int64) int64 { return 0 }}}
+	s.seats([]string{"a", "b", "c"})
+	s.st.ID, s.st.Term, s.in.Status = node("c"), 4, &s.st
+	s.peer(node("b")).Up = true
+	if !s.e.Decide(s.in).Stand {
+		t.Fatal("the node does not campaign")
+	}
+	s.st.Role, s.st.Term = replica.Candidate, 5
+	for _, since := range []time.Duration{0, heartbeatWait - 1, heartbeatWait} {
+		s.in.Now = 2*time.Second + since
+		if d := s.e.Decide(s.in); d.Stand != (since == heartbeatWait) {
+			t.Errorf("after %v: %+v", since, d)
+		}
+	}
+}
