@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/backup"
 	"github.com/quorate/quorate/console"
 	"github.com/quorate/quorate/internal/daemon"
+	"github.com/quorate/quorate/internal/liveness"
 	"github.com/quorate/quorate/internal/platform"
 	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/replica"
@@ -351,6 +352,9 @@ func printBackupDigest(ctx context.Context, out io.Writer, b *backup.Copy, dir s
 	return err
 }
 
-// lowerPriority lowers the priority of this process. It is a variable so that tests, which run
-// commands inside the test process, can disable it.
-var lowerPriority = daemon.LowerPriority
+// lowerPriority lowers the priority of this process, except in tests, whose busy machine would starve it.
+func lowerPriority() {
+	if liveness.Factor() == 1 {
+		daemon.LowerPriority()
+	}
+}

@@ -28,7 +28,6 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asBinary) != "" {
 		os.Exit(Main(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 	}
-	lowerPriority = func() {}
 	for _, v := range os.Environ() { // the binary would warn about variables that only tests use
 		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "QUORATE_") {
 			_ = os.Unsetenv(name)

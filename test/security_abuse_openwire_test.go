@@ -74,7 +74,7 @@ func silentConnections(_ context.Context, t *testing.T, n *proc.Node) {
 	}
 }
 
-// slowWriters sends the handshake byte by byte on many connections. Half of them never complete it.
+// slowWriters sends the handshake in pieces of 1 to 100 bytes on as many connections. Half of them never complete it.
 func slowWriters(_ context.Context, t *testing.T, n *proc.Node) {
 	info, err := codec.Options{Version: codec.Newest}.Info()
 	if err != nil {
@@ -94,8 +94,11 @@ func slowWriters(_ context.Context, t *testing.T, n *proc.Node) {
 		all = append(all, c)
 	}
 	for i := range b[:len(b)-1] {
-		for _, c := range all {
-			if _, err := c.Write(b[i : i+1]); err != nil {
+		for k, c := range all {
+			if i%(k+1) != 0 {
+				continue
+			}
+			if _, err := c.Write(b[i:min(i+k+1, len(b)-1)]); err != nil {
 				t.Fatalf("after %d bytes: %v", i, err)
 			}
 		}
