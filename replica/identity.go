@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 
-	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica/seat"
 )
 
@@ -44,7 +43,7 @@ func (n *Node) openIdentity() (watermark, error) {
 			n.log.Error("The identity is damaged and has no copy: this node keeps its files and takes a new identity", "error", err)
 		}
 		ident = seat.NewIdentity(n.cfg.Seat)
-		if err := n.moveAside(storedir.Log); err != nil { // any existing log belongs to another identity
+		if err := n.moveLogAside(); err != nil { // any existing log belongs to another identity
 			return m, err
 		}
 	}

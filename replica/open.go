@@ -213,12 +213,7 @@ func (n *Node) closeLog() {
 // the reset again.
 func (n *Node) resetIdentity() (startState, error) {
 	n.closeLog()
-	for _, name := range []string{storedir.Log, fileBootstrap, fileInstall, fileRecovery, dirDamaged} {
-		if err := n.moveAside(name); err != nil {
-			return startState{}, err
-		}
-	}
-	if err := durable.SyncDir(n.fs, n.cfg.Dir); err != nil {
+	if err := n.moveLogAside(); err != nil {
 		return startState{}, err
 	}
 	ident := seat.NewIdentity(n.cfg.Seat)
@@ -232,6 +227,16 @@ func (n *Node) resetIdentity() (startState, error) {
 	n.wal = log
 	n.log.Warn("This node has a new identity", "identity", idText(n.self.id()))
 	return startState{conf: &pb.ConfState{}}, nil
+}
+
+// moveLogAside durably moves aside the log and the records that a new identity must not inherit.
+func (n *Node) moveLogAside() error {
+	for _, name := range []string{storedir.Log, fileBootstrap, fileInstall, fileRecovery, dirDamaged} {
+		if err := n.moveAside(name); err != nil {
+			return err
+		}
+	}
+	return durable.SyncDir(n.fs, n.cfg.Dir)
 }
 
 // moveAside renames a file or directory to name.lost-N, so that an operator can inspect it.

@@ -126,6 +126,43 @@ func TestLostLogHasEntries(t *testing.T) {
 	})
 }
 
+// A recovery needs the bootstrap record to read the log of a node whose state is still empty.
+func TestLostIdentityKeepsBootstrapRecord(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, c *cluster) {
+		c.bootstrap()
+		l := c.leader()
+		l.kill(0)
+		l.harmFile(fileIdentity, removeFile)
+		l.harmFile(fileWatermark, removeFile)
+		l.start()
+		if err := errors.Join(l.mem.MkdirAll("/copy", 0o750), TakeFounding(l.mem, "/node", "/copy")); err != nil {
+			t.Fatal(err)
+		}
+		if index, _, _, err := Founding(l.mem, "/copy"); index == 0 {
+			t.Errorf("the record is gone: %v", err)
+		}
+	})
+}
+
+// A recovery was a mistake. The recovered node loses its identity and rejoins the former cluster.
+func TestLostIdentityEndsRecovery(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *cluster, l *host) {
+		s := others(c, l)[0]
+		c.confirmInLog()
+		c.converge()
+		s.close()
+		c.forceRecover(s)
+		s.harmFile(fileIdentity, removeFile)
+		s.harmFile(fileWatermark, removeFile)
+		s.start()
+		c.eventually("the node is a voter", func() bool { st := s.node.Status(); return st.Founded && st.Role == Follower })
+		c.converge()
+		if s.restart(); s.node.Table().Cluster != l.node.Table().Cluster {
+			t.Error("the member has started a cluster of its own")
+		}
+	})
+}
+
 func damage(t *testing.T, h *host) {
 	t.Helper()
 	names, err := h.mem.List("/node/log")
