@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/durable"
 	"github.com/quorate/quorate/internal/storedir"
 	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/varint"
 	"github.com/quorate/quorate/wal"
 )
 
@@ -34,11 +35,22 @@ func (n *Node) checkWatermark() error {
 }
 
 // expectsWatermark reports whether the identity id may have lost its watermark. Only the store of an earlier
-// release has none. The file PEERS of such a store lists only other nodes, and is missing only if there are none.
+// release has none. Such a store has no TERMS. Its file PEERS lists only other nodes, and is missing only if there
+// are none.
 func (n *Node) expectsWatermark(id ID, hasPeers bool) bool {
 	_, markErr := n.readWatermark()
 	seen, peersErr := n.readPeers()
-	return errors.Is(markErr, errDamaged) || errors.Is(peersErr, errDamaged) || seen[id] != 0 || hasPeers && len(seen) == 0
+	terms, _ := n.readMeta(fileTerms) // VerifyFiles reports the error
+	ownTerms := terms != nil && ID((&varint.Reader{B: terms}).Uvarint()) == id
+	return errors.Is(markErr, errDamaged) || errors.Is(peersErr, errDamaged) || seen[id] != 0 || ownTerms || hasPeers && len(seen) == 0
+}
+
+// foundedWithPeers reports whether this node bootstrapped the given cluster with other nodes. It does not need
+// the Machine's state. A recovered store has the record of its former cluster.
+func (n *Node) foundedWithPeers(cluster [16]byte) bool {
+	_, _, initial, _ := Founding(n.fs, n.cfg.Dir) // VerifyFiles reports the error
+	_, t, err := decodeMembership(initial)
+	return err == nil && t.Cluster == cluster && len(t.Seats) > 1
 }
 
 func shortLog(last wal.Index, flushed Position) error {
@@ -55,7 +67,7 @@ func VerifyLog(fs vfs.FS, dir string) (wal.Report, error) {
 	}
 	m, _ := n.readWatermark() // VerifyFiles reports the error
 	if ident, err := seat.LoadIdentity(fs, dir); err == nil && ident.ID != m.ID {
-		if n.expectsWatermark(ID(ident.ID), false) {
+		if n.expectsWatermark(ID(ident.ID), n.foundedWithPeers(ident.Cluster)) {
 			return r, fmt.Errorf("%w: its end cannot be checked, because %s is damaged or missing", wal.ErrCorrupt, fileWatermark)
 		}
 		return r, nil
@@ -78,7 +90,7 @@ func VerifyFiles(fs vfs.FS, dir string) (problems []error) {
 	if err != nil && (!isNotExist(err) || m.ID != 0) {
 		problems = append(problems, err)
 	}
-	if markErr == nil && m.ID == 0 && n.expectsWatermark(ID(ident.ID), false) {
+	if markErr == nil && m.ID == 0 && n.expectsWatermark(ID(ident.ID), n.foundedWithPeers(ident.Cluster)) {
 		problems = append(problems, fmt.Errorf("%s is missing", n.path(fileWatermark)))
 	}
 	for _, name := range metaFiles() {

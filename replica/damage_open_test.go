@@ -12,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/internal/testkit/faultfs"
 	"github.com/quorate/quorate/replica/seat"
+	"github.com/quorate/quorate/wal"
 )
 
 // refusesDowngrade reports whether PEERS has a version that all releases up to 0.3 refuse.
@@ -61,6 +62,75 @@ func TestLostWatermarkIsNoticed(t *testing.T) {
 			c.healed()
 		}
 	})
+}
+
+// The membership in the state and the configured size can each say that a member has no peers.
+func TestLostWatermarkDuringResize(t *testing.T) {
+	for name, grown := range map[string]bool{"grown": true, "shrinking": false} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, 3, func(t *testing.T, c *cluster) {
+				h := c.hosts[0]
+				if grown {
+					c.runStandalone(h)
+					for _, h := range c.hosts {
+						h.start()
+					}
+					c.eventually("three seats", func() bool { return seatsOf(h) == 3 && h.node.Status().Joining == 0 })
+				} else {
+					c.bootstrap()
+					h.tweak = func(cfg *Config) { cfg.Replicas = 1 }
+				}
+				c.converge()
+				<-time.After(time.Second)
+				lagging, intact := c.hosts[1], c.hosts[2]
+				lagging.kill(0)
+				batches := c.confirm(1)
+				intact.kill(0)
+				h.kill(0)
+				h.harmLog(batches[0], cutOff)
+				for _, name := range []string{fileWatermark, filePeers, fileTerms} {
+					h.harmFile(name, removeFile)
+				}
+				h.start()
+				lagging.start()
+				c.noLeader()
+				intact.start()
+				c.confirm(1)
+				c.converge()
+			})
+		})
+	}
+}
+
+func TestVerifyNoticesLostWatermark(t *testing.T) {
+	for _, test := range []struct {
+		nodes     int
+		lost      []string
+		recovered bool
+		want      bool
+	}{
+		{1, []string{fileWatermark, filePeers}, false, true},
+		{3, []string{fileWatermark, filePeers, fileTerms}, false, true},
+		{3, []string{fileWatermark, filePeers, fileBootstrap}, false, true},
+		{1, []string{fileWatermark, filePeers, fileTerms}, false, false}, // like the store of an earlier release
+		{3, []string{fileWatermark, filePeers}, true, false},
+	} {
+		inCluster(t, test.nodes, func(t *testing.T, c *cluster) {
+			c.bootstrap()
+			l := c.leader()
+			c.closeAll()
+			for _, name := range test.lost {
+				l.harmFile(name, removeFile)
+			}
+			if test.recovered {
+				c.forceRecover(l)
+			}
+			_, err := VerifyLog(l.mem, "/node")
+			if problems := VerifyFiles(l.mem, "/node"); errors.Is(err, wal.ErrCorrupt) != test.want || (problems != nil) != test.want {
+				t.Errorf("%+v: %v, %v", test, err, problems)
+			}
+		})
+	}
 }
 
 // A cluster heals the segment. A standalone node keeps its store as it is, because the error may pass.

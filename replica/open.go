@@ -36,6 +36,12 @@ type startState struct {
 	former          [16]byte // the cluster that the recovered store came from
 }
 
+// hasPeers reports whether the membership has other nodes. Learners count, because the log may have made
+// them voters.
+func (s startState) hasPeers() bool {
+	return len(s.conf.GetVoters())+len(s.conf.GetLearners()) > 1 || len(s.conf.GetVotersOutgoing()) > 1
+}
+
 // self holds this node's identity and the incarnations of its peers.
 type self struct {
 	mu       sync.Mutex
@@ -78,9 +84,9 @@ func (n *Node) loadState() (startState, error) {
 	case !member:
 	case errors.As(err, &lost) && !lost.replaced && mark.ID != 0:
 		s, err = n.rebuildLog(lost, mark.Stopped)
-	case err == nil && mark.ID == 0 && n.expectsWatermark(n.self.id(), s.table != nil && len(s.table.Seats) > 1):
+	case err == nil && mark.ID == 0 && n.expectsWatermark(n.self.id(), s.hasPeers()):
 		n.log.Error("A damaged or missing file keeps this node from checking that its log is complete", "file", n.path(fileWatermark))
-		s.termLost = n.cfg.Replicas > 1
+		s.termLost = n.cfg.Replicas > 1 || s.hasPeers()
 		n.mark.update(func(m *watermark) { m.Damaged, m.Unknown = s.termLost, s.termLost })
 	}
 	if errors.As(err, &lost) {

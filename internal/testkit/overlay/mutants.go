@@ -88,7 +88,7 @@ var Mutants = []Mutant{
 	{"shortened", "a log that ends below its watermark is accepted",
 		never("replica/damage_open.go", "(err != nil || term != m.Flushed.Term)")},
 	{"unmarked", "a lost watermark is taken for a store of an earlier release",
-		never("replica/open.go", "n.expectsWatermark(n.self.id(), s.table != nil && len(s.table.Seats) > 1)")},
+		never("replica/open.go", "n.expectsWatermark(n.self.id(), s.hasPeers())")},
 	{"lenient", "a damaged node votes for a candidate below its watermark",
 		never("replica/damage.go", "last.Less(m.Lost)")},
 	{"certain", "a damaged node that has crashed takes its watermark for exact",
