@@ -65,6 +65,7 @@ type Elector struct {
 	voting                bool          // a vote of this node is being written to disk
 	voteStart             time.Duration // when the write of the vote started
 	voteDeadline          time.Duration // no campaign before this time, so that the vote's recipient can win
+	termDeadline          time.Duration // the same for the candidate of a new term
 	superseded            bool          // the last leader is still reachable, so it must have lost leadership to a later term
 
 	yielding   bool          // the node is unfit and leaderless, but could otherwise campaign
@@ -99,7 +100,7 @@ type Decision struct {
 func (e *Elector) Decide(in Input) Decision {
 	st := in.Status
 	if e.seenTerm != 0 && st.Term > e.seenTerm && st.Leader == 0 { // a node is collecting votes, and a campaign would discard them
-		e.voteDeadline = max(e.voteDeadline, in.Now+liveness.Timeout(heartbeatWait))
+		e.termDeadline = in.Now + liveness.Timeout(heartbeatWait)
 	}
 	if e.seenTerm = st.Term; st.Role == replica.Leader {
 		e.setLeader(st.ID)
@@ -145,7 +146,7 @@ func (e *Elector) reset() { e.leaderless, e.attempts = false, 0 }
 // setLeader records that the cluster has a leader.
 func (e *Elector) setLeader(by replica.ID) {
 	e.reset()
-	e.yielding, e.lastLeader, e.voteDeadline = false, by, 0
+	e.yielding, e.lastLeader, e.termDeadline = false, by, 0
 }
 
 // checkLeader returns the time until the leader times out, or the reason why it is considered lost.
@@ -203,7 +204,7 @@ func (e *Elector) yield(in Input) string {
 func (e *Elector) beginLeaderless(now time.Duration) {
 	if !e.leaderless {
 		e.leaderless, e.since, e.attempts = true, now, 0
-		e.voting = false
+		e.voting, e.voteDeadline = false, 0
 		e.jitter = time.Duration(e.Random(int64(jitterMax)))
 	}
 }
@@ -235,7 +236,9 @@ func (e *Elector) decideCampaign(in Input, d *Decision) {
 			at = max(at, e.since+liveness.Timeout(heartbeatWait))
 		}
 	}
-	at = max(at, e.voteDeadline)
+	if at = max(at, e.voteDeadline); !hasRival(st) { // equal waits would split the votes again
+		at = max(at, e.termDeadline)
+	}
 	if now < at {
 		e.released = min(e.released, released)
 		d.Next = at - now

@@ -197,4 +197,9 @@ func TestCandidateWaitsForItsVotes(t *testing.T) {
 			t.Errorf("after %v: %+v", since, d)
 		}
 	}
+
+	s.st.Term, s.peer(node("b")).Role, s.in.Now = 6, replica.Candidate, 3*time.Second
+	if d := s.e.Decide(s.in); !d.Stand {
+		t.Errorf("with a rival, only the random retry delay counts: %+v", d)
+	}
 }

@@ -26,6 +26,13 @@ func leaderReported(st *replica.Status) bool {
 	})
 }
 
+// hasRival reports whether this node and a reachable peer are both candidates.
+func hasRival(st *replica.Status) bool {
+	return st.Role == replica.Candidate && slices.ContainsFunc(st.Peers, func(p replica.PeerStatus) bool {
+		return reachable(&p) && p.Reported && p.Role == replica.Candidate
+	})
+}
+
 // leaderlessVoters counts the reachable voters that report no leader. all is true if every
 // reachable voter does.
 func leaderlessVoters(st *replica.Status) (n int, all bool) {
