@@ -750,6 +750,47 @@ func TestResumeAfterSnapshot(t *testing.T) {
 	}
 }
 
+// snapshot makes edge a install a snapshot, and waits for its new admission.
+func (k *cluster) snapshot() {
+	synctest.Wait()
+	k.a.CatchUp(true)
+	synctest.Wait()
+}
+
+// The edge has missed both the notice and the tag of a replacement.
+func TestSnapshotHidesNoReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+		old := k.connect(k.a, "id")
+		k.a.LoseAnswers()
+		k.a.LagLog()
+		k.subscriptionSurvivesCrash(func() {
+			k.snapshot()
+			go old.Subscribe(broker.Spec{Destination: topic("old"), DurableName: "d"})
+			synctest.Wait()
+		})
+	})
+}
+
+// subscriptionSurvivesCrash lets the client "id" store a message in its subscription "d", through a
+// connection that does not resume. It calls before, and checks that a crash keeps the message.
+func (k *cluster) subscriptionSurvivesCrash(before func()) {
+	k.t.Helper()
+	c, err := dial(k.t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+	check(k.t, err)
+	spec := broker.Spec{Destination: topic("new"), DurableName: "d"}
+	c.subscribe(spec)
+	c.send(nil, stored(topic("new"), "confirmed"))
+	before()
+	k.Crash()
+	synctest.Wait()
+
+	c, err = dial(k.t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
+	check(k.t, err)
+	c.subscribe(spec)
+	c.expectOnly(topic("new"), "confirmed")
+}
+
 // The edge has missed the answer to a Subscribe and the end of its connection.
 func TestEndedConnectionRepeatsNoSubscribe(t *testing.T) {
 	for name, end := range map[string]func(*client){
@@ -763,18 +804,7 @@ func TestEndedConnectionRepeatsNoSubscribe(t *testing.T) {
 			go old.Subscribe(broker.Spec{Destination: topic("old"), DurableName: "d"})
 			synctest.Wait()
 			end(old)
-			c, err := dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
-			check(t, err)
-			spec := broker.Spec{Destination: topic("new"), DurableName: "d"}
-			c.subscribe(spec)
-			c.send(nil, stored(topic("new"), "confirmed"))
-			k.Crash()
-			synctest.Wait()
-
-			c, err = dial(t, k.Broker, broker.ConnInfo{ClientID: "id", Steal: true})
-			check(t, err)
-			c.subscribe(spec)
-			c.expectOnly(topic("new"), "confirmed")
+			k.subscriptionSurvivesCrash(synctest.Wait)
 		})
 	}
 }

@@ -202,7 +202,7 @@ func (r *master) connect(info ConnInfo, p *principal, out Outlet) (*localConn, e
 			return nil, notServing()
 		}
 		if rc, ok := old.out.(*relayConn); ok { // a resume of old could undo the changes of c
-			rc.rl.postTag(store.Tag{Owner: rc.rl.session, Number: replacedConn | rc.number})
+			rc.logReplaced()
 		}
 		old.fail(errorf(KindInvalidClientID, "connect", "the client has reconnected from %s", info.Remote))
 		old.Close()

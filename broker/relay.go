@@ -229,6 +229,12 @@ func (rl *relay) postTag(t store.Tag) {
 	rl.r.cfg.Store.Propose(&b, func(store.Result, error) {})
 }
 
+// logReplaced proposes the tag of a connection that the next connection of its client replaces.
+func (rc *relayConn) logReplaced() {
+	rc.replaced.Store(true)
+	rc.rl.postTag(store.Tag{Owner: rc.rl.session, Number: replacedConn | rc.number})
+}
+
 func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) error {
 	switch typ {
 	case relaywire.FramePing:
@@ -241,6 +247,11 @@ func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) err
 		}
 		rl.route(q)
 	case relaywire.FrameReadmit:
+		for _, rc := range rl.connections() {
+			if rc.replaced.Load() { // the snapshot may have hidden this tag too
+				rc.logReplaced()
+			}
+		}
 		rl.postTag(store.Tag{Owner: tagAdmitted, Number: rl.session})
 	case relaywire.FrameHandedOver:
 		select {

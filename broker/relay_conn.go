@@ -24,14 +24,15 @@ const (
 // time executes its requests in order. If a request blocks, that goroutine stays with the request's
 // line, and a new goroutine executes the requests that may overtake it.
 type relayConn struct {
-	rl      *relay
-	number  uint64
-	conn    atomic.Pointer[localConn] // nil until the login is accepted
-	login   relaywire.Login
-	limit   atomic.Pointer[error] // the refusal after which no send is executed; see ConnInfo.StopsAtLimit
-	leaving atomic.Bool           // the edge has sent Close
-	exposed atomic.Bool           // see exposure
-	drained chan bool             // receives the edge's response to relaywire.NoticeDrain
+	rl       *relay
+	number   uint64
+	conn     atomic.Pointer[localConn] // nil until the login is accepted
+	login    relaywire.Login
+	limit    atomic.Pointer[error] // the refusal after which no send is executed; see ConnInfo.StopsAtLimit
+	leaving  atomic.Bool           // the edge has sent Close
+	exposed  atomic.Bool           // see exposure
+	replaced atomic.Bool           // see replacedConn
+	drained  chan bool             // receives the edge's response to relaywire.NoticeDrain
 
 	mu      sync.Mutex
 	stopped bool
