@@ -335,6 +335,7 @@ type edgeRequest struct {
 	repeated bool    // a master before the current one may have executed the request
 	logged   bool    // the log has the request's tag
 	unclear  bool    // the logged request may have failed
+	hidden   bool    // a snapshot may have hidden the tag of its latest execution
 	outcome  *answer // the outcome that the edge has determined; the request has become an echo
 }
 

@@ -104,6 +104,8 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 		switch known := q.resolve(laterLogged[line]); {
 		case q.ec.gone: // the master has closed the connection, and had not completed this request
 			reasons[q.ec] = "it is closed"
+		case q.hidden && q.sent && !q.logged: // it may not have taken effect, so no later request may
+			reasons[q.ec] = whyInDoubt
 		case known:
 		case !q.ec.established:
 			reasons[q.ec] = whyInDoubt
@@ -181,7 +183,7 @@ func (es *edgeSub) outstanding() []*Delivery {
 
 // repeat sends an unanswered request to a new master.
 func (q *edgeRequest) repeat(out *framing.Writer) {
-	if q.repeated, q.sent = q.sent, true; q.outcome == nil {
+	if q.repeated, q.sent, q.hidden = q.sent, true, false; q.outcome == nil {
 		q.writeNote()
 		q.AddTo(out)
 		return
@@ -299,7 +301,8 @@ func (e *Edge) askReadmission() {
 		return
 	}
 	for _, q := range e.requests {
-		q.unclear = q.unclear || q.sent && !q.logged
+		tagged := q.Has(relaywire.FlagTracked) && (q.inTx == nil || q.Kind == relaywire.RequestCommit)
+		q.hidden = tagged && q.outcome == nil
 	}
 	for _, ec := range e.conns {
 		ec.exposed = true

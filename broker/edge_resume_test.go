@@ -791,6 +791,71 @@ func (k *cluster) subscriptionSurvivesCrash(before func()) {
 	c.expectOnly(topic("new"), "confirmed")
 }
 
+func TestSnapshotKeepsATransactionWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		tx := c.begin()
+		c.send(tx, stored(q, "answered"))
+		k.a.LoseAnswers()
+		c.post(stored(q, "unanswered"), tx)
+		k.snapshot()
+		k.EndTerm()
+		c.post(stored(q, "held"), tx)
+		start(tx.Commit)
+		k.BeginTerm()
+		k.OpenGate()
+		synctest.Wait()
+		if n := k.pending("q"); n != 3 {
+			t.Fatalf("the commit has stored %d of 3 messages", n)
+		}
+	})
+}
+
+func TestSnapshotKeepsAClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		old := k.connect(k.a, "id")
+		old.send(nil, stored(q, "m"))
+		old.consume("q")
+		old.expect("m")
+		k.a.LoseAnswers()
+		go old.Conn.Close()
+		k.snapshot()
+		k.Crash()
+		synctest.Wait()
+		check(t, k.Broker.CheckEmpty())
+		c := k.connect(k.b, "id")
+		c.consume("q")
+		c.expectOnly(q, "m")
+	})
+}
+
+// A send is blocked during a snapshot. A later send must not overtake it.
+func TestSnapshotKeepsTheOrderOfSends(t *testing.T) {
+	for name, change := range map[string]func(*cluster){"crash": (*cluster).Crash, "transfer": (*cluster).Transfer} {
+		simulate(t, name, func(t *testing.T) {
+			k, c := withFullQueue(t)
+			c.post(stored(q, "blocked"), nil)
+			k.snapshot()
+			c.post(stored(q, "later"), nil)
+			synctest.Wait()
+			change(k)
+			other := k.connect(k.b, "")
+			other.consume("q")
+			other.ack(nil, other.expect("first")...)
+			if name == "crash" {
+				c.closedBecause("unknown")
+				other.expectOnly(q)
+				return
+			}
+			other.ack(nil, other.expect("blocked")...)
+			other.expect("later")
+			c.alive()
+		})
+	}
+}
+
 // The edge has missed the answer to a Subscribe and the end of its connection.
 func TestEndedConnectionRepeatsNoSubscribe(t *testing.T) {
 	for name, end := range map[string]func(*client){
