@@ -98,10 +98,10 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 			ec.dismissIfIncomplete()
 		}
 	}
-	laterLogged := map[*edgeLine]bool{}
+	laterLogged, mayHaveLeft := map[*edgeLine]bool{}, map[*edgeConn]bool{}
 	for _, q := range slices.Backward(e.unanswered()) { // a commit is resolved before the requests of its transaction
 		line := q.from
-		switch known := q.resolve(laterLogged[line]); {
+		switch known := q.resolve(laterLogged[line], q.ec.closing || mayHaveLeft[q.ec]); {
 		case q.ec.gone: // the master has closed the connection, and had not completed this request
 			reasons[q.ec] = "it is closed"
 		case q.hidden && q.sent && !q.logged: // it may not have taken effect, so no later request may
@@ -116,6 +116,7 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 			q.ec.dismiss(whyInDoubt)
 		}
 		laterLogged[line] = laterLogged[line] || q.logged && q.Has(relaywire.FlagOrdered)
+		mayHaveLeft[q.ec] = mayHaveLeft[q.ec] || q.sent && q.Calls(callLeave.name, callReleaseClientID.name)
 	}
 	byReason := map[string][]*edgeConn{}
 	for ec, reason := range reasons {
@@ -126,7 +127,8 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 
 // resolve sets the outcome of a request that must not be repeated. It returns false if the outcome
 // is in doubt. laterLogged means that the log has a later ordered request of the same line.
-func (q *edgeRequest) resolve(laterLogged bool) (known bool) {
+// mayHaveLeft means that a master may have released the client id after the request.
+func (q *edgeRequest) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 	switch {
 	case q.outcome != nil:
 	case q.unclear, q.once && q.sent:
@@ -148,7 +150,7 @@ func (q *edgeRequest) resolve(laterLogged bool) (known bool) {
 		case laterLogged && q.Has(relaywire.FlagOrdered): // the previous master has refused it, or needed no log entry
 			return false
 		}
-	case q.sent && q.ec.closing && q.Calls(callSubscribe.name): // it could replace the subscription of the client's next connection
+	case q.sent && mayHaveLeft && q.Calls(callSubscribe.name, callChangeSession.name): // it could delete a subscription of the client's next connection
 		q.outcome = &answer{err: errConnectionClosed}
 	case q.Kind == relaywire.RequestCall && q.Has(relaywire.FlagOrdered) && laterLogged:
 		q.outcome = new(answer)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker"
+	"github.com/quorate/quorate/internal/session"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -856,21 +857,30 @@ func TestSnapshotKeepsTheOrderOfSends(t *testing.T) {
 	}
 }
 
-// The edge has missed the answer to a Subscribe and the end of its connection.
+// The edge has missed the answer to a change of a subscription, and the end of its connection.
 func TestEndedConnectionRepeatsNoSubscribe(t *testing.T) {
 	for name, end := range map[string]func(*client){
 		"closed":     func(c *client) { c.Conn.Close() },
+		"left":       func(c *client) { c.Leave() },
 		"taken over": func(*client) {},
 	} {
-		simulate(t, name, func(t *testing.T) {
-			k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
-			old := k.connect(k.a, "id")
-			k.a.LoseAnswers()
-			go old.Subscribe(broker.Spec{Destination: topic("old"), DurableName: "d"})
-			synctest.Wait()
-			end(old)
-			k.subscriptionSurvivesCrash(synctest.Wait)
-		})
+		for kind, request := range map[string]func(*client){
+			"subscribe": func(c *client) { _, _ = c.Subscribe(broker.Spec{Destination: topic("old"), DurableName: "d"}) },
+			"end a session": func(c *client) {
+				target := session.Target{Action: session.Delete, From: topic("new"), Durable: "d"}
+				c.ChangeSession(session.Change{Targets: []session.Target{target}}, func([]error, error) {})
+			},
+		} {
+			simulate(t, kind+"/"+name, func(t *testing.T) {
+				k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+				old := k.connect(k.a, "id")
+				k.a.LoseAnswers()
+				go request(old)
+				synctest.Wait()
+				end(old)
+				k.subscriptionSurvivesCrash(synctest.Wait)
+			})
+		}
 	}
 }
 
