@@ -773,6 +773,27 @@ func TestSnapshotHidesNoReplacement(t *testing.T) {
 	})
 }
 
+// A second snapshot hides the first entry that the master has logged after the first snapshot.
+func TestSecondSnapshotHidesNoReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{Bin: broker.Bin{Keep: time.Hour}})
+		old := k.connect(k.a, "id")
+		k.a.LoseAnswers()
+		k.a.LagLog()
+		k.subscriptionSurvivesCrash(func() {
+			k.Hold(true, false)
+			k.snapshot()
+			k.a.LagLog()
+			k.CommitHeld(1)
+			k.a.LoseRequests()
+			k.snapshot()
+			k.Hold(false, false)
+			go old.Subscribe(broker.Spec{Destination: topic("old"), DurableName: "d"})
+			synctest.Wait()
+		})
+	})
+}
+
 // subscriptionSurvivesCrash lets the client "id" store a message in its subscription "d", through a
 // connection that does not resume. It calls before, and checks that a crash keeps the message.
 func (k *cluster) subscriptionSurvivesCrash(before func()) {

@@ -47,6 +47,8 @@ type relay struct {
 	active   atomic.Int64  // requests that were started and are not yet answered
 	informed chan struct{} // signals that the edge has read relaywire.FrameHandedOver
 
+	replacing sync.Mutex // orders the proposals of logReplaced and readmit; locked before mu
+
 	mu       sync.Mutex
 	conns    map[uint64]*relayConn
 	canceled []uint64 // the requests that a handover has canceled
@@ -222,17 +224,39 @@ func (rl *relay) logTag(owner uint64) error {
 	return err
 }
 
-// postTag proposes a tag without waiting. A proposal fails only at the end of the term.
-func (rl *relay) postTag(t store.Tag) {
+// postTags proposes tags in one batch, without waiting. A proposal fails only at the end of the term.
+func (rl *relay) postTags(tags ...store.Tag) {
 	var b store.Batch
-	b.Tag(t)
+	for _, t := range tags {
+		b.Tag(t)
+	}
 	rl.r.cfg.Store.Propose(&b, func(store.Result, error) {})
 }
 
 // logReplaced proposes the tag of a connection that the next connection of its client replaces.
 func (rc *relayConn) logReplaced() {
-	rc.replaced.Store(true)
-	rc.rl.postTag(store.Tag{Owner: rc.rl.session, Number: replacedConn | rc.number})
+	rc.rl.replacing.Lock()
+	defer rc.rl.replacing.Unlock()
+	rc.replaced = true
+	rc.rl.postTags(rc.replacedTag())
+}
+
+func (rc *relayConn) replacedTag() store.Tag {
+	return store.Tag{Owner: rc.rl.session, Number: replacedConn | rc.number}
+}
+
+// readmit logs the admission again after a snapshot. Its batch repeats the earlier replacements, so
+// that no snapshot can hide one of them and leave the admission visible.
+func (rl *relay) readmit() {
+	rl.replacing.Lock()
+	defer rl.replacing.Unlock()
+	tags := []store.Tag{{Owner: tagAdmitted, Number: rl.session}}
+	for _, rc := range rl.connections() {
+		if rc.replaced {
+			tags = append(tags, rc.replacedTag())
+		}
+	}
+	rl.postTags(tags...)
 }
 
 func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) error {
@@ -247,12 +271,7 @@ func (rl *relay) receive(typ byte, payload []byte, keep func([]byte) []byte) err
 		}
 		rl.route(q)
 	case relaywire.FrameReadmit:
-		for _, rc := range rl.connections() {
-			if rc.replaced.Load() { // the snapshot may have hidden this tag too
-				rc.logReplaced()
-			}
-		}
-		rl.postTag(store.Tag{Owner: tagAdmitted, Number: rl.session})
+		rl.readmit()
 	case relaywire.FrameHandedOver:
 		select {
 		case rl.informed <- struct{}{}:

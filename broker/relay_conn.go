@@ -31,7 +31,7 @@ type relayConn struct {
 	limit    atomic.Pointer[error] // the refusal after which no send is executed; see ConnInfo.StopsAtLimit
 	leaving  atomic.Bool           // the edge has sent Close
 	exposed  atomic.Bool           // see exposure
-	replaced atomic.Bool           // see replacedConn
+	replaced bool                  // see replacedConn; rl.replacing guards it
 	drained  chan bool             // receives the edge's response to relaywire.NoticeDrain
 
 	mu      sync.Mutex
