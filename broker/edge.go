@@ -331,6 +331,7 @@ type edgeRequest struct {
 
 	// Guarded by Edge.mu.
 	once     bool    // a repetition could have another effect
+	owned    bool    // see whileOwner
 	sent     bool    // a master may have executed the request
 	repeated bool    // a master before the current one may have executed the request
 	logged   bool    // the log has the request's tag

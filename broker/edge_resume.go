@@ -98,10 +98,13 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 			ec.dismissIfIncomplete()
 		}
 	}
-	laterLogged, mayHaveLeft := map[*edgeLine]bool{}, map[*edgeConn]bool{}
-	for _, q := range slices.Backward(e.unanswered()) { // a commit is resolved before the requests of its transaction
+	requests, laterLogged, mayHaveLeft := e.unanswered(), map[*edgeLine]bool{}, map[*edgeConn]bool{}
+	for _, q := range requests {
+		mayHaveLeft[q.ec] = mayHaveLeft[q.ec] || q.ec.closing || q.ec.released || q.sent && q.releasesClientID()
+	}
+	for _, q := range slices.Backward(requests) { // a commit is resolved before the requests of its transaction
 		line := q.from
-		switch known := q.resolve(laterLogged[line], q.ec.closing || mayHaveLeft[q.ec]); {
+		switch known := q.resolve(laterLogged[line], mayHaveLeft[q.ec]); {
 		case q.ec.gone: // the master has closed the connection, and had not completed this request
 			reasons[q.ec] = "it is closed"
 		case q.hidden && q.sent && !q.logged: // it may not have taken effect, so no later request may
@@ -116,7 +119,6 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 			q.ec.dismiss(whyInDoubt)
 		}
 		laterLogged[line] = laterLogged[line] || q.logged && q.Has(relaywire.FlagOrdered)
-		mayHaveLeft[q.ec] = mayHaveLeft[q.ec] || q.sent && q.Calls(callLeave.name, callReleaseClientID.name)
 	}
 	byReason := map[string][]*edgeConn{}
 	for ec, reason := range reasons {
@@ -127,7 +129,7 @@ func (e *Edge) resolveRequests() map[string][]*edgeConn {
 
 // resolve sets the outcome of a request that must not be repeated. It returns false if the outcome
 // is in doubt. laterLogged means that the log has a later ordered request of the same line.
-// mayHaveLeft means that a master may have released the client id after the request.
+// mayHaveLeft means that a master may have released the client id.
 func (q *edgeRequest) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 	switch {
 	case q.outcome != nil:
@@ -150,7 +152,7 @@ func (q *edgeRequest) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 		case laterLogged && q.Has(relaywire.FlagOrdered): // the previous master has refused it, or needed no log entry
 			return false
 		}
-	case q.sent && mayHaveLeft && q.Calls(callSubscribe.name, callChangeSession.name): // it could delete a subscription of the client's next connection
+	case q.sent && mayHaveLeft && q.owned: // it could undo a change of the client's next connection
 		q.outcome = &answer{err: errConnectionClosed}
 	case q.Kind == relaywire.RequestCall && q.Has(relaywire.FlagOrdered) && laterLogged:
 		q.outcome = new(answer)
@@ -158,6 +160,10 @@ func (q *edgeRequest) resolve(laterLogged, mayHaveLeft bool) (known bool) {
 		q.outcome = new(answer)
 	}
 	return true
+}
+
+func (q *edgeRequest) releasesClientID() bool {
+	return q.Calls(callClose.name, callLeave.name, callReleaseClientID.name)
 }
 
 // whyNotResumable returns the reason why the next master must execute no request of the connection,
@@ -423,7 +429,7 @@ func pendingSettlements(requests []*edgeRequest) (p settlements) {
 			}
 		case q.Kind == relaywire.RequestUnsubscribe:
 			put(&p.subsClosed, q.onSub, true)
-		case q.Calls(callClose.name, callLeave.name, callReleaseClientID.name):
+		case q.releasesClientID():
 			p.connClosed = true
 		}
 	}

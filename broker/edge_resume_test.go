@@ -905,6 +905,93 @@ func TestEndedConnectionRepeatsNoSubscribe(t *testing.T) {
 	}
 }
 
+// The edge has missed the answer to a change of a note. The client's next connection reverses the change.
+func TestEndedConnectionRepeatsNoChangeOfANote(t *testing.T) {
+	note := func(c *client, done func(error)) { check(c.t, c.Note("id", "n", done)) }
+	forget := func(c *client, done func(error)) { c.Forget("id", []string{"n"}, done) }
+	consume := func(c *client, done func(error)) {
+		d := c.expect("m")[0]
+		d.Sub.Settle(d.ID, d.ID, broker.Outcome{Note: "n"}, nil, done)
+	}
+	for name, test := range map[string]struct {
+		stale, next func(*client, func(error))
+		notes       int
+	}{"note": {note, forget, 0}, "forget": {forget, note, 1}, "consume": {consume, forget, 0}} {
+		for ending, end := range map[string]func(*client, func()){
+			"closed": func(c *client, request func()) { request(); c.Conn.Close() },
+			"left":   func(c *client, request func()) { request(); c.Leave() },
+			"left before": func(c *client, request func()) {
+				synctest.Wait()
+				c.Leave()
+				request()
+			},
+		} {
+			simulate(t, name+"/"+ending, func(t *testing.T) {
+				k := newCluster(t, broker.Config{})
+				old := k.connect(k.a, "id")
+				old.send(nil, stored(q, "m"))
+				old.consume("q")
+				end(old, func() {
+					synctest.Wait()
+					k.a.LoseAnswers()
+					test.stale(old, func(error) {})
+					synctest.Wait()
+				})
+				next := k.connect(k.b, "id")
+				check(t, finish(t, func(done func(error)) { test.next(next, done) }))
+				next.Conn.Close()
+				k.Crash()
+				synctest.Wait()
+				notes, err := k.connect(k.b, "").Notes("id")
+				if check(t, err); len(notes) != test.notes {
+					t.Errorf("the client has the notes %q, want %d", notes, test.notes)
+				}
+			})
+		}
+	}
+}
+
+func TestEndedConnectionRepeatsNoWill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		old := k.connect(k.a, "id")
+		k.a.LoseAnswers()
+		go old.SetWill(&broker.Will{Message: stored(q, "offline")}, false)
+		synctest.Wait()
+		old.Conn.Close()
+		next := k.connect(k.b, "id")
+		check(t, next.SetWill(nil, false))
+		next.send(nil, stored(q, "online"))
+		next.consume("q")
+		next.ack(nil, next.expect("offline", "online")...)
+		next.Conn.Close()
+		k.Crash()
+		synctest.Wait()
+		if k.pending("q") > 0 {
+			t.Error("the will was published again")
+		}
+	})
+}
+
+// A client without a session has sent a subscription and a message, and has exited.
+func TestSendFollowsSubscribeOfClientThatLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		c := k.connect(k.a, "")
+		k.a.LoseAnswers()
+		subscribed := newOutcome()
+		go func() {
+			_, err := c.Subscribe(broker.Spec{Destination: queue("replies")})
+			subscribed <- err
+		}()
+		synctest.Wait()
+		c.Leave()
+		k.Crash()
+		check(t, await(t, subscribed))
+		c.send(nil, stored(q, "m"))
+	})
+}
+
 // The previous master has closed a consumer and given its message to another one. Neither the notice
 // nor a log entry has reached the edge.
 func TestClaimOfClosedConnectionIsRedelivered(t *testing.T) {

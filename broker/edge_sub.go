@@ -50,6 +50,7 @@ func (c *edgeLine) Subscribe(spec Spec) (*Subscription, error) {
 	es := &edgeSub{ec: ec, line: c, sub: s}
 	s.impl, spec.Value = es, nil
 	q := callSubscribe.request(c, spec)
+	q.owned = spec.durable() || c.info.ClientID != "" // otherwise no later connection inherits anything
 	var early []*Delivery
 	q.update = func(a *answer) { early = es.subscribed(a) }
 	outcome := make(chan error, 1)
@@ -387,7 +388,7 @@ func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d 
 	}
 	q := es.line.newRequest(relaywire.RequestSettle, flags|flagIf(how.Skipped, relaywire.FlagSkipped))
 	q.Sub, q.onSub, q.held, q.Text, q.done = s.number, es, held, how.Cause, done
-	q.Args[0], q.Value = int64(how.Result), []byte(how.Note)
+	q.Args[0], q.Value, q.owned = int64(how.Result), []byte(how.Note), how.Note != ""
 	q.MakeIDs(len(held))
 	for i, d := range held {
 		if q.IDs[i] = d.ID; !d.remote.Has(relaywire.DeliveryVolatile) {

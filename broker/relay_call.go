@@ -17,14 +17,18 @@ type call[A, R any] struct {
 // may overtake the call while it blocks.
 type callRule struct {
 	once  bool
+	owned bool
 	flags relaywire.RequestFlags
 }
 
 var (
 	// repeatable: the edge repeats the call at the next master. A second execution must be harmless.
 	repeatable = callRule{}
-	// repeatableBarrier: in addition, no request of the connection overtakes the call.
-	repeatableBarrier = callRule{flags: relaywire.FlagBarrier}
+	// whileOwner: the call changes state that passes to the client's next connection. The edge repeats
+	// it only if no such connection can have existed.
+	whileOwner = callRule{owned: true}
+	// whileOwnerBarrier: in addition, no request of the connection overtakes the call.
+	whileOwnerBarrier = callRule{owned: true, flags: relaywire.FlagBarrier}
 	// atMostOnce: the edge closes the connection without a response, because the outcome is unknown.
 	atMostOnce = callRule{once: true}
 	// atMostOnceOrdered: in addition, the call keeps its place among the sends of its request queue.
@@ -182,7 +186,7 @@ func (k call[A, R]) report(ec *edgeConn, sub uint64, arg A) {
 // request returns the call as a request, which the caller submits.
 func (k call[A, R]) request(c *edgeLine, arg A) *edgeRequest {
 	q := c.newRequest(relaywire.RequestCall, k.rule.flags)
-	q.Text, q.Value, q.once = k.name, relaywire.Encode(arg), k.rule.once
+	q.Text, q.Value, q.once, q.owned = k.name, relaywire.Encode(arg), k.rule.once, k.rule.owned
 	return q
 }
 

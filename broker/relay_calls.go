@@ -55,7 +55,7 @@ var (
 	callBacklogs           = declare("Backlogs", repeatable, getter(func(c *localConn) pair[map[[2]string]uint64, bool] { return pairOf(c.Backlogs()) }))
 	callTopicDemand        = declare("TopicDemand", repeatable, getter(func(c *localConn) pair[[]store.Subscription, []Spec] { return pairOf(c.TopicDemand()) }))
 	callVirtualTopicDemand = declare("VirtualTopicDemand", repeatable, getter((*localConn).VirtualTopicDemand))
-	callSubscribe          = declare("Subscribe", repeatable, func(q *relayRequest, spec Spec, done func(subscribed, error)) {
+	callSubscribe          = declare("Subscribe", whileOwner, func(q *relayRequest, spec Spec, done func(subscribed, error)) {
 		done(q.rc.subscribe(q.onLine, q.Sub, spec))
 	})
 	callSetNoLocal = declare("SetNoLocal", repeatable, onSubscription(func(s *Subscription, on bool, done func(none, error)) {
@@ -106,20 +106,20 @@ var (
 
 // Stored sessions.
 var (
-	callChangeSession        = declare("ChangeSession", repeatable, relayChangeSession)
+	callChangeSession        = declare("ChangeSession", whileOwner, relayChangeSession)
 	callMayStoreSession      = declare("MayStoreSession", repeatable, withError(func(c *localConn, _ none) error { return c.MayStoreSession() }))
 	callMayStoreSubscription = declare("MayStoreSubscription", repeatable, withError(func(c *localConn, _ none) error { return c.MayStoreSubscription() }))
 	callRefuseSession        = declare("RefuseSession", repeatable, withError(func(c *localConn, cause relaywire.Error) error { return c.RefuseSession(fromWireError(&cause)) }))
 	callNotes                = declare("Notes", repeatable, withResult((*localConn).Notes))
-	callNoteUnlessTakenOver  = declare("NoteUnlessFollowed", repeatableBarrier, withRefusal((*localConn).NoteUnlessTakenOver))
-	callNote                 = declare("Note", repeatableBarrier, withRefusal(func(c *localConn, a [2]string, done func(error)) error {
+	callNoteUnlessTakenOver  = declare("NoteUnlessFollowed", whileOwnerBarrier, withRefusal((*localConn).NoteUnlessTakenOver))
+	callNote                 = declare("Note", whileOwnerBarrier, withRefusal(func(c *localConn, a [2]string, done func(error)) error {
 		return c.Note(a[0], a[1], done)
 	}))
 	callSortNotes = declare("SortNotes", repeatable, withResult(func(c *localConn, a pair[string, []string]) ([]string, error) {
 		c.SortNotes(a.A, a.B)
 		return a.B, nil
 	}))
-	callForget = declare("Forget", repeatableBarrier, withRefusal(func(c *localConn, a pair[string, []string], done func(error)) error {
+	callForget = declare("Forget", whileOwnerBarrier, withRefusal(func(c *localConn, a pair[string, []string], done func(error)) error {
 		select {
 		case <-c.r.retained.loaded: // a resumed connection has not called Notes at this master
 			c.Forget(a.A, a.B, done)
@@ -142,7 +142,7 @@ var (
 	callRevokeWill     = declare("RevokeWill", repeatable, setter(func(c *localConn, _ none) { c.RevokeWill() }))
 	callLimitWillDelay = declare("LimitWillDelay", repeatable, setter((*localConn).LimitWillDelay))
 	callDelayedWill    = declare("DelayedWill", repeatable, withResult(func(c *localConn, _ none) (message.Destination, error) { return c.DelayedWill() }))
-	callSetWill        = declare("SetWill", repeatable, withError(func(c *localConn, a pair[*relaywire.Will, bool]) error {
+	callSetWill        = declare("SetWill", whileOwner, withError(func(c *localConn, a pair[*relaywire.Will, bool]) error {
 		w, err := fromWireWill(a.A)
 		if err != nil {
 			return err
