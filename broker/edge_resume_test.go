@@ -973,6 +973,27 @@ func TestEndedConnectionRepeatsNoWill(t *testing.T) {
 	})
 }
 
+// The master has dropped a duplicate. The client's next connection then deletes the note.
+func TestDroppedDuplicateIsNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newCluster(t, broker.Config{})
+		old := k.connect(k.a, "id")
+		send := func(done func(error)) { check(t, old.SendOnce("id", "n", stored(q, "m"), done)) }
+		check(t, finish(t, send))
+		k.a.LoseAnswers()
+		start(send)
+		old.Conn.Close()
+		next := k.connect(k.b, "id")
+		check(t, finish(t, func(done func(error)) { next.Forget("id", []string{"n"}, done) }))
+		next.Conn.Close()
+		k.Crash()
+		synctest.Wait()
+		if n := k.pending("q"); n != 1 {
+			t.Errorf("%d messages are pending, want 1", n)
+		}
+	})
+}
+
 // A client without a session has sent a subscription and a message, and has exited.
 func TestSendFollowsSubscribeOfClientThatLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

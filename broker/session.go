@@ -415,8 +415,8 @@ func (c *localConn) SendOnce(owner, name string, m *message.Message, done func(e
 	if err != nil {
 		return err
 	}
-	if exists {
-		c.After(done)
+	if exists { // the note may be gone when an edge repeats the send
+		c.submitTagged(&op{name: "send", done: done}, c.nextTag)
 		return nil
 	}
 	s := outgoing{msg: m, note: &[2]string{owner, name}}
