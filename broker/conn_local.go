@@ -227,6 +227,9 @@ func (c *localConn) drainPrevious() {
 		return
 	}
 	if d, ok := old.out.(Drainer); ok && d.Drain(c.ctx.Done()) {
+		if rc, ok := d.(*relayConn); ok && !old.ended.Load() { // Close cancels its blocked sends, which a resume would repeat
+			rc.logReplaced()
+		}
 		old.Close()
 		<-old.done // another goroutine may be closing it
 	}

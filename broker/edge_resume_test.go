@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/internal/session"
+	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -990,6 +991,42 @@ func TestDroppedDuplicateIsNotRepeated(t *testing.T) {
 		synctest.Wait()
 		if n := k.pending("q"); n != 1 {
 			t.Errorf("%d messages are pending, want 1", n)
+		}
+	})
+}
+
+// A closingClient ends its connection when its next connection logs in. The edge gets no further answer.
+type closingClient struct {
+	*client
+	edge *solo.Edge
+}
+
+func (c closingClient) Drain(<-chan struct{}) bool {
+	c.edge.LoseAnswers()
+	return true
+}
+
+// The next login cancels a blocked send, and the client sends the message again.
+func TestDrainedConnectionRepeatsNoSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, _ := withFullQueue(t)
+		old, err := k.a.Broker().Connect(broker.ConnInfo{ClientID: "id"}, closingClient{&client{closed: make(chan error, 1)}, k.a})
+		check(t, err)
+		startBlocking(func(done func(error)) { _ = old.SendOnce("id", "n", stored(q, "m"), done) })
+		next, err := dial(t, k.b.Broker(), broker.ConnInfo{ClientID: "id", Steal: true, Gone: make(chan struct{})})
+		check(t, err)
+		next.consume("q")
+		next.ack(nil, next.expect("first")...)
+		check(t, finish(t, func(done func(error)) { check(t, next.SendOnce("id", "n", stored(q, "m"), done)) }))
+		check(t, finish(t, func(done func(error)) { next.Forget("id", []string{"n"}, done) }))
+		next.Conn.Close()
+		k.Crash()
+		synctest.Wait()
+		c := k.connect(k.b, "")
+		c.consume("q")
+		c.ack(nil, c.expect("m")...)
+		if synctest.Wait(); k.pending("q") > 0 {
+			t.Error("the message was stored twice")
 		}
 	})
 }
