@@ -35,7 +35,7 @@ func TestBackupUnderLoad(t *testing.T) {
 		t.Skip("QUORATE_BACKUP is not set: see make test-backup")
 	}
 	ctx := timeout(t, 10*time.Minute+time.Duration(n)*time.Second/1000)
-	c := proc.New(t, proc.Setup{Nodes: 3})
+	c := proc.New(t, proc.Setup{Nodes: 3, Extra: `logLimit="4 gb"`}) // on a busy machine, the backup falls behind the log
 	c.Start()
 	b := &backlog{t: t, c: c, perQueue: n / 10, size: size}
 	for i := range 10 {
