@@ -18,7 +18,7 @@ func TestRandom(t *testing.T) {
 		r := rand.New(rand.NewPCG(n, 0))
 		run := randomRun{t: t, r: r, fs: memdisk.New(), options: smallOptions, log: &memLog{t: t, model: newModel()}}
 		run.log.open(t, run.fs, "store", smallOptions(r))
-		run.steps(large(120, 400))
+		run.steps(large(200, 400))
 	})
 }
 
@@ -33,7 +33,7 @@ func TestRandomRetained(t *testing.T) {
 		rig.expect(1)
 		run.log = rig.log
 		run.restart(run.fs)
-		run.steps(large(120, 400))
+		run.steps(large(200, 400))
 	})
 }
 
