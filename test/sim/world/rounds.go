@@ -169,13 +169,20 @@ func (w *World) maintain(master *host) {
 }
 
 // slowDown makes the master's disk slow until the master has handed over by itself. The master may stay
-// only for a backlog that a transfer would discard: some subscribers never catch up.
+// only for a backlog that a transfer would discard, because some subscribers never catch up, or if it
+// has written too rarely to judge its disk.
 func (w *World) slowDown(master *process) {
 	w.slowed, master.disk.slow = true, 100*ms+6*w.latency[1]
 	w.story.logf(master.h.name, "needs %v for a flush", master.disk.slow)
+	const enough = 14        // a verdict needs up to six steps, each with writes in two different seconds
+	busy := map[int64]bool{} // the seconds in which the log grew
+	last := master.node.Status().LastIndex
 	for end := time.Now().Add(time.Minute); w.master() == master; time.Sleep(100 * ms) {
+		if index := master.node.Status().LastIndex; index > last {
+			last, busy[time.Now().Unix()] = index, true
+		}
 		if time.Now().After(end) {
-			if notes := strings.Join(master.app.Status().Notes, "; "); !strings.Contains(notes, "a transfer would discard") {
+			if notes := strings.Join(master.app.Status().Notes, "; "); len(busy) >= enough && !strings.Contains(notes, "a transfer would discard") {
 				w.checker.violation("%s is still master with a slow disk: %s", master.h.name, notes)
 			}
 			return
