@@ -674,6 +674,7 @@ func TestDurableReplayOutlivesItsConnection(t *testing.T) {
 		defer admission.release(admission.limit)
 		st.beforeBody.Store(new(a.c.Close))
 		_, _ = a.c.Subscribe(spec) // the connection is closed
+		synctest.Wait()            // the backfill closes it, and frees the client id last
 		b := r.connect("a")
 		b.subscribe(spec)
 		b.wantSettled("a! b!")
