@@ -136,18 +136,23 @@ SUITES ?= $(long_suites)
 
 # The sizes in test-all.
 modest.test-orders         = ORDERS=1
+modest.test-store          = EFFORT=2
 modest.test-replica        = SEARCH=10
 modest.test-sim            = SIM_TIME=1m
+modest.test-mutants        = MUTANT='minority lease released unreserved'
 modest.test-reload         = RELOADS=20
+modest.test-models         = MODEL=lease
 modest.test-combinations   = TIME=1m
 modest.test-any-node       = TIME=1m
 modest.test-failover       = KILLS=3 RESTARTS=1
+modest.test-limits         = SESSIONS=10000
 modest.test-compat         = CLIENTS=5.19.12 QUORATE_ROUNDS=2
 modest.test-routing        = CONFIGURATIONS=200
 modest.test-network        = NETWORK_TIME=1m RATE=1000
 modest.test-article        = KILLS=3
 modest.test-backup         = MESSAGES=200000
 modest.test-standby        = LINE_TIME=30s
+modest.test-upgrade        = RELEASED=$(LAST_RELEASE)
 modest.test-migration      = MESSAGES=10000
 modest.fuzz                = FUZZTIME=2000x
 modest.torture             = TORTURE_TIME=1m
@@ -165,10 +170,11 @@ test-orders: ## run the package tests, or those of PACKAGES, with ORDERS (5) unu
 	flags=$$($(GO) run ./internal/testkit/overlay/raceflags -orders) && \
 	$(gotest) $$flags -count=$(ORDERS) -cpu 1 -parallel 4 -timeout 0 $(PACKAGES)
 
-test-store: ## run the store's large tests and Pebble's assertions; use more seeds for the log, queues, selectors and migration
-	QUORATE_STORE_TESTS=1 $(gotest) -timeout 60m ./store
+EFFORT ?= 40
+test-store: ## run the store's large tests and Pebble's assertions; use EFFORT (40) times the seeds, also for the log, queues, selectors and migration
+	QUORATE_EFFORT=$(EFFORT) QUORATE_STORE_TESTS=1 $(gotest) -timeout 0 ./store -faults $(EFFORT)0
 	$(gotest) -tags invariants -timeout 60m ./store
-	QUORATE_EFFORT=12 $(gotest) -timeout 60m ./wal ./broker/queue ./selector ./migrate
+	QUORATE_EFFORT=$(EFFORT) $(gotest) -timeout 0 ./wal ./broker/queue ./selector ./migrate
 
 SEARCH ?= 200
 test-replica: ## run each randomized replication test with SEARCH (200) seeds
@@ -181,14 +187,14 @@ test-sim: ## simulate clusters in virtual time for SIM_TIME (10m); SEED=n prints
 
 MUTANT_TIME ?= 10m
 test-mutants: ## plant bugs one at a time; the simulation must find each within MUTANT_TIME (10m)
-	QUORATE_MUTANTS=$(MUTANT_TIME) MUTANT=$(MUTANT) $(gotest) -timeout 0 -run TestMutants -v ./test/sim
+	QUORATE_MUTANTS=$(MUTANT_TIME) MUTANT='$(MUTANT)' $(gotest) -timeout 0 -run TestMutants -v ./test/sim
 
 RELOADS ?= 100
 test-reload: ## reload a cluster's configuration RELOADS times under load, with failovers in between
 	QUORATE_RELOADS=$(RELOADS) $(gotest) -timeout 30m -run TestReloadsUnderLoad -v ./node
 
-test-models: ## check the bootstrap, election, lease and resume models and their mutants with Spin
-	./scripts/model.sh
+test-models: ## check the bootstrap, election, lease and resume models, or one MODEL, and their mutants with Spin
+	./scripts/model.sh $(MODEL)
 
 # Options: SEED=n, BINARY=path, ACTIVEMQ=version, SCENARIO='text', SHRINK=n (the number of failures to shrink)
 test-combinations: $(if $(BINARY)$(ACTIVEMQ),,build) ## test generated feature combinations for TIME (10m); see docs/dev/combinations.md
@@ -208,8 +214,8 @@ test-reconnect: deps build ## run client LIBRARIES (all) with their own reconnec
 	./scripts/debian.sh mosquitto
 	QUORATE_RECONNECT="$(or $(LIBRARIES),all)" $(gotest) -timeout 40m -run TestClientsReconnect -v ./test
 
-test-limits: build ## check the refusal at each limit; measure how time and memory grow with the input
-	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(gotest) -timeout 60m -v ./test/limits
+test-limits: build ## check the refusal at each limit; measure how time and memory grow with the input; publish to SESSIONS (100000)
+	QUORATE_LIMITS=$(CURDIR)/bin/quorate $(gotest) -timeout 60m -v ./test/limits $(if $(SESSIONS),-sessions $(SESSIONS))
 
 # CLIENTS defaults to 5.15.3, 5.19.12 and 6.4.0; the results are printed as a table for each
 # protocol version. The target also tests the resource adapter and ActiveMQ-CPP (if installed),

@@ -19,7 +19,7 @@ import (
 	"github.com/quorate/quorate/wal"
 )
 
-var faults = flag.Int("faults", large(5, 400), "number of disk operations to fail")
+var faults = flag.Int("faults", 5, "number of disk operations to fail")
 
 // noFault is the number of an operation that no workload reaches.
 const noFault = 1 << 60

@@ -13,7 +13,7 @@ import (
 )
 
 func TestJobList(t *testing.T) {
-	seed.Each(t, uint64(large(1, 20)), func(t *testing.T, n uint64) {
+	seed.Each(t, 1, func(t *testing.T, n uint64) {
 		r := rand.New(rand.NewPCG(n, 0))
 		var l jobList
 		var want []JobPos

@@ -14,7 +14,7 @@ import (
 // crashes, restores and compares at random points.
 func TestRandom(t *testing.T) {
 	t.Parallel()
-	seed.Each(t, uint64(large(1, 40)), func(t *testing.T, n uint64) {
+	seed.Each(t, 1, func(t *testing.T, n uint64) {
 		r := rand.New(rand.NewPCG(n, 0))
 		run := randomRun{t: t, r: r, fs: memdisk.New(), options: smallOptions, log: &memLog{t: t, model: newModel()}}
 		run.log.open(t, run.fs, "store", smallOptions(r))
@@ -26,7 +26,7 @@ func TestRandom(t *testing.T) {
 // nothing, so each run starts with a retained generation.
 func TestRandomRetained(t *testing.T) {
 	t.Parallel()
-	seed.Each(t, uint64(large(1, 40)), func(t *testing.T, n uint64) {
+	seed.Each(t, 1, func(t *testing.T, n uint64) {
 		run := randomRun{t: t, r: rand.New(rand.NewPCG(n, 1)), fs: memdisk.New(), options: retainingOptions}
 		rig := newRetainRig(t, run.fs)
 		rig.send(5, rig.a, rig.b)

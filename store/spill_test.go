@@ -93,7 +93,7 @@ func places(all []Spilled) []SpillPlace {
 // slices.
 func TestSpillRandom(t *testing.T) {
 	t.Parallel()
-	seed.Each(t, uint64(large(1, 20)), func(t *testing.T, n uint64) {
+	seed.Each(t, 1, func(t *testing.T, n uint64) {
 		x := spillRun{t: t, r: rand.New(rand.NewPCG(n, 0)), lists: map[uint64][]SpillPlace{}}
 		x.s = openTestSpill(t, SpillOptions{FS: vfs.NewMem()})
 		for range large(300, 600) {

@@ -5,11 +5,11 @@ package limits
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"net"
 	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -19,34 +19,32 @@ import (
 	mqtt "github.com/quorate/quorate/mqtt/wire"
 )
 
+var sessions = flag.Int("sessions", 100_000, "number of offline sessions in TestWideFanOut")
+
 // TestWideFanOut publishes three QoS 2 messages to offline sessions in a cluster of three nodes. The
 // master is killed during the first two. Every session must receive each message once, in order.
 func TestWideFanOut(t *testing.T) {
 	if os.Getenv("QUORATE_LIMITS") == "" {
 		t.Skip("run by `make test-limits`")
 	}
-	for _, sessions := range []int{10_000, 100_000} {
-		t.Run(strconv.Itoa(sessions), func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
-			defer cancel()
-			f := &fanOut{Cluster: proc.New(t, proc.Setup{Nodes: 3, MQTT: true, LongTimeouts: true}), t: t, ctx: ctx, sessions: sessions}
-			for _, n := range f.Nodes {
-				n.Env = append(n.Env, fmt.Sprintf("QUORATE_MEMORY=%dmb", f.memory()>>20))
-			}
-			f.Start(f.Nodes...)
-			f.measure("subscribe", func() { f.eachSession(func(c *mqttClient) error { return c.subscribe(1, "update") }) })
-			f.publishWithFailover(1, false)
-			f.publishWithFailover(2, true)
-			f.measure("publish", func() { f.publish(3, false) })
-			f.measure("receive", func() { f.eachSession(receiveUpdates) })
-			depths, err := f.Depths(ctx)
-			check(t, err)
-			for name, n := range depths {
-				if n > 0 {
-					t.Fatalf("%s has %d further messages", name, n)
-				}
-			}
-		})
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
+	defer cancel()
+	f := &fanOut{Cluster: proc.New(t, proc.Setup{Nodes: 3, MQTT: true, LongTimeouts: true}), t: t, ctx: ctx, sessions: *sessions}
+	for _, n := range f.Nodes {
+		n.Env = append(n.Env, fmt.Sprintf("QUORATE_MEMORY=%dmb", f.memory()>>20))
+	}
+	f.Start(f.Nodes...)
+	f.measure("subscribe", func() { f.eachSession(func(c *mqttClient) error { return c.subscribe(1, "update") }) })
+	f.publishWithFailover(1, false)
+	f.publishWithFailover(2, true)
+	f.measure("publish", func() { f.publish(3, false) })
+	f.measure("receive", func() { f.eachSession(receiveUpdates) })
+	depths, err := f.Depths(ctx)
+	check(t, err)
+	for name, n := range depths {
+		if n > 0 {
+			t.Fatalf("%s has %d further messages", name, n)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 )
 
 // TestMutants checks that the simulation finds each planted bug. QUORATE_MUTANTS is the processor time
-// for each mutant, and MUTANT selects a single one. Every run uses the same seeds.
+// for each mutant, and MUTANT lists the only ones to plant. Every run uses the same seeds.
 func TestMutants(t *testing.T) {
 	limit, err := time.ParseDuration(os.Getenv("QUORATE_MUTANTS"))
 	if err != nil {
@@ -30,7 +31,7 @@ func TestMutants(t *testing.T) {
 	}
 	var table strings.Builder
 	for _, m := range overlay.Mutants {
-		if mutant != "" && mutant != m.Name {
+		if mutant != "" && !slices.Contains(strings.Fields(mutant), m.Name) {
 			continue
 		}
 		t.Run(m.Name, func(t *testing.T) {
