@@ -43,7 +43,10 @@ func (f *flow) demandOf(id *wire.ConsumerID) *demand {
 // forward sends a message to the target. It blocks while the target does not read, which also
 // blocks all other commands from the source connection.
 func (f *flow) forward(in *wire.MessageDispatch) {
-	first, shared := f.dedup.first()
+	first, shared := f, false
+	if isTopic(*in.Destination) { // only topic messages use another flow's network connection
+		first, shared = f.dedup.first()
+	}
 	f.from.HoldUntilWritten(first.to)
 	if first.to.WaitWritable() != nil && f.to.WaitWritable() != nil {
 		return // the bridge is closing, and the message will be redelivered
@@ -65,7 +68,7 @@ func (f *flow) forward(in *wire.MessageDispatch) {
 	}
 	switch {
 	case err != nil:
-	case shared && isTopic(*in.Destination) || copied:
+	case shared || copied:
 		err = f.dedup.send(via, p, in)
 	case f.returns(in.Message) && f.toActiveMQ():
 		f.sendLater(via, p, in)

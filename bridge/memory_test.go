@@ -76,3 +76,44 @@ func TestLargeMessageUsesBudget(t *testing.T) {
 		}
 	})
 }
+
+// The messages of a queue wait for the connection that carries them, and not for another connector's.
+func TestQueueWaitsForItsOwnConnector(t *testing.T) {
+	const messages = 12
+	names := []string{"older", "newer"}
+	for stalled := range names {
+		t.Run(names[stalled], func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p, target, flows := newPair(t), &stallingConn{resume: make(chan struct{})}, make([]*flow, len(names))
+				for i, name := range names {
+					terms := &Terms{Prefetch: messages, MessageTTL: 1, ConsumerTTL: 1, StaticOnly: true, Static: []message.Destination{queue(name)}}
+					flows[i] = p.flow(terms, func(c net.Conn) net.Conn {
+						if i != stalled {
+							return c
+						}
+						target.Conn = c
+						return target
+					})
+					defer flows[i].close()
+				}
+				synctest.Wait()
+				target.stalled.Store(true)
+				defer close(target.resume)
+				for _, name := range names {
+					for range messages {
+						if _, err := p.near.Post(t.Context(), &message.Message{Destination: queue(name), Format: message.Bytes, Body: make([]byte, budget.FreeInput/2)}); err != nil {
+							t.Fatal(err)
+						}
+						synctest.Wait()
+					}
+				}
+				if _, buffered, _ := flows[stalled].progress(); buffered > messages/2 {
+					t.Errorf("the stalled connector holds %d of %d messages in memory", buffered, messages)
+				}
+				if forwarded, _, _ := flows[1-stalled].progress(); forwarded != messages {
+					t.Errorf("the other connector has forwarded %d of %d messages", forwarded, messages)
+				}
+			})
+		})
+	}
+}
