@@ -176,3 +176,33 @@ func TestFailureOfAnotherConnectionIsFlagged(t *testing.T) {
 	source.receiveFlagged(sub, "m", true)
 	f.to.Break(net.ErrClosed)
 }
+
+// Two connectors lead to one broker, and each login there may write only to the topic of its connector.
+func TestEachConnectorUsesItsOwnLogin(t *testing.T) {
+	t.Parallel()
+	for _, fetched := range []bool{false, true} {
+		names, users, rights := []string{"a", "b"}, access.NewUsers(), &access.Permissions{}
+		for _, name := range names {
+			users.Add(name, name, name)
+			rights.Entries = append(rights.Entries, access.Entry{Kind: access.Topic, Pattern: name, Read: []string{name}, Write: []string{name}, Admin: []string{name}})
+		}
+		g := &access.Guard{Login: users, Permissions: rights}
+		l := link{start(t, "source"), startWith(t, broker.Config{Name: "target", Access: func() *access.Guard { return g }}, 0), fetched}
+		for i, name := range names {
+			l.up(func(t *Terms) {
+				t.Name, t.User, t.Password, t.RemoteUser, t.RemotePassword = name, name, name, name, name
+				t.StaticOnly, t.Static, t.ForceDurable = true, topics(name), topics(name)
+			})
+			l.source.awaitBridgeTopics(names[:i+1]...)
+		}
+		l.source.post(topics("b")[0], "", "m")
+		var s State
+		l.source.await("the target's response", func() bool {
+			s = l.owner().network.Bridges()[1]
+			return s.Forwarded+s.Fetched > 0 || s.Trouble != ""
+		})
+		if s.Trouble != "" {
+			t.Errorf("fetched %v: %s", fetched, s.Trouble)
+		}
+	}
+}

@@ -38,8 +38,9 @@ type dedupKey struct {
 
 func (p *transfer) key() dedupKey { return dedupKey{p.id.Identity(), p.sender, *p.dest} }
 
-// A direction is an ordered pair of broker IDs: source and target.
-type direction struct{ from, to string }
+// A direction is an ordered pair of broker IDs, source and target, with the user at the target. The flows
+// of a direction send on one connection, so they must have the same permissions.
+type direction struct{ from, to, user string }
 
 // A dedupRegistry holds one dedup for each direction. Several connectors can share a direction.
 type dedupRegistry struct {
@@ -49,7 +50,10 @@ type dedupRegistry struct {
 
 // join adds f to the dedup of its direction and returns that dedup.
 func (a *dedupRegistry) join(f *flow) *dedup {
-	w := direction{f.fromID.Value, f.toID.Value}
+	w := direction{f.fromID.Value, f.toID.Value, f.terms.RemoteUser}
+	if f.inward {
+		w.user = f.terms.User
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := a.byDirection[w]
