@@ -77,6 +77,7 @@ func TestUsersWithTheSameMessageID(t *testing.T) {
 	c.receive(sub, "first", "eve", "bob", "ann")
 	c.receiveFlagged(sub, "last", true) // the flag of the failover has crossed both bridges
 
+	forged.BrokerPath = []*wire.BrokerID{{Value: "a"}, {Value: "b"}}
 	c.sendRaw("net", true, queue("q"), "a resend of ann's message", forged)
 	a.post(queue("q"), "", "new")
 	c.receiveFlagged(sub, "new", false)

@@ -213,3 +213,31 @@ func TestRetryIntoTheBridgesSubscription(t *testing.T) {
 	source.post(topics("t")[0], "", "last")
 	target.receive(sub, "last")
 }
+
+// A lost acknowledgement leaves one copy of a message at b, and its resend goes to c. Each of the two
+// brokers then forwards its copy to the other, which must not leave both without the message.
+func TestCopiesOfAResendCross(t *testing.T) {
+	t.Parallel()
+	a, b, c := start(t, "a"), start(t, "b"), start(t, "c")
+	static := func(t *Terms) { t.MessageTTL, t.StaticOnly, t.Static = 2, true, []message.Destination{queue("q")} }
+	forward := func(from, to *testBroker) {
+		from.connect(to, static)
+		from.await("the confirmation", func() bool { return from.network.Bridges()[0].Forwarded == 1 })
+		link{source: from}.down()
+	}
+	a.post(queue("q"), "", "m")
+	a.Hold(true, false)
+	a.connect(b, static)
+	a.await("the confirmation", func() bool { return a.network.Bridges()[0].Forwarded == 1 })
+	a.network.Cut()
+	a.Failover()
+	a.resetNetwork()
+
+	forward(a, c)
+	forward(b, c)
+	forward(c, b)
+	for _, s := range []*testBroker{b, c} {
+		s.post(queue("q"), "", "last")
+		s.receiveFlagged(s.consume(s.client(), client.Spec{Destination: "/queue/q"}), "m", true)
+	}
+}

@@ -179,7 +179,7 @@ const senderLength = 16
 // Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
 // the client may remove the messages anyway. A second hop with the same login changes nothing.
 //
-// shared is the key that the copies of a forwarded topic message have in common, or nil.
+// shared is the key that the copies of a forwarded message have in common, or nil.
 func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.Message, shared *forwardedKey) {
 	first := p.cutFirstDestination(m.Destination)
 	if !p.Forwarded {
@@ -199,18 +199,19 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 		c.separateByUser(p)
 	}
 	// p now has the keys of release 0.3, which omit the sender.
-	mixed := (claimed != "" || own != "") && !c.r.supports(feature.SenderKeys)
-	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic() // only these messages take several routes
-	again := false
-	if topic || mixed && claimed != "" {
+	hop := hopKey(m)
+	mixed := (claimed != "" || own != "" || hop != "") && !c.r.supports(feature.SenderKeys)
+	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic()
+	severalRoutes, again := topic || hop != "", false
+	if severalRoutes || mixed && claimed != "" {
 		k, ok := common.forwardedKey()
-		if again = ok && !c.r.commonKeys.add(k) || c.r.storedBefore(common) || c.r.hasStored(p); ok && topic {
+		if again = ok && !c.r.commonKeys.add(k) || c.r.storedBefore(common) || c.r.hasStored(p); ok && severalRoutes {
 			shared = new(k)
 		}
 	}
-	if claimed != "" || own != "" && topic && !c.r.hasStored(p) {
+	if claimed != "" || hop != "" || own != "" && topic && !c.r.hasStored(p) {
 		// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
-		if v := common.variant(own + "\x00" + claimed); !mixed || again && !w.Resent || c.r.hasStored(&v) {
+		if v := common.variant(own + "\x00" + claimed + hop); !mixed || again && !w.Resent || c.r.hasStored(&v) {
 			*p = v
 		}
 	}
@@ -219,6 +220,18 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 	}
 	w.Sender, w.Resent = claimed+own, w.Resent || again
 	return withWire(m, w), shared
+}
+
+// hopKey returns the part of a key that separates the copies of a queue message by their number of hops,
+// or "" at the first hop. A resend can take another route than the first copy. If each copy then reached a
+// broker that has passed on the other, both would be dropped. With this key, the copy with the most hops stays.
+func hopKey(m *message.Message) string {
+	value, _ := m.Property(message.BrokerPath)
+	path, _ := value.(string)
+	if n := strings.Count(path, ","); n > 0 && !m.Destination.Kind.IsTopic() {
+		return "\x00" + strconv.Itoa(n)
+	}
+	return ""
 }
 
 func withWire(m *message.Message, w message.Wire) *message.Message {

@@ -292,3 +292,25 @@ func TestResendOfUnloggedMessage(t *testing.T) {
 		})
 	}
 }
+
+// A queue message is dropped only if it has arrived before with the same number of hops. Another copy is flagged.
+func TestQueueMessageWithMoreHopsIsFlagged(t *testing.T) {
+	for name, p := range duplicateKeys {
+		simulate(t, name, func(t *testing.T) {
+			r, q := newRig(t, nil), queueNamed("q")
+			o := r.connect("")
+			o.subscribe(Spec{Destination: q})
+			p.Forwarded = true
+			for _, path := range []string{"[a]", "[a, b]", "[a, b]", "[a, c]", "[a, b, c]"} {
+				m := persistent(q, path).With(message.BrokerPath, path)
+				r.must(wait(t, func(done func(error)) { r.must(o.c.SendFrom(p, m, nil, done)) }))
+			}
+			for i, d := range o.expect("[a]", "[a, b]", "[a, b, c]") {
+				if d.Redelivered != (i > 0) {
+					t.Errorf("copy %d: redelivered is %v", i+1, d.Redelivered)
+				}
+			}
+			o.nothing(r)
+		})
+	}
+}
