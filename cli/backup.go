@@ -72,7 +72,9 @@ a backup only if a later one is intact.`,
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
-		lowerPriority()
+		if !o.logOnly { // a starved archive would fall behind the node's logLimit, and get a gap
+			lowerPriority()
+		}
 		return o.run(ctx, c, args[0])
 	}
 	c.AddCommand(backupCheckCommand())
