@@ -218,12 +218,15 @@ func (r *master) relayedPrincipal(l relaywire.Login, node string) (*principal, e
 
 // close ends the connection. If sends are blocked, it first only releases the consumers and the
 // client id, because a program that does not wait for responses may exit after its last send.
+//
+// A connection with noted sends releases nothing, so that the client's next login cancels them. They
+// could otherwise be stored again after that client has resent them and deleted their notes.
 func (q *relayRequest) close(_ none, done func(none, error)) {
 	rc, c := q.rc, q.onLine.conn
 	c.awaitLastSends()
 	rc.endReservation()
 	rc.mu.Lock()
-	blocked := rc.busy > 0
+	blocked, noted := rc.busy > 0, rc.noted
 	if blocked {
 		rc.closing = q
 	}
@@ -235,8 +238,12 @@ func (q *relayRequest) close(_ none, done func(none, error)) {
 		done(none{}, nil)
 		return
 	}
-	c.Leave()
-	q.accept()
+	if noted {
+		rc.reportDrained(true) // the edge waits for the answer to Close before it reports that
+	} else {
+		c.Leave()
+		q.accept()
+	}
 	rc.rl.active.Add(-1) // the request is started again when the sends have ended
 	rc.rl.r.relays.served.Go(func() {
 		timeout := time.NewTimer(closeTimeout)

@@ -45,6 +45,7 @@ type relayConn struct {
 	timing  bool
 	busy    int           // goroutines that stayed with a blocked request
 	closing *relayRequest // a Close that waits for them
+	noted   bool          // the edge has sent a message with a note; see SendOnce
 	lines   map[uint64]*relayLine
 	sweepAt int
 	subs    map[uint64]*relaySub
@@ -116,6 +117,7 @@ func (rc *relayConn) enqueue(q *relayRequest) {
 	if q.Calls(callClose.name) {
 		rc.leaving.Store(true)
 	}
+	rc.noted = rc.noted || q.Kind == relaywire.RequestSend && q.Value != nil
 	q.rc, rc.queue = rc, append(rc.queue, q)
 	if !rc.running {
 		rc.running = true

@@ -34,6 +34,7 @@ type connection struct {
 
 	confirms    atomic.Bool // the client has published with QoS 1 or 2
 	unconfirmed atomic.Bool // the client has published with QoS 0
+	exactlyOnce atomic.Bool // the reader has read a PUBLISH with QoS 2
 
 	// Set during CONNECT and constant afterwards.
 	version       wire.Version
@@ -148,7 +149,12 @@ func (c *connection) route(p wire.Packet) bool {
 		}
 		c.applyDisconnect(p)
 		c.request(p)
-	case *wire.Publish, *wire.Subscribe, *wire.Unsubscribe:
+	case *wire.Publish:
+		if p.QoS == 2 {
+			c.exactlyOnce.Store(true)
+		}
+		c.request(p)
+	case *wire.Subscribe, *wire.Unsubscribe:
 		c.request(p)
 	default:
 		c.fail(protocolErrorf(badSequence, "unexpected %s after CONNECT", p.Type()))
@@ -204,9 +210,10 @@ func (c *connection) answerHalfClosed() {
 
 // notifyClosed reports to the broker that the client has closed the connection. For a persistent
 // session it does nothing, because the client's next connection takes over and resends the
-// unconfirmed messages. Options.Refuse forbids that takeover, so it removes the exception.
+// unconfirmed messages. Options.Refuse forbids that takeover, so it limits the exception to QoS 2
+// messages, which must not be stored after their resend; see Drain.
 func (c *connection) notifyClosed() {
-	if !c.stored() || c.opt.Refuse {
+	if !c.stored() || c.opt.Refuse && !c.exactlyOnce.Load() {
 		c.bc.Leave()
 	}
 }

@@ -216,6 +216,74 @@ func TestSessionEndOvertakesBlockedPublish(t *testing.T) {
 	}
 }
 
+// A QoS 2 message waits behind a blocked PUBLISH when its connection ends. The client completes the
+// exchange on its next connection, which deletes the note.
+func TestBlockedQoS2IsNotStoredAfterItsResend(t *testing.T) {
+	disconnect := func(p *peer) { p.send(&wire.Disconnect{Kind: wire.TypeDisconnect}) }
+	closeSocket := func(p *peer) { p.Close() }
+	for name, s := range map[string]struct {
+		end            func(*peer)
+		change         func(*cluster)
+		refuse, direct bool
+	}{
+		"DISCONNECT":          {end: disconnect},
+		"keep-alive timeout":  {end: func(*peer) {}},
+		"crash":               {end: disconnect, change: (*cluster).Crash},
+		"transfer":            {end: disconnect, change: (*cluster).Transfer},
+		"no takeover":         {end: closeSocket, refuse: true},
+		"no takeover, master": {end: closeSocket, refuse: true, direct: true},
+	} {
+		inCluster(t, name, blocking(), func(c *cluster) {
+			at := c.a
+			if c.refuse = s.refuse; s.direct {
+				at = nil
+			}
+			watcher, first := c.watcher(), c.login(at, "device", keepSession, func(c *wire.Connect) { c.KeepAlive = 2 })
+			first.publish(fullTopic, "fits")
+			first.publish("status", "first") // later sends to the topic do not wait for the master
+			watcher.receive("status", "first")
+			synctest.Wait()
+			once := &wire.Publish{Topic: "status", QoS: 2, ID: 1, Payload: []byte("once")}
+			first.send(&wire.Publish{Topic: fullTopic, Retain: true}, once) // the edge repeats a retained message
+			s.end(first)
+			if pass(4 * time.Second); s.change != nil {
+				s.change(c)
+			}
+			second := c.login(c.b, "device", keepSession)
+			second.send(once)
+			second.ack(wire.TypePubrel, second.wantAck(wire.TypePubrec))
+			second.wantAck(wire.TypePubcomp)
+			if watcher.receive("status", "once"); s.change != nil {
+				s.change(c)
+			}
+			if err := c.Broker.Purge(c.t.Context(), fullQueue.Name); err != nil {
+				c.t.Fatal(err)
+			}
+			watcher.quietFor(time.Second)
+		})
+	}
+}
+
+// The blocked messages of a client that does not return are stored.
+func TestBlockedQoS2OutlivesItsConnection(t *testing.T) {
+	inCluster(t, "edge", blocking(), func(c *cluster) {
+		watcher, device := c.watcher(), c.login(c.a, "device", keepSession)
+		device.publish(fullTopic, "fits")
+		device.publish("status", "first")
+		watcher.receive("status", "first")
+		synctest.Wait()
+		device.send(&wire.Publish{Topic: fullTopic}, &wire.Publish{Topic: "status", QoS: 2, ID: 1, Payload: []byte("last")})
+		device.disconnect()
+		if err := c.Broker.Purge(c.t.Context(), fullQueue.Name); err != nil {
+			c.t.Fatal(err)
+		}
+		watcher.receive("status", "last")
+		if synctest.Wait(); c.Broker.HasClient("device") {
+			c.t.Error("the client id is in use")
+		}
+	})
+}
+
 // A non-persistent session must end if its subscription with QoS 1 or 2 may have lost messages.
 func TestNonPersistentSessionAcrossChangeOfMaster(t *testing.T) {
 	for name, change := range masterChanges {

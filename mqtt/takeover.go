@@ -42,7 +42,12 @@ func (c *connection) Drain(stop <-chan struct{}) (ended bool) {
 		}
 		last = now
 	}
-	return false
+	select {
+	case <-c.detached: // the client has disconnected, and only its blocked requests remain
+		return c.opt.Refuse // otherwise the login replaces the connection
+	default:
+		return false
+	}
 }
 
 // ended reports whether the connection has ended.
