@@ -952,6 +952,21 @@ func TestEndedConnectionRepeatsNoChangeOfANote(t *testing.T) {
 	}
 }
 
+// The message is back in its queue, so a note must not say that it is consumed.
+func TestClosedConnectionConsumesWithoutANote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, c := withFullQueue(t)
+		c.consume("q")
+		d := c.expect("first")[0]
+		c.post(stored(q, "blocked"), nil) // the master keeps the connection
+		c.Conn.Close()
+		wantKind(t, finish(t, func(done func(error)) { d.Sub.Settle(d.ID, d.ID, broker.Outcome{Note: "n"}, nil, done) }), broker.KindNotMaster)
+		if notes := k.Broker.Noted("n"); len(notes) > 0 {
+			t.Errorf("the notes %q are stored", notes)
+		}
+	})
+}
+
 func TestEndedConnectionRepeatsNoWill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, broker.Config{})

@@ -378,6 +378,10 @@ func (es *edgeSub) settle(op string, first, last uint64, how Outcome, tx *Tx, d 
 	}
 	held, err := es.take(op, first, last, how, tx, d)
 	if len(held) == 0 && how.Note != "" {
+		if err := es.line.usable(op); err != nil { // the message may be back in its queue
+			es.line.echo(0, err, done)
+			return
+		}
 		e.mu.Unlock()
 		callNote.start(es.line, [2]string{es.line.info.ClientID, how.Note}, done)
 		return

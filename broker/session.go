@@ -351,6 +351,11 @@ func (c *localConn) consumeWithNote(s *Subscription, sel selection, note string,
 	if s != nil {
 		_, _ = s.take(o.ack, sel, nil, nil) // only a named delivery can be refused
 	}
+	if o.ack.source == nil && c.ended.Load() { // the message may be back in its queue
+		o.err = closedError(o.name)
+		c.submit(o)
+		return
+	}
 	if o.ack.source != nil {
 		o.ack.remove(&b.batch)
 		o.undo, b.effects = undoAck, append(b.effects, func(outs []store.Outcome) { o.ack.settled(Outcome{}, outs) })

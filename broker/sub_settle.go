@@ -46,7 +46,7 @@ type Outcome struct {
 	Skipped bool
 
 	// Note is stored for the connection's client id, in the log entry that removes the messages. It requires
-	// Settle with Consumed and without a transaction.
+	// Settle with Consumed and without a transaction. A closed connection stores no note.
 	Note string
 }
 

@@ -107,6 +107,45 @@ func TestOvertakenMessageKeepsItsPacketID(t *testing.T) {
 	})
 }
 
+// A PUBREC reaches the master after its connection was replaced, so its message is back in the queue.
+// A message of a higher priority then overtakes that message.
+func TestLatePubrecDuplicatesNothing(t *testing.T) {
+	withPriorities(t, func(c *cluster, send func(int, uint8)) {
+		c.prefetch = 1
+		p := c.login(c.a, "device", keepSession)
+		p.subscribe(2, "t")
+		send(0, 1)
+		low := p.receive("t", "0").ID
+		synctest.Wait()
+		c.a.LoseAnswers()
+		next, err := c.Broker.Connect(broker.ConnInfo{ClientID: "device", Steal: true}, noOutlet{})
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		p.ack(wire.TypePubrec, low)
+		send(1, 9)
+		synctest.Wait()
+		next.Close()
+
+		p = c.login(nil, "device", keepSession)
+		_, released := want[wire.Packet](p).(*wire.Ack) // after a PUBREL, the client detects no duplicate
+		if released {
+			p.ack(wire.TypePubcomp, low)
+			p.receive("t", "1")
+		}
+		p.sync()
+		p.disconnect()
+
+		p = c.login(nil, "device", keepSession)
+		p.ack(wire.TypePubrec, p.receive("t", "1").ID)
+		for range 2 {
+			if m, ok := want[wire.Packet](p).(*wire.Publish); ok && (released || m.ID != low) {
+				c.t.Fatalf("the message %s is delivered twice", m.Payload)
+			}
+		}
+	})
+}
+
 // A SUBSCRIBE takes the last place below a limit, and the edge repeats it because the answer is lost.
 func TestRepeatedSubscribeAtTheLimit(t *testing.T) {
 	for qos := range byte(2) {
