@@ -338,9 +338,6 @@ func (b *Broker) DeleteDurable(ctx context.Context, client, name string) error {
 	if err != nil {
 		return err
 	}
-	if review := ReviewOf(ctx); box.intake.prepared.Load().orZero().messages > 0 && !review.Force {
-		return errorf(KindInUse, "unsubscribe", "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
-	}
 	return r.dropDurable(ctx, "unsubscribe", exit{box: box, reason: ReasonDeleted})
 }
 
@@ -660,6 +657,9 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 	}
 	if x.reason.fate() != fateBin {
 		return propose(&x)
+	}
+	if box.durable != nil && box.intake.prepared.Load().orZero().messages > 0 && !review.Force {
+		return errorf(KindInUse, op, "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
 	}
 	if x.reason != ReasonPurged && r.cfg.Bin.Keep > 0 && !review.Force && !review.owner && r.orphanAcks.hasVolatile(box) {
 		return errorf(KindInUse, op, "%s has non-persistent messages in an open transaction, which the bin cannot keep: end the transaction first%s", box.dest, review.forceHint("destroys them"))

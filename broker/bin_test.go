@@ -827,3 +827,19 @@ func TestRestoreIsRefusedDuringBackfill(t *testing.T) {
 		r.restoreAll(Change{Done: 1})
 	})
 }
+
+func TestReplaceSubscriptionWithAPreparedSend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
+		c := r.connect("c")
+		c.send(persistent(topicNamed("t"), "1"), c.begin(branchName))
+		r.must(errorOf(c.prepare(branchName)))
+		replacement := Spec{Destination: topicNamed("t"), DurableName: "s", Selector: "JMSPriority = 4"}
+		refusal := c.trySubscribe(replacement)
+		c.mustCommit()
+		wantKind(t, refusal, KindInUse)
+		c.subscribe(replacement)
+		r.wantInBin(1)
+	})
+}
