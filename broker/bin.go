@@ -428,26 +428,34 @@ func (r *master) binExpiryLoop() {
 			return
 		case <-t.C:
 			began := time.Now()
-			ids := r.expiredBinEntries(r.cfg.Store.InBin())
+			batch := r.binExpiry(r.cfg.Store.InBin())
 			r.retained.selectors.prune()
 			pause := max(binPeriod, binScanFactor*time.Since(began))
-			r.deleteBinEntries(ids)
+			if batch.Len() > 0 {
+				if _, err := r.proposeAndWait(r.ctx, "empty the bin", batch, nil); err != nil {
+					r.logFailure(err, "Cannot delete expired bin entries")
+				}
+			}
 			t.Reset(pause)
 		}
 	}
 }
 
-// deleteBinEntries permanently deletes entries of the bin.
-func (r *master) deleteBinEntries(ids []store.QueueID) {
-	var batch store.Batch
-	for _, id := range ids {
-		batch.DeleteQueue(id)
-	}
-	if batch.Len() > 0 {
-		if _, err := r.proposeAndWait(r.ctx, "empty the bin", &batch, nil); err != nil {
-			r.logFailure(err, "Cannot delete expired bin entries")
+// binExpiry returns the batch that deletes the expired entries among all. An entry that was empty stays
+// if a message reaches it first, because the message has not had its time in the bin.
+func (r *master) binExpiry(all []store.QueueInfo) *store.Batch {
+	batch, ids := new(store.Batch), r.expiredBinEntries(all)
+	for i := 0; len(ids) > 0; i++ {
+		if all[i].ID != ids[0] {
+			continue
+		}
+		if ids = ids[1:]; all[i].Depth == 0 {
+			batch.DeleteIdle(all[i].ID)
+		} else {
+			batch.DeleteQueue(all[i].ID)
 		}
 	}
+	return batch
 }
 
 // binLimit returns the size limit of the bin in bytes, or 0 if the bin is disabled or unavailable.
@@ -461,9 +469,9 @@ func (r *master) binLimit() int64 {
 	return r.cfg.Limits.Store / 10
 }
 
-// expiredBinEntries selects the bin entries to delete from all, which is sorted oldest first. An
-// entry that by itself exceeds the size limit of the bin is deleted, and does not cause the
-// deletion of other entries.
+// expiredBinEntries selects the bin entries to delete from all, which is sorted oldest first, and
+// keeps that order. An entry that by itself exceeds the size limit of the bin is deleted, and does not
+// cause the deletion of other entries.
 //
 // Messages can arrive after a request has checked the limit. The entries of the last binGrace may
 // therefore exceed the limit, by at most the size of the store.

@@ -843,3 +843,22 @@ func TestReplaceSubscriptionWithAPreparedSend(t *testing.T) {
 		r.wantInBin(1)
 	})
 }
+
+// The bin deletes an entry that has stayed empty, while a message is on its way into that entry.
+func TestEmptyBinEntryKeepsALateMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		c, q := r.connect(""), queueNamed("q")
+		sub := c.subscribe(Spec{Destination: q})
+		c.sendVolatile(q, "1")
+		c.expect("1")
+		r.must(r.b.Purge(t.Context(), "q"))
+		time.Sleep(2*removalBinAge - binPeriod/2)
+		resume := r.log.pause()
+		sub.Close(nil)
+		time.Sleep(binPeriod)
+		resume()
+		synctest.Wait()
+		r.wantInBin(1)
+	})
+}
