@@ -180,7 +180,8 @@ func (x *export) snapshot(ctx context.Context) ([]boxSnapshot, error) {
 }
 
 func (s *shard) snapshot(box *mailbox, prepared map[*queue.Entry]bool) boxSnapshot {
-	s.perform(box) // a message may be on its way to the spill
+	s.releaseHeld(box) // the export omits messages that are being dead-lettered
+	s.perform(box)     // a message may be on its way to the spill
 	snap := boxSnapshot{box: box, spill: box.spill, offloaded: box.offloaded, bytes: box.stats.spilled.Load()}
 	snap.window = box.machine.Export(s.now(), func(e *queue.Entry) bool {
 		if prepared[e] {

@@ -416,3 +416,26 @@ func TestHandoverDuringMove(t *testing.T) {
 		b.nothing(r)
 	}
 }
+
+// A message that is held back for a full dead letter queue is still pending.
+func TestHandoverKeepsHeldDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
+		})
+		c, m := r.connect(""), volatileMessage(queueNamed("q"), "expired")
+		c.sends(queueNamed("ActiveMQ.DLQ"), 1, 1)
+		m.Expiration = time.Now().Add(time.Second).UnixMilli()
+		c.send(m, nil)
+		time.Sleep(DefaultPolicy().ExpirePeriod + 2*time.Second)
+		if _, complete := r.b.HandoverSize(); !complete {
+			t.Fatal("the transfer is predicted to discard messages")
+		}
+		r.cfg.Policies = defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+		if report := r.transfer(); report.Messages != 1 || report.Discarded != 0 {
+			t.Fatalf("got %+v, want 1 message", report)
+		}
+		time.Sleep(DefaultPolicy().ExpirePeriod + 2*time.Second)
+		r.wantBodies("ActiveMQ.DLQ", "1", "expired")
+	})
+}
