@@ -674,7 +674,13 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 		}
 		empty := x
 		empty.onlyEmpty = true
-		if err := propose(&empty); !errors.Is(err, errNotEmpty) {
+		err := r.withholding(op, &empty, func() error {
+			if box.stats.volatile.Load() > 0 {
+				return errNotEmpty
+			}
+			return propose(&empty)
+		})
+		if !errors.Is(err, errNotEmpty) {
 			return err
 		}
 		v = box.volume()

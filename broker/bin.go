@@ -235,23 +235,36 @@ func (r *master) binVolatile(ctx context.Context, op string, x *exit, propose fu
 	if err := r.moveVolatileToBin(ctx, op, x); err != nil {
 		return err
 	}
+	return r.withholding(op, x, func() error {
+		if err := r.moveVolatileToBin(ctx, op, x); err != nil {
+			return err
+		}
+		return propose(x)
+	})
+}
+
+// withholding calls f, and withholds non-persistent arrivals until the log has applied the proposals of f.
+func (r *master) withholding(op string, x *exit, f func() error) error {
 	if err := r.handover.beginRemoval(op); err != nil {
 		return err
 	}
-	defer r.handover.endRemoval()
-	box, begun := x.box, make(chan struct{})
-	box.shard.inbox.post(event{kind: evFunc, call: func() { box.withheld.requests++; close(begun) }})
+	box := x.box
 	x.resume = sync.OnceFunc(box.releaseWithheld)
-	defer box.shard.inbox.post(event{kind: evFunc, call: x.resume})
-	select {
-	case <-begun:
-	case <-r.ctx.Done():
+	end := func() {
+		box.shard.inbox.post(event{kind: evFunc, call: x.resume})
+		r.handover.endRemoval()
+	}
+	if box.shard.runAndWait(r.ctx, func() { box.withheld.requests++ }) != nil {
+		end()
 		return notServing()
 	}
-	if err := r.moveVolatileToBin(ctx, op, x); err != nil {
-		return err
+	err := f()
+	if KindOf(err) == KindUnknown { // the caller has stopped waiting for a proposal
+		r.cfg.Store.Propose(new(store.Batch), func(store.Result, error) { end() })
+	} else {
+		end()
 	}
-	return propose(x)
+	return err
 }
 
 // moveVolatileToBin is one pass of binVolatile. It sets x.bin if there are non-persistent messages.

@@ -862,3 +862,41 @@ func TestEmptyBinEntryKeepsALateMessage(t *testing.T) {
 		r.wantInBin(1)
 	})
 }
+
+// A sender waits only a second for the deletion of a queue, and the caller may stop waiting too.
+func TestNonPersistentMessageArrivesDuringASlowRequest(t *testing.T) {
+	for _, name := range []string{"delete empty", "canceled delete", "canceled purge"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withBin)
+			c, q, request := r.connect(""), queueNamed("q"), r.b.Delete
+			if name == "canceled purge" {
+				request = r.b.Purge
+			}
+			r.must(r.b.Create(t.Context(), q))
+			canceled := name != "delete empty"
+			if canceled {
+				c.sends(q, 1, 1)
+			}
+			r.must(r.b.current().activate(t.Context(), name, feature.Bin))
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			resume, ended := r.log.pause(), make(chan error, 1)
+			go func() { ended <- request(ctx, "q") }()
+			synctest.Wait()
+			c.sendVolatile(q, "2")
+			if canceled {
+				cancel()
+			}
+			synctest.Wait()
+			resume()
+			if err := <-ended; (err != nil) != canceled {
+				t.Fatalf("the request returned %v", err)
+			}
+			synctest.Wait()
+			r.wantBodies("q", "2")
+			if n := r.b.current().admission.inFlight(); n != 0 {
+				t.Errorf("%d bytes remain in flight", n)
+			}
+		})
+	}
+}

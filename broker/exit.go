@@ -33,7 +33,7 @@ type exit struct {
 	binnedAll bool   // the last pass of binVolatile has left no waiting message behind
 	user      string // recorded in the bin
 	onlyEmpty bool   // the store refuses the deletion if a message is pending
-	resume    func() // ends the withholding of binVolatile, on the shard; may be nil
+	resume    func() // ends master.withholding, on the shard; may be nil
 	at        int64  // the time for the trace, if the caller has read the clock
 }
 
