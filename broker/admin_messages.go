@@ -29,7 +29,7 @@ type Selection struct {
 // A Change is the result of an operation on messages.
 type Change struct {
 	Done int // messages processed
-	Busy int // selected messages that were skipped because consumers hold them
+	Busy int // selected messages that were skipped because consumers, transactions or other moves hold them
 	Left int // selected messages that were skipped because a target is full or missing
 }
 

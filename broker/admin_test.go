@@ -229,3 +229,46 @@ func TestMovesAndRestoresRespectTheStoreLimit(t *testing.T) {
 		want(Change{Done: 1, Left: 1})(r.b.RestoreFromBin(ctx, r.b.InBin()[0].ID))
 	})
 }
+
+// A message that waits for its dead letter queue is still pending, so a request must not omit it silently.
+func TestRemovalReportsPendingDeadLetters(t *testing.T) {
+	for _, name := range []string{"persistent", "non-persistent"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies = defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+			})
+			c, q := r.connect(""), queueNamed("q")
+			m := persistent(q, "1")
+			m.Persistent = name == "persistent"
+			c.send(m, nil)
+			sub := c.subscribe(Spec{Destination: q})
+			d := c.expect("1")[0]
+			r.log.failWith(store.ErrRefused) // the creation of the dead letter queue fails
+			sub.Reject(d, nil)
+			synctest.Wait()
+			r.log.failWith(nil)
+			if got, err := r.b.Remove(t.Context(), "q", Selection{}); got != (Change{Busy: 1}) || err != nil {
+				t.Errorf("removed %+v, %v, and %d messages are pending", got, err, r.depth(q))
+			}
+		})
+	}
+}
+
+func TestRemovalFromAStalledQueueReportsWhatIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, q := newRig(t, nil), queueNamed("q")
+		c := r.connect("")
+		c.sends(queueNamed("ActiveMQ.DLQ"), 1, 1)
+		c.sends(q, 1, 5)
+		r.reload(Rules{Policies: Policies{
+			Default: &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })},
+			Entries: []Entry{{Pattern: "q", Policy: policyWith(func(p *Policy) { p.QueueMessages, p.Overflow = 2, OverflowDropOldest })}},
+		}})
+		synctest.Wait()
+		got, err := r.b.Remove(t.Context(), "q", Selection{})
+		synctest.Wait()
+		if left := int(r.depth(q)); err != nil || got.Busy != left {
+			t.Errorf("removed %+v, %v, and %d messages are pending", got, err, left)
+		}
+	})
+}

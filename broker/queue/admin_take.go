@@ -12,8 +12,9 @@ type Seizure struct {
 	UpTo   Place             // inclusive upper bound; zero means no bound
 
 	// Taken receives the entries that one step has taken. Each Entry is Held: the caller moves or
-	// drops it and then calls Settle. busy is the number of matching messages that consumers hold.
-	// If next is set, the caller continues with Machine.Seize. Otherwise the seizure is complete.
+	// drops it and then calls Settle. busy is the number of matching messages that consumers or
+	// other moves hold. If next is set, the caller continues with Machine.Seize. Otherwise the
+	// seizure is complete.
 	Taken func(list []*Entry, busy int, next bool)
 
 	begun  bool  // the volatile messages in memory have been examined
@@ -55,7 +56,7 @@ func (m *Machine) seizeVolatile(s *Seizure, n int) (list []*Entry, busy int) {
 			continue
 		}
 		switch {
-		case e.Busy():
+		case e.taken():
 			busy++
 		case e.state.waiting() && len(list) < n && s.passed.Less(e.Place):
 			list = append(list, e)
@@ -89,7 +90,7 @@ func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
 		}
 		old := m.window.list[i]
 		if !old.state.waiting() {
-			if old.Busy() {
+			if old.taken() {
 				busy++
 			}
 			continue
@@ -141,6 +142,9 @@ func (m *Machine) Find(p Place) *Entry {
 
 // Busy reports whether a consumer holds e, or has acknowledged it without a commit so far.
 func (e *Entry) Busy() bool { return e.state == Delivered || e.state == Held && e.consumer != nil }
+
+// taken reports whether e is Busy, or is being dead-lettered or moved. It may still return to the queue.
+func (e *Entry) taken() bool { return e.state == Delivered || e.state == Held }
 
 // With returns the consumer to which e is delivered, or nil.
 func (e *Entry) With() *Consumer {

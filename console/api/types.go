@@ -268,7 +268,7 @@ type Selection struct {
 // A Change is the result of an operation on messages.
 type Change struct {
 	Done int `json:"done"`
-	Busy int `json:"busy"` // selected messages that were skipped because consumers hold them
+	Busy int `json:"busy"` // selected messages that were skipped because consumers, transactions or other moves hold them
 	Left int `json:"left"` // selected messages that were skipped because the target would not have stored them
 }
 

@@ -119,7 +119,7 @@ func (fn bulkOp) complete(ctx context.Context, b *broker.Broker) (broker.Change,
 // Skipped describes the messages that an operation has skipped. The text is empty or starts with a comma.
 func Skipped(c broker.Change, cause string) (text string) {
 	if c.Busy > 0 {
-		text = fmt.Sprintf(", %d skipped because consumers or transactions hold them", c.Busy)
+		text = fmt.Sprintf(", %d skipped because consumers, transactions or other moves hold them", c.Busy)
 	}
 	if c.Left > 0 {
 		text += fmt.Sprintf(", %d skipped because %s", c.Left, cmp.Or(cause, "their target would not store them"))
