@@ -37,6 +37,8 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 		out, err := r.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
 			if err == nil {
 				x.applied(&out)
+				info, _ := r.cfg.Store.Queue(box.id)
+				box.intake.purged.Store(uint64(info.Last))
 				box.shard.inbox.post(event{kind: evFunc, box: box, call: func() { box.purge(x) }})
 			}
 		})

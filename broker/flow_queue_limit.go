@@ -83,9 +83,10 @@ func (s *sharedVolume) add(v volume) {
 
 // An intake tracks the messages that are on their way into a mailbox.
 type intake struct {
-	reserved sharedVolume // admitted, and not yet pending
-	prepared sharedVolume // sent by prepared XA branches
-	stalled  atomic.Bool  // OverflowDropOldest cannot drop a message, because the dead letter queue is full
+	reserved sharedVolume  // admitted, and not yet pending
+	prepared sharedVolume  // sent by prepared XA branches
+	purged   atomic.Uint64 // the last purge has taken the stored messages up to this Seq
+	stalled  atomic.Bool   // OverflowDropOldest cannot drop a message, because the dead letter queue is full
 
 	entering, deleting atomic.Int32 // see entered
 }
@@ -146,14 +147,15 @@ func (rv *reservation) needFor(s *outgoing) {
 	rv.need(s.boxes[s.stored:], s.noDrop, s.msg.Size)
 }
 
-// deduct subtracts the messages that a commit consumes from the space that it needs.
+// deduct subtracts the messages that a commit consumes from the space that it needs. A stored message
+// that was purged has already freed its space.
 func (rv reservation) deduct(acks []*ackSet) {
 	for _, a := range acks {
 		if rv == nil || a.outcome.Result != Consumed {
 			continue
 		}
 		for _, d := range a.held {
-			if v := rv[d.source.box]; v.messages > 0 {
+			if v := rv[d.source.box]; v.messages > 0 && (d.entry.Volatile || d.entry.Seq > d.source.box.intake.purged.Load()) {
 				v.messages--
 				rv[d.source.box] = v
 			}

@@ -484,3 +484,25 @@ func TestResendNeedsNoSpace(t *testing.T) {
 		})
 	}
 }
+
+// A purge has already freed the space of a message that a transaction consumes.
+func TestCommitAfterAPurgeRespectsTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages, p.ProducerFlowControl = 1, false }).Policies
+		})
+		c, q := r.connect(""), queueNamed("q")
+		c.sends(q, 1, 1)
+		sub := c.subscribe(Spec{Destination: q})
+		d := c.expect("1")[0]
+		tx, err := c.c.Begin()
+		r.must(err)
+		sub.Ack(d, false, tx, nil)
+		c.send(persistent(q, "again"), tx)
+		r.must(r.b.Purge(t.Context(), "q"))
+		c.sends(q, 2, 2)
+		err = wait(t, tx.Commit)
+		r.wantBodies("q", "2")
+		wantKind(t, err, KindResourceLimit)
+	})
+}
