@@ -304,7 +304,7 @@ func (b *mailbox) releaseWithheld() {
 	}
 	var all volume
 	for _, ev := range b.withheld.arrivals {
-		if all = all.plus(volume{1, int64(ev.msg.Size())}); b.removed.Load() && b.durable == nil {
+		if all = all.plus(volume{1, int64(ev.msg.Size())}); b.removed.Load() && b.recreatedBy(ev.msg) {
 			b.shard.r.resend(b, ev.msg)
 		} else {
 			b.shard.volatile(b, ev.msg, ev.from)
@@ -313,6 +313,16 @@ func (b *mailbox) releaseWithheld() {
 	b.withheld.arrivals = nil
 	reservation{b: all}.release()
 	b.shard.r.admission.release(all.bytes)
+}
+
+// recreatedBy reports whether a send of m would create the deleted mailbox again. A send creates no
+// subscription, and no consumer queue of a virtual topic.
+func (b *mailbox) recreatedBy(m *message.Message) bool {
+	if b.durable != nil {
+		return false
+	}
+	rt, err := b.shard.r.plannedRoute(m.Destination)
+	return err != nil || m.Destination == b.dest || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == b.dest })
 }
 
 // countInBin returns the failed deliveries that the bin records for a message. The store has no

@@ -900,3 +900,28 @@ func TestNonPersistentMessageArrivesDuringASlowRequest(t *testing.T) {
 		})
 	}
 }
+
+// A send never creates the consumer queue of a virtual topic, which would then grow without a consumer.
+func TestWithheldMessageDoesNotRecreateAConsumerQueue(t *testing.T) {
+	for _, name := range []string{"empty", "backlog"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withBin)
+			c, q, topic := r.connect(""), queueNamed("Consumer.a.VirtualTopic.t"), topicNamed("VirtualTopic.t")
+			r.must(r.b.Create(t.Context(), q))
+			if name == "backlog" {
+				c.sends(topic, 1, 1)
+			}
+			r.must(r.b.current().activate(t.Context(), name, feature.Bin))
+			resume, ended := r.log.pause(), make(chan error, 1)
+			go func() { ended <- r.b.Delete(t.Context(), q.Name) }()
+			synctest.Wait()
+			c.sendVolatile(topic, "2")
+			resume()
+			r.must(<-ended)
+			synctest.Wait()
+			if _, exists := r.b.Destination(q); exists {
+				t.Error("the deleted queue exists again")
+			}
+		})
+	}
+}
