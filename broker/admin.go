@@ -219,8 +219,11 @@ func (c *localConn) deleteUnused(op, queue string) error {
 	if !box.unused() {
 		return errorf(KindInUse, op, "%s has consumers or messages", box.dest)
 	}
-	out, err := r.deleteQueue(c.ctx, op, &exit{box: box, reason: ReasonDeleted, onlyEmpty: true})
-	if err == nil && out.Code == store.NotEmpty {
+	err = r.exitIfEmpty(op, exit{box: box, reason: ReasonDeleted}, func(x *exit) error {
+		out, err := r.deleteQueue(c.ctx, op, x)
+		return queueOpError(op, box, out, err)
+	})
+	if errors.Is(err, errNotEmpty) {
 		return errorf(KindInUse, op, "%s has messages", box.dest)
 	}
 	return err
@@ -674,15 +677,7 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 		if err := review.proceed(0, false); err != nil {
 			return err
 		}
-		empty := x
-		empty.onlyEmpty = true
-		err := r.withholding(op, &empty, func() error {
-			if box.stats.volatile.Load() > 0 {
-				return errNotEmpty
-			}
-			return propose(&empty)
-		})
-		if !errors.Is(err, errNotEmpty) {
+		if err := r.exitIfEmpty(op, x, propose); !errors.Is(err, errNotEmpty) {
 			return err
 		}
 		v = box.volume()
@@ -690,6 +685,17 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 	return r.discardVia(ctx, op, v, func(toBin bool) error {
 		if x.toBin = toBin; toBin {
 			return r.binVolatile(ctx, op, &x, propose)
+		}
+		return propose(&x)
+	})
+}
+
+// exitIfEmpty proposes an exit that takes no message, or returns errNotEmpty.
+func (r *master) exitIfEmpty(op string, x exit, propose func(*exit) error) error {
+	x.onlyEmpty = true
+	return r.withholding(op, &x, func() error {
+		if x.box.stats.volatile.Load() > 0 {
+			return errNotEmpty
 		}
 		return propose(&x)
 	})

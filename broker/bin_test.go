@@ -925,3 +925,20 @@ func TestWithheldMessageDoesNotRecreateAConsumerQueue(t *testing.T) {
 		})
 	}
 }
+
+// A client deletes a queue only if the queue is empty, which a concurrent send can change.
+func TestDeleteUnusedKeepsANonPersistentArrival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		c, q := r.connect(""), queueNamed("q")
+		r.must(r.b.Create(t.Context(), q))
+		resume, ended := r.log.pause(), make(chan error, 1)
+		go r.connect("").c.DeleteUnused("q", func(err error) { ended <- err })
+		synctest.Wait()
+		c.sendVolatile(q, "1")
+		resume()
+		r.must(<-ended)
+		synctest.Wait()
+		r.wantBodies("q", "1")
+	})
+}
