@@ -251,8 +251,10 @@ func (r *master) withholding(op string, x *exit, f func() error) error {
 	box := x.box
 	x.resume = sync.OnceFunc(box.releaseWithheld)
 	end := func() {
-		box.shard.inbox.post(event{kind: evFunc, call: x.resume})
-		r.handover.endRemoval()
+		box.shard.inbox.post(event{kind: evFunc, call: func() {
+			x.resume()
+			r.handover.endRemoval()
+		}})
 	}
 	if box.shard.runAndWait(r.ctx, func() { box.withheld.requests++ }) != nil {
 		end()
@@ -304,11 +306,8 @@ func (b *mailbox) releaseWithheld() {
 	}
 	var all volume
 	for _, ev := range b.withheld.arrivals {
-		if all = all.plus(volume{1, int64(ev.msg.Size())}); b.removed.Load() && b.recreatedBy(ev.msg) {
-			b.shard.r.resend(b, ev.msg)
-		} else {
-			b.shard.volatile(b, ev.msg, ev.from)
-		}
+		all = all.plus(volume{1, int64(ev.msg.Size())})
+		b.shard.volatile(b, ev.msg, ev.from)
 	}
 	b.withheld.arrivals = nil
 	reservation{b: all}.release()
@@ -316,9 +315,9 @@ func (b *mailbox) releaseWithheld() {
 }
 
 // recreatedBy reports whether a send of m would create the deleted mailbox again. A send creates no
-// subscription, and no consumer queue of a virtual topic.
+// subscription, no temporary queue, and no consumer queue of a virtual topic.
 func (b *mailbox) recreatedBy(m *message.Message) bool {
-	if b.durable != nil {
+	if b.dest.Kind != message.Queue {
 		return false
 	}
 	rt, err := b.shard.r.plannedRoute(m.Destination)

@@ -942,3 +942,40 @@ func TestDeleteUnusedKeepsANonPersistentArrival(t *testing.T) {
 		r.wantBodies("q", "1")
 	})
 }
+
+// Non-persistent messages that miss their queue enter its successor before any later message.
+func TestMessagesForADeletedQueueKeepTheirOrder(t *testing.T) {
+	for _, name := range []string{"withheld", "behind a persistent send", "transfer"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withBin)
+			c, q := r.connect(""), queueNamed("q")
+			r.must(r.b.Create(t.Context(), q))
+			c.sends(queueNamed("other"), 1, 1)
+			resume, ended := r.log.pause(), make(chan error, 2)
+			go func() { ended <- r.b.Delete(t.Context(), "q") }()
+			synctest.Wait()
+			next := func() {}
+			if name == "behind a persistent send" {
+				r.must(c.c.Send(persistent(queueNamed("other"), "2"), nil, nil))
+			}
+			bodies := strings.Fields("1 2 3 4 5 6 7 8")
+			for _, body := range bodies {
+				r.must(c.c.Send(volatileMessage(q, body), nil, nil))
+			}
+			if name == "transfer" {
+				go func() { ended <- errorOf(r.b.HandOver(t.Context())) }()
+				next = func() { r.must(<-ended); r.failover() }
+			} else {
+				bodies = append(bodies, "9")
+				go func() { ended <- c.trySend(volatileMessage(q, "9"), nil) }()
+				next = func() { r.must(<-ended) }
+			}
+			synctest.Wait()
+			r.log.slowly(resume)
+			r.must(<-ended)
+			next()
+			synctest.Wait()
+			r.wantBodies("q", bodies...)
+		})
+	}
+}

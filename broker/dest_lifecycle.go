@@ -434,19 +434,48 @@ func (r *master) restore(b *mailbox, done chan struct{}) {
 	}})
 }
 
-// resend passes a non-persistent message to the successor of a deleted queue.
+// resend passes a non-persistent message to the successor of a deleted queue. The message waits in the
+// registry, so that it precedes the messages of a sender that creates the successor first.
 func (r *master) resend(b *mailbox, m *message.Message) {
+	reg, name := &r.registry, b.dest.Name
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	put(&reg.resent, name, append(reg.resent[name], m))
+	if next := reg.queues[name]; next != nil {
+		reg.postResent(next)
+	}
+	if len(reg.resent[name]) != 1 {
+		return
+	}
+	r.handover.removals.Add(1) // the export must include the messages
 	r.wg.Go(func() {
-		next, err := r.queue(r.ctx, "send", b.dest)
-		if err != nil {
-			if r.ctx.Err() == nil {
-				r.notEnqueued(ReasonDestinationDeleted, b.dest, nil, m, nil)
-				r.cfg.Logger.Error("A non-persistent message was lost: its queue was deleted and cannot be created again", "queue", b.dest.Name, "err", err)
-			}
+		defer r.handover.endRemoval()
+		_, err := r.queue(r.ctx, "send", b.dest)
+		if err == nil || r.ctx.Err() != nil {
 			return
 		}
-		next.shard.inbox.post(event{kind: evVolatile, box: next, msg: m})
+		reg.mu.Lock()
+		lost := reg.resent[name]
+		delete(reg.resent, name)
+		reg.mu.Unlock()
+		for _, m := range lost {
+			r.notEnqueued(ReasonDestinationDeleted, b.dest, nil, m, nil)
+			r.cfg.Logger.Error("A non-persistent message was lost: its queue was deleted and cannot be created again", "queue", name, "err", err)
+		}
 	})
+}
+
+// postResent posts the messages that wait for a queue. They keep the space that its predecessor has
+// given them. The lock is held.
+func (d *registry) postResent(b *mailbox) {
+	var room reservation
+	for _, m := range d.resent[b.dest.Name] {
+		room.need([]*mailbox{b}, false, m.Size)
+		b.shard.inbox.post(event{kind: evVolatile, box: b, msg: m})
+	}
+	delete(d.resent, b.dest.Name)
+	room.force()
+	room.releaseAfterArrival()
 }
 
 // currentTopic returns t, or its successor if t was deleted as inactive.

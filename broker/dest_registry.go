@@ -45,7 +45,8 @@ type registry struct {
 	queueNames       nameIndex
 	topicNames       nameIndex
 	eviction         topicEviction
-	creating         map[string]chan struct{} // queues that are being created; the channel is closed when the attempt ends
+	creating         map[string]chan struct{}      // queues that are being created; the channel is closed when the attempt ends
+	resent           map[string][]*message.Message // non-persistent messages that wait for such a queue; see resend
 	routes           map[message.Destination]*route
 	routesGeneration uint64 // generation of the cached routes
 	routesWeight     int    // total weight of the cached routes
@@ -386,6 +387,7 @@ func (r *master) createdQueue(d message.Destination, id store.QueueID, taken cha
 // addQueue registers a queue and attaches the wildcard subscriptions that match it. The lock is
 // held.
 func (d *registry) addQueue(b *mailbox) {
+	d.postResent(b)
 	d.queues[b.dest.Name] = b
 	d.queueNames.add(b.dest.Name)
 	d.count(b.dest, 1)

@@ -193,6 +193,13 @@ func (rv reservation) take() *queueFull {
 	return nil
 }
 
+// force is take for messages that are already admitted. It ignores the limits.
+func (rv reservation) force() {
+	for box, v := range rv {
+		box.intake.reserved.add(v)
+	}
+}
+
 // takeSettled is take, but it first waits for messages in flight if their outcome decides.
 func (rv reservation) takeSettled(ctx context.Context) *queueFull {
 	for {

@@ -126,6 +126,26 @@ func (l *singleLog) pause() (resume func()) {
 	}
 }
 
+// slowly ends a pause. It first applies some proposals one by one, and lets the broker react to each.
+// It needs virtual time.
+func (l *singleLog) slowly(resume func()) {
+	for range 20 {
+		l.step()
+		time.Sleep(2 * handoverPoll)
+	}
+	resume()
+}
+
+// step applies the next proposal during a pause, if there is one.
+func (l *singleLog) step() {
+	synctest.Wait()
+	select {
+	case l.hold <- struct{}{}:
+	default:
+	}
+	synctest.Wait()
+}
+
 // failWith makes proposals fail with err. With nil, they are applied again.
 func (l *singleLog) failWith(err error) {
 	l.mu.Lock()
