@@ -270,20 +270,27 @@ func (r *master) withholding(op string, x *exit, f func() error) error {
 }
 
 // moveVolatileToBin is one pass of binVolatile. It sets x.bin if there are non-persistent messages.
+// A move or a dead letter can fail and return its message, so a deletion waits for their outcome.
 func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err error) {
-	if x.box.stats.volatile.Load() <= 0 {
-		return nil
+	for start := time.Now(); x.box.stats.volatile.Load() > 0; time.Sleep(deletionTimeout / 100) {
+		if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
+			return err
+		}
+		z := &bulkOp{box: x.box, reason: x.reason, memory: true, bin: x.bin}
+		c, err := r.runBulkOp(ctx, op, Selection{}, z)
+		x.binnedAll = c.Left == 0
+		switch review := ReviewOf(ctx); {
+		case err != nil || review.Force || review.owner:
+			return err
+		case c.Left > 0:
+			return errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
+		case c.Busy == 0 || x.reason == ReasonPurged:
+			return nil
+		case c.Done == 0 && time.Since(start) >= deletionTimeout:
+			return errorf(KindInUse, op, "%d non-persistent messages are still being moved or acknowledged, and the others are in the bin: try again", c.Busy)
+		}
 	}
-	if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
-		return err
-	}
-	z := &bulkOp{box: x.box, reason: x.reason, memory: true, bin: x.bin}
-	c, err := r.runBulkOp(ctx, op, Selection{}, z)
-	x.binnedAll = c.Left == 0
-	if review := ReviewOf(ctx); err == nil && c.Left > 0 && !review.Force && !review.owner {
-		err = errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
-	}
-	return err
+	return nil
 }
 
 // withheldMessages are the non-persistent messages that arrive at the end of a purge or deletion. They

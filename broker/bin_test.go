@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
 
@@ -978,4 +979,38 @@ func TestMessagesForADeletedQueueKeepTheirOrder(t *testing.T) {
 			r.wantBodies("q", bodies...)
 		})
 	}
+}
+
+// A move that fails returns its message to the queue, so a deletion must wait for the move.
+func TestDeleteWhileANonPersistentMessageIsMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withBin(c)
+			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages = 1 }).Policies
+		})
+		c, q := r.connect(""), queueNamed("q")
+		c.sends(queueNamed("full"), 1, 1)
+		c.sendVolatile(q, "1")
+		routed := r.blockedMove("q", queueNamed("full"))
+		ended := make(chan error, 1)
+		go func() { ended <- r.b.Delete(t.Context(), "q") }()
+		synctest.Wait()
+		routed()
+		r.must(<-ended)
+		synctest.Wait()
+		r.wantInBin(1)
+	})
+}
+
+// blockedMove starts a move that has taken the messages of a queue, and waits for their route until
+// the result is called.
+func (r *rig) blockedMove(name string, to message.Destination) (routed func()) {
+	m, wait := r.b.current(), make(chan struct{})
+	z := &bulkOp{box: r.queueBox(name), reason: ReasonMoved, to: func(ctx context.Context, msg *message.Message) (*outgoing, error) {
+		<-wait
+		return forwardTo(m, "move", to)(ctx, msg)
+	}}
+	go func() { _, _ = m.runMove(r.t.Context(), "move", Selection{}, z) }()
+	synctest.Wait()
+	return func() { close(wait) }
 }
