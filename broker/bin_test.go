@@ -1014,3 +1014,34 @@ func (r *rig) blockedMove(name string, to message.Destination) (routed func()) {
 	synctest.Wait()
 	return func() { close(wait) }
 }
+
+// A purged message does not return to its queue when its move fails.
+func TestFailedMoveOfAPurgedMessage(t *testing.T) {
+	for _, name := range []string{"move", "non-persistent move", "non-persistent dead letter"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withBin(c)
+				c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages, p.DeadLetter.ProcessNonPersistent = 1, true }).Policies
+			})
+			c, q, full := r.connect(""), queueNamed("q"), queueNamed("ActiveMQ.DLQ")
+			c.sends(full, 1, 1)
+			m := persistent(q, "1")
+			m.Persistent = name == "move"
+			c.send(m, nil)
+			var fail func()
+			if strings.HasSuffix(name, "move") {
+				fail = r.blockedMove("q", full)
+			} else {
+				sub := c.subscribe(Spec{Destination: q})
+				d := c.expect("1")[0]
+				fail = func() { sub.Reject(d, nil) }
+			}
+			r.must(r.b.Purge(t.Context(), "q"))
+			fail()
+			c.subscribe(Spec{Destination: q})
+			time.Sleep(2 * holdTime)
+			c.nothing(r)
+			r.wantInBin(1)
+		})
+	}
+}

@@ -117,6 +117,7 @@ func (m *Machine) hold(e *Entry) {
 }
 
 // Release returns e to the queue after a seizure has taken it and the caller has not moved it.
+// A purged message returns only if the caller could not keep it after the purge either.
 func (m *Machine) Release(e *Entry) {
 	if e.state != Held || e.consumer != nil {
 		return
@@ -125,6 +126,11 @@ func (m *Machine) Release(e *Entry) {
 	if e.Bare {
 		e.Value, e.Bare = nil, false
 	}
+	if e.purged && !e.diverted {
+		m.dropPurged(e)
+		return
+	}
+	e.purged, e.diverted = false, false
 	if e.deferred {
 		m.continueDelay(e)
 		return

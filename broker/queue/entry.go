@@ -131,6 +131,7 @@ type Entry struct {
 	Attempts uint32 // delayed redeliveries by the queue, excluding retries by clients
 	GroupSeq int32  // JMSXGroupSeq; -1 ends the group
 	deferred bool   // not Delayed now, but must not be delivered before e.when
+	diverted bool   // Held: dead-lettered with the cause AfterPurge
 	Size     int    // bytes in memory while Value is set
 	Missing  int    // size of the missing body in bytes, if Bare
 	Expires  int64  // milliseconds since 1970; 0 means never

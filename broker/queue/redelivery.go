@@ -39,18 +39,8 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 		m.returnCredit(e)
 	}
 	e.consumer = nil
-	if e.purged && e.Volatile && m.keepPurged {
-		m.deadLetter(e, AfterPurge)
-		return
-	}
 	if e.purged {
-		m.groupReturned(e)
-		m.set(e, Gone)
-		if e.Volatile {
-			m.emit(Effect{Action: Purged, Entry: e})
-		}
-		e.Value = nil
-		m.compactWindow()
+		m.dropPurged(e)
 		return
 	}
 	if e.tried && reason < Tried {
@@ -88,6 +78,21 @@ func (m *Machine) GiveBack(e *Entry, c *Consumer, reason Reason) {
 	}
 	m.groupReturned(e)
 	m.set(e, Ready)
+}
+
+// dropPurged completes the purge of a message that was delivered or held at that time.
+func (m *Machine) dropPurged(e *Entry) {
+	if e.Volatile && m.keepPurged {
+		m.deadLetter(e, AfterPurge)
+		return
+	}
+	m.groupReturned(e)
+	m.set(e, Gone)
+	if e.Volatile {
+		m.emit(Effect{Action: Purged, Entry: e})
+	}
+	e.Value = nil
+	m.compactWindow()
 }
 
 // Resume undoes Ack: e stays with c, which must acknowledge it again. If c later returns e instead,
@@ -154,6 +159,7 @@ func (e *Entry) heldBy(c *Consumer) bool {
 
 func (m *Machine) deadLetter(e *Entry, c Cause) {
 	m.hold(e)
+	e.diverted = c == AfterPurge
 	m.emit(Effect{Action: DeadLetter, Entry: e, Cause: c})
 	m.groupReturned(e)
 }
