@@ -182,7 +182,7 @@ func (b *Broker) HandOver(ctx context.Context) (HandoverReport, error) {
 	r.awaitClosing(ctx)
 	wills := r.wills.handOver(ctx)
 	r.handover.sealed.Store(true)
-	r.handover.awaitRemovals(ctx)
+	r.awaitRemovals(ctx)
 	report, err := r.exportState(ctx, wills)
 	if err != nil {
 		report = HandoverReport{Discarded: b.VolatileMessages()}
@@ -382,21 +382,45 @@ func (h *handoverProgress) beginRemoval(op string) error {
 
 func (h *handoverProgress) endRemoval() { h.removals.Add(-1) }
 
-// awaitRemovals waits until the running operations have finished their current steps. Flow control
-// may block a move, so the wait uses at most a quarter of the time that ctx has left.
-func (h *handoverProgress) awaitRemovals(ctx context.Context) {
+// awaitRemovals waits until the running operations have finished their current steps, and until no
+// non-persistent message is being dead-lettered. Flow control may block a move, so the wait uses at most
+// a quarter of the time that ctx has left.
+func (r *master) awaitRemovals(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
 		defer cancel()
 	}
-	for h.removals.Load() > 0 {
+	for r.handover.removals.Load() > 0 || r.movesVolatile(ctx) {
 		select {
 		case <-time.After(handoverPoll):
 		case <-ctx.Done():
 			return
+		case <-r.ctx.Done():
+			return
 		}
 	}
+}
+
+// movesVolatile reports whether a mailbox with non-persistent messages has pending moves.
+func (r *master) movesVolatile(ctx context.Context) bool {
+	var moving atomic.Bool
+	for _, s := range r.shards {
+		if s.runAndWait(ctx, func() {
+			for box := range s.boxes {
+				if box.stats.volatile.Load() > 0 {
+					s.releaseHeld(box)
+					if s.perform(box); box.pendingMoves > 0 {
+						s.mark(box) // the dispatch proposes the moves
+						moving.Store(true)
+					}
+				}
+			}
+		}) != nil {
+			return false
+		}
+	}
+	return moving.Load()
 }
 
 // transferError returns the error for a request that a sealed master refuses.

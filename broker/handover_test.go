@@ -439,3 +439,29 @@ func TestHandoverKeepsHeldDeadLetters(t *testing.T) {
 		r.wantBodies("ActiveMQ.DLQ", "1", "expired")
 	})
 }
+
+// The export waits for the non-persistent messages that are on their way to a dead letter queue.
+func TestHandoverWaitsForDeadLetters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies = defaultEntry(func(p *Policy) { p.DeadLetter.ProcessNonPersistent = true }).Policies
+		})
+		c, m := r.connect(""), volatileMessage(queueNamed("q"), "expired")
+		m.Expiration = time.Now().Add(time.Second).UnixMilli()
+		const n = 3 * maxMoveBatches * moveBatchMessages / 2
+		for range n {
+			c.send(m, nil)
+		}
+		resume, ended := r.log.pause(), make(chan HandoverReport, 1)
+		time.Sleep(2 * time.Second)
+		c.subscribe(Spec{Destination: m.Destination})
+		synctest.Wait()
+		go func() { ended <- r.export() }()
+		r.log.slowly(resume)
+		report := <-ended
+		r.failover()
+		if got := r.depth(m.Destination) + r.depth(queueNamed("ActiveMQ.DLQ")); got != n || report.Discarded != 0 {
+			t.Errorf("%d of %d messages are left, and the report is %+v", got, n, report)
+		}
+	})
+}
