@@ -147,20 +147,24 @@ func (rv *reservation) needFor(s *outgoing) {
 	rv.need(s.boxes[s.stored:], s.noDrop, s.msg.Size)
 }
 
-// deduct subtracts the messages that a commit consumes from the space that it needs. A stored message
-// that was purged has already freed its space.
-func (rv reservation) deduct(acks []*ackSet) {
+// deduct subtracts the messages that a commit consumes from the space that it needs, and returns that
+// credit. A stored message that was purged has already freed its space.
+func (rv reservation) deduct(acks []*ackSet) (credit reservation) {
 	for _, a := range acks {
 		if rv == nil || a.outcome.Result != Consumed {
 			continue
 		}
 		for _, d := range a.held {
-			if v := rv[d.source.box]; v.messages > 0 && (d.entry.Volatile || d.entry.Seq > d.source.box.intake.purged.Load()) {
-				v.messages--
-				rv[d.source.box] = v
+			box, one := d.source.box, volume{messages: 1}
+			if rv[box].messages > 0 && (d.entry.Volatile || d.entry.Seq > box.intake.purged.Load()) {
+				if credit == nil {
+					credit = reservation{}
+				}
+				rv[box], credit[box] = rv[box].minus(one), credit[box].plus(one)
 			}
 		}
 	}
+	return credit
 }
 
 // storedSize returns the bytes that the store counts for a message.

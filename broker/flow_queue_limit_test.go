@@ -506,3 +506,28 @@ func TestCommitAfterAPurgeRespectsTheLimit(t *testing.T) {
 		wantKind(t, err, KindResourceLimit)
 	})
 }
+
+// A purge that precedes a commit in the log must not give the space of the commit to another sender.
+func TestPurgeDuringACommitRespectsTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages = 1 }).Policies
+		})
+		c, q := r.connect(""), queueNamed("q")
+		c.sends(q, 1, 1)
+		sub := c.subscribe(Spec{Destination: q})
+		d := c.expect("1")[0]
+		tx, err := c.c.Begin()
+		r.must(err)
+		sub.Ack(d, false, tx, nil)
+		c.send(persistent(q, "again"), tx)
+		resume, other := r.log.pause(), r.connect("")
+		go func() { _ = r.b.Purge(t.Context(), "q") }()
+		synctest.Wait()
+		tx.Commit(nil)
+		go func() { _ = other.c.Send(persistent(q, "2"), nil, nil) }()
+		r.log.slowly(resume)
+		synctest.Wait()
+		r.wantBodies("q", "again")
+	})
+}

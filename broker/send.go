@@ -210,13 +210,14 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room res
 			}
 		}
 	}
+	var credit reservation
 	needs := func() (room reservation, err error) {
 		for i := range sends {
 			if err := c.confirmTargets(op, &sends[i], &room); err != nil {
 				return nil, err
 			}
 		}
-		room.deduct(acks)
+		credit = room.deduct(acks)
 		return room, nil
 	}
 	for err == nil {
@@ -234,10 +235,17 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room res
 		epoch.leave() // a hold must not wait for flow control, or for the reservation of a held send
 		c.r.admission.release(inFlight)
 	}
-	if err == nil && logged > 0 {
+	if err != nil {
+		return room, inFlight, epoch, err
+	}
+	credit.force() // a purge can free the space of the consumed messages before the commit
+	for box, v := range credit {
+		room[box] = room[box].plus(v)
+	}
+	if logged > 0 {
 		u.take(logged)
 	}
-	return room, inFlight, epoch, err
+	return room, inFlight, epoch, nil
 }
 
 // admitNow is admit for a message of the broker itself. It ignores the disks, and returns the limit of
