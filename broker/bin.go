@@ -303,6 +303,7 @@ type withheldMessages struct {
 func (b *mailbox) withhold(m *message.Message, from *localConn) {
 	b.shard.r.admission.take(int64(m.Size()))
 	b.intake.reserved.add(volume{1, int64(m.Size())})
+	b.intake.withheld.Store(true)
 	b.withheld.arrivals = append(b.withheld.arrivals, event{msg: m, from: from})
 }
 
@@ -317,6 +318,7 @@ func (b *mailbox) releaseWithheld() {
 		b.shard.volatile(b, ev.msg, ev.from)
 	}
 	b.withheld.arrivals = nil
+	b.intake.withheld.Store(false)
 	reservation{b: all}.release()
 	b.shard.r.admission.release(all.bytes)
 }

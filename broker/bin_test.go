@@ -1045,3 +1045,30 @@ func TestFailedMoveOfAPurgedMessage(t *testing.T) {
 		})
 	}
 }
+
+// A move into a queue must not wait for withheld messages, because the purge's own moves follow it.
+func TestMoveIntoAQueueThatWithholdsMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withBin(c)
+			c.Shards, c.Policies = 1, defaultEntry(func(p *Policy) { p.QueueMessages = 2 }).Policies
+		})
+		c, q := r.connect(""), queueNamed("q")
+		c.sendVolatile(queueNamed("from"), "moved")
+		c.sendVolatile(q, "1")
+		r.must(r.b.current().activate(t.Context(), "purge", feature.Bin))
+		resume, ended := r.log.pause(), make(chan error, 1)
+		go func() { ended <- r.b.Purge(t.Context(), "q") }()
+		r.log.step() // creates the bin entry
+		c.sendVolatile(q, "2")
+		time.Sleep(removalBinAge)
+		r.log.step() // ends the first pass; the second one needs a new bin entry
+		c.sendVolatile(q, "3")
+		go func() { _, _ = r.b.Move(t.Context(), "from", Selection{}, q) }()
+		synctest.Wait()
+		resume()
+		r.must(await(t, ended))
+		r.wantInBin(2)
+		r.wantBodies("q", "3")
+	})
+}

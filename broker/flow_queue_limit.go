@@ -86,6 +86,7 @@ type intake struct {
 	reserved sharedVolume  // admitted, and not yet pending
 	prepared sharedVolume  // sent by prepared XA branches
 	purged   atomic.Uint64 // the last purge has taken the stored messages up to this Seq
+	withheld atomic.Bool   // reserved includes withheld messages, for which a move must not wait: the moves of the purge or deletion follow it
 	stalled  atomic.Bool   // OverflowDropOldest cannot drop a message, because the dead letter queue is full
 
 	entering, deleting atomic.Int32 // see entered
@@ -261,7 +262,7 @@ func (b *mailbox) full(reserved, need volume) *queueFull {
 	if need == (volume{}) || used.plus(reserved).plus(need).fits(p) {
 		return nil
 	}
-	return &queueFull{box: b, policy: p, used: used, need: need, undecided: used.plus(need).fits(p)}
+	return &queueFull{box: b, policy: p, used: used, need: need, undecided: used.plus(need).fits(p) && !b.intake.withheld.Load()}
 }
 
 // changed returns a channel that is closed when another attempt may have another result.
