@@ -591,6 +591,16 @@ func (v *Review) proceed(messages int64, permanent bool) error {
 	return nil
 }
 
+// destroys adds the messages that the bin cannot keep to the result of proceed, which has counted the
+// pending ones. With Permanent, Expected.Done is the number of destroyed messages.
+func (v *Review) destroys(prepared, pending int64) {
+	if v.Permanent {
+		v.Expected.Done += int(prepared)
+	} else if n := prepared + pending; n > 0 {
+		v.Expected.Done, v.Permanent = int(n), true
+	}
+}
+
 // checkInternal refuses a change of an internal queue, unless the request is forced.
 func (v *Review) checkInternal(op string, box *mailbox) error {
 	if IsMigrationQueue(box.dest) && !v.Force {
@@ -663,12 +673,21 @@ func (r *master) discardAll(ctx context.Context, op string, x exit, propose func
 	if x.reason.fate() != fateBin {
 		return propose(&x)
 	}
-	if box.durable != nil && box.intake.prepared.Load().orZero().messages > 0 && !review.Force {
-		return errorf(KindInUse, op, "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
+	var prepared, held int64 // messages that the bin cannot keep
+	if box.durable != nil {
+		prepared = box.intake.prepared.Load().orZero().messages
 	}
-	if x.reason != ReasonPurged && r.cfg.Bin.Keep > 0 && !review.Force && !review.owner && r.orphanAcks.hasVolatile(box) {
+	if x.reason != ReasonPurged {
+		held = r.orphanAcks.countVolatile(box)
+	}
+	switch hasBin := r.cfg.Bin.Keep > 0; {
+	case review.Force || review.owner:
+	case prepared > 0 && (hasBin || !review.client):
+		return errorf(KindInUse, op, "a prepared XA transaction sends messages to the subscription, which the bin cannot keep: end the transaction first%s", review.forceHint("destroys them"))
+	case held > 0 && hasBin:
 		return errorf(KindInUse, op, "%s has non-persistent messages in an open transaction, which the bin cannot keep: end the transaction first%s", box.dest, review.forceHint("destroys them"))
 	}
+	defer review.destroys(prepared, held)
 	if box.shard.runAndWait(r.ctx, func() {}) != nil { // the shard counts the confirmed non-persistent messages
 		return notServing()
 	}

@@ -1072,3 +1072,38 @@ func TestMoveIntoAQueueThatWithholdsMessages(t *testing.T) {
 		r.wantBodies("q", "3")
 	})
 }
+
+func TestPreviewCountsWhatTheBinCannotKeep(t *testing.T) {
+	for _, name := range []string{"prepared send", "open transaction"} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withBin)
+			c, topic := r.connect("c"), topicNamed("t")
+			sub := c.subscribe(Spec{Destination: topic, DurableName: "s"})
+			c.sendVolatile(topic, "1")
+			if d, tx := c.expect("1")[0], c.begin(branchName); name == "prepared send" {
+				c.send(persistent(topic, "2"), tx)
+				r.must(errorOf(c.prepare(branchName)))
+			} else {
+				sub.Ack(d, false, tx, nil)
+			}
+			r.must(wait(t, sub.Close))
+			review := Review{DryRun: true, Force: true}
+			if err := r.b.DeleteDurable(WithReview(t.Context(), &review), "c", "s"); !errors.Is(err, ErrDryRun) || !review.Permanent || review.Expected.Done != 1 {
+				t.Errorf("got %v with %+v, want 1 destroyed message", err, review)
+			}
+		})
+	}
+}
+
+// Without a bin, a replacement destroys the backlog anyway, and a client cannot force it.
+func TestReplaceSubscriptionWithAPreparedSendAndNoBin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: "s", Topic: "t"}))
+		c := r.connect("c")
+		c.send(persistent(topicNamed("t"), "1"), c.begin(branchName))
+		r.must(errorOf(c.prepare(branchName)))
+		wantKind(t, r.b.DeleteDurable(t.Context(), "c", "s"), KindInUse)
+		c.subscribe(Spec{Destination: topicNamed("other"), DurableName: "s"})
+	})
+}

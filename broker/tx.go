@@ -522,16 +522,16 @@ type orphanAcks struct {
 	volatile map[*Delivery]*mailbox // such non-persistent messages, which a deletion would destroy
 }
 
-// hasVolatile reports whether a non-persistent message of box has an orphaned acknowledgement.
-func (l *orphanAcks) hasVolatile(box *mailbox) bool {
+// countVolatile returns how many non-persistent messages of box have an orphaned acknowledgement.
+func (l *orphanAcks) countVolatile(box *mailbox) (n int64) {
 	l.Lock()
 	defer l.Unlock()
 	for _, b := range l.volatile {
 		if b == box {
-			return true
+			n++
 		}
 	}
-	return false
+	return n
 }
 
 // add records the deliveries of list that a transaction has acknowledged.
