@@ -395,6 +395,9 @@ func (b *Broker) Post(ctx context.Context, m *message.Message) (id string, err e
 	if r.cfg.UserIDs {
 		o.UserID = userOf(ctx)
 	}
+	if action, _ := m.Property(propAction); (action == actionRemove || action == actionRemoveAll) && b.ChangesSchedules(m) {
+		return o.ID, b.discardJobs(ctx, r, m)
+	}
 	return o.ID, c.await(ctx, func(done func(error)) error { return c.Send(&o, nil, done) })
 }
 

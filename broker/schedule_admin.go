@@ -1,11 +1,13 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -80,6 +82,55 @@ func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 		}
 	}
 }
+
+// discardJobs executes an operator's REMOVE or REMOVEALL request, which uses the bin like RemoveJob.
+func (b *Broker) discardJobs(ctx context.Context, r *master, request *message.Message) error {
+	const op = "remove jobs"
+	reviewed := func() context.Context { return WithReview(ctx, &Review{client: true}) } // a message cannot force its request
+	remove := func(id string) error {
+		if err := b.RemoveJob(reviewed(), id); KindOf(err) != KindNotFound {
+			return err
+		}
+		return nil
+	}
+	if action, _ := request.Property(propAction); action == actionRemove {
+		id, _ := request.Property(propJob)
+		name, _ := id.(string)
+		return remove(name)
+	}
+	from, to, err := dueRange(request)
+	if err != nil {
+		return err
+	}
+	var v volume
+	var ids []store.JobID
+	if err := r.eachJob(from, to, func(page []store.Job) error {
+		for i := range page {
+			v, ids = v.plus(volume{1, int64(len(page[i].Header) + page[i].BodySize)}), append(ids, page[i].ID)
+		}
+		return nil
+	}); err != nil || len(ids) == 0 {
+		return err
+	}
+	if err := r.discardVia(reviewed(), op, v, func(bool) error { return nil }); err != nil { // checks all jobs before the first removal
+		return err
+	}
+	for some := range slices.Chunk(ids, concurrentJobRemovals) {
+		var wg sync.WaitGroup
+		errs := make([]error, len(some))
+		for i, id := range some {
+			wg.Go(func() { errs[i] = remove(jobName(id)) })
+		}
+		wg.Wait()
+		if err := cmp.Or(errs...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// concurrentJobRemovals is how many removals of discardJobs share a flush of the log.
+const concurrentJobRemovals = 64
 
 // Reschedule moves the next delivery of a job to due. If the job's cron entry starts series of
 // deliveries, the next series starts at due. Later deliveries follow the job's schedule.

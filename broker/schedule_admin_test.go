@@ -75,3 +75,26 @@ func TestCancelByMessageIDNeedsPermission(t *testing.T) {
 	wantKind(t, writer.cancel("same"), KindSecurity)
 	r.wantJobs("same")
 }
+
+func TestOperatorsSchedulerRequestUsesTheBin(t *testing.T) {
+	for action, removed := range map[string]int{actionRemove: 1, actionRemoveAll: 2} {
+		for _, limit := range []int64{0, 5} {
+			simulate(t, action, func(t *testing.T) {
+				r := newRig(t, func(c *Config) { withBin(c); c.Bin.Bytes = limit })
+				c := r.connect("")
+				c.send(scheduledAs("a"), nil)
+				c.send(scheduledAs("b"), nil)
+				request := volatileMessage(topicNamed(jobDestination), "").With(propAction, action).With(propJob, "a")
+				if _, err := r.b.Post(t.Context(), request); limit > 0 {
+					wantKind(t, err, KindResourceLimit)
+				} else {
+					r.must(err)
+					r.restoreAll(Change{Done: removed})
+				}
+				if jobs, err := r.b.Jobs(store.JobPos{}, 10); len(jobs) != 2 {
+					t.Errorf("%d of 2 jobs are left: %v", len(jobs), err)
+				}
+			})
+		}
+	}
+}
