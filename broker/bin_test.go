@@ -1107,3 +1107,25 @@ func TestReplaceSubscriptionWithAPreparedSendAndNoBin(t *testing.T) {
 		c.subscribe(Spec{Destination: topicNamed("other"), DurableName: "s"})
 	})
 }
+
+// A non-persistent message that misses its queue creates it again only if the sender may create it.
+func TestRecreatingADeletedQueueNeedsPermission(t *testing.T) {
+	for user, want := range map[string]bool{"w": false, "wa": true} {
+		simulate(t, user, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { withBin(c); withPermissions(c) })
+			c, q := r.login(user), queueNamed("t.q")
+			r.must(r.b.Create(t.Context(), q))
+			resume, ended := r.log.pause(), make(chan error, 1)
+			go func() { ended <- r.b.Delete(t.Context(), q.Name) }()
+			synctest.Wait()
+			r.must(c.c.Send(volatileMessage(q, "1"), nil, nil))
+			synctest.Wait()
+			resume()
+			r.must(<-ended)
+			synctest.Wait()
+			if got := r.b.current().registry.has(q); got != want {
+				t.Errorf("the queue exists: %v, want %v", got, want)
+			}
+		})
+	}
+}

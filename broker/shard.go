@@ -267,7 +267,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
 		return
 	}
 	if box.deleted.Load() {
-		if box.lastUse.ended() || box.recreatedBy(m) {
+		if box.lastUse.ended() || box.recreatedBy(m) && from.mayCreate(box.dest) == nil {
 			s.r.resend(box, m)
 		} else if !box.isTopicSubscriber() {
 			s.r.notEnqueued(ReasonDestinationDeleted, box.dest, nil, m, from)
