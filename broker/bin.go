@@ -272,7 +272,8 @@ func (r *master) withholding(op string, x *exit, f func() error) error {
 // moveVolatileToBin is one pass of binVolatile. It sets x.bin if there are non-persistent messages.
 // A move or a dead letter can fail and return its message, so a deletion waits for their outcome.
 func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err error) {
-	for start := time.Now(); x.box.stats.volatile.Load() > 0; time.Sleep(deletionTimeout / 100) {
+	const passes = 100
+	for pass := 1; x.box.stats.volatile.Load() > 0; pass++ {
 		if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
 			return err
 		}
@@ -286,9 +287,10 @@ func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err
 			return errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
 		case c.Busy == 0 || x.reason == ReasonPurged:
 			return nil
-		case c.Done == 0 && time.Since(start) >= deletionTimeout:
+		case pass == passes:
 			return errorf(KindInUse, op, "%d non-persistent messages are still being moved or acknowledged, and the others are in the bin: try again", c.Busy)
 		}
+		time.Sleep(deletionTimeout / passes)
 	}
 	return nil
 }
