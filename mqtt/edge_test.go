@@ -464,3 +464,38 @@ func TestSharedSubscriptionOnEdges(t *testing.T) {
 		}
 	})
 }
+
+// A connection that has ended with a blocked PUBLISH keeps its client id, but takes no messages from its group.
+func TestEndedConnectionLeavesItsSharedSubscription(t *testing.T) {
+	for name, s := range map[string]struct{ disconnect, refuse, direct bool }{
+		"DISCONNECT":          {disconnect: true},
+		"DISCONNECT, master":  {disconnect: true, direct: true},
+		"closed":              {},
+		"closed, master":      {direct: true},
+		"no takeover":         {refuse: true},
+		"no takeover, master": {refuse: true, direct: true},
+	} {
+		inCluster(t, name, blocking(), func(c *cluster) {
+			at := c.a
+			if c.refuse = s.refuse; s.direct {
+				at = nil
+			}
+			device := c.login(at, "device", keepSession)
+			device.subscribe(1, "$share/g/t")
+			device.publish(fullTopic, "fits")
+			c.login(c.b, "pub").publish("t", "held")
+			want[*wire.Publish](device) // not acknowledged
+			other := c.login(c.b, "other", keepSession)
+			other.subscribe(1, "$share/g/t")
+			if device.send(&wire.Publish{Topic: fullTopic, QoS: 2, ID: 1}); s.disconnect {
+				device.send(&wire.Disconnect{Kind: wire.TypeDisconnect})
+			}
+			pass(time.Second)
+			device.Close()
+			closed := time.Now()
+			if other.receive("t", "held"); time.Since(closed) > time.Second {
+				c.t.Errorf("the message was held for %s", time.Since(closed))
+			}
+		})
+	}
+}

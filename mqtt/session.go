@@ -220,7 +220,11 @@ func (c *connection) detachSession() {
 		close(c.detached)
 		c.mu.Lock()
 		expiry := c.expiry
+		shared := slices.DeleteFunc(slices.Collect(maps.Values(c.mu.subs)), func(s *subscription) bool { return s.group == "" })
 		c.mu.Unlock()
+		for _, s := range shared { // a blocked PUBLISH keeps the connection, which must not hold the messages of other members
+			c.stop(s)
+		}
 		var err error
 		if expiry == 0 {
 			err = c.endSession()
