@@ -19,7 +19,7 @@ import (
 type outgoing struct {
 	msg        *message.Message
 	producer   Producer
-	commonKey  *forwardedKey  // set for a forwarded message that may take several routes
+	commonKey  *forwardedKey  // set for a forwarded message, which may take several routes
 	boxes      []*mailbox     // the target mailboxes
 	topics     []topicTarget  // topics whose non-durable subscribers receive the message
 	epoch      *routeEpoch    // the epoch in which the message was routed

@@ -202,12 +202,10 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 	hop := hopKey(m)
 	mixed := (claimed != "" || own != "" || hop != "") && !c.r.supports(feature.SenderKeys)
 	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic()
-	severalRoutes, again := topic || hop != "", false
-	if severalRoutes || mixed && claimed != "" {
-		k, ok := common.forwardedKey()
-		if again = ok && !c.r.commonKeys.add(k) || c.r.storedBefore(common) || c.r.hasStored(p); ok && severalRoutes {
-			shared = new(k)
-		}
+	stored := c.r.storedBefore(common) || c.r.hasStored(p)
+	again := stored
+	if k, ok := common.forwardedKey(); ok {
+		again, shared = !c.r.commonKeys.add(k) || stored, &k
 	}
 	if claimed != "" || hop != "" || own != "" && topic && !c.r.hasStored(p) {
 		// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
@@ -215,10 +213,10 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 			*p = v
 		}
 	}
-	if own == "" && !again {
+	if own == "" && !stored {
 		return m, shared
 	}
-	w.Sender, w.Resent = claimed+own, w.Resent || again
+	w.Sender, w.Resent = claimed+own, w.Resent || stored
 	return withWire(m, w), shared
 }
 
@@ -360,7 +358,7 @@ func keyIn(space, key string) string {
 // because such a message has no log entry. A planned transfer passes the keys to the next master.
 type forwardedKeys struct {
 	mu    sync.Mutex
-	known map[forwardedKey]bool // in commonKeys, true if a copy with the redelivered flag was admitted
+	known map[forwardedKey]bool // in commonKeys, true if a copy was admitted
 	order []forwardedKey        // oldest first
 }
 
@@ -479,44 +477,43 @@ func (r *master) resent(s *outgoing) bool { return r.forwarded.resent(s) || r.cl
 // not dropped.
 type commonKeys struct {
 	forwardedKeys
-	unflagged map[forwardedKey]chan struct{} // the admitted copies without the flag; closed when the send has ended
+	sending map[forwardedKey]chan struct{} // the copy that was admitted last; closed when its send has ended
 }
 
-// sequence keeps an admitted copy with the flag from preceding the copy without it. It returns the callback
-// for the send. A copy waits only for the log, because flow control could block the other copy for ever.
+// sequence flags each admitted copy after the first, and makes it wait for the previous copy. It returns the
+// callback for the send. A copy waits only for the log, because flow control could block the other copy for ever.
 func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)) func(error) {
-	var w message.Wire
-	if s.msg.Wire != nil {
-		w = *s.msg.Wire
-	}
-	k := *s.commonKey
+	k, ended := *s.commonKey, make(chan struct{})
 	f.mu.Lock()
-	overtaken, known := f.known[k]
-	if !w.Resent && !overtaken && known {
-		ended := make(chan struct{})
-		put(&f.unflagged, k, ended)
-		f.mu.Unlock()
-		return func(err error) {
-			f.mu.Lock()
-			delete(f.unflagged, k)
-			f.mu.Unlock()
-			if close(ended); done != nil {
-				done(err)
-			}
-		}
-	}
+	again, known := f.known[k]
 	if known {
 		f.known[k] = true
 	}
-	first := f.unflagged[k]
+	previous := f.sending[k]
+	put(&f.sending, k, ended)
 	f.mu.Unlock()
-	if first != nil {
+	if previous != nil {
 		select {
-		case <-first:
+		case <-previous:
 		case <-ctx.Done():
 		}
 	}
-	w.Resent = true
-	s.msg = withWire(s.msg, w)
-	return done
+	if again || !known || previous != nil {
+		var w message.Wire
+		if s.msg.Wire != nil {
+			w = *s.msg.Wire
+		}
+		w.Resent = true
+		s.msg = withWire(s.msg, w)
+	}
+	return func(err error) {
+		f.mu.Lock()
+		if f.sending[k] == ended {
+			delete(f.sending, k)
+		}
+		f.mu.Unlock()
+		if close(ended); done != nil {
+			done(err)
+		}
+	}
 }

@@ -314,3 +314,39 @@ func TestQueueMessageWithMoreHopsIsFlagged(t *testing.T) {
 		})
 	}
 }
+
+// forwardOver sends a copy of one message that has passed the brokers in path.
+func forwardOver(o *client, path string, m *message.Message, done func(error)) {
+	if err := o.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, m.With(message.BrokerPath, path), nil, done); err != nil {
+		o.t.Error(err)
+	}
+}
+
+// The first copy of a queue message has no flag at its source, and its resend can overtake it by another route.
+func TestOvertakenQueueMessageIsFlagged(t *testing.T) {
+	q := queueNamed("q")
+	for _, paths := range [][2]string{{"[a, b]", "[a]"}, {"[a]", "[a, b]"}} {
+		for _, resend := range []string{"stored", "in the log", "stored by another master"} {
+			simulate(t, paths[0]+" "+resend, func(t *testing.T) {
+				r, resume := newRig(t, nil), func() {}
+				r.connect("").sends(q, 1, 1)
+				if resend == "in the log" {
+					resume = r.log.pause()
+				}
+				forwardOver(r.connect(""), paths[0], withWire(persistent(q, "resend"), message.Wire{Resent: true}), nil)
+				if synctest.Wait(); resend == "stored by another master" {
+					r.failover()
+				}
+				go forwardOver(r.connect(""), paths[1], persistent(q, "first"), nil)
+				synctest.Wait()
+				resume()
+				synctest.Wait()
+				o := r.connect("")
+				o.subscribe(Spec{Destination: q})
+				if !o.expect("1", "resend", "first")[2].Redelivered {
+					t.Error("the second copy has no flag")
+				}
+			})
+		}
+	}
+}
