@@ -178,20 +178,31 @@ func TestFailureOfAnotherConnectionIsFlagged(t *testing.T) {
 	f.to.Break(net.ErrClosed)
 }
 
+// A tokenLogin takes the user from the password, as the OAuth 2 module does.
+type tokenLogin struct{ *access.Users }
+
+func (l tokenLogin) Login(a *access.Attempt) *access.Identity { return l.Find(a.Password) }
+
 // Two connectors lead to one broker, and each login there may write only to the topic of its connector.
 func TestEachConnectorUsesItsOwnLogin(t *testing.T) {
 	t.Parallel()
-	for _, fetched := range []bool{false, true} {
+	for _, c := range []struct{ fetched, token bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
 		names, users, rights := []string{"a", "b"}, access.NewUsers(), &access.Permissions{}
 		for _, name := range names {
 			users.Add(name, name, name)
 			rights.Entries = append(rights.Entries, access.Entry{Kind: access.Topic, Pattern: name, Read: []string{name}, Write: []string{name}, Admin: []string{name}})
 		}
 		g := &access.Guard{Login: users, Permissions: rights}
-		l := link{start(t, "source"), startWith(t, broker.Config{Name: "target", Access: func() *access.Guard { return g }}, 0), fetched}
+		if c.token {
+			g.Login = tokenLogin{users}
+		}
+		l := link{start(t, "source"), startWith(t, broker.Config{Name: "target", Access: func() *access.Guard { return g }}, 0), c.fetched}
 		for i, name := range names {
 			l.up(func(t *Terms) {
 				t.Name, t.User, t.Password, t.RemoteUser, t.RemotePassword = name, name, name, name, name
+				if c.token {
+					t.User, t.RemoteUser = "token", "token"
+				}
 				t.StaticOnly, t.Static, t.ForceDurable = true, topics(name), topics(name)
 			})
 			l.source.awaitBridgeTopics(names[:i+1]...)
@@ -203,7 +214,7 @@ func TestEachConnectorUsesItsOwnLogin(t *testing.T) {
 			return s.Forwarded+s.Fetched > 0 || s.Trouble != ""
 		})
 		if s.Trouble != "" {
-			t.Errorf("fetched %v: %s", fetched, s.Trouble)
+			t.Errorf("%+v: %s", c, s.Trouble)
 		}
 	}
 }

@@ -38,9 +38,10 @@ type dedupKey struct {
 
 func (p *transfer) key() dedupKey { return dedupKey{p.id.Identity(), p.sender, *p.dest} }
 
-// A direction is an ordered pair of broker IDs, source and target, with the user at the target. The flows
-// of a direction send on one connection, so they must have the same permissions.
-type direction struct{ from, to, user string }
+// A direction is an ordered pair of broker IDs, source and target, with the login at the target. The flows
+// of a direction send on one connection, so they must have the same permissions. A password can be a token,
+// which names the user.
+type direction struct{ from, to, user, password string }
 
 // A dedupRegistry holds one dedup for each direction. Several connectors can share a direction.
 type dedupRegistry struct {
@@ -50,9 +51,9 @@ type dedupRegistry struct {
 
 // join adds f to the dedup of its direction and returns that dedup.
 func (a *dedupRegistry) join(f *flow) *dedup {
-	w := direction{f.fromID.Value, f.toID.Value, f.terms.RemoteUser}
+	w := direction{f.fromID.Value, f.toID.Value, f.terms.RemoteUser, f.terms.RemotePassword}
 	if f.inward {
-		w.user = f.terms.User
+		w.user, w.password = f.terms.User, f.terms.Password
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
