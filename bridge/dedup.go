@@ -34,9 +34,10 @@ type dedupKey struct {
 	identity string // not the JMSMessageID, which an application may choose
 	sender   string
 	dest     wire.Destination
+	hops     int // a copy from a shorter route can reach more brokers
 }
 
-func (p *transfer) key() dedupKey { return dedupKey{p.id.Identity(), p.sender, *p.dest} }
+func (p *transfer) key() dedupKey { return dedupKey{p.id.Identity(), p.sender, *p.dest, p.hops} }
 
 // A direction is an ordered pair of broker IDs, source and target, with the login at the target. The flows
 // of a direction send on one connection, so they must have the same permissions. A password can be a token,

@@ -125,7 +125,8 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 			}
 		}
 	}
-	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender()}, d.overlaps || isWildcardTopic(in.Destination)
+	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
+		hops: len(in.Message.BrokerPath)}, d.overlaps || isWildcardTopic(in.Destination)
 }
 
 // isWildcardTopic reports whether a message to d reaches the subscriptions of several topics.
@@ -171,6 +172,7 @@ type transfer struct {
 	dest       *wire.Destination
 	id         *wire.MessageID
 	sender     string
+	hops       int         // before this bridge
 	wildcard   bool        // see sentToWildcard
 	registered bool        // tracked by the dedup
 	skipped    bool        // this subscription did not forward the message

@@ -19,7 +19,7 @@ import (
 type outgoing struct {
 	msg        *message.Message
 	producer   Producer
-	commonKey  *forwardedKey  // set for a forwarded message, which may take several routes
+	shared     *sharedKeys    // set for a forwarded message, which may take several routes
 	boxes      []*mailbox     // the target mailboxes
 	topics     []topicTarget  // topics whose non-durable subscribers receive the message
 	epoch      *routeEpoch    // the epoch in which the message was routed
@@ -115,8 +115,9 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	if err != nil {
 		return err
 	}
-	if s.commonKey != nil {
+	if s.shared != nil {
 		done = c.r.commonKeys.sequence(c.ctx, s, done)
+		c.r.mergeRoutes(s)
 	}
 	o := newSendOp("send", s, done)
 	o.room = room
@@ -170,7 +171,7 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	if p.ID, err = p.id(m.Destination); err != nil {
 		return false, err
 	}
-	m, s.commonKey = c.separate(p, m)
+	m, s.shared = c.separate(p, m)
 	s.msg, s.size = m, int64(m.Size())
 	return false, nil
 }

@@ -179,8 +179,8 @@ const senderLength = 16
 // Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
 // the client may remove the messages anyway. A second hop with the same login changes nothing.
 //
-// shared is the key that the copies of a forwarded message have in common, or nil.
-func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.Message, shared *forwardedKey) {
+// shared is nil unless the message is forwarded and has a key.
+func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.Message, shared *sharedKeys) {
 	first := p.cutFirstDestination(m.Destination)
 	if !p.Forwarded {
 		c.separateByUser(p)
@@ -198,20 +198,26 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 		}
 		c.separateByUser(p)
 	}
-	// p now has the keys of release 0.3, which omit the sender.
-	hop := hopKey(m)
-	mixed := (claimed != "" || own != "" || hop != "") && !c.r.supports(feature.SenderKeys)
+	plain, hops := *p, furtherHops(m) // the keys of release 0.3, which omit the sender and the hops
+	mixed := (claimed != "" || own != "" || hops > 0) && !c.r.supports(feature.SenderKeys)
 	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic()
+	keysAfter := func(hops int) Producer {
+		switch {
+		case hops > 0:
+			return common.variant(own + "\x00" + claimed + "\x00" + strconv.Itoa(hops))
+		case claimed != "" || own != "" && topic && !c.r.hasStored(&plain):
+			return common.variant(own + "\x00" + claimed)
+		}
+		return plain
+	}
 	stored := c.r.storedBefore(common) || c.r.hasStored(p)
 	again := stored
 	if k, ok := common.forwardedKey(); ok {
-		again, shared = !c.r.commonKeys.add(k) || stored, &k
+		again, shared = !c.r.commonKeys.add(k) || stored, &sharedKeys{k, keysAfter}
 	}
-	if claimed != "" || hop != "" || own != "" && topic && !c.r.hasStored(p) {
-		// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
-		if v := common.variant(own + "\x00" + claimed + hop); !mixed || again && !w.Resent || c.r.hasStored(&v) {
-			*p = v
-		}
+	// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
+	if v := keysAfter(hops); !mixed || again && !w.Resent || c.r.hasStored(&v) {
+		*p = v
 	}
 	if own == "" && !stored {
 		return m, shared
@@ -220,16 +226,46 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 	return withWire(m, w), shared
 }
 
-// hopKey returns the part of a key that separates the copies of a queue message by their number of hops,
-// or "" at the first hop. A resend can take another route than the first copy. If each copy then reached a
-// broker that has passed on the other, both would be dropped. With this key, the copy with the most hops stays.
-func hopKey(m *message.Message) string {
+// sharedKeys relates a forwarded message to the copies that take other routes.
+type sharedKeys struct {
+	common forwardedKey
+	after  func(hops int) Producer // the keys of the same sender's copy with that result of furtherHops
+}
+
+// furtherHops returns the number of hops after the first, which is a part of the keys. A resend can take another
+// route than the first copy. If each copy of a queue message then reached a broker that has passed on the other,
+// equal keys would drop both. Topic messages count their hops for mergeRoutes, so only if they are persistent.
+func furtherHops(m *message.Message) int {
+	if m.Destination.Kind.IsTopic() && !m.Persistent {
+		return 0
+	}
 	value, _ := m.Property(message.BrokerPath)
 	path, _ := value.(string)
-	if n := strings.Count(path, ","); n > 0 && !m.Destination.Kind.IsTopic() {
-		return "\x00" + strconv.Itoa(n)
+	return strings.Count(path, ",")
+}
+
+// maxMergedHops limits the search of mergeRoutes. A copy that it misses is delivered with the redelivered flag.
+const maxMergedHops = 16
+
+// mergeRoutes hides an admitted topic message from the subscribers that have a copy from another route. If that
+// copy has made more hops, bridges may have skipped it because of their TTL, so they still receive this one.
+func (r *master) mergeRoutes(s *outgoing) {
+	if !s.msg.Destination.Kind.IsTopic() || s.msg.Wire == nil || !s.msg.Wire.Resent {
+		return
 	}
-	return ""
+	for hops := range maxMergedHops {
+		if other := s.shared.after(hops); r.hasStored(&other) {
+			bridges := slices.DeleteFunc(slices.Clone(s.boxes[:s.stored]), func(b *mailbox) bool {
+				return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix)
+			})
+			if hops > furtherHops(s.msg) && len(bridges) > 0 {
+				s.boxes, s.stored, s.topics = bridges, len(bridges), nil
+			} else {
+				s.producer = other // the store drops the message
+			}
+			return
+		}
+	}
 }
 
 func withWire(m *message.Message, w message.Wire) *message.Message {
@@ -483,7 +519,7 @@ type commonKeys struct {
 // sequence flags each admitted copy after the first, and makes it wait for the previous copy. It returns the
 // callback for the send. A copy waits only for the log, because flow control could block the other copy for ever.
 func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)) func(error) {
-	k, ended := *s.commonKey, make(chan struct{})
+	k, ended := s.shared.common, make(chan struct{})
 	f.mu.Lock()
 	again, known := f.known[k]
 	if known {

@@ -350,3 +350,36 @@ func TestOvertakenQueueMessageIsFlagged(t *testing.T) {
 		}
 	}
 }
+
+// A subscriber receives one copy of a topic message. A bridge also receives each copy with fewer hops than all before.
+func TestBridgeReceivesTopicMessageWithFewerHops(t *testing.T) {
+	paths := []string{"[a, b, c]", "[a, b, c, d]", "[a, b]", "[a, c]", "[a, b, c]", "[a]", "[a]", "[a, b]"}
+	for _, between := range []string{"nothing", "failover", "in the log"} {
+		simulate(t, between, func(t *testing.T) {
+			r, topic, resume := newRig(t, nil), topicNamed("t"), func() {}
+			subscribe := func(name string) *client {
+				o := r.connect(name)
+				o.subscribe(Spec{Destination: topic, DurableName: name})
+				return o
+			}
+			subscribe("ann").c.Close()
+			subscribe(bridgePrefix).c.Close()
+			if between == "in the log" {
+				resume = r.log.pause()
+			}
+			for _, path := range paths {
+				go forwardOver(r.connect(""), path, withWire(persistent(topic, path), message.Wire{Resent: true}), nil)
+				if synctest.Wait(); between == "failover" {
+					r.failover()
+				}
+			}
+			resume()
+			synctest.Wait()
+			ann, bridge := subscribe("ann"), subscribe(bridgePrefix)
+			ann.expect("[a, b, c]")
+			ann.nothing(r)
+			bridge.expect("[a, b, c]", "[a, b]", "[a]")
+			bridge.nothing(r)
+		})
+	}
+}
