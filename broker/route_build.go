@@ -19,7 +19,7 @@ func (r *master) buildRoute(ctx context.Context, op string, d message.Destinatio
 	if err != nil {
 		return nil, err
 	}
-	if len(virtual) > 0 && (declaring || rt.rules != rules) { // the configured consumer queues may be missing
+	if len(virtual) > 0 && (declaring || r.rules() != rules) { // the consumer queues that were found may not be those of rt.rules
 		rt.rules.awaitDeclared()
 		return r.buildRoute(ctx, op, d, from, needed)
 	}
