@@ -185,6 +185,8 @@ class Redelivering {
         all("then", k, 0);
         s.close();
         dead(0);
+        ActiveMQMessage m = (ActiveMQMessage) session().createConsumer(new ActiveMQQueue("ActiveMQ.DLQ"), "dlqDeliveryFailureCause IS NOT NULL").receive(PATIENCE);
+        say("dead again", m == null ? null : m.getOriginalDestination());
     }
 
     private static void durable() throws Exception {

@@ -172,12 +172,13 @@ class Watching {
     private static void pool() throws Exception {
         ActiveMQConnection c = connect();
         BlockingQueue<String> heard = new LinkedBlockingQueue<>();
+        BlockingQueue<String> running = new LinkedBlockingQueue<>();
         Session s = auto(c);
         s.setMessageListener(m -> {
             try {
-                heard.add(show(m));
+                running.add(show(m));
             } catch (JMSException e) {
-                heard.add(thrown(e));
+                running.add(thrown(e));
             }
         });
         send(queue(), "1", "2", "3");
@@ -190,6 +191,7 @@ class Watching {
             @Override
             public void start() {
                 s.run();
+                running.drainTo(heard); // the session has now acknowledged them
             }
         }, 1);
         hear(heard, 3);
