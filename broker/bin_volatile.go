@@ -1,0 +1,118 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// binVolatile writes the non-persistent messages of a mailbox to the bin, and then calls propose for
+// the stored ones. A second pass takes the messages that arrived during the first. Later ones are
+// withheld from the mailbox until the exit is complete.
+func (r *master) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
+	if err := r.moveVolatileToBin(ctx, op, x); err != nil {
+		return err
+	}
+	return r.withholding(op, x, func() error {
+		if err := r.moveVolatileToBin(ctx, op, x); err != nil {
+			return err
+		}
+		return propose(x)
+	})
+}
+
+// withholding calls f, and withholds non-persistent arrivals until the log has applied the proposals of f.
+func (r *master) withholding(op string, x *exit, f func() error) error {
+	if err := r.handover.beginRemoval(op); err != nil {
+		return err
+	}
+	box := x.box
+	x.resume = sync.OnceFunc(box.releaseWithheld)
+	end := func() {
+		box.shard.inbox.post(event{kind: evFunc, call: func() {
+			x.resume()
+			r.handover.endRemoval()
+		}})
+	}
+	if box.shard.runAndWait(r.ctx, func() { box.withheld.requests++ }) != nil {
+		end()
+		return notServing()
+	}
+	err := f()
+	if KindOf(err) == KindUnknown { // the caller has stopped waiting for a proposal
+		r.cfg.Store.Propose(new(store.Batch), func(store.Result, error) { end() })
+	} else {
+		end()
+	}
+	return err
+}
+
+// moveVolatileToBin is one pass of binVolatile. It sets x.bin if there are non-persistent messages.
+// A move or a dead letter can fail and return its message, so a deletion waits for their outcome.
+func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err error) {
+	const passes = 100
+	for pass := 1; x.box.stats.volatile.Load() > 0; pass++ {
+		if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
+			return err
+		}
+		z := &bulkOp{box: x.box, reason: x.reason, memory: true, bin: x.bin}
+		c, err := r.runBulkOp(ctx, op, Selection{}, z)
+		x.binnedAll = c.Left == 0
+		switch review := ReviewOf(ctx); {
+		case err != nil || review.Force || review.owner:
+			return err
+		case c.Left > 0:
+			return errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
+		case c.Busy == 0 || x.reason == ReasonPurged:
+			return nil
+		case pass == passes:
+			return errorf(KindInUse, op, "%d non-persistent messages are still being moved or acknowledged, and the others are in the bin: try again", c.Busy)
+		}
+		time.Sleep(deletionTimeout / passes)
+	}
+	return nil
+}
+
+// withheldMessages are the non-persistent messages that arrive at the end of a purge or deletion. They
+// count as in flight and as reserved, which bounds them. Only the shard uses them.
+type withheldMessages struct {
+	requests int
+	arrivals []event
+}
+
+func (b *mailbox) withhold(m *message.Message, from *localConn) {
+	b.shard.r.admission.take(int64(m.Size()))
+	b.intake.reserved.add(volume{1, int64(m.Size())})
+	b.intake.withheld.Store(true)
+	b.withheld.arrivals = append(b.withheld.arrivals, event{msg: m, from: from})
+}
+
+// releaseWithheld ends one request. After the last one, the messages enter the mailbox or its successor.
+func (b *mailbox) releaseWithheld() {
+	if b.withheld.requests--; b.withheld.requests > 0 {
+		return
+	}
+	var all volume
+	for _, ev := range b.withheld.arrivals {
+		all = all.plus(volume{1, int64(ev.msg.Size())})
+		b.shard.volatile(b, ev.msg, ev.from)
+	}
+	b.withheld.arrivals = nil
+	b.intake.withheld.Store(false)
+	reservation{b: all}.release()
+	b.shard.r.admission.release(all.bytes)
+}
+
+// recreatedBy reports whether a send of m would create the deleted mailbox again. A send creates no
+// subscription, no temporary queue, and no consumer queue of a virtual topic.
+func (b *mailbox) recreatedBy(m *message.Message) bool {
+	if b.dest.Kind != message.Queue {
+		return false
+	}
+	rt, err := b.shard.r.plannedRoute(m.Destination)
+	return err != nil || m.Destination == b.dest || slices.ContainsFunc(rt.legs, func(l leg) bool { return l.to == b.dest })
+}
