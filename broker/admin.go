@@ -34,7 +34,9 @@ func (b *Broker) Purge(ctx context.Context, name string) error {
 			}
 			return queueOpError("purge", box, out, err)
 		}
+		box.intake.purging.Add(1)
 		out, err := r.proposeAndWait(ctx, "purge", x.batch(), func(out store.Outcome, err error) {
+			defer box.intake.purging.Add(-1)
 			if err == nil {
 				x.applied(&out)
 				info, _ := r.cfg.Store.Queue(box.id)

@@ -86,6 +86,7 @@ type intake struct {
 	reserved sharedVolume  // admitted, and not yet pending
 	prepared sharedVolume  // sent by prepared XA branches
 	purged   atomic.Uint64 // the last purge has taken the stored messages up to this Seq
+	purging  atomic.Int32  // purges that are proposed and not yet applied
 	withheld atomic.Bool   // reserved includes withheld messages, for which a move must not wait: the moves of the purge or deletion follow it
 	stalled  atomic.Bool   // OverflowDropOldest cannot drop a message, because the dead letter queue is full
 
@@ -148,8 +149,9 @@ func (rv *reservation) needFor(s *outgoing) {
 	rv.need(s.boxes[s.stored:], s.noDrop, s.msg.Size)
 }
 
-// deduct subtracts the messages that a commit consumes from the space that it needs, and returns that
-// credit. A stored message that was purged has already freed its space.
+// deduct subtracts the messages that a commit consumes from the space that it needs. A stored message that
+// was purged has already freed its space. A proposed purge is about to, so the commit must force the
+// returned credit. Without a purge, that would only make other requests wait for the commit.
 func (rv reservation) deduct(acks []*ackSet) (credit reservation) {
 	for _, a := range acks {
 		if rv == nil || a.outcome.Result != Consumed {
@@ -157,11 +159,15 @@ func (rv reservation) deduct(acks []*ackSet) (credit reservation) {
 		}
 		for _, d := range a.held {
 			box, one := d.source.box, volume{messages: 1}
+			purging := box.intake.purging.Load() > 0 // before purged, which a purge sets first
 			if rv[box].messages > 0 && (d.entry.Volatile || d.entry.Seq > box.intake.purged.Load()) {
+				if rv[box] = rv[box].minus(one); !purging {
+					continue
+				}
 				if credit == nil {
 					credit = reservation{}
 				}
-				rv[box], credit[box] = rv[box].minus(one), credit[box].plus(one)
+				credit[box] = credit[box].plus(one)
 			}
 		}
 	}

@@ -531,3 +531,42 @@ func TestPurgeDuringACommitRespectsTheLimit(t *testing.T) {
 		r.wantBodies("q", "again")
 	})
 }
+
+// A commit that replaces its consumed message adds nothing to a queue, so no other request waits for it.
+func TestReplacingCommitDelaysNobody(t *testing.T) {
+	for name, limit := range map[string]int64{"commit": 2, "send": 3} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				c.Policies = defaultEntry(func(p *Policy) { p.QueueMessages = limit }).Policies
+			})
+			q := queueNamed("q")
+			r.connect("").sends(q, 1, 2)
+			replace := func(body string) *Tx {
+				c := r.connect("")
+				sub := c.subscribe(Spec{Destination: q, Pull: true})
+				r.must(sub.Flow(1, -1, func() {}))
+				tx, err := c.c.Begin()
+				r.must(err)
+				sub.Ack(c.expect(body)[0], false, tx, nil)
+				c.send(persistent(q, "again "+body), tx)
+				return tx
+			}
+			first, second, sender := replace("1"), replace("2"), r.connect("")
+			defer r.log.pause()()
+			first.Commit(nil)
+			admitted := make(chan error, 1)
+			go func() {
+				if name == "send" {
+					admitted <- sender.c.Send(persistent(q, "3"), nil, nil)
+					return
+				}
+				second.Commit(nil)
+				admitted <- nil
+			}()
+			if synctest.Wait(); len(admitted) == 0 {
+				t.Fatal("the request waits until the log has applied the commit")
+			}
+			r.must(<-admitted)
+		})
+	}
+}
