@@ -417,3 +417,23 @@ func TestRecreatingADeletedQueueNeedsPermission(t *testing.T) {
 		})
 	}
 }
+
+// A sender can create the successor of a deleted queue before a busy shard has handled the deletion.
+func TestWithheldMessagesPrecedeThoseOfAnEarlySuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		c, q := r.connect(""), queueNamed("q")
+		r.must(r.b.Create(t.Context(), q))
+		resume, ended, busy := r.log.pause(), make(chan error, 1), make(chan struct{})
+		go func() { ended <- r.b.Delete(t.Context(), "q") }()
+		synctest.Wait()
+		c.sendVolatile(q, "1", "2")
+		r.queueBox("q").shard.inbox.post(event{kind: evFunc, call: func() { <-busy }})
+		resume()
+		r.must(<-ended)
+		c.sendVolatile(q, "3")
+		close(busy)
+		synctest.Wait()
+		r.wantBodies("q", "1", "2", "3")
+	})
+}

@@ -435,16 +435,17 @@ func (r *master) restore(b *mailbox, done chan struct{}) {
 }
 
 // resend passes a non-persistent message to the successor of a deleted queue. The message waits in the
-// registry, so that it precedes the messages of a sender that creates the successor first.
+// registry, so that it precedes the messages of a sender that creates the successor first. The shard calls it.
 func (r *master) resend(b *mailbox, m *message.Message) {
 	reg, name := &r.registry, b.dest.Name
 	reg.mu.Lock()
-	defer reg.mu.Unlock()
 	put(&reg.resent, name, append(reg.resent[name], m))
-	if next := reg.queues[name]; next != nil {
-		reg.postResent(next)
+	next, first := reg.queues[name], len(reg.resent[name]) == 1
+	reg.mu.Unlock()
+	if next != nil {
+		next.receiveResent() // at once, because the inbox may already have later messages
 	}
-	if len(reg.resent[name]) != 1 {
+	if next != nil || !first {
 		return
 	}
 	r.handover.removals.Add(1) // the export must include the messages
@@ -454,27 +455,42 @@ func (r *master) resend(b *mailbox, m *message.Message) {
 		if err == nil || r.ctx.Err() != nil {
 			return
 		}
-		reg.mu.Lock()
-		lost := reg.resent[name]
-		delete(reg.resent, name)
-		reg.mu.Unlock()
-		for _, m := range lost {
+		for _, m := range reg.takeResent(name) {
 			r.notEnqueued(ReasonDestinationDeleted, b.dest, nil, m, nil)
 			r.cfg.Logger.Error("A non-persistent message was lost: its queue was deleted and cannot be created again", "queue", name, "err", err)
 		}
 	})
 }
 
-// postResent posts the messages that wait for a queue. They keep the space that its predecessor has
-// given them. The lock is held.
+// takeResent removes and returns the messages that wait for a queue.
+func (d *registry) takeResent(name string) []*message.Message {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	all := d.resent[name]
+	delete(d.resent, name)
+	return all
+}
+
+// receiveResent adds the messages that wait for the queue. The shard calls it. A queue has the same shard
+// as its predecessor.
+func (b *mailbox) receiveResent() {
+	for _, m := range b.shard.r.registry.takeResent(b.dest.Name) {
+		b.shard.volatile(b, m, nil)
+	}
+}
+
+// postResent makes the shard call receiveResent for a new queue. The messages keep the space that its
+// predecessor has given them. The lock is held.
 func (d *registry) postResent(b *mailbox) {
+	if len(d.resent[b.dest.Name]) == 0 {
+		return
+	}
 	var room reservation
 	for _, m := range d.resent[b.dest.Name] {
 		room.need([]*mailbox{b}, false, m.Size)
-		b.shard.inbox.post(event{kind: evVolatile, box: b, msg: m})
 	}
-	delete(d.resent, b.dest.Name)
 	room.force()
+	b.shard.inbox.post(event{kind: evFunc, call: b.receiveResent})
 	room.releaseAfterArrival()
 }
 
