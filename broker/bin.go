@@ -259,6 +259,12 @@ func (b *mailbox) awaitCounts(ctx context.Context) error {
 // creating such a queue. The last two properties of each message are the job's due time and its spec.
 const removedJobs = "scheduled,removed"
 
+// binnedVolume returns an upper bound for the size of a job in the bin.
+func binnedVolume(j *store.Job) volume {
+	const added = 64 // the two properties of binJob, without the spec
+	return volume{1, int64(len(j.Header) + j.BodySize + len(j.Spec) + added)}
+}
+
 // binJob adds the move of a job into the bin to a batch.
 func (r *master) binJob(ctx context.Context, op string, b *store.Batch, j *store.Job) error {
 	var header []byte

@@ -63,21 +63,27 @@ func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+	j, err := r.cfg.Store.Job(n)
+	if err != nil {
+		return jobError(op, id, err)
+	}
+	return r.discardVia(ctx, op, binnedVolume(&j), func(toBin bool) error { return r.removeJob(ctx, op, id, n, toBin) })
+}
+
+// removeJob removes the job n after discardVia has checked the request. id names the job in errors.
+func (r *master) removeJob(ctx context.Context, op, id string, n store.JobID, toBin bool) error {
 	for { // retry if the job fires between the read and the change
 		j, err := r.cfg.Store.Job(n)
 		if err != nil {
 			return jobError(op, id, err)
 		}
-		err = r.discardVia(ctx, op, volume{1, int64(len(j.Header) + j.BodySize)}, func(toBin bool) error {
-			var batch store.Batch
-			if !toBin {
-				batch.Unschedule(n)
-			} else if err := r.binJob(ctx, op, &batch, &j); err != nil {
-				return err
-			}
-			return r.jobChange(ctx, op, id, &batch, func() {})
-		})
-		if err == nil || KindOf(err) != KindNotFound {
+		var batch store.Batch
+		if !toBin {
+			batch.Unschedule(n)
+		} else if err := r.binJob(ctx, op, &batch, &j); err != nil {
+			return err
+		}
+		if err := r.jobChange(ctx, op, id, &batch, func() {}); KindOf(err) != KindNotFound {
 			return err
 		}
 	}
@@ -86,17 +92,17 @@ func (b *Broker) RemoveJob(ctx context.Context, id string) error {
 // discardJobs executes an operator's REMOVE or REMOVEALL request, which uses the bin like RemoveJob.
 func (b *Broker) discardJobs(ctx context.Context, r *master, request *message.Message) error {
 	const op = "remove jobs"
-	reviewed := func() context.Context { return WithReview(ctx, &Review{client: true}) } // a message cannot force its request
-	remove := func(id string) error {
-		if err := b.RemoveJob(reviewed(), id); KindOf(err) != KindNotFound {
-			return err
+	ctx = WithReview(ctx, &Review{client: true}) // a message cannot force its request
+	unlessGone := func(err error) error {
+		if KindOf(err) == KindNotFound {
+			return nil
 		}
-		return nil
+		return err
 	}
 	if action, _ := request.Property(propAction); action == actionRemove {
 		id, _ := request.Property(propJob)
 		name, _ := id.(string)
-		return remove(name)
+		return unlessGone(b.RemoveJob(ctx, name))
 	}
 	from, to, err := dueRange(request)
 	if err != nil {
@@ -106,27 +112,26 @@ func (b *Broker) discardJobs(ctx context.Context, r *master, request *message.Me
 	var ids []store.JobID
 	if err := r.eachJob(from, to, func(page []store.Job) error {
 		for i := range page {
-			v, ids = v.plus(volume{1, int64(len(page[i].Header) + page[i].BodySize)}), append(ids, page[i].ID)
+			v, ids = v.plus(binnedVolume(&page[i])), append(ids, page[i].ID)
 		}
 		return nil
 	}); err != nil || len(ids) == 0 {
 		return err
 	}
-	if err := r.discardVia(reviewed(), op, v, func(bool) error { return nil }); err != nil { // checks all jobs before the first removal
-		return err
-	}
-	for some := range slices.Chunk(ids, concurrentJobRemovals) {
-		var wg sync.WaitGroup
-		errs := make([]error, len(some))
-		for i, id := range some {
-			wg.Go(func() { errs[i] = remove(jobName(id)) })
+	return r.discardVia(ctx, op, v, func(toBin bool) error {
+		for some := range slices.Chunk(ids, concurrentJobRemovals) {
+			var wg sync.WaitGroup
+			errs := make([]error, len(some))
+			for i, id := range some {
+				wg.Go(func() { errs[i] = unlessGone(r.removeJob(ctx, op, jobName(id), id, toBin)) })
+			}
+			wg.Wait()
+			if err := cmp.Or(errs...); err != nil {
+				return err
+			}
 		}
-		wg.Wait()
-		if err := cmp.Or(errs...); err != nil {
-			return err
-		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // concurrentJobRemovals is how many removals of discardJobs share a flush of the log.

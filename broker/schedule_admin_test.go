@@ -2,7 +2,9 @@ package broker
 
 import (
 	"slices"
+	"strconv"
 	"testing"
+	"testing/synctest"
 
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
@@ -97,4 +99,25 @@ func TestOperatorsSchedulerRequestUsesTheBin(t *testing.T) {
 			})
 		}
 	}
+}
+
+// Whatever the limit of the bin, REMOVEALL removes all jobs or none.
+func TestOperatorsRemoveAllIsCheckedAsAWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = concurrentJobRemovals + 1
+		r := newRig(t, func(c *Config) { withBin(c); c.Bin.Bytes = 1 })
+		c := r.connect("")
+		for i := range n {
+			c.send(scheduledAs(strconv.Itoa(i)), nil)
+		}
+		request := volatileMessage(topicNamed(jobDestination), "").With(propAction, actionRemoveAll)
+		for limit := &r.b.cfg.Bin.Bytes; errorOf(r.b.Post(t.Context(), request)) != nil; *limit += 100 {
+			if in := r.b.InBin(); len(in) > 0 {
+				t.Fatalf("the refused request has removed %d of %d jobs", in[0].Messages, n)
+			}
+		}
+		if in := r.b.InBin()[0]; in.Messages != n || int64(in.Bytes) > r.b.cfg.Bin.Bytes {
+			t.Errorf("the bin has %d of %d jobs with %d bytes, and its limit is %d", in.Messages, n, in.Bytes, r.b.cfg.Bin.Bytes)
+		}
+	})
 }
