@@ -269,7 +269,7 @@ func TestDeleteUnusedKeepsANonPersistentArrival(t *testing.T) {
 
 // Non-persistent messages that miss their queue enter its successor before any later message.
 func TestMessagesForADeletedQueueKeepTheirOrder(t *testing.T) {
-	for _, name := range []string{"withheld", "behind a persistent send", "transfer"} {
+	for _, name := range []string{"withheld", "behind a persistent send", "transfer", "transfer behind a persistent send"} {
 		simulate(t, name, func(t *testing.T) {
 			r := newRig(t, withBin)
 			c, q := r.connect(""), queueNamed("q")
@@ -279,14 +279,14 @@ func TestMessagesForADeletedQueueKeepTheirOrder(t *testing.T) {
 			go func() { ended <- r.b.Delete(t.Context(), "q") }()
 			synctest.Wait()
 			next := func() {}
-			if name == "behind a persistent send" {
+			if strings.HasSuffix(name, "behind a persistent send") {
 				r.must(c.c.Send(persistent(queueNamed("other"), "2"), nil, nil))
 			}
 			bodies := strings.Fields("1 2 3 4 5 6 7 8")
 			for _, body := range bodies {
 				r.must(c.c.Send(volatileMessage(q, body), nil, nil))
 			}
-			if name == "transfer" {
+			if strings.HasPrefix(name, "transfer") {
 				go func() { ended <- errorOf(r.b.HandOver(t.Context())) }()
 				next = func() { r.must(<-ended); r.failover() }
 			} else {

@@ -386,17 +386,21 @@ func (h *handoverProgress) endRemoval() { h.removals.Add(-1) }
 // non-persistent message is being dead-lettered. Flow control may block a move, so the wait uses at most
 // a quarter of the time that ctx has left.
 func (r *master) awaitRemovals(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.ctx, cancel)()
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
 		defer cancel()
 	}
+	if r.syncLog(ctx) != nil || r.syncShards(ctx) != nil { // a send in flight can start a resend
+		return
+	}
 	for r.handover.removals.Load() > 0 || r.movesVolatile(ctx) {
 		select {
 		case <-time.After(handoverPoll):
 		case <-ctx.Done():
-			return
-		case <-r.ctx.Done():
 			return
 		}
 	}
