@@ -116,7 +116,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 		return err
 	}
 	if s.shared != nil {
-		done = c.r.commonKeys.sequence(c.ctx, s, done)
+		done = c.r.commonKeys.sequence(c.r.ctx, s, done)
 		c.r.mergeRoutes(s)
 	}
 	o := newSendOp("send", s, done)

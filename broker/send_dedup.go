@@ -518,6 +518,7 @@ type commonKeys struct {
 
 // sequence flags each admitted copy after the first, and makes it wait for the previous copy. It returns the
 // callback for the send. A copy waits only for the log, because flow control could block the other copy for ever.
+// ctx belongs to the master, because an admitted message is published even if its connection has closed.
 func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)) func(error) {
 	k, ended := s.shared.common, make(chan struct{})
 	f.mu.Lock()

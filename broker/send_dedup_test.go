@@ -219,19 +219,24 @@ func TestOvertakenCopyIsFlagged(t *testing.T) {
 			t.Errorf("the copies have the flags %v and %v", got[0].Redelivered, got[1].Redelivered)
 		}
 	}
-	simulate(t, "behind an earlier request", func(t *testing.T) {
-		r := newRig(t, nil)
-		o, slow, fast := r.connect(""), r.connect(""), r.connect("")
-		o.subscribe(Spec{Destination: topic})
-		slow.sends(queueNamed("q"), 1, 1)
-		resume := r.log.pause()
-		r.must(slow.c.Send(persistent(queueNamed("q"), "earlier"), nil, nil))
-		forward(r, slow, "ann")
-		go forward(r, fast, "ann")
-		synctest.Wait()
-		resume()
-		check(t, o)
-	})
+	for name, closed := range map[string]bool{"behind an earlier request": false, "on a connection that closes": true} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			o, slow, fast := r.connect(""), r.connect(""), r.connect("")
+			o.subscribe(Spec{Destination: topic})
+			slow.sends(queueNamed("q"), 1, 1)
+			resume := r.log.pause()
+			r.must(slow.c.Send(persistent(queueNamed("q"), "earlier"), nil, nil))
+			forward(r, slow, "ann")
+			go forward(r, fast, "ann")
+			if synctest.Wait(); closed {
+				go fast.c.Close()
+				synctest.Wait()
+			}
+			resume()
+			check(t, o)
+		})
+	}
 	simulate(t, "blocked by flow control", func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
 			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
