@@ -200,12 +200,11 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 	}
 	plain, hops := *p, furtherHops(m) // the keys of release 0.3, which omit the sender and the hops
 	mixed := (claimed != "" || own != "" || hops > 0) && !c.r.supports(feature.SenderKeys)
-	topic := first.Kind.IsTopic() || m.Destination.Kind.IsTopic()
 	keysAfter := func(hops int) Producer {
 		switch {
 		case hops > 0:
 			return common.variant(own + "\x00" + claimed + "\x00" + strconv.Itoa(hops))
-		case claimed != "" || own != "" && topic && !c.r.hasStored(&plain):
+		case claimed != "" || own != "" && !c.r.hasStored(&plain):
 			return common.variant(own + "\x00" + claimed)
 		}
 		return plain

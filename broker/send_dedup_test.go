@@ -388,3 +388,25 @@ func TestBridgeReceivesTopicMessageWithFewerHops(t *testing.T) {
 		})
 	}
 }
+
+// A new master finds the stored copy of a queue message, whichever user has forwarded that copy.
+func TestOvertakenQueueMessageOfAnotherLoginIsFlagged(t *testing.T) {
+	for name, p := range duplicateKeys {
+		simulate(t, name, func(t *testing.T) {
+			r, q := newRig(t, withPermissions), queueNamed("t.q")
+			forward := func(user string, m *message.Message) {
+				p.Forwarded = true
+				r.must(wait(t, func(done func(error)) { r.must(r.loginAgain(user).c.SendFrom(p, m, nil, done)) }))
+			}
+			sendFrom(t, r.loginAgain("root"), Producer{}, nil) // creates the queue
+			forward("w", withWire(persistent(q, "resend"), message.Wire{Resent: true}))
+			r.failover()
+			forward("wa", persistent(q, "first").With(message.BrokerPath, "[a, b]"))
+			o := r.loginAgain("root")
+			o.subscribe(Spec{Destination: q})
+			if !o.expect("x", "resend", "first")[2].Redelivered {
+				t.Error("the second copy has no flag")
+			}
+		})
+	}
+}
