@@ -109,6 +109,7 @@ func (c *localConn) sendTo(send outgoing, tx *Tx, done func(error)) error {
 	}
 	c.sendsTo(s.msg.Destination)
 	if tx != nil {
+		s.shared = nil           // a commit does not merge routes
 		return tx.send(*s, done) // the commit continues with route
 	}
 	room, _, epoch, err := c.admit("send", one[:], nil)

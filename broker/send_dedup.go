@@ -134,7 +134,8 @@ func (r *master) isDuplicate(s *outgoing) bool {
 	if !s.logged() {
 		return r.forwarded.has(s) || r.clientKeys.has(s)
 	}
-	return r.hasStored(&s.producer)
+	stored, bridges := r.otherRoute(s)
+	return stored != nil && len(bridges) == 0 || r.hasStored(&s.producer)
 }
 
 // hasStored reports whether the store remembers a message with one of the keys of p.
@@ -243,28 +244,35 @@ func furtherHops(m *message.Message) int {
 	return strings.Count(path, ",")
 }
 
-// maxMergedHops limits the search of mergeRoutes. A copy that it misses is delivered with the redelivered flag.
+// maxMergedHops limits the search of otherRoute. A copy that it misses is delivered with the redelivered flag.
 const maxMergedHops = 16
 
-// mergeRoutes hides an admitted topic message from the subscribers that have a copy from another route. If that
-// copy has made more hops, bridges may have skipped it because of their TTL, so they still receive this one.
+// mergeRoutes hides an admitted topic message from the subscribers that have a copy from another route.
 func (r *master) mergeRoutes(s *outgoing) {
-	if !s.msg.Destination.Kind.IsTopic() || s.msg.Wire == nil || !s.msg.Wire.Resent {
-		return
+	if stored, bridges := r.otherRoute(s); len(bridges) > 0 {
+		s.boxes, s.stored, s.topics = bridges, len(bridges), nil
+	} else if stored != nil {
+		s.producer = *stored // the store drops the message
+	}
+}
+
+// otherRoute returns the keys of a stored copy of a forwarded topic message, or nil. If that copy has made more
+// hops, bridges may have skipped it because of their TTL, so otherRoute also returns their subscriptions.
+func (r *master) otherRoute(s *outgoing) (stored *Producer, bridges []*mailbox) {
+	if s.shared == nil || !s.msg.Destination.Kind.IsTopic() || s.msg.Wire == nil || !s.msg.Wire.Resent {
+		return nil, nil
 	}
 	for hops := range maxMergedHops {
 		if other := s.shared.after(hops); r.hasStored(&other) {
-			bridges := slices.DeleteFunc(slices.Clone(s.boxes[:s.stored]), func(b *mailbox) bool {
-				return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix)
-			})
-			if hops > furtherHops(s.msg) && len(bridges) > 0 {
-				s.boxes, s.stored, s.topics = bridges, len(bridges), nil
-			} else {
-				s.producer = other // the store drops the message
+			if hops > furtherHops(s.msg) {
+				bridges = slices.DeleteFunc(slices.Clone(s.boxes[:s.stored]), func(b *mailbox) bool {
+					return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix)
+				})
 			}
-			return
+			return new(other), bridges
 		}
 	}
+	return nil, nil
 }
 
 func withWire(m *message.Message, w message.Wire) *message.Message {

@@ -410,3 +410,29 @@ func TestOvertakenQueueMessageOfAnotherLoginIsFlagged(t *testing.T) {
 		})
 	}
 }
+
+// A copy from another route needs no space if it is dropped. A transaction does not drop it.
+func TestDroppedCopyPassesFullQueue(t *testing.T) {
+	simulate(t, "composite topic", func(t *testing.T) {
+		topic, full := topicNamed("t"), queueNamed("full")
+		r := newRig(t, func(c *Config) {
+			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.QueueMessages = 1 })}
+			c.Virtual.Composites = []Composite{{Destination: topic, Forward: []Forward{{Destination: full}}}}
+		})
+		for _, path := range []string{"[a, b]", "[a, b, c]", "[a]"} {
+			confirmed := make(chan error, 1)
+			go forwardOver(r.connect(""), path, persistent(topic, path), func(err error) { confirmed <- err })
+			if synctest.Wait(); len(confirmed) == 0 || <-confirmed != nil {
+				t.Fatalf("the copy from %s is not confirmed", path)
+			}
+		}
+		o := r.connect("")
+		tx, err := o.c.Begin()
+		r.must(err)
+		r.must(o.c.SendFrom(Producer{Name: "p", Sequence: 1, Forwarded: true}, persistent(topic, "x"), tx, nil))
+		go tx.Commit(func(error) {})
+		if synctest.Wait(); r.depth(full) != 1 {
+			t.Errorf("the queue has %d messages", r.depth(full))
+		}
+	})
+}
