@@ -499,3 +499,43 @@ func TestEndedConnectionLeavesItsSharedSubscription(t *testing.T) {
 		})
 	}
 }
+
+// A SUBSCRIBE that waits behind a blocked PUBLISH can run after its client has gone.
+func TestEndedConnectionDoesNotJoinSharedSubscription(t *testing.T) {
+	for name, s := range map[string]struct{ member, direct bool }{
+		"new":             {},
+		"new, master":     {direct: true},
+		"renewed":         {member: true},
+		"renewed, master": {member: true, direct: true},
+	} {
+		inCluster(t, name, blocking(), func(c *cluster) {
+			at := c.a
+			if s.direct {
+				at = nil
+			}
+			device, other := c.login(at, "device", keepSession), c.login(c.b, "other", keepSession)
+			if other.subscribe(1, "$share/g/t"); s.member {
+				device.subscribe(1, "$share/g/t")
+			}
+			device.publish(fullTopic, "fits")
+			device.send(&wire.Publish{Topic: fullTopic, QoS: 1, ID: 1},
+				&wire.Subscribe{ID: 2, Filters: []wire.Filter{{Topic: "$share/g/t", QoS: 1}}},
+				&wire.Publish{Topic: fullTopic, QoS: 1, ID: 3})
+			pass(time.Second)
+			device.Close()
+			pass(time.Second)
+			if err := c.Broker.Purge(c.t.Context(), fullQueue.Name); err != nil {
+				c.t.Fatal(err)
+			}
+			pass(time.Second)
+			pub, start := c.login(c.b, "pub"), time.Now()
+			for _, text := range []string{"1", "2"} {
+				pub.publish("t", text)
+				other.receive("t", text)
+			}
+			if time.Since(start) > time.Second {
+				c.t.Errorf("a message was held for %s", time.Since(start))
+			}
+		})
+	}
+}

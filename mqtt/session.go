@@ -220,11 +220,8 @@ func (c *connection) detachSession() {
 		close(c.detached)
 		c.mu.Lock()
 		expiry := c.expiry
-		shared := slices.DeleteFunc(slices.Collect(maps.Values(c.mu.subs)), func(s *subscription) bool { return s.group == "" })
 		c.mu.Unlock()
-		for _, s := range shared { // a blocked PUBLISH keeps the connection, which must not hold the messages of other members
-			c.stop(s)
-		}
+		c.stopShared()
 		var err error
 		if expiry == 0 {
 			err = c.endSession()
@@ -235,6 +232,22 @@ func (c *connection) detachSession() {
 			c.opt.Logger.Debug("Cannot store the end of an MQTT connection", "client", c.clientID, "error", err)
 		}
 	})
+}
+
+// stopShared stops the consumers of shared subscriptions if the client has gone. A blocked PUBLISH keeps the
+// connection, which must not hold the messages of other members.
+func (c *connection) stopShared() {
+	select {
+	case <-c.detached:
+	default:
+		return
+	}
+	c.mu.Lock()
+	shared := slices.DeleteFunc(slices.Collect(maps.Values(c.mu.subs)), func(s *subscription) bool { return s.group == "" })
+	c.mu.Unlock()
+	for _, s := range shared {
+		c.stop(s)
+	}
 }
 
 // endSession deletes the session of a connected client.
@@ -269,5 +282,6 @@ func (c *connection) changeSubscriptions(handle func() error) error {
 	if c.sessionEnded.Load() {
 		return nil
 	}
+	defer c.stopShared() // a SUBSCRIBE can outlive its client
 	return handle()
 }

@@ -103,7 +103,7 @@ func (c *connection) planFilter(e *filterEdit, f wire.Filter, p *wire.Properties
 		return err
 	}
 	s := e.old
-	if s != nil && s.sub == nil { // the broker has refused to resume it
+	if s != nil && !s.hasConsumer() { // the broker has refused to resume it
 		if err := c.open(s, false); err != nil {
 			return err
 		}

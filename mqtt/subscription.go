@@ -56,6 +56,13 @@ type subscription struct {
 // the messages that are published while it exists.
 func (s *subscription) live() bool { return s.durable == "" && s.from.Kind == message.Topic }
 
+// hasConsumer reports whether s has a consumer at the broker.
+func (s *subscription) hasConsumer() bool {
+	s.calls.Lock()
+	defer s.calls.Unlock()
+	return s.sub != nil
+}
+
 // newSubscription returns a subscription that has not started.
 func (c *connection) newSubscription(filter string, qos byte, persistent bool) *subscription {
 	s := &subscription{filter: filter, qos: qos, target: c.strategy.target(c.clientID, filter, qos, persistent)}
