@@ -177,9 +177,6 @@ func (c *connBase) Sender() string {
 const senderLength = 16
 
 // separate keeps the keys of p apart from those of other users, at this broker and behind its bridges.
-// Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
-// the client may remove the messages anyway. A second hop with the same login changes nothing.
-//
 // shared is nil unless the message is forwarded and has a key.
 func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.Message, shared *sharedKeys) {
 	first := p.cutFirstDestination(m.Destination)
@@ -187,49 +184,62 @@ func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.M
 		c.separateByUser(p)
 		return m, nil
 	}
-	var w message.Wire
-	if m.Wire != nil {
-		w = *m.Wire
-	}
-	common, claimed, own := *p, w.Sender, ""
-	if c.principal.Load() != nil && !(c.mayDiscard(m.Destination) && c.mayDiscard(first)) {
-		own = c.Sender()
-		if claimed = strings.TrimSuffix(claimed, own); len(claimed) > senderLength {
-			claimed = keyIn("", claimed)[:senderLength]
-		}
-		c.separateByUser(p)
-	}
-	plain, hops := *p, furtherHops(m) // the keys of release 0.3, which omit the sender and the hops
-	mixed := (claimed != "" || own != "" || hops > 0) && !c.r.supports(feature.SenderKeys)
-	keysAfter := func(hops int) Producer {
-		switch {
-		case hops > 0:
-			return common.variant(own + "\x00" + claimed + "\x00" + strconv.Itoa(hops))
-		case claimed != "" || own != "" && !c.r.hasStored(&plain):
-			return common.variant(own + "\x00" + claimed)
-		}
-		return plain
-	}
-	stored := c.r.storedBefore(common) || c.r.hasStored(p)
+	keys, w := c.sharedKeysOf(*p, m, first), wireOf(m)
+	stored := c.r.storedBefore(keys.common) || c.r.hasStored(&keys.plain)
 	again := stored
-	if k, ok := common.forwardedKey(); ok {
-		again, shared = !c.r.commonKeys.add(k) || stored, &sharedKeys{k, keysAfter}
+	if k, ok := keys.common.forwardedKey(); ok {
+		keys.digest, shared = k, keys
+		again = !c.r.commonKeys.add(k) || stored
 	}
+
 	// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
-	if v := keysAfter(hops); !mixed || again && !w.Resent || c.r.hasStored(&v) {
-		*p = v
+	*p = keys.after(c.r, furtherHops(m))
+	otherMessage := again && !w.Resent
+	if *p != keys.plain && !c.r.supports(feature.SenderKeys) && !otherMessage && !c.r.hasStored(p) {
+		*p = keys.plain
 	}
-	if own == "" && !stored {
-		return m, shared
+
+	if keys.own != "" || stored {
+		w.Sender, w.Resent = keys.claimed+keys.own, w.Resent || stored
+		m = withWire(m, w)
 	}
-	w.Sender, w.Resent = claimed+own, w.Resent || stored
-	return withWire(m, w), shared
+	return m, shared
 }
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
 type sharedKeys struct {
-	common forwardedKey
-	after  func(hops int) Producer // the keys of the same sender's copy with that result of furtherHops
+	common  Producer     // the keys that all copies have in common
+	digest  forwardedKey // of common
+	plain   Producer     // the keys of release 0.3, which omit the sender and the hops
+	claimed string       // the Sender in the message
+	own     string       // the Sender of the connection, or "" if its user may remove the messages anyway
+}
+
+// sharedKeysOf returns the keys of a forwarded message whose destination before any move was first.
+// Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
+// the client may remove the messages anyway. A second hop with the same login changes nothing.
+func (c *localConn) sharedKeysOf(p Producer, m *message.Message, first message.Destination) *sharedKeys {
+	k := &sharedKeys{common: p, plain: p, claimed: wireOf(m).Sender}
+	if c.principal.Load() == nil || c.mayDiscard(m.Destination) && c.mayDiscard(first) {
+		return k
+	}
+	k.own = c.Sender()
+	if k.claimed = strings.TrimSuffix(k.claimed, k.own); len(k.claimed) > senderLength {
+		k.claimed = keyIn("", k.claimed)[:senderLength]
+	}
+	c.separateByUser(&k.plain)
+	return k
+}
+
+// after returns the keys of the same sender's copy with that result of furtherHops.
+func (k *sharedKeys) after(r *master, hops int) Producer {
+	switch {
+	case hops > 0:
+		return k.common.variant(k.own + "\x00" + k.claimed + "\x00" + strconv.Itoa(hops))
+	case k.claimed != "" || k.own != "" && !r.hasStored(&k.plain):
+		return k.common.variant(k.own + "\x00" + k.claimed)
+	}
+	return k.plain
 }
 
 // furtherHops returns the number of hops after the first, which is a part of the keys. A resend can take another
@@ -259,11 +269,11 @@ func (r *master) mergeRoutes(s *outgoing) {
 // otherRoute returns the keys of a stored copy of a forwarded topic message, or nil. If that copy has made more
 // hops, bridges may have skipped it because of their TTL, so otherRoute also returns their subscriptions.
 func (r *master) otherRoute(s *outgoing) (stored *Producer, bridges []*mailbox) {
-	if s.shared == nil || !s.msg.Destination.Kind.IsTopic() || s.msg.Wire == nil || !s.msg.Wire.Resent {
+	if s.shared == nil || !s.msg.Destination.Kind.IsTopic() || !wireOf(s.msg).Resent {
 		return nil, nil
 	}
 	for hops := range maxMergedHops {
-		if other := s.shared.after(hops); r.hasStored(&other) {
+		if other := s.shared.after(r, hops); r.hasStored(&other) {
 			if hops > furtherHops(s.msg) {
 				bridges = slices.DeleteFunc(slices.Clone(s.boxes[:s.stored]), func(b *mailbox) bool {
 					return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix)
@@ -273,6 +283,14 @@ func (r *master) otherRoute(s *outgoing) (stored *Producer, bridges []*mailbox) 
 		}
 	}
 	return nil, nil
+}
+
+// wireOf returns a copy of m.Wire, or the zero value if m has none.
+func wireOf(m *message.Message) message.Wire {
+	if m.Wire == nil {
+		return message.Wire{}
+	}
+	return *m.Wire
 }
 
 func withWire(m *message.Message, w message.Wire) *message.Message {
@@ -527,7 +545,7 @@ type commonKeys struct {
 // callback for the send. A copy waits only for the log, because flow control could block the other copy for ever.
 // ctx belongs to the master, because an admitted message is published even if its connection has closed.
 func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)) func(error) {
-	k, ended := s.shared.common, make(chan struct{})
+	k, ended := s.shared.digest, make(chan struct{})
 	f.mu.Lock()
 	again, known := f.known[k]
 	if known {
@@ -543,10 +561,7 @@ func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)
 		}
 	}
 	if again || !known || previous != nil {
-		var w message.Wire
-		if s.msg.Wire != nil {
-			w = *s.msg.Wire
-		}
+		w := wireOf(s.msg)
 		w.Resent = true
 		s.msg = withWire(s.msg, w)
 	}
