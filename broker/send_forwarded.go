@@ -1,0 +1,254 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/feature"
+	"github.com/quorate/quorate/message"
+	"github.com/quorate/quorate/store"
+)
+
+// A message that a bridge forwards can arrive several times, over different routes and with different
+// logins. This file decides whether a later copy is dropped, flagged or passed only to bridges.
+
+// sharedKeys relates a forwarded message to the copies that take other routes.
+type sharedKeys struct {
+	common  Producer     // the keys that all copies have in common
+	digest  forwardedKey // of common
+	plain   Producer     // the keys of release 0.3, which omit the sender and the hops
+	claimed string       // the Sender in the message
+	own     string       // the Sender of the connection, or "" if its user may remove the messages anyway
+}
+
+// separate keeps the keys of p apart from those of other users, at this broker and behind its bridges.
+// shared is nil unless the message is forwarded and has a key.
+func (c *localConn) separate(p *Producer, m *message.Message) (signed *message.Message, shared *sharedKeys) {
+	first := p.cutFirstDestination(m.Destination)
+	if !p.Forwarded {
+		c.separateByUser(p)
+		return m, nil
+	}
+	keys, w := c.sharedKeysOf(*p, m, first), wireOf(m)
+	stored := c.r.storedBefore(keys.common) || c.r.hasStored(&keys.plain)
+	again := stored
+	if k, ok := keys.common.forwardedKey(); ok {
+		keys.digest, shared = k, keys
+		again = !c.r.commonKeys.add(k) || stored
+	}
+
+	// A master of 0.3 needs its own keys to detect a resend. A message without the flag is no resend.
+	*p = keys.after(c.r, furtherHops(m))
+	otherMessage := again && !w.Resent
+	if *p != keys.plain && !c.r.supports(feature.SenderKeys) && !otherMessage && !c.r.hasStored(p) {
+		*p = keys.plain
+	}
+
+	if keys.own != "" || stored {
+		w.Sender, w.Resent = keys.claimed+keys.own, w.Resent || stored
+		m = withWire(m, w)
+	}
+	return m, shared
+}
+
+// sharedKeysOf returns the keys of a forwarded message whose destination before any move was first.
+// Any client can claim to be a bridge, so a claimed Sender is extended with the client's own, unless
+// the client may remove the messages anyway. A second hop with the same login changes nothing.
+func (c *localConn) sharedKeysOf(p Producer, m *message.Message, first message.Destination) *sharedKeys {
+	k := &sharedKeys{common: p, plain: p, claimed: wireOf(m).Sender}
+	if c.principal.Load() == nil || c.mayDiscard(m.Destination) && c.mayDiscard(first) {
+		return k
+	}
+	k.own = c.Sender()
+	if k.claimed = strings.TrimSuffix(k.claimed, k.own); len(k.claimed) > senderLength {
+		k.claimed = keyIn("", k.claimed)[:senderLength]
+	}
+	c.separateByUser(&k.plain)
+	return k
+}
+
+// after returns the keys of the same sender's copy with that result of furtherHops.
+func (k *sharedKeys) after(r *master, hops int) Producer {
+	switch {
+	case hops > 0:
+		return k.common.variant(k.own + "\x00" + k.claimed + "\x00" + strconv.Itoa(hops))
+	case k.claimed != "" || k.own != "" && !r.hasStored(&k.plain):
+		return k.common.variant(k.own + "\x00" + k.claimed)
+	}
+	return k.plain
+}
+
+// furtherHops returns the number of hops after the first, which is a part of the keys. A resend can take another
+// route than the first copy. If each copy of a queue message then reached a broker that has passed on the other,
+// equal keys would drop both. Topic messages count their hops for mergeRoutes, so only if they are persistent.
+func furtherHops(m *message.Message) int {
+	if m.Destination.Kind.IsTopic() && !m.Persistent {
+		return 0
+	}
+	value, _ := m.Property(message.BrokerPath)
+	path, _ := value.(string)
+	return strings.Count(path, ",")
+}
+
+// maxMergedHops limits the search of otherRoute. A copy that it misses is delivered with the redelivered flag.
+const maxMergedHops = 16
+
+// mergeRoutes hides an admitted topic message from the subscribers that have a copy from another route.
+func (r *master) mergeRoutes(s *outgoing) {
+	if stored, bridges := r.otherRoute(s); len(bridges) > 0 {
+		s.boxes, s.stored, s.topics = bridges, len(bridges), nil
+	} else if stored != nil {
+		s.producer = *stored // the store drops the message
+	}
+}
+
+// otherRoute returns the keys of a stored copy of a forwarded topic message, or nil. If that copy has made more
+// hops, bridges may have skipped it because of their TTL, so otherRoute also returns their subscriptions.
+func (r *master) otherRoute(s *outgoing) (stored *Producer, bridges []*mailbox) {
+	if s.shared == nil || !s.msg.Destination.Kind.IsTopic() || !wireOf(s.msg).Resent {
+		return nil, nil
+	}
+	for hops := range maxMergedHops {
+		if other := s.shared.after(r, hops); r.hasStored(&other) {
+			if hops > furtherHops(s.msg) {
+				bridges = slices.DeleteFunc(slices.Clone(s.boxes[:s.stored]), func(b *mailbox) bool {
+					return b.durable == nil || !strings.HasPrefix(b.durable.Name, bridgePrefix)
+				})
+			}
+			return new(other), bridges
+		}
+	}
+	return nil, nil
+}
+
+// wireOf returns a copy of m.Wire, or the zero value if m has none.
+func wireOf(m *message.Message) message.Wire {
+	if m.Wire == nil {
+		return message.Wire{}
+	}
+	return *m.Wire
+}
+
+func withWire(m *message.Message, w message.Wire) *message.Message {
+	c := *m
+	c.Wire = &w
+	return &c
+}
+
+// variant returns p with the keys for one sender.
+func (p Producer) variant(sender string) Producer {
+	for _, key := range []*string{&p.Name, &p.ID} {
+		if *key != "" {
+			*key = store.Variant(family(*key), keyIn(sender, *key))
+		}
+	}
+	return p
+}
+
+// family returns the part that all variants of a key share.
+func family(key string) string {
+	if key == "" {
+		return ""
+	}
+	return keyIn("", key)[:senderLength]
+}
+
+// storedBefore reports whether the store has the unseparated keys of a forwarded message from any sender.
+func (r *master) storedBefore(p Producer) bool {
+	if r.hasStored(&p) {
+		return true
+	}
+	keys, ok := r.cfg.Store.(variantKeys)
+	return ok && keys.HasVariant(family(p.Name), p.Sequence, family(p.ID))
+}
+
+// variantKeys is the part of a Store that finds the keys of all senders.
+type variantKeys interface {
+	HasVariant(producer string, sequence uint64, id string) bool
+}
+
+var _ variantKeys = (*store.Store)(nil)
+
+// MovedFrom returns p for a forwarded message whose Name includes d, the destination that the
+// message had before a move. The user then needs the permission of Producer.Forwarded for d too.
+func (p Producer) MovedFrom(d message.Destination) Producer {
+	p.Name = "\x00" + d.String() + "\x00" + p.Name // in Name, because the relay format of edges is fixed
+	return p
+}
+
+// cutFirstDestination reverses MovedFrom. It returns to for a message that has not moved.
+func (p *Producer) cutFirstDestination(to message.Destination) message.Destination {
+	if rest, moved := strings.CutPrefix(p.Name, "\x00"); moved && p.Forwarded {
+		text, name, _ := strings.Cut(rest, "\x00")
+		if d, err := message.ParseDestination(text); err == nil && name != "" {
+			p.Name = name
+			return d
+		}
+	}
+	return to
+}
+
+// mayDiscard reports whether the user has a permission to remove the messages of a destination.
+// Only such users share the duplicate detection keys of forwarded messages: any client can claim to
+// be a bridge, and a shared key lets it suppress the messages of other users.
+func (c *localConn) mayDiscard(d message.Destination) bool {
+	now, last := permit{c.principal.Load(), d}, &c.pipe.discardPermit
+	if last.permit != now {
+		allowed := c.mayAll(access.Delete, d) == nil || !d.Kind.IsTopic() && !d.Composite() && c.mayAll(access.Read, d) == nil
+		*last = discardPermit{now, allowed}
+	}
+	return last.allowed
+}
+
+// A discardPermit caches the last result of mayDiscard.
+type discardPermit struct {
+	permit
+	allowed bool
+}
+
+// commonKeys holds the unseparated keys of forwarded messages, including those that are not logged, or not
+// yet. A message with a known key is an imitation or has taken a second route, so it may be flagged but
+// not dropped.
+type commonKeys struct {
+	forwardedKeys
+	sending map[forwardedKey]chan struct{} // the copy that was admitted last; closed when its send has ended
+}
+
+// sequence flags each admitted copy after the first, and makes it wait for the previous copy. It returns the
+// callback for the send. A copy waits only for the log, because flow control could block the other copy for ever.
+// ctx belongs to the master, because an admitted message is published even if its connection has closed.
+func (f *commonKeys) sequence(ctx context.Context, s *outgoing, done func(error)) func(error) {
+	k, ended := s.shared.digest, make(chan struct{})
+	f.mu.Lock()
+	again, known := f.known[k]
+	if known {
+		f.known[k] = true
+	}
+	previous := f.sending[k]
+	put(&f.sending, k, ended)
+	f.mu.Unlock()
+	if previous != nil {
+		select {
+		case <-previous:
+		case <-ctx.Done():
+		}
+	}
+	if again || !known || previous != nil {
+		w := wireOf(s.msg)
+		w.Resent = true
+		s.msg = withWire(s.msg, w)
+	}
+	return func(err error) {
+		f.mu.Lock()
+		if f.sending[k] == ended {
+			delete(f.sending, k)
+		}
+		f.mu.Unlock()
+		if close(ended); done != nil {
+			done(err)
+		}
+	}
+}
