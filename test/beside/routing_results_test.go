@@ -129,8 +129,10 @@ var listed = []struct {
 	}},
 	{"The properties of a dead letter", func(script string, both *[2][]record) {
 		for _, r := range slices.Concat(both[:]...) {
-			delete(r, "originalSubscription")
-			delete(r, "body.originalSubscription")
+			for _, added := range []string{"originalSubscription", "quorate-original-topic"} {
+				delete(r, added)
+				delete(r, "body."+added)
+			}
 			delete(r, "body.originalExpiration")
 			if mirrorLine.MatchString(script) || strings.Contains(script, `name="$.D`) {
 				delete(r, "originalExpiration") // ActiveMQ drops it from each copy
