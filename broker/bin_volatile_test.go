@@ -278,7 +278,7 @@ func TestMessagesForADeletedQueueKeepTheirOrder(t *testing.T) {
 			resume, ended := r.log.pause(), make(chan error, 2)
 			go func() { ended <- r.b.Delete(t.Context(), "q") }()
 			synctest.Wait()
-			next := func() {}
+			var next func()
 			if strings.HasSuffix(name, "behind a persistent send") {
 				r.must(c.c.Send(persistent(queueNamed("other"), "2"), nil, nil))
 			}
