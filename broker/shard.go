@@ -79,6 +79,7 @@ type shard struct {
 	failed    []*page     // failed reads to retry
 	moves     dlqMoves
 	alarms    alarms
+	handled   int64      // bytes in flight of the events of this round; see releaseHandled
 	arrival   uint64     // the highest event.arrival that was handled
 	time      int64      // last reading of the clock, in milliseconds since 1970
 	unscanned []*mailbox // mailboxes with messages from earlier masters that need one expiry scan
@@ -190,9 +191,7 @@ func (s *shard) handle(ev *event) {
 	default:
 		s.acknowledge(ev)
 	}
-	if ev.bytes > 0 {
-		s.r.admission.release(ev.bytes)
-	}
+	s.handled += ev.bytes
 	if ev.box != nil {
 		s.mark(ev.box)
 	}
@@ -295,6 +294,7 @@ func (s *shard) mark(box *mailbox) {
 // dispatch runs the machines of the marked mailboxes. It delivers messages only while this node
 // holds the lease.
 func (s *shard) dispatch() {
+	defer s.releaseHandled()
 	if len(s.dirty) == 0 {
 		s.paused = false
 		return
@@ -326,6 +326,15 @@ func (s *shard) dispatch() {
 	s.dirty = keep
 	s.flush()
 	s.checkMemory()
+}
+
+// releaseHandled releases the bytes in flight of a round after its messages have gone to the spill, which counts
+// them again. Senders could otherwise use those bytes twice, and exceed the allowance for a failed spill.
+func (s *shard) releaseHandled() {
+	if s.handled > 0 {
+		s.r.admission.release(s.handled)
+		s.handled = 0
+	}
 }
 
 // act runs one machine: it expires, trims and dispatches messages, and sets the next alarm.

@@ -143,6 +143,26 @@ func TestCommitUnblocksSenders(t *testing.T) {
 	}
 }
 
+// A message on its way to the spill is in flight all the time. A sender could otherwise admit so many
+// that a failed spill blocks persistent messages too.
+func TestMessageIsInFlightUntilItsRoundEnds(t *testing.T) {
+	r, _ := spillRig(t, 4000, nil)
+	a, q := r.connect("a"), queueNamed("q")
+	a.send(numbered(q, 0), nil)
+	m := r.b.current()
+	box, _ := m.find(q)
+	held, resume, counted := make(chan struct{}), make(chan struct{}), make(chan int64, 1)
+	box.shard.inbox.post(event{kind: evFunc, call: func() { close(held); <-resume }})
+	<-held
+	second := numbered(q, 1)
+	a.send(second, nil)
+	box.shard.inbox.post(event{kind: evFunc, call: func() { counted <- m.admission.inFlight() }})
+	close(resume)
+	if n := await(t, counted); n < int64(second.Size()) {
+		t.Errorf("%d bytes are in flight, want at least %d", n, second.Size())
+	}
+}
+
 // After the spill has refused messages of a subscriber, the subscriber still receives all later
 // messages.
 func TestSubscriberAfterAFullSpill(t *testing.T) {
