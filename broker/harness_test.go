@@ -188,14 +188,19 @@ func newRig(t testing.TB, change func(*Config)) *rig {
 	return r
 }
 
-// checkBalances fails the test if the balance of a destination is wrong. It does nothing
-// while the test blocks the log or has stopped the broker.
-func (r *rig) checkBalances() {
-	r.t.Helper()
+// running reports false while the test blocks the log or has stopped the broker.
+func (r *rig) running() bool {
 	r.log.mu.Lock()
 	blocked := r.log.hold != nil || r.log.fail != nil
 	r.log.mu.Unlock()
-	if current := r.b.current(); blocked || current == nil || current.ctx.Err() != nil || r.t.Failed() {
+	current := r.b.current()
+	return !blocked && current != nil && current.ctx.Err() == nil
+}
+
+// checkBalances fails the test if the balance of a destination is wrong in a running broker.
+func (r *rig) checkBalances() {
+	r.t.Helper()
+	if !r.running() || r.t.Failed() {
 		return
 	}
 	for round := 0; ; round++ {
@@ -313,7 +318,8 @@ func volatileMessage(d message.Destination, body string) *message.Message {
 	return m
 }
 
-// until polls cond, and fails the test after testTimeout.
+// until polls cond, and fails the test after testTimeout. It then waits until the whole broker knows of
+// the change, because the store and the counters change before the shards get the events.
 func (r *rig) until(desc string, cond func() bool) {
 	r.t.Helper()
 	poll := time.NewTicker(time.Millisecond)
@@ -323,17 +329,18 @@ func (r *rig) until(desc string, cond func() bool) {
 			r.t.Fatalf("timed out waiting until %s", desc)
 		}
 	}
+	if r.running() {
+		r.quiet()
+	}
 }
 
-// untilDepth waits until the function enough returns true for the depth of a queue, and until the
-// shards know of that depth. The store changes before the shards get the events.
+// untilDepth waits until the function enough returns true for the depth of a queue.
 func (r *rig) untilDepth(name string, enough func(n uint64) bool) {
 	r.t.Helper()
 	r.until(name+" has the expected depth", func() bool {
 		r.quiet()
 		return enough(r.depth(queueNamed(name)))
 	})
-	r.quiet()
 }
 
 // wait starts a request and returns the error that its callback receives.
