@@ -68,17 +68,24 @@ packages = $(1) $$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportP
 # cluster/zookeeper runs without the race detector, because the ZooKeeper client library
 # has a data race when it restores its watches after a reconnect (conn.go, lastZxid).
 e2e_packages = -e /quorate/test -e /cluster/zookeeper$$
+# These packages start no goroutine, so the race detector would only make their tests five times slower.
+sequential_packages = $(foreach p,config keystore selector broker/queue migrate internal/recovery internal/amqstore \
+	internal/layers internal/payload internal/history testkit/model mapping wire,-e /$(p)$$)
 
 # By default, the race detector delays the exit of each test binary by one second.
 unit: export GORACE ?= atexit_sleep_ms=10
-unit test-orders: PACKAGES ?= $(call packages,./node ./broker ./store,grep -v $(e2e_packages))
+# With -o, Go keeps the test binaries and links only those that have changed. Their names must differ.
+unit: concurrent = -o .cache/bin/unit/ $(call packages,./node ./broker ./store,grep -v $(e2e_packages) $(sequential_packages))
 unit: ## run the package tests with the race detector, or only those of PACKAGES
 	@if command -v cc >/dev/null; then race=$$($(GO) run ./internal/testkit/overlay/raceflags) || exit; CGO_ENABLED=1; \
 	else echo "deps: there is no C compiler, so the race detector is off"; fi; \
-	nice -n 4 $(gotest) $$race -p 3 -parallel 4 -timeout 30m $(PACKAGES)
+	nice -n 4 $(gotest) $$race -p 3 -parallel 4 -timeout 30m $(or $(PACKAGES),$(concurrent)); status=$$?; \
+	$(if $(PACKAGES),,CGO_ENABLED=0 nice -n 4 $(gotest) -p 3 $(call packages,./migrate,grep $(sequential_packages)) &&) exit $$status
 
+# A timer slack of 1 ms lets Linux merge the wake-ups of the many idle nodes, which saves a tenth of the processor time.
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
-	@$(gotest) -p 2 -parallel 4 -timeout 30m $(call packages,./test,grep $(e2e_packages) | grep -v /test/sim$$)
+	@echo 1000000 2>/dev/null >/proc/self/timerslack_ns; \
+	$(gotest) -o .cache/bin/e2e/ -p 2 -parallel 4 -timeout 30m $(call packages,./test,grep $(e2e_packages) | grep -v /test/sim$$)
 	@$(GO) -C bench test -vet=off -count=1 .
 
 lint: ## run all linters, and check the compatibility of the Go API
@@ -161,11 +168,12 @@ modest.torture-disks       = TORTURE_TIME=1m
 modest.torture-damage      = RUNS=1-24
 modest.torture-recovery    = ROUNDS=2
 
-test-e2e-long: build ## run e2e with more rounds of faults, and repeat every messaging test with ZooKeeper
+test-e2e-long: build ## run e2e with more rounds of faults, all pairs of features, and the tests that take long
 	QUORATE_E2E=long $(gotest) -p 1 -timeout 60m ./test/...
 
 # A goroutine falls behind only if the others use the same processor.
 ORDERS ?= 5
+test-orders: PACKAGES ?= $(call packages,./node ./broker ./store,grep -v $(e2e_packages))
 test-orders: ## run the package tests, or those of PACKAGES, with ORDERS (5) unusual orders of goroutines
 	flags=$$($(GO) run ./internal/testkit/overlay/raceflags -orders) && \
 	$(gotest) $$flags -count=$(ORDERS) -cpu 1 -parallel 4 -timeout 0 $(PACKAGES)
