@@ -48,6 +48,9 @@ func TestJMSConformance(t *testing.T) {
 	classes := jmsClient(t, jmsClients[len(jmsClients)-1])
 	for name, nodes := range map[string]int{"alone": 1, "through a slave": 3} {
 		t.Run(name, func(t *testing.T) {
+			if nodes > 1 {
+				proc.SkipUnlessLong(t)
+			}
 			t.Parallel()
 			ctx := timeout(t, 5*time.Minute)
 			runConformance(ctx, t, classes, jmsEntryOf(ctx, t, proc.Setup{Nodes: nodes, AllClients: nodes > 1}))

@@ -27,7 +27,7 @@ func forEachDriver(t *testing.T, f func(t *testing.T, setup proc.Setup)) {
 
 // shortOrLong returns long in make test-e2e-long, and short otherwise.
 func shortOrLong(short, long int) int {
-	if os.Getenv("QUORATE_E2E") == "long" {
+	if proc.Long {
 		return long
 	}
 	return short

@@ -1,7 +1,6 @@
 package test
 
 import (
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -43,8 +42,7 @@ func setup(s proc.Setup) proc.Setup {
 }
 
 // TestMessaging runs every rule on a single node, on a single node that is killed and restarted
-// between the halves, and on three nodes whose master is killed. The election driver does not
-// affect messaging, so ZooKeeper is tested only if QUORATE_E2E is "long".
+// between the halves, and on three nodes whose master is killed.
 func TestMessaging(t *testing.T) {
 	t.Parallel()
 	t.Run("alone", func(t *testing.T) {
@@ -55,6 +53,7 @@ func TestMessaging(t *testing.T) {
 		return // the other runs expect that the fault closes all connections
 	}
 	t.Run("restart", func(t *testing.T) {
+		proc.SkipUnlessLong(t)
 		t.Parallel()
 		runRules(t, proc.Setup{Nodes: 1}, restartNode)
 	})
@@ -62,12 +61,11 @@ func TestMessaging(t *testing.T) {
 		t.Parallel()
 		runRules(t, proc.Setup{Nodes: 3}, killCurrentMaster)
 	})
-	if os.Getenv("QUORATE_E2E") == "long" {
-		t.Run("zookeeper", func(t *testing.T) {
-			t.Parallel()
-			runRules(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}, killCurrentMaster)
-		})
-	}
+	t.Run("zookeeper", func(t *testing.T) {
+		proc.SkipUnlessLong(t)
+		t.Parallel()
+		runRules(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}, killCurrentMaster)
+	})
 }
 
 // restartNode kills the only node and starts it again.

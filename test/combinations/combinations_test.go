@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	duration = flag.Duration("time", 0, "how long to start scenarios; 0 runs the covering array")
+	duration = flag.Duration("time", 0, "how long to start scenarios; 0 runs the covering array, or a quarter of it without QUORATE_E2E=long")
 	first    = flag.Int("first", 0, "the number of the first scenario")
 	scenario = flag.String("scenario", "", "run only these scenarios, separated by |")
 	activeMQ = flag.Bool("activemq", false, "run against a real ActiveMQ")
@@ -81,6 +81,8 @@ func TestCombinations(t *testing.T) {
 	}
 	if *duration > 0 {
 		search.Count = math.MaxInt
+	} else if !proc.Long {
+		search.Count /= 4
 	}
 	totals := search.Run(t.Context())
 	t.Logf("%d scenarios (the first %d cover all pairs), %d confirmed messages, %d failures",

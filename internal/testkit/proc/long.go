@@ -1,0 +1,17 @@
+package proc
+
+import (
+	"os"
+	"testing"
+)
+
+// Long is true in make test-e2e-long.
+var Long = os.Getenv("QUORATE_E2E") == "long"
+
+// SkipUnlessLong leaves a test to make test-e2e-long, so that make test stays within its time.
+func SkipUnlessLong(t testing.TB) {
+	t.Helper()
+	if !Long {
+		t.Skip("see make test-e2e-long")
+	}
+}
