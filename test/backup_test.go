@@ -19,7 +19,7 @@ import (
 // backup. Messages that were confirmed before the backup must be present, the other nodes must
 // catch up, and a node that still has the old store must be rejected.
 func TestBackup(t *testing.T) {
-	proc.SkipUnlessLong(t)
+	proc.OnlyIfLong(t)
 	ctx := timeout(t, 5*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true})
 	c.Start()

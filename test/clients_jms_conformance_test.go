@@ -49,7 +49,7 @@ func TestJMSConformance(t *testing.T) {
 	for name, nodes := range map[string]int{"alone": 1, "through a slave": 3} {
 		t.Run(name, func(t *testing.T) {
 			if nodes > 1 {
-				proc.SkipUnlessLong(t)
+				proc.OnlyIfLong(t)
 			}
 			t.Parallel()
 			ctx := timeout(t, 5*time.Minute)

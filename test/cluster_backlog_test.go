@@ -51,7 +51,7 @@ func envInt(variable string, fallback int) int {
 // QUORATE_BACKLOG is the number of messages, and QUORATE_BACKLOG_SIZE is the size of each in bytes.
 func TestBacklog(t *testing.T) {
 	if os.Getenv("QUORATE_BACKLOG") == "" {
-		proc.SkipUnlessLong(t)
+		proc.OnlyIfLong(t)
 	}
 	t.Parallel()
 	for _, queues := range []int{1, 100} {

@@ -23,7 +23,7 @@ import (
 // TestRetainedLog checks that the bodies in retained log segments survive a snapshot, a crash of all
 // nodes, a recovery, and a backup with its restore. A limit of 0 must release the segments.
 func TestRetainedLog(t *testing.T) {
-	proc.SkipUnlessLong(t)
+	proc.OnlyIfLong(t)
 	t.Parallel()
 	ctx := timeout(t, 10*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, Extra: burstSizes + ` retainedLogSize="1 gb"`})

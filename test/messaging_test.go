@@ -53,7 +53,7 @@ func TestMessaging(t *testing.T) {
 		return // the other runs expect that the fault closes all connections
 	}
 	t.Run("restart", func(t *testing.T) {
-		proc.SkipUnlessLong(t)
+		proc.OnlyIfLong(t)
 		t.Parallel()
 		runRules(t, proc.Setup{Nodes: 1}, restartNode)
 	})
@@ -62,7 +62,7 @@ func TestMessaging(t *testing.T) {
 		runRules(t, proc.Setup{Nodes: 3}, killCurrentMaster)
 	})
 	t.Run("zookeeper", func(t *testing.T) {
-		proc.SkipUnlessLong(t)
+		proc.OnlyIfLong(t)
 		t.Parallel()
 		runRules(t, proc.Setup{Nodes: 3, Zk: ensemble(t).Connect()}, killCurrentMaster)
 	})

@@ -18,7 +18,7 @@ import (
 // TestAbuse runs misbehaving clients against a master under load. The node must stay up, keep its
 // memory bounded, and serve the other clients.
 func TestAbuse(t *testing.T) {
-	proc.SkipUnlessLong(t)
+	proc.OnlyIfLong(t)
 	t.Parallel()
 	ctx := timeout(t, 4*time.Minute)
 	c := proc.New(t, proc.Setup{Nodes: 3, LongTimeouts: true, OpenWire: true})

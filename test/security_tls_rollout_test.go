@@ -22,7 +22,7 @@ import (
 func TestProtectedWhileItServes(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("QUORATE_PROTECTION") == "" {
-		proc.SkipUnlessLong(t)
+		proc.OnlyIfLong(t)
 		rollOutTLS(t, proc.Setup{Nodes: 3, LongTimeouts: true}, nil)
 		return
 	}

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 // TestTorture checks the harness itself with a short run of quick faults. After a violation, the
 // files are kept in the temporary directory.
 func TestTorture(t *testing.T) {
-	proc.SkipUnlessLong(t)
+	proc.OnlyIfLong(t)
 	hosts.New(t, 0) // skips the test if virtual hosts are unavailable
 	p := plan{clusters: 1, Options: trial.Options{Driver: "peers", Nodes: 3, Seed: 1, For: 15 * time.Second, Rate: 150, Dir: os.TempDir(), OpenWire: 0.3, AMQP: 0.3,
 		Faults: []string{"crash-master", "crash-majority", "power", "isolate-master", "one-link", "transfer", "wipe", "disk-sync"}}}

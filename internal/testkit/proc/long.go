@@ -8,8 +8,8 @@ import (
 // Long is true in make test-e2e-long.
 var Long = os.Getenv("QUORATE_E2E") == "long"
 
-// SkipUnlessLong leaves a test to make test-e2e-long, so that make test stays within its time.
-func SkipUnlessLong(t testing.TB) {
+// OnlyIfLong skips a test outside make test-e2e-long, so that make test stays within its time.
+func OnlyIfLong(t testing.TB) {
 	t.Helper()
 	if !Long {
 		t.Skip("see make test-e2e-long")
