@@ -49,21 +49,21 @@ var mqttKinds = []kind{
 	{"qos2", 4, mqttFlow(2)},
 }
 
-// exclusive returns the SUBSCRIBE headers for an exclusive consumer.
-func exclusive(int) []string { return []string{"activemq.exclusive", "true"} }
+// Exclusive returns the SUBSCRIBE headers for an exclusive consumer.
+func Exclusive(int) []string { return []string{"activemq.exclusive", "true"} }
 
 // plain sends persistent messages, each with a receipt.
 func plain(f *flow) {
 	p := f.plan()
 	p.Queues, p.Producers, p.Consumers = []string{f.queue("1"), f.queue("2")}, 2, 2
-	p.Subscribe = exclusive
+	p.Subscribe = Exclusive
 	f.run(true, p)
 }
 
 // big sends messages that are large enough to be transferred in parts.
 func big(f *flow) {
 	p := f.plan()
-	p.Size, p.Window, p.Subscribe = 600<<10, 2, exclusive
+	p.Size, p.Window, p.Subscribe = 600<<10, 2, Exclusive
 	f.run(true, p)
 }
 
@@ -71,7 +71,7 @@ func big(f *flow) {
 // reordered. A connection that survives the failover can therefore see a gap.
 func volatile(f *flow) {
 	p := f.plan()
-	p.Volatile, p.Subscribe, p.Rules.Steady = true, exclusive, !p.AllClients
+	p.Volatile, p.Subscribe, p.Rules.Steady = true, Exclusive, !p.AllClients
 	f.run(true, p)
 }
 
@@ -81,7 +81,7 @@ func transactions(f *flow) {
 	p := f.plan()
 	p.Queues, p.Spread, p.Consumers = []string{f.queue("1"), f.queue("2"), f.queue("3")}, true, 3
 	p.Producers, p.Window, p.Tx, p.Undo = 2, 4, 5, 5
-	p.Subscribe = exclusive
+	p.Subscribe = Exclusive
 	f.run(true, p)
 }
 
@@ -103,7 +103,7 @@ func relay(f *flow) {
 // cumulative uses cumulative acknowledgements and occasionally drops the connection.
 func cumulative(f *flow) {
 	p := f.plan()
-	p.Ack, p.Subscribe, p.Manner = "client", exclusive, f.sometimes(300, Leave)
+	p.Ack, p.Subscribe, p.Manner = "client", Exclusive, f.sometimes(300, Leave)
 	f.run(true, p)
 }
 
@@ -111,7 +111,7 @@ func cumulative(f *flow) {
 // written it to the connection.
 func automatic(f *flow) {
 	p := f.plan()
-	p.Ack, p.Subscribe, p.Rules.Lossy, p.Rules.Steady = "auto", exclusive, true, true
+	p.Ack, p.Subscribe, p.Rules.Lossy, p.Rules.Steady = "auto", Exclusive, true, true
 	f.run(true, p)
 }
 
@@ -191,7 +191,7 @@ func selectors(f *flow) {
 // repeated resends messages until they are confirmed. Each must be delivered once.
 func repeated(f *flow) {
 	p := f.plan()
-	p.Producers, p.Repeat, p.Subscribe = 2, true, exclusive
+	p.Producers, p.Repeat, p.Subscribe = 2, true, Exclusive
 	f.run(true, p)
 }
 
@@ -208,7 +208,7 @@ func productClient(f *flow) {
 		p := f.plan()
 		p.Client = "failover:(" + protocol.scheme + strings.Join(protocol.addrs, ","+protocol.scheme) + ")"
 		p.Name += protocol.scheme[:1]
-		p.Queues, p.Rate, p.Subscribe = []string{f.queue(protocol.scheme[:3])}, f.rate/2, exclusive
+		p.Queues, p.Rate, p.Subscribe = []string{f.queue(protocol.scheme[:3])}, f.rate/2, Exclusive
 		f.run(true, p)
 	}
 }
