@@ -69,11 +69,16 @@ func TestManagementThroughSlaves(t *testing.T) {
 			t.Errorf("got %+v, want %q and %q", trace, events, missing)
 		}
 	}
+	// A rival candidate can end the first term before its broker starts. Such a term has no history.
+	var earlier string
+	if first.store.PreviousTermIndex() != 0 {
+		earlier = "The history before"
+	}
 	if st, err := third.admin.Transfer(t.Context(), second.name); err != nil || st.Node != first.name {
 		t.Fatalf("%s answers the transfer: %v", st.Node, err)
 	}
 	ask(third, "POST", "/queues/q/purge", nil, nil) // waits for the new master
-	wantTrace("enqueued left", "")
+	wantTrace("enqueued left", earlier)
 	first.crash()
 	wantTrace("", first.name)
 
