@@ -173,6 +173,7 @@ func TestReplayBehindBlockedCommit(t *testing.T) {
 		if vote, ok := p.response().(*wire.IntegerResponse); ok {
 			t.Fatalf("the branch was prepared without its acknowledgement: %+v", vote)
 		}
+		synctest.Wait() // the commit of y has no response
 		p.steps(x, wire.Rollback, "done", wire.Recover, "0 branches")
 		p.consume("in", 1, 10)
 		p.receive("2+")
