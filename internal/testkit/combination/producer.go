@@ -22,7 +22,9 @@ type producer struct {
 	count  int
 	batch  []*entry // the messages of the open or prepared transaction
 	branch string   // the prepared XA branch
-	jobs   []job    // postponed messages
+	// abandoned is true if an earlier branch may stay prepared until the XA recovery before the drain.
+	abandoned bool
+	jobs      []job // postponed messages
 }
 
 // A job is a scheduled message.
@@ -169,6 +171,7 @@ func (r *run) prepareSends(Step) error {
 	}
 	var err error
 	if p.branch, err = r.prepareBranch(p.conn.(*jmsClient)); err != nil {
+		p.abandoned = true
 		r.endBatch(refused)
 	} else if p.branch == "" {
 		r.endBatch(confirmed)
@@ -215,6 +218,7 @@ func (r *run) rollbackSends(Step) error {
 	if len(p.batch) > 0 && p.conn != nil && r.try("roll back sends", p.conn.(transactor).rollback) != nil {
 		r.closeProducer()
 	}
+	p.abandoned = p.abandoned || p.branch != "" && p.conn == nil
 	r.endBatch(refused)
 	return nil
 }

@@ -126,8 +126,9 @@ func (r *run) leave(c *consumer) (err error) {
 }
 
 // change adds or removes the selector. That replaces a durable subscription with an empty one.
+// The broker refuses the replacement while a prepared branch sends to the subscription.
 func (r *run) change(c *consumer) error {
-	if r.is("consumer=mqtt") {
+	if r.is("consumer=mqtt") || c.from.topic && !c.live() && (r.producer.branch != "" || r.producer.abandoned) {
 		return nil
 	}
 	if err := r.leave(c); err != nil {
