@@ -54,7 +54,7 @@ stage-%:
 
 # e2e mostly waits, so the stages that need only the processor run beside it, at a lower priority.
 # The simulation comes last, because it can use all processors until its end.
-test: ## install the test dependencies, lint, and run the tests (10 to 25 minutes)
+test: ## install the test dependencies, lint, and run the tests (10 to 30 minutes)
 	+@$(call stages,2,deps build e2e unit lint simulation)
 stage-e2e stage-unit stage-simulation stage-lint: stage-deps stage-build
 
