@@ -197,6 +197,7 @@ type bulkOp struct {
 	to        forwarder                   // nil: the messages are removed
 	bin       store.QueueID               // bin entry for removed messages; 0: they are destroyed
 	memory    bool                        // select only non-persistent messages
+	forced    bool                        // a non-persistent message that the bin cannot keep is destroyed
 	filter    func(*message.Message) bool // nil: all messages
 	open      int                         // messages that are taken and not yet moved or put back
 	copies    bool                        // the messages stay in box

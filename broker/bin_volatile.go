@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/message"
@@ -11,30 +10,63 @@ import (
 )
 
 // binVolatile writes the non-persistent messages of a mailbox to the bin, and then calls propose for
-// the stored ones. A second pass takes the messages that arrived during the first. Later ones are
-// withheld from the mailbox until the exit is complete.
+// the stored ones. Whatever happens in between, that last step destroys no non-persistent message:
+//
+//   - A purge leaves them in the mailbox; see queue.Machine.PurgeStored.
+//   - A deletion is proposed only while the mailbox has none and withholds new ones, unless the
+//     request is forced or a subscription owner's.
 func (r *master) binVolatile(ctx context.Context, op string, x *exit, propose func(*exit) error) error {
 	if err := r.moveVolatileToBin(ctx, op, x); err != nil {
 		return err
 	}
-	return r.withholding(op, x, func() error {
-		if err := r.moveVolatileToBin(ctx, op, x); err != nil {
-			return err
-		}
+	if x.reason == ReasonPurged {
 		return propose(x)
+	}
+	return r.withholding(op, x.box, func() error {
+		const passes = 100
+		review := ReviewOf(ctx)
+		for range passes { // a move or a dead letter can fail and return its message
+			if err := r.moveVolatileToBin(ctx, op, x); err != nil {
+				return err
+			}
+			if x.box.stats.volatile.Load() <= 0 || review.mayDestroy() {
+				return propose(x)
+			}
+			time.Sleep(deletionTimeout / passes)
+		}
+		return errorf(KindInUse, op, "%d non-persistent messages are still being moved or acknowledged, and the others are in the bin: try again%s",
+			x.box.stats.volatile.Load(), review.forceHint("destroys them"))
 	})
 }
 
+// moveVolatileToBin moves the waiting non-persistent messages to the bin. If the mailbox has any, it
+// sets x.bin and x.mark.
+func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err error) {
+	if x.box.stats.volatile.Load() <= 0 {
+		return nil
+	}
+	if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
+		return err
+	}
+	z := &bulkOp{box: x.box, reason: x.reason, memory: true, bin: x.bin, forced: ReviewOf(ctx).mayDestroy()}
+	c, err := r.runBulkOp(ctx, op, Selection{}, z)
+	if err != nil {
+		return err
+	}
+	if x.mark = z.mark; c.Left > 0 && !z.forced {
+		return errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
+	}
+	return nil
+}
+
 // withholding calls f, and withholds non-persistent arrivals until the log has applied the proposals of f.
-func (r *master) withholding(op string, x *exit, f func() error) error {
+func (r *master) withholding(op string, box *mailbox, f func() error) error {
 	if err := r.handover.beginRemoval(op); err != nil {
 		return err
 	}
-	box := x.box
-	x.resume = sync.OnceFunc(box.releaseWithheld)
 	end := func() {
 		box.shard.inbox.post(event{kind: evFunc, call: func() {
-			x.resume()
+			box.releaseWithheld()
 			r.handover.endRemoval()
 		}})
 	}
@@ -51,33 +83,7 @@ func (r *master) withholding(op string, x *exit, f func() error) error {
 	return err
 }
 
-// moveVolatileToBin is one pass of binVolatile. It sets x.bin if there are non-persistent messages.
-// A move or a dead letter can fail and return its message, so a deletion waits for their outcome.
-func (r *master) moveVolatileToBin(ctx context.Context, op string, x *exit) (err error) {
-	const passes = 100
-	for pass := 1; x.box.stats.volatile.Load() > 0; pass++ {
-		if x.bin, err = r.removalBins.find(ctx, r, x.box); err != nil {
-			return err
-		}
-		z := &bulkOp{box: x.box, reason: x.reason, memory: true, bin: x.bin}
-		c, err := r.runBulkOp(ctx, op, Selection{}, z)
-		x.binnedAll = c.Left == 0
-		switch review := ReviewOf(ctx); {
-		case err != nil || review.Force || review.owner:
-			return err
-		case c.Left > 0:
-			return errorf(KindResourceLimit, op, "%d non-persistent messages cannot go to the bin: %s", c.Left, z.cause)
-		case c.Busy == 0 || x.reason == ReasonPurged:
-			return nil
-		case pass == passes:
-			return errorf(KindInUse, op, "%d non-persistent messages are still being moved or acknowledged, and the others are in the bin: try again", c.Busy)
-		}
-		time.Sleep(deletionTimeout / passes)
-	}
-	return nil
-}
-
-// withheldMessages are the non-persistent messages that arrive at the end of a purge or deletion. They
+// withheldMessages are the non-persistent messages that arrive at the end of a deletion. They
 // count as in flight and as reserved, which bounds them. Only the shard uses them.
 type withheldMessages struct {
 	requests int

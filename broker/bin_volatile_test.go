@@ -84,6 +84,46 @@ func TestNonPersistentMessageArrivesDuringARequest(t *testing.T) {
 	}
 }
 
+// Messages that arrive during a purge stay in their queue, in order, whether or not they spill.
+func TestPurgeLeavesLaterNonPersistentMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			withBin(c)
+			c.Policies = defaultEntry(func(p *Policy) { p.PendingBytes = 1 }).Policies
+		})
+		c, q := r.connect(""), queueNamed("q")
+		c.sends(q, 1, 1)
+		c.sendVolatile(q, "2", "3")
+		r.must(r.b.current().activate(t.Context(), "purge", feature.Bin))
+		resume, ended := r.log.pause(), make(chan error, 1)
+		go func() { ended <- r.b.Purge(t.Context(), "q") }()
+		r.log.step() // creates the bin entry
+		c.sendVolatile(q, "4", "5")
+		r.log.step()
+		c.sendVolatile(q, "6")
+		resume()
+		r.must(await(t, ended))
+		r.wantInBin(3)
+		c.subscribe(Spec{Destination: q})
+		c.expect("4", "5", "6")
+	})
+}
+
+// A purged message that a consumer holds has no copy in the bin yet, so a transfer must keep it.
+func TestTransferKeepsAPurgedMessageThatAConsumerHolds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		c, q := r.connect(""), queueNamed("q")
+		c.subscribe(Spec{Destination: q})
+		c.sendVolatile(q, "1")
+		c.expect("1")
+		r.must(r.b.Purge(t.Context(), "q"))
+		r.must(errorOf(r.b.HandOver(t.Context())))
+		r.failover()
+		r.wantBodies("q", "1")
+	})
+}
+
 func TestDeleteWithNonPersistentMessageInATransaction(t *testing.T) {
 	for _, name := range []string{"rollback", "commit", "disconnect", "force"} {
 		simulate(t, name, func(t *testing.T) {
@@ -369,7 +409,7 @@ func TestFailedMoveOfAPurgedMessage(t *testing.T) {
 	}
 }
 
-// A move into a queue must not wait for withheld messages, because the purge's own moves follow it.
+// A move into a queue must not wait for withheld messages, because the deletion's own moves follow it.
 func TestMoveIntoAQueueThatWithholdsMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, func(c *Config) {
@@ -379,9 +419,9 @@ func TestMoveIntoAQueueThatWithholdsMessages(t *testing.T) {
 		c, q := r.connect(""), queueNamed("q")
 		c.sendVolatile(queueNamed("from"), "moved")
 		c.sendVolatile(q, "1")
-		r.must(r.b.current().activate(t.Context(), "purge", feature.Bin))
+		r.must(r.b.current().activate(t.Context(), "delete", feature.Bin))
 		resume, ended := r.log.pause(), make(chan error, 1)
-		go func() { ended <- r.b.Purge(t.Context(), "q") }()
+		go func() { ended <- r.b.Delete(t.Context(), "q") }()
 		r.log.step() // creates the bin entry
 		c.sendVolatile(q, "2")
 		time.Sleep(removalBinAge)
@@ -391,6 +431,7 @@ func TestMoveIntoAQueueThatWithholdsMessages(t *testing.T) {
 		synctest.Wait()
 		resume()
 		r.must(await(t, ended))
+		synctest.Wait()
 		r.wantInBin(2)
 		r.wantBodies("q", "3")
 	})

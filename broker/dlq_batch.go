@@ -318,6 +318,10 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 
 // keepInMailbox ends a move that is impossible now. A dead letter is held back, and tried again.
 func (s *shard) keepInMailbox(b *dlqMove, cause string) {
+	if b.bulk != nil && b.bulk.forced {
+		s.finishMove(b)
+		return
+	}
 	if b.bulk != nil {
 		b.bulk.putBack(b.entry, cause)
 		return

@@ -30,11 +30,10 @@ type exit struct {
 
 	// These fields apply to an exit of all messages.
 	toBin     bool
-	binnedAll bool   // the last pass of binVolatile has left no waiting message behind
-	user      string // recorded in the bin
-	onlyEmpty bool   // the store refuses the deletion if a message is pending
-	resume    func() // ends master.withholding, on the shard; may be nil
-	at        int64  // the time for the trace, if the caller has read the clock
+	mark      queue.Place // a purge moves the non-persistent messages before this mark to bin
+	user      string      // recorded in the bin
+	onlyEmpty bool        // the store refuses the deletion if a message is pending
+	at        int64       // the time for the trace, if the caller has read the clock
 }
 
 // log adds the operations of the exit to a batch, and reports whether the message leaves its

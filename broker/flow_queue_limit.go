@@ -87,7 +87,7 @@ type intake struct {
 	prepared sharedVolume  // sent by prepared XA branches
 	purged   atomic.Uint64 // the last purge has taken the stored messages up to this Seq
 	purging  atomic.Int32  // purges that are proposed and not yet applied
-	withheld atomic.Bool   // reserved includes withheld messages, for which a move must not wait: the moves of the purge or deletion follow it
+	withheld atomic.Bool   // reserved includes withheld messages, for which a move must not wait: the moves of the deletion follow it
 	stalled  atomic.Bool   // OverflowDropOldest cannot drop a message, because the dead letter queue is full
 
 	entering, deleting atomic.Int32 // see entered

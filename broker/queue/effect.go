@@ -87,7 +87,7 @@ const (
 	Exhausted        // exceeded MaxRedeliveries
 	Rejected         // rejected by its consumer
 	Overflow         // the queue was full
-	AfterPurge       // see Machine.KeepPurged
+	AfterPurge       // see Machine.PurgeStored
 )
 
 // String returns the name of the cause in lower case.

@@ -355,6 +355,7 @@ func (m *Machine) groupResumed(e *Entry) {
 // regroup reevaluates all groups after an exclusive consumer has joined or left.
 func (m *Machine) regroup() {
 	for _, g := range m.sortedGroups() {
+		g.prune()
 		m.settleGroup(g)
 	}
 }

@@ -18,9 +18,9 @@ type Machine struct {
 	delays    delays
 	gate      gate
 	sweeps    [2]sweep
-	tail      uint64 // last Seq that arrived; a loaded page may contain later messages
-	sub       uint64 // last Sub assigned to a volatile message
-	epoch     uint64 // incremented by Purge to invalidate outstanding queries
+	tail      uint64    // last Seq that arrived; a loaded page may contain later messages
+	sub       uint64    // last Sub assigned to a volatile message
+	epoch     [3]uint64 // for each Source; a purge increments it to invalidate outstanding queries
 	out       []Effect
 	arrived   bool // Arrive or Restore was called; see SkipAdopted
 	paused    bool
@@ -52,7 +52,7 @@ type Machine struct {
 	trimmedBytes int
 	discarded    int
 
-	keepPurged bool // see KeepPurged
+	keepPurged bool // the last purge was a PurgeStored
 }
 
 // New returns the machine of a queue. tail is the last Seq that the queue has assigned. stored
@@ -373,9 +373,38 @@ func (m *Machine) compactWindow() { m.window.compact(m.reads.oldest()) }
 // they are returned. Held messages stay until they are settled. Purge returns the number of
 // volatile messages that stay. The caller must already have emptied the store and the spill.
 func (m *Machine) Purge() (volatile int) {
-	m.epoch++
+	m.keepPurged, m.spilled = false, 0
+	m.epoch[Offloaded]++
+	m.emptied(Spilled)
+	m.source[Spilled] = backlog{complete: true}
+	for _, v := range m.views {
+		v.seen[Spilled] = backlog{}
+	}
+	return m.purge(func(*Entry) bool { return true })
+}
+
+// PurgeStored is a Purge that drops no volatile message. The caller has emptied only the store. The
+// volatile messages in the window that arrived before mark are dead-lettered with the cause AfterPurge,
+// at once or when they are returned. All other volatile messages stay in the queue.
+func (m *Machine) PurgeStored(mark Place) {
+	m.keepPurged = true
+	affected := func(e *Entry) bool { return !e.Volatile || !e.Since(mark) }
+	for _, e := range m.window.live() {
+		if e.Volatile && e.state.waiting() && affected(e) {
+			m.deadLetter(e, AfterPurge)
+		}
+	}
+	m.purge(affected)
+}
+
+// purge drops the affected entries that are waiting, and marks the others. It returns the number of
+// marked volatile entries.
+func (m *Machine) purge(affected func(*Entry) bool) (volatile int) {
 	m.reads.open = m.reads.open[:0]
 	for _, e := range m.window.live() {
+		if !affected(e) {
+			continue
+		}
 		if !e.state.waiting() {
 			e.purged = true
 			if e.Volatile && e.state != Gone {
@@ -390,18 +419,11 @@ func (m *Machine) Purge() (volatile int) {
 			m.groupOf(e).delayed--
 		}
 	}
-	m.source[Stored].purge()
-	m.source[Spilled] = backlog{complete: true}
+	m.emptied(Stored)
 	for _, v := range m.views {
-		v.seen[Stored].purge()
-		v.seen[Spilled] = backlog{}
-		v.waits, v.stopped, v.blocked = [2]bool{}, false, false
+		v.stopped, v.blocked = false, false
 	}
-	for s := range m.sweeps {
-		m.sweeps[s].purge()
-		m.scanners[s].running = false
-	}
-	m.reloading, m.unreadable, m.spilled = false, nil, 0
+	m.reloading, m.unreadable = false, nil
 	m.excess, m.excessBytes = 0, 0
 	m.regroup()
 	m.activateAll()
@@ -410,19 +432,17 @@ func (m *Machine) Purge() (volatile int) {
 	return volatile
 }
 
-// DivertWaiting dead-letters the waiting volatile messages in the window with the cause AfterPurge, so
-// that the following Purge does not drop them.
-func (m *Machine) DivertWaiting() {
-	for _, e := range m.window.live() {
-		if e.Volatile && e.state.waiting() {
-			m.deadLetter(e, AfterPurge)
-		}
+// emptied abandons the reads of a source that the caller has emptied.
+func (m *Machine) emptied(s Source) {
+	m.epoch[s]++
+	m.source[s].purge()
+	for _, v := range m.views {
+		v.seen[s].purge()
+		v.waits[s] = false
 	}
+	m.sweeps[s].purge()
+	m.scanners[s].running = false
 }
-
-// KeepPurged sets whether a volatile message that is returned after a purge is dead-lettered with the
-// cause AfterPurge. By default, it is dropped.
-func (m *Machine) KeepPurged(keep bool) { m.keepPurged = keep }
 
 // purge resets the backlog after the source was emptied. The source may contain messages that were
 // added since.

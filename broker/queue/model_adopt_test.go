@@ -32,6 +32,11 @@ func (w *model) failover() {
 	if w.rnd.IntN(2) == 0 {
 		w.leave(w.randomConsumer())
 	}
+	for _, d := range w.consumers {
+		if slices.ContainsFunc(d.list, func(h delivery) bool { return h.n.purged }) {
+			w.leave(d) // the next master cannot find a purged message
+		}
+	}
 	w.quiesce()
 	old := w.m
 	carried := old.Export(w.now, func(*Entry) bool { return false })

@@ -20,7 +20,7 @@ var runs = flag.Uint64("runs", 36, "number of random runs")
 //   - No consumer exceeds its prefetch.
 //   - A group is delivered in order, to one consumer at a time.
 //   - When no event is pending, no consumer with credit lacks a message that it could receive.
-//   - In the end, every message was consumed, discarded or dead-lettered exactly once.
+//   - In the end, every message was consumed, discarded, purged or dead-lettered exactly once.
 func TestModel(t *testing.T) {
 	seed.Each(t, *runs, func(t *testing.T, n uint64) { newModel(t, n).run(1500) })
 }
@@ -53,6 +53,7 @@ type modelMessage struct {
 	expires  int64
 	failed   uint32
 	due      int64 // earliest redelivery time after a failure
+	purged   bool  // it has left the store while a consumer held it
 }
 
 // A model simulates the environment of one machine.
@@ -87,6 +88,7 @@ type model struct {
 	ended     map[Place]string
 	sent      int
 	trims     int
+	mark      Place // for the next purge
 }
 
 // A modelConsumer is a consumer in the model.
@@ -279,10 +281,29 @@ func (w *model) rare(n int) {
 		w.m.Trim(1+w.rnd.IntN(3)+w.m.trimmedCount, 0)
 	case n < 7:
 		w.m.DropGroup("x")
+	case n < 8:
+		w.purge()
 	default:
 		w.m.Expire(w.now)
 	}
 	w.perform()
+}
+
+// purge empties the store while reads are pending. No volatile message may be dropped.
+func (w *model) purge() {
+	for len(w.log)+len(w.posted)+len(w.inbox) > 0 {
+		w.next(&w.log)
+		w.next(&w.posted)
+		w.next(&w.inbox)
+	}
+	for _, n := range w.store {
+		if n.purged = true; w.out[n.at].n == nil {
+			w.end(n, "purged")
+		}
+	}
+	w.store = nil
+	w.m.PurgeStored(w.mark)
+	w.mark = w.m.Mark()
 }
 
 func (w *model) next(list *[]func()) {
@@ -433,7 +454,7 @@ func (w *model) consume(h delivery, how string) {
 			w.m.Settle(h.e)
 		})
 	}
-	if h.n.volatile {
+	if h.n.volatile || h.n.purged {
 		settle()
 		return
 	}
@@ -612,6 +633,9 @@ func (w *model) reason() Reason { return Reason(w.rnd.IntN(int(Failed) + 1)) }
 // returned records that the message of h has returned to the queue.
 func (w *model) returned(h delivery, reason Reason) {
 	delete(w.out, h.n.at)
+	if h.n.purged {
+		w.end(h.n, "purged")
+	}
 	if h.tried {
 		reason = max(reason, Tried)
 	}

@@ -70,7 +70,7 @@ func (r *reads) oldest() int64 {
 }
 
 func (m *Machine) request(q *Query) {
-	q.epoch = m.epoch
+	q.epoch = m.epoch[q.Source]
 	if q.Entries == nil {
 		q.id = m.reads.begin()
 	}
@@ -127,10 +127,7 @@ func (m *Machine) requestPage(s Source, waits bool) {
 // Loaded answers a query with the messages found, in order. last is the position up to which the
 // source was examined. end indicates that the source has no messages after last.
 func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
-	if q.epoch != m.epoch {
-		if q.seizure != nil { // the queue was purged
-			q.seizure.Taken(nil, 0, false)
-		}
+	if m.abandoned(q) {
 		return
 	}
 	if q.Source == Spilled {
@@ -160,12 +157,21 @@ func (m *Machine) Loaded(q *Query, page []*Entry, last Place, end bool) {
 	m.window.compact(m.reads.oldest())
 }
 
+// abandoned reports whether a purge has emptied the source of q since the request. A seizure then
+// repeats its query, because the purge may have left messages.
+func (m *Machine) abandoned(q *Query) bool {
+	if q.epoch == m.epoch[q.Source] {
+		return false
+	}
+	if q.seizure != nil {
+		m.request(q)
+	}
+	return true
+}
+
 // LoadFailed reports that a query could not be answered. The machine requests the messages again.
 func (m *Machine) LoadFailed(q *Query) {
-	if q.epoch != m.epoch {
-		if q.seizure != nil {
-			q.seizure.Taken(nil, 0, false)
-		}
+	if m.abandoned(q) {
 		return
 	}
 	switch {

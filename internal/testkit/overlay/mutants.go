@@ -118,7 +118,7 @@ var Mutants = []Mutant{
 	{"renamed", "a move hides the resend of a bridge (1b7cff07)",
 		before("message/origin.go", "var heir Destination", "to = nil")},
 	{"binless", "a purge bypasses the bin while a node is down (f21176c1)",
-		append(never("broker/admin.go", "!toBin && !review.Force"), always("broker/master.go", "r.cfg.EarlyBin == nil")...)},
+		append(never("broker/admin_discard.go", "!toBin && !review.Force"), always("broker/master.go", "r.cfg.EarlyBin == nil")...)},
 	{"displacing", "a move into a full queue drops older messages (f21176c1)",
 		never("broker/flow_queue_limit.go", "noDrop || b.intake.stalled.Load()")},
 	{"unreserved", "messages in flight exceed the limit of a queue (f21176c1)",

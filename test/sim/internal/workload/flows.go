@@ -50,6 +50,7 @@ func Policies(window int) string {
   <policyEntry queue="dead.>" windowMessages="%[1]d"><deadLetterStrategy>
     <individualDeadLetterStrategy queuePrefix="DLQ." processNonPersistent="true"/>
   </deadLetterStrategy></policyEntry>
+  <policyEntry queue="purged.>" windowMessages="%[1]d" memoryLimit="16kb" producerFlowControl="false"/>
   <policyEntry queue="stock.>" windowMessages="3" memoryLimit="16kb" producerFlowControl="false"/>
 </policyEntries></policyMap></destinationPolicy>`, window, queueLimit)
 }
@@ -208,7 +209,7 @@ func (f *flow) deadLetters() {
 func (f *flow) scheduled() {
 	q := f.queue("", model.Mailbox{})
 	q.delay = 3 * time.Second
-	f.producer(q).volatile = false
+	f.producer(q)
 	f.consumer(q)
 }
 
@@ -320,11 +321,12 @@ func (f *flow) shuttle(from, to string) {
 	})
 }
 
-// purged lets an operator purge and remove messages, and restore all of them from the bin.
+// purged lets an operator purge and remove messages, delete their queue, and restore all of them from the bin.
 func (f *flow) purged() {
 	late := f.chance(2)
 	q := f.queue("", model.Mailbox{Moved: true, Repeats: !late}) // a purge includes the messages that consumers hold
-	f.producer(q).volatile = false
+	p := f.producer(q)
+	p.fragile, p.refusals = true, []string{"deleted"}
 	c := f.consumer(q)
 	c.late, c.fragile, c.refusals = late, true, []string{""} // a transaction fails if its message was purged
 	restore := func() {
@@ -338,11 +340,13 @@ func (f *flow) purged() {
 	begin := time.Now().Add(f.upTo(2 * time.Second)) // a node may be down at the first use of the bin
 	f.operator(func() {
 		time.Sleep(time.Until(begin))
-		switch f.Rand.IntN(5) {
+		switch f.Rand.IntN(7) {
 		case 0, 1:
 			f.command("/queues/"+f.name+"/purge", nil)
 		case 2, 3:
 			f.command("/queues/"+f.name+"/remove", api.Selection{All: true, Most: 5})
+		case 4:
+			f.request("DELETE", "/queues/"+f.name, nil)
 		default:
 			restore()
 		}
@@ -382,7 +386,9 @@ func (f *flow) operator(step func()) {
 }
 
 // command runs an operator's command. No message may be lost, whether it succeeds or fails.
-func (f *flow) command(path string, in any) {
-	f.Logf(f.name, "POST %s", path)
-	f.Logf(f.name, "POST %s has ended: %v", path, f.Cluster.Ask("POST", path, in, nil))
+func (f *flow) command(path string, in any) { f.request("POST", path, in) }
+
+func (f *flow) request(method, path string, in any) {
+	f.Logf(f.name, "%s %s", method, path)
+	f.Logf(f.name, "%s %s has ended: %v", method, path, f.Cluster.Ask(method, path, in, nil))
 }
