@@ -430,6 +430,9 @@ func (s *Subscription) recheckAccess() error {
 
 // wildcardMatches returns the destinations to which a wildcard subscription is attached.
 func (s *Subscription) wildcardMatches() (all []message.Destination) {
+	if s.browser != nil {
+		return s.browser.matches
+	}
 	reg := &s.conn.r.registry
 	reg.mu.RLock()
 	defer reg.mu.RUnlock()

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -110,6 +112,9 @@ func (c *connBase) userRecord() string {
 	return c.principal.Load().user.Record()
 }
 
+// recordOrClaim is userRecord for work that may run after the broker has got logins.
+func (c *connBase) recordOrClaim() string { return cmp.Or(c.userRecord(), byClaim+clip(c.info.User)) }
+
 // principalFor returns the current permissions of a recorded user. A user who was removed has none.
 // The result is nil if the broker has no logins, or if the record is empty.
 func (r *master) principalFor(record string) *principal {
@@ -117,6 +122,9 @@ func (r *master) principalFor(record string) *principal {
 		return nil
 	}
 	guard := r.cfg.Access()
+	if claimed, ok := strings.CutPrefix(record, byClaim); ok {
+		record = guard.RecordOfClaim(claimed)
+	}
 	if id := guard.Resume(record); id != nil {
 		return &principal{guard: guard, user: id, final: true}
 	}
@@ -164,6 +172,18 @@ func (c *localConn) MayRead(d message.Destination, durable bool) error {
 		}
 	}
 	return nil
+}
+
+// mayReceive reports whether the user may read a message that has reached a subscription to from. A message
+// to a name with wildcards needs only the permission for the part that the subscription names.
+func (c *localConn) mayReceive(from, to message.Destination) bool {
+	if c.may(access.Read, to) == nil {
+		return true
+	}
+	parts, _ := from.Split() // the subscription has checked the name
+	return hasWildcard(to.Name) && slices.ContainsFunc(parts, func(p message.Destination) bool {
+		return reaches(p.Name, to.Name) && c.may(access.Read, message.Destination{Kind: p.Kind, Name: wildcard.Intersect(p.Name, to.Name)}) == nil
+	})
 }
 
 // ownerNotes returns the owner notes of a client id. There are two while the owner changes.
@@ -219,16 +239,16 @@ func (c *localConn) mayUseClientID() error {
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because
 // the owner of the session would receive the subscription's messages. A user who may read all
-// topics is not refused.
-func (c *localConn) mayAddDurable(client string) error {
-	if !c.authEnabled() {
+// topics is not refused. A shared subscription belongs to no session.
+func (c *localConn) mayAddDurable(want *store.Subscription) error {
+	if !c.authEnabled() || IsShared(want) {
 		return nil
 	}
-	notes, err := c.r.ownerNotes(client)
+	notes, err := c.r.ownerNotes(want.Client)
 	if len(notes) == 0 || c.OwnsSession(notes) {
 		return err
 	}
-	if notes, err = c.Notes(client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress
+	if notes, err = c.Notes(want.Client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress
 		return err
 	}
 	if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: ">"}); err != nil {
@@ -285,7 +305,7 @@ func (c *localConn) withOwner(m *message.Message) *message.Message {
 	if c.info.Protocol == internalProtocol {
 		return m.With(propOwner, []byte(byOperator+c.operator))
 	}
-	return m.With(propOwner, []byte(byClaim+clip(c.info.User)))
+	return m.With(propOwner, []byte(c.recordOrClaim()))
 }
 
 // jobOwner returns the two values of propOwner. Each is empty if the job lacks it.

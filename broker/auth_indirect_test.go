@@ -466,3 +466,79 @@ func TestForgedTopicOfDeadLetter(t *testing.T) {
 		}
 	}
 }
+
+// A wildcard browser must stop when its user loses read on a queue that it matches.
+func TestWildcardBrowserAfterReload(t *testing.T) {
+	for name, browser := range map[string]bool{"consumer": false, "browser": true} {
+		simulate(t, name, func(t *testing.T) {
+			var now atomic.Pointer[access.Guard]
+			set := func(c *access.Guard, patterns ...string) {
+				g := *c
+				g.Permissions = &access.Permissions{Entries: []access.Entry{{Kind: access.Queue, Pattern: ">", Read: []string{"root"}, Write: []string{"root"}, Admin: []string{"root"}}}}
+				for _, p := range patterns {
+					g.Permissions.Entries = append(g.Permissions.Entries, access.Entry{Kind: access.Queue, Pattern: p, Read: []string{"r"}})
+				}
+				now.Store(&g)
+			}
+			r := newRig(t, func(c *Config) { withPermissions(c); set(c.Access(), "t.*", "t.b.secret"); c.Access = now.Load })
+			root, reader := r.login("root"), r.login("r")
+			root.send(persistent(queueNamed("t.a"), "a1"), nil)
+			root.send(persistent(queueNamed("t.b.secret"), "old secret"), nil)
+			reader.subscribe(Spec{Destination: queueNamed("t.>"), Browser: browser, Prefetch: 1})
+			synctest.Wait()
+			set(now.Load(), "t.*")
+			r.b.AccessChanged()
+			wantKind(t, await(t, reader.closed), KindSecurity)
+		})
+	}
+}
+
+// A delayed will from a master without logins must be checked by a master that has them.
+func TestWillFromBeforeTheLogins(t *testing.T) {
+	simulate(t, "will", func(t *testing.T) {
+		r := newRig(t, nil)
+		c := r.connectAs(ConnInfo{ClientID: "device", User: "r"})
+		m := persistent(topicNamed("secret"), "will")
+		m.ID = "ID:will"
+		r.must(c.c.SetWill(&Will{Message: m, Delay: time.Minute}, false))
+		c.c.Close()
+		synctest.Wait()
+		r.export()
+		withPermissions(&r.cfg)
+		g := r.cfg.Access()
+		g.Permissions.Entries = append(g.Permissions.Entries, access.Entry{Kind: access.Topic, Pattern: "secret", Read: []string{"root"}, Write: []string{"root"}, Admin: []string{"root"}})
+		r.failover()
+		root := r.login("root")
+		root.subscribe(Spec{Destination: topicNamed("secret"), Prefetch: 10})
+		wantKind(t, r.login("r").trySend(persistent(topicNamed("secret"), "direct"), nil), KindSecurity)
+		time.Sleep(2 * time.Minute)
+		synctest.Wait()
+		if len(root.got) > 0 {
+			t.Errorf("the will %q was published to a topic to which its client may not write", bodyOf(<-root.got))
+		}
+	})
+}
+
+// A transfer must keep the messages that a subscriber may receive.
+func TestTransferKeepsWildcardSends(t *testing.T) {
+	for _, to := range []string{"n.a", "n.*", "n.>", "*.a", ">", "n.a,n.b"} {
+		simulate(t, to, func(t *testing.T) {
+			r := newRig(t, func(c *Config) {
+				withPermissions(c)
+				p, root := c.Access().Permissions, []string{"root"}
+				p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: ">", Read: root, Write: root, Admin: root},
+					access.Entry{Kind: access.Topic, Pattern: "n.a", Read: []string{"r"}})
+			})
+			info, spec := ConnInfo{ID: "ID:c", User: "r", Password: "pw", Resumes: true}, Spec{ID: "s", Destination: topicNamed("n.a")}
+			r.must(r.b.Create(t.Context(), spec.Destination))
+			a := r.connectAs(info)
+			a.subscribe(spec)
+			r.login("root").send(persistent(message.Destination{Kind: message.Topic, Name: to}, "event"), nil)
+			a.expect("event")
+			r.transfer()
+			b := r.connectAs(info)
+			b.subscribe(spec)
+			b.expect("event")
+		})
+	}
+}

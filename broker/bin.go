@@ -651,7 +651,7 @@ func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on 
 				r.done++
 				m := on[i]
 				b.to.enqueued(m.msg, m.bare, out.Seqs[0], nil, 0)
-				b.to.shard.inbox.post(event{kind: evArrive, box: b.to, msg: m.msg, bare: m.bare, seq: uint64(out.Seqs[0]), failed: m.failed})
+				b.to.shard.inbox.post(event{kind: evArrive, box: b.to, msg: m.msg, bare: m.bare, lane: b.to.lane(m.msg), seq: uint64(out.Seqs[0]), failed: m.failed})
 			case store.Locked:
 				r.left++
 			}

@@ -366,10 +366,10 @@ func (s *shard) readPage(ctx context.Context, q request) (*page, error) {
 	return result, nil
 }
 
-// A purge, removal or move must not overlap the export. The next master would import messages that
+// A purge, removal, move or firing of a job must not overlap the export. The next master would import messages that
 // the operation has removed, and would miss those that are on their way to another queue.
 
-// beginRemoval registers an operation that takes messages out of a queue. Unless it returns an
+// beginRemoval registers an operation that takes messages out of a queue or the scheduler. Unless it returns an
 // error, the caller must call endRemoval.
 func (h *handoverProgress) beginRemoval(op string) error {
 	h.removals.Add(1) // first, so that HandOver cannot miss an operation that is allowed

@@ -7,7 +7,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/internal/feature"
 	"github.com/quorate/quorate/internal/handover"
@@ -500,7 +499,7 @@ func (im *importer) client(c *handover.Client) {
 func (im *importer) subscription(d *detachedClient, carried *handover.Subscription) {
 	var readable, forbidden []queue.Carried
 	for _, c := range carried.Messages {
-		if to := c.Value.(*message.Message).Destination; d.conn.may(access.Read, to) == nil {
+		if d.conn.mayReceive(carried.Destination, c.Value.(*message.Message).Destination) {
 			readable = append(readable, c)
 		} else {
 			forbidden = append(forbidden, c)
@@ -524,7 +523,9 @@ func (im *importer) messages(box *mailbox, list []queue.Carried) {
 		return
 	}
 	im.report.Messages += int64(len(list))
-	box.keepLanesOf(list)
+	for i := range list {
+		box.keepLane(list[i].Lane)
+	}
 	box.shard.inbox.post(event{kind: evFunc, box: box, call: func() {
 		box.countRecovered(uint64(len(list)))
 		box.stats.volatile.Add(int64(len(list)))

@@ -240,27 +240,16 @@ func (b *mailbox) baseLane() uint8 {
 	return uint8(b.base.Load())
 }
 
-// keepLanesOf raises the base lane to the last lane of the messages that a master with priorities has
-// handed over. It must be called before the mailbox receives a new message.
-func (b *mailbox) keepLanesOf(list []queue.Carried) {
-	if b.prioritized {
-		return
+// keepLane raises the base lane for a message of an earlier master that is not pending in the store,
+// because it was handed over or prepared. It must be called before the mailbox receives a new message.
+func (b *mailbox) keepLane(lane uint8) {
+	if !b.prioritized {
+		b.base.Store(int32(max(b.baseLane(), lane)))
 	}
-	last := b.baseLane()
-	for i := range list {
-		last = max(last, list[i].Lane)
-	}
-	b.base.Store(int32(last))
 }
 
 // hasPriorityLanes reports whether the queue order can differ from the order of arrival.
 func (b *mailbox) hasPriorityLanes() bool { return b.prioritized || b.base.Load() != 0 }
-
-// entry creates the entry for a message that was sent to this master. seq is its sequence number in
-// the store, or 0.
-func (b *mailbox) entry(m *message.Message, seq uint64) *queue.Entry {
-	return b.entryAt(queue.Place{Lane: b.lane(m), Seq: seq}, m)
-}
 
 // entryAt creates the entry for a message at a known place.
 func (b *mailbox) entryAt(p queue.Place, m *message.Message) *queue.Entry {

@@ -104,9 +104,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 	r.wills.init(r)
 	r.edgeGate.init(cfg.Gated)
 	r.registry.load(r)
-	for _, b := range cfg.Store.Branches() {
-		r.countPrepared(cfg.Store.Touches(b.Xid), 1)
-	}
+	r.recoverBranches()
 	for _, s := range r.shards {
 		r.wg.Go(s.run)
 		r.wg.Go(s.loader.run)

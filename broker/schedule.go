@@ -382,6 +382,9 @@ func (s *scheduler) round() (until int64) {
 
 // fire delivers a job that is due. It reports false if the job must be retried.
 func (s *scheduler) fire(j *store.Job) bool {
+	if s.r.handover.begun.Load() {
+		return false
+	}
 	m, plan, err := readJob(j)
 	if err != nil {
 		if _, logged := s.bad[j.ID]; !logged {
@@ -412,8 +415,7 @@ func (s *scheduler) fire(j *store.Job) bool {
 	case errors.Is(err, errPermissionsPending): // the LDAP failure is logged elsewhere
 	case err != nil:
 		s.r.cfg.Logger.Error("Cannot deliver a scheduled message; retrying", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
-	default:
-		o.propose()
+	case o.propose():
 		return true
 	}
 	s.complete(j.JobPos)
@@ -541,12 +543,22 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	return nil
 }
 
-// propose logs the firing. Its effects are applied in log order.
-func (o *occurrence) propose() {
+// propose logs the firing. Its effects are applied in log order. It reports false if a planned transfer
+// would miss the copies in memory, and leaves the job to the next master.
+func (o *occurrence) propose() bool {
+	const name = "deliver a scheduled message"
+	r := o.s.r
+	defer o.entered.leave()
+	if r.handover.beginRemoval(name) != nil {
+		o.room.release()
+		r.admission.release(o.send.size)
+		return false
+	}
+	defer r.handover.endRemoval()
 	var b store.Batch
 	b.Fire(o.fire)
-	defer o.entered.leave()
-	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)
+	o.s.c.propose(&op{name: name, bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)
+	return true
 }
 
 func (o *occurrence) done(err error) {

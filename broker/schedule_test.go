@@ -478,3 +478,35 @@ func (x *scheduleScenario) jobs() {
 		after = page[len(page)-1].At
 	}
 }
+
+// A slowJobs is a store whose reads of a job's body wait until the channel is closed.
+type slowJobs struct {
+	*store.Store
+	readable chan struct{}
+}
+
+func (s slowJobs) JobBody(j *store.Job) ([]byte, error) {
+	<-s.readable
+	return s.Store.JobBody(j)
+}
+
+// A job that fires after the export would leave its message in the memory of the old master.
+func TestJobIsDueDuringATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		readable := make(chan struct{})
+		r := newRig(t, func(c *Config) { c.Store = slowJobs{c.Store.(*store.Store), readable} })
+		m := delayed(queueNamed("q"), "1", 1000)
+		m.Persistent = false
+		r.connect("").send(m, nil)
+		time.Sleep(2 * time.Second)
+		r.export()
+		close(readable)
+		synctest.Wait()
+		if n := r.b.current().admission.inFlight(); n != 0 {
+			t.Errorf("%d bytes remain in flight", n)
+		}
+		r.failover()
+		synctest.Wait()
+		r.wantBodies("q", "1")
+	})
+}

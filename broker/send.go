@@ -24,6 +24,7 @@ type outgoing struct {
 	topics     []topicTarget  // topics whose non-durable subscribers receive the message
 	epoch      *routeEpoch    // the epoch in which the message was routed
 	stored     int            // boxes[:stored] receive the message through the log, and the other boxes only in memory
+	lanes      []uint8        // the lanes of boxes[:stored], if an earlier master has chosen them
 	size       int64          // bytes that count as in flight
 	scheduled  *scheduledSend // set for a scheduled message; boxes and topics are then empty
 	bare       bool           // msg has no body; the body is in the log
@@ -374,11 +375,19 @@ func (s *outgoing) enqueue(b *store.Batch) {
 	headers.Put(h)
 }
 
+// lane returns the lane of the stored copy in boxes[i].
+func (s *outgoing) lane(i int) uint8 {
+	if s.lanes != nil {
+		return s.lanes[i]
+	}
+	return s.boxes[i].lane(s.msg)
+}
+
 // targets appends the store targets of the message.
 func (s *outgoing) targets(to []store.Target) []store.Target {
 	to = slices.Grow(to, s.stored)
-	for _, box := range s.boxes[:s.stored] {
-		to = append(to, store.Target{Queue: box.id, Lane: store.Lane(box.lane(s.msg))})
+	for i, box := range s.boxes[:s.stored] {
+		to = append(to, store.Target{Queue: box.id, Lane: store.Lane(s.lane(i))})
 	}
 	if s.needsVolatileTarget() {
 		to = append(to, volatileTarget)
@@ -536,7 +545,7 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 				now = box.shard.r.now()
 			}
 			if box.retained != nil {
-				box.retained.arrived(s.msg, store.Pos{Lane: store.Lane(box.lane(s.msg)), Seq: out.Seqs[i]}, s.bodySize())
+				box.retained.arrived(s.msg, store.Pos{Lane: store.Lane(s.lane(i)), Seq: out.Seqs[i]}, s.bodySize())
 				for p := range box.retained.replays {
 					p.published(s.msg)
 				}
@@ -544,10 +553,10 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 			}
 			box.enqueued(s.msg, s.bare, out.Seqs[i], from, now)
 			if many && s.failed == 0 && box.stats.consumers.Load() == 0 {
-				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, uint64(out.Seqs[i])}))
+				put(&offline, box.shard, append(offline[box.shard], storedCopy{box, s.lane(i), uint64(out.Seqs[i])}))
 				continue
 			}
-			box.shard.arrive(event{kind: evArrive, box: box, from: from, msg: s.msg, bare: s.bare, seq: uint64(out.Seqs[i]), failed: s.failed})
+			box.shard.arrive(event{kind: evArrive, box: box, from: from, msg: s.msg, bare: s.bare, lane: s.lane(i), seq: uint64(out.Seqs[i]), failed: s.failed})
 		}
 	}
 	for shard, copies := range offline {
@@ -558,8 +567,9 @@ func (s *outgoing) arrive(out *store.Outcome, from *localConn) (n int) {
 
 // A storedCopy is the position of a message in one mailbox.
 type storedCopy struct {
-	box *mailbox
-	seq uint64
+	box  *mailbox
+	lane uint8
+	seq  uint64
 }
 
 // arriveOffline posts the copies for many mailboxes without consumers as one event. A mailbox gets a
@@ -573,7 +583,7 @@ func (s *shard) arriveOffline(m *message.Message, bare bool, copies []storedCopy
 				box.tail = max(box.tail, c.seq)
 				s.expireLater(box, m.Expiration, now)
 			} else {
-				s.handle(&event{kind: evArrive, box: box, msg: m, bare: bare, seq: c.seq})
+				s.handle(&event{kind: evArrive, box: box, msg: m, bare: bare, lane: c.lane, seq: c.seq})
 			}
 			if i%roundEvents == roundEvents-1 {
 				s.dispatch()

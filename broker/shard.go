@@ -46,6 +46,7 @@ type event struct {
 	from        *localConn // the connection that caused the event
 	msg         *message.Message
 	bare        bool // msg has no body; the body is in the store
+	lane        uint8
 	seq         uint64
 	arrival     uint64 // see arrivals; may be 0
 	failed      uint32 // failed deliveries of msg before it arrived
@@ -157,7 +158,7 @@ func (s *shard) handle(ev *event) {
 			}
 			m := ev.box.open()
 			ev.box.tail = max(ev.box.tail, ev.seq)
-			e := ev.box.entry(ev.msg, ev.seq)
+			e := ev.box.entryAt(queue.Place{Lane: ev.lane, Seq: ev.seq}, ev.msg)
 			e.Bare = ev.bare
 			if ev.failed > 0 {
 				e.Count, e.Redelivered, e.Inherited = ev.failed, true, false
@@ -279,7 +280,7 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
 	if !box.isTopicSubscriber() { // a topic records one event for all its non-durable subscriptions
 		s.r.trace.enqueued(box, m, 0, from, 0)
 	}
-	box.open().ArriveVolatile(box.entry(m, 0))
+	box.open().ArriveVolatile(box.entryAt(queue.Place{Lane: box.lane(m)}, m))
 	s.mark(box)
 }
 

@@ -245,6 +245,7 @@ func (c *localConn) awaitAcks() error {
 func (s *Subscription) openBrowser(all []message.Destination) error {
 	const op = "subscribe"
 	var boxes []*mailbox
+	var matches []message.Destination
 	for _, d := range all {
 		if d.Kind.IsTopic() {
 			return errorf(KindInvalidDestination, op, "%s: only a queue can be browsed", d)
@@ -252,7 +253,9 @@ func (s *Subscription) openBrowser(all []message.Destination) error {
 		if s.virtual.watches(d) {
 			found := s.matching(d)
 			slices.SortFunc(found, func(a, b *mailbox) int { return strings.Compare(a.name, b.name) })
-			boxes = append(boxes, found...)
+			for _, box := range found {
+				boxes, matches = append(boxes, box), append(matches, box.dest)
+			}
 			continue
 		}
 		box, err := s.queue(d)
@@ -266,7 +269,7 @@ func (s *Subscription) openBrowser(all []message.Destination) error {
 		s.push(&Delivery{Sub: s, End: true})
 		return nil
 	}
-	s.browser = newBrowser(s, boxes)
+	s.browser = newBrowser(s, boxes, matches...)
 	s.browser.post(s.browser.start)
 	return nil
 }

@@ -535,7 +535,7 @@ func (f *backfill) flush() error {
 		for i := 0; err == nil && i < len(copies); i++ {
 			if seqs := res.Ops[i].Seqs; len(seqs) > 0 && seqs[0] != 0 {
 				box.enqueued(copies[i], false, seqs[0], nil, 0)
-				box.shard.inbox.post(event{kind: evArrive, box: box, msg: copies[i], seq: uint64(seqs[0])})
+				box.shard.inbox.post(event{kind: evArrive, box: box, msg: copies[i], lane: box.lane(copies[i]), seq: uint64(seqs[0])})
 			}
 		}
 	})

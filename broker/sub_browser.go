@@ -34,7 +34,8 @@ const (
 type browser struct {
 	sub      *Subscription
 	at       atomic.Pointer[mailbox]
-	rest     []*mailbox // the queues after the current one
+	rest     []*mailbox            // the queues after the current one
+	matches  []message.Destination // the queues that a wildcard has selected; constant
 	credit   int
 	cursor   queue.Place // place of the last message visited
 	end      uint64      // highest Seq to return
@@ -44,8 +45,8 @@ type browser struct {
 	query    *browseQuery // if not nil, receives the messages instead of the client
 }
 
-func newBrowser(s *Subscription, all []*mailbox) *browser {
-	b := &browser{sub: s, rest: all[1:], credit: s.spec.Prefetch}
+func newBrowser(s *Subscription, all []*mailbox, matches ...message.Destination) *browser {
+	b := &browser{sub: s, rest: all[1:], matches: matches, credit: s.spec.Prefetch}
 	b.at.Store(all[0])
 	return b
 }

@@ -130,7 +130,7 @@ func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge)
 		return nil
 	}
 	c := s.conn
-	if err := c.mayAddDurable(want.Client); err != nil {
+	if err := c.mayAddDurable(want); err != nil {
 		return err
 	}
 	*held, err = c.r.registry.resources.takeInPlaceOf("subscribe", durableCharge(c.account(resDurable), want, s.selector), old)

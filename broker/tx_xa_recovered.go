@@ -21,6 +21,21 @@ func (s *outgoing) needsVolatileTarget() bool {
 	return s.prepared && s.stored < len(s.boxes)+len(s.topics)
 }
 
+// recoverBranches gives the sends of the prepared branches their space and their lanes.
+func (r *master) recoverBranches() {
+	for _, b := range r.cfg.Store.Branches() {
+		touches := r.cfg.Store.Touches(b.Xid)
+		r.countPrepared(touches, 1)
+		for _, t := range touches {
+			for _, to := range t.Targets {
+				if box := r.boxOf(to.Queue); box != nil && to.Lane != 0 {
+					box.keepLane(uint8(to.Lane))
+				}
+			}
+		}
+	}
+}
+
 // recoverSends rebuilds the sends of a recovered branch with their volatile targets. The result has one
 // element for each touch. Its msg is nil for a removal or an unreadable header.
 func (r *master) recoverSends(op string, touches []store.Touch) []outgoing {
@@ -120,7 +135,7 @@ func (r *master) addStoredTargets(s *outgoing, t *store.Touch, out *store.Outcom
 	var seqs []store.Seq
 	for i, seq := range out.Seqs {
 		if box := r.targetOf(t.Targets[i].Queue); box != nil {
-			boxes, seqs = append(boxes, box), append(seqs, seq)
+			boxes, seqs, s.lanes = append(boxes, box), append(seqs, seq), append(s.lanes, uint8(t.Targets[i].Lane))
 		}
 	}
 	s.boxes, s.stored, out.Seqs = append(boxes, s.boxes...), len(boxes), seqs

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -452,4 +453,37 @@ func TestPreparedBranchReleasesDeletedSubscriptions(t *testing.T) {
 		r.must(a.commit(branchName, false))
 		device.expect("x")
 	})
+}
+
+// A prepared send keeps its lane if the next master has another setting for priorities.
+func TestPreparedSendKeepsItsLane(t *testing.T) {
+	policies := func(prioritized bool) Policies {
+		return defaultEntry(func(p *Policy) { p.Prioritized = prioritized }).Policies
+	}
+	for _, spec := range []Spec{{Destination: queueNamed("q")}, {Destination: topicNamed("t"), DurableName: "d"}} {
+		for _, before := range []bool{false, true} {
+			simulate(t, fmt.Sprint(spec.Destination, " prioritized ", before), func(t *testing.T) {
+				r := newRig(t, func(c *Config) { c.Policies = policies(before) })
+				a := r.connect("c")
+				a.subscribe(spec)
+				a.send(persistent(spec.Destination, "prepared"), a.begin(branchName))
+				r.must(errorOf(a.prepare(branchName)))
+				r.cfg.Policies = policies(!before)
+				r.transfer()
+				b := r.connect("c")
+				sub := b.subscribe(spec)
+				r.must(wait(t, sub.Close))
+				r.must(b.commit(branchName, false))
+				b.send(persistent(spec.Destination, "later"), nil)
+				b.subscribe(spec)
+				for _, d := range b.expect("prepared", "later") {
+					ack(t, d, false)
+				}
+				r.transfer()
+				c := r.connect("c")
+				c.subscribe(spec)
+				c.nothing(r)
+			})
+		}
+	}
 }

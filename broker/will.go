@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -48,7 +50,8 @@ const (
 	maxWills = 10_000
 )
 
-// A willState is a step in the life of a will. A will may skip steps, and never goes back.
+// A willState is a step in the life of a will. A will may skip steps. It goes back only if a planned
+// transfer interrupts a blocked publication.
 type willState uint8
 
 const (
@@ -70,8 +73,8 @@ type will struct {
 
 	due      time.Time // the end of the delay
 	graceEnd time.Time
-	timer    *time.Timer        // runs in the states willInGrace and willDelayed
-	cancel   context.CancelFunc // abandons the publication
+	timer    *time.Timer             // runs in the states willInGrace and willDelayed
+	cancel   context.CancelCauseFunc // abandons the publication
 }
 
 // connWill is the part of a connection's state that wills.mu guards.
@@ -162,7 +165,7 @@ func (ws *wills) set(c *localConn, value *Will, continues bool) error {
 		case old == nil, old.state == willPublishing && ctx.Err() == nil:
 			ws.awaitProgress(ctx)
 		case old.state == willPublishing:
-			old.cancel() // a blocked will must not follow the messages of this connection
+			old.cancel(nil) // a blocked will must not follow the messages of this connection
 			ws.awaitProgress(c.ctx)
 		case old.Delay > 0 && continues, old.state == willInGrace && c.isUser(old.record):
 			ws.enter(old, willEnded)
@@ -238,7 +241,7 @@ func (ws *wills) connClosed(c *localConn) {
 		return
 	}
 	now := time.Now()
-	if w.record, w.due = c.userRecord(), now.Add(w.Delay); c.edgeLost() {
+	if w.record, w.due = c.recordOrClaim(), now.Add(w.Delay); c.edgeLost() {
 		w.graceEnd = now.Add(willGrace)
 	}
 	ws.schedule(w)
@@ -273,30 +276,34 @@ func (ws *wills) wait(w *will, state willState, d time.Duration, next func(*will
 
 // publish starts to publish a will. mu is held, and stopped is false.
 func (ws *wills) publish(w *will) {
-	if w.state == willHeld { // the previous connection may be handling its last requests; see Leave
-		w.record = w.from.userRecord()
+	if w.state == willHeld && w.from != nil { // the previous connection may be handling its last requests; see Leave
+		w.record = w.from.recordOrClaim()
 	}
 	ws.enter(w, willPublishing)
 	var ctx context.Context
-	ctx, w.cancel = context.WithCancel(ws.r.ctx)
+	ctx, w.cancel = context.WithCancelCause(ws.r.ctx)
 	ws.r.wg.Go(func() {
-		defer w.cancel()
-		ws.send(ctx, w)
+		defer w.cancel(nil)
+		next := ws.send(ctx, w)
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
-		if ws.enter(w, willEnded); ws.progress != nil {
+		if next == willDelayed {
+			w.Delay, w.due = 0, time.Now().Add(willTimeout) // 0.3 fails if it imports a will that is due
+		}
+		if ws.enter(w, next); ws.progress != nil {
 			close(ws.progress)
 			ws.progress = nil
 		}
 	})
 }
 
-// send sends the message of a will after the messages of its connection.
-func (ws *wills) send(ctx context.Context, w *will) {
+// errWillHandedOver interrupts a blocked publication at a planned transfer.
+var errWillHandedOver = errors.New("the next master publishes the will")
+
+// send sends the message of a will after the messages of its connection, and returns the will's next state.
+func (ws *wills) send(ctx context.Context, w *will) willState {
 	r, m := ws.r, w.Message
-	if !r.edgeGate.await(r.ctx) {
-		return
-	}
+	r.edgeGate.await(ctx)
 	if c := w.from; c != nil {
 		_ = c.await(ctx, func(done func(error)) error { c.After(done); return nil }) // the will does not depend on the outcome of these messages
 	}
@@ -305,20 +312,24 @@ func (ws *wills) send(ctx context.Context, w *will) {
 		m.Expiration += now - m.Timestamp
 	}
 	m.Timestamp = now
-	err := ctx.Err()
+	err, mayBeSent := ctx.Err(), false
 	if err == nil {
 		err = r.sendDeferred(ctx, w.record, w.client, m)
+		mayBeSent = KindOf(err) == KindUnknown
 	}
-	switch {
-	case err == nil, r.ctx.Err() != nil:
-		return
+	switch handedOver := errors.Is(context.Cause(ctx), errWillHandedOver); {
+	case err == nil, r.ctx.Err() != nil, handedOver && mayBeSent:
+		return willEnded
+	case handedOver:
+		return willDelayed
 	case ctx.Err() != nil:
 		err = errorf(KindResourceLimit, "send", "the will was still blocked %s after its client had reconnected", willTimeout)
 	case endsConnection(err):
-		return
+		return willEnded
 	}
 	r.notEnqueued(ReasonRefused, m.Destination, r.ledgerOf(m.Destination), m, w.from)
 	r.cfg.Logger.Warn("Cannot publish a will", "client", clip(w.client), "destination", clip(m.Destination.String()), "error", err)
+	return willEnded
 }
 
 // stop ends all waits, so that this master publishes no further will.
@@ -333,17 +344,28 @@ func (ws *wills) stop() {
 	}
 }
 
-// handOver stops the publication of wills, and returns those that wait for their clients. It waits
-// briefly for the wills that are being published, because a sealed master would refuse them.
-func (ws *wills) handOver(ctx context.Context) (all []*handover.Will) {
-	ws.stop()
+// awaitPublications waits briefly for the wills that are being published. mu is held.
+func (ws *wills) awaitPublications(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, handoverQuiet)
 	defer cancel()
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
 	for ws.publishing.n > 0 && ctx.Err() == nil {
 		ws.awaitProgress(ctx)
 	}
+}
+
+// handOver stops the publication of wills, and returns those that wait for their clients or are blocked.
+// It waits for the other publications, because a sealed master would refuse them.
+func (ws *wills) handOver(ctx context.Context) (all []*handover.Will) {
+	ws.stop()
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.awaitPublications(ctx)
+	for _, w := range ws.byClient {
+		if w.state == willPublishing {
+			w.cancel(errWillHandedOver)
+		}
+	}
+	ws.awaitPublications(ctx)
 	now := ws.r.now()
 	wallTime := func(t time.Time) int64 { return now + max(time.Until(t), 0).Milliseconds() }
 	for _, w := range ws.byClient {
@@ -366,7 +388,7 @@ func (ws *wills) takeOver(all []*handover.Will) {
 	localTime := func(t int64) time.Time { return now.Add(time.Duration(max(t-wallNow, 0)) * time.Millisecond) }
 	for _, c := range all {
 		w := ws.add(c.Client, nil, Will{c.Message, c.Delay})
-		w.record, w.due, w.graceEnd = c.UserRecord, localTime(c.Due), localTime(c.GraceEnd)
+		w.record, w.due, w.graceEnd = cmp.Or(c.UserRecord, byClaim), localTime(c.Due), localTime(c.GraceEnd) // 0.3 records no claim
 		ws.schedule(w)
 	}
 }
