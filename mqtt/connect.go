@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
 	"github.com/quorate/quorate/sslcontext"
+	"github.com/quorate/quorate/store"
 )
 
 // maxAliases is the number of topic aliases that an MQTT 5 client may define.
@@ -50,8 +51,9 @@ func (c *connection) connect(p *wire.Connect) error {
 		}
 		c.clientID = c.id
 	}
-	if strings.HasPrefix(c.clientID, sharePrefix) { // reserved, because shared subscriptions store their notes under such names
-		return c.refuse(protocolErrorf(badClientID, "a client identifier must not begin with %s", sharePrefix))
+	if broker.IsShared(&store.Subscription{Client: c.clientID}) {
+		prefix, _, _ := strings.Cut(c.clientID, "/")
+		return c.refuse(protocolErrorf(badClientID, "a client identifier must not begin with %s/, which is reserved for shared subscriptions", prefix))
 	}
 	if p.Will != nil {
 		if err := checkPublish(p.Will); err != nil && c.version >= wire.V5 {

@@ -171,6 +171,33 @@ func TestPendingWillInTransfer(t *testing.T) {
 		c.login(c.b, "returns")
 		watcher.wantWillAfter(6 * time.Second)
 	})
+	inCluster(t, "due during the transfer", broker.Config{}, func(c *cluster) {
+		watcher := c.watcher()
+		c.login(c.a, "absent", offlineAfter(1)).Close()
+		synctest.Wait()
+		if _, err := c.Broker.HandOver(c.t.Context()); err != nil {
+			c.t.Fatal(err)
+		}
+		c.EndTerm()
+		pass(2 * time.Second)
+		c.BeginTerm()
+		c.OpenGate()
+		watcher.wantWillAfter(0)
+	})
+	inCluster(t, "blocked", blocking(), func(c *cluster) {
+		watcher := c.login(c.b, "watcher", mqtt5(3600))
+		c.login(c.b, "pub").publish(fullTopic, "fits")
+		watcher.subscribe(1, fullTopic)
+		c.login(c.a, "device", withWill(wire.Publish{Topic: fullTopic, QoS: 1, Payload: []byte("gone")})).Close()
+		synctest.Wait()
+		c.Transfer()
+		pass(6 * time.Second) // the next master is blocked too
+		if err := c.Broker.Purge(c.t.Context(), fullQueue.Name); err != nil {
+			c.t.Fatal(err)
+		}
+		watcher.receive(fullTopic, "gone")
+		watcher.quietFor(time.Minute)
+	})
 }
 
 // A connection that its edge closes because of a failover ends at once, and without a will.

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
+	"github.com/quorate/quorate/store"
 )
 
 // A guardedNode is a node that authenticates its clients. The group "sales" has all permissions for
@@ -75,17 +76,10 @@ func (g *guardedNode) visit(user string, expiry uint32, qos byte, filters ...str
 // version and the session options.
 func (g *guardedNode) refuses(user string) {
 	g.t.Helper()
-	for i, ways := range [][]func(*wire.Connect){{cleanStart}, {keepSession}, {mqtt5(0)}, {mqtt5(1)}, {mqtt5(1), cleanStart}} {
-		c := &wire.Connect{Version: wire.V311, ClientID: "till"}
-		for _, change := range append(ways, asUser(user)) {
-			change(c)
-		}
-		p := dial(g.t, g.address, c.Version)
-		p.send(c)
-		if code := want[*wire.Connack](p).Code; code != wire.NotAuthorized && code != wire.RefusedAuthorized {
-			g.t.Fatalf("CONNECT %d of %s: code %s, want not authorized", i, user, code)
-		}
-		p.Close()
+	g.refusesLogin("till", wire.RefusedAuthorized, cleanStart, asUser(user))
+	g.refusesLogin("till", wire.RefusedAuthorized, keepSession, asUser(user))
+	for _, ways := range [][]func(*wire.Connect){{mqtt5(0)}, {mqtt5(1)}, {mqtt5(1), cleanStart}} {
+		g.refusesLogin("till", wire.NotAuthorized, append(ways, asUser(user))...)
 	}
 }
 
@@ -295,4 +289,37 @@ func TestUsersWithoutAdminAcrossFailover(t *testing.T) {
 			sub.receive("home/door", text)
 		}
 	})
+}
+
+// The owner of a session controls its client id, which may already have a subscription of another protocol.
+func TestSessionNeedsTheSubscriptionsOfItsClientID(t *testing.T) {
+	solo.Run(t, "durable", func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		if err := g.Broker.CreateDurable(t.Context(), store.Subscription{Client: "till", Name: "orders", Topic: "sales.x"}); err != nil {
+			t.Fatal(err)
+		}
+		g.refusesLogin("till", wire.NotAuthorized, mqtt5(7200), asUser("eve"))
+		g.visit("eve", 0, 0)
+		g.visit("ann", 7200, 0)
+	})
+	solo.Run(t, "reserved", func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		for _, lasts := range []bool{false, true} {
+			g.refusesLogin(broker.SharedBy("", lasts), wire.InvalidClientID, mqtt5(7200), asUser("eve"))
+		}
+	})
+}
+
+func (g *guardedNode) refusesLogin(client string, code wire.Code, changes ...func(*wire.Connect)) {
+	g.t.Helper()
+	c := &wire.Connect{Version: wire.V311, ClientID: client}
+	for _, change := range changes {
+		change(c)
+	}
+	p := dial(g.t, g.address, c.Version)
+	defer p.Close()
+	p.send(c)
+	if got := want[*wire.Connack](p).Code; got != code {
+		g.t.Fatalf("CONNECT of %s: code %s, want %s", client, got, code)
+	}
 }
