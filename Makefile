@@ -73,15 +73,21 @@ e2e_packages = -e /quorate/test -e /cluster/zookeeper$$
 sequential_packages = $(foreach p,config keystore selector broker/queue migrate internal/recovery internal/amqstore \
 	internal/layers internal/payload internal/history testkit/model mapping wire,-e /$(p)$$)
 
+# These packages test in virtual time. Only they and the sequential ones yield the processor to e2e, because
+# a test in real time would starve on a busy machine.
+virtual_packages = $(foreach p,broker store mqtt amqp wal,-e /quorate/$(p)$$)
+
 # By default, the race detector delays the exit of each test binary by one second.
 unit: export GORACE ?= atexit_sleep_ms=10
+unit: race_test = $(gotest) $$race -p 3 -parallel 4 -timeout 30m
 # With -o, Go keeps the test binaries and links only those that have changed. Their names must differ.
-unit: concurrent = -o .cache/bin/unit/ $(call packages,./node ./broker ./store,grep -v $(e2e_packages) $(sequential_packages))
+unit: all = nice -n 4 $(race_test) -o .cache/bin/unit/ $(call packages,./broker ./store,grep $(virtual_packages)) || status=1; \
+	CGO_ENABLED=0 nice -n 4 $(gotest) -p 3 $(call packages,./migrate,grep $(sequential_packages)) || status=1; \
+	$(race_test) -o .cache/bin/unit/ $(call packages,./node,grep -v $(e2e_packages) $(sequential_packages) $(virtual_packages)) && exit $$status
 unit: ## run the package tests with the race detector, or only those of PACKAGES
 	@if command -v cc >/dev/null; then race=$$($(GO) run ./internal/testkit/overlay/raceflags) || exit; CGO_ENABLED=1; \
 	else echo "deps: there is no C compiler, so the race detector is off"; fi; \
-	nice -n 4 $(gotest) $$race -p 3 -parallel 4 -timeout 30m $(or $(PACKAGES),$(concurrent)); status=$$?; \
-	$(if $(PACKAGES),,CGO_ENABLED=0 nice -n 4 $(gotest) -p 3 $(call packages,./migrate,grep $(sequential_packages)) &&) exit $$status
+	status=0; $(if $(PACKAGES),$(race_test) $(PACKAGES),$(all))
 
 # A timer slack of 1 ms lets Linux merge the wake-ups of the many idle nodes, which saves a tenth of the processor time.
 e2e: build ## test clusters of real processes with ZooKeeper and third-party clients
