@@ -13,8 +13,13 @@ import (
 // not.
 var errDiskShortage = fmt.Errorf("this node's disk has no space for messages, while the other nodes have free space: %w", syscall.ENOSPC)
 
-// shortageGracePeriod is how long a disk shortage must last before the node withdraws.
-const shortageGracePeriod = time.Second
+const (
+	// shortageGracePeriod is how long a disk shortage must last before the node withdraws.
+	shortageGracePeriod = time.Second
+	// compactionGracePeriod applies instead while the store's garbage explains the shortage. The other
+	// nodes have then merely compacted first, and a node that has withdrawn compacts nothing.
+	compactionGracePeriod = time.Minute
+)
 
 // A shortage detects that this node's disk is full while a quorum of other nodes has space. That
 // happens if this node's disk is smaller, or if another program has filled it. The cluster then
@@ -33,13 +38,16 @@ func (s *shortage) check() {
 		s.since = time.Time{}
 		return
 	}
-	st := n.replica.Status()
+	st, ample, grace := n.replica.Status(), ampleSpace(total, n.space.used.Load()), shortageGracePeriod
+	if n.space.garbage.Load() > ample {
+		grace = compactionGracePeriod
+	}
 	switch {
-	case st.Failed != nil || !quorumHasSpace(st, ampleSpace(total, n.space.used.Load())):
+	case st.Failed != nil || !quorumHasSpace(st, ample):
 		s.since = time.Time{}
 	case s.since.IsZero():
 		s.since = time.Now()
-	case time.Since(s.since) < shortageGracePeriod:
+	case time.Since(s.since) < grace:
 	case st.Role == replica.Leader:
 		s.since = time.Time{}
 		select {

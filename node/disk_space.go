@@ -23,7 +23,7 @@ import (
 // available space to the others. The master blocks producers when a disk runs out of space.
 
 // diskPollInterval is the interval between polls of the free space. A fast producer adds a few tens
-// of megabytes in this time. The store usage is read once every usagePolls polls.
+// of megabytes in this time. The store usage is read once every usagePolls polls, unless the disk is full.
 const (
 	diskPollInterval = 100 * time.Millisecond
 	usagePolls       = 10
@@ -34,7 +34,8 @@ type diskSpace struct {
 	available      atomic.Int64 // bytes that clients may add; math.MaxInt64 if unknown
 	total          atomic.Int64 // size of the disk in bytes
 	log            atomic.Int64 // size of the log in bytes
-	used           atomic.Int64 // bytes of pending messages and the bin, updated every usagePolls polls
+	used           atomic.Int64 // bytes of pending messages and the bin
+	garbage        atomic.Int64 // bytes that compactions can free
 	polls          int
 	storeSeen      bool // the store's identity file has been seen
 	reserveRetryAt int  // poll count at which updateReserveFile retries the preallocation
@@ -68,9 +69,10 @@ func (n *Node) watchDiskSpace(ctx context.Context) error {
 func (n *Node) pollDiskSpace() {
 	left := int64(math.MaxInt64)
 	n.space.log.Store(n.replica.LogSize())
-	if n.space.polls++; n.space.polls%usagePolls == 1 {
+	if n.space.polls++; n.space.polls%usagePolls == 1 || n.space.available.Load() <= 0 {
 		u := n.store.Usage()
 		n.space.used.Store(u.Used + u.Bin)
+		n.space.garbage.Store(u.Disk - u.Used - u.Bin)
 		n.checkStoreExists()
 	}
 	if usage, err := n.env.FS.GetDiskUsage(n.cfg.Store.Dir); err == nil && usage.TotalBytes > 0 {
