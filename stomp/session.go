@@ -46,7 +46,8 @@ type session struct {
 
 	loggedOut atomic.Bool // DISCONNECT was handled; later frames are ignored
 
-	requests duplex.Line // orders all frames except acknowledgements that overtake
+	requests   duplex.Line  // orders all frames except acknowledgements that overtake
+	queuedAcks atomic.Int32 // the ACK and NACK frames in requests
 
 	mu struct {
 		sync.Mutex
@@ -97,29 +98,46 @@ func (s *session) route(f *frame.Frame) {
 		return
 	}
 	busy := s.Turns.Busy(&s.requests)
-	if busy && !overtakes(f) {
-		kept := *f
+	if busy && !s.overtakes(f) {
+		kept, acks := *f, int32(0)
 		kept.Headers = slices.Clone(f.Headers)
+		if settles(f) {
+			acks = 1
+		}
+		s.queuedAcks.Add(acks)
 		handle := func() {
 			s.handle(&kept, false)
+			s.queuedAcks.Add(-acks)
 			s.WaitForWriter(maxPendingReplies)
 		}
 		if s.Turns.Leave(&s.requests, len(f.Body), handle) {
 			return
 		}
+		s.queuedAcks.Add(-acks)
 		busy = false
 	}
 	s.handle(f, busy)
 }
 
+func settles(f *frame.Frame) bool { return f.Command == frame.Ack || f.Command == frame.Nack }
+
 // overtakes reports whether a frame may be handled before a blocked SEND. An acknowledgement in a
-// transaction keeps its position between BEGIN and COMMIT.
-func overtakes(f *frame.Frame) bool {
-	if f.Command != frame.Ack && f.Command != frame.Nack {
+// transaction keeps its position between BEGIN and COMMIT. A cumulative ACK stays behind it, because
+// it would consume the same message.
+func (s *session) overtakes(f *frame.Frame) bool {
+	if !settles(f) {
 		return false
 	}
-	_, tx := f.Get("transaction")
-	return !tx
+	if _, tx := f.Get("transaction"); tx {
+		return false
+	}
+	if f.Command == frame.Nack || s.queuedAcks.Load() == 0 {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sub, _, err := s.find(f)
+	return err != nil || sub.mode != ackClient
 }
 
 // readFailed ends the session after a read error. A close by the client is a normal end. Invalid

@@ -109,6 +109,29 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 	})
 }
 
+// A cumulative ACK must not consume the message of a transactional frame that waits before it.
+func TestCumulativeAckStaysBehindATransaction(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
+		c := h.login()
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@")
+		for i := range 2 {
+			c.send(fmt.Sprintf("SEND\ndestination:/queue/a\npersistent:true\n\n%d^@", i))
+			c.want(frame.Message)
+		}
+		h.log.Hold(true, false)
+		c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 3) +
+			"BEGIN\ntransaction:t\n\n^@NACK\nid:${ack1}\ntransaction:t\n\n^@COMMIT\ntransaction:t\n\n^@ACK\nid:${ack2}\nreceipt:a\n\n^@")
+		synctest.Wait()
+		h.log.Hold(false, false)
+		c.want(frame.Receipt)
+		c.send("SUBSCRIBE\nid:d\ndestination:/queue/ActiveMQ.DLQ\n\n^@")
+		if f := c.want(frame.Message); string(f.Body) != "0" {
+			t.Errorf("%s", print(f))
+		}
+	})
+}
+
 // Refused ACKs overtake a blocked SEND, so they may run concurrently with the BEGIN and ABORT
 // frames that are queued after the SEND.
 func TestRefusedAcksBesideTransactions(t *testing.T) {
