@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/quorate/quorate/broker/queue"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -334,5 +335,21 @@ func TestRemovalIncludesAppliedMessages(t *testing.T) {
 		a.subscribe(Spec{Destination: queueNamed("q")})
 		a.sends(queueNamed("q"), 3, 3)
 		a.expect("3")
+	})
+}
+
+func TestQueueIsDeletedWhileARequestReadsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, withBin)
+		r.connect("").sends(queueNamed("q"), 1, 1)
+		box, slow, ended := r.queueBox("q"), make(chan struct{}), make(chan error, 1)
+		box.shard.loader.inbox.post(request{box: box, then: func(*page) {},
+			query: &queue.Query{N: 1, Bytes: 1 << 20, Look: 10, Match: func(*queue.Entry) bool { <-slow; return false }}})
+		go func() { ended <- errorOf(r.b.Remove(t.Context(), "q", Selection{})) }()
+		synctest.Wait()
+		r.must(r.b.Delete(t.Context(), "q"))
+		synctest.Wait()
+		close(slow)
+		wantKind(t, await(t, ended), KindInvalidDestination)
 	})
 }

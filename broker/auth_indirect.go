@@ -149,8 +149,8 @@ func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *m
 	user := r.onBehalfOf(record)
 	user.info.ClientID = clientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
-	defer context.AfterFunc(ctx, user.cancel)() // ends a send that flow control has blocked
-	return user.await(ctx, func(done func(error)) error { return user.Send(m, nil, done) })
+	defer context.AfterFunc(ctx, user.cancel)()                                                               // ends a send that flow control has blocked
+	return user.await(ctx, func(done func(error)) error { return user.closedError(user.Send(m, nil, done)) }) // only a submitted send has an unknown outcome
 }
 
 // ownerPrefix starts the note that names the user who owns a persistent (MQTT) session. The owner
@@ -229,7 +229,23 @@ func (c *localConn) mayUseClientID() error {
 	if len(notes) == 0 || c.OwnsSession(notes) {
 		return err
 	}
-	for _, s := range c.OwnDurables() {
+	return c.mayReadDurables(c.OwnDurables())
+}
+
+// mayOwnClientID returns an error if a new session would lock other users out of the durable
+// subscriptions of its client id, which other protocols may have created.
+func (c *localConn) mayOwnClientID() error {
+	if !c.authEnabled() {
+		return nil
+	}
+	shared := slices.DeleteFunc(c.r.registry.durablesOfClient(SharedBy(c.info.ClientID, true)), func(s store.Subscription) bool {
+		return strings.HasPrefix(s.Name, "SHARED:") // an MQTT group that has the name of the client id
+	})
+	return c.mayReadDurables(append(shared, c.OwnDurables()...))
+}
+
+func (c *localConn) mayReadDurables(all []store.Subscription) error {
+	for _, s := range all {
 		if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: s.Topic}); err != nil {
 			return c.RefuseSession(err)
 		}

@@ -542,3 +542,33 @@ func TestTransferKeepsWildcardSends(t *testing.T) {
 		})
 	}
 }
+
+// A master with logins checks the backlog that a master without them hands over.
+func TestBacklogFromBeforeTheLogins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		info, spec := ConnInfo{ID: "ID:c", User: "r", Password: "pw", Resumes: true}, Spec{ID: "s", Destination: topicNamed("n.>")}
+		a := r.connectAs(info)
+		a.subscribe(spec)
+		a.send(persistent(topicNamed("n.a"), "open"), nil)
+		a.send(persistent(topicNamed("n.b.secret"), "secret"), nil)
+		r.export()
+		withPermissions(&r.cfg)
+		p := r.cfg.Access().Permissions
+		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "n.*", Read: []string{"r"}})
+		r.failover()
+		b := r.connectAs(info)
+		b.subscribe(spec)
+		b.expect("open")
+		b.nothing(r)
+	})
+}
+
+func TestClientIDOfSharedSubscriptionsIsReserved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		for _, lasts := range []bool{false, true} {
+			wantKind(t, r.connect(SharedBy("g", lasts)).trySubscribe(Spec{Destination: topicNamed("t"), DurableName: "s"}), KindInvalidClientID)
+		}
+	})
+}

@@ -643,7 +643,7 @@ func (b *binRestore) log(ctx context.Context, op string, batch *store.Batch, on 
 		err        error
 	}
 	ended := make(chan result, 1)
-	b.r.cfg.Store.Propose(batch, func(res store.Result, err error) {
+	b.r.propose(batch, func(res store.Result, err error) {
 		r := result{err: storeError(op, err)}
 		for i := range res.Ops {
 			switch out := &res.Ops[i]; out.Code {

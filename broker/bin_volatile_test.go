@@ -87,10 +87,7 @@ func TestNonPersistentMessageArrivesDuringARequest(t *testing.T) {
 // Messages that arrive during a purge stay in their queue, in order, whether or not they spill.
 func TestPurgeLeavesLaterNonPersistentMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) {
-			withBin(c)
-			c.Policies = defaultEntry(func(p *Policy) { p.PendingBytes = 1 }).Policies
-		})
+		r, _ := spillRig(t, 1, withBin)
 		c, q := r.connect(""), queueNamed("q")
 		c.sends(q, 1, 1)
 		c.sendVolatile(q, "2", "3")
@@ -185,10 +182,7 @@ func TestReplaceWithNonPersistentMessageInATransaction(t *testing.T) {
 // A consumer that attaches during a deletion gets none of the messages that belong in the bin.
 func TestConsumerAttachesDuringADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, func(c *Config) {
-			withBin(c)
-			c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.PendingBytes = 1 })} // the later messages spill
-		})
+		r, _ := spillRig(t, 1, withBin) // the later messages spill
 		c, q, bodies := r.connect(""), queueNamed("q"), []string{"1", "2", "3"}
 		for _, body := range bodies {
 			c.send(volatileMessage(q, body), nil)

@@ -182,10 +182,13 @@ func disown[K comparable](c *localConn, set *map[K]struct{}, k K) {
 // The following code supports protocols whose clients resume a persistent session.
 
 func (c *localConn) OwnDurables() []store.Subscription {
-	reg := &c.r.registry
-	reg.mu.RLock()
-	defer reg.mu.RUnlock()
-	boxes := reg.clients[c.info.ClientID]
+	return c.r.registry.durablesOfClient(c.info.ClientID)
+}
+
+func (d *registry) durablesOfClient(client string) []store.Subscription {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	boxes := d.clients[client]
 	all := make([]store.Subscription, len(boxes))
 	for i, b := range boxes {
 		all[i] = *b.durable

@@ -77,7 +77,7 @@ func (c *localConn) submit(o *op) {
 func (c *localConn) propose(o *op, b *store.Batch) {
 	o.c = c
 	c.pipe.add(o)
-	c.r.cfg.Store.Propose(b, o.outcome)
+	c.r.propose(b, o.outcome)
 }
 
 // outcome receives the result of a proposal, on the goroutine that applies the log.

@@ -441,7 +441,7 @@ func (r *master) proposeAndWait(ctx context.Context, op string, b *store.Batch, 
 // proposeThen is proposeAndWait for a caller that needs the outcomes of all operations.
 func (r *master) proposeThen(ctx context.Context, op string, b *store.Batch, then func(store.Result, error)) error {
 	done := make(chan error, 1)
-	r.cfg.Store.Propose(b, func(res store.Result, err error) {
+	r.propose(b, func(res store.Result, err error) {
 		err = storeError(op, err)
 		then(res, err)
 		done <- err

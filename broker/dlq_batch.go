@@ -305,7 +305,7 @@ func (g *dlqMoves) proposeBatch(s *shard) (more bool) {
 	if len(list) > 0 {
 		g.inFlight++
 		exposed.log(&batch)
-		s.r.cfg.Store.Propose(&batch, func(res store.Result, err error) {
+		s.r.propose(&batch, func(res store.Result, err error) {
 			if err == nil {
 				exposed.logged()
 			}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/broker/queue"
+	"github.com/quorate/quorate/internal/sleep"
 	"github.com/quorate/quorate/store"
 )
 
@@ -49,6 +50,8 @@ type handoverProgress struct {
 	passed atomic.Int64 // messages that are in the log for the next master
 
 	removals atomic.Int64 // running purges, removals and moves; see beginRemoval
+	fenced   atomic.Bool  // no message enters or leaves a mailbox anymore; see master.fence
+	changing atomic.Int64 // running calls of unlessFenced
 
 	mu             sync.Mutex
 	unacknowledged []string // see noteUnacknowledged
@@ -366,10 +369,10 @@ func (s *shard) readPage(ctx context.Context, q request) (*page, error) {
 	return result, nil
 }
 
-// A purge, removal, move or firing of a job must not overlap the export. The next master would import messages that
+// A purge, removal or move must not overlap the export. The next master would import messages that
 // the operation has removed, and would miss those that are on their way to another queue.
 
-// beginRemoval registers an operation that takes messages out of a queue or the scheduler. Unless it returns an
+// beginRemoval registers an operation that takes messages out of a queue. Unless it returns an
 // error, the caller must call endRemoval.
 func (h *handoverProgress) beginRemoval(op string) error {
 	h.removals.Add(1) // first, so that HandOver cannot miss an operation that is allowed
@@ -425,6 +428,36 @@ func (r *master) movesVolatile(ctx context.Context) bool {
 		}
 	}
 	return moving.Load()
+}
+
+// fence refuses all further changes of messages, and waits until the earlier ones are submitted. A later
+// change could leave a confirmed message in the memory of this master, after the export has read it.
+func (r *master) fence(ctx context.Context) error {
+	r.handover.fenced.Store(true)
+	for r.handover.changing.Load() > 0 {
+		if err := sleep.For(ctx, handoverPoll); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unlessFenced calls submit and reports true, unless the export has begun.
+func (h *handoverProgress) unlessFenced(submit func()) bool {
+	h.changing.Add(1) // first, so that fence cannot miss a call that is allowed
+	defer h.changing.Add(-1)
+	open := !h.fenced.Load()
+	if open {
+		submit()
+	}
+	return open
+}
+
+// propose is Store.Propose for a batch that may add or remove messages.
+func (r *master) propose(b *store.Batch, done func(store.Result, error)) {
+	if !r.handover.unlessFenced(func() { r.cfg.Store.Propose(b, done) }) {
+		done(store.Result{}, store.ErrRefused)
+	}
 }
 
 // transferError returns the error for a request that a sealed master refuses.

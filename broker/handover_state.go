@@ -56,7 +56,7 @@ func (r *master) exportState(ctx context.Context, wills []*handover.Will) (Hando
 	defer context.AfterFunc(r.ctx, cancel)()
 	// The shards propose their pending moves, the log completes the requests in flight, and the
 	// shards handle the resulting events.
-	for _, step := range []func(context.Context) error{r.syncShards, r.syncLog, r.syncShards} {
+	for _, step := range []func(context.Context) error{r.syncShards, r.fence, r.syncLog, r.syncShards} {
 		if err := step(ctx); err != nil {
 			return HandoverReport{}, err
 		}
@@ -333,8 +333,15 @@ func (r *master) storeHandover(ctx context.Context, record []byte, keys ...keyPa
 	var create store.Batch
 	sub := handoverSubscription
 	create.CreateQueue(store.KindSubscription, subscriptionName(subscriber{sub.Client, sub.Name}), &sub)
-	out, err := r.proposeAndWait(ctx, handoverOp, &create, nil)
-	if err != nil {
+	var out store.Outcome
+	created := make(pendingStep, 1)
+	r.cfg.Store.Propose(&create, func(res store.Result, err error) { // passes the fence
+		if err == nil {
+			out = res.Ops[0]
+		}
+		created <- storeError(handoverOp, err)
+	})
+	if err := created.wait(ctx); err != nil {
 		return err
 	}
 	// Each part is a valid message, so that a master of an earlier version can list and delete it.
@@ -492,14 +499,21 @@ func (im *importer) client(c *handover.Client) {
 		}
 	}
 	for _, s := range c.Subs {
-		im.subscription(d, s)
+		if c.UserRecord == "" && hasWildcard(s.Destination.Name) { // the client's return proves only the permission for the pattern
+			claimed := r.onBehalfOf(byClaim + c.User)
+			im.subscription(d, s, claimed)
+			claimed.Close()
+		} else {
+			im.subscription(d, s, d.conn)
+		}
 	}
 }
 
-func (im *importer) subscription(d *detachedClient, carried *handover.Subscription) {
+// subscription restores a subscription with the messages that reader may receive.
+func (im *importer) subscription(d *detachedClient, carried *handover.Subscription, reader *localConn) {
 	var readable, forbidden []queue.Carried
 	for _, c := range carried.Messages {
-		if d.conn.mayReceive(carried.Destination, c.Value.(*message.Message).Destination) {
+		if reader.mayReceive(carried.Destination, c.Value.(*message.Message).Destination) {
 			readable = append(readable, c)
 		} else {
 			forbidden = append(forbidden, c)

@@ -465,3 +465,77 @@ func TestHandoverWaitsForDeadLetters(t *testing.T) {
 		}
 	})
 }
+
+// An operator's send that is still blocked at the export must not be confirmed afterwards.
+func TestSendIsAdmittedAfterTheExport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Limits.SendTimeout, c.Policies = time.Hour, defaultEntry(func(p *Policy) { p.QueueMessages = 1 }).Policies
+		})
+		q, posted := queueNamed("q"), make(chan error, 1)
+		r.connect("").sends(q, 1, 1)
+		go func() { posted <- errorOf(r.b.Post(t.Context(), volatileMessage(q, "2"))) }()
+		synctest.Wait()
+		r.export()
+		r.reload(defaultEntry(func(*Policy) {}))
+		wantKind(t, await(t, posted), KindNotMaster)
+	})
+}
+
+// Dead letters that wait for the log at the export stay in their queue for the next master.
+func TestDeadLettersToATopicDuringATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(c *Config) {
+			c.Policies = defaultEntry(func(p *Policy) {
+				p.DeadLetter.Kind, p.DeadLetter.TopicForQueues, p.DeadLetter.QueuePrefix = DeadLetterIndividual, true, "DLQ."
+				p.ExpirePeriod = time.Second
+			}).Policies
+		})
+		const n = 20 // each is a batch
+		spec := Spec{Destination: topicNamed("DLQ.q"), ID: "s"}
+		for _, name := range []string{"a", "b"} {
+			r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "d", Name: name, Topic: "DLQ.q"}))
+		}
+		a := r.connectAs(resuming)
+		a.subscribe(spec)
+		for range n {
+			m := persistent(queueNamed("q"), strings.Repeat("x", moveBatchBytes))
+			m.Expiration = time.Now().UnixMilli() + 500
+			a.send(m, nil)
+		}
+		resume, exported := r.log.pause(), make(chan HandoverReport, 1)
+		time.Sleep(time.Minute)
+		go func() { exported <- r.export() }()
+		r.log.slowly(resume)
+		await(t, exported)
+		synctest.Wait()
+		r.failover()
+		b := r.connectAs(resuming)
+		b.subscribe(spec)
+		time.Sleep(time.Minute)
+		if len(b.got) != n {
+			t.Errorf("the subscriber has received %d of %d dead letters", len(b.got), n)
+		}
+	})
+}
+
+// The routing of a will can wait for the log. The will is not sent by then, so it is handed over.
+func TestWillIsRoutedDuringATransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "d", Name: "d", Topic: "t"}))
+		c := r.connect("c")
+		r.must(c.c.SetWill(&Will{Message: persistent(topicNamed("t"), "will").With(propRetain, true)}, false))
+		resume, exported := r.log.pause(), make(chan error, 1)
+		c.c.Close()
+		go func() { exported <- errorOf(r.b.HandOver(t.Context())) }()
+		time.Sleep(time.Second)
+		resume()
+		r.must(await(t, exported))
+		r.failover()
+		time.Sleep(time.Minute)
+		d := r.connect("d")
+		d.subscribe(Spec{Destination: topicNamed("t"), DurableName: "d"})
+		d.expect("will")
+	})
+}

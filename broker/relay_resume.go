@@ -373,6 +373,7 @@ type adoption struct {
 	by       *resumingSub
 	source   *source
 	stored   *queue.Entry // the message, if it is in the store
+	purged   bool         // stored is in the bin
 	delivery *Delivery    // nil if the message is not adopted
 }
 
@@ -467,9 +468,12 @@ func withoutConflicts(list []*adoption) []*adoption {
 
 // adopt reads the claimed messages of the shard's mailboxes, and enters them as delivered.
 func (s *shard) adopt(boxes map[*mailbox][]*adoption) error {
-	covered := map[*mailbox]queue.Place{}
+	covered, bin := map[*mailbox]queue.Place{}, sync.OnceValue(s.r.cfg.Store.InBin)
 	for box, list := range boxes {
 		last, err := s.readClaimed(box, list)
+		if err == nil {
+			err = s.readPurged(box, list, bin)
+		}
 		if err != nil {
 			return storeError("resume", err)
 		}
@@ -532,6 +536,31 @@ func (s *shard) readClaimed(box *mailbox, list []*adoption) (covered queue.Place
 	return covered, nil
 }
 
+// readPurged reads the claimed messages that a purge has moved to the bin. Their acknowledgements remove
+// them there.
+func (s *shard) readPurged(box *mailbox, list []*adoption, bin func() []store.QueueInfo) error {
+	list = slices.DeleteFunc(slices.Clone(list), func(a *adoption) bool { return a.stored != nil || a.weak() || a.Has(relaywire.DeliveryVolatile) })
+	if len(list) == 0 {
+		return nil
+	}
+	for _, q := range bin() {
+		if q.Binned.Queue != box.id || q.Binned.How != store.HowPurged {
+			continue
+		}
+		for _, a := range list {
+			page, err := s.r.cfg.Store.Load(q.ID, posBefore(a.Place), 1, 1)
+			if err == nil && len(page) > 0 && page[0].Pos == storePos(a.Place) && !page[0].Locked {
+				a.purged = true
+				a.stored, err = s.loader.entry(box, &page[0])
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // adoptOne enters one message as delivered. The shard calls it.
 func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 	if a.stored == nil && !a.Has(relaywire.DeliveryVolatile) {
@@ -547,11 +576,11 @@ func (s *shard) adoptOne(box *mailbox, a *adoption, now int64) {
 		a.Flags |= relaywire.DeliveryRedelivered | relaywire.DeliveryInherited
 	}
 	e := box.open().Adopt(queue.Claim{
-		Place: a.Place, Stored: a.stored, HoldsCredit: a.Has(relaywire.DeliveryHoldsCredit), Redelivered: a.Has(relaywire.DeliveryRedelivered), Inherited: a.Has(relaywire.DeliveryInherited),
+		Place: a.Place, Stored: a.stored, Purged: a.purged, HoldsCredit: a.Has(relaywire.DeliveryHoldsCredit), Redelivered: a.Has(relaywire.DeliveryRedelivered), Inherited: a.Has(relaywire.DeliveryInherited),
 		FirstInGroup: a.Has(relaywire.DeliveryFirst), GroupsRestored: a.by.assigned[l],
 	}, l.consumer)
 	if e == nil {
-		if a.stored != nil { // the consumer has just left; the message must be read again
+		if a.stored != nil && !a.purged { // the consumer has just left; the message must be read again
 			box.machine.Restore(a.Place)
 		}
 		return

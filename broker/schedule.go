@@ -415,7 +415,8 @@ func (s *scheduler) fire(j *store.Job) bool {
 	case errors.Is(err, errPermissionsPending): // the LDAP failure is logged elsewhere
 	case err != nil:
 		s.r.cfg.Logger.Error("Cannot deliver a scheduled message; retrying", "job", jobName(j.ID), "destination", m.Destination.String(), "err", err)
-	case o.propose():
+	default:
+		o.propose()
 		return true
 	}
 	s.complete(j.JobPos)
@@ -543,22 +544,12 @@ func (o *occurrence) admit(op string, send *outgoing) error {
 	return nil
 }
 
-// propose logs the firing. Its effects are applied in log order. It reports false if a planned transfer
-// would miss the copies in memory, and leaves the job to the next master.
-func (o *occurrence) propose() bool {
-	const name = "deliver a scheduled message"
-	r := o.s.r
-	defer o.entered.leave()
-	if r.handover.beginRemoval(name) != nil {
-		o.room.release()
-		r.admission.release(o.send.size)
-		return false
-	}
-	defer r.handover.endRemoval()
+// propose logs the firing. Its effects are applied in log order.
+func (o *occurrence) propose() {
 	var b store.Batch
 	b.Fire(o.fire)
-	o.s.c.propose(&op{name: name, bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)
-	return true
+	defer o.entered.leave()
+	o.s.c.propose(&op{name: "deliver a scheduled message", bytes: o.send.size, room: o.room, applied: o.applied, done: o.done}, &b)
 }
 
 func (o *occurrence) done(err error) {

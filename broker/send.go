@@ -334,7 +334,10 @@ func (c *localConn) logAndPublish(o *op, from *localConn) {
 	if !s.logged() {
 		o.shardBytes = s.size
 		o.local = func() { _ = from.publish(s, nil) } // only a logged message can miss a target
-		c.submitTagged(o, s.tag)
+		if !c.r.handover.unlessFenced(func() { c.submitTagged(o, s.tag) }) {
+			o.err = transferError(o.name)
+			c.submit(o)
+		}
 		return
 	}
 	b := new(store.Batch)
@@ -415,7 +418,7 @@ func (o *op) sendUnchecked() {
 	var b store.Batch
 	o.send.log(o.c.r, &b)
 	o.send.tag.addTo(&b)
-	o.c.r.cfg.Store.Propose(&b, o.outcome)
+	o.c.r.propose(&b, o.outcome)
 }
 
 // Stage 5: publish.

@@ -68,6 +68,9 @@ func (c *localConn) durableFor(spec *Spec, all []message.Destination) (want stor
 		return want, err
 	}
 	want = store.Subscription{Client: cmp.Or(spec.Group, c.info.ClientID), Name: spec.DurableName, Topic: d.Name, Selector: spec.Selector, NoLocal: spec.NoLocal}
+	if spec.Group == "" && IsShared(&want) && !c.isTool() {
+		return want, errorf(KindInvalidClientID, op, "client ids that begin with %s or %s are reserved for shared subscriptions", sharedPrefix, nonDurableSharedPrefix)
+	}
 	if other := c.r.conflictingDurable(&want); other != nil {
 		return want, errorf(KindInUse, op, "client %q already has a subscription %q: a shared and an unshared subscription cannot have the same name", c.info.ClientID, want.Name)
 	}
@@ -400,7 +403,7 @@ func (b *mailbox) awaitDelete(ctx context.Context) bool {
 // not block.
 func (r *master) deleteShared(box *mailbox) {
 	x := &exit{box: box, reason: ReasonSubscriberClosed}
-	r.cfg.Store.Propose(x.batch(), func(res store.Result, err error) {
+	r.propose(x.batch(), func(res store.Result, err error) {
 		var out *store.Outcome
 		if err == nil {
 			out = &res.Ops[0]

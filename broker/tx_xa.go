@@ -229,7 +229,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	}
 	defer g.entered.leave()
 	defer g.epoch.leave()
-	r.cfg.Store.Propose(batch, func(res store.Result, err error) {
+	r.propose(batch, func(res store.Result, err error) {
 		defer g.room.release()
 		r.admission.release(g.inFlight)
 		err = preparedError(op, x, res, err)
@@ -336,7 +336,7 @@ func (c *localConn) ForgetBranch(x store.Xid, done func(error)) {
 	}
 	var b store.Batch
 	b.ForgetBranch(x)
-	c.r.cfg.Store.Propose(&b, func(res store.Result, err error) {
+	c.r.propose(&b, func(res store.Result, err error) {
 		if err = storeError(op, err); err == nil && res.Ops[0].Code == store.KnownBranch {
 			err = stateError(op, x, res.Ops[0].Branch)
 		}
@@ -513,7 +513,7 @@ func (r *master) endPrepared(op string, b *branch, v xaDecision, done func(error
 			}
 		}
 	}
-	r.cfg.Store.Propose(&batch, func(res store.Result, err error) {
+	r.propose(&batch, func(res store.Result, err error) {
 		r.admission.release(inFlight)
 		if err = storeError(op, err); err == nil {
 			n := len(res.Ops) - 1

@@ -177,7 +177,7 @@ func (ws *wills) set(c *localConn, value *Will, continues bool) error {
 
 // isUser reports whether a record names the connection's user.
 func (c *localConn) isUser(record string) bool {
-	return !c.authEnabled() || c.principal.Load().user.Matches(record)
+	return !c.authEnabled() || c.principal.Load().user.Matches(record) || record == byClaim+clip(c.info.User)
 }
 
 // awaitProgress waits until a publication or ctx ends. mu is held, and is released in the meantime.

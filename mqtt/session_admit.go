@@ -47,11 +47,6 @@ func (c *connection) mayUseSession(old *storedSession) error {
 			all = append(all, s.target)
 		}
 	}
-	if c.persistent { // the user becomes the owner of the client id, also for the subscriptions of other protocols
-		for _, d := range c.bc.OwnDurables() {
-			all = append(all, target{from: message.Destination{Kind: message.Topic, Name: d.Topic}, durable: d.Name})
-		}
-	}
 	if will, err := c.bc.DelayedWill(); err != nil {
 		return err
 	} else if !will.IsZero() {

@@ -293,14 +293,27 @@ func TestUsersWithoutAdminAcrossFailover(t *testing.T) {
 
 // The owner of a session controls its client id, which may already have a subscription of another protocol.
 func TestSessionNeedsTheSubscriptionsOfItsClientID(t *testing.T) {
-	solo.Run(t, "durable", func(t *testing.T) {
-		g := serveGuarded(t, Options{})
-		if err := g.Broker.CreateDurable(t.Context(), store.Subscription{Client: "till", Name: "orders", Topic: "sales.x"}); err != nil {
-			t.Fatal(err)
+	create := func(g *guardedNode, s store.Subscription) {
+		if err := g.Broker.CreateDurable(g.t.Context(), s); err != nil {
+			g.t.Fatal(err)
 		}
-		g.refusesLogin("till", wire.NotAuthorized, mqtt5(7200), asUser("eve"))
-		g.visit("eve", 0, 0)
+	}
+	for _, client := range []string{"till", broker.SharedBy("till", true)} {
+		solo.Run(t, client, func(t *testing.T) {
+			g := serveGuarded(t, Options{})
+			create(g, store.Subscription{Client: client, Name: "orders", Topic: "sales.x"})
+			g.refusesLogin("till", wire.NotAuthorized, mqtt5(7200), asUser("eve"))
+			g.visit("eve", 0, 0)
+			g.visit("ann", 7200, 0)
+		})
+	}
+	solo.Run(t, "imported session", func(t *testing.T) {
+		g := serveGuarded(t, Options{})
+		create(g, store.Subscription{Client: "till", Name: "AT_LEAST_ONCE:sales/x", Topic: "sales.x"})
+		create(g, store.Subscription{Client: "till", Name: "other", Topic: "secret"})
+		create(g, store.Subscription{Client: "$share/scale", Name: "SHARED:secret", Topic: "secret"})
 		g.visit("ann", 7200, 0)
+		login(t, g.address, "scale", mqtt5(7200), asUser("ann"))
 	})
 	solo.Run(t, "reserved", func(t *testing.T) {
 		g := serveGuarded(t, Options{})

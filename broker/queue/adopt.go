@@ -9,6 +9,7 @@ type Claim struct {
 	// Stored is the message as it was read from the store. It is nil for a volatile message, which
 	// must be in the window already.
 	Stored         *Entry
+	Purged         bool // Stored was read from the bin, because the queue was purged since the delivery
 	HoldsCredit    bool // the delivery still counts against the consumer's prefetch
 	Redelivered    bool // the flags that the delivery had
 	Inherited      bool
@@ -64,7 +65,7 @@ func (m *Machine) Adopt(claim Claim, c *Consumer) *Entry {
 	}
 	e.holdsCredit, e.Redelivered, e.Inherited = claim.HoldsCredit, claim.Redelivered, claim.Inherited
 	m.set(e, Delivered)
-	e.consumer = c
+	e.consumer, e.purged = c, claim.Purged
 	if e.Group != "" {
 		g, only := m.groupOf(e), m.cs.owner()
 		if g.owner != nil && g.owner != c && g.out == 0 { // the owner's messages would overtake this one

@@ -400,7 +400,6 @@ func (m *Machine) PurgeStored(mark Place) {
 // purge drops the affected entries that are waiting, and marks the others. It returns the number of
 // marked volatile entries.
 func (m *Machine) purge(affected func(*Entry) bool) (volatile int) {
-	m.reads.open = m.reads.open[:0]
 	for _, e := range m.window.live() {
 		if !affected(e) {
 			continue

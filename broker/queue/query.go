@@ -163,6 +163,8 @@ func (m *Machine) abandoned(q *Query) bool {
 	if q.epoch == m.epoch[q.Source] {
 		return false
 	}
+	m.reads.end(q.id)
+	m.compactWindow()
 	if q.seizure != nil {
 		m.request(q)
 	}
