@@ -36,11 +36,6 @@ func startInMemory(ctx context.Context, t *testing.T, c *proc.Cluster) {
 func startPaced(ctx context.Context, c *proc.Cluster, p load.Plan) *load.Run {
 	p.Addrs, p.NoHeartBeats = c.Addrs(), c.Nodes[0].LongTimeouts
 	p.Rate, p.Burst = cmp.Or(p.Rate, float64(shortOrLong(400, 2000))), true
-	// A consumer that misses heart-beats and reconnects counts as two until the master notices the end
-	// of its old connection. Only an exclusive consumer then keeps the order.
-	if !p.NoHeartBeats && p.Subscribe == nil && p.Consumers <= len(p.Queues) {
-		p.Subscribe = load.Exclusive
-	}
 	return load.Start(ctx, p)
 }
 

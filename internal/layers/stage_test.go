@@ -1,8 +1,12 @@
 package layers
 
 import (
+	"os"
 	"os/exec"
+	"path"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -26,6 +30,29 @@ func TestStageSummary(t *testing.T) {
 		out, err := exec.CommandContext(t.Context(), "../../scripts/stage.sh", append([]string{dir}, step.args...)...).CombinedOutput()
 		if (err == nil) != step.ok || !regexp.MustCompile(step.output).Match(out) {
 			t.Errorf("%q: error %v, want success = %v and the output %q:\n%s", step.args, err, step.ok, step.output, out)
+		}
+	}
+}
+
+// The Makefile tests some packages without the race detector, because they start no goroutine.
+func TestSequentialPackages(t *testing.T) {
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := regexp.MustCompile(`sequential_packages = \$\(foreach p,([^,]+),`).FindSubmatch(makefile)
+	if list == nil {
+		t.Fatal("the Makefile has no sequential_packages")
+	}
+	sequential := strings.Fields(strings.ReplaceAll(string(list[1]), `\`, ""))
+	out, err := exec.CommandContext(t.Context(), "git", "-C", "../..", "grep", "-lE", `^\s*go [a-zA-Z]|\.Go\(`, "--", "*.go", ":!*_test.go", ":!internal/testkit/wire").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file := range strings.FieldsSeq(string(out)) {
+		dir := "/" + path.Dir(file)
+		if slices.ContainsFunc(sequential, func(p string) bool { return strings.HasSuffix(dir, "/"+p) }) {
+			t.Errorf("%s starts a goroutine: remove its package from sequential_packages in the Makefile", file)
 		}
 	}
 }

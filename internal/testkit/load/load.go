@@ -36,6 +36,11 @@ type Run struct {
 
 // Start starts the producers and consumers of a plan. They stop when ctx ends.
 func Start(ctx context.Context, p Plan) *Run {
+	// A consumer that misses heart-beats and reconnects counts as two until the master notices the end
+	// of its old connection. Only an exclusive consumer then keeps the order.
+	if !p.NoHeartBeats && p.QoS == 0 && p.Subscribe == nil && p.Consumers <= len(p.Queues) {
+		p.Subscribe = Exclusive
+	}
 	r := start(ctx, history.Under(p.Rules), p)
 	r.StartProducers()
 	return r
