@@ -234,3 +234,31 @@ func TestRefusedInServerSession(t *testing.T) {
 		p.crashAndExpect(address, "1+1")
 	})
 }
+
+// A browser's late acknowledgement must not consume a message that a consumer is still processing.
+func TestBrowserAcknowledgesAnOldCopy(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{}, Options{})
+		p := login(t, address, "c", failover(false))
+		p.send("q", "1")
+		browse := func() *wire.MessageDispatch {
+			p.mustSucceed(&wire.ConsumerInfo{ConsumerID: &wire.ConsumerID{ConnectionID: "c", SessionID: 2, Value: 1},
+				Destination: &wire.Destination{Kind: wire.TypeQueue, Name: "q"}, Browser: true, PrefetchSize: 10})
+			first := p.next()
+			p.receive("nothing")
+			return first
+		}
+		browsed := browse()
+		p.consume("q", 1, 1)
+		p.receive("1")
+		n.Failover()
+		p = login(t, address, "c", failover(true))
+		p.sent = 1
+		browse()
+		p.consume("q", 1, 0)
+		p.consume("q", 2, 3)
+		p.mustSucceed(ack(wire.AckStandard, browsed))
+		p.mustSucceed(duplicateAck(p.receive("1+")[0]))
+		p.crashAndExpect(address, "1+")
+	})
+}

@@ -174,20 +174,33 @@ func (c *connection) route(d wire.Data) (l *sessionQueue, handled bool) {
 }
 
 func (c *connection) enqueue(l *sessionQueue, d wire.Data) bool {
-	return c.Turns.Leave(&l.Line, payloadSize(d), func() {
+	count := func(int32) {}
+	if a, ok := d.(*wire.MessageAck); ok {
+		if k := c.consumer(a.ConsumerID); k != nil {
+			count = func(n int32) { k.queuedAcks.Add(n) }
+		}
+	}
+	count(1)
+	queued := c.Turns.Leave(&l.Line, payloadSize(d), func() {
 		c.handle(l, d)
+		count(-1)
 		c.waitForWriter()
 	})
+	if !queued {
+		count(-1)
+	}
+	return queued
 }
 
 // mayOvertake reports whether a command may be handled before a blocked command of its session. An
-// acknowledgement in a transaction must stay before the commit. A ConsumerControl or MessagePull
-// must stay after the ConsumerInfo that creates its consumer, because the client does not wait for
-// responses after a failover.
+// acknowledgement in a transaction must stay before the commit, and a later cumulative one must not
+// consume its message. A ConsumerControl or MessagePull must stay after the ConsumerInfo that creates
+// its consumer, because the client does not wait for responses after a failover.
 func (c *connection) mayOvertake(d wire.Data) bool {
 	switch d := d.(type) {
 	case *wire.MessageAck:
-		return d.TransactionID == nil
+		k := c.consumer(d.ConsumerID)
+		return d.TransactionID == nil && (d.AckType != wire.AckStandard || k == nil || k.queuedAcks.Load() == 0)
 	case *wire.ConsumerControl:
 		return c.consumer(d.ConsumerID) != nil
 	case *wire.MessagePull:

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -116,5 +117,29 @@ func TestResumedBranchKeepsItsQueue(t *testing.T) {
 		p.send("new", "last")
 		p.consume("new", 1, 10)
 		p.receive("2", "last")
+	})
+}
+
+// A cumulative acknowledgement must not consume the message of a transactional one that waits before it.
+func TestCumulativeAckStaysBehindATransaction(t *testing.T) {
+	solo.Test(t, func(t *testing.T) {
+		n, address := serve(t, broker.Config{Limits: broker.Limits{InFlight: 4 << 10}}, Options{})
+		p := login(t, address, "c")
+		p.send("q", "1", "2")
+		p.send("out", "creates the queue")
+		p.consume("q", 1, 10)
+		got, tx := p.receive("1", "2"), branchID("x")
+		n.Hold(true, false)
+		for range 3 { // the second send waits for the log
+			p.write(p.message("out", strings.Repeat("x", 3000)))
+		}
+		first, second := ack(wire.AckStandard, got[0]), ack(wire.AckStandard, got[1])
+		first.TransactionID, first.FirstMessageID, second.FirstMessageID = tx, nil, nil
+		p.write(first)
+		p.write(second)
+		time.Sleep(time.Second)
+		n.Hold(false, false)
+		p.mustSucceed(&wire.TransactionInfo{TransactionID: tx, Step: wire.Rollback})
+		p.crashAndExpect(address, "1+")
 	})
 }

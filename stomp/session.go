@@ -46,8 +46,7 @@ type session struct {
 
 	loggedOut atomic.Bool // DISCONNECT was handled; later frames are ignored
 
-	requests   duplex.Line  // orders all frames except acknowledgements that overtake
-	queuedAcks atomic.Int32 // the ACK and NACK frames in requests
+	requests duplex.Line // orders all frames except acknowledgements that overtake
 
 	mu struct {
 		sync.Mutex
@@ -98,22 +97,23 @@ func (s *session) route(f *frame.Frame) {
 		return
 	}
 	busy := s.Turns.Busy(&s.requests)
-	if busy && !s.overtakes(f) {
-		kept, acks := *f, int32(0)
+	var sub *subscription
+	if busy {
+		sub = s.cumulativeOwner(f)
+	}
+	if busy && !overtakes(f, sub) {
+		kept := *f
 		kept.Headers = slices.Clone(f.Headers)
-		if settles(f) {
-			acks = 1
-		}
-		s.queuedAcks.Add(acks)
+		sub.countQueued(1)
 		handle := func() {
 			s.handle(&kept, false)
-			s.queuedAcks.Add(-acks)
+			sub.countQueued(-1)
 			s.WaitForWriter(maxPendingReplies)
 		}
 		if s.Turns.Leave(&s.requests, len(f.Body), handle) {
 			return
 		}
-		s.queuedAcks.Add(-acks)
+		sub.countQueued(-1)
 		busy = false
 	}
 	s.handle(f, busy)
@@ -121,23 +121,32 @@ func (s *session) route(f *frame.Frame) {
 
 func settles(f *frame.Frame) bool { return f.Command == frame.Ack || f.Command == frame.Nack }
 
-// overtakes reports whether a frame may be handled before a blocked SEND. An acknowledgement in a
-// transaction keeps its position between BEGIN and COMMIT. A cumulative ACK stays behind it, because
-// it would consume the same message.
-func (s *session) overtakes(f *frame.Frame) bool {
+// cumulativeOwner returns the subscription of an ACK or NACK if its mode is cumulative, or nil.
+func (s *session) cumulativeOwner(f *frame.Frame) *subscription {
 	if !settles(f) {
-		return false
-	}
-	if _, tx := f.Get("transaction"); tx {
-		return false
-	}
-	if f.Command == frame.Nack || s.queuedAcks.Load() == 0 {
-		return true
+		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sub, _, err := s.find(f)
-	return err != nil || sub.mode != ackClient
+	if sub, _, err := s.find(f); err == nil && sub.mode == ackClient {
+		return sub
+	}
+	return nil
+}
+
+// countQueued changes queuedAcks. sub may be nil.
+func (sub *subscription) countQueued(n int32) {
+	if sub != nil {
+		sub.queuedAcks.Add(n)
+	}
+}
+
+// overtakes reports whether a frame may be handled before a blocked SEND. An acknowledgement in a
+// transaction keeps its position between BEGIN and COMMIT. A cumulative ACK of the same subscription
+// stays behind it, because it would consume the same message. sub is the frame's cumulativeOwner.
+func overtakes(f *frame.Frame, sub *subscription) bool {
+	_, tx := f.Get("transaction")
+	return settles(f) && !tx && (f.Command == frame.Nack || sub == nil || sub.queuedAcks.Load() == 0)
 }
 
 // readFailed ends the session after a read error. A close by the client is a normal end. Invalid

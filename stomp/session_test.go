@@ -109,20 +109,23 @@ func TestAcksOvertakeABlockedSend(t *testing.T) {
 	})
 }
 
-// A cumulative ACK must not consume the message of a transactional frame that waits before it.
+// A cumulative ACK must not consume the message of a transactional frame that waits before it. The ACK
+// of another subscription still overtakes.
 func TestCumulativeAckStaysBehindATransaction(t *testing.T) {
 	solo.Test(t, func(t *testing.T) {
 		h := newTestServer(t, broker.Limits{InFlight: 4 << 10}, nil)
 		c := h.login()
-		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@")
-		for i := range 2 {
-			c.send(fmt.Sprintf("SEND\ndestination:/queue/a\npersistent:true\n\n%d^@", i))
+		c.send("SUBSCRIBE\nid:s\ndestination:/queue/a\nack:client\n\n^@SUBSCRIBE\nid:o\ndestination:/queue/o\nack:client\nactivemq.prefetchSize:1\n\n^@")
+		for i, queue := range []string{"a", "a", "o"} {
+			c.send(fmt.Sprintf("SEND\ndestination:/queue/%s\npersistent:%t\n\n%d^@", queue, queue == "a", i))
 			c.want(frame.Message)
 		}
+		c.send("SEND\ndestination:/queue/o\nreceipt:o\n\nnext^@")
+		c.want(frame.Receipt)
 		h.log.Hold(true, false)
 		c.send(strings.Repeat("SEND\ndestination:/queue/b\npersistent:true\n\n"+strings.Repeat("x", 3000)+"^@", 3) +
-			"BEGIN\ntransaction:t\n\n^@NACK\nid:${ack1}\ntransaction:t\n\n^@COMMIT\ntransaction:t\n\n^@ACK\nid:${ack2}\nreceipt:a\n\n^@")
-		synctest.Wait()
+			"BEGIN\ntransaction:t\n\n^@NACK\nid:${ack1}\ntransaction:t\n\n^@COMMIT\ntransaction:t\n\n^@ACK\nid:${ack2}\nreceipt:a\n\n^@ACK\nid:${ack3}\n\n^@")
+		c.want(frame.Message) // the last ACK has freed the prefetch
 		h.log.Hold(false, false)
 		c.want(frame.Receipt)
 		c.send("SUBSCRIBE\nid:d\ndestination:/queue/ActiveMQ.DLQ\n\n^@")

@@ -34,10 +34,11 @@ type subscription struct {
 	transformation string // the transformation header of SUBSCRIBE, which selects the text form of map messages
 	receipt        *reply // the reply to SUBSCRIBE, which precedes all messages; may be nil
 	source         *broker.Subscription
-	calls          sync.Mutex  // serializes Ack, Settle and Close, which the broker does not allow concurrently
-	unacked        []unacked   // in the order of delivery; guarded by session.mu
-	staged         int         // number of leading entries of unacked that are known to be acknowledged in open transactions; guarded by session.mu
-	closed         atomic.Bool // no more messages are written
+	calls          sync.Mutex   // serializes Ack, Settle and Close, which the broker does not allow concurrently
+	unacked        []unacked    // in the order of delivery; guarded by session.mu
+	staged         int          // number of leading entries of unacked that are known to be acknowledged in open transactions; guarded by session.mu
+	queuedAcks     atomic.Int32 // its ACK and NACK frames that wait behind a blocked frame; see overtakes
+	closed         atomic.Bool  // no more messages are written
 }
 
 // subscribe handles SUBSCRIBE. If the ID is in use, both subscriptions exist side by side, as in
