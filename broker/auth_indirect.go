@@ -220,7 +220,7 @@ func (r *master) ownerPrincipal(client string) (*principal, error) {
 
 // mayUseClientID returns an error if the connection's client id belongs to another user's
 // persistent session, unless the connecting user may read all durable subscriptions of that
-// session. The check applies to every protocol. The error does not name the subscribed topics.
+// session, or shares the client id. The check applies to every protocol. The error does not name the subscribed topics.
 func (c *localConn) mayUseClientID() error {
 	if !c.authEnabled() || c.info.ClientID == "" || c.info.AsOwner {
 		return nil
@@ -229,28 +229,32 @@ func (c *localConn) mayUseClientID() error {
 	if len(notes) == 0 || c.OwnsSession(notes) {
 		return err
 	}
-	return c.mayReadDurables(c.OwnDurables())
-}
-
-// mayOwnClientID returns an error if a new session would lock other users out of the durable
-// subscriptions of its client id, which other protocols may have created.
-func (c *localConn) mayOwnClientID() error {
-	if !c.authEnabled() {
-		return nil
-	}
-	shared := slices.DeleteFunc(c.r.registry.durablesOfClient(SharedBy(c.info.ClientID, true)), func(s store.Subscription) bool {
-		return strings.HasPrefix(s.Name, "SHARED:") // an MQTT group that has the name of the client id
-	})
-	return c.mayReadDurables(append(shared, c.OwnDurables()...))
-}
-
-func (c *localConn) mayReadDurables(all []store.Subscription) error {
-	for _, s := range all {
-		if err := c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: s.Topic}); err != nil {
-			return c.RefuseSession(err)
+	for _, s := range c.OwnDurables() {
+		if err = c.mayReadDurable(s); err != nil {
+			break
 		}
 	}
+	if err != nil && !c.sharesClientID() {
+		return c.RefuseSession(err)
+	}
 	return nil
+}
+
+// sharesClientID reports whether the client id has a durable subscription outside its MQTT session that
+// the user may read. The owner of a later session must not lock that user out.
+func (c *localConn) sharesClientID() bool {
+	all := append(c.OwnDurables(), c.r.registry.durablesOfClient(SharedBy(c.info.ClientID, true))...)
+	return slices.ContainsFunc(all, func(s store.Subscription) bool { return !namesMQTTSubscription(s.Name) && c.mayReadDurable(s) == nil })
+}
+
+// namesMQTTSubscription reports whether MQTT treats a durable subscription of this name as its own.
+func namesMQTTSubscription(name string) bool {
+	kind, _, _ := strings.Cut(name, ":")
+	return slices.Contains([]string{"AT_MOST_ONCE", "AT_LEAST_ONCE", "EXACTLY_ONCE", "SHARED"}, kind)
+}
+
+func (c *localConn) mayReadDurable(s store.Subscription) error {
+	return c.mayAll(access.Read, message.Destination{Kind: message.Topic, Name: s.Topic})
 }
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because
@@ -261,7 +265,7 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 		return nil
 	}
 	notes, err := c.r.ownerNotes(want.Client)
-	if len(notes) == 0 || c.OwnsSession(notes) {
+	if len(notes) == 0 || c.OwnsSession(notes) || !namesMQTTSubscription(want.Name) && c.sharesClientID() {
 		return err
 	}
 	if notes, err = c.Notes(want.Client); err != nil || c.OwnsSession(notes) { // unlike ownerNotes, Notes waits for a change of owner that is in progress

@@ -432,7 +432,7 @@ func (c *Conn) ForgetBranch(x store.Xid, done func(error)) { c.impl.ForgetBranch
 func (c *Conn) Branches() []store.Branch { return c.impl.Branches() }
 
 // MayStoreSession returns an error if there is no memory for another stored session, or for another
-// subscription of one. The user must also be allowed to read the durable subscriptions of the client id.
+// subscription of one.
 func (c *Conn) MayStoreSession() error { return c.impl.MayStoreSession() }
 
 // MayStoreSubscription returns an error if the persistent sessions together have reached the limit

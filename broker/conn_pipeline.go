@@ -73,6 +73,14 @@ func (c *localConn) submit(o *op) {
 	c.pipe.drain()
 }
 
+// submitSends is submitTagged for a request that adds messages only in memory; see master.fence.
+func (c *localConn) submitSends(o *op, t requestTag) {
+	if !c.r.handover.unlessFenced(func() { c.submitTagged(o, t) }) {
+		o.err = transferError(o.name)
+		c.submit(o)
+	}
+}
+
 // propose adds a request and proposes its batch.
 func (c *localConn) propose(o *op, b *store.Batch) {
 	o.c = c

@@ -351,7 +351,19 @@ func (s *shard) runAndWait(ctx context.Context, f func()) error {
 		f()
 		p <- nil
 	}})
-	return p.wait(ctx)
+	return s.await(ctx, p)
+}
+
+// await waits for a step of the shard, which never completes after the end of the term.
+func (s *shard) await(ctx context.Context, p pendingStep) error {
+	select {
+	case err := <-p:
+		return err
+	case <-ctx.Done():
+		return p.wait(ctx)
+	case <-s.r.ctx.Done():
+		return notServing()
+	}
 }
 
 // readPage passes a request to the loader after the shard's earlier events, and waits for the page.
@@ -363,7 +375,7 @@ func (s *shard) readPage(ctx context.Context, q request) (*page, error) {
 		done <- p.err
 	}
 	s.inbox.post(event{kind: evFunc, call: func() { s.loader.inbox.post(q) }})
-	if err := done.wait(ctx); err != nil {
+	if err := s.await(ctx, done); err != nil {
 		return nil, err
 	}
 	return result, nil

@@ -539,3 +539,28 @@ func TestWillIsRoutedDuringATransfer(t *testing.T) {
 		d.expect("will")
 	})
 }
+
+// A move that the fence has refused leaves its non-persistent message in the source queue.
+func TestMoveIsPendingAtTheExport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		r.connect("").sendVolatile(queueNamed("q"), "1")
+		routed := r.blockedMove("q", queueNamed("to"))
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		r.must(errorOf(r.b.HandOver(ctx)))
+		routed()
+		synctest.Wait()
+		r.failover()
+		r.wantBodies("q", "1")
+	})
+}
+
+func TestShardOfAnEndedTermRunsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, nil)
+		s := r.b.current().shards[0]
+		r.failover()
+		wantKind(t, s.runAndWait(t.Context(), func() {}), KindNotMaster)
+	})
+}

@@ -174,7 +174,7 @@ func (rs *resources) checkExchange(notes int) error {
 func (c *localConn) MayStoreSession() error {
 	const op = "store session"
 	rs := &c.r.registry.resources
-	return cmp.Or(c.mayOwnClientID(), rs.checkSessionBytes(op, 0), rs.checkMemory(op, ownerOverhead+noteOverhead))
+	return cmp.Or(rs.checkSessionBytes(op, 0), rs.checkMemory(op, ownerOverhead+noteOverhead))
 }
 
 func (c *localConn) MayStoreSubscription() error {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/store"
 )
 
 // A user who may only publish to a topic needs the read permission for its advisories to see its
@@ -23,6 +24,23 @@ func TestTopicDemandNeedsPermission(t *testing.T) {
 	for user, want := range map[string][2]int{"a": {0, 0}, "w": {0, 0}, "r": {1, 0}, "wa": {1, 1}, "ra": {1, 1}} {
 		if durables, consumers := r.login(user).c.TopicDemand(); [2]int{len(durables), len(consumers)} != want {
 			t.Errorf("%s sees %d durable subscriptions and %d consumers, want %v", user, len(durables), len(consumers), want)
+		}
+	}
+}
+
+func TestTopicDemandListsWiderSubscribers(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		p := c.Access().Permissions
+		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: []string{"a"}},
+			access.Entry{Kind: access.Topic, Pattern: "t.orders", Write: []string{"a"}})
+	})
+	for _, topic := range []string{"t.>", "t.orders,t.local"} {
+		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: topic, Topic: topic}))
+	}
+	for user, want := range map[string]int{"a": 2, "w": 0} {
+		if durables, _ := r.login(user).c.TopicDemand(); len(durables) != want {
+			t.Errorf("%s sees %d durable subscriptions, want %d", user, len(durables), want)
 		}
 	}
 }

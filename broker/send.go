@@ -334,10 +334,7 @@ func (c *localConn) logAndPublish(o *op, from *localConn) {
 	if !s.logged() {
 		o.shardBytes = s.size
 		o.local = func() { _ = from.publish(s, nil) } // only a logged message can miss a target
-		if !c.r.handover.unlessFenced(func() { c.submitTagged(o, s.tag) }) {
-			o.err = transferError(o.name)
-			c.submit(o)
-		}
+		c.submitSends(o, s.tag)
 		return
 	}
 	b := new(store.Batch)

@@ -250,7 +250,7 @@ func (t localTx) commit(done func(error)) {
 	}
 	if t.tag.addTo(b); b.Len() == 0 {
 		o.local = func() { _ = t.applyCommit(&g, store.Result{}) } // without logged messages, no target can be missed
-		c.submit(o)
+		c.submitSends(o, requestTag{})
 		return
 	}
 	o.applied = func(o *op, res store.Result) error {

@@ -1,9 +1,11 @@
 package mqtt
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/quorate/quorate/access"
@@ -11,7 +13,6 @@ import (
 	"github.com/quorate/quorate/internal/testkit/solo"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/mqtt/wire"
-	"github.com/quorate/quorate/store"
 )
 
 // A guardedNode is a node that authenticates its clients. The group "sales" has all permissions for
@@ -291,30 +292,32 @@ func TestUsersWithoutAdminAcrossFailover(t *testing.T) {
 	})
 }
 
-// The owner of a session controls its client id, which may already have a subscription of another protocol.
-func TestSessionNeedsTheSubscriptionsOfItsClientID(t *testing.T) {
-	create := func(g *guardedNode, s store.Subscription) {
-		if err := g.Broker.CreateDurable(g.t.Context(), s); err != nil {
-			g.t.Fatal(err)
-		}
-	}
-	for _, client := range []string{"till", broker.SharedBy("till", true)} {
-		solo.Run(t, client, func(t *testing.T) {
+// The client id of a new session may already have a subscription of another protocol and another user.
+func TestSessionLocksNobodyOut(t *testing.T) {
+	for _, group := range []string{"", broker.SharedBy("till", true)} {
+		solo.Run(t, "group "+group, func(t *testing.T) {
 			g := serveGuarded(t, Options{})
-			create(g, store.Subscription{Client: client, Name: "orders", Topic: "sales.x"})
-			g.refusesLogin("till", wire.NotAuthorized, mqtt5(7200), asUser("eve"))
-			g.visit("eve", 0, 0)
-			g.visit("ann", 7200, 0)
+			subscribe := func(user, name, topic string) error {
+				c, err := g.Broker.Connect(broker.ConnInfo{ClientID: "till", User: user, Password: "pw"}, noOutlet{})
+				if err != nil {
+					return err
+				}
+				defer synctest.Wait()
+				defer c.Close()
+				_, err = c.Subscribe(broker.Spec{Destination: message.Destination{Kind: message.Topic, Name: topic}, DurableName: name, Group: group})
+				return err
+			}
+			first := subscribe("ann", "orders", "sales.x")
+			g.visit("root", 7200, 1, "secret")
+			if err := errors.Join(first, subscribe("ann", "orders", "sales.x"), subscribe("ann", "orders", "sales.y")); err != nil {
+				t.Error(err)
+			}
+			if subscribe("eve", "orders", "sales.y") == nil || group == "" && subscribe("ann", "AT_LEAST_ONCE:secret", "sales.x") == nil {
+				t.Error("a user has got the subscription of another")
+			}
+			g.refuses("ann")
 		})
 	}
-	solo.Run(t, "imported session", func(t *testing.T) {
-		g := serveGuarded(t, Options{})
-		create(g, store.Subscription{Client: "till", Name: "AT_LEAST_ONCE:sales/x", Topic: "sales.x"})
-		create(g, store.Subscription{Client: "till", Name: "other", Topic: "secret"})
-		create(g, store.Subscription{Client: "$share/scale", Name: "SHARED:secret", Topic: "secret"})
-		g.visit("ann", 7200, 0)
-		login(t, g.address, "scale", mqtt5(7200), asUser("ann"))
-	})
 	solo.Run(t, "reserved", func(t *testing.T) {
 		g := serveGuarded(t, Options{})
 		for _, lasts := range []bool{false, true} {

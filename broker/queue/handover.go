@@ -12,16 +12,19 @@ type Carried struct {
 }
 
 // Export returns the volatile messages of the window, in order. A message that a consumer holds,
-// acknowledged or not, is marked as redelivered. Export omits the messages that are leaving the
-// queue, and the acknowledged messages for which consumed returns true. A message that a consumer has
-// held since PurgeStored is exported, because nothing else has a copy of it.
+// acknowledged or not, is marked as redelivered. So is a message that is being moved: the caller must
+// first settle the moves that have taken effect. Export omits the acknowledged messages for which consumed
+// returns true, and those that Purge has marked. After PurgeStored, nothing else has a copy of a marked one.
 func (m *Machine) Export(now int64, consumed func(*Entry) bool) []Carried {
 	var list []Carried
 	for _, e := range m.window.live() {
-		if !e.Volatile || e.purged && !m.keepPurged || e.state == Gone || e.state == Held && (e.consumer == nil || consumed(e)) {
+		if !e.Volatile || e.purged && !m.keepPurged || e.state == Gone || e.state == Held && e.consumer != nil && consumed(e) {
 			continue
 		}
 		c := Carried{Place: e.Place, Redelivered: e.Redelivered, Count: e.Count, Attempts: e.Attempts, Size: e.Size, Value: e.Value}
+		if e.Bare && e.offloaded {
+			c.Value = nil
+		}
 		switch {
 		case e.state == Delayed && e.heapIndex == 0:
 			c.Due = now + e.when // the delay has not started yet
