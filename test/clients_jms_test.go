@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -128,6 +129,15 @@ var quickJVM = []string{"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-Use
 func jmsProgram(ctx context.Context, classes string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "java", slices.Concat(quickJVM, []string{"-cp", classes}, args)...)
 	cmd.Stderr = os.Stderr
+	cmd.Cancel = func() error {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) { // the threads show why the program hangs
+			dump, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			out, _ := exec.CommandContext(dump, "jstack", strconv.Itoa(cmd.Process.Pid)).CombinedOutput()
+			fmt.Fprintf(os.Stderr, "%s hangs:\n%s\n", args, out)
+		}
+		return cmd.Process.Kill()
+	}
 	return cmd
 }
 
