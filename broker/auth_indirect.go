@@ -149,8 +149,8 @@ func (r *master) sendDeferred(ctx context.Context, record, clientID string, m *m
 	user := r.onBehalfOf(record)
 	user.info.ClientID = clientID // lets the client's own No Local subscriptions recognize the message
 	defer user.Close()
-	defer context.AfterFunc(ctx, user.cancel)()                                                               // ends a send that flow control has blocked
-	return user.await(ctx, func(done func(error)) error { return user.closedError(user.Send(m, nil, done)) }) // only a submitted send has an unknown outcome
+	defer context.AfterFunc(ctx, user.cancel)() // ends a send that flow control has blocked
+	return user.await(ctx, func(done func(error)) error { return user.closedError(user.Send(m, nil, done)) })
 }
 
 // ownerPrefix starts the note that names the user who owns a persistent (MQTT) session. The owner
@@ -220,7 +220,7 @@ func (r *master) ownerPrincipal(client string) (*principal, error) {
 
 // mayUseClientID returns an error if the connection's client id belongs to another user's
 // persistent session, unless the connecting user may read all durable subscriptions of that
-// session, or shares the client id. The check applies to every protocol. The error does not name the subscribed topics.
+// session, or shares the client id. The check applies to every protocol. The error names no topic.
 func (c *localConn) mayUseClientID() error {
 	if !c.authEnabled() || c.info.ClientID == "" || c.info.AsOwner {
 		return nil
