@@ -308,13 +308,13 @@ func (z *bulkOp) step() {
 		z.finish()
 		return
 	}
-	put(&z.box.seizing, z, struct{}{})
+	put(&z.box.waitingOps, z, struct{}{})
 	z.box.open().Seize(&z.Seizure, min(z.left, bulkStepSize))
 }
 
 // taken removes or moves the messages that the machine has taken out of the queue in one step.
 func (z *bulkOp) taken(list []*queue.Entry, busy int, next bool) {
-	delete(z.box.seizing, z)
+	delete(z.box.waitingOps, z)
 	z.change.Busy += busy
 	z.left -= len(list)
 	z.open += len(list)

@@ -26,7 +26,7 @@ type Review struct {
 	owner  bool // see localConn.reviewed
 }
 
-// forceHint returns the end of a refusal, which tells an operator the effect of forcing the request.
+// forceHint returns the end of a refusal, which describes the effect of forcing the request.
 func (v *Review) forceHint(effect string) string {
 	if v.client {
 		return ""
@@ -61,7 +61,7 @@ func (c *localConn) reviewed(owner bool) context.Context {
 	return WithReview(WithUser(c.ctx, c.UserID()), &Review{client: true, owner: owner})
 }
 
-// proceed records what a checked request is about to do, and ends a dry run.
+// proceed records the expected effect of a checked request, and ends a dry run.
 func (v *Review) proceed(messages int64, permanent bool) error {
 	v.Expected.Done, v.Permanent = int(messages), permanent && messages > 0
 	if v.DryRun {

@@ -10,7 +10,7 @@ import (
 )
 
 // binVolatile writes the non-persistent messages of a mailbox to the bin, and then calls propose for
-// the stored ones. Whatever happens in between, that last step destroys no non-persistent message:
+// the stored ones. That last step destroys no non-persistent message, even if more have arrived:
 //
 //   - A purge leaves them in the mailbox; see queue.Machine.PurgeStored.
 //   - A deletion is proposed only while the mailbox has none and withholds new ones, unless the

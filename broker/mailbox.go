@@ -85,8 +85,8 @@ type mailbox struct {
 	lastTopic      *topic // caches the lookup of topicCounters
 	lastGeneration uint64 // of the registry at that lookup
 
-	seizing map[*bulkOp]struct{}    // the operators' requests that wait for the machine
-	dying   map[*queue.Entry]func() // the dead letters among the pending moves, with a callback or nil; see submitReturn
+	waitingOps map[*bulkOp]struct{}    // the operators' requests that wait for the machine
+	dying      map[*queue.Entry]func() // the dead letters among the pending moves, with a callback or nil; see submitReturn
 
 	noLocalChanged atomic.Bool            // see Subscription.SetNoLocal
 	omitsClient    atomic.Pointer[string] // the counterpart of noLocalChanged for a queue; see Subscription.SetNoLocal

@@ -149,7 +149,7 @@ func (s *shard) forget(box *mailbox, reason Reason) {
 	s.dropOffloaded(box)
 	s.alarms.at(box, 0)
 	box.cancelPulls()
-	for z := range box.seizing {
+	for z := range box.waitingOps {
 		z.taken(nil, 0, true) // its next step finds the deletion
 	}
 	if box.machine == nil {

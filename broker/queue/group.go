@@ -352,7 +352,7 @@ func (m *Machine) groupResumed(e *Entry) {
 	m.settleGroup(g)
 }
 
-// regroup reevaluates all groups after an exclusive consumer has joined or left.
+// regroup reevaluates all groups after a purge, or after an exclusive consumer has joined or left.
 func (m *Machine) regroup() {
 	for _, g := range m.sortedGroups() {
 		g.prune()
