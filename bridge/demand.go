@@ -44,6 +44,11 @@ func (d *demand) tooWide() bool {
 	return len(d.members) > 0 && d.exactCount == 0 && !d.static && !isTopic(*d.info.Destination)
 }
 
+// includes reports whether the demand's destination equals or covers dest.
+func (d *demand) includes(dest wire.Destination) bool {
+	return d.info.Destination.Kind == dest.Kind && wildcard.Covers(d.info.Destination.Name, dest.Name)
+}
+
 // proxy reports whether the demand comes from network subscriptions of more distant brokers.
 func (d *demand) proxy() bool { return d.info.NetworkSubscription && !d.static }
 
@@ -143,7 +148,7 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 	durable := isDurable(info) || t.forced(dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
 		revives := durable && dest == *d.info.Destination && !t.covered(d)
-		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives
+		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives || d.refused && dest != *d.info.Destination
 	})
 	if len(all) == 0 {
 		all = append(all, t.new(info, dest, durable))
@@ -227,7 +232,7 @@ func (t *table) touch(d *demand) { t.changed = append(t.changed, d) }
 func (t *table) covering(dest wire.Destination) []*demand {
 	all := slices.Clone(t.byName[dest])
 	for _, d := range t.patterns {
-		if p := d.info.Destination; *p != dest && p.Kind == dest.Kind && wildcard.Covers(p.Name, dest.Name) {
+		if *d.info.Destination != dest && d.includes(dest) {
 			all = append(all, d)
 		}
 	}
@@ -281,6 +286,25 @@ func (t *table) narrow(d *demand) {
 	d.members = map[wire.ConsumerID]member{}
 	for _, p := range all {
 		t.add(p.info)
+	}
+}
+
+// split gives the consumers of narrower names their own demands, because the source has refused the
+// pattern of d. The bridge's user may have permissions for those names.
+func (t *table) split(d *demand) {
+	for _, p := range slices.Collect(d.allMembers()) {
+		switch {
+		case p.exact:
+		case isDurable(p.info):
+			delete(d.durables, subscriberOf(p.info))
+		default:
+			d.removeConsumer(*p.info.ConsumerID)
+		}
+		for dest := range t.destinations(p.info) {
+			if dest != *d.info.Destination && d.includes(dest) && t.shares(d, p.info, dest) {
+				t.assign(p.info, dest)
+			}
+		}
 	}
 }
 

@@ -47,6 +47,12 @@ func (s *scenario) removeConsumer(number int64) {
 	s.table.remove(wire.ConsumerID{ConnectionID: "c", Value: number})
 }
 
+// refusePattern records that the source has refused the first demand with a wildcard.
+func (s *scenario) refusePattern() {
+	s.table.patterns[0].refused = true
+	s.table.split(s.table.patterns[0])
+}
+
 // wanted returns the active demands as sorted text.
 func (s *scenario) wanted() string {
 	var all []string
@@ -81,6 +87,19 @@ func TestDemand(t *testing.T) {
 			s.removeConsumer(1)
 		}},
 		"wider demand is shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.>"); s.addConsumer(2, "queue://a.b") }, want: "queue://a.>"},
+		"wider demand is refused": {steps: func(s *scenario) {
+			s.addConsumer(1, "queue://a.>,queue://a.c")
+			s.addConsumer(2, "queue://a.b")
+			s.refusePattern()
+			s.addConsumer(3, "queue://a.d")
+		}, want: "queue://a.>, queue://a.b, queue://a.c, queue://a.d"},
+		"refused demand ends": {steps: func(s *scenario) {
+			s.addConsumer(1, "topic://a.>/=wide")
+			s.addConsumer(2, "topic://a.b/=d")
+			s.addConsumer(3, "topic://a.c")
+			s.refusePattern()
+			s.table.removeSubscriber(subscriber{"client", "wide"})
+		}, want: "topic://a.b=NC-DS_near_a.b, topic://a.c"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite":        {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2") }, want: "queue://a, queue://c, topic://b"},

@@ -244,7 +244,7 @@ func (t *table) evict(d *demand) {
 	successors := map[*demand]bool{}
 	for _, p := range all {
 		for dest := range t.destinations(p.info) {
-			if dest.Kind != wire.TypeTopic || !wildcard.Covers(d.info.Destination.Name, dest.Name) {
+			if !d.includes(dest) {
 				continue
 			}
 			for _, s := range t.assign(p.info, dest) {

@@ -29,6 +29,7 @@ type subscription struct {
 	skippedDeliveries bool // messages arrived while draining and must return to the source
 	inDoubt           bool // an unacknowledged message may have reached the target
 	paused            bool // waiting for a retry after a failure
+	refused           bool // the source refused the last subscribe request, and stores no messages for it
 	consumed          bool // the subscribe request named at least one consumer
 	overlaps          bool // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
 	delay             time.Duration
@@ -162,6 +163,9 @@ func (f *flow) onSubscribed(d *demand, err error) {
 		f.pause(d, err)
 	} else {
 		d.exists = d.durable()
+	}
+	if d.refused = err != nil && !d.exists; d.refused {
+		f.mu.demands.split(d)
 	}
 	f.mu.demands.invalidate(d)
 	f.applyChanges()
