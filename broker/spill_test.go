@@ -321,6 +321,49 @@ func receiveAll(r *rig, queue string, n int) (bodies []string) {
 	return bodies
 }
 
+// A selector and an earlier consumer leave non-persistent messages in memory, offloaded and spilled, in turns.
+func TestOperatorsKeepTheOrderOfSpilledMessages(t *testing.T) {
+	q := queueNamed("q")
+	move := func(r *rig, most int) {
+		for r.depth(q) > 0 {
+			r.must(errorOf(r.b.Move(r.t.Context(), "q", Selection{Most: most}, queueNamed("to"))))
+			r.quiet()
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*rig)
+		target string
+	}{
+		"move":          {func(r *rig) { move(r, 0) }, "to"},
+		"move in parts": {func(r *rig) { move(r, 7) }, "to"},
+		"purge": {func(r *rig) {
+			r.must(r.b.Purge(r.t.Context(), "q"))
+			r.restoreAll(Change{Done: offloadCount})
+		}, "q"},
+	} {
+		for _, selector := range []string{"", "k = '0'", "k <> '0'"} {
+			t.Run(name+" "+selector, func(t *testing.T) {
+				r, _ := spillRig(t, offloadPending, withBin)
+				sender, holder := r.connect("sender"), r.connect("holder")
+				var bodies []string
+				for i := range offloadCount {
+					sender.send(numbered(q, i).With("k", fmt.Sprint(i%3)), nil)
+					bodies = append(bodies, fmt.Sprint(i))
+				}
+				s := holder.subscribe(Spec{Destination: q, Selector: selector, Prefetch: 1})
+				for range offloadCount / 4 {
+					d := await(t, holder.got)
+					s.Settle(d.ID, d.ID, Outcome{Result: Received}, nil, nil)
+				}
+				r.must(wait(t, s.Close))
+				r.quiet()
+				c.change(r)
+				wantBodies(t, receiveAll(r, c.target, offloadCount), bodies)
+			})
+		}
+	}
+}
+
 func TestOffloadedDeliveries(t *testing.T) {
 	q := queueNamed("q")
 	settle := func(all []*Delivery, result Result) {
@@ -373,8 +416,7 @@ func TestOffloadedDeliveries(t *testing.T) {
 			if change, err := r.b.Move(t.Context(), "q", Selection{}, queueNamed("other")); err != nil || change.Done != offloadCount {
 				t.Fatalf("moved %+v: %v", change, err)
 			}
-			got := receiveAll(r, "other", offloadCount)
-			wantBodies(t, slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(bodies)))
+			wantBodies(t, receiveAll(r, "other", offloadCount), bodies)
 		},
 		"purged": func(t *testing.T, r *rig) {
 			c, _, _ := receiveWithoutAck(r, q, true)

@@ -1,5 +1,7 @@
 package queue
 
+import "math"
+
 // A Seizure takes matching messages out of a queue for an operator. It bypasses the dispatch rules,
 // so pausing, message groups and exclusive consumers have no effect on it. Delivered messages stay
 // with their consumers.
@@ -17,92 +19,139 @@ type Seizure struct {
 	// seizure is complete.
 	Taken func(list []*Entry, busy int, next bool)
 
-	begun  bool  // the volatile messages in memory have been examined
-	passed Place // place of the last volatile message taken from memory; that message may have been released since
-	source Source
-	at     Place
+	stored bool             // the volatile messages have been examined
+	at     Place            // the messages up to this place have been examined
+	end    Place            // the current step takes no later message
+	n      int              // the size of the current step
+	copies map[Place]*Entry // the matching offloaded messages of the current step
 }
 
-// Seize performs the next step of a seizure, which takes at most n messages.
+// Seize performs the next step of a seizure, which takes at most n messages. A seizure takes the
+// volatile messages in order, and then the stored ones. A volatile message can be in memory, offloaded
+// or spilled, so a step ends where the first of its pages ends.
 func (m *Machine) Seize(s *Seizure, n int) {
-	if !s.begun {
-		if s.begun, s.at = true, s.After; s.Memory {
-			s.source = Spilled
-		}
-		list, busy := m.seizeVolatile(s, n)
-		if s.begun = len(list) < n; !s.begun {
-			busy = 0 // busy messages are counted in the last step
-		}
-		if len(list) > 0 || busy > 0 {
-			s.Taken(list, busy, true)
-			return
-		}
+	if s.at.Less(s.After) {
+		s.at = s.After
 	}
-	m.request(&Query{Source: s.source, After: s.at, N: n, Bytes: pageBytes, Look: scanLimit, Text: s.Text, Header: s.Header, seizure: s,
-		Match: func(e *Entry) bool { return !s.beyond(e.Place) && s.Match(e) }})
+	switch s.n, s.end = n, s.last(); {
+	case s.stored:
+		m.seizeFrom(Stored, s)
+	case m.offloaded > 0:
+		m.seizeFrom(Offloaded, s)
+	default:
+		m.seizeSpilled(s)
+	}
 }
 
-func (s *Seizure) covers(p Place) bool { return s.After.Less(p) && !s.beyond(p) }
+// last returns the last place that the seizure examines.
+func (s *Seizure) last() Place {
+	if s.UpTo == (Place{}) {
+		return Place{math.MaxUint8, math.MaxUint64, math.MaxUint64}
+	}
+	return s.UpTo
+}
 
-func (s *Seizure) beyond(p Place) bool { return s.UpTo != (Place{}) && s.UpTo.Less(p) }
-
-// pageBytes is the approximate number of bytes that one step reads.
+// pageBytes is the approximate number of bytes that one read of a seizure returns.
 const pageBytes = 1 << 20
 
-// seizeVolatile takes up to n matching volatile messages from memory.
-func (m *Machine) seizeVolatile(s *Seizure, n int) (list []*Entry, busy int) {
-	for _, e := range m.window.live() {
-		if !e.Volatile || !s.covers(e.Place) || e.Value == nil || !s.Match(e) {
-			continue
-		}
+func (m *Machine) seizeFrom(source Source, s *Seizure) {
+	end := s.end
+	m.request(&Query{Source: source, After: s.at, N: s.n, Bytes: pageBytes, Look: scanLimit, Text: s.Text, Header: s.Header, seizure: s,
+		Match: func(e *Entry) bool { return !end.Less(e.Place) && s.Match(e) }})
+}
+
+// seizeSpilled brings the spilled messages of a step into the window. It first ends the step at the
+// n-th match in the window, so that no later message leaves the spill.
+func (m *Machine) seizeSpilled(s *Seizure) {
+	if list, busy := m.selectVolatile(s); m.source[Spilled].covers(s.end) {
+		m.takeVolatile(s, list, busy)
+		return
+	}
+	m.seizeFrom(Spilled, s)
+}
+
+// selectVolatile returns the matching volatile messages of a step that wait in the window. It ends
+// the step at the n-th one.
+func (m *Machine) selectVolatile(s *Seizure) (list []*Entry, busy int) {
+	i, examined := m.window.find(s.at)
+	if examined {
+		i++
+	}
+	for _, e := range m.window.list[i:] {
 		switch {
+		case s.end.Less(e.Place):
+			return list, busy
+		case !e.Volatile || e.state == Gone || s.copies[e.Place] == nil && (e.Value == nil || !s.Match(e)):
 		case e.taken():
 			busy++
-		case e.state.waiting() && len(list) < n && s.passed.Less(e.Place):
-			list = append(list, e)
+		default:
+			if list = append(list, e); len(list) == s.n {
+				s.end = e.Place
+			}
 		}
-	}
-	if len(list) > 0 {
-		s.passed = list[len(list)-1].Place
-	}
-	for _, e := range list {
-		m.hold(e)
 	}
 	return list, busy
 }
 
-// takePage takes the messages that one step has found in the store or in the spill.
+// takeVolatile completes a step with the result of selectVolatile.
+func (m *Machine) takeVolatile(s *Seizure, list []*Entry, busy int) {
+	for _, e := range list {
+		if m.hold(e); e.Value == nil {
+			e.fill(s.copies[e.Place])
+		}
+	}
+	if s.at, s.copies = s.end, nil; s.end == s.last() {
+		s.at, s.stored = s.After, true
+	}
+	s.Taken(list, busy, !s.stored || !s.Memory)
+}
+
+func (e *Entry) fill(read *Entry) { e.Value, e.Bare, e.Missing = read.Value, read.Bare, read.Missing }
+
+// takePage continues a step with the result of one of its reads.
 func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
 	s := q.seizure
+	if !end && last.Less(s.end) {
+		s.end = last
+	}
+	switch q.Source {
+	case Offloaded:
+		s.copies = map[Place]*Entry{}
+		for _, e := range page {
+			s.copies[e.Place] = e
+		}
+		m.seizeSpilled(s)
+	case Spilled:
+		for _, e := range page {
+			m.merge(q, e)
+		}
+		list, busy := m.selectVolatile(s)
+		m.takeVolatile(s, list, busy)
+	default:
+		m.takeStored(s, page)
+	}
+}
+
+// takeStored completes a step with the messages that it has found in the store.
+func (m *Machine) takeStored(s *Seizure, page []*Entry) {
 	var list []*Entry
 	busy := 0
 	for _, e := range page {
-		e.Volatile = q.Source == Spilled
 		i, known := m.window.find(e.Place)
-		if q.Source == Offloaded && (!known || m.window.list[i].Value != nil) {
-			continue // the entry has left the queue, or seizeVolatile has handled it
-		}
 		if !known {
 			e.state = Held
 			m.window.insert(i, e)
 			list = append(list, e)
-			continue
+		} else if old := m.window.list[i]; old.state.waiting() {
+			m.hold(old)
+			old.fill(e)
+			list = append(list, old)
+		} else if old.taken() {
+			busy++
 		}
-		old := m.window.list[i]
-		if !old.state.waiting() {
-			if old.taken() {
-				busy++
-			}
-			continue
-		}
-		m.hold(old)
-		old.Value, old.Bare, old.Missing = e.Value, e.Bare, e.Missing
-		list = append(list, old)
 	}
-	if s.at = last; end || s.UpTo != (Place{}) && !last.Less(s.UpTo) {
-		s.source, s.at = s.source+1, s.After
-	}
-	s.Taken(list, busy, s.source <= Spilled || s.source == Offloaded && m.offloaded > 0)
+	s.at = s.end
+	s.Taken(list, busy, s.end != s.last())
 }
 
 // hold marks e as Held, so that no consumer receives it.
