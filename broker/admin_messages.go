@@ -373,8 +373,11 @@ func (z *bulkOp) missed() { z.skip("the queue was purged or deleted meanwhile") 
 
 // putBack returns a message that cannot be moved to its queue.
 func (z *bulkOp) putBack(e *queue.Entry, cause string) {
-	if z.box.machine != nil {
-		z.box.machine.Release(e)
+	if machine := z.box.machine; machine != nil {
+		machine.Release(e)
+		if m, ok := e.Value.(*message.Message); ok && e.State() != queue.Gone && machine.ShouldOffload(e) { // it may come from the spill
+			z.box.shard.offload(z.box, e, m)
+		}
 	}
 	z.box.shard.releaseMove(z.box)
 	z.skip(cause)

@@ -472,3 +472,28 @@ func TestWithheldMessagesPrecedeThoseOfAnEarlySuccessor(t *testing.T) {
 		r.wantBodies("q", "1", "2", "3")
 	})
 }
+
+// A consumer rejects a message while a purge is on its way through the log.
+func TestRejectedMessageLeavesTheBinWithTheFlag(t *testing.T) {
+	simulate(t, "rejected", func(t *testing.T) {
+		r, q := newRig(t, withBin), queueNamed("q")
+		c := r.connect("c")
+		c.send(persistent(q, "0"), nil)
+		r.must(r.b.Purge(t.Context(), "q")) // activates the bin
+		r.must(r.b.Forget(t.Context(), r.b.InBin()[0].ID))
+		c.send(persistent(q, "1"), nil)
+		s := c.subscribe(Spec{Destination: q})
+		d, resume, purged := c.expect("1")[0], r.log.pause(), make(chan error, 1)
+		go func() { purged <- r.b.Purge(t.Context(), "q") }()
+		synctest.Wait()
+		s.Settle(d.ID, d.ID, Outcome{Result: Rejected}, nil, nil)
+		synctest.Wait()
+		resume()
+		r.must(await(t, purged))
+		r.must(wait(t, s.Close))
+		r.restoreAll(Change{Done: 1})
+		if c.subscribe(Spec{Destination: q}); !c.expect("1")[0].Redelivered {
+			t.Error("the message lacks the redelivered flag")
+		}
+	})
+}

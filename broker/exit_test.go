@@ -219,11 +219,11 @@ func TestExitsOfOperators(t *testing.T) {
 	a.send(volatileMessage(q, "6"), nil)
 	_, err := r.b.Move(t.Context(), "q", Selection{Most: 2}, queueNamed("other"))
 	r.must(err)
-	_, err = r.b.Remove(t.Context(), "q", Selection{ID: "ID:2"})
+	_, err = r.b.Remove(t.Context(), "q", Selection{ID: "ID:3"})
 	r.must(err)
 	a.send(volatileMessage(q, "7"), nil)
 	a.subscribe(Spec{Destination: q, Prefetch: 1})
-	d := a.expect("3")[0]
+	d := a.expect("4")[0]
 	r.must(r.b.Purge(t.Context(), "q"))
 	ack(t, d, false) // the purge has counted this message
 	r.wantBalance(q, 7, 0, counted{ReasonMoved: 2, ReasonRemoved: 1, ReasonPurged: 4})

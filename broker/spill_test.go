@@ -322,6 +322,7 @@ func receiveAll(r *rig, queue string, n int) (bodies []string) {
 }
 
 // A selector and an earlier consumer leave non-persistent messages in memory, offloaded and spilled, in turns.
+// Every fifth message of a move is stored.
 func TestOperatorsKeepTheOrderOfSpilledMessages(t *testing.T) {
 	q := queueNamed("q")
 	move := func(r *rig, most int) {
@@ -347,7 +348,9 @@ func TestOperatorsKeepTheOrderOfSpilledMessages(t *testing.T) {
 				sender, holder := r.connect("sender"), r.connect("holder")
 				var bodies []string
 				for i := range offloadCount {
-					sender.send(numbered(q, i).With("k", fmt.Sprint(i%3)), nil)
+					m := numbered(q, i).With("k", fmt.Sprint(i%3))
+					m.Persistent = c.target != "q" && i%5 == 0
+					sender.send(m, nil)
 					bodies = append(bodies, fmt.Sprint(i))
 				}
 				s := holder.subscribe(Spec{Destination: q, Selector: selector, Prefetch: 1})
@@ -362,6 +365,24 @@ func TestOperatorsKeepTheOrderOfSpilledMessages(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestRefusedMoveLeavesTheBacklogOnDisk(t *testing.T) {
+	r, _ := spillRig(t, offloadPending, withBin)
+	c, q := r.connect("sender"), queueNamed("q")
+	var bodies []string
+	for i := range offloadCount {
+		c.send(numbered(q, i), nil)
+		bodies = append(bodies, fmt.Sprint(i))
+	}
+	if change, err := r.b.Move(t.Context(), "q", Selection{}, topicNamed("unread")); err != nil || change.Left != offloadCount {
+		t.Fatalf("moved %+v: %v", change, err)
+	}
+	r.quiet()
+	if memory := r.b.Usage().Memory; memory > 4*offloadPending {
+		t.Errorf("the messages take %d bytes of memory", memory)
+	}
+	wantBodies(t, receiveAll(r, "q", offloadCount), bodies)
 }
 
 func TestOffloadedDeliveries(t *testing.T) {

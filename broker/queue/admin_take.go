@@ -1,6 +1,9 @@
 package queue
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // A Seizure takes matching messages out of a queue for an operator. It bypasses the dispatch rules,
 // so pausing, message groups and exclusive consumers have no effect on it. Delivered messages stay
@@ -19,28 +22,23 @@ type Seizure struct {
 	// seizure is complete.
 	Taken func(list []*Entry, busy int, next bool)
 
-	stored bool             // the volatile messages have been examined
-	at     Place            // the messages up to this place have been examined
-	end    Place            // the current step takes no later message
-	n      int              // the size of the current step
-	copies map[Place]*Entry // the matching offloaded messages of the current step
+	at        Place            // the messages up to this place have been examined
+	end       Place            // the current step takes no later message
+	unspilled Place            // the matching messages up to this place have left the spill
+	n         int              // the size of the current step
+	copies    map[Place]*Entry // the matching offloaded messages of the current step
 }
 
-// Seize performs the next step of a seizure, which takes at most n messages. A seizure takes the
-// volatile messages in order, and then the stored ones. A volatile message can be in memory, offloaded
-// or spilled, so a step ends where the first of its pages ends.
+// Seize performs the next step of a seizure, which takes at most n messages in queue order. A step
+// reads one page of each source, and ends where the shortest page ends.
 func (m *Machine) Seize(s *Seizure, n int) {
 	if s.at.Less(s.After) {
 		s.at = s.After
 	}
-	switch s.n, s.end = n, s.last(); {
-	case s.stored:
-		m.seizeFrom(Stored, s)
-	case m.offloaded > 0:
-		m.seizeFrom(Offloaded, s)
-	default:
-		m.seizeSpilled(s)
+	if s.n, s.end = n, s.last(); s.at.Less(s.unspilled) {
+		s.end = s.unspilled // only one page of the spill waits in memory
 	}
+	m.continueStep(s, Offloaded)
 }
 
 // last returns the last place that the seizure examines.
@@ -51,6 +49,21 @@ func (s *Seizure) last() Place {
 	return s.UpTo
 }
 
+// continueStep reads the next source that may have messages for the step. The store comes last, because
+// the window remembers the messages that have left it only until its page arrives.
+func (m *Machine) continueStep(s *Seizure, next Source) {
+	switch {
+	case next == Offloaded && m.offloaded > 0:
+		m.seizeFrom(Offloaded, s)
+	case next != Stored && s.unspilled.Less(s.end) && !m.source[Spilled].covers(s.end):
+		m.seizeFrom(Spilled, s)
+	case !s.Memory:
+		m.seizeFrom(Stored, s)
+	default:
+		m.endStep(s, nil)
+	}
+}
+
 // pageBytes is the approximate number of bytes that one read of a seizure returns.
 const pageBytes = 1 << 20
 
@@ -59,54 +72,6 @@ func (m *Machine) seizeFrom(source Source, s *Seizure) {
 	m.request(&Query{Source: source, After: s.at, N: s.n, Bytes: pageBytes, Look: scanLimit, Text: s.Text, Header: s.Header, seizure: s,
 		Match: func(e *Entry) bool { return !end.Less(e.Place) && s.Match(e) }})
 }
-
-// seizeSpilled brings the spilled messages of a step into the window. It first ends the step at the
-// n-th match in the window, so that no later message leaves the spill.
-func (m *Machine) seizeSpilled(s *Seizure) {
-	if list, busy := m.selectVolatile(s); m.source[Spilled].covers(s.end) {
-		m.takeVolatile(s, list, busy)
-		return
-	}
-	m.seizeFrom(Spilled, s)
-}
-
-// selectVolatile returns the matching volatile messages of a step that wait in the window. It ends
-// the step at the n-th one.
-func (m *Machine) selectVolatile(s *Seizure) (list []*Entry, busy int) {
-	i, examined := m.window.find(s.at)
-	if examined {
-		i++
-	}
-	for _, e := range m.window.list[i:] {
-		switch {
-		case s.end.Less(e.Place):
-			return list, busy
-		case !e.Volatile || e.state == Gone || s.copies[e.Place] == nil && (e.Value == nil || !s.Match(e)):
-		case e.taken():
-			busy++
-		default:
-			if list = append(list, e); len(list) == s.n {
-				s.end = e.Place
-			}
-		}
-	}
-	return list, busy
-}
-
-// takeVolatile completes a step with the result of selectVolatile.
-func (m *Machine) takeVolatile(s *Seizure, list []*Entry, busy int) {
-	for _, e := range list {
-		if m.hold(e); e.Value == nil {
-			e.fill(s.copies[e.Place])
-		}
-	}
-	if s.at, s.copies = s.end, nil; s.end == s.last() {
-		s.at, s.stored = s.After, true
-	}
-	s.Taken(list, busy, !s.stored || !s.Memory)
-}
-
-func (e *Entry) fill(read *Entry) { e.Value, e.Bare, e.Missing = read.Value, read.Bare, read.Missing }
 
 // takePage continues a step with the result of one of its reads.
 func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
@@ -120,23 +85,50 @@ func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
 		for _, e := range page {
 			s.copies[e.Place] = e
 		}
-		m.seizeSpilled(s)
+		m.continueStep(s, Spilled)
 	case Spilled:
 		for _, e := range page {
 			m.merge(q, e)
 		}
-		list, busy := m.selectVolatile(s)
-		m.takeVolatile(s, list, busy)
+		s.unspilled = s.end
+		m.continueStep(s, Stored)
 	default:
-		m.takeStored(s, page)
+		m.endStep(s, page)
 	}
 }
 
-// takeStored completes a step with the messages that it has found in the store.
-func (m *Machine) takeStored(s *Seizure, page []*Entry) {
+// matchVolatile returns the matching volatile messages of a step, up to the n-th one that waits.
+func (m *Machine) matchVolatile(s *Seizure) (found []*Entry) {
+	i, examined := m.window.find(s.at)
+	if examined {
+		i++
+	}
+	for waiting := 0; waiting < s.n && i < len(m.window.list) && !s.end.Less(m.window.list[i].Place); i++ {
+		e := m.window.list[i]
+		switch {
+		case !e.Volatile || e.state == Gone:
+			continue
+		case e.Value != nil && s.Match(e):
+			found = append(found, e)
+		case s.copies[e.Place] != nil:
+			found = append(found, s.copies[e.Place])
+		default:
+			continue
+		}
+		if e.state.waiting() {
+			waiting++
+		}
+	}
+	return found
+}
+
+// endStep takes the first messages among those of the store's page and the volatile ones.
+func (m *Machine) endStep(s *Seizure, stored []*Entry) {
+	found := append(m.matchVolatile(s), stored...)
+	slices.SortFunc(found, func(a, b *Entry) int { return a.Compare(b.Place) })
 	var list []*Entry
 	busy := 0
-	for _, e := range page {
+	for _, e := range found {
 		i, known := m.window.find(e.Place)
 		if !known {
 			e.state = Held
@@ -144,13 +136,17 @@ func (m *Machine) takeStored(s *Seizure, page []*Entry) {
 			list = append(list, e)
 		} else if old := m.window.list[i]; old.state.waiting() {
 			m.hold(old)
-			old.fill(e)
+			old.Value, old.Bare, old.Missing = e.Value, e.Bare, e.Missing
 			list = append(list, old)
 		} else if old.taken() {
 			busy++
 		}
+		if len(list) == s.n {
+			s.end = e.Place
+			break
+		}
 	}
-	s.at = s.end
+	s.at, s.copies = s.end, nil
 	s.Taken(list, busy, s.end != s.last())
 }
 
@@ -185,6 +181,7 @@ func (m *Machine) Release(e *Entry) {
 		return
 	}
 	m.set(e, Ready)
+	m.overLimit = true
 }
 
 // Find returns the entry at p, or nil if it is not in the window.

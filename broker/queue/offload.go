@@ -6,8 +6,8 @@ package queue
 // the entry of a stored message: it has no Value, and a Query with Entries reads the message again.
 // The copy on disk stays until the machine emits Erase.
 
-// ShouldOffload reports whether the message of e, which is being delivered, should be moved from
-// memory to disk. Waiting messages may take up to Limits.Pending bytes, and delivered messages the
+// ShouldOffload reports whether the message of e, which is being delivered or released, should be
+// moved from memory to disk. Waiting messages may take up to Limits.Pending bytes, and delivered messages the
 // same amount again, so offloading starts above twice that limit.
 func (m *Machine) ShouldOffload(e *Entry) bool {
 	return e.Volatile && (e.offloaded || (m.pending-e.Size)/2 > m.limits.Pending)

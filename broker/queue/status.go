@@ -51,10 +51,11 @@ func (m *Machine) expiring() bool {
 	return m.limits.ExpirePage > 0 && !m.source[Stored].complete && m.sweeps[Stored].next < never
 }
 
-// Outstanding returns the stored messages that are delivered and not acknowledged.
+// Outstanding returns the stored messages that are delivered and not acknowledged. It includes those
+// that are being moved, because a consumer may have rejected them.
 func (m *Machine) Outstanding() (list []*Entry) {
 	for _, e := range m.window.live() {
-		if e.state == Delivered && !e.Volatile {
+		if (e.state == Delivered || e.state == Held && e.consumer == nil) && !e.Volatile {
 			list = append(list, e)
 		}
 	}
