@@ -1,8 +1,10 @@
 package bridge
 
 import (
+	"fmt"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
@@ -166,10 +168,7 @@ func TestFailureOfAnotherConnectionIsFlagged(t *testing.T) {
 	source.connect(target, func(t *Terms) { t.LowPriority, t.Priority = true, -5 })
 	source.await("the message in flight", func() bool { return source.network.Bridges()[0].UnderWay == 1 })
 	sub := source.consume(source.client(), client.Spec{Destination: "/queue/q"})
-	b := source.network.near.registry.all()[0]
-	b.mu.Lock()
-	f := b.mu.flows[0]
-	b.mu.Unlock()
+	f := source.network.near.registry.all()[0].firstFlow()
 	f.mu.Lock()
 	d := f.mu.byNumber[firstDemand]
 	f.mu.Unlock()
@@ -217,4 +216,57 @@ func TestEachConnectorUsesItsOwnLogin(t *testing.T) {
 			t.Errorf("%+v: %s", c, s.Trouble)
 		}
 	}
+}
+
+// The target refuses some of the pipelined messages, because it is full. No later one overtakes them.
+func TestOrderAtAFullTarget(t *testing.T) {
+	t.Parallel()
+	for _, spec := range []client.Spec{{Destination: "/queue/d"}, {Destination: "/topic/d", Durable: "d"}} {
+		for _, fetched := range []bool{false, true} {
+			t.Run(fmt.Sprint(spec.Destination, " fetched ", fetched), func(t *testing.T) {
+				t.Parallel()
+				cfg, p := broker.Config{Name: "target", Limits: broker.Limits{SendTimeout: 200 * time.Millisecond}}, broker.DefaultPolicy()
+				p.QueueMessages = 10
+				cfg.Policies.Entries = []broker.Entry{{Pattern: "d", Policy: p}}
+				l := link{start(t, "source"), startWith(t, cfg, 0), fetched}
+				sub := l.target.consume(l.target.client(func(o *client.Options) { o.ClientID = "ann" }), spec)
+				if spec.Durable != "" {
+					l.up()
+					l.source.awaitBridgeTopics("d")
+					l.down()
+				}
+				l.source.send(l.source.client(), spec.Destination, numbers(1, 30)...)
+				l.up()
+				l.source.await("the refusal", func() bool { return l.owner().network.Bridges()[0].Trouble != "" })
+				l.target.receive(sub, numbers(1, 30)...)
+			})
+		}
+	}
+}
+
+// A refused message returns to the source even if the pause ends before the later messages are confirmed.
+func TestPauseEndsWhileMessagesAreInFlight(t *testing.T) {
+	t.Parallel()
+	source, target := start(t, "source"), startSmall(t, "target", 0, 5)
+	sub := target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+	source.send(source.client(), "/queue/q", "too long", "m")
+	target.Hold(true, false)
+	source.connect(target)
+	source.await("the refusal", func() bool { return source.network.Bridges()[0].Trouble != "" })
+	f := source.network.near.registry.all()[0].firstFlow()
+	source.await("the end of the pause", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		d := f.mu.byNumber[firstDemand]
+		return d == nil || !d.paused
+	})
+	target.Hold(false, false)
+	target.receive(sub, "m")
+	source.receive(source.consume(source.client(), client.Spec{Destination: "/queue/q"}), "too long")
+}
+
+func (b *Bridge) firstFlow() *flow {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.mu.flows[0]
 }

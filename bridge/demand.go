@@ -49,6 +49,15 @@ func (d *demand) includes(dest wire.Destination) bool {
 	return d.info.Destination.Kind == dest.Kind && wildcard.Covers(d.info.Destination.Name, dest.Name)
 }
 
+// collectsNothing reports whether the source has refused the subscription and does not store it. If it
+// does, the messages wait there in order.
+func (d *demand) collectsNothing() bool { return d.refused && !d.exists }
+
+// blocks reports whether a consumer of dest might be permitted a subscription that d is not.
+func (d *demand) blocks(dest wire.Destination, durable bool) bool {
+	return d.collectsNothing() && (dest != *d.info.Destination || durable != d.durable())
+}
+
 // proxy reports whether the demand comes from network subscriptions of more distant brokers.
 func (d *demand) proxy() bool { return d.info.NetworkSubscription && !d.static }
 
@@ -145,10 +154,10 @@ func (t *table) stores(dest wire.Destination) bool {
 // demands. A durable subscriber can join only durable demands. Any consumer can join a durable
 // demand.
 func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
-	durable := isDurable(info) || t.forced(dest)
+	durable := t.needsDurable(info, dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
 		revives := durable && dest == *d.info.Destination && !t.covered(d)
-		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives || d.refused && dest != *d.info.Destination
+		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives || d.blocks(dest, durable)
 	})
 	if len(all) == 0 {
 		all = append(all, t.new(info, dest, durable))
@@ -158,6 +167,10 @@ func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand
 		t.invalidate(d)
 	}
 	return all
+}
+
+func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) bool {
+	return isDurable(info) || t.forced(dest)
 }
 
 // shares reports whether a consumer may join an existing demand. Topic consumers always share,
@@ -183,6 +196,14 @@ func (d *demand) join(p member) {
 			d.exactCount++
 		}
 	}
+}
+
+// has reports whether a consumer or durable subscriber is a member.
+func (d *demand) has(info *wire.ConsumerInfo) bool {
+	if isDurable(info) {
+		return d.durables[subscriberOf(info)].info != nil
+	}
+	return d.members[*info.ConsumerID].info != nil
 }
 
 func (d *demand) removeConsumer(id wire.ConsumerID) {
@@ -289,19 +310,18 @@ func (t *table) narrow(d *demand) {
 	}
 }
 
-// split gives the consumers of narrower names their own demands, because the source has refused the
-// pattern of d. The bridge's user may have permissions for those names.
+// split gives the consumers that d blocks their own demands.
 func (t *table) split(d *demand) {
 	for _, p := range slices.Collect(d.allMembers()) {
 		switch {
-		case p.exact:
+		case p.exact && p.durable == d.durable():
 		case isDurable(p.info):
 			delete(d.durables, subscriberOf(p.info))
 		default:
 			d.removeConsumer(*p.info.ConsumerID)
 		}
 		for dest := range t.destinations(p.info) {
-			if dest != *d.info.Destination && d.includes(dest) && t.shares(d, p.info, dest) {
+			if d.includes(dest) && t.shares(d, p.info, dest) && d.blocks(dest, t.needsDurable(p.info, dest)) {
 				t.assign(p.info, dest)
 			}
 		}

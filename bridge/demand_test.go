@@ -100,6 +100,11 @@ func TestDemand(t *testing.T) {
 			s.refusePattern()
 			s.table.removeSubscriber(subscriber{"client", "wide"})
 		}, want: "topic://a.b=NC-DS_near_a.b, topic://a.c"},
+		"durable demand is refused": {steps: func(s *scenario) {
+			s.addConsumer(1, "topic://a.>/=d")
+			s.addConsumer(2, "topic://a.>")
+			s.refusePattern()
+		}, want: "topic://a.>, topic://a.>=NC-DS_near_a.>"},
 		"narrower is not shared": {steps: func(s *scenario) { s.addConsumer(1, "queue://a.*"); s.addConsumer(2, "queue://a.>") },
 			want: "queue://a.*, queue://a.>"},
 		"composite":        {steps: func(s *scenario) { s.addConsumer(1, "queue://a,topic://b,queue://c?consumer.priority=2") }, want: "queue://a, queue://c, topic://b"},

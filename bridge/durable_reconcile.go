@@ -3,6 +3,7 @@ package bridge
 import (
 	"slices"
 
+	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -20,6 +21,7 @@ func (f *flow) reconcile() {
 		f.mu.restored = true
 		f.restore(source)
 	}
+	f.forgetDeleted(source)
 	for i, d := range f.terms.Static {
 		t.static(i, d)
 	}
@@ -49,6 +51,22 @@ func (f *flow) restore(stored []*wire.ConsumerInfo) {
 	}
 }
 
+// forgetDeleted splits the refused patterns whose subscriptions the source broker no longer stores. It
+// ignores those that the flow has created, because the list may be older. mu is held.
+func (f *flow) forgetDeleted(stored []*wire.ConsumerInfo) {
+	t := &f.mu.demands
+	for _, d := range slices.Clone(t.patterns) {
+		same := func(s *wire.ConsumerInfo) bool {
+			return subscriberOf(s) == subscriber{f.fromClient, d.info.SubscriptionName}
+		}
+		if d.refused && d.restored && !slices.ContainsFunc(stored, same) {
+			d.exists, d.restored = false, false
+			t.invalidate(d)
+			t.split(d)
+		}
+	}
+}
+
 // subscriptions returns the durable subscriptions of this broker in the form in which other brokers list theirs.
 func (n *Near) subscriptions() (all []*wire.ConsumerInfo) {
 	for _, d := range n.Durable() {
@@ -73,17 +91,12 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	}
 }
 
-// refresh reads the target's durable subscriptions again after the flow has subscribed to the
-// target's advisories. Otherwise the flow would miss a subscription that was created or deleted
-// between the login and that moment, because neither the first list nor an advisory shows the
-// change. A remote ActiveMQ broker is not asked again, because it sends the list only once.
-func (f *flow) refresh() {
-	if f.inward {
-		defer f.releaseUnlisted()
-		f.mu.Lock()
-		defer f.mu.Unlock()
+// relistAt reconciles the flow with the current durable subscriptions of one of its brokers. A remote
+// ActiveMQ broker is not asked, because it sends the list only once. mu is held.
+func (f *flow) relistAt(broker *peer.Peer) {
+	if broker == f.local {
 		f.reconcile()
-	} else if isQuorate(f.to) {
-		_ = f.to.Send(f.near.brokerInfo(), nil) // Bridge.watch notices a closed connection
+	} else if isQuorate(broker) {
+		_ = broker.Send(f.near.brokerInfo(), nil) // Bridge.watch notices a closed connection
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/quorate/quorate/openwire/peer"
 	"github.com/quorate/quorate/openwire/wire"
@@ -41,6 +42,7 @@ type flow struct {
 		last           int64 // last subscription number assigned
 		forwarded      uint64
 		inFlight       int
+		inFlightTo     map[inFlightKey]int
 		problem        string
 		risks          risks
 		remoteDurables []*wire.ConsumerInfo        // durable subscriptions at the remote broker
@@ -48,6 +50,7 @@ type flow struct {
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		started        bool
+		informed       bool                          // the flow learns of the target's consumers, or needs none
 		byNumber       map[int64]*demand             // by subscription number
 		temps          map[wire.Destination]struct{} // temporary destinations of the target, mirrored at the source
 		deletedTemps   map[wire.Destination]struct{} // temps that are deleted at the target but not yet at the source
@@ -59,7 +62,7 @@ type flow struct {
 
 func newFlow(near *Near, t *Terms, inward bool) *flow {
 	f := &flow{near: near, terms: t, inward: inward, joined: make(chan struct{}), relist: make(chan struct{}, 1)}
-	f.mu.unverified = map[*wire.ConsumerInfo]bool{}
+	f.mu.unverified, f.mu.inFlightTo = map[*wire.ConsumerInfo]bool{}, map[inFlightKey]int{}
 	f.mu.risks = risks{map[string]bool{}, map[wire.ProducerID]int64{}}
 	f.mu.last = firstDemand - 1
 	f.mu.byNumber, f.mu.temps, f.mu.deletedTemps = map[int64]*demand{}, map[wire.Destination]struct{}{}, map[wire.Destination]struct{}{}
@@ -94,12 +97,18 @@ func (f *flow) join(local *peer.Peer, nearClient, farClient string) {
 func (f *flow) start() {
 	_ = f.to.Send(&wire.ProducerInfo{ProducerID: f.to.Producer(producerNumber)}, nil) // Bridge.watch notices a closed connection
 	f.mu.Lock()
-	f.mu.started = true
+	f.mu.started, f.mu.informed = true, f.terms.StaticOnly
 	f.reconcile()
 	f.mu.Unlock()
-	if f.terms.StaticOnly {
-		return
+	if !f.terms.StaticOnly {
+		f.watchConsumers(0)
 	}
+}
+
+// watchConsumers subscribes to the target's advisories, and retries after a refusal. It then reads
+// the target's durable subscriptions again, because neither the first list nor an advisory shows a
+// change since the login.
+func (f *flow) watchConsumers(lastDelay time.Duration) {
 	topics := advisories + "Consumer.>"
 	if f.terms.VirtualDemand {
 		topics += "," + virtualConsumers + ">"
@@ -108,10 +117,18 @@ func (f *flow) start() {
 		topics += "," + advisories + "TempQueue," + advisories + "TempTopic"
 	}
 	_ = f.to.Send(&wire.ConsumerInfo{ConsumerID: f.to.Consumer(advisoryConsumer), Destination: &wire.Destination{Kind: wire.TypeTopic, Name: topics}, PrefetchSize: advisoryPrefetch, DispatchAsync: true}, func(err error) {
+		defer f.releaseUnlisted()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		const refusal = "cannot subscribe to the consumer advisories: "
 		if err == nil {
-			f.refresh()
-		} else if f.to.Err() == nil {
-			f.reportProblem("cannot subscribe to the consumer advisories: " + err.Error())
+			if f.mu.informed = true; strings.HasPrefix(f.mu.problem, refusal) {
+				f.mu.problem = ""
+			}
+			f.relistAt(f.to)
+		} else if delay := nextDelay(lastDelay); f.to.Err() == nil {
+			f.reportProblemLocked(refusal + err.Error())
+			time.AfterFunc(delay, func() { f.watchConsumers(delay) })
 		}
 	})
 }

@@ -112,12 +112,15 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 	if d == nil {
 		return nil, false
 	}
-	if f.mu.ending || d.phase > open {
-		d.skippedDeliveries = true
+	if f.mu.ending || d.phase > open || d.mustClose {
+		d.mustClose = true
 		return nil, false
 	}
 	d.inFlight++
 	f.mu.inFlight++
+	k := inFlightKey{d, *in.Destination}
+	f.mu.inFlightTo[k]++
+	resent := d.durable() || in.Destination.Kind == wire.TypeQueue // after a refusal
 	if isTopic(*in.Destination) {
 		if all := f.mu.demands.covering(*in.Destination); len(all) > 1 {
 			for _, o := range all {
@@ -126,7 +129,7 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 		}
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath)}, d.overlaps || isWildcardTopic(in.Destination)
+		hops: len(in.Message.BrokerPath), counted: k, follows: resent && f.mu.inFlightTo[k] > 1}, d.overlaps || isWildcardTopic(in.Destination)
 }
 
 // isWildcardTopic reports whether a message to d reaches the subscriptions of several topics.
@@ -163,6 +166,11 @@ func (f *flow) outgoing(in *wire.MessageDispatch) *wire.Message {
 	return m
 }
 
+type inFlightKey struct {
+	demand *demand
+	dest   wire.Destination
+}
+
 // A transfer is a message in flight, without its body.
 type transfer struct {
 	f          *flow
@@ -172,7 +180,9 @@ type transfer struct {
 	dest       *wire.Destination
 	id         *wire.MessageID
 	sender     string
-	hops       int         // before this bridge
+	hops       int // before this bridge
+	counted    inFlightKey
+	follows    bool        // the target must not accept the message ahead of a refused one; see wire.FollowingProducer
 	wildcard   bool        // see sentToWildcard
 	registered bool        // tracked by the dedup
 	skipped    bool        // this subscription did not forward the message
@@ -198,6 +208,9 @@ func (f *flow) settled(p *transfer, err error) {
 	d := p.demand
 	d.inFlight--
 	f.mu.inFlight--
+	if f.mu.inFlightTo[p.counted]--; f.mu.inFlightTo[p.counted] <= 0 {
+		delete(f.mu.inFlightTo, p.counted)
+	}
 	switch {
 	case err == nil:
 		f.consume(p)

@@ -3,6 +3,7 @@ package bridge
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/access"
@@ -10,19 +11,66 @@ import (
 	"github.com/quorate/quorate/client"
 )
 
-// startGuarded starts a broker at which the user app has all permissions, and the user net has them for one name.
-func startGuarded(t *testing.T, name, permitted string) *testBroker {
+// A guardedBroker has three users. app has all permissions, hr has those for "hr.>", and net has those of
+// the last grant.
+type guardedBroker struct {
+	*testBroker
+	guard atomic.Pointer[access.Guard]
+}
+
+const allAdvisories = advisories + ">"
+
+func guardFor(patterns []string) *access.Guard {
 	users, rights := access.NewUsers(), &access.Permissions{}
-	for user, pattern := range map[string]string{"app": ">", "net": permitted} {
+	for user, all := range map[string][]string{"app": {">"}, "hr": {"hr.>", allAdvisories}, "net": patterns} {
 		users.Add(user, user, user)
-		for _, kind := range []access.Kind{access.Queue, access.Topic} {
-			group := []string{user}
-			rights.Entries = append(rights.Entries, access.Entry{Kind: kind, Pattern: pattern, Read: group, Write: group, Admin: group})
+		for _, pattern := range all {
+			for _, kind := range []access.Kind{access.Queue, access.Topic} {
+				group := []string{user}
+				rights.Entries = append(rights.Entries, access.Entry{Kind: kind, Pattern: pattern, Read: group, Write: group, Admin: group})
+			}
 		}
 	}
-	rights.Entries = append(rights.Entries, access.Entry{Kind: access.Topic, Pattern: advisories + ">", Read: []string{"net"}})
-	g := &access.Guard{Login: users, Permissions: rights}
-	return startWith(t, broker.Config{Name: name, Access: func() *access.Guard { return g }}, 0)
+	return &access.Guard{Login: users, Permissions: rights}
+}
+
+func (g *guardedBroker) grant(patterns ...string) {
+	g.guard.Store(guardFor(patterns))
+	g.Broker.AccessChanged()
+}
+
+// A guardedLink is a link between guarded brokers.
+type guardedLink struct {
+	link
+	from, to *guardedBroker
+}
+
+// forEachGuarded runs a test in both directions. net has the advisories and a pattern at the source, and
+// all permissions at the target.
+func forEachGuarded(t *testing.T, name, permitted string, test func(t *testing.T, l guardedLink)) {
+	for _, fetched := range []bool{false, true} {
+		t.Run(fmt.Sprint(name, " fetched ", fetched), func(t *testing.T) {
+			t.Parallel()
+			begin := func(name, pattern string) *guardedBroker {
+				g := new(guardedBroker)
+				g.guard.Store(guardFor([]string{pattern, allAdvisories}))
+				g.testBroker = startWith(t, broker.Config{Name: name, Access: g.guard.Load}, 0)
+				return g
+			}
+			from, to := begin("source", permitted), begin("target", ">")
+			test(t, guardedLink{link{from.testBroker, to.testBroker, fetched}, from, to})
+		})
+	}
+}
+
+// upUntilRefused starts the link as net, and waits until its status names a refusal.
+func (l guardedLink) upUntilRefused(text string) {
+	l.up(asNet)
+	l.source.await("the refusal", func() bool { return strings.Contains(l.owner().network.Bridges()[0].Trouble, text) })
+}
+
+func (l guardedLink) subscribe(id, destination, durable string) *client.Subscription {
+	return l.target.consume(l.target.app(id), client.Spec{Destination: destination, Durable: durable})
 }
 
 func asNet(t *Terms) { t.User, t.Password, t.RemoteUser, t.RemotePassword = "net", "net", "net", "net" }
@@ -35,32 +83,103 @@ func (s *testBroker) app(id string) *client.Client {
 func TestRefusedPatternLeavesPermittedNames(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ kind, durable string }{{"queue", ""}, {"topic", ""}, {"topic", "d"}} {
-		for _, fetched := range []bool{false, true} {
-			for _, late := range []bool{false, true} {
-				t.Run(fmt.Sprint(c, " fetched ", fetched, " after the refusal ", late), func(t *testing.T) {
-					t.Parallel()
-					l, prefix := link{startGuarded(t, "source", "shop.orders"), startGuarded(t, "target", ">"), fetched}, "/"+c.kind+"/"
-					up := func() {
-						l.up(asNet)
-						l.source.await("the refusal", func() bool { return strings.Contains(l.owner().network.Bridges()[0].Trouble, "shop.>") })
-					}
-					l.target.consume(l.target.app("wide"), client.Spec{Destination: prefix + "shop.>", Selector: "x = 1", Durable: c.durable})
-					if late {
-						up()
-					}
-					sub := l.target.consume(l.target.app("narrow"), client.Spec{Destination: prefix + "shop.orders", Durable: c.durable})
-					if !late {
-						up()
-					}
-					if c.durable != "" {
-						l.source.awaitBridgeTopics("shop.orders")
-					} else {
-						l.source.awaitConsumers(c.kind+"://shop.orders", 1)
-					}
-					l.source.send(l.source.app(""), prefix+"shop.orders", "m")
-					l.target.receive(sub, "m")
-				})
-			}
+		for _, late := range []bool{false, true} {
+			forEachGuarded(t, fmt.Sprint(c, " after the refusal ", late), "shop.orders", func(t *testing.T, l guardedLink) {
+				prefix := "/" + c.kind + "/"
+				l.target.consume(l.target.app("wide"), client.Spec{Destination: prefix + "shop.>", Selector: "x = 1", Durable: c.durable})
+				if late {
+					l.upUntilRefused("shop.>")
+				}
+				sub := l.subscribe("narrow", prefix+"shop.orders", c.durable)
+				if !late {
+					l.upUntilRefused("shop.>")
+				}
+				if c.durable != "" {
+					l.source.awaitBridgeTopics("shop.orders")
+				} else {
+					l.source.awaitConsumers(c.kind+"://shop.orders", 1)
+				}
+				l.source.send(l.source.app(""), prefix+"shop.orders", "m")
+				l.target.receive(sub, "m")
+			})
 		}
 	}
+}
+
+// The messages wait in a stored subscription that the bridge may no longer read. The narrower subscriber gets
+// its own subscription only if an operator deletes that one.
+func TestWithdrawnPattern(t *testing.T) {
+	t.Parallel()
+	for _, deleted := range []bool{false, true} {
+		forEachGuarded(t, fmt.Sprint("deleted ", deleted), "shop.>", func(t *testing.T, l guardedLink) {
+			l.subscribe("wide", "/topic/shop.>", "d")
+			l.up(asNet)
+			l.source.awaitBridgeTopics("shop.>")
+			l.down()
+			sub := l.subscribe("narrow", "/topic/shop.orders", "d")
+			l.from.grant("shop.orders", allAdvisories)
+			l.upUntilRefused("shop.>")
+			if old := l.source.durables()[0]; deleted {
+				if err := l.source.Broker.DeleteDurable(t.Context(), old.Client, old.Name); err != nil {
+					t.Fatal(err)
+				}
+				l.source.awaitBridgeTopics("shop.orders")
+			}
+			l.source.send(l.source.app(""), "/topic/shop.orders", "m")
+			if !deleted {
+				l.from.grant("shop.>", allAdvisories)
+			}
+			l.target.receive(sub, "m")
+		})
+	}
+}
+
+// A bridge connects while its user lacks a topic, or also the advisories, at the target. It deletes the
+// subscription of a subscriber that is gone, but not that of an offline one.
+func TestPermissionsReturn(t *testing.T) {
+	t.Parallel()
+	for _, left := range []string{allAdvisories, "other"} {
+		forEachGuarded(t, left, ">", func(t *testing.T, l guardedLink) {
+			for _, name := range []string{"gone", "t"} {
+				c := l.target.app(name)
+				l.target.consume(c, client.Spec{Destination: "/topic/" + name, Durable: "d"})
+				c.Close()
+			}
+			l.up(asNet)
+			l.source.awaitBridgeTopics("gone", "t")
+			l.source.send(l.source.app(""), "/topic/t", "1")
+			l.target.awaitPending("t", 1)
+			l.down()
+			l.target.await("the deletion", func() bool { return l.target.Broker.DeleteDurable(t.Context(), "gone", "d") == nil })
+			if l.to.grant(left); left == allAdvisories {
+				l.up(asNet)
+			} else {
+				l.upUntilRefused("advisories")
+				l.to.grant(allAdvisories)
+			}
+			l.source.awaitBridgeTopics("t")
+			for _, d := range l.source.Broker.Destinations() {
+				if d.Durable != nil && d.Enqueued != 1 {
+					t.Errorf("%s was deleted and created again", d.Durable.Name)
+				}
+			}
+			l.source.send(l.source.app(""), "/topic/t", "2")
+			l.to.grant(">")
+			l.target.receive(l.subscribe("t", "/topic/t", "d"), "1", "2")
+		})
+	}
+}
+
+func TestRefusedConnectorYieldsToAnother(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", "shop.>", func(t *testing.T, l guardedLink) {
+		sub := l.subscribe("ann", "/topic/hr.pay", "d")
+		l.upUntilRefused("hr.pay")
+		l.up(func(t *Terms) {
+			t.Name, t.User, t.Password, t.RemoteUser, t.RemotePassword = "HR", "hr", "hr", "hr", "hr"
+		})
+		l.source.awaitBridgeTopics("hr.pay")
+		l.source.send(l.source.app(""), "/topic/hr.pay", "m")
+		l.target.receive(sub, "m")
+	})
 }

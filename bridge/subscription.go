@@ -23,22 +23,26 @@ const (
 // all its forwarded messages are confirmed, so any message that returns to its queue has not
 // reached the target, unless inDoubt is set.
 type subscription struct {
-	phase             phase
-	number            int64
-	inFlight          int  // forwarded messages that are not yet confirmed
-	skippedDeliveries bool // messages arrived while draining and must return to the source
-	inDoubt           bool // an unacknowledged message may have reached the target
-	paused            bool // waiting for a retry after a failure
-	refused           bool // the source refused the last subscribe request, and stores no messages for it
-	consumed          bool // the subscribe request named at least one consumer
-	overlaps          bool // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
-	delay             time.Duration
+	phase     phase
+	number    int64
+	inFlight  int  // forwarded messages that are not yet confirmed
+	mustClose bool // delivered messages were refused or not forwarded, and return to the source only at the close
+	inDoubt   bool // an unacknowledged message may have reached the target
+	paused    bool // waiting for a retry after a failure
+	refused   bool // the source refused the last subscribe request
+	consumed  bool // the subscribe request named at least one consumer
+	overlaps  bool // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
+	delay     time.Duration
 }
 
 const (
 	minRetryDelay = time.Second
 	maxRetryDelay = 30 * time.Second
 )
+
+func nextDelay(last time.Duration) time.Duration {
+	return min(max(2*last, minRetryDelay), maxRetryDelay)
+}
 
 // applyChanges opens and closes subscriptions to match the changed demands. mu is held.
 func (f *flow) applyChanges() {
@@ -80,12 +84,12 @@ func (f *flow) step(d *demand) {
 func (f *flow) stepOpen(d *demand, wanted bool) {
 	switch d.phase {
 	case open:
-		if !wanted || f.outdated(d) {
-			d.phase, d.skippedDeliveries, d.probing = draining, false, false
+		if !wanted || d.mustClose || f.outdated(d) {
+			d.phase, d.probing = draining, false
 			f.stepOpen(d, wanted)
 		}
 	case draining:
-		if wanted && !d.skippedDeliveries && !f.outdated(d) {
+		if wanted && !d.mustClose && !f.outdated(d) {
 			d.phase = open
 		} else if d.inFlight == 0 {
 			f.unsubscribe(d)
@@ -110,7 +114,7 @@ func (f *flow) outdated(d *demand) bool {
 func (f *flow) subscribe(d *demand) {
 	t := f.terms
 	f.mu.last++
-	d.phase, d.number, d.consumed = opening, f.mu.last, len(d.members) > 0
+	d.phase, d.number, d.consumed, d.mustClose = opening, f.mu.last, len(d.members) > 0, false
 	f.mu.byNumber[d.number] = d
 	info := d.info
 	info.ConsumerID, info.PrefetchSize, info.DispatchAsync, info.NetworkSubscription = f.consumer(d), int32(t.Prefetch), true, true
@@ -152,6 +156,8 @@ func priorityPenalty(brokers int) int {
 
 // onSubscribed handles the response to a subscribe request.
 func (f *flow) onSubscribed(d *demand, err error) {
+	var next []claimant
+	defer func() { notifyClaimants(next) }()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.from.Err() != nil {
@@ -164,8 +170,11 @@ func (f *flow) onSubscribed(d *demand, err error) {
 	} else {
 		d.exists = d.durable()
 	}
-	if d.refused = err != nil && !d.exists; d.refused {
+	if d.refused = err != nil; d.collectsNothing() {
 		f.mu.demands.split(d)
+		next = f.near.claims.release(f, d.has) // another connector may have the permission
+	} else if d.refused && hasWildcardChar(d.info.Destination.Name) {
+		f.relistAt(f.from) // an operator may have deleted the subscription
 	}
 	f.mu.demands.invalidate(d)
 	f.applyChanges()
@@ -175,10 +184,10 @@ func (f *flow) onSubscribed(d *demand, err error) {
 // messages was refused. mu is held.
 func (f *flow) pause(d *demand, cause error) {
 	f.reportProblemLocked(destination(d.info.Destination).String() + ": " + cause.Error())
-	if d.drained = false; d.paused {
+	if d.drained, d.mustClose = false, true; d.paused {
 		return
 	}
-	d.paused, d.delay = true, min(max(2*d.delay, minRetryDelay), maxRetryDelay)
+	d.paused, d.delay = true, nextDelay(d.delay)
 	f.later(d.delay, d, func() { d.paused = false })
 }
 

@@ -114,6 +114,9 @@ func (f *flow) prepare(m *wire.Message, d *demand) (*peer.Peer, error) {
 func (f *flow) transmit(via *peer.Peer, p *transfer, in *wire.MessageDispatch) error {
 	m := f.outgoing(in)
 	if via == nil {
+		if p.follows && isQuorate(f.to) {
+			m.ProducerID = f.to.Producer(wire.FollowingProducer)
+		}
 		return f.to.Send(m, p.settle)
 	}
 	m.ProducerID = via.Producer(producerNumber)

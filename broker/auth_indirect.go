@@ -75,10 +75,14 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 // which the configuration demands, so it needs the permissions of a migration. The admin permission
 // alone is not enough, because applications have it to create their destinations.
 func (c *localConn) mayImport(d message.Destination) error {
-	if err := c.may(access.Write, message.Destination{Kind: message.Queue, Name: "Quorate.Migration"}); err != nil {
+	if err := c.mayMigrate(); err != nil {
 		return err
 	}
 	return c.mayAll(access.Create, d)
+}
+
+func (c *localConn) mayMigrate() error {
+	return c.may(access.Write, message.Destination{Kind: message.Queue, Name: "Quorate.Migration"})
 }
 
 // ignoresRequest confirms a scheduler or statistics request without executing it, if another broker has

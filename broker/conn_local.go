@@ -21,6 +21,8 @@ type localConn struct {
 
 	lastPermit permit     // caches the last successful write check; zero before the first
 	nextTag    requestTag // set by a relay for the duration of a send
+
+	refused map[message.Destination]error // the destinations whose last forwarded message found no space
 }
 
 // newLine returns a new request queue.

@@ -43,6 +43,8 @@ type Error struct {
 	Op     string // the operation, such as "send" or "commit"; empty if the text is ActiveMQ's
 	Detail string // a readable description, including any limit and its usage
 	Err    error  // the cause, may be nil
+
+	noSpace bool // flow control has refused a message that can fit later
 }
 
 // Error returns the operation, the detail and the cause in one line.

@@ -538,7 +538,7 @@ func (b *blockedSend) refuse() error {
 	if b.timer != nil {
 		text += fmt.Sprintf("; timed out after %v", b.u.r.cfg.Limits.SendTimeout)
 	}
-	return &Error{Kind: KindResourceLimit, Op: "send", Detail: text}
+	return &Error{Kind: KindResourceLimit, Op: "send", Detail: text, noSpace: true}
 }
 
 // stop makes later calls of wait fail at once.

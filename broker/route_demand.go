@@ -33,12 +33,11 @@ func (c *localConn) TopicDemand() (durables []store.Subscription, consumers []Sp
 	return durables, consumers
 }
 
-// mayWatch reports whether the connection may read or write a topic, and may also read the
-// advisories about the topic's consumers. A pattern or a list needs only the advisories, because a
-// bridge may write just a part of it, and deletes its subscription for a subscriber that it cannot see.
+// mayWatch reports whether the connection may read the advisories about a topic's consumers. It needs no
+// permission for the topic itself, because a bridge deletes its subscription for a subscriber that it cannot see.
 func (c *localConn) mayWatch(d message.Destination) bool {
 	list, err := d.Split()
-	if err != nil || len(list) == 1 && !hasWildcard(d.Name) && c.mayAll(access.Read, d) != nil && c.mayAll(access.Write, d) != nil {
+	if err != nil {
 		return false
 	}
 	return !slices.ContainsFunc(list, func(one message.Destination) bool {

@@ -7,8 +7,7 @@ import (
 	"github.com/quorate/quorate/store"
 )
 
-// A user who may only publish to a topic needs the read permission for its advisories to see its
-// subscribers.
+// A user who may not read a topic needs the read permission for its advisories to see its subscribers.
 func TestTopicDemandNeedsPermission(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
@@ -21,7 +20,7 @@ func TestTopicDemandNeedsPermission(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for user, want := range map[string][2]int{"a": {0, 0}, "w": {0, 0}, "r": {1, 0}, "wa": {1, 1}, "ra": {1, 1}} {
+	for user, want := range map[string][2]int{"a": {1, 1}, "w": {0, 0}, "r": {1, 0}, "wa": {1, 1}, "ra": {1, 1}} {
 		if durables, consumers := r.login(user).c.TopicDemand(); [2]int{len(durables), len(consumers)} != want {
 			t.Errorf("%s sees %d durable subscriptions and %d consumers, want %v", user, len(durables), len(consumers), want)
 		}
@@ -32,8 +31,7 @@ func TestTopicDemandListsWiderSubscribers(t *testing.T) {
 	r := newRig(t, func(c *Config) {
 		withPermissions(c)
 		p := c.Access().Permissions
-		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: []string{"a"}},
-			access.Entry{Kind: access.Topic, Pattern: "t.orders", Write: []string{"a"}})
+		p.Entries = append(p.Entries, access.Entry{Kind: access.Topic, Pattern: "ActiveMQ.Advisory.>", Read: []string{"a"}})
 	})
 	for _, topic := range []string{"t.>", "t.orders,t.local"} {
 		r.must(r.b.CreateDurable(t.Context(), store.Subscription{Client: "c", Name: topic, Topic: topic}))
@@ -41,6 +39,22 @@ func TestTopicDemandListsWiderSubscribers(t *testing.T) {
 	for user, want := range map[string]int{"a": 2, "w": 0} {
 		if durables, _ := r.login(user).c.TopicDemand(); len(durables) != want {
 			t.Errorf("%s sees %d durable subscriptions, want %d", user, len(durables), want)
+		}
+	}
+}
+
+// A shared subscription gives its creator the client id in its name, so a connection id must not be enough.
+func TestOnlyAMigrationNamesASharedSubscription(t *testing.T) {
+	r := newRig(t, func(c *Config) {
+		withPermissions(c)
+		p := c.Access().Permissions
+		p.Entries = append(p.Entries, access.Entry{Kind: access.Queue, Pattern: "Quorate.Migration", Write: []string{"root"}})
+	})
+	for user, want := range map[string]bool{"ra": false, "root": true} {
+		c, err := r.b.Connect(ConnInfo{ID: migrationConnPrefix + user, ClientID: sharedPrefix + user, User: user, Password: "pw"}, &client{t: t, closed: make(chan error, 1)})
+		r.must(err)
+		if _, err := c.Subscribe(Spec{Destination: topicNamed("t.t"), DurableName: "s"}); (err == nil) != want {
+			t.Errorf("%s: %v", user, err)
 		}
 	}
 }

@@ -48,6 +48,9 @@ func (c *localConn) Send(m *message.Message, tx *Tx, done func(error)) error {
 }
 
 func (c *localConn) SendFrom(p Producer, m *message.Message, tx *Tx, done func(error)) error {
+	if p.Forwarded {
+		return c.sendForwarded(p, m, tx, done)
+	}
 	return c.sendTo(outgoing{msg: m, producer: p}, tx, done)
 }
 

@@ -34,6 +34,10 @@ type Producer struct {
 	// several bridges with different logins, so its duplicate detection is shared among all users
 	// who may remove messages from the destination.
 	Forwarded bool
+
+	// Follows marks a forwarded message that was sent before the previous one to its destination was
+	// confirmed. If that one has found no space, this one is refused too, so that it cannot overtake the resend.
+	Follows bool
 }
 
 // ProducerWindow is the number of most recent sequence numbers that are remembered for each

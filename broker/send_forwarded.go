@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,22 @@ import (
 
 // A message that a bridge forwards can arrive several times, over different routes and with different
 // logins. This file decides whether a later copy is dropped, flagged or passed only to bridges.
+
+// sendForwarded keeps the pipelined messages of a bridge in order while flow control refuses them; see
+// Producer.Follows. They fail at once, so they do not hold up the bridge's other destinations.
+func (c *localConn) sendForwarded(p Producer, m *message.Message, tx *Tx, done func(error)) error {
+	to := m.Destination
+	if err := c.refused[to]; err != nil && p.Follows {
+		return err
+	}
+	delete(c.refused, to)
+	p.Follows = false // the keys of two copies must be equal
+	err := c.sendTo(outgoing{msg: m, producer: p}, tx, done)
+	if e, ok := errors.AsType[*Error](err); ok && e.noSpace {
+		put(&c.refused, to, err)
+	}
+	return err
+}
 
 // sharedKeys relates a forwarded message to the copies that take other routes.
 type sharedKeys struct {

@@ -133,6 +133,11 @@ func (s *Subscription) admitDurable(want *store.Subscription, held, old *charge)
 		return nil
 	}
 	c := s.conn
+	if s.spec.Group == "" && IsShared(want) && c.migrates() { // any client can choose the connection id of a migration
+		if err := c.mayMigrate(); err != nil {
+			return err
+		}
+	}
 	if err := c.mayAddDurable(want); err != nil {
 		return err
 	}

@@ -134,6 +134,7 @@ func (c *connection) producerOf(w *wire.Message) broker.Producer {
 		suffix += fmt.Sprintf(" returned %d", n)
 	}
 	p := broker.Producer{Forwarded: c.bridge != ""}
+	p.Follows = p.Forwarded && c.wireCache.quorateClient && w.ProducerID != nil && w.ProducerID.Value == wire.FollowingProducer
 	key := ""
 	switch {
 	case !p.Forwarded:

@@ -37,6 +37,7 @@ type Producer struct {
 	New       bool
 	ID        string
 	Forwarded bool
+	Follows   bool
 }
 
 // A RequestKind selects the operation of a Request.
@@ -73,6 +74,7 @@ const (
 	FlagNew                                // Producer.New
 	FlagForwarded                          // Producer.Forwarded
 	FlagBarrier                            // no request of the connection may overtake the request
+	FlagFollows                            // Producer.Follows
 )
 
 // Has reports whether one of the flags is set.
@@ -102,6 +104,9 @@ func (q *Request) AppendFields(b []byte) []byte {
 	}
 	if q.Producer.Forwarded {
 		flags |= FlagForwarded
+	}
+	if q.Producer.Follows {
+		flags |= FlagFollows
 	}
 	b = AppendNumbers(b, uint64(q.Kind), uint64(flags), q.Number, q.Conn, q.Line, q.Sub, q.Tx)
 	for _, n := range q.Args {
@@ -141,7 +146,7 @@ func (q *Request) Decode(payload []byte, keep func([]byte) []byte) (err error) {
 		}
 	}
 	if q.Kind == RequestSend {
-		q.Producer = Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(), New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded)}
+		q.Producer = Producer{Name: string(r.Bytes()), ID: string(r.Bytes()), Sequence: r.Uvarint(), New: q.Has(FlagNew), Forwarded: q.Has(FlagForwarded), Follows: q.Has(FlagFollows)}
 		q.Message, err = readMessage(r, keep)
 	}
 	if r.Bad {

@@ -111,3 +111,7 @@ func (x *DestinationInfo) fields(c *coder) {
 	c.long(&x.Timeout)
 	list(c, &x.BrokerPath)
 }
+
+// FollowingProducer is the ProducerID.Value with which a bridge between Quorate brokers sends a message
+// while an earlier one to the same destination is unconfirmed. The receiver keeps the two in order.
+const FollowingProducer = 2
