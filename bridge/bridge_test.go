@@ -218,7 +218,7 @@ func TestRefusedTopicMessage(t *testing.T) {
 	near.awaitConsumers("topic://t", 1)
 	here := near.client()
 	near.send(here, "/topic/t", "too long")
-	near.await("the refusal", func() bool { return near.network.Bridges()[0].Trouble != "" })
+	near.awaitTrouble("the limit for one message")
 	near.send(here, "/topic/t", "short")
 	far.receive(sub, "short")
 }
@@ -231,7 +231,7 @@ func TestRefused(t *testing.T) {
 	near.connect(far, func(t *Terms) { t.Static = []message.Destination{queue("q")} })
 	here := near.client()
 	near.send(here, "/queue/q", "too long")
-	near.await("the refusal", func() bool { return near.network.Bridges()[0].Trouble != "" })
+	near.awaitTrouble("the limit for one message")
 	near.awaitConsumers("queue://q", 0)
 	if near.receive(near.consume(here, client.Spec{Destination: "/queue/q"}), "too long").Redelivered() {
 		t.Error("the message has the redelivered flag")

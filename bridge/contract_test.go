@@ -149,7 +149,7 @@ func TestRefusedMessageWaitsForDurableSubscriber(t *testing.T) {
 	l.up()
 	l.source.awaitBridgeTopics("t")
 	l.source.post(topics("t")[0], "", "too long")
-	l.source.await("the refusal", func() bool { return l.source.network.Bridges()[0].Trouble != "" })
+	l.source.awaitTrouble("the limit for one message")
 	l.down()
 	l.target = start(t, "target")
 	sub := l.target.resume("ann", "t")
@@ -237,7 +237,7 @@ func TestOrderAtAFullTarget(t *testing.T) {
 				}
 				l.source.send(l.source.client(), spec.Destination, numbers(1, 30)...)
 				l.up()
-				l.source.await("the refusal", func() bool { return l.owner().network.Bridges()[0].Trouble != "" })
+				l.owner().awaitTrouble("is Full")
 				l.target.receive(sub, numbers(1, 30)...)
 			})
 		}
@@ -252,7 +252,7 @@ func TestPauseEndsWhileMessagesAreInFlight(t *testing.T) {
 	source.send(source.client(), "/queue/q", "too long", "m")
 	target.Hold(true, false)
 	source.connect(target)
-	source.await("the refusal", func() bool { return source.network.Bridges()[0].Trouble != "" })
+	source.awaitTrouble("the limit for one message")
 	f := source.network.near.registry.all()[0].firstFlow()
 	source.await("the end of the pause", func() bool {
 		f.mu.Lock()
@@ -263,6 +263,36 @@ func TestPauseEndsWhileMessagesAreInFlight(t *testing.T) {
 	target.Hold(false, false)
 	target.receive(sub, "m")
 	source.receive(source.consume(source.client(), client.Spec{Destination: "/queue/q"}), "too long")
+}
+
+// The only consumer restarts while its old subscription at the source still holds messages.
+func TestNewSubscriptionWaitsForTheOld(t *testing.T) {
+	t.Parallel()
+	source, target := start(t, "source"), start(t, "target")
+	first, producer := target.client(), source.client()
+	target.consume(first, client.Spec{Destination: "/queue/q"})
+	source.connect(target, func(t *Terms) { t.Conduit = false })
+	source.awaitConsumers("queue://q", 1)
+	f := source.network.near.registry.all()[0].firstFlow()
+	awaitDemands := func(description string, cond func(all []*demand) bool) {
+		source.await(description, func() bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return cond(f.mu.demands.byName[protocolDestination(queue("q"))])
+		})
+	}
+	target.Hold(true, false)
+	source.send(producer, "/queue/q", "1")
+	awaitDemands("a message in flight", func(all []*demand) bool { return all[0].inFlight == 1 })
+	first.Close()
+	awaitDemands("the end of the demand", func(all []*demand) bool { return all[0].ending() })
+	source.send(producer, "/queue/q", "2")
+	awaitDemands("a skipped delivery", func(all []*demand) bool { return all[0].mustClose })
+	sub := target.consume(target.client(), client.Spec{Destination: "/queue/q"})
+	awaitDemands("the new demand", func(all []*demand) bool { return len(all) == 2 && all[1].phase != opening })
+	source.send(producer, "/queue/q", numbers(3, 20)...)
+	target.Hold(false, false)
+	target.receive(sub, numbers(1, 20)...)
 }
 
 func (b *Bridge) firstFlow() *flow {

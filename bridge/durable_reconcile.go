@@ -82,7 +82,7 @@ func (f *flow) onDurableList(info *wire.BrokerSubscriptionInfo) {
 	defer f.releaseUnlisted()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.mu.haveList = true
+	f.mu.haveList, f.mu.informed = true, f.mu.informed || f.mu.watching
 	f.mu.remoteDurables = slices.DeleteFunc(info.SubscriptionInfos, func(s *wire.ConsumerInfo) bool {
 		return s == nil || s.Destination == nil || s.Destination.Kind != wire.TypeTopic
 	})

@@ -50,7 +50,8 @@ type flow struct {
 		restored       bool                        // the flow's subscriptions at the source broker are in the table
 		unverified     map[*wire.ConsumerInfo]bool // subscribers that may have been deleted; see markUnverified
 		started        bool
-		informed       bool                          // the flow learns of the target's consumers, or needs none
+		watching       bool                          // the target has accepted the subscription to its advisories
+		informed       bool                          // the flow knows the target's subscribers, or needs none
 		byNumber       map[int64]*demand             // by subscription number
 		temps          map[wire.Destination]struct{} // temporary destinations of the target, mirrored at the source
 		deletedTemps   map[wire.Destination]struct{} // temps that are deleted at the target but not yet at the source
@@ -122,7 +123,9 @@ func (f *flow) watchConsumers(lastDelay time.Duration) {
 		defer f.mu.Unlock()
 		const refusal = "cannot subscribe to the consumer advisories: "
 		if err == nil {
-			if f.mu.informed = true; strings.HasPrefix(f.mu.problem, refusal) {
+			f.mu.watching = true
+			f.mu.informed = lastDelay == 0 || f.inward || !isQuorate(f.to) // otherwise the first list has omitted subscribers
+			if strings.HasPrefix(f.mu.problem, refusal) {
 				f.mu.problem = ""
 			}
 			f.relistAt(f.to)

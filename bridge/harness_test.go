@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -187,6 +188,12 @@ func (s *testBroker) awaitConsumers(d string, consumers int) {
 		}
 		return consumers == 0
 	})
+}
+
+// awaitTrouble waits until the status of the first bridge contains a text.
+func (s *testBroker) awaitTrouble(text string) {
+	s.t.Helper()
+	s.await("the error "+text, func() bool { return strings.Contains(s.network.Bridges()[0].Trouble, text) })
 }
 
 // await polls until cond returns true.

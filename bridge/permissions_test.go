@@ -1,14 +1,19 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
-	"strings"
+	"maps"
+	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/client"
+	"github.com/quorate/quorate/openwire/peer"
+	"github.com/quorate/quorate/openwire/wire"
 )
 
 // A guardedBroker has three users. app has all permissions, hr has those for "hr.>", and net has those of
@@ -66,7 +71,7 @@ func forEachGuarded(t *testing.T, name, permitted string, test func(t *testing.T
 // upUntilRefused starts the link as net, and waits until its status names a refusal.
 func (l guardedLink) upUntilRefused(text string) {
 	l.up(asNet)
-	l.source.await("the refusal", func() bool { return strings.Contains(l.owner().network.Bridges()[0].Trouble, text) })
+	l.owner().awaitTrouble(text)
 }
 
 func (l guardedLink) subscribe(id, destination, durable string) *client.Subscription {
@@ -179,6 +184,68 @@ func TestRefusedConnectorYieldsToAnother(t *testing.T) {
 			t.Name, t.User, t.Password, t.RemoteUser, t.RemotePassword = "HR", "hr", "hr", "hr", "hr"
 		})
 		l.source.awaitBridgeTopics("hr.pay")
+		l.source.send(l.source.app(""), "/topic/hr.pay", "m")
+		l.target.receive(sub, "m")
+	})
+}
+
+// imitate opens a consumer as the user hr, with fields that an ordinary client would not choose.
+func (s *testBroker) imitate(info wire.ConsumerInfo) *peer.Peer {
+	s.t.Helper()
+	conn, err := net.Dial("tcp", s.address)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	p, err := peer.Open(s.ctx(), conn, peer.Options{Inactivity: -1, Login: wire.ConnectionInfo{UserName: "hr", Password: "hr"}})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { p.Break(peer.ErrClosed) })
+	info.ConsumerID = cmp.Or(info.ConsumerID, p.Consumer(1))
+	if err := p.Ask(s.ctx(), &info); err != nil {
+		s.t.Fatal(err)
+	}
+	return p
+}
+
+// The user hr opens and closes a consumer with the id of another user's consumer.
+func TestConsumerIDOfAnotherUser(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		sub := l.subscribe("ann", "/topic/shop.news", "")
+		l.up(asNet)
+		l.source.awaitConsumers("topic://shop.news", 1)
+		claims := l.owner().network.near.claims
+		claims.mu.Lock()
+		id := slices.Collect(maps.Keys(claims.held))[0].consumer
+		claims.mu.Unlock()
+		p := l.target.imitate(wire.ConsumerInfo{ConsumerID: &id, Destination: new(protocolDestination(queue("hr.q")))})
+		l.source.awaitConsumers("queue://hr.q", 1)
+		p.Close()
+		l.source.awaitConsumers("queue://hr.q", 0)
+		l.source.send(l.source.app(""), "/topic/shop.news", "m")
+		l.target.receive(sub, "m")
+	})
+}
+
+// A reader at the source claims to be a bridge to the target, before the real bridge subscribes.
+func TestReaderDoesNotDisplaceABridge(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		guard := guardFor([]string{">"})
+		for i := range guard.Permissions.Entries {
+			if e := &guard.Permissions.Entries[i]; e.Pattern == "hr.>" {
+				e.Write, e.Admin = nil, nil
+			}
+		}
+		l.from.guard.Store(guard)
+		l.source.send(l.source.app(""), "/topic/hr.pay", "creates the topic")
+		id := &wire.BrokerID{Value: "target"}
+		l.source.imitate(wire.ConsumerInfo{Destination: new(protocolDestination(topics("hr.pay")[0])), BrokerPath: []*wire.BrokerID{id},
+			AdditionalPredicate: &wire.NetworkBridgeFilter{NetworkBrokerID: id, MessageTTL: 1, ConsumerTTL: 1}})
+		sub := l.subscribe("ann", "/topic/hr.pay", "")
+		l.up(asNet)
+		l.source.awaitConsumers("topic://hr.pay", 2)
 		l.source.send(l.source.app(""), "/topic/hr.pay", "m")
 		l.target.receive(sub, "m")
 	})

@@ -33,6 +33,7 @@ type subscription struct {
 	consumed  bool // the subscribe request named at least one consumer
 	overlaps  bool // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
 	delay     time.Duration
+	waiters   []*demand // they subscribe when this subscription is no longer ending; see predecessor
 }
 
 const (
@@ -71,12 +72,40 @@ func (f *flow) step(d *demand) {
 	case d.phase != closed:
 		f.stepOpen(d, wanted)
 	case wanted:
-		f.subscribe(d)
+		if o := f.mu.demands.predecessor(d); o == nil {
+			f.subscribe(d)
+		} else if !slices.Contains(o.waiters, d) {
+			o.waiters = append(o.waiters, d)
+		}
 	case !d.wanted():
 		f.mu.demands.drop(d)
 	case d.tooWide():
 		f.mu.demands.narrow(d)
 	}
+	if !d.ending() {
+		f.mu.demands.changed, d.waiters = append(f.mu.demands.changed, d.waiters...), nil
+	}
+}
+
+func (d *demand) ending() bool { return d.phase > open || d.phase != closed && !d.wanted() }
+
+// predecessor returns a subscription that is ending and may hold messages of the queues of d, or nil.
+// Those messages return to their queue at its close, so a new subscription would overtake them.
+func (t *table) predecessor(d *demand) *demand {
+	dest := *d.info.Destination
+	if isTopic(dest) {
+		return nil
+	}
+	others := t.covering(dest)
+	if hasWildcardChar(dest.Name) {
+		others = append(others, slices.Collect(t.each())...)
+	}
+	for _, o := range others {
+		if o.ending() && (o.includes(dest) || d.includes(*o.info.Destination)) {
+			return o
+		}
+	}
+	return nil
 }
 
 // stepOpen closes a subscription that is unwanted or outdated. The subscription first drains until

@@ -31,6 +31,7 @@ type edgeConn struct {
 	dismissed   bool // see dismiss
 	replaced    bool // see replacedConn
 	targeted    bool // SendTo was called
+	outOfSpace  bool // a limit has refused a forwarded message
 	exposed     bool // a temporary queue or non-durable subscription may have got a persistent message
 
 	salvage      *edgeSalvage // nil unless the connection has outlasted its session

@@ -172,6 +172,8 @@ func (ec *edgeConn) whyNotResumable() string {
 	switch {
 	case ec.ended, ec.replaced:
 		return "the previous master had closed it"
+	case ec.outOfSpace: // the next master would accept the messages behind that one; see Producer.Follows
+		return "the previous master had refused a message of the bridge"
 	case !ec.established && ec.closing: // the login could replace the client's next connection
 		return "the client has disconnected during its login"
 	case ec.targeted && ec.browses(): // the browser may be the target of its sends

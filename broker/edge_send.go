@@ -160,6 +160,7 @@ func (q *edgeRequest) sendAnswered(a *answer) {
 		if stopsAt(&q.ec.login, a.err) && !q.Has(relaywire.FlagAwaited) {
 			q.ec.ended = true // the next master must not execute the later sends either
 		}
+		q.ec.outOfSpace = q.ec.outOfSpace || q.Producer.Forwarded && KindOf(a.err) == KindResourceLimit
 		delete(q.ec.accepting, maphash.Comparable(destinationSeed, q.Message.Destination))
 	case q.inTx != nil:
 		q.inTx.record(q)

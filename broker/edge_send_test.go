@@ -71,6 +71,33 @@ func TestNoSendOvertakesOneThatALimitRefused(t *testing.T) {
 	}
 }
 
+// A bridge resends a refused message. The next master must not accept the one that the edge holds behind it.
+func TestNoForwardedMessageOvertakesARefusedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := withPolicy(func(p *broker.Policy) { p.QueueMessages = 1 })
+		cfg.Limits.SendTimeout = 100 * time.Millisecond
+		k := newCluster(t, cfg)
+		c, err := dial(t, k.a.Broker(), broker.ConnInfo{Via: "other"})
+		check(t, err)
+		forward := func(text string) <-chan error {
+			done := make(chan error, 1)
+			check(t, c.SendFrom(broker.Producer{Forwarded: true, Follows: true}, stored(q, text), nil, func(err error) { done <- err }))
+			return done
+		}
+		check(t, await(t, forward("first")))
+		refused := forward("refused")
+		synctest.Wait()
+		k.a.LoseRequests()
+		later := forward("later")
+		wantKind(t, await(t, refused), broker.KindResourceLimit)
+		check(t, k.Broker.Purge(t.Context(), "q"))
+		k.Crash()
+		if err := await(t, later); err == nil || k.pending("q") != 0 {
+			t.Errorf("the later send has the outcome %v, and the queue has %d messages", err, k.pending("q"))
+		}
+	})
+}
+
 func TestBlockedProducerHasAWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, c := withFullQueue(t)

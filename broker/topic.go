@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/access"
 	"github.com/quorate/quorate/message"
 )
 
@@ -51,11 +52,13 @@ type shardSources struct {
 // alreadyForwarded reports whether the remote broker of l already receives the topic's messages
 // over another connection. That happens if each broker has a duplex connector to the other, and it
 // would duplicate the messages. As in ActiveMQ, the first subscription is used, and the others are
-// on standby. The registry's lock is held.
+// on standby. Any reader can claim to be a bridge, so the first must have the same user or one who may
+// remove the topic's messages. The registry's lock is held.
 func (t *topic) alreadyForwarded(l *source) bool {
 	to := l.sub.spec.adjacentBroker()
 	return to != "" && slices.ContainsFunc(t.listeners(), func(o *source) bool {
-		return o.sub.spec.adjacentBroker() == to && o.sub.spec.Selector == l.sub.spec.Selector && !o.sub.conn.is(l.sub.conn)
+		return o.sub.spec.adjacentBroker() == to && o.sub.spec.Selector == l.sub.spec.Selector && !o.sub.conn.is(l.sub.conn) &&
+			(o.sub.conn.Sender() == l.sub.conn.Sender() || o.sub.conn.mayAll(access.Delete, t.dest) == nil)
 	})
 }
 

@@ -52,7 +52,8 @@ type connection struct {
 	digest    [sha256.Size]byte // see loginDigest
 	loggedOut chan struct{}     // created on the connection's RemoveInfo; closed when the logout is complete
 
-	newest atomic.Uint64 // highest ID of a delivery sent to the client
+	newest     atomic.Uint64 // highest ID of a delivery sent to the client
+	foreignIDs atomic.Int64  // see publicID
 
 	byPriority atomic.Bool // an acknowledgement has shown that the client sorts its prefetched messages by priority
 	rolledBack atomic.Bool // the client has rolled back a transaction, see strayAcks

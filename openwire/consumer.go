@@ -33,6 +33,15 @@ type consumer struct {
 	flush    flushState
 }
 
+// publicID returns the ID that advisories show for a consumer. It replaces one that names another
+// connection, because a client could otherwise tell bridges that another user's consumer has closed.
+func (c *connection) publicID(id wire.ConsumerID) string {
+	if id.ConnectionID != c.id.Value {
+		id = wire.ConsumerID{ConnectionID: c.id.Value, SessionID: -2, Value: c.foreignIDs.Add(1)} // no client uses this session
+	}
+	return id.String()
+}
+
 // subscribe creates a subscription. After a failover the client starts with a prefetch of 0, and
 // raises it when it is ready.
 func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err error) {
@@ -44,7 +53,7 @@ func (c *connection) subscribe(l *sessionQueue, info *wire.ConsumerInfo) (err er
 	spec := broker.Spec{
 		Destination: k.from, Prefetch: int(info.PrefetchSize), DurableName: info.SubscriptionName, Durable: info.BlankSubscription && k.from.Kind == message.Topic,
 		Selector: info.Selector, Browser: info.Browser, NoLocal: info.NoLocal, Exclusive: info.Exclusive, Priority: int(info.Priority),
-		Retroactive: info.Retroactive, MaxWaiting: int(max(info.MaximumPendingMessageLimit, 0)), Redelivers: true, ID: info.ConsumerID.String(), Value: k,
+		Retroactive: info.Retroactive, MaxWaiting: int(max(info.MaximumPendingMessageLimit, 0)), Redelivers: true, ID: c.publicID(*info.ConsumerID), Value: k,
 		Via: formatPath(info.BrokerPath), Backfill: info.Retroactive && c.bridge == "" && !info.NetworkSubscription,
 	}
 	if filter, ok := info.AdditionalPredicate.(*wire.NetworkBridgeFilter); ok && spec.DurableName == "" {

@@ -39,8 +39,9 @@ const (
 // destinations that the operations need.
 type fixture struct {
 	*station.Station
-	t     *testing.T
-	guard atomic.Pointer[access.Guard]
+	t       *testing.T
+	guard   atomic.Pointer[access.Guard]
+	bridged *broker.Broker // the broker whose bridge fetches messages, or nil
 }
 
 func queue(name string) message.Destination {

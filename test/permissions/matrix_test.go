@@ -73,6 +73,14 @@ func offer(f *fixture) {
 }
 
 func dispatched(f *fixture) (n uint64) {
+	if f.bridged != nil { // the broker also counts a dispatch to a connection that it has just closed
+		for _, d := range f.bridged.Destinations() {
+			if d.Destination == queue("shop.stock") {
+				n += d.Enqueued
+			}
+		}
+		return n
+	}
 	for _, d := range f.Broker.Destinations() {
 		if d.Destination == queue("shop.stock") || d.Durable != nil {
 			n += d.Dispatched

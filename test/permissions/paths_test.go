@@ -221,7 +221,18 @@ func byBridge(f *fixture, o operation) func() {
 	}
 	address := f.listen("openwire")
 	network.Connect(terms, []bridge.Far{{URL: "tcp://" + address, Target: client.Target{Addresses: []string{address}, OpenWire: true}}})
-	f.await("the bridge", func() bool { s := network.Bridges()[0]; return s.Connected || s.Trouble != "" })
+	f.await("the bridge", func() bool {
+		s := network.Bridges()[0]
+		return s.Connected || s.Trouble != "" && s.Trouble != "connecting for the first time"
+	})
+	if o.name == "receive" {
+		f.bridged = other.Broker
+		f.await("the subscription", func() bool {
+			return network.Bridges()[0].Trouble != "" || slices.ContainsFunc(f.Broker.Destinations(), func(d broker.DestinationStats) bool {
+				return d.Destination == queue("shop.stock") && d.Consumers > 0
+			})
+		})
+	}
 	return func() {
 		if o.name == "receive" {
 			offer(f)
