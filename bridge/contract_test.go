@@ -168,7 +168,7 @@ func TestFailureOfAnotherConnectionIsFlagged(t *testing.T) {
 	source.connect(target, func(t *Terms) { t.LowPriority, t.Priority = true, -5 })
 	source.await("the message in flight", func() bool { return source.network.Bridges()[0].UnderWay == 1 })
 	sub := source.consume(source.client(), client.Spec{Destination: "/queue/q"})
-	f := source.network.near.registry.all()[0].firstFlow()
+	f := source.network.near.registry.all()[0].lastFlow()
 	f.mu.Lock()
 	d := f.mu.byNumber[firstDemand]
 	f.mu.Unlock()
@@ -253,7 +253,7 @@ func TestPauseEndsWhileMessagesAreInFlight(t *testing.T) {
 	target.Hold(true, false)
 	source.connect(target)
 	source.awaitTrouble("the limit for one message")
-	f := source.network.near.registry.all()[0].firstFlow()
+	f := source.network.near.registry.all()[0].lastFlow()
 	source.await("the end of the pause", func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -273,7 +273,7 @@ func TestNewSubscriptionWaitsForTheOld(t *testing.T) {
 	target.consume(first, client.Spec{Destination: "/queue/q"})
 	source.connect(target, func(t *Terms) { t.Conduit = false })
 	source.awaitConsumers("queue://q", 1)
-	f := source.network.near.registry.all()[0].firstFlow()
+	f := source.network.near.registry.all()[0].lastFlow()
 	awaitDemands := func(description string, cond func(all []*demand) bool) {
 		source.await(description, func() bool {
 			f.mu.Lock()
@@ -295,8 +295,8 @@ func TestNewSubscriptionWaitsForTheOld(t *testing.T) {
 	target.receive(sub, numbers(1, 20)...)
 }
 
-func (b *Bridge) firstFlow() *flow {
+func (b *Bridge) lastFlow() *flow {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.mu.flows[0]
+	return b.mu.flows[len(b.mu.flows)-1]
 }

@@ -156,7 +156,7 @@ func (t *table) stores(dest wire.Destination) bool {
 func (t *table) assign(info *wire.ConsumerInfo, dest wire.Destination) []*demand {
 	durable := t.needsDurable(info, dest)
 	all := slices.DeleteFunc(t.covering(dest), func(d *demand) bool {
-		revives := durable && dest == *d.info.Destination && !t.covered(d)
+		revives := durable && dest == *d.info.Destination && !t.covered(d) && !d.misnamed
 		return !t.shares(d, info, dest) || durable && !d.durable() || d.replaced && !revives || d.blocks(dest, durable)
 	})
 	if len(all) == 0 {
@@ -220,6 +220,7 @@ func (t *table) new(consumer *wire.ConsumerInfo, dest wire.Destination, durable 
 	if isTopic(dest) {
 		info = wire.ConsumerInfo{BrokerPath: info.BrokerPath, NetworkSubscription: info.NetworkSubscription, Retroactive: info.Retroactive}
 	}
+	info.Exclusive = info.Exclusive && !hasWildcardChar(dest.Name) // a wildcard can cover queues that the consumer may not read
 	if t.terms.Conduit {
 		info.Selector = "" // consumers with other selectors may join
 	}

@@ -200,3 +200,17 @@ func TestLaterListReplacesEarlierList(t *testing.T) {
 		t.Fatalf("wanted: %s", got)
 	}
 }
+
+// A new subscription waits for an overlapping one that is ending, but not for one that has opened since.
+func TestPredecessor(t *testing.T) {
+	s := newScenario(nil)
+	s.addConsumer(1, "queue://shop.*.orders")
+	s.addConsumer(2, "queue://shop.eu.*")
+	old, next := s.table.patterns[0], s.table.patterns[1]
+	old.phase, old.number = draining, 5
+	for awaits, want := range map[int64]*demand{5: old, 4: nil} {
+		if next.awaits = awaits; s.table.predecessor(next) != want {
+			t.Errorf("waiting for the subscriptions up to %d: the predecessor is not %v", awaits, want)
+		}
+	}
+}

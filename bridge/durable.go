@@ -15,6 +15,7 @@ type durableState struct {
 	exists   bool // the source broker stores the subscription
 	restored bool // the subscription is from an earlier connection
 	excluded bool // the connector now excludes the topic; constant
+	misnamed bool // the name is that of another topic's subscription, so no consumer joins; constant
 
 	// Computed by review.
 	stale   bool             // review must run before the fields below are used
@@ -33,10 +34,11 @@ type durableState struct {
 }
 
 // listedID is the consumer id of a durable subscriber that is known from a broker's list and not from an advisory.
-var listedID = wire.ConsumerID{ConnectionID: "listed"}
+var listedID = wire.ConsumerID{ConnectionID: staticID, SessionID: -1}
 
-// staticID is the connection id of the consumers that represent staticallyIncludedDestinations.
-const staticID = "static"
+// staticID is the connection id of the consumers that represent staticallyIncludedDestinations. No client
+// can choose it.
+const staticID = ""
 
 // unknownBroker is an element of a broker path whose identifier is unknown or differs between consumers.
 var unknownBroker = &wire.BrokerID{Value: "?"}
@@ -79,7 +81,8 @@ func (t *table) restore(s *wire.ConsumerInfo) *demand {
 	d := t.insert(wire.ConsumerInfo{Destination: s.Destination, SubscriptionName: s.SubscriptionName, Selector: s.Selector, NoLocal: s.NoLocal})
 	d.exists, d.restored = true, true
 	d.excluded = firstMatch(t.terms.Excluded, destination(s.Destination)) >= 0
-	d.replaced = d.excluded
+	d.misnamed = !strings.HasSuffix(s.SubscriptionName, "_"+s.Destination.Name)
+	d.replaced = d.excluded || d.misnamed
 	return d
 }
 
@@ -204,7 +207,7 @@ func (t *table) review(d *demand) {
 		d.path = mergePaths(paths)
 	}
 	d.stale = false
-	d.needed = exact && !t.covered(d) || d.restored && !t.complete && !d.excluded
+	d.needed = exact && !t.covered(d) || d.restored && !t.complete && !d.excluded && !d.misnamed
 	d.dormant = d.needed && d.exists && t.terms.DynamicOnly && !connected
 	if d.needed {
 		d.probing, d.replaced, d.drained, d.successors = false, false, false, nil

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -189,17 +190,22 @@ func TestRefusedConnectorYieldsToAnother(t *testing.T) {
 	})
 }
 
-// imitate opens a consumer as the user hr, with fields that an ordinary client would not choose.
-func (s *testBroker) imitate(info wire.ConsumerInfo) *peer.Peer {
-	s.t.Helper()
+func (s *testBroker) loginAsHR(login wire.ConnectionInfo) (*peer.Peer, error) {
 	conn, err := net.Dial("tcp", s.address)
 	if err != nil {
-		s.t.Fatal(err)
+		return nil, err
 	}
-	p, err := peer.Open(s.ctx(), conn, peer.Options{Inactivity: -1, Login: wire.ConnectionInfo{UserName: "hr", Password: "hr"}})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	login.UserName, login.Password = "hr", "hr"
+	return peer.Open(s.ctx(), conn, peer.Options{Inactivity: -1, Login: login})
+}
+
+// imitate opens a consumer as the user hr, with fields that an ordinary client would not choose.
+func (s *testBroker) imitate(info wire.ConsumerInfo) (p *peer.Peer) {
+	s.t.Helper()
+	s.await("a login", func() bool { // the previous connection with the client id may still be closing
+		p, _ = s.loginAsHR(wire.ConnectionInfo{ClientID: info.ClientID})
+		return p != nil
+	})
 	s.t.Cleanup(func() { p.Break(peer.ErrClosed) })
 	info.ConsumerID = cmp.Or(info.ConsumerID, p.Consumer(1))
 	if err := p.Ask(s.ctx(), &info); err != nil {
@@ -248,5 +254,73 @@ func TestReaderDoesNotDisplaceABridge(t *testing.T) {
 		l.source.awaitConsumers("topic://hr.pay", 2)
 		l.source.send(l.source.app(""), "/topic/hr.pay", "m")
 		l.target.receive(sub, "m")
+	})
+}
+
+func TestConnectionIDsOfBridgesAreReserved(t *testing.T) {
+	t.Parallel()
+	s := start(t, "target")
+	for _, id := range []string{staticID, listedID.ConnectionID, "VIRTUAL-1-ID:app"} {
+		if p, err := s.loginAsHR(wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}}); err == nil {
+			if p.ID().Value == id {
+				t.Errorf("a client has the connection id %q", id)
+			}
+			p.Close()
+		}
+	}
+}
+
+// The user hr reports the deletion of another user's subscription on an advisory topic.
+func TestClientSendsAnAdvisory(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		l.subscribe("ann", "/topic/shop.news", "d")
+		l.up(asNet)
+		l.source.awaitBridgeTopics("shop.news")
+		hr := l.target.client(func(o *client.Options) { o.Login, o.Passcode = "hr", "hr" })
+		if err := hr.Send(t.Context(), &client.Message{Destination: "/topic/" + advisories + "Consumer.Topic.hr.t",
+			Headers: headers("type", "Advisory", "event", "SubscriptionRemoved", "clientId", "ann", "subscriptionName", "d")}); err != nil {
+			t.Fatal(err)
+		}
+		l.subscribe("", "/topic/hr.t", "")
+		l.source.awaitConsumers("topic://hr.t", 1) // its advisory follows the client's
+		f := l.owner().network.near.registry.all()[0].lastFlow()
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.mu.demands.subscribers[subscriber{"ann", "d"}] == nil {
+			t.Error("the bridge has forgotten the subscriber")
+		}
+	})
+}
+
+// While the link is down, hr stores a subscription to its own topic under the name that the bridge needs for another.
+func TestSubscriptionNameOfABridge(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		l.subscribe("bob", "/topic/hr.t", "d")
+		l.up(asNet)
+		l.source.awaitBridgeTopics("hr.t")
+		own := l.source.durables()[0]
+		l.down()
+		l.source.imitate(wire.ConsumerInfo{ClientID: own.Client, Destination: new(protocolDestination(topics("hr.t")[0])),
+			SubscriptionName: strings.Replace(own.Name, "hr.t", "shop.news", 1)}).Close()
+		sub := l.subscribe("ann", "/topic/shop.news", "d")
+		l.up(asNet)
+		l.source.awaitBridgeTopics("hr.t", "shop.news")
+		l.source.send(l.source.app(""), "/topic/shop.news", "m")
+		l.target.receive(sub, "m")
+	})
+}
+
+// An exclusive wildcard can cover queues that its user may not read, so it must not displace their consumers.
+func TestExclusiveWildcard(t *testing.T) {
+	t.Parallel()
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		sub := l.source.consume(l.source.app(""), client.Spec{Destination: "/queue/shop.orders"})
+		l.up(asNet, func(t *Terms) { t.LowPriority, t.Priority = true, -5 })
+		l.target.imitate(wire.ConsumerInfo{Destination: new(protocolDestination(queue("*.orders"))), Exclusive: true})
+		l.source.awaitConsumers("queue://shop.orders", 2)
+		l.source.send(l.source.app(""), "/queue/shop.orders", "m")
+		l.source.receive(sub, "m")
 	})
 }

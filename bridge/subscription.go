@@ -1,10 +1,12 @@
 package bridge
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/openwire/wire"
 )
 
@@ -33,6 +35,7 @@ type subscription struct {
 	consumed  bool // the subscribe request named at least one consumer
 	overlaps  bool // another subscription has covered the same topic, so duplicates may arrive even after that subscription has closed
 	delay     time.Duration
+	awaits    int64     // number of the last subscription that may be a predecessor; 0 unless the demand waits
 	waiters   []*demand // they subscribe when this subscription is no longer ending; see predecessor
 }
 
@@ -72,7 +75,9 @@ func (f *flow) step(d *demand) {
 	case d.phase != closed:
 		f.stepOpen(d, wanted)
 	case wanted:
+		d.awaits = cmp.Or(d.awaits, f.mu.last)
 		if o := f.mu.demands.predecessor(d); o == nil {
+			d.awaits = 0
 			f.subscribe(d)
 		} else if !slices.Contains(o.waiters, d) {
 			o.waiters = append(o.waiters, d)
@@ -98,10 +103,10 @@ func (t *table) predecessor(d *demand) *demand {
 	}
 	others := t.covering(dest)
 	if hasWildcardChar(dest.Name) {
-		others = append(others, slices.Collect(t.each())...)
+		others = slices.Collect(t.each())
 	}
 	for _, o := range others {
-		if o.ending() && (o.includes(dest) || d.includes(*o.info.Destination)) {
+		if other := o.info.Destination; o.ending() && o.number <= d.awaits && other.Kind == dest.Kind && wildcard.Overlap(other.Name, dest.Name) {
 			return o
 		}
 	}

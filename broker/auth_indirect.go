@@ -71,6 +71,25 @@ func (c *localConn) stripForgedOrigin(m *message.Message) *message.Message {
 	return &o
 }
 
+// bridgeAdvisories are the topics from which bridges learn of consumers and temporary destinations.
+var bridgeAdvisories = []string{advisoryPrefix + "Consumer.>", advisoryPrefix + virtualSubject + ".Consumer.>", advisoryPrefix + "TempQueue", advisoryPrefix + "TempTopic"}
+
+// stripForgedAdvisory returns m without its type if a bridge would take it for this broker's advisory.
+func (c *localConn) stripForgedAdvisory(m *message.Message) *message.Message {
+	if m.Type != advisoryType || !c.authEnabled() {
+		return m
+	}
+	all, _ := m.Destination.Split() // maySend has accepted the list
+	for _, d := range all {
+		if d.Kind == message.Topic && slices.ContainsFunc(bridgeAdvisories, func(name string) bool { return wildcard.Overlap(name, d.Name) }) {
+			o := *m
+			o.Type = ""
+			return &o
+		}
+	}
+	return m
+}
+
 // mayImport checks that the user may store a message for d without routing it. That skips the copies
 // which the configuration demands, so it needs the permissions of a migration. The admin permission
 // alone is not enough, because applications have it to create their destinations.

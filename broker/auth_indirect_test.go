@@ -572,3 +572,29 @@ func TestClientIDOfSharedSubscriptionsIsReserved(t *testing.T) {
 		}
 	})
 }
+
+// A branch loses its first send. No other user can make the broker forget that.
+func TestRollbackOnlyMarkBelongsToItsUser(t *testing.T) {
+	for name, interfere := range map[string]func(*client){
+		"rollback": func(eve *client) { _ = eve.rollback(branchName) },
+		"many branches": func(eve *client) {
+			for i := range maxRollbackOnly {
+				eve.begin(store.Xid{Format: 1, Global: fmt.Sprint(i)})
+			}
+			eve.c.Close()
+		},
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, withPermissions)
+			r.login("root").send(persistent(queueNamed("t.q"), "0"), nil)
+			first := r.loginAgain("w")
+			first.send(persistent(queueNamed("t.q"), "1"), first.begin(branchName))
+			first.c.Close()
+			interfere(r.loginAgain("r"))
+			r.quiet()
+			if _, err := r.loginAgain("w").c.Branch(branchName, false); err == nil {
+				t.Error("the branch continues without its first send")
+			}
+		})
+	}
+}

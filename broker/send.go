@@ -153,7 +153,7 @@ func (c *localConn) accept(s *outgoing, inflated *budget.Hold, done func(error))
 	if err := c.maySend(m.Destination); err != nil {
 		return false, err
 	}
-	if m = c.stripForgedOrigin(m); c.r.cfg.UserIDs {
+	if m = c.stripForgedAdvisory(c.stripForgedOrigin(m)); c.r.cfg.UserIDs {
 		m = c.withUserID(m)
 	}
 	if c.r.managesJobs(m.Destination) {

@@ -479,7 +479,7 @@ func (t *Tx) abandon() {
 	g, ok := t.take()
 	if ok {
 		if t.xid != nil {
-			t.c.r.branches.markRollbackOnly(*t.xid)
+			t.c.r.branches.markRollbackOnly(t.c.Sender(), *t.xid)
 		}
 		t.forgetBranch()
 	}

@@ -37,7 +37,7 @@ func stateError(op string, x store.Xid, s store.BranchState) error {
 type branches struct {
 	mu           sync.Mutex
 	all          map[store.Xid]*branch
-	rollbackOnly rollbackOnlySet
+	rollbackOnly map[string]*rollbackOnlySet // by Conn.Sender, so that no user can remove the marks of another
 	warnedShared sync.Once
 }
 
@@ -202,7 +202,7 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 		switch s := r.cfg.Store.Branch(x).State; {
 		case prepared != nil || s == store.BranchPrepared || s == store.BranchCommitted:
 			end(false, nil)
-		case r.branches.endRollbackOnly(x):
+		case r.branches.endRollbackOnly(c.Sender(), x):
 			end(false, rollbackOnlyError(op, x))
 		default:
 			end(false, stateError(op, x, s))
@@ -354,7 +354,7 @@ func (c *localConn) forgetOpen(op string, x store.Xid, done func(error)) {
 	}
 	tx, prepared := bs.get(b)
 	if tx == nil || prepared != nil {
-		if !bs.endRollbackOnly(x) {
+		if !bs.endRollbackOnly(c.Sender(), x) {
 			err = stateError(op, x, c.r.cfg.Store.Branch(x).State)
 		}
 	} else if err = c.mayEnd(b); err == nil {
@@ -453,7 +453,7 @@ func (c *localConn) decide(op string, x store.Xid, done func(error), open func(*
 		c.r.branches.release(b)
 		open(tx)
 		return
-	case c.r.branches.endRollbackOnly(x):
+	case c.r.branches.endRollbackOnly(c.Sender(), x):
 		c.r.branches.release(b)
 		if v.commit {
 			done(rollbackOnlyError(op, x))
@@ -594,7 +594,7 @@ func (r *master) boxOf(id store.QueueID) *mailbox {
 // ErrTorn means that an XA branch is rollback-only, because part of its work was lost.
 var ErrTorn = errors.New("part of the XA branch was lost when a connection closed")
 
-// maxRollbackOnly limits the rollback-only branches that are remembered until a client ends them.
+// maxRollbackOnly limits the rollback-only branches of one user that are remembered until a client ends them.
 const maxRollbackOnly = 10_000
 
 // A rollbackOnlySet holds the ids of branches that lost work before they were prepared. A client
@@ -623,27 +623,38 @@ func (t *rollbackOnlySet) add(x store.Xid) {
 }
 
 // markRollbackOnly records that a branch has lost work.
-func (bs *branches) markRollbackOnly(x store.Xid) {
+func (bs *branches) markRollbackOnly(user string, x store.Xid) {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	bs.rollbackOnly.add(x)
+	if bs.rollbackOnly[user] == nil {
+		put(&bs.rollbackOnly, user, new(rollbackOnlySet))
+	}
+	bs.rollbackOnly[user].add(x)
 }
 
 // isRollbackOnly reports whether a branch has lost work.
 func (bs *branches) isRollbackOnly(x store.Xid) bool {
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	_, is := bs.rollbackOnly.all[x]
-	return is
+	for _, set := range bs.rollbackOnly {
+		if _, is := set.all[x]; is {
+			return true
+		}
+	}
+	return false
 }
 
-// endRollbackOnly removes a branch from the rollback-only set, and reports whether it was in the
-// set. Such a branch ends with a rollback, whatever the client requested.
-func (bs *branches) endRollbackOnly(x store.Xid) bool {
+// endRollbackOnly reports whether a branch has lost work, and forgets that if the work was the user's.
+// Such a branch ends with a rollback, whatever the client requested.
+func (bs *branches) endRollbackOnly(user string, x store.Xid) bool {
+	is := bs.isRollbackOnly(x)
 	bs.mu.Lock()
 	defer bs.mu.Unlock()
-	_, is := bs.rollbackOnly.all[x]
-	delete(bs.rollbackOnly.all, x)
+	if set := bs.rollbackOnly[user]; set != nil && is {
+		if delete(set.all, x); len(set.all) == 0 {
+			delete(bs.rollbackOnly, user)
+		}
+	}
 	return is
 }
 
@@ -666,7 +677,7 @@ func (c *localConn) RepeatBranch(x store.Xid) error {
 	case tx != nil:
 		tx.Fail(ErrTorn)
 	case prepared == nil && c.r.cfg.Store.Branch(x).State == store.BranchUnknown:
-		bs.markRollbackOnly(x)
+		bs.markRollbackOnly(c.Sender(), x)
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package openwire
 
 import (
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/broker"
 	"github.com/quorate/quorate/openwire/wire"
@@ -16,6 +17,9 @@ const loginRefused = "User name or password is invalid."
 func (c *connection) connect(info *wire.ConnectionInfo) error {
 	if info.ConnectionID == nil || info.ConnectionID.Value == "" {
 		return invalid("ConnectionInfo has no connection id")
+	}
+	if strings.HasPrefix(info.ConnectionID.Value, "VIRTUAL-") { // see publicID
+		return invalid("connection ids that begin with VIRTUAL- are reserved for the consumers of virtual destinations")
 	}
 	if c.bc != nil {
 		return c.repeatLogin(info)

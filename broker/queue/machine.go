@@ -287,7 +287,7 @@ func (m *Machine) resume() {
 }
 
 // evict drops Ready stored entries from the end of the window until the window is within its
-// limits. A redelivered or parked entry stays in the window and loses only its Value. The store
+// limits. A returned or parked entry stays in the window and loses only its Value. The store
 // does not record that a message was delivered [M9], so reading the entry again would lose its
 // redelivered flag.
 func (m *Machine) evict() {
@@ -301,7 +301,7 @@ func (m *Machine) evict() {
 		e := m.window.list[i]
 		switch {
 		case e.Volatile || e.view == nil && !plain || e.view != nil && !islands:
-		case e.state == Parked, e.state == Ready && e.Redelivered:
+		case e.state == Parked, e.state == Ready && e.Redelivered && !e.Inherited: // a read restores an inherited flag
 			m.uncount(e)
 			e.Value = nil
 		case e.state == Ready:
