@@ -100,7 +100,7 @@ func (f *flow) onEmpty(id *wire.ConsumerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	d := f.demandOf(id)
-	if d == nil || !d.probing || d.phase != open {
+	if d == nil || !d.probing || d.phase != open || d.mustClose {
 		return
 	}
 	d.probing, d.drained = false, !d.wanted()

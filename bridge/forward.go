@@ -120,7 +120,7 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 	f.mu.inFlight++
 	k := inFlightKey{d, *in.Destination}
 	f.mu.inFlightTo[k]++
-	resent := d.durable() || in.Destination.Kind == wire.TypeQueue // after a refusal
+	retried := d.durable() || in.Destination.Kind == wire.TypeQueue // other refused messages have no order to keep
 	if isTopic(*in.Destination) {
 		if all := f.mu.demands.covering(*in.Destination); len(all) > 1 {
 			for _, o := range all {
@@ -129,7 +129,7 @@ func (f *flow) track(in *wire.MessageDispatch) (p *transfer, copied bool) {
 		}
 	}
 	return &transfer{f: f, demand: d, subscribed: *d.info.Destination, consumer: in.ConsumerID, dest: in.Destination, id: in.Message.MessageID, sender: in.Message.Sender(),
-		hops: len(in.Message.BrokerPath), counted: k, follows: resent && f.mu.inFlightTo[k] > 1}, d.overlaps || isWildcardTopic(in.Destination)
+		hops: len(in.Message.BrokerPath), counted: k, follows: retried && f.mu.inFlightTo[k] > 1}, d.overlaps || isWildcardTopic(in.Destination)
 }
 
 // isWildcardTopic reports whether a message to d reaches the subscriptions of several topics.
