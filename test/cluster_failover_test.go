@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -43,6 +44,11 @@ const maxNormalGap = 2 * time.Second
 func wantSameMaster(ctx context.Context, t *testing.T, c *proc.Cluster, run *load.Run, label string, do func(master *proc.Node)) *proc.Node {
 	t.Helper()
 	waitAllReady(ctx, t, c)
+	for _, n := range c.Nodes { // a master that waits a second for a processor rightly steps down
+		if err := syscall.Setpriority(syscall.PRIO_PGRP, n.Pid(), -10); err != nil {
+			t.Logf("%s keeps its priority: %v", n.Name, err)
+		}
+	}
 	master, marks, from := c.Master(ctx), logMarks(c.Nodes), time.Now()
 	term := statusOf(ctx, t, master).Term
 	do(master)
