@@ -645,7 +645,7 @@ func (bs *branches) isRollbackOnly(x store.Xid) bool {
 }
 
 // endRollbackOnly reports whether a branch has lost work, and forgets that if the work was the user's.
-// Such a branch ends with a rollback, whatever the client requested.
+// Such a branch is rolled back even if the client requests a commit.
 func (bs *branches) endRollbackOnly(user string, x store.Xid) bool {
 	is := bs.isRollbackOnly(x)
 	bs.mu.Lock()

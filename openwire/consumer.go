@@ -34,7 +34,7 @@ type consumer struct {
 }
 
 // publicID returns the ID that advisories show for a consumer. It replaces one that names another
-// connection, because a client could otherwise tell bridges that another user's consumer has closed.
+// connection, because a client could otherwise make bridges stop serving another user's consumer.
 func (c *connection) publicID(id wire.ConsumerID) string {
 	if id.ConnectionID != c.id.Value {
 		id = wire.ConsumerID{ConnectionID: c.id.Value, SessionID: -2, Value: c.foreignIDs.Add(1)} // no client uses this session
