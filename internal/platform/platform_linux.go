@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,16 +15,6 @@ const (
 	getTermios = unix.TCGETS
 	setTermios = unix.TCSETS
 )
-
-// Uptime reads a clock that never jumps and includes the time that the machine was suspended.
-func Uptime() (time.Duration, error) {
-	// The call cannot block, so it bypasses the scheduler, which could otherwise wake a thread.
-	var t unix.Timespec
-	if _, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&t)), 0); errno != 0 {
-		return 0, errno
-	}
-	return time.Duration(t.Nano()), nil
-}
 
 // blockSize returns the unit of the block counts in st. Bsize is the preferred transfer size, which
 // may be larger.
