@@ -20,7 +20,7 @@ const diskID = "disk"
 func compare(dir string, o options, w io.Writer) error {
 	all, err := interleave(dir, o, func(string) []string { return o.workloads })
 	table(w, all)
-	diskShares(w, all)
+	ratiosToOthers(w, all, o.systems[0])
 	if o.chart != "" {
 		err = errors.Join(err, os.WriteFile(o.chart, chart(all), 0o644))
 	}

@@ -125,14 +125,14 @@ func roundRatios(all []result, work, of, to string, figure func(result) float64)
 	return text
 }
 
-// diskShares prints the rates of workload k as shares of the disk's rate, if that workload ran.
-func diskShares(w io.Writer, all []result) {
-	rows := [][]string{{"workload", "broker", "share of the disk's sequential rate divided by three"}}
-	seen := map[string]bool{diskID: true}
+// ratiosToOthers prints the rate of one system as a ratio to each other rate of the same workload.
+func ratiosToOthers(w io.Writer, all []result, id string) {
+	rows := [][]string{{"workload", "reference", "rate of " + id + " as a ratio: median (min–max)"}}
+	seen := map[[2]string]bool{}
 	for _, r := range all {
-		if r.work == "k" && r.absent == "" && !seen[r.id] {
-			seen[r.id] = true
-			rows = append(rows, []string{"k", r.system, roundRatios(all, "k", r.id, diskID, rateOf)})
+		if key := [2]string{r.work, r.id}; r.id != "" && r.id != id && r.absent == "" && !seen[key] {
+			seen[key] = true
+			rows = append(rows, []string{r.work, r.system, roundRatios(all, r.work, id, r.id, rateOf)})
 		}
 	}
 	if len(rows) > 1 {

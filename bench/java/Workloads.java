@@ -46,6 +46,8 @@ public final class Workloads {
     /** The number of messages in the queue of each connection in workload i. */
     private static final int CIRCULATING = 10;
 
+    private static final long MAX_WARM_UP_MILLIS = 20_000;
+
     private final ConnectionFactory factory;
     private final byte[] pool;
     private final int size;
@@ -139,7 +141,7 @@ public final class Workloads {
         }
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         ExecutorService threads = Executors.newFixedThreadPool(n);
-        repeat(threads, millis);
+        repeat(threads, Math.min(millis, MAX_WARM_UP_MILLIS));
         messages.set(0);
         report(reports, in, "ready");
 
