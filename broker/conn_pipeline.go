@@ -81,11 +81,19 @@ func (c *localConn) submitSends(o *op, t requestTag) {
 	}
 }
 
-// propose adds a request and proposes its batch.
-func (c *localConn) propose(o *op, b *store.Batch) {
+// propose adds a request and proposes its batch, which removes the messages of acks.
+func (c *localConn) propose(o *op, b *store.Batch, acks ...*ackSet) {
 	o.c = c
 	c.pipe.add(o)
-	c.r.propose(b, o.outcome)
+	if len(acks) == 0 {
+		c.r.propose(b, o.outcome)
+		return
+	}
+	countUnlogged(acks, 1)
+	c.r.propose(b, func(res store.Result, err error) {
+		countUnlogged(acks, -1)
+		o.outcome(res, err)
+	})
 }
 
 // outcome receives the result of a proposal, on the goroutine that applies the log.

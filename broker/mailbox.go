@@ -45,6 +45,7 @@ type mailbox struct {
 	deletion atomic.Pointer[chan struct{}] // set while the queue is being deleted; the channel is closed when the outcome is known
 
 	discarding atomic.Int32 // number of running calls of discardQueue that stop the dispatch
+	unlogged   atomic.Int64 // see maxUnlogged
 
 	policyCache policyCache // see policy
 	prioritized bool        // Policy.Prioritized when the mailbox was created; see PriorityError

@@ -40,6 +40,7 @@ type master struct {
 	reloaded    chan struct{}           // wakes the slowMonitor after a reload
 	jobReaders  chan struct{}           // see jobPage
 	openTxBytes atomic.Int64            // bytes of all open transactions
+	unlogged    atomic.Int64            // see maxUnlogged
 	branches    branches                // XA branches
 	retained    retainedStore
 	removalBins removalBins // bin entries for removed messages

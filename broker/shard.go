@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// leaseRetry is how often a shard without the lease checks the lease again.
+	// leaseRetry is how often a paused shard checks whether it may dispatch again.
 	leaseRetry = 10 * time.Millisecond
 	// loadRetry is the delay before a failed read is retried.
 	loadRetry = 500 * time.Millisecond
@@ -76,7 +76,7 @@ type shard struct {
 	batch     store.Batch // delivery counts to log at the end of the round
 	pool      *memoryPool // counts the memory of all machines
 	lowMemory bool        // the state of the pool that the mailboxes have
-	paused    bool        // the node has no lease, so nothing is dispatched
+	paused    bool        // dispatch waits for the lease or for the log
 	failed    []*page     // failed reads to retry
 	moves     dlqMoves
 	alarms    alarms
@@ -306,6 +306,9 @@ func (s *shard) dispatch() {
 	keep := s.dirty[:0]
 	for _, box := range s.dirty {
 		leased := leased && !s.r.handover.holds(box) && box.discarding.Load() == 0
+		if leased && box.awaitsLog() {
+			leased, s.paused = false, true
+		}
 		if box.machine != nil {
 			if leased {
 				s.act(box, now)

@@ -176,7 +176,39 @@ func (s *Subscription) consume(o *op) {
 		s.conn.submit(o)
 		return
 	}
-	s.conn.propose(o, b)
+	s.conn.propose(o, b, o.ack)
+}
+
+// An acknowledgement returns its credit at once and is never blocked, so consumers could outrun the log
+// without limit. Above maxUnlogged acknowledgements that the log has not applied, dispatch therefore
+// pauses in each mailbox that has more than freeUnlogged of them.
+const (
+	maxUnlogged  = 16384
+	freeUnlogged = 32
+)
+
+// countUnlogged adds the messages of the sets to the unlogged acknowledgements, or subtracts them.
+func countUnlogged(sets []*ackSet, sign int64) {
+	for _, a := range sets {
+		a.countUnlogged(sign)
+	}
+}
+
+func (a *ackSet) countUnlogged(sign int64) {
+	if a.source == nil {
+		return
+	}
+	box, n := a.source.box, sign*int64(len(a.entries))
+	box.unlogged.Add(n)
+	box.shard.r.unlogged.Add(n)
+	for i := range a.more {
+		a.more[i].countUnlogged(sign)
+	}
+}
+
+// awaitsLog reports whether the unlogged acknowledgements pause the dispatch.
+func (b *mailbox) awaitsLog() bool {
+	return b.unlogged.Load() > freeUnlogged && b.shard.r.unlogged.Load() > maxUnlogged
 }
 
 func ackApplied(o *op, res store.Result) error {

@@ -616,3 +616,59 @@ func TestDelayedRedeliveryHasPluginProperties(t *testing.T) {
 		}
 	}
 }
+
+// A consumer that does not wait for its acknowledgements cannot outrun the log without limit, and it
+// does not delay other queues.
+func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
+	const prefetch, total = 1000, maxUnlogged + 4000
+	for name, settle := range map[string]func(*client, *Delivery){
+		"acknowledgement": func(_ *client, d *Delivery) { d.Sub.Ack(d, true, nil, nil) },
+		"commit": func(c *client, d *Delivery) {
+			tx, err := c.c.Begin()
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			d.Sub.Ack(d, true, tx, nil)
+			tx.Commit(nil)
+		},
+		"note": func(_ *client, d *Delivery) { d.Sub.Settle(0, d.ID, Outcome{Note: "n"}, nil, nil) },
+	} {
+		simulate(t, name, func(t *testing.T) {
+			r := newRig(t, nil)
+			deep, light := queueNamed("deep"), queueNamed("light")
+			c, other := r.connect("c"), r.connect("")
+			c.sends(deep, 1, total)
+			c.sends(light, 1, 2)
+			received := 0
+			drain := func() {
+				for synctest.Wait(); len(c.got) > 0; synctest.Wait() {
+					var last *Delivery
+					for len(c.got) > 0 {
+						received++
+						last = c.expect(fmt.Sprint(received))[0]
+					}
+					settle(c, last)
+				}
+			}
+			c.subscribe(Spec{Destination: deep, Prefetch: prefetch})
+			settle(c, c.expect("1")[0]) // a first note creates its store
+			received++
+			r.quiet()
+			other.subscribe(Spec{Destination: light, Prefetch: 1})
+			first := other.expect("1")[0]
+
+			resume := r.log.pause()
+			if drain(); received <= maxUnlogged || received > maxUnlogged+2*prefetch {
+				t.Errorf("got %d deliveries while the log stood still, want a little more than %d", received, maxUnlogged)
+			}
+			first.Sub.Ack(first, false, nil, nil)
+			second := other.expect("2")[0]
+			resume()
+			ack(t, second, false)
+			if drain(); received != total || r.depth(deep) != 0 || r.b.current().unlogged.Load() != 0 {
+				t.Errorf("got %d deliveries, a depth of %d and %d unlogged acknowledgements, want %d, 0 and 0",
+					received, r.depth(deep), r.b.current().unlogged.Load(), total)
+			}
+		})
+	}
+}

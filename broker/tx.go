@@ -263,7 +263,7 @@ func (t localTx) commit(done func(error)) {
 		rejected.applied(c.r, res)
 		return t.applyCommit(&g, res)
 	}
-	c.propose(o, b)
+	c.propose(o, b, g.acks...)
 }
 
 // log returns a batch with the admitted sends, followed by the acknowledgements.
