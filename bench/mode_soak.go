@@ -17,7 +17,7 @@ import (
 // soak runs all rounds on one cluster, so that its table shows any drift. Each round fills a backlog,
 // runs workload c beside it, and drains it. The run fails if the master changes.
 func soak(dir string, o options, w io.Writer) error {
-	rows := [][]string{{"time", "messages/s", "p99", "RSS MB", "open files", "disk MB"}}
+	rows := [][]string{{"time", "messages/s", "p99", "RSS MB", "open files", "disk MB", "stolen %"}}
 	defer func() { markdown(w, rows) }()
 	q, began := &quorate{}, time.Now()
 	return runSystem(q, filepath.Join(dir, "soak"), func(system) error {
@@ -35,8 +35,8 @@ func soak(dir string, o options, w io.Writer) error {
 				return fmt.Errorf("the term went from %d to %d without a fault", first, term)
 			}
 			rows = append(rows, []string{time.Since(began).Round(time.Second).String(), formatNumber(r.rate), formatDuration(r.p99),
-				fmt.Sprint(r.rss >> 20), fmt.Sprint(files), fmt.Sprint(disk >> 20)})
-			log.Print(r)
+				fmt.Sprint(r.rss >> 20), fmt.Sprint(files), fmt.Sprint(disk >> 20), fmt.Sprintf("%.0f", r.stolen)})
+			log.Printf("%v, %d open files, disk %d MB", r, files, disk>>20)
 		}
 		return nil
 	})

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +21,7 @@ type result struct {
 	perCore      float64 // messages per CPU second, with the CPU time of all replicas added up
 	written      float64 // bytes written to disk per replica and per body byte sent
 	rss          int64   // resident memory of the largest replica, in bytes
+	stolen       float64 // percentage of the processor time that the host withheld
 
 	messages int64
 	nodes    []nodeProfile // empty unless the nodes were profiled
@@ -30,8 +32,8 @@ type result struct {
 }
 
 func (r result) String() string {
-	return fmt.Sprintf("%s: %.0f/s, p50 %v, p99 %v, p99.9 %v, CPU %.2f s/100k/replica, written %.2f, RSS %d MB",
-		r.work, r.rate, formatDuration(r.p50), formatDuration(r.p99), formatDuration(r.p999), r.cpu, r.written, r.rss>>20)
+	return fmt.Sprintf("%s: %.0f/s, p50 %v, p99 %v, p99.9 %v, CPU %.2f s/100k/replica, written %.2f, RSS %d MB, stolen %.0f%%",
+		r.work, r.rate, formatDuration(r.p50), formatDuration(r.p99), formatDuration(r.p999), r.cpu, r.written, r.rss>>20, r.stolen)
 }
 
 // A measurement is in progress from beginMeasurement until its end method is called.
@@ -42,6 +44,7 @@ type measurement struct {
 	lat          latencies
 	before       usage
 	selfCPU      float64
+	stolen       float64
 	began        time.Time
 	waitProfiles func() []nodeProfile
 }
@@ -50,7 +53,7 @@ func beginMeasurement(s system, work string, l load) *measurement {
 	m := &measurement{s: s, r: result{work: work, system: s.Name()}, load: l}
 	waitIdle(m.s.Pids())
 	m.waitProfiles = profile(s, work, l)
-	m.before, m.selfCPU, m.began = usageOf(s.Pids()), cpuSelf(), time.Now()
+	m.before, m.selfCPU, m.stolen, m.began = usageOf(s.Pids()), cpuSelf(), stolenTime(), time.Now()
 	return m
 }
 
@@ -60,6 +63,7 @@ func beginMeasurement(s system, work string, l load) *measurement {
 func (m *measurement) end(n, bodies int64, err error) ([]result, error) {
 	took := time.Since(m.began)
 	self := cpuSelf() - m.selfCPU
+	m.r.stolen = 100 * (stolenTime() - m.stolen) / took.Seconds() / float64(runtime.NumCPU())
 	m.r.nodes, m.r.messages = m.waitProfiles(), n
 	if err != nil {
 		return nil, err
@@ -100,6 +104,7 @@ func median(g []result) result {
 	m.clientCPU = medianOf(g, func(r result) float64 { return r.clientCPU })
 	m.perCore = medianOf(g, func(r result) float64 { return r.perCore })
 	m.written = medianOf(g, func(r result) float64 { return r.written })
+	m.stolen = medianOf(g, func(r result) float64 { return r.stolen })
 	m.rss = int64(medianOf(g, func(r result) float64 { return float64(r.rss) }))
 	return m
 }
@@ -145,7 +150,7 @@ func summary(g []result) result {
 
 // table prints the medians over all rounds as a Markdown table.
 func table(w io.Writer, all []result) {
-	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "p99.9", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB"}}
+	rows := [][]string{{"workload", "broker", "messages/s", "min–max", "p50", "p99", "p99.9", "CPU s/100k/replica", "busiest replica", "client CPU s/100k", "messages/core s", "written/byte/replica", "RSS MB", "stolen %"}}
 	for _, g := range groups(all) {
 		cells := make([]string, len(rows[0]))
 		copy(cells, row(g))
@@ -165,7 +170,7 @@ func row(g []result) []string {
 		lo, hi = min(lo, r.rate), max(hi, r.rate)
 	}
 	return []string{m.work, m.system, formatNumber(m.rate), formatNumber(lo) + "–" + formatNumber(hi), formatDuration(m.p50), formatDuration(m.p99), formatDuration(m.p999),
-		fmt.Sprintf("%.2f", m.cpu), fmt.Sprintf("%.2f", m.busiest), fmt.Sprintf("%.2f", m.clientCPU), formatNumber(m.perCore), fmt.Sprintf("%.2f", m.written), fmt.Sprint(m.rss >> 20)}
+		fmt.Sprintf("%.2f", m.cpu), fmt.Sprintf("%.2f", m.busiest), fmt.Sprintf("%.2f", m.clientCPU), formatNumber(m.perCore), fmt.Sprintf("%.2f", m.written), fmt.Sprint(m.rss >> 20), fmt.Sprintf("%.0f", m.stolen)}
 }
 
 // markdown writes a Markdown table with aligned columns.

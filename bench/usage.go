@@ -94,6 +94,15 @@ func waitIdle(pids []int) {
 	}
 }
 
+// stolenTime returns the processor seconds that the host has withheld from this virtual machine.
+func stolenTime() float64 {
+	var ticks float64
+	if b, err := os.ReadFile("/proc/stat"); err == nil {
+		fmt.Sscan(strings.Fields(string(b))[8], &ticks)
+	}
+	return ticks / 100
+}
+
 func cpuSelf() float64 {
 	var r syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &r) != nil {
