@@ -29,39 +29,38 @@ type bootClock struct {
 }
 
 // clockOffsets holds the differences between the monotonic clock and the other two.
-type clockOffsets struct{ wall, boot time.Duration }
-
-func (c *bootClock) now() (time.Duration, error) {
-	for {
-		wall, monotonic, ok := c.clocks()
-		if !ok {
-			return c.boot()
-		}
-		if o := c.last.Load(); o != nil && (wall-monotonic-o.wall).Abs() < clockTolerance {
-			return monotonic + o.boot, nil
-		}
-		if err := c.measure(); err != nil {
-			return 0, err
-		}
-	}
+type clockOffsets struct {
+	wall, boot time.Duration
+	exact      bool // otherwise boot may be too low, and the next reading measures it again
 }
 
-// measure updates the offsets, unless the thread is interrupted between its readings.
-func (c *bootClock) measure() error {
+func (c *bootClock) now() (time.Duration, error) {
+	wall, monotonic, ok := c.clocks()
+	if !ok {
+		return c.boot()
+	}
+	if o := c.last.Load(); o != nil && o.exact && (wall-monotonic-o.wall).Abs() < clockTolerance {
+		return monotonic + o.boot, nil
+	}
+	return c.measure()
+}
+
+// measure asks the kernel for the time, and updates the offsets.
+func (c *bootClock) measure() (time.Duration, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	earlier, _, _ := c.clocks()
 	boot, err := c.boot()
-	wall, monotonic, _ := c.clocks()
-	if err != nil || (wall-earlier).Abs() >= clockTolerance {
-		return err
+	if err != nil {
+		return 0, err
 	}
-	next := &clockOffsets{wall: wall - monotonic, boot: boot - monotonic}
+	wall, monotonic, _ := c.clocks()
+	next := &clockOffsets{wall: wall - monotonic, boot: boot - monotonic, exact: (wall - earlier).Abs() < clockTolerance}
 	if o := c.last.Load(); o != nil {
 		next.boot = max(next.boot, o.boot) // an error of measurement must not turn the clock back
 	}
 	c.last.Store(next)
-	return nil
+	return monotonic + next.boot, nil
 }
 
 var started = time.Now()

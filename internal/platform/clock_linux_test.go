@@ -29,6 +29,15 @@ func (m *machine) clock() *bootClock {
 	}
 }
 
+// readOnce checks that a disturbed reading makes one system call, and returns a time during the reading.
+func readOnce(t *testing.T, m *machine, c *bootClock) {
+	t.Helper()
+	before := m.boot
+	if got, err := c.now(); err != nil || got < before || got > m.boot || m.calls != 1 {
+		t.Fatalf("got %v, %v and %d system calls, want a time from %v to %v and one call", got, err, m.calls, before, m.boot)
+	}
+}
+
 func TestBootClock(t *testing.T) {
 	m := &machine{wall: 1000 * time.Hour, boot: time.Hour}
 	c := m.clock()
@@ -44,9 +53,17 @@ func TestBootClock(t *testing.T) {
 		{"a later date", func() { m.wall += time.Hour }, 1},
 		{"an earlier date", func() { m.wall -= 2 * time.Hour }, 1},
 		{"a suspension and an earlier date", func() { m.suspend(time.Second); m.wall -= time.Minute }, 1},
-		{"an interrupted measurement", func() { m.suspend(time.Second); m.afterCall = func() { m.run(time.Second) } }, 2},
-		{"a suspension during a measurement", func() { m.wall += time.Hour; m.afterCall = func() { m.suspend(time.Second) } }, 2},
-		{"an inexact measurement", func() { m.wall += time.Hour; m.afterCall = func() { m.run(clockTolerance / 2) } }, 1},
+		{"a slow measurement", func() {
+			m.suspend(time.Second)
+			m.afterCall = func() { m.run(time.Second) }
+			readOnce(t, m, c)
+		}, 2},
+		{"a suspension during a measurement", func() {
+			m.wall += time.Hour
+			m.afterCall = func() { m.suspend(time.Second) }
+			readOnce(t, m, c)
+		}, 2},
+		{"a small error of measurement", func() { m.wall += time.Hour; m.afterCall = func() { m.run(clockTolerance / 2) } }, 1},
 	} {
 		m.calls = 0
 		step.event()
