@@ -38,7 +38,16 @@ func (m *Machine) Seize(s *Seizure, n int) {
 	if s.n, s.end = n, s.last(); s.at.Less(s.unspilled) {
 		s.end = s.unspilled // only one page of the spill waits in memory
 	}
+	s.copies, m.seizures = map[Place]*Entry{}, append(m.seizures, s)
 	m.continueStep(s, Offloaded)
+}
+
+// offloading notes a matching message that leaves memory after the step has read the offloaded ones.
+// The step cannot take it, and reports it as busy.
+func (s *Seizure) offloading(e *Entry) {
+	if s.at.Less(e.Place) && !s.end.Less(e.Place) && s.copies[e.Place] == nil && s.Match(e) {
+		s.copies[e.Place] = &Entry{Place: e.Place}
+	}
 }
 
 // last returns the last place that the seizure examines.
@@ -81,7 +90,6 @@ func (m *Machine) takePage(q *Query, page []*Entry, last Place, end bool) {
 	}
 	switch q.Source {
 	case Offloaded:
-		s.copies = map[Place]*Entry{}
 		for _, e := range page {
 			s.copies[e.Place] = e
 		}
@@ -115,7 +123,7 @@ func (m *Machine) matchVolatile(s *Seizure) (found []*Entry) {
 		default:
 			continue
 		}
-		if e.state.waiting() {
+		if e.state.waiting() && found[len(found)-1].Value != nil {
 			waiting++
 		}
 	}
@@ -134,11 +142,11 @@ func (m *Machine) endStep(s *Seizure, stored []*Entry) {
 			e.state = Held
 			m.window.insert(i, e)
 			list = append(list, e)
-		} else if old := m.window.list[i]; old.state.waiting() {
+		} else if old := m.window.list[i]; old.state.waiting() && e.Value != nil {
 			m.hold(old)
 			old.Value, old.Bare, old.Missing = e.Value, e.Bare, e.Missing
 			list = append(list, old)
-		} else if old.taken() {
+		} else if old.taken() || old.state.waiting() {
 			busy++
 		}
 		if len(list) == s.n {
@@ -147,6 +155,7 @@ func (m *Machine) endStep(s *Seizure, stored []*Entry) {
 		}
 	}
 	s.at, s.copies = s.end, nil
+	m.seizures = slices.DeleteFunc(m.seizures, func(other *Seizure) bool { return other == s })
 	s.Taken(list, busy, s.end != s.last())
 }
 

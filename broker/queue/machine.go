@@ -43,6 +43,7 @@ type Machine struct {
 	offloaded   int // entries that have a copy in the source Offloaded
 
 	scanners   [2]scanner
+	seizures   []*Seizure // those whose step waits for a read
 	reloading  bool
 	unreadable map[*Entry]any // entries whose reload has failed, with their headers; see markUnreadable
 

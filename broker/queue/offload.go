@@ -16,6 +16,9 @@ func (m *Machine) ShouldOffload(e *Entry) bool {
 // Offload drops the message of e from memory. It reports whether the caller must write the message
 // to disk, which is unnecessary if an earlier delivery has already offloaded it.
 func (m *Machine) Offload(e *Entry) (write bool) {
+	for _, s := range m.seizures {
+		s.offloading(e)
+	}
 	m.uncount(e)
 	e.Value = nil
 	if e.offloaded {
