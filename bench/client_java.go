@@ -10,7 +10,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/quorate/quorate/internal/testkit/proc"
@@ -75,7 +77,9 @@ func (j *javaClients) run(work string, l load) ([]result, error) {
 	cmd := exec.CommandContext(ctx, "java", "-Xmx512m", "-cp", j.classPath, "Workloads", url, work, fmt.Sprint(clients),
 		j.bodies, fmt.Sprint(l.size), fmt.Sprint(l.time.Milliseconds()), fmt.Sprint(l.limit.Milliseconds()))
 	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
+	cmd.Stderr, cmd.SysProcAttr = &stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	runtime.LockOSThread() // Pdeathsig fires when the forking thread exits
+	defer runtime.UnlockOSThread()
 	in, inErr := cmd.StdinPipe()
 	out, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr); err != nil {
