@@ -73,7 +73,7 @@ func main() {
 	flag.StringVar(&bodyKind, "body", "text", "content of message bodies: text (JSON records) or noise (incompressible bytes)")
 	flag.StringVar(&o.of, "of", "size,connections,depth", "comma-separated parameters to vary in mode growth")
 	flag.StringVar(&o.chart, "chart", "", "in mode compare, also write an SVG bar chart of the rates to this file")
-	flag.IntVar(&o.deep, "deep", 1_000_000, "largest backlog in mode growth, up to 10000000")
+	flag.IntVar(&o.deep, "deep", 1_000_000, "size of the backlog in mode growth")
 	flag.StringVar(&profiles, "profiles", "", "write CPU profiles of Quorate's nodes to this directory, one per role and workload")
 	flag.IntVar(&o.rounds, "rounds", 3, "number of times to repeat each measurement")
 	flag.IntVar(&o.load.size, "size", 1024, "size of a message body in bytes")

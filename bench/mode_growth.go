@@ -13,7 +13,7 @@ import (
 // depth. It completes the other series if one fails.
 func growth(dir string, o options, w io.Writer) (failed error) {
 	series := map[string]func(system, options, *progress) ([]result, error){"size": bySize, "connections": byConnections, "depth": byDepth}
-	steps := map[string]int{"size": len(sizes), "connections": len(connections), "depth": len(depths(o.deep))}
+	steps := map[string]int{"size": len(sizes), "connections": len(connections), "depth": 2}
 	names, total := strings.Split(o.of, ","), 0
 	for _, name := range names {
 		if series[name] == nil {
@@ -47,15 +47,6 @@ var (
 	sizes       = []int{100, 1 << 10, 10 << 10, 100 << 10, 1 << 20}
 	connections = []int{1, 10, 100, 1000}
 )
-
-// depths returns the backlog depths to measure: 0, then powers of ten from 10,000 up to deep.
-func depths(deep int) []int {
-	d := []int{0}
-	for n := 10_000; n <= min(deep, 10_000_000); n *= 10 {
-		d = append(d, n)
-	}
-	return d
-}
 
 // bySize sends and consumes messages of each size.
 func bySize(s system, o options, p *progress) ([]result, error) {
@@ -93,20 +84,18 @@ func byConnections(s system, o options, p *progress) ([]result, error) {
 	return all, nil
 }
 
-// byDepth measures traffic through other queues while the backlog of one queue grows.
+// byDepth measures traffic through other queues without a backlog, and then beside one.
 func byDepth(s system, o options, p *progress) ([]result, error) {
 	var all []result
 	if err := prepare(s, []string{"deep"}, o.load.size); err != nil {
 		return nil, err
 	}
-	filled := 0
-	for i, depth := range depths(o.deep) {
-		q := newQuota(time.Hour, max(depth-filled, 1))
+	for i, depth := range []int{0, o.deep} {
+		q := newQuota(time.Hour, max(depth, 1))
 		err := produce(s, 8, 200, o.load.size, q, nil, func(int) []destination { return []destination{queue("deep")} })
 		if err != nil {
 			return all, err
 		}
-		filled = depth
 		stepQueues := queueNames(fmt.Sprintf("depth%d", i), 4)
 		if err := prepare(s, stepQueues, o.load.size); err != nil {
 			return all, err
