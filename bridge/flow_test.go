@@ -69,3 +69,22 @@ func TestCut(t *testing.T) {
 		}
 	})
 }
+
+// A stopping flow skips a delivery. The source then answers an earlier probe, because the subscription has no
+// undelivered message.
+func TestProbeBesideSkippedMessage(t *testing.T) {
+	dest := protocolDestination(topics("t")[0])
+	f := newFlow(&Near{}, &Terms{}, false)
+	f.mu.demands = newTable(f.terms, "near", "near-id", nil)
+	d := f.mu.demands.new(&wire.ConsumerInfo{}, dest, true)
+	d.phase, d.exists, d.probing = open, true, true
+	id := &wire.ConsumerID{Value: firstDemand}
+	f.mu.byNumber[id.Value], f.mu.ending = d, true
+	if p, _ := f.track(&wire.MessageDispatch{ConsumerID: id, Destination: &dest}); p != nil {
+		t.Fatal("the stopping flow forwards the message")
+	}
+	d.inFlight = 1 // keeps the flow from using its connections
+	if f.onEmpty(id); d.drained {
+		t.Error("the flow deletes the subscription with the skipped message")
+	}
+}
