@@ -44,6 +44,7 @@ type op struct {
 	undo    func(*op) // called if the request failed; may be nil
 	send    *outgoing // set by newSendOp
 	ack     *ackSet   // set by newAckOp
+	work    *txWork   // set for a commit
 }
 
 // newSendOp and newAckOp allocate an op together with the data of its kind. Every message needs one
@@ -81,19 +82,11 @@ func (c *localConn) submitSends(o *op, t requestTag) {
 	}
 }
 
-// propose adds a request and proposes its batch, which removes the messages of acks.
-func (c *localConn) propose(o *op, b *store.Batch, acks ...*ackSet) {
+// propose adds a request and proposes its batch.
+func (c *localConn) propose(o *op, b *store.Batch) {
 	o.c = c
 	c.pipe.add(o)
-	if len(acks) == 0 {
-		c.r.propose(b, o.outcome)
-		return
-	}
-	countUnlogged(acks, 1)
-	c.r.propose(b, func(res store.Result, err error) {
-		countUnlogged(acks, -1)
-		o.outcome(res, err)
-	})
+	c.r.propose(b, o.outcome)
 }
 
 // outcome receives the result of a proposal, on the goroutine that applies the log.
@@ -117,7 +110,17 @@ func (o *op) outcome(res store.Result, err error) {
 	p.drain()
 }
 
+// countUnlogged adds the messages that o settles to the unlogged work, or subtracts them.
+func (o *op) countUnlogged(sign int64) {
+	if o.ack != nil {
+		o.ack.countUnlogged(sign)
+	} else if o.work != nil {
+		o.work.countUnlogged(sign)
+	}
+}
+
 func (p *pipeline) add(o *op) {
+	o.countUnlogged(1)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.ops = append(p.ops, o)
@@ -143,6 +146,7 @@ func (p *pipeline) nextEffect() *op {
 	for p.acted < len(p.ops) && p.ops[p.acted].ready {
 		o := p.ops[p.acted]
 		p.acted++
+		o.countUnlogged(-1)
 		if p.err != nil {
 			o.err = p.err
 		} else if endsConnection(o.err) {

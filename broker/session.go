@@ -362,7 +362,7 @@ func (c *localConn) consumeWithNote(s *Subscription, sel selection, note string,
 	}
 	b.note(c.info.ClientID, note)
 	o.applied = func(_ *op, res store.Result) error { b.applied(res.Ops); return nil }
-	c.propose(o, &b.batch, o.ack)
+	c.propose(o, &b.batch)
 }
 
 func (q *relayRequest) consumeWithNote() {

@@ -74,6 +74,7 @@ type shard struct {
 	dirty     []*mailbox
 	effects   []queue.Effect
 	batch     store.Batch // delivery counts to log at the end of the round
+	counted   []*mailbox  // for each of those counts that a consumer has caused
 	pool      *memoryPool // counts the memory of all machines
 	lowMemory bool        // the state of the pool that the mailboxes have
 	paused    bool        // dispatch waits for the lease or for the log
@@ -231,7 +232,9 @@ func (s *shard) acknowledge(ev *event) {
 		case evExpire:
 			m.Lapse(e, ev.consumer)
 		case evRetry:
-			m.Retry(e, ev.consumer)
+			if e.Count == 0 || !ev.box.awaitsLog() { // a retry needs no dispatch, so the pause would not bound its counts
+				m.Retry(e, ev.consumer)
+			}
 		}
 	}
 }
@@ -407,6 +410,8 @@ func (s *shard) perform(box *mailbox) {
 			s.moveToDLQ(box, f.Entry, f.Cause)
 		case queue.Count:
 			s.batch.SetCount(box.id, box.pos(f.Entry), f.Entry.Count)
+			s.counted = append(s.counted, box)
+			box.addUnlogged(1)
 		case queue.Delay:
 			delays = true
 		case queue.Purged:
@@ -496,9 +501,13 @@ func (s *shard) flushCounts() {
 	if s.batch.Len() == 0 {
 		return
 	}
-	b := s.batch
-	s.batch = store.Batch{}
-	s.r.cfg.Store.Propose(&b, func(store.Result, error) {})
+	b, counted := s.batch, s.counted
+	s.batch, s.counted = store.Batch{}, nil
+	s.r.cfg.Store.Propose(&b, func(store.Result, error) {
+		for _, box := range counted {
+			box.addUnlogged(-1)
+		}
+	})
 }
 
 // An inbox passes values from many goroutines to one, in order. It has no size limit and never

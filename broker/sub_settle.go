@@ -176,20 +176,19 @@ func (s *Subscription) consume(o *op) {
 		s.conn.submit(o)
 		return
 	}
-	s.conn.propose(o, b, o.ack)
+	s.conn.propose(o, b)
 }
 
-// An acknowledgement returns its credit at once and is never blocked, so consumers could outrun the log
-// without limit. Above maxUnlogged acknowledgements that the log has not applied, dispatch therefore
-// pauses in each mailbox that has more than freeUnlogged of them.
+// A settlement returns its credit at once and is never blocked, so consumers could outrun the log without
+// limit. The unlogged work consists of the settled messages and the delivery counts that wait for the log.
+// Above maxUnlogged of them, dispatch pauses in each mailbox that has more than freeUnlogged.
 const (
 	maxUnlogged  = 16384
 	freeUnlogged = 32
 )
 
-// countUnlogged adds the messages of the sets to the unlogged acknowledgements, or subtracts them.
-func countUnlogged(sets []*ackSet, sign int64) {
-	for _, a := range sets {
+func (g *txWork) countUnlogged(sign int64) {
+	for _, a := range g.acks {
 		a.countUnlogged(sign)
 	}
 }
@@ -198,15 +197,18 @@ func (a *ackSet) countUnlogged(sign int64) {
 	if a.source == nil {
 		return
 	}
-	box, n := a.source.box, sign*int64(len(a.entries))
-	box.unlogged.Add(n)
-	box.shard.r.unlogged.Add(n)
+	a.source.box.addUnlogged(sign * int64(len(a.entries)))
 	for i := range a.more {
 		a.more[i].countUnlogged(sign)
 	}
 }
 
-// awaitsLog reports whether the unlogged acknowledgements pause the dispatch.
+func (b *mailbox) addUnlogged(n int64) {
+	b.unlogged.Add(n)
+	b.shard.r.unlogged.Add(n)
+}
+
+// awaitsLog reports whether the unlogged work pauses the dispatch.
 func (b *mailbox) awaitsLog() bool {
 	return b.unlogged.Load() > freeUnlogged && b.shard.r.unlogged.Load() > maxUnlogged
 }

@@ -631,6 +631,11 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 			d.Sub.Ack(d, true, tx, nil)
 			tx.Commit(nil)
 		},
+		"prepare": func(c *client, d *Delivery) {
+			x := store.Xid{Format: 1, Global: fmt.Sprint(d.ID), Branch: "b"}
+			d.Sub.Ack(d, true, c.begin(x), nil)
+			c.c.Prepare(x, func(bool, error) { go c.c.CommitBranch(x, false, func(error) {}) })
+		},
 		"note": func(_ *client, d *Delivery) { d.Sub.Settle(0, d.ID, Outcome{Note: "n"}, nil, nil) },
 	} {
 		simulate(t, name, func(t *testing.T) {
@@ -671,4 +676,67 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A consumer fails on one message again and again while the log stands still.
+func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
+	for name, result := range map[string]Result{"failed": Failed, "retrying": Retrying} {
+		simulate(t, name, func(t *testing.T) {
+			r, q := newRig(t, withPolicy(func(p *Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
+			c := r.connect("")
+			c.sends(q, 1, 1)
+			s := c.subscribe(Spec{Destination: q, Prefetch: 1})
+			d, resume := c.expect("1")[0], r.log.pause()
+			for range maxUnlogged + 1000 {
+				s.Settle(0, d.ID, Outcome{Result: result}, nil, nil)
+				if synctest.Wait(); len(c.got) > 0 {
+					d = <-c.got
+				} else if result == Failed {
+					break
+				}
+			}
+			unlogged := &r.b.current().unlogged
+			if n := unlogged.Load(); n < maxUnlogged || n > maxUnlogged+1 {
+				t.Errorf("%d delivery counts wait for the log, want %d or one more", n, maxUnlogged)
+			}
+			if resume(); result == Failed {
+				c.expect("1")
+			}
+			if r.quiet(); unlogged.Load() != 0 {
+				t.Errorf("%d delivery counts are left", unlogged.Load())
+			}
+		})
+	}
+}
+
+// The acknowledgements of non-persistent messages wait behind a logged request of their connection.
+func TestAcknowledgementsBehindTheLogAreBounded(t *testing.T) {
+	simulate(t, "topic", func(t *testing.T) {
+		const total = maxUnlogged + 1000
+		r, q, topic := newRig(t, nil), queueNamed("q"), topicNamed("t")
+		c, sender := r.connect(""), r.connect("")
+		c.subscribe(Spec{Destination: topic, Prefetch: 1})
+		c.sends(q, 1, 1)
+		resume, received := r.log.pause(), 0
+		r.must(c.c.Send(persistent(q, "2"), nil, nil))
+		drain := func() {
+			for synctest.Wait(); len(c.got) > 0; synctest.Wait() {
+				d := <-c.got
+				received++
+				d.Sub.Ack(d, false, nil, nil)
+			}
+		}
+		for i := range total {
+			sender.send(volatileMessage(topic, fmt.Sprint(i)), nil)
+			drain()
+		}
+		if received > maxUnlogged+2 {
+			t.Errorf("got %d deliveries while the log stood still, want about %d", received, maxUnlogged)
+		}
+		resume()
+		r.quiet()
+		if drain(); received != total {
+			t.Errorf("got %d deliveries, want %d", received, total)
+		}
+	})
 }

@@ -237,7 +237,7 @@ func (t localTx) commit(done func(error)) {
 	}
 	defer g.entered.leave()
 	defer g.epoch.leave()
-	o := &op{name: "commit", done: done, room: g.room, undo: func(*op) { g.undo(queue.Lost) }}
+	o := &op{name: "commit", done: done, room: g.room, work: &g, undo: func(*op) { g.undo(queue.Lost) }}
 	sends := g.sends
 	b := g.log(c.r)
 	rejected.log(c.r, b)
@@ -263,7 +263,7 @@ func (t localTx) commit(done func(error)) {
 		rejected.applied(c.r, res)
 		return t.applyCommit(&g, res)
 	}
-	c.propose(o, b, g.acks...)
+	c.propose(o, b)
 }
 
 // log returns a batch with the admitted sends, followed by the acknowledgements.

@@ -229,7 +229,9 @@ func (c *localConn) Prepare(x store.Xid, done func(readOnly bool, err error)) {
 	}
 	defer g.entered.leave()
 	defer g.epoch.leave()
+	g.countUnlogged(1)
 	r.propose(batch, func(res store.Result, err error) {
+		g.countUnlogged(-1)
 		defer g.room.release()
 		r.admission.release(g.inFlight)
 		err = preparedError(op, x, res, err)

@@ -33,7 +33,7 @@ var connections = []Limit{
 		Beyond: "Further deliveries count as deliveries not yet written to the socket."},
 	{Resource: "Unacknowledged deliveries, at 512 bytes each; a higher `transactionLimit` raises the limit", Scope: "connection", Value: DeliveryMemory.Base, Unit: Bytes,
 		Beyond: "Dispatch pauses for each consumer that has more than 32,768 deliveries. With `advisoryForConsumed`, the messages count too."},
-	{Resource: "Acknowledgements that are not yet stored", Scope: "broker", Source: "broker.maxUnlogged",
+	{Resource: "Acknowledgements and delivery counts that wait for the log", Scope: "broker", Source: "broker.maxUnlogged",
 		Beyond: "Dispatch pauses for each queue or subscription that has more than 32 of them."},
 	{Resource: "Remembered messages that are too large for a consumer", Scope: "consumer and queue", Source: "broker.maxDeclined",
 		Beyond: "The consumer skips every message that is at least as large as the smallest of them."},
