@@ -171,9 +171,11 @@ func (l *loop) checkLease() {
 	}
 	s := &l.silence
 	s.unanswered, s.unleased = s.unanswered+1, s.unleased+1
-	if end := l.n.lease.last.Load(); end != s.end || end == math.MaxInt64 {
-		s.end, s.unanswered = end, 0
+	end := l.n.lease.last.Load()
+	if end > s.end || s.end == math.MaxInt64 { // a lost link moves the end back, which is no answer
+		s.unanswered = 0
 	}
+	s.end = end
 	if l.n.lease.held.Swap(false) || l.n.Leased() || l.n.props.inFlight(l.leaderTerm) >= maxEntry { // its own entries may be delaying the probes
 		s.unleased = 0
 	}

@@ -176,3 +176,25 @@ func TestLeaderWithShortLeasesStays(t *testing.T) {
 		}
 	})
 }
+
+// The loss of a link is no answer, so it must not restart the count of checkLease.
+func TestLostLinkDoesNotDelayStepDown(t *testing.T) {
+	for offset := time.Duration(0); offset < time.Second; offset += 250 * time.Millisecond {
+		withLeader(t, func(t *testing.T, c *cluster, old *host) {
+			rest := others(c, old)
+			<-time.After(offset)
+			c.net.Cut(old.name, rest[0].name, true)
+			<-time.After(300 * time.Millisecond)
+			c.net.Cut(old.name, rest[1].name, true)
+			begin := time.Now()
+			<-time.After(900 * time.Millisecond)
+			(*handler)(old.node).Down(rest[1].node.Status().ID, nil)
+			for old.node.Status().Role == Leader {
+				<-time.After(10 * time.Millisecond)
+			}
+			if d := time.Since(begin); d > 1110*time.Millisecond {
+				t.Errorf("offset %v: stepped down after %v", offset, d)
+			}
+		})
+	}
+}
