@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/quorate/quorate/internal/feature"
@@ -69,6 +70,9 @@ func (r *preferenceRule) decide(st *replica.Status, serving bool, now time.Durat
 		p := &st.Peers[i]
 		if !p.Up || p.Preference != replica.Preferred {
 			continue
+		}
+		if strings.HasPrefix(p.WhyUnfit, "slow disk") { // it has handed over, and a slave's flush time does not show occasional stalls
+			r.notBefore = max(r.notBefore, now+r.interval())
 		}
 		if why := cmp.Or(nodeObstacle(st, p), clusterObstacle(st)); why != "" {
 			delay = p.Seat + ": " + why

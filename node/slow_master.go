@@ -65,6 +65,10 @@ func describeLoss(st *replica.Status, handoverSize func() (int64, bool)) string 
 		return "a transfer would discard non-persistent messages, or the backlog of a temporary queue or non-durable subscription; " +
 			"consume them first (see usage.handoverLimit), or accept that loss with 'quorate cluster transfer --force'"
 	}
+	if st.Hindered != "" && size > bytesPerFlush { // small writes do not show how much a failing disk can write
+		return fmt.Sprintf("a transfer would discard %d KiB of non-persistent messages if the slow disk cannot write them in time; "+
+			"consume them first, or accept that risk with 'quorate cluster transfer --force'", size>>10)
+	}
 	return ""
 }
 

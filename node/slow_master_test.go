@@ -37,3 +37,26 @@ func TestPreferredNodeWithSlowDiskWaits(t *testing.T) {
 		t.Errorf("target %q, delay %q", to, s.delay)
 	}
 }
+
+func TestPreferredNodeWaitsAfterLeavingItsSlowDisk(t *testing.T) {
+	s := newPreferenceScene()
+	s.b.Unfit, s.b.WhyUnfit = true, "slow disk: a log write took 151ms"
+	s.run(ineligibleFor)
+	s.b.Unfit, s.b.WhyUnfit = false, ""
+	s.expect(t, "b", slowMasterInterval-time.Second)
+}
+
+// A disk with short flushes of small writes can still be too slow for a large handover.
+func TestSlowDiskPassesOnOnlySmallBacklogs(t *testing.T) {
+	for _, c := range []struct {
+		hindered string
+		size     int64
+		refused  bool
+	}{{"", 50 << 20, false}, {"slow disk", 50 << 20, true}, {"slow disk", bytesPerFlush, false}} {
+		st := &newPreferenceScene().st
+		st.Flush, st.Hindered = 80*time.Millisecond, c.hindered
+		if loss := describeLoss(st, func() (int64, bool) { return c.size, true }); (loss != "") != c.refused {
+			t.Errorf("%+v: the loss is %q", c, loss)
+		}
+	}
+}
