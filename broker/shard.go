@@ -232,9 +232,7 @@ func (s *shard) acknowledge(ev *event) {
 		case evExpire:
 			m.Lapse(e, ev.consumer)
 		case evRetry:
-			if e.Count == 0 || !ev.box.awaitsLog() { // a retry needs no dispatch, so the pause would not bound its counts
-				m.Retry(e, ev.consumer)
-			}
+			m.Retry(e, ev.consumer)
 		}
 	}
 }

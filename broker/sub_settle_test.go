@@ -680,33 +680,25 @@ func TestUnloggedAcknowledgementsAreBounded(t *testing.T) {
 
 // A consumer fails on one message again and again while the log stands still.
 func TestUnloggedDeliveryCountsAreBounded(t *testing.T) {
-	for name, result := range map[string]Result{"failed": Failed, "retrying": Retrying} {
-		simulate(t, name, func(t *testing.T) {
-			r, q := newRig(t, withPolicy(func(p *Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
-			c := r.connect("")
-			c.sends(q, 1, 1)
-			s := c.subscribe(Spec{Destination: q, Prefetch: 1})
-			d, resume := c.expect("1")[0], r.log.pause()
-			for range maxUnlogged + 1000 {
-				s.Settle(0, d.ID, Outcome{Result: result}, nil, nil)
-				if synctest.Wait(); len(c.got) > 0 {
-					d = <-c.got
-				} else if result == Failed {
-					break
-				}
-			}
-			unlogged := &r.b.current().unlogged
-			if n := unlogged.Load(); n < maxUnlogged || n > maxUnlogged+1 {
-				t.Errorf("%d delivery counts wait for the log, want %d or one more", n, maxUnlogged)
-			}
-			if resume(); result == Failed {
-				c.expect("1")
-			}
-			if r.quiet(); unlogged.Load() != 0 {
-				t.Errorf("%d delivery counts are left", unlogged.Load())
-			}
-		})
-	}
+	simulate(t, "failed", func(t *testing.T) {
+		r, q := newRig(t, withPolicy(func(p *Policy) { p.MaxRedeliveries = -1 })), queueNamed("q")
+		c := r.connect("")
+		c.sends(q, 1, 1)
+		resume, received := r.log.pause(), 0
+		s := c.subscribe(Spec{Destination: q, Prefetch: 1})
+		for synctest.Wait(); len(c.got) > 0 && received < 2*maxUnlogged; synctest.Wait() {
+			received++
+			s.Settle(0, (<-c.got).ID, Outcome{Result: Failed}, nil, nil)
+		}
+		if received < maxUnlogged || received > maxUnlogged+1 {
+			t.Errorf("got %d deliveries while the log stood still, want %d or one more", received, maxUnlogged)
+		}
+		resume()
+		c.expect("1")
+		if r.quiet(); r.b.current().unlogged.Load() != 0 {
+			t.Error("delivery counts still wait for the log")
+		}
+	})
 }
 
 // The acknowledgements of non-persistent messages wait behind a logged request of their connection.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -13,7 +14,7 @@ func putUntilHindered(t *testing.T, c *cluster, l *host, d time.Duration) bool {
 		if _, err := l.put(c.batch()); err != nil {
 			t.Fatal(err)
 		}
-		if l.node.Status().Hindered != "" {
+		if strings.HasPrefix(l.node.Status().Hindered, "slow disk") { // package node relies on these words
 			return true
 		}
 	}
