@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -257,7 +258,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 			c.server.Pause()
 		}
 	}
-	step(settleTimeout, 6, r.broker.BeginHandover)
+	step(settleTimeout, 6, r.awaitAcknowledgements)
 	var cut int64
 	if r.connectors != nil {
 		step(dismissTimeout, 6, func(ctx context.Context) { cut = r.connectors.dismissAll(ctx) })
@@ -274,6 +275,37 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 		}
 	})
 	return report, excess, true
+}
+
+// awaitAcknowledgements begins the handover. Deliveries stop meanwhile but sends do not, so the wait ends
+// early if it builds a backlog that the export might discard.
+func (r *master) awaitAcknowledgements(ctx context.Context) {
+	limit := int64(r.n.cfg.Usage.Handover)
+	if r.n.replica.Status().Hindered != "" {
+		limit = min(limit, 2*bytesPerFlush)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		if growsTowards(ctx, limit, r.broker.HandoverSize) {
+			cancel()
+		}
+	})
+	r.broker.BeginHandover(ctx)
+	cancel()
+	watcher.Wait()
+}
+
+// growsTowards waits until a backlog has taken half of its space below limit. It reports false if ctx ends
+// first, or if there is no such space.
+func growsTowards(ctx context.Context, limit int64, handoverSize func() (int64, bool)) bool {
+	first, _ := handoverSize()
+	for first < limit && sleep.For(ctx, 5*time.Millisecond) == nil {
+		if size, _ := handoverSize(); size-first > (limit-first)/2 {
+			return true
+		}
+	}
+	return false
 }
 
 // passOnImport hands over the state of a master whose promotion has failed. The broker has already
