@@ -74,7 +74,7 @@ type shard struct {
 	dirty     []*mailbox
 	effects   []queue.Effect
 	batch     store.Batch // delivery counts to log at the end of the round
-	counted   []*mailbox  // for each of those counts that a consumer has caused
+	counted   []*mailbox  // the mailbox of each count in batch that adds to mailbox.unlogged
 	pool      *memoryPool // counts the memory of all machines
 	lowMemory bool        // the state of the pool that the mailboxes have
 	paused    bool        // dispatch waits for the lease or for the log

@@ -71,7 +71,8 @@ func (r *preferenceRule) decide(st *replica.Status, serving bool, now time.Durat
 		if !p.Up || p.Preference != replica.Preferred {
 			continue
 		}
-		if strings.HasPrefix(p.WhyUnfit, "slow disk") { // it has handed over, and a slave's flush time does not show occasional stalls
+		if strings.HasPrefix(p.WhyUnfit, "slow disk") {
+			// The node has just handed over. Its flush time as a slave would not show occasional stalls.
 			r.notBefore = max(r.notBefore, now+r.interval())
 		}
 		if why := cmp.Or(nodeObstacle(st, p), clusterObstacle(st)); why != "" {

@@ -278,7 +278,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 }
 
 // awaitAcknowledgements begins the handover. Deliveries stop meanwhile but sends do not, so the wait ends
-// early if it builds a backlog that the export might discard.
+// early if producers build a backlog that the export might discard.
 func (r *master) awaitAcknowledgements(ctx context.Context) {
 	limit := int64(r.n.cfg.Usage.Handover)
 	if r.n.replica.Status().Hindered != "" {

@@ -26,7 +26,7 @@ type Seizure struct {
 	end       Place            // the current step takes no later message
 	unspilled Place            // the matching messages up to this place have left the spill
 	n         int              // the size of the current step
-	copies    map[Place]*Entry // the matching offloaded messages of the current step
+	copies    map[Place]*Entry // the matching offloaded messages of the current step; see offloading for those without a Value
 }
 
 // Seize performs the next step of a seizure, which takes at most n messages in queue order. A step
