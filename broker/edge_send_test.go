@@ -48,6 +48,32 @@ func TestAcknowledgementOvertakesABlockedSend(t *testing.T) {
 	}
 }
 
+// An edge repeats its sends at the next master, so they need not enlarge a handover.
+func TestHandoverHoldsRelayedSends(t *testing.T) {
+	simulate(t, "transfer", func(t *testing.T) {
+		k := newCluster(t, broker.Config{Limits: broker.Limits{Handover: 2 * largeBody}})
+		c := k.connect(k.a, "")
+		k.Broker.BeginHandover(t.Context())
+		var outcomes []outcome
+		for i := range 6 {
+			m := large(i)
+			m.Persistent = false
+			outcomes = append(outcomes, c.post(m, nil))
+			synctest.Wait()
+		}
+		if n := k.Broker.VolatileMessages(); n != 1 {
+			t.Errorf("the old master has accepted %d messages, want 1", n)
+		}
+		k.Transfer()
+		for _, o := range outcomes {
+			check(t, await(t, o))
+		}
+		if n := k.Broker.VolatileMessages(); n != 6 {
+			t.Errorf("the next master has %d messages, want 6", n)
+		}
+	})
+}
+
 // A client that resends the refused message on its next connection must not find later messages
 // ahead of it.
 func TestNoSendOvertakesOneThatALimitRefused(t *testing.T) {

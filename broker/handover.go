@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -48,6 +49,7 @@ type handoverProgress struct {
 	begun  atomic.Bool  // no new client is accepted, and most deliveries have stopped
 	sealed atomic.Bool  // the state is being exported, so no request is accepted and nothing is delivered
 	passed atomic.Int64 // messages that are in the log for the next master
+	growth handoverGrowth
 
 	removals atomic.Int64 // running purges, removals and moves; see beginRemoval
 	fenced   atomic.Bool  // no message enters or leaves a mailbox anymore; see master.fence
@@ -84,13 +86,29 @@ func (s *Subscription) outlivesTransfer(box *mailbox) bool {
 
 // BeginHandover starts a planned transfer. The broker refuses new connections, and stops the
 // scheduler and the deliveries. BeginHandover then waits until the clients have acknowledged their
-// deliveries and ended their transactions. The wait ends early if the clients make no progress, or
-// when ctx ends. The broker does not deliver again: the caller must call Stop eventually.
+// deliveries and ended their transactions. The wait ends early if the clients make no progress, if
+// producers build a backlog, or when ctx ends. The broker does not deliver again: the caller must call
+// Stop eventually.
 func (b *Broker) BeginHandover(ctx context.Context) {
-	r := b.current()
-	if r == nil {
-		return
+	if r := b.current(); r != nil {
+		if r.volatileBytes() <= r.handoverLimit() {
+			r.expectGrowth(math.MaxInt64)
+		}
+		r.beginHandover(ctx)
 	}
+}
+
+// BeginLosslessHandover is BeginHandover for a caller that has checked HandoverSize. The messages that
+// have arrived since the check are passed on even if they exceed the limit. The broker tries to keep
+// the handover below size bytes.
+func (b *Broker) BeginLosslessHandover(ctx context.Context, size int64) {
+	if r := b.current(); r != nil {
+		r.expectGrowth(size)
+		r.beginHandover(ctx)
+	}
+}
+
+func (r *master) beginHandover(ctx context.Context) {
 	r.stopping.Store(true)
 	r.handover.begun.Store(true)
 	if r.syncShards(ctx) != nil { // a dispatch may be in progress
@@ -103,7 +121,7 @@ func (b *Broker) BeginHandover(ctx context.Context) {
 		if n != last {
 			last, moved = n, time.Now()
 		}
-		if n == 0 || time.Since(moved) >= handoverQuiet {
+		if n == 0 || time.Since(moved) >= handoverQuiet || r.handover.growth.hurries() {
 			return
 		}
 		select {

@@ -61,7 +61,7 @@ func (r *master) exportState(ctx context.Context, wills []*handover.Will) (Hando
 			return HandoverReport{}, err
 		}
 	}
-	x := &export{r: r, limit: r.handoverLimit(), targets: map[*mailbox]*handover.Backlog{}}
+	x := &export{r: r, limit: max(r.handoverLimit(), r.handover.growth.exportLimit.Load()), targets: map[*mailbox]*handover.Backlog{}}
 	x.record.TermIndex, x.record.Wills = uint64(r.cfg.Store.ReignIndex()), wills
 	x.addClients()
 	r.eachEndangeredSend(func(s *outgoing, box *mailbox) {

@@ -216,6 +216,9 @@ func (c *localConn) admit(op string, sends []outgoing, acks []*ackSet) (room res
 			}
 		}
 	}
+	if err := c.holdRelayedSends(sends); err != nil {
+		return nil, 0, nil, err
+	}
 	var credit reservation
 	needs := func() (room reservation, err error) {
 		for i := range sends {

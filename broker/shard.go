@@ -276,7 +276,9 @@ func (s *shard) volatile(box *mailbox, m *message.Message, from *localConn) {
 		return
 	}
 	box.stats.volatile.Add(1)
-	box.stats.volatileBytes.Add(int64(m.Size()))
+	size := int64(m.Size())
+	box.stats.volatileBytes.Add(size)
+	s.r.handover.countGrowth(box, size)
 	box.countEnqueued()
 	if !box.isTopicSubscriber() { // a topic records one event for all its non-durable subscriptions
 		s.r.trace.enqueued(box, m, 0, from, 0)

@@ -142,7 +142,9 @@ func (d *drainer) transferLeadership(ctx context.Context) {
 	if st := n.replica.Status(); st.Role == replica.Leader && slices.ContainsFunc(st.Peers, canTakeClients) {
 		ctx, cancel := context.WithTimeout(ctx, d.plan.transfer)
 		defer cancel()
-		if !d.forStop { // a stop replaces this drain with a shorter one
+		if d.forStop {
+			ctx = acceptingLoss(ctx)
+		} else { // a stop replaces this drain with a shorter one
 			var release func()
 			ctx, release = untilClosed(ctx, n.stopAsked)
 			defer release()

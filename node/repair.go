@@ -278,7 +278,7 @@ func (n *Node) mayReplaceState(ctx context.Context, st *replica.Status) error {
 		return errors.Join(err, quorumWithout(new(n.replica.Status()), st.Seat))
 	}
 	for _, p := range st.Peers {
-		if !p.Unfit && n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(ctx, p.Seat, false) == nil {
+		if !p.Unfit && n.replica.CanTransfer(p.ID) == nil && intact(p.ID) == nil && n.transferTo(acceptingLoss(ctx), p.Seat, false) == nil {
 			return errCheckAgain
 		}
 	}

@@ -1,10 +1,8 @@
 package node
 
 import (
-	"context"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -60,22 +58,5 @@ func TestSlowDiskPassesOnOnlySmallBacklogs(t *testing.T) {
 		if loss := describeLoss(st, func() (int64, bool) { return c.size, true }); (loss != "") != c.refused {
 			t.Errorf("%+v: the loss is %q", c, loss)
 		}
-	}
-}
-
-func TestGrowingBacklogEndsTheWaitOfATransfer(t *testing.T) {
-	for _, c := range []struct {
-		first, step, last int64
-		ends              bool
-	}{{0, 10, 60, true}, {80, 1, 91, true}, {80, 0, 80, false}, {100, 10, 100, false}} {
-		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), settleTimeout)
-			defer cancel()
-			size := c.first - c.step
-			ends := growsTowards(ctx, 100, func() (int64, bool) { size += c.step; return size, true })
-			if ends != c.ends || size != c.last {
-				t.Errorf("%+v: got %v at the size %d", c, ends, size)
-			}
-		})
 	}
 }

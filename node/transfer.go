@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/quorate/quorate/broker"
@@ -38,7 +38,7 @@ type transferRequest struct {
 	done     chan error
 
 	byOperator bool // an operator asked for it, so leadership must not return to a preferred node by itself
-	lossless   bool // the request fails if the transfer has discarded a backlog
+	lossless   bool // the caller has checked that no backlog would be discarded; the request fails if one was
 }
 
 // Transfer performs a planned transfer of leadership to the named member, or to the best slave if to
@@ -53,7 +53,13 @@ type transferRequest struct {
 // becomes master again.
 func (n *Node) Transfer(ctx context.Context, to string) error { return n.transferTo(ctx, to, true) }
 
-// transferTo implements Transfer. The node's own transfers do not suspend the preference.
+// acceptingLoss returns the context of a transfer that must happen even if it discards a backlog.
+func acceptingLoss(ctx context.Context) context.Context {
+	return broker.WithReview(ctx, &broker.Review{Force: true})
+}
+
+// transferTo implements Transfer. The node's own transfers do not suspend the preference, and their
+// callers check transferLoss or use acceptingLoss.
 func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error {
 	target, err := n.awaitCandidate(ctx, to)
 	if err == nil && byOperator {
@@ -62,7 +68,7 @@ func (n *Node) transferTo(ctx context.Context, to string, byOperator bool) error
 	if err != nil {
 		return err
 	}
-	request := transferRequest{to: target, done: make(chan error, 1), byOperator: byOperator, lossless: byOperator && !broker.ReviewOf(ctx).Force}
+	request := transferRequest{to: target, done: make(chan error, 1), byOperator: byOperator, lossless: !broker.ReviewOf(ctx).Force}
 	request.deadline, _ = ctx.Deadline()
 	select {
 	case n.transfers <- request:
@@ -162,7 +168,7 @@ func (f *roleLoop) transfer(ctx context.Context, request transferRequest) {
 		request.done <- err
 		return
 	}
-	report, excess, handedOver := f.master.handOver(ctx, request.deadline)
+	report, excess, handedOver := f.master.handOver(ctx, request.deadline, request.lossless)
 	if request.byOperator {
 		// The successor must know of the suspension when it first sees this node as its slave.
 		n.suspendPreference()
@@ -206,7 +212,7 @@ func (f *roleLoop) resign(ctx context.Context) (electing bool) {
 		report = f.master.withoutHandover(err)
 	} else {
 		deadline, _ := ctx.Deadline()
-		report, _, _ = f.master.handOver(ctx, deadline)
+		report, _, _ = f.master.handOver(ctx, deadline, false)
 		electing = true
 	}
 	if err := n.replica.Resign(ctx); err != nil {
@@ -232,7 +238,7 @@ func (n *Node) outlastElection(ctx context.Context) {
 // handOver disconnects the clients and writes the volatile state to the log. If it reports true,
 // the broker serves no more and must be stopped. It changes nothing if a node could not import the
 // state. r is nil if this node leads without serving. excess is broker.HandoverReport.Excess.
-func (r *master) handOver(ctx context.Context, deadline time.Time) (report console.Handover, excess int64, begun bool) {
+func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool) (report console.Handover, excess int64, begun bool) {
 	if r == nil {
 		return report, 0, false
 	}
@@ -258,7 +264,7 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 			c.server.Pause()
 		}
 	}
-	step(settleTimeout, 6, r.awaitAcknowledgements)
+	step(settleTimeout, 6, func(ctx context.Context) { r.beginHandover(ctx, lossless) })
 	var cut int64
 	if r.connectors != nil {
 		step(dismissTimeout, 6, func(ctx context.Context) { cut = r.connectors.dismissAll(ctx) })
@@ -277,41 +283,23 @@ func (r *master) handOver(ctx context.Context, deadline time.Time) (report conso
 	return report, excess, true
 }
 
-// awaitAcknowledgements begins the handover. Deliveries stop meanwhile but sends do not, so the wait ends
-// early if producers build a backlog that the export might discard.
-func (r *master) awaitAcknowledgements(ctx context.Context) {
-	limit := int64(r.n.cfg.Usage.Handover)
-	if r.n.replica.Status().Hindered != "" {
-		limit = min(limit, 2*bytesPerFlush)
+// beginHandover waits for the acknowledgements. A slow disk gets only a small handover to write.
+func (r *master) beginHandover(ctx context.Context, lossless bool) {
+	st := r.n.replica.Status()
+	switch {
+	case st.Hindered != "" && (lossless || describeLoss(&st, r.broker.HandoverSize) == ""):
+		r.broker.BeginLosslessHandover(ctx, 2*bytesPerFlush)
+	case lossless:
+		r.broker.BeginLosslessHandover(ctx, math.MaxInt64)
+	default:
+		r.broker.BeginHandover(ctx)
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() {
-		if growsTowards(ctx, limit, r.broker.HandoverSize) {
-			cancel()
-		}
-	})
-	r.broker.BeginHandover(ctx)
-	cancel()
-	watcher.Wait()
-}
-
-// growsTowards waits until a backlog has taken half of its space below limit. It reports false if ctx ends
-// first, or if there is no such space.
-func growsTowards(ctx context.Context, limit int64, handoverSize func() (int64, bool)) bool {
-	first, _ := handoverSize()
-	for first < limit && sleep.For(ctx, 5*time.Millisecond) == nil {
-		if size, _ := handoverSize(); size-first > (limit-first)/2 {
-			return true
-		}
-	}
-	return false
 }
 
 // passOnImport hands over the state of a master whose promotion has failed. The broker has already
 // deleted the previous master's state from the log, so Stop would discard the only copy.
 func (r *master) passOnImport(ctx context.Context) {
-	if report, _, _ := r.handOver(ctx, time.Time{}); report != (console.Handover{}) {
+	if report, _, _ := r.handOver(ctx, time.Time{}, false); report != (console.Handover{}) {
 		r.n.recordTransfer(report)
 	}
 }

@@ -97,18 +97,25 @@ func TestPlannedTransfer(t *testing.T) {
 	expectQueue(all, "/queue/a", "small", large)
 }
 
-// The request bypasses the check, like a backlog that arises after it.
-func TestLateBacklogFailsATransfer(t *testing.T) {
+// The callers of the node's own transfers check the backlog, so this one is like a backlog that arises
+// after the check.
+func TestTransferKeepsALateBacklog(t *testing.T) {
 	t.Parallel()
-	master := runPeers(t, 3, World{}, map[string]string{"handover-limit": "100 kb"})[0]
-	master.expectElections(1)
-	dialSTOMP(master).send("/queue/a", strings.Repeat("x", 120<<10))
-	if _, err := master.awaitCandidate(t.Context(), ""); err != nil {
+	all, body := runPeers(t, 3, World{}, map[string]string{"handover-limit": "100 kb"}), strings.Repeat("x", 120<<10)
+	all[0].expectElections(1)
+	dialSTOMP(all[0]).send("/queue/a", body)
+	if err := all[0].transferTo(t.Context(), "", false); err != nil {
 		t.Fatal(err)
 	}
-	request := transferRequest{done: make(chan error, 1), lossless: true}
-	master.transfers <- request
-	if err := <-request.done; err == nil || !strings.Contains(err.Error(), "messages were discarded") {
+	expectQueue(all, "/queue/a", body)
+}
+
+func TestHugeLateBacklogFailsATransfer(t *testing.T) {
+	t.Parallel()
+	master := runPeers(t, 3, World{}, map[string]string{"handover-limit": "100 kb", "transaction-limit": "1 mb"})[0]
+	master.expectElections(1)
+	dialSTOMP(master).send("/queue/a", strings.Repeat("x", 34<<20)) // more than may also be in flight
+	if err := master.transferTo(t.Context(), "", false); err == nil || !strings.Contains(err.Error(), "messages were discarded") {
 		t.Errorf("the transfer returned %v", err)
 	}
 }

@@ -1,0 +1,55 @@
+package broker
+
+import (
+	"slices"
+	"sync/atomic"
+)
+
+// handoverGrowth counts the volatile messages that arrive after a handover has stopped the deliveries. The
+// master may have confirmed them, so it exports them even beyond Limits.Handover. It limits their size
+// only by means that lose nothing. The zero value belongs to a handover whose loss was accepted.
+type handoverGrowth struct {
+	exportLimit atomic.Int64 // replaces master.handoverLimit
+	left        atomic.Int64 // bytes until the master hurries
+}
+
+// expectGrowth starts the count. The master hurries when half of the space between the backlog and size
+// is taken, which leaves the other half for the asynchronous sends that clients have already written.
+func (r *master) expectGrowth(size int64) {
+	limit, pending := r.handoverLimit(), r.cfg.Limits.InFlight+r.cfg.Limits.Transaction
+	if r.cfg.Room != nil {
+		pending = min(pending, r.cfg.Room().Store)
+	}
+	r.handover.growth.left.Store(max(min(limit, size)-r.volatileBytes(), 0) / 2)
+	r.handover.growth.exportLimit.Store(limit + pending)
+}
+
+// volatileBytes returns the size of the messages that Broker.VolatileMessages counts.
+func (r *master) volatileBytes() (size int64) {
+	for _, box := range r.volatileMailboxes() {
+		size += box.stats.volatileBytes.Load()
+	}
+	return size
+}
+
+// countGrowth counts a volatile message that has entered a mailbox.
+func (h *handoverProgress) countGrowth(box *mailbox, size int64) {
+	if h.holds(box) {
+		h.growth.left.Add(-size)
+	}
+}
+
+// hurries reports whether the backlog has grown so much that the wait for acknowledgements must end.
+func (g *handoverGrowth) hurries() bool { return g.exportLimit.Load() > 0 && g.left.Load() < 0 }
+
+// holdRelayedSends blocks the sends of a relayed connection while the master hurries, until the handover
+// cancels them. The edge then repeats them at the next master. A direct client is never blocked, because
+// it does not repeat its asynchronous sends.
+func (c *localConn) holdRelayedSends(sends []outgoing) error {
+	volatile := func(s outgoing) bool { return s.stored < len(s.boxes) || len(s.topics) > 0 }
+	if !c.r.handover.growth.hurries() || !c.relayed() || !slices.ContainsFunc(sends, volatile) {
+		return nil
+	}
+	<-c.ctx.Done()
+	return c.closedError(c.ctx.Err())
+}

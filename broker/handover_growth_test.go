@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const handoverTestLimit = 105 << 10 // ten messages of handoverBody
+
+var handoverBody = strings.Repeat(".", 5<<10) // volatileMessage also uses it as the ID
+
+// A handover passes on all messages that arrive after its check, however they arrive.
+func TestHandoverPassesOnItsGrowth(t *testing.T) {
+	const n = 30
+	q, topic := queueNamed("q"), topicNamed("t")
+	subscribe := func(o *client, retroactive bool) {
+		for i := range n / 5 {
+			o.subscribe(Spec{ID: fmt.Sprint(i), Destination: topic, Retroactive: retroactive, Pull: true})
+		}
+	}
+	sendAll := func(o *client, tx *Tx) {
+		for range n {
+			o.send(volatileMessage(q, handoverBody), tx)
+		}
+	}
+	for name, run := range map[string]func(r *rig, a *client, begin func()){
+		"sends": func(_ *rig, a *client, begin func()) {
+			begin()
+			sendAll(a, nil)
+		},
+		"sends between the check and the handover": func(r *rig, a *client, _ func()) {
+			sendAll(a, nil)
+			r.b.BeginLosslessHandover(context.Background(), math.MaxInt64)
+		},
+		"sends in flight": func(r *rig, a *client, begin func()) {
+			resume := r.log.pause()
+			r.must(a.c.Send(persistent(q, "stored"), nil, nil))
+			for range n {
+				r.must(a.c.Send(volatileMessage(q, handoverBody), nil, nil))
+			}
+			begin()
+			resume()
+		},
+		"prepared branch": func(r *rig, a *client, begin func()) {
+			subscribe(r.connectAs(resuming), false)
+			tx := a.begin(branchName)
+			for range 5 {
+				a.send(volatileMessage(topic, handoverBody), tx)
+			}
+			_, err := a.prepare(branchName)
+			r.must(err)
+			begin()
+			a.mustCommit()
+		},
+		"retroactive subscriptions": func(r *rig, a *client, begin func()) {
+			subscriber := r.connectAs(resuming)
+			for range 5 {
+				a.sendVolatile(topic, handoverBody)
+			}
+			begin()
+			subscribe(subscriber, true)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t, func(c *Config) {
+					c.Limits.Handover = handoverTestLimit
+					c.Policies.Default = &Entry{Policy: policyWith(func(p *Policy) { p.Recovery, p.RecoverySize = RecoverCount, 5 })}
+				})
+				a := r.connect("")
+				a.send(persistent(q, "creates the queue"), nil)
+				run(r, a, func() { r.b.BeginHandover(t.Context()) })
+				synctest.Wait()
+				if report := r.transfer(); report.Messages != n || report.Discarded != 0 {
+					t.Errorf("got %+v, want %d messages", report, n)
+				}
+			})
+		})
+	}
+}
+
+func TestGrowingBacklogEndsTheWaitForAcknowledgements(t *testing.T) {
+	for _, c := range []struct {
+		size     int64
+		messages int
+		want     time.Duration
+	}{{math.MaxInt64, 5, handoverQuiet}, {math.MaxInt64, 6, handoverPoll}, {handoverTestLimit / 2, 3, handoverPoll}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.Limits.Handover = handoverTestLimit })
+			q, a := queueNamed("q"), r.connect("")
+			a.send(persistent(q, "never acknowledged"), nil)
+			a.subscribe(Spec{Destination: q})
+			a.expect("never acknowledged")
+			began, waited := time.Now(), make(chan time.Duration)
+			go func() {
+				r.b.BeginLosslessHandover(t.Context(), c.size)
+				waited <- time.Since(began)
+			}()
+			synctest.Wait()
+			for range c.messages {
+				a.sendVolatile(q, handoverBody)
+			}
+			if got := <-waited; got != c.want {
+				t.Errorf("%+v: the wait lasted %v", c, got)
+			}
+		})
+	}
+}
