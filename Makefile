@@ -350,10 +350,9 @@ torture-hours: ## print the hours of torture testing for each revision
 .PHONY: bench-availability bench-standby bench-import bench-dead-letters bench-ratios bench-java bench-serial
 
 # The runs of the brokers are interleaved.
-bench: build ## compare with other brokers: all workloads, the Java client, OpenWire, MQTT, AMQP; see docs/dev/benchmarks.md
-	$(GO) -C bench run . -rounds 3
-	$(GO) -C bench run . -mode protocols -workloads a,b,c -rounds 5
-	$(MAKE) bench-java bench-mqtt bench-amqp
+bench: build ## compare with other brokers in rounds of 60 seconds, for two hours; see docs/dev/benchmarks.md
+	$(GO) -C bench run . -systems quorate,nats,nats-default,rabbitmq-amqp,activemq-openwire,bound -workloads b,a -rounds 5 -time 60s -limit 4m
+	$(GO) -C bench run . -mode java -systems java,activemq-java -workloads i,j -rounds 5 -time 60s -limit 2m
 
 bench-ratios: build ## print the ratios to NATS, to the disk, to the lower bound and between AMQP and STOMP from one interleaved run
 	$(GO) -C bench run . -mode ratios -rounds 6
