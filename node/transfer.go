@@ -47,7 +47,7 @@ type transferRequest struct {
 // report afterwards. Transfer must not be called by the role loop.
 //
 // Transfer honours a broker.Review. Unless it is forced, it is refused while it would discard a backlog,
-// and it returns an error if it has discarded one that arose after that check.
+// and it returns an error if it has discarded one all the same.
 //
 // If this node is the preferred master, the preference is suspended until the node restarts or
 // becomes master again.
@@ -237,7 +237,8 @@ func (n *Node) outlastElection(ctx context.Context) {
 
 // handOver disconnects the clients and writes the volatile state to the log. If it reports true,
 // the broker serves no more and must be stopped. It changes nothing if a node could not import the
-// state. r is nil if this node leads without serving. excess is broker.HandoverReport.Excess.
+// state. r is nil if this node leads without serving. lossless is as in transferRequest, and excess is
+// broker.HandoverReport.Excess.
 func (r *master) handOver(ctx context.Context, deadline time.Time, lossless bool) (report console.Handover, excess int64, begun bool) {
 	if r == nil {
 		return report, 0, false
