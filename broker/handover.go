@@ -121,7 +121,7 @@ func (r *master) beginHandover(ctx context.Context) {
 		if n != last {
 			last, moved = n, time.Now()
 		}
-		if n == 0 || time.Since(moved) >= handoverQuiet || r.handover.growth.hurries() {
+		if n == 0 || time.Since(moved) >= handoverQuiet || r.handover.growth.tooLarge() {
 			return
 		}
 		select {

@@ -10,11 +10,11 @@ import (
 // only by means that lose nothing. The zero value belongs to a handover whose loss was accepted.
 type handoverGrowth struct {
 	exportLimit atomic.Int64 // replaces master.handoverLimit
-	left        atomic.Int64 // bytes until the master hurries
+	left        atomic.Int64 // bytes until tooLarge reports true
 }
 
-// expectGrowth starts the count. The master hurries when half of the space between the backlog and size
-// is taken, which leaves the other half for the asynchronous sends that clients have already written.
+// expectGrowth starts the count. The growth may take half of the space between the backlog and size.
+// The other half is for the asynchronous sends that clients have already written.
 func (r *master) expectGrowth(size int64) {
 	limit, pending := r.handoverLimit(), r.cfg.Limits.InFlight+r.cfg.Limits.Transaction
 	if r.cfg.Room != nil {
@@ -39,15 +39,15 @@ func (h *handoverProgress) countGrowth(box *mailbox, size int64) {
 	}
 }
 
-// hurries reports whether the backlog has grown so much that the wait for acknowledgements must end.
-func (g *handoverGrowth) hurries() bool { return g.exportLimit.Load() > 0 && g.left.Load() < 0 }
+// tooLarge reports whether the backlog has grown so much that the wait for acknowledgements must end.
+func (g *handoverGrowth) tooLarge() bool { return g.exportLimit.Load() > 0 && g.left.Load() < 0 }
 
-// holdRelayedSends blocks the sends of a relayed connection while the master hurries, until the handover
+// holdRelayedSends blocks the sends of a relayed connection once the growth is too large, until the handover
 // cancels them. The edge then repeats them at the next master. A direct client is never blocked, because
 // it does not repeat its asynchronous sends.
 func (c *localConn) holdRelayedSends(sends []outgoing) error {
 	volatile := func(s outgoing) bool { return s.stored < len(s.boxes) || len(s.topics) > 0 }
-	if !c.r.handover.growth.hurries() || !c.relayed() || !slices.ContainsFunc(sends, volatile) {
+	if !c.r.handover.growth.tooLarge() || !c.relayed() || !slices.ContainsFunc(sends, volatile) {
 		return nil
 	}
 	<-c.ctx.Done()

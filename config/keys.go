@@ -179,7 +179,7 @@ var usageKeys = []Key{
 		Doc: "Maximum size of a transaction, including its messages and acknowledgements. A transaction is held in memory until it commits. The same limit applies to all open transactions together. Quorate only."},
 	{Name: "usage.handoverLimit", Flag: "handover-limit", Env: "QUORATE_HANDOVER_LIMIT", XML: []string{pathUsage + "@handoverLimit"},
 		Type: "size", Default: "64 mb", Since: version03, set: size(func(t *target) *int64 { return &t.cfg.Usage.Handover }, 0, gib),
-		Doc: "Maximum size of the non-persistent messages that a planned transfer passes to the next master. A transfer that would exceed the limit is refused. A forced transfer or a stop of the node discards and reports the excess. The messages travel through the log while no client is served, and both masters need about twice this much memory. Quorate only."},
+		Doc: "Maximum size of the non-persistent messages that a planned transfer passes to the next master. A transfer that would exceed the limit is refused. A forced transfer or a stop of the node discards and reports the excess. Messages that arrive during a transfer can exceed the limit. The messages travel through the log while no client is served, and both masters need about twice this much memory. Quorate only."},
 	{Name: "usage.binTime", Flag: "bin-time", Env: "QUORATE_BIN_TIME", XML: []string{pathUsage + "@binTime"},
 		Type: "duration", Default: "24h", Since: version02, set: duration(func(t *target) *time.Duration { return &t.cfg.Usage.BinTime }, 0, 10000*time.Hour),
 		Doc: "How long purged, removed or deleted messages and queues stay in the bin. An operator can restore them during this time. 0 disables the bin. Quorate only."},
