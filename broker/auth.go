@@ -377,6 +377,7 @@ func (c *connBase) replacePrincipal() bool {
 
 // refreshPrincipal applies a change of the access configuration to the connection and its subscriptions.
 func (c *localConn) refreshPrincipal() {
+	previous := c.principal.Load()
 	if !c.replacePrincipal() {
 		return
 	}
@@ -385,6 +386,7 @@ func (c *localConn) refreshPrincipal() {
 			c.closeUnauthorized(err)
 			return
 		}
+		s.announceDemand(previous)
 	}
 }
 

@@ -6,8 +6,10 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/quorate/quorate/access"
+	"github.com/quorate/quorate/internal/wildcard"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/store"
 )
@@ -45,6 +47,57 @@ func (c *localConn) mayWatch(d message.Destination) bool {
 	})
 }
 
+// demand returns the subscription's destination without those matches of its wildcards that p may not read.
+// Bridges would otherwise fetch messages that the consumer cannot take. It narrows only the given kinds.
+func (s *Subscription) demand(p *principal, kinds ...message.Kind) message.Destination {
+	whole := s.spec.Destination
+	if p == nil || p.guard.Permissions == nil || !strings.ContainsAny(whole.Name, "*>") {
+		return whole
+	}
+	parts, _ := whole.Split() // the subscription has checked the name
+	var narrowed []message.Destination
+	for _, d := range parts {
+		names := []string{d.Name}
+		if slices.Contains(kinds, d.Kind) {
+			names = p.guard.Permissions.Permitted(p.user, access.Read, access.Destination{Kind: accessKinds[d.Kind], Name: d.Name})
+		}
+		if len(names) == 0 { // the connection is about to be closed
+			names = []string{wildcard.Literal(d.Name)}
+		}
+		for _, name := range names {
+			narrowed = append(narrowed, message.Destination{Kind: d.Kind, Name: name})
+		}
+	}
+	if slices.Equal(narrowed, parts) {
+		return whole
+	}
+	return message.Join(narrowed)
+}
+
+// directDemand is the demand in the consumer's advisory. It leaves topics unchanged, because a forwarded
+// topic message is missing nowhere, and a change of the demand would interrupt the forwarding.
+func (s *Subscription) directDemand(p *principal) message.Destination {
+	return s.demand(p, message.Queue)
+}
+
+// announceDemand tells the bridges how the demand differs from that of the connection's previous principal.
+func (s *Subscription) announceDemand(previous *principal) {
+	r, current, count := s.conn.r, s.conn.principal.Load(), s.consumerCount()
+	s.announceMu.Lock()
+	defer s.announceMu.Unlock()
+	if !s.announced || s.isClosed() {
+		return
+	}
+	if s.directDemand(previous) != s.directDemand(current) {
+		for _, kind := range []EventKind{ConsumerRemoved, ConsumerAdded} {
+			r.advisor.enqueue(Event{Kind: kind, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count})
+		}
+	}
+	if rules := r.rules(); rules.Virtual.ConsumerDemand {
+		r.adviseVirtualChanges(s.virtualDemand(rules, previous, count), s.virtualDemand(rules, current, count))
+	}
+}
+
 // The following code implements ActiveMQ's useVirtualDestSubs. When a target of a virtual destination has a
 // consumer, an advisory announces that consumer as a consumer of the virtual destination itself.
 // Bridges then forward the messages that are sent to the virtual destination at other brokers.
@@ -68,10 +121,21 @@ func (a *advisor) enqueueVirtual(e *Event) {
 	if a.watchers[virtualIndex].Load() == 0 {
 		return
 	}
-	for _, v := range a.r.virtualEvents(a.r.rules(), e) {
+	var events []Event
+	if e.Kind == ConsumerAdded {
+		events = e.Consumer.virtualDemand(a.r.rules(), e.Consumer.conn.principal.Load(), e.Count)
+	} else {
+		events = a.r.virtualEvents(a.r.rules(), e)
+	}
+	for _, v := range events {
 		a.waiting.Add(1)
 		a.inbox.post(v)
 	}
+}
+
+// virtualDemand returns a ConsumerAdded event for each virtual destination that feeds the subscription, if p is its user.
+func (s *Subscription) virtualDemand(rules *ruleSet, p *principal, count int) []Event {
+	return s.conn.r.virtualEvents(rules, &Event{Kind: ConsumerAdded, Destination: s.demand(p, message.Queue, message.Topic), Consumer: s, Count: count})
 }
 
 // virtualEvents returns one event for each virtual destination that gains or loses a consumer through e. It takes no lock.
@@ -169,7 +233,7 @@ func (r *master) virtualConsumersOf(rules *ruleSet) (events []Event) {
 	}
 	for _, c := range r.connections() {
 		for _, s := range c.subscriptions() {
-			events = append(events, r.virtualEvents(rules, &Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Consumer: s, Count: s.consumerCount()})...)
+			events = append(events, s.virtualDemand(rules, c.principal.Load(), s.consumerCount())...)
 		}
 	}
 	return events

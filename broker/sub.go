@@ -212,16 +212,19 @@ func (s *Subscription) announce() {
 	r, count := s.conn.r, s.consumerCount()
 	s.announceMu.Lock()
 	defer s.announceMu.Unlock()
-	s.mu.Lock()
-	closed := s.closed
-	s.mu.Unlock()
-	if closed {
+	if s.isClosed() {
 		return
 	}
 	s.announced = true
 	r.advisor.countWatcher(s, 1)
 	s.replayDone = r.advisor.newReplayDone(s)
 	r.observe(Event{Kind: ConsumerAdded, Destination: s.spec.Destination, Conn: s.conn.public(), Consumer: s, Count: count})
+}
+
+func (s *Subscription) isClosed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.closed
 }
 
 // awaitAcks waits until the messages that the connection has acknowledged are removed from the

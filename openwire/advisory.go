@@ -62,6 +62,9 @@ func consumerInfo(m *message.Message) *wire.ConsumerInfo {
 		NoLocal: flag("noLocal"), Retroactive: flag("retroactive"), DispatchAsync: true, BrokerPath: parsePath(stringProperty(m, "brokerPath")),
 	}
 	info.NetworkSubscription = info.BrokerPath != nil
+	if d, err := message.ParseDestination(stringProperty(m, "permittedDestination")); err == nil && !d.IsZero() {
+		info.Destination = toDestination(d)
+	}
 	if e, ok := m.Attached.(*broker.Event); ok && e.Consumer != nil {
 		info.NetworkConsumerPath = splitConsumerPath(e.Consumer.Spec().Remotes) // lets a bridge recognize a consumer that it reaches on two routes
 	}
