@@ -94,6 +94,13 @@ const maxHops = 64
 
 func within(path []*wire.BrokerID, ttl int) bool { return ttl < 0 || len(path) < ttl }
 
+// reachesAsFar reports whether every broker upstream that accepts the path b also accepts a.
+func reachesAsFar(a, b []*wire.BrokerID) bool {
+	return len(a) <= len(b) && !slices.ContainsFunc(a, func(id *wire.BrokerID) bool {
+		return id != nil && id.Value != unknownBroker.Value && !contains(b, id.Value)
+	})
+}
+
 func contains(path []*wire.BrokerID, id string) bool {
 	return slices.ContainsFunc(path, func(b *wire.BrokerID) bool { return b != nil && b.Value == id })
 }
@@ -173,10 +180,12 @@ func (t *table) needsDurable(info *wire.ConsumerInfo, dest wire.Destination) boo
 	return isDurable(info) || t.forced(dest)
 }
 
-// shares reports whether a consumer may join an existing demand. Topic consumers always share,
-// because they would otherwise receive messages twice.
+// shares reports whether a consumer may join an existing demand. Topic consumers share wherever they can,
+// because the flow must drop the second copy of each message otherwise.
 func (t *table) shares(d *demand, info *wire.ConsumerInfo, dest wire.Destination) bool {
 	switch {
+	case !d.durable() && !reachesAsFar(d.info.BrokerPath, info.BrokerPath):
+		return false // only a durable subscription can change its path without a gap
 	case isTopic(dest):
 		return true
 	case !t.terms.Conduit:

@@ -125,6 +125,12 @@ func TestDemand(t *testing.T) {
 		"path contains source": {terms: func(t *Terms) { t.ConsumerTTL = -1 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third", "near-id") }},
 		"one demand per distant broker": {terms: func(t *Terms) { t.ConsumerTTL = 2 }, steps: func(s *scenario) { s.addConsumer(1, "queue://a", "third"); s.addConsumer(2, "queue://a", "fourth") },
 			want: "queue://a, queue://a"},
+		"nearer subscriber": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) { s.addConsumer(1, "topic://a", "third"); s.addConsumer(2, "topic://a") },
+			want: "topic://a, topic://a"},
+		"more distant subscriber": {terms: func(t *Terms) { t.ConsumerTTL = 3 }, steps: func(s *scenario) {
+			s.addConsumer(1, "topic://a", "third")
+			s.addConsumer(2, "topic://a", "fourth", "third")
+		}, want: "topic://a"},
 		"temporary disabled": {terms: func(t *Terms) { t.Temporary = false }, steps: func(s *scenario) { s.addConsumer(1, "temp-queue://a") }},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -3,6 +3,7 @@ package bridge
 import (
 	"testing"
 
+	"github.com/quorate/quorate/client"
 	"github.com/quorate/quorate/message"
 	"github.com/quorate/quorate/openwire/wire"
 )
@@ -49,4 +50,20 @@ func TestShortRouteFollowsLongRoute(t *testing.T) {
 			}
 		})
 	}
+}
+
+// In the line a-b-c-d, the subscriber at d is beyond the reach of a. It must not hide a later subscriber at c from a.
+func TestDistantSubscriberHidesNoNearerOne(t *testing.T) {
+	t.Parallel()
+	a, b, c, d := start(t, "a"), start(t, "b"), start(t, "c"), start(t, "d")
+	twoHops := func(t *Terms) { t.MessageTTL, t.ConsumerTTL = 2, 2 }
+	a.connect(b, twoHops)
+	b.connect(c, twoHops)
+	c.connect(d, twoHops)
+	d.consume(d.client(), client.Spec{Destination: "/topic/t"})
+	b.awaitConsumers("topic://t", 1)
+	sub := c.consume(c.client(), client.Spec{Destination: "/topic/t"})
+	a.awaitConsumers("topic://t", 1)
+	a.send(a.client(), "/topic/t", "1", "2")
+	c.receive(sub, "1", "2")
 }
