@@ -190,20 +190,20 @@ func TestRefusedConnectorYieldsToAnother(t *testing.T) {
 	})
 }
 
-func (s *testBroker) loginAsHR(login wire.ConnectionInfo) (*peer.Peer, error) {
+func (s *testBroker) loginAsHR(login wire.ConnectionInfo, claim *wire.BrokerInfo) (*peer.Peer, error) {
 	conn, err := net.Dial("tcp", s.address)
 	if err != nil {
 		return nil, err
 	}
 	login.UserName, login.Password = "hr", "hr"
-	return peer.Open(s.ctx(), conn, peer.Options{Inactivity: -1, Login: login})
+	return peer.Open(s.ctx(), conn, peer.Options{Inactivity: -1, Login: login, Broker: claim})
 }
 
 // imitate opens a consumer as the user hr, with fields that an ordinary client would not choose.
 func (s *testBroker) imitate(info wire.ConsumerInfo) (p *peer.Peer) {
 	s.t.Helper()
 	s.await("a login", func() bool { // the previous connection with the client id may still be closing
-		p, _ = s.loginAsHR(wire.ConnectionInfo{ClientID: info.ClientID})
+		p, _ = s.loginAsHR(wire.ConnectionInfo{ClientID: info.ClientID}, nil)
 		return p != nil
 	})
 	s.t.Cleanup(func() { p.Break(peer.ErrClosed) })
@@ -261,7 +261,7 @@ func TestConnectionIDsOfBridgesAreReserved(t *testing.T) {
 	t.Parallel()
 	s := start(t, "target")
 	for _, id := range []string{staticID, listedID.ConnectionID, "VIRTUAL-1-ID:app"} {
-		if p, err := s.loginAsHR(wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}}); err == nil {
+		if p, err := s.loginAsHR(wire.ConnectionInfo{ConnectionID: &wire.ConnectionID{Value: id}}, nil); err == nil {
 			if p.ID().Value == id {
 				t.Errorf("a client has the connection id %q", id)
 			}
@@ -293,23 +293,101 @@ func TestClientSendsAnAdvisory(t *testing.T) {
 	})
 }
 
-// While the link is down, hr stores a subscription to its own topic under the name that the bridge needs for another.
-func TestSubscriptionNameOfABridge(t *testing.T) {
+// While the link is down, hr takes the client ids of the bridge, as an ordinary client and as a bridge.
+func TestClientIDOfABridge(t *testing.T) {
 	t.Parallel()
-	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
-		l.subscribe("bob", "/topic/hr.t", "d")
-		l.up(asNet)
+	for _, claim := range []*wire.BrokerInfo{nil, {BrokerID: &wire.BrokerID{Value: "other"}, BrokerName: "other", NetworkConnection: true}} {
+		forEachGuarded(t, fmt.Sprint("as a bridge ", claim != nil), ">", func(t *testing.T, l guardedLink) {
+			near, far := l.source, l.target
+			if l.fetched {
+				near, far = far, near
+			}
+			f := flow{near: &Near{Name: near.name}, terms: &Terms{Name: "NC"}, inward: l.fetched}
+			local, remote := f.clientIDs(far.name)
+			for s, id := range map[*testBroker]string{near: local, far: remote} {
+				p, err := s.loginAsHR(wire.ConnectionInfo{ClientID: id}, claim)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer p.Close()
+			}
+			sub := l.subscribe("ann", "/topic/shop.news", "d")
+			l.up(asNet)
+			l.source.awaitBridgeTopics("shop.news")
+			l.source.send(l.source.app(""), "/topic/shop.news", "m")
+			l.target.receive(sub, "m")
+		})
+	}
+}
+
+// The user hr may not subscribe to its own topic under the name that a bridge needs for another.
+func TestSubscriptionNameOfABridgeIsRefused(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, broker.Config{Name: "source", Access: func() *access.Guard { return guardFor(nil) }}, 0)
+	hr := s.client(func(o *client.Options) { o.Login, o.Passcode, o.ClientID = "hr", "hr", "NC_target_inbound_source" })
+	_, err := hr.Subscribe(s.ctx(), client.Spec{Destination: "/topic/hr.t", Durable: "NC-DS_source_shop.news"})
+	if err == nil || !strings.Contains(err.Error(), "reserved for bridges") {
+		t.Errorf("Subscribe returned %v", err)
+	}
+}
+
+// ActiveMQ and release 0.3 accept such a name, and so does a broker without logins.
+func TestSubscriptionNameOfABridge(t *testing.T) {
+	forEachDirection(t, func(t *testing.T, l link) {
+		l.target.subscribe("bob", "hr.t", wire.ConsumerInfo{})
+		l.up()
 		l.source.awaitBridgeTopics("hr.t")
 		own := l.source.durables()[0]
 		l.down()
-		l.source.imitate(wire.ConsumerInfo{ClientID: own.Client, Destination: new(protocolDestination(topics("hr.t")[0])),
-			SubscriptionName: strings.Replace(own.Name, "hr.t", "shop.news", 1)}).Close()
-		sub := l.subscribe("ann", "/topic/shop.news", "d")
-		l.up(asNet)
+		l.source.subscribe(own.Client, "hr.t", wire.ConsumerInfo{SubscriptionName: strings.Replace(own.Name, "hr.t", "shop.news", 1)})
+		l.target.subscribe("ann", "shop.news", wire.ConsumerInfo{})
+		l.up()
 		l.source.awaitBridgeTopics("hr.t", "shop.news")
-		l.source.send(l.source.app(""), "/topic/shop.news", "m")
-		l.target.receive(sub, "m")
+		l.source.send(l.source.client(), "/topic/shop.news", "m")
+		l.target.receive(l.target.resume("ann", "shop.news"), "m")
 	})
+}
+
+// The wildcard of net fetches only the queues that net may read, also after its permissions have changed.
+func TestWildcardFetchesPermittedQueues(t *testing.T) {
+	t.Parallel()
+	asApp := func(t *Terms) { t.User, t.Password, t.RemoteUser, t.RemotePassword = "app", "app", "app", "app" }
+	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
+		l.to.grant("a.>", "b.>")
+		here := l.source.app("")
+		for _, name := range []string{"secret", "a", "c"} {
+			l.source.send(here, "/queue/"+name+".orders", name)
+		}
+		sub := l.target.consume(l.target.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/queue/*.orders"})
+		l.up(asApp)
+		l.target.receive(sub, "a")
+		l.source.awaitConsumers("queue://b.orders", 1)
+		l.to.grant("a.>", "c.>")
+		l.target.receive(sub, "c")
+		l.source.awaitConsumers("queue://b.orders", 0)
+		l.source.receive(l.source.consume(here, client.Spec{Destination: "/queue/secret.orders"}), "secret")
+	})
+}
+
+// The same holds for the virtual destinations that feed those queues.
+func TestWildcardFetchesPermittedVirtualDestinations(t *testing.T) {
+	t.Parallel()
+	virtual := broker.Virtual{ConsumerDemand: true}
+	for _, name := range []string{"a", "b"} {
+		virtual.Composites = append(virtual.Composites, broker.Composite{Destination: queue("to-" + name), Forward: []broker.Forward{{Destination: queue(name + ".orders")}}, ForwardOnly: true})
+	}
+	near, far := start(t, "near"), new(guardedBroker)
+	far.guard.Store(guardFor([]string{"a.>"}))
+	far.testBroker = startWith(t, broker.Config{Name: "far", Access: far.guard.Load, Virtual: virtual}, 0)
+	here := near.client()
+	near.send(here, "/queue/to-b", "b")
+	near.send(here, "/queue/to-a", "a")
+	sub := far.consume(far.client(func(o *client.Options) { o.Login, o.Passcode = "net", "net" }), client.Spec{Destination: "/queue/*.orders"})
+	near.connect(far.testBroker, virtualDemand, func(t *Terms) { t.RemoteUser, t.RemotePassword = "app", "app" })
+	far.receive(sub, "a")
+	near.awaitConsumers("queue://to-b", 0)
+	far.grant("a.>", "b.>")
+	far.receive(sub, "b")
 }
 
 // An exclusive wildcard can cover queues that its user may not read, so it must not displace their consumers.
@@ -318,6 +396,9 @@ func TestExclusiveWildcard(t *testing.T) {
 	forEachGuarded(t, "", ">", func(t *testing.T, l guardedLink) {
 		sub := l.source.consume(l.source.app(""), client.Spec{Destination: "/queue/shop.orders"})
 		l.up(asNet, func(t *Terms) { t.LowPriority, t.Priority = true, -5 })
+		guard := guardFor([]string{">"}) // like ActiveMQ, the target then announces the whole wildcard
+		guard.Permissions = nil
+		l.to.guard.Store(guard)
 		l.target.imitate(wire.ConsumerInfo{Destination: new(protocolDestination(queue("*.orders"))), Exclusive: true})
 		l.source.awaitConsumers("queue://shop.orders", 2)
 		l.source.send(l.source.app(""), "/queue/shop.orders", "m")

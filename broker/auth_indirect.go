@@ -25,6 +25,22 @@ func (c *localConn) mayReplace(o *localConn) bool {
 	return self == nil || other == nil || self.user.Is(other.user) || !self.user.Proven() && !other.user.Proven() && self.user.User == other.user.User
 }
 
+// A clientKey is what only one connection can hold at a time.
+type clientKey struct{ id, user string }
+
+// clientKey includes the user for a bridge. The client id of a bridge is predictable, and the operator of
+// this broker cannot change it, so another user must not be able to occupy it.
+func (c *localConn) clientKey() clientKey {
+	if c.isBridgeWithLogin() {
+		return clientKey{c.info.ClientID, c.info.User}
+	}
+	return clientKey{id: c.info.ClientID}
+}
+
+func (c *localConn) isBridgeWithLogin() bool {
+	return c.info.Via != "" && c.authEnabled()
+}
+
 // mayRoute checks that the user may create every destination that a send of m to d would create,
 // including the targets of composite destinations. It creates nothing. If m is nil, the targets
 // behind a filter are left to the router.
@@ -263,9 +279,12 @@ func (c *localConn) mayUseClientID() error {
 	return nil
 }
 
-// sharesClientID reports whether the client id has a durable subscription outside its MQTT session that
-// the user may read. The owner of a later session must not lock that user out.
+// sharesClientID reports whether the connection is a bridge, or the client id has a durable subscription outside
+// its MQTT session that the user may read. The owner of the session must not lock that user out.
 func (c *localConn) sharesClientID() bool {
+	if c.isBridgeWithLogin() {
+		return true
+	}
 	all := append(c.OwnDurables(), c.r.registry.durablesOfClient(SharedBy(c.info.ClientID, true))...)
 	return slices.ContainsFunc(all, func(s store.Subscription) bool { return !namesMQTTSubscription(s.Name) && c.mayReadDurable(s) == nil })
 }
@@ -282,10 +301,14 @@ func (c *localConn) mayReadDurable(s store.Subscription) error {
 
 // mayAddDurable refuses a new durable subscription in another user's persistent session, because
 // the owner of the session would receive the subscription's messages. A user who may read all
-// topics is not refused. A shared subscription belongs to no session.
+// topics is not refused. A shared subscription belongs to no session. It also refuses the name that a
+// bridge needs for another topic.
 func (c *localConn) mayAddDurable(want *store.Subscription) error {
 	if !c.authEnabled() || IsShared(want) {
 		return nil
+	}
+	if c.r.misnamesBridge(want) && c.mayMigrate() != nil {
+		return errorf(KindSecurity, "subscribe", "subscription names that begin with %s are reserved for bridges, and must end with _%s", bridgePrefix, clip(want.Topic))
 	}
 	notes, err := c.r.ownerNotes(want.Client)
 	if len(notes) == 0 || c.OwnsSession(notes) || !namesMQTTSubscription(want.Name) && c.sharesClientID() {
@@ -298,6 +321,12 @@ func (c *localConn) mayAddDurable(want *store.Subscription) error {
 		return c.RefuseSession(err)
 	}
 	return nil
+}
+
+// misnamesBridge reports whether a subscription has the name of a bridge's subscription to another topic.
+func (r *master) misnamesBridge(s *store.Subscription) bool {
+	separators := r.cfg.Virtual.PathSeparators
+	return strings.HasPrefix(s.Name, bridgePrefix) && !strings.HasSuffix(joinWithDots(s.Name, separators), joinWithDots("_"+s.Topic, separators))
 }
 
 func (c *localConn) RefuseSession(cause error) error {

@@ -147,8 +147,8 @@ func (c *localConn) ReleaseClientID() {
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	if r.conns.clients[c.info.ClientID] == c.main {
-		delete(r.conns.clients, c.info.ClientID)
+	if r.conns.clients[c.clientKey()] == c.main {
+		delete(r.conns.clients, c.clientKey())
 	}
 }
 
@@ -156,7 +156,7 @@ func (c *localConn) TakenOver() bool {
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	next := r.conns.clients[c.info.ClientID]
+	next := r.conns.clients[c.clientKey()]
 	return next != nil && next != c.main
 }
 
@@ -226,7 +226,7 @@ func (c *localConn) drainPrevious() {
 		return
 	}
 	r.conns.Lock()
-	old := r.conns.clients[c.info.ClientID]
+	old := r.conns.clients[c.clientKey()]
 	r.conns.Unlock()
 	if old == nil {
 		return
@@ -344,7 +344,7 @@ func (c *localConn) predecessor() *localConn {
 	r := c.r
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	for _, old := range []*localConn{r.conns.ids[c.info.ID], r.conns.clients[c.info.ClientID], r.conns.salvaged[c.info.ID], r.conns.salvaged[c.info.ClientID]} {
+	for _, old := range []*localConn{r.conns.ids[c.info.ID], r.conns.clients[c.clientKey()], r.conns.salvaged[c.info.ID], r.conns.salvaged[c.info.ClientID]} {
 		if old != nil && old.departing.Load() {
 			return old
 		}

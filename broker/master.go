@@ -65,7 +65,7 @@ type master struct {
 		sync.Mutex
 		closed      bool
 		all         map[*localConn]struct{}
-		clients     map[string]*localConn // by client id
+		clients     map[clientKey]*localConn
 		ids         map[string]*localConn // by ConnInfo.ID
 		salvaged    map[string]*localConn // see precede
 		closedStats map[string]ProtocolStats
@@ -86,7 +86,7 @@ func newMaster(ctx context.Context, b *Broker) (*master, error) {
 		r.cancel()
 		return nil, err
 	}
-	r.conns.all, r.conns.clients, r.conns.ids = map[*localConn]struct{}{}, map[string]*localConn{}, map[string]*localConn{}
+	r.conns.all, r.conns.clients, r.conns.ids = map[*localConn]struct{}{}, map[clientKey]*localConn{}, map[string]*localConn{}
 	r.conns.closedStats = map[string]ProtocolStats{}
 	r.branches.all = map[store.Xid]*branch{}
 	r.admission.limit = cfg.Limits.InFlight
@@ -224,7 +224,7 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 		return nil, errorf(KindInvalidClientID, "connect", "broker %s: connection id %s is in use by another user or client, from %s", r.cfg.Name, info.ID, o.info.Remote)
 	}
 	if id := info.ClientID; id != "" {
-		if o := r.conns.clients[id]; o != nil {
+		if o := r.conns.clients[c.clientKey()]; o != nil {
 			if info.Steal && c.mayReplace(o) {
 				return o, nil
 			}
@@ -235,7 +235,7 @@ func (r *master) admit(c *localConn) (replaces *localConn, err error) {
 		return nil, err
 	}
 	if id := info.ClientID; id != "" {
-		r.conns.clients[id] = c
+		r.conns.clients[c.clientKey()] = c
 		if r.conns.connected != nil && !info.Trusted && !info.AsOwner {
 			r.conns.connected[id] = true
 		}
@@ -253,7 +253,7 @@ func (b *Broker) HasClient(id string) bool {
 	}
 	r.conns.Lock()
 	defer r.conns.Unlock()
-	return r.conns.clients[id] != nil
+	return r.conns.clients[clientKey{id: id}] != nil
 }
 
 // RecentClients returns the ids of the clients that have connected since the last call, even if they have
@@ -276,8 +276,8 @@ func (r *master) disconnect(c *localConn) {
 	r.retainStatsLocked(c)
 	r.registry.resources.release(&c.charge)
 	delete(r.conns.all, c)
-	if r.conns.clients[c.info.ClientID] == c {
-		delete(r.conns.clients, c.info.ClientID)
+	if r.conns.clients[c.clientKey()] == c {
+		delete(r.conns.clients, c.clientKey())
 	}
 	if r.conns.ids[c.info.ID] == c {
 		delete(r.conns.ids, c.info.ID)

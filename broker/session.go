@@ -79,7 +79,7 @@ func (b *sessionBatch) prepare(change *session.Change) (refused []error, err err
 		return nil, err
 	}
 	c.r.conns.Lock()
-	replaced := client != "" && c.r.conns.clients[client] != c.main
+	replaced := client != "" && c.r.conns.clients[c.clientKey()] != c.main
 	c.r.conns.Unlock()
 	if replaced { // a connection that takes the client id after this check waits in Notes
 		return nil, closedError(sessionOp)
